@@ -19,7 +19,6 @@ pub enum Meddling {
 
 /// One thing that was seen.
 #[derive(Debug, Clone, PartialEq, Eq)]
-#[allow(missing_docs, reason = "each is told by the text it is shown as")]
 pub enum Event {
     /// Something is broken on purpose, or mended.
     Fault(String),
