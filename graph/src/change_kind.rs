@@ -1,23 +1,19 @@
-//! Which changes rows with weights stand for, in Flink's words.
+//! Translates row weights into Flink's row kinds (`+I`, `-U`, `+U`, `-D`) for sinks and clients.
 
-/// The name of the column with a row's weight: how many times it is added or, below zero, taken back.
+/// Name of the weight column. A weight of `n` adds the row `n` times; a negative weight retracts it.
 pub const WEIGHT: &str = "__weight";
 
-/// What becomes of a row.
+/// The kind of a changelog row, like Flink's `RowKind`.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum ChangeKind {
-    /// It is new.
     Insert,
-    /// It is replaced by the next.
     UpdateBefore,
-    /// It replaces the one before.
     UpdateAfter,
-    /// It is gone.
     Delete,
 }
 
 impl ChangeKind {
-    /// `+I`, `-U`, `+U`, `-D`.
+    /// Returns the short form: `+I`, `-U`, `+U` or `-D`.
     pub fn short(self) -> &'static str {
         match self {
             ChangeKind::Insert => "+I",
@@ -27,7 +23,7 @@ impl ChangeKind {
         }
     }
 
-    /// The whole word.
+    /// Returns the long form, such as `UPDATE_BEFORE`.
     pub fn name(self) -> &'static str {
         match self {
             ChangeKind::Insert => "INSERT",
@@ -38,8 +34,9 @@ impl ChangeKind {
     }
 }
 
-/// The changes that rows with these weights are, each with the row's position. One that is taken back just before another is added
-/// is replaced by that.
+/// Expands weights into `(row index, kind)` pairs, one per unit of weight.
+///
+/// A `-1` directly followed by a `+1` is an update: `[1, -1, 1, -1]` becomes `+I -U +U -D`.
 pub fn changes(weights: &[i64]) -> impl Iterator<Item = (usize, ChangeKind)> + '_ {
     let is_replaced = |row: usize| weights[row] == -1 && weights.get(row + 1) == Some(&1);
     weights.iter().enumerate().flat_map(move |(row, weight)| {

@@ -1,4 +1,5 @@
-//! Checkpoints: a barrier that passes through a job, what each subtask keeps at it, and the manifest that lists all of it.
+//! Checkpoint data: the barrier that flows through a job, the snapshot each subtask takes when it arrives,
+//! and the manifest (`_metadata`) that lists all snapshots.
 
 use std::collections::BTreeSet;
 
@@ -10,179 +11,160 @@ use crate::{
     table::{Committable, SinkOutput},
 };
 
-/// What came before it belongs to a checkpoint, what comes after it does not.
+/// A marker in the stream. Rows before it belong to the checkpoint; rows after it do not.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Barrier {
-    /// The checkpoint.
     pub checkpoint: CheckpointId,
-    /// Where a savepoint is written, which belongs to the user; `None` for a checkpoint, which belongs to the job.
+    /// The target directory if this is a savepoint, `None` for a checkpoint.
     pub savepoint: Option<String>,
-    /// What becomes of the job behind it.
     pub then: AfterBarrier,
 }
 
-/// What becomes of a job behind a barrier.
+/// What the job does after a barrier.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "kebab-case")]
 pub enum AfterBarrier {
-    /// It goes on.
+    /// Keep running, as after any periodic checkpoint.
     GoOn,
-    /// Its sources stop: nothing follows.
+    /// Stop with a savepoint: sources emit nothing after the barrier.
     Stop,
-    /// The same, and before the barrier event time has come to its end, so that all windows are out.
+    /// Like `Stop`, but sources first emit the final watermark, so that all windows fire.
     Drain,
 }
 
-/// A part of an operator's state in a file.
+/// A byte range of a state file that holds part of an operator's keyed state.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct StoredChunk {
-    /// Which of the operator's tables.
+    /// Index of the state table within the operator.
     pub table: u16,
-    /// The file, as a URL.
+    /// URL of the state file.
     pub file: String,
-    /// Where it begins there.
     pub offset: u64,
-    /// Its bytes.
     pub bytes: u64,
-    /// Its rows.
     pub rows: u64,
-    /// The lowest and the highest key group of its rows.
+    /// The lowest and highest key group in the chunk, both inclusive.
     pub key_groups: (u16, u16),
 }
 
-/// What one operator of one subtask keeps.
+/// The checkpointed state of one operator in one subtask.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct OperatorState {
-    /// The operator's name for this.
+    /// Matches the state to its operator on restore.
     pub uid: String,
-    /// What is not divided by keys.
+    /// Non-keyed state, stored inline in the manifest.
     #[serde(with = "hex")]
     pub value: Bytes,
-    /// The rest, in order.
+    /// Keyed state, in the order it is restored.
     pub chunks: Vec<StoredChunk>,
 }
 
-/// Where the reader of one split is.
+/// The read position in one split, such as a Kafka offset.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct StoredPosition {
-    /// The split's name.
     pub split: String,
-    /// As its connector writes it.
+    /// Opaque bytes, encoded by the connector.
     #[serde(with = "hex")]
     pub position: Bytes,
 }
 
-/// Where a source is.
+/// The read positions of one source subtask.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct SourceState {
-    /// The source's name for this.
     pub uid: String,
-    /// Its splits.
     pub positions: Vec<StoredPosition>,
 }
 
-/// Rows that a sink has taken and that are not visible yet.
+/// Rows that a sink has accepted but not yet prepared for commit, such as an in-progress part file.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct SinkState {
-    /// The sink's name for this.
     pub uid: String,
-    /// What they are, as the connector writes it.
+    /// Opaque bytes, encoded by the connector.
     #[serde(with = "hex")]
     pub value: Bytes,
-    /// The files in which they are.
     pub files: Vec<SinkFile>,
 }
 
-/// A file in which rows of a sink are.
+/// A file that holds a sink's uncommitted rows.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct SinkFile {
-    /// The file, as a URL.
+    /// URL of the file.
     pub file: String,
-    /// Its bytes, at least.
+    /// The file must be at least this long on restore.
     pub bytes: u64,
 }
 
-/// What one subtask keeps at a barrier.
+/// Everything one subtask contributes to a checkpoint.
 #[derive(Debug, Clone, PartialEq, Eq, Default, Serialize, Deserialize)]
 pub struct SubtaskSnapshot {
-    /// Where its source is, if it has one.
     pub source: Option<SourceState>,
-    /// Its operators' state.
     pub operators: Vec<OperatorState>,
-    /// What its sink has prepared: to be committed when the checkpoint is complete.
+    /// Output that the sink prepared, to be committed when the checkpoint completes.
     pub committables: Vec<Committable>,
-    /// What its sink had prepared for older checkpoints that it has not been told are complete: so that no answer that was lost, and no
-    /// checkpoint that was given up, takes output with it.
+    /// Committables of older checkpoints that the subtask has not seen complete. They are repeated so that a
+    /// lost message or an aborted checkpoint loses no output.
     #[serde(default)]
     pub earlier: Vec<(CheckpointId, Vec<Committable>)>,
-    /// The names of its operators, where it has finished and all that they had to say is out.
+    /// The uids of the subtask's operators if it has finished and flushed all output, otherwise empty.
     #[serde(default)]
     pub finished: BTreeSet<String>,
-    /// What its sink has taken and not prepared.
     #[serde(default)]
     pub sink: Option<SinkState>,
-    /// How it went.
     pub statistics: SnapshotStatistics,
 }
 
-/// How a subtask's part of a checkpoint went.
+/// Durations and sizes of one subtask's snapshot.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Default, Serialize, Deserialize)]
 pub struct SnapshotStatistics {
-    /// From the first barrier to the last one.
+    /// Time from the first input's barrier to the last.
     pub alignment_ms: u64,
-    /// While the subtask stood still.
+    /// Time during which the subtask processed no rows.
     pub sync_ms: u64,
-    /// While it went on and its state was stored.
+    /// Time spent uploading state in the background.
     pub async_ms: u64,
-    /// Bytes of its state.
+    /// Full size of the state.
     pub state_bytes: u64,
-    /// Those of them that were stored for this checkpoint.
+    /// Incremental size: the bytes uploaded for this checkpoint.
     pub stored_bytes: u64,
 }
 
-/// All that a checkpoint keeps.
+/// The contents of a checkpoint's or savepoint's `_metadata` file.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Manifest {
-    /// The version of this format.
     pub version: u32,
-    /// The job.
     pub job: JobId,
-    /// Which checkpoint of it.
     pub checkpoint: CheckpointId,
-    /// When it was begun, in milliseconds since 1970.
+    /// Trigger time in milliseconds since the Unix epoch.
     pub triggered_ms: i64,
-    /// How many key groups the job's keys are divided into.
+    /// The number of key groups (Flink's maximum parallelism).
     pub key_groups: u16,
-    /// The statement that the job runs.
+    /// The SQL statement that the job runs.
     pub statement: String,
-    /// Whether it belongs to the user.
     #[serde(default)]
     pub savepoint: bool,
-    /// By subtask.
     pub subtasks: Vec<(SubtaskId, SubtaskSnapshot)>,
-    /// All sinks, with what they have prepared for it: whoever goes on from it makes that visible first, since the job's leader may have
-    /// died before it did. Without secrets.
+    /// All sinks with their committables, without secrets. A restore commits these first, because the leader
+    /// may have died before it could.
     #[serde(default)]
     pub sinks: Vec<SinkOutput>,
 }
 
 impl Manifest {
-    /// The version that is written. The first one had no sinks, the second one no state of them.
+    /// The format version that this build writes. Version 1 lacks `sinks`; version 2 lacks sink state.
     pub const VERSION: u32 = 3;
 
-    /// The files that it needs.
+    /// Returns the URLs of all files that a restore needs.
     pub fn files(&self) -> impl Iterator<Item = &str> {
         let operators = self.subtasks.iter().flat_map(|(_, subtask)| &subtask.operators);
         let chunks = operators.flat_map(|operator| &operator.chunks).map(|chunk| chunk.file.as_str());
         chunks.chain(self.sink_files().map(|file| file.file.as_str()))
     }
 
-    /// Those of them with rows that are not visible.
+    /// Returns the files that hold uncommitted sink rows.
     pub fn sink_files(&self) -> impl Iterator<Item = &SinkFile> {
         self.subtasks.iter().filter_map(|(_, subtask)| subtask.sink.as_ref()).flat_map(|sink| &sink.files)
     }
 
-    /// Whether all subtasks of the vertex with this operator had finished.
+    /// Returns whether every subtask of the vertex with operator `uid` had finished.
     pub fn has_finished(&self, uid: &str) -> bool {
         let is_finished = |subtask: &SubtaskSnapshot| subtask.finished.contains(uid);
         let vertex = self.subtasks.iter().find(|(_, subtask)| is_finished(subtask)).map(|(id, _)| id.vertex);
@@ -191,25 +173,23 @@ impl Manifest {
     }
 }
 
-/// A checkpoint that is complete.
+/// A pointer to a completed checkpoint or savepoint.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct CompletedCheckpoint {
-    /// Which.
     pub checkpoint: CheckpointId,
-    /// Where its manifest is, as a URL.
+    /// URL of the `_metadata` file.
     pub manifest: String,
-    /// Whether it belongs to the user.
     pub savepoint: bool,
 }
 
 impl CompletedCheckpoint {
-    /// The folder in which its manifest is, as a URL.
+    /// Returns the URL of the directory that holds the manifest.
     pub fn folder(&self) -> &str {
         self.manifest.trim_end_matches("/_metadata")
     }
 }
 
-/// Bytes as text where people read, as they are elsewhere.
+/// Serializes bytes as a hex string in JSON and unchanged in binary formats.
 mod hex {
     use bytes::Bytes;
     use serde::{Deserialize, Deserializer, Serialize, Serializer, de::Error as _};

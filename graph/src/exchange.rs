@@ -1,4 +1,5 @@
-//! How rows move between vertices: who gets which row, and whether the consumer runs beside the producer or after it.
+//! Describes the exchange on an edge: how rows are partitioned, whether it is pipelined or blocking, and
+//! where a consumer finds its producers.
 
 use std::{collections::BTreeMap, ops::Deref, sync::Arc};
 
@@ -7,39 +8,36 @@ use serde::{Deserialize, Serialize};
 
 use crate::{Attempt, EdgeId, JobId, SubtaskId, VertexId, WorkerId};
 
-/// Which consumer subtask gets a row.
+/// Decides which consumer subtask receives a row.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "kebab-case")]
 pub enum Partitioning {
-    /// By a hash of expressions over the producer's columns, so that equal keys meet.
+    /// By hash of the key expressions. Used by batch jobs.
     Hash {
         /// Each expression as `datafusion-proto` bytes.
         expressions: Vec<Bytes>,
-        /// The same for people: `l_orderkey@0`.
+        /// The expressions as `EXPLAIN` shows them: `l_orderkey@0`.
         display: String,
     },
-    /// By the key group of expressions over the producer's columns: what the state of a stream is divided by. Unlike `Hash` it stays
-    /// the same from build to build.
+    /// By key group of the key expressions. Used by streaming jobs, whose state is partitioned the same way.
+    /// Unlike `Hash`, the result is stable across builds.
     KeyGroups {
         /// Each expression as `datafusion-proto` bytes.
         expressions: Vec<Bytes>,
-        /// The same for people.
         display: String,
-        /// How many key groups there are.
         groups: u16,
     },
-    /// Each subtask's rows to the consumer's subtask of the same number: there are as many.
+    /// Producer subtask `i` sends to consumer subtask `i`. Both vertices have the same parallelism.
     Forward,
-    /// Whole batches in turn.
+    /// Sends whole batches to each consumer subtask in turn.
     RoundRobin,
-    /// Everything to the one consumer subtask.
+    /// Sends all rows to the only consumer subtask.
     Single,
-    /// Everything to every consumer subtask.
     Broadcast,
 }
 
 impl Partitioning {
-    /// Flink's word for it, as plans print it.
+    /// Returns Flink's name for the strategy, as plans print it.
     pub fn ship_strategy(&self) -> &'static str {
         match self {
             Partitioning::Hash { .. } | Partitioning::KeyGroups { .. } => "HASH",
@@ -51,7 +49,7 @@ impl Partitioning {
     }
 }
 
-/// Whether both ends run at once.
+/// Whether producer and consumer run at the same time.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "kebab-case")]
 pub enum ExchangeKind {
@@ -64,38 +62,33 @@ pub enum ExchangeKind {
 /// The output of one attempt over one edge, with one subpartition for each consumer subtask.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
 pub struct ResultPartitionId {
-    /// Who made it.
     pub producer: Attempt,
-    /// The edge it is for.
     pub edge: EdgeId,
 }
 
-/// Where one producer's output is read.
+/// Tells a consumer which worker holds a result partition.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct ResultPartitionLocation {
-    /// The partition.
     pub id: ResultPartitionId,
-    /// The worker that holds it.
     pub worker: WorkerId,
-    /// That worker's data port, `host:port`.
+    /// The worker's data port as `host:port`.
     pub data_address: String,
 }
 
-/// All that a consumer subtask reads over one edge.
+/// The input of one consumer subtask on one edge.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct InputGate {
-    /// The edge.
     pub edge: EdgeId,
-    /// How producers and consumer are timed.
     pub kind: ExchangeKind,
-    /// The subpartition of each producer that is read (0 where `Single`, or where `Broadcast` keeps one copy for all).
+    /// The subpartition to read from each producer. It is 0 for `Single`, and for a `Broadcast` that keeps
+    /// one copy for all consumers.
     pub subpartition: u32,
-    /// Every producer subtask, in order of its index.
     pub producers: Producers,
 }
 
-/// The producers of one edge, in order of subtask. All subtasks of a consumer read from the same list, so it is shared in memory,
-/// and on the wire each worker is named once.
+/// The producers of one edge, ordered by subtask index.
+///
+/// All consumer subtasks use the same list, so it is shared in memory. The wire form names each worker once.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(from = "ProducersWire", into = "ProducersWire")]
 pub struct Producers(pub Arc<[ResultPartitionLocation]>);
@@ -114,11 +107,11 @@ impl FromIterator<ResultPartitionLocation> for Producers {
     }
 }
 
-/// [`Producers`] as they travel.
+/// The compact wire form of [`Producers`].
 #[derive(Serialize, Deserialize)]
 struct ProducersWire {
     workers: Vec<(WorkerId, String)>,
-    /// Partition and position of its worker in `workers`, for each run of partitions that differ only in subtask and attempt.
+    /// Runs of consecutive partitions with the same job, vertex and edge.
     runs: Vec<ProducerRun>,
 }
 
@@ -127,7 +120,7 @@ struct ProducerRun {
     job: JobId,
     vertex: VertexId,
     edge: EdgeId,
-    /// Subtask, attempt number, position of the worker.
+    /// `(subtask index, attempt number, index into workers)` for each partition.
     subtasks: Vec<(u32, u32, u32)>,
 }
 
@@ -159,7 +152,8 @@ impl From<ProducersWire> for Producers {
         let ProducersWire { workers, runs } = wire;
         let locate = |run: &ProducerRun, &(index, number, worker): &(u32, u32, u32)| {
             let subtask = SubtaskId { vertex: run.vertex, index };
-            // A list that was not made by us may name a worker that it does not list; reading from it fails by its empty address.
+            // A malformed message may have a worker index out of range. An empty address makes the read fail
+            // later instead of panicking here.
             let (worker, data_address) = workers
                 .get(worker as usize)
                 .cloned()
@@ -172,16 +166,13 @@ impl From<ProducersWire> for Producers {
     }
 }
 
-/// What a producer subtask writes over one edge.
+/// The output of one producer subtask on one edge.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct ResultPartitionDescriptor {
-    /// The partition to make.
     pub id: ResultPartitionId,
-    /// Who gets which row.
     pub partitioning: Partitioning,
-    /// How producers and consumer are timed.
     pub kind: ExchangeKind,
-    /// The number of subpartitions: the parallelism of the consumer.
+    /// Equal to the consumer's parallelism.
     pub subpartitions: u32,
 }
 

@@ -1,4 +1,4 @@
-//! The job graph for people (text) and for Flink's tools (the JSON of `/jobs/:id/plan` and `flink info`).
+//! Renders a job graph as `EXPLAIN` text, and as the JSON of Flink's `/jobs/:id/plan` and `flink info`.
 
 use std::fmt::Write as _;
 
@@ -6,7 +6,7 @@ use serde_json::{Value, json};
 
 use crate::{JobGraph, JobVertex, VertexOutput, exchange::ExchangeKind};
 
-/// Prints the graph as text: a vertex a paragraph, its inputs, its operators, its output.
+/// Renders each vertex with its inputs, operators and output.
 pub fn text(graph: &JobGraph) -> String {
     let mut out = String::new();
     for vertex in &graph.vertices {
@@ -46,7 +46,7 @@ fn exchange_word(kind: ExchangeKind) -> &'static str {
     }
 }
 
-/// The plan in the shape of Flink's `/jobs/:jobid/plan`: `{jid, name, type, nodes: [{id, parallelism, description, inputs}]}`.
+/// Renders the graph like Flink's `/jobs/:jobid/plan`: `{jid, name, type, nodes}`.
 pub fn json(graph: &JobGraph) -> Value {
     let nodes: Vec<Value> = graph.vertices.iter().rev().map(|vertex| node(graph, vertex)).collect();
     json!({ "jid": graph.job, "name": graph.name, "type": graph.mode, "nodes": nodes })

@@ -1,10 +1,10 @@
-//! Why a task or a job failed: a stable kind for machines, a text for people.
+//! Task and job failures: a kind that drives recovery, and a message for the user.
 
 use serde::{Deserialize, Serialize};
 
 use crate::{Attempt, EdgeId, WorkerId};
 
-/// What went wrong, as far as a reaction depends on it.
+/// The class of a failure. The job master picks its recovery from this.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "kebab-case")]
 pub enum FailureKind {
@@ -12,37 +12,36 @@ pub enum FailureKind {
     Deterministic,
     /// The fragment could not be decoded or built, or comes from another build.
     PlanRejected,
-    /// A file system, network or service did not do what it was asked; another try may succeed.
+    /// A file system, network or service call failed. A retry may succeed.
     Io,
-    /// A service stayed silent for as long as it is waited for; the call was repeated all that time.
+    /// A service did not respond although the call was retried until its timeout.
     Unreachable,
     /// Memory or disk ran out on one worker.
     ResourceExhausted,
-    /// Memory ran out on a worker that holds sides of the job's joins: it runs again with joins that spill.
+    /// Memory ran out on a worker that holds hash join build sides. The job reruns with joins that spill.
     OutOfMemory,
-    /// The task panicked. Twice the same panic counts as deterministic.
+    /// The task panicked. The same panic twice counts as deterministic.
     Panic,
     /// A producer's output could not be read; the producer must run again.
     FetchFailed {
-        /// The edge it was read over.
         edge: EdgeId,
         /// The attempt whose output is gone.
         producer: Attempt,
     },
-    /// The worker stopped answering or said goodbye.
+    /// The worker missed its heartbeats or shut down.
     WorkerLost,
-    /// The checkpoint that the job goes on from cannot be read: an older one may do.
+    /// The checkpoint being restored is unreadable. An older one may still work.
     StateLost,
-    /// The job did not get the slots that it needs in time.
+    /// The job's slot request timed out.
     NoSlots,
-    /// The output could not be made visible.
+    /// A sink could not commit its output.
     CommitFailed,
-    /// A bug of ours: a state that was thought impossible.
+    /// A bug in the engine.
     Internal,
 }
 
 impl FailureKind {
-    /// Whether running the same thing again would end the same.
+    /// Returns whether a restart is pointless because it would fail the same way.
     pub fn is_final(&self) -> bool {
         matches!(
             self,
@@ -53,7 +52,7 @@ impl FailureKind {
         )
     }
 
-    /// A stable word for REST and logs.
+    /// Returns the stable code used in REST responses and logs.
     pub fn code(&self) -> &'static str {
         match self {
             FailureKind::Deterministic => "deterministic",
@@ -73,27 +72,24 @@ impl FailureKind {
     }
 }
 
-/// One failure, with where it came from.
+/// A failure, with the task attempt and worker it came from if there are any.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, thiserror::Error)]
 #[error("{message}")]
 pub struct Failure {
-    /// What kind it is.
     pub kind: FailureKind,
-    /// What was asked, what was found, what to do: one paragraph.
+    /// One paragraph for the user: what failed, why, and what to do.
     pub message: String,
-    /// The attempt that met it, if it was a task.
     pub attempt: Option<Attempt>,
-    /// The worker it happened on.
     pub worker: Option<WorkerId>,
 }
 
 impl Failure {
-    /// A failure that does not belong to a task.
+    /// Creates a failure that is not tied to a task.
     pub fn new(kind: FailureKind, message: impl Into<String>) -> Self {
         Self { kind, message: message.into(), attempt: None, worker: None }
     }
 
-    /// The same failure, attributed to an attempt on a worker.
+    /// Attributes the failure to an attempt on a worker.
     pub fn of(mut self, attempt: Attempt, worker: WorkerId) -> Self {
         self.attempt = Some(attempt);
         self.worker = Some(worker);
@@ -101,7 +97,7 @@ impl Failure {
     }
 }
 
-/// An error and its causes in one line.
+/// Formats an error and its causes on one line, separated by colons.
 pub fn chain(error: &dyn std::error::Error) -> String {
     let mut text = error.to_string();
     let mut source = error.source();

@@ -1,4 +1,4 @@
-//! Ids of jobs, vertices, subtasks, attempts and workers. Newtypes, so that two numbers cannot be swapped.
+//! Ids of jobs, vertices, subtasks, attempts and workers. Each is a newtype so that they cannot be mixed up.
 
 use std::{fmt, str::FromStr};
 
@@ -8,7 +8,7 @@ use serde::{Deserialize, Deserializer, Serialize, Serializer, de::Error as _};
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub struct JobId(pub u128);
 
-/// The text is not 32 hexadecimal digits.
+/// The error for a string that is not 32 hex digits.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 #[error("`{0}` is not a job id: expected 32 hexadecimal digits")]
 pub struct InvalidJobId(pub String);
@@ -58,13 +58,13 @@ impl<'de> Deserialize<'de> for JobId {
 pub struct VertexId(pub u32);
 
 impl VertexId {
-    /// The position as an index into the graph's vertices.
+    /// Returns the index into the graph's vertices.
     pub fn index(self) -> usize {
         self.0 as usize
     }
 }
 
-/// Flink's REST API writes vertex ids as 32 hex digits; ours are the position counted from one.
+/// Flink's REST API writes vertex ids as 32 hex digits. We write the index plus one in that form.
 impl fmt::Display for VertexId {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         write!(f, "{:032x}", u128::from(self.0) + 1)
@@ -86,7 +86,7 @@ impl FromStr for VertexId {
 pub struct EdgeId(pub u32);
 
 impl EdgeId {
-    /// The position as an index into the graph's edges.
+    /// Returns the index into the graph's edges.
     pub fn index(self) -> usize {
         self.0 as usize
     }
@@ -98,23 +98,19 @@ impl fmt::Display for EdgeId {
     }
 }
 
-/// One parallel part of a vertex.
+/// One parallel instance of a vertex.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
 pub struct SubtaskId {
-    /// The vertex it is a part of.
     pub vertex: VertexId,
-    /// Counted from zero, below the vertex's parallelism.
+    /// Zero-based, less than the vertex's parallelism.
     pub index: u32,
 }
 
-/// One try at running one subtask of one job. Unique in the life of the cluster: an attempt number is never used twice.
+/// One execution attempt of a subtask. Attempt numbers start at zero and are never reused.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
 pub struct Attempt {
-    /// The job it belongs to.
     pub job: JobId,
-    /// The subtask it tries.
     pub subtask: SubtaskId,
-    /// Counted from zero.
     pub number: u32,
 }
 
@@ -125,7 +121,7 @@ impl fmt::Display for Attempt {
     }
 }
 
-/// A worker process, named by itself at its start: `host:port-random`, as Flink's TaskManagers are.
+/// The id that a worker picks at startup: `host:port-random`, like a Flink TaskManager's.
 #[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
 pub struct WorkerId(pub String);
 
@@ -135,15 +131,15 @@ impl fmt::Display for WorkerId {
     }
 }
 
-/// The leadership term of the JobManager that gave an order. Orders of a lower term than one already seen are refused.
+/// A JobManager's leadership term. Workers reject commands from a lower term than the highest they have seen.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash, Default, Serialize, Deserialize)]
 pub struct Term(pub u64);
 
-/// Counts the whole-job restarts of one job. Tasks of an older epoch are strays.
+/// Counts a job's full restarts. Tasks from an older epoch are stale.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash, Default, Serialize, Deserialize)]
 pub struct JobEpoch(pub u64);
 
-/// A consistent cut through a job: counted from one, and never used twice in the life of a job, whatever becomes of the checkpoint.
+/// A checkpoint's id within its job. Ids start at one and are never reused, even if the checkpoint fails.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
 pub struct CheckpointId(pub u64);
 

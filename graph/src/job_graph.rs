@@ -1,4 +1,5 @@
-//! The job graph: what REST stores, the quorum replicates, `EXPLAIN` prints and workers receive. One type, plain data.
+//! The job graph. The planner produces this one type, the quorum replicates it, `EXPLAIN` prints it, and
+//! workers receive parts of it.
 
 use bytes::Bytes;
 use serde::{Deserialize, Serialize};
@@ -10,136 +11,117 @@ use crate::{
     table::{Column, SinkDescriptor},
 };
 
-/// A planned job. Vertices stand in topological order, producers before consumers; ids are positions.
+/// A planned job. Vertices are in topological order, producers first. Vertex and edge ids are list indexes.
 #[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
 pub struct JobGraph {
-    /// The job's id.
     pub job: JobId,
-    /// Its name, for people.
     pub name: String,
-    /// The build that made the fragments (see [`crate::BUILD_ID`]).
+    /// The build that encoded the fragments (see [`crate::BUILD_ID`]).
     pub build_id: String,
-    /// How it runs.
     pub mode: RuntimeMode,
-    /// The vertices.
     pub vertices: Vec<JobVertex>,
-    /// The edges.
     pub edges: Vec<JobEdge>,
-    /// The options in force when it was planned.
+    /// The options in effect when the job was planned.
     pub options: Options,
-    /// The statement it was planned from, so that another build can plan it again.
+    /// The SQL text, kept so that another build can plan the job again.
     pub statement: String,
-    /// The columns of its result where it returns rows to the client.
+    /// The result schema, if the job returns rows to the client.
     pub result_columns: Option<Vec<Column>>,
 }
 
-/// Batch or streaming.
+/// Whether a job runs as a batch job or a streaming job.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "UPPERCASE")]
 pub enum RuntimeMode {
-    /// Every source ends; vertices run to completion.
+    /// All sources are bounded, and vertices run to completion.
     Batch,
-    /// Sources may be endless.
+    /// Sources may be unbounded.
     Streaming,
 }
 
 /// One vertex: a fragment of the plan, run by `parallelism` subtasks.
 #[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
 pub struct JobVertex {
-    /// Its position.
     pub id: VertexId,
-    /// Its name, for people: the chain of its operators.
+    /// Display name, built from the operator chain.
     pub name: String,
-    /// How many subtasks run it.
     pub parallelism: u32,
-    /// What they run.
     pub fragment: Fragment,
-    /// The splits of its file scans.
+    /// The splits of each file scan in the fragment.
     pub sources: Vec<SourceSplits>,
-    /// Where its rows go besides its outgoing edges.
     pub output: VertexOutput,
-    /// Whether a subtask that runs again gives the same rows again. Where it does not, whoever has read its older output runs again too.
+    /// Whether a rerun subtask produces the same rows. If not, consumers of its earlier output must rerun
+    /// too.
     pub deterministic: bool,
-    /// Estimated output, from statistics; `None` where nothing is known.
+    /// Output size estimated from statistics, if there are any.
     pub estimated_bytes: Option<u64>,
 }
 
-/// A part of a physical plan. Subtask `i` of `p` executes the fragment's partitions `i, i + p, i + 2p, ...`: a distributed graph has
-/// as many subtasks as partitions; an embedded one has one subtask, which runs all partitions side by side in its process.
+/// The part of a physical plan that one vertex runs.
+///
+/// Subtask `i` of `p` executes partitions `i, i + p, i + 2p, ...`. On a cluster there is one subtask per
+/// partition. In embedded mode a single subtask runs all partitions concurrently.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Fragment {
-    /// What kind of plan it is.
     pub mode: RuntimeMode,
-    /// The plan: of a batch as `datafusion-proto` bytes, of a stream its head and operators; scans are without their files.
+    /// The encoded plan: `datafusion-proto` bytes for a batch job, the input and operator chain for a
+    /// streaming job. Scans do not include their file lists.
     pub plan: Bytes,
-    /// The same for people, an operator a line, indented.
+    /// The plan as indented text, one operator per line.
     pub display: String,
     /// The number of output partitions.
     pub partitions: u32,
 }
 
-/// Where the rows of a vertex leave the job.
+/// Where a vertex sends rows that leave the job.
 #[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
 #[serde(rename_all = "kebab-case")]
 pub enum VertexOutput {
-    /// Nowhere: they only go over edges.
+    /// No rows leave the job; they only go to downstream vertices.
     Edges,
-    /// Into a table.
     Sink(Box<SinkDescriptor>),
     /// To the client, as an Arrow IPC stream that is complete when the vertex has finished.
     Result,
-    /// To the client as they come, as an Arrow IPC stream made no faster than it is read. Rows that change have weights.
+    /// To the client while the job runs, as an Arrow IPC stream with backpressure. Updating results carry a
+    /// weight column.
     LiveResult,
 }
 
 impl VertexOutput {
-    /// Whether the rows go to the client.
+    /// Returns whether the rows go to the client.
     pub fn is_result(&self) -> bool {
         matches!(self, VertexOutput::Result | VertexOutput::LiveResult)
     }
 }
 
-/// Rows of `source` go to `target`.
+/// An exchange from the vertex `source` to the vertex `target`.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct JobEdge {
-    /// Its position.
     pub id: EdgeId,
-    /// The producer.
     pub source: VertexId,
-    /// The consumer.
     pub target: VertexId,
-    /// Who gets which row.
     pub partitioning: Partitioning,
-    /// How both ends are timed.
     pub kind: ExchangeKind,
 }
 
-/// A graph that does not hold together.
+/// The reason a job graph is invalid.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 pub enum Error {
-    /// There is nothing to run.
     #[error("the job graph has no vertices")]
     Empty,
     /// A vertex without subtasks or with more subtasks than partitions.
     #[error("vertex {vertex} has {parallelism} subtasks for {partitions} partitions")]
-    Parallelism {
-        /// The vertex's position.
-        vertex: u32,
-        /// Its subtasks.
-        parallelism: u32,
-        /// Its fragment's partitions.
-        partitions: u32,
-    },
-    /// An id that is not its position, or an edge that leads nowhere or backwards.
+    Parallelism { vertex: u32, parallelism: u32, partitions: u32 },
+    /// An id differs from its index, or an edge points backwards or to a missing vertex.
     #[error("{0} is out of place in the job graph")]
     OutOfPlace(String),
-    /// `Single` into several subtasks.
+    /// A `Single` edge leads to a vertex with more than one subtask.
     #[error("edge {0} gathers into more than one subtask")]
     GatherIntoMany(u32),
 }
 
 impl JobGraph {
-    /// Checks that ids are positions, edges lead forward, and parallelisms fit.
+    /// Checks that ids match indexes, edges point forward, and parallelisms are valid.
     pub fn validate(&self) -> Result<(), Error> {
         if self.vertices.is_empty() {
             return Err(Error::Empty);
@@ -168,27 +150,28 @@ impl JobGraph {
         Ok(())
     }
 
-    /// The edges that lead into a vertex.
+    /// Returns a vertex's incoming edges.
     pub fn inputs(&self, vertex: VertexId) -> impl Iterator<Item = &JobEdge> {
         self.edges.iter().filter(move |edge| edge.target == vertex)
     }
 
-    /// The edges that lead out of a vertex.
+    /// Returns a vertex's outgoing edges.
     pub fn outputs(&self, vertex: VertexId) -> impl Iterator<Item = &JobEdge> {
         self.edges.iter().filter(move |edge| edge.source == vertex)
     }
 
-    /// The largest parallelism of any vertex: the slots that the job needs, since subtasks of the same index share one.
+    /// Returns the highest parallelism of any vertex. The job needs this many slots, because subtasks with
+    /// the same index share one.
     pub fn max_parallelism(&self) -> u32 {
         self.vertices.iter().map(|vertex| vertex.parallelism).max().unwrap_or(0)
     }
 
-    /// Whether the client sees its rows as they come.
+    /// Returns whether the client receives rows while the job runs.
     pub fn has_live_result(&self) -> bool {
         self.vertices.iter().any(|vertex| vertex.output == VertexOutput::LiveResult)
     }
 
-    /// About how many bytes it has of what only tasks need: plans and splits.
+    /// Estimates the size of the encoded plans and splits, which only tasks need.
     pub fn bytes_of_tasks(&self) -> usize {
         let splits = |source: &SourceSplits| -> usize {
             let splits = source.partitions.iter().flatten();
@@ -200,7 +183,7 @@ impl JobGraph {
         self.vertices.iter().map(of_vertex).sum()
     }
 
-    /// The same graph without what only tasks need: enough to know its tasks by, not to start them.
+    /// Returns a copy without encoded plans and splits. It is enough to track tasks, but not to deploy them.
     pub fn outline(&self) -> JobGraph {
         let vertices = self.vertices.iter().map(|vertex| JobVertex {
             id: vertex.id,
@@ -225,7 +208,7 @@ impl JobGraph {
         }
     }
 
-    /// All its subtasks.
+    /// Returns the number of subtasks over all vertices.
     pub fn task_count(&self) -> u64 {
         self.vertices.iter().map(|vertex| u64::from(vertex.parallelism)).sum()
     }

@@ -1,43 +1,42 @@
-//! Queues that jobs belong to, and how much the jobs of one may have together.
+//! Job queues and their limits, parsed from the option `scheduler.queues`.
 
 use std::{collections::BTreeMap, fmt};
 
-/// What the jobs of a queue may have together; `None` is no limit.
+/// Limits on all jobs of one queue together. `None` means unlimited.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Default)]
 pub struct Limits {
-    /// Slots.
     pub slots: Option<u32>,
-    /// Jobs that run at a time.
+    /// Maximum number of jobs running at once.
     pub jobs: Option<u32>,
 }
 
-/// The queues of a cluster, as the option of that name has them: `etl: slots=10, jobs=2; adhoc: slots=4`.
+/// A cluster's queues, written as `etl: slots=10, jobs=2; adhoc: slots=4`.
 ///
-/// The queue `default` is there without being named. A cluster that names none has that one only, without limits.
+/// The queue `default` always exists. It has no limits unless the option sets some.
 #[derive(Debug, Clone, PartialEq, Eq, Default)]
 pub struct JobQueues(BTreeMap<String, Limits>);
 
 impl JobQueues {
-    /// That of a job which names none.
+    /// The queue of a job that does not set `scheduler.queue`.
     pub const DEFAULT: &str = "default";
 
-    /// The limits of a queue.
+    /// Returns a queue's limits. An unknown queue has none.
     pub fn of(&self, queue: &str) -> Limits {
         self.0.get(queue).copied().unwrap_or_default()
     }
 
-    /// Whether a job may name it.
+    /// Returns whether the queue exists.
     pub fn has(&self, queue: &str) -> bool {
         queue == Self::DEFAULT || self.0.contains_key(queue)
     }
 
-    /// Those that a job may name.
+    /// Returns all queue names, `default` first.
     pub fn names(&self) -> impl Iterator<Item = &str> {
         let others = self.0.keys().map(String::as_str).filter(|name| *name != Self::DEFAULT);
         std::iter::once(Self::DEFAULT).chain(others)
     }
 
-    /// Reads them; `None` if the text is something else.
+    /// Parses the option's value. Returns `None` if it is malformed.
     pub fn parse(text: &str) -> Option<Self> {
         let mut queues = BTreeMap::new();
         for queue in text.split(';').map(str::trim).filter(|queue| !queue.is_empty()) {
@@ -54,7 +53,7 @@ impl JobQueues {
 }
 
 impl fmt::Display for JobQueues {
-    /// The names that a job may give.
+    /// Lists the queue names for error messages.
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         for (position, name) in self.names().enumerate() {
             write!(f, "{}`{name}`", if position > 0 { ", " } else { "" })?;

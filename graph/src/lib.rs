@@ -1,7 +1,7 @@
-//! What a job is, as plain data: the job graph, its ids, its options, and the words for its states.
+//! A job as plain data: the job graph, ids, options, states and failures.
 //!
-//! Every other crate uses these types; this one uses none of them. It does no I/O, knows no clock and does not know
-//! DataFusion (a fragment's plan travels inside as bytes), so that the control plane compiles and runs without it.
+//! Every other crate depends on this one. It does no I/O, reads no clock and does not depend on DataFusion (a
+//! fragment holds its plan as bytes), so the control plane builds and runs without DataFusion.
 
 pub mod change_kind;
 pub mod id;
@@ -27,6 +27,9 @@ pub use sql_error::SqlError;
 pub use status::{JobStatus, TaskState};
 pub use task::{TaskDescriptor, TaskMetrics, TaskReport};
 
-/// Identifies the build of this binary. Fragments carry DataFusion's encoding, which is stable only within one build, so a
-/// worker refuses a graph whose build id differs from its own.
+/// The package version and DataFusion's major version.
+///
+/// Fragments use DataFusion's plan encoding, which is not stable across versions. JobManagers therefore
+/// reject workers and graphs with a different id, and workers reject such tasks. Two commits of the same
+/// version have the same id.
 pub const BUILD_ID: &str = concat!(env!("CARGO_PKG_VERSION"), "+datafusion-55");

@@ -1,5 +1,5 @@
-//! Options: a flat, ordered map of text to text, as `-D key=value`, `SET` and `config.yaml` give them, and the options that
-//! the engine knows, each with its type and default. Names are Flink's where Flink has one.
+//! Configuration options: a flat string map filled from `config.yaml`, `-D key=value` and `SET`, and read
+//! through typed keys. Options have Flink's names where Flink has one.
 
 use std::{collections::BTreeMap, path::PathBuf, time::Duration};
 
@@ -7,32 +7,29 @@ use serde::{Deserialize, Serialize};
 
 use crate::job_queues::JobQueues;
 
-/// The environment variable with options for a process, `key=value` in lines, below those of its command line. For secrets: arguments are
-/// shown to every user of a host.
+/// An environment variable with one `key=value` option per line. The command line overrides it. Use it for
+/// secrets, because every user of a host can see a process's arguments.
 pub const ENVIRONMENT: &str = "THALWEG_OPTIONS";
 
-/// Options as given, by name. Values are validated when they are set (see [`check`]) and read through a [`Key`].
+/// Option values by name, as strings. [`check`] validates them, and a [`Key`] reads them.
 #[derive(Debug, Clone, PartialEq, Eq, Default, Serialize, Deserialize)]
 #[serde(transparent)]
 pub struct Options(pub BTreeMap<String, String>);
 
-/// A value that an option cannot take.
+/// The error for a value that an option does not accept.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 #[error("option `{key}` cannot be `{value}`: expected {expected}")]
 pub struct InvalidValue {
-    /// The option.
     pub key: String,
-    /// What was given.
     pub value: String,
-    /// What it takes, in words.
     pub expected: String,
 }
 
-/// A type that option values are read as.
+/// A type that an option value can be parsed into.
 pub trait Value: Sized {
-    /// What it looks like, in words.
+    /// Describes valid values; follows "expected" in error messages.
     const EXPECTED: &'static str;
-    /// Reads it; `None` if the text is not one.
+    /// Parses a value. Returns `None` if it is invalid.
     fn parse(text: &str) -> Option<Self>;
 }
 
@@ -104,7 +101,7 @@ impl Value for Duration {
     }
 }
 
-/// A size in bytes: `64kb`, `128MB`, `4 gb`, `1g`; a bare number is bytes. Units are powers of 1024, as in Flink.
+/// A size in bytes: `64kb`, `128MB`, `4 gb`, `1g` or a bare number. Units are powers of 1024, as in Flink.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 pub struct MemorySize(pub u64);
 
@@ -124,12 +121,11 @@ impl Value for MemorySize {
     }
 }
 
-/// Where a stream's operators keep their state. Flink's names for such are taken too.
+/// Where streaming operators keep their state.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum StateBackend {
-    /// In memory.
     Memory,
-    /// In memory as far as there is room, the rest in an LSM tree on the local disk, where the operator can.
+    /// Operators that can spill move state to the local disk when memory is full.
     Lsm,
 }
 
@@ -152,14 +148,13 @@ impl Value for JobQueues {
     }
 }
 
-/// Who must show a certificate where the cluster's ports speak TLS.
+/// Which peers must present a client certificate when TLS is on.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum ClientAuthentication {
-    /// Nobody.
     None,
-    /// The cluster's own processes.
+    /// JobManagers and workers only.
     Cluster,
-    /// Callers of REST, too.
+    /// JobManagers, workers and REST clients.
     All,
 }
 
@@ -175,14 +170,13 @@ impl Value for ClientAuthentication {
     }
 }
 
-/// Where rows of an aggregation without windows are gathered.
+/// Whether a mini-batch aggregation pre-aggregates before the exchange.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum AggPhaseStrategy {
-    /// Where that is best.
     Auto,
-    /// Behind the exchange by key.
+    /// Aggregate only after the exchange by key.
     OnePhase,
-    /// Before the exchange by key.
+    /// Aggregate locally before the exchange, then merge.
     TwoPhase,
 }
 
@@ -198,12 +192,12 @@ impl Value for AggPhaseStrategy {
     }
 }
 
-/// In which order rows come out that look up others: `table.exec.async-lookup.output-mode`.
+/// The order in which an async lookup join emits rows.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum OutputMode {
-    /// As they came.
+    /// Emit rows in input order.
     Ordered,
-    /// Each as soon as its answer is there.
+    /// Emit each row as soon as its lookup completes.
     AllowUnordered,
 }
 
@@ -224,45 +218,44 @@ fn number_and_unit(text: &str) -> Option<(u64, String)> {
     Some((text[..digits].parse().ok()?, text[digits..].trim().to_lowercase()))
 }
 
-/// An option that the engine reads.
+/// A known option with the type of its value.
 #[derive(Debug, Clone, Copy)]
 pub struct Key<T> {
-    /// Its name.
     pub name: &'static str,
-    /// What holds where it is not given; empty text for an option without a default.
+    /// Empty if the option has no default.
     pub default: &'static str,
-    /// What it does, for `docs/configuration.md`.
+    /// The description in `docs/configuration.md`.
     pub doc: &'static str,
     parse: fn(&str) -> Option<T>,
 }
 
 impl Options {
-    /// The value of an option, its default where not given.
+    /// Returns an option's value, or its default if it is not set.
     pub fn get<T: Value>(&self, key: &Key<T>) -> Result<T, InvalidValue> {
         let text = self.0.get(key.name).map_or(key.default, String::as_str);
         (key.parse)(text).ok_or_else(|| invalid::<T>(key.name, text))
     }
 
-    /// The value of an option that may be absent.
+    /// Returns an option's value, or `None` if it is not set.
     pub fn get_optional<T: Value>(&self, key: &Key<T>) -> Result<Option<T>, InvalidValue> {
         let Some(text) = self.0.get(key.name) else { return Ok(None) };
         (key.parse)(text).map(Some).ok_or_else(|| invalid::<T>(key.name, text))
     }
 
-    /// These without the operator's own, `security.*`, and without a client's token: what sessions and jobs may see of a process's options.
+    /// Returns the options that sessions and jobs may see: all except `security.*` and the client's token.
     pub fn of_jobs(&self) -> Options {
         let options = self.0.iter().filter(|(name, _)| !is_operators(name));
         Options(options.map(|(name, value)| (name.clone(), value.clone())).collect())
     }
 
-    /// The folders for temporary files, in order; empty for the system's.
+    /// Returns the directories in `io.tmp.dirs`. An empty list means the system's temporary directory.
     pub fn tmp_dirs(&self) -> Result<Vec<PathBuf>, InvalidValue> {
         let folders: String = self.get(&TMP_DIRS)?;
         let folders = folders.split(',').map(str::trim).filter(|folder| !folder.is_empty());
         Ok(folders.map(PathBuf::from).collect())
     }
 
-    /// These options, overridden by `other`'s.
+    /// Merges two sets of options. Values in `other` win.
     pub fn overridden_by(&self, other: &Options) -> Options {
         let mut merged = self.clone();
         merged.0.extend(other.0.iter().map(|(key, value)| (key.clone(), value.clone())));
@@ -276,7 +269,8 @@ impl<K: Into<String>, V: Into<String>> FromIterator<(K, V)> for Options {
     }
 }
 
-/// Whether an option is the operator's alone: it holds for a process, and no session or job sets or sees it.
+/// Returns whether an option is reserved for the cluster's administrator. Sessions and jobs can neither set
+/// nor see such an option.
 pub fn is_operators(name: &str) -> bool {
     name.starts_with("security.") || name.starts_with("rest.token")
 }
@@ -285,20 +279,19 @@ fn invalid<T: Value>(key: &str, value: &str) -> InvalidValue {
     InvalidValue { key: key.to_owned(), value: value.to_owned(), expected: T::EXPECTED.to_owned() }
 }
 
-/// A known option without its type: for checking, listing and documenting.
+/// A known option with its type erased, for validation, listing and docs.
 #[derive(Debug, Clone, Copy)]
 pub struct Known {
-    /// Its name.
     pub name: &'static str,
-    /// Its default; empty where there is none.
+    /// Empty if the option has no default.
     pub default: &'static str,
-    /// What it does.
     pub doc: &'static str,
     check: fn(&str) -> Option<&'static str>,
 }
 
-/// Checks a value for an option that the engine knows. `Ok(false)`: the name is not known (a warning, not an error: scripts
-/// written for Flink set many options that have no meaning here).
+/// Validates a value and returns whether the option is known.
+///
+/// An unknown name is not an error, because Flink scripts set many options that have no meaning here.
 pub fn check(name: &str, value: &str) -> Result<bool, InvalidValue> {
     let Some(known) = KNOWN.iter().find(|known| known.name == name) else { return Ok(false) };
     match (known.check)(value) {
@@ -309,7 +302,7 @@ pub fn check(name: &str, value: &str) -> Result<bool, InvalidValue> {
     }
 }
 
-/// The known option whose name is nearest to `name`, for "did you mean"; `None` if none is near.
+/// Suggests a known option for a misspelled name.
 pub fn nearest(name: &str) -> Option<&'static str> {
     crate::table::nearest(name, KNOWN.iter().map(|known| known.name))
 }
@@ -319,7 +312,7 @@ macro_rules! keys {
         $($(#[doc = $doc])+ pub const $ident: Key<$type> =
             Key { name: $name, default: $default, doc: concat!($($doc),+), parse: <$type as Value>::parse };)*
 
-        /// Every option that the engine knows, by name.
+        /// All options that the engine knows.
         pub const KNOWN: &[Known] = &[$(Known {
             name: $name,
             default: $default,
@@ -333,211 +326,239 @@ macro_rules! keys {
 }
 
 keys! {
-    /// Subtasks of a vertex where nothing else is said. In embedded mode 0 means the number of cores.
+    /// Default number of subtasks per vertex. In embedded mode, 0 means the number of cores.
     PARALLELISM_DEFAULT: u32 = "parallelism.default", "0";
-    /// `AUTOMATIC`, `BATCH` or `STREAMING`. Automatic is batch when every source is bounded.
+    /// `AUTOMATIC`, `BATCH` or `STREAMING`. `AUTOMATIC` picks batch if all sources are bounded.
     RUNTIME_MODE: String = "execution.runtime-mode", "AUTOMATIC";
-    /// How batch vertices exchange data: `ALL_EXCHANGES_PIPELINED`, `ALL_EXCHANGES_BLOCKING`, or `AUTOMATIC`, which takes blocking
-    /// where the estimated bytes pass `execution.batch.pipelined-threshold`. Where several places of a query read the same vertex, its edges are
-    /// always blocking.
+    /// How batch vertices exchange data: `ALL_EXCHANGES_PIPELINED`, `ALL_EXCHANGES_BLOCKING` or `AUTOMATIC`,
+    /// which makes an exchange blocking above `execution.batch.pipelined-threshold`. A vertex that a query
+    /// reads more than once always has blocking edges.
     BATCH_SHUFFLE_MODE: String = "execution.batch-shuffle-mode", "AUTOMATIC";
-    /// Largest estimated size of an exchange that `AUTOMATIC` leaves pipelined.
+    /// Largest estimated exchange size that `AUTOMATIC` keeps pipelined.
     PIPELINED_THRESHOLD: MemorySize = "execution.batch.pipelined-threshold", "256mb";
-    /// How long a batch waits to be filled before it is sent.
+    /// Maximum time that a partly filled batch waits before it is flushed downstream.
     BUFFER_TIMEOUT: Duration = "execution.buffer-timeout", "100 ms";
-    /// How often a source says at most how far event time has come; with 0 behind every batch of rows.
+    /// Minimum time between a source's watermarks. With 0, one follows every batch of rows.
     WATERMARK_INTERVAL: Duration = "pipeline.auto-watermark-interval", "10 ms";
-    /// After how long without rows a split of a source is idle: event time does not wait for it until rows come again. With 0 never.
+    /// Time without rows after which a split is idle and stops holding back the watermark. 0 disables this.
     SOURCE_IDLE_TIMEOUT: Duration = "table.exec.source.idle-timeout", "0 ms";
-    /// Most rows that each subtask of a stream's source gives in a second; with 0 as many as there are. For a job that is to spare what it
-    /// reads, or what it writes to.
+    /// Rate limit for each streaming source subtask, to protect the systems that a job reads or writes. 0
+    /// means unlimited.
     SOURCE_RATE: u64 = "table.exec.source.rows-per-second", "0";
-    /// How many key groups the keys of a stream are divided into: the most subtasks that a vertex with state can ever have. A job
-    /// that goes on from a savepoint keeps the number it began with.
+    /// Number of key groups, and so the highest parallelism of a stateful vertex. A job restored from a
+    /// savepoint keeps its original number.
     MAX_PARALLELISM: u32 = "pipeline.max-parallelism", "128";
-    /// Where the operators of a stream keep their state: `memory`, or `lsm`, which keeps in memory what was asked for lately and the rest on the
-    /// worker's disk: of aggregations, joins, Top-N and the last rows of keys. Flink's `hashmap` and `rocksdb` are taken for these.
+    /// Where streaming operators keep state: `memory`, or `lsm`, which keeps recently used keys in memory and
+    /// spills the rest to the worker's disk. Flink's `hashmap` and `rocksdb` are aliases.
     STATE_BACKEND: StateBackend = "state.backend.type", "memory";
-    /// After how long without a change what an aggregation, a join or a Top-N without windows keeps of a key is forgotten; with 0 never.
+    /// Time without an update after which a key expires from a non-windowed aggregation, join or Top-N. 0
+    /// means never.
     STATE_TTL: Duration = "table.exec.state.ttl", "0 ms";
-    /// Whether aggregations without windows gather rows and put their results out less often: per key one change for many rows.
+    /// Whether non-windowed aggregations buffer rows and emit one update per key for each mini-batch.
     MINI_BATCH: bool = "table.exec.mini-batch.enabled", "false";
-    /// For how long rows are gathered at most.
+    /// Maximum time that a mini-batch buffers rows.
     MINI_BATCH_LATENCY: Duration = "table.exec.mini-batch.allow-latency", "500 ms";
-    /// How many rows are gathered at most.
+    /// Maximum number of rows in a mini-batch.
     MINI_BATCH_SIZE: u64 = "table.exec.mini-batch.size", "1000000";
-    /// Where rows are gathered: `ONE_PHASE` behind the exchange by key; `TWO_PHASE` and `AUTO` before it, so that what is exchanged is an aggregate of many
-    /// rows.
+    /// `TWO_PHASE` and `AUTO` pre-aggregate mini-batches before the exchange, which sends fewer rows.
+    /// `ONE_PHASE` aggregates only after it.
     AGG_PHASE_STRATEGY: AggPhaseStrategy = "table.optimizer.agg-phase-strategy", "AUTO";
-    /// In which order rows come out for which a table's system is asked: `ORDERED`, as they came, or `ALLOW_UNORDERED`, each as soon as its answer is there.
-    /// The hint `LOOKUP` says this and the next two for one table.
+    /// Output order of an async lookup join: `ORDERED` keeps input order, `ALLOW_UNORDERED` emits each row
+    /// when its lookup completes. The `LOOKUP` hint overrides the `async-lookup` options for one table.
     ASYNC_LOOKUP_OUTPUT_MODE: OutputMode = "table.exec.async-lookup.output-mode", "ORDERED";
-    /// How many batches of rows wait for such answers at once, in each subtask.
+    /// Maximum number of batches waiting for lookups in each subtask.
     ASYNC_LOOKUP_CAPACITY: u32 = "table.exec.async-lookup.buffer-capacity", "100";
-    /// How long a row waits for its answer before the job fails.
+    /// Time that a row may wait for its lookup before the job fails.
     ASYNC_LOOKUP_TIMEOUT: Duration = "table.exec.async-lookup.timeout", "3 min";
-    /// How often a checkpoint of a stream is begun; with 0 never.
+    /// Time between checkpoints of a streaming job. 0 disables periodic checkpoints.
     CHECKPOINT_INTERVAL: Duration = "execution.checkpointing.interval", "0 ms";
-    /// The least time from the end of a checkpoint to the beginning of the next.
+    /// Minimum time from the end of one checkpoint to the start of the next.
     CHECKPOINT_MIN_PAUSE: Duration = "execution.checkpointing.min-pause", "0 ms";
-    /// How long a checkpoint may take before it is given up.
+    /// Time after which an incomplete checkpoint is aborted.
     CHECKPOINT_TIMEOUT: Duration = "execution.checkpointing.timeout", "10 min";
-    /// How many checkpoints in a row may fail before the job is restarted.
+    /// Number of consecutive checkpoints that may fail before the job restarts.
     CHECKPOINT_TOLERABLE_FAILURES: u32 = "execution.checkpointing.tolerable-failed-checkpoints", "0";
-    /// How many complete checkpoints are kept: if the newest is damaged, the job goes on from the one before.
+    /// Number of completed checkpoints to keep. If the latest is corrupt, the job restores the one before it.
     CHECKPOINTS_RETAINED: u32 = "execution.checkpointing.num-retained", "1";
-    /// The folder of checkpoints, as a URL that all workers can reach. Embedded the temporary folder where nothing else is said; a cluster
-    /// needs it as soon as checkpoints are taken.
+    /// Checkpoint directory, as a URL that all workers can reach. Required for checkpoints on a cluster.
+    /// Embedded mode defaults to the temporary directory.
     CHECKPOINT_DIR: String = "execution.checkpointing.dir", "";
-    /// The folder in which savepoints get a folder of their own where none is named.
+    /// Default parent directory for savepoints.
     SAVEPOINT_DIR: String = "execution.checkpointing.savepoint-dir", "";
-    /// What becomes of a job's checkpoints when it ends other than by finishing: `NO_EXTERNALIZED_CHECKPOINTS` and `DELETE_ON_CANCELLATION` remove them,
-    /// `RETAIN_ON_CANCELLATION` keeps the newest.
+    /// Whether the latest checkpoint outlives a job that does not finish: `NO_EXTERNALIZED_CHECKPOINTS`
+    /// (never), `DELETE_ON_CANCELLATION` (if the job fails) or `RETAIN_ON_CANCELLATION` (if it fails or is
+    /// cancelled).
     CHECKPOINT_RETENTION: String = "execution.checkpointing.externalized-checkpoint-retention", "NO_EXTERNALIZED_CHECKPOINTS";
-    /// The checkpoint or savepoint from which a job goes on: its folder or its `_metadata`.
+    /// Checkpoint or savepoint to restore from: its directory or its `_metadata` file.
     RECOVERY_PATH: String = "execution.state-recovery.path", "";
-    /// Whether a job may go on from a savepoint that has state for which it has no operator.
+    /// Whether a restore may skip state that belongs to no operator of the job.
     RECOVERY_IGNORE_UNCLAIMED: bool = "execution.state-recovery.ignore-unclaimed-state", "false";
-    /// The name of the job; by default its statement's text, shortened.
+    /// The job's name. Defaults to the shortened text of its statement.
     PIPELINE_NAME: String = "pipeline.name", "";
-    /// Whether `INSERT` waits for its job to end before the next statement is run.
+    /// Whether `INSERT` waits for its job to finish before the next statement runs.
     DML_SYNC: bool = "table.dml-sync", "true";
-    /// The time zone of `TIMESTAMP_LTZ` and of the functions of the current time, by IANA name or as an offset.
+    /// Time zone for `TIMESTAMP_LTZ` and the current-time functions, as an IANA name or an offset.
     LOCAL_TIME_ZONE: String = "table.local-time-zone", "default";
     /// Largest estimated size of a join side that is broadcast.
     BROADCAST_THRESHOLD: MemorySize = "table.optimizer.join.broadcast-threshold", "16mb";
-    /// Whether a stream reads a table once that several of its queries read, each with other columns and filters.
+    /// Whether a streaming job reads a table once for all its queries, even if they need different columns
+    /// and filters.
     REUSE_SOURCE: bool = "table.optimizer.reuse-source-enabled", "true";
-    /// What becomes of a NULL that an `INSERT` brings for a `NOT NULL` column: `ERROR` ends the job, `DROP` leaves the row out.
+    /// What happens when `INSERT` writes NULL to a `NOT NULL` column: `ERROR` fails the job, `DROP` skips the
+    /// row.
     NOT_NULL_ENFORCER: String = "table.exec.sink.not-null-enforcer", "ERROR";
-    /// The table that a stream puts rows into that come too late for its windows and joins: operator, event time, watermark and the row as
-    /// JSON, in four columns. By default they are only counted.
+    /// Table that receives late rows from windows and joins. It has four columns: operator, event time,
+    /// watermark, and the row as JSON. By default late rows are only counted.
     LATE_ROWS_TABLE: String = "table.exec.late-rows.table", "";
-    /// Bytes of a file that one split covers at most; rounded to row groups and blocks.
+    /// Maximum size of a file split, rounded to row groups and blocks.
     SPLIT_MAX_SIZE: MemorySize = "table.exec.source.split-max-size", "128mb";
-    /// How long a process repeats a call to an HDFS that does not answer before the query or job fails.
+    /// How long calls to an unresponsive HDFS are retried before the query or job fails.
     HDFS_RETRY_TIMEOUT: Duration = "fs.hdfs.retry-timeout", "1 min";
-    /// Slots that a worker offers.
+    /// Number of slots that a worker offers.
     TASK_SLOTS: u32 = "taskmanager.numberOfTaskSlots", "1";
-    /// All the memory that a worker may use: operators, exchange and shuffle draw from it and spill when it is used up.
+    /// A worker's total memory. Operators, exchange and shuffle share it and spill when it runs out.
     PROCESS_MEMORY: MemorySize = "taskmanager.memory.process.size", "1728mb";
-    /// Folder (several separated by commas) for spilled data and shuffle files; by default the system's temporary folder.
+    /// Comma-separated directories for spill and shuffle files. Defaults to the system's temporary directory.
     TMP_DIRS: String = "io.tmp.dirs", "";
-    /// The host name that a worker gives to others and by which data locality is matched; by default the machine's.
+    /// Host name that a worker advertises, also used for data locality. Defaults to the machine's name.
     WORKER_HOST: String = "taskmanager.host", "";
-    /// The address that a worker's data port binds. One that others can reach needs `security.cluster.secret-file`.
+    /// Bind address of a worker's data port. Any address but loopback needs `security.cluster.secret-file`.
     WORKER_BIND_HOST: String = "taskmanager.bind-host", "127.0.0.1";
     /// A worker's data port; 0 picks a free one.
     WORKER_DATA_PORT: u32 = "taskmanager.data.port", "0";
-    /// The host at which clients and workers find the JobManager.
+    /// Host where clients and workers find the JobManager.
     REST_ADDRESS: String = "rest.address", "127.0.0.1";
-    /// The control port: REST, web and internal calls.
+    /// The control port, which serves REST and internal calls.
     REST_PORT: u32 = "rest.port", "8081";
-    /// A client's token, by which it comes in from another host. Better in a file: see `rest.token-file`; or in the variable THALWEG_TOKEN.
+    /// Token that authenticates a client on another host. Prefer `rest.token-file` or the variable
+    /// `THALWEG_TOKEN`.
     REST_TOKEN: String = "rest.token", "";
-    /// The file with a client's token.
+    /// File that holds the client's token.
     REST_TOKEN_FILE: String = "rest.token-file", "";
-    /// Whether callers on the JobManager's own host must have a token, too. To be set where they are not all trusted, or where a proxy there lets others in.
+    /// Whether clients on the JobManager's own host need a token too. Set it if that host has untrusted users
+    /// or a proxy.
     LOOPBACK_LOGIN: bool = "security.rest.loopback-login", "false";
-    /// The address that the control port binds. One that others can reach needs `security.cluster.secret-file`; callers from there need a token.
+    /// Bind address of the control port. Any address but loopback needs `security.cluster.secret-file`, and
+    /// remote clients need a token.
     REST_BIND_ADDRESS: String = "rest.bind-address", "127.0.0.1";
-    /// What the cluster's processes prove themselves by to each other: a text of at least 16 characters, the same for all. Better in a file: see `security.cluster.secret-file`.
+    /// Shared secret of at least 16 characters that JobManagers and workers authenticate with. Prefer
+    /// `security.cluster.secret-file`.
     CLUSTER_SECRET: String = "security.cluster.secret", "";
-    /// The file with the cluster's secret, readable by the cluster's user only.
+    /// File that holds the cluster secret. Only the cluster's user should be able to read it.
     CLUSTER_SECRET_FILE: String = "security.cluster.secret-file", "";
-    /// Whether the control port and the data ports speak TLS, and nothing else. The same for all processes and clients of a cluster; a client may also say `https://` in its address.
+    /// Whether the control and data ports require TLS. Set it on all processes and clients; a client may use
+    /// an `https://` address instead.
     SSL_ENABLED: bool = "security.ssl.enabled", "false";
-    /// A PEM file with the process's certificate, behind it those that vouch for it. It is shown by who is called and by who calls. JobManagers and workers need one, clients where they are asked.
+    /// PEM file with this process's certificate, followed by its chain. It serves as both server and client
+    /// certificate. JobManagers and workers need one; clients only with client authentication `all`.
     SSL_CERTIFICATE: String = "security.ssl.certificate", "";
-    /// The PEM file with the certificate's key, readable by the cluster's user only.
+    /// PEM file with the private key. Only the cluster's user should be able to read it.
     SSL_KEY: String = "security.ssl.key", "";
-    /// A PEM file with the certificates of the authorities that are believed. One for the cluster alone is best: whoever has a certificate of it passes.
+    /// PEM file with the trusted CA certificates. Use a CA just for the cluster, because any certificate it
+    /// signs is accepted.
     SSL_CA: String = "security.ssl.ca", "";
-    /// Whether a certificate must name the host or the IP address that was dialled. Off, every certificate of the authorities is good for every host.
+    /// Whether a certificate must name the host or IP address being connected to. If off, any trusted
+    /// certificate is valid for any host.
     SSL_VERIFY_HOSTNAME: bool = "security.ssl.verify-hostname", "true";
-    /// Who must show a certificate of the authorities to be let in: `none`; `cluster`, JobManagers and workers to each other; `all`, callers of REST, too.
+    /// Who must present a client certificate: `none`, `cluster` (JobManagers and workers) or `all` (REST
+    /// clients too).
     SSL_CLIENT_AUTHENTICATION: ClientAuthentication = "security.ssl.client-authentication", "none";
-    /// What submitted jobs may name on file systems: prefixes separated by commas, such as `hdfs://nn:8020/data, /srv/shared`; `/` is all of the local file system, `hdfs://` every HDFS. Checkpoints and savepoints may also be below the folders that the configuration names. By default everything, for JobManagers that only their own host reaches.
+    /// Comma-separated path prefixes that jobs may access, such as `hdfs://nn:8020/data, /srv/shared`. `/`
+    /// allows the whole local file system and `hdfs://` any HDFS. Checkpoints and savepoints may also use the
+    /// configured directories. A JobManager bound to loopback allows everything by default.
     PATHS_ALLOW: String = "security.paths.allow", "";
-    /// The JobManager's audit log: a line of JSON for each call that changes something or was refused, with who and where from. By default none is kept.
+    /// The JobManager's audit log, off by default. It gets one JSON line, with the caller and address, for
+    /// each request that changes something or is rejected.
     AUDIT_PATH: String = "security.audit.path", "";
-    /// Size at which the audit log's file is renamed to `<path>.1`, that one to `<path>.2`, and so on.
+    /// Size at which the audit log rotates to `<path>.1`, `<path>.2` and so on.
     AUDIT_MAX_SIZE: MemorySize = "security.audit.max-size", "64mb";
-    /// How many files of the audit log are kept, with the newest.
+    /// Number of audit log files to keep, including the current one.
     AUDIT_MAX_FILES: u32 = "security.audit.max-files", "10";
-    /// `raft` for a JobManager of a quorum, or one that is to go on where it stood after its own end; `none` keeps nothing.
+    /// `raft` for a quorum member, or for a single JobManager that should survive its own restart. `none`
+    /// persists nothing.
     HA_TYPE: String = "high-availability.type", "none";
-    /// Of a quorum: the JobManager's own number, from 1, which it keeps for life.
+    /// This JobManager's member id, from 1. It must never change.
     HA_MEMBER: u32 = "high-availability.raft.member", "1";
-    /// Of a quorum: its first members, `number@host:port` of their control ports, separated by commas; also where workers and clients look for the leader. One that is to be added to a quorum has none.
+    /// The initial members as comma-separated `id@host:port` control addresses. Workers and clients also use
+    /// them to find the leader. Leave it empty on a member that joins an existing quorum.
     HA_MEMBERS: String = "high-availability.raft.members", "";
-    /// Of a quorum: the JobManager's own folder on a local disk, where its log and snapshots are.
+    /// Local directory for this member's Raft log and snapshots.
     HA_DIR: String = "high-availability.raft.dir", "";
-    /// Of a quorum: a folder, as a URL, that all members reach, for uploaded artifacts and for graphs of jobs that are too large for their logs. By default `quorum` below `execution.checkpointing.dir`, else below `jobmanager.archive.fs.dir`; where there is neither, the logs take the graphs, and artifacts are known to the member that took them.
+    /// URL of a directory that all members share, for uploaded artifacts and job graphs too large for the
+    /// log. Defaults to `quorum` under `execution.checkpointing.dir`, or else under
+    /// `jobmanager.archive.fs.dir`. Without any, graphs go in the log and an artifact stays on the member
+    /// that received it.
     HA_STORAGE_DIR: String = "high-availability.storageDir", "";
-    /// Of a quorum: silence of the leader behind which the others elect another one. Longer where disks or networks are slow; a leader change costs no job anything.
+    /// Time without contact from the leader after which members hold an election. Raise it for slow disks or
+    /// networks. A leader change restarts no job.
     HA_ELECTION_TIMEOUT: Duration = "high-availability.raft.election-timeout", "500 ms";
-    /// Time between heartbeats.
+    /// Time between heartbeats of a worker and the JobManager.
     HEARTBEAT_INTERVAL: Duration = "heartbeat.interval", "2 s";
-    /// Silence after which the other side counts as lost.
+    /// Time without a heartbeat after which the peer counts as lost.
     HEARTBEAT_TIMEOUT: Duration = "heartbeat.timeout", "10 s";
     /// How long a job waits for slots before it fails.
     SLOT_REQUEST_TIMEOUT: Duration = "slot.request.timeout", "5 min";
     /// `fixed-delay`, `failure-rate`, `exponential-delay` or `none`.
     RESTART_STRATEGY: String = "restart-strategy.type", "exponential-delay";
-    /// Restarts that `fixed-delay` allows.
+    /// Maximum number of restarts with `fixed-delay`.
     FIXED_DELAY_ATTEMPTS: u32 = "restart-strategy.fixed-delay.attempts", "3";
-    /// Time before each restart of `fixed-delay`.
+    /// Delay before each restart with `fixed-delay`.
     FIXED_DELAY_DELAY: Duration = "restart-strategy.fixed-delay.delay", "1 s";
-    /// Failures in the interval that `failure-rate` allows.
+    /// Maximum number of failures per interval with `failure-rate`.
     FAILURE_RATE_MAX: u32 = "restart-strategy.failure-rate.max-failures-per-interval", "3";
-    /// The interval of `failure-rate`.
+    /// Interval over which `failure-rate` counts failures.
     FAILURE_RATE_INTERVAL: Duration = "restart-strategy.failure-rate.failure-rate-interval", "1 min";
-    /// Time before each restart of `failure-rate`.
+    /// Delay before each restart with `failure-rate`.
     FAILURE_RATE_DELAY: Duration = "restart-strategy.failure-rate.delay", "1 s";
     /// First delay of `exponential-delay`.
     EXPONENTIAL_INITIAL: Duration = "restart-strategy.exponential-delay.initial-backoff", "200 ms";
     /// Largest delay of `exponential-delay`.
     EXPONENTIAL_MAX: Duration = "restart-strategy.exponential-delay.max-backoff", "1 min";
-    /// Factor between two delays of `exponential-delay`.
+    /// Factor by which each delay of `exponential-delay` grows.
     EXPONENTIAL_MULTIPLIER: f64 = "restart-strategy.exponential-delay.backoff-multiplier", "1.5";
-    /// Restarts that `exponential-delay` allows before the job fails.
+    /// Maximum number of restarts with `exponential-delay` before the job fails.
     EXPONENTIAL_ATTEMPTS: u32 = "restart-strategy.exponential-delay.attempts-before-reset-backoff", "10";
     /// Whether artifacts may be uploaded and run over REST, at `/jars`.
     SUBMIT_ENABLE: bool = "web.submit.enable", "true";
-    /// The folder of uploaded artifacts. By default one in the temporary folder, which goes with the JobManager's process. A quorum has them in `high-availability.storageDir` instead.
+    /// Directory for uploaded artifacts. Defaults to a temporary directory that is removed when the
+    /// JobManager exits. A quorum uses `high-availability.storageDir` instead.
     UPLOAD_DIR: String = "web.upload.dir", "";
-    /// Largest artifact that is taken.
+    /// Maximum size of one artifact.
     UPLOAD_MAX_SIZE: MemorySize = "web.upload.max-size", "16mb";
-    /// Most bytes of all artifacts together.
+    /// Maximum total size of all artifacts.
     UPLOAD_MAX_TOTAL_SIZE: MemorySize = "web.upload.max-total-size", "1gb";
-    /// Most artifacts.
+    /// Maximum number of artifacts.
     UPLOAD_MAX_FILES: u32 = "web.upload.max-files", "200";
-    /// Failures that the REST answer about exceptions keeps.
+    /// Number of failures kept in a job's exception history.
     EXCEPTION_HISTORY: u32 = "web.exception-history-size", "16";
-    /// Finished jobs that the JobManager keeps in memory.
+    /// Number of finished jobs that the JobManager keeps in memory.
     JOB_STORE_MAX: u32 = "jobstore.max-capacity", "1000";
-    /// The folder, as a URL, to which jobs that have ended are written: every leader of a quorum reads it, and so does the next cluster. Without one, they are gone with the JobManager's memory of them.
+    /// URL of the directory where finished jobs are archived. Later leaders and clusters read it. Without it,
+    /// finished jobs are kept only in memory.
     ARCHIVE_DIR: String = "jobmanager.archive.fs.dir", "";
-    /// Jobs that are kept there at the least; older ones go.
+    /// Minimum number of jobs kept in the archive. Older ones are deleted.
     ARCHIVE_RETAINED_JOBS: u32 = "historyserver.archive.retained-jobs", "10000";
-    /// Queues that jobs may name by `scheduler.queue`, and how many slots and running jobs those of one may have together: `etl: slots=10, jobs=2; adhoc: slots=4`. The queue `default` is always there.
+    /// Job queues with their limits on slots and running jobs: `etl: slots=10, jobs=2; adhoc: slots=4`. The
+    /// queue `default` always exists.
     JOB_QUEUES: JobQueues = "scheduler.queues", "";
     /// The queue that a job belongs to.
     JOB_QUEUE: String = "scheduler.queue", "default";
-    /// Jobs of a higher priority come to free slots first.
+    /// Jobs with a higher priority get free slots first.
     JOB_PRIORITY: i32 = "scheduler.priority", "0";
-    /// Jobs that may wait or run at once; a script that comes when there are so many is refused, and can be sent again later.
+    /// Maximum number of waiting and running jobs. Further scripts are rejected and can be submitted again
+    /// later.
     OPEN_JOBS_MAX: u32 = "jobmanager.open-jobs.max", "10000";
-    /// How long an unread result is kept. A query without an end whose rows nobody has read for so long is cancelled.
+    /// How long an unread result is kept. An unbounded query is cancelled if nobody reads its rows for this
+    /// long.
     RESULT_TTL: Duration = "sql-gateway.operation.idle-timeout", "5 min";
-    /// How results are shown: `changelog` shows the changes of every stream as they come, `tableau` only those of one without an end, `table` draws what they add up to.
+    /// `changelog` prints the changes of every streaming query, `tableau` only those of unbounded queries,
+    /// and `table` redraws the current result.
     RESULT_MODE: String = "sql-client.execution.result-mode", "tableau";
-    /// Most rows that the shell prints; 0 is all.
+    /// Maximum number of rows that the shell prints. 0 means all.
     RESULT_MAX_ROWS: u64 = "sql-client.execution.max-table-result.rows", "1000000";
-    /// Where the shell cuts the columns of a result.
+    /// Width at which the shell truncates a column.
     COLUMN_WIDTH_MAX: u32 = "sql-client.display.max-column-width", "30";
-    /// Whether the shell prints whole error chains.
+    /// Whether the shell prints all causes of an error.
     VERBOSE: bool = "sql-client.verbose", "false";
 }
 

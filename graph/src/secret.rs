@@ -1,6 +1,6 @@
-//! Which options hold passwords and the like.
+//! Recognizes options that hold passwords and other secrets.
 
-/// Whether an option's value is not to be shown or stored where others may read it.
+/// Returns whether an option's value must not be shown, or stored where others can read it.
 pub fn is_secret(name: &str) -> bool {
     let name = name.to_ascii_lowercase();
     let words = ["password", "secret", "token", "apikey", "api-key", "credential", "jaas"];

@@ -1,4 +1,4 @@
-//! Splits: the parts of a source that are dealt to its subtasks.
+//! Splits: the parts of a source that are assigned to its subtasks.
 
 use bytes::Bytes;
 use serde::{Deserialize, Serialize};
@@ -6,29 +6,28 @@ use serde::{Deserialize, Serialize};
 /// One part of a source: for files, a range of one file.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Split {
-    /// What it is, for people: `hdfs://nn/warehouse/t/part-0.parquet[0..134217728]`.
+    /// Display name, such as `hdfs://nn/warehouse/t/part-0.parquet[0..134217728]`.
     pub display: String,
-    /// What the source reader is given; for files a `datafusion-proto` `PartitionedFile`.
+    /// The encoded split. For files it is a `datafusion-proto` `PartitionedFile`.
     pub descriptor: Bytes,
-    /// About how many bytes reading it moves.
+    /// Estimated number of bytes to read.
     pub size_bytes: u64,
-    /// Hosts that have the data on their own disks; empty where that means nothing.
+    /// Hosts that store the data locally. Empty if the source has no locality.
     pub hosts: Vec<String>,
 }
 
-/// The splits of one scan in a fragment, dealt to the fragment's partitions.
+/// The splits of one scan, assigned to the fragment's partitions.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct SourceSplits {
-    /// Which scan of the fragment: the position among its file scans, depth first.
+    /// Index among the fragment's file scans, in depth-first order.
     pub scan: u32,
-    /// The table or path, for people.
+    /// The table name or path, for display.
     pub table: String,
-    /// Splits for each partition of the scan.
     pub partitions: Vec<Vec<Split>>,
 }
 
 impl SourceSplits {
-    /// The hosts that hold the most bytes of one partition, best first.
+    /// Returns up to three hosts that store the most bytes of a partition, best first.
     pub fn preferred_hosts(&self, partition: usize) -> Vec<String> {
         let mut bytes_by_host = std::collections::BTreeMap::<&str, u64>::new();
         for split in self.partitions.get(partition).into_iter().flatten() {

@@ -1,39 +1,35 @@
-//! A refusal of SQL text, with the place in it. What the shell prints with a caret and REST answers with line and column.
+//! An error in a SQL script, with its position. The shell prints it with a caret; REST returns the line and
+//! column.
 
 use std::fmt;
 
 use serde::{Deserialize, Serialize};
 
-/// What kind of refusal it is; the stable `code` of REST answers.
+/// The class of a SQL error, returned as the stable `code` in REST responses.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "kebab-case")]
 pub enum SqlErrorCode {
-    /// The text is not Flink SQL.
     Syntax,
-    /// A statement or clause that we know of and do not run yet.
+    /// Valid Flink SQL that this engine does not support.
     Unsupported,
     /// A table, view, database or catalog that does not exist.
     UnknownTable,
-    /// A column that does not exist.
     UnknownColumn,
-    /// A function that does not exist.
     UnknownFunction,
-    /// An option that does not exist, or a value that it cannot take.
+    /// An unknown option or an invalid value.
     InvalidOption,
-    /// Types that do not fit together.
     TypeMismatch,
-    /// The object exists already.
     AlreadyExists,
-    /// Any other rule of the language that the statement breaks.
+    /// Any other semantic error.
     Invalid,
-    /// Reading the catalog or the files for planning failed.
+    /// The planner could not read the catalog or a table's files.
     Io,
-    /// A bug of ours.
+    /// A bug in the engine.
     Internal,
 }
 
 impl SqlErrorCode {
-    /// The stable word of this code.
+    /// Returns the code as REST responses spell it.
     pub fn as_str(self) -> &'static str {
         match self {
             SqlErrorCode::Syntax => "sql-syntax",
@@ -51,39 +47,35 @@ impl SqlErrorCode {
     }
 }
 
-/// A refused statement. `line` and `column` count from one, in the text that was given (the whole script).
+/// A rejected statement. The position refers to the whole script, not to the statement.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct SqlError {
-    /// What kind of refusal it is.
     pub code: SqlErrorCode,
-    /// What was asked, what was found, what to do; without the place.
+    /// What is wrong and what to do, without the position.
     pub message: String,
-    /// Line and column, where known.
     pub position: Option<Position>,
 }
 
-/// A place in a text, counted from one; columns count characters.
+/// A one-based line and column. Columns count characters, not bytes.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
 pub struct Position {
-    /// The line.
     pub line: u64,
-    /// The character in the line.
     pub column: u64,
 }
 
 impl SqlError {
-    /// An error whose place is not known.
+    /// Creates an error without a position.
     pub fn new(code: SqlErrorCode, message: impl Into<String>) -> Self {
         Self { code, message: message.into(), position: None }
     }
 
-    /// The same error at a place; a place that is already known stays.
+    /// Sets the position unless the error already has one.
     pub fn at(mut self, position: Position) -> Self {
         self.position.get_or_insert(position);
         self
     }
 
-    /// Reads an error with its place back from its text, which is all that a failure of planning keeps of it.
+    /// Parses the `Display` form back into an error. A job that fails in planning stores only this string.
     pub fn from_text(text: &str) -> Option<Self> {
         let (place, message) = text.split_once(": ")?;
         let (line, column) = place.strip_prefix("line ")?.split_once(", column ")?;
@@ -91,7 +83,7 @@ impl SqlError {
         Some(Self::new(SqlErrorCode::Invalid, message).at(position))
     }
 
-    /// The message with the line of `text` that it is about and a caret under the place.
+    /// Formats the message, the offending line of `text`, and a caret under the column.
     pub fn with_caret(&self, text: &str) -> String {
         let Some(Position { line, column }) = self.position else { return self.to_string() };
         let Some(source) = text.lines().nth(line.saturating_sub(1) as usize) else { return self.to_string() };
@@ -102,7 +94,7 @@ impl SqlError {
     }
 }
 
-/// At most 120 characters of a line around a column, and the column in them.
+/// Cuts a line to 120 characters around `column`. Returns the excerpt and the column within it.
 fn excerpt(source: &str, column: usize) -> (String, usize) {
     const WIDTH: usize = 120;
     let clean = |c: char| if c.is_control() { ' ' } else { c };

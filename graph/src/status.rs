@@ -1,32 +1,30 @@
-//! The states of jobs and tasks, in Flink's words.
+//! The lifecycle states of jobs and tasks, with Flink's names.
 
 use std::fmt;
 
 use serde::{Deserialize, Serialize};
 
-/// Where a job stands. The names are Flink's `JobStatus`.
+/// The state of a job, like Flink's `JobStatus`.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
 #[serde(rename_all = "UPPERCASE")]
 pub enum JobStatus {
-    /// Accepted; its plan is being made or it waits for an earlier statement of its script.
+    /// Being planned, or waiting for an earlier statement of its script.
     Initializing,
-    /// Planned; waits for slots.
+    /// Planned and waiting for slots.
     Created,
     /// At least one task was deployed.
     Running,
-    /// A failure was met that ends the job; its tasks are being cancelled and its output withdrawn.
+    /// Failed for good. Tasks are being cancelled and uncommitted output is being aborted.
     Failing,
-    /// Ended by a failure. Final.
     Failed,
-    /// Asked to cancel; its tasks are being cancelled and its output withdrawn.
+    /// Cancellation was requested. Tasks are being cancelled and uncommitted output is being aborted.
     Cancelling,
-    /// Ended by request. Final.
     Canceled,
-    /// Ended with its output committed. Final.
+    /// Succeeded, with all output committed.
     Finished,
-    /// Waits for the restart strategy's delay.
+    /// Waiting for the restart strategy's delay.
     Restarting,
-    /// Given up by this JobManager without an end.
+    /// This JobManager stopped managing the job before it finished.
     Suspended,
     /// Being taken over after a leader change.
     Reconciling,
@@ -48,7 +46,7 @@ impl JobStatus {
         JobStatus::Reconciling,
     ];
 
-    /// Whether the job will never change again.
+    /// Returns whether the status is final.
     pub fn is_terminal(self) -> bool {
         matches!(self, JobStatus::Failed | JobStatus::Canceled | JobStatus::Finished)
     }
@@ -72,27 +70,22 @@ impl fmt::Display for JobStatus {
     }
 }
 
-/// Where one attempt of a subtask stands. The names are Flink's `ExecutionState`.
+/// The state of a task attempt, like Flink's `ExecutionState`.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
 #[serde(rename_all = "UPPERCASE")]
 pub enum TaskState {
-    /// Waits for its inputs.
+    /// Waiting for its inputs.
     Created,
-    /// Its inputs are there; waits for a slot.
+    /// Inputs are ready; waiting for a slot.
     Scheduled,
-    /// The order is on its way to the worker.
+    /// The deploy command has been sent to the worker.
     Deploying,
-    /// The worker builds its operators.
+    /// The worker is building the operators.
     Initializing,
-    /// It reads, computes and writes.
     Running,
-    /// It ended well and its output is complete.
     Finished,
-    /// Asked to cancel.
     Canceling,
-    /// Ended by request.
     Canceled,
-    /// Ended by a failure.
     Failed,
     /// Being taken over after a leader change.
     Reconciling,
@@ -113,7 +106,7 @@ impl TaskState {
         TaskState::Reconciling,
     ];
 
-    /// Whether the attempt will never change again.
+    /// Returns whether the state is final.
     pub fn is_terminal(self) -> bool {
         matches!(self, TaskState::Finished | TaskState::Canceled | TaskState::Failed)
     }

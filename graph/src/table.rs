@@ -1,4 +1,4 @@
-//! A table as the catalog knows it: what a connector needs to read or write it.
+//! Table and sink descriptors: what a connector needs from the catalog to read or write a table.
 
 use std::{collections::BTreeMap, fmt};
 
@@ -6,14 +6,11 @@ use serde::{Deserialize, Serialize};
 
 use crate::secret::is_secret;
 
-/// Catalog, database and object name, all resolved.
+/// A fully qualified table name.
 #[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
 pub struct TablePath {
-    /// The catalog.
     pub catalog: String,
-    /// The database in it.
     pub database: String,
-    /// The table in it.
     pub table: String,
 }
 
@@ -23,94 +20,85 @@ impl fmt::Display for TablePath {
     }
 }
 
-/// One physical column.
+/// A physical column of a table or a result.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Column {
-    /// Its name, in the case it was declared.
     pub name: String,
-    /// Its type as Flink SQL writes it, without nullability: `DECIMAL(12, 2)`.
+    /// The Flink SQL type without nullability, such as `DECIMAL(12, 2)`.
     pub data_type: String,
-    /// Whether it may hold NULL.
     pub nullable: bool,
 }
 
-/// A column whose values the connector knows of a row, rather than its data: `name TYPE METADATA FROM 'key'`.
+/// A column declared as `name TYPE METADATA FROM 'key'`, such as a Kafka record's offset.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct MetadataColumn {
-    /// Name and type.
     pub column: Column,
-    /// What the connector calls it.
     pub key: String,
 }
 
-/// What a connector is given of a table: its resolved name, columns and options.
+/// A table as a connector sees it: name, columns, keys and options.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct TableDescriptor {
-    /// Its resolved name.
     pub path: TablePath,
-    /// Its physical columns in declared order, partition columns included.
+    /// Physical columns in declared order, including partition columns.
     pub columns: Vec<Column>,
-    /// Its metadata columns in declared order.
     pub metadata: Vec<MetadataColumn>,
-    /// The columns that it is partitioned by, in order.
     pub partition_keys: Vec<String>,
-    /// The columns of its primary key, in order; empty where it has none.
+    /// Empty if the table has no primary key.
     #[serde(default)]
     pub primary_key: Vec<String>,
-    /// The `WITH` options, hints applied.
+    /// The `WITH` options after applying hints.
     pub options: BTreeMap<String, String>,
 }
 
 impl TableDescriptor {
-    /// The value of the `connector` option; empty where there is none.
+    /// Returns the `connector` option, or an empty string if it is missing.
     pub fn connector(&self) -> &str {
         self.options.get("connector").map_or("", String::as_str)
     }
 
-    /// The columns that can be read: physical ones, then those of metadata.
+    /// Returns the physical columns followed by the metadata columns.
     pub fn readable_columns(&self) -> impl Iterator<Item = &Column> {
         self.columns.iter().chain(self.metadata.iter().map(|metadata| &metadata.column))
     }
 
-    /// Whether it has such a column and that takes no NULL.
+    /// Returns whether the column exists and is `NOT NULL`.
     pub fn is_not_null(&self, column: &str) -> bool {
         self.columns.iter().any(|known| known.name == column && !known.nullable)
     }
 }
 
-/// Where a vertex's rows go when they leave the job.
+/// The target of an `INSERT`.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct SinkDescriptor {
-    /// The table.
     pub table: TableDescriptor,
-    /// Whether what is there is replaced (`INSERT OVERWRITE`).
+    /// True for an `INSERT OVERWRITE`.
     pub overwrite: bool,
-    /// The `PARTITION (k = v)` clause: values that every row has, as text; `None` is NULL.
+    /// The values of the `PARTITION (k = v)` clause. `None` is NULL.
     pub static_partition: BTreeMap<String, Option<String>>,
 }
 
-/// What one finished attempt of a sink subtask wants made visible: bytes that the connector's committer understands.
+/// Output that a sink subtask has prepared for commit, encoded for the connector's committer.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Committable(pub bytes::Bytes);
 
-/// What one sink's finished attempts have prepared.
+/// A sink with the committables of all its subtasks.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct SinkOutput {
-    /// The sink.
     pub sink: Box<SinkDescriptor>,
-    /// In order of subtask; empty when the output is withdrawn.
+    /// Ordered by subtask. Empty when the output is being aborted.
     pub committables: Vec<Committable>,
 }
 
 impl SinkOutput {
-    /// The same without passwords and the like, for files that others may read.
+    /// Removes secret options, so that the result can be written to a file that others may read.
     pub fn without_secrets(mut self) -> Self {
         self.sink.table.options.retain(|key, _| !is_secret(key));
         self
     }
 }
 
-/// The name nearest to `name` among `candidates`, if one is near enough to be meant.
+/// Returns the candidate closest to `name`, if it is close enough for a "did you mean" hint.
 pub fn nearest<'a>(name: &str, candidates: impl IntoIterator<Item = &'a str>) -> Option<&'a str> {
     let lower = name.to_lowercase();
     candidates

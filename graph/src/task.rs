@@ -1,4 +1,4 @@
-//! A task as a worker receives it, and what it reports.
+//! The descriptor that deploys a task to a worker, and the metrics that the task reports back.
 
 use std::sync::Arc;
 
@@ -10,45 +10,38 @@ use crate::{
     source::Split,
 };
 
-/// One attempt of one subtask, with all that it needs to run.
+/// Everything a worker needs to run one attempt of a subtask.
 #[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
 pub struct TaskDescriptor {
-    /// Which attempt.
     pub attempt: Attempt,
     /// The job's epoch, for fencing.
     pub epoch: JobEpoch,
-    /// The slot that it was given, as its leader numbers them.
+    /// The id that the leader gave to the task's slot.
     pub slot: u64,
     /// The vertex's name, for logs and panics.
     pub name: String,
-    /// The build that made the fragment.
+    /// The build that encoded the fragment.
     pub build_id: String,
-    /// Number of subtasks of the vertex; this one runs partitions `index, index + parallelism, ...`.
+    /// The vertex's parallelism. This subtask runs partitions `index, index + parallelism, ...`.
     pub parallelism: u32,
-    /// What to run.
     pub fragment: Arc<Fragment>,
-    /// The splits to read, for each file scan of the fragment.
     pub splits: Vec<TaskSplits>,
-    /// What to read from other tasks.
     pub inputs: Vec<InputGate>,
-    /// What to write for other tasks.
     pub outputs: Vec<ResultPartitionDescriptor>,
-    /// Where rows leave the job.
     pub output: Arc<VertexOutput>,
-    /// Whether joins are to hold no side in memory, since that has run out before.
+    /// Use only joins that can spill, because an earlier attempt ran out of memory.
     pub spills_joins: bool,
-    /// The job's options.
     pub options: Arc<Options>,
-    /// Of a stream: where its state is kept.
+    /// Set only for streaming jobs.
     pub checkpoints: Option<CheckpointFolder>,
 }
 
-/// Where the state of a stream's job is kept.
+/// Where a streaming task writes checkpoints, and which one it restores.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct CheckpointFolder {
-    /// The folder of the job's checkpoints, as a URL.
+    /// URL of the job's checkpoint directory.
     pub folder: String,
-    /// The manifest of the checkpoint from which the job goes on, as a URL; `None` where it begins.
+    /// URL of the manifest to restore from. `None` starts with empty state.
     pub restored: Option<String>,
 }
 
@@ -57,84 +50,74 @@ pub struct CheckpointFolder {
 pub struct TaskSplits {
     /// Which scan (see [`crate::source::SourceSplits::scan`]).
     pub scan: u32,
-    /// Partition of the scan and its splits; partitions that the task does not run are absent.
+    /// `(partition, splits)` for each partition that this task runs.
     pub partitions: Vec<(u32, Vec<Split>)>,
 }
 
-/// What a task has done so far. Counters only grow within an attempt.
+/// A task's metrics. Counters only grow within an attempt.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Default, Serialize, Deserialize)]
 pub struct TaskMetrics {
-    /// Rows read from other tasks, or by the fragment's scans where it has no inputs.
+    /// Rows read from other tasks, or from scans if the task has no inputs.
     pub records_in: u64,
-    /// Rows that the scans left out because they could not be read.
+    /// Malformed rows that scans skipped.
     pub records_skipped: u64,
     /// Rows written to other tasks, sinks or the client.
     pub records_out: u64,
-    /// Bytes read from other tasks, or of the splits.
+    /// Bytes read from other tasks or from splits.
     pub bytes_in: u64,
-    /// Bytes written.
     pub bytes_out: u64,
-    /// Bytes that operators wrote to disk for lack of memory.
     pub bytes_spilled: u64,
-    /// Time spent computing, in milliseconds, of all that runs side by side.
+    /// Compute time, summed over everything the task runs concurrently.
     pub busy_ms: u64,
-    /// Time spent waiting for consumers, in milliseconds.
     pub backpressured_ms: u64,
-    /// Time spent waiting for rows, in milliseconds.
     pub idle_ms: u64,
-    /// Rows that came when the windows they belong to were complete, and were left out.
+    /// Rows dropped because their windows had already fired.
     pub records_late: u64,
-    /// Rows of a source whose event time was too far ahead of the clock to count.
+    /// Source rows whose event time was too far ahead of the clock to advance the watermark.
     pub records_ahead: u64,
-    /// How far event time has come in what it reads, in milliseconds; of a source unknown.
+    /// Always `None` for a source.
     pub input_watermark_ms: Option<i64>,
-    /// How far it has come in what it puts out.
+    /// The task's output watermark.
     pub watermark_ms: Option<i64>,
-    /// Whether nothing is said about event time for the time being.
+    /// Whether the task is idle, so that consumers do not wait for its watermark.
     pub is_idle: bool,
-    /// What it keeps of tables that it looks up by key; `None` where it keeps nothing.
+    /// `None` if the task has no lookup cache.
     pub lookup_cache: Option<LookupCacheMetrics>,
 }
 
-/// What is kept of tables that are looked up by key.
+/// Metrics of a task's lookup join caches.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Default, Serialize, Deserialize)]
 pub struct LookupCacheMetrics {
-    /// Keys that were known.
     pub hits: u64,
-    /// Keys that had to be asked for.
     pub misses: u64,
-    /// Rows that are kept now; a key without any counts as one.
+    /// Rows in the cache. A cached key without rows counts as one.
     pub rows: u64,
 }
 
-/// What one running task says of itself, now and then.
+/// The periodic report of a running task.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct TaskReport {
-    /// Which attempt.
     pub attempt: Attempt,
-    /// What it has done.
     pub metrics: TaskMetrics,
-    /// Of a source: how far event time has come in its splits, those that are furthest behind first; not more than
-    /// [`SPLITS_REPORTED_MAX`].
+    /// For a source, the splits with the lowest watermarks, lowest first. At most [`SPLITS_REPORTED_MAX`].
     pub splits: Vec<SplitProgress>,
 }
 
-/// Splits of a task whose progress is told: enough to find what holds event time back.
+/// Maximum number of splits in a report: enough to find the one that holds back the watermark.
 pub const SPLITS_REPORTED_MAX: usize = 8;
 
-/// How far event time has come in a split of a source.
+/// The watermark of one source split.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct SplitProgress {
-    /// The split's name.
     pub split: String,
-    /// In milliseconds; `None` while no row has told.
+    /// `None` until a row has produced a watermark.
     pub watermark_ms: Option<i64>,
-    /// Whether nobody waits for it, since nothing came for a while.
+    /// Whether the split hit the idle timeout and does not hold back the watermark.
     pub is_idle: bool,
 }
 
 impl TaskMetrics {
-    /// Adds another task's counters to these. Event time is that of the slower one, as far as both tell.
+    /// Adds another task's counters to these and keeps the lower of the known watermarks.
     pub fn add(&mut self, other: &TaskMetrics) {
         self.records_in += other.records_in;
         self.records_skipped += other.records_skipped;
