@@ -1,4 +1,5 @@
-//! What a client needs of the place where its jobs run: this process (`embedded`) or a cluster (`remote`).
+//! The interface between a client and the place where its jobs run: this process (`embedded`) or a cluster
+//! (`remote`).
 
 use std::sync::Arc;
 
@@ -11,56 +12,55 @@ use thalweg_scheduler::{JobProgress, view::VertexEventTime};
 
 use crate::rows::Rows;
 
-/// A job's progress, again and again until it has ended.
+/// A job's progress updates. The stream ends when the job does.
 pub type ProgressStream = BoxStream<'static, Result<Arc<JobProgress>>>;
 
-/// Where a client's statements become jobs.
+/// Turns a client's statements into running jobs.
 #[async_trait]
 pub trait Backend: Send + Sync {
-    /// Starts the job of a statement that makes one; `None` if there is nothing to do, as when its table is there already.
+    /// Starts a statement's job. Returns `None` if there is nothing to run, as for
+    /// `CREATE TABLE IF NOT EXISTS ... AS` on an existing table.
     async fn start(&mut self, session: &mut Session, statement: &Statement) -> Result<Option<JobId>>;
 
-    /// Takes note of a statement that changed the session.
+    /// Records a statement that changed the session, so that a cluster can replay it.
     fn remember(&mut self, statement: &Statement);
 
-    /// The jobs that were started here.
+    /// Returns a handle for watching and controlling jobs.
     fn jobs(&self) -> Arc<dyn Jobs>;
 }
 
-/// A job in a list.
+/// One entry of a job list.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct JobLine {
-    /// Its id.
     pub job: JobId,
-    /// Its name.
     pub name: String,
-    /// Where it stands.
     pub status: JobStatus,
-    /// When it was accepted, in milliseconds since the Unix epoch.
+    /// Submission time in milliseconds since the Unix epoch.
     pub start_ms: i64,
 }
 
-/// Running jobs.
+/// Watches and controls submitted jobs.
 #[async_trait]
 pub trait Jobs: Send + Sync {
-    /// The jobs that are remembered, newest first.
+    /// Lists all jobs that the JobManager knows, newest first.
     async fn list(&self) -> Result<Vec<JobLine>>;
 
-    /// Follows a job to its end.
+    /// Streams a job's progress until it ends.
     async fn watch(&self, job: JobId) -> Result<ProgressStream>;
 
-    /// Waits until a query's rows are complete, and reads them.
+    /// Waits for a query to finish and opens its result.
     async fn result(&self, job: JobId) -> Result<Rows>;
 
-    /// Reads the rows of a query without an end as they come, which may take any time. Whoever drops them ends the query.
+    /// Opens the result of a running query, without a read timeout. Dropping the result cancels the query.
     async fn live_result(&self, job: JobId) -> Result<Rows>;
 
-    /// How far event time has come in each vertex of a job, and what holds it back.
+    /// Returns each vertex's watermark and what holds it back.
     async fn event_time(&self, job: JobId) -> Result<Vec<VertexEventTime>>;
 
-    /// Asks a job to cancel; returns when it is asked.
+    /// Requests cancellation without waiting for the job to end.
     async fn cancel(&self, job: JobId) -> Result<()>;
 
-    /// Ends a streaming job behind a savepoint, in the folder that its options name; returns the savepoint's own when it is complete.
+    /// Stops a streaming job with a savepoint in its configured directory. Returns the completed savepoint's
+    /// path.
     async fn stop_with_savepoint(&self, job: JobId, drain: bool) -> Result<String>;
 }

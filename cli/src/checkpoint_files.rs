@@ -1,4 +1,5 @@
-//! Keeps the manifests of checkpoints on the file systems that tables may name, for the control plane, which knows none.
+//! Implements the scheduler's `CheckpointStorage` on the connectors' file systems. The scheduler does not
+//! depend on the connectors, so the two are joined here.
 
 use std::sync::Arc;
 
@@ -7,13 +8,13 @@ use thalweg_connectors::{BuiltinConnectors, Error, checkpoint_storage};
 use thalweg_graph::{Failure, checkpoint::Manifest};
 use thalweg_scheduler::CheckpointStorage;
 
-/// Manifests in files.
+/// Stores checkpoint manifests on a local disk or in HDFS.
 pub struct CheckpointFiles {
     connectors: Arc<BuiltinConnectors>,
 }
 
 impl CheckpointFiles {
-    /// Reaches files through these connectors.
+    /// Creates a storage that uses the file systems and allowed paths of `connectors`.
     pub fn new(connectors: Arc<BuiltinConnectors>) -> Self {
         Self { connectors }
     }

@@ -1,5 +1,5 @@
-//! Runs SQL statement by statement: the session's own statements here, jobs where the backend runs them. What the shell, scripts
-//! and Rust programs share.
+//! The SQL client that the shell, scripts and Rust programs share. It runs DDL, `SET` and `SHOW` in the local
+//! session and hands queries and inserts to a backend.
 
 use std::sync::Arc;
 
@@ -22,63 +22,55 @@ use crate::{
     rows::Rows,
 };
 
-/// A SQL session with a place to run its jobs.
+/// A SQL session together with the backend that runs its jobs.
 pub struct Client {
     session: Session,
     backend: Box<dyn Backend>,
 }
 
-/// What a statement came to.
+/// The outcome of one statement.
 pub enum Execution {
-    /// It is done; a message for people, where there is more to say than that.
+    /// The statement succeeded, with an optional message for the user.
     Done(Option<String>),
-    /// Rows that the session itself knows.
+    /// Rows produced without a job, as by `SHOW TABLES`.
     Listing {
-        /// Their columns.
         schema: SchemaRef,
-        /// The rows.
         batches: Vec<RecordBatch>,
     },
-    /// A job was started.
+    /// A job was started. If it is a query, it has rows to fetch.
     Job {
-        /// Its id.
         job: JobId,
-        /// Whether it returns rows.
         is_query: bool,
     },
-    /// The client is to end.
     Quit,
-    /// The client is to empty its screen.
+    /// The shell should clear the screen.
     Clear,
-    /// The client is to show this text.
     Help(String),
 }
 
-/// A job that did not finish.
+/// The error for a job that failed or was cancelled.
 #[derive(Debug, thiserror::Error)]
 pub enum JobError {
-    /// It failed.
     #[error("{0}")]
     Failed(Failure),
-    /// It was cancelled.
     #[error("job `{0}` was cancelled")]
     Canceled(JobId),
 }
 
 impl Client {
-    /// Runs everything in this process, on threads of its own; opens no ports. Must be called inside a tokio runtime of several threads.
+    /// Starts an engine in this process, without opening ports. Requires a multi-threaded tokio runtime.
     pub async fn embedded(options: Options) -> Result<Client> {
         let embedded = Embedded::start(&options).await?;
         Ok(Client { session: embedded.session(options), backend: Box::new(embedded) })
     }
 
-    /// Runs jobs on the cluster whose JobManager is at `address` (`host:port`), with the token that the options give.
+    /// Connects to the JobManager at `address` (`host:port`), using the token in `options` if there is one.
     pub async fn remote(address: &str, options: Options) -> Result<Client> {
         let remote = Remote::connect(address, &options).await?;
         Ok(Client { session: remote.session(options)?, backend: Box::new(remote) })
     }
 
-    /// Runs one statement; a job is started, not waited for.
+    /// Runs one statement. If it starts a job, this returns without waiting for the job.
     pub async fn execute(&mut self, statement: &Statement) -> Result<Execution> {
         if statement.kind().makes_job() {
             let is_query = statement.kind() == StatementKind::Query;
@@ -102,7 +94,7 @@ impl Client {
         })
     }
 
-    /// Flink's columns.
+    /// Runs `SHOW JOBS`, with the same columns as Flink.
     async fn show_jobs(&self) -> Result<Execution> {
         let zone = session_zone(self.session.options());
         let mut rows = session::Rows::new(&["job id", "job name", "status", "start time"]);
@@ -116,11 +108,11 @@ impl Client {
         Ok(Execution::Listing { schema, batches })
     }
 
-    /// A row for each vertex.
+    /// Runs `EXPLAIN WATERMARK`: one row per vertex.
     async fn explain_watermark(&self, job: JobId) -> Result<Execution> {
         let zone = session_zone(self.session.options());
         let shown = |ms: i64| match DateTime::from_timestamp_millis(ms) {
-            // The end of event time is no date.
+            // The final watermark is outside the range of dates.
             Some(time) => zone.local(time.naive_utc()).format("%Y-%m-%d %H:%M:%S%.3f").to_string(),
             None => "the end".to_owned(),
         };
@@ -173,7 +165,7 @@ impl Client {
         }
     }
 
-    /// Runs a script to its end, each job before the next statement, and returns the rows of its last statement that has any.
+    /// Runs a script, waiting for each job in turn. Returns the rows of the last statement that has a result.
     pub async fn sql(&mut self, script: &str) -> Result<Vec<RecordBatch>> {
         let mut rows = Vec::new();
         for statement in Session::parse(script)? {
@@ -188,12 +180,12 @@ impl Client {
         Ok(rows)
     }
 
-    /// Waits until a query has finished, and reads its rows: those that change with their weights in a last column.
+    /// Collects all rows of a query. A changelog has its weights in the last column.
     async fn all_rows(&self, job: JobId) -> Result<Vec<RecordBatch>> {
         let mut progress = self.jobs().watch(job).await?;
         while let Some(now) = progress.next().await {
             if now?.has_live_result {
-                // It goes on only while it is read.
+                // A live result has backpressure, so read it before waiting for the job.
                 let rows = async { self.jobs().live_result(job).await?.collect().await }.await;
                 self.wait(job).await?;
                 return rows;
@@ -203,7 +195,7 @@ impl Client {
         self.rows(job).await?.collect().await
     }
 
-    /// Waits until a job has finished; fails if it came to another end.
+    /// Waits for a job to end. Returns an error if it failed or was cancelled.
     pub async fn wait(&self, job: JobId) -> Result<()> {
         let mut progress = self.jobs().watch(job).await?;
         let mut last = None;
@@ -216,23 +208,23 @@ impl Client {
         }
     }
 
-    /// The rows of a query that was started.
+    /// Opens the result of a query that [`Client::execute`] started.
     pub async fn rows(&self, job: JobId) -> Result<Rows> {
         self.jobs().result(job).await
     }
 
-    /// The jobs that were started here.
+    /// Returns a handle for watching and controlling jobs.
     pub fn jobs(&self) -> Arc<dyn Jobs> {
         self.backend.jobs()
     }
 
-    /// The SQL session: its options and names.
+    /// Returns the session, with its options and catalog.
     pub fn session(&self) -> &Session {
         &self.session
     }
 }
 
-/// Whether a job's end is a good one.
+/// Converts a job's final status into a result. Only `Finished` is `Ok`.
 pub fn ended(job: JobId, status: JobStatus, failure: Option<Failure>) -> Result<()> {
     match (status, failure) {
         (JobStatus::Finished, _) => Ok(()),

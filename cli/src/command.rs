@@ -28,7 +28,7 @@ mod token;
 mod transactions;
 mod worker;
 
-/// SQL on batch and stream data: the shell, the cluster's processes, and what submits and watches jobs.
+/// Runs Flink SQL as batch and streaming jobs, in one process or on a cluster
 #[derive(Debug, Parser)]
 #[command(name = "thalweg", version, propagate_version = true, max_term_width = 110)]
 pub struct Cli {
@@ -59,13 +59,13 @@ enum Command {
 }
 
 impl Cli {
-    /// Runs the command that was asked for; its exit code is 0 only if all went well.
+    /// Runs the selected command and returns the process's exit code.
     pub fn run(self) -> ExitCode {
         match self.dispatch() {
             Ok(()) => ExitCode::SUCCESS,
             Err(error) if output::is_closed_pipe(&error) => ExitCode::from(SIGPIPE_CODE),
             Err(error) if error.is::<Interrupted>() => ExitCode::from(SIGINT_CODE),
-            // Said on stderr already.
+            // The error has already been printed.
             Err(error) if error.is::<StatementFailed>() => ExitCode::FAILURE,
             Err(error) => {
                 eprintln!("error: {error:#}");
@@ -76,7 +76,7 @@ impl Cli {
 
     fn dispatch(self) -> Result<()> {
         let is_server = matches!(self.command, Command::Jobmanager(_) | Command::Worker(_));
-        // What goes wrong for a user is said in the command's own words.
+        // Client commands report problems themselves, so by default they log only errors.
         let log = LogRing::default();
         let ring = matches!(self.command, Command::Jobmanager(_)).then(|| log.clone());
         logging::init(&self.log, if is_server { SERVER_LOG } else { "error" }, ring)?;
@@ -101,19 +101,18 @@ impl Cli {
     }
 }
 
-/// What a server logs where nothing is said: what it does itself. The Raft library tells each of its steps at this level.
+/// The default log filter of servers. openraft logs every step at `info`, which is too much.
 const SERVER_LOG: &str = "info,openraft=warn";
 
-/// What a shell reports for a program that a signal ended: 128 and the signal's number.
+/// By shell convention, 128 plus the signal number.
 const SIGINT_CODE: u8 = 130;
 const SIGPIPE_CODE: u8 = 141;
 
-/// The runtime of all waiting: RPC, files, timers. Rows are computed on the worker's own threads.
+/// Builds the runtime for RPC, file I/O and timers. Tasks compute on the worker's own threads.
 fn runtime() -> Result<Runtime> {
     Ok(Builder::new_multi_thread().worker_threads(2).thread_name("thalweg-io").enable_all().build()?)
 }
 
-/// Prints what is worth a warning in the configuration.
 fn warn(warnings: &[String]) {
     warnings.iter().for_each(|warning| eprintln!("[WARNING] {warning}"));
 }

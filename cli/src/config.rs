@@ -1,5 +1,7 @@
-//! Where options come from: `config.yaml` (nested or flat) or the older `flink-conf.yaml`, then $THALWEG_OPTIONS, then `-D key=value`. Gives the
-//! options and what is worth a warning: names that are not known, and Flink's names that are taken for one of ours.
+//! Loads options from `config.yaml` (nested or flat) or Flink's older `flink-conf.yaml`, then
+//! `$THALWEG_OPTIONS`, then `-D key=value`. Later sources win.
+//!
+//! Unknown names produce warnings, and so do Flink options that are mapped to one of ours.
 
 use std::{
     collections::BTreeMap,
@@ -11,11 +13,12 @@ use anyhow::{Context as _, Result, bail};
 use serde_yaml_ng::Value;
 use thalweg_graph::options::{self, MemorySize, Options, Value as _};
 
-/// The files that a configuration folder may hold, best first.
+/// Configuration file names, in order of preference.
 const FILE_NAMES: [&str; 2] = ["config.yaml", "flink-conf.yaml"];
-/// The variables that may name the configuration folder, strongest first.
+/// Environment variables that name the configuration directory, in order of preference.
 const FOLDER_VARIABLES: [&str; 2] = ["THALWEG_CONF_DIR", "FLINK_CONF_DIR"];
-/// First words of Flink's option names. A name of theirs without meaning here is not a typing error.
+/// Prefixes of Flink's option names. An unknown option with such a prefix is reported as having no effect,
+/// not as a typo.
 const FLINK_FAMILIES: [&str; 44] = [
     "akka",
     "blob",
@@ -63,25 +66,23 @@ const FLINK_FAMILIES: [&str; 44] = [
     "yarn",
 ];
 
-/// Where to read options.
+/// The flags that set options.
 #[derive(Debug, Clone, Default, clap::Args)]
 pub struct ConfigArgs {
-    /// Configuration file, or the folder that holds `config.yaml` [default: $THALWEG_CONF_DIR, $FLINK_CONF_DIR, or `conf`
-    /// beside the folder of the binary]
+    /// Configuration file, or a directory with `config.yaml` [default: $THALWEG_CONF_DIR, $FLINK_CONF_DIR, or
+    /// `../conf` relative to the binary]
     #[arg(long, value_name = "PATH")]
     pub config: Option<PathBuf>,
 
-    /// Sets an option; wins over the configuration file
+    /// Sets an option, overriding the configuration file
     #[arg(short = 'D', value_name = "KEY=VALUE", value_parser = key_and_value, help_heading = "Options of the engine")]
     pub define: Vec<(String, String)>,
 }
 
-/// Options as read, and what to tell the user about them.
+/// Validated options, and one-line warnings to show to the user.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
 pub struct Config {
-    /// The options, checked.
     pub options: Options,
-    /// One line each.
     pub warnings: Vec<String>,
 }
 
@@ -92,7 +93,7 @@ fn key_and_value(text: &str) -> Result<(String, String), String> {
     }
 }
 
-/// Reads the configuration file, if there is one, and puts the command line's options over it.
+/// Reads, merges and validates the options from all sources.
 pub fn load(args: &ConfigArgs) -> Result<Config> {
     let mut options = match find(args.config.as_deref())? {
         Some(path) => read(&path)?,
@@ -105,22 +106,22 @@ pub fn load(args: &ConfigArgs) -> Result<Config> {
     Ok(Config { options: Options(options), warnings })
 }
 
-/// The options of the command line alone, as far as they are those of jobs.
+/// Returns only the job options set with `-D`.
 pub fn defined(args: &ConfigArgs) -> Options {
     let mut options = args.define.iter().cloned().collect();
     map_flink_names(&mut options);
     Options(options).of_jobs()
 }
 
-/// The options of [`options::ENVIRONMENT`].
+/// Parses the value of [`options::ENVIRONMENT`].
 fn of_environment(text: &str) -> Result<Vec<(String, String)>> {
     let lines = text.lines().filter(|line| !line.trim().is_empty());
-    // Its text may be a secret, and is not repeated.
+    // The line may hold a secret, so the error does not quote it.
     let pairs = lines.map(|line| key_and_value(line).ok().context("a line of it is not `key=value`"));
     pairs.collect::<Result<_>>().with_context(|| format!("the variable {}", options::ENVIRONMENT))
 }
 
-/// The configuration file: the one that is named must exist, the others may.
+/// Finds the configuration file. A location named by a flag or variable must exist; the default one need not.
 fn find(named: Option<&Path>) -> Result<Option<PathBuf>> {
     if let Some(path) = named {
         return match in_folder(path) {
@@ -156,7 +157,7 @@ fn read(path: &Path) -> Result<BTreeMap<String, String>> {
     parse_yaml(&text).with_context(|| format!("`{}` is not a configuration file", path.display()))
 }
 
-/// Reads YAML; nested keys are joined by dots, lists by commas.
+/// Flattens YAML: nested keys are joined with dots and lists with commas.
 fn parse_yaml(text: &str) -> Result<BTreeMap<String, String>> {
     let mut options = BTreeMap::new();
     match serde_yaml_ng::from_str(text)? {
@@ -195,7 +196,8 @@ fn scalar(value: &Value) -> Option<String> {
     }
 }
 
-/// Reads the file of Flink before 1.19: `key: value` lines, not quite YAML. As Flink does, leaves out lines that are not such.
+/// Parses the format of Flink before 1.19: `key: value` lines that are not quite YAML. Skips other lines, as
+/// Flink does.
 fn parse_flink_conf(text: &str) -> BTreeMap<String, String> {
     text.lines()
         .filter_map(|line| line.split('#').next().unwrap_or("").trim().split_once(": "))
@@ -204,7 +206,7 @@ fn parse_flink_conf(text: &str) -> BTreeMap<String, String> {
         .collect()
 }
 
-/// Gives our names to what Flink says by others. What is set under our name already stays.
+/// Renames Flink options to their equivalents here and returns warnings. A value set under our name wins.
 fn map_flink_names(options: &mut BTreeMap<String, String>) -> Vec<String> {
     let mut warnings = map_memory(options);
     let renamed = [
@@ -222,7 +224,8 @@ fn map_flink_names(options: &mut BTreeMap<String, String>) -> Vec<String> {
     warnings
 }
 
-/// Flink divides a worker's memory by a dozen options; here is one number. Takes the total where it is given, else the parts.
+/// Maps Flink's many memory options to our single one. Uses a total if one is set, otherwise the sum of the
+/// parts.
 fn map_memory(options: &mut BTreeMap<String, String>) -> Vec<String> {
     const TOTALS: [&str; 2] = ["taskmanager.memory.flink.size", "taskmanager.heap.size"];
     const PARTS: [&str; 2] = ["taskmanager.memory.task.heap.size", "taskmanager.memory.managed.size"];
@@ -253,7 +256,7 @@ fn map_memory(options: &mut BTreeMap<String, String>) -> Vec<String> {
     }
 }
 
-/// Refuses values that an option cannot take; warns of names that no option has.
+/// Fails on an invalid value and returns warnings for unknown names.
 fn check(options: &BTreeMap<String, String>) -> Result<Vec<String>> {
     let mut warnings = Vec::new();
     let mut without_effect = Vec::new();

@@ -1,4 +1,4 @@
-//! The connectors as this process uses them.
+//! Builds the connectors from a process's options: allowed paths, HDFS retries and memory pool.
 
 use std::sync::Arc;
 
@@ -8,13 +8,13 @@ use thalweg_graph::{Options, options};
 use thalweg_worker::WorkerConfig;
 use tokio::runtime::Handle;
 
-/// Opens the connectors for planning and committing. What waits for HDFS does so on the current runtime, never on the threads that
-/// compute.
+/// Opens the connectors for planning and committing. HDFS I/O runs on the current runtime, never on compute
+/// threads.
 pub fn open(options: &Options) -> Result<Arc<BuiltinConnectors>> {
     open_with(options, ConnectorsConfig::default())
 }
 
-/// Opens the connectors of a process with a worker: what they buffer comes out of its memory.
+/// Opens the connectors for a worker. Their buffers count against the worker's memory.
 pub fn open_for(options: &Options, worker: &WorkerConfig) -> Result<Arc<BuiltinConnectors>> {
     let memory_pool = Some(thalweg_worker::memory::pool(worker.memory_bytes));
     open_with(options, ConnectorsConfig { memory_pool, ..ConnectorsConfig::default() })
@@ -33,7 +33,6 @@ fn open_with(options: &Options, config: ConnectorsConfig) -> Result<Arc<BuiltinC
     BuiltinConnectors::new(config).context("cannot set up the connectors")
 }
 
-/// The parts of a list that commas separate.
 fn listed(text: &str) -> Vec<String> {
     text.split(',').map(str::trim).filter(|part| !part.is_empty()).map(str::to_owned).collect()
 }

@@ -1,4 +1,4 @@
-//! The whole engine in one process: the dispatcher and one worker, joined by a pair of channels. No ports.
+//! Embedded mode: a JobManager and one worker in this process, connected by channels. It opens no ports.
 
 use std::{path::PathBuf, sync::Arc, thread, time::Duration};
 
@@ -29,10 +29,9 @@ use crate::{
     table_committer::TableCommitter,
 };
 
-/// The host of the one worker; it has no port and no neighbours.
 const HOST: &str = "localhost";
 
-/// How often a savepoint that was asked for is looked at.
+/// How often a pending savepoint is polled.
 const POLL_INTERVAL: Duration = Duration::from_millis(5);
 
 /// A JobManager and a worker in this process.
@@ -41,12 +40,12 @@ pub struct Embedded {
     worker: Worker,
     connectors: Arc<BuiltinConnectors>,
     threads: u32,
-    /// The first of the temporary folders.
+    /// The first of `io.tmp.dirs`; the default location for checkpoints.
     tmp_dir: PathBuf,
 }
 
 impl Embedded {
-    /// Starts both. Takes all cores and half of the memory where the options do not say otherwise.
+    /// Starts the JobManager and the worker. By default they use all cores and half of the memory.
     pub async fn start(options: &Options) -> Result<Embedded> {
         let threads = threads(options)?;
         let config = WorkerConfig {
@@ -54,7 +53,7 @@ impl Embedded {
             host: HOST.to_owned(),
             bind: None,
             data_port: 0,
-            // A session may ask for more threads later.
+            // The session may raise its parallelism later.
             slots: threads.max(cores()),
             memory_bytes: memory_bytes(options)?,
             ..WorkerConfig::from_options(&without_trust(options), HOST)?
@@ -74,9 +73,9 @@ impl Embedded {
         Ok(Embedded { job_manager, worker, connectors, threads, tmp_dir })
     }
 
-    /// A SQL session whose jobs run here.
+    /// Creates a SQL session that plans jobs for this process.
     pub fn session(&self, mut options: Options) -> Session {
-        // Workers elsewhere would not find it; here there is none.
+        // A local directory is a safe default here, because there are no remote workers.
         let folder = options.0.entry(options::CHECKPOINT_DIR.name.to_owned()).or_default();
         if folder.is_empty() {
             *folder = format!("file://{}/thalweg-checkpoints", self.tmp_dir.display());
@@ -85,7 +84,8 @@ impl Embedded {
     }
 }
 
-/// What is left where nobody connects: the files of the cluster's secret and certificates need not be readable to whoever runs this.
+/// Removes the secret and TLS options. Embedded mode accepts no connections, and its user may not be able to
+/// read those files.
 fn without_trust(options: &Options) -> Options {
     let of_trust = |name: &str| name.starts_with("security.cluster.") || name.starts_with("security.ssl.");
     options
@@ -137,7 +137,7 @@ impl Backend for Embedded {
     }
 }
 
-/// The jobs of a dispatcher in this process.
+/// Implements `Jobs` with direct calls to the dispatcher.
 struct Dispatched(DispatcherHandle);
 
 #[async_trait]

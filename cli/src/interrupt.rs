@@ -1,4 +1,4 @@
-//! Signals: Ctrl-C of a person, SIGTERM of whoever stops a process.
+//! Listens for SIGINT (Ctrl-C) and SIGTERM, so that commands can shut down cleanly.
 
 use std::io;
 
@@ -12,17 +12,17 @@ pub struct Shutdown {
 }
 
 impl Shutdown {
-    /// Listens from now on. Must be called inside a tokio runtime.
+    /// Installs the signal handlers. Must be called inside a tokio runtime.
     pub fn listen() -> io::Result<Self> {
         Ok(Self { terminate: signal(SignalKind::terminate())?, interrupt: signal(SignalKind::interrupt())? })
     }
 
-    /// Forgets a Ctrl-C that came before now: it was meant for what has ended meanwhile.
+    /// Discards pending Ctrl-C presses, which were meant for a statement that has already ended.
     pub fn forget_interrupts(&mut self) {
         while self.interrupt.recv().now_or_never().flatten().is_some() {}
     }
 
-    /// Waits for the next of them; returns its name.
+    /// Waits for the next signal and returns its name.
     pub async fn requested(&mut self) -> &'static str {
         tokio::select! {
             _ = self.terminate.recv() => "SIGTERM",

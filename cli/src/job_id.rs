@@ -1,8 +1,8 @@
-//! Ids for jobs that are started here.
+//! Generates job ids on the client.
 
 use thalweg_graph::JobId;
 
-/// An id that no other job has.
+/// Returns a random 128-bit id.
 pub fn random() -> JobId {
     JobId(rand::random())
 }

@@ -1,26 +1,26 @@
-//! Memory for buffers that are larger than what the heaps of the allocator are for: mapped by themselves, on huge pages where the system has such.
+//! A global allocator that gives each large buffer its own mapping, on huge pages if the system has them.
 //!
-//! The tables of a stream's state are read at random. On pages of 4 kB each row costs a walk through the system's page tables, and
-//! a table that is made anew costs a fault for every page.
+//! Streaming state tables are accessed at random. With 4 kB pages, each row access costs a page table walk
+//! and each new table costs one fault per page.
 
 use std::alloc::{GlobalAlloc, Layout, System};
 
-/// Smaller buffers come from a heap; glibc takes no higher threshold for what it maps by itself.
+/// Smaller buffers come from the heap. This is the highest mmap threshold that glibc accepts.
 pub(crate) const MAPPED_BYTES_MIN: usize = 32 << 20;
 
-/// The system's allocator, and large buffers mapped beside it.
+/// Maps large buffers directly and passes the rest to the system allocator.
 pub struct LargeBuffers;
 
 #[cfg(not(target_os = "linux"))]
-// SAFETY: the system's allocator does everything.
+// SAFETY: every call is forwarded to the system allocator.
 unsafe impl GlobalAlloc for LargeBuffers {
     unsafe fn alloc(&self, layout: Layout) -> *mut u8 {
-        // SAFETY: as the caller says.
+        // SAFETY: the caller upholds the `GlobalAlloc` contract.
         unsafe { System.alloc(layout) }
     }
 
     unsafe fn dealloc(&self, buffer: *mut u8, layout: Layout) {
-        // SAFETY: as the caller says.
+        // SAFETY: the caller upholds the `GlobalAlloc` contract.
         unsafe { System.dealloc(buffer, layout) }
     }
 }
@@ -29,9 +29,9 @@ unsafe impl GlobalAlloc for LargeBuffers {
 mod mapped {
     use std::ptr::null_mut;
 
-    /// Of a huge page on most machines; mappings are whole multiples of it, which the system then puts at such an address.
+    /// The usual huge page size. Mappings are rounded up to it, so that the kernel aligns them to huge pages.
     const HUGE_PAGE_BYTES: usize = 2 << 20;
-    /// A mapping begins at a page at the least.
+    /// The alignment that every mapping is guaranteed to have.
     pub const PAGE_BYTES: usize = 4 << 10;
 
     fn rounded(bytes: usize) -> Option<usize> {
@@ -42,39 +42,40 @@ mod mapped {
         if address == libc::MAP_FAILED { null_mut() } else { address.cast() }
     }
 
-    /// New memory, all of it zero; null where there is none.
+    /// Maps zeroed memory. Returns null on failure.
     pub fn map(bytes: usize) -> *mut u8 {
         let Some(bytes) = rounded(bytes) else { return null_mut() };
         let (access, kind) = (libc::PROT_READ | libc::PROT_WRITE, libc::MAP_PRIVATE | libc::MAP_ANONYMOUS);
-        // SAFETY: a new mapping of no file, at an address that the system chooses, touches nothing that there is.
+        // SAFETY: an anonymous mapping at an address that the kernel picks overlaps no existing memory.
         let buffer = or_null(unsafe { libc::mmap(null_mut(), bytes, access, kind, -1, 0) });
         if !buffer.is_null() {
-            // SAFETY: advice on a mapping that was just made; where the system does not take it, pages are small.
+            // SAFETY: the range was just mapped. If the kernel rejects the advice, it uses small pages.
             unsafe { libc::madvise(buffer.cast(), bytes, libc::MADV_HUGEPAGE) };
         }
         buffer
     }
 
-    /// The same memory with more room or less, perhaps at another address; null where there is none, and then it stays.
+    /// Resizes a mapping, which may move it. On failure, returns null and leaves the mapping unchanged.
     ///
     /// # Safety
-    /// `buffer` is one of `before` bytes from `map` or from here, and not used after this has given another.
+    /// `buffer` must come from `map` or `remap` with size `before`, and must not be used after a successful
+    /// call.
     pub unsafe fn remap(buffer: *mut u8, before: usize, after: usize) -> *mut u8 {
         let (Some(before), Some(after)) = (rounded(before), rounded(after)) else { return null_mut() };
         if before == after {
             return buffer;
         }
-        // SAFETY: the caller's promise; the advice on the mapping goes with it.
+        // SAFETY: the caller guarantees that this is a live mapping. It keeps its huge page advice.
         or_null(unsafe { libc::mremap(buffer.cast(), before, after, libc::MREMAP_MAYMOVE) })
     }
 
-    /// Gives memory back.
+    /// Releases a mapping.
     ///
     /// # Safety
-    /// `buffer` is one of so many bytes from `map` or `remap`, and not used any more.
+    /// `buffer` must come from `map` or `remap` with size `bytes`, and must not be used afterwards.
     pub unsafe fn unmap(buffer: *mut u8, bytes: usize) {
         if let Some(bytes) = rounded(bytes) {
-            // SAFETY: the caller's promise.
+            // SAFETY: the caller guarantees that this is a live mapping.
             unsafe { libc::munmap(buffer.cast(), bytes) };
         }
     }
@@ -85,14 +86,14 @@ fn is_mapped(bytes: usize, align: usize) -> bool {
     bytes >= MAPPED_BYTES_MIN && align <= mapped::PAGE_BYTES
 }
 
-// SAFETY: which of both allocators a buffer is of follows from its size and alignment, which are the same when it is given back.
+// SAFETY: the layout alone picks the allocator, and a buffer is freed with the layout it was allocated with.
 #[cfg(target_os = "linux")]
 unsafe impl GlobalAlloc for LargeBuffers {
     unsafe fn alloc(&self, layout: Layout) -> *mut u8 {
         if is_mapped(layout.size(), layout.align()) {
             return mapped::map(layout.size());
         }
-        // SAFETY: as the caller says.
+        // SAFETY: the caller upholds the `GlobalAlloc` contract.
         unsafe { System.alloc(layout) }
     }
 
@@ -100,7 +101,7 @@ unsafe impl GlobalAlloc for LargeBuffers {
         if is_mapped(layout.size(), layout.align()) {
             return mapped::map(layout.size());
         }
-        // SAFETY: as the caller says.
+        // SAFETY: the caller upholds the `GlobalAlloc` contract.
         unsafe { System.alloc_zeroed(layout) }
     }
 
@@ -109,7 +110,7 @@ unsafe impl GlobalAlloc for LargeBuffers {
             // SAFETY: a buffer of this size is from `map` or `remap`.
             return unsafe { mapped::unmap(buffer, layout.size()) };
         }
-        // SAFETY: as the caller says.
+        // SAFETY: the caller upholds the `GlobalAlloc` contract.
         unsafe { System.dealloc(buffer, layout) }
     }
 
@@ -117,9 +118,10 @@ unsafe impl GlobalAlloc for LargeBuffers {
         match (is_mapped(layout.size(), layout.align()), is_mapped(bytes, layout.align())) {
             // SAFETY: a buffer of this size is from `map` or `remap`.
             (true, true) => unsafe { mapped::remap(buffer, layout.size(), bytes) },
-            // SAFETY: as the caller says.
+            // SAFETY: the caller upholds the `GlobalAlloc` contract.
             (false, false) => unsafe { System.realloc(buffer, layout, bytes) },
-            // SAFETY: the caller's promise that `bytes` does not overflow when rounded up to the alignment; both buffers hold what is copied.
+            // SAFETY: the caller guarantees that `bytes` does not overflow when rounded up to the alignment.
+            // The copy fits in both buffers.
             _ => unsafe {
                 let moved = self.alloc(Layout::from_size_align_unchecked(bytes, layout.align()));
                 if !moved.is_null() {
@@ -141,7 +143,7 @@ mod tests {
         let sizes =
             [1 << 20, MAPPED_BYTES_MIN - 1, MAPPED_BYTES_MIN, 100 << 20, (100 << 20) + 5, 40 << 20, 1 << 10];
         let layout = |bytes| Layout::from_size_align(bytes, 64).unwrap();
-        // SAFETY: a buffer is used within its size and given back with the layout that it has then.
+        // SAFETY: all accesses are in bounds, and the buffer is freed with its final layout.
         unsafe {
             let mut buffer = LargeBuffers.alloc(layout(sizes[0]));
             for at in 0..1 << 10 {
@@ -160,7 +162,7 @@ mod tests {
     #[test]
     fn memory_that_is_to_be_zero_is() {
         let layout = Layout::from_size_align(MAPPED_BYTES_MIN + 1, 8).unwrap();
-        // SAFETY: a buffer is used within its size and given back with its layout.
+        // SAFETY: all accesses are in bounds, and the buffer is freed with its layout.
         unsafe {
             let buffer = LargeBuffers.alloc_zeroed(layout);
             assert!((0..=MAPPED_BYTES_MIN).step_by(1 << 10).all(|at| buffer.add(at).read() == 0));

@@ -1,4 +1,4 @@
-//! The user's end of Thalweg: the `thalweg` binary's commands, and the few types by which a Rust program runs SQL.
+//! The commands of the `thalweg` binary, and the [`Client`] that runs SQL from a Rust program.
 //!
 //! ```no_run
 //! # async fn example() -> anyhow::Result<()> {

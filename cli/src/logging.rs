@@ -1,31 +1,31 @@
-//! Where log lines go: to stderr, as text or JSON, as loud as `RUST_LOG` or else the command says.
+//! Sets up logging to stderr, as text or JSON, filtered by `--log-level` or `RUST_LOG`.
 
 use clap::ValueEnum;
 use thalweg_scheduler::LogRing;
 use tracing_subscriber::{EnvFilter, Layer as _, layer::SubscriberExt as _, util::SubscriberInitExt as _};
 
-/// How log lines look.
+/// The format of log lines.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, ValueEnum)]
 pub enum LogFormat {
-    /// For people.
+    /// Plain text for reading.
     Text,
-    /// One object a line.
+    /// One JSON object per line.
     Json,
 }
 
-/// How a process logs.
+/// The flags that control logging.
 #[derive(Debug, Clone, clap::Args)]
 pub struct LogArgs {
-    /// Least level that is logged: error, warn, info, debug, trace, or filters such as `thalweg_worker=debug`
+    /// Minimum log level (error, warn, info, debug, trace), or a filter such as `thalweg_worker=debug`
     #[arg(long, global = true, env = "RUST_LOG", value_name = "LEVEL")]
     pub log_level: Option<String>,
 
-    /// How log lines look
+    /// Format of log lines
     #[arg(long, global = true, value_enum, default_value = "text", value_name = "FORMAT")]
     pub log_format: LogFormat,
 }
 
-/// Starts logging; `default_level` holds where the user says nothing. The newest lines are kept in the ring too, if there is one.
+/// Installs the global subscriber. If `ring` is given, recent lines are also kept there for the REST API.
 pub fn init(args: &LogArgs, default_level: &str, ring: Option<LogRing>) -> anyhow::Result<()> {
     let directives = args.log_level.as_deref().unwrap_or(default_level);
     let filter = EnvFilter::try_new(directives)

@@ -1,4 +1,4 @@
-//! The `thalweg` binary.
+//! The entry point of the `thalweg` binary: sets up the allocator and runs the command.
 
 use std::process::ExitCode;
 

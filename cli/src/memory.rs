@@ -1,20 +1,19 @@
-//! How much memory this process may use: what the machine has, or what its container is given if that is less; and how the
-//! allocator keeps what was freed.
+//! Finds the memory limit of this process, and tunes glibc's allocator.
 
 use std::{fs, path::Path};
 
 #[cfg(all(target_os = "linux", target_env = "gnu"))]
 use crate::large_buffers::MAPPED_BYTES_MIN;
 
-/// Heaps of the allocator: more of them fragment, and threads of compute are few.
+/// More arenas would fragment memory, and there are few compute threads to contend for them.
 #[cfg(all(target_os = "linux", target_env = "gnu"))]
 const ARENAS_MAX: libc::c_int = 2;
 
-/// Free bytes at the end of a heap that are kept from the system.
+/// Free bytes at the top of a heap that glibc may keep instead of returning them to the kernel.
 #[cfg(all(target_os = "linux", target_env = "gnu"))]
 const KEPT_BYTES_MAX: libc::c_int = 256 << 20;
 
-/// Bytes of memory that this process may use; `None` where the system does not say.
+/// Returns the lower of physical memory and the cgroup limit, or `None` if neither is known.
 pub fn available_bytes() -> Option<u64> {
     let machine = machine_bytes();
     let group = fs::read_to_string("/proc/self/cgroup")
@@ -30,9 +29,10 @@ fn machine_bytes() -> Option<u64> {
     u64::try_from(pages).ok()?.checked_mul(u64::try_from(page_bytes).ok()?)
 }
 
-/// Sets glibc's allocator for large buffers that live shortly, as those of decoded columns do: they are taken from a few
-/// shared heaps which keep what is freed, rather than mapped and cleared anew each time. A tenth of the CPU time of TPC-H
-/// goes into page faults without it (`docs/benchmarks.md`). Does nothing with another C library.
+/// Tunes glibc to reuse large, short-lived buffers such as decoded columns, instead of mapping and zeroing
+/// each one.
+///
+/// Without this, TPC-H spends a tenth of its CPU time on page faults. Does nothing with other C libraries.
 pub fn keep_freed_buffers() {
     #[cfg(all(target_os = "linux", target_env = "gnu"))]
     for (parameter, value) in [
@@ -40,13 +40,15 @@ pub fn keep_freed_buffers() {
         (libc::M_MMAP_THRESHOLD, MAPPED_BYTES_MIN as libc::c_int),
         (libc::M_TRIM_THRESHOLD, KEPT_BYTES_MAX),
     ] {
-        // SAFETY: `mallopt` takes two numbers by value, may be called at any time, and refuses what it does not know.
+        // SAFETY: `mallopt` takes two integers, may be called at any time, and rejects unknown parameters.
         unsafe { libc::mallopt(parameter, value) };
     }
 }
 
-/// The smallest limit of the control groups that this process is in, given `/proc/self/cgroup`: version 2 has one line
-/// `0::/path`, version 1 one with the controller's name.
+/// Returns the lowest memory limit of this process's cgroup and its ancestors.
+///
+/// `membership` is the content of `/proc/self/cgroup`: `0::/path` in cgroup v2, one line per controller in
+/// v1.
 fn group_limit(membership: &str, root: &Path) -> Option<u64> {
     let mut limits = Vec::new();
     for line in membership.lines() {
@@ -61,7 +63,7 @@ fn group_limit(membership: &str, root: &Path) -> Option<u64> {
         };
         let group = base.join(group.trim_start_matches('/'));
         let folders = group.ancestors().take_while(|folder| folder.starts_with(&base));
-        // No limit is `max` in version 2 and a huge number in version 1.
+        // An unlimited group reads `max` in v2 and a huge number in v1.
         limits.extend(
             folders
                 .filter_map(|folder| fs::read_to_string(folder.join(file)).ok()?.trim().parse::<u64>().ok()),

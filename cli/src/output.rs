@@ -1,4 +1,4 @@
-//! Rows on stdout, in the format that the user chose. Everything else that a command says goes to stderr.
+//! Prints result rows to stdout as a table, CSV or JSON. All other output goes to stderr.
 
 use std::{
     io::{self, Write},
@@ -16,27 +16,27 @@ mod json;
 mod screen;
 mod table;
 
-/// How rows are printed.
+/// The output format of query results.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, ValueEnum)]
 pub enum Format {
-    /// For people: a table as Flink's `tableau` mode draws it.
+    /// An ASCII table, like Flink's `tableau` mode.
     Table,
     /// Comma-separated with a header, quoted as in RFC 4180.
     Csv,
-    /// One JSON object a line.
+    /// One JSON object per line.
     Json,
 }
 
-/// What rows look like, besides the format.
+/// Display settings for result rows.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Style {
     /// The time zone in which `TIMESTAMP_LTZ` is shown.
     pub time_zone: Zone,
-    /// Where a table cuts a column.
+    /// Longer values are truncated in a table.
     pub column_width_max: usize,
-    /// How wide a table may be before it is drawn as a list of columns for each row; `None` where nobody's terminal would break it.
+    /// The terminal's width, if there is one. A wider table is printed vertically, one column per line.
     pub width_max: Option<usize>,
-    /// What stands for NULL in a table.
+    /// How a table shows NULL.
     pub null: &'static str,
 }
 
@@ -46,7 +46,7 @@ impl Default for Style {
     }
 }
 
-/// Prints the rows of one result as they come.
+/// Prints one result, batch by batch.
 pub struct RowPrinter<W> {
     out: W,
     printer: Printer,
@@ -54,20 +54,19 @@ pub struct RowPrinter<W> {
     live: Option<LiveColumns>,
 }
 
-/// What the rows of a live result are shown as.
+/// Whether a live result gets an `op` column.
 enum LiveColumns {
-    /// As they are.
     Rows,
-    /// As changes, in columns with what becomes of a row.
+    /// Holds the output schema, with `op` first.
     Changes(SchemaRef),
 }
 
-/// A terminal on which the content of a live result is drawn over itself.
+/// Limits for a live result that is redrawn in place.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct ScreenSize {
-    /// Its lines.
+    /// Height of the terminal.
     pub lines: usize,
-    /// Rows that are kept to be shown again; 0 is all.
+    /// Maximum number of rows kept for redrawing; 0 means all.
     pub rows_max: u64,
 }
 
@@ -79,7 +78,7 @@ enum Printer {
 }
 
 impl<W: Write> RowPrinter<W> {
-    /// A printer of rows of one schema.
+    /// Creates a printer for a finished result.
     pub fn new(format: Format, schema: SchemaRef, style: Style, out: W) -> Self {
         let printer = match format {
             Format::Table => Printer::Table(table::Table::new(schema, style)),
@@ -89,8 +88,9 @@ impl<W: Write> RowPrinter<W> {
         Self { out, printer, rows: 0, live: None }
     }
 
-    /// A printer of rows that are shown as they come, none held back, with what becomes of them; tells their columns at once. Files have
-    /// a column for that only where rows are taken back.
+    /// Creates a printer for a live result. It prints the header at once and flushes after each batch.
+    ///
+    /// A table always has an `op` column. CSV and JSON have one only if the result is updating.
     pub fn live(format: Format, schema: &SchemaRef, style: Style, out: W) -> io::Result<Self> {
         let shows_op = format == Format::Table || changelog::has_changes(schema);
         let (columns, live) = match shows_op {
@@ -112,7 +112,7 @@ impl<W: Write> RowPrinter<W> {
         Ok(printer)
     }
 
-    /// A printer that draws what a live result stands for over itself.
+    /// Creates a printer that materializes a live result and redraws it in place.
     pub fn on_screen(schema: &SchemaRef, style: Style, size: ScreenSize, out: W) -> io::Result<Self> {
         let mut screen = Box::new(screen::Screen::new(schema, style, size.lines, size.rows_max));
         let mut out = out;
@@ -120,7 +120,7 @@ impl<W: Write> RowPrinter<W> {
         Ok(Self { out, printer: Printer::Screen(screen), rows: 0, live: Some(LiveColumns::Rows) })
     }
 
-    /// Prints some rows; a table may keep the first of them back until it knows how wide its columns are.
+    /// Prints a batch. A table may buffer its first rows to choose column widths.
     pub fn write(&mut self, batch: &RecordBatch) -> io::Result<()> {
         match &self.live {
             None => self.print(batch),
@@ -146,7 +146,7 @@ impl<W: Write> RowPrinter<W> {
         }
     }
 
-    /// Prints what is kept back and what ends the result, with the time it took if that is given; returns the number of rows.
+    /// Prints buffered rows and the footer, with the elapsed time if given. Returns the row count.
     pub fn finish(mut self, took: Option<Duration>) -> io::Result<u64> {
         match &mut self.printer {
             Printer::Screen(screen) => screen.draw(&mut self.out)?,
@@ -159,7 +159,7 @@ impl<W: Write> RowPrinter<W> {
     }
 }
 
-/// Whether an error says that nobody reads stdout any more, as `| head` does; that ends a command quietly.
+/// Returns whether the error is a broken pipe, as caused by `| head`. The command then exits quietly.
 pub fn is_closed_pipe(error: &anyhow::Error) -> bool {
     error
         .chain()

@@ -1,4 +1,4 @@
-//! Progress bars on stderr while a job runs: one line for each vertex. Drawn only where somebody looks and the job takes a while.
+//! Progress bars on stderr, one per vertex, for jobs that run long enough to need them.
 
 use std::time::Duration;
 
@@ -6,12 +6,12 @@ use indicatif::{HumanBytes, HumanCount, MultiProgress, ProgressBar, ProgressStyl
 use thalweg_scheduler::{JobProgress, view::VertexProgress};
 use tokio::time::Instant;
 
-/// A job that is over sooner shows no bars.
+/// Shorter jobs show no bars.
 const SHOW_AFTER: Duration = Duration::from_millis(400);
-/// Longest name of a vertex that is shown.
+/// Longer vertex names are truncated.
 const NAME_WIDTH: usize = 48;
 
-/// The bars of one job.
+/// The progress display of one job.
 pub struct Bars {
     started: Instant,
     lines: Option<Lines>,
@@ -24,12 +24,12 @@ struct Lines {
 }
 
 impl Bars {
-    /// No bars yet.
+    /// Starts the delay after which bars appear.
     pub fn new() -> Self {
         Self { started: Instant::now(), lines: None }
     }
 
-    /// Shows a job's progress.
+    /// Updates the bars, unless the job has only just started or has ended.
     pub fn show(&mut self, progress: &JobProgress) {
         if self.started.elapsed() < SHOW_AFTER || progress.status.is_terminal() {
             return;
@@ -38,7 +38,7 @@ impl Bars {
         lines.show(progress);
     }
 
-    /// Takes the bars away.
+    /// Erases the bars from the terminal.
     pub fn clear(&mut self) {
         if let Some(lines) = self.lines.take() {
             lines.status.finish_and_clear();
@@ -67,7 +67,7 @@ impl Lines {
     fn show(&mut self, progress: &JobProgress) {
         let waiting = progress.waiting.as_ref().map(|reason| format!(": {reason}")).unwrap_or_default();
         self.status.set_message(format!("{}{waiting}", progress.status));
-        // A job is planned after it was accepted; its vertices come then.
+        // Vertices appear only once the job is planned, which happens after it is accepted.
         let style = ProgressStyle::with_template("  {bar:20} {pos}/{len} {wide_msg}")
             .expect("the template is well-formed");
         while self.vertices.len() < progress.vertices.len() {
@@ -88,6 +88,6 @@ fn line(vertex: &VertexProgress) -> String {
     }
     let metrics = &vertex.metrics;
     let (rows_in, rows_out) = (HumanCount(metrics.records_in), HumanCount(metrics.records_out));
-    // The name last: a narrow terminal cuts it.
+    // The name goes last, because a narrow terminal truncates the line.
     format!("{rows_in} rows in ({}), {rows_out} out  {name}", HumanBytes(metrics.bytes_in))
 }

@@ -1,5 +1,7 @@
-//! Runs a client's jobs on a cluster: what changes the session happens here and is sent along with each statement that makes a
-//! job, which the JobManager plans.
+//! The backend that runs a client's jobs on a cluster.
+//!
+//! The session lives in the client. Each query or insert is sent with a prelude of the statements that built
+//! the session, and the JobManager replays them before planning (decision 0005).
 
 use std::{
     collections::BTreeMap,
@@ -30,25 +32,25 @@ mod operator;
 pub use operator::Operator;
 pub use rest::{Rest, ScriptJob};
 
-/// A cluster, seen from one SQL session.
+/// One SQL session's connection to a cluster.
 pub struct Remote {
     rest: Rest,
     slots: u32,
-    /// Where the statements of jobs stand.
+    /// For each job, how to map error positions back to the user's script.
     places: Arc<Mutex<BTreeMap<JobId, Place>>>,
-    /// The statements that made the session what it is.
+    /// The DDL and `SET` statements run so far.
     prelude: String,
 }
 
 impl Remote {
-    /// Asks the JobManager at `address` (`host:port`) how large the cluster is.
+    /// Connects to the JobManager at `address` (`host:port`) and reads the cluster's slot count.
     pub async fn connect(address: &str, options: &Options) -> Result<Remote> {
         let rest = Rest::new(address, options)?;
         let slots = rest.slots().await?;
         Ok(Remote { rest, slots, places: Default::default(), prelude: String::new() })
     }
 
-    /// A SQL session for jobs of this cluster.
+    /// Creates a SQL session that plans for this cluster.
     pub fn session(&self, options: Options) -> Result<Session> {
         let parallelism = options.get(&options::PARALLELISM_DEFAULT)?;
         let target = Target::Cluster { parallelism, max_slots: self.slots.max(1) };
@@ -57,7 +59,7 @@ impl Remote {
 }
 
 impl Remote {
-    /// Takes note of the table of a `CREATE TABLE AS`, without the query that filled it: that has run.
+    /// Adds the table of a `CREATE TABLE AS` to the prelude without its query, which must not run again.
     async fn remember_table(&mut self, session: &mut Session, path: &TablePath) -> Result<()> {
         let TablePath { catalog, database, table } = path;
         let show = format!("SHOW CREATE TABLE `{catalog}`.`{database}`.`{table}`");
@@ -74,7 +76,7 @@ impl Remote {
 #[async_trait]
 impl Backend for Remote {
     async fn start(&mut self, session: &mut Session, statement: &Statement) -> Result<Option<JobId>> {
-        // Mistakes are found here, where their place in the user's text is known; the cluster plans.
+        // Validate locally first, so that errors point into the user's script. The cluster does the planning.
         let Prepared::Job { declared } = session.prepare(statement).await? else { return Ok(None) };
         let script = format!("{}{}\n;", self.prelude, statement.text());
         let prelude_lines = self.prelude.lines().count() as u64;
@@ -99,7 +101,7 @@ impl Backend for Remote {
     }
 }
 
-/// Where a statement stands in the user's text, and below how many lines in the script that was sent.
+/// Maps positions in the submitted script (prelude plus statement) to positions in the user's script.
 #[derive(Debug, Clone, Copy)]
 struct Place {
     statement: Position,
@@ -107,7 +109,6 @@ struct Place {
 }
 
 impl Place {
-    /// A place in the script that was sent as one in the user's text.
     fn moved(self, Position { line, column }: Position) -> Position {
         let Self { statement, prelude_lines } = self;
         match line.saturating_sub(prelude_lines) {
@@ -121,7 +122,7 @@ impl Place {
         SqlError { position: sql.position.map(|position| self.moved(position)), ..sql.clone() }.into()
     }
 
-    /// The same for a job that could not be planned.
+    /// Maps the position in the failure of a job that could not be planned.
     fn moved_progress(self, progress: Arc<JobProgress>) -> Arc<JobProgress> {
         let failure = progress.failure.as_ref().filter(|failure| failure.kind == FailureKind::PlanRejected);
         let Some((failure, sql)) =
@@ -135,7 +136,7 @@ impl Place {
     }
 }
 
-/// The jobs of a session, whose failures are told in terms of the user's text.
+/// Wraps `Rest` so that planning failures point into the user's script.
 struct SessionJobs {
     rest: Rest,
     places: Arc<Mutex<BTreeMap<JobId, Place>>>,

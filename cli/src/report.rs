@@ -1,10 +1,10 @@
-//! What a person reads when something went wrong: Flink's line, the reason, and for SQL the place with a caret.
+//! Formats a failed statement for the user: Flink's header line, the reason, and a caret for SQL errors.
 
 use thalweg_graph::{FailureKind, SqlError};
 
 use crate::client::JobError;
 
-/// The text for an error of a statement in `script`.
+/// Formats the error of a statement. `script` supplies the source line for the caret.
 pub fn statement_error(error: &anyhow::Error, script: &str) -> String {
     format!("[ERROR] Could not execute SQL statement. Reason:\n{}", reason(error, script))
 }
@@ -22,7 +22,7 @@ fn reason(error: &anyhow::Error, script: &str) -> String {
             return error.with_caret(script);
         }
         return match failure.kind {
-            // The kinds whose text says it all.
+            // The failure code and worker add nothing to these messages.
             FailureKind::Deterministic | FailureKind::NoSlots | FailureKind::CommitFailed => {
                 failure.message.clone()
             }

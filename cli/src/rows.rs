@@ -1,4 +1,4 @@
-//! The rows of a query: the bytes of an Arrow IPC stream, read as they come.
+//! Decodes a query result incrementally from an Arrow IPC byte stream.
 
 use std::io;
 
@@ -7,10 +7,10 @@ use arrow::{array::RecordBatch, buffer::Buffer, datatypes::SchemaRef, ipc::reade
 use bytes::Bytes;
 use futures::{Stream, StreamExt as _, stream::BoxStream};
 
-/// Rows, with the schema that they have even if there are none.
+/// A stream of result batches. It has a schema even if it is empty.
 pub struct Rows {
     schema: SchemaRef,
-    /// Decoded while the schema was looked for.
+    /// A batch that was decoded together with the schema.
     first: Option<RecordBatch>,
     decoder: StreamDecoder,
     buffer: Buffer,
@@ -18,7 +18,7 @@ pub struct Rows {
 }
 
 impl Rows {
-    /// Reads the schema of a result.
+    /// Reads from `bytes` until the schema is known.
     pub async fn open(bytes: impl Stream<Item = io::Result<Bytes>> + Send + 'static) -> Result<Rows> {
         let mut decoder = StreamDecoder::new();
         let mut bytes = bytes.boxed();
@@ -33,12 +33,12 @@ impl Rows {
         }
     }
 
-    /// The schema.
+    /// Returns the schema of all batches.
     pub fn schema(&self) -> SchemaRef {
         self.schema.clone()
     }
 
-    /// The next rows; `None` at the end.
+    /// Returns the next batch, or `None` at the end. A truncated stream is an error.
     pub async fn next(&mut self) -> Result<Option<RecordBatch>> {
         if let Some(first) = self.first.take() {
             return Ok(Some(first));
@@ -59,7 +59,7 @@ impl Rows {
         }
     }
 
-    /// All rows that are left.
+    /// Reads all remaining batches into memory.
     pub async fn collect(mut self) -> Result<Vec<RecordBatch>> {
         let mut batches = Vec::new();
         while let Some(batch) = self.next().await? {

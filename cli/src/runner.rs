@@ -1,4 +1,5 @@
-//! Runs scripts for a person or a pipe: statement by statement, rows to stdout, all else to stderr, Ctrl-C cancels the job.
+//! Runs a script statement by statement for the command line. Rows go to stdout and everything else to
+//! stderr. Ctrl-C cancels the running job.
 
 use std::{
     io::{self, BufWriter, IsTerminal as _, Write},
@@ -27,49 +28,46 @@ use crate::{
     terminal::{self, Unechoed},
 };
 
-/// Runs statements and prints what they come to.
+/// Runs statements and prints their results.
 pub struct Runner {
     client: Client,
     follower: Follower,
     format: Format,
-    /// Whether a person types the statements.
     interactive: bool,
-    /// Jobs that nobody has waited for, because `table.dml-sync` is off.
+    /// Inserts that were not awaited because `table.dml-sync` is off.
     unwatched: Vec<JobId>,
 }
 
-/// Whether more statements are to follow.
+/// Whether the session continues after a script.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Next {
-    /// They may.
     Continue,
-    /// The user said `QUIT`.
     Quit,
 }
 
-/// Told to end by a signal, Ctrl-C for one.
+/// The error for a command that SIGINT or SIGTERM interrupted.
 #[derive(Debug, thiserror::Error)]
 #[error("interrupted")]
 pub struct Interrupted;
 
-/// A script that ended early; why was already said on stderr.
+/// The error for a script that failed. The reason has already been printed.
 #[derive(Debug, thiserror::Error)]
 #[error("a statement failed")]
 pub struct StatementFailed;
 
 impl Runner {
-    /// A runner that prints rows in a format. Must be made inside a tokio runtime.
+    /// Creates a runner. Must be called inside a tokio runtime.
     pub fn new(client: Client, format: Format, interactive: bool) -> io::Result<Self> {
         let follower = Follower::new(client.jobs())?;
         Ok(Self { client, follower, format, interactive, unwatched: Vec::new() })
     }
 
-    /// The client that runs the statements.
+    /// Returns the underlying client.
     pub fn client_mut(&mut self) -> &mut Client {
         &mut self.client
     }
 
-    /// Runs a script up to its end or its first failure, which is reported on stderr.
+    /// Runs a script until it ends or a statement fails. A failure is printed to stderr.
     pub async fn run_script(&mut self, script: &str) -> Result<Next> {
         let statements = match Session::parse(script) {
             Ok(statements) => statements,
@@ -78,7 +76,7 @@ impl Runner {
                 return Err(StatementFailed.into());
             }
         };
-        // A person's statement is not ended by the Ctrl-C that ended the one before.
+        // A Ctrl-C meant for the previous statement must not cancel this one.
         if self.interactive {
             self.follower.shutdown.forget_interrupts();
         }
@@ -87,7 +85,7 @@ impl Runner {
             match self.run_statement(statement).await {
                 Ok(Next::Continue) => {}
                 Ok(Next::Quit) => return Ok(Next::Quit),
-                // Who does not read any more, or says to stop, needs no reason.
+                // A closed pipe or a signal needs no error message.
                 Err(error) if crate::output::is_closed_pipe(&error) || error.is::<Interrupted>() => {
                     return Err(error);
                 }
@@ -100,7 +98,7 @@ impl Runner {
         Ok(Next::Continue)
     }
 
-    /// Waits for the jobs that were started and not waited for.
+    /// Waits for all inserts that are still running in the background.
     pub async fn finish(&mut self) -> Result<()> {
         for job in std::mem::take(&mut self.unwatched) {
             self.follower.follow(job).await?;
@@ -149,7 +147,7 @@ impl Runner {
             print_text(batches, &mut stdout)?;
             return Ok(());
         }
-        // What the session itself says is there to be read in full; Flink leaves its gaps empty.
+        // Listings are never truncated, and show NULL as an empty cell like Flink's.
         let style = Style { column_width_max: usize::MAX, null: "", ..self.style()? };
         let mut printer = RowPrinter::new(self.format, schema, style, stdout);
         for batch in batches {
@@ -172,8 +170,8 @@ impl Runner {
     }
 }
 
-/// Whether a listing is one text of several lines, as `EXPLAIN` and `SHOW CREATE TABLE` give it, which a table's frame would only
-/// make unreadable.
+/// Returns whether a listing is multi-line text, as from `EXPLAIN` or `SHOW CREATE TABLE`. It is printed
+/// without a table frame.
 fn is_text(schema: &Schema) -> bool {
     matches!(schema.fields().as_ref(), [field] if field.name() == "result")
 }
@@ -185,27 +183,28 @@ fn print_text(batches: &[RecordBatch], out: &mut impl Write) -> io::Result<()> {
     out.flush()
 }
 
-/// The texts of a listing's first column.
+/// Returns the non-null values of the first column as strings.
 pub fn rows_of_first_column(batch: &RecordBatch) -> Vec<String> {
     let column = batch.columns().first().and_then(|column| cast(column, &DataType::Utf8).ok());
     column
         .map_or(Vec::new(), |column| column.as_string::<i32>().iter().flatten().map(str::to_owned).collect())
 }
 
-/// Follows jobs that were started, and prints their rows.
+/// Shows the progress and results of submitted jobs, and cancels them on a signal.
 pub struct Follower {
     jobs: Arc<dyn Jobs>,
     shutdown: Shutdown,
 }
 
 impl Follower {
-    /// Listens to signals from now on. Must be made inside a tokio runtime.
+    /// Installs the signal handlers. Must be called inside a tokio runtime.
     pub fn new(jobs: Arc<dyn Jobs>) -> io::Result<Self> {
         Ok(Self { jobs, shutdown: Shutdown::listen()? })
     }
 
-    /// Follows a query to its end and prints its rows, as they come where it has no end; with the time since `started`, if that is
-    /// given.
+    /// Prints a query's rows: as they arrive for a live result, otherwise once the job has finished.
+    ///
+    /// The interactive shell passes `started` to get the elapsed time in the footer.
     pub async fn print_query(
         &mut self,
         job: JobId,
@@ -229,7 +228,7 @@ impl Follower {
         }
     }
 
-    /// Prints rows as they come, until there are no more or a signal cancels the query.
+    /// Prints a live result until it ends or a signal cancels the query.
     async fn print_live(
         &mut self,
         job: JobId,
@@ -248,18 +247,18 @@ impl Follower {
         };
         match outcome {
             Err(error) if crate::output::is_closed_pipe(&error) => Err(error),
-            // What the job says of its end explains why its rows broke off.
+            // If the job failed, its failure is a better error than the broken result stream.
             outcome => self.show(job, progress, Until::End).await.and(outcome),
         }
     }
 
-    /// Shows a job's progress until it has ended. The first signal cancels it, the second gives up waiting for that.
+    /// Shows a job's progress until it ends. The first signal cancels the job; the second stops waiting.
     pub async fn follow(&mut self, job: JobId) -> Result<()> {
         let progress = self.jobs.watch(job).await?;
         self.show(job, progress, Until::End).await.map(drop)
     }
 
-    /// Shows a job's progress; returns what is left of it where that is wanted before the job's end.
+    /// Shows progress until `until` is met. Returns the rest of the stream if it stopped for a live result.
     async fn show(
         &mut self,
         job: JobId,
@@ -303,18 +302,17 @@ impl Follower {
     }
 }
 
-/// What a job is watched for.
+/// When to stop showing progress.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 enum Until {
-    /// Its end.
     End,
-    /// Its end, which was asked for.
+    /// When the job ends; cancellation has already been requested.
     Canceled,
-    /// Its end, or that its rows can be read as they come.
+    /// When the job ends or a live result becomes available.
     LiveResult,
 }
 
-/// Prints rows as they come. Cut off by whoever drops it, it still ends what it has printed.
+/// Prints rows as they arrive. The footer is printed even if this future is dropped.
 async fn print_as_they_come(
     rows: impl Future<Output = Result<Rows>>,
     format: Format,
@@ -334,13 +332,13 @@ async fn print_as_they_come(
         if let Some(printer) = &mut shown.printer {
             printer.write(&batch)?;
         }
-        // Rows that are always there must not keep a Ctrl-C waiting.
+        // Yield, so that a stream that is always ready does not starve Ctrl-C.
         tokio::task::yield_now().await;
     }
     shown.finish()
 }
 
-/// The screen on which results are drawn over themselves, where that is asked for and there is one.
+/// Returns the screen size if the result mode is `table` and stdout is a terminal.
 fn screen(format: Format, options: &Options) -> Result<Option<ScreenSize>> {
     let mode: String = options.get(&options::RESULT_MODE)?;
     let wanted = format == Format::Table && mode.eq_ignore_ascii_case("table");
@@ -348,7 +346,7 @@ fn screen(format: Format, options: &Options) -> Result<Option<ScreenSize>> {
     Ok(Some(ScreenSize { lines, rows_max: options.get(&options::RESULT_MAX_ROWS)? }))
 }
 
-/// Rows that were printed, whose end is printed however they end.
+/// Prints a result's footer, at the latest when dropped.
 struct Shown {
     printer: Option<RowPrinter<BufWriter<io::Stdout>>>,
     started: Option<Instant>,
@@ -364,7 +362,7 @@ impl Shown {
 
 impl Drop for Shown {
     fn drop(&mut self) {
-        // Whoever does not read stdout any more needs no end.
+        // If stdout is closed, nobody needs the footer.
         let _ = self.finish();
     }
 }
@@ -377,7 +375,7 @@ async fn print_rows(
 ) -> Result<()> {
     let limit = match format {
         Format::Table => options.get(&options::RESULT_MAX_ROWS)?,
-        // Who asks for a file wants all of it.
+        // Machine-readable output is never truncated.
         Format::Csv | Format::Json => 0,
     };
     let mut left = if limit == 0 { u64::MAX } else { limit };
@@ -398,7 +396,7 @@ async fn print_rows(
         if cut {
             break;
         }
-        // Rows that are always there must not keep a Ctrl-C waiting.
+        // Yield, so that a stream that is always ready does not starve Ctrl-C.
         tokio::task::yield_now().await;
     }
     printer.finish(started.map(|started| started.elapsed()))?;
@@ -409,7 +407,7 @@ async fn print_rows(
     Ok(())
 }
 
-/// How rows are drawn; for a person, so that they fit the terminal.
+/// Builds the display settings. Interactive output is fitted to the terminal.
 fn style(options: &Options, interactive: bool) -> Result<Style> {
     Ok(Style {
         time_zone: session_zone(options),

@@ -1,4 +1,4 @@
-//! Plans scripts for the control plane, which knows no SQL: each script gets a SQL session of its own.
+//! Implements the scheduler's `Planner` with the `plan` crate, which the scheduler does not depend on.
 
 use std::sync::Arc;
 
@@ -8,13 +8,13 @@ use thalweg_graph::{JobId, Options, SqlError, options, sql_error::SqlErrorCode};
 use thalweg_plan::{Outcome, Session, Statement, StatementKind, Target};
 use thalweg_scheduler::{Planner, Script, ScriptStatement, StatementOutcome};
 
-/// Opens scripts.
+/// Plans each submitted script in a new SQL session.
 pub struct ScriptPlanner {
     connectors: Arc<BuiltinConnectors>,
 }
 
 impl ScriptPlanner {
-    /// A planner whose sessions reach tables through these connectors.
+    /// Creates a planner that accesses tables through `connectors`.
     pub fn new(connectors: Arc<BuiltinConnectors>) -> Self {
         Self { connectors }
     }
@@ -51,7 +51,7 @@ struct SessionScript {
 }
 
 impl SessionScript {
-    /// Refuses checkpoints where the operator does not want them, before anything runs.
+    /// Rejects checkpoint and savepoint paths outside the allowlist before the job starts.
     fn check_state_paths(&self, options: &Options) -> Result<(), SqlError> {
         for key in [&options::CHECKPOINT_DIR, &options::SAVEPOINT_DIR, &options::RECOVERY_PATH] {
             let path = options.get(key).unwrap_or_default();
@@ -85,7 +85,7 @@ impl Script for SessionScript {
                 SqlErrorCode::Unsupported,
                 "`STOP JOB` is for the shell: a script on a cluster has no other jobs to stop",
             )),
-            // Nobody looks at a script's listings, and its end is its last statement.
+            // Listings and shell commands have no effect in a submitted script.
             Outcome::Rows { .. }
             | Outcome::ShowJobs
             | Outcome::ExplainWatermark(_)

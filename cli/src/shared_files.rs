@@ -1,5 +1,7 @@
-//! Folders that every JobManager reaches, on the file systems that tables may name, for the control plane, which knows none: the history of jobs,
-//! graphs that are too large for the quorum's log, uploaded artifacts.
+//! Implements the scheduler's `SharedFolder` on the connectors' file systems.
+//!
+//! All JobManagers share these directories. They hold the job history, graphs too large for the Raft log, and
+//! uploaded artifacts.
 
 use std::sync::Arc;
 
@@ -13,12 +15,12 @@ use thalweg_graph::{
 };
 use thalweg_scheduler::{GraphStore, History, SharedArtifacts, SharedFolder};
 
-/// Begins the names of files that are not complete.
+/// Prefix of files that are still being written.
 const UNFINISHED: &str = ".";
-/// The folder of the quorum where it has none of its own.
+/// The subdirectory used if `high-availability.storageDir` is not set.
 const QUORUM_FOLDER: &str = "quorum";
 
-/// The history that the options name, if they do.
+/// Opens the job history if `jobmanager.archive.fs.dir` is set.
 pub fn history(options: &Options, connectors: &Arc<BuiltinConnectors>) -> Result<Option<History>> {
     let folder: String = options.get(&options::ARCHIVE_DIR)?;
     if folder.is_empty() {
@@ -29,7 +31,7 @@ pub fn history(options: &Options, connectors: &Arc<BuiltinConnectors>) -> Result
     Ok(Some(History::open(Arc::new(files), retained as usize)))
 }
 
-/// What a quorum keeps outside its log, if the options name a folder that it can be in.
+/// Opens a quorum's graph and artifact stores. Returns `None` if no shared directory is configured.
 pub fn of_quorum(
     options: &Options,
     connectors: &Arc<BuiltinConnectors>,
@@ -42,7 +44,7 @@ pub fn of_quorum(
     Ok(Some((Arc::new(graphs), SharedArtifacts::new(open("an artifact", "artifacts")?))))
 }
 
-/// The folder that all members of a quorum share, and the option that names it.
+/// Returns the quorum's shared directory and the option it came from.
 fn quorum_folder(options: &Options) -> Result<Option<(String, &'static Key<String>)>> {
     let own: String = options.get(&options::HA_STORAGE_DIR)?;
     if !own.is_empty() {
@@ -57,16 +59,15 @@ fn quorum_folder(options: &Options) -> Result<Option<(String, &'static Key<Strin
     Ok(None)
 }
 
-/// Files of one folder.
 struct SharedFiles {
-    /// What is in them.
+    /// Describes the files in error messages, such as "an artifact".
     what: &'static str,
     folder: String,
     connectors: Arc<BuiltinConnectors>,
 }
 
 impl SharedFiles {
-    /// Refuses a folder that no file system here can have, by the option that names it.
+    /// Validates the directory's URL. An error names the option `key`.
     fn open(
         what: &'static str,
         folder: String,
@@ -106,7 +107,7 @@ async fn list(folder: &Location) -> Result<Vec<String>, Error> {
 async fn write(folder: &Location, name: &str, bytes: Bytes) -> Result<(), Error> {
     folder.file_system.create_dirs(&folder.path).await?;
     match folder.file_system.create_atomically(&path(folder, name), bytes).await {
-        // Names are used once: it is that of a try whose answer was lost.
+        // Names are unique, so this is our own earlier attempt whose response was lost.
         Err(Error::AlreadyExists { .. }) => Ok(()),
         outcome => outcome,
     }

@@ -34,12 +34,11 @@ mod prompt;
 
 use completer::{Completer, Names, SharedNames};
 
-/// Statements that the history keeps.
 const HISTORY_ENTRIES: usize = 10_000;
 /// reedline's name for the menu that Tab opens.
 const MENU: &str = "completion";
 
-/// Reads statements and runs them until the user leaves.
+/// Reads and runs statements until the user quits.
 pub fn run(runtime: &Runtime, runner: &mut Runner, history: Option<PathBuf>) -> Result<()> {
     let names = SharedNames::default();
     let mut editor = editor(names.clone(), history)?.with_break_signal(terminated(runtime)?);
@@ -52,13 +51,13 @@ pub fn run(runtime: &Runtime, runner: &mut Runner, history: Option<PathBuf>) -> 
             runtime.block_on(known_names(runner.client_mut()));
         match editor.read_line(&prompt::Prompt).context("cannot read from the terminal")? {
             Signal::Success(text) => {
-                // Now, since whoever closes the window leaves no time later.
+                // Save at once: there is no chance later if the terminal is closed.
                 let _ = editor.sync_history();
                 let text = with_semicolon(&text);
                 match runtime.block_on(runner.run_script(&text)) {
                     Ok(Next::Continue) => {}
                     Ok(Next::Quit) => break,
-                    // Said on stderr already; the session goes on.
+                    // The error has been printed, and the session continues.
                     Err(error) if error.is::<StatementFailed>() || error.is::<Interrupted>() => {}
                     Err(error) => return Err(error),
                 }
@@ -72,7 +71,7 @@ pub fn run(runtime: &Runtime, runner: &mut Runner, history: Option<PathBuf>) -> 
     runtime.block_on(runner.finish())
 }
 
-/// A flag that SIGTERM raises, since the editor itself hears no signals.
+/// Returns a flag that SIGTERM sets. The line editor polls it, as it does not handle signals.
 fn terminated(runtime: &Runtime) -> Result<Arc<AtomicBool>> {
     let flag = Arc::new(AtomicBool::new(false));
     let raised = Arc::clone(&flag);
@@ -88,13 +87,13 @@ fn terminated(runtime: &Runtime) -> Result<Arc<AtomicBool>> {
     Ok(flag)
 }
 
-/// `quit` and the like are statements too.
+/// Terminates bare commands such as `quit`, so that they parse as statements.
 fn with_semicolon(text: &str) -> String {
     let trimmed = text.trim_end();
     if trimmed.is_empty() || trimmed.ends_with(';') { text.to_owned() } else { format!("{trimmed}\n;") }
 }
 
-/// What the session knows. Completion is a help and no more: where a listing fails it has no names.
+/// Collects names for completion. Errors are ignored, because completion is best effort.
 async fn known_names(client: &mut Client) -> Names {
     let functions = client.sql("SHOW FUNCTIONS;").await.unwrap_or_default();
     let functions = functions.iter().flat_map(rows_of_first_column).collect();
@@ -142,7 +141,7 @@ fn editor(names: SharedNames, history: Option<PathBuf>) -> Result<Reedline> {
     Ok(editor.with_history(Box::new(history)))
 }
 
-/// `sql-history` in the folder that the XDG rules give to such files.
+/// Returns `thalweg/sql-history` in the XDG state directory.
 fn default_history() -> Option<PathBuf> {
     let given = env::var_os("XDG_STATE_HOME").map(PathBuf::from).filter(|path| path.is_absolute());
     let state = given.or_else(|| Some(PathBuf::from(env::var_os("HOME")?).join(".local/state")))?;

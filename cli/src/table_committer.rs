@@ -1,4 +1,4 @@
-//! Commits and aborts the output of jobs through the connectors, for the control plane, which knows no file systems.
+//! Implements the scheduler's `Committer` with the connectors, which the scheduler does not depend on.
 
 use std::sync::Arc;
 
@@ -10,13 +10,13 @@ use thalweg_graph::{
 };
 use thalweg_scheduler::Committer;
 
-/// Commits tables.
+/// Commits, rolls back and aborts the output of sinks.
 pub struct TableCommitter {
     connectors: Arc<BuiltinConnectors>,
 }
 
 impl TableCommitter {
-    /// A committer that reaches tables through these connectors.
+    /// Creates a committer that accesses tables through `connectors`.
     pub fn new(connectors: Arc<BuiltinConnectors>) -> Self {
         Self { connectors }
     }

@@ -1,13 +1,13 @@
-//! The terminal that a person sits at: how large it is, and whether it shows what is typed.
+//! Reads the terminal's size and controls its echo.
 
 use std::{io, mem::MaybeUninit, os::fd::AsRawFd as _};
 
-/// Columns of the terminal that stdout is; `None` where it is none.
+/// Returns the width in columns, or `None` if stdout is not a terminal.
 pub fn width() -> Option<usize> {
     size().map(|(columns, _)| columns)
 }
 
-/// Lines of the terminal that stdout is; `None` where it is none.
+/// Returns the height in lines, or `None` if stdout is not a terminal.
 pub fn height() -> Option<usize> {
     size().map(|(_, lines)| lines)
 }
@@ -21,17 +21,18 @@ fn size() -> Option<(usize, usize)> {
     (answer == 0 && size.ws_col > 0).then_some((usize::from(size.ws_col), usize::from(size.ws_row)))
 }
 
-/// While this lives, the terminal on stdin does not show what is typed, which would tear progress lines apart; it is kept for
-/// whoever reads next. Ctrl-C is a signal as ever.
+/// Turns off terminal echo until dropped, so that typing does not garble the progress bars.
+///
+/// Typed input stays buffered for the next reader, and Ctrl-C still sends its signal.
 pub struct Unechoed {
     before: libc::termios,
 }
 
 impl Unechoed {
-    /// Stops the echo; `None` where stdin is no terminal.
+    /// Turns off echo. Returns `None` if stdin is not a terminal.
     pub fn stdin() -> Option<Self> {
         let mut settings = MaybeUninit::<libc::termios>::uninit();
-        // SAFETY: the call writes all of the settings if it answers 0.
+        // SAFETY: `tcgetattr` fully initializes the settings if it returns 0.
         let before = unsafe {
             if libc::tcgetattr(libc::STDIN_FILENO, settings.as_mut_ptr()) != 0 {
                 return None;

@@ -1,5 +1,7 @@
-//! Where the JobManagers are: `-m host:port`, several separated by commas; else the members of the quorum; else `rest.address` and
-//! `rest.port`. `https://` before an address turns TLS on.
+//! Resolves JobManager addresses and checks bind addresses.
+//!
+//! A command uses `-m host:port,...` if given, then the configured quorum members, then `rest.address` and
+//! `rest.port`. An `https://` prefix turns on TLS.
 
 use std::net::IpAddr;
 
@@ -11,13 +13,14 @@ use thalweg_scheduler::MemberAddress;
 use super::warn;
 use crate::config::{self, ConfigArgs};
 
-/// Which cluster a command is about.
+/// The flags that select a cluster.
 #[derive(Debug, clap::Args)]
 pub struct ClusterArgs {
     #[command(flatten)]
     config: ConfigArgs,
 
-    /// The JobManager, or those of a quorum, separated by commas [default: high-availability.raft.members, or rest.address and rest.port]
+    /// JobManager addresses, separated by commas [default: high-availability.raft.members, or rest.address
+    /// and rest.port]
     #[arg(short = 'm', long, value_name = "HOST:PORT,...")]
     jobmanager: Option<String>,
 
@@ -25,16 +28,17 @@ pub struct ClusterArgs {
     token: TokenArgs,
 }
 
-/// By what a command comes in.
+/// The flag that authenticates a client.
 #[derive(Debug, clap::Args)]
 pub struct TokenArgs {
-    /// The token to come in by; better in the variable or in a file, since others on the host see arguments [default: rest.token-file]
+    /// Access token; prefer the variable or a file, because other users can see arguments [default:
+    /// rest.token-file]
     #[arg(long, value_name = "TOKEN", env = "THALWEG_TOKEN", hide_env_values = true)]
     token: Option<String>,
 }
 
 impl TokenArgs {
-    /// Puts it where all look for it.
+    /// Stores the token, if given, in the option `rest.token`.
     pub fn put(&self, options: &mut Options) {
         if let Some(token) = self.token.as_ref().filter(|token| !token.is_empty()) {
             options.0.insert(options::REST_TOKEN.name.to_owned(), token.clone());
@@ -43,7 +47,8 @@ impl TokenArgs {
 }
 
 impl ClusterArgs {
-    /// The configuration, with its warnings printed, and the JobManagers' `host:port`, separated by commas.
+    /// Loads the configuration and prints its warnings. Returns the options and the comma-separated
+    /// JobManager addresses.
     pub fn load(&self) -> Result<(Options, String)> {
         let mut config = config::load(&self.config)?;
         warn(&config.warnings);
@@ -55,13 +60,13 @@ impl ClusterArgs {
         Ok((config.options, address))
     }
 
-    /// The options that the command line itself sets, as far as they are those of jobs.
+    /// Returns the job options set with `-D`.
     pub fn defined(&self) -> Options {
         config::defined(&self.config)
     }
 }
 
-/// The JobManagers' `host:port`, separated by commas, as given or else as configured.
+/// Returns the comma-separated JobManager addresses, from `-m` or else from the configuration.
 pub fn jobmanager(given: Option<&str>, configured: &Options) -> Result<String> {
     if let Some(addresses) = given {
         let addresses: Result<Vec<_>> = addresses.split(',').map(|address| parse(address.trim())).collect();
@@ -74,12 +79,12 @@ pub fn jobmanager(given: Option<&str>, configured: &Options) -> Result<String> {
     Ok(format!("{}:{}", configured.get(&options::REST_ADDRESS)?, configured.get(&options::REST_PORT)?))
 }
 
-/// Each of several addresses.
+/// Splits a comma-separated list of addresses.
 pub fn each(addresses: &str) -> Vec<String> {
     addresses.split(',').map(str::to_owned).collect()
 }
 
-/// Makes sure that an address is bound only where that is meant: others than this host reach it only if they can be told apart.
+/// Rejects a non-loopback bind address unless the cluster has a secret or `--insecure` is set.
 pub fn may_bind(option: &str, ip: IpAddr, trust: &Trust, insecure: bool) -> Result<()> {
     if ip.is_loopback() || insecure || trust.secret.is_some() {
         return Ok(());
@@ -91,7 +96,7 @@ pub fn may_bind(option: &str, ip: IpAddr, trust: &Trust, insecure: bool) -> Resu
     )
 }
 
-/// Says so where others can listen.
+/// Logs a warning if a non-loopback port has no TLS.
 pub fn warn_in_the_clear(option: &str, ip: IpAddr, trust: &Trust) {
     if !ip.is_loopback() && trust.tls.is_none() {
         tracing::warn!(
@@ -101,7 +106,7 @@ pub fn warn_in_the_clear(option: &str, ip: IpAddr, trust: &Trust) {
     }
 }
 
-/// The members of the quorum, as configured.
+/// Parses the configured quorum members.
 pub fn members(configured: &Options) -> Result<Vec<MemberAddress>> {
     let text = configured.get(&options::HA_MEMBERS)?;
     let members = text.split([',', ';']).map(str::trim).filter(|member| !member.is_empty());
@@ -109,7 +114,8 @@ pub fn members(configured: &Options) -> Result<Vec<MemberAddress>> {
     members.with_context(|| format!("option `{}`", options::HA_MEMBERS.name))
 }
 
-/// Turns TLS on if an address says so. It is the same for all of a cluster's ports.
+/// Turns on TLS if an address starts with `https://`. Mixed schemes are an error, because TLS applies to all
+/// ports of a cluster.
 pub fn take_scheme(addresses: &str, options: &mut Options) -> Result<()> {
     let has = |scheme| addresses.split(',').any(|address| address.trim().starts_with(scheme));
     let by_tls = options.get(&options::SSL_ENABLED)?;
@@ -125,7 +131,7 @@ pub fn take_scheme(addresses: &str, options: &mut Options) -> Result<()> {
     Ok(())
 }
 
-/// Takes `host:port`, `host` and `http://host:port/`.
+/// Normalizes `host`, `host:port` or `http://host:port/` to `host:port`.
 fn parse(address: &str) -> Result<String> {
     let without_scheme = address.strip_prefix("https://").or_else(|| address.strip_prefix("http://"));
     let address = without_scheme.unwrap_or(address).trim_end_matches('/');

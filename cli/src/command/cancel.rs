@@ -9,21 +9,20 @@ use thalweg_graph::{JobId, JobStatus};
 use super::address::ClusterArgs;
 use crate::{backend::Jobs as _, remote::Rest};
 
-/// Cancels a job; nothing that it has written becomes visible
+/// Cancels a job and discards its uncommitted output
 #[derive(Debug, clap::Args)]
 pub struct Args {
     #[command(flatten)]
     cluster: ClusterArgs,
 
-    /// Flink's old way to a savepoint
+    /// Deprecated in Flink; use `stop` instead
     #[arg(short = 's', long = "withSavepoint", value_name = "PATH", hide = true)]
     with_savepoint: Option<String>,
 
-    /// The job's id
+    /// Id of the job
     job: JobId,
 }
 
-/// Runs the command.
 pub async fn run(args: Args) -> Result<()> {
     if args.with_savepoint.is_some() {
         bail!("`--withSavepoint` is deprecated in Flink and not there: use `thalweg stop -p <folder> <job>`");

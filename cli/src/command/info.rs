@@ -1,4 +1,4 @@
-//! `thalweg info`: plans a script and prints the plans, as `flink info` does; runs nothing.
+//! `thalweg info`: prints a script's plans without running it, like `flink info`.
 
 use std::{
     fs,
@@ -39,11 +39,10 @@ pub struct Args {
     #[arg(short, long, value_name = "N")]
     parallelism: Option<u32>,
 
-    /// The script
+    /// Path of the SQL script
     script: PathBuf,
 }
 
-/// Runs the command.
 pub async fn run(args: Args) -> Result<()> {
     let mut config = config::load(&args.config)?;
     args.token.put(&mut config.options);

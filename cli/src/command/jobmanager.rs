@@ -1,4 +1,5 @@
-//! `thalweg jobmanager`: the process that plans, schedules and commits. One control port.
+//! `thalweg jobmanager`: starts the process that plans, schedules and commits jobs, and serves its control
+//! port.
 
 use std::{
     io::{self, Write as _},
@@ -30,16 +31,16 @@ pub struct Args {
     #[command(flatten)]
     config: ConfigArgs,
 
-    /// Bind an address that others can reach without a secret and without logins: whoever reaches it can do everything
+    /// Allow a non-loopback address without a secret or tokens; anyone who can connect has full access
     #[arg(long)]
     insecure: bool,
 
-    /// Start N workers on this host too, which end with the JobManager
+    /// Also start N workers on this host; they exit with the JobManager
     #[arg(long, value_name = "N", default_value_t = 0)]
     workers: u32,
 }
 
-/// Runs the command until a signal or a call of REST ends it.
+/// Serves until a signal or a REST request shuts the JobManager down.
 pub async fn run(args: Args, log: LogRing) -> Result<()> {
     let config = config::load(&args.config)?;
     warn(&config.warnings);
@@ -87,7 +88,7 @@ pub async fn run(args: Args, log: LogRing) -> Result<()> {
         let workers = Arc::new(Process::new(workers));
         job_manager.deploy(workers, &reached_from_here(bound).to_string(), args.workers).await?;
     }
-    // One line that whoever started this process can wait for.
+    // Scripts and tests wait for this line.
     writeln!(io::stdout(), "JobManager ready at {scheme}://{bound}")?;
     tokio::select! {
         served = job_manager.serve(listener) => served.context("the control port failed")?,
@@ -97,7 +98,8 @@ pub async fn run(args: Args, log: LogRing) -> Result<()> {
     Ok(())
 }
 
-/// Makes sure that jobs of others do not get to every file by default.
+/// Requires a path allowlist on a non-loopback address, so that remote users cannot access every file by
+/// default.
 fn check_paths(options: &Options, bind: IpAddr, insecure: bool) -> Result<()> {
     let allow = options::PATHS_ALLOW.name;
     if options.get(&options::PATHS_ALLOW)?.trim().is_empty() && !bind.is_loopback() && !insecure {
@@ -110,7 +112,7 @@ fn check_paths(options: &Options, bind: IpAddr, insecure: bool) -> Result<()> {
     Ok(())
 }
 
-/// This JobManager's place in a quorum, if it is to have one.
+/// Reads this member's Raft configuration. Returns `None` if high availability is off.
 fn quorum(options: &Options) -> Result<Option<MemberConfig>> {
     let kind = options.get(&options::HA_TYPE)?;
     match kind.to_ascii_lowercase().as_str() {
@@ -151,7 +153,7 @@ fn quorum(options: &Options) -> Result<Option<MemberConfig>> {
     }))
 }
 
-/// The address by which a process on this host reaches a port that may be bound to all addresses.
+/// Replaces a wildcard bind address with loopback, so that local workers can connect to it.
 fn reached_from_here(bound: SocketAddr) -> SocketAddr {
     let ip = match bound.ip() {
         IpAddr::V4(ip) if ip.is_unspecified() => IpAddr::V4(Ipv4Addr::LOCALHOST),
@@ -161,7 +163,6 @@ fn reached_from_here(bound: SocketAddr) -> SocketAddr {
     SocketAddr::new(ip, bound.port())
 }
 
-/// Where the control port binds.
 fn bind_address(options: &Options) -> Result<SocketAddr> {
     let host = options.get(&options::REST_BIND_ADDRESS)?;
     let name = options::REST_BIND_ADDRESS.name;

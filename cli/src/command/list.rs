@@ -12,26 +12,25 @@ use crate::{
     remote::Rest,
 };
 
-/// Lists the jobs of a cluster: running and scheduled ones where nothing else is said
+/// Lists a cluster's jobs, by default the running and scheduled ones
 #[derive(Debug, clap::Args)]
 pub struct Args {
     #[command(flatten)]
     cluster: ClusterArgs,
 
-    /// Only running jobs
+    /// Show only running jobs
     #[arg(short, long)]
     running: bool,
 
-    /// Only scheduled jobs
+    /// Show only scheduled jobs
     #[arg(short, long)]
     scheduled: bool,
 
-    /// Also jobs that have ended
+    /// Also show jobs that have ended
     #[arg(short, long)]
     all: bool,
 }
 
-/// Runs the command.
 pub async fn run(args: Args) -> Result<()> {
     let (options, address) = args.cluster.load()?;
     let rest = Rest::new(&address, &options)?;

@@ -1,4 +1,4 @@
-//! `thalweg quorum`: how the quorum of JobManagers stands, and who belongs to it.
+//! `thalweg quorum`: shows the quorum's status, and adds or removes members.
 
 use std::io;
 
@@ -8,7 +8,7 @@ use thalweg_scheduler::{MemberAddress, QuorumStatus};
 use super::address::ClusterArgs;
 use crate::remote::Rest;
 
-/// Shows the quorum of JobManagers, or changes who belongs to it
+/// Shows the quorum of JobManagers or changes its members
 #[derive(Debug, clap::Args)]
 pub struct Args {
     #[command(subcommand)]
@@ -17,30 +17,29 @@ pub struct Args {
 
 #[derive(Debug, clap::Subcommand)]
 enum Verb {
-    /// Shows the members, who leads, and how far each is
+    /// Shows the members, the leader and each member's log position
     Status {
         #[command(flatten)]
         cluster: ClusterArgs,
     },
-    /// Adds a JobManager that was started without members: it learns the log first, then it votes
+    /// Adds a JobManager that was started without a member list; it votes once it has caught up
     Add {
         #[command(flatten)]
         cluster: ClusterArgs,
-        /// Its number and where its control port is found
+        /// The member's id and control address
         #[arg(value_name = "NUMBER@HOST:PORT")]
         member: MemberAddress,
     },
-    /// Removes a JobManager
+    /// Removes a JobManager from the quorum
     Remove {
         #[command(flatten)]
         cluster: ClusterArgs,
-        /// Its number
+        /// Id of the member
         #[arg(value_name = "NUMBER")]
         member: u64,
     },
 }
 
-/// Runs the command.
 pub async fn run(args: Args) -> Result<()> {
     let status = match args.verb {
         Verb::Status { cluster } => rest(&cluster)?.quorum().await?,

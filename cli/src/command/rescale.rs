@@ -1,4 +1,4 @@
-//! `thalweg rescale`: lets a streaming job go on at another parallelism.
+//! `thalweg rescale`: changes the parallelism of a running streaming job.
 
 use std::io::{self, Write as _};
 
@@ -8,21 +8,20 @@ use thalweg_graph::JobId;
 use super::address::ClusterArgs;
 use crate::remote::Rest;
 
-/// Lets a streaming job go on at another parallelism, from its newest checkpoint
+/// Restarts a streaming job from its latest checkpoint with a new parallelism
 #[derive(Debug, clap::Args)]
 pub struct Args {
     #[command(flatten)]
     cluster: ClusterArgs,
 
-    /// The job's id
+    /// Id of the job
     job: JobId,
 
-    /// Subtasks of each vertex that can have several
+    /// New parallelism of every vertex that can run in parallel
     #[arg(short = 'p', long, value_name = "N", value_parser = clap::value_parser!(u32).range(1..))]
     parallelism: u32,
 }
 
-/// Runs the command.
 pub async fn run(args: Args) -> Result<()> {
     let (options, address) = args.cluster.load()?;
     let rest = Rest::new(&address, &options)?;

@@ -1,4 +1,5 @@
-//! `thalweg run`: submits a script to a cluster; attached, shows progress and results until it has ended.
+//! `thalweg run`: submits a script to a cluster. Unless detached, it shows progress and results until the
+//! script ends.
 
 use std::{fs, io::Write as _, path::PathBuf, time::Instant};
 
@@ -19,23 +20,23 @@ pub struct Args {
     #[command(flatten)]
     cluster: ClusterArgs,
 
-    /// Print the ids of the script's jobs and leave
+    /// Print the job ids and exit without waiting
     #[arg(short, long)]
     detached: bool,
 
-    /// Subtasks of each vertex
+    /// Number of subtasks per vertex
     #[arg(short, long, value_name = "N")]
     parallelism: Option<u32>,
 
-    /// The name of its jobs [default: the start of each statement]
+    /// Name for the script's jobs [default: the start of each statement]
     #[arg(short = 'N', long, value_name = "NAME")]
     name: Option<String>,
 
-    /// How rows are printed
+    /// Output format of query results
     #[arg(long, short = 'o', value_enum, default_value = "table", value_name = "FORMAT")]
     output: Format,
 
-    /// Where the jobs run: only `remote` is known to this command; `thalweg sql -f` runs a script in its own process
+    /// Where the jobs run; only `remote` is supported (`thalweg sql -f` runs a script locally)
     #[arg(short, long, value_name = "TARGET", default_value = "remote")]
     target: String,
 
@@ -43,15 +44,14 @@ pub struct Args {
     #[arg(short = 's', long = "fromSavepoint", value_name = "PATH", hide = true)]
     from_savepoint: Option<String>,
 
-    /// Taken from Flink's scripts; without a savepoint it means nothing
+    /// Accepted for compatibility with Flink; has no effect
     #[arg(short = 'n', long = "allowNonRestoredState", hide = true)]
     _allow_non_restored_state: bool,
 
-    /// The script
+    /// Path of the SQL script
     script: PathBuf,
 }
 
-/// Runs the command.
 pub async fn run(args: Args) -> Result<()> {
     refuse_unsupported(&args)?;
     let (options, address) = args.cluster.load()?;
@@ -69,7 +69,7 @@ pub async fn run(args: Args) -> Result<()> {
     };
     for job in &jobs {
         let line = format!("Job has been submitted with JobID {}", job.jobid);
-        // Attached, the standard output is for rows.
+        // When attached, stdout is reserved for result rows.
         if args.detached { writeln!(std::io::stdout(), "{line}")? } else { eprintln!("{line}") }
     }
     if args.detached {

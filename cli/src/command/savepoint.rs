@@ -1,4 +1,5 @@
-//! `thalweg savepoint`, `stop` and `checkpoint`: ask for a cut through a streaming job and wait until it is complete.
+//! `thalweg savepoint`, `stop` and `checkpoint`: each triggers a savepoint or checkpoint and waits for it to
+//! complete.
 
 use std::io::{self, Write as _};
 
@@ -11,40 +12,40 @@ use thalweg_graph::{JobId, JobStatus};
 use super::address::ClusterArgs;
 use crate::{backend::Jobs as _, connectors, remote::Rest};
 
-/// Takes a savepoint of a streaming job, which goes on; or removes one
+/// Takes a savepoint of a running streaming job, or deletes a savepoint
 #[derive(Debug, clap::Args)]
 pub struct SavepointArgs {
     #[command(flatten)]
     cluster: ClusterArgs,
 
-    /// Remove this savepoint with all its files instead: no job can go on from it any more
+    /// Delete this savepoint and all its files instead
     #[arg(short = 'd', long, value_name = "PATH", conflicts_with = "job")]
     dispose: Option<String>,
 
-    /// The job's id
+    /// Id of the job
     #[arg(required_unless_present = "dispose")]
     job: Option<JobId>,
 
-    /// The folder in which the savepoint gets one of its own [default: execution.checkpointing.savepoint-dir]
+    /// Parent directory for the savepoint [default: execution.checkpointing.savepoint-dir]
     #[arg(value_name = "FOLDER")]
     target: Option<String>,
 }
 
-/// Ends a streaming job behind a savepoint: nothing is read after it, everything before it becomes visible
+/// Stops a streaming job with a savepoint and commits all output up to it
 #[derive(Debug, clap::Args)]
 pub struct StopArgs {
     #[command(flatten)]
     cluster: ClusterArgs,
 
-    /// The folder in which the savepoint gets one of its own [default: execution.checkpointing.savepoint-dir]
+    /// Parent directory for the savepoint [default: execution.checkpointing.savepoint-dir]
     #[arg(short = 'p', long = "savepointPath", value_name = "FOLDER")]
     target: Option<String>,
 
-    /// Let event time come to its end first, so that all windows are put out; such a job is not meant to go on
+    /// Emit the final watermark first, so that all windows fire; do not use this if the job will be resumed
     #[arg(short = 'd', long)]
     drain: bool,
 
-    /// The job's id
+    /// Id of the job
     job: JobId,
 }
 
@@ -54,11 +55,10 @@ pub struct CheckpointArgs {
     #[command(flatten)]
     cluster: ClusterArgs,
 
-    /// The job's id
+    /// Id of the job
     job: JobId,
 }
 
-/// Runs `savepoint`.
 pub async fn savepoint(args: SavepointArgs) -> Result<()> {
     let (options, address) = args.cluster.load()?;
     if let Some(path) = args.dispose {
@@ -75,7 +75,6 @@ pub async fn savepoint(args: SavepointArgs) -> Result<()> {
     Ok(writeln!(io::stdout(), "Savepoint completed. Path: {folder}")?)
 }
 
-/// Runs `stop`.
 pub async fn stop(args: StopArgs) -> Result<()> {
     let (options, address) = args.cluster.load()?;
     let rest = Rest::new(&address, &options)?;
@@ -93,7 +92,6 @@ pub async fn stop(args: StopArgs) -> Result<()> {
     Ok(writeln!(io::stdout(), "Savepoint completed. Path: {folder}")?)
 }
 
-/// Runs `checkpoint`.
 pub async fn checkpoint(args: CheckpointArgs) -> Result<()> {
     let (options, address) = args.cluster.load()?;
     let rest = Rest::new(&address, &options)?;

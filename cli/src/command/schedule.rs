@@ -1,4 +1,5 @@
-//! `thalweg schedule`: scripts that the cluster runs at times of their own.
+//! `thalweg schedule`: manages scripts that the cluster runs on a cron schedule or at an interval. Each
+//! subcommand wraps a `/schedules` REST route.
 
 use std::{
     fs,
@@ -18,7 +19,7 @@ use thalweg_scheduler::schedules::Schedule;
 use super::address::ClusterArgs;
 use crate::{job_id, remote::Rest, report, runner::StatementFailed};
 
-/// Has scripts run at times of their own: makes, lists, pauses and removes schedules, and shows their runs
+/// Runs scripts on a schedule: adds, lists, pauses and removes schedules, and shows their runs
 #[derive(Debug, clap::Args)]
 pub struct Args {
     #[command(subcommand)]
@@ -28,26 +29,26 @@ pub struct Args {
 #[derive(Debug, clap::Subcommand)]
 enum Verb {
     Add(Box<AddArgs>),
-    /// Lists the schedules
+    /// Lists all schedules with their next run times
     List {
         #[command(flatten)]
         cluster: ClusterArgs,
     },
-    /// Shows a schedule, its next times and its script
+    /// Shows a schedule's settings, next run times and script
     Show(NamedArgs),
-    /// Lets its times begin no runs, until it is resumed
+    /// Stops starting runs until the schedule is resumed
     Pause(NamedArgs),
-    /// Lets its times begin runs again; those between were missed
+    /// Resumes a paused schedule; times during the pause count as missed
     Resume(NamedArgs),
-    /// Begins a run now
+    /// Starts a run now
     Trigger {
         #[command(flatten)]
         named: NamedArgs,
-        /// The time that the run is for, such as `2026-12-01 02:00` [default: now]
+        /// Scheduled time of the run, such as `2026-12-01 02:00` [default: now]
         #[arg(long, value_name = "TIME")]
         time: Option<String>,
     },
-    /// Begins the runs of all its times in a range, the oldest first
+    /// Starts a run for every scheduled time in a range, oldest first
     Backfill {
         #[command(flatten)]
         named: NamedArgs,
@@ -57,21 +58,21 @@ enum Verb {
         /// The last day or time
         #[arg(long, value_name = "TIME")]
         to: String,
-        /// How many run at once
+        /// Number of runs at a time
         #[arg(long, value_name = "N", default_value_t = 1)]
         concurrency: u32,
     },
-    /// Ends its runs that go on, and leaves out those that wait
+    /// Cancels a schedule's active runs and skips its waiting ones
     Cancel {
         #[command(flatten)]
         named: NamedArgs,
-        /// Only those of its backfill
+        /// Cancel only backfill runs
         #[arg(long)]
         backfill: bool,
     },
-    /// Removes it; what it has begun goes on
+    /// Removes a schedule; runs that have started continue
     Remove(NamedArgs),
-    /// Lists its newest runs, the newest first
+    /// Lists a schedule's recent runs, newest first
     Runs(NamedArgs),
 }
 
@@ -79,72 +80,72 @@ enum Verb {
 struct NamedArgs {
     #[command(flatten)]
     cluster: ClusterArgs,
-    /// Its name
+    /// Name of the schedule
     #[arg(value_name = "NAME")]
     name: String,
 }
 
-/// Makes a schedule and prints its next times; options of its jobs are given by `-D`
+/// Adds a schedule and prints its next run times; set job options with `-D`
 #[derive(Debug, clap::Args)]
 struct AddArgs {
     #[command(flatten)]
     named: NamedArgs,
-    /// The script, with variables such as `${scheduled.date}`
+    /// Path of the SQL script, which may use variables such as `${scheduled.date}`
     script: PathBuf,
-    /// Its times: minute, hour, day of month, month and day of week, or `@daily` and the like
+    /// Cron expression (minute, hour, day of month, month, day of week) or a shorthand such as `@daily`
     #[arg(long, value_name = "LINE", required_unless_present = "every", conflicts_with = "every")]
     cron: Option<String>,
-    /// Or the time from one to the next, such as `15 min`
+    /// Interval between runs, such as `15 min`
     #[arg(long, value_name = "TIME")]
     every: Option<String>,
-    /// The time zone of its times, such as `Europe/Berlin` [default: UTC]
+    /// Time zone of the schedule, such as `Europe/Berlin` [default: UTC]
     #[arg(long, value_name = "ZONE")]
     time_zone: Option<String>,
-    /// The first day or time at which it may run
+    /// First day or time at which the schedule may run
     #[arg(long, value_name = "TIME")]
     start: Option<String>,
-    /// The last one
+    /// Last day or time at which the schedule may run
     #[arg(long, value_name = "TIME")]
     end: Option<String>,
-    /// What becomes of times at which no JobManager led, or that were in a pause [default: last]
+    /// Which missed times to run after a pause or a period without a leader [default: last]
     #[arg(long, value_name = "RULE", value_parser = ["none", "last", "all"])]
     catch_up: Option<String>,
-    /// How many of them are run at most with `all` [default: 100]
+    /// Maximum number of missed times to run with `--catch-up all` [default: 100]
     #[arg(long, value_name = "N")]
     catch_up_max: Option<u32>,
-    /// What becomes of a time at which the run before is still going [default: skip]
+    /// What to do when a run is due and the previous one is still active [default: skip]
     #[arg(long, value_name = "RULE", value_parser = ["skip", "queue", "cancel-running", "allow"])]
     overlap: Option<String>,
-    /// How often a failed run is tried again [default: 0]
+    /// Number of retries of a failed run [default: 0]
     #[arg(long, value_name = "N")]
     retries: Option<u32>,
-    /// How long after its failure [default: 1 min]
+    /// Delay before each retry [default: 1 min]
     #[arg(long, value_name = "TIME")]
     retry_delay: Option<String>,
-    /// How long a run may take, with its retries
+    /// Time limit for a run, including its retries
     #[arg(long, value_name = "TIME")]
     deadline: Option<String>,
-    /// The queue of its jobs
+    /// Queue for the schedule's jobs
     #[arg(long, value_name = "QUEUE")]
     queue: Option<String>,
-    /// The priority of its jobs
+    /// Priority of the schedule's jobs
     #[arg(long, value_name = "N", allow_negative_numbers = true)]
     priority: Option<i32>,
-    /// Subtasks of each vertex
+    /// Number of subtasks per vertex
     #[arg(short, long, value_name = "N")]
     parallelism: Option<u32>,
-    /// Begin with a pause
+    /// Create the schedule paused
     #[arg(long, conflicts_with = "replace")]
     paused: bool,
-    /// Take the place of the schedule of this name, if there is one
+    /// Replace an existing schedule of the same name
     #[arg(long)]
     replace: bool,
-    /// Check it and print its next times, and keep nothing
+    /// Validate the schedule and print its next run times without saving it
     #[arg(long)]
     dry_run: bool,
 }
 
-/// `GET /schedules/{schedule}`.
+/// The response of `GET /schedules/{schedule}`.
 #[derive(Deserialize)]
 struct Shown {
     schedule: Schedule,
@@ -158,7 +159,7 @@ struct Shown {
     ends: std::collections::BTreeMap<String, u64>,
 }
 
-/// A schedule in a list.
+/// One entry of `GET /schedules`.
 #[derive(Deserialize)]
 #[serde(rename_all = "camelCase")]
 struct Line {
@@ -184,7 +185,6 @@ struct Run {
     failure: Option<String>,
 }
 
-/// Runs the command.
 pub async fn run(args: Args) -> Result<()> {
     let mut out = io::stdout();
     match args.verb {
@@ -240,7 +240,8 @@ pub async fn run(args: Args) -> Result<()> {
 }
 
 impl NamedArgs {
-    /// One that could not be a name would be another path.
+    /// Builds the REST path. The name is percent-encoded so that `/` or `..` in it cannot select another
+    /// route.
     fn path(&self, of: &str) -> String {
         let name: String = self
             .name
@@ -298,7 +299,7 @@ async fn add(args: AddArgs, out: &mut impl Write) -> Result<()> {
     }
 }
 
-/// What is not said is left to the JobManager.
+/// Builds the request body. Unset flags are omitted, so that the JobManager's defaults apply.
 fn wanted(args: &AddArgs, script: &str) -> Value {
     let mut configuration = args.named.cluster.defined();
     let mut set = |name: &str, value: Option<String>| {
@@ -385,7 +386,7 @@ fn print_run(out: &mut impl Write, run: &Run, zone: &str) -> Result<()> {
     failure.iter().try_for_each(|failure| Ok(writeln!(out, "    {failure}")?))
 }
 
-/// As clocks there show it.
+/// Formats a timestamp in the schedule's time zone.
 fn date(ms: i64, zone: &str) -> String {
     let zone: Tz = zone.parse().unwrap_or(Tz::UTC);
     let date = DateTime::from_timestamp_millis(ms).map(|date| date.with_timezone(&zone));

@@ -31,15 +31,15 @@ pub struct Args {
     #[arg(short, long, value_name = "FILE", conflicts_with = "execute")]
     file: Option<PathBuf>,
 
-    /// Statements to run
+    /// SQL statements to run
     #[arg(short, long, value_name = "SQL")]
     execute: Option<String>,
 
-    /// Script to run before anything else: tables, views, options
+    /// Script to run first, to set up tables, views and options
     #[arg(short, long, value_name = "FILE")]
     init: Option<PathBuf>,
 
-    /// How rows are printed
+    /// Output format of query results
     #[arg(long, short = 'o', value_enum, default_value = "table", value_name = "FORMAT")]
     output: Format,
 
@@ -50,12 +50,11 @@ pub struct Args {
     #[command(flatten)]
     token: TokenArgs,
 
-    /// Where the shell keeps its history
+    /// File for the shell's history
     #[arg(long, value_name = "FILE")]
     history: Option<PathBuf>,
 }
 
-/// Runs the command.
 pub fn run(runtime: &Runtime, args: Args) -> Result<()> {
     let mut config = config::load(&args.config)?;
     args.token.put(&mut config.options);

@@ -1,4 +1,4 @@
-//! `thalweg token`: who may come in from other hosts.
+//! `thalweg token`: manages the access tokens of REST clients.
 
 use std::{
     io::{self, Write as _},
@@ -15,7 +15,7 @@ use thalweg_scheduler::Role;
 use super::address::ClusterArgs;
 use crate::remote::Operator;
 
-/// Makes, lists and revokes the tokens by which callers on other hosts come in
+/// Creates, lists and revokes access tokens for remote clients
 #[derive(Debug, clap::Args)]
 pub struct Args {
     #[command(subcommand)]
@@ -24,30 +24,31 @@ pub struct Args {
 
 #[derive(Debug, clap::Subcommand)]
 enum Verb {
-    /// Makes a token and prints it; it is not shown again
+    /// Creates a token and prints it once
     Create {
         #[command(flatten)]
         cluster: ClusterArgs,
-        /// What its bearer may do: `read` sees jobs, `submit` also runs and ends them and reads their rows, `admin` everything
+        /// `read` can view jobs; `submit` can also run and cancel them and read results; `admin` can do
+        /// everything
         #[arg(long, value_name = "ROLE")]
         role: Role,
-        /// Its name, for lists, logs and its end [default: a random one]
+        /// Name that identifies the token in lists, logs and `revoke` [default: random]
         #[arg(long, value_name = "NAME")]
         name: Option<String>,
-        /// How long it is to last, such as `90 d`, `12 h` [default: until it is revoked]
+        /// Lifetime, such as `90 d` or `12 h` [default: until revoked]
         #[arg(long, value_name = "TIME", value_parser = duration)]
         expires: Option<Duration>,
     },
-    /// Lists the tokens
+    /// Lists all tokens without their secrets
     List {
         #[command(flatten)]
         cluster: ClusterArgs,
     },
-    /// Lets a token count no more
+    /// Revokes a token by name
     Revoke {
         #[command(flatten)]
         cluster: ClusterArgs,
-        /// Its name
+        /// Name of the token
         #[arg(value_name = "NAME")]
         name: String,
     },
@@ -67,7 +68,6 @@ fn duration(text: &str) -> Result<Duration, String> {
     Duration::parse(text).ok_or_else(|| format!("expected {}", Duration::EXPECTED))
 }
 
-/// Runs the command.
 pub async fn run(args: Args) -> Result<()> {
     let mut out = io::stdout();
     match args.verb {

@@ -1,4 +1,4 @@
-//! `thalweg transactions`: the open transactions of Kafka sinks, for those that no job will end any more.
+//! `thalweg transactions`: cleans up Kafka transactions that a job left open and will never finish.
 
 use std::{
     collections::BTreeMap,
@@ -15,7 +15,7 @@ use crate::{
     connectors,
 };
 
-/// Lists, commits or aborts what jobs have written to Kafka exactly once and not made visible
+/// Lists, commits or aborts the open transactions of exactly-once Kafka sinks
 #[derive(Debug, clap::Args)]
 pub struct Args {
     #[command(subcommand)]
@@ -24,29 +24,29 @@ pub struct Args {
 
 #[derive(Debug, Subcommand)]
 enum Action {
-    /// Lists open transactions: readers of committed records wait behind them
+    /// Lists open transactions, which block `read_committed` consumers
     List {
         #[command(flatten)]
         kafka: KafkaArgs,
-        /// Only those of sinks with this `sink.transactional-id-prefix`
+        /// List only transactions with this `sink.transactional-id-prefix`
         #[arg(long)]
         prefix: Option<String>,
     },
-    /// Makes visible what a checkpoint or savepoint has prepared, of all its sinks, for a job that will not go on from it
+    /// Commits the prepared output of all sinks in a checkpoint or savepoint that will not be restored
     Commit {
         #[command(flatten)]
         config: ConfigArgs,
-        /// The checkpoint's folder, as a URL
+        /// URL of the checkpoint's directory
         checkpoint: String,
-        /// Passwords and the like, which checkpoints do not keep, as a table has them: `properties.sasl.password=...`
+        /// A secret table option, which checkpoints do not store, such as `properties.sasl.password=...`
         #[arg(short = 'P', long = "property", value_name = "NAME=VALUE")]
         properties: Vec<String>,
     },
-    /// Aborts open transactions: their rows are never seen, and a job that still writes them fails
+    /// Aborts open transactions; their rows are discarded, and a job still writing them fails
     Abort {
         #[command(flatten)]
         kafka: KafkaArgs,
-        /// Those of sinks with this `sink.transactional-id-prefix`
+        /// Abort transactions with this `sink.transactional-id-prefix`
         #[arg(long)]
         prefix: String,
     },
@@ -54,10 +54,10 @@ enum Action {
 
 #[derive(Debug, clap::Args)]
 struct KafkaArgs {
-    /// The brokers, as a table has them in `properties.bootstrap.servers`
+    /// Kafka brokers, as in the table option `properties.bootstrap.servers`
     #[arg(long, value_name = "HOST:PORT,...")]
     servers: String,
-    /// How to reach them, as a table has it: `properties.security.protocol=SASL_SSL`
+    /// A connection option of the table, such as `properties.security.protocol=SASL_SSL`
     #[arg(short = 'P', long = "property", value_name = "NAME=VALUE")]
     properties: Vec<String>,
 }
@@ -68,7 +68,6 @@ impl KafkaArgs {
     }
 }
 
-/// Runs the command.
 pub async fn run(args: Args) -> Result<()> {
     match args.action {
         Action::List { kafka, prefix } => list(&kafka, prefix.as_deref()).await,

@@ -12,22 +12,22 @@ use thalweg_worker::{LeaderLink, Worker, WorkerConfig};
 use super::address::{self, ClusterArgs};
 use crate::{connectors, interrupt::Shutdown};
 
-/// Starts a worker: registers with a JobManager and runs the tasks that it is given
+/// Starts a worker, which registers with a JobManager and runs tasks
 #[derive(Debug, clap::Args)]
 pub struct Args {
     #[command(flatten)]
     cluster: ClusterArgs,
 
-    /// Slots to offer: tasks that run at once [default: taskmanager.numberOfTaskSlots]
+    /// Number of task slots [default: taskmanager.numberOfTaskSlots]
     #[arg(long, value_name = "N")]
     slots: Option<u32>,
 
-    /// Bind a data port that others can reach without a secret: whoever reaches it can read what tasks exchange
+    /// Allow a non-loopback data port without a secret; anyone who can connect can read exchanged rows
     #[arg(long)]
     insecure: bool,
 }
 
-/// Runs the command until a signal or the JobManager ends it.
+/// Runs until a signal or the JobManager stops the worker.
 pub async fn run(args: Args) -> Result<()> {
     let (mut options, address) = args.cluster.load()?;
     if let Some(slots) = args.slots {
@@ -44,7 +44,7 @@ pub async fn run(args: Args) -> Result<()> {
     let connectors = connectors::open_for(&options, &config)?;
     let link = LeaderLink::Remote { addresses: address::each(&address) };
     let mut worker = Worker::start(config, connectors, link).await?;
-    // One line that whoever started this process can wait for.
+    // Scripts and tests wait for this line.
     writeln!(
         io::stdout(),
         "Worker {} ready with {slots} slots for the JobManager at {address}",
@@ -63,7 +63,7 @@ pub async fn run(args: Args) -> Result<()> {
     Ok(())
 }
 
-/// This machine's name, by which block locations are matched.
+/// Returns the host name, which the scheduler matches against HDFS block locations.
 fn host_name() -> String {
     let name = fs::read_to_string("/proc/sys/kernel/hostname").unwrap_or_default();
     let name = name.trim();

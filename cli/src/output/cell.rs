@@ -1,4 +1,4 @@
-//! One value as text, as Flink's client shows it: `2024-01-31 12:00:00.000`, `1.0E10`, `[1, 2]`, `{k=v}`, `(1, a)`.
+//! Formats values like Flink's SQL client: `2024-01-31 12:00:00.000`, `1.0E10`, `[1, 2]`, `{k=v}`, `(1, a)`.
 
 use std::fmt::Write as _;
 
@@ -11,7 +11,7 @@ use arrow::{
 use chrono::DateTime;
 use thalweg_plan::functions::zone::Zone;
 
-/// Turns the values of one column into text.
+/// Formats the values of one column.
 pub struct Column<'a> {
     array: &'a dyn Array,
     kind: Kind<'a>,
@@ -29,7 +29,7 @@ enum Kind<'a> {
 }
 
 impl<'a> Column<'a> {
-    /// A column; `time_zone` is where `TIMESTAMP_LTZ` values are shown.
+    /// Creates a formatter that shows `TIMESTAMP_LTZ` values in `time_zone`.
     pub fn new(array: &'a dyn Array, time_zone: Zone) -> Result<Self, ArrowError> {
         let kind = match array.data_type() {
             DataType::Boolean => Kind::Boolean,
@@ -53,7 +53,7 @@ impl<'a> Column<'a> {
         Ok(Self { array, kind })
     }
 
-    /// Appends the text of one value; `null` for NULL.
+    /// Appends the value at `row` to `text`, or `null` if it is NULL.
     pub fn append(&self, row: usize, null: &str, text: &mut String) {
         if self.array.is_null(row) {
             return text.push_str(null);
@@ -162,8 +162,8 @@ fn append_local_timestamp(ticks: i64, unit: TimeUnit, time_zone: Zone, text: &mu
     }
 }
 
-/// Appends a number as Java writes it, which scripts compare with: plain from 0.001 to 10,000,000, else `1.0E10`. `scientific` is
-/// its shortest form that reads back the same: `1.2345e4`.
+/// Formats a float like Java, because scripts compare the output: plain from 0.001 up to 10,000,000,
+/// otherwise `1.0E10`. `scientific` is the shortest form that round-trips, such as `1.2345e4`.
 fn append_float(value: f64, scientific: &str, text: &mut String) {
     if !value.is_finite() {
         let word = if value.is_nan() { "NaN" } else { "Infinity" };

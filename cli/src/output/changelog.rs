@@ -1,4 +1,5 @@
-//! Rows that come with weights as the changes that they are: each as often as it is there, with what becomes of it in front.
+//! Converts weighted rows into a printable changelog: one row per change, with its kind in a leading `op`
+//! column.
 
 use std::sync::Arc;
 
@@ -11,15 +12,15 @@ use arrow::{
 use thalweg_graph::change_kind::{ChangeKind, changes};
 use thalweg_plan::stream::changelog::{is_updating, without_weight};
 
-/// Flink's name of the column with what becomes of a row.
+/// Flink's name for the row kind column.
 pub const OP: &str = "op";
 
-/// Whether rows of these columns may be taken back.
+/// Returns whether the result is updating, that is, has a weight column.
 pub fn has_changes(schema: &Schema) -> bool {
     is_updating(schema)
 }
 
-/// The columns with [`OP`] in front of them and without weights.
+/// Returns the schema with [`OP`] added in front and the weight column removed.
 pub fn with_op(schema: &SchemaRef) -> SchemaRef {
     let op = Arc::new(Field::new(OP, DataType::Utf8, false));
     let shown = without_weight(schema);
@@ -27,12 +28,12 @@ pub fn with_op(schema: &SchemaRef) -> SchemaRef {
     Arc::new(Schema::new(fields.collect::<Vec<_>>()))
 }
 
-/// The columns without weights.
+/// Returns the schema without the weight column.
 pub fn without_op(schema: &SchemaRef) -> SchemaRef {
     without_weight(schema)
 }
 
-/// Rows as changes, in columns as [`with_op`] makes them.
+/// Expands a batch into changelog rows. `columns` must come from [`with_op`].
 pub fn as_changes(batch: &RecordBatch, columns: &SchemaRef) -> Result<RecordBatch, ArrowError> {
     let weights = match is_updating(batch.schema_ref()) {
         true => batch.columns().last().and_then(|weights| weights.as_primitive_opt::<Int64Type>()),

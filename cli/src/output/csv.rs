@@ -1,4 +1,4 @@
-//! Comma-separated rows with a header, quoted as in RFC 4180. NULL is an empty field, empty text is `""`.
+//! Prints CSV with a header, quoted as in RFC 4180. NULL is an empty field, and an empty string is `""`.
 
 use std::io::{self, Write};
 
@@ -6,7 +6,6 @@ use arrow::{array::RecordBatch, datatypes::SchemaRef};
 
 use super::{Style, cell::Column};
 
-/// Prints one result.
 pub struct Csv {
     schema: SchemaRef,
     style: Style,
@@ -38,7 +37,7 @@ impl Csv {
         out.write_all(text.as_bytes())
     }
 
-    /// A result without rows has a header too.
+    /// Prints the header if no batch has, so that an empty result has one too.
     pub fn finish(&mut self, out: &mut impl Write) -> io::Result<()> {
         let mut text = String::new();
         self.append_header(&mut text);

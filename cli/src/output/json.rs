@@ -1,4 +1,4 @@
-//! One JSON object a line. Timestamps as SQL writes them, NULL as `null`, decimals as numbers.
+//! Prints one JSON object per line, with SQL-style timestamps, explicit nulls, and decimals as numbers.
 
 use std::io::{self, Write};
 
@@ -7,7 +7,6 @@ use arrow::{
     json::{WriterBuilder, writer::LineDelimited},
 };
 
-/// Prints some rows.
 pub fn write(batch: &RecordBatch, out: &mut impl Write) -> io::Result<()> {
     let mut writer = WriterBuilder::new()
         .with_explicit_nulls(true)

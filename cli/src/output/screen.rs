@@ -1,6 +1,6 @@
-//! The content that a live result stands for, drawn over itself on a terminal: Flink's result mode `table`.
+//! Flink's `table` result mode: materializes a changelog and redraws it in place on the terminal.
 //!
-//! A row that replaces another takes its place, other rows come at the end. The last ones are shown, as many as fit.
+//! An updated row keeps its position, and new rows are appended. The screen shows the last rows that fit.
 
 use std::{
     collections::{BTreeMap, HashMap},
@@ -13,36 +13,37 @@ use tokio::time::Instant;
 
 use super::{Style, changelog, table::Table};
 
-/// The least time between two pictures.
+/// Minimum time between redraws.
 const REDRAW_INTERVAL: Duration = Duration::from_millis(100);
-/// Lines of a picture besides its rows: the frame, the count, and one for the cursor.
+/// Lines needed besides the rows: borders, header, row count and cursor.
 const FRAME_LINES: usize = 6;
-/// To the top left corner, and everything below and right of it gone.
+/// Moves the cursor to the top left and erases the screen.
 const CLEAR: &str = "\x1b[H\x1b[J";
 
-/// The values of a row, as they are shown.
+/// The formatted cells of one row.
 type Row = Vec<String>;
 
-/// What is on the screen.
+/// The materialized rows of a live result.
 pub struct Screen {
     style: Style,
-    /// The columns as changes come, and without what becomes of a row.
+    /// The schema with the `op` column.
     changes: SchemaRef,
     shown: SchemaRef,
     lines: usize,
     rows_max: usize,
-    /// By their place.
+    /// Rows by display position.
     rows: BTreeMap<u64, Row>,
-    /// The places of equal rows.
+    /// The positions of each distinct row, for finding the one to retract.
     places: HashMap<Row, Vec<u64>>,
     next: u64,
-    /// The place of a row that the next one replaces.
+    /// The position freed by a `-U`, which the following `+U` takes.
     replaced: Option<u64>,
     drawn: Option<Instant>,
 }
 
 impl Screen {
-    /// Nothing is drawn yet on a terminal of so many lines. Of more than `rows_max` rows the oldest are forgotten; 0 is all.
+    /// Creates an empty screen that is `lines` high. It keeps the newest `rows_max` rows, or all if that is
+    /// 0.
     pub fn new(schema: &SchemaRef, style: Style, lines: usize, rows_max: u64) -> Self {
         let rows_max = usize::try_from(rows_max).unwrap_or(usize::MAX);
         Self {
@@ -59,7 +60,7 @@ impl Screen {
         }
     }
 
-    /// Takes changes in, and draws what there is then if the last picture is old enough.
+    /// Applies a batch of changes, and redraws unless it has just done so.
     pub fn write(&mut self, batch: &RecordBatch, out: &mut impl Write) -> io::Result<()> {
         let changes = changelog::as_changes(batch, &self.changes).map_err(io::Error::other)?;
         for mut row in Table::cells(&changes, &self.style)? {
@@ -90,7 +91,7 @@ impl Screen {
         }
     }
 
-    /// Removes a row; says where it was.
+    /// Removes one copy of a row and returns its position.
     fn take_back(&mut self, row: &Row) -> Option<u64> {
         let places = self.places.get_mut(row)?;
         let place = places.pop();
@@ -101,7 +102,7 @@ impl Screen {
         place
     }
 
-    /// Draws what there is.
+    /// Clears the terminal and prints the current rows.
     pub fn draw(&mut self, out: &mut impl Write) -> io::Result<()> {
         out.write_all(CLEAR.as_bytes())?;
         let mut table = Table::live(self.shown.clone(), self.style.clone());
@@ -132,7 +133,7 @@ mod tests {
         RecordBatch::try_from_iter([("n", column(|row| row.0)), (WEIGHT, column(|row| row.1))]).unwrap()
     }
 
-    /// The rows of the last picture.
+    /// Draws the screen and returns the visible values.
     fn picture(screen: &mut Screen) -> Vec<i64> {
         let mut out = Vec::new();
         screen.draw(&mut out).unwrap();

@@ -1,8 +1,9 @@
-//! A table for people, as Flink's `tableau` mode draws it: right-aligned columns, `<NULL>`, long values cut. Rows that are too wide
-//! for the terminal are drawn one below the other, a line for each column and nothing cut.
+//! Prints an ASCII table like Flink's `tableau` mode: right-aligned columns, `<NULL>`, long values truncated.
+//! If the table is wider than the terminal, each row is printed vertically and untruncated.
 //!
-//! The widths come from the first rows, which are kept back until then; later rows go out as they come, so that a long result
-//! takes no memory. Those of a live result, whose rows are not held back, come from the columns' types, as in Flink.
+//! Column widths come from a sample of the first rows. Later rows are printed as they arrive, so a long
+//! result needs no memory. A live result cannot wait for a sample, so its widths come from the column types,
+//! as in Flink.
 
 use std::{
     io::{self, Write},
@@ -17,18 +18,16 @@ use unicode_width::{UnicodeWidthChar as _, UnicodeWidthStr as _};
 
 use super::{Style, cell::Column, changelog::OP};
 
-/// Rows that the widths are taken from.
+/// Number of rows buffered to choose column widths.
 const SAMPLE_ROWS: usize = 1_000;
-/// What a cut value ends with.
 const CUT: &str = "...";
 
-/// Prints one result.
 pub struct Table {
     schema: SchemaRef,
     style: Style,
-    /// Kept back, as text.
+    /// Formatted rows buffered until the layout is chosen.
     sample: Vec<Vec<String>>,
-    /// Known once the first rows are printed.
+    /// Set once the header is printed.
     layout: Option<Layout>,
     rows: u64,
     is_live: bool,
@@ -36,9 +35,9 @@ pub struct Table {
 
 #[derive(Clone)]
 enum Layout {
-    /// A line for each row, with a width for each column.
+    /// One line per row, with these column widths.
     Grid(Vec<usize>),
-    /// A line for each column of each row, names aligned to this width.
+    /// One line per column of each row, with names padded to this width.
     Records(usize),
 }
 
@@ -47,12 +46,12 @@ impl Table {
         Self { schema, style, sample: Vec::new(), layout: None, rows: 0, is_live: false }
     }
 
-    /// A table of rows that are printed as they come.
+    /// Creates a table that prints rows without buffering a sample.
     pub fn live(schema: SchemaRef, style: Style) -> Self {
         Self { is_live: true, ..Self::new(schema, style) }
     }
 
-    /// Prints the head of a live table.
+    /// Prints the header of a live table.
     pub fn begin(&mut self, out: &mut impl Write) -> io::Result<()> {
         self.print_sample(out).map(drop)
     }
@@ -70,7 +69,7 @@ impl Table {
         Ok(())
     }
 
-    /// The values of rows, as they are shown.
+    /// Formats a batch as rows of cells.
     pub fn cells(batch: &RecordBatch, style: &Style) -> io::Result<Vec<Vec<String>>> {
         let columns = batch.columns().iter().map(|column| Column::new(column.as_ref(), style.time_zone));
         let columns = columns.collect::<Result<Vec<_>, _>>().map_err(io::Error::other)?;
@@ -78,7 +77,7 @@ impl Table {
         Ok((0..batch.num_rows()).map(row).collect())
     }
 
-    /// Prints one row, below the head.
+    /// Prints one row. Does nothing until the header is printed.
     pub fn row(&mut self, cells: &[String], out: &mut impl Write) -> io::Result<()> {
         let Some(layout) = self.layout.take() else { return Ok(()) };
         let printed = self.print(&layout, cells, out);
@@ -107,7 +106,7 @@ impl Table {
         }
     }
 
-    /// Prints the header and the rows that were kept back, unless that is done.
+    /// On the first call, chooses the layout and prints the header and the buffered rows.
     fn print_sample(&mut self, out: &mut impl Write) -> io::Result<Layout> {
         if let Some(layout) = &self.layout {
             return Ok(layout.clone());
@@ -164,7 +163,7 @@ impl Table {
     }
 }
 
-/// How wide the values of a column may be.
+/// Returns the width that any value of the field's type needs.
 fn type_width(field: &Field, width_max: usize) -> usize {
     match field.data_type() {
         _ if field.name() == OP => 2,
@@ -191,7 +190,7 @@ fn text(column: &Column<'_>, row: usize, null: &str) -> String {
     clean(&text)
 }
 
-/// A line break or a terminal's control sequence in a value must not break the table.
+/// Replaces line breaks and other control characters, which would break the table.
 fn clean(text: &str) -> String {
     text.chars().map(|c| if c.is_control() { ' ' } else { c }).collect()
 }

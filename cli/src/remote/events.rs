@@ -1,4 +1,4 @@
-//! A job's progress as the JobManager's event stream tells it: each change arrives when it happens, the end at once.
+//! Follows a job's progress through the JobManager's server-sent events, and reconnects if the stream breaks.
 
 use std::{io, sync::Arc, time::Duration};
 
@@ -12,15 +12,15 @@ use tokio::time::sleep;
 use super::rest::Rest;
 use crate::backend::ProgressStream;
 
-/// How often a broken stream is opened again in a row, and how long after it broke.
+/// Maximum number of consecutive reconnects. The delay doubles each time.
 const REOPENINGS: u32 = 5;
 const REOPEN_FIRST: Duration = Duration::from_millis(100);
-/// A line longer than this is not one of ours.
+/// Bounds memory if the peer is not a JobManager.
 const LINE_MAX: usize = 64 << 20;
 
-/// A job's progress until it has ended. A stream that breaks before is opened again; what was missed meanwhile is in its first event.
+/// Streams a job's progress until it ends. Each event carries the full state, so a reconnect loses nothing.
 pub async fn watch(rest: Rest, job: JobId) -> Result<ProgressStream> {
-    // The first is awaited, so that an unknown job is refused here.
+    // Connect eagerly, so that an unknown job fails this call.
     let events = open(&rest, job).await?;
     let watch = Watch { rest, job, events: Some(events), reopened: 0 };
     Ok(stream::unfold(watch, |mut watch| async move { Some((watch.next().await?, watch)) }).boxed())
@@ -29,7 +29,7 @@ pub async fn watch(rest: Rest, job: JobId) -> Result<ProgressStream> {
 struct Watch {
     rest: Rest,
     job: JobId,
-    /// `None` after the end.
+    /// `None` once the job has ended or reconnecting has failed.
     events: Option<ProgressStream>,
     reopened: u32,
 }
@@ -78,8 +78,9 @@ async fn open(rest: &Rest, job: JobId) -> Result<ProgressStream> {
     Ok(events(response.bytes_stream()).boxed())
 }
 
-/// The data of server-sent events, one line each as the JobManager writes them; comments and other fields are passed over
-/// (<https://html.spec.whatwg.org/multipage/server-sent-events.html>).
+/// Parses `data:` lines and skips comments and other fields. The JobManager writes one such line per event.
+///
+/// See <https://html.spec.whatwg.org/multipage/server-sent-events.html>.
 fn events(
     bytes: impl Stream<Item = io::Result<Bytes>> + Unpin + Send,
 ) -> impl Stream<Item = Result<Arc<JobProgress>>> + Send {

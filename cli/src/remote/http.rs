@@ -1,4 +1,4 @@
-//! Calls to a control port, by HTTP or HTTPS. Connections are kept and used again.
+//! A pooled HTTP and HTTPS client for the control port.
 
 use std::{io, time::Duration};
 
@@ -12,44 +12,44 @@ use serde_json::Value;
 use thalweg_rpc::{Trust, trust::Connector};
 use tokio::time::timeout;
 
-/// Time for a connection, with all that is proven at its opening.
+/// Covers the TCP connect and the handshake.
 const CONNECT_TIMEOUT: Duration = Duration::from_secs(10);
 
-/// An HTTP client that opens its connections as the cluster's processes do, without saying that it is one of them.
+/// Connects with the cluster's TLS settings, but does not authenticate as a cluster process.
 #[derive(Clone)]
 pub struct Http {
     client: legacy::Client<Connector, Full<Bytes>>,
 }
 
-/// A call that was not answered.
+/// A request that got no response.
 #[derive(Debug, thiserror::Error)]
 pub enum Error {
-    /// No connection, or one that broke.
+    /// The connection failed or broke.
     #[error(transparent)]
     Call(#[from] legacy::Error),
-    /// What is to be called is no address.
+    /// The URL or a header is invalid.
     #[error(transparent)]
     Request(#[from] http::Error),
-    /// No answer.
     #[error("it did not answer within {} s", .0.as_secs())]
     Silent(Duration),
 }
 
 impl Error {
-    /// Whether nothing was sent.
+    /// Returns whether connecting failed, in which case the request was never sent.
     pub fn is_connect(&self) -> bool {
         matches!(self, Error::Call(error) if error.is_connect())
     }
 }
 
 impl Http {
-    /// Opens connections by `trust`, of which the secret is not used; no connection yet.
+    /// Creates a client that uses the TLS settings of `trust` and ignores its secret.
     pub fn new(trust: Trust) -> Self {
         let connector = Connector { trust: trust.without_secret(), timeout: CONNECT_TIMEOUT };
         Self { client: legacy::Client::builder(TokioExecutor::new()).build(connector) }
     }
 
-    /// Calls `path` at `address` (`host:port`). With `silence_max`, neither the answer nor any part of it may be longer under way.
+    /// Sends a request to `address` (`host:port`). `silence_max` applies to the headers and to each chunk of
+    /// the body.
     pub async fn call(
         &self,
         method: Method,
@@ -59,7 +59,7 @@ impl Http {
         body: Option<&Value>,
         silence_max: Option<Duration>,
     ) -> Result<Response, Error> {
-        // What the connection really speaks is the connector's affair.
+        // The scheme is always `http` because the connector adds TLS itself.
         let mut request = Request::builder().method(method).uri(format!("http://{address}{path}"));
         if let Some(token) = token {
             request = request.header(header::AUTHORIZATION, format!("Bearer {token}"));
@@ -78,20 +78,18 @@ impl Http {
     }
 }
 
-/// An answer whose body is still to come.
+/// A response whose body has not been read yet.
 pub struct Response {
-    /// Its status.
     pub status: StatusCode,
-    /// Its head.
     pub headers: HeaderMap,
-    /// What was called.
+    /// The request path, for error messages.
     pub path: String,
     body: Incoming,
     silence_max: Option<Duration>,
 }
 
 impl Response {
-    /// The body, as it comes.
+    /// Streams the body in chunks.
     pub fn bytes_stream(self) -> impl Stream<Item = io::Result<Bytes>> + Send + Unpin {
         Box::pin(stream::try_unfold((self.body, self.silence_max), |(mut body, max)| async move {
             loop {
@@ -100,7 +98,7 @@ impl Response {
                     Some(max) => timeout(max, body.frame()).await.map_err(|_| silent(max))?,
                 };
                 let Some(frame) = frame else { return Ok(None) };
-                // What is no data are trailers.
+                // Skip trailers.
                 if let Ok(bytes) = frame.map_err(io::Error::other)?.into_data() {
                     return Ok(Some((bytes, (body, max))));
                 }
@@ -108,7 +106,7 @@ impl Response {
         }))
     }
 
-    /// The body, when all of it is there.
+    /// Reads the whole body.
     pub async fn bytes(self) -> io::Result<Bytes> {
         let bytes = self.bytes_stream().try_fold(Vec::new(), |mut all, bytes| async move {
             all.extend_from_slice(&bytes);

@@ -1,4 +1,5 @@
-//! The operator's calls: who knows the cluster's secret may decide who else comes in. Without a secret they are calls like all others.
+//! Administrative REST requests that may authenticate with the cluster secret instead of a token. This is how
+//! the first token is created.
 
 use anyhow::{Context as _, Result, bail};
 use bytes::Bytes;
@@ -9,16 +10,17 @@ use thalweg_rpc::{Trust, call::call};
 
 use super::rest::{HOPS_MAX, Rest, token};
 
-/// Calls as whoever runs the cluster.
+/// A REST client for the cluster's administrator. It is not a dataflow operator.
 pub struct Operator {
     rest: Rest,
     addresses: Vec<String>,
-    /// Where there is a secret, and no token, which would say who it is.
+    /// Set if the options have the secret but no token. A token takes precedence because it identifies the
+    /// caller.
     trust: Option<Trust>,
 }
 
 impl Operator {
-    /// Of the JobManagers at `addresses` (`host:port`, several separated by commas); nothing is sent yet.
+    /// Creates a client for comma-separated `host:port` addresses, without connecting.
     pub fn new(addresses: &str, options: &Options) -> Result<Self> {
         let trust = Trust::from_options(options)?;
         let by_secret = trust.secret.is_some() && token(options)?.is_none();
@@ -27,17 +29,17 @@ impl Operator {
         Ok(Self { rest, addresses, trust: by_secret.then_some(trust) })
     }
 
-    /// Asks for something.
+    /// Sends a `GET` to a path under `/v1`.
     pub async fn get(&self, path: &str) -> Result<Value> {
         self.ask(Method::GET, path, None).await
     }
 
-    /// Makes something.
+    /// Sends a `POST` to a path under `/v1`.
     pub async fn post(&self, path: &str, body: &Value) -> Result<Value> {
         self.ask(Method::POST, path, Some(body)).await
     }
 
-    /// Removes something.
+    /// Sends a `DELETE` to a path under `/v1`.
     pub async fn delete(&self, path: &str) -> Result<Value> {
         self.ask(Method::DELETE, path, None).await
     }
@@ -49,7 +51,7 @@ impl Operator {
         }
     }
 
-    /// Asks one JobManager after the other until one answers that leads.
+    /// Tries each JobManager in turn, following redirects, until the leader responds.
     async fn ask_proven(
         &self,
         trust: &Trust,

@@ -1,4 +1,4 @@
-//! The JobManager's REST API, as far as the command line uses it.
+//! The command line's REST client. It finds the leader, follows redirects and retries idempotent requests.
 
 use std::{
     collections::BTreeMap,
@@ -33,51 +33,48 @@ use crate::{
     rows::Rows,
 };
 
-/// Silence of the JobManager after which a call is given up.
 const READ_TIMEOUT: Duration = Duration::from_secs(60);
 
-/// Pause between two questions about a savepoint.
+/// How often a pending savepoint is polled.
 const POLL_INTERVAL: Duration = Duration::from_millis(20);
 
-/// How long a JobManager that leads is looked for, and the pause between two tries.
+/// How long to search for a leader.
 const SEARCH_TIMEOUT: Duration = Duration::from_secs(15);
 const SEARCH_PAUSE: Duration = Duration::from_millis(100);
-/// How often in a row a call is sent elsewhere.
+/// Maximum number of consecutive redirects.
 pub(super) const HOPS_MAX: usize = 5;
 
-/// A JobManager, or those of a quorum: whichever is asked sends the client to the one that leads.
+/// A REST client for one JobManager or a quorum. Followers redirect it to the leader.
 #[derive(Clone)]
 pub struct Rest {
     addresses: Arc<[String]>,
-    /// The one that answered last.
+    /// Selects the address to try first. It advances after each failure.
     newest: Arc<AtomicUsize>,
     http: Http,
-    /// What is sent with each call.
     token: Option<Arc<str>>,
 }
 
-/// The search for a JobManager that leads.
+/// Bounds the search for a leader.
 struct Search {
     until: Instant,
-    /// How many were not asked yet. They are, also when one has taken all the time by saying nothing.
+    /// Every address is tried at least once, even if a hung JobManager used up the timeout.
     unasked: usize,
 }
 
 impl Search {
-    /// Whether another one is to be asked, where one gave no answer.
+    /// Records a failed attempt and returns whether to try the next address.
     fn goes_on(&mut self, now: Instant) -> bool {
         self.unasked = self.unasked.saturating_sub(1);
         self.unasked > 0 || now < self.until
     }
 }
 
-/// `GET /jobs/overview`.
+/// The response of `GET /jobs/overview`.
 #[derive(Deserialize)]
 struct Overview {
     jobs: Vec<JobBody>,
 }
 
-/// A job there.
 #[derive(Deserialize)]
 #[serde(rename_all = "kebab-case")]
 struct JobBody {
@@ -87,18 +84,17 @@ struct JobBody {
     start_time: i64,
 }
 
-/// A job of a script that was accepted.
+/// One job of a submitted script.
 #[derive(Debug, Clone, PartialEq, Eq, Deserialize)]
 #[serde(rename_all = "camelCase")]
 pub struct ScriptJob {
-    /// Its id.
     pub jobid: JobId,
-    /// Whether it returns rows.
+    /// Whether the job returns rows.
     #[serde(alias = "is_query")]
     pub is_query: bool,
 }
 
-/// A refusal's body. `errors` is Flink's, the rest ours.
+/// An error response. Flink has only `errors`; the other fields are extensions.
 #[derive(Default, Deserialize)]
 struct ErrorBody {
     #[serde(default)]
@@ -109,22 +105,22 @@ struct ErrorBody {
 }
 
 impl Rest {
-    /// The JobManager at `addresses` (`host:port`, several separated by commas); nothing is sent yet.
+    /// Creates a client for comma-separated `host:port` addresses, without connecting.
     pub fn new(addresses: &str, options: &Options) -> Result<Rest> {
-        // Without the secret: whoever may call by a token need not be able to read it.
+        // Skip the cluster secret: a client with a token may not be able to read its file.
         let http = Http::new(Trust { tls: Tls::from_options(options)?, ..Trust::default() });
         let addresses = addresses.split(',').map(str::to_owned).collect();
         let token = token(options)?.map(Arc::from);
         Ok(Rest { addresses, newest: Arc::default(), http, token })
     }
 
-    /// Whatever there is no method for.
+    /// Sends a request to any path under `/v1` and returns the JSON response.
     pub async fn ask(&self, method: Method, path: &str, body: Option<&Value>) -> Result<Value> {
         let response = self.send(method, path, body).await?;
         self.body(response).await
     }
 
-    /// How the quorum stands, as the first JobManager sees it that answers.
+    /// Returns the quorum's status as seen by the first JobManager that responds.
     pub async fn quorum(&self) -> Result<QuorumStatus> {
         self.get("/quorum").await
     }
@@ -141,7 +137,7 @@ impl Rest {
         self.body(response).await
     }
 
-    /// The slots of the cluster.
+    /// Returns the cluster's total number of slots.
     pub async fn slots(&self) -> Result<u32> {
         let overview: Value = self.get("/overview").await?;
         let slots =
@@ -149,7 +145,7 @@ impl Rest {
         Ok(u32::try_from(slots)?)
     }
 
-    /// Submits a script; its jobs, in order.
+    /// Submits a script and returns its jobs in statement order.
     pub async fn submit(
         &self,
         script: &str,
@@ -161,9 +157,9 @@ impl Rest {
         struct Accepted {
             jobs: Vec<ScriptJob>,
         }
-        // With a key it runs once, however often it has to be sent.
+        // The idempotency key makes retries safe.
         let key = crate::job_id::random().to_string();
-        // What is the operator's here is the operator's there.
+        // Never send `security.*` options or the token as job options.
         let options = options.of_jobs();
         let mut body = json!({ "script": script, "configuration": options, "idempotencyKey": key });
         if let Some(name) = name {
@@ -176,7 +172,8 @@ impl Rest {
         Ok(self.body::<Accepted>(response).await?.jobs)
     }
 
-    /// Asks for a savepoint or the like and waits until it is complete; its folder.
+    /// Triggers a savepoint or checkpoint, waits for it, and returns its directory. `what` is the route:
+    /// `savepoints`, `stop` or `checkpoints`.
     pub async fn trigger(&self, job: JobId, what: &str, body: &Value) -> Result<String> {
         let response = self.send(Method::POST, &format!("/jobs/{job}/{what}"), Some(body)).await?;
         let asked: Value = self.body(response).await?;
@@ -195,7 +192,7 @@ impl Rest {
         }
     }
 
-    /// Lets a stream go on at another parallelism.
+    /// Sets the parallelism of every vertex of a streaming job.
     pub async fn rescale(&self, job: JobId, parallelism: u32) -> Result<()> {
         let path = format!("/jobs/{job}/resource-requirements");
         let mut wanted: BTreeMap<String, Value> = self.get(&path).await?;
@@ -206,7 +203,7 @@ impl Rest {
         self.body::<Value>(response).await.map(drop)
     }
 
-    /// A stream that ends when there is no more to tell.
+    /// Opens a stream of server-sent events.
     pub(super) async fn event_stream(&self, path: &str) -> Result<Response> {
         self.send(Method::GET, path, None).await
     }
@@ -223,7 +220,6 @@ impl Rest {
             .with_context(|| format!("`{}{path}` gave an answer of another version", self.address()))
     }
 
-    /// The rows of a query.
     async fn rows(&self, job: JobId, silence_max: Option<Duration>) -> Result<Rows> {
         let path = format!("/sql/jobs/{job}/result?format=arrow");
         let response = self.send_within(silence_max, Method::GET, &path, None).await?;
@@ -241,7 +237,7 @@ impl Rest {
         path: &str,
         body: Option<&Value>,
     ) -> Result<Response> {
-        // What may be said twice is said again where the answer is lost.
+        // Only idempotent requests are retried after a lost response.
         let may_repeat = method != Method::POST || path == "/sql/jobs" || path.starts_with("/schedules");
         let mut search = Search { until: Instant::now() + SEARCH_TIMEOUT, unasked: self.addresses.len() };
         let mut leader = None;
@@ -273,7 +269,7 @@ impl Rest {
                 Err(error) if error.is_connect() || may_repeat => self.unreachable(&error),
                 Err(error) => return Err(self.unreachable(&error)),
             };
-            // One JobManager alone has no other that could lead.
+            // With a single address there is no other leader to look for.
             if self.addresses.len() == 1 || !search.goes_on(Instant::now()) {
                 return Err(problem);
             }
@@ -283,7 +279,6 @@ impl Rest {
         }
     }
 
-    /// The JobManager to ask.
     fn address(&self) -> &str {
         &self.addresses[self.newest.load(Ordering::Relaxed) % self.addresses.len()]
     }
@@ -293,7 +288,7 @@ impl Rest {
         let trust = causes.clone().find_map(|cause| cause.downcast_ref::<trust::Error>());
         let cause = match trust {
             Some(trust) if trust.is_refusal() => chain(trust),
-            // The HTTP client's own text says no more than that; the last cause is what happened.
+            // hyper's own message is generic; the root cause says what happened.
             _ => causes.by_ref().last().map(ToString::to_string).unwrap_or_default(),
         };
         anyhow!("cannot reach the JobManager at `{}`: {cause}", self.address())
@@ -304,7 +299,7 @@ impl Rest {
     }
 }
 
-/// The token that the options give, themselves or by a file.
+/// Reads the token from `rest.token`, or else from `rest.token-file`.
 pub(super) fn token(options: &Options) -> Result<Option<String>> {
     let given = options.get(&options::REST_TOKEN)?;
     let path = options.get(&options::REST_TOKEN_FILE)?;
@@ -316,21 +311,21 @@ pub(super) fn token(options: &Options) -> Result<Option<String>> {
         (true, true) => return Ok(None),
     };
     let token = text.trim();
-    // What is not one would be refused without saying so.
+    // A malformed token would otherwise fail later with an obscure error.
     if token.is_empty() || !token.chars().all(|c| c.is_ascii_graphic()) {
         bail!("what is given as a token is none: expected a line of letters and digits");
     }
     Ok(Some(token.to_owned()))
 }
 
-/// The `host:port` that an answer sends its caller to.
+/// Returns the `host:port` that a response redirects to.
 fn elsewhere(response: &Response) -> Option<String> {
     let location: Uri = response.headers.get(header::LOCATION)?.to_str().ok()?.parse().ok()?;
     let is_sent = response.status == StatusCode::TEMPORARY_REDIRECT;
     is_sent.then(|| location.authority().map(ToString::to_string)).flatten()
 }
 
-/// The refusal that a body tells.
+/// Converts a raw error response into an error.
 pub(super) fn refusal_of(status: u16, body: &[u8]) -> anyhow::Error {
     refusal(status, serde_json::from_slice(body).unwrap_or_default())
 }
@@ -357,7 +352,8 @@ impl Jobs for Rest {
     }
 
     async fn live_result(&self, job: JobId) -> Result<Rows> {
-        // Rows come when there are some, and the job's news tell whether the JobManager lives.
+        // No read timeout: a query may be quiet for a long time, and the progress stream detects a dead
+        // JobManager.
         self.rows(job, None).await
     }
 
@@ -379,7 +375,7 @@ impl Jobs for Rest {
     }
 }
 
-/// A refusal of SQL keeps its place, for the caret.
+/// Converts an error response. A SQL error keeps its position, so that it can be shown with a caret.
 fn refusal(status: u16, body: ErrorBody) -> anyhow::Error {
     let text = match body.errors.is_empty() {
         true => format!("the JobManager answered with status {status}"),

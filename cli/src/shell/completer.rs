@@ -1,4 +1,5 @@
-//! What Tab offers: keywords, tables, columns and functions; inside quotes, options of `SET` and of `WITH (...)`.
+//! Tab completion for keywords, tables, columns and functions, and for option names in `SET` and
+//! `WITH (...)`.
 
 use std::sync::{Arc, Mutex, PoisonError};
 
@@ -10,7 +11,7 @@ use super::{
     lexer::{Kind, Token, tokens},
 };
 
-/// Option names that tables take most, by connector and format.
+/// The most common connector and format options.
 const TABLE_OPTIONS: &[&str] = &[
     "connector",
     "csv.field-delimiter",
@@ -26,34 +27,29 @@ const TABLE_OPTIONS: &[&str] = &[
     "sink.partition-commit.policy.kind",
     "sink.rolling-policy.file-size",
 ];
-/// Words after which a table follows.
+/// Keywords that are followed by a table name.
 const BEFORE_TABLE: [&str; 7] = ["FROM", "JOIN", "INTO", "OVERWRITE", "TABLE", "DESCRIBE", "DESC"];
-/// Words after which a column follows.
+/// Keywords that are followed by a column name.
 const BEFORE_COLUMN: [&str; 7] = ["SELECT", "WHERE", "BY", "ON", "AND", "OR", "HAVING"];
-/// More than this is noise.
 const SUGGESTIONS_MAX: usize = 200;
 
-/// The names of a session that can be completed.
+/// The session's names that can be completed.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
 pub struct Names {
     /// Tables and views of the current database.
     pub tables: Vec<String>,
-    /// Their columns.
     pub columns: Vec<String>,
-    /// Functions.
     pub functions: Vec<String>,
 }
 
-/// The names, shared with whoever runs the statements that change them.
+/// Shared with the shell loop, which refreshes the names after each statement.
 pub type SharedNames = Arc<Mutex<Names>>;
 
-/// reedline's question.
 pub struct Completer {
     names: SharedNames,
 }
 
 impl Completer {
-    /// A completer of these names.
     pub fn new(names: SharedNames) -> Self {
         Self { names }
     }
@@ -73,7 +69,7 @@ impl reedline::Completer for Completer {
     }
 }
 
-/// What can stand at the end of `text`: where the part starts that it replaces, and the values.
+/// Completes the end of `text`. Returns the byte offset to replace from, and the candidates.
 fn suggestions(text: &str, names: &Names) -> (usize, Vec<String>) {
     let tokens = tokens(text);
     let Some(last) = tokens.last() else { return (0, Vec::new()) };
@@ -106,7 +102,7 @@ fn precedes_column(token: &Token<'_>) -> bool {
     BEFORE_COLUMN.iter().any(|word| token.is_word(word)) || token.text == ","
 }
 
-/// A name in backticks where it needs them.
+/// Quotes a name in backticks if it needs them.
 fn as_written(name: &str) -> String {
     let plain = name.chars().all(|c| c.is_alphanumeric() || c == '_')
         && !name.starts_with(|c: char| c.is_numeric())

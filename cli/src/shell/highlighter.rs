@@ -1,4 +1,4 @@
-//! Colours for SQL: keywords, names in backticks, texts, numbers, comments.
+//! Syntax highlighting for keywords, quoted identifiers, strings, numbers and comments.
 
 use nu_ansi_term::{Color, Style};
 use reedline::StyledText;
@@ -8,7 +8,6 @@ use super::{
     lexer::{Kind, Token, tokens},
 };
 
-/// reedline's question.
 pub struct Highlighter;
 
 impl reedline::Highlighter for Highlighter {

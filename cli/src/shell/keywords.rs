@@ -1,6 +1,6 @@
 //! The keywords that the shell colours and completes.
 
-/// Flink SQL's keywords that batch and stream jobs use, in order.
+/// Common Flink SQL keywords, sorted for binary search.
 pub const KEYWORDS: &[&str] = &[
     "ADD",
     "ALL",
@@ -166,7 +166,7 @@ pub const KEYWORDS: &[&str] = &[
     "WITH",
 ];
 
-/// Whether a word is a keyword, in any case.
+/// Returns whether a word is a keyword, ignoring case.
 pub fn is_keyword(word: &str) -> bool {
     KEYWORDS.binary_search(&word.to_ascii_uppercase().as_str()).is_ok()
 }

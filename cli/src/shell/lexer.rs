@@ -1,48 +1,40 @@
-//! SQL text cut into tokens, as far as colouring, completion and "is the statement over" need it. Never fails: what is not closed
-//! yet runs to the end of the text.
+//! A forgiving SQL lexer for highlighting, completion and finding the end of a statement. It never fails: an
+//! unterminated string or comment runs to the end of the input.
 
-/// What a token is.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Kind {
-    /// A keyword, a name, a function.
+    /// A keyword or an unquoted identifier.
     Word,
-    /// A name in backticks.
+    /// An identifier in backticks.
     Name,
-    /// `'...'`
+    /// A string literal in single quotes.
     Text,
-    /// `-- ...` or `/* ... */`
     Comment,
-    /// A number.
     Number,
-    /// `;`
     Semicolon,
-    /// Blanks and line breaks.
     Space,
-    /// Anything else, a character each.
+    /// Any other single character.
     Symbol,
 }
 
-/// A token and where it starts, in bytes.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct Token<'a> {
-    /// What it is.
     pub kind: Kind,
-    /// Its first byte.
+    /// Byte offset in the input.
     pub start: usize,
-    /// Its text.
     pub text: &'a str,
-    /// Whether its closing quote or comment end is there.
+    /// False for an unterminated string, identifier or comment.
     pub closed: bool,
 }
 
 impl Token<'_> {
-    /// Whether it is the given keyword, in any case.
+    /// Returns whether this is the keyword `word`, ignoring case.
     pub fn is_word(&self, word: &str) -> bool {
         self.kind == Kind::Word && self.text.eq_ignore_ascii_case(word)
     }
 }
 
-/// Cuts a text into tokens; together they are the whole text.
+/// Splits `text` into tokens that cover all of it, including whitespace.
 pub fn tokens(text: &str) -> Vec<Token<'_>> {
     let mut tokens = Vec::new();
     let mut start = 0;
@@ -54,7 +46,7 @@ pub fn tokens(text: &str) -> Vec<Token<'_>> {
     tokens
 }
 
-/// The kind and length of the first token of a text that is not empty, and whether it is closed.
+/// Returns the first token's kind and length, and whether it is terminated. `text` must not be empty.
 fn next(text: &str) -> (Kind, usize, bool) {
     let first = text.chars().next().unwrap_or(' ');
     let run = |accept: fn(char) -> bool| text.find(|c| !accept(c)).unwrap_or(text.len());
@@ -76,7 +68,7 @@ fn next(text: &str) -> (Kind, usize, bool) {
     }
 }
 
-/// A doubled quote stands for itself.
+/// Scans a quoted token, in which a doubled quote is an escape.
 fn quoted(kind: Kind, text: &str, quote: char) -> (Kind, usize, bool) {
     let mut chars = text.char_indices().skip(1).peekable();
     while let Some((position, c)) = chars.next() {

@@ -1,10 +1,9 @@
-//! The shell's prompt, in Flink's shape.
+//! The shell's prompt, modelled on Flink's.
 
 use std::borrow::Cow;
 
 use reedline::{PromptEditMode, PromptHistorySearch, PromptHistorySearchStatus};
 
-/// reedline's question.
 pub struct Prompt;
 
 impl reedline::Prompt for Prompt {

@@ -1,4 +1,5 @@
-//! Whether Enter ends the input or starts a new line: a statement is over at its `;`, a statement set at its `END;`.
+//! Decides whether Enter submits the input or starts a new line. A statement ends at `;`, a statement set at
+//! `END;`.
 
 use reedline::ValidationResult;
 
@@ -7,7 +8,6 @@ use super::lexer::{Kind, Token, tokens};
 /// Commands that need no `;`.
 const BARE: [&str; 5] = ["quit", "exit", "help", "clear", "reset"];
 
-/// reedline's question.
 pub struct Validator;
 
 impl reedline::Validator for Validator {
@@ -16,7 +16,7 @@ impl reedline::Validator for Validator {
     }
 }
 
-/// Whether a text is nothing, a bare command, or whole statements.
+/// Returns whether the input is empty, a bare command, or only complete statements.
 pub fn is_complete(text: &str) -> bool {
     let tokens = tokens(text);
     if tokens.last().is_some_and(|token| !token.closed) {
@@ -31,7 +31,7 @@ pub fn is_complete(text: &str) -> bool {
     }
 }
 
-/// Whether the last statement set of the tokens, which end with `;`, has not come to its `END;`.
+/// Returns whether a statement set is still missing its `END;`. The last token must be `;`.
 fn in_statement_set(tokens: &[Token<'_>]) -> bool {
     let mut open = false;
     let mut statement_start = 0;

@@ -1,4 +1,4 @@
-//! A JobManager and a worker as processes of their own, on ports that were free.
+//! Tests the cluster commands against real JobManager and worker processes on free loopback ports.
 
 use std::{
     fs,
@@ -8,12 +8,12 @@ use std::{
 
 use crate::thalweg::{Said, command, thalweg};
 
-/// Both processes; stopped by SIGTERM and waited for when the test is over.
+/// A JobManager and a worker. Dropping it sends SIGTERM and checks that both exit cleanly.
 struct Cluster {
     address: String,
     job_manager: Child,
     worker: Child,
-    /// Kept open, so that the processes can go on writing.
+    /// Kept open so that the processes do not get a broken pipe.
     _stdout: [BufReader<ChildStdout>; 2],
 }
 
@@ -31,7 +31,7 @@ impl Cluster {
     }
 }
 
-/// Starts a process and waits for the line that says it is ready.
+/// Starts a process and waits for its ready line.
 fn start(arguments: &[&str]) -> (Child, String, BufReader<ChildStdout>) {
     let mut child = command(arguments).stdout(Stdio::piped()).stderr(Stdio::null()).spawn().unwrap();
     let mut stdout = BufReader::new(child.stdout.take().unwrap());
@@ -41,7 +41,7 @@ fn start(arguments: &[&str]) -> (Child, String, BufReader<ChildStdout>) {
 }
 
 fn terminate(child: &mut Child) -> i32 {
-    // SAFETY: the child has not been waited for, so the id is its own.
+    // SAFETY: the child has not been reaped, so its pid has not been reused.
     unsafe { libc::kill(child.id() as libc::pid_t, libc::SIGTERM) };
     child.wait().unwrap().code().unwrap_or(-1)
 }
@@ -120,7 +120,7 @@ fn a_job_manager_starts_workers_that_end_with_it() {
     let said = thalweg(&["sql", "-m", address, "-e", "SELECT 20 + 1 AS b", "-o", "csv"]);
     assert_eq!((said.code, said.stdout.as_str()), (0, "b\n21\n"), "{}", said.stderr);
     assert_eq!(terminate(&mut job_manager), 0);
-    // Whoever could still write has ended.
+    // The workers share this pipe, so reaching its end proves that they exited.
     let mut rest = String::new();
     std::io::Read::read_to_string(&mut stdout, &mut rest).unwrap();
 }

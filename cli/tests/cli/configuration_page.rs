@@ -1,4 +1,4 @@
-//! Holds `docs/configuration.md` to the options that the engine knows.
+//! Checks that the table in `docs/configuration.md` matches the options defined in the code.
 
 use std::{env, fs, path::Path};
 
@@ -6,7 +6,7 @@ use thalweg_graph::options::KNOWN;
 
 const START: &str = "| Option | Default | What it does |\n| --- | --- | --- |\n";
 
-/// `THALWEG_UPDATE_DOCS=1 cargo test --workspace configuration` writes the page instead.
+/// To regenerate the table, run `THALWEG_UPDATE_DOCS=1 cargo test --workspace configuration`.
 #[test]
 fn the_configuration_page_lists_every_option() {
     let path = Path::new(env!("CARGO_MANIFEST_DIR")).join("../docs/configuration.md");

@@ -1,6 +1,6 @@
-//! The binary as a user meets it: exit codes, what goes to stdout and stderr, and a cluster of real processes on loopback ports.
+//! End-to-end tests of the binary: exit codes, stdout and stderr, the shell, and a small cluster.
 
-// A test's helper that cannot go on fails the test.
+// Test helpers may unwrap: a panic fails the test.
 #![allow(clippy::unwrap_used)]
 
 mod cluster;

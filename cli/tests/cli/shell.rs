@@ -1,9 +1,9 @@
-//! The interactive shell, as a person at a terminal uses it.
+//! Tests the interactive shell on a pseudo terminal.
 
 use crate::terminal::Terminal;
 
 const PROMPT: &str = "Thalweg SQL>";
-/// What a statement that has no rows says.
+/// Printed after a statement without a result.
 const DONE: &str = "[INFO] Execute statement succeeded.";
 const CTRL_C: &str = "\x03";
 const CTRL_D: &str = "\x04";
@@ -17,7 +17,7 @@ fn shell(home: &std::path::Path) -> Terminal {
     terminal
 }
 
-/// Waits until so many statements without rows are done and the prompt is there again: keys that come before it are lost.
+/// Waits for `count` success messages and a new prompt. Keys typed before the prompt would be lost.
 fn wait_done(terminal: &Terminal, count: usize) {
     terminal.wait("prompt", |text| text.matches(DONE).count() == count && text.trim_end().ends_with(PROMPT));
 }
@@ -76,7 +76,7 @@ fn ctrl_c_cancels_the_job_and_not_the_shell() {
     terminal.wait("counts of rows", |text| {
         text.contains("RUNNING") && text.contains("rows in") && !text.contains(" 0 rows in")
     });
-    // Typed too early: not shown in the middle of the progress.
+    // Input typed while the job runs must not be echoed into the progress bars.
     terminal.keys("SELECT 40 + 2");
     terminal.keys(CTRL_C);
     let screen = terminal.wait("end", |text| text.contains("was asked to cancel and ended as CANCELED."));

@@ -1,4 +1,4 @@
-//! `thalweg sql` in one process.
+//! Tests `thalweg sql` in embedded mode.
 
 use std::{
     fs,
@@ -42,7 +42,7 @@ fn a_mistake_has_a_caret_and_stops_the_script() {
     assert_eq!(said.stdout, "EXPR$0\n1\n");
     let expected = "2 | SELECT nope FROM (VALUES (1)) AS t (a);\n  |        ^\n";
     assert!(said.stderr.contains(expected), "{}", said.stderr);
-    // A script that cannot be read does nothing at all.
+    // A syntax error anywhere prevents the whole script from running.
     let said = thalweg(&["sql", "-e", "SELECT 1; SELECT FROM t"]);
     assert_eq!((said.code, said.stdout.as_str()), (1, ""));
 }

@@ -1,4 +1,4 @@
-//! A person at a terminal: the binary on a pseudo terminal, keys in, the screen as a person would see it out.
+//! Runs the binary on an emulated terminal. Tests type keys and read the rendered screen.
 
 use std::{
     fs::File,
@@ -18,9 +18,8 @@ use crate::thalweg::command;
 
 const ROWS: NonZero<u16> = NonZero::new(40).unwrap();
 const COLUMNS: NonZero<u16> = NonZero::new(100).unwrap();
-/// How long a test waits for something to be seen.
 const PATIENCE: Duration = Duration::from_secs(60);
-/// A program's question where the cursor is.
+/// The escape sequence that asks the terminal for the cursor position.
 const WHERE_IS_THE_CURSOR: &[u8] = b"\x1b[6n";
 
 /// A running program and its screen.
@@ -31,7 +30,7 @@ pub struct Terminal {
 }
 
 impl Terminal {
-    /// Starts the binary on a terminal of its own, with an empty environment apart from its home folder.
+    /// Starts the binary on a new pseudo terminal, with only `HOME`, `TERM` and `TZ` set.
     pub fn start(arguments: &[&str], home: &std::path::Path) -> Self {
         let (ours, theirs) = open_terminal();
         let mut program = command(arguments);
@@ -48,7 +47,8 @@ impl Terminal {
             });
         }
         let program_started = program.spawn().unwrap();
-        // Holds the other end of the terminal, whose end would not be seen otherwise.
+        // The command holds the child's end of the terminal. Close it, or the reader never sees the child
+        // exit.
         drop(program);
         let screen = Arc::new((Mutex::new(vt100::Parser::new(ROWS, COLUMNS, 0)), Condvar::new()));
         let (output, shown) = (ours.try_clone().unwrap(), Arc::clone(&screen));
@@ -56,12 +56,11 @@ impl Terminal {
         Self { program: program_started, keys: ours, screen }
     }
 
-    /// Types.
     pub fn keys(&mut self, keys: &str) {
         self.keys.write_all(keys.as_bytes()).unwrap();
     }
 
-    /// Waits until the screen, without the blanks at its lines' ends, shows what is wanted; returns it.
+    /// Waits until the screen, with trailing spaces trimmed, satisfies `wanted`, and returns it.
     pub fn wait(&self, what: &str, wanted: impl Fn(&str) -> bool) -> String {
         let (parser, changed) = &*self.screen;
         let mut parser = parser.lock().unwrap();
@@ -77,18 +76,17 @@ impl Terminal {
         }
     }
 
-    /// Waits until the screen's last line that is not empty is this.
+    /// Waits until the last non-empty line ends with `line`.
     pub fn wait_line(&self, line: &str) -> String {
         self.wait(line, |text| text.trim_end().ends_with(line.trim_end()))
     }
 
-    /// Sends the program a signal.
     pub fn signal(&self, signal: i32) {
-        // SAFETY: the child has not been waited for, so the id is its own.
+        // SAFETY: the child has not been reaped, so its pid has not been reused.
         unsafe { libc::kill(self.program.id() as libc::pid_t, signal) };
     }
 
-    /// Waits for the program's end; its exit code.
+    /// Waits for the program to exit and returns its exit code.
     pub fn ended(mut self) -> Option<i32> {
         self.program.wait().unwrap().code()
     }
@@ -98,11 +96,11 @@ fn text(parser: &vt100::Parser) -> String {
     parser.screen().rows(0, COLUMNS.get()).map(|line| line.trim_end().to_owned() + "\n").collect()
 }
 
-/// Draws what the program writes until it has ended, and answers its questions.
+/// Feeds the program's output to the emulator and answers cursor position requests.
 fn show(mut terminal: File, screen: &(Mutex<vt100::Parser>, Condvar)) {
     let mut buffer = [0; 4096];
     let mut seen = Vec::new();
-    // Reading fails once nobody holds the other end.
+    // The read fails once the other end is closed.
     while let Ok(length @ 1..) = terminal.read(&mut buffer) {
         let mut parser = screen.0.lock().unwrap();
         parser.process(&buffer[..length]);
@@ -122,7 +120,7 @@ fn show(mut terminal: File, screen: &(Mutex<vt100::Parser>, Condvar)) {
 fn open_terminal() -> (File, OwnedFd) {
     let (mut ours, mut theirs) = (-1, -1);
     let size = libc::winsize { ws_row: ROWS.get(), ws_col: COLUMNS.get(), ws_xpixel: 0, ws_ypixel: 0 };
-    // SAFETY: the pointers are to live values or null where that is allowed; on success both are open and nobody else's.
+    // SAFETY: each pointer is valid, or null where that is allowed. On success we own both descriptors.
     unsafe {
         let opened = libc::openpty(&mut ours, &mut theirs, std::ptr::null_mut(), std::ptr::null(), &size);
         assert_eq!(opened, 0, "{}", io::Error::last_os_error());
@@ -136,7 +134,7 @@ fn open_terminal() -> (File, OwnedFd) {
 
 impl Drop for Terminal {
     fn drop(&mut self) {
-        // Ended already unless the test failed.
+        // The program is still running only if the test failed.
         let _ = self.program.kill();
         let _ = self.program.wait();
     }

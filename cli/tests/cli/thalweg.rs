@@ -1,15 +1,14 @@
-//! Runs the binary.
+//! Runs the binary and captures its output.
 
 use std::process::{Command, Output, Stdio};
 
-/// What one run of the binary said.
 pub struct Said {
     pub code: i32,
     pub stdout: String,
     pub stderr: String,
 }
 
-/// The binary, away from the configuration of the machine that the tests run on.
+/// Builds a command that ignores this machine's configuration variables.
 pub fn command(arguments: &[&str]) -> Command {
     let mut command = Command::new(env!("CARGO_BIN_EXE_thalweg"));
     command.args(arguments).stdin(Stdio::null());
@@ -19,7 +18,7 @@ pub fn command(arguments: &[&str]) -> Command {
     command
 }
 
-/// Runs the binary to its end.
+/// Runs the binary and waits for it to exit.
 pub fn thalweg(arguments: &[&str]) -> Said {
     said(command(arguments).output().unwrap())
 }
