@@ -1,7 +1,12 @@
-//! How many scripts a second three JobManagers accept, each synced to a majority of disks before it is acknowledged, and what that costs each of
-//! them: without SQL, so that it is built in two minutes. `bench submissions` of `integration` does the same with the real binary.
+//! Measures how many scripts per second a quorum of three JobManagers accepts, and their CPU and memory use.
+//! Each script is synced to a majority of disks before it is acknowledged. The planner is a stub, so the
+//! benchmark builds without the SQL crates. `bench submissions` in `integration` measures the real binary.
 //!
-//! `cargo bench --workspace --bench submissions -- --scripts 10000 --clients 64 [--keep]`; with `--keep` jobs are not cancelled and stay open.
+//! ```text
+//! cargo bench --workspace --bench submissions -- --scripts 10000 --clients 64 [--keep]
+//! ```
+//!
+//! Each job is cancelled once it is accepted. With `--keep` the jobs stay open.
 
 use std::{
     env, fs,
@@ -28,13 +33,13 @@ use thalweg_scheduler::{LogLimits, MemberAddress, MemberConfig, bench::submissio
 type Failed = Box<dyn std::error::Error + Send + Sync>;
 type Http = Client<HttpConnector, Full<Bytes>>;
 
-/// Tells a process that it is a member, and which.
+/// Environment variable with a member id. If it is set, the process runs as that member of the quorum.
 const MEMBER: &str = "THALWEG_BENCH_MEMBER";
 const MEMBERS: &str = "THALWEG_BENCH_MEMBERS";
 const FOLDER: &str = "THALWEG_BENCH_FOLDER";
-/// Lists of all jobs that are asked for.
+/// How often the list of all jobs is fetched. The median time is reported.
 const LISTS: usize = 11;
-/// Looks at the members meanwhile.
+/// Number of progress lines printed during the run.
 const LOOKS: u64 = 10;
 const PAUSE: Duration = Duration::from_millis(20);
 
@@ -62,7 +67,7 @@ async fn be(member: u64) -> Result<(), Failed> {
     Ok(serve(config, listener, folder.join("history")).await?)
 }
 
-/// The members' processes, which end with this.
+/// The members' processes, which are killed on drop.
 struct Quorum {
     addresses: Vec<SocketAddr>,
     processes: Vec<Child>,
@@ -71,7 +76,7 @@ struct Quorum {
 impl Drop for Quorum {
     fn drop(&mut self) {
         for process in &mut self.processes {
-            // One that has ended is what is wanted.
+            // The process may have exited already.
             let _ = process.kill().and_then(|()| process.wait());
         }
     }
@@ -80,7 +85,7 @@ impl Drop for Quorum {
 impl Quorum {
     fn start(folder: &Path) -> Result<Self, Failed> {
         fs::create_dir(folder.join("history"))?;
-        // Their ports are free again when they start.
+        // Finds three free ports. The listeners are closed before the members start.
         let listeners: Vec<_> = (0..3).map(|_| TcpListener::bind("127.0.0.1:0")).collect::<Result<_, _>>()?;
         let addresses: Vec<_> = listeners.iter().map(TcpListener::local_addr).collect::<Result<_, _>>()?;
         drop(listeners);
@@ -94,7 +99,7 @@ impl Quorum {
         Ok(quorum)
     }
 
-    /// Waits until one of them leads.
+    /// Waits for an election and returns the leader's index.
     async fn leader(&self, http: &Http) -> usize {
         loop {
             for (member, address) in self.addresses.iter().enumerate() {
@@ -106,7 +111,7 @@ impl Quorum {
         }
     }
 
-    /// Processor time of each so far, in seconds.
+    /// Returns the CPU time that each member has used, in seconds.
     fn cpu(&self) -> Result<Vec<f64>, Failed> {
         let of = |process: &Child| -> Result<f64, Failed> {
             let stat = fs::read_to_string(format!("/proc/{}/stat", process.id()))?;

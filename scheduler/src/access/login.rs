@@ -1,4 +1,4 @@
-//! From what a call brings along to who has made it.
+//! Authenticates REST requests: maps the credentials of a request to a caller and a role.
 
 use std::{fmt, net::IpAddr, sync::Arc};
 
@@ -7,46 +7,43 @@ use tokio::sync::watch;
 use super::{Role, TokenDigest, Tokens};
 use crate::clock::Timestamp;
 
-/// Who must say who they are.
+/// Selects which callers must authenticate.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Default)]
 pub enum Login {
-    /// Nobody: whoever reaches the port may do everything.
+    /// No caller: anyone who reaches the port is an administrator.
     Nobody,
-    /// All but callers on the same host.
+    /// All callers except those with a loopback address.
     #[default]
     Others,
-    /// Everybody.
+    /// All callers, including local ones.
     Everybody,
 }
 
-/// How callers are told apart.
+/// The login policy and the current tokens, against which requests are authenticated.
 #[derive(Debug, Clone)]
 pub struct Access {
-    /// Who must log in.
     pub login: Login,
-    /// The tokens that there are.
+    /// Follows the tokens in the replicated state.
     pub tokens: watch::Receiver<Arc<Tokens>>,
 }
 
-/// Somebody who may come in.
+/// An authenticated caller and its role.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Caller {
-    /// Who.
     pub who: Who,
-    /// What that one may do.
     pub role: Role,
 }
 
-/// Who calls.
+/// The identity of a caller, as shown in the audit log.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub enum Who {
-    /// The bearer of a token, by the token's name.
+    /// The holder of the token with this name.
     Token(String),
-    /// Somebody who knows the cluster's secret.
+    /// A caller that has proved it knows the cluster secret.
     Cluster,
-    /// Somebody on this host, where that is enough.
+    /// A local caller without a token, accepted under [`Login::Others`].
     Loopback,
-    /// Anybody, where nobody is asked.
+    /// A caller without a token, accepted under [`Login::Nobody`].
     Anybody,
 }
 
@@ -61,41 +58,37 @@ impl fmt::Display for Who {
     }
 }
 
-/// What a call brings along.
+/// The parts of a request that authentication looks at.
 #[derive(Debug, Clone, Copy)]
 pub struct Credentials<'a> {
-    /// Where it comes from.
     pub address: IpAddr,
-    /// Whether its connection has proven to know the cluster's secret.
+    /// Whether the connection has passed the handshake that proves the cluster secret.
     pub of_cluster: bool,
-    /// Its `Authorization`.
+    /// The value of the `Authorization` header.
     pub authorization: Option<&'a [u8]>,
-    /// Its `Origin`: the site whose page a browser shows.
+    /// The value of the `Origin` header, in which a browser names the site that makes the request.
     pub origin: Option<&'a [u8]>,
 }
 
-/// Why somebody does not come in.
+/// The reason why authentication failed.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, thiserror::Error)]
 pub enum Refused {
-    /// Nothing was brought along.
     #[error("a token is needed here: send `Authorization: Bearer <token>`; `thalweg token create` makes one")]
     NoToken,
-    /// It is something else.
+    /// The `Authorization` header is not of the form `Bearer <token>`.
     #[error("the `Authorization` is not understood: expected `Bearer <token>`")]
     OtherScheme,
-    /// There is no such token.
     #[error("the token is not known, or was revoked")]
     UnknownToken,
-    /// It has ended.
     #[error("the token has expired")]
     ExpiredToken,
-    /// A page of another site makes a browser on this host call.
+    /// A cross-site request from a browser on this host.
     #[error("a page of another site may not call the JobManager without a token")]
     OtherSite,
 }
 
 impl Refused {
-    /// A stable word for machines.
+    /// Returns the stable `code` of the REST error response.
     pub fn code(self) -> &'static str {
         match self {
             Refused::NoToken => "no-token",
@@ -108,7 +101,7 @@ impl Refused {
 }
 
 impl Access {
-    /// Who has made a call. A token that is brought along must be good, also where none is needed.
+    /// Authenticates a request. A token that is sent must be valid even if the caller needs none.
     pub fn identify(&self, call: Credentials<'_>, now: Timestamp) -> Result<Caller, Refused> {
         let all = |who| Ok(Caller { who, role: Role::Admin });
         if call.of_cluster {
@@ -143,7 +136,7 @@ impl Access {
     }
 }
 
-/// Whether a browser shows a page of this host itself: the only ones that may use what needs no login.
+/// Returns whether `origin` is a loopback host. Only pages served from there may call without a token.
 fn is_of_this_host(origin: &[u8]) -> bool {
     let Some(uri) = std::str::from_utf8(origin).ok().and_then(|text| text.parse::<http::Uri>().ok()) else {
         return false;
@@ -186,7 +179,7 @@ mod tests {
             ("Bearer", 9, Refused::OtherScheme),
             ("Basic YTpi", 9, Refused::OtherScheme),
         ] {
-            // A wrong token is refused where none is needed, too: whoever sends one means it.
+            // An invalid token is rejected even from loopback, which needs no token.
             for address in ["10.0.0.1", "127.0.0.1"] {
                 let identified = access.identify(call(address, Some(authorization)), Timestamp(now));
                 assert_eq!(identified, Err(refused), "{authorization}");

@@ -1,4 +1,7 @@
-//! Who may do what over REST: bearer tokens with roles, kept as digests in the replicated state, and what counts as a login beside them.
+//! Authentication and roles for the REST API.
+//!
+//! A caller is identified by a bearer token, the cluster secret or a loopback address. Tokens are stored as
+//! digests in the replicated state. `rest::access` applies these rules to requests.
 
 pub mod role;
 pub mod token;

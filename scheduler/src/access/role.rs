@@ -1,26 +1,26 @@
-//! What a caller may do.
+//! The roles that authorize REST operations.
 
 use std::{fmt, str::FromStr};
 
 use serde::{Deserialize, Serialize};
 
-/// What a caller may do; each may do what the ones before it may.
+/// A level of permission. Each role includes the permissions of the lower ones.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
 #[serde(rename_all = "lowercase")]
 pub enum Role {
-    /// See jobs, measurements and logs.
+    /// May view jobs, metrics and logs.
     Read,
-    /// Run and end jobs, and read their rows.
+    /// May also start and stop jobs, and read query results.
     Submit,
-    /// Change the cluster and who may come in.
+    /// May also manage the cluster and its tokens.
     Admin,
 }
 
 impl Role {
-    /// All of them, the least first.
+    /// All roles, from least to most privileged.
     pub const ALL: [Role; 3] = [Role::Read, Role::Submit, Role::Admin];
 
-    /// Its name.
+    /// Returns the name used in the REST API and on the command line.
     pub const fn name(self) -> &'static str {
         match self {
             Role::Read => "read",
@@ -36,7 +36,7 @@ impl fmt::Display for Role {
     }
 }
 
-/// The text is no role.
+/// The error from parsing an unknown role name.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 #[error("expected `read`, `submit` or `admin`")]
 pub struct InvalidRole;

@@ -1,5 +1,6 @@
-//! Bearer tokens. A token is 32 random bytes in hexadecimal digits, shown once; what is kept is its SHA-256. Such a token cannot be
-//! guessed, so that a digest which is slow on purpose, as for passwords, would only make calls slow.
+//! Bearer tokens. A token is 32 random bytes in hex and is shown only once. Only its SHA-256 is stored.
+//!
+//! A token of that length cannot be guessed, so a slow password hash would add latency and no security.
 
 use std::collections::BTreeMap;
 
@@ -9,36 +10,31 @@ use serde::{Deserialize, Serialize};
 use super::Role;
 use crate::{clock::Timestamp, digest::Digest};
 
-/// Tokens at once.
+/// Maximum number of tokens in a cluster.
 pub const TOKENS_MAX: usize = 1_000;
-/// Longest name of a token.
 const NAME_LENGTH_MAX: usize = 64;
-/// What a token begins with, by which one that lies around is recognised.
+/// Starts every token, so that a leaked one is easy to recognize.
 const PREFIX: &str = "thalweg_";
 const SECRET_BYTES: usize = 32;
 
-/// All tokens, by name.
+/// All tokens of the cluster, keyed by name.
 pub type Tokens = BTreeMap<String, TokenRecord>;
 
-/// What is kept of a token.
+/// A token as stored in the replicated state, without the secret itself.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct TokenRecord {
-    /// Its name.
     pub name: String,
-    /// By which it is recognised.
     pub digest: TokenDigest,
-    /// What its bearer may do.
     pub role: Role,
-    /// When it was made.
     pub created: Timestamp,
-    /// When it ends; `None` for never.
+    /// `None` if the token never expires.
     pub expires: Option<Timestamp>,
-    /// Who has made it.
+    /// The caller who created the token.
     pub by: String,
 }
 
 impl TokenRecord {
-    /// Whether it has ended.
+    /// Returns whether `now` is at or after the expiry time.
     pub fn has_expired(&self, now: Timestamp) -> bool {
         self.expires.is_some_and(|expires| expires <= now)
     }
@@ -50,26 +46,26 @@ impl TokenRecord {
 pub struct TokenDigest(Digest);
 
 impl TokenDigest {
-    /// That of a token.
+    /// Hashes a token, including its prefix.
     pub fn of(token: &str) -> Self {
         Self(Digest::of(token.as_bytes()))
     }
 
-    /// The token that has it. How far a digest agrees with others says nothing about a token that has one of those: they may be
-    /// compared in any time.
+    /// Returns the token with this digest. The comparison need not take constant time, because a matching
+    /// prefix of a digest reveals nothing about the token.
     pub fn find(self, tokens: &Tokens) -> Option<&TokenRecord> {
         tokens.values().find(|token| token.digest == self)
     }
 }
 
-/// A new token; `None` where the system gives no random bytes.
+/// Generates a token. Returns `None` if the system's random number generator fails.
 pub fn make() -> Option<String> {
     let mut secret = [0; SECRET_BYTES];
     SystemRandom::new().fill(&mut secret).ok()?;
     Some(format!("{PREFIX}{}", hex(&secret)))
 }
 
-/// Whether a token may be called so: its name is in logs and paths.
+/// Returns whether `name` is a valid token name. Names must be safe to use in logs and URL paths.
 pub fn is_name(name: &str) -> bool {
     let known = |c: char| c.is_ascii_alphanumeric() || matches!(c, '-' | '_' | '.');
     !name.is_empty() && name.len() <= NAME_LENGTH_MAX && name.chars().all(known)

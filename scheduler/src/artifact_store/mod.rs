@@ -1,7 +1,9 @@
-//! Uploaded artifacts: SQL scripts, and archives of them. A file is there whole or not at all; how many there are and how long is bounded.
+//! Stores the artifacts uploaded through `/jars`: SQL scripts and zip archives of scripts. Uploads are
+//! atomic, and the number and size of artifacts are limited.
 //!
-//! One JobManager alone has them in a folder of its own: what one of the operator's holds is there again after a restart. Those of a quorum lie
-//! where all its members reach them (`shared`), so that whoever leads has them; its own folder has what is still coming in.
+//! A standalone JobManager uses a local directory, which survives a restart if `web.upload.dir` is set. A
+//! quorum uses a shared directory (see `shared`), so that every leader finds the artifacts. There the local
+//! directory holds only uploads in progress.
 
 pub mod error;
 mod name;
@@ -27,54 +29,52 @@ pub use self::{error::Error, shared::SharedArtifacts};
 
 use crate::clock::Timestamp;
 
-/// Begins the names of files that are not complete.
+/// File name prefix of uploads in progress.
 const UNFINISHED: &str = ".upload-";
 
-/// What is kept of an artifact besides its file.
+/// The metadata of an uploaded file.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Artifact {
-    /// Names it to clients.
+    /// The REST API's `jarid`, which is also the name of the stored file.
     pub id: String,
-    /// What its client called it.
+    /// The client's file name, sanitized.
     pub name: String,
-    /// When it came.
     pub uploaded: Timestamp,
-    /// Its length.
     pub bytes: u64,
-    /// The scripts in it.
+    /// The names of the SQL scripts in the file.
     pub scripts: Vec<String>,
 }
 
-/// The store.
+/// Stores artifacts and enforces the `web.upload.*` limits.
 pub struct ArtifactStore {
     is_open: bool,
     file_bytes_max: u64,
     total_bytes_max: u64,
     files_max: u32,
     folder: Folder,
-    /// Of a quorum: where they are kept.
+    /// The shared directory, if this JobManager is a member of a quorum.
     shared: Option<SharedArtifacts>,
     known: Mutex<Known>,
 }
 
-/// A folder on this machine.
+/// The store's local directory.
 enum Folder {
-    /// The operator's.
+    /// Configured by `web.upload.dir`.
     Given(PathBuf),
-    /// One that is made in this one when it is needed, and goes with the process.
+    /// A temporary directory, created under this path on first use and deleted on drop.
     Own(PathBuf, OnceLock<TempDir>),
 }
 
 #[derive(Default)]
 struct Known {
     artifacts: BTreeMap<String, Artifact>,
-    /// Of those and of uploads under way.
+    /// `files` and `bytes` count both stored artifacts and uploads in progress.
     files: u32,
     bytes: u64,
 }
 
 impl ArtifactStore {
-    /// Opens the store, with the artifacts that its folder has; `shared` are those of a quorum.
+    /// Opens the store and indexes the artifacts in its local directory. A quorum member passes `shared`.
     pub fn open(of: &Options, shared: Option<SharedArtifacts>) -> Result<Self, InvalidValue> {
         let given: String = of.get(&options::UPLOAD_DIR)?;
         let folder = if given.is_empty() || shared.is_some() {
@@ -98,17 +98,17 @@ impl ArtifactStore {
         Ok(store)
     }
 
-    /// Whether the operator allows artifacts.
+    /// Returns whether artifacts are enabled (`web.submit.enable`).
     pub fn is_open(&self) -> bool {
         self.is_open
     }
 
-    /// Longest file that is taken.
+    /// Returns the size limit of one upload (`web.upload.max-size`).
     pub fn file_bytes_max(&self) -> u64 {
         self.file_bytes_max
     }
 
-    /// All artifacts, newest first.
+    /// Returns all artifacts, newest first.
     pub async fn list(&self) -> Result<Vec<Artifact>, Error> {
         self.look().await?;
         let mut artifacts: Vec<Artifact> = self.known.lock().artifacts.values().cloned().collect();
@@ -116,13 +116,13 @@ impl ArtifactStore {
         Ok(artifacts)
     }
 
-    /// Begins an upload of a file that its client calls `given`.
+    /// Starts an upload. `given` is the client's file name, which is sanitized here.
     pub async fn begin(self: &Arc<Self>, given: &str) -> Result<Upload, Error> {
         self.check_open()?;
         let name = name::sanitized(given)?;
         self.look().await?;
         self.reserve(1, 0)?;
-        // Gives the room back where anything fails.
+        // Releases the reservation if a later step fails.
         let room = Room { store: self.clone(), bytes: 0, is_taken: true };
         let store = self.clone();
         let (file, path) = blocking(move || {
@@ -134,24 +134,24 @@ impl ArtifactStore {
         Ok(Upload { name, file: tokio::fs::File::from_std(file), path, room })
     }
 
-    /// Removes an artifact.
+    /// Deletes an artifact and releases its share of the limits.
     pub async fn remove(&self, id: &str) -> Result<(), Error> {
         self.look().await?;
         let unknown = || Error::Unknown(id.to_owned());
         let removed = self.known.lock().remove(id).ok_or_else(unknown)?;
         if let Some(shared) = &self.shared {
-            // Where that fails it is noticed again.
+            // If this fails, the next refresh adds the artifact to the index again.
             return Ok(shared.remove(&removed.id).await?);
         }
         let path = self.folder()?.join(&removed.id);
-        // One that somebody else has removed is gone as well.
+        // Not an error for the client: the file may have been deleted externally.
         if let Err(error) = tokio::fs::remove_file(&path).await {
             tracing::warn!(path = %path.display(), %error, "an artifact's file may be left");
         }
         Ok(())
     }
 
-    /// The text of a script of an artifact: of the one that is named, or that stands for itself.
+    /// Reads the script `wanted` from an artifact. The default is its only script, or else `main.sql`.
     pub async fn script(&self, id: &str, wanted: Option<&str>) -> Result<String, Error> {
         self.look().await?;
         let unknown = || Error::Unknown(id.to_owned());
@@ -166,7 +166,8 @@ impl ArtifactStore {
         blocking(move || scripts::read(open(&path, &name)?, &name, &script)).await
     }
 
-    /// Takes note of what other members have brought and removed.
+    /// Updates the index with the artifacts that other members have added or removed. Fails if artifacts are
+    /// disabled.
     async fn look(&self) -> Result<(), Error> {
         self.check_open()?;
         let Some(shared) = &self.shared else { return Ok(()) };
@@ -178,7 +179,7 @@ impl ArtifactStore {
         Ok(())
     }
 
-    /// Keeps a file that has come in whole.
+    /// Renames a complete upload to its final name and syncs the directory.
     fn take_in(&self, path: TempPath, id: &str) -> Result<(), Error> {
         let folder = self.folder()?;
         path.persist_noclobber(folder.join(id)).map_err(|error| folder_error(folder, error.error))?;
@@ -190,7 +191,8 @@ impl ArtifactStore {
         if self.is_open { Ok(()) } else { Err(Error::Off) }
     }
 
-    /// The folder, made where it is not there: others on this machine have no business in it.
+    /// Returns the local directory, creating it if needed. A configured directory is created with access for
+    /// its owner only.
     fn folder(&self) -> Result<&Path, Error> {
         match &self.folder {
             Folder::Given(folder) => {
@@ -200,7 +202,7 @@ impl ArtifactStore {
             Folder::Own(within, own) => {
                 if own.get().is_none() {
                     let made = tempfile::Builder::new().prefix("thalweg-uploads-").tempdir_in(within);
-                    // Whoever was quicker has made the one that counts; the other one goes again.
+                    // If another thread wins the race, its directory is used and this one is deleted.
                     let _ = own.set(made.map_err(|error| folder_error(within, error))?);
                 }
                 Ok(own.get().expect("made above").path())
@@ -220,13 +222,13 @@ impl ArtifactStore {
 }
 
 impl Known {
-    /// Takes up what a folder has. What was not complete goes; what is not of ours is left alone.
+    /// Indexes the artifacts in a directory. Deletes incomplete uploads and ignores unrelated files.
     fn read(&mut self, folder: &Path) {
         for entry in fs::read_dir(folder).into_iter().flatten().flatten() {
             let (path, file) = (entry.path(), entry.file_name());
             let Some(id) = file.to_str() else { continue };
             if id.starts_with(UNFINISHED) {
-                // It is in nobody's way if it stays.
+                // A leftover file does no harm.
                 let _ = fs::remove_file(&path);
                 continue;
             }
@@ -243,7 +245,7 @@ impl Known {
         }
     }
 
-    /// Adds one, unless it was noticed before.
+    /// Adds an artifact. One that a concurrent refresh has already added is not counted twice.
     fn add(&mut self, artifact: Artifact) {
         let bytes = artifact.bytes;
         if self.artifacts.insert(artifact.id.clone(), artifact).is_none() {
@@ -258,14 +260,14 @@ impl Known {
         Some(removed)
     }
 
-    /// A file is gone, or did not come.
+    /// Releases the quota of one removed artifact or ended upload.
     fn give_back(&mut self, bytes: u64) {
         self.files -= 1;
         self.bytes -= bytes;
     }
 }
 
-/// A file that comes in; dropped before it is finished, it leaves nothing.
+/// An upload in progress. Dropping it before [`Upload::finish`] deletes the partial file.
 pub struct Upload {
     name: String,
     file: tokio::fs::File,
@@ -273,7 +275,7 @@ pub struct Upload {
     room: Room,
 }
 
-/// Room that an upload takes, and gives back.
+/// The quota reserved for an upload: one file and the bytes received so far. Released on drop.
 struct Room {
     store: Arc<ArtifactStore>,
     bytes: u64,
@@ -281,7 +283,7 @@ struct Room {
 }
 
 impl Room {
-    /// From now on the artifact takes it.
+    /// Replaces the reservation with the finished artifact, under one lock.
     fn pass_to(mut self, artifact: Artifact) {
         let mut known = self.store.known.lock();
         known.give_back(self.bytes);
@@ -300,7 +302,7 @@ impl Drop for Room {
 }
 
 impl Upload {
-    /// Takes the next bytes.
+    /// Appends a chunk, or fails if it would exceed a size limit.
     pub async fn write(&mut self, bytes: &[u8]) -> Result<(), Error> {
         let store = &self.room.store;
         let length = self.room.bytes + bytes.len() as u64;
@@ -312,7 +314,7 @@ impl Upload {
         self.file.write_all(bytes).await.map_err(|error| folder_error(&self.path, error))
     }
 
-    /// Looks at what came and keeps it: it is durable and can be run when this returns.
+    /// Validates and stores the upload. On success the artifact is durable and can be run.
     pub async fn finish(mut self) -> Result<Artifact, Error> {
         let flushed = self.file.flush().await;
         flushed.map_err(|error| folder_error(&self.path, error))?;
@@ -344,7 +346,7 @@ impl Upload {
 }
 
 fn open(path: &Path, name: &str) -> Result<File, Error> {
-    // Somebody else has removed it.
+    // The likely cause is that the artifact was removed concurrently.
     File::open(path).map_err(|_| Error::Unknown(name.to_owned()))
 }
 
@@ -356,7 +358,7 @@ async fn blocking<T: Send + 'static>(
     work: impl FnOnce() -> Result<T, Error> + Send + 'static,
 ) -> Result<T, Error> {
     tokio::task::spawn_blocking(work).await.unwrap_or_else(|error| {
-        // Whatever is in an artifact, reading it must not end more than that.
+        // A panic while parsing an untrusted file must fail only this request.
         Err(Error::Archive { name: "the artifact".to_owned(), reason: error.to_string() })
     })
 }

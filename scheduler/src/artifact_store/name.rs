@@ -1,20 +1,20 @@
-//! Names of artifacts: what a client calls its file becomes a name that is safe on every file system, and with random digits before it an
-//! id that nobody can guess.
+//! Names and ids of artifacts. The client's file name is sanitized to be safe on any file system. The id is
+//! that name with a random prefix, so it cannot be guessed.
 
 use super::Error;
 
-/// Longest name.
+/// Maximum length of a name.
 pub const CHARS_MAX: usize = 128;
-/// Random digits before the name.
+/// Number of random hex digits that start an id.
 const DIGITS: usize = 32;
 
-/// The name of a file as it is kept: without folders, in few characters.
+/// Strips the directories from a file name and replaces unsafe characters and a leading dot with `_`.
 pub fn sanitized(given: &str) -> Result<String, Error> {
     let file = given.rsplit(['/', '\\']).next().unwrap_or_default();
     let kept = |c: char| if c.is_ascii_alphanumeric() || "._-".contains(c) { c } else { '_' };
     let name: String = file.chars().map(kept).collect();
     let is_named = name.rsplit_once('.').is_some_and(|(stem, _)| !stem.trim_matches('.').is_empty());
-    // A NUL ends a name for those who read it in C.
+    // C code would truncate the name at a NUL.
     if !is_named || name.len() > CHARS_MAX || file.contains('\0') {
         return Err(Error::NoName { max: CHARS_MAX });
     }
@@ -24,12 +24,12 @@ pub fn sanitized(given: &str) -> Result<String, Error> {
     })
 }
 
-/// An id for a new artifact of this name.
+/// Returns a new id of the form `<32 hex digits>_<name>`.
 pub fn new_id(name: &str) -> String {
     format!("{:032x}_{name}", rand::random::<u128>())
 }
 
-/// The name in an id; `None` for what is no id: it is not looked for on disk.
+/// Returns the name part of an id, or `None` if the id is malformed and must not be used as a path.
 pub fn of_id(id: &str) -> Option<&str> {
     let (digits, name) = id.split_once('_')?;
     let is_id = digits.len() == DIGITS && digits.bytes().all(|b| matches!(b, b'0'..=b'9' | b'a'..=b'f'));

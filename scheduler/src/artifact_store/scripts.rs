@@ -1,5 +1,7 @@
-//! What is in an artifact: one script, or an archive of scripts. Nothing of an archive is ever unpacked to disk, and of its entries only
-//! scripts are read, each up to the length that a script may have.
+//! Lists and reads the scripts in an artifact, which is either one script or a zip archive.
+//!
+//! Archives are untrusted. They are never extracted to disk, and only `.sql` entries are decompressed, each
+//! up to the size limit of a script.
 
 use std::io::{BufReader, Read, Seek, SeekFrom};
 
@@ -7,20 +9,19 @@ use zip::ZipArchive;
 
 use super::Error;
 
-/// Longest script, as SQL takes it.
+/// Matches the SQL parser's limit on the size of a script.
 const SCRIPT_BYTES_MAX: u64 = 16 << 20;
-/// Most entries of an archive.
 const ENTRIES_MAX: u16 = 10_000;
-/// What ends an archive: a signature, and within it the number of entries (APPNOTE.TXT, 4.3.16).
+/// Starts the "end of central directory" record, which holds the entry count (APPNOTE.TXT, 4.3.16).
 const END_SIGNATURE: [u8; 4] = *b"PK\x05\x06";
 const END_BYTES: u64 = 22;
 const END_ENTRIES_AT: usize = 10;
-/// Longest comment behind it.
+/// Maximum length of the archive comment that follows that record.
 const COMMENT_BYTES_MAX: u64 = u16::MAX as u64;
-/// The script that runs where none is named.
+/// The script that runs if the request names none.
 const MAIN: &str = "main.sql";
 
-/// The names of the scripts in an artifact's file, or why it is not taken.
+/// Validates an artifact's file and returns the names of its scripts.
 pub fn list(file: impl Read + Seek, name: &str) -> Result<Vec<String>, Error> {
     let extension = name.rsplit_once('.').map_or("", |(_, extension)| extension).to_ascii_lowercase();
     match extension.as_str() {
@@ -43,7 +44,7 @@ fn unsupported(name: &str, instead: &'static str) -> Error {
     Error::Unsupported(name.to_owned(), instead)
 }
 
-/// The script that is to run: the one that is named (its `.sql` may be left out), or the only one, or `main.sql`.
+/// Picks the script to run: `wanted`, whose `.sql` suffix is optional, or else the only script or `main.sql`.
 pub fn choose<'a>(scripts: &'a [String], artifact: &str, wanted: Option<&str>) -> Result<&'a str, Error> {
     let quoted = || format!("`{}`", scripts.join("`, `"));
     let find = |name: &str| scripts.iter().find(|script| *script == name);
@@ -64,7 +65,7 @@ pub fn choose<'a>(scripts: &'a [String], artifact: &str, wanted: Option<&str>) -
     }
 }
 
-/// The text of one of the scripts in an artifact's file.
+/// Reads `script` from the file of the artifact called `name`.
 pub fn read(file: impl Read + Seek, name: &str, script: &str) -> Result<String, Error> {
     if !name.to_ascii_lowercase().ends_with(".zip") {
         return read_text(file, name);
@@ -91,7 +92,7 @@ fn list_archive(file: impl Read + Seek, name: &str) -> Result<Vec<String>, Error
             scripts.push(entry_name);
         }
     }
-    // What is refused when it is run is refused when it is sent.
+    // Read every script, so that an unreadable one fails the upload rather than a later run.
     for script in &scripts {
         let entry = archive.by_name(script).map_err(|error| broken(name, error))?;
         read_text(entry, script)?;
@@ -112,7 +113,8 @@ fn open_archive<F: Read + Seek>(mut file: F, name: &str) -> Result<ZipArchive<Bu
     ZipArchive::new(BufReader::new(file)).map_err(|error| broken(name, error))
 }
 
-/// How many entries an archive says that it has: looked at before all of them are read into memory.
+/// Returns the entry count that the archive declares, or `None` if it has no end record. This lets the caller
+/// reject a huge archive before `ZipArchive` loads all its entries into memory.
 fn entries(mut file: impl Read + Seek) -> std::io::Result<Option<u16>> {
     let length = file.seek(SeekFrom::End(0))?;
     let tail_bytes = length.min(END_BYTES + COMMENT_BYTES_MAX);
@@ -120,7 +122,7 @@ fn entries(mut file: impl Read + Seek) -> std::io::Result<Option<u16>> {
     let mut tail = Vec::new();
     file.by_ref().take(tail_bytes).read_to_end(&mut tail)?;
     file.seek(SeekFrom::Start(0))?;
-    // Whichever of them a reader takes for the end, none may say more.
+    // The signature can occur several times and the zip reader may pick any of them, so take the maximum.
     let ends = tail.windows(END_BYTES as usize).filter(|end| end.starts_with(&END_SIGNATURE));
     Ok(ends.map(|end| u16::from_le_bytes([end[END_ENTRIES_AT], end[END_ENTRIES_AT + 1]])).max())
 }

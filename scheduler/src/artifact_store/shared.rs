@@ -1,5 +1,5 @@
-//! The artifacts of a quorum, in a folder that all its members reach. Beside each lies a record of what is in it, so that a list of all reads
-//! none of them.
+//! Stores a quorum's artifacts in a directory that all members can reach. Each artifact has a JSON metadata
+//! file next to it, so listing does not have to read the artifacts.
 
 use std::{collections::BTreeSet, fmt, sync::Arc};
 
@@ -10,10 +10,10 @@ use thalweg_graph::{Failure, FailureKind};
 use super::{Artifact, name};
 use crate::{clock::Timestamp, shared_folder::SharedFolder};
 
-/// Ends the name of an artifact's record: no artifact's name ends so.
+/// Suffix of metadata files. No artifact has this extension.
 const RECORD: &str = ".json";
 
-/// The folder. It may have other files too.
+/// The artifacts in a quorum's shared directory. Unrelated files there are ignored.
 #[derive(Clone)]
 pub struct SharedArtifacts(Arc<dyn SharedFolder>);
 
@@ -23,7 +23,7 @@ impl fmt::Debug for SharedArtifacts {
     }
 }
 
-/// What the name of an artifact's file does not say.
+/// The contents of a metadata file.
 #[derive(Serialize, Deserialize)]
 struct Record {
     uploaded: Timestamp,
@@ -32,12 +32,13 @@ struct Record {
 }
 
 impl SharedArtifacts {
-    /// Artifacts in this folder.
+    /// Wraps a shared directory without reading it.
     pub fn new(folder: Arc<dyn SharedFolder>) -> Self {
         Self(folder)
     }
 
-    /// Those that are not known yet, and the ids of known ones that are gone.
+    /// Compares the directory with the `known` ids. Returns the new artifacts and the ids of the removed
+    /// ones.
     pub(super) async fn compare(&self, known: &[String]) -> Result<(Vec<Artifact>, Vec<String>), Failure> {
         let names = self.0.list().await?.into_iter();
         let there: BTreeSet<String> =
@@ -54,7 +55,7 @@ impl SharedArtifacts {
         Ok((new, gone))
     }
 
-    /// An artifact by its record; `None` where another member removes it.
+    /// Reads an artifact's metadata. Returns `None` if another member has just removed it.
     async fn describe(&self, id: String) -> Result<Option<Artifact>, Failure> {
         let Some(record) = self.0.read(&record_of(&id)).await? else { return Ok(None) };
         let Some(name) = name::of_id(&id).map(str::to_owned) else { return Ok(None) };
@@ -68,7 +69,7 @@ impl SharedArtifacts {
         Ok(Some(Artifact { id, name, uploaded, bytes, scripts }))
     }
 
-    /// Keeps a new artifact: it is there once its file is.
+    /// Stores a new artifact. The metadata is written first, because the file makes the artifact visible.
     pub(super) async fn keep(&self, artifact: &Artifact, file: Bytes) -> Result<(), Failure> {
         let Artifact { id, uploaded, bytes, scripts, .. } = artifact;
         let record = Record { uploaded: *uploaded, bytes: *bytes, scripts: scripts.clone() };
@@ -82,12 +83,12 @@ impl SharedArtifacts {
         self.0.write(id, file).await
     }
 
-    /// An artifact's file; `None` where it is gone.
+    /// Reads an artifact's file, or returns `None` if it was removed.
     pub(super) async fn read(&self, id: &str) -> Result<Option<Bytes>, Failure> {
         self.0.read(id).await
     }
 
-    /// Removes an artifact.
+    /// Deletes an artifact's file, then its metadata.
     pub(super) async fn remove(&self, id: &str) -> Result<(), Failure> {
         self.0.remove(id).await?;
         self.0.remove(&record_of(id)).await

@@ -1,4 +1,4 @@
-//! The store over a real folder: what it takes, what it refuses, what is there after a restart.
+//! Tests of the artifact store: validation, limits, restarts and sharing between quorum members.
 
 use std::{fs, io::Write as _, path::Path};
 
@@ -40,7 +40,7 @@ async fn a_script_is_kept_over_a_restart_and_removed_for_good() {
     let store = open(folder.path(), &[]);
     let kept = upload(&store, "../jobs/daily.sql", b"SELECT 1").await.unwrap();
     assert_eq!((kept.name.as_str(), kept.bytes), ("daily.sql", 8));
-    // What a crash leaves of an upload, and what is somebody else's.
+    // A partial upload left by a crash, and an unrelated file.
     fs::write(folder.path().join(".upload-x"), "half").unwrap();
     fs::write(folder.path().join("notes.sql"), "mine").unwrap();
     let store = open(folder.path(), &[]);
@@ -156,7 +156,7 @@ async fn without_a_folder_they_go_with_the_store() {
     assert!(!folder.exists());
 }
 
-/// A member's store on the folder that all share.
+/// Opens the store of one quorum member on the shared directory.
 fn member(shared: &Arc<FolderInMemory>, options: &[(&str, &str)]) -> Arc<ArtifactStore> {
     let shared = SharedArtifacts::new(shared.clone());
     Arc::new(ArtifactStore::open(&options.iter().copied().collect(), Some(shared)).unwrap())

@@ -1,5 +1,5 @@
-//! The control plane with many workers: real code, workers inside this process that keep their tasks running and give signs of life as
-//! real ones do.
+//! Measures a real JobManager with many workers. The workers are in-process stubs that acknowledge
+//! deployments and send heartbeats.
 
 use std::{
     collections::BTreeSet,
@@ -14,23 +14,21 @@ use tokio::time::{MissedTickBehavior, interval};
 use super::{Error, NoCommitter, NoPlanner, NoStorage, VERTICES, graph, registration};
 use crate::{JobManager, JobManagerConfig};
 
-/// What a cluster of some size takes of its control plane.
+/// The control plane's timings for one cluster size.
 #[derive(Debug, Clone, Copy)]
 pub struct Scale {
-    /// Workers.
     pub workers: u32,
-    /// Tasks of the job.
     pub tasks: u32,
-    /// From the first registration to the last.
+    /// Time until all workers have registered.
     pub registered: Duration,
-    /// From the submission until every task runs.
+    /// Time from submission until all tasks are running.
     pub running: Duration,
-    /// From the cancel to the job's end.
+    /// Time from the cancel request until the job has ended.
     pub canceled: Duration,
 }
 
-/// Registers workers, runs a pipelined job of about so many tasks on them for a while, and cancels it. `observed` is called when all tasks
-/// run, and again after the while.
+/// Registers `workers` workers, runs a pipelined job of about `tasks` tasks for `duration`, and cancels it.
+/// Calls `observed` twice: once all tasks are running, and after `duration`.
 pub async fn measure(
     workers: u32,
     tasks: u32,
@@ -80,7 +78,7 @@ pub async fn measure(
     }
 }
 
-/// A worker whose tasks run until they are cancelled.
+/// Runs a stub worker whose tasks keep running until they are cancelled.
 async fn keep_running(mut session: Session<ToLeader, ToWorker>, number: u32, slots: u32) {
     if session.sender.send(ToLeader::Register(registration(number, slots))).await.is_err() {
         return;

@@ -1,5 +1,5 @@
-//! A JobManager of a quorum whose planner makes the same small job of every script: what it takes to accept jobs, to keep them and to end them,
-//! without SQL.
+//! The quorum member that `benches/submissions.rs` runs. Its stub planner turns every script into the same
+//! small job, which isolates the cost of accepting, storing and ending jobs from that of SQL planning.
 
 use std::{io, path::PathBuf, sync::Arc};
 
@@ -14,10 +14,10 @@ use crate::{
     SharedFolder, StatementOutcome, beside::beside,
 };
 
-/// Bytes of the job's plan.
+/// Size of each job's dummy plan.
 const PLAN_BYTES: usize = 1 << 10;
 
-/// Serves as this member until the control port fails.
+/// Runs a quorum member on `listener` until serving fails. Ended jobs are archived under `history`.
 pub async fn serve(member: MemberConfig, listener: TcpListener, history: PathBuf) -> Result<(), Error> {
     let jobs = (options::OPEN_JOBS_MAX.name, u32::MAX.to_string());
     let config = JobManagerConfig {
@@ -61,7 +61,7 @@ impl Script for OneStatement {
     }
 }
 
-/// A folder of this machine.
+/// A `SharedFolder` backed by a local directory.
 struct Folder(PathBuf);
 
 impl Folder {

@@ -1,4 +1,5 @@
-//! Which job is in which file, which files are to be merged, and which are to go. Pure.
+//! The in-memory index of the job history. It maps jobs to segment files and decides which files to merge or
+//! delete. It does no I/O.
 
 use std::collections::{BTreeMap, BTreeSet, HashMap};
 
@@ -7,18 +8,19 @@ use thalweg_graph::JobId;
 use super::segment::Entry;
 use crate::view::JobSummary;
 
-/// Files of about the same number of jobs that are merged: with a few hundred jobs a file, each job is written three or four times.
+/// Number of files of one tier that are merged at once. A job is written three or four times before it is in
+/// a file of a few hundred jobs.
 const MERGED_FILES: usize = 8;
-/// Longest file, as far as it is made of more than one.
+/// Maximum size of a file produced by a merge.
 const FILE_BYTES_MAX: u64 = 4 << 20;
 
-/// What there is. Files are named so that they sort by their time.
+/// The known segment files and their jobs. File names sort by time, oldest first.
 #[derive(Debug, Default)]
 pub struct Catalogue {
     files: BTreeMap<String, File>,
-    /// Files that cannot be read.
+    /// Corrupt files, remembered so that they are not read again.
     damaged: BTreeSet<String>,
-    /// The newest file that each job is in.
+    /// The name of the newest file that contains each job.
     jobs: HashMap<JobId, String>,
 }
 
@@ -29,7 +31,7 @@ struct File {
 }
 
 impl Catalogue {
-    /// A file is there.
+    /// Adds a file with its size and its index entries.
     pub fn add(&mut self, name: String, bytes: u64, entries: Vec<Entry>) {
         for entry in &entries {
             let newest = self.jobs.entry(entry.summary.job).or_default();
@@ -40,12 +42,12 @@ impl Catalogue {
         self.files.insert(name, File { bytes, entries });
     }
 
-    /// A file cannot be read: nobody is to try again.
+    /// Marks a file as corrupt, so that it is not reported as new again.
     pub fn add_damaged(&mut self, name: String) {
         self.damaged.insert(name);
     }
 
-    /// A file is there no more. Its jobs may be in another one.
+    /// Removes a file. Jobs that are also in another file stay listed.
     pub fn remove(&mut self, name: &str) {
         self.damaged.remove(name);
         let Some(file) = self.files.remove(name) else { return };
@@ -61,7 +63,7 @@ impl Catalogue {
         }
     }
 
-    /// Takes over which files there are; returns those that are new.
+    /// Reconciles the catalogue with a directory listing: removes missing files and returns the new names.
     pub fn compare(&mut self, names: &[String]) -> Vec<String> {
         let there: BTreeSet<&String> = names.iter().collect();
         let known = self.files.keys().chain(&self.damaged);
@@ -71,14 +73,14 @@ impl Catalogue {
         names.iter().filter(is_new).cloned().collect()
     }
 
-    /// Where a job is.
+    /// Returns the name of the newest file that contains the job, and the job's entry in it.
     pub fn find(&self, job: JobId) -> Option<(&str, &Entry)> {
         let name = self.jobs.get(&job)?;
         let entry = self.files.get(name)?.entries.iter().find(|entry| entry.summary.job == job)?;
         Some((name, entry))
     }
 
-    /// A line of each job.
+    /// Returns one summary per job, even if a job is in several files.
     pub fn summaries(&self) -> Vec<JobSummary> {
         let mut summaries = Vec::with_capacity(self.jobs.len());
         for (name, file) in &self.files {
@@ -88,14 +90,15 @@ impl Catalogue {
         summaries
     }
 
-    /// Files that are to be one.
+    /// Returns the next files to merge, if any. Compaction is size-tiered: files with 1 to 7 jobs form tier
+    /// 0, those with 8 to 63 tier 1, and so on. Eight files of one tier are merged.
     pub fn to_merge(&self) -> Option<Vec<String>> {
         let mut tiers = BTreeMap::<u32, (u64, Vec<&String>)>::new();
         for (name, file) in &self.files {
             let tier = file.entries.len().max(1).ilog(MERGED_FILES);
             let (bytes, names) = tiers.entry(tier).or_default();
             if *bytes + file.bytes > FILE_BYTES_MAX {
-                // Those before are together as long as a file may be.
+                // The merged file would be too large, so start a new group with this file.
                 (*bytes, *names) = (0, Vec::new());
             }
             *bytes += file.bytes;
@@ -107,7 +110,7 @@ impl Catalogue {
         None
     }
 
-    /// The oldest files, without which there are at least so many jobs.
+    /// Returns the oldest files that can be deleted while keeping at least `retained` jobs.
     pub fn to_drop(&self, retained: usize) -> Vec<String> {
         let mut jobs = self.jobs.len();
         let oldest = self.files.iter().take_while(|(_, file)| {
@@ -187,7 +190,7 @@ mod tests {
     }
 
     proptest! {
-        /// However jobs come, there are few files, and each job is written few times.
+        /// For any batch sizes, the number of files and the write amplification stay bounded.
         #[test]
         fn files_stay_few(batches in prop::collection::vec(1usize..40, 1..400)) {
             let mut catalogue = Catalogue::default();

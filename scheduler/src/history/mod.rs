@@ -1,9 +1,11 @@
-//! Jobs that have ended, in files of the storage that the operator names: they can be looked at when the JobManager that ran them has forgotten
-//! them, or is gone with the whole cluster.
+//! The job history, which does the work of Flink's HistoryServer. Ended jobs are archived in shared storage,
+//! so they can be inspected after the JobManager has evicted them or the whole cluster has restarted.
 //!
-//! Many jobs share a file (`segment`), small files are merged, and the oldest go when there are too many (`catalogue`); `store` writes
-//! beside the dispatcher, and reads. The leader writes. Two that both believe to lead do no harm: no file is changed, each has a name of its
-//! own, and a job that is in two files is shown once.
+//! `segment` is the file format, with many jobs per file. `catalogue` indexes the files and picks those to
+//! merge or delete. `store` writes them in a background task and reads them.
+//!
+//! Only the leader writes, but two members that both believe they lead do no harm: files are immutable and
+//! uniquely named, and a job that is in two files is listed once.
 
 mod catalogue;
 mod segment;

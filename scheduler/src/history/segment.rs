@@ -1,11 +1,11 @@
-//! A file with many jobs.
+//! The format of a history file, or segment, which holds many ended jobs.
 //!
 //! ```text
 //! magic (8 bytes) | job | job | ... | index | length of the index (u64) | checksum of the index (u32)
 //! ```
 //!
-//! Jobs and index are JSON, deflated; numbers are little-endian, checksums CRC-32. The index has a line of each job and where it is, so that a list of
-//! jobs reads no job, and files are merged without reading one.
+//! Each job and the index are deflated JSON. Numbers are little-endian and checksums are CRC-32. The index
+//! holds each job's summary and position, so listing jobs and merging files never decodes a job.
 
 use std::{
     io::{self, Read as _, Write as _},
@@ -18,63 +18,59 @@ use serde::{Deserialize, Serialize, de::DeserializeOwned};
 
 use crate::view::{EndedJob, JobSummary};
 
-/// Begins each file; the digit is the version.
+/// Starts every file. The digit is the format version.
 const MAGIC: &[u8; 8] = b"THLWGH1\n";
-/// Length and checksum of the index.
+/// The trailer holds the length and checksum of the index.
 const TRAILER_BYTES: usize = 12;
-/// Longest part when it is inflated: nothing that was written here is.
+/// Limits the decompressed size of a job or index. Valid files stay below it.
 const INFLATED_BYTES_MAX: u64 = 256 << 20;
 
-/// One job of a file.
+/// The index entry of one job.
 #[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
 pub struct Entry {
-    /// Its line.
     pub summary: JobSummary,
-    /// Where it begins in the file.
+    /// Byte offset of the job from the start of the file.
     pub offset: u64,
-    /// Its length.
+    /// Compressed length of the job.
     pub bytes: u64,
-    /// Of those bytes.
+    /// CRC-32 of the compressed bytes.
     pub checksum: u32,
 }
 
-/// A file that is none of these, or was changed.
+/// The reason why a file cannot be decoded as a segment.
 #[derive(Debug, thiserror::Error)]
 pub enum Damaged {
-    /// It begins or ends in another way.
+    /// The magic is wrong, or a length points outside the file.
     #[error("it is no file of jobs, or was cut off")]
     NoSegment,
-    /// Bytes differ.
     #[error("the checksum of the bytes {}..{} is wrong", .0.start, .0.end)]
     Checksum(Range<usize>),
-    /// It cannot be inflated.
     #[error("it cannot be inflated")]
     Inflate(#[source] io::Error),
-    /// It says something else.
     #[error("it cannot be understood")]
     Json(#[source] serde_json::Error),
 }
 
-/// A file under way.
+/// Builds a segment in memory.
 pub struct Builder {
     file: Vec<u8>,
     entries: Vec<Entry>,
 }
 
 impl Builder {
-    /// Without any job.
+    /// Starts a segment with no jobs.
     pub fn new() -> Self {
         Self { file: MAGIC.to_vec(), entries: Vec::new() }
     }
 
-    /// Adds a job.
+    /// Encodes and appends a job.
     pub fn add(&mut self, job: &EndedJob) -> serde_json::Result<()> {
         let bytes = deflated(job)?;
         self.append(job.details.summary.clone(), &bytes, crc32fast::hash(&bytes));
         Ok(())
     }
 
-    /// Adds a job of another file.
+    /// Copies a job from another segment. Verifies its checksum but does not decode it.
     pub fn copy(&mut self, file: &[u8], entry: &Entry) -> Result<(), Damaged> {
         let bytes = part(file, entry)?;
         self.append(entry.summary.clone(), bytes, entry.checksum);
@@ -87,7 +83,7 @@ impl Builder {
         self.file.extend_from_slice(bytes);
     }
 
-    /// The file and what is in it.
+    /// Appends the index and trailer, and returns the file with its index entries.
     pub fn finish(mut self) -> serde_json::Result<(Bytes, Vec<Entry>)> {
         let index = deflated(&self.entries)?;
         self.file.extend_from_slice(&index);
@@ -97,7 +93,7 @@ impl Builder {
     }
 }
 
-/// What is in a file.
+/// Verifies and decodes the index of a segment.
 pub fn entries(file: &[u8]) -> Result<Vec<Entry>, Damaged> {
     let body = file.strip_prefix(MAGIC).ok_or(Damaged::NoSegment)?;
     let (body, trailer) = body.split_last_chunk::<TRAILER_BYTES>().ok_or(Damaged::NoSegment)?;
@@ -113,7 +109,7 @@ pub fn entries(file: &[u8]) -> Result<Vec<Entry>, Damaged> {
     inflated(index)
 }
 
-/// One job of a file.
+/// Verifies and decodes the job that `entry` points to.
 pub fn job(file: &[u8], entry: &Entry) -> Result<EndedJob, Damaged> {
     inflated(part(file, entry)?)
 }
@@ -188,7 +184,7 @@ mod tests {
         }
     }
 
-    /// A file that the first version has written: what is in files is read by every build that comes.
+    /// The fixture is in format version 1, which every later build must be able to read.
     #[test]
     fn a_file_of_the_first_version_is_read() {
         let file = include_bytes!("segment_v1.bin");

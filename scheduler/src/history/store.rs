@@ -1,4 +1,5 @@
-//! Writes what has ended, beside the dispatcher, and reads it again.
+//! Reads and writes the job history. A background task writes ended jobs in batches and compacts the files,
+//! so the dispatcher never waits for storage.
 
 use std::{collections::VecDeque, fmt, sync::Arc, time::Duration};
 
@@ -17,23 +18,23 @@ use crate::{
     view::{EndedJob, JobSummary},
 };
 
-/// Jobs that wait to be written. What comes when there are so many is lost to the history.
+/// Capacity of the write queue. A job that ends while the queue is full is not archived.
 const WAITING_MAX: usize = 4096;
-/// Jobs that are written at once.
+/// Maximum number of queued requests that are written to one file.
 const BATCH: usize = 512;
-/// Time for the last ones when the JobManager stops.
+/// How long `stop` waits for the queue to be flushed.
 const FAREWELL: Duration = Duration::from_secs(5);
-/// Jobs that were written or read last, and are at hand.
+/// Number of recently written or read jobs that are cached.
 const AT_HAND: usize = 32;
 
-/// How long is waited for what.
+/// The store's delays, which tests shorten.
 #[derive(Debug, Clone, Copy)]
 struct Pace {
-    /// Time in which those that end shortly after another go with it.
+    /// How long the writer waits for more jobs before it writes a batch.
     linger: Duration,
-    /// Pauses between tries to write: the first, and the longest.
+    /// Initial and maximum backoff after a failed write.
     retry: (Duration, Duration),
-    /// How often a job that is not found makes this JobManager look for files of others.
+    /// Minimum age of the catalogue before a lookup miss refreshes it to find other members' files.
     look_again: Duration,
 }
 
@@ -47,7 +48,7 @@ impl Default for Pace {
     }
 }
 
-/// Jobs that have ended. Cheap to clone.
+/// A handle to the archive of ended jobs. Cheap to clone.
 #[derive(Clone)]
 pub struct History {
     shelf: Arc<Shelf>,
@@ -56,11 +57,10 @@ pub struct History {
     writing: Arc<Mutex<Option<JoinHandle<()>>>>,
 }
 
-/// What is to be written.
+/// A request to the background writer.
 enum Ended {
-    /// A job.
     Job(Arc<EndedJob>),
-    /// Those of these of which no file knows: of a leader before.
+    /// Jobs that ended under an earlier leader. Only those that are in no file yet are written.
     Others(Vec<Arc<EndedJob>>),
 }
 
@@ -71,7 +71,8 @@ impl fmt::Debug for History {
 }
 
 impl History {
-    /// Keeps at least the newest `retained` jobs in this storage. Must be called inside a tokio runtime.
+    /// Opens the history and starts its writer, which keeps at least the newest `retained` jobs. Must be
+    /// called inside a tokio runtime.
     pub fn open(storage: Arc<dyn SharedFolder>, retained: usize) -> Self {
         Self::open_with(storage, retained, Pace::default())
     }
@@ -91,13 +92,14 @@ impl History {
         Self { shelf, ended, stop, writing: Arc::new(Mutex::new(Some(writing))) }
     }
 
-    /// Has a job written that has ended; waits for nothing.
+    /// Queues an ended job for archiving. Never blocks: if the queue is full, the job is skipped with a
+    /// warning.
     pub fn keep(&self, job: Arc<EndedJob>) {
         self.shelf.take_in_hand(job.clone());
         self.send(Ended::Job(job));
     }
 
-    /// Has those of these jobs written that no file has.
+    /// Queues jobs that an earlier leader may have archived. Those that are already in a file are skipped.
     pub fn keep_unknown(&self, jobs: Vec<Arc<EndedJob>>) {
         self.send(Ended::Others(jobs));
     }
@@ -108,18 +110,18 @@ impl History {
         }
     }
 
-    /// A line of each job, in no order.
+    /// Returns a summary of every archived job, in no particular order.
     pub async fn summaries(&self) -> Result<Vec<JobSummary>, Failure> {
         self.shelf.look(None).await?;
         Ok(self.shelf.catalogue.lock().summaries())
     }
 
-    /// All about a job, if it is in the history.
+    /// Returns the full record of a job, or `None` if it is not in the history.
     pub async fn job(&self, job: JobId) -> Result<Option<Arc<EndedJob>>, Failure> {
         self.shelf.job(job).await
     }
 
-    /// Writes what waits, and no more.
+    /// Flushes the queue and stops the writer. Gives up after five seconds.
     pub async fn stop(&self) {
         self.stop.cancel();
         let writing = self.writing.lock().take();
@@ -132,14 +134,14 @@ impl History {
     }
 }
 
-/// The files.
+/// The segment files with their catalogue and a cache, shared by the writer and all readers.
 struct Shelf {
     storage: Arc<dyn SharedFolder>,
     retained: usize,
     pace: Pace,
     catalogue: Mutex<Catalogue>,
     at_hand: Mutex<VecDeque<Arc<EndedJob>>>,
-    /// When all files were known last. One looks at a time.
+    /// When the catalogue was last refreshed. The lock also serializes refreshes.
     looked: tokio::sync::Mutex<Option<Instant>>,
 }
 
@@ -158,7 +160,7 @@ impl Shelf {
         }
         self.look(None).await?;
         let found = match self.read(job).await? {
-            // Another may have written it, or merged the file that it was in.
+            // Another member may have archived the job or merged its file.
             None if self.look(Some(self.pace.look_again)).await? => self.read(job).await?,
             found => found,
         };
@@ -181,7 +183,8 @@ impl Shelf {
         Ok(Some(Arc::new(job)))
     }
 
-    /// Gets to know the files that are there, if that was never done or is so long ago; says whether it looked.
+    /// Lists the directory and indexes new files, if the catalogue was never loaded or is at least `age` old.
+    /// Returns whether it did so.
     async fn look(&self, age: Option<Duration>) -> Result<bool, Failure> {
         let mut looked = self.looked.lock().await;
         let is_new = looked.is_some_and(|at| age.is_none_or(|age| at.elapsed() < age));
@@ -205,7 +208,6 @@ impl Shelf {
         Ok(true)
     }
 
-    /// Writes a file with these jobs.
     async fn write(&self, jobs: &[Arc<EndedJob>]) -> Result<(), Failure> {
         let mut builder = Builder::new();
         jobs.iter().try_for_each(|job| builder.add(job)).map_err(|error| bug(&error))?;
@@ -220,7 +222,7 @@ impl Shelf {
         Ok(())
     }
 
-    /// Merges files and drops old ones until there is nothing to do.
+    /// Merges small files, then deletes the oldest files beyond the retention limit.
     async fn tidy(&self) -> Result<(), Failure> {
         self.look(None).await?;
         loop {
@@ -238,12 +240,12 @@ impl Shelf {
         Ok(())
     }
 
-    /// Says whether it could be done.
+    /// Merges the files into one. Returns `false` if one of them is missing or corrupt.
     async fn merge(&self, names: &[String]) -> Result<bool, Failure> {
         let mut builder = Builder::new();
         for name in names {
             let Some(file) = self.storage.read(name).await? else {
-                // Another has merged it.
+                // Another member has merged or deleted this file.
                 self.catalogue.lock().remove(name);
                 return Ok(false);
             };
@@ -267,7 +269,7 @@ impl Shelf {
     }
 }
 
-/// Writes what comes until it is told to stop, and then what waits.
+/// The background writer. Writes batches until `stop` is cancelled, then drains the queue.
 async fn write_all(shelf: Arc<Shelf>, mut waiting: mpsc::Receiver<Ended>, stop: CancellationToken) {
     loop {
         let first = tokio::select! {
@@ -306,7 +308,7 @@ async fn write_batch(shelf: &Shelf, batch: &[Ended]) -> Result<(), Failure> {
         match ended {
             Ended::Job(job) => jobs.push(job.clone()),
             Ended::Others(others) => {
-                // That they were not there when another wrote them would say nothing.
+                // Force a refresh: the previous leader may have written these jobs since the last one.
                 shelf.look(Some(Duration::ZERO)).await?;
                 let catalogue = shelf.catalogue.lock();
                 jobs.extend(others.iter().filter(|job| catalogue.find(job.job()).is_none()).cloned());
@@ -319,7 +321,8 @@ async fn write_batch(shelf: &Shelf, batch: &[Ended]) -> Result<(), Failure> {
     }
 }
 
-/// The name of a file: `jobs-<time>-<merges>-<random>`, so that names sort by the time of the newest job, and a merged file behind its parts.
+/// A file name of the form `jobs-<time>-<merges>-<random>`. Names sort by the time of the newest job, and a
+/// merged file sorts after its inputs.
 struct FileName {
     time: u64,
     merges: u32,
@@ -388,7 +391,7 @@ mod tests {
         History::open_with(files.clone(), 100, pace)
     }
 
-    /// Waits until another history sees that the files have all of these jobs.
+    /// Waits until a freshly opened history finds all of `jobs`.
     async fn wait_for(files: &Arc<Files>, jobs: &[u128]) {
         let waiting = async {
             loop {
@@ -482,7 +485,8 @@ mod tests {
         let next = open(&files);
         assert_eq!(numbers(&next).await, [2]);
         assert!(next.job(JobId(1)).await.unwrap().is_none());
-        // A job that is still believed to be there is an error, not an answer.
+        // The first history still has the job in its catalogue, so reading it fails instead of returning
+        // `None`.
         let failure = history.shelf.read(JobId(1)).await.unwrap_err();
         assert!(failure.message.contains("cannot be read"), "{}", failure.message);
     }

@@ -1,4 +1,4 @@
-//! Ended jobs, and a storage for them, for tests.
+//! Test fixtures: an ended job and an in-memory shared directory.
 
 use std::{collections::BTreeMap, sync::Arc};
 
@@ -20,7 +20,7 @@ use crate::{
     },
 };
 
-/// A job that has ended, of which everything is known.
+/// Returns a failed streaming job with a vertex, a subtask, a checkpoint and a savepoint.
 pub(crate) fn ended_job(number: u128) -> EndedJob {
     let mut tasks = TaskCounts::default();
     tasks.add(TaskState::Failed);
@@ -99,7 +99,7 @@ pub(crate) fn ended_job(number: u128) -> EndedJob {
     }
 }
 
-/// A folder in memory, which fails when it is told to.
+/// An in-memory `SharedFolder`. Every operation fails while `failing` is set.
 #[derive(Default)]
 pub(crate) struct FolderInMemory {
     pub(crate) files: Mutex<BTreeMap<String, Bytes>>,

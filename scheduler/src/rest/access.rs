@@ -1,4 +1,4 @@
-//! Lets a call through to its operation if its caller may do that.
+//! Middleware that authenticates a request, checks the caller's role and writes the audit log.
 
 use std::{net::SocketAddr, sync::Arc};
 
@@ -19,40 +19,40 @@ use crate::{
     quorum::QuorumMember,
 };
 
-/// What a member says of a token that it does not know, though others may.
+/// The error for an unknown token while this member's replicated state may be stale.
 const UNSURE: &str =
     "this JobManager has just started or does not hear its leader, and may not know the token yet; ask again";
 
-/// What is asked for, and what that needs.
+/// A route and the role that it requires.
 #[derive(Debug, Clone, Copy)]
 pub struct Needs {
-    /// In lower case.
+    /// The HTTP method, in lower case.
     pub method: &'static str,
-    /// With `{parameters}`.
+    /// The path template, such as `/jobs/{jobid}`.
     pub path: &'static str,
-    /// What its caller must be allowed to do.
     pub role: Role,
 }
 
-/// The jobs that a call has started: an extension of its answer.
+/// A response extension that tells the audit log which jobs the request started.
 #[derive(Debug, Clone)]
 pub struct Started(Vec<JobId>);
 
 impl Started {
-    /// By an accepted script.
+    /// Collects the job ids of an accepted script.
     pub fn of(accepted: &ScriptAccepted) -> Self {
         Self(accepted.jobs.iter().map(|job| job.jobid).collect())
     }
 }
 
-/// Lets a call through, with its [`Caller`] as an extension, or refuses it. What changes something, or was refused, is written down.
+/// Rejects the request, or passes it on with its [`Caller`] as an extension. Denied requests and all requests
+/// other than `GET` go to the audit log.
 pub async fn check(
     State((api, needs)): State<(Api, Arc<Needs>)>,
     mut request: Request,
     next: Next,
 ) -> Response {
     let called = Called::by(&request);
-    // Looked at before the tokens are: it may know them a moment later.
+    // Read this before the tokens. If the member caught up in between, a valid token would get a 401.
     let knows_tokens = api.quorum.as_ref().is_none_or(QuorumMember::is_in_step);
     let caller = match identify(&api, &request) {
         Ok(caller) if caller.role >= needs.role => caller,
@@ -74,10 +74,10 @@ pub async fn check(
     if needs.method == "get" || api.audit.is_none() {
         return next.run(request).await;
     }
-    // In a task of its own: a client that leaves meanwhile does not leave a change behind that nobody has written down.
+    // Run the handler in its own task, so that a client that disconnects cannot leave an unaudited change.
     let carried_out = tokio::spawn(async move {
         let answer = next.run(request).await;
-        // Nothing was done here; the leader will write it down.
+        // A redirect changes nothing here. The leader audits the request.
         if answer.status() != StatusCode::TEMPORARY_REDIRECT {
             called.note(&api, Some(&caller), &answer);
         }
@@ -90,11 +90,11 @@ pub async fn check(
     })
 }
 
-/// What the audit log says of a call, without who made it and what came of it.
+/// The parts of a request that the audit log needs, saved before the handler consumes the request.
 pub(super) struct Called {
     from: Option<SocketAddr>,
     method: Method,
-    /// Without `/v1`, which stands for the same.
+    /// The path without the optional `/v1` prefix.
     path: String,
 }
 
@@ -120,7 +120,7 @@ impl Called {
 }
 
 fn identify(api: &Api, request: &Request) -> Result<Caller, Refused> {
-    // Every connection puts it there.
+    // The server adds this extension to every request.
     let peer = request.extensions().get::<Peer>().ok_or(Refused::NoToken)?;
     let value =
         |headers: &HeaderMap, name| headers.get(name).map(|value: &HeaderValue| value.as_bytes().to_vec());

@@ -1,4 +1,5 @@
-//! Accumulators: SQL makes none, so all lists are empty; of what does not exist there is none either.
+//! Flink's accumulator routes. SQL jobs have no accumulators, so every list is empty. An unknown job, vertex
+//! or attempt still returns 404.
 
 use axum::{Json, extract::State};
 use serde_json::{Value, json};

@@ -1,4 +1,5 @@
-//! Measurements of several together: the subtasks of a vertex, jobs, workers.
+//! Flink's aggregated metrics: minimum, maximum, average, sum and skew across jobs, workers or the subtasks
+//! of a vertex.
 
 use axum::{
     Json,
@@ -17,24 +18,24 @@ use super::{
     workers::worker_metrics,
 };
 
-/// Ways to put values together.
+/// The values that the `agg` parameter accepts.
 const KINDS: [&str; 5] = ["min", "max", "avg", "sum", "skew"];
 
 #[derive(Deserialize)]
 pub struct Wanted {
-    /// Names, separated by commas; without it all are listed.
+    /// Comma-separated metric names. Without it, the response lists the available names.
     get: Option<String>,
-    /// Of [`KINDS`], separated by commas; without it all are given.
+    /// Comma-separated aggregations. Defaults to all.
     agg: Option<String>,
-    /// Indices or ranges such as `0,2-4`.
+    /// Subtask indices and ranges, such as `0,2-4`.
     subtasks: Option<String>,
-    /// Ids, separated by commas.
+    /// Comma-separated job ids.
     jobs: Option<String>,
-    /// The same.
+    /// Comma-separated worker ids.
     taskmanagers: Option<String>,
 }
 
-/// Without `jobs` those that run.
+/// Aggregates over the jobs in the `jobs` parameter, or by default over all jobs that have not ended.
 pub async fn of_jobs(
     State(api): State<Api>,
     query: Result<Query<Wanted>, QueryRejection>,
@@ -52,7 +53,7 @@ pub async fn of_jobs(
         }
         None => {
             for job in api.dispatcher.jobs().await?.iter().filter(|job| !job.status.is_terminal()) {
-                // One that ends meanwhile is left out.
+                // Skips a job that has disappeared since the listing.
                 measured.extend(api.dispatcher.job(job.job).await.map(|job| job_metrics(&job)));
             }
         }
@@ -149,7 +150,7 @@ fn aggregated(name: &str, values: &[f64], kinds: &[&str]) -> Value {
     line
 }
 
-/// How far values are from their average on average, in percent of it, and not more than 100.
+/// Returns the mean absolute deviation as a percentage of the mean, capped at 100.
 fn skew(values: &[f64], average: f64) -> f64 {
     if average == 0.0 {
         return 0.0;

@@ -1,4 +1,5 @@
-//! Scripts of artifacts: run, or only planned. What Flink's clients send with a jar is taken where it has a meaning for a script.
+//! Runs or plans a script of an uploaded artifact. Flink's jar parameters are mapped to their equivalents for
+//! a script, for example `entryClass` to the script's name. Those without an equivalent are rejected.
 
 use axum::{
     Json,
@@ -16,7 +17,7 @@ use crate::{
     planner::StatementOutcome,
 };
 
-/// What is asked for, in the query string or the body; the body wins.
+/// The body of a run or plan request. Its fields override the query parameters.
 #[derive(Debug, Default, Deserialize)]
 #[serde(rename_all = "camelCase", default, deny_unknown_fields)]
 pub struct Body {
@@ -33,7 +34,7 @@ pub struct Body {
     idempotency_key: Option<String>,
 }
 
-/// The same in the query string, where lists are text.
+/// The query parameters of a run or plan request. Program arguments are one string here.
 #[derive(Debug, Default, Deserialize)]
 #[serde(rename_all = "camelCase", default)]
 pub struct Parameters {
@@ -62,7 +63,8 @@ pub async fn run(
     Ok((started, Json(json!({ "jobid": accepted.jobid, "jobs": accepted.jobs }))))
 }
 
-/// Runs what comes before the first statement that makes a job, in a session of its own that nothing comes of.
+/// Returns the plan of the script's first job without submitting it. The statements before it run in a
+/// throwaway session.
 pub async fn plan(
     State(api): State<Api>,
     ArtifactPath(id): ArtifactPath,
@@ -74,7 +76,7 @@ pub async fn plan(
     let options = request.session_options(&api.options).map_err(Error::from)?;
     let slots = api.dispatcher.overview().await?.slots_total;
     let planner = api.planner.clone();
-    // Planning a large script takes its time, and a panic must not take the connection with it.
+    // Plan on a blocking thread: a large script is slow to plan, and a panic must not drop the connection.
     let runtime = tokio::runtime::Handle::current();
     let planning = tokio::task::spawn_blocking(move || {
         let mut script = planner.open(&request.script, &options, slots)?;

@@ -1,4 +1,4 @@
-//! Artifacts, in the paths and shapes of Flink's jars: uploaded, listed, removed. `artifact_runs` runs them.
+//! Uploads, lists and deletes artifacts through Flink's `/jars` routes. `artifact_runs` runs them.
 
 use axum::{
     Json,
@@ -15,9 +15,9 @@ use super::{
 };
 use crate::artifact_store::Artifact;
 
-/// The form's field with the file.
+/// The multipart field that holds the file.
 const FIELD: &str = "jarfile";
-/// Bytes of a form besides its file.
+/// Allowance for multipart headers and boundaries, on top of the file size limit.
 const FORM_BYTES_MAX: u64 = 16 << 10;
 
 pub async fn list(State(api): State<Api>, headers: HeaderMap) -> Result<Json<Value>, ApiError> {

@@ -1,4 +1,4 @@
-//! One checkpoint of a stream: vertex by vertex, and of one vertex subtask by subtask.
+//! The statistics of one checkpoint, per vertex and per subtask.
 
 use axum::{Json, extract::State, http::StatusCode};
 use serde_json::{Map, Value, json};

@@ -1,4 +1,4 @@
-//! A stream's checkpoints: the newest ones, how they are taken and asked for.
+//! The checkpoints of a streaming job: recent history, configuration and manual triggering.
 
 use axum::{Json, body::Bytes, extract::State, http::StatusCode};
 use serde::Deserialize;
@@ -65,7 +65,7 @@ pub(super) fn line(record: &CheckpointRecord) -> Value {
         "num_acknowledged_subtasks": record.acknowledged,
         "external_path": record.path,
         "failure_message": why,
-        // Of one by itself they are told.
+        // Empty in lists. `checkpoint_details` fills it in.
         "tasks": {},
     })
 }
@@ -79,7 +79,7 @@ fn restored(restored: &RestoredCheckpoint) -> Value {
     })
 }
 
-/// Of those that are shown.
+/// Summarizes the completed checkpoints that are still in the job's recent history.
 fn summary<'a>(completed: impl Iterator<Item = &'a CheckpointRecord>) -> Value {
     let completed: Vec<&CheckpointRecord> = completed.collect();
     let of = |value: fn(&CheckpointRecord) -> u64| spread(completed.iter().map(|record| value(record)));
@@ -90,7 +90,7 @@ fn summary<'a>(completed: impl Iterator<Item = &'a CheckpointRecord>) -> Value {
     })
 }
 
-/// The least, the largest and the mean of values; of none 0, as Flink has it.
+/// Returns the minimum, maximum and mean. All three are 0 for no values, as in Flink.
 pub(super) fn spread(values: impl Iterator<Item = u64> + Clone) -> Value {
     let count = values.clone().count().max(1) as u64;
     json!({

@@ -1,11 +1,11 @@
-//! The cluster as a whole: `/overview`, `/config`, `/datasets`, and its end.
+//! Cluster-wide routes: `/overview`, `/config`, `/datasets` and `DELETE /cluster`.
 
 use axum::{Json, extract::State};
 use serde_json::{Value, json};
 
 use super::{Api, error::ApiError};
 
-/// The version, where Flink's tools look for it.
+/// Reported as `flink-version`, the field that Flink's tools read.
 const VERSION: &str = concat!("thalweg-", env!("CARGO_PKG_VERSION"));
 
 pub async fn overview(State(api): State<Api>) -> Result<Json<Value>, ApiError> {
@@ -39,7 +39,7 @@ pub async fn data_sets() -> Json<Value> {
     Json(json!({ "dataSets": [] }))
 }
 
-/// The answer goes out before the port closes.
+/// Shuts the JobManager down. The shutdown is graceful, so this response still reaches the client.
 pub async fn stop(State(api): State<Api>) -> Json<Value> {
     tracing::info!("stopping, as asked by REST");
     api.stop.cancel();

@@ -1,5 +1,7 @@
-//! The removal of savepoints: asked for, then polled by the id of the request. How it went is remembered by this JobManager alone, for a
-//! while: a removal done twice does no harm.
+//! Savepoint disposal, an asynchronous operation that the client triggers and then polls.
+//!
+//! Recent outcomes are kept only in this JobManager's memory. They are not replicated, because repeating a
+//! disposal after a failover does no harm.
 
 use std::{collections::VecDeque, sync::Arc, time::Duration};
 
@@ -11,22 +13,22 @@ use thalweg_graph::{Failure, FailureKind, JobId};
 
 use super::{Api, error::ApiError, ids::ClusterTriggerPath, parameters, savepoints};
 
-/// Outcomes that are remembered.
+/// Number of disposals whose status can be polled.
 const OUTCOMES_MAX: usize = 256;
-/// Time for one.
+/// Timeout of one disposal.
 const TIME_MAX: Duration = Duration::from_secs(600);
-/// Removals at a time.
+/// Maximum number of concurrent disposals.
 const UNDER_WAY_MAX: usize = 16;
 
-/// How a removal went; `None` while it is under way.
+/// `None` while the disposal is in progress.
 type Outcome = Option<Result<(), Failure>>;
 
-/// How removals stand, by their triggers, the oldest first.
+/// The recent savepoint disposals with their trigger ids, oldest first.
 #[derive(Clone, Default)]
 pub struct Disposals(Arc<Mutex<VecDeque<(String, Outcome)>>>);
 
 impl Disposals {
-    /// Takes note of one that begins. Returns whether it may.
+    /// Registers a new disposal. Returns `false` if too many are in progress.
     fn begin(&self, trigger: &str) -> bool {
         let mut known = self.0.lock();
         if known.iter().filter(|(_, outcome)| outcome.is_none()).count() >= UNDER_WAY_MAX {
@@ -35,7 +37,7 @@ impl Disposals {
         known.push_back((trigger.to_owned(), None));
         while known.len() > OUTCOMES_MAX {
             let oldest = known.iter().position(|(_, outcome)| outcome.is_some());
-            // Those under way are fewer than may be remembered.
+            // A finished one always exists, because `UNDER_WAY_MAX` is below `OUTCOMES_MAX`.
             known.remove(oldest.unwrap_or(0));
         }
         true

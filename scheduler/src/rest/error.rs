@@ -1,4 +1,5 @@
-//! Refusals as REST gives them: a status, `{"errors": [text], "code": ..}`, and for SQL the place.
+//! REST error responses, and the mapping from internal errors to HTTP statuses. The body is
+//! `{"errors": [message], "code": ..}`, plus `line` and `column` for a SQL error.
 
 use axum::{
     Json,
@@ -10,7 +11,7 @@ use serde::Serialize;
 use super::routes::Route;
 use crate::{artifact_store, dispatcher::Error, schedules};
 
-/// A refusal.
+/// An error response: an HTTP status and a JSON body.
 #[derive(Debug)]
 pub struct ApiError {
     status: StatusCode,
@@ -28,19 +29,19 @@ struct Body {
 }
 
 impl ApiError {
-    /// A refusal with a stable code.
+    /// Creates an error response. Clients match on `code`, so it must stay stable.
     pub fn new(status: StatusCode, code: &str, text: impl Into<String>) -> Self {
         let body = Body { errors: vec![text.into()], code: code.to_owned(), line: None, column: None };
         Self { status, body }
     }
 
-    /// What Flink has and this has not.
+    /// Creates the 501 response for a Flink operation that is not implemented.
     pub fn unsupported(route: &Route, why: &str) -> Self {
         let operation = format!("`{} {}`", route.method.to_uppercase(), route.path);
         Self::new(StatusCode::NOT_IMPLEMENTED, "unsupported", format!("{operation} is not served: {why}"))
     }
 
-    /// The client's mistake.
+    /// Creates a 400 response.
     pub fn bad_request(code: &str, text: impl Into<String>) -> Self {
         Self::new(StatusCode::BAD_REQUEST, code, text)
     }
@@ -75,7 +76,7 @@ impl From<Error> for ApiError {
         };
         let mut refusal = ApiError::new(status, error.code(), error.to_string());
         if let Error::Sql(sql) = &error {
-            // The place has fields of its own.
+            // Use the bare message, because the position has its own fields.
             refusal.body.errors = vec![sql.message.clone()];
             refusal.body.line = sql.position.map(|position| position.line);
             refusal.body.column = sql.position.map(|position| position.column);

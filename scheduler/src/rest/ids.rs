@@ -1,4 +1,4 @@
-//! Ids in paths. One that is none is the client's mistake: 400, not 404.
+//! Extractors that parse the ids in a request path. A malformed id is a 400, not a 404.
 
 use std::str::FromStr;
 
@@ -12,7 +12,7 @@ use thalweg_graph::{CheckpointId, JobId, VertexId, WorkerId};
 use super::error::ApiError;
 use crate::{access::token, schedules};
 
-/// All that a path can name, as text.
+/// Every path parameter of the API, unparsed. Those that a route does not have are empty.
 #[derive(Default, Deserialize)]
 #[serde(default)]
 struct Ids {
@@ -47,33 +47,33 @@ macro_rules! paths {
 }
 
 paths! {
-    /// A job.
+    /// Extracts a job id from the path.
     JobPath(job: JobId);
-    /// A job's vertex.
+    /// Extracts a job id and a vertex id.
     VertexPath(job: JobId, vertex: VertexId);
-    /// A vertex's subtask.
+    /// Extracts a job id, a vertex id and a subtask index.
     SubtaskPath(job: JobId, vertex: VertexId, subtask: u32);
-    /// A subtask's attempt.
+    /// Extracts a job id, a vertex id, a subtask index and an attempt number.
     AttemptPath(job: JobId, vertex: VertexId, subtask: u32, attempt: u32);
-    /// What was asked for of a job.
+    /// Extracts a job id and the trigger id of a checkpoint or savepoint request.
     TriggerPath(job: JobId, trigger: String);
-    /// What was asked for of the cluster.
+    /// Extracts the trigger id of an operation that belongs to no job, such as a savepoint disposal.
     ClusterTriggerPath(trigger: String);
-    /// A job's checkpoint.
+    /// Extracts a job id and a checkpoint id.
     CheckpointPath(job: JobId, checkpoint: CheckpointId);
-    /// A vertex's part of it.
+    /// Extracts a job id, a checkpoint id and a vertex id.
     CheckpointVertexPath(job: JobId, checkpoint: CheckpointId, vertex: VertexId);
-    /// A worker.
+    /// Extracts a worker id from `{taskmanagerid}`.
     WorkerPath(worker: WorkerId);
-    /// A log.
+    /// Extracts the name of a log file.
     LogPath(log: String);
-    /// An artifact.
+    /// Extracts an artifact id from `{jarid}`.
     ArtifactPath(artifact: String);
-    /// A member of the quorum.
+    /// Extracts the id of a quorum member.
     MemberPath(member: u64);
-    /// A token.
+    /// Extracts the name of a token.
     TokenPath(token: String);
-    /// A schedule.
+    /// Extracts the name of a schedule.
     SchedulePath(schedule: String);
 }
 
@@ -134,7 +134,7 @@ impl Ids {
     }
 }
 
-/// A trigger's id, which looks like a job's and which a client may choose.
+/// Validates and normalizes a trigger id, which a client may choose. It has the format of a job id.
 pub fn trigger_id(text: &str) -> Result<String, ApiError> {
     let id: JobId =
         text.parse().map_err(|_| malformed(text, "a trigger id, which has 32 hexadecimal digits"))?;

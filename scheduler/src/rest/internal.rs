@@ -1,6 +1,7 @@
-//! What the cluster's own processes ask under `/internal`: workers for their sessions and for the leader, members of the quorum for votes
-//! and entries. Where the cluster has a secret, only who has proven to know it at the opening of the connection is heard; where
-//! it asks for certificates, only who has shown one.
+//! The `/internal` routes between cluster processes: worker sessions, leader discovery and Raft RPCs.
+//!
+//! If the cluster has a secret, the connection must have passed the handshake that proves it. If the cluster
+//! requires client certificates, the peer must have presented one.
 
 use axum::{
     Router,
@@ -18,10 +19,10 @@ use super::{
 };
 use crate::quorum::network::CALL_PATH;
 
-/// Largest call of a member: a batch of entries of the log, or a part of a snapshot.
+/// Size limit of a Raft RPC, which can carry a batch of log entries or a snapshot chunk.
 const CALL_BYTES_MAX: usize = 256 << 20;
 
-/// All of it.
+/// Builds the router for all `/internal` routes.
 pub fn calls(api: &Api, times: Times) -> Router<Api> {
     let sessions = Router::new()
         .route(WORKER_SESSION_PATH, get(worker_session::open))
@@ -34,7 +35,7 @@ pub fn calls(api: &Api, times: Times) -> Router<Api> {
         .layer(middleware::from_fn_with_state(api.clone(), of_cluster_only))
 }
 
-/// Refuses who has not proven to belong to the cluster.
+/// Rejects peers that have not proved that they belong to the cluster.
 async fn of_cluster_only(
     State(api): State<Api>,
     Extension(peer): Extension<Peer>,
@@ -48,7 +49,7 @@ async fn of_cluster_only(
     } else {
         return next.run(request).await;
     };
-    // It is told in its own terms; here it is the other way round.
+    // `why` is worded for the peer. The local log needs this side's point of view.
     let (code, missing) = match why {
         handshake::Error::NoSecretHere => ("cluster-secret", "it did not prove to know the cluster's secret"),
         _ => ("cluster-certificate", "it has shown no certificate"),
@@ -59,7 +60,7 @@ async fn of_cluster_only(
     answer
 }
 
-/// The newest term and where its leader is, for workers: `7 host:port`.
+/// Tells a worker the latest known term and the leader's address, as in `7 host:port`.
 async fn newest_leader(State(api): State<Api>) -> Result<String, ApiError> {
     let seen = quorum::member(&api)?.leadership().borrow().clone();
     let leader = seen.leader.ok_or_else(|| {

@@ -1,4 +1,5 @@
-//! Lists of all jobs. There may be tens of thousands, most of them long over: they are written as they are, without a tree of JSON between.
+//! The job lists `/jobs` and `/jobs/overview`. With the history they can hold tens of thousands of jobs, so
+//! they are serialized straight from structs, without building a `serde_json::Value`.
 
 use std::sync::LazyLock;
 
@@ -12,7 +13,7 @@ use crate::{
     view::{JobSummary, TaskCounts},
 };
 
-/// The answer.
+/// The response body of both job lists.
 #[derive(Serialize)]
 pub struct Jobs<Line> {
     jobs: Vec<Line>,
@@ -42,7 +43,7 @@ pub struct Line {
     last_modification: u64,
     #[serde(serialize_with = "by_state")]
     tasks: TaskCounts,
-    /// A job is planned whole before it is one.
+    /// Always 0, because a job is planned completely before it runs.
     pending_operators: u32,
 }
 
@@ -67,7 +68,7 @@ impl Line {
     }
 }
 
-/// The names of the states as this answer has them.
+/// The task states in lower case, as `/jobs/overview` spells them.
 static STATES: LazyLock<[String; TaskState::ALL.len()]> =
     LazyLock::new(|| TaskState::ALL.map(|state| state.to_string().to_lowercase()));
 

@@ -1,4 +1,4 @@
-//! The JobManager's own process: options, environment, log, threads, what is measured of it.
+//! The `/jobmanager` routes, which describe this process: options, environment, log, threads and metrics.
 
 use axum::{
     Json,
@@ -17,14 +17,14 @@ use super::{
     parameters,
 };
 
-/// The only log that there is.
+/// The name of the only log, which is the in-memory ring of recent lines.
 const LOG: &str = "jobmanager.log";
 
 pub async fn config(State(api): State<Api>) -> Json<Value> {
     Json(shown(&api.options).map(|(key, value)| json!({ "key": key, "value": value })).collect())
 }
 
-/// Options as they may be shown: secrets stay where they are.
+/// Returns the options with secret values masked.
 pub fn shown(options: &Options) -> impl Iterator<Item = (&str, &str)> {
     options.0.iter().map(|(key, value)| (key.as_str(), if is_secret(key) { "******" } else { value }))
 }
@@ -34,7 +34,7 @@ pub async fn config_of_job(state: State<Api>, JobPath(job): JobPath) -> Result<J
     Ok(config(state).await)
 }
 
-/// There is no JVM and no class path; arguments may hold secrets and are not told.
+/// Describes the process. Flink's JVM fields are empty. Arguments are omitted because they may hold secrets.
 pub async fn environment() -> Json<Value> {
     let cores = std::thread::available_parallelism().map_or(1, usize::from);
     Json(json!({
@@ -92,7 +92,7 @@ pub async fn metrics(
     Ok(metrics::answer(measured, &wanted))
 }
 
-/// What the system says of each thread; stacks are not to be had from inside.
+/// Lists the threads and their states from `/proc`. Unlike a JVM, the process cannot dump its own stacks.
 pub async fn threads() -> Result<Json<Value>, ApiError> {
     let read = tokio::task::spawn_blocking(read_threads).await;
     match read {
@@ -111,7 +111,7 @@ fn read_threads() -> std::io::Result<Vec<Value>> {
     let mut threads = Vec::new();
     for entry in std::fs::read_dir("/proc/self/task")? {
         let folder = entry?.path();
-        // One that has ended meanwhile is left out.
+        // Skips a thread that has exited since the listing.
         let Ok(status) = std::fs::read_to_string(folder.join("status")) else { continue };
         let value = |key: &str| {
             let line = status.lines().find_map(|line| line.strip_prefix(key)?.strip_prefix(':'));

@@ -1,4 +1,5 @@
-//! One job from several sides, and its end. Lists of all are in `job_list`.
+//! Routes for one job: details, plan, configuration, exceptions, progress, waiting and cancellation. The
+//! lists of all jobs are in `job_list`.
 
 use std::{collections::BTreeMap, convert::Infallible, sync::Arc, time::Duration};
 
@@ -20,10 +21,10 @@ use crate::{
     view::{JobDetails, TaskCounts, VertexDetails},
 };
 
-/// Longest time that a call waits for a job's end.
+/// Default and maximum timeout of `/jobs/{jobid}/wait`.
 const WAIT_MAX: Duration = Duration::from_secs(60);
 
-/// Flink's way to say that something has not ended.
+/// Returns epoch milliseconds, or Flink's -1 for an event that has not happened.
 pub(super) fn end_time(ended: Option<Timestamp>) -> i64 {
     ended.map_or(-1, |at| at.0 as i64)
 }
@@ -31,7 +32,7 @@ pub(super) fn end_time(ended: Option<Timestamp>) -> i64 {
 pub async fn details(State(api): State<Api>, JobPath(job): JobPath) -> Result<Json<Value>, ApiError> {
     let (job, now) = (api.dispatcher.job(job).await?, Timestamp::wall());
     let JobDetails { summary, .. } = &*job;
-    // Flink counts vertices here, and subtasks in the vertices' lines.
+    // As in Flink, `status-counts` counts vertices, while each vertex's `tasks` counts subtasks.
     let mut states = TaskCounts::default();
     job.vertices.iter().for_each(|vertex| states.add(vertex.state()));
     let timestamps: Map<String, Value> = JobStatus::ALL
@@ -76,7 +77,8 @@ fn vertex_line(vertex: &VertexDetails, now: Timestamp) -> Value {
     })
 }
 
-/// Milliseconds from start to end or now; -1 for what has not started.
+/// Returns the milliseconds from `started` to `ended`, or to `now` if still running. Returns -1 before the
+/// start.
 pub(super) fn duration(started: Option<Timestamp>, ended: Option<Timestamp>, now: Timestamp) -> i64 {
     started.map_or(-1, |started| ended.unwrap_or(now).since_ms(started) as i64)
 }
@@ -210,7 +212,7 @@ pub struct WaitQuery {
     timeout: Option<String>,
 }
 
-/// Answers when the job has ended or the time is over.
+/// Waits until the job ends or the timeout expires, then returns its status.
 pub async fn wait(
     State(api): State<Api>,
     JobPath(job): JobPath,
@@ -228,7 +230,7 @@ pub async fn wait(
     };
     let mut progress = api.dispatcher.watch(job).await?;
     let ended = progress.wait_for(|progress| progress.status.is_terminal());
-    // Over either way: what there is to say is in the newest picture.
+    // A timeout is not an error: the response reports the latest status either way.
     let _ = tokio::time::timeout(timeout.min(WAIT_MAX), ended).await;
     let progress = progress.borrow().clone();
     Ok(Json(json!({
@@ -239,7 +241,7 @@ pub async fn wait(
     })))
 }
 
-/// The job's progress as server-sent events, until it has ended.
+/// Streams the job's progress as server-sent events until the job ends.
 pub async fn progress(
     State(api): State<Api>,
     JobPath(job): JobPath,

@@ -1,5 +1,5 @@
-//! What only the leader answers: other members send the client there, and the leader makes sure that it still is one before it tells what
-//! somebody could act on.
+//! Middleware for routes that only the leader serves. Followers redirect the client to the leader. Before a
+//! read, the leader confirms its leadership with a majority, so a deposed leader serves no stale state.
 
 use std::time::Duration;
 
@@ -13,16 +13,16 @@ use axum::{
 use super::{Api, error::ApiError};
 use crate::quorum::{QuorumMember, member::Error};
 
-/// Time for a majority to confirm that this member leads.
+/// How long a read waits for a majority to confirm the leadership.
 const CONFIRM_TIMEOUT: Duration = Duration::from_secs(2);
-/// When to ask again while nobody leads, in seconds.
+/// The `Retry-After` value, in seconds, while there is no leader.
 const RETRY_AFTER: &str = "1";
 
-/// Lets a request through if this JobManager leads.
+/// Passes the request on if this JobManager is the leader or has no quorum.
 pub async fn only(State(api): State<Api>, request: Request, next: Next) -> Response {
     if let Some(quorum) = &api.quorum {
         let confirmed = match request.method() {
-            // What changes something is decided by a majority anyway.
+            // Only reads need the confirmation. A write has to be committed by a majority anyway.
             &Method::GET => confirm(quorum).await,
             _ if quorum.leadership().borrow().leads => Ok(()),
             _ => Err(quorum.leadership().borrow().leader.clone()),
@@ -46,7 +46,7 @@ async fn confirm(quorum: &QuorumMember) -> Result<(), Option<String>> {
     }
 }
 
-/// Where to ask instead.
+/// Redirects to the leader with 307, or returns 503 if no leader is known.
 fn elsewhere(request: &Request, scheme: &str, leader: Option<&str>) -> Response {
     let location = leader.and_then(|address| {
         let path = request.uri().path_and_query().map_or("/", |path| path.as_str());
@@ -65,7 +65,7 @@ fn elsewhere(request: &Request, scheme: &str, leader: Option<&str>) -> Response 
     }
 }
 
-/// What is asked here cannot be answered before a leader is heard.
+/// Builds a 503 `no-leader` response with `Retry-After`.
 pub(super) fn later(text: &str) -> Response {
     let mut answer = ApiError::new(StatusCode::SERVICE_UNAVAILABLE, "no-leader", text).into_response();
     answer.headers_mut().insert(header::RETRY_AFTER, HeaderValue::from_static(RETRY_AFTER));

@@ -1,5 +1,5 @@
-//! What every call is held to before its handler sees it: parameters that exist, a body that is not too long and comes in time, an
-//! answer in time.
+//! Middleware that enforces each route's limits. It rejects unknown query parameters and bodies that are too
+//! large or too slow, and it times out the handler.
 
 use std::{sync::Arc, time::Duration};
 
@@ -18,14 +18,14 @@ use super::{
     routes::{Answer, BodyLimit, Route},
 };
 
-/// Time that calls are given.
+/// The timeouts of a REST request.
 #[derive(Debug, Clone, Copy)]
 pub struct Times {
-    /// For a body.
+    /// Time to receive the request body.
     pub body: Duration,
-    /// For the beginning of an answer. Reading a result may wait for its query.
+    /// Time until the response starts. It is long because a request for a result waits for the query.
     pub answer: Duration,
-    /// For an uploaded file as a whole; between two parts of it the time for a body.
+    /// Total time for an upload. The gap between two chunks is limited by `body`.
     pub upload: Duration,
 }
 
@@ -39,15 +39,15 @@ impl Default for Times {
     }
 }
 
-/// The limits of one operation.
+/// The middleware's state: the route that it guards and the timeouts.
 pub type OfRoute = Arc<(&'static Route, Times)>;
 
-/// An uploaded file of which nothing has come for too long.
+/// The error for an upload whose next chunk did not arrive in time.
 #[derive(Debug, thiserror::Error)]
 #[error("the body did not go on within {} s", .0.as_secs_f64())]
 pub struct Stalled(Duration);
 
-/// Lets a call through to its handler, or refuses it.
+/// Checks the query string and body of a request, then runs its handler with a timeout.
 pub async fn hold(State(of): State<OfRoute>, request: Request, next: Next) -> Response {
     let (route, times) = *of;
     let held = match check_query(route, request.uri().query()) {
@@ -69,7 +69,7 @@ pub async fn hold(State(of): State<OfRoute>, request: Request, next: Next) -> Re
     })
 }
 
-/// A mistyped parameter would be ignored, and the answer would be to another question.
+/// Rejects unknown parameters. Ignoring a mistyped one would silently change the meaning of the request.
 fn check_query(route: &Route, query: Option<&str>) -> Result<(), ApiError> {
     let names = query.unwrap_or_default().split('&').filter(|pair| !pair.is_empty());
     let names = names.map(|pair| pair.split('=').next().unwrap_or_default());
@@ -96,7 +96,7 @@ async fn bounded(route: &Route, times: Times, request: Request) -> Result<Reques
 }
 
 pub(super) async fn read(body: Body, max: usize, time: Duration) -> Result<Bytes, ApiError> {
-    // One that says so itself need not be waited for.
+    // Reject an excessive `Content-Length` without reading the body.
     if body.size_hint().lower() > max as u64 {
         return Err(too_large(max as u64));
     }
@@ -117,13 +117,13 @@ fn is_too_long(error: &axum::Error) -> bool {
     std::error::Error::source(error).is_some_and(|source| source.is::<LengthLimitError>())
 }
 
-/// The refusal of a body that is too long.
+/// Builds the 413 response for a body of more than `max` bytes.
 pub fn too_large(max: u64) -> ApiError {
     let text = format!("the body is too large: at most {max} bytes are taken here");
     ApiError::new(StatusCode::PAYLOAD_TOO_LARGE, "body-too-large", text)
 }
 
-/// The same body, which breaks where nothing comes for too long.
+/// Wraps a streamed body so that it fails with `Stalled` if no chunk arrives for `time`.
 fn without_stalls(body: Body, time: Duration) -> Body {
     let parts = futures::stream::try_unfold(body.into_data_stream(), move |mut parts| async move {
         match tokio::time::timeout(time, parts.next()).await {

@@ -1,5 +1,5 @@
-//! Measurements under Flink's paths and names: of a job, of a vertex and its subtasks, its watermarks, and who is slowed down. Those of
-//! several together are in `aggregated`.
+//! Metrics of jobs, vertices and subtasks under Flink's paths and names, including watermarks and
+//! backpressure. Aggregated metrics are in `aggregated`.
 
 use axum::{
     Json,
@@ -19,16 +19,16 @@ use crate::{
     view::{CheckpointRecord, CheckpointStatus, JobDetails, SubtaskDetails},
 };
 
-/// What is measured, by name.
+/// Pairs of metric name and value.
 pub(super) type Measured = Vec<(&'static str, f64)>;
 
 #[derive(Deserialize)]
 pub struct Wanted {
-    /// Names, separated by commas; without it all are listed.
+    /// Comma-separated metric names. Without it, the response lists the available names.
     get: Option<String>,
 }
 
-/// What is measured of a subtask. The end of event time is the only number that a float cannot hold: it comes rounded.
+/// Returns a subtask's metrics. The final watermark, `i64::MAX`, is the only value that `f64` has to round.
 pub(super) fn subtask_metrics(subtask: &SubtaskDetails) -> Measured {
     let (metrics, rates) = (&subtask.metrics, &subtask.rates);
     let mut measured = vec![
@@ -63,7 +63,7 @@ pub(super) fn subtask_metrics(subtask: &SubtaskDetails) -> Measured {
     measured
 }
 
-/// Numbers as text, as Flink gives them.
+/// Formats a metric value. Flink sends them as strings.
 fn text(value: f64) -> String {
     match value.fract() == 0.0 {
         true => format!("{value:.0}"),
@@ -71,7 +71,7 @@ fn text(value: f64) -> String {
     }
 }
 
-/// What is asked for, or the names of all there is.
+/// Returns the values of the requested metrics, or all names if the request has no `get`.
 pub(super) fn answer(measured: impl Iterator<Item = (String, f64)>, wanted: &Wanted) -> Json<Value> {
     let get = parameters::list(wanted.get.as_deref());
     let line = |(id, value): (String, f64)| match &get {
@@ -92,7 +92,7 @@ pub async fn of_job(
     Ok(answer(job_metrics(&job).into_iter().map(|(name, value)| (name.to_owned(), value)), &wanted))
 }
 
-/// What is measured of a job as a whole.
+/// Returns a job's uptime and restarts, and the checkpoint metrics of a streaming job.
 pub(super) fn job_metrics(job: &JobDetails) -> Measured {
     let now = job.summary.ended.unwrap_or_else(Timestamp::wall);
     let mut measured = vec![
@@ -143,14 +143,14 @@ pub async fn watermarks(
 ) -> Result<Json<Value>, ApiError> {
     let (_, subtasks) = api.dispatcher.vertex(job, vertex).await?;
     let lines = subtasks.iter().filter_map(|subtask| {
-        // A source reads no watermark; what it says itself is what is asked for.
+        // A source has no input watermark, so report its output watermark.
         let ms = subtask.metrics.input_watermark_ms.or(subtask.metrics.watermark_ms)?;
         Some(json!({ "id": format!("{}.currentInputWatermark", subtask.index), "value": ms.to_string() }))
     });
     Ok(Json(lines.collect()))
 }
 
-/// What holds event time back, vertex by vertex.
+/// Returns each vertex's watermark and the split that holds it back.
 pub async fn event_time(State(api): State<Api>, JobPath(job): JobPath) -> Result<Json<Value>, ApiError> {
     Ok(Json(json!({ "vertices": api.dispatcher.event_time(job).await? })))
 }
@@ -186,7 +186,7 @@ fn backpressure_line(subtask: &SubtaskDetails) -> Value {
     })
 }
 
-/// Flink's borders.
+/// Classifies a backpressure ratio with Flink's thresholds.
 fn level(ratio: f64) -> &'static str {
     match ratio {
         ratio if ratio <= 0.1 => "ok",

@@ -1,7 +1,8 @@
-//! REST: Flink's paths and shapes, and ours for SQL scripts. Every path is there with and without `/v1`.
+//! The REST API: Flink's paths and JSON formats, plus routes for SQL scripts, schedules, tokens and the
+//! quorum. Every operation is served with and without the `/v1` prefix.
 //!
-//! `routes::ROUTES` is the list of what is served; the router and the description at `/openapi.json` are both made from it. Every call goes
-//! through `limits`, every connection through `serve`.
+//! `routes::ROUTES` lists the operations. Both the router and `/openapi.json` are generated from it. `serve`
+//! accepts connections. A request then passes through `access`, `leader` and `limits` to its handler.
 
 mod error;
 mod ids;
@@ -72,40 +73,36 @@ use crate::{
     worker_gateway::WorkerGateway,
 };
 
-/// What the handlers work with.
+/// The state shared by all REST handlers. Cheap to clone.
 #[derive(Clone)]
 pub struct Api {
-    /// Jobs and workers.
     pub dispatcher: DispatcherHandle,
-    /// Its place in a quorum.
+    /// `None` for a standalone JobManager.
     pub quorum: Option<QuorumMember>,
-    /// What the cluster's processes prove themselves by.
+    /// The cluster secret and TLS settings.
     pub trust: Trust,
-    /// How callers are told apart.
+    /// Authenticates callers of the public routes.
     pub access: Arc<Access>,
-    /// Where it is written down who has changed what.
+    /// `None` unless `security.audit.path` is set.
     pub audit: Option<Arc<AuditLog>>,
-    /// The workers' sessions.
+    /// Takes over connections that are upgraded to worker sessions.
     pub gateway: WorkerGateway,
-    /// The JobManager's options.
     pub options: Arc<Options>,
-    /// Plans what is not to run.
+    /// Plans scripts without running them, to show a plan or validate a schedule.
     pub planner: Arc<dyn Planner>,
-    /// Removes savepoints.
+    /// Checks savepoint paths and deletes savepoints.
     pub storage: Arc<dyn CheckpointStorage>,
-    /// How those removals go.
     pub disposals: Disposals,
-    /// Uploaded scripts.
     pub artifacts: Arc<ArtifactStore>,
-    /// The newest lines of the log.
+    /// The recent log lines that `/jobmanager/log` serves.
     pub log: LogRing,
-    /// For the times of schedules.
+    /// The clock that schedules use.
     pub wall_clock: fn() -> Timestamp,
-    /// Ends the JobManager.
+    /// Cancelling it shuts the JobManager down.
     pub stop: CancellationToken,
 }
 
-/// Everything that the control port serves.
+/// Builds the router of the control port: the public API, `/metrics` and the `/internal` routes.
 pub fn routes(api: Api, times: Times) -> Router {
     let mut public = Router::new();
     for route in ROUTES {
@@ -121,12 +118,12 @@ pub fn routes(api: Api, times: Times) -> Router {
         .merge(internal::calls(&api, times))
         .method_not_allowed_fallback(wrong_method)
         .fallback(unknown_path)
-        // Each operation has its own.
+        // Each route enforces its own body limit.
         .layer(DefaultBodyLimit::disable())
         .with_state(api)
 }
 
-/// An operation behind all that stands before it: who calls, whether it is answered here, its limits.
+/// Wraps a route's handler in its middleware. From the outside in: access check, leader check, limits.
 fn handler(route: &'static Route, api: &Api, times: Times) -> MethodRouter<Api> {
     let handler = match route.answer {
         Answer::By(handler) => handler(),

@@ -1,4 +1,4 @@
-//! The description of the REST API, made from the routes and the schemas in `schemas.json`.
+//! Generates the OpenAPI document from the route table and the schemas in `schemas.json`.
 
 use std::sync::LazyLock;
 
@@ -13,7 +13,7 @@ pub async fn serve() -> Json<&'static Value> {
     Json(&DESCRIPTION)
 }
 
-/// The whole description.
+/// Builds the OpenAPI document.
 pub(super) fn describe() -> Value {
     let schemas: Value =
         serde_json::from_str(include_str!("schemas.json")).expect("a test reads the schemas");

@@ -1,5 +1,8 @@
-//! The first bytes of a connection to the control port, behind its TLS if that is on: those of a process of the cluster, which then proves
-//! itself, or those of HTTP, which are put back.
+//! Identifies the peer of a new connection to the control port.
+//!
+//! After the TLS handshake, if TLS is on, a cluster process sends the `OPENING` bytes and proves that it
+//! knows the cluster secret. Any other bytes are the start of an HTTP request and are put back for the HTTP
+//! server.
 
 use std::{io, net::SocketAddr};
 
@@ -15,18 +18,17 @@ use thalweg_rpc::{
 };
 use tokio::io::AsyncReadExt as _;
 
-/// Who is at the other end of a connection; every request on it has this as an extension.
+/// The remote end of a connection, attached to each of its requests as an extension.
 #[derive(Debug, Clone)]
 pub struct Peer {
-    /// Where from.
     pub address: SocketAddr,
-    /// Whether it has proven to know the cluster's secret.
+    /// Whether the peer has proved that it knows the cluster secret.
     pub of_cluster: bool,
-    /// Whether it has shown a certificate of the authorities.
+    /// Whether the peer has presented a client certificate from a trusted CA.
     pub is_certified: bool,
 }
 
-/// Finds out who is there; `None` where that is nobody to talk to, and has been told.
+/// Runs the TLS and cluster handshakes. Returns `None` if the peer was rejected, which is logged.
 pub async fn meet(
     stream: Box<dyn Stream>,
     address: SocketAddr,
@@ -34,7 +36,7 @@ pub async fn meet(
 ) -> io::Result<Option<(Unread<Box<dyn Stream>>, Peer)>> {
     let Accepted { mut stream, is_certified, binding } = match trust.accept(stream).await {
         Ok(accepted) => accepted,
-        // It asked whether the port is there.
+        // Probably a port probe, which deserves no warning.
         Err(tls::Failed::Broken(error)) => return Err(error),
         Err(failed) => {
             tracing::warn!(peer = %address, why = chain(&failed), "refused a connection");

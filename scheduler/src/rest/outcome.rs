@@ -1,4 +1,4 @@
-//! How a job has ended, as Flink's client asks for it.
+//! The route `/jobs/{jobid}/execution-result`, which Flink's client polls for the outcome of a job.
 
 use axum::{Json, extract::State};
 use serde_json::{Value, json};

@@ -1,4 +1,5 @@
-//! `/metrics`: what is measured in the text format of Prometheus (<https://prometheus.io/docs/instrumenting/exposition_formats/>).
+//! Serves `/metrics` in the Prometheus text format
+//! (<https://prometheus.io/docs/instrumenting/exposition_formats/>).
 
 use std::{fmt::Write as _, sync::Arc};
 
@@ -17,7 +18,7 @@ use crate::{
 
 const CONTENT_TYPE: &str = "text/plain; version=0.0.4; charset=utf-8";
 
-/// One measurement of each subtask.
+/// A metric with one sample per subtask.
 struct Series {
     name: &'static str,
     kind: &'static str,
@@ -61,7 +62,7 @@ fn seconds(ms: u64) -> f64 {
     ms as f64 / 1_000.0
 }
 
-/// The end of event time is no time.
+/// Converts a watermark to seconds. The final watermark, `i64::MAX`, is not a real time and is omitted.
 fn watermark(ms: Option<i64>) -> Option<f64> {
     ms.filter(|ms| *ms < i64::MAX).map(|ms| ms as f64 / 1_000.0)
 }
@@ -86,7 +87,7 @@ pub async fn serve(State(api): State<Api>) -> Result<Response, ApiError> {
     schedules_text(&mut text, &api.dispatcher.schedules().await?);
     let mut running = Vec::new();
     for job in jobs.iter().filter(|job| !job.status.is_terminal()) {
-        // One that ends meanwhile is left out.
+        // Skips a job that has disappeared since the listing.
         let Ok(details) = api.dispatcher.job(job.job).await else { continue };
         let mut vertices = Vec::new();
         for vertex in &details.vertices {
@@ -104,7 +105,7 @@ pub async fn serve(State(api): State<Api>) -> Result<Response, ApiError> {
     Ok(([(header::CONTENT_TYPE, CONTENT_TYPE)], text).into_response())
 }
 
-/// Flink's measurements of whole jobs, each of all jobs.
+/// Writes Flink's job metrics under Prometheus names. The format requires samples to be grouped by metric.
 fn jobs_text<'a>(text: &mut String, jobs: impl Iterator<Item = &'a JobDetails> + Clone) {
     for (measured, name, help) in [
         ("uptime", "thalweg_job_uptime_ms", "Milliseconds since the job was submitted."),
@@ -137,7 +138,7 @@ fn jobs_text<'a>(text: &mut String, jobs: impl Iterator<Item = &'a JobDetails> +
     }
 }
 
-/// How the runs of schedules went, and how late they were.
+/// Writes the run counts and start delays of each schedule.
 fn schedules_text(text: &mut String, schedules: &[Arc<ScheduleRecord>]) {
     let of = |record: &ScheduleRecord| record.schedule.name.clone();
     head(text, "thalweg_schedule_runs_total", "counter", "Runs of a schedule that have ended, by outcome.");
@@ -206,7 +207,7 @@ fn one(text: &mut String, name: &str, kind: &str, help: &str, value: f64) {
 }
 
 fn head(text: &mut String, name: &str, kind: &str, help: &str) {
-    // Writing to a string does not fail.
+    // Writing to a `String` cannot fail.
     let _ = writeln!(text, "# HELP {name} {help}\n# TYPE {name} {kind}");
 }
 

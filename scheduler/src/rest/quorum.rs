@@ -1,4 +1,4 @@
-//! The quorum: how it stands and who belongs to it.
+//! The `/quorum` routes, which report the quorum's status and change its membership.
 
 use axum::{Json, body::Bytes, extract::State, http::StatusCode};
 

@@ -1,7 +1,7 @@
-//! The parallelism of a running stream: shown and changed in the shape of Flink's resource requirements.
+//! Reads and changes the parallelism of a streaming job through Flink's `resource-requirements` API.
 //!
-//! All vertices of a job that can have several subtasks have the same number, so what is asked of them must not differ. The lower bounds
-//! say nothing here: subtasks share slots where there are fewer.
+//! All parallel vertices of a job share one parallelism, so the requested upper bounds must agree. Lower
+//! bounds are validated but have no effect, because subtasks share slots when there are too few.
 
 use std::collections::BTreeMap;
 
@@ -13,7 +13,7 @@ use thalweg_graph::VertexId;
 use super::{Api, error::ApiError, ids::JobPath, parameters};
 use crate::view::VertexDetails;
 
-/// What is wanted of a vertex.
+/// The requested parallelism bounds of one vertex.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(deny_unknown_fields)]
 pub struct Requirement {
@@ -60,14 +60,17 @@ pub async fn require(
     Ok(Json(json!({})))
 }
 
-/// The one parallelism that is asked for; `None` where nothing is to change.
+/// Derives the job's new parallelism from the per-vertex bounds. Returns `None` if no bound changes.
+///
+/// All changed bounds must be equal, and no unchanged bound other than 1 may be lower. For a job that runs at
+/// `[2, 2, 1]`, the bounds `[4, 4, 1]` mean 4, while `[4, 3, 1]` and `[4, 2, 1]` are errors.
 fn parallelism(
     vertices: &[VertexDetails],
     wanted: &BTreeMap<String, Requirement>,
 ) -> Result<Option<u32>, ApiError> {
     let refused = |text: String| Err(ApiError::bad_request("invalid-requirements", text));
     let mut asked = BTreeMap::<u32, VertexId>::new();
-    // One subtask may be all that a vertex can have: it takes no side.
+    // The unchanged bounds. A vertex that stays at 1 is ignored, because it may be unable to run in parallel.
     let mut kept = BTreeMap::<u32, VertexId>::new();
     for (name, Requirement { parallelism: Bounds { lower_bound, upper_bound } }) in wanted {
         let vertex = vertices.iter().find(|vertex| vertex.id.to_string() == *name);
@@ -127,7 +130,7 @@ mod tests {
         assert_eq!(asked(&[2, 2, 1], &[(0, 4), (1, 4), (2, 4)]).unwrap(), Some(4));
         assert_eq!(asked(&[4, 4, 1], &[(0, 1), (1, 1), (2, 1)]).unwrap(), Some(1));
         assert_eq!(asked(&[1, 1], &[(1, 3)]).unwrap(), Some(3));
-        // A bound that is not reached is none.
+        // An unchanged bound above the new parallelism is no conflict.
         assert_eq!(asked(&[4, 3], &[(0, 2), (1, 3)]).unwrap(), Some(2));
         assert_eq!(asked(&[2, 2], &[(0, 2), (1, 2)]).unwrap(), None);
         assert_eq!(asked(&[2, 2], &[]).unwrap(), None);

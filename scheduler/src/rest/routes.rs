@@ -1,4 +1,4 @@
-//! The list of what the control port serves in the open: the router, the description at `/openapi.json` and the tests are made from it.
+//! The table of public REST operations. The router, `/openapi.json` and several tests are generated from it.
 
 use axum::routing::{MethodRouter, delete, get, patch, post, put};
 
@@ -10,65 +10,63 @@ use super::{
 
 use crate::access::Role;
 
-/// Largest body of a call that takes none, or only a few words.
+/// Default body limit, in bytes.
 const SMALL: usize = 64 << 10;
-/// Largest body with a script: the longest that is taken, with its escapes, and what goes with it.
+/// Body limit for a script: the largest script, with room for JSON escapes and the other fields.
 const SCRIPT: usize = 40 << 20;
 
-/// Largest body with a schedule: its script, with its escapes, and what goes with it.
+/// Body limit for a schedule, with room for JSON escapes in its script.
 const SCHEDULE: usize = 2 << 20;
 
-/// How long a call's body may be.
+/// The size limit of a request body.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum BodyLimit {
-    /// So many bytes.
+    /// The body is buffered, up to this many bytes.
     Bytes(usize),
-    /// As the options say; the handler reads it as it comes.
+    /// The body is streamed to the handler, which enforces `web.upload.max-size`.
     Upload,
 }
 
-/// Who answers.
+/// How a route is served.
 pub enum Answer {
-    /// A handler.
+    /// By the handler that this function builds.
     By(fn() -> MethodRouter<Api>),
-    /// Nobody: Flink has it, and this says why it is not here and what to use.
+    /// With 501, for a Flink operation that is not implemented. The string gives the reason and an
+    /// alternative.
     Refusal(&'static str),
 }
 
-/// Which member of a quorum answers.
+/// Which members of a quorum serve a route.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Member {
-    /// The one that leads: the others send the client there.
+    /// Only the leader. Followers redirect to it.
     Leader,
-    /// Whichever is asked: it is about that one, or the same everywhere.
+    /// Every member, without a redirect.
     Any,
 }
 
-/// One operation.
+/// One REST operation, with everything needed to serve and document it.
 pub struct Route {
-    /// In lower case.
+    /// The HTTP method, in lower case.
     pub method: &'static str,
-    /// With `{parameters}`.
+    /// The path template, such as `/jobs/{jobid}`.
     pub path: &'static str,
-    /// One sentence.
+    /// One sentence for the OpenAPI document.
     pub summary: &'static str,
-    /// Query parameters.
+    /// The accepted query parameters. Any other is rejected.
     pub parameters: &'static [&'static str],
-    /// The status of a good answer.
+    /// The HTTP status on success.
     pub status: u16,
-    /// The schema of the body; empty where none is taken.
+    /// The name of the request's schema in `schemas.json`. Empty if the route takes no body.
     pub body: &'static str,
-    /// Its length.
     pub body_max: BodyLimit,
-    /// The schema of a good answer; empty where it is no JSON.
+    /// The name of the response's schema. Empty if the response is not JSON.
     pub schema: &'static str,
-    /// What a good answer is.
+    /// The media type of a successful response.
     pub media: &'static str,
-    /// Who gives it.
     pub answer: Answer,
-    /// Of which JobManager.
     pub by: Member,
-    /// What its caller must be allowed to do.
+    /// The lowest role that may call the route.
     pub role: Role,
 }
 
@@ -95,22 +93,22 @@ const fn route(
     }
 }
 
-/// What runs jobs, ends them, or gives out their rows.
+/// Requires the `submit` role, for routes that start or stop jobs or return their rows.
 const fn submits(route: Route) -> Route {
     Route { role: Role::Submit, ..route }
 }
 
-/// What changes the cluster, or who may come in.
+/// Requires the `admin` role, for routes that manage the cluster or its tokens.
 const fn administers(route: Route) -> Route {
     Route { role: Role::Admin, ..route }
 }
 
-/// What is about the JobManager that is asked, or the same everywhere.
+/// Lets every member serve a route whose response describes that member or is the same on all.
 const fn anywhere(route: Route) -> Route {
     Route { by: Member::Any, ..route }
 }
 
-/// What Flink has and this has not.
+/// Declares a Flink operation that is not implemented and returns 501.
 const fn refused(method: &'static str, path: &'static str, why: &'static str) -> Route {
     Route {
         method,
@@ -124,7 +122,7 @@ const fn refused(method: &'static str, path: &'static str, why: &'static str) ->
         media: "application/json",
         answer: Answer::Refusal(why),
         by: Member::Leader,
-        // Whoever may come in may be told that it is not here.
+        // The explanation is not sensitive, so the lowest role is enough.
         role: Role::Read,
     }
 }

@@ -1,4 +1,5 @@
-//! Savepoints: asked for, polled by the id of the request, as Flink's asynchronous operations are.
+//! Savepoints and stop-with-savepoint. As in Flink they are asynchronous: the request returns a trigger id,
+//! which the client polls.
 
 use axum::{Json, body::Bytes, extract::State, http::StatusCode};
 use serde::Deserialize;
@@ -63,7 +64,8 @@ pub async fn stop(
     order(&api, job, Some(folder), then, body.trigger_id).await
 }
 
-/// There is one format, from which a job goes on at any parallelism and with any state backend: Flink's canonical one is that too.
+/// Accepts both of Flink's format names. There is only one format, which restores at any parallelism and into
+/// any state backend, like Flink's canonical format.
 fn check_format(format: Option<&str>) -> Result<(), ApiError> {
     match format {
         None | Some("CANONICAL" | "NATIVE") => Ok(()),
@@ -76,10 +78,10 @@ fn check_format(format: Option<&str>) -> Result<(), ApiError> {
     }
 }
 
-/// The folder of a savepoint: one of its own in the one that was named, or in that of the job's options.
+/// Returns a unique directory for a savepoint, under `target` or the job's configured savepoint directory.
 async fn folder(api: &Api, job: JobId, target: Option<String>) -> Result<String, ApiError> {
     let details = api.dispatcher.job(job).await?;
-    // Not planned yet: it has no state to save, and its options, which may name the folder, are not known.
+    // A job that is not planned yet has no state, and its savepoint directory option is still unknown.
     if details.mode.is_none() {
         return Err(Error::NotRunning(job).into());
     }
@@ -96,13 +98,14 @@ async fn folder(api: &Api, job: JobId, target: Option<String>) -> Result<String,
     })
 }
 
-/// Refuses a place that the operator does not let jobs name.
+/// Rejects a path that `security.paths.allow` does not permit for savepoints.
 pub(super) fn check_place(api: &Api, url: &str) -> Result<(), ApiError> {
     let refused =
         |failure: Failure| ApiError::new(StatusCode::FORBIDDEN, "path-not-allowed", failure.message);
     api.storage.check(url).map_err(refused)
 }
 
+/// Requests a savepoint in `folder`, or a checkpoint if `folder` is `None`. Responds with the trigger id.
 pub(super) async fn order(
     api: &Api,
     job: JobId,

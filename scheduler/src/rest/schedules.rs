@@ -1,4 +1,5 @@
-//! Schedules: made, changed, looked at, and run out of their turn.
+//! The `/schedules` routes. They validate a request and turn it into a command for the replicated state in
+//! `crate::schedules`.
 
 use axum::{
     Json,
@@ -21,17 +22,17 @@ use crate::{
     },
 };
 
-/// How many of its next times are shown of a schedule.
+/// Number of upcoming times in a schedule's details.
 const NEXT_SHOWN: usize = 5;
-/// Most runs of a backfill at once.
+/// Maximum number of concurrent runs of a backfill.
 const CONCURRENCY_MAX: u32 = 100;
-/// What is shown in the place of a secret.
+/// Replaces secret values in responses.
 const HIDDEN: &str = "******";
 
 #[derive(Deserialize)]
 #[serde(rename_all = "camelCase")]
 pub struct Saving {
-    /// Nothing is kept.
+    /// Validates the schedule and returns its next times without storing it.
     #[serde(default)]
     dry_run: bool,
 }
@@ -50,7 +51,7 @@ pub async fn details(
     let record = api.dispatcher.schedule(&name).await?;
     let mut shown = shown(&record);
     if caller.role < Role::Submit {
-        // Its tables may have passwords.
+        // The script's table options may contain passwords.
         shown["schedule"]["script"] = json!(HIDDEN);
     }
     Ok(Json(shown))
@@ -193,7 +194,7 @@ pub async fn backfill(
     let timing = Timing::of(&record.schedule)?;
     let (from, to) = timing.range(&from, &to)?;
     let at = (api.wall_clock)();
-    // Those to come have their turn.
+    // The range includes `from`. It stops at the present, because future times will fire normally.
     let times = timing.between(Timestamp(from.0.saturating_sub(1)), to.min(at))?;
     let count = times.len();
     api.dispatcher.change_schedule(Command::Backfill { schedule: name, times, at_once, key, at }).await?;
@@ -227,7 +228,8 @@ fn malformed(found: String) -> ApiError {
     ApiError::bad_request("malformed-body", format!("the body is not as expected: {found}"))
 }
 
-/// What is kept does without fields that it does not know; whoever writes one means something by it.
+/// Parses a schedule and rejects unknown fields. `Schedule` cannot use `deny_unknown_fields`, because its
+/// stored form has to tolerate them.
 fn read(body: Map<String, Value>) -> Result<Schedule, ApiError> {
     let names: Vec<String> = body.keys().cloned().collect();
     let schedule: Schedule =
@@ -239,7 +241,7 @@ fn read(body: Map<String, Value>) -> Result<Schedule, ApiError> {
     }
 }
 
-/// A secret that comes back as it was shown stays as it was.
+/// Restores the secrets that the client sent back masked, so a schedule can be fetched, edited and replaced.
 fn keep_hidden(schedule: &mut Schedule, before: &Schedule) {
     for (name, value) in &mut schedule.configuration.0 {
         if value == HIDDEN
@@ -251,7 +253,7 @@ fn keep_hidden(schedule: &mut Schedule, before: &Schedule) {
     }
 }
 
-/// Opens the script as a run does, so that what is wrong with it is said now and not at night.
+/// Validates a schedule and parses its script as a run would, so errors show up before the first run.
 async fn check(api: &Api, schedule: &Schedule, now: Timestamp) -> Result<(), ApiError> {
     let timing = schedule.check(now)?;
     let time = timing.next(now).unwrap_or(now);
@@ -285,9 +287,9 @@ async fn check(api: &Api, schedule: &Schedule, now: Timestamp) -> Result<(), Api
     }
 }
 
-/// Those that are not settled: one that has just come is, a moment later.
+/// Returns the next `count` times that have not fired. The first may just have become due.
 fn next(record: &ScheduleRecord, count: usize) -> Vec<Timestamp> {
-    // What was checked when it was made has times.
+    // The timing was validated at creation, so no error is expected here.
     let timing = Timing::of(&record.schedule).ok().filter(|_| !record.paused);
     timing.iter().flat_map(|timing| timing.following(record.settled).take(count)).collect()
 }

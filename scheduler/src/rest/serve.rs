@@ -1,5 +1,7 @@
-//! Connections of the control port. Whoever opens one has so long to send a request's head, for the first as for the next; there are only so
-//! many at a time; and when the JobManager stops, answers that are under way may still go out for a while.
+//! The accept loop of the control port, which serves HTTP/1.1 and HTTP/2.
+//!
+//! It limits the number of open connections and closes those that send no request headers in time. At
+//! shutdown, responses in flight get a grace period.
 
 use std::{io, net::SocketAddr, pin::pin, sync::Arc, time::Duration};
 
@@ -17,14 +19,15 @@ use tower::ServiceExt as _;
 
 use super::opening::{self, Peer};
 
-/// How the port meets those who are slow or many.
+/// Limits on the control port's connections.
 #[derive(Debug, Clone, Copy)]
 pub struct Connections {
-    /// Time for a request's head, from the opening of the connection or the answer before.
+    /// Timeout for receiving request headers, counted from the start of the connection or the previous
+    /// response.
     pub head_time: Duration,
-    /// Open connections that may wait for requests or answers. A worker's session does not count: it is one no more.
+    /// Maximum number of open HTTP connections. One that is upgraded to a worker session stops counting.
     pub count_max: usize,
-    /// Time for answers that are under way when the JobManager stops.
+    /// Grace period for responses in flight at shutdown.
     pub farewell_time: Duration,
 }
 
@@ -34,23 +37,23 @@ impl Default for Connections {
     }
 }
 
-/// Pause after a failure to accept: file descriptors have run out, or memory.
+/// Backoff after a failed accept, which usually means that file descriptors or memory have run out.
 const ACCEPT_PAUSE: Duration = Duration::from_millis(100);
-/// How often the other side of an HTTP/2 connection is asked whether it is there.
+/// Interval of HTTP/2 keep-alive pings.
 const PING_INTERVAL: Duration = Duration::from_secs(30);
-/// Answers under way on one HTTP/2 connection.
+/// Maximum number of concurrent streams per HTTP/2 connection.
 const STREAMS_MAX: u32 = 200;
 
-/// Takes connections: those of TCP, or what a simulation has in their place.
+/// A source of incoming connections: a TCP listener or its simulated replacement.
 pub trait Listener: Send + Sync {
-    /// The next one, and where it comes from.
+    /// Waits for the next connection and returns it with the peer's address.
     fn accept(&self) -> impl Future<Output = io::Result<(Box<dyn Stream>, SocketAddr)>> + Send;
 }
 
 impl Listener for TcpListener {
     async fn accept(&self) -> io::Result<(Box<dyn Stream>, SocketAddr)> {
         let (stream, address) = TcpListener::accept(self).await?;
-        // Orders to workers are small and must not wait for an acknowledgement of those before.
+        // Commands to workers are small, and Nagle's algorithm would delay them.
         if let Err(error) = stream.set_nodelay(true) {
             tracing::debug!(%error, "cannot turn off the delay of small packets");
         }
@@ -58,7 +61,7 @@ impl Listener for TcpListener {
     }
 }
 
-/// Serves until it is told to stop.
+/// Serves `routes` until `stop` is cancelled, then waits for the open connections to close.
 pub async fn serve(
     listener: impl Listener,
     routes: Router,
@@ -102,7 +105,7 @@ pub async fn serve(
     Ok(())
 }
 
-/// Finds out who has connected; `None` where that is nobody to talk to.
+/// Runs the handshakes of a new connection. Returns `None` if it broke or the peer was rejected.
 async fn meet(
     stream: Box<dyn Stream>,
     address: SocketAddr,
@@ -146,17 +149,18 @@ async fn serve_connection(
                 tracing::debug!(error, "a connection broke");
             }
         }
-        // Before the first request nobody knows which protocol it is, and whose timer counts.
+        // hyper's timers start only once it has detected the HTTP version, so the first request needs its
+        // own.
         () = silence(&spoken, connections.head_time) => {}
         () = stop.cancelled() => {
             connection.as_mut().graceful_shutdown();
-            // Whoever does not take the answer by then does not get it.
+            // Responses that outlast the grace period are dropped.
             let _ = tokio::time::timeout(connections.farewell_time, connection).await;
         }
     }
 }
 
-/// Ends if nothing is said in time.
+/// Resolves after `time` if no request has arrived by then. Otherwise it never resolves.
 async fn silence(spoken: &CancellationToken, time: Duration) {
     if tokio::time::timeout(time, spoken.cancelled()).await.is_ok() {
         std::future::pending().await

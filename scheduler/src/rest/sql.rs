@@ -1,4 +1,4 @@
-//! Scripts and the results of their queries.
+//! The `/sql/jobs` routes, which submit scripts and fetch query results.
 
 use axum::{
     Json,
@@ -14,7 +14,7 @@ use thalweg_graph::{JobId, table::Column};
 use super::{Api, access::Started, error::ApiError, ids::JobPath, parameters};
 use crate::{dispatcher::ScriptRequest, result_store::page::Page};
 
-/// The media type of a result as it is.
+/// The media type of an Arrow IPC stream, the format in which results are stored.
 const ARROW_STREAM: &str = "application/vnd.apache.arrow.stream";
 
 pub async fn submit(
@@ -39,8 +39,8 @@ enum Format {
     Arrow,
 }
 
-/// Answers when the result is complete: a page, or all of it as an Arrow IPC stream. Of a query without an end a page has what has come,
-/// and the stream goes on as it comes.
+/// Returns a JSON page of a query's result, or the whole result as an Arrow IPC stream. Waits for a bounded
+/// query to finish. The rows of an unbounded query are returned as they arrive.
 pub async fn result(
     State(api): State<Api>,
     JobPath(job): JobPath,
@@ -64,7 +64,7 @@ pub async fn result(
     Ok(([(header::CONTENT_TYPE, "application/json")], body).into_response())
 }
 
-/// The rows are JSON text already: everything else is put around them.
+/// Builds the response as a string, because the page's rows are already serialized.
 fn page_body(job: JobId, token: u64, page: &Page, columns: Option<&[Column]>) -> String {
     let columns: Vec<Value> = match columns {
         Some(columns) => columns.iter().map(|c| column(&c.name, &c.data_type, c.nullable)).collect(),
@@ -73,7 +73,7 @@ fn page_body(job: JobId, token: u64, page: &Page, columns: Option<&[Column]>) ->
             fields.map(|f| column(f.name(), &f.data_type().to_string(), f.is_nullable())).collect()
         }
     };
-    // Of a live result nothing may have come yet.
+    // A live result returns an empty page if no rows arrived in time. The client then repeats the token.
     let next = if page.rows == "[]" { token } else { token + 1 };
     let (result_type, next) = match page.has_next {
         true => ("PAYLOAD", json!(format!("/v1/sql/jobs/{job}/result?token={next}"))),

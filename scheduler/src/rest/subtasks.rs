@@ -1,4 +1,4 @@
-//! Subtasks one by one: their current attempts, and their times.
+//! Routes for individual subtasks: their current attempts and their timestamps.
 
 use axum::{Json, extract::State, http::StatusCode};
 use serde_json::{Map, Value, json};
@@ -12,16 +12,16 @@ use super::{
 };
 use crate::{clock::Timestamp, view::SubtaskDetails};
 
-/// Flink's word for what no worker has.
+/// Flink's placeholder for the location of a subtask that is not deployed.
 pub const UNASSIGNED: &str = "(unassigned)";
 
-/// The host that a subtask runs or ran on.
+/// Returns the host part of a subtask's endpoint.
 pub fn host(subtask: &SubtaskDetails) -> &str {
     let endpoint = subtask.endpoint.as_deref().unwrap_or(UNASSIGNED);
     endpoint.rsplit_once(':').map_or(endpoint, |(host, _)| host)
 }
 
-/// A subtask's current attempt.
+/// Renders a subtask's current attempt in Flink's JSON format.
 pub fn line(subtask: &SubtaskDetails, now: Timestamp) -> Value {
     json!({
         "subtask": subtask.index,
@@ -38,7 +38,7 @@ pub fn line(subtask: &SubtaskDetails, now: Timestamp) -> Value {
     })
 }
 
-/// One subtask of a vertex.
+/// Looks up a subtask, failing with 404 if `index` is out of range.
 pub async fn find(api: &Api, job: JobId, vertex: VertexId, index: u32) -> Result<SubtaskDetails, ApiError> {
     let (_, mut subtasks) = api.dispatcher.vertex(job, vertex).await?;
     let count = subtasks.len();
@@ -49,7 +49,7 @@ pub async fn find(api: &Api, job: JobId, vertex: VertexId, index: u32) -> Result
     Ok(subtasks.swap_remove(index as usize))
 }
 
-/// One attempt of a subtask: of older ones nothing but their failures is kept.
+/// Looks up an attempt. Only the current one is kept, so any other `number` is a 404.
 pub async fn find_attempt(
     api: &Api,
     job: JobId,
@@ -103,7 +103,7 @@ pub async fn times(
     })))
 }
 
-/// Of a task's states only the times of the first that costs something and of the last are kept.
+/// Returns the times of `DEPLOYING` and the final state. Other transitions are not recorded.
 fn timestamps(subtask: &SubtaskDetails) -> Map<String, Value> {
     let started = subtask.started.map(|at| ("DEPLOYING".to_owned(), at.0.into()));
     let ended = subtask.ended.map(|at| (subtask.state.to_string(), at.0.into()));

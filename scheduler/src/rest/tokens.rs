@@ -1,4 +1,4 @@
-//! Tokens: made, listed and revoked by administrators.
+//! The `/tokens` routes, with which administrators create, list and revoke bearer tokens.
 
 use std::time::Duration;
 
@@ -17,7 +17,7 @@ use crate::{
     clock::Timestamp,
 };
 
-/// Digits of a name that nobody has given.
+/// Number of random hex digits in a generated token name.
 const NAME_DIGITS: usize = 8;
 
 #[derive(Deserialize)]
@@ -28,7 +28,7 @@ struct Wanted {
     expires_in_ms: Option<u64>,
 }
 
-/// Makes a token. This answer is the only place where it is ever shown.
+/// Creates a token. Only this response ever contains the secret.
 pub async fn create(
     State(api): State<Api>,
     Extension(caller): Extension<Caller>,

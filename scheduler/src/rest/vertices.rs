@@ -1,4 +1,4 @@
-//! One vertex of a job: with its subtasks, and by worker.
+//! Routes for one vertex of a job, with its subtasks listed individually or grouped by worker.
 
 use std::collections::BTreeMap;
 
@@ -77,7 +77,7 @@ fn worker_line(worker: &str, subtasks: &[&SubtaskDetails], now: Timestamp) -> Va
     })
 }
 
-/// Subtasks of a vertex as if they were all of it.
+/// Aggregates some subtasks as if they were a whole vertex. The id and name are placeholders.
 fn together(subtasks: &[&SubtaskDetails]) -> VertexDetails {
     let (mut tasks, mut metrics) = (TaskCounts::default(), TaskMetrics::default());
     for subtask in subtasks {

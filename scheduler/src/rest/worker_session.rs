@@ -1,4 +1,5 @@
-//! The workers' door on the control port: an HTTP/1.1 upgrade, after which the connection is the worker's session.
+//! The endpoint that workers connect to. It upgrades an HTTP/1.1 connection to a worker session and hands it
+//! to the worker gateway.
 
 use axum::{
     extract::{Request, State},

@@ -1,4 +1,4 @@
-//! Workers, as `/taskmanagers`.
+//! The `/taskmanagers` routes, which present workers as Flink's TaskManagers.
 
 use axum::{
     Json,
@@ -38,7 +38,7 @@ fn line(worker: &WorkerDetails) -> Value {
         "host": worker.host,
         "pid": worker.pid,
         "dataPort": port,
-        // There is no JVM to watch.
+        // Workers are not JVMs, so they have no JMX port.
         "jmxPort": -1,
         "timeSinceLastHeartbeat": worker.last_heard.0,
         "slotsNumber": worker.slots,
@@ -47,7 +47,7 @@ fn line(worker: &WorkerDetails) -> Value {
     })
 }
 
-/// What is measured of a worker. Flink's managed memory is the pool from which everything draws here.
+/// Returns a worker's metrics. Its single memory pool is reported as Flink's managed memory.
 pub(super) fn worker_metrics(worker: &WorkerDetails) -> Measured {
     vec![
         ("Status.Flink.Memory.Managed.Used", worker.memory_used_bytes as f64),

@@ -1,7 +1,8 @@
-//! The rows of a query without an end, between the task that makes them and the one reader that takes them as they come.
+//! Buffers the rows of an unbounded query between the task that produces them and a single reader.
 //!
-//! A task sends no more than [`LIVE_CHUNKS_MAX`] chunks ahead of its reader, so that what waits here is bounded and a reader that
-//! is slow slows the job. What was taken is gone: there is no second reader.
+//! Flow control is credit-based: the task sends at most [`LIVE_CHUNKS_MAX`] chunks ahead of the reader. This
+//! bounds the buffer, and a slow reader backpressures the job. Reading consumes the chunks, so there can be
+//! no second reader.
 
 use std::collections::VecDeque;
 
@@ -16,7 +17,7 @@ use crate::{
     view::JobEnd,
 };
 
-/// A result that is read while it is made.
+/// A query result that is read while the job is still producing it.
 #[derive(Debug)]
 pub struct LiveResult {
     clock: Clock,
@@ -24,7 +25,7 @@ pub struct LiveResult {
     changed: Notify,
 }
 
-/// How a result is read.
+/// The read mode, which the first reader fixes.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 enum Reading {
     AsStream,
@@ -34,33 +35,33 @@ enum Reading {
 #[derive(Debug)]
 struct State {
     chunks: VecDeque<Bytes>,
-    /// Whose rows they are, and the way to its worker.
+    /// The producing attempt and its worker's session, to which credits are returned.
     sender: Option<(Attempt, mpsc::WeakSender<ToWorker>)>,
     end: Option<End>,
-    /// Nothing until somebody has begun to.
+    /// `None` until the first read.
     reading: Option<Reading>,
-    /// Whether a reader waits for what comes next.
+    /// Whether a reader is waiting in `next`.
     waiting: bool,
     last_read: Timestamp,
     given_up: bool,
 }
 
-/// How a live result ends.
+/// The reason why a live result has no more rows.
 #[derive(Debug, Clone, PartialEq)]
 pub enum End {
-    /// With all of its rows.
+    /// The task finished and sent all its rows.
     Complete,
-    /// With its job, early.
+    /// The job ended before the result was complete.
     Broken(JobEnd),
 }
 
-/// A task has sent more than it may.
+/// A protocol error: the task sent more chunks than it had credits for.
 #[derive(Debug, thiserror::Error)]
 #[error("more than {LIVE_CHUNKS_MAX} chunks of a live result were sent ahead of its reader")]
 pub struct TooFast;
 
 impl LiveResult {
-    /// A result of which nothing has come.
+    /// Creates an empty result. Its idle time counts from this call.
     pub fn new(clock: Clock) -> Self {
         let state = State {
             chunks: VecDeque::new(),
@@ -74,7 +75,7 @@ impl LiveResult {
         Self { clock, state: Mutex::new(state), changed: Notify::new() }
     }
 
-    /// Takes the next bytes of an attempt; `worker` is the session that it came by.
+    /// Queues a chunk that arrived on the session `worker`. Chunks after the end are dropped.
     pub fn push(
         &self,
         attempt: Attempt,
@@ -95,13 +96,13 @@ impl LiveResult {
         Ok(())
     }
 
-    /// Nothing follows.
+    /// Marks the end of the result. Only the first call has an effect.
     pub fn end(&self, end: End) {
         self.state.lock().end.get_or_insert(end);
         self.changed.notify_one();
     }
 
-    /// Makes the caller the one who reads it as a stream; `false` if somebody else reads it or did.
+    /// Claims the result for reading as one stream. Returns `false` if it was claimed before, in either mode.
     pub fn claim(&self) -> bool {
         let mut state = self.state.lock();
         let is_first = state.reading.is_none();
@@ -109,12 +110,13 @@ impl LiveResult {
         is_first
     }
 
-    /// Has it read page by page; `false` if somebody reads it as a stream or did.
+    /// Claims the result for reading in pages. Returns `false` if it was claimed as a stream.
     pub fn is_paged(&self) -> bool {
         *self.state.lock().reading.get_or_insert(Reading::ByPages) == Reading::ByPages
     }
 
-    /// Waits for the next bytes; the end comes behind all of them. A call that is dropped while it waits loses nothing.
+    /// Waits for the next chunk and returns a credit to the worker. Returns the end once all chunks are read.
+    /// Cancel safe: dropping the future loses no chunk.
     pub async fn next(&self) -> Result<Bytes, End> {
         let _waiting = Waiting::begin(self);
         loop {
@@ -131,7 +133,8 @@ impl LiveResult {
                 continue;
             };
             let worker = sender.and_then(|(attempt, worker)| Some((attempt, worker.upgrade()?)));
-            // Without its session the task is over; what it has sent is still read.
+            // Reserve before popping, for cancel safety. If the session has closed, no credit is needed and
+            // the buffered chunks can still be read.
             let permit = match &worker {
                 Some((attempt, worker)) => worker.reserve().await.ok().map(|permit| (*attempt, permit)),
                 None => None,
@@ -146,30 +149,31 @@ impl LiveResult {
         }
     }
 
-    /// Whether there is something to read, or the end.
+    /// Returns whether a chunk or the end is available.
     pub fn is_ready(&self) -> bool {
         let state = self.state.lock();
         !state.chunks.is_empty() || state.end.is_some()
     }
 
-    /// Whether its job has come to an end.
+    /// Returns whether the result has ended, even if chunks remain to be read.
     pub fn has_ended(&self) -> bool {
         self.state.lock().end.is_some()
     }
 
-    /// When nobody will have read it for too long, unless somebody waits for it now.
+    /// Returns when the result will have been unread for `ttl`. Returns `None` while a reader is waiting and
+    /// after [`Self::give_up`].
     pub fn idle_at(&self, ttl: std::time::Duration) -> Option<Timestamp> {
         let state = self.state.lock();
         (!state.waiting && !state.given_up).then(|| state.last_read.after(ttl))
     }
 
-    /// Nobody is expected to read on.
+    /// Marks the result as abandoned, so that it is not reported as idle again.
     pub fn give_up(&self) {
         self.state.lock().given_up = true;
     }
 }
 
-/// While a reader waits, a result is not idle.
+/// A guard that keeps the result from expiring while a reader waits. Dropping it restarts the idle time.
 struct Waiting<'a>(&'a LiveResult);
 
 impl<'a> Waiting<'a> {

@@ -1,4 +1,5 @@
-//! A live result page by page: a page has what has come, and is there once something has.
+//! Serves a live result as JSON pages. A page is returned as soon as any rows are available, so it need not
+//! be full. Pages must be read in order, and only the latest can be repeated.
 
 use std::{collections::VecDeque, time::Duration};
 
@@ -16,7 +17,7 @@ use super::{
     page::{PAGE_ROWS, Page, json_rows, shown_columns},
 };
 
-/// What was taken of a result and is not given out.
+/// The paging state of a live result, including rows that are decoded but not yet returned.
 #[derive(Debug, Default)]
 pub struct LivePages {
     decoder: StreamDecoder,
@@ -24,33 +25,29 @@ pub struct LivePages {
     schema: Option<SchemaRef>,
     batches: VecDeque<RecordBatch>,
     end: Option<End>,
-    /// The page that comes next.
+    /// The token of the next page.
     token: u64,
-    /// The newest page given out: a client whose connection broke asks for it again.
+    /// The latest page and its token, kept so that a client can retry after a broken connection.
     last: Option<(u64, Page)>,
 }
 
-/// Why there is no page.
+/// The reason why a page cannot be returned.
 #[derive(Debug, thiserror::Error)]
 pub enum NoPage {
-    /// It was given out, or does not come next.
+    /// The token is that of neither the next page nor the latest.
     #[error("page {asked} cannot be had: the next one is {next}")]
-    OutOfTurn {
-        /// The page asked for.
-        asked: u64,
-        /// The one that can be had.
-        next: u64,
-    },
-    /// The job ended without its rows.
+    OutOfTurn { asked: u64, next: u64 },
+    /// The job ended before the result was complete.
     #[error("the job ended early")]
     Broken(super::JobEnd),
-    /// What a task has sent makes no sense.
+    /// The task's bytes cannot be decoded or converted to JSON.
     #[error(transparent)]
     Unreadable(#[from] ArrowError),
 }
 
 impl LivePages {
-    /// A page, once it has rows or `wait` is over; then it has none, and the same page is to be asked for again.
+    /// Returns page `token`, waiting up to `wait` for its first rows. On timeout the page is empty, and the
+    /// client must request the same token again.
     pub async fn page(&mut self, result: &LiveResult, token: u64, wait: Duration) -> Result<Page, NoPage> {
         if let Some((last, page)) = &self.last
             && *last == token

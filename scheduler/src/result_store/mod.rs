@@ -1,8 +1,11 @@
-//! The rows of queries between the task that makes them and the client that reads them.
+//! Holds query results on the JobManager until clients read them.
 //!
-//! Each attempt's bytes go into a spool of its own; when the attempt has finished its spool becomes the job's result, so that a
-//! retry never shows rows twice. A result that nobody reads for its time to live is freed. A live result is read while it is made;
-//! when nobody reads it for that long, its job is to end.
+//! For a bounded query, each attempt of the result task writes to its own spool. The spool of the attempt
+//! that finishes becomes the result, so a retry never duplicates rows. A result that stays unread for its
+//! time to live (TTL) is freed.
+//!
+//! An unbounded query has a live result, which is read while the job runs. If it stays unread for the TTL,
+//! the store reports the job so that the dispatcher can end it.
 
 pub mod page;
 mod spool;
@@ -34,36 +37,34 @@ use crate::{
     view::JobEnd,
 };
 
-/// The result of one job.
+/// The state of one job's result.
 #[derive(Debug, Clone)]
 pub enum JobResult {
-    /// It is being made.
+    /// No attempt has finished yet.
     Pending,
-    /// It is read while it is made.
+    /// The rows are read as they are produced.
     Live(Arc<Live>),
-    /// It is there.
+    /// The result is complete.
     Ready(Arc<Finished>),
-    /// The job ended without one.
+    /// The job ended without a result.
     Ended(JobEnd),
-    /// It was there and nobody read it in time.
+    /// The result was freed after its TTL.
     Gone,
 }
 
-/// A result that is read while it is made.
+/// A live result together with its paging state.
 #[derive(Debug)]
 pub struct Live {
-    /// Its bytes as they come.
     pub result: LiveResult,
-    /// What was read of them page by page.
     pub pages: tokio::sync::Mutex<LivePages>,
 }
 
-/// A complete result.
+/// The complete result of a bounded query.
 #[derive(Debug)]
 pub struct Finished {
-    /// Its bytes: one Arrow IPC stream.
+    /// The rows, as one Arrow IPC stream.
     pub spool: Spool,
-    /// Where the last reader of pages stopped.
+    /// The cursor shared by all page requests.
     pub pages: Mutex<PageReader>,
     last_read: Mutex<Timestamp>,
 }
@@ -73,28 +74,23 @@ struct Entry {
     attempts: BTreeMap<Attempt, Spool>,
 }
 
-/// A result's rows cannot be kept.
+/// An error from storing a chunk of a result.
 #[derive(Debug, thiserror::Error)]
 pub enum CannotKeep {
-    /// They cannot be written.
+    /// Writing the spool file in `folder` failed.
     #[error(
         "the JobManager cannot keep the result's rows in `{}`: {source}; free space there or set `{}` to another folder",
         folder.display(),
         options::TMP_DIRS.name
     )]
-    Spool {
-        /// Where.
-        folder: PathBuf,
-        /// Why.
-        source: io::Error,
-    },
-    /// There are too many of them.
+    Spool { folder: PathBuf, source: io::Error },
+    /// The task exceeded the flow control limit of a live result.
     #[error(transparent)]
     TooFast(#[from] TooFast),
 }
 
 impl CannotKeep {
-    /// What kind of failure it is for the task whose rows they are.
+    /// Classifies the error as a failure of the task that sent the rows.
     pub fn kind(&self) -> FailureKind {
         let CannotKeep::Spool { source, .. } = self else { return FailureKind::Internal };
         match source.kind() {
@@ -105,7 +101,7 @@ impl CannotKeep {
     }
 }
 
-/// All results.
+/// The results of all queries on this JobManager, keyed by job.
 pub struct ResultStore {
     clock: Clock,
     ttl: Duration,
@@ -114,12 +110,12 @@ pub struct ResultStore {
 }
 
 impl ResultStore {
-    /// Without results; large ones go into files in `folder`.
+    /// Creates an empty store. Large results spill to files in `folder`.
     pub fn new(clock: Clock, ttl: Duration, folder: PathBuf) -> Self {
         Self { clock, ttl, folder: folder.into(), jobs: Mutex::default() }
     }
 
-    /// A query is going to run.
+    /// Registers a query, so that its rows are accepted and clients can wait for them.
     pub fn expect(&self, job: JobId) {
         self.jobs.lock().entry(job).or_insert_with(|| Entry {
             state: watch::Sender::new(JobResult::Pending),
@@ -127,7 +123,7 @@ impl ResultStore {
         });
     }
 
-    /// A query is going to run whose rows are read as they come.
+    /// Registers a query whose rows are read while it runs.
     pub fn expect_live(&self, job: JobId) {
         self.expect(job);
         if let Some(entry) = self.jobs.lock().get(&job) {
@@ -136,7 +132,7 @@ impl ResultStore {
         }
     }
 
-    /// Adds an attempt's next bytes, which came from a worker's session. Bytes of jobs that are not expected are dropped.
+    /// Appends a chunk that arrived on the session `worker`. Chunks of unregistered jobs are dropped.
     pub async fn append(
         &self,
         attempt: Attempt,
@@ -152,7 +148,8 @@ impl ResultStore {
             }
             _ => return Ok(()),
         };
-        // Bytes of one attempt come one after another, from its worker's session.
+        // The spool can leave the map during the write, because one session delivers an attempt's chunks in
+        // sequence.
         let spool = spool.append(bytes, &self.folder).await;
         let spool =
             spool.map_err(|source| CannotKeep::Spool { folder: self.folder.to_path_buf(), source })?;
@@ -169,7 +166,7 @@ impl ResultStore {
         }
     }
 
-    /// The attempt has finished: its rows are the result.
+    /// Makes the rows of a finished attempt the job's result, and discards those of other attempts.
     pub fn publish(&self, attempt: Attempt) {
         if let Some(live) = self.live(attempt.job) {
             return live.result.end(End::Complete);
@@ -183,7 +180,7 @@ impl ResultStore {
         }
     }
 
-    /// The attempt's rows are void.
+    /// Discards an attempt's rows. A result that was already published becomes pending again.
     pub fn drop_attempt(&self, attempt: Attempt) {
         if let Some(entry) = self.jobs.lock().get_mut(&attempt.job) {
             entry.attempts.remove(&attempt);
@@ -193,7 +190,7 @@ impl ResultStore {
         }
     }
 
-    /// The job is over; without a published result there will be none.
+    /// Records the end of a job. If its result is incomplete, readers get the job's outcome instead.
     pub fn job_ended(&self, job: JobId, end: &JobEnd) {
         if let Some(live) = self.live(job) {
             return live.result.end(End::Broken(end.clone()));
@@ -206,12 +203,12 @@ impl ResultStore {
         }
     }
 
-    /// The job is dropped from memory.
+    /// Removes a job and its result from the store.
     pub fn forget(&self, job: JobId) {
         self.jobs.lock().remove(&job);
     }
 
-    /// All jobs are another JobManager's now: whoever reads a result of theirs learns that it is gone.
+    /// Removes all results after a loss of leadership. Readers of live results see their jobs as suspended.
     pub fn forget_all(&self) {
         for entry in std::mem::take(&mut *self.jobs.lock()).into_values() {
             if let JobResult::Live(live) = &*entry.state.borrow() {
@@ -220,18 +217,18 @@ impl ResultStore {
         }
     }
 
-    /// What there is of a job's result, now and when it changes; `None` if the job is no query.
+    /// Subscribes to the state of a job's result. Returns `None` if the job is not a registered query.
     pub fn watch(&self, job: JobId) -> Option<watch::Receiver<JobResult>> {
         self.jobs.lock().get(&job).map(|entry| entry.state.subscribe())
     }
 
-    /// Notes that somebody reads a result.
+    /// Restarts the TTL of a result that is being read.
     pub fn touch(&self, finished: &Finished) {
         *finished.last_read.lock() = self.clock.now();
     }
 
-    /// Frees results that nobody has read for their time to live. Readers that are at it keep theirs until they are done. Returns the
-    /// jobs that make rows for nobody.
+    /// Frees the results whose TTL has expired. Active readers keep their data until they finish. Returns the
+    /// running jobs whose live results were abandoned.
     pub fn expire(&self, now: Timestamp) -> Vec<JobId> {
         let mut unread = Vec::new();
         for (job, entry) in self.jobs.lock().iter_mut() {
@@ -253,7 +250,7 @@ impl ResultStore {
         unread
     }
 
-    /// When the next result is due to be freed.
+    /// Returns when [`Self::expire`] next has work to do.
     pub fn deadline(&self) -> Option<Timestamp> {
         let jobs = self.jobs.lock();
         let due = jobs.values().filter_map(|entry| match &*entry.state.borrow() {

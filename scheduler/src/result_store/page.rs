@@ -1,6 +1,8 @@
-//! Results as pages of JSON rows: `{"kind":"INSERT","fields":[..]}`, as Flink's SQL gateway gives them.
+//! Serves a finished result as pages of JSON rows in the format of Flink's SQL Gateway:
+//! `{"kind":"INSERT","fields":[..]}`.
 //!
-//! A page's place is a number only, so pages are found by reading on from where the last reader stopped, or again from the start.
+//! A token is just a page number, and there is no index. The reader scans forward from its last position, or
+//! from the start if the client asks for an earlier page.
 
 use std::sync::Arc;
 
@@ -16,39 +18,37 @@ use thalweg_graph::change_kind::{ChangeKind, WEIGHT, changes};
 
 use super::{Spool, spool::SpoolReader};
 
-/// Most rows of a page.
+/// Maximum number of rows in a page.
 pub const PAGE_ROWS: usize = 1_000;
 
-/// One page.
+/// One page of a query's result.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Page {
-    /// The columns.
     pub schema: SchemaRef,
-    /// The rows as a JSON array.
+    /// The rows, serialized as a JSON array.
     pub rows: String,
-    /// Whether there are more.
     pub has_next: bool,
 }
 
-/// Reads the pages of one result in turn.
+/// A cursor over the pages of one finished result.
 #[derive(Debug, Default)]
 pub struct PageReader {
     open: Option<Open>,
-    /// The newest page given out: a client whose connection broke asks for it again.
+    /// The latest page and its token, kept so that a client can retry after a broken connection.
     last: Option<(u64, Page)>,
 }
 
 #[derive(Debug)]
 struct Open {
     reader: StreamReader<SpoolReader>,
-    /// The page that comes next.
+    /// The token of the next page.
     token: u64,
-    /// The batch that is being given out, and the next row of it.
+    /// The current batch and the index of its next row.
     batch: Option<(RecordBatch, usize)>,
 }
 
 impl PageReader {
-    /// A page; `None` if the result ends before it. Blocks on the disk.
+    /// Returns page `token`, or `None` if it is past the end. Does blocking I/O.
     pub fn page(&mut self, spool: &Spool, token: u64) -> Result<Option<Page>, ArrowError> {
         if let Some((last, page)) = &self.last
             && *last == token
@@ -67,7 +67,7 @@ impl PageReader {
         }
         let page = open.read_page()?;
         open.token += 1;
-        // The first page is always there, if only to say that there are no rows.
+        // Page 0 exists even for an empty result.
         if page.rows == "[]" && token > 0 {
             return Ok(None);
         }
@@ -84,7 +84,7 @@ impl Open {
         Ok(open)
     }
 
-    /// Sees to it that `batch` has rows left, unless the result ends here.
+    /// Advances to a batch with unread rows, or sets `batch` to `None` at the end.
     fn fill(&mut self) -> Result<(), ArrowError> {
         while self.batch.as_ref().is_none_or(|(batch, row)| *row >= batch.num_rows()) {
             match self.reader.next() {
@@ -98,7 +98,7 @@ impl Open {
         Ok(())
     }
 
-    /// Up to a page's rows, batch by batch.
+    /// Passes up to one page of rows to `each`, in slices, and returns the row count.
     fn take_rows(
         &mut self,
         mut each: impl FnMut(RecordBatch) -> Result<(), ArrowError>,
@@ -131,13 +131,13 @@ impl Open {
     }
 }
 
-/// The columns without the weight of rows that change.
+/// Returns the schema without the internal weight column of a changelog.
 pub(super) fn shown_columns(schema: &SchemaRef) -> SchemaRef {
     let fields = schema.fields().iter().filter(|field| field.name() != WEIGHT);
     Arc::new(Schema::new(fields.cloned().collect::<Vec<_>>()))
 }
 
-/// Rows as a JSON array, each with what becomes of it.
+/// Serializes rows as a JSON array. A row's `kind` is derived from the weights, or is `INSERT` without them.
 pub(super) fn json_rows(batches: &[RecordBatch]) -> Result<String, ArrowError> {
     let mut rows = Vec::new();
     for batch in batches {
@@ -153,7 +153,7 @@ pub(super) fn json_rows(batches: &[RecordBatch]) -> Result<String, ArrowError> {
     Ok(format!("[{}]", rows.join(",")))
 }
 
-/// The values of each row as a JSON array.
+/// Serializes each row's values as one JSON array.
 fn fields(batch: &RecordBatch) -> Result<Vec<String>, ArrowError> {
     let shown: Vec<usize> = batch
         .schema_ref()

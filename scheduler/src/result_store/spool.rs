@@ -1,4 +1,5 @@
-//! Bytes in memory while they are few, then in a file without a name: it goes with the process, whatever happens.
+//! A byte buffer that starts in memory and spills to a temporary file when it grows. The file is unlinked, so
+//! it disappears even if the process crashes.
 
 use std::{
     fs::File,
@@ -11,22 +12,22 @@ use std::{
 use bytes::{Buf as _, Bytes};
 use futures::{Stream, StreamExt as _, stream};
 
-/// Bytes that are kept in memory.
+/// A spool that grows beyond this size moves to a file.
 const MEMORY_BYTES_MAX: u64 = 16 << 20;
-/// Bytes that are read from the file at once.
+/// Size of one read from the file.
 const READ_BYTES: usize = 256 << 10;
 
-/// A growing sequence of bytes. Clones share what is written.
+/// An append-only sequence of bytes. Clones share the data written so far.
 #[derive(Debug, Clone, Default)]
 pub struct Spool {
     length: u64,
-    /// The bytes, or their beginning while there is no file.
+    /// All chunks until the spool spills, and empty afterwards.
     memory: Vec<Bytes>,
     file: Option<Arc<File>>,
 }
 
 impl Spool {
-    /// These bytes and more. The file, once it is needed, lies in `folder`.
+    /// Appends `bytes`, spilling to a file in `folder` if the memory limit is exceeded.
     pub async fn append(mut self, bytes: Bytes, folder: &Arc<Path>) -> io::Result<Spool> {
         let length = self.length + bytes.len() as u64;
         if self.file.is_none() && length <= MEMORY_BYTES_MAX {
@@ -53,17 +54,17 @@ impl Spool {
         written.await.map_err(io::Error::other)?
     }
 
-    /// The number of bytes.
+    /// Returns the total length in bytes.
     pub fn len(&self) -> u64 {
         self.length
     }
 
-    /// Whether there are none.
+    /// Returns whether the spool holds no bytes.
     pub fn is_empty(&self) -> bool {
         self.length == 0
     }
 
-    /// The bytes from the beginning, in pieces.
+    /// Streams the contents from the start, in chunks.
     pub fn stream(&self) -> impl Stream<Item = io::Result<Bytes>> + Send + use<> {
         match self.file.clone() {
             None => stream::iter(self.memory.clone().into_iter().map(Ok)).left_stream(),
@@ -75,7 +76,7 @@ impl Spool {
         }
     }
 
-    /// The bytes from the beginning, for a blocking reader.
+    /// Returns a blocking reader positioned at the start.
     pub fn reader(&self) -> SpoolReader {
         SpoolReader { spool: self.clone(), at: 0, piece: Bytes::new(), next: 0 }
     }
@@ -97,15 +98,15 @@ fn read_at(file: &File, at: u64, length: u64) -> io::Result<Bytes> {
     Ok(piece.into())
 }
 
-/// Reads a spool from its beginning.
+/// A blocking reader over a spool.
 #[derive(Debug)]
 pub struct SpoolReader {
     spool: Spool,
-    /// In the file.
+    /// Offset of the next read from the file.
     at: u64,
-    /// What is read of it and not given out.
+    /// The unread rest of the current chunk.
     piece: Bytes,
-    /// In the memory's pieces.
+    /// Index of the next in-memory chunk.
     next: usize,
 }
 

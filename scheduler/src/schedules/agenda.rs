@@ -1,4 +1,5 @@
-//! When a leader looks at each schedule again, and what it has begun to do about it. What is forgotten here is found again in what the quorum keeps.
+//! The leader's timer queue for schedules. It tracks when to check each schedule next and which attempts are
+//! being started. It is not replicated: a new leader rebuilds it from the replicated state.
 
 use std::{
     collections::{BTreeMap, BTreeSet},
@@ -11,45 +12,47 @@ use super::{
 };
 use crate::clock::Timestamp;
 
-/// How long something that was proposed may be without a trace before it is proposed again. Twice does no harm.
+/// How long to wait for a proposal to be applied before repeating it. Duplicates are harmless.
 const PATIENCE: Duration = Duration::from_secs(30);
-/// Schedules that are looked at in one go: thousands may have the same time, and workers want to be heard between.
+/// Maximum number of schedules checked per call. Thousands can be due at once, and the dispatcher must handle
+/// messages from workers in between.
 const LOOKS_MAX: usize = 500;
 
-/// See the module.
+/// Tells the leader which schedules need action, and when.
 #[derive(Debug, Default)]
 pub struct Agenda {
     looks: BTreeMap<String, Timestamp>,
-    /// The same, the next first.
+    /// The entries of `looks`, ordered by time.
     order: BTreeSet<(Timestamp, String)>,
-    /// Attempts that were given out, by run: without a time while their scripts are opened, which may take its turn; then until when the
-    /// quorum is expected to have accepted their jobs.
+    /// The attempts being started, keyed by run number and attempt. The value is `None` while the script is
+    /// being parsed, which may have to queue. Once the jobs are proposed, it is the time at which to retry.
     starting: BTreeMap<(u64, u32), Option<Timestamp>>,
 }
 
 impl Agenda {
-    /// Looks at a schedule as soon as possible.
+    /// Queues a schedule to be checked as soon as possible.
     pub fn look_at(&mut self, schedule: &str) {
         self.put(schedule, Some(Timestamp::default()));
     }
 
-    /// When there is something to look at.
+    /// Returns when the next schedule has to be checked.
     pub fn deadline(&self) -> Option<Timestamp> {
         self.order.first().map(|(at, _)| *at)
     }
 
-    /// An attempt could not be started for the time being.
+    /// Defers an attempt that cannot be started yet. Its schedule is checked again at `until`.
     pub fn postpone(&mut self, start: &Start, until: Timestamp) {
         self.starting.remove(&start.key());
         self.put(&start.run.schedule, Some(until));
     }
 
-    /// The script of an attempt is open, and its jobs are proposed.
+    /// Records that an attempt's jobs were proposed to the quorum, and starts the retry timeout.
     pub fn proposed(&mut self, start: &Start, now: Timestamp) {
         self.starting.insert(start.key(), Some(now.after(PATIENCE)));
     }
 
-    /// What is to be done now. Where that is much, [`deadline`](Self::deadline) says that there is more.
+    /// Returns the actions that are due at `now`. The work per call is bounded. If some is left,
+    /// [`deadline`](Self::deadline) is not later than `now`.
     pub fn due(&mut self, schedules: &Schedules, now: Timestamp) -> Vec<Todo> {
         let mut all = Vec::new();
         for _ in 0..LOOKS_MAX {
@@ -58,11 +61,11 @@ impl Agenda {
             self.looks.remove(&name);
             let Some(record) = schedules.get(&name) else { continue };
             let (todo, next) = due(record, now).unwrap_or_else(|error| {
-                // It was checked when it was made, by another build.
+                // The schedule was valid at creation, so a different build must have accepted it.
                 tracing::error!(schedule = name, %error, "a schedule cannot be understood any more; replace it");
                 (Vec::new(), None)
             });
-            // Whatever is decided brings the schedule back at once; what is not, is proposed again.
+            // An applied proposal triggers a new check at once. This timer covers proposals that get lost.
             let again = (!todo.is_empty()).then(|| now.after(PATIENCE));
             self.put(&name, next.into_iter().chain(again).min());
             all.extend(todo.into_iter().filter(|todo| self.is_new(todo, now)));
@@ -71,7 +74,7 @@ impl Agenda {
         all
     }
 
-    /// Whether an attempt is not being started already.
+    /// Returns `false` for an attempt that is already being started. Otherwise records it as starting.
     fn is_new(&mut self, todo: &Todo, now: Timestamp) -> bool {
         let Todo::Start(start) = todo else { return true };
         let is_underway = |until: &Option<Timestamp>| until.is_none_or(|until| until > now);

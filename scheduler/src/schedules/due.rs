@@ -1,4 +1,5 @@
-//! What is due of a schedule: a pure function of what is kept of it and of the time. What it proposes counts once, however often it is asked.
+//! Computes what the leader must do for a schedule, as a pure function of its record and the current time.
+//! The resulting proposals are idempotent, so computing them twice is harmless.
 
 use std::{sync::Arc, time::Duration};
 
@@ -11,39 +12,38 @@ use super::{
 };
 use crate::clock::Timestamp;
 
-/// A time that is later than this was missed. Another leader is there in a second or two, and a quorum that is started again within this time.
+/// A scheduled time that is overdue by this much counts as missed. The margin covers a failover, which takes
+/// a second or two, and a restart of the quorum.
 pub(super) const LATE_MAX: Duration = Duration::from_secs(60);
 
-/// What the leader has to do.
+/// An action that the leader must take for a schedule.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub enum Todo {
-    /// Have this decided.
+    /// Propose this command to the quorum.
     Propose(Command),
-    /// Bring the jobs of a run.
+    /// Parse the script and submit the jobs of an attempt.
     Start(Start),
 }
 
-/// An attempt of a run that has no jobs yet.
+/// An attempt of a run whose jobs have yet to be submitted.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Start {
-    /// Which run.
     pub run: RunId,
-    /// Which attempt.
+    /// The attempt number, starting at 0.
     pub attempt: u32,
-    /// What is to be run.
     pub schedule: Arc<Schedule>,
-    /// For which time.
+    /// The scheduled time, which fills the script's variables.
     pub time: Timestamp,
 }
 
 impl Start {
-    /// By which an attempt is known: no two runs have the same number.
+    /// Returns a key that identifies the attempt. Run numbers are unique across schedules.
     pub(super) fn key(&self) -> (u64, u32) {
         (self.run.number, self.attempt)
     }
 }
 
-/// What is due, and when the schedule is to be looked at again if nothing changes.
+/// Returns the actions that are due, and the time of the next check if the record does not change first.
 pub(super) fn due(record: &ScheduleRecord, now: Timestamp) -> Result<(Vec<Todo>, Option<Timestamp>), Error> {
     let mut todo = Vec::new();
     let mut later = Vec::new();
@@ -57,7 +57,8 @@ pub(super) fn due(record: &ScheduleRecord, now: Timestamp) -> Result<(Vec<Todo>,
             continue;
         }
         later.extend(end);
-        // What failed in a time to come did so by a clock that was set right since.
+        // A failure time in the future came from a clock that has since been corrected, so skip the retry
+        // delay.
         let waits = run.attempt > 0 && run.since <= now.after(LATE_MAX);
         let begins = if waits { run.since.after(delay) } else { now };
         if run.jobs.is_empty() && begins <= now {
@@ -78,7 +79,8 @@ pub(super) fn due(record: &ScheduleRecord, now: Timestamp) -> Result<(Vec<Todo>,
     Ok((todo, later.into_iter().min()))
 }
 
-/// What becomes of the first time that is not settled, and with it of others that were missed.
+/// Returns the command for the first unsettled `time`: `Fire` if it is recent, or else one `Miss` that covers
+/// all missed times.
 fn settle(record: &ScheduleRecord, timing: &Timing, time: Timestamp, now: Timestamp) -> Command {
     let (schedule, settled) = (record.schedule.name.clone(), record.settled);
     let too_late = Timestamp(now.0.saturating_sub(LATE_MAX.as_millis() as u64));

@@ -1,4 +1,4 @@
-//! What is wrong with a schedule as it was given.
+//! Validation errors for schedules and for trigger and backfill requests.
 
 use std::time::Duration;
 
@@ -6,105 +6,72 @@ use thalweg_graph::options::Value as _;
 
 use super::{schedule::CATCH_UP_MAX, timing::TIMES_MAX};
 
-/// What is wrong with a schedule, and what to do about it.
+/// The reason why a schedule or a request about it is invalid.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 pub enum Error {
-    /// Its name would not stand in a path.
     #[error(
         "a schedule cannot be called `{0}`: a name has 1 to 64 letters, digits, `-`, `_` and `.`, and does not begin with a dot"
     )]
     Name(String),
-    /// It says in no way when, or in two.
+    /// Neither or both of `cron` and `every` are set.
     #[error("say when it is to run, by one of `cron`, such as `0 2 * * *`, and `every`, such as `15 min`")]
     When,
-    /// No cron line.
     #[error(
         "`{line}` is no cron line ({why}): expected minute, hour, day of month, month and day of week, or `@hourly`, `@daily`, `@weekly`, `@monthly` or `@yearly`"
     )]
-    Cron {
-        /// What was given.
-        line: String,
-        /// What it stumbles over.
-        why: String,
-    },
-    /// There is no such day.
+    Cron { line: String, why: String },
+    /// The cron expression matches no date, for example 30 February.
     #[error("`{0}` names a time that never comes")]
     Never(String),
-    /// Not an interval.
     #[error(
         "`every` cannot be `{0}`: expected from `1 s` to `366 d`, such as `15 min`; `cron` names times of the day"
     )]
     Interval(String),
-    /// Not a duration.
     #[error("`{field}` cannot be `{value}`: expected {}", Duration::EXPECTED)]
-    Duration {
-        /// Of which field.
-        field: &'static str,
-        /// What was given.
-        value: String,
-    },
-    /// Not a time zone.
+    Duration { field: &'static str, value: String },
     #[error("there is no time zone `{zone}`: expected an IANA name such as `Europe/Berlin`{}", did_you_mean(.nearest.as_deref()))]
     Zone {
-        /// What was given.
         zone: String,
-        /// What it looks like.
+        /// The most similar zone name, offered as a suggestion.
         nearest: Option<String>,
     },
-    /// Not a point in time.
     #[error(
         "`{field}` cannot be `{value}`: expected a day or a time such as `2026-12-01` or `2026-12-01 02:00`, or milliseconds since 1970"
     )]
-    Moment {
-        /// Of which field.
-        field: &'static str,
-        /// What was given.
-        value: String,
-    },
-    /// It ends before it begins.
+    Moment { field: &'static str, value: String },
+    /// The schedule's `end` is before its next time.
     #[error("no time of it is to come: its `end` is before the next one")]
     Over,
-    /// A bound that bounds nothing.
     #[error("`catchUpMax` cannot be {0}: expected 1 to {CATCH_UP_MAX}")]
     CatchUpMax(u32),
-    /// More tries than make sense.
     #[error("`retries` cannot be {0}: expected at most 100")]
     Retries(u32),
-    /// Too long for what every JobManager keeps.
+    /// The schedule is too large for the replicated state.
     #[error("with its script it has {bytes} bytes, more than the {max} that are kept of a schedule")]
-    TooLarge {
-        /// Its size.
-        bytes: usize,
-        /// What is kept.
-        max: usize,
-    },
-    /// A variable that does not exist.
+    TooLarge { bytes: usize, max: usize },
     #[error(
         "line {line} of the script: there is no `${{{name}}}`; there are {known}, and `$${{` stands for `${{`"
     )]
     Variable {
-        /// The line, from one.
+        /// The line number, starting at 1.
         line: usize,
-        /// What is between the braces.
         name: String,
-        /// What could be.
+        /// The available variables, formatted for the message.
         known: String,
     },
-    /// No variable at all.
     #[error("line {line} of the script: `${{` is not closed by `}}`; `$${{` stands for `${{`")]
     OpenVariable {
-        /// The line, from one.
+        /// The line number, starting at 1.
         line: usize,
     },
-    /// Nothing to run again.
+    /// The backfill range contains no scheduled time.
     #[error("the schedule has no time from `from` to `to`")]
     NoTimes,
-    /// Too much at once.
+    /// The backfill range contains too many scheduled times.
     #[error(
         "the schedule has more than {TIMES_MAX} times from `from` to `to`: ask for a part of them, and then for the next"
     )]
     TooManyTimes,
-    /// Not a number of runs.
     #[error("`concurrency` cannot be {0}: expected 1 to 100")]
     Concurrency(u32),
 }
@@ -114,7 +81,7 @@ fn did_you_mean(nearest: Option<&str>) -> String {
 }
 
 impl Error {
-    /// A stable word for machines.
+    /// Returns the stable `code` of the REST error response.
     pub fn code(&self) -> &'static str {
         match self {
             Error::Variable { .. } | Error::OpenVariable { .. } => "unknown-variable",

@@ -1,8 +1,16 @@
-//! Schedules: scripts that are run at times of their own, and the runs that come of them.
+//! Runs SQL scripts periodically, on a cron expression or at a fixed interval.
 //!
-//! A `schedule` says what and when; its times are found by `timing`, and `variables` puts them into the script. `state` is what the quorum keeps: which
-//! times are settled, and how runs went (`record`); it has no clock. Only a leader has one, and looks by it what is `due`: it proposes that a time is
-//! settled, of two such proposals the second does nothing, and so each time begins one run, whoever leads. `agenda` says when to look again.
+//! Each *scheduled time* starts at most one *run*. A run has one *attempt* plus one per retry, and each
+//! attempt submits the script's jobs. A time is *settled* once it has started a run, was queued or was
+//! skipped.
+//!
+//! The replicated state has no clock. The leader watches the time and proposes to settle each time that is
+//! due. A second proposal for the same time is rejected, so a failover neither repeats nor loses a run.
+//!
+//! - `schedule` is the user's definition, `timing` computes its times and `variables` puts them into the
+//!   script.
+//! - `record` and `state` are the replicated state machine.
+//! - `due` and `agenda` run on the leader and decide what to propose, and when.
 
 mod error;
 mod schedule;

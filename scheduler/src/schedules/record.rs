@@ -1,4 +1,8 @@
-//! What is kept of one schedule: how far its times are settled, what waits, and its runs.
+//! The replicated state of one schedule: its settled time, its queues and its runs. The overlap and retry
+//! policies are applied here.
+//!
+//! In all methods, `at` is the leader's time from the command, and `numbers` is the counter from which all
+//! schedules draw their run numbers.
 
 use std::{
     collections::{BTreeMap, VecDeque},
@@ -14,144 +18,141 @@ use super::{
 };
 use crate::clock::Timestamp;
 
-/// Runs that are remembered behind their ends.
+/// Number of ended runs that are kept per schedule.
 const ENDED_MAX: usize = 50;
-/// How many of them may be of times that were left out, which tell less.
+/// How many of the ended runs may be skipped ones, so that these do not push out the real runs.
 const SKIPPED_MAX: usize = 10;
-/// Runs of one schedule at once.
+/// Maximum number of concurrent runs under `Overlap::Allow`.
 const OPEN_MAX: usize = 100;
-/// Times that wait for the run before.
+/// Maximum queue length under `Overlap::Queue`.
 const WAITING_MAX: usize = 1_000;
-/// What is kept of a failure's text.
+/// Failure messages are truncated to this length.
 const FAILURE_CHARS: usize = 500;
 
-/// A run of a schedule. No two have the same number, of whatever schedules.
+/// Identifies a run of a schedule.
 #[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
 pub struct RunId {
-    /// Of which.
     pub schedule: String,
-    /// Which.
+    /// Unique across all schedules.
     pub number: u64,
 }
 
-/// Why there is a run.
+/// The event that started a run.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
 #[serde(rename_all = "kebab-case")]
 pub enum Cause {
-    /// Its time came.
+    /// A scheduled time became due.
     Schedule,
-    /// Its time was missed.
+    /// A missed time is being caught up.
     CatchUp,
-    /// Somebody wants it now.
+    /// A user triggered the run manually.
     Trigger,
-    /// Somebody wants all of a range of times.
+    /// A user requested a range of past times.
     Backfill,
 }
 
-/// How a run stands.
+/// The lifecycle state of a run.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
 #[serde(rename_all = "UPPERCASE")]
 pub enum RunStatus {
-    /// Its jobs are not there yet, or not again.
+    /// The current attempt has no jobs yet, for example during the retry delay.
     Waiting,
-    /// Its jobs wait or run.
+    /// Its jobs are queued or running.
     Running,
-    /// All its jobs have finished.
+    /// All its jobs have finished successfully.
     Finished,
-    /// One has failed, and is not tried again; or it took too long.
+    /// The last allowed attempt failed, or the run exceeded its deadline.
     Failed,
-    /// Somebody has cancelled it, or a later one has taken its place.
+    /// A user cancelled the run, or a later run replaced it.
     Canceled,
-    /// It never began, since others were still going.
+    /// The run never started because of the overlap policy.
     Skipped,
 }
 
-/// What is kept of a run.
+/// The replicated state of one run.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct RunRecord {
-    /// The time it is for.
+    /// The scheduled time, which can be long before the actual start.
     pub time: Timestamp,
-    /// Why there is one.
     pub cause: Cause,
-    /// By which whoever wants it recognises it.
+    /// The idempotency key of the trigger or backfill request.
     #[serde(default)]
     pub key: Option<String>,
-    /// When it began.
+    /// When the run was created. The deadline counts from here.
     pub began: Timestamp,
-    /// How often it was tried before.
+    /// The current attempt, starting at 0.
     pub attempt: u32,
-    /// When it was there to be tried, or has failed last.
+    /// When the run was created or last failed. The retry delay counts from here.
     pub since: Timestamp,
-    /// The jobs of its newest attempt, with how they ended.
+    /// The jobs of the current attempt, each with its final status once it has ended.
     pub jobs: Vec<(JobId, Option<JobStatus>)>,
-    /// How it is to end before its time, and why, if it is.
+    /// Set while the jobs are being cancelled: the status that the run will end with, and the reason.
     pub stopping: Option<(RunStatus, String)>,
-    /// Why it has failed last, or never began.
+    /// The latest failure, or the reason why the run was skipped or cancelled.
     pub failure: Option<String>,
-    /// How and when it ended.
+    /// The final status and end time, or `None` while the run is open.
     pub end: Option<(RunStatus, Timestamp)>,
 }
 
-/// Times that somebody wants to be run.
+/// A backfill in progress.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Backfill {
-    /// Those that have not begun, the oldest first.
+    /// The times whose runs have not started, oldest first.
     pub times: VecDeque<Timestamp>,
-    /// How many are run at once.
+    /// Maximum number of concurrent runs.
     pub at_once: u32,
-    /// By which whoever wants it recognises it.
+    /// The idempotency key of the request.
     #[serde(default)]
     pub key: Option<String>,
 }
 
-/// How late runs were.
+/// Statistics on the delay from a scheduled time until the run's jobs are accepted.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Default, Serialize, Deserialize)]
 pub struct Lateness {
-    /// Runs that came by their time.
+    /// Number of runs measured. Only first attempts with `Cause::Schedule` count.
     pub runs: u64,
-    /// From their times until their jobs were accepted, together.
+    /// The sum of their delays.
     pub total_ms: u64,
-    /// Of the newest.
+    /// The delay of the latest run.
     pub newest_ms: u64,
 }
 
-/// What is kept of a schedule.
+/// A schedule with its replicated runtime state.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct ScheduleRecord {
-    /// As its owner wrote it.
+    /// The definition, as the user submitted it.
     pub schedule: Arc<Schedule>,
-    /// When it was made.
     pub created: Timestamp,
-    /// Who has made it what it is.
+    /// The caller who created or last replaced the schedule.
     pub by: String,
-    /// Whether its times begin no runs.
     pub paused: bool,
-    /// Every time up to here has begun its run, waits for it or is left out. It only grows.
+    /// Every scheduled time up to and including this one has started, is queued or was skipped. Never
+    /// decreases.
     pub settled: Timestamp,
-    /// Times up to here that are not settled were missed, however late it is.
+    /// When the schedule was created or last resumed. Unsettled times up to here count as missed, however
+    /// recent.
     pub missed_until: Timestamp,
-    /// Missed times that are still to be run, the oldest first.
+    /// Missed times that are queued for catch-up, oldest first.
     pub missed: VecDeque<Timestamp>,
-    /// Times that wait for the run before, the oldest first.
+    /// Times that are waiting for an earlier run to end, oldest first.
     pub waiting: VecDeque<Timestamp>,
-    /// What somebody wants besides.
+    /// The backfill in progress, if any.
     pub backfill: Option<Backfill>,
-    /// Those that go on, and the newest of those that have ended.
+    /// All open runs and the most recent ended ones, keyed by run number.
     pub runs: BTreeMap<u64, RunRecord>,
-    /// How many runs have come to each end.
+    /// The total number of runs per final status.
     pub ends: BTreeMap<RunStatus, u64>,
-    /// Times that have left no trace among the runs: they were missed, or cancelled while they waited.
+    /// Number of times that got no run: they were missed and not caught up, or cancelled while queued.
     pub missed_count: u64,
-    /// How late runs were.
     pub lateness: Lateness,
 }
 
 impl RunStatus {
-    /// Those that a run can end with.
+    /// The final statuses of a run.
     pub const ENDS: [RunStatus; 4] =
         [RunStatus::Finished, RunStatus::Failed, RunStatus::Canceled, RunStatus::Skipped];
 
-    /// Its name.
+    /// Returns the name used in REST responses and metric labels.
     pub const fn name(self) -> &'static str {
         match self {
             RunStatus::Waiting => "WAITING",
@@ -165,7 +166,7 @@ impl RunStatus {
 }
 
 impl RunRecord {
-    /// How it stands.
+    /// Returns the final status if the run has ended, or else `Waiting` or `Running`.
     pub fn status(&self) -> RunStatus {
         match &self.end {
             Some((status, _)) => *status,
@@ -174,14 +175,14 @@ impl RunRecord {
         }
     }
 
-    /// Whether its jobs can be accepted as those of an attempt.
+    /// Returns whether `attempt` is the current attempt and has no jobs yet.
     pub(super) fn awaits(&self, attempt: u32) -> bool {
         self.end.is_none() && self.jobs.is_empty() && self.attempt == attempt
     }
 }
 
 impl ScheduleRecord {
-    /// One that has begun no run.
+    /// Creates a record with no runs. Times up to `at` count as settled.
     pub(crate) fn new(schedule: Schedule, by: String, paused: bool, at: Timestamp) -> Self {
         Self {
             schedule: Arc::new(schedule),
@@ -200,7 +201,7 @@ impl ScheduleRecord {
         }
     }
 
-    /// Runs that go on.
+    /// Returns the runs that have not ended, with their numbers.
     pub fn open_runs(&self) -> impl Iterator<Item = (u64, &RunRecord)> {
         self.runs.iter().filter(|(_, run)| run.end.is_none()).map(|(number, run)| (*number, run))
     }
@@ -209,7 +210,8 @@ impl ScheduleRecord {
         self.open_runs().any(|(_, run)| run.cause == cause)
     }
 
-    /// A time has come. Of all proposals that it has, the first counts. Returns the jobs that are to end for it.
+    /// Settles `time` and applies the overlap policy. Returns the jobs to cancel. Fails if `settled` is
+    /// stale, so only the first proposal for a time takes effect.
     pub(super) fn fire(
         &mut self,
         settled: Timestamp,
@@ -234,7 +236,7 @@ impl ScheduleRecord {
             Overlap::Skip if !catches_up => {
                 self.skip(time, "the run before was still going".to_owned(), at, numbers);
             }
-            // While missed times are caught up, the newest waits until that is done.
+            // During a catch-up the newest time is not skipped. It runs afterwards.
             Overlap::Skip => self.wait_alone(time, at, numbers),
             Overlap::CancelRunning => {
                 self.wait_alone(time, at, numbers);
@@ -245,7 +247,7 @@ impl ScheduleRecord {
         Ok(Vec::new())
     }
 
-    /// Lets a time wait for its turn in the place of those that do.
+    /// Makes `time` the only waiting time, and records the others as skipped.
     fn wait_alone(&mut self, time: Timestamp, at: Timestamp, numbers: &mut u64) {
         for older in std::mem::take(&mut self.waiting) {
             self.skip(older, "a later time came before its turn".to_owned(), at, numbers);
@@ -253,7 +255,8 @@ impl ScheduleRecord {
         self.waiting.push_back(time);
     }
 
-    /// Ends what goes on and leaves out what waits: all of it, or that of the backfill. Returns the jobs that are to end.
+    /// Cancels the open runs and drops the queued times, or only those of the backfill. Returns the jobs to
+    /// cancel.
     pub(super) fn cancel(&mut self, only_backfill: bool, at: Timestamp, numbers: &mut u64) -> Vec<JobId> {
         let why = "somebody has cancelled it";
         self.backfill = None;
@@ -279,7 +282,7 @@ impl ScheduleRecord {
         stopped.flatten().collect()
     }
 
-    /// Makes a run, which begins as soon as its leader can.
+    /// Creates a run in the `Waiting` state. The leader submits its jobs later.
     pub(super) fn begin(
         &mut self,
         time: Timestamp,
@@ -309,7 +312,8 @@ impl ScheduleRecord {
         self.end_run(*numbers, RunStatus::Skipped, Some(why), at);
     }
 
-    /// Begins what waits, as far as its turn has come.
+    /// Starts as many queued runs as the limits allow. Missed times go before waiting ones. A backfill runs
+    /// independently of both, even during a pause.
     pub(super) fn advance(&mut self, at: Timestamp, numbers: &mut u64) {
         while !self.paused && !self.is_busy() {
             let (time, cause) = match self.missed.pop_front() {
@@ -332,7 +336,7 @@ impl ScheduleRecord {
         self.backfill = Some(backfill).filter(|_| open > 0);
     }
 
-    /// Whether what waits has to wait on.
+    /// Returns whether an open run blocks the missed and waiting times.
     fn is_busy(&self) -> bool {
         match self.schedule.overlap {
             Overlap::Allow => self.has_open(Cause::CatchUp) || self.open_runs().count() >= OPEN_MAX,
@@ -340,7 +344,7 @@ impl ScheduleRecord {
         }
     }
 
-    /// Lets a run come to an end before its time; returns the jobs that are to end with it.
+    /// Stops a run early and returns the jobs to cancel. A run without jobs ends at once.
     pub(super) fn stop(
         &mut self,
         number: u64,
@@ -359,7 +363,7 @@ impl ScheduleRecord {
         run.jobs.iter().filter(|(_, end)| end.is_none()).map(|(job, _)| *job).collect()
     }
 
-    /// A job of a run is over. Returns how the attempt went, if that was its last one.
+    /// Records the end of a job. Returns the attempt's outcome once all its jobs have ended.
     pub(super) fn job_ended(
         &mut self,
         number: u64,
@@ -376,7 +380,7 @@ impl ScheduleRecord {
         if run.jobs.iter().any(|(_, end)| end.is_none()) {
             return None;
         }
-        // Those behind the first that did not finish have not run.
+        // Jobs run in sequence, so the first unsuccessful one determines the outcome.
         let first = run.jobs.iter().filter_map(|(_, end)| *end).find(|end| *end != JobStatus::Finished);
         Some(match first {
             None => RunStatus::Finished,
@@ -385,7 +389,7 @@ impl ScheduleRecord {
         })
     }
 
-    /// An attempt is over: the run is, too, or is tried again.
+    /// Retries a failed attempt if retries are left. Otherwise ends the run and starts queued ones.
     pub(super) fn attempt_ended(&mut self, number: u64, status: RunStatus, at: Timestamp, numbers: &mut u64) {
         let retries = self.schedule.retries;
         let Some(run) = self.runs.get_mut(&number) else { return };

@@ -1,5 +1,5 @@
-//! A schedule as its owner writes it: what is run, when, and what is done where that does not go as planned. The same words in REST, in the
-//! log and in what is shown.
+//! The definition of a schedule: its script, its times and its policies for overlaps, missed times and
+//! failures. The same type is used in the REST API and in the Raft log.
 
 use std::time::Duration;
 
@@ -11,58 +11,56 @@ use thalweg_graph::{Options, options::Value as _};
 use super::{error::Error, timing::Timing, variables};
 use crate::{access::token, clock::Timestamp};
 
-/// Largest schedule, which is all but its script: every member keeps it, and sends it along with its snapshots.
+/// Maximum serialized size of a schedule, most of which is its script. Every member stores it and includes it
+/// in snapshots.
 const BYTES_MAX: usize = 256 << 10;
-/// Most missed times that are caught up.
+/// Upper limit for `catchUpMax`.
 pub(super) const CATCH_UP_MAX: u32 = 1_000;
-/// Most retries of a run.
 const RETRIES_MAX: u32 = 100;
 
-/// What is to be run, and when.
+/// A SQL script and the times at which to run it.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase")]
 pub struct Schedule {
-    /// By which it is called.
     pub name: String,
     /// The SQL script, with variables such as `${scheduled.date}`.
     pub script: String,
-    /// Options for its session, as a submission has them.
+    /// Session options, as in a direct submission.
     #[serde(default)]
     pub configuration: Options,
-    /// Subtasks of each vertex; wins over the option of that meaning.
+    /// Overrides `parallelism.default` for the script's jobs.
     #[serde(default)]
     pub parallelism: Option<u32>,
-    /// Its times as a cron line of five fields, or `@daily` and the like.
+    /// A five-field cron expression or an alias such as `@daily`.
     #[serde(default)]
     pub cron: Option<String>,
-    /// Or the time from one to the next.
+    /// A fixed interval, such as `15 min`. Exactly one of `cron` and `every` must be set.
     #[serde(default)]
     pub every: Option<String>,
-    /// The IANA name of the time zone in which the cron line, `start`, `end` and variables are read.
+    /// The IANA time zone that applies to `cron`, `start`, `end` and the variables.
     #[serde(default = "utc")]
     pub time_zone: String,
-    /// No time is before.
+    /// The earliest allowed time. `every` also counts from here.
     #[serde(default)]
     pub start: Option<Moment>,
-    /// No time is behind.
+    /// The latest allowed time. A plain date includes that whole day.
     #[serde(default)]
     pub end: Option<Moment>,
-    /// What becomes of times at which nobody led, or that were in a pause.
+    /// The policy for times that passed without a leader or during a pause.
     #[serde(default)]
     pub catch_up: CatchUp,
-    /// So many of the newest of them are run with `all`.
+    /// With `CatchUp::All`, only this many of the newest missed times are run.
     #[serde(default = "catch_up_max")]
     pub catch_up_max: u32,
-    /// What becomes of a time at which the run before is still going.
     #[serde(default)]
     pub overlap: Overlap,
-    /// How often a failed run is tried again.
+    /// Maximum number of retries of a failed run.
     #[serde(default)]
     pub retries: u32,
-    /// How long after its failure.
+    /// The delay between a failure and the retry.
     #[serde(default = "retry_delay")]
     pub retry_delay: String,
-    /// How long a run may take, with its retries, before it is cancelled and has failed.
+    /// Time limit for a run, including retries. When it expires, the jobs are cancelled and the run fails.
     #[serde(default)]
     pub deadline: Option<String>,
 }
@@ -79,46 +77,47 @@ fn retry_delay() -> String {
     "1 min".to_owned()
 }
 
-/// What becomes of missed times.
+/// The policy for scheduled times that were missed.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Default, Serialize, Deserialize)]
 #[serde(rename_all = "kebab-case")]
 pub enum CatchUp {
-    /// They are left out.
+    /// Skips all missed times.
     None,
-    /// The newest is run.
+    /// Runs only the newest missed time.
     #[default]
     Last,
-    /// All are run, the oldest first, one after the other.
+    /// Runs the missed times one at a time, oldest first.
     All,
 }
 
-/// What becomes of a time at which the run before is still going.
+/// The policy for a time that becomes due while the previous run is still active.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Default, Serialize, Deserialize)]
 #[serde(rename_all = "kebab-case")]
 pub enum Overlap {
-    /// It is left out.
+    /// Skips the new run.
     #[default]
     Skip,
-    /// It waits for its turn.
+    /// Starts the new run after the earlier ones have ended.
     Queue,
-    /// The one that is going is cancelled, and this one begins when that has ended.
+    /// Cancels the active run, and starts the new one once it has ended.
     CancelRunning,
-    /// Both run.
+    /// Lets the runs execute concurrently.
     Allow,
 }
 
-/// A point in time, as somebody writes it.
+/// A point in time as a user wrote it, not yet resolved in a time zone.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(untagged)]
 pub enum Moment {
-    /// Milliseconds since 1970.
+    /// Milliseconds since the Unix epoch.
     Ms(u64),
-    /// `2026-12-01`, `2026-12-01 02:00`, with seconds, with `T` or with an offset from UTC.
+    /// `2026-12-01`, `2026-12-01 02:00` (optionally with seconds or `T`), or RFC 3339 with an offset.
     Text(String),
 }
 
 impl Schedule {
-    /// Makes sure that it can be kept at this time and understood later.
+    /// Validates all fields and the script's variables, and returns the timing. Fails if no time follows
+    /// `now`.
     pub fn check(&self, now: Timestamp) -> Result<Timing, Error> {
         if !is_name(&self.name) {
             return Err(Error::Name(self.name.clone()));
@@ -141,17 +140,17 @@ impl Schedule {
         Ok(timing)
     }
 
-    /// How long after its failure a run is tried again.
+    /// Parses the delay between a failure and the retry.
     pub fn retry_delay(&self) -> Result<Duration, Error> {
         duration("retryDelay", &self.retry_delay)
     }
 
-    /// How long a run may take.
+    /// Parses the time limit of a run, if there is one.
     pub fn deadline(&self) -> Result<Option<Duration>, Error> {
         self.deadline.as_deref().map(|text| duration("deadline", text)).transpose()
     }
 
-    /// Whether another one has the same times.
+    /// Returns whether all fields that determine the scheduled times are equal.
     pub(super) fn has_times_of(&self, other: &Schedule) -> bool {
         let times = |of: &Schedule| {
             (of.cron.clone(), of.every.clone(), of.time_zone.clone(), of.start.clone(), of.end.clone())
@@ -160,7 +159,7 @@ impl Schedule {
     }
 }
 
-/// Whether a schedule may be called so: its name is in paths, in logs and in its script.
+/// Returns whether `name` is a valid schedule name. Names must be safe in URL paths, logs and scripts.
 pub(crate) fn is_name(name: &str) -> bool {
     token::is_name(name) && !name.starts_with('.')
 }
@@ -170,12 +169,13 @@ fn duration(field: &'static str, text: &str) -> Result<Duration, Error> {
 }
 
 impl Moment {
-    /// The instant that is meant; of a day alone its beginning.
+    /// Resolves the moment in `zone`. A plain date means the start of the day. Errors name `field`.
     pub fn first(&self, field: &'static str, zone: Tz) -> Result<Timestamp, Error> {
         self.read(zone, |day| day.and_time(NaiveTime::MIN)).ok_or_else(|| self.refusal(field))
     }
 
-    /// The instant that is meant; of a day alone its end.
+    /// Resolves the moment in `zone`. A plain date means the last millisecond of the day. Errors name
+    /// `field`.
     pub fn last(&self, field: &'static str, zone: Tz) -> Result<Timestamp, Error> {
         let is_day = matches!(self, Moment::Text(text) if text.trim().parse::<NaiveDate>().is_ok());
         let next_day =
@@ -211,9 +211,10 @@ impl Moment {
     }
 }
 
-/// When a clock in a zone shows this: the first time of two, and the end of the gap where it never does.
+/// Resolves a local time. At a daylight saving change, an ambiguous time maps to its first occurrence and a
+/// skipped time to the end of the gap.
 fn of_wall_clock(mut shown: NaiveDateTime, zone: Tz) -> Option<Timestamp> {
-    /// No gap is longer than a day.
+    /// No time zone has skipped more than a day.
     const GAP_MINUTES_MAX: u32 = 24 * 60;
     for _ in 0..=GAP_MINUTES_MAX {
         if let Some(time) = zone.from_local_datetime(&shown).earliest() {
@@ -224,7 +225,7 @@ fn of_wall_clock(mut shown: NaiveDateTime, zone: Tz) -> Option<Timestamp> {
     None
 }
 
-/// None is before 1970.
+/// Returns `None` for a time before 1970.
 fn timestamp<Z: chrono::TimeZone>(time: &DateTime<Z>) -> Option<Timestamp> {
     time.timestamp_millis().try_into().ok().map(Timestamp)
 }
@@ -235,7 +236,7 @@ mod tests {
 
     use super::{super::tests::schedule, *};
 
-    /// In December 2026.
+    /// A time in December 2026.
     const NOW: Timestamp = Timestamp(1_797_000_000_000);
 
     fn refused(fields: Value) -> String {
@@ -289,7 +290,7 @@ mod tests {
         assert_eq!(first(" 2026-12-01 02:00"), Ok(midnight + 7_200_000));
         assert_eq!(first("2026-12-01T02:00:05"), Ok(midnight + 7_205_000));
         assert_eq!(first("2026-12-01T02:00:00Z"), Ok(midnight + 3 * 3_600_000));
-        // Clocks do not show it: they are put forward.
+        // 02:37 is skipped when daylight saving time starts.
         assert_eq!(first("2026-03-29 02:37"), first("2026-03-29 03:00"));
         let last = Moment::Text("2026-12-01".to_owned()).last("to", zone);
         assert_eq!(last, Ok(Timestamp(midnight + 24 * 3_600_000 - 1)));

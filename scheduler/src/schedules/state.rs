@@ -1,4 +1,5 @@
-//! The schedules that a quorum keeps, and how a decision changes them: a pure function without a clock, so that every member comes to the same.
+//! The replicated state machine of all schedules. It reads no clock and evaluates no cron expression, so
+//! every member reaches the same state.
 
 use std::{collections::BTreeMap, sync::Arc};
 
@@ -11,173 +12,110 @@ use super::{
 };
 use crate::{clock::Timestamp, view::JobEnd};
 
-/// Schedules at once.
 const SCHEDULES_MAX: usize = 10_000;
-/// Bytes of their scripts together: every member has them in memory, and sends them along with its snapshots.
+/// Limit on the total size of all scripts. Every member holds them in memory and includes them in snapshots.
 const SCRIPTS_BYTES_MAX: usize = 64 << 20;
-/// Runs that somebody wants besides, at once.
+/// Maximum number of open, manually triggered runs per schedule.
 const TRIGGERED_MAX: usize = 100;
 
-/// A change of schedules, as it stands in the log. See [`quorum::Command`](crate::quorum::Command) for what may change of it.
+/// A change to the schedules, as stored in the Raft log. The compatibility rules of
+/// [`quorum::Command`](crate::quorum::Command) apply.
+///
+/// In every variant, `at` is the leader's wall-clock time at the proposal, and `by` names the caller.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub enum Command {
-    /// There is one more.
-    Create {
-        /// What it is.
-        schedule: Box<Schedule>,
-        /// Who makes it.
-        by: String,
-        /// Whether it begins with a pause.
-        paused: bool,
-        /// When. It has no times before.
-        at: Timestamp,
-    },
-    /// One is another from now on. What goes on goes on as it was.
-    Replace {
-        /// What it is.
-        schedule: Box<Schedule>,
-        /// Who makes it that.
-        by: String,
-        /// When. Other times than before begin here.
-        at: Timestamp,
-    },
-    /// One is no more. What it has begun goes on.
-    Remove {
-        /// Which.
-        schedule: String,
-    },
-    /// Its times begin no runs.
-    Pause {
-        /// Which.
-        schedule: String,
-    },
-    /// They do again; those between were missed.
-    Resume {
-        /// Which.
-        schedule: String,
-        /// When.
-        at: Timestamp,
-    },
-    /// A time has come.
+    /// Adds a schedule, whose first time is after `at`.
+    Create { schedule: Box<Schedule>, by: String, paused: bool, at: Timestamp },
+    /// Replaces a definition without touching running jobs. If the timing changes, the new times start after
+    /// `at`.
+    Replace { schedule: Box<Schedule>, by: String, at: Timestamp },
+    /// Removes a schedule. Its running jobs continue.
+    Remove { schedule: String },
+    /// Stops scheduled times from starting runs.
+    Pause { schedule: String },
+    /// Ends a pause. The times during the pause count as missed.
+    Resume { schedule: String, at: Timestamp },
+    /// Settles one time that is due, with a compare-and-set on `settled`.
+    ///
+    /// For example, two leaders both propose `Fire { settled: 01:00, time: 02:00 }`. The first proposal moves
+    /// `settled` to 02:00 and creates the run. The second does not match and is rejected.
     Fire {
-        /// Of which.
         schedule: String,
-        /// The times that were settled when this was proposed: where they are not the same, another proposal came first.
+        /// The record's `settled` as the proposer saw it.
         settled: Timestamp,
-        /// The first that was not.
+        /// The first scheduled time after `settled`.
         time: Timestamp,
-        /// When.
         at: Timestamp,
     },
-    /// Times have passed while nobody led, or in a pause.
+    /// Settles the times that passed without a leader or during a pause.
     Miss {
-        /// Of which.
         schedule: String,
-        /// As of [`Command::Fire`].
+        /// Compared with the record, as in [`Command::Fire`].
         settled: Timestamp,
-        /// Up to here there are no others.
+        /// The new value of `settled`.
         upto: Timestamp,
-        /// Those that are to be caught up, the oldest first.
+        /// The missed times to catch up, oldest first.
         times: Vec<Timestamp>,
-        /// How many are left out.
+        /// Number of missed times that are not caught up.
         left_out: u64,
-        /// When.
         at: Timestamp,
     },
-    /// Somebody wants a run now.
+    /// Starts a manual run, regardless of the overlap policy.
     Trigger {
-        /// Of which.
         schedule: String,
-        /// The time it is for.
+        /// The scheduled time that the script's variables get.
         time: Timestamp,
-        /// The same key again begins nothing.
+        /// Idempotency key: no run starts if a retained run was triggered with the same key.
         key: Option<String>,
-        /// When.
         at: Timestamp,
     },
-    /// Somebody wants all runs of some times.
+    /// Starts a run for each of some past times.
     Backfill {
-        /// Of which.
         schedule: String,
-        /// The times, the oldest first.
+        /// The scheduled times, oldest first.
         times: Vec<Timestamp>,
-        /// How many at once.
+        /// Maximum number of concurrent runs.
         at_once: u32,
-        /// The same key again begins nothing.
+        /// Idempotency key: the command does nothing if the backfill in progress has the same key.
         key: Option<String>,
-        /// When.
         at: Timestamp,
     },
-    /// Somebody wants its runs to end, and those that wait not to begin.
-    Cancel {
-        /// Of which.
-        schedule: String,
-        /// Only those of its backfill.
-        only_backfill: bool,
-        /// When.
-        at: Timestamp,
-    },
-    /// An attempt could not begin: its script makes no jobs.
-    Refuse {
-        /// Which run.
-        run: RunId,
-        /// Which attempt.
-        attempt: u32,
-        /// Why.
-        why: String,
-        /// When.
-        at: Timestamp,
-    },
-    /// A run has had its time.
-    Expire {
-        /// Which.
-        run: RunId,
-        /// When.
-        at: Timestamp,
-    },
+    /// Cancels the open runs and drops the queued times, or only those of the backfill.
+    Cancel { schedule: String, only_backfill: bool, at: Timestamp },
+    /// Fails an attempt whose script could not be turned into jobs.
+    Refuse { run: RunId, attempt: u32, why: String, at: Timestamp },
+    /// Fails a run that has exceeded its deadline.
+    Expire { run: RunId, at: Timestamp },
 }
 
-/// A change that does not take place.
+/// The reason why a command was rejected without changing the state.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, thiserror::Error)]
 pub enum Refusal {
-    /// There is another one of this name.
     #[error("there is a schedule `{0}` already: replace it, or name the new one otherwise")]
     Exists(String),
-    /// There is none of this name.
     #[error("there is no schedule `{0}`")]
     Unknown(String),
-    /// More than anybody keeps an eye on.
     #[error("there are {0} schedules, which is as many as are kept: remove some")]
     TooMany(usize),
-    /// More than anybody wants to keep in memory.
     #[error(
         "the scripts of all schedules would have {bytes} bytes together, more than the {SCRIPTS_BYTES_MAX} that are kept: remove some"
     )]
-    LongScripts {
-        /// How many.
-        bytes: usize,
-    },
-    /// Another proposal has settled the time.
+    LongScripts { bytes: usize },
+    /// Another proposal has settled the time, or the schedule is paused.
     #[error("that time is settled")]
     Settled,
-    /// The attempt has begun, or the run has ended.
+    /// The attempt already has its jobs, or it has ended.
     #[error("that run does not wait for its jobs")]
     NotAwaited,
-    /// One at a time.
+    /// A schedule can have only one backfill at a time.
     #[error("a backfill of `{0}` goes on: wait for its end, or cancel it")]
     BackfillGoesOn(String),
-    /// Somebody is in a hurry.
     #[error("{count} runs of `{schedule}` go on that were triggered: wait for one to end")]
-    TooManyTriggered {
-        /// Of which.
-        schedule: String,
-        /// How many.
-        count: usize,
-    },
+    TooManyTriggered { schedule: String, count: usize },
 }
 
 impl Refusal {
-    /// A stable word for machines.
+    /// Returns the stable `code` of the REST error response.
     pub fn code(&self) -> &'static str {
         match self {
             Refusal::Exists(_) => "schedule-exists",
@@ -190,27 +128,27 @@ impl Refusal {
     }
 }
 
-/// What has changed.
+/// The follow-up work for the leader after a state change.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Changed {
-    /// The schedule that its leader has to look at.
+    /// The schedule to check for due actions.
     pub schedule: String,
-    /// Jobs that are to be cancelled.
+    /// The jobs that must be cancelled.
     pub cancel: Vec<JobId>,
 }
 
-/// All of them.
+/// The replicated state of all schedules.
 #[derive(Debug, Default, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Schedules {
     records: BTreeMap<String, Arc<ScheduleRecord>>,
-    /// The number of the newest run.
+    /// The last run number that was assigned, across all schedules.
     newest_run: u64,
-    /// Whose the jobs are that go on.
+    /// The run that each active job belongs to.
     of_job: BTreeMap<JobId, RunId>,
 }
 
 impl Schedules {
-    /// Applies a change.
+    /// Applies a committed command and returns the leader's follow-up work.
     pub fn apply(&mut self, command: Command) -> Result<Changed, Refusal> {
         match command {
             Command::Create { schedule, by, paused, at } => self.create(*schedule, by, paused, at),
@@ -295,7 +233,7 @@ impl Schedules {
     ) -> Result<Changed, Refusal> {
         let name = schedule.name.clone();
         match self.records.get(&name) {
-            // It is sent again where its answer was lost.
+            // An identical definition is a retry after a lost response.
             Some(record) if *record.schedule == schedule => {}
             Some(_) => return Err(Refusal::Exists(name)),
             None if self.records.len() >= SCHEDULES_MAX => return Err(Refusal::TooMany(SCHEDULES_MAX)),
@@ -324,13 +262,14 @@ impl Schedules {
         Ok(Changed { schedule: name.to_owned(), cancel })
     }
 
-    /// Makes sure that the jobs of an attempt can be accepted: of two leaders that bring them, one does.
+    /// Fails unless the attempt is still waiting for its jobs. If two leaders submit them, only the first
+    /// passes.
     pub fn check_awaited(&self, run: &RunId, attempt: u32) -> Result<(), Refusal> {
         let record = self.records.get(&run.schedule).and_then(|record| record.runs.get(&run.number));
         record.filter(|run| run.awaits(attempt)).map(|_| ()).ok_or(Refusal::NotAwaited)
     }
 
-    /// The jobs of an attempt were accepted.
+    /// Records the accepted jobs of a run's current attempt. Returns `None` if the run does not exist.
     pub fn accepted(
         &mut self,
         run: RunId,
@@ -350,7 +289,7 @@ impl Schedules {
         Some(Changed { schedule: run.schedule, cancel: Vec::new() })
     }
 
-    /// A job is over, of whomever.
+    /// Records the end of a job. Returns `None` if the job belongs to no existing schedule.
     pub fn job_ended(&mut self, job: JobId, end: &JobEnd, at: Timestamp) -> Option<Changed> {
         let run = self.of_job.remove(&job)?;
         let record = Arc::make_mut(self.records.get_mut(&run.schedule)?);
@@ -361,12 +300,12 @@ impl Schedules {
         Some(Changed { schedule: run.schedule, cancel: Vec::new() })
     }
 
-    /// All of them, by name.
+    /// Iterates over the schedules in order of name.
     pub fn iter(&self) -> impl Iterator<Item = (&String, &Arc<ScheduleRecord>)> {
         self.records.iter()
     }
 
-    /// One of them.
+    /// Returns the schedule called `name`, if it exists.
     pub fn get(&self, name: &str) -> Option<&Arc<ScheduleRecord>> {
         self.records.get(name)
     }

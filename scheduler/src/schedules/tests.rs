@@ -1,4 +1,5 @@
-//! Every time of a schedule begins one run, in whatever order leaders, pauses, ends of runs and late decisions come.
+//! Tests of the schedule state machine. Every scheduled time must be accounted for exactly once, under any
+//! order of failovers, pauses, job outcomes and delayed proposals.
 
 use std::time::Duration;
 
@@ -21,17 +22,17 @@ fn create(schedule: Schedule) -> Command {
     Command::Create { schedule: Box::new(schedule), by: "me".to_owned(), paused: false, at: START }
 }
 
-/// What the quorum keeps, a leader, and proposals on their way.
+/// A model of the replicated state, one leader and the proposals in flight.
 struct World {
     state: Schedules,
     agenda: Agenda,
     now: Timestamp,
-    /// Nobody leads: time passes, and nothing is proposed.
+    /// While this is `false`, time passes but nothing is proposed.
     is_led: bool,
-    /// What was proposed and is not decided; a later leader does not know of it.
+    /// Proposals that are not applied yet. A new leader does not know about them.
     underway: Vec<Command>,
     jobs: u128,
-    /// The times of all runs that were there by the schedule, in the order of their beginnings.
+    /// The scheduled and catch-up runs so far, in order of creation.
     begun: Vec<(Cause, Timestamp)>,
     newest: u64,
 }
@@ -57,7 +58,7 @@ impl World {
     }
 
     fn decide(&mut self, command: Command) {
-        // What comes too late changes nothing.
+        // A stale proposal is rejected and changes nothing.
         if let Ok(changed) = self.state.apply(command) {
             self.agenda.look_at(&changed.schedule);
             for job in changed.cancel {
@@ -84,7 +85,8 @@ impl World {
         self.agenda.look_at("etl");
     }
 
-    /// What a leader does until nothing more is due. What it proposes is decided, or left underway.
+    /// Runs the leader until nothing is due. Its proposals are applied if `decides` is set, or else left in
+    /// flight.
     fn lead(&mut self, decides: bool) {
         for _ in 0..500 {
             let todo = if self.is_led { self.agenda.due(&self.state, self.now) } else { Vec::new() };
@@ -124,7 +126,7 @@ impl World {
         going.map(|job| self.end(job, status)).is_some()
     }
 
-    /// No time twice, none left out: those that are settled have begun, wait, or are counted as left out.
+    /// Asserts that each settled time has exactly one run, is queued or is counted as missed.
     fn check(&self) {
         let record = self.record();
         let mut times: Vec<_> = self.begun.iter().map(|(_, time)| *time).collect();
@@ -216,14 +218,14 @@ proptest! {
             happens(&mut world, happening);
             world.check();
         }
-        // Whatever was underway comes at last, and a leader goes on with all that is there.
+        // Stop the faults: deliver the remaining proposals and let a new leader drain the queues.
         for command in std::mem::take(&mut world.underway) {
             world.decide(command);
         }
         world.decide(Command::Resume { schedule: "etl".to_owned(), at: world.now });
         world.now = world.now.after(Duration::from_secs(3_600));
         world.elect();
-        // What has failed is tried again a minute later.
+        // Each round waits out the retry delay of one minute.
         for _ in 0..2 {
             world.now = world.now.after(Duration::from_secs(61));
             world.lead(true);
@@ -310,7 +312,7 @@ fn a_failed_run_is_tried_again_after_its_delay_until_its_deadline() {
     let fields =
         serde_json::json!({ "every": "1 d", "retries": 5, "retryDelay": "2 min", "deadline": "5 min" });
     let mut world = led(fields);
-    // From eight in the morning until midnight.
+    // `START` is 08:00 UTC, so this advances to midnight.
     pass(&mut world, 16 * 60);
     let number = *world.record().runs.keys().next().unwrap();
     let run = |world: &World| world.record().runs[&number].clone();
@@ -383,7 +385,7 @@ fn a_schedule_that_is_another_keeps_its_runs_and_has_other_times_from_then_on() 
     let another = create(schedule(serde_json::json!({})));
     assert_eq!(world.state.apply(another), Err(Refusal::Exists("etl".to_owned())));
     world.state.apply(Command::Remove { schedule: "etl".to_owned() }).unwrap();
-    // A job of what was removed ends as any other.
+    // The end of a removed schedule's job is ignored.
     assert_eq!(
         world.state.job_ended(JobId(1), &JobEnd { status: JobStatus::Finished, failure: None }, START),
         None

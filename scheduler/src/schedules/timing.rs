@@ -1,7 +1,9 @@
-//! The times of a schedule. Cron lines are [croner](https://docs.rs/croner)'s, in the time zones of [chrono-tz](https://docs.rs/chrono-tz).
+//! Computes the times of a schedule, using [croner](https://docs.rs/croner) for cron expressions and
+//! [chrono-tz](https://docs.rs/chrono-tz) for time zones.
 //!
-//! Where a clock is put forward, a line that names times of the day (`30 2 * * *`) is due at the end of the gap; where it is put back, at the first of
-//! the two times that look alike. One with `*` or a step in minute or hour (`*/15 * * * *`) goes on as time does.
+//! At a daylight saving change, a fixed time of day (`30 2 * * *`) fires once: at the end of the gap if the
+//! time is skipped, and at its first occurrence if it repeats. An expression with `*` or a step in the minute
+//! or hour (`*/15 * * * *`) follows elapsed time, so it fires in both passes of a repeated hour.
 
 use std::{collections::VecDeque, time::Duration};
 
@@ -19,18 +21,18 @@ use super::{
 };
 use crate::clock::Timestamp;
 
-/// Most times that are asked for at once.
+/// Maximum number of times in one backfill.
 pub const TIMES_MAX: usize = 1_000;
-/// How many missed times are counted at most: nobody needs to know how many seconds a year has.
+/// Counting missed times stops here, which bounds the work after a long outage.
 const COUNTED_MAX: usize = 10_000;
 
 const EVERY_MIN: Duration = Duration::from_secs(1);
 const EVERY_MAX: Duration = Duration::from_secs(366 * 24 * 3_600);
-/// How far back a time before is looked for: longer than any 29 February is away.
+/// Limit of the search for a previous time. Nine years cover the longest gap between two leap days.
 const BACK_MS_MAX: u64 = 9 * 366 * 24 * 3_600_000;
 const MINUTE_MS: u64 = 60_000;
 
-/// The times of a schedule.
+/// The parsed timing of a schedule: its rule, time zone, start and end.
 #[derive(Debug, Clone)]
 pub struct Timing {
     rule: Rule,
@@ -42,7 +44,7 @@ pub struct Timing {
 #[derive(Debug, Clone)]
 enum Rule {
     Cron(Box<Cron>),
-    /// Counted from the first.
+    /// Fires at `first`, `first + ms`, `first + 2 * ms` and so on.
     Every {
         ms: u64,
         first: Timestamp,
@@ -50,7 +52,7 @@ enum Rule {
 }
 
 impl Timing {
-    /// Those of a schedule.
+    /// Parses the timing fields of a schedule.
     pub fn of(schedule: &Schedule) -> Result<Self, Error> {
         let zone = zone(&schedule.time_zone)?;
         let start = schedule.start.as_ref().map(|start| start.first("start", zone)).transpose()?;
@@ -63,19 +65,19 @@ impl Timing {
         Ok(Self { rule, zone, start, end })
     }
 
-    /// The first time behind this one.
+    /// Returns the first time later than `after` that lies between the schedule's start and end.
     pub fn next(&self, after: Timestamp) -> Option<Timestamp> {
         let before_start = self.start.map(|start| Timestamp(start.0.saturating_sub(1)));
         let next = self.next_ever(before_start.map_or(after, |start| start.max(after)))?;
         Some(next).filter(|next| self.end.is_none_or(|end| *next <= end))
     }
 
-    /// The last time before this one.
+    /// Returns the last time earlier than `before`, unless it precedes the schedule's start.
     pub fn previous(&self, before: Timestamp) -> Option<Timestamp> {
         self.previous_ever(before).filter(|time| self.start.is_none_or(|start| *time >= start))
     }
 
-    /// The first time behind this one, whatever start and end say.
+    /// Returns the rule's first time later than `after`, without applying the start and end bounds.
     pub fn next_ever(&self, after: Timestamp) -> Option<Timestamp> {
         match &self.rule {
             Rule::Every { first, .. } if after < *first => Some(*first),
@@ -84,7 +86,7 @@ impl Timing {
                 Some(Timestamp(first.0.checked_add((passed + 1).checked_mul(*ms)?)?))
             }
             Rule::Cron(cron) => {
-                // Whole seconds: a time is one.
+                // Cron times are whole seconds, so truncating the milliseconds skips none.
                 let after = DateTime::<Utc>::from_timestamp((after.0 / 1_000).try_into().ok()?, 0)?;
                 let next = cron.find_next_occurrence(&after.with_timezone(&self.zone), false).ok()?;
                 next.timestamp_millis().try_into().ok().map(Timestamp)
@@ -92,7 +94,10 @@ impl Timing {
         }
     }
 
-    /// The last time before this one, whatever start and end say. It is found by the search forward, so that both know the same times.
+    /// Returns the rule's last time earlier than `before`, without applying the start and end bounds.
+    ///
+    /// For cron it uses only forward searches, so that both directions agree on the times. It doubles a
+    /// window until the window contains a time, then bisects it.
     pub fn previous_ever(&self, before: Timestamp) -> Option<Timestamp> {
         if let Rule::Every { ms, first } = &self.rule {
             let passed = before.0.checked_sub(first.0 + 1)? / ms;
@@ -108,7 +113,7 @@ impl Timing {
                 None => back *= 2,
             }
         };
-        // Between it and `before` there may be more: they are halved until there are none.
+        // There may be later times between `last` and `before`. Bisect to find the latest.
         let mut none_from = before;
         while let Some(next) = next_in_time(last) {
             let middle = Timestamp(last.0 + none_from.since_ms(last) / 2);
@@ -120,7 +125,7 @@ impl Timing {
         Some(last)
     }
 
-    /// Times behind `after` and not behind `upto`, if they are not too many.
+    /// Returns the times in `(after, upto]`. Fails if there are none or more than [`TIMES_MAX`].
     pub fn between(&self, after: Timestamp, upto: Timestamp) -> Result<Vec<Timestamp>, Error> {
         let times: Vec<_> =
             self.following(after).take_while(|time| *time <= upto).take(TIMES_MAX + 1).collect();
@@ -131,7 +136,8 @@ impl Timing {
         }
     }
 
-    /// Of the times behind `after` and not behind `upto` the newest, in order, and how many there are before them, as far as they are counted.
+    /// Returns the newest `count` times in `(after, upto]`, oldest first, and the number of older ones. That
+    /// number is a lower bound if the range has more than 10,000 times.
     pub fn newest(&self, after: Timestamp, upto: Timestamp, count: usize) -> (VecDeque<Timestamp>, u64) {
         let mut newest = VecDeque::new();
         let mut older = 0;
@@ -156,23 +162,23 @@ impl Timing {
         (newest, older)
     }
 
-    /// All times behind one.
+    /// Iterates over the times later than `after`.
     pub fn following(&self, after: Timestamp) -> impl Iterator<Item = Timestamp> {
         std::iter::successors(self.next(after), |time| self.next(*time))
     }
 
-    /// A time as clocks in its zone show it.
+    /// Converts a timestamp to the schedule's time zone.
     pub fn local(&self, time: Timestamp) -> Option<DateTime<Tz>> {
         let time = DateTime::from_timestamp_millis(time.0.try_into().ok()?)?;
         Some(time.with_timezone(&self.zone))
     }
 
-    /// The instants of a range that somebody names: of days alone all of the last one.
+    /// Resolves a backfill range in the schedule's time zone. A plain date as `to` includes that whole day.
     pub fn range(&self, from: &Moment, to: &Moment) -> Result<(Timestamp, Timestamp), Error> {
         Ok((from.first("from", self.zone)?, to.last("to", self.zone)?))
     }
 
-    /// A single time that somebody names.
+    /// Resolves the time of a manual trigger in the schedule's time zone.
     pub fn time(&self, time: &Moment) -> Result<Timestamp, Error> {
         time.first("time", self.zone)
     }

@@ -1,5 +1,7 @@
-//! What a scheduled script can say of its time: `${scheduled.date}` and others. What they stand for has digits, `-`, `:` and spaces only, and a
-//! schedule's name, so that it ends no literal and begins no statement.
+//! Substitutes variables such as `${scheduled.date}` into a scheduled script.
+//!
+//! The substitution is textual. That is safe because a value is either a validated schedule name or consists
+//! of digits, `-`, `:` and spaces. It cannot close a string literal or start a statement.
 
 use chrono::{DateTime, Utc};
 use chrono_tz::Tz;
@@ -8,7 +10,7 @@ use thalweg_graph::{SqlError, sql_error::Position};
 use super::{error::Error, schedule::Schedule, timing::Timing};
 use crate::clock::Timestamp;
 
-/// What can be said of a time: the name, and what it is written as.
+/// The suffixes of time variables and their `strftime` formats.
 const OF_TIME: [(&str, &str); 9] = [
     ("date", "%Y-%m-%d"),
     ("date_nodash", "%Y%m%d"),
@@ -20,19 +22,19 @@ const OF_TIME: [(&str, &str); 9] = [
     ("minute", "%M"),
     ("epoch_ms", ""),
 ];
-/// In UTC, whatever the schedule's time zone is.
+/// The suffix that formats a time in UTC instead of the schedule's zone.
 const UTC_TIME: &str = "utc";
 
-/// Longest line in which a mistake is looked for.
+/// Error columns on longer lines are not mapped back, because the search is quadratic.
 const LINE_BYTES_MAX: usize = 1_000;
 
-/// The script of a schedule as it is run for one of its times.
+/// Returns the schedule's script with its variables replaced for the scheduled `time`.
 pub fn substitute(schedule: &Schedule, timing: &Timing, time: Timestamp) -> Result<String, Error> {
     put_in(&schedule.script, schedule, timing, time)
 }
 
-/// A mistake of the script that is run as one of the script that was written: on the same line, but values are shorter or longer than
-/// their variables.
+/// Maps an error position in the substituted script back to the script as written. The line is the same, but
+/// the column shifts because values and variables differ in length.
 pub fn place_in_script(error: SqlError, schedule: &Schedule, timing: &Timing, time: Timestamp) -> SqlError {
     let Some(Position { line, column }) = error.position else { return error };
     let text = schedule.script.lines().nth(line.saturating_sub(1) as usize).unwrap_or_default();
@@ -41,7 +43,7 @@ pub fn place_in_script(error: SqlError, schedule: &Schedule, timing: &Timing, ti
     }
     let is_before = |end: usize| {
         let before = put_in(&text[..end], schedule, timing, time);
-        // In the middle of a variable there is nothing.
+        // A prefix that ends inside a variable fails to substitute and is skipped.
         before.is_ok_and(|before| before.chars().count() as u64 + 1 >= column)
     };
     let found = text.char_indices().position(|(end, _)| is_before(end));
@@ -83,7 +85,7 @@ fn value(name: &str, schedule: &Schedule, timing: &Timing, time: Timestamp) -> O
     let (of, what) = name.split_once('.')?;
     let time = match of {
         "scheduled" => Some(time),
-        // Where there is none the times are all one: the variable exists.
+        // Without a previous or next time, fall back to `time` so that the variable is always defined.
         "previous" => Some(timing.previous_ever(time).unwrap_or(time)),
         "next" => Some(timing.next_ever(time).unwrap_or(time)),
         _ => None,
@@ -107,7 +109,7 @@ fn known() -> String {
     format!("`schedule.name` and, behind `scheduled.`, `previous.` and `next.`, `{names}`")
 }
 
-/// Where a brace is missing all of the script may be there.
+/// Truncates a variable name for an error message. After a missing `}` it can span most of the script.
 fn shortened(name: &str) -> String {
     const CHARS_MAX: usize = 40;
     match name.char_indices().nth(CHARS_MAX) {
@@ -127,7 +129,7 @@ mod tests {
         let fields = json!({ "script": script, "cron": "30 2 * * *", "timeZone": "Europe/Berlin" });
         let schedule = schedule(fields);
         let timing = Timing::of(&schedule)?;
-        // 2026-03-30 02:30 in Berlin, the day after clocks were changed.
+        // 2026-03-30 02:30 in Berlin, the day after daylight saving time starts.
         substitute(&schedule, &timing, Timestamp(1_774_830_600_000))
     }
 

@@ -1,4 +1,5 @@
-//! A planner of a few words, a committer that takes notes, workers that do what a test says over the sessions that real ones use.
+//! Test doubles around a real JobManager: a planner for one-word statements, a committer that records its
+//! calls, and workers that a test drives over real sessions.
 
 use std::{collections::BTreeMap, sync::Arc};
 
@@ -19,10 +20,11 @@ use crate::{
     testing::{graph, query, registration},
 };
 
-/// Bytes of the plan of a job that is too large for the quorum's log.
+/// Size in bytes of a plan that is too large for the quorum's log.
 pub(super) const LARGE_PLAN: usize = 100_000;
 
-/// Plans `insert`, `large`, `query`, `broken` and `nothing`; refuses scripts that contain `syntax`.
+/// Treats each line as a statement. `insert`, `large` and `query` produce jobs, `broken` fails to plan, and
+/// other words do nothing. A script that contains `syntax` is rejected.
 pub(super) struct Words;
 
 pub(super) struct OpenWords {
@@ -70,13 +72,13 @@ impl Script for OpenWords {
     }
 }
 
-/// Notes what is asked of it; fails the first commits as told.
+/// A committer and checkpoint storage that records its calls. Commits fail until `failures` is used up.
 #[derive(Default)]
 pub(super) struct Notes {
     pub(super) failures: Mutex<Vec<FailureKind>>,
     pub(super) committed: Mutex<Vec<(JobId, usize)>>,
     pub(super) aborted: Mutex<Vec<JobId>>,
-    /// Manifests that were written and not removed, by URL.
+    /// The stored manifests, keyed by URL.
     pub(super) manifests: Mutex<BTreeMap<String, Manifest>>,
 }
 
@@ -165,7 +167,7 @@ impl FakeWorker {
         self.0.receiver.recv().await.expect("the session is open")
     }
 
-    /// The tasks of the next deploy order.
+    /// Waits for the next `Deploy` command and returns its tasks.
     pub(super) async fn tasks(&mut self) -> Vec<Arc<TaskDescriptor>> {
         loop {
             if let ToWorker::Deploy { tasks, .. } = self.hear().await {
@@ -174,7 +176,7 @@ impl FakeWorker {
         }
     }
 
-    /// Their attempts.
+    /// Waits for the next `Deploy` command and returns its attempts.
     pub(super) async fn deployed(&mut self) -> Vec<Attempt> {
         self.tasks().await.iter().map(|task| task.attempt).collect()
     }

@@ -1,4 +1,4 @@
-//! Jobs that have ended under one JobManager, looked at through another.
+//! Tests that the REST API serves ended jobs from the history, also on a different JobManager.
 
 use std::sync::Arc;
 
@@ -13,10 +13,10 @@ use crate::{
     testing::graph,
 };
 
-/// What is asked of a job and is about the process that answers.
+/// Paths under a job that describe the JobManager process, not the job.
 const OF_THE_JOB_MANAGER: [&str; 2] = ["jobmanager/config", "jobmanager/environment"];
 
-/// Runs two jobs, of which the second fails.
+/// Runs one job that finishes and one that fails.
 async fn run(server: &Server) -> [JobId; 2] {
     let mut worker = FakeWorker::attach(&server.manager, "a", 2).await;
     let dispatcher = server.manager.dispatcher();
@@ -33,7 +33,8 @@ async fn run(server: &Server) -> [JobId; 2] {
     [finished, failed]
 }
 
-/// Every answer about these jobs that needs no further number.
+/// Returns the response of each `GET` route under these jobs, except routes that need a checkpoint or trigger
+/// id.
 async fn answers(server: &Server, jobs: [JobId; 2]) -> Vec<(String, u16, Value)> {
     let mut answers = Vec::new();
     let vertex = format!("{:032x}", 1);
@@ -54,7 +55,7 @@ async fn answers(server: &Server, jobs: [JobId; 2]) -> Vec<(String, u16, Value)>
     answers
 }
 
-/// An answer without the time at which it was given.
+/// Removes the fields that hold the time of the request.
 fn without_now(mut answer: Value) -> Value {
     if let Some(fields) = answer.as_object_mut() {
         for of_the_answer in ["now", "end-timestamp"] {

@@ -1,4 +1,4 @@
-//! Calls inside the cluster: only who knows its secret is heard, and nobody holds a connection for long without saying something.
+//! Tests that the `/internal` routes require the cluster secret and time out stalled connections.
 
 use std::time::{Duration, Instant};
 
@@ -50,7 +50,7 @@ async fn a_worker_comes_in_by_the_secret_and_by_no_other() {
     assert!(call::leader(&address, &ours).await.unwrap().is_none());
     let error = call::leader(&address, &knowing("0123456789abcdeg")).await.unwrap_err();
     assert!(error.is_refusal(), "{error:?}");
-    // What is not about the cluster is answered as ever.
+    // The public API does not need the secret.
     assert_eq!(server.get("/v1/overview").await.0, 200);
 }
 

@@ -1,4 +1,4 @@
-//! Whole jobs: deployed, recovered, committed, cancelled, read.
+//! Tests of the job lifecycle: deployment, recovery, commit, cancellation and query results.
 
 use bytes::Bytes;
 use futures::TryStreamExt as _;

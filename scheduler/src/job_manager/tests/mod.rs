@@ -1,4 +1,4 @@
-//! The whole control plane, from its doors.
+//! Tests of a whole JobManager through its REST API, dispatcher handle and worker sessions.
 
 mod fakes;
 mod server;

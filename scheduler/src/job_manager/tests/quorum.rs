@@ -1,4 +1,5 @@
-//! Three JobManagers in one process, over their real control ports: what one has accepted, the next goes on with.
+//! Failover tests with three JobManagers in one process, connected over real control ports. A new leader must
+//! resume everything that the old one accepted.
 
 use std::{sync::Arc, time::Duration};
 
@@ -23,7 +24,6 @@ use crate::{
     quorum::{LogLimits, MemberAddress, MemberConfig},
 };
 
-/// Pause between two looks at who leads.
 const LOOK_INTERVAL: Duration = Duration::from_millis(10);
 
 struct Member {
@@ -33,7 +33,7 @@ struct Member {
     config: MemberConfig,
 }
 
-/// They know the same secret.
+/// Returns the cluster secret that all members share.
 fn trust() -> Trust {
     Trust { secret: Some(ClusterSecret::new("the secret of all members").unwrap()), ..Trust::default() }
 }
@@ -66,14 +66,14 @@ impl Member {
         Member { manager, serving, notes, config }
     }
 
-    /// Starts it on its old address.
+    /// Restarts a member on its old address.
     async fn again(config: MemberConfig) -> Member {
         let own = config.members.iter().find(|known| known.member == config.member).unwrap();
         let listener = TcpListener::bind(&own.address).await.unwrap();
         Self::start(config, listener).await
     }
 
-    /// The status of its answer to the bearer of a token, once it has one.
+    /// Sends a `GET` with the token, retries on 503, and returns the final status.
     async fn answer(&self, path: &str, token: &str) -> u16 {
         loop {
             match self.ask(path, token).await {
@@ -83,7 +83,7 @@ impl Member {
         }
     }
 
-    /// The status of its answer to the bearer of a token.
+    /// Sends one `GET` with the token and returns the status.
     async fn ask(&self, path: &str, token: &str) -> u16 {
         let own = self.config.members.iter().find(|known| known.member == self.config.member).unwrap();
         let client = Client::builder(TokioExecutor::new()).build_http::<Empty<Bytes>>();
@@ -92,7 +92,7 @@ impl Member {
         client.request(request).await.unwrap().status().as_u16()
     }
 
-    /// Ends it as a crash would, as far as others can see.
+    /// Stops the member in a way that looks like a crash to the others.
     async fn crash(self) -> MemberConfig {
         self.serving.abort();
         let _ = self.serving.await;
@@ -126,7 +126,7 @@ async fn three_with(
             member,
             members: members.clone(),
             folder,
-            // The other tests of this process leave it little of the processor.
+            // Long, because concurrent tests compete for the CPU.
             election_timeout: Duration::from_secs(2),
             log: LogLimits::default(),
         };
@@ -135,7 +135,7 @@ async fn three_with(
     started
 }
 
-/// Waits until one of them leads and takes orders; takes it out.
+/// Waits until a leader serves requests, then removes it from `members` and returns it.
 async fn take_leader(members: &mut Vec<Member>) -> Member {
     loop {
         for index in 0..members.len() {
@@ -143,7 +143,8 @@ async fn take_leader(members: &mut Vec<Member>) -> Member {
                 return members.swap_remove(index);
             }
         }
-        // Any of them may see it first, and takes orders a moment later.
+        // Poll as well: another member may see the election first, and the leader starts serving a moment
+        // later.
         let mut leadership = members[0].manager.quorum().unwrap().leadership();
         let _ = tokio::time::timeout(LOOK_INTERVAL, leadership.changed()).await;
     }
@@ -154,7 +155,8 @@ fn keyed(text: &str) -> ScriptRequest {
     ScriptRequest { script: text.to_owned(), idempotency_key, ..ScriptRequest::default() }
 }
 
-/// Submits a script to whoever leads, as a client does: by one key, as often as another turns out to lead. Takes that one out.
+/// Submits a script as a client does, retrying with the same idempotency key if the leader changes. Removes
+/// the leader from `members` and returns it.
 async fn submit(members: &mut Vec<Member>, text: &str) -> (Member, ScriptAccepted) {
     loop {
         let leader = take_leader(members).await;
@@ -184,7 +186,7 @@ async fn the_next_leader_goes_on_with_a_script_and_knows_its_key() {
     let (second, again) = submit(&mut members, "insert\nset\ninsert").await;
     assert_eq!(again, accepted, "the key is known");
     let dispatcher = second.manager.dispatcher();
-    // The worker comes with nothing: the task it had was lost.
+    // The worker registers with no running tasks, so the old attempt counts as lost.
     let mut worker = FakeWorker::attach(&second.manager, "a", 1).await;
     let again = worker.deployed().await[0];
     assert_eq!(
@@ -204,7 +206,7 @@ async fn the_next_leader_goes_on_with_a_script_and_knows_its_key() {
     second.crash().await;
 }
 
-/// All that is said of a job.
+/// Collects the dispatcher's views of a job for comparison.
 async fn told(dispatcher: &DispatcherHandle, job: JobId) -> Value {
     let details = dispatcher.job(job).await.unwrap();
     let (vertex, subtasks) = dispatcher.vertex(job, VertexId(0)).await.unwrap();
@@ -225,7 +227,7 @@ async fn the_next_leader_says_of_a_job_that_has_ended_what_the_one_before_did() 
     worker.finish(attempt).await;
     let dispatcher = first.manager.dispatcher();
     assert_eq!(dispatcher.wait(job).await.unwrap().status, JobStatus::Finished);
-    // The job is through; that it has ended is decided a moment later.
+    // The job has finished, but the quorum commits its end a moment later.
     while dispatcher.job(job).await.unwrap().summary.ended.is_none() {
         tokio::time::sleep(LOOK_INTERVAL).await;
     }
@@ -251,7 +253,7 @@ async fn a_graph_that_is_too_large_for_the_log_is_there_for_the_next_leader_and_
     first.crash().await;
 
     let second = take_leader(&mut members).await;
-    // What the worker had is lost: it is started again.
+    // The worker registers without its task, so the task is deployed again.
     let mut worker = FakeWorker::attach(&second.manager, "a", 1).await;
     let task = worker.tasks().await.remove(0);
     assert_eq!((task.fragment.plan.len(), task.attempt.number), (LARGE_PLAN, 1));
@@ -336,7 +338,7 @@ async fn a_member_with_another_secret_takes_no_part_and_the_others_do_without() 
     let folder = tempfile::tempdir().unwrap();
     let other =
         Trust { secret: Some(ClusterSecret::new("another secret than theirs").unwrap()), ..Trust::default() };
-    // The first would begin the quorum.
+    // Member 1 gets the wrong secret, because it is the one that would bootstrap the quorum.
     let mut members = three_with(&folder, [other, trust(), trust()], None).await;
     let leader = take_leader(&mut members).await;
     assert_ne!(leader.config.member, 1);
@@ -371,7 +373,7 @@ async fn a_token_is_known_at_every_member_and_to_the_next_leader() {
         }
     };
     for follower in &members {
-        // It hears of it with the leader's next sign of life.
+        // The follower applies the token on the leader's next heartbeat.
         while follower.ask("/config", &made).await != 200 {
             tokio::time::sleep(LOOK_INTERVAL).await;
         }
@@ -385,7 +387,7 @@ async fn a_token_is_known_at_every_member_and_to_the_next_leader() {
     for member in members {
         configs.push(member.crash().await);
     }
-    // One alone does not know what was decided: what it has may be old.
+    // A lone member's state may be stale, so it must not reject a token as unknown.
     let first = Member::again(configs.remove(0)).await;
     for _ in 0..10 {
         assert_ne!(first.ask("/config", &made).await, 401, "it is not known to be a stranger's");

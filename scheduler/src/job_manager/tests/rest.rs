@@ -1,4 +1,4 @@
-//! REST over a real listener: shapes, refusals, results, the worker's door.
+//! Tests of the REST API over a real listener: response schemas, errors, query results and worker sessions.
 
 use arrow::{
     array::{Int64Array, RecordBatch},
@@ -56,11 +56,11 @@ async fn every_answer_has_the_shape_that_the_description_says() {
     for (path, operations) in description["paths"].as_object().unwrap() {
         let Some(operation) = operations.get("get") else { continue };
         let schema = &operation["responses"]["200"]["content"]["application/json"]["schema"];
-        // Those of streams are tested where one runs.
+        // Routes with a trigger or checkpoint id need a streaming job and are tested elsewhere.
         if schema.is_null() || path.contains("{triggerid}") || path.contains("{checkpointid}") {
             continue;
         }
-        // This JobManager is alone.
+        // This JobManager has no quorum.
         if path == "/quorum" {
             continue;
         }
@@ -103,7 +103,7 @@ async fn every_reference_and_route_of_the_description_leads_somewhere() {
         let path = path.replace("{jobid}", &"0".repeat(32)).replace("{vertexid}", &"1".repeat(32));
         for method in operations.as_object().unwrap().keys() {
             if path == "/cluster" {
-                // Nothing would be served behind it.
+                // This route would shut the server down.
                 continue;
             }
             let method = method.to_uppercase().parse().unwrap();

@@ -1,4 +1,5 @@
-//! Who may do what at the control port: no operation is open to whoever has no token, or one that may too little.
+//! Tests of authentication, roles and the audit log. Every route must reject a caller who has no token or an
+//! insufficient role.
 
 use std::time::Duration;
 
@@ -25,7 +26,7 @@ async fn server(login: Login) -> Server {
     Server::start_as(config, Connections::default(), Times::default()).await
 }
 
-/// A token that is there from now on.
+/// Creates a token and returns its secret.
 async fn token_of(server: &Server, name: &str, role: Role, expires: Option<Timestamp>) -> String {
     let made = token::make().unwrap();
     let (name, digest, created) = (name.to_owned(), TokenDigest::of(&made), Timestamp::wall());
@@ -34,7 +35,7 @@ async fn token_of(server: &Server, name: &str, role: Role, expires: Option<Times
     made
 }
 
-/// The status, the challenge and the body of an answer to whoever has this token.
+/// Sends a request and returns the status, `WWW-Authenticate` header and body of the response.
 async fn ask(server: &Server, method: &str, path: &str, token: Option<&str>) -> (u16, String, Value) {
     let token = token.map(|token| format!("authorization: Bearer {token}\r\n")).unwrap_or_default();
     let request = format!("{}{token}content-length: 0\r\n\r\n", head(method, path));
@@ -73,7 +74,7 @@ async fn every_operation_asks_who_calls_and_whether_that_one_may() {
             assert_eq!((status, body["code"].as_str()), (401, Some("no-token")), "{what}: {body}");
             assert!(challenge.starts_with("bearer realm="), "{what}: {challenge}");
             for (has, token) in Role::ALL.into_iter().zip(&tokens) {
-                // The one that may would end the server.
+                // An authorized request would shut the server down.
                 if has >= role && path.ends_with("/cluster") {
                     continue;
                 }
@@ -128,7 +129,7 @@ async fn unknown_expired_and_revoked_tokens_are_refused() {
         assert!(challenge.contains("error=\"invalid_token\""), "{challenge}");
         assert!(!body.to_string().contains(&good) && !body.to_string().contains(&past));
     }
-    // On the same host nothing is needed, unless a page of another site asks.
+    // Loopback needs no token, but a cross-site request is rejected.
     assert_eq!(ask(&server, "get", "/v1/overview", None).await.0, 200);
     let from_page = head("post", "/v1/sql/jobs") + "origin: http://evil.example\r\ncontent-length: 0\r\n\r\n";
     let (status, ..) = server.raw(from_page.as_bytes()).await.unwrap();

@@ -1,4 +1,5 @@
-//! Artifacts over REST: a script is sent as Flink's clients send a jar, then run, planned and removed.
+//! Tests of `/jars`. A script is uploaded the way Flink's clients upload a jar, then planned, run and
+//! deleted.
 
 use bytes::Bytes;
 use http::Method;

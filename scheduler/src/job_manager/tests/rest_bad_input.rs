@@ -1,5 +1,5 @@
-//! What a client can do wrong, done to every operation that is served: each is refused in the one shape that refusals have, in time, and
-//! the server goes on.
+//! Sends malformed requests to every route. Each must be rejected promptly with the standard error body, and
+//! the server must keep serving.
 
 use std::{collections::BTreeSet, time::Duration};
 
@@ -14,27 +14,26 @@ use crate::rest::{
 
 const METHODS: [&str; 5] = ["GET", "POST", "PUT", "PATCH", "DELETE"];
 
-/// What artifacts may have.
 const UPLOADS: &[(&str, &str)] = &[("web.upload.max-size", "10kb")];
 
-/// Small artifacts.
+/// Starts a server with a small upload limit.
 async fn server() -> Server {
     Server::start_within(Connections::default(), Times::default(), UPLOADS).await
 }
 
-/// Short times, for what does not come.
+/// Starts a server with short timeouts for headers and bodies.
 async fn hasty_server() -> Server {
     let times = Times { body: Duration::from_millis(200), ..Times::default() };
     let connections = Connections { head_time: Duration::from_millis(200), ..Connections::default() };
     Server::start_within(connections, times, UPLOADS).await
 }
 
-/// A request's head that ends the connection, without the empty line.
+/// Returns a request line and headers with `connection: close`, without the final blank line.
 pub(super) fn head(method: &str, path: &str) -> String {
     format!("{} {path} HTTP/1.1\r\nhost: test\r\nconnection: close\r\n", method.to_uppercase())
 }
 
-/// A path with ids that look well and belong to nothing.
+/// Fills a route's path parameters with well-formed ids that do not exist.
 pub(super) fn unknown(path: &str) -> String {
     let filled = path.split('/').map(|part| match part {
         "{jobid}" | "{triggerid}" => "f".repeat(32),
@@ -55,7 +54,7 @@ fn is_refused(route: &Route) -> bool {
     matches!(route.answer, Answer::Refusal(_))
 }
 
-/// Holds an answer to the shape of refusals and returns its code.
+/// Asserts that a response has an expected status and the standard error body. Returns its `code`.
 fn refusal(answer: Option<(u16, String, Vec<u8>)>, expected: &[u16], what: &str) -> String {
     let (status, head, body) = answer.unwrap_or_else(|| panic!("{what}: no answer"));
     let text = String::from_utf8_lossy(&body);
@@ -125,7 +124,7 @@ async fn ids_that_are_none_are_refused() {
     for route in ROUTES {
         for parameter in parameters(route.path) {
             for value in values {
-                // What is only looked up by name may look as it likes.
+                // Names have no fixed format, so an odd one may simply not be found.
                 let is_name =
                     ["{jarid}", "{logfile}", "{taskmanagerid}", "{token}", "{schedule}"].contains(&parameter);
                 let expected: &[u16] = match is_refused(route) {
@@ -231,7 +230,7 @@ async fn a_body_that_is_too_long_is_refused_before_it_is_kept() {
             BodyLimit::Bytes(max) => (max, String::new()),
             BodyLimit::Upload => (64 << 10, FORM.to_owned()),
         };
-        // One that says so needs no body at all.
+        // An excessive `Content-Length` is rejected before any body is sent.
         let start = head(route.method, &unknown(route.path)) + TYPE;
         let request = format!("{start}content-length: {}\r\n\r\n", max + 1);
         let code = refusal(server.raw(request.as_bytes()).await, &[413], route.path);
@@ -284,7 +283,7 @@ async fn a_head_that_does_not_come_ends_the_connection() {
         "PRI * HTTP/2.0\r\n",
         "PRI * HTTP/2.0\r\n\r\nSM\r\n\r\n",
     ] {
-        // Closed, with or without a word.
+        // Panics unless the server closes the connection. A response is optional.
         server.raw(begun.as_bytes()).await;
     }
     let kept_alive = server.raw(b"GET /v1/overview HTTP/1.1\r\nhost: test\r\n\r\n").await.unwrap();

@@ -1,4 +1,4 @@
-//! Holds `docs/rest.md` and the API's own description to what is served.
+//! Checks `docs/rest.md` and the OpenAPI document against the route table.
 
 use std::{collections::BTreeSet, fs, path::Path};
 

@@ -1,4 +1,4 @@
-//! What the answers say, where the shape alone does not tell.
+//! Tests of the values in REST responses. `rest.rs` checks their schemas.
 
 use std::io::Write as _;
 
@@ -29,7 +29,7 @@ fn manifest() -> Manifest {
     }
 }
 
-/// A job of two vertices, one subtask on each of two workers.
+/// Deploys a job with two vertices of parallelism 2 on two workers.
 async fn running(server: &Server) -> (String, FakeWorker, FakeWorker) {
     let mut one = FakeWorker::attach(&server.manager, "a", 1).await;
     let mut two = FakeWorker::attach(&server.manager, "b", 1).await;

@@ -1,4 +1,4 @@
-//! Schedules from REST to their jobs.
+//! Tests of schedules, from the REST request to the jobs that they start.
 
 use std::time::Duration;
 
@@ -9,9 +9,7 @@ use thalweg_rpc::TaskUpdate;
 
 use super::{fakes::FakeWorker, server::Server};
 
-/// Pause between two looks at runs.
 const LOOK_INTERVAL: Duration = Duration::from_millis(20);
-/// Time for runs to come to what a test waits for.
 const PATIENCE: Duration = Duration::from_secs(30);
 
 fn with(fields: Value) -> Value {
@@ -24,7 +22,7 @@ async fn create(server: &Server, fields: Value) -> (u16, Value) {
     server.json(Method::POST, "/schedules", with(fields).to_string()).await
 }
 
-/// The runs, the oldest first, once they are as they should be.
+/// Polls the runs of the schedule `etl` until they satisfy the predicate. Returns them oldest first.
 async fn runs(server: &Server, are_there: impl Fn(&[Value]) -> bool) -> Vec<Value> {
     let looking = async {
         loop {

@@ -1,4 +1,4 @@
-//! A JobManager with a control port, and clients of it: one that speaks HTTP well, and one that sends whatever bytes a test wants.
+//! A JobManager on a real control port for tests, with an HTTP client and a client that sends raw bytes.
 
 use std::{net::SocketAddr, sync::Arc, time::Duration};
 
@@ -19,18 +19,18 @@ use crate::{
     rest::{limits::Times, serve::Connections},
 };
 
-/// Time for whatever is waited for: more is a hang.
+/// A response that takes longer than this counts as a hang.
 const PATIENCE: Duration = Duration::from_secs(20);
 
 pub(super) struct Server {
     pub(super) address: SocketAddr,
     pub(super) manager: Arc<JobManager>,
     pub(super) notes: Arc<Notes>,
-    /// Ends when the port closes.
+    /// The server task, which finishes when the port closes.
     pub(super) serving: JoinHandle<std::io::Result<()>>,
 }
 
-/// Quick restarts, and a secret that is not to be shown.
+/// Adds restarts without backoff, and a secret option that responses must mask.
 fn config_of(options: &[(&str, &str)]) -> JobManagerConfig {
     let at_once = ("restart-strategy.exponential-delay.initial-backoff", "0 ms");
     let options = options.iter().copied().chain([("rest.secret", "s3cret"), at_once]).collect();
@@ -50,7 +50,7 @@ impl Server {
         Self::start_as(config_of(options), connections, times).await
     }
 
-    /// One that keeps jobs that have ended.
+    /// Starts a server that archives ended jobs in `history`.
     pub(super) async fn with_history(history: History, options: &[(&str, &str)]) -> Server {
         let config = JobManagerConfig { history: Some(history), ..config_of(options) };
         Self::start_as(config, Connections::default(), Times::default()).await
@@ -66,14 +66,15 @@ impl Server {
         Server { address, manager, notes, serving }
     }
 
-    /// Sends these bytes and reads until the other side closes: the status, the head and the body of the answer, if there was one.
+    /// Sends raw bytes and reads until the server closes. Returns the status, lowercased head and body of the
+    /// response, if there is one.
     pub(super) async fn raw(&self, bytes: &[u8]) -> Option<(u16, String, Vec<u8>)> {
         let mut stream = TcpStream::connect(self.address).await.unwrap();
-        // A server that has heard enough may close before all is written.
+        // The server may reject the request and close before everything is written.
         let _ = stream.write_all(bytes).await;
         let mut answer = Vec::new();
         let reading = stream.read_to_end(&mut answer);
-        // What came before a reset counts.
+        // A connection reset is ignored, because the response may have arrived before it.
         let _ = tokio::time::timeout(PATIENCE, reading).await.unwrap_or_else(|_| {
             panic!("no end after {:?}", String::from_utf8_lossy(&bytes[..bytes.len().min(200)]))
         });

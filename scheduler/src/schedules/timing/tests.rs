@@ -1,4 +1,4 @@
-//! The times of cron lines against a search that looks at every day and every minute.
+//! Checks the times of cron expressions against a brute-force search over every minute.
 
 use std::collections::BTreeSet;
 
@@ -13,14 +13,14 @@ const ZONES: [&str; 6] = [
     "UTC",
     "Europe/Berlin",
     "America/New_York",
-    // By half an hour.
+    // Its daylight saving shift is half an hour.
     "Australia/Lord_Howe",
-    // At midnight.
+    // Its clocks change at midnight.
     "America/Asuncion",
     "Asia/Kathmandu",
 ];
 
-/// A cron line, and what each of its fields means; `None` for `*`.
+/// A cron expression as the values of each field, with `None` for `*`.
 #[derive(Debug, Clone)]
 struct Line {
     minutes: Option<Vec<u32>>,
@@ -60,17 +60,17 @@ impl Line {
         Self::has(&self.hours, hour) && Self::has(&self.minutes, minute)
     }
 
-    /// All times of some days, the slow way.
+    /// Finds all times by brute force, over `days` days from noon on `from`.
     fn times(&self, zone: Tz, from: NaiveDate, days: i64) -> BTreeSet<DateTime<Tz>> {
         let first = zone.from_local_datetime(&from.and_hms_opt(12, 0, 0).unwrap()).unwrap();
         let minutes = (0..days * 24 * 60).map(|minute| first + TimeDelta::minutes(minute));
         if self.minutes.is_none() || self.hours.is_none() {
-            // As time goes.
+            // A wildcard minute or hour follows elapsed time.
             return minutes
                 .filter(|at| self.has_day(at.date_naive()) && self.has_time(at.hour(), at.minute()))
                 .collect();
         }
-        // As clocks show: each time of each day once, or when its clock is put forward past it.
+        // A fixed time of day fires once, at the end of the gap if the clock skips it.
         let mut times = BTreeSet::new();
         for day in from.iter_days().take(days as usize + 1).filter(|day| self.has_day(*day)) {
             for time in (0..24 * 60).filter(|time| self.has_time(time / 60, time % 60)) {
@@ -94,7 +94,7 @@ fn line() -> impl Strategy<Value = Line> {
         .prop_map(|(minutes, hours, days, months, weekdays)| Line { minutes, hours, days, months, weekdays })
 }
 
-/// Days before clocks are changed somewhere, and others.
+/// Generates start days, mostly just before a daylight saving change or a leap day.
 fn day() -> impl Strategy<Value = NaiveDate> {
     let near = [
         (2026, 3, 27),
@@ -128,7 +128,7 @@ proptest! {
     ) {
         const DAYS: i64 = 4;
         let Ok(timing) = Timing::of(&schedule(json!({ "cron": line.text(), "timeZone": zone }))) else {
-            // Such as 31 February.
+            // The expression matches no date, for example 31 February.
             return Ok(());
         };
         let zone: Tz = zone.parse().unwrap();
