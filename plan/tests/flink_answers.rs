@@ -1,11 +1,16 @@
-//! Expressions with the types and values that Flink 2.3 gives them, recorded from a running Flink (`tests/flink/*.txt`).
+//! Checks the types and values of expressions against results recorded from Flink 2.3 (`tests/flink/*.txt`).
 //!
-//! In each file: an expression, then `=> TYPE | value`. Where we answer otherwise on purpose a third line, `!! TYPE | value`,
-//! says what, and docs/functions.md why. Any error stands for any other: only that there is one is compared.
-//! A query instead of an expression has the types and values of its columns there, its rows sorted and parted by ` ; `;
-//! `VIEW name AS query` names one that the queries after it read.
+//! The file format is:
+//!
+//! - An expression is followed by Flink's result, `=> TYPE | value`.
+//! - An optional third line, `!! TYPE | value`, holds our result if it differs on purpose.
+//!   `docs/sql-semantics.md` gives the reasons.
+//! - A query can replace the expression. Its result lists all column types, then the sorted rows separated by
+//!   ` ; `.
+//! - `VIEW name AS query` defines a view for the queries that follow.
+//! - An expected `ERROR` matches any error. Messages are not compared.
 
-// A test's helper that cannot go on fails the test.
+// Test helpers may unwrap, because a panic fails the test.
 #![allow(clippy::unwrap_used)]
 
 use std::{fmt::Write, fs, ops::ControlFlow, path::Path, sync::Arc};
@@ -59,7 +64,7 @@ async fn frame(state: &SessionState, sql: &str) -> Result<DataFrame, String> {
     let mut statements = Parser::parse_sql(&FlinkDialect, sql).map_err(|error| error.to_string())?;
     let mut statement = statements.remove(0);
     syntax::rewrite(&mut statement);
-    // As a query's binder does: nobody calls what only DataFusion has.
+    // Like the binder, reject functions that only DataFusion has.
     let refused = ast::visit_expressions(&statement, |expr| match expr {
         ast::Expr::Function(function) if !is_callable(&function.name.to_string()) => {
             ControlFlow::Break(format!("{} is not Flink's", function.name))

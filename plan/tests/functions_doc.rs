@@ -1,8 +1,8 @@
-//! `docs/functions.md` lists exactly the functions that are registered.
+//! Checks that the table in `docs/functions.md` matches the registered functions.
 //!
-//! With `UPDATE_DOCS=1` in the environment the list is written anew.
+//! Run with `UPDATE_DOCS=1` to regenerate the table.
 
-// A test's helper that cannot go on fails the test.
+// Test helpers may unwrap, because a panic fails the test.
 #![allow(clippy::unwrap_used)]
 
 use std::{fmt::Write, fs, path::Path};

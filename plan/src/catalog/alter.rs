@@ -1,23 +1,21 @@
-//! Changing the columns of a table: what `ALTER TABLE ADD | MODIFY | DROP | RENAME` does to a declaration.
+//! Applies the column changes of `ALTER TABLE ADD | MODIFY | DROP | RENAME` to a table definition.
 
 use thalweg_graph::{SqlError, sql_error::SqlErrorCode, table::nearest};
 
 use super::{ColumnKind, Table, TableColumn};
 
-/// Where a column goes.
+/// The position of an added or modified column.
 #[derive(Debug, Clone, PartialEq, Eq, Default)]
 pub enum ColumnPlace {
-    /// After all others, or where it was.
+    /// No position was specified. A new column goes last, and a modified column stays where it is.
     #[default]
     Unsaid,
-    /// `FIRST`
     First,
-    /// `AFTER column`
     After(String),
 }
 
 impl Table {
-    /// Adds a column.
+    /// Adds a column at `place`. Fails if the table already has a column with that name.
     pub fn add_column(&mut self, column: TableColumn, place: &ColumnPlace) -> Result<(), SqlError> {
         if self.column(&column.name).is_some() {
             let message = format!("column `{}` exists already", column.name);
@@ -28,7 +26,8 @@ impl Table {
         Ok(())
     }
 
-    /// Replaces the declaration of a column, and moves it where that is said.
+    /// Replaces the definition of the column with the same name, and moves it if `place` specifies a
+    /// position.
     pub fn modify_column(&mut self, column: TableColumn, place: &ColumnPlace) -> Result<(), SqlError> {
         let old = self.position_of(&column.name)?;
         self.columns.remove(old);
@@ -37,7 +36,8 @@ impl Table {
         Ok(())
     }
 
-    /// Removes a column that nothing else in the table needs.
+    /// Removes a column. Fails if the primary key, the partitioning, the watermark or a computed column uses
+    /// it.
     pub fn drop_column(&mut self, name: &str) -> Result<(), SqlError> {
         let position = self.position_of(name)?;
         self.check_unneeded(name, "dropped")?;
@@ -45,7 +45,7 @@ impl Table {
         Ok(())
     }
 
-    /// Gives a column another name.
+    /// Renames a column. Fails if the new name is taken, or if the column is in use (see `drop_column`).
     pub fn rename_column(&mut self, name: &str, to: &str) -> Result<(), SqlError> {
         let position = self.position_of(name)?;
         if self.column(to).is_some() {
@@ -60,7 +60,7 @@ impl Table {
         self.columns.iter().position(|column| column.name == name).ok_or_else(|| self.unknown_column(name))
     }
 
-    /// The refusal of a column that the table does not have, with the nearest one.
+    /// Returns the error for an unknown column, suggesting a similar name if there is one.
     pub fn unknown_column(&self, name: &str) -> SqlError {
         let meant = nearest(name, self.columns.iter().map(|column| column.name.as_str()));
         let meant = meant.map(|meant| format!(": did you mean `{meant}`?")).unwrap_or_default();
@@ -90,7 +90,8 @@ impl Table {
         Err(needed(name, done, user))
     }
 
-    /// A computed column whose expression has the name as a word of its own.
+    /// Returns the first computed column whose expression contains `name` as a whole word. The expression is
+    /// not parsed, so a word inside a string literal also matches.
     fn computed_from(&self, name: &str) -> Option<&str> {
         let mentions = |text: &str| {
             text.split(|c: char| !c.is_alphanumeric() && c != '_' && c != '$').any(|word| word == name)

@@ -1,51 +1,45 @@
-//! `CREATE TABLE ... LIKE`: merging a source table into a declaration, feature by feature.
+//! `CREATE TABLE ... LIKE`: merges the definition of a source table into the new table, feature by feature.
 
 use thalweg_graph::{SqlError, sql_error::SqlErrorCode};
 
 use super::{ColumnKind, Table, TableColumn};
 
-/// What of a table can be taken over or not.
+/// A part of the source table's definition that a `LIKE` option applies to.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum LikeFeature {
-    /// Everything below.
+    /// Every feature that has no option of its own.
     All,
-    /// The primary key.
+    /// The table's primary key.
     Constraints,
-    /// The distribution.
     Distribution,
-    /// Computed columns.
+    /// The table's computed columns.
     Generated,
-    /// Metadata columns.
     Metadata,
-    /// `WITH` options.
     Options,
-    /// The partition keys.
     Partitions,
-    /// The watermark.
     Watermarks,
 }
 
-/// What happens to a feature.
+/// How a feature of the source table is merged into the new table.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum LikeStrategy {
-    /// Taken over; the same thing in both is an error.
+    /// Copies the feature, and fails if it conflicts with the new table's definition.
     Including,
-    /// Left out.
+    /// Does not copy the feature.
     Excluding,
-    /// Taken over; the declaration wins.
+    /// Copies the feature. On a conflict, the new table's definition wins.
     Overwriting,
 }
 
-/// One merging option: `INCLUDING CONSTRAINTS`.
+/// One option of the `LIKE` clause, such as `INCLUDING CONSTRAINTS`.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct LikeOption {
-    /// What happens.
     pub strategy: LikeStrategy,
-    /// To what.
     pub feature: LikeFeature,
 }
 
-/// What holds for a feature: its own option, else that of `ALL`, else Flink's default `INCLUDING ALL OVERWRITING OPTIONS`.
+/// Returns the strategy specified for `feature`. Falls back to the strategy for `ALL`, and then to Flink's
+/// default, `INCLUDING ALL OVERWRITING OPTIONS`.
 fn strategy(options: &[LikeOption], feature: LikeFeature) -> LikeStrategy {
     let said =
         |feature| options.iter().rev().find(|option| option.feature == feature).map(|option| option.strategy);

@@ -1,6 +1,7 @@
-//! The catalogs of a session, in memory: databases, tables and views by their resolved names, and what is current.
+//! The in-memory catalogs of a session: their databases, tables and views, and the current catalog and
+//! database.
 //!
-//! Temporary objects hide permanent ones of the same name, as in Flink.
+//! As in Flink, a temporary object shadows a permanent one with the same name.
 
 mod alter;
 mod like;
@@ -24,22 +25,20 @@ pub use self::{
     table::{ColumnKind, Distribution, PrimaryKey, Table, TableColumn, View, Watermark},
 };
 
-/// The catalog of a new session, as in Flink.
+/// The name of the catalog that a new session starts in, as in Flink.
 pub const DEFAULT_CATALOG: &str = "default_catalog";
-/// The database of a new catalog, as in Flink.
+/// The name of the database that a new session starts in, as in Flink.
 pub const DEFAULT_DATABASE: &str = "default_database";
 
-/// A table or a view.
+/// An object in a database: a table or a view.
 #[derive(Debug, Clone)]
 pub enum Entry {
-    /// A table that a connector reads or writes.
     Table(Arc<Table>),
-    /// A named query.
     View(Arc<View>),
 }
 
 impl Entry {
-    /// `TABLE` or `VIEW`.
+    /// Returns `"table"` or `"view"`, for use in messages.
     pub fn kind(&self) -> &'static str {
         match self {
             Entry::Table(_) => "table",
@@ -48,38 +47,31 @@ impl Entry {
     }
 }
 
-/// A database: tables and views by name.
+/// A database, which holds permanent tables and views by name.
 #[derive(Debug, Clone, Default)]
 pub struct Database {
-    /// What it is for.
     pub comment: Option<String>,
-    /// Its `WITH` options.
     pub options: BTreeMap<String, String>,
-    /// What is in it.
     pub entries: BTreeMap<String, Entry>,
 }
 
-/// A catalog: databases by name.
+/// A catalog, which holds databases by name.
 #[derive(Debug, Clone, Default)]
 pub struct Catalog {
-    /// What it is for.
     pub comment: Option<String>,
-    /// Its `WITH` options.
     pub options: BTreeMap<String, String>,
-    /// What is in it.
     pub databases: BTreeMap<String, Database>,
 }
 
 /// All catalogs of a session.
 #[derive(Debug, Clone)]
 pub struct Catalogs {
-    /// By name.
     pub catalogs: BTreeMap<String, Catalog>,
     /// Temporary tables and views.
     pub temporary: BTreeMap<TablePath, Entry>,
-    /// The catalog of names without one.
+    /// The catalog used for names that do not specify one.
     pub current_catalog: String,
-    /// The database of names without one; none where the current catalog has none.
+    /// The database used for names that do not specify one. `None` if no database is selected.
     pub current_database: Option<String>,
 }
 
@@ -98,7 +90,7 @@ impl Default for Catalogs {
 }
 
 impl Catalogs {
-    /// Completes a name with the current catalog and database.
+    /// Qualifies a table or view name with the current catalog and database. The object need not exist.
     pub fn resolve(&self, name: &Name) -> Result<TablePath, SqlError> {
         let (catalog, database, table) = match &name.parts[..] {
             [table] => (self.current_catalog.clone(), self.database()?, table),
@@ -109,7 +101,7 @@ impl Catalogs {
         Ok(TablePath { catalog, database, table: table.clone() })
     }
 
-    /// Completes the name of a database with the current catalog.
+    /// Qualifies a database name with the current catalog, and returns `(catalog, database)`.
     pub fn resolve_database(&self, name: &Name) -> Result<(String, String), SqlError> {
         match &name.parts[..] {
             [database] => Ok((self.current_catalog.clone(), database.clone())),
@@ -126,7 +118,7 @@ impl Catalogs {
         })
     }
 
-    /// Finds a table or view, temporary ones first.
+    /// Looks up a table or view by its full path. Temporary objects take precedence.
     pub fn find(&self, path: &TablePath) -> Option<&Entry> {
         self.temporary.get(path).or_else(|| self.permanent(path))
     }
@@ -135,7 +127,8 @@ impl Catalogs {
         self.catalogs.get(&path.catalog)?.databases.get(&path.database)?.entries.get(&path.table)
     }
 
-    /// Finds a table or view by the name that a statement gives, or says which part of it is unknown and what is near.
+    /// Resolves a name and looks up its table or view. The error reports which part of the name is unknown
+    /// and suggests a similar name.
     pub fn get(&self, name: &Name) -> Result<(TablePath, &Entry), SqlError> {
         let path = self.resolve(name)?;
         match self.find(&path) {
@@ -144,7 +137,7 @@ impl Catalogs {
         }
     }
 
-    /// Finds a table; a view is refused.
+    /// Looks up a table. Fails if the name is unknown or refers to a view.
     pub fn get_table(&self, name: &Name) -> Result<(TablePath, Arc<Table>), SqlError> {
         match self.get(name)? {
             (path, Entry::Table(table)) => Ok((path, Arc::clone(table))),
@@ -154,7 +147,7 @@ impl Catalogs {
         }
     }
 
-    /// Finds a view; a table is refused.
+    /// Looks up a view. Fails if the name is unknown or refers to a table.
     pub fn get_view(&self, name: &Name) -> Result<(TablePath, Arc<View>), SqlError> {
         match self.get(name)? {
             (path, Entry::View(view)) => Ok((path, Arc::clone(view))),
@@ -164,7 +157,7 @@ impl Catalogs {
         }
     }
 
-    /// The refusal of a path that leads nowhere, with the nearest name.
+    /// Returns the error for a path that does not exist, naming its first unknown part.
     pub fn unknown(&self, path: &TablePath) -> SqlError {
         let database = match self.get_database(&path.catalog, &path.database) {
             Ok(database) => database,
@@ -178,13 +171,13 @@ impl Catalogs {
         not_found("table or view", &format!("{path}"), nearest(&path.table, names))
     }
 
-    /// Finds a catalog.
+    /// Looks up a catalog. The error suggests a similar name.
     pub fn get_catalog(&self, name: &str) -> Result<&Catalog, SqlError> {
         let names = self.catalogs.keys().map(String::as_str);
         self.catalogs.get(name).ok_or_else(|| not_found("catalog", name, nearest(name, names)))
     }
 
-    /// Finds a database.
+    /// Looks up a database. The error suggests a similar name.
     pub fn get_database(&self, catalog: &str, database: &str) -> Result<&Database, SqlError> {
         let databases = &self.get_catalog(catalog)?.databases;
         let names = databases.keys().map(String::as_str);
@@ -193,14 +186,14 @@ impl Catalogs {
             .ok_or_else(|| not_found("database", &format!("{catalog}.{database}"), nearest(database, names)))
     }
 
-    /// Finds a database to change it.
+    /// Looks up a database for modification.
     pub fn get_database_mut(&mut self, catalog: &str, database: &str) -> Result<&mut Database, SqlError> {
         self.get_database(catalog, database)?;
         let found = self.catalogs.get_mut(catalog).and_then(|catalog| catalog.databases.get_mut(database));
         found.ok_or_else(|| not_found("database", database, None))
     }
 
-    /// Puts a table or view where its path says. What is there is replaced if `replace`, else refused.
+    /// Stores a table or view at `path`. Fails if one already exists there, unless `replace` is set.
     pub fn put(
         &mut self,
         path: TablePath,
@@ -222,7 +215,8 @@ impl Catalogs {
         Ok(())
     }
 
-    /// Removes what `find` finds there.
+    /// Removes and returns the object at `path`: the temporary one if `temporary` is set, otherwise the
+    /// permanent one.
     pub fn remove(&mut self, path: &TablePath, temporary: bool) -> Option<Entry> {
         if temporary {
             return self.temporary.remove(path);
@@ -231,7 +225,7 @@ impl Catalogs {
         database.entries.remove(&path.table)
     }
 
-    /// Names of the tables and views in a database, temporary ones included.
+    /// Returns the tables and views of a database by name, including temporary ones.
     pub fn list(&self, catalog: &str, database: &str) -> Result<BTreeMap<String, &Entry>, SqlError> {
         let permanent = self.get_database(catalog, database)?.entries.iter();
         let mut list: BTreeMap<String, &Entry> =
@@ -243,7 +237,7 @@ impl Catalogs {
     }
 }
 
-/// The refusal of a name that nothing has.
+/// Returns a "does not exist" error for a catalog object, with an optional "did you mean" suggestion.
 pub fn not_found(what: &str, name: &str, meant: Option<&str>) -> SqlError {
     let meant = meant.map(|meant| format!(": did you mean `{meant}`?")).unwrap_or_default();
     SqlError::new(SqlErrorCode::UnknownTable, format!("{what} `{name}` does not exist{meant}"))

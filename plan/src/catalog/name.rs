@@ -1,4 +1,4 @@
-//! A name as a statement gives it: one to three parts, with its place.
+//! An object name as written in a statement, with its source position for error messages.
 
 use std::fmt;
 
@@ -7,22 +7,21 @@ use thalweg_graph::{
     sql_error::{Position, SqlErrorCode},
 };
 
-/// `[[catalog.]database.]object`, not yet completed.
+/// An unresolved name of the form `[[catalog.]database.]object`.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Name {
-    /// Its parts, outermost first.
+    /// The dot-separated parts, outermost first.
     pub parts: Vec<String>,
-    /// Where it stands.
     pub position: Position,
 }
 
 impl Name {
-    /// The last part.
+    /// Returns the last part, which is the unqualified name of the object.
     pub fn last(&self) -> &str {
         self.parts.last().map_or("", String::as_str)
     }
 
-    /// A refusal at the name's place.
+    /// Returns an error that points at this name in the statement.
     pub fn error(&self, code: SqlErrorCode, message: impl Into<String>) -> SqlError {
         SqlError::new(code, message).at(self.position)
     }

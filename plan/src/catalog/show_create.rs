@@ -1,4 +1,4 @@
-//! `SHOW CREATE`: a table, view or catalog back to the statement that makes it.
+//! `SHOW CREATE`: formats a table, view or catalog as the DDL statement that creates it.
 
 use std::{collections::BTreeMap, fmt::Write as _};
 

@@ -1,4 +1,4 @@
-//! What the catalog knows of a table and of a view.
+//! The definitions of tables and views that a catalog stores.
 
 use std::collections::BTreeMap;
 
@@ -6,110 +6,87 @@ use thalweg_graph::table::{Column, MetadataColumn, TableDescriptor, TablePath};
 
 use crate::sql_type::SqlType;
 
-/// A declared table.
+/// A table definition, as declared by `CREATE TABLE`.
 #[derive(Debug, Clone, PartialEq, Eq, Default)]
 pub struct Table {
-    /// Its columns in declared order.
+    /// Physical, computed and metadata columns, in declaration order.
     pub columns: Vec<TableColumn>,
-    /// Its event time.
     pub watermark: Option<Watermark>,
-    /// What identifies a row; not enforced.
     pub primary_key: Option<PrimaryKey>,
-    /// How rows are spread over buckets.
     pub distribution: Option<Distribution>,
-    /// The columns that it is partitioned by.
     pub partition_keys: Vec<String>,
-    /// Its `WITH` options.
+    /// The options of the `WITH` clause.
     pub options: BTreeMap<String, String>,
-    /// What it is for.
     pub comment: Option<String>,
 }
 
 /// One column of a table.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct TableColumn {
-    /// Its name.
     pub name: String,
-    /// Where its values come from.
     pub kind: ColumnKind,
-    /// What it is for.
     pub comment: Option<String>,
 }
 
 /// Where a column's values come from.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub enum ColumnKind {
-    /// The table's data.
-    Physical {
-        /// What it holds.
-        sql_type: SqlType,
-        /// Whether it may be NULL.
-        nullable: bool,
-    },
-    /// An expression over the other columns.
-    Computed {
-        /// Its text.
-        expression: String,
-    },
-    /// Something that the connector knows of a row.
+    /// A column stored in the table's data.
+    Physical { sql_type: SqlType, nullable: bool },
+    /// A column computed by a SQL expression over the other columns.
+    Computed { expression: String },
+    /// A value that the connector supplies for each row, such as a Kafka offset.
     Metadata {
-        /// What it holds.
         sql_type: SqlType,
-        /// Whether it may be NULL.
         nullable: bool,
-        /// The connector's name for it where it is not the column's.
+        /// The key in `METADATA FROM 'key'`. Defaults to the column name.
         key: Option<String>,
-        /// Whether it is only read.
+        /// `VIRTUAL`: the column is read but never written.
         is_virtual: bool,
     },
 }
 
-/// `WATERMARK FOR column AS expression`
+/// The clause `WATERMARK FOR column AS expression`.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Watermark {
     /// The event time column.
     pub column: String,
-    /// The text of the expression.
+    /// The SQL text of the watermark expression.
     pub expression: String,
 }
 
-/// `[CONSTRAINT name] PRIMARY KEY (columns) NOT ENFORCED`
+/// The clause `[CONSTRAINT name] PRIMARY KEY (columns) NOT ENFORCED`.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct PrimaryKey {
-    /// The constraint's name where it was given one.
     pub name: Option<String>,
-    /// The columns.
     pub columns: Vec<String>,
 }
 
-/// `DISTRIBUTED [BY [HASH | RANGE] (columns)] [INTO n BUCKETS]`
+/// The clause `DISTRIBUTED [BY [HASH | RANGE] (columns)] [INTO n BUCKETS]`.
 #[derive(Debug, Clone, PartialEq, Eq, Default)]
 pub struct Distribution {
-    /// `HASH` or `RANGE` where it was said.
+    /// `HASH` or `RANGE`, if specified.
     pub algorithm: Option<String>,
-    /// The columns; empty where the connector decides.
+    /// The bucket keys. Empty if the choice is left to the connector.
     pub columns: Vec<String>,
-    /// The number of buckets where it was said.
     pub buckets: Option<u64>,
 }
 
-/// A named query.
+/// A view definition, as declared by `CREATE VIEW`.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct View {
-    /// The text of the query.
+    /// The SQL text of the query.
     pub query: String,
-    /// Its columns.
     pub columns: Vec<Column>,
-    /// The catalog that was current when it was made.
+    /// The current catalog when the view was created. Names in `query` resolve against it.
     pub catalog: String,
-    /// The database that was current when it was made.
+    /// The current database when the view was created.
     pub database: Option<String>,
-    /// What it is for.
     pub comment: Option<String>,
 }
 
 impl Table {
-    /// The physical columns in declared order; those of the primary key are not NULL.
+    /// Returns the physical columns in declaration order. Primary key columns are never nullable.
     pub fn physical_columns(&self) -> Vec<Column> {
         let physical = |column: &TableColumn| match &column.kind {
             ColumnKind::Physical { sql_type, nullable } => Some(Column {
@@ -122,7 +99,6 @@ impl Table {
         self.columns.iter().filter_map(physical).collect()
     }
 
-    /// The metadata columns in declared order.
     fn metadata_columns(&self) -> Vec<MetadataColumn> {
         let metadata = |column: &TableColumn| match &column.kind {
             ColumnKind::Metadata { sql_type, nullable, key, .. } => Some(MetadataColumn {
@@ -138,21 +114,22 @@ impl Table {
         self.columns.iter().filter_map(metadata).collect()
     }
 
-    /// Whether a column is part of the primary key.
+    /// Returns whether a column is part of the primary key.
     pub fn in_primary_key(&self, column: &str) -> bool {
         self.primary_key.as_ref().is_some_and(|key| key.columns.iter().any(|name| name == column))
     }
 
-    /// Finds a column.
+    /// Looks up a column by its case-sensitive name.
     pub fn column(&self, name: &str) -> Option<&TableColumn> {
         self.columns.iter().find(|column| column.name == name)
     }
 
-    /// What a connector is given of the table. Options of a hint go over the declared ones.
+    /// Returns the description of the table that is passed to its connector. Options in `hint` override the
+    /// declared ones.
     pub fn descriptor(&self, path: &TablePath, hint: &BTreeMap<String, String>) -> TableDescriptor {
         let mut options = self.options.clone();
         options.extend(hint.iter().map(|(key, value)| (key.clone(), value.clone())));
-        // The name that Flink had for the option before 1.11.
+        // Translate the legacy option names of Flink 1.10 and earlier.
         if let Some(connector) = options.remove("connector.type") {
             options.entry("connector".to_owned()).or_insert(connector);
         }

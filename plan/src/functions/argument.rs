@@ -1,4 +1,5 @@
-//! What a kernel sees of its call: typed, row-wise access to columns and constants alike, and builders for the result.
+//! The inputs and outputs of a scalar function's kernel: typed row accessors that treat columns and constants
+//! alike, and builders for the result column.
 
 use std::sync::Arc;
 
@@ -25,29 +26,28 @@ use datafusion::{
 
 use crate::sql_type::SqlType;
 
-/// What an argument may be, and what it is coerced to.
+/// The class of types that an argument accepts, and the type that it is coerced to.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Kind {
-    /// Text of any layout.
+    /// A string in any Arrow layout.
     Text,
-    /// Any whole number, as `BIGINT`.
+    /// Any integer, coerced to `BIGINT`.
     Integer,
-    /// Any number, as `DOUBLE`.
+    /// Any number, coerced to `DOUBLE`.
     Double,
-    /// Any number, as it is.
+    /// Any number, which keeps its type.
     Number,
-    /// A truth value.
     Boolean,
-    /// Bytes of any layout.
+    /// A binary value in any Arrow layout.
     Bytes,
-    /// Text or bytes, as they are.
+    /// A string or binary value, which keeps its type.
     TextOrBytes,
-    /// Anything, as it is.
+    /// Any value, which keeps its type.
     Any,
 }
 
 impl Kind {
-    /// Returns the type to cast an argument to, or nothing if it cannot be of this kind.
+    /// Returns the type to cast an argument to, or `None` if this kind does not accept it.
     pub fn coerce(self, given: &DataType) -> Option<DataType> {
         use DataType::*;
         match (self, given) {
@@ -68,41 +68,39 @@ impl Kind {
     }
 }
 
-/// The SQL name of a type, for messages.
+/// Returns the SQL name of a type for use in messages, or Arrow's name if it has none.
 pub fn type_name(data_type: &DataType) -> String {
     SqlType::from_arrow(data_type).map_or_else(|_| data_type.to_string(), |sql_type| sql_type.to_string())
 }
 
-/// One call of a kernel.
+/// One invocation of a kernel on a batch.
 #[derive(Debug)]
 pub struct Call<'a> {
-    /// The arguments, coerced.
+    /// The arguments after type coercion.
     pub arguments: &'a [ColumnarValue],
-    /// Length of the result.
+    /// The number of rows that the kernel must return.
     pub rows: usize,
-    /// Type of the result.
     pub return_type: &'a DataType,
-    /// The session's settings.
     pub config: &'a ConfigOptions,
 }
 
 impl<'a> Call<'a> {
-    /// Whether the call gave the argument at `index`.
+    /// Returns whether the optional argument at `index` was passed.
     pub fn has(&self, index: usize) -> bool {
         index < self.arguments.len()
     }
 
-    /// Number of arguments.
+    /// Returns the number of arguments.
     pub fn count(&self) -> usize {
         self.arguments.len()
     }
 
-    /// The argument at `index` as a column of `rows` rows.
+    /// Returns the argument at `index` as a column, expanding a constant to `rows` rows.
     pub fn column(&self, index: usize) -> Result<ArrayRef> {
         self.argument(index)?.to_array(self.rows)
     }
 
-    /// The text argument at `index`.
+    /// Returns an accessor for the string argument at `index`.
     pub fn text(&self, index: usize) -> Result<Text<'a>> {
         match self.argument(index)? {
             ColumnarValue::Scalar(scalar) => match scalar.try_as_str() {
@@ -113,12 +111,12 @@ impl<'a> Call<'a> {
         }
     }
 
-    /// All arguments from `first` on, which are text.
+    /// Returns accessors for all arguments starting at `first`, which must be strings.
     pub fn texts(&self, first: usize) -> Result<Vec<Text<'a>>> {
         (first..self.count()).map(|index| self.text(index)).collect()
     }
 
-    /// The bytes argument at `index`; text counts as its UTF-8 bytes.
+    /// Returns an accessor for the binary argument at `index`. A string is read as its UTF-8 bytes.
     pub fn bytes(&self, index: usize) -> Result<Bytes<'a>> {
         match self.argument(index)? {
             ColumnarValue::Array(array) if array.data_type().is_string() => Ok(Bytes::Text(Text::of(array)?)),
@@ -130,17 +128,17 @@ impl<'a> Call<'a> {
         }
     }
 
-    /// The whole-number argument at `index`.
+    /// Returns an accessor for the `BIGINT` argument at `index`.
     pub fn integers(&self, index: usize) -> Result<Numbers<'a, Int64Type>> {
         self.numbers(index)
     }
 
-    /// The `DOUBLE` argument at `index`.
+    /// Returns an accessor for the `DOUBLE` argument at `index`.
     pub fn doubles(&self, index: usize) -> Result<Numbers<'a, Float64Type>> {
         self.numbers(index)
     }
 
-    /// The argument at `index`, of a primitive type.
+    /// Returns an accessor for the argument at `index`, which must have the primitive type `T`.
     pub fn numbers<T: ArrowPrimitiveType>(&self, index: usize) -> Result<Numbers<'a, T>> {
         match self.argument(index)? {
             ColumnarValue::Array(array) => Ok(Numbers::Column(as_primitive_array::<T>(array)?)),
@@ -152,7 +150,7 @@ impl<'a> Call<'a> {
         }
     }
 
-    /// The truth-value argument at `index`.
+    /// Returns an accessor for the `BOOLEAN` argument at `index`.
     pub fn booleans(&self, index: usize) -> Result<Booleans<'a>> {
         match self.argument(index)? {
             ColumnarValue::Array(array) => Ok(Booleans::Column(as_boolean_array(array)?)),
@@ -171,21 +169,17 @@ impl<'a> Call<'a> {
     }
 }
 
-/// Text by row.
+/// Row access to a string constant, or to a string column in any Arrow layout.
 #[derive(Debug, Clone, Copy)]
 pub enum Text<'a> {
-    /// The same for every row.
     Constant(Option<&'a str>),
-    /// 32-bit offsets.
     Utf8(&'a StringArray),
-    /// 64-bit offsets.
     Large(&'a LargeStringArray),
-    /// Views.
     View(&'a StringViewArray),
 }
 
 impl<'a> Text<'a> {
-    /// The text of a column.
+    /// Wraps a column. Fails if it does not hold strings.
     pub fn of(array: &'a ArrayRef) -> Result<Self> {
         Ok(match array.data_type() {
             DataType::Utf8 => Text::Utf8(as_string_array(array)?),
@@ -194,7 +188,7 @@ impl<'a> Text<'a> {
         })
     }
 
-    /// The value of a row; nothing for NULL.
+    /// Returns the value at `row`, or `None` if it is NULL.
     #[inline]
     pub fn get(&self, row: usize) -> Option<&'a str> {
         match self {
@@ -206,23 +200,19 @@ impl<'a> Text<'a> {
     }
 }
 
-/// Bytes by row.
+/// Row access to a binary constant, or to a binary column in any Arrow layout.
 #[derive(Debug, Clone, Copy)]
 pub enum Bytes<'a> {
-    /// The same for every row.
     Constant(Option<&'a [u8]>),
-    /// 32-bit offsets.
     Binary(&'a BinaryArray),
-    /// 64-bit offsets.
     Large(&'a LargeBinaryArray),
-    /// Views.
     View(&'a BinaryViewArray),
-    /// The bytes of text.
+    /// Strings, read as their UTF-8 bytes.
     Text(Text<'a>),
 }
 
 impl<'a> Bytes<'a> {
-    /// The bytes of a column.
+    /// Wraps a column. Fails if it does not hold binary values.
     pub fn of(array: &'a ArrayRef) -> Result<Self> {
         Ok(match array.data_type() {
             DataType::Binary => Bytes::Binary(as_binary_array(array)?),
@@ -231,7 +221,7 @@ impl<'a> Bytes<'a> {
         })
     }
 
-    /// The value of a row; nothing for NULL.
+    /// Returns the value at `row`, or `None` if it is NULL.
     #[inline]
     pub fn get(&self, row: usize) -> Option<&'a [u8]> {
         match self {
@@ -244,17 +234,15 @@ impl<'a> Bytes<'a> {
     }
 }
 
-/// Values of a primitive type by row.
+/// Row access to a constant or column of a primitive type.
 #[derive(Debug, Clone, Copy)]
 pub enum Numbers<'a, T: ArrowPrimitiveType> {
-    /// The same for every row.
     Constant(Option<T::Native>),
-    /// A column.
     Column(&'a PrimitiveArray<T>),
 }
 
 impl<T: ArrowPrimitiveType> Numbers<'_, T> {
-    /// The value of a row; nothing for NULL.
+    /// Returns the value at `row`, or `None` if it is NULL.
     #[inline]
     pub fn get(&self, row: usize) -> Option<T::Native> {
         match self {
@@ -264,17 +252,15 @@ impl<T: ArrowPrimitiveType> Numbers<'_, T> {
     }
 }
 
-/// Truth values by row.
+/// Row access to a boolean constant or column.
 #[derive(Debug, Clone, Copy)]
 pub enum Booleans<'a> {
-    /// The same for every row.
     Constant(Option<bool>),
-    /// A column.
     Column(&'a BooleanArray),
 }
 
 impl Booleans<'_> {
-    /// The value of a row; nothing for NULL.
+    /// Returns the value at `row`, or `None` if it is NULL.
     #[inline]
     pub fn get(&self, row: usize) -> Option<bool> {
         match self {
@@ -284,7 +270,7 @@ impl Booleans<'_> {
     }
 }
 
-/// Builds a text column of slices of what is there already.
+/// Builds a string column from borrowed slices, such as substrings of an argument.
 pub fn slices<'a>(rows: usize, mut value: impl FnMut(usize) -> Result<Option<&'a str>>) -> Result<ArrayRef> {
     let mut column = StringViewBuilder::with_capacity(rows);
     for row in 0..rows {
@@ -293,7 +279,8 @@ pub fn slices<'a>(rows: usize, mut value: impl FnMut(usize) -> Result<Option<&'a
     Ok(Arc::new(column.finish()))
 }
 
-/// Builds a text column; `write` appends a row's value to the empty buffer and says whether it is one (`None`: NULL).
+/// Builds a string column. For each row, `write` appends the value to an empty buffer and returns `Some(())`,
+/// or returns `None` for NULL.
 pub fn texts(
     rows: usize,
     mut write: impl FnMut(usize, &mut String) -> Result<Option<()>>,
@@ -308,7 +295,7 @@ pub fn texts(
     Ok(Arc::new(column.finish()))
 }
 
-/// Builds a binary column; like [`texts`].
+/// Builds a binary column in the same way as [`texts`].
 pub fn binaries(
     rows: usize,
     mut write: impl FnMut(usize, &mut Vec<u8>) -> Result<Option<()>>,
@@ -335,7 +322,7 @@ pub fn numbers<T: ArrowPrimitiveType>(
     Ok(Arc::new(column.finish()))
 }
 
-/// Builds a column of truth values.
+/// Builds a boolean column by calling `value` for each row.
 pub fn booleans(rows: usize, mut value: impl FnMut(usize) -> Result<Option<bool>>) -> Result<ArrayRef> {
     let mut column = BooleanBuilder::with_capacity(rows);
     for row in 0..rows {

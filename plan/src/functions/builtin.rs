@@ -1,7 +1,9 @@
-//! The one shape of our scalar functions: a name, what it takes, what it returns, and a kernel over whole columns.
+//! The common definition of our scalar functions: a name, typing rules, and a kernel that works on whole
+//! columns.
 //!
-//! A family is a `Vec<Builtin>`; [`Builtin::into_udf`] makes the DataFusion function. Where all arguments are constants the
-//! kernel runs once, on one row.
+//! Each function family is a `Vec<Builtin>`, and [`Builtin::into_udf`] converts an entry into a DataFusion
+//! function. If all arguments are constants and the function is not volatile, the kernel runs on a single
+//! row.
 
 use std::{
     hash::{Hash, Hasher},
@@ -21,33 +23,24 @@ use datafusion::{
 
 use super::argument::{Call, Kind};
 
-/// The group a function is documented in.
+/// The section of `docs/functions.md` that lists a function.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub enum Family {
-    /// Text in, text or positions out.
     String,
-    /// Numbers.
     Math,
-    /// Dates, times, timestamps, intervals.
     Temporal,
-    /// Choices between values, tests of values.
     Conditional,
-    /// Types.
     Conversion,
-    /// JSON text.
     Json,
-    /// Digests.
     Hash,
-    /// Arrays and maps.
     Collection,
-    /// Many rows in, one out.
     Aggregate,
-    /// Over a window of rows.
+    /// Functions that require an `OVER` clause.
     Window,
 }
 
 impl Family {
-    /// The heading in the documentation.
+    /// Returns the section heading used in the docs.
     pub fn title(self) -> &'static str {
         match self {
             Family::String => "String",
@@ -64,13 +57,13 @@ impl Family {
     }
 }
 
-/// Computes a column from columns.
+/// Computes the result column of a function from its arguments.
 pub type Kernel = fn(&Call) -> Result<ArrayRef>;
 
-/// Works out types from the types of the arguments.
+/// Derives the coerced argument types, or the return type, from the argument types.
 pub type Typing<T> = fn(&[DataType]) -> Result<T>;
 
-/// Works out the type of the result from the arguments, constants among them.
+/// Derives the return type from the argument types and the values of constant arguments.
 pub type FieldTyping = fn(&ReturnFieldArgs) -> Result<DataType>;
 
 #[derive(Debug, Clone)]
@@ -86,14 +79,14 @@ enum Returns {
     Field(FieldTyping),
 }
 
-/// A scalar function of ours.
+/// A scalar function that Thalweg implements itself.
 #[derive(Debug, Clone)]
 pub struct Builtin {
-    /// Lower-case name.
+    /// The name in lower case.
     pub name: &'static str,
-    /// How it is called, as the documentation shows it; empty for a function that only our own rewrites call.
+    /// The call syntax, shown in the docs and in error messages. Empty for an internal function.
     pub usage: &'static str,
-    /// What it does, in a sentence or two.
+    /// The description shown in `docs/functions.md`.
     pub doc: &'static str,
     aliases: Vec<String>,
     takes: Takes,
@@ -103,7 +96,7 @@ pub struct Builtin {
 }
 
 impl Builtin {
-    /// A function of text that takes nothing, until told otherwise.
+    /// Defines a function that, by default, takes no arguments and returns a string.
     pub fn new(name: &'static str, usage: &'static str, doc: &'static str, kernel: Kernel) -> Self {
         Self {
             name,
@@ -117,75 +110,76 @@ impl Builtin {
         }
     }
 
-    /// A function that only our own rewrites call; users do not see it.
+    /// Defines a function for our own rewrites to call. It is not listed in the docs or by `SHOW FUNCTIONS`.
     pub fn internal(name: &'static str, kernel: Kernel) -> Self {
         Self::new(name, "", "", kernel)
     }
 
-    /// Other names of the function.
+    /// Sets the aliases of the function.
     pub fn also(mut self, aliases: &[&str]) -> Self {
         self.aliases = aliases.iter().map(ToString::to_string).collect();
         self
     }
 
-    /// Takes exactly these.
+    /// Requires exactly one argument for each entry of `kinds`.
     pub fn takes(self, kinds: &[Kind]) -> Self {
         self.takes_at_least(kinds.len(), kinds)
     }
 
-    /// Takes these; those after the first `required` may be left out.
+    /// Accepts the arguments in `kinds`, of which all but the first `required` are optional.
     pub fn takes_at_least(mut self, required: usize, kinds: &[Kind]) -> Self {
         self.takes = Takes::Kinds { kinds: kinds.to_vec(), required, last_repeats: false };
         self
     }
 
-    /// Takes these, the last one any number of times from the count that `kinds` shows.
+    /// Requires the arguments in `kinds`, and allows the last one to repeat.
     pub fn takes_many(mut self, kinds: &[Kind]) -> Self {
         self.takes = Takes::Kinds { kinds: kinds.to_vec(), required: kinds.len(), last_repeats: true };
         self
     }
 
-    /// Takes what the function returns for the given types, which may fail.
+    /// Sets a custom rule that validates the argument types and returns the types to coerce them to. If the
+    /// rule fails, the user sees the function's usage instead of the rule's error.
     pub fn takes_checked(mut self, check: Typing<Vec<DataType>>) -> Self {
         self.takes = Takes::Checked(check);
         self
     }
 
-    /// Returns values of this type.
+    /// Sets a fixed return type.
     pub fn returns(mut self, data_type: DataType) -> Self {
         self.returns = Returns::Always(data_type);
         self
     }
 
-    /// Returns values of a type that depends on the (coerced) types of the arguments.
+    /// Derives the return type from the coerced argument types.
     pub fn returns_by(mut self, typing: Typing<DataType>) -> Self {
         self.returns = Returns::Depends(typing);
         self
     }
 
-    /// Returns values of a type that depends on the arguments, constants among them.
+    /// Derives the return type from constant arguments too, such as the digits in `ROUND(x, 2)`.
     pub fn returns_field(mut self, typing: FieldTyping) -> Self {
         self.returns = Returns::Field(typing);
         self
     }
 
-    /// Gives another answer at each call.
+    /// Marks the function as non-deterministic, which prevents constant folding.
     pub fn volatile(mut self) -> Self {
         self.signature = Signature::user_defined(Volatility::Volatile);
         self
     }
 
-    /// Whether users may call it.
+    /// Returns whether the function is listed for users, as opposed to internal.
     pub fn is_public(&self) -> bool {
         !self.usage.is_empty()
     }
 
-    /// Every name it answers to.
+    /// Returns the name followed by the aliases.
     pub fn names(&self) -> impl Iterator<Item = &str> {
         std::iter::once(self.name).chain(self.aliases.iter().map(String::as_str))
     }
 
-    /// Makes the DataFusion function.
+    /// Converts the definition into a DataFusion scalar function.
     pub fn into_udf(self) -> Arc<ScalarUDF> {
         Arc::new(ScalarUDF::new_from_impl(self))
     }

@@ -1,4 +1,5 @@
-//! Every function there is: registration and the list that `SHOW FUNCTIONS` and the documentation show.
+//! The list of all functions. It is used to register them with DataFusion, for `SHOW FUNCTIONS`, and to
+//! generate `docs/functions.md`.
 
 use std::{
     collections::HashSet,
@@ -22,22 +23,21 @@ use super::{
     string, temporal, window,
 };
 
-/// What is documented of a function.
+/// The user documentation of one function name.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct FunctionDoc {
-    /// Upper-case name.
+    /// The name in upper case.
     pub name: String,
-    /// Where it is documented.
     pub family: Family,
-    /// How it is called.
+    /// The call syntax, such as `LPAD(string, length, pad)`.
     pub signature: &'static str,
-    /// What it does.
+    /// A short description of the result.
     pub doc: &'static str,
 }
 
-/// Makes every function known to `registry`: Flink's, and those of DataFusion's that its planner relies on.
+/// Registers Flink's functions, and DataFusion's because its planner relies on some of them.
 ///
-/// Ours are put in last and so win over functions of DataFusion's with the same name.
+/// Ours are registered last, so they replace DataFusion functions with the same name.
 pub fn register(registry: &mut dyn FunctionRegistry) -> Result<()> {
     datafusion::functions::register_all(registry)?;
     datafusion::functions_nested::register_all(registry)?;
@@ -74,7 +74,8 @@ pub fn register(registry: &mut dyn FunctionRegistry) -> Result<()> {
     registry.register_function_rewrite(Arc::new(CastRewrite))
 }
 
-/// The planners of operators, accesses and constructors: ours, then DataFusion's. The first that knows an expression plans it.
+/// Returns the expression planners for operators, field accesses and constructors. Ours precede DataFusion's,
+/// because the first planner that handles an expression wins.
 pub fn expr_planners() -> Vec<Arc<dyn ExprPlanner>> {
     let ours: Vec<Arc<dyn ExprPlanner>> = vec![Arc::new(FlinkOperators), Arc::new(NamedCasts)];
     [ours, SessionStateDefaults::default_expr_planners()].concat()
@@ -120,16 +121,18 @@ pub fn names() -> Vec<FunctionDoc> {
     all
 }
 
-/// The function that users call by this name, in any case.
+/// Looks up a documented function by name, ignoring case.
 pub fn find(name: &str) -> Option<FunctionDoc> {
     names().into_iter().find(|function| function.name.eq_ignore_ascii_case(name))
 }
 
-/// Functions of DataFusion's that our parser puts in for `ROW(...)` and `MAP[...]`.
+/// The DataFusion functions that `ROW(...)` and `MAP[...]` are rewritten to.
 const CONSTRUCTORS: [&str; 2] = ["named_struct", "make_map"];
 
-/// Whether a query may call a function of this name, in any case: Flink's, and what SQL's other forms are rewritten to. The rest
-/// of the registry is for the planner.
+/// Returns whether a query may call the function `name`, ignoring case.
+///
+/// This allows Flink's functions and the targets of syntax rewrites. All other registered functions are
+/// reserved for the planner.
 pub fn is_callable(name: &str) -> bool {
     static NAMES: LazyLock<HashSet<String>> = LazyLock::new(|| {
         let public = names().into_iter().map(|function| function.name.to_lowercase());

@@ -1,8 +1,9 @@
-//! Flink's built-in functions, by their Flink names and with their semantics.
+//! Flink's built-in functions, with Flink's names and semantics.
 //!
-//! [`register`] fills a DataFusion registry, for planning as well as for the workers that decode plans by function name.
-//! What needs more than a function (operators, casts, SQL forms such as `CEIL(x TO DAY)`) is in [`operators`], [`conversion`]
-//! and [`syntax`]. One folder per family; each family lists its functions in one table.
+//! [`register`] adds them to a DataFusion registry. The planner needs it, and so do workers, which look up
+//! functions by name when they decode a plan. Each function family has a directory whose `mod.rs` lists its
+//! functions. Operators, casts and special syntax such as `CEIL(x TO DAY)` are handled by [`operators`],
+//! [`conversion`] and [`syntax`].
 //!
 //! Modules are listed lowest first; a module uses only those above it.
 

@@ -1,4 +1,5 @@
-//! Dates, times and timestamps of any Arrow type, row by row as calendar values.
+//! Converts between Arrow's date, time and timestamp columns and chrono's `NaiveDateTime`. The temporal
+//! functions call such a wall-clock value a "moment".
 
 use std::{fmt::Write, sync::Arc};
 
@@ -14,16 +15,18 @@ use datafusion::common::{Result, cast::as_int64_array, exec_datafusion_err, plan
 
 use super::{argument::type_name, zone::Zone};
 
-/// A column of dates, times or timestamps. A `TIMESTAMP_LTZ` shows as the clocks of the zone do, a time as one of 1970-01-01.
+/// Reads a date, time or timestamp column as wall-clock values. A `TIMESTAMP_LTZ` is converted to local time,
+/// and a `TIME` gets the date 1970-01-01.
 #[derive(Debug)]
 pub struct Moments {
     values: ArrayRef,
+    /// Units per second, or `None` for dates, which count days.
     per_second: Option<i64>,
     zone: Option<Zone>,
 }
 
 impl Moments {
-    /// The moments of a column.
+    /// Wraps a temporal column. `zone` is used only for `TIMESTAMP_LTZ`.
     pub fn of(column: &ArrayRef, zone: Zone) -> Result<Self> {
         let per_second = match column.data_type() {
             DataType::Date32 => None,
@@ -41,7 +44,7 @@ impl Moments {
         Ok(Self { values, per_second, zone: zoned.then_some(zone) })
     }
 
-    /// What a row shows; nothing for NULL.
+    /// Returns the wall-clock value at `row`, or `None` if it is NULL.
     pub fn get(&self, row: usize) -> Result<Option<NaiveDateTime>> {
         let values: &Int64Array = as_int64_array(&self.values)?;
         if values.is_null(row) {
@@ -60,7 +63,7 @@ impl Moments {
     }
 }
 
-/// How many of a unit make a second.
+/// Returns the number of units in one second.
 pub fn per_second(unit: TimeUnit) -> i64 {
     match unit {
         TimeUnit::Second => 1,
@@ -70,7 +73,7 @@ pub fn per_second(unit: TimeUnit) -> i64 {
     }
 }
 
-/// An instant as a count of units since 1970, rounded down.
+/// Returns the number of whole units from the Unix epoch to `instant`, rounded down. Fails on overflow.
 pub fn count_of(instant: NaiveDateTime, unit: TimeUnit) -> Result<i64> {
     let per_second = per_second(unit);
     let seconds = instant.and_utc().timestamp().checked_mul(per_second);
@@ -80,12 +83,12 @@ pub fn count_of(instant: NaiveDateTime, unit: TimeUnit) -> Result<i64> {
         .ok_or_else(|| exec_datafusion_err!("`{instant}` does not fit a timestamp counted in {unit}s"))
 }
 
-/// Days since 1970.
+/// Returns the number of days since 1970-01-01.
 pub fn days_of(moment: NaiveDateTime) -> i32 {
     moment.date().num_days_from_ce() - 719_163
 }
 
-/// Builds a column of timestamps of `data_type` from what the clocks show (for `TIMESTAMP_LTZ`: those of the zone).
+/// Builds a timestamp column from wall-clock values. For `TIMESTAMP_LTZ`, they are interpreted in `zone`.
 pub fn timestamps(
     data_type: &DataType,
     zone: Zone,
@@ -117,19 +120,19 @@ pub fn timestamps(
     })
 }
 
-/// Writes `2020-01-05 10:11:12` with so many digits of fraction.
+/// Appends a timestamp such as `2020-01-05 10:11:12`, with `digits` fractional digits.
 pub fn write_timestamp(moment: NaiveDateTime, digits: usize, out: &mut String) {
     write_date(moment, out);
     out.push(' ');
     write_time(moment, digits, out);
 }
 
-/// Writes `2020-01-05`.
+/// Appends a date such as `2020-01-05`.
 pub fn write_date(moment: NaiveDateTime, out: &mut String) {
     let _ = write!(out, "{:04}-{:02}-{:02}", moment.year(), moment.month(), moment.day());
 }
 
-/// Writes `10:11:12` with so many digits of fraction.
+/// Appends a time such as `10:11:12`, with `digits` fractional digits.
 pub fn write_time(moment: NaiveDateTime, digits: usize, out: &mut String) {
     let _ = write!(out, "{:02}:{:02}:{:02}", moment.hour(), moment.minute(), moment.second());
     if digits > 0 {

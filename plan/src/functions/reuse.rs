@@ -1,28 +1,28 @@
-//! DataFusion's functions that mean what Flink's do, under their Flink names.
+//! Exposes DataFusion functions that already behave like Flink's under their Flink names.
 
 use std::sync::Arc;
 
 use datafusion::logical_expr::ScalarUDF;
 
-/// A function of DataFusion's that Flink has too.
+/// A DataFusion function with its Flink name and documentation.
 #[derive(Debug, Clone)]
 pub struct Reused {
-    /// Flink's lower-case name.
+    /// Flink's name for the function, in lower case.
     pub name: &'static str,
-    /// How it is called.
+    /// The call syntax shown in `docs/functions.md`.
     pub usage: &'static str,
-    /// What it does.
+    /// The description shown in `docs/functions.md`.
     pub doc: &'static str,
     function: Arc<ScalarUDF>,
 }
 
 impl Reused {
-    /// A function under its Flink name.
+    /// Pairs a DataFusion function with its Flink name and documentation.
     pub fn new(name: &'static str, usage: &'static str, doc: &'static str, function: Arc<ScalarUDF>) -> Self {
         Self { name, usage, doc, function }
     }
 
-    /// The function, answering to Flink's name as well.
+    /// Returns the DataFusion function, adding the Flink name as an alias if needed.
     pub fn into_udf(self) -> Arc<ScalarUDF> {
         let known =
             self.function.name() == self.name || self.function.aliases().iter().any(|a| a == self.name);

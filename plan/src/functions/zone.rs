@@ -1,19 +1,20 @@
-//! Time zones by the names that Java knows: region names, offsets (`+08:00`, `GMT-08:00`, `UTC+8`) and the old short ids.
+//! Time zones, identified as in Java: by region, by offset (`+08:00`, `GMT-08:00`, `UTC+8`), or by a legacy
+//! short id such as `PST`.
 
 use chrono::{DateTime, FixedOffset, LocalResult, NaiveDateTime, Offset, TimeDelta, TimeZone, Utc};
 use chrono_tz::Tz;
 use datafusion::common::config::ConfigOptions;
 
-/// A time zone.
+/// A time zone, which converts between UTC and local time.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Zone {
-    /// The same distance from UTC at all times.
+    /// A constant offset from UTC.
     Fixed(FixedOffset),
-    /// With the rules of a region.
+    /// A region of the IANA database, with its daylight saving rules.
     Region(Tz),
 }
 
-/// Java's short ids that are no region names, or mean another one.
+/// Java's short ids that the IANA database lacks or defines differently.
 const SHORT_IDS: [(&str, &str); 27] = [
     ("ACT", "Australia/Darwin"),
     ("AET", "Australia/Sydney"),
@@ -45,10 +46,10 @@ const SHORT_IDS: [(&str, &str); 27] = [
 ];
 
 impl Zone {
-    /// Coordinated universal time.
+    /// The UTC time zone.
     pub const UTC: Zone = Zone::Region(Tz::UTC);
 
-    /// The zone of a name.
+    /// Looks up a zone by region name, offset or short id.
     pub fn named(name: &str) -> Option<Zone> {
         let name = SHORT_IDS.iter().find(|(short, _)| *short == name).map_or(name, |(_, long)| long);
         if name == "Z" {
@@ -61,23 +62,26 @@ impl Zone {
         parse_offset(offset).map(Zone::Fixed)
     }
 
-    /// The session's zone, `table.local-time-zone`.
+    /// Returns the session time zone (`table.local-time-zone`), or UTC if none is set.
     pub fn of_session(config: &ConfigOptions) -> Zone {
         config.execution.time_zone.as_deref().and_then(Zone::named).unwrap_or(Zone::UTC)
     }
 
-    /// What the clocks of the zone show at an instant (given in UTC).
+    /// Converts a UTC time to local time.
     pub fn local(self, instant: NaiveDateTime) -> NaiveDateTime {
         instant + TimeDelta::seconds(self.offset_at(instant).into())
     }
 
-    /// The same in milliseconds since 1970.
+    /// Converts a UTC time to local time, both in milliseconds since the Unix epoch.
     pub fn local_ms(self, utc_ms: i64) -> i64 {
         let instant = DateTime::from_timestamp_millis(utc_ms).map(|instant| instant.naive_utc());
         instant.map_or(utc_ms, |instant| utc_ms + i64::from(self.offset_at(instant)) * 1000)
     }
 
-    /// The instant (in UTC) at which the clocks of the zone show this: the earlier of two; in a gap as if it had not begun.
+    /// Converts a local time to UTC.
+    ///
+    /// An ambiguous time maps to the earlier instant. A time in a daylight saving gap uses the offset before
+    /// the gap.
     pub fn instant(self, local: NaiveDateTime) -> NaiveDateTime {
         let Zone::Region(region) = self else {
             return local - TimeDelta::seconds(self.offset_at(local).into());
@@ -91,7 +95,7 @@ impl Zone {
         }
     }
 
-    /// Seconds east of UTC at an instant.
+    /// Returns the offset at a UTC time, in seconds east of UTC.
     pub fn offset_at(self, instant: NaiveDateTime) -> i32 {
         match self {
             Zone::Fixed(offset) => offset.local_minus_utc(),
@@ -100,7 +104,7 @@ impl Zone {
         }
     }
 
-    /// The zone's short name at an instant, for `z` in a pattern.
+    /// Returns the zone's abbreviation at a UTC time, for the pattern letter `z`.
     pub fn abbreviation(self, instant: NaiveDateTime) -> String {
         let instant: DateTime<Utc> = instant.and_utc();
         match self {
@@ -110,7 +114,7 @@ impl Zone {
     }
 }
 
-/// `+8`, `+08`, `+0800`, `+08:00`
+/// Parses an offset such as `+8`, `+08`, `+0800` or `+08:00`.
 pub fn parse_offset(text: &str) -> Option<FixedOffset> {
     let (sign, digits) = match text.as_bytes().first()? {
         b'+' => (1, &text[1..]),

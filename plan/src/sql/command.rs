@@ -1,4 +1,5 @@
-//! A parsed statement: what it asks for, before anything is looked up.
+//! The AST of Flink SQL statements. The parser produces a `Command` and the session executes it. Names are
+//! not yet resolved against the catalog.
 
 use std::collections::BTreeMap;
 
@@ -8,394 +9,306 @@ use thalweg_graph::{JobId, sql_error::Position};
 use super::hint::Hints;
 use crate::catalog::{ColumnPlace, LikeOption, Name, PrimaryKey, Table, TableColumn, Watermark};
 
-/// How a job is stopped.
+/// How `STOP JOB` ends a job.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum StopMode {
-    /// It is cancelled.
+    /// Cancels the job without a savepoint.
     Cancel,
-    /// It ends behind a savepoint.
+    /// `WITH SAVEPOINT`: takes a savepoint and then stops the job.
     Savepoint {
-        /// Whether event time comes to its end first.
+        /// `WITH DRAIN`: first advances the watermark to its maximum, so that all event-time windows fire.
         drain: bool,
     },
 }
 
-/// A statement.
+/// A parsed SQL statement.
 #[derive(Debug)]
 pub enum Command {
-    /// `SELECT`, `VALUES`, `WITH`.
+    /// A `SELECT`, `VALUES` or `WITH` query.
     Query(Query),
-    /// `INSERT INTO | OVERWRITE`.
     Insert(Insert),
-    /// `EXECUTE STATEMENT SET`.
     StatementSet(Vec<Insert>),
-    /// `STOP JOB`.
     StopJob(JobId, StopMode),
-    /// `EXPLAIN WATERMARK`.
     ExplainWatermark(JobId),
-    /// `CREATE TABLE`.
     CreateTable(Box<CreateTable>),
-    /// `CREATE VIEW`.
     CreateView(Box<CreateView>),
-    /// `CREATE DATABASE`.
     CreateDatabase(CreateDatabase),
-    /// `CREATE CATALOG`.
     CreateCatalog(CreateCatalog),
-    /// `DROP`.
     Drop(Drop),
-    /// `ALTER TABLE`.
     AlterTable(AlterTable),
-    /// `ALTER VIEW`.
     AlterView(AlterView),
-    /// `ALTER DATABASE ... SET`.
+    /// `ALTER DATABASE name SET (options)`.
     AlterDatabase(Name, BTreeMap<String, String>),
-    /// `ALTER CATALOG`.
     AlterCatalog(Name, AlterCatalogAction),
-    /// `USE CATALOG`.
     UseCatalog(Name),
-    /// `USE`.
     UseDatabase(Name),
-    /// `SET 'key' = 'value'`; without either, lists the options.
+    /// `SET 'key' = 'value'`. A bare `SET` lists the options.
     Set(Option<Setting>),
-    /// `RESET 'key'`; without, all.
+    /// `RESET 'key'`. A bare `RESET` resets all options.
     Reset(Option<(String, Position)>),
-    /// `SHOW`.
     Show(Show),
-    /// `DESCRIBE`.
+    /// `DESCRIBE` of a table or view.
     Describe(Name),
-    /// `DESCRIBE CATALOG`, `DESCRIBE DATABASE`.
+    /// `DESCRIBE CATALOG` or `DESCRIBE DATABASE`.
     DescribeContainer {
-        /// `CATALOG` or `DATABASE`.
         kind: ContainerKind,
-        /// Which.
         name: Name,
-        /// Whether options are shown too.
+        /// `EXTENDED`: also shows the options.
         extended: bool,
     },
-    /// `DESCRIBE FUNCTION`.
     DescribeFunction {
-        /// Which.
         name: Name,
-        /// Whether its use is shown too.
+        /// `EXTENDED`: also shows how to call the function.
         extended: bool,
     },
-    /// `EXPLAIN`.
     Explain(Explain),
-    /// `HELP`.
     Help,
-    /// `CLEAR`.
     Clear,
-    /// `QUIT`, `EXIT`.
     Quit,
 }
 
 /// A query with its hints.
 #[derive(Debug)]
 pub struct Query {
-    /// The query.
     pub ast: Box<ast::Query>,
-    /// Its hints.
     pub hints: Hints,
 }
 
-/// `INSERT`.
+/// An `INSERT INTO` or `INSERT OVERWRITE` statement.
 #[derive(Debug)]
 pub struct Insert {
-    /// The table.
     pub target: Name,
-    /// Whether what is there is replaced.
+    /// `OVERWRITE`: replaces the existing data.
     pub overwrite: bool,
-    /// Options for this use of the table.
+    /// The options of an `OPTIONS` hint on the target table.
     pub hint: BTreeMap<String, String>,
-    /// `PARTITION (k = v)`: values as text, `None` is NULL; with the place of the name.
+    /// The entries of the `PARTITION (k = v, ...)` clause.
     pub partition: Vec<PartitionValue>,
-    /// The columns that the query gives, in its order; none means all that are not in `partition`.
+    /// The target columns, in the order of the query's columns. `None` means all columns that have no value
+    /// in `partition`.
     pub columns: Option<Vec<Name>>,
-    /// The rows.
     pub query: Query,
 }
 
-/// One `k = v` of a `PARTITION` clause; without a value the column comes from the query.
+/// One entry of a `PARTITION` clause: static (`k = v`), or dynamic (`k`) with its values taken from the
+/// query.
 #[derive(Debug)]
 pub struct PartitionValue {
-    /// The partition column.
     pub column: Name,
-    /// Its value.
     pub value: Option<ast::Expr>,
 }
 
-/// `CREATE TABLE`.
+/// A `CREATE TABLE` statement, including the `LIKE`, `AS` (CTAS) and `REPLACE` forms.
 #[derive(Debug)]
 pub struct CreateTable {
-    /// The table's name.
     pub name: Name,
-    /// What is declared.
     pub table: Table,
-    /// Where each declared column stands, in the order of the columns.
+    /// The source position of each column in `table.columns`.
     pub places: Vec<Position>,
-    /// Whether it lives as long as the session.
     pub temporary: bool,
-    /// Whether it may be there already.
     pub if_not_exists: bool,
-    /// Whether one that is there is replaced.
+    /// Set for `CREATE OR REPLACE TABLE` and `REPLACE TABLE`.
     pub replace: bool,
-    /// The table that it is like.
+    /// The source table and options of the `LIKE` clause.
     pub like: Option<(Name, Vec<LikeOption>)>,
-    /// For CTAS: names of columns, which order those of the query.
+    /// The bare names in `CREATE TABLE t (b, a) AS ...`, which reorder the query's columns.
     pub column_names: Vec<Name>,
-    /// For CTAS: what it is filled with.
+    /// The query that fills the table in CTAS.
     pub query: Option<Query>,
 }
 
-/// `CREATE VIEW`.
+/// A `CREATE VIEW` statement.
 #[derive(Debug)]
 pub struct CreateView {
-    /// The view's name.
     pub name: Name,
-    /// Names for its columns; empty takes the query's.
+    /// The column names. If empty, the view uses those of the query.
     pub columns: Vec<Name>,
-    /// Whether it lives as long as the session.
     pub temporary: bool,
-    /// Whether it may be there already.
     pub if_not_exists: bool,
-    /// What it is for.
     pub comment: Option<String>,
-    /// The query's text.
+    /// The SQL text of the query.
     pub text: String,
-    /// The query.
     pub query: Query,
 }
 
-/// `CREATE DATABASE`.
+/// A `CREATE DATABASE` statement.
 #[derive(Debug)]
 pub struct CreateDatabase {
-    /// The database's name.
     pub name: Name,
-    /// Whether it may be there already.
     pub if_not_exists: bool,
-    /// What it is for.
     pub comment: Option<String>,
-    /// Its options.
     pub options: BTreeMap<String, String>,
 }
 
-/// `CREATE CATALOG`.
+/// A `CREATE CATALOG` statement.
 #[derive(Debug)]
 pub struct CreateCatalog {
-    /// The catalog's name.
     pub name: Name,
-    /// Whether it may be there already.
     pub if_not_exists: bool,
-    /// What it is for.
     pub comment: Option<String>,
-    /// Its options.
     pub options: BTreeMap<String, String>,
 }
 
-/// Things that hold others.
+/// Whether a `DESCRIBE` statement refers to a catalog or a database.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum ContainerKind {
-    /// A catalog.
     Catalog,
-    /// A database.
     Database,
 }
 
-/// What `DROP` removes.
+/// The kind of object that `DROP` removes.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum DropKind {
-    /// A table.
     Table,
-    /// A view.
     View,
-    /// A database.
     Database,
-    /// A catalog.
     Catalog,
 }
 
-/// `DROP`.
+/// A `DROP TABLE | VIEW | DATABASE | CATALOG` statement.
 #[derive(Debug)]
 pub struct Drop {
-    /// What.
     pub kind: DropKind,
-    /// Its name.
     pub name: Name,
-    /// Whether a temporary one is meant.
     pub temporary: bool,
-    /// Whether it may be missing.
     pub if_exists: bool,
-    /// Whether a database may still have tables.
+    /// `CASCADE`: drops a database even if it is not empty.
     pub cascade: bool,
 }
 
-/// `ALTER TABLE`.
+/// An `ALTER TABLE` statement.
 #[derive(Debug)]
 pub struct AlterTable {
-    /// The table.
     pub name: Name,
-    /// Whether it may be missing.
     pub if_exists: bool,
-    /// What changes.
     pub action: AlterTableAction,
 }
 
-/// What `ALTER TABLE` changes.
+/// The change that `ALTER TABLE` makes.
 #[derive(Debug)]
 pub enum AlterTableAction {
-    /// `RENAME TO`.
     Rename(Name),
     /// `RENAME a TO b`.
     RenameColumn(Name, String),
-    /// `SET ('k' = 'v')`.
+    /// `SET ('k' = 'v')`: sets table options.
     Set(BTreeMap<String, String>),
-    /// `RESET ('k')`.
+    /// `RESET ('k')`: removes table options.
     Reset(Vec<String>),
-    /// `ADD (...)`.
+    /// `ADD (...)`: adds columns, a primary key or a watermark.
     Add(Vec<TablePart>),
-    /// `MODIFY (...)`.
+    /// `MODIFY (...)`: redefines columns, the primary key or the watermark.
     Modify(Vec<TablePart>),
-    /// `DROP a`, `DROP (a, b)`.
     DropColumns(Vec<Name>),
-    /// `DROP PRIMARY KEY`, `DROP CONSTRAINT`.
+    /// `DROP PRIMARY KEY` or `DROP CONSTRAINT`.
     DropPrimaryKey,
-    /// `DROP WATERMARK`.
     DropWatermark,
 }
 
-/// One thing of a table's declaration.
+/// One element of a table definition, with its source position.
 #[derive(Debug)]
 pub enum TablePart {
-    /// A column, and where it goes; with a primary key if it is declared on the column.
+    /// A physical, computed or metadata column.
     Column {
-        /// Its declaration.
         column: TableColumn,
-        /// Where it stands in the text.
+        /// The position in the SQL text.
         position: Position,
-        /// Where it goes in the table.
+        /// The position among the table's columns (`FIRST` or `AFTER`).
         place: ColumnPlace,
-        /// Whether it is the primary key.
+        /// Whether the column has an inline `PRIMARY KEY` constraint.
         primary_key: bool,
     },
-    /// The primary key.
     PrimaryKey(PrimaryKey, Position),
-    /// The watermark.
     Watermark(Watermark, Position),
 }
 
-/// `ALTER VIEW`.
+/// An `ALTER VIEW` statement.
 #[derive(Debug)]
 pub struct AlterView {
-    /// The view.
     pub name: Name,
-    /// What changes.
     pub action: AlterViewAction,
 }
 
-/// What `ALTER VIEW` changes.
+/// The change that `ALTER VIEW` makes: a new name or a new query.
 #[derive(Debug)]
 pub enum AlterViewAction {
-    /// `RENAME TO`.
     Rename(Name),
-    /// `AS query`.
     Query {
-        /// The query's text.
+        /// The SQL text of the query.
         text: String,
-        /// The query.
         query: Query,
     },
 }
 
-/// What `ALTER CATALOG` changes.
+/// The change that `ALTER CATALOG` makes.
 #[derive(Debug)]
 pub enum AlterCatalogAction {
-    /// `SET ('k' = 'v')`.
+    /// `SET ('k' = 'v')`: sets catalog options.
     Set(BTreeMap<String, String>),
-    /// `RESET ('k')`.
+    /// `RESET ('k')`: removes catalog options.
     Reset(Vec<String>),
-    /// `COMMENT 'text'`.
     Comment(String),
 }
 
-/// `SET 'key' = 'value'`.
+/// The option that a `SET 'key' = 'value'` statement assigns.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Setting {
-    /// The option.
     pub key: String,
-    /// Its value.
     pub value: String,
-    /// Where the key stands.
+    /// The source position of the key.
     pub position: Position,
 }
 
-/// What `SHOW` lists.
+/// The subject of a `SHOW` statement.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub enum ShowKind {
-    /// Catalogs.
     Catalogs,
-    /// Databases.
     Databases,
-    /// Tables and views.
+    /// Lists both tables and views.
     Tables,
-    /// Views.
     Views,
-    /// Columns of a table.
     Columns,
-    /// Functions; `user` leaves out the built-in ones.
+    /// `SHOW [USER] FUNCTIONS`. `USER` omits the built-in functions.
     Functions {
-        /// `SHOW USER FUNCTIONS`.
         user: bool,
     },
-    /// Modules; `full` lists those that are not in use too.
+    /// `SHOW [FULL] MODULES`. `FULL` includes modules that are not in use.
     Modules {
-        /// `SHOW FULL MODULES`.
         full: bool,
     },
-    /// Jobs.
     Jobs,
-    /// Jars.
     Jars,
-    /// The current catalog.
     CurrentCatalog,
-    /// The current database.
     CurrentDatabase,
-    /// `SHOW CREATE TABLE`.
     CreateTable,
-    /// `SHOW CREATE VIEW`.
     CreateView,
-    /// `SHOW CREATE CATALOG`.
     CreateCatalog,
 }
 
-/// `SHOW`.
+/// A parsed `SHOW` statement.
 #[derive(Debug)]
 pub struct Show {
-    /// What.
     pub kind: ShowKind,
-    /// `FROM | IN`, or the object of `SHOW CREATE`.
+    /// The name after `FROM` or `IN`, or the object of `SHOW CREATE`.
     pub scope: Option<Name>,
-    /// `LIKE`.
     pub filter: Option<ShowFilter>,
 }
 
-/// `[NOT] LIKE | ILIKE 'pattern'`.
+/// The `[NOT] {LIKE | ILIKE} 'pattern'` clause of a `SHOW` statement.
 #[derive(Debug)]
 pub struct ShowFilter {
-    /// Keeps what does not match.
     pub negated: bool,
-    /// Whether case does not matter.
     pub case_insensitive: bool,
-    /// `%` is any text, `_` any character.
+    /// `%` matches any string, and `_` any single character.
     pub pattern: String,
 }
 
-/// `EXPLAIN`.
+/// An `EXPLAIN` statement, which wraps the statement to explain.
 #[derive(Debug)]
 pub struct Explain {
-    /// `ESTIMATED_COST`, `CHANGELOG_MODE`, `PLAN_ADVICE`, `JSON_EXECUTION_PLAN`.
+    /// The requested details: `ESTIMATED_COST`, `CHANGELOG_MODE`, `PLAN_ADVICE` or `JSON_EXECUTION_PLAN`.
     pub details: Vec<&'static str>,
-    /// `UPGRADE 'checkpoint' FOR`: what becomes of a checkpoint's state, instead of the plan.
+    /// The checkpoint in `EXPLAIN UPGRADE 'checkpoint' FOR ...`. That form shows how the checkpoint's state
+    /// would be restored, instead of the plan.
     pub upgrade: Option<String>,
-    /// What is explained.
     pub command: Box<Command>,
 }

@@ -1,4 +1,4 @@
-//! Flink's dialect for sqlparser: identifiers, literals, and the expressions that only Flink writes so.
+//! The Flink SQL dialect for `sqlparser`: identifiers, literals and Flink-specific expressions.
 
 use std::any::TypeId;
 
@@ -19,15 +19,16 @@ use crate::{
     words::{expect_words, is_word, take_word, take_words},
 };
 
-/// The function that stands for `TABLE t` as an argument.
+/// The name of the placeholder function that represents a `TABLE t` argument in the AST.
 pub const TABLE_ARGUMENT: &str = "__table";
 
-/// Flink SQL.
+/// Configures `sqlparser` to parse Flink SQL.
 #[derive(Debug, Default)]
 pub struct FlinkDialect;
 
 impl Dialect for FlinkDialect {
-    /// The parser asks for this where it has no question of its own; the generic dialect's answers fit Flink best.
+    /// `sqlparser` checks the dialect's type for features that have no trait method. The generic dialect is
+    /// the closest to Flink.
     fn dialect(&self) -> TypeId {
         TypeId::of::<GenericDialect>()
     }
@@ -88,8 +89,10 @@ impl Dialect for FlinkDialect {
         true
     }
 
-    /// Words that Flink reserves and that begin expressions of their own. Of others the parser, where such an expression is wrong, reads all of
-    /// it again as a name with arguments: of what nests in each other, each level twice as often as the one around it.
+    /// Reserves the Flink keywords that start a special expression.
+    ///
+    /// If such an expression fails to parse and its keyword is not reserved, `sqlparser` retries it as a
+    /// function call. With nested expressions, those retries take exponential time.
     fn is_reserved_for_identifier(&self, keyword: Keyword) -> bool {
         use Keyword::*;
         matches!(
@@ -136,7 +139,7 @@ impl Dialect for FlinkDialect {
         } else if let Some(read) = syntax::parse_prefix(parser) {
             Some(read)
         } else if is_interval {
-            // The parser would try it as a type's name first, and then again.
+            // `sqlparser` would first try `INTERVAL` as a type name and then parse it a second time.
             parser.next_token();
             Some(parser.parse_interval())
         } else {
@@ -154,7 +157,7 @@ impl Dialect for FlinkDialect {
     }
 }
 
-/// `TABLE t [PARTITION BY k, ...]` as the argument of a table function.
+/// Parses the table function argument `TABLE t [PARTITION BY k, ...]`.
 fn table_argument(parser: &mut Parser<'_>) -> Result<Expr, ParserError> {
     parser.next_token();
     let name = parser.parse_object_name(false)?;
@@ -170,7 +173,7 @@ fn table_argument(parser: &mut Parser<'_>) -> Result<Expr, ParserError> {
     Ok(call(TABLE_ARGUMENT, arguments))
 }
 
-/// After `PARTITION BY a`: whether `, b` goes on with the keys rather than with the next argument.
+/// After `PARTITION BY a`, returns whether the following `, b` is another key rather than the next argument.
 fn next_is_partition_key(parser: &Parser<'_>) -> bool {
     let [comma, name, after] = [0, 1, 2].map(|position| parser.peek_nth_token_ref(position));
     comma.token == Token::Comma
@@ -180,7 +183,7 @@ fn next_is_partition_key(parser: &Parser<'_>) -> bool {
         && !matches!(after.token, Token::LParen | Token::RArrow)
 }
 
-/// `ROW(a, b, ...)`
+/// Parses `ROW(a, b, ...)` into a struct with Flink's field names `EXPR$0`, `EXPR$1` and so on.
 fn row_constructor(parser: &mut Parser<'_>) -> Result<Expr, ParserError> {
     parser.next_token();
     parser.expect_token(&Token::LParen)?;
@@ -192,20 +195,21 @@ fn row_constructor(parser: &mut Parser<'_>) -> Result<Expr, ParserError> {
     Ok(call("named_struct", named.collect()))
 }
 
-/// `CAST(expr AS type)`, with Flink's types. The type travels as its text, which the planner's type hook reads back.
+/// Parses `CAST(expr AS type)` with Flink's type grammar.
 fn cast(parser: &mut Parser<'_>, kind: CastKind) -> Result<Expr, ParserError> {
     parser.next_token();
     parser.expect_token(&Token::LParen)?;
     let expr = parser.parse_expr()?;
     expect_words(parser, &["AS"])?;
     let sql_type = sql_type::next_type(parser)?;
-    // A cast may say that its result is not NULL; that is for its input to decide.
+    // Ignore the declared nullability. It is derived from the operand.
     let _ = take_words(parser, &["NOT", "NULL"]) || take_word(parser, "NULL");
     parser.expect_token(&Token::RParen)?;
     Ok(Expr::Cast { kind, expr: Box::new(expr), data_type: carried(&sql_type), array: false, format: None })
 }
 
-/// A type as an AST node: its text, but for those whose length is cut to by a function.
+/// Encodes a type as a custom AST type named by its SQL text, which the type planner parses again. `CHAR(n)`
+/// and `VARCHAR(n)` use the standard nodes, because a later rewrite enforces their length.
 fn carried(sql_type: &SqlType) -> DataType {
     let length =
         |length: &u32| Some(CharacterLength::IntegerLength { length: u64::from(*length), unit: None });
@@ -217,7 +221,7 @@ fn carried(sql_type: &SqlType) -> DataType {
     DataType::Custom(ObjectName::from(vec![Ident::with_quote('`', sql_type.to_string())]), Vec::new())
 }
 
-/// A call of a function.
+/// Builds a function call with positional arguments.
 pub fn call(name: &str, arguments: Vec<Expr>) -> Expr {
     let args = arguments.into_iter().map(|expr| FunctionArg::Unnamed(FunctionArgExpr::Expr(expr))).collect();
     Expr::Function(Function {

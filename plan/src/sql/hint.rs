@@ -1,6 +1,8 @@
-//! Hints: `/*+ OPTIONS('k'='v') */` after a table's name, `/*+ BROADCAST(t) */` and `/*+ LOOKUP('table'='t') */` after `SELECT`.
+//! SQL hints: `/*+ OPTIONS('k'='v') */` after a table name, and query hints such as `/*+ BROADCAST(t) */`
+//! after `SELECT`.
 //!
-//! The parser drops comments, so hints are read from the tokens and found again by the place of the name before them.
+//! The parser drops comments, so hints are extracted from the tokens. They are later matched to the AST by
+//! the source location of the preceding word.
 
 use std::{collections::BTreeMap, time::Duration};
 
@@ -23,56 +25,53 @@ use super::{
 };
 use crate::error;
 
-/// Ways to join that a hint can ask for: the last one in a stream, the others in a batch.
+/// The join strategy hints. `MULTI_JOIN` applies to streaming jobs, and the others to batch jobs.
 const JOIN_HINTS: &[&str] = &["BROADCAST", "SHUFFLE_HASH", "SHUFFLE_MERGE", "NEST_LOOP", "MULTI_JOIN"];
 
 /// All hints of one statement.
 #[derive(Debug, Clone, Default)]
 pub struct Hints {
-    /// `OPTIONS`, by the place of the last word of the table's name.
+    /// The `OPTIONS` hints, keyed by the location of the last part of the table name.
     pub options: BTreeMap<Location, TableHint>,
-    /// Join hints in the order of the text.
+    /// The join hints in source order.
     pub joins: Vec<JoinHint>,
-    /// How long joins and aggregations keep what they know of tables.
     pub state_ttls: Vec<StateTtlHint>,
-    /// How tables are looked up, in the order of the text.
+    /// The `LOOKUP` hints in source order.
     pub lookups: Vec<LookupHint>,
 }
 
-/// Options for one mention of a table.
+/// An `OPTIONS` hint, which overrides table options for one table reference.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct TableHint {
-    /// Where the hint stands.
     pub position: Position,
-    /// The options; a later one wins.
+    /// If a key is repeated, its last value wins.
     pub options: BTreeMap<String, String>,
 }
 
-/// A wish for how to join.
+/// A hint that requests a join strategy.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct JoinHint {
-    /// Where the hint stands.
     pub position: Position,
-    /// Where the `SELECT` stands that it follows.
+    /// The location of the `SELECT` keyword that the hint follows.
     pub select: Location,
     /// `BROADCAST`, `SHUFFLE_HASH`, `SHUFFLE_MERGE`, `NEST_LOOP` or `MULTI_JOIN`.
     pub strategy: String,
-    /// The tables or aliases that it is about.
+    /// The table names or aliases that the hint applies to.
     pub tables: Vec<String>,
 }
 
-/// `STATE_TTL('a'='1 d', 'b'='0')`.
+/// A hint such as `STATE_TTL('a'='1 d', 'b'='0')`, which sets the state TTL for inputs of a join or
+/// aggregation.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct StateTtlHint {
-    /// Where the hint stands.
     pub position: Position,
-    /// Where the `SELECT` stands that it follows.
+    /// The location of the `SELECT` keyword that the hint follows.
     pub select: Location,
-    /// For each table or alias how long; for ever where that is zero.
+    /// The TTL by table name or alias. Zero means that state never expires.
     pub ttl_ms: BTreeMap<String, u64>,
 }
 
-/// Reads the hints of one comment. `before` is the token that it follows.
+/// Parses the hints in one comment and adds them to `hints`. `before` is the token that precedes the comment.
 pub fn read(
     text: &str,
     comment: &TokenWithSpan,
@@ -117,7 +116,8 @@ pub fn read(
     Ok(())
 }
 
-/// The place of the `SELECT` before a hint; if it is another word, no `SELECT` stands at its place.
+/// Returns the location of the token before a hint. If that token is not `SELECT`, the location matches no
+/// query.
 fn select(before: Option<&TokenWithSpan>) -> Location {
     before.map_or(Location::new(0, 0), |token| token.span.start)
 }
@@ -142,7 +142,7 @@ fn add_options(
     Ok(())
 }
 
-/// The refusal of an `OPTIONS` hint that no table's name stands before.
+/// Returns the error for an `OPTIONS` hint that does not follow a table name.
 pub fn misplaced(position: Position) -> SqlError {
     let message = "the hint `OPTIONS` must follow the name of a table: `FROM t /*+ OPTIONS('k'='v') */`";
     SqlError::new(SqlErrorCode::Invalid, message).at(position)

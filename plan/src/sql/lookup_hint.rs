@@ -1,4 +1,5 @@
-//! `/*+ LOOKUP('table'='t', ...) */` after `SELECT`: how a join asks the system of a table for its rows.
+//! Parses the hint `/*+ LOOKUP('table'='t', ...) */`, which configures the concurrency, ordering, timeout and
+//! retries of a lookup join.
 
 use std::time::Duration;
 
@@ -25,22 +26,22 @@ const OPTIONS: &[&str] = &[
     "shuffle",
 ];
 
-/// The options of asking again, which are given together.
+/// The retry options. A hint must set all of them or none.
 const RETRY: [&str; 4] = ["retry-predicate", "retry-strategy", "fixed-delay", "max-attempts"];
 
-/// One such hint.
+/// A parsed and validated `LOOKUP` hint.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct LookupHint {
-    /// Where it stands.
+    /// The source location of the hint.
     pub place: Location,
-    /// The name or alias of the table that it is about.
+    /// The name or alias of the lookup table.
     pub table: String,
-    /// What it says.
+    /// The lookup settings that the hint overrides.
     pub asking: AskingHint,
 }
 
 impl LookupHint {
-    /// Reads its options.
+    /// Validates the options of a hint. Errors point at `place`.
     pub fn of(options: &[(String, String)], place: Location) -> Result<Self, SqlError> {
         Given(options).hint(place).map_err(|(code, message)| {
             let position = Position { line: place.line, column: place.column };
@@ -79,7 +80,7 @@ impl Given<'_> {
             retry: self.retry()?,
         };
         if self.value("async")? == Some(false) {
-            // One question after the other, whose rows come out as they came, is what not to be asynchronous means.
+            // A synchronous lookup has one request in flight and emits rows in input order.
             (asking.in_order, asking.capacity) = (Some(true), Some(1));
         }
         Ok(LookupHint { place, table: table.to_owned(), asking })
@@ -116,7 +117,7 @@ impl Given<'_> {
         self.text(name).map(read).transpose()
     }
 
-    /// Refuses an option that is given and not the only word that it takes.
+    /// Fails if the option `name` is set to anything other than `word`.
     fn is(&self, name: &str, word: &str) -> Result<(), Refusal> {
         match self.text(name) {
             Some(text) if !text.eq_ignore_ascii_case(word) => {

@@ -1,7 +1,9 @@
-//! Text to statements: a script is split, each statement is tokenised in Flink's dialect and parsed.
+//! The SQL front end, which turns a script into parsed statements:
 //!
-//! `script` (text -> statements) `-> tokens` (with `hint`s) `-> parse` (with `dialect`) `-> command`; `refuse` names what is
-//! known and not run yet.
+//! 1. `script` and `split` divide the script into statements.
+//! 2. `tokens` tokenises a statement, and `hint` extracts its hints.
+//! 3. `parse` builds a `Command`, using `sqlparser` with the Flink `dialect` for queries.
+//! 4. `refuse` rejects query syntax that parses but is not supported.
 
 pub mod command;
 pub mod dialect;

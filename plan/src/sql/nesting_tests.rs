@@ -1,10 +1,10 @@
-//! Statements that nest without end: each is read or refused, and neither takes long.
+//! Checks that extremely deep nesting is parsed or rejected, without a hang or a stack overflow.
 
 use std::time::{Duration, Instant};
 
 use super::parse_script;
 
-/// Time for a statement in a build without optimisation: more is a hang.
+/// The time allowed per statement in a debug build. Anything slower counts as a hang.
 const PATIENCE: Duration = Duration::from_secs(60);
 
 fn parse(script: &str) {

@@ -1,4 +1,5 @@
-//! What a query says and nothing here runs yet. DataFusion ignores some of it silently, so it must be refused by name.
+//! Rejects query syntax that `sqlparser` accepts but Thalweg does not support. DataFusion would silently
+//! ignore some of it.
 
 use std::{collections::BTreeSet, ops::ControlFlow};
 
@@ -10,14 +11,15 @@ use sqlparser::{
 
 use crate::words::NOT_YET;
 
-/// Functions of Flink that stand in `FROM` and are not run yet.
+/// Flink's table functions that are not supported.
 const TABLE_FUNCTIONS: &[&str] =
     &["ML_PREDICT", "ML_EVALUATE", "VECTOR_SEARCH", "FROM_CHANGELOG", "TO_CHANGELOG"];
 
-/// Window functions over tables.
+/// The window table functions, which are allowed inside `TABLE(...)`.
 const WINDOW_FUNCTIONS: &[&str] = &["TUMBLE", "HOP", "CUMULATE", "SESSION"];
 
-/// Refuses what is not run yet; returns the places of the names of all tables, for hints.
+/// Fails if the query uses unsupported syntax. Otherwise returns the locations of its table names, which are
+/// needed to validate `OPTIONS` hints.
 pub fn unsupported_parts(query: &Query) -> Result<BTreeSet<Location>, ParserError> {
     let mut finder = Finder { names: BTreeSet::new() };
     match query.visit(&mut finder) {
@@ -73,7 +75,7 @@ impl Visitor for Finder {
     }
 }
 
-/// The place of a name's last part, after which hints stand.
+/// Returns the location of the last part of a name, which is the key of its `OPTIONS` hint.
 pub fn last_location(name: &ObjectName) -> Option<Location> {
     name.0.last().map(|part| part.span().start)
 }

@@ -1,4 +1,4 @@
-//! A script and its statements: where each starts, what its text is, what it does.
+//! Turns a script into a list of statements, checking the size and syntax of all of them before any runs.
 
 use std::{fmt, ops::Range, sync::Arc};
 
@@ -15,36 +15,36 @@ use super::{
 };
 use crate::deep_stack;
 
-/// The longest statement that is taken. Its tokens and its tree take some hundred times its length in memory, and a statement
-/// that is longer is data, which belongs into a file.
+/// The size limit of a statement. Its tokens and AST need a few hundred times as much memory as its text. A
+/// longer statement is mostly data, which belongs in a file.
 pub const STATEMENT_BYTES_MAX: usize = 2 << 20;
 
-/// The longest script that is taken: it is checked as a whole before its first statement runs, and nobody waits long for that.
+/// The size limit of a script. It bounds the time spent on syntax checks before the first statement runs.
 pub const SCRIPT_BYTES_MAX: usize = 16 << 20;
 
-/// What running a statement leads to.
+/// Classifies a statement by the kind of job that it starts, if any.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum StatementKind {
-    /// Makes a job whose rows go to the client.
+    /// Starts a job that returns rows to the client.
     Query,
-    /// `INSERT`: makes a job that writes a table.
+    /// Starts a job that writes one table.
     Insert,
-    /// `EXECUTE STATEMENT SET`: makes one job that writes several tables.
+    /// Starts one job that writes several tables.
     StatementSet,
-    /// `CREATE TABLE ... AS`: declares a table and makes a job that writes it.
+    /// Creates a table and starts a job that fills it.
     CreateTableAs,
-    /// Changes or shows the session; no job.
+    /// Starts no job. Examples are DDL, `SET` and `SHOW`.
     Other,
 }
 
 impl StatementKind {
-    /// Whether running the statement gives a [`crate::Outcome::Job`].
+    /// Returns whether executing the statement produces a [`crate::Outcome::Job`].
     pub fn makes_job(self) -> bool {
         self != StatementKind::Other
     }
 }
 
-/// One statement of a script, known to be well formed.
+/// One statement of a script whose syntax has been checked.
 #[derive(Clone)]
 pub struct Statement {
     script: Arc<str>,
@@ -54,27 +54,28 @@ pub struct Statement {
 }
 
 impl Statement {
-    /// The text of the statement, without its semicolon.
+    /// Returns the text of the statement, without its semicolon.
     pub fn text(&self) -> &str {
         &self.script[self.range.clone()]
     }
 
-    /// Where its text starts in the script.
+    /// Returns the position at which the statement starts in the script.
     pub fn position(&self) -> Position {
         self.position
     }
 
-    /// What running it leads to.
+    /// Returns the kind of job that the statement starts, if any.
     pub fn kind(&self) -> StatementKind {
         self.kind
     }
 
-    /// Reads it again. A script of many statements keeps their texts, which are far smaller than their trees.
+    /// Parses the statement again. Only the text is stored, because the ASTs of a long script would use far
+    /// more memory.
     pub fn command(&self) -> Result<Command, SqlError> {
         parse(self.source())
     }
 
-    /// Its text and place.
+    /// Returns the text together with its position in the script.
     pub fn source(&self) -> Source<'_> {
         Source { text: self.text(), start: self.position }
     }

@@ -1,37 +1,35 @@
-//! The text of one statement and where it starts in its script: from places to text and back.
+//! Maps between the text of one statement and line and column positions in its script.
 
 use sqlparser::tokenizer::{Location, Span, TokenWithSpan};
 use thalweg_graph::sql_error::Position;
 
-/// A statement's text, with the place of its first character in the script.
+/// A statement's text, with the position of its first character in the script.
 #[derive(Debug, Clone, Copy)]
 pub struct Source<'a> {
-    /// The text.
     pub text: &'a str,
-    /// Where it starts.
     pub start: Position,
 }
 
 impl<'a> Source<'a> {
-    /// A text that is a script of its own.
+    /// Wraps a standalone text, which starts at line 1, column 1.
     pub fn new(text: &'a str) -> Self {
         Self { text, start: Position { line: 1, column: 1 } }
     }
 
-    /// Moves a span that counts from the text's start so that it counts from the script's start.
+    /// Converts a span relative to the statement into one relative to the script.
     pub fn shift(&self, span: Span) -> Span {
         Span::new(self.shift_location(span.start), self.shift_location(span.end))
     }
 
     fn shift_location(&self, at: Location) -> Location {
         if at.line == 0 {
-            return at; // the place of no token
+            return at; // line 0 marks an empty span
         }
         let column = if at.line == 1 { at.column + self.start.column - 1 } else { at.column };
         Location::new(at.line + self.start.line - 1, column)
     }
 
-    /// The place after the text's last character.
+    /// Returns the position after the last non-whitespace character.
     pub fn end(&self) -> Position {
         let text = self.text.trim_end();
         let lines = text.matches('\n').count() as u64;
@@ -40,7 +38,7 @@ impl<'a> Source<'a> {
         Position { line: self.start.line + lines, column }
     }
 
-    /// The text between two places of the script.
+    /// Returns the text between two script locations, without trailing whitespace.
     pub fn between(&self, start: Location, end: Location) -> &'a str {
         let (start, end) = (self.offset(start), self.offset(end));
         self.text.get(start..end).unwrap_or_default().trim_end()
@@ -59,12 +57,12 @@ impl<'a> Source<'a> {
     }
 }
 
-/// The place of a token.
+/// Returns the position at which a token starts.
 pub fn position(token: &TokenWithSpan) -> Position {
     position_of(token.span.start)
 }
 
-/// A location as a position.
+/// Converts a `sqlparser` location into the position type used in errors.
 pub fn position_of(location: Location) -> Position {
     Position { line: location.line, column: location.column }
 }

@@ -1,19 +1,20 @@
-//! Finds the statements of a script in one pass over its bytes, without tokens, so that a huge script costs what it must.
+//! Splits a script into statements in one pass over its bytes. It builds no tokens, which keeps large scripts
+//! cheap.
 
 use std::ops::Range;
 
 use thalweg_graph::sql_error::Position;
 
-/// A statement's text, by its bytes, and where it starts.
+/// The location of one statement in a script.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Piece {
-    /// Its bytes in the script, without white space around it.
+    /// The byte range, without surrounding whitespace.
     pub range: Range<usize>,
-    /// The place of its first character.
+    /// The line and column of the first character.
     pub position: Position,
 }
 
-/// Splits a script at its semicolons, but not at those in strings, names, comments and statement sets.
+/// Splits a script at semicolons, except those in strings, quoted identifiers, comments and statement sets.
 pub fn split(script: &str) -> Vec<Piece> {
     let mut scanner = Scanner { script, at: 0, line: 1, counted_to: 0, counted_chars: 0 };
     let mut pieces: Vec<Piece> = Vec::new();
@@ -38,18 +39,19 @@ pub fn split(script: &str) -> Vec<Piece> {
         };
         pieces.push(piece);
     }
-    pieces.extend(set); // not closed: the parser says so
+    pieces.extend(set); // the parser reports the missing `END`
     pieces
 }
 
-/// Whether a statement that starts with these words goes on over semicolons until `END`.
+/// Returns whether these leading words open a statement set, which continues until `END`.
 fn opens_set(words: &[String]) -> bool {
     let words: Vec<&str> = words.iter().map(String::as_str).collect();
     matches!(words[..], ["BEGIN", "STATEMENT", "SET", ..])
         || words.windows(3).any(|words| words == ["STATEMENT", "SET", "BEGIN"])
 }
 
-/// The first words of a statement in upper case, past comments and commas: enough to know an `EXPLAIN` of a statement set.
+/// Returns the leading words in upper case, skipping comments and commas. It reads enough of them to
+/// recognize a statement set after `EXPLAIN` and its details.
 fn first_words(text: &str) -> Vec<String> {
     const ENOUGH: usize = 8;
     let mut words = Vec::new();
@@ -77,13 +79,15 @@ struct Scanner<'a> {
     script: &'a str,
     at: usize,
     line: u64,
-    /// How far the characters of this line are counted, so that each is counted once.
+    /// The byte offset up to which `counted_chars` covers the current line. It keeps column counting linear
+    /// when many statements share a line.
     counted_to: usize,
     counted_chars: u64,
 }
 
 impl Scanner<'_> {
-    /// The next text before a semicolon or the end that has more than white space and comments.
+    /// Returns the text up to the next semicolon or the end of the script. Skips statements that hold only
+    /// whitespace and comments.
     fn next_piece(&mut self) -> Option<Piece> {
         let bytes = self.script.as_bytes();
         let mut first: Option<(usize, Position)> = None;
@@ -166,7 +170,8 @@ impl Scanner<'_> {
         }
     }
 
-    /// Skips what stands between two quotes. A doubled quote is two strings side by side, which comes to the same.
+    /// Skips a quoted string or identifier. A doubled quote needs no special case, because it scans as two
+    /// adjacent strings.
     fn skip_quoted(&mut self, quote: u8, escapes: bool) {
         let bytes = self.script.as_bytes();
         self.at += 1;
@@ -184,7 +189,7 @@ impl Scanner<'_> {
     }
 }
 
-/// Whether the text before a quote makes it the start of `e'...'`, in which a backslash escapes.
+/// Returns whether the quote that follows `before` opens an `e'...'` string, which has backslash escapes.
 fn is_escape_string(before: &[u8]) -> bool {
     let is_part = |byte: &u8| byte.is_ascii_alphanumeric() || *byte == b'_';
     match before {

@@ -1,4 +1,4 @@
-//! One statement's tokens in Flink's dialect, placed in the script, and the hints that its comments carry.
+//! Tokenises one statement in the Flink dialect and extracts the hints from its comments.
 
 use sqlparser::tokenizer::{Token, TokenWithSpan, Tokenizer, Whitespace};
 use thalweg_graph::{SqlError, sql_error::SqlErrorCode};
@@ -10,19 +10,19 @@ use super::{
 };
 use crate::{error, sql_type::split_shift_right};
 
-/// What a statement consists of.
+/// The tokens and hints of one statement.
 #[derive(Debug, Default)]
 pub struct Tokens {
-    /// Its tokens without white space and comments.
+    /// The tokens, without whitespace and comments.
     pub list: Vec<TokenWithSpan>,
-    /// Its hints.
     pub hints: Hints,
 }
 
-/// Most parts of a name: catalog, database, table, column, and fields within fields. The parser reads what follows each dot again and again.
+/// The limit on the parts of a dotted name (catalog, database, table, column and nested fields). `sqlparser`
+/// parses the rest of a name again after each dot, so very long names are slow.
 const NAME_PARTS_MAX: usize = 64;
 
-/// Reads a statement's tokens.
+/// Tokenises a statement. The token locations are relative to the whole script.
 pub fn tokenise(source: Source<'_>) -> Result<Tokens, SqlError> {
     let mut raw = raw_tokens(source)?;
     for token in &mut raw {

@@ -1,4 +1,4 @@
-//! Which Arrow type holds the values of which SQL type.
+//! The mapping between SQL types and Arrow types.
 
 use std::sync::Arc;
 
@@ -10,7 +10,7 @@ use super::{Element, IntervalKind, RowField, SqlType};
 /// The time zone of every `TIMESTAMP_LTZ` array.
 const UTC: &str = "UTC";
 
-/// An Arrow type that no SQL type stands for.
+/// The error for an Arrow type that has no SQL equivalent.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 #[error("no SQL type holds values of the type `{0}`")]
 pub struct UnsupportedType(pub DataType);
@@ -47,7 +47,8 @@ impl SqlType {
         }
     }
 
-    /// Returns the SQL type that holds every value of an Arrow type: unsigned numbers become the next wider signed ones.
+    /// Returns a SQL type that can hold every value of an Arrow type. An unsigned integer maps to the next
+    /// wider signed type.
     pub fn from_arrow(data_type: &DataType) -> Result<SqlType, UnsupportedType> {
         Ok(match data_type {
             DataType::Null => SqlType::Null,
@@ -96,7 +97,7 @@ impl Element {
     }
 }
 
-/// Coarsest Arrow unit that holds a fraction of `precision` digits, from milliseconds on.
+/// Returns the coarsest unit that holds `precision` fractional digits, but at least milliseconds.
 fn time_unit(precision: u8) -> TimeUnit {
     match precision {
         0..=3 => TimeUnit::Millisecond,
@@ -128,7 +129,7 @@ fn decimal(data_type: &DataType, precision: u8, scale: i8) -> Result<SqlType, Un
 fn from_entries(map: &DataType, entries: &DataType) -> Result<SqlType, UnsupportedType> {
     let DataType::Struct(fields) = entries else { return Err(UnsupportedType(map.clone())) };
     let [key, value] = &fields[..] else { return Err(UnsupportedType(map.clone())) };
-    // A key is never NULL, so Flink does not print it as such.
+    // Map keys are never NULL, but Flink does not print `NOT NULL` for them.
     let key = Element { nullable: true, ..Element::from_field(key)? };
     Ok(SqlType::Map(Box::new(key), Box::new(Element::from_field(value)?)))
 }
@@ -151,7 +152,7 @@ pub fn schema(columns: &[Column]) -> Result<Schema, SqlError> {
     columns.iter().map(field).collect::<Result<Vec<_>, _>>().map(Schema::new)
 }
 
-/// Returns the columns of an Arrow schema in SQL's words.
+/// Converts an Arrow schema into columns with SQL type names.
 pub fn columns(schema: &Schema) -> Result<Vec<Column>, SqlError> {
     let column = |field: &Arc<Field>| {
         let sql_type = SqlType::from_arrow(field.data_type()).map_err(|error| {

@@ -1,6 +1,7 @@
-//! Flink's SQL types: their text, and the Arrow types that hold their values.
+//! Flink's SQL data types.
 //!
-//! `parse` reads them from tokens, `arrow` maps them; printing gives Flink's own form, which parses back.
+//! `parse` reads a type from tokens, and `arrow` maps it to and from Arrow. `Display` prints Flink's
+//! canonical spelling, which parses back to the same type.
 
 mod arrow;
 mod parse;
@@ -12,72 +13,53 @@ pub use self::{
     parse::{InvalidType, next_type, split_shift_right},
 };
 
-/// A type as Flink SQL writes it, without the nullability of the value itself.
+/// A Flink SQL data type. Top-level nullability is stored separately.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub enum SqlType {
     /// The type of a bare `NULL`.
     Null,
-    /// `BOOLEAN`
     Boolean,
-    /// `CHAR(n)`
     Char(u32),
-    /// `VARCHAR(n)`
     Varchar(u32),
-    /// `STRING`, the longest `VARCHAR`
+    /// `STRING`, a `VARCHAR` of the maximum length.
     String,
-    /// `BINARY(n)`
     Binary(u32),
-    /// `VARBINARY(n)`
     Varbinary(u32),
-    /// `BYTES`, the longest `VARBINARY`
+    /// `BYTES`, a `VARBINARY` of the maximum length.
     Bytes,
-    /// `TINYINT`
     TinyInt,
-    /// `SMALLINT`
     SmallInt,
-    /// `INT`
     Int,
-    /// `BIGINT`
     BigInt,
-    /// `FLOAT`
     Float,
-    /// `DOUBLE`
     Double,
-    /// `DECIMAL(precision, scale)`
+    /// `DECIMAL(precision, scale)`, with at most 38 digits.
     Decimal(u8, u8),
-    /// `DATE`
     Date,
-    /// `TIME(precision)`
+    /// `TIME(precision)`: a time of day.
     Time(u8),
-    /// `TIMESTAMP(precision)`: a local date and time
+    /// `TIMESTAMP(precision)`: a date and time without a time zone.
     Timestamp(u8),
-    /// `TIMESTAMP_LTZ(precision)`: a point in time
+    /// `TIMESTAMP_LTZ(precision)`: an instant, displayed in the session time zone.
     TimestampLtz(u8),
-    /// `INTERVAL ...`, with its qualifier
     Interval(IntervalKind),
-    /// `ARRAY<element>`
     Array(Box<Element>),
-    /// `MAP<key, value>`
+    /// A map with its key type and value type.
     Map(Box<Element>, Box<Element>),
-    /// `ROW<name type, ...>`
     Row(Vec<RowField>),
 }
 
-/// A type inside another, with its nullability.
+/// A type nested in an array, map or row, with its nullability.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Element {
-    /// The type.
     pub sql_type: SqlType,
-    /// Whether it may be NULL.
     pub nullable: bool,
 }
 
 /// One field of a `ROW`.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct RowField {
-    /// Its name.
     pub name: String,
-    /// What it holds.
     pub element: Element,
 }
 
@@ -141,7 +123,7 @@ impl fmt::Display for Element {
 mod tests {
     use super::*;
 
-    /// The types that print as they were written.
+    /// Types in their canonical spelling.
     const CANONICAL: &[&str] = &[
         "BOOLEAN",
         "CHAR(3)",

@@ -1,4 +1,5 @@
-//! Reads a type from tokens: Flink's names, defaults and nesting, which sqlparser's own types do not cover.
+//! Parses SQL types. `sqlparser`'s own type grammar does not cover Flink's type names, defaults and nested
+//! types.
 
 use std::str::FromStr;
 
@@ -15,12 +16,11 @@ use super::{Element, IntervalKind, RowField, SqlType};
 
 /// The length that makes `VARCHAR` a `STRING` and `VARBINARY` a `BYTES`.
 const MAX_LENGTH: u64 = i32::MAX as u64;
-/// Digits that a decimal may have.
 const MAX_DECIMAL_PRECISION: u64 = 38;
-/// Digits that a fraction of a second may have.
+/// The maximum number of fractional second digits.
 const MAX_TIME_PRECISION: u64 = 9;
 
-/// Names for "did you mean".
+/// The candidates for "did you mean" suggestions.
 const NAMES: &[&str] = &[
     "BOOLEAN",
     "CHAR",
@@ -48,16 +48,14 @@ const NAMES: &[&str] = &[
     "ROW",
 ];
 
-/// Types that Flink has and we do not.
+/// Flink types that are not supported.
 const OTHERS: &[&str] = &["MULTISET", "RAW", "STRUCTURED", "VARIANT", "BITMAP", "UUID", "GEOGRAPHY"];
 
-/// A text that is not a type.
+/// The error for a string that does not parse as a SQL type.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 #[error("`{text}` is not a type: {reason}")]
 pub struct InvalidType {
-    /// The text.
     pub text: String,
-    /// Why not.
     pub reason: String,
 }
 
@@ -84,7 +82,7 @@ fn parse_whole(text: &str) -> Result<SqlType, ParserError> {
     Ok(sql_type)
 }
 
-/// Splits each `>>` into two `>`: SQL has no shift operator, but types close twice.
+/// Splits each `>>` token into two `>`, as needed for `ARRAY<ARRAY<INT>>`. Flink SQL has no shift operator.
 pub fn split_shift_right(tokens: Vec<TokenWithSpan>) -> Vec<TokenWithSpan> {
     if !tokens.iter().any(|token| token.token == Token::ShiftRight) {
         return tokens;
@@ -103,7 +101,7 @@ pub fn split_shift_right(tokens: Vec<TokenWithSpan>) -> Vec<TokenWithSpan> {
     split
 }
 
-/// Reads the type that the parser stands at. Tokens must have gone through [`split_shift_right`].
+/// Parses the type at the parser's position. The tokens must have gone through [`split_shift_right`].
 pub fn next_type(parser: &mut Parser<'_>) -> Result<SqlType, ParserError> {
     let token = parser.peek_token();
     let Token::Word(word) = &token.token else { return parser.expected("a type", token) };
@@ -113,7 +111,7 @@ pub fn next_type(parser: &mut Parser<'_>) -> Result<SqlType, ParserError> {
     let name = word.value.to_uppercase();
     parser.next_token();
     let mut sql_type = named_type(parser, &name, token)?;
-    // `INT ARRAY` is the older form of `ARRAY<INT>`.
+    // `INT ARRAY` is the postfix form of `ARRAY<INT>`.
     while take_word(parser, "ARRAY") {
         sql_type = SqlType::Array(Box::new(Element { sql_type, nullable: true }));
     }
@@ -241,7 +239,7 @@ fn row(parser: &mut Parser<'_>) -> Result<SqlType, ParserError> {
     let fields = parser.parse_comma_separated(|parser| {
         let name = parser.parse_identifier()?.value;
         let field = RowField { name, element: element(parser)? };
-        // A field may carry a comment, which nothing shows.
+        // A field comment is accepted and discarded.
         if matches!(parser.peek_token_ref().token, Token::SingleQuotedString(_)) {
             parser.next_token();
         }
@@ -269,7 +267,7 @@ fn time_precision(parser: &mut Parser<'_>) -> Result<Option<u8>, ParserError> {
     Ok(precision.map(|precision| precision as u8))
 }
 
-/// Reads `(n)` if it is there; `n` is within `min..=max`, and so fits into 32 bits.
+/// Parses an optional `(n)` with `n` in `min..=max`. `max` must fit in 32 bits.
 fn single_parameter(
     parser: &mut Parser<'_>,
     min: u64,
@@ -284,7 +282,7 @@ fn single_parameter(
     }
 }
 
-/// Reads `(n, ...)` if it is there.
+/// Parses an optional `(n, ...)`.
 fn parameters(parser: &mut Parser<'_>) -> Result<Vec<u64>, ParserError> {
     if !parser.consume_token(&Token::LParen) {
         return Ok(Vec::new());

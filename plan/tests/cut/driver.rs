@@ -1,4 +1,4 @@
-//! Runs a job graph in this process, one subtask after another, its exchanges kept in memory.
+//! A minimal executor that runs a job graph in this process, one subtask at a time, with in-memory exchanges.
 
 use std::{
     collections::HashMap,
@@ -20,10 +20,10 @@ use thalweg_plan::exec::{Channel, ExchangeReader, OpenExchange, codec, put_split
 /// Batches by edge, producer subtask and subpartition.
 type Exchanges = HashMap<(EdgeId, u32, u32), Vec<RecordBatch>>;
 
-/// What one subtask may read.
+/// The input gates of one subtask.
 struct SubtaskInputs {
     exchanges: Arc<Mutex<Exchanges>>,
-    /// Edge to its producers and the subpartition that this subtask reads of each.
+    /// For each input edge, the number of producers and the subpartition that this subtask reads.
     gates: HashMap<EdgeId, (u32, u32)>,
 }
 
@@ -43,7 +43,7 @@ impl OpenExchange for SubtaskInputs {
     }
 }
 
-/// Runs every vertex of a graph and returns the rows of those that leave the job.
+/// Runs every vertex of a graph and returns the rows of the vertices that have no outgoing edge.
 pub async fn run(graph: &JobGraph, state: &SessionState) -> Result<Vec<RecordBatch>> {
     let exchanges = Arc::new(Mutex::new(Exchanges::new()));
     let mut results = Vec::new();
@@ -124,7 +124,7 @@ fn send(
             producer as usize,
             1,
         ),
-        // Key groups are for streams, which do not run here.
+        // Only streaming jobs use key groups, and these tests run batch jobs.
         Partitioning::Hash { expressions, .. } | Partitioning::KeyGroups { expressions, .. } => {
             let schema = first.schema();
             let context = TaskContext::from(state);

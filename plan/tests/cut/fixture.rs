@@ -1,4 +1,4 @@
-//! TPC-H tables at a small scale, planning a query over them, and comparing its rows with those of the plan uncut.
+//! Small TPC-H tables, and helpers that check a query's fragmented plan against its unsplit plan.
 
 use std::{fs::File, path::Path, sync::Arc};
 
@@ -42,11 +42,11 @@ use crate::driver;
 
 const SCALE: f64 = 0.01;
 
-/// The tables, in a folder that lives as long as this.
+/// The TPC-H tables as Parquet files in a temporary directory.
 pub struct Tables(TempDir);
 
 impl Tables {
-    /// Makes all eight.
+    /// Generates all eight tables.
     pub fn generate() -> Self {
         let folder = TempDir::new().unwrap();
         let tables: [(&str, Box<dyn RecordBatchIterator>); 8] = [
@@ -66,7 +66,7 @@ impl Tables {
     }
 
     async fn context(&self, mut state: SessionState) -> SessionContext {
-        // Small as they are, the files are to be divided among subtasks.
+        // Divide the files among subtasks even though they are small.
         state.config_mut().options_mut().optimizer.repartition_file_min_size = 1;
         let context = SessionContext::new_with_state(state);
         for table in TABLES {
@@ -99,14 +99,14 @@ impl Tables {
         plan_job(request).await.unwrap_or_else(|error| panic!("{sql}: {error}"))
     }
 
-    /// Plans, cuts and runs a query.
+    /// Plans a query, splits it into fragments and runs them.
     pub async fn run(&self, sql: &str, target: Target) -> Vec<RecordBatch> {
         let graph = self.plan(sql, target).await;
         let state = session_state(&Options::default(), Arc::new(RuntimeEnv::default()), 1);
         driver::run(&graph, &state).await.unwrap_or_else(|error| panic!("{sql}: {error}"))
     }
 
-    /// What DataFusion itself answers on one partition.
+    /// Returns the reference result, which DataFusion computes on a single partition.
     pub async fn expected(&self, sql: &str) -> Vec<RecordBatch> {
         let target = Target::Embedded { threads: 1 };
         let state = planning_state(&Options::default(), Arc::new(RuntimeEnv::default()), target);
@@ -115,7 +115,8 @@ impl Tables {
         collect(plan, context.task_ctx()).await.unwrap()
     }
 
-    /// Checks a query embedded and cut for one, two and four subtasks against the plan that was not cut.
+    /// Checks a query against the reference result, embedded with 1 and 2 threads and distributed at
+    /// parallelism 1, 2 and 4.
     pub async fn check(&self, sql: &str) {
         let expected = rows(&self.expected(sql).await);
         let clusters = [1, 2, 4].map(|parallelism| Target::Cluster { parallelism, max_slots: parallelism });
@@ -131,7 +132,7 @@ const TABLES: [&str; 8] =
     ["customer", "lineitem", "nation", "orders", "part", "partsupp", "region", "supplier"];
 
 fn write(path: &Path, batches: Box<dyn RecordBatchIterator>) {
-    // Several row groups, so that there is something to divide.
+    // Write several row groups, so that a file can be divided among subtasks.
     let properties = WriterProperties::builder().set_max_row_group_row_count(Some(5_000)).build();
     let file = File::create(path).unwrap();
     let mut writer = ArrowWriter::try_new(file, Arc::clone(batches.schema()), Some(properties)).unwrap();
@@ -141,7 +142,7 @@ fn write(path: &Path, batches: Box<dyn RecordBatchIterator>) {
     writer.close().unwrap();
 }
 
-/// Rows as text, sorted: what a query promises without its order.
+/// Formats the rows as sorted strings, so that comparisons ignore row order.
 fn rows(batches: &[RecordBatch]) -> Vec<String> {
     let options = FormatOptions::default().with_null("NULL");
     let mut rows = Vec::new();
@@ -157,7 +158,7 @@ fn rows(batches: &[RecordBatch]) -> Vec<String> {
     rows
 }
 
-/// Tables stand in DataFusion's own catalog, so nothing is asked of connectors.
+/// A stub. The tables are registered in DataFusion's catalog, so no connector is needed.
 #[derive(Debug)]
 struct NoConnectors;
 

@@ -1,4 +1,4 @@
-//! Job graphs as text, read in review.
+//! Tests of job graph structure: `EXPLAIN` snapshots, shared subplans and determinism flags.
 
 use thalweg_graph::{exchange::ExchangeKind, explain};
 use thalweg_plan::Target;
@@ -12,7 +12,7 @@ async fn explained(sql: &str, target: Target) -> String {
     let graph = tables.plan(sql, target).await;
     graph.validate().unwrap();
     let text = explain::text(&graph);
-    // Scans name their files, whose folder changes with each run.
+    // Drop the file paths of scans, because the temporary directory changes with each run.
     text.lines()
         .map(|line| line.split("file_groups=").next().unwrap_or_default().trim_end())
         .collect::<Vec<_>>()
@@ -43,7 +43,7 @@ async fn an_embedded_plan_stays_whole() {
     insta::assert_snapshot!(explained(sql, Target::Embedded { threads: 2 }).await);
 }
 
-/// The edges out of each vertex that several read, by whether they are blocking.
+/// For each vertex with several consumers, returns whether each outgoing edge is blocking.
 async fn shared(sql: &str) -> Vec<Vec<bool>> {
     let graph = Tables::generate().plan(sql, CLUSTER).await;
     graph.validate().unwrap();
@@ -83,7 +83,8 @@ async fn vertices_know_whether_they_give_the_same_rows_again() {
     let tables = Tables::generate();
     let whole = async |sql: &str| {
         let graph = tables.plan(sql, CLUSTER).await;
-        // The last vertex hands its rows to the client; nobody reads an older attempt of it.
+        // Skip the last vertex. It sends its rows to the client, so no vertex depends on an earlier attempt
+        // of it.
         graph.vertices.iter().rev().skip(1).all(|vertex| vertex.deterministic)
     };
     for sql in [

@@ -1,6 +1,7 @@
-//! Plans, cut and run without a network: the answers must be those of the plan that was not cut.
+//! Splits plans into fragments and runs them without a network. The results must equal those of the unsplit
+//! plan.
 
-// A test's helper that cannot go on fails the test.
+// Test helpers may unwrap, because a panic fails the test.
 #![allow(clippy::unwrap_used)]
 
 mod driver;

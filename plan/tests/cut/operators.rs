@@ -1,9 +1,9 @@
-//! Each operator whose rows change partitions: cut, it must neither lose nor double a row.
+//! Covers each operator that repartitions rows. Splitting its plan must not lose or duplicate any row.
 
 use crate::fixture::Tables;
 
 const QUERIES: &[&str] = &[
-    // Sorts and limits. Ties would make a limited answer ambiguous, so keys are unique.
+    // Sorts and limits. The sort keys are unique, because ties would make the result of `LIMIT` ambiguous.
     "SELECT o_orderkey FROM orders ORDER BY o_orderkey",
     "SELECT o_orderkey, o_totalprice FROM orders ORDER BY o_totalprice DESC, o_orderkey LIMIT 7",
     "SELECT o_orderkey FROM orders ORDER BY o_orderkey LIMIT 5 OFFSET 12",
@@ -30,7 +30,7 @@ const QUERIES: &[&str] = &[
     "SELECT c_custkey FROM customer EXCEPT SELECT o_custkey FROM orders",
     "SELECT k, count(*) FROM (SELECT c_nationkey AS k FROM customer UNION ALL SELECT s_nationkey FROM supplier) GROUP BY k",
     "SELECT k FROM (SELECT o_orderkey AS k FROM orders UNION ALL SELECT c_custkey + 1000000 FROM customer) ORDER BY k LIMIT 20",
-    // Joins of every type, large and small on either side.
+    // Joins of every type, with the larger input on either side.
     "SELECT count(*) FROM orders JOIN lineitem ON o_orderkey = l_orderkey",
     "SELECT count(*), count(o_orderkey), count(c_custkey) FROM customer LEFT JOIN orders ON c_custkey = o_custkey",
     "SELECT count(*), count(o_orderkey), count(c_custkey) FROM orders RIGHT JOIN customer ON c_custkey = o_custkey",
@@ -47,7 +47,7 @@ const QUERIES: &[&str] = &[
     "SELECT count(*) FROM supplier FULL JOIN customer ON s_acctbal > c_acctbal + 9000",
     "SELECT count(*) FROM customer WHERE c_acctbal > (SELECT avg(c_acctbal) FROM customer)",
     "SELECT count(*) FROM orders o WHERE o_totalprice > (SELECT avg(o_totalprice) FROM orders i WHERE i.o_custkey = o.o_custkey)",
-    // Without tables.
+    // Constant and empty inputs.
     "SELECT 1",
     "VALUES (1, 'a'), (2, NULL)",
     "SELECT * FROM (VALUES (1, 'a'), (2, 'b')) AS t(k, v) JOIN nation ON n_nationkey = k",

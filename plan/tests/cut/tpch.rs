@@ -1,10 +1,10 @@
-//! All 22 TPC-H queries, cut for one, two and four subtasks.
+//! Checks the fragmented plans of all 22 TPC-H queries at parallelism 1, 2 and 4.
 
 use std::fs;
 
 use crate::fixture::Tables;
 
-/// The share that query 11 asks for at this scale: 0.0001 divided by the scale factor.
+/// The fraction parameter of query 11: 0.0001 divided by the scale factor.
 const Q11_FRACTION: &str = "0.01";
 
 #[tokio::test]

@@ -1,4 +1,4 @@
-//! An aggregate function as SQL sees it: name, arguments, type of the result.
+//! The SQL-level declaration of an aggregate function: its name, argument types and return type.
 
 use std::{
     hash::{Hash, Hasher},
@@ -19,14 +19,15 @@ use datafusion::{
 
 use crate::functions::{argument::type_name, builtin::Typing};
 
-/// An aggregate function with Flink's types.
+/// An aggregate function with Flink's typing rules. It either delegates to another aggregate (see `run_by`)
+/// or is rewritten by `LowerAggregates`.
 #[derive(Debug, Clone)]
 pub struct Declared {
-    /// Lower-case name.
+    /// The name in lower case.
     pub name: &'static str,
-    /// How it is called.
+    /// The call syntax, shown in the docs and in error messages.
     pub usage: &'static str,
-    /// What it does.
+    /// The description shown in `docs/functions.md`.
     pub doc: &'static str,
     aliases: Vec<String>,
     takes: Typing<Vec<DataType>>,
@@ -36,7 +37,7 @@ pub struct Declared {
 }
 
 impl Declared {
-    /// A function that takes and returns text, until told otherwise.
+    /// Declares a function that, by default, accepts any arguments and returns a string.
     pub fn new(name: &'static str, usage: &'static str, doc: &'static str) -> Self {
         Self {
             name,
@@ -50,36 +51,36 @@ impl Declared {
         }
     }
 
-    /// Other names of the function.
+    /// Sets the aliases of the function.
     pub fn also(mut self, aliases: &[&str]) -> Self {
         self.aliases = aliases.iter().map(ToString::to_string).collect();
         self
     }
 
-    /// Takes what `check` returns for the given types, which may fail.
+    /// Sets the rule that validates the argument types and returns the types to coerce them to.
     pub fn takes(mut self, check: Typing<Vec<DataType>>) -> Self {
         self.takes = check;
         self
     }
 
-    /// Returns values of a type that depends on the (coerced) types of the arguments.
+    /// Sets the rule that derives the return type from the coerced argument types.
     pub fn returns(mut self, typing: Typing<DataType>) -> Self {
         self.returns = typing;
         self
     }
 
-    /// Is run by this function, at least for some types; without one it is always lowered.
+    /// Sets the aggregate that provides the accumulators. Without one, every call must be lowered.
     pub fn run_by(mut self, engine: Arc<AggregateUDF>) -> Self {
         self.engine = Some(engine);
         self
     }
 
-    /// Every name it answers to.
+    /// Returns the name followed by the aliases.
     pub fn names(&self) -> impl Iterator<Item = &str> {
         std::iter::once(self.name).chain(self.aliases.iter().map(String::as_str))
     }
 
-    /// Makes the DataFusion function.
+    /// Converts the declaration into a DataFusion aggregate function.
     pub fn into_udaf(self) -> Arc<AggregateUDF> {
         Arc::new(AggregateUDF::new_from_impl(self))
     }
@@ -115,7 +116,7 @@ impl AggregateUDFImpl for Declared {
         &self.aliases
     }
 
-    /// DataFusion's own names leave casts out: `SUM(x)` and `SUM(CAST(x AS BIGINT))` could not stand side by side.
+    /// DataFusion's default name omits casts, so `SUM(x)` and `SUM(CAST(x AS BIGINT))` would collide.
     fn schema_name(&self, params: &AggregateFunctionParams) -> Result<String> {
         udaf_default_display_name(self, params)
     }

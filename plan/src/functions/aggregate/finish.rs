@@ -1,4 +1,5 @@
-//! Functions that make the result of an aggregate out of its parts, or what is collected for it; only lowered plans call them.
+//! Internal scalar functions that lowered aggregates call. They prepare the values to collect, or compute the
+//! final result from primitive aggregates, such as an average from a sum and a count.
 
 use std::{collections::BTreeMap, sync::Arc};
 
@@ -19,10 +20,10 @@ use crate::functions::{
     json::write_string,
 };
 
-/// The fewest digits after the point of an average of decimals.
+/// The minimum scale of a decimal average.
 const DIGITS_AFTER_POINT: i8 = 6;
 
-/// The functions.
+/// Returns the internal scalar functions that lowered aggregates call.
 pub fn functions() -> Vec<Builtin> {
     use Kind::{Any, Integer, Number, Text};
     vec![
@@ -45,7 +46,7 @@ pub fn functions() -> Vec<Builtin> {
     ]
 }
 
-/// Type of an average of such numbers.
+/// Returns the result type of `AVG` over the type `number`.
 pub fn average_type(number: &DataType) -> DataType {
     match number {
         DataType::Decimal128(_, scale) => DataType::Decimal128(MOST_DIGITS, (*scale).max(DIGITS_AFTER_POINT)),
@@ -53,7 +54,7 @@ pub fn average_type(number: &DataType) -> DataType {
     }
 }
 
-/// `average(sum, count)`: NULL of nothing; whole numbers are cut, decimals rounded half up.
+/// `average(sum, count)`: truncates integers and rounds decimals half up. Returns NULL if the count is 0.
 fn average(call: &Call) -> Result<ArrayRef> {
     let (sums, counts) = (call.column(0)?, call.integers(1)?);
     let count = |row: usize| counts.get(row).filter(|count| *count > 0 && sums.is_valid(row));
@@ -85,7 +86,7 @@ fn average(call: &Call) -> Result<ArrayRef> {
     }
 }
 
-/// `sum * shift / count`, rounded half away from zero; nothing if it has too many digits.
+/// Returns `sum * shift / count`, rounded half away from zero, or `None` if it exceeds 38 digits.
 fn decimal_average(sum: i128, shift: i128, count: i64) -> Option<i128> {
     let count = i128::from(count);
     let quotient = match sum.checked_mul(shift) {
@@ -103,7 +104,7 @@ fn decimal_average(sum: i128, shift: i128, count: i64) -> Option<i128> {
     Some(quotient).filter(|quotient| fits(*quotient, MOST_DIGITS))
 }
 
-/// `listed_text(strings, separator)`: NULL of no strings.
+/// `listed_text(strings, separator)`: joins an array of strings. Returns NULL for an empty array.
 fn listed_text(call: &Call) -> Result<ArrayRef> {
     let (lists, separators) = (call.column(0)?, call.text(1)?);
     let lists = lists.as_list::<i32>();
@@ -124,7 +125,7 @@ fn listed_text(call: &Call) -> Result<ArrayRef> {
     })
 }
 
-/// Type of a count of values by value.
+/// Returns the type that represents a multiset: a map from each value to its count.
 pub fn multiset_type(value: &DataType) -> DataType {
     let entries = DataType::Struct(Fields::from(vec![
         Field::new("key", value.clone(), false),
@@ -133,7 +134,8 @@ pub fn multiset_type(value: &DataType) -> DataType {
     DataType::Map(Arc::new(Field::new("entries", entries, false)), false)
 }
 
-/// `multiset(values)`: how often there is each, in their order; empty of nothing.
+/// `multiset(values)`: counts each non-NULL value, with keys sorted. A NULL or empty array yields an empty
+/// map.
 fn multiset(call: &Call) -> Result<ArrayRef> {
     let lists = call.column(0)?;
     let lists = lists.as_list::<i32>();
@@ -162,7 +164,7 @@ fn multiset(call: &Call) -> Result<ArrayRef> {
     Ok(Arc::new(MapArray::try_new(Arc::clone(field), offsets, entries, None, *sorted)?))
 }
 
-/// `json_array_of(items)`: the items, joined by commas, in brackets.
+/// `json_array_of(items)`: wraps a string of comma-separated JSON values in brackets.
 fn json_array_of(call: &Call) -> Result<ArrayRef> {
     let items = call.text(0)?;
     texts(call.rows, |row, out| {
@@ -178,7 +180,7 @@ fn member_type() -> DataType {
     DataType::Struct(Fields::from(vec![text("key"), text("value")]))
 }
 
-/// `json_member(key, value)`: NULL without a value.
+/// `json_member(key, value)`: builds a key-value row, or NULL if the value is NULL.
 fn json_member(call: &Call) -> Result<ArrayRef> {
     let view = |index: usize| {
         Ok::<_, datafusion::error::DataFusionError>(arrow::compute::cast(
@@ -195,7 +197,7 @@ fn json_member(call: &Call) -> Result<ArrayRef> {
     Ok(Arc::new(StructArray::try_new(fields, vec![keys, values], valid)?))
 }
 
-/// `json_object_of(members)`: the object of all members, in the order of their keys.
+/// `json_object_of(members)`: builds a JSON object sorted by key. Fails on a duplicate key.
 fn json_object_of(call: &Call) -> Result<ArrayRef> {
     let lists = call.column(0)?;
     let lists = lists.as_list::<i32>();

@@ -1,4 +1,5 @@
-//! What each aggregate function becomes: an expression over calls of those that run.
+//! The lowered form of each aggregate function: a scalar expression over primitive aggregates. For example,
+//! `AVG(x)` becomes `average(sum(x), count(x))`.
 
 use std::sync::Arc;
 
@@ -18,7 +19,7 @@ use datafusion::{
 use super::{finish, functions};
 use crate::functions::{builtin::Builtin, collection, conversion::cast_expr, window};
 
-/// A call in a plan: over groups, or over a window.
+/// An aggregate call, either in a group aggregation or with an `OVER` clause.
 pub enum Call<'a> {
     Group(&'a AggregateFunction),
     Window(&'a WindowFunction),
@@ -46,7 +47,8 @@ impl Call<'_> {
         }
     }
 
-    /// The same call, of another function of other arguments.
+    /// Returns a call of `function` on `args` that keeps this call's `DISTINCT`, `FILTER`, ordering and
+    /// window.
     fn of(
         &self,
         function: Arc<AggregateUDF>,
@@ -65,7 +67,8 @@ impl Call<'_> {
         }
     }
 
-    /// The same call, without the rows in which the argument is NULL; nothing if it shall see them, or does not already.
+    /// Returns a variant of this call that skips NULL arguments. Returns `None` if the call must see NULLs or
+    /// already skips them.
     fn skipping_nulls(&self) -> Option<Expr> {
         let skips_by_itself = ["first_value", "last_value"].contains(&self.name());
         match (self, self.null_treatment()) {
@@ -88,7 +91,7 @@ impl Call<'_> {
     }
 }
 
-/// What the call becomes; nothing if it runs as it is.
+/// Returns the lowered form of a call, or `None` if the call can run unchanged.
 pub fn lowered(call: &Call, schema: &DFSchema) -> Result<Option<Expr>> {
     let Some(argument) = call.arguments().first().cloned() else { return Ok(None) };
     let given = argument.get_type(schema)?;
@@ -124,7 +127,7 @@ pub fn lowered(call: &Call, schema: &DFSchema) -> Result<Option<Expr>> {
     }))
 }
 
-/// The type in which numbers are summed.
+/// Returns the wider type in which values of the type `number` are summed.
 fn wide(number: &DataType) -> DataType {
     match number {
         DataType::Int8 | DataType::Int16 | DataType::Int32 => DataType::Int64,
@@ -149,7 +152,8 @@ fn average(call: &Call, argument: Expr, given: &DataType) -> Result<Expr> {
     Ok(if of_sum == target { average } else { cast(average, target) })
 }
 
-/// Over a window rows leave again, which text that is joined already cannot do.
+/// Lowers `LISTAGG`. An `OVER` window must retract rows, which is impossible once the strings are joined, so
+/// it collects an array and joins that at the end.
 fn listed(call: &Call, strings: Expr) -> Result<Expr> {
     let separator = call.arguments().get(1).cloned().unwrap_or_else(|| text(","));
     if !matches!(separator, Expr::Literal(..)) {
@@ -194,7 +198,8 @@ fn json_object(call: &Call) -> Result<Expr> {
     finished("json_object_of", vec![call.collected(member, NullTreatment::IgnoreNulls)])
 }
 
-/// The value as JSON; a NULL that is not left out is written.
+/// Applies the `ON NULL` clause: replaces a SQL NULL with the JSON text `null`, unless the clause is
+/// `ABSENT`.
 fn json_value(value: &Expr, on_null: &Expr) -> Expr {
     let absent = matches!(on_null, Expr::Literal(word, _) if word.try_as_str() == Some(Some("ABSENT")));
     match absent {

@@ -1,4 +1,5 @@
-//! The analyzer rule that writes aggregate functions out in those that run.
+//! The analyzer rule that lowers aggregates. It replaces an `Aggregate` or `Window` node with one that
+//! computes only primitive aggregates, followed by a projection that computes the original results.
 
 use std::sync::Arc;
 
@@ -14,7 +15,8 @@ use datafusion::{
 
 use super::forms::{self, Call};
 
-/// Writes out aggregate functions. Comes after the coercion of types: what it makes has the types that it needs.
+/// Rewrites aggregate functions in terms of primitive ones. The rule runs after type coercion, so it inserts
+/// all the casts that its output needs.
 #[derive(Debug)]
 pub struct LowerAggregates;
 
@@ -26,7 +28,7 @@ impl AnalyzerRule for LowerAggregates {
     fn analyze(&self, plan: LogicalPlan, _config: &ConfigOptions) -> Result<LogicalPlan> {
         let mut changed = false;
         let lowered = plan.transform_up_with_subqueries(|plan| {
-            // What is above a lowered operator may see that a column can be NULL.
+            // Lowering can make a column nullable, which changes the schemas of the nodes above.
             let plan = if changed { plan.recompute_schema()? } else { plan };
             let lowered = match plan {
                 LogicalPlan::Aggregate(aggregate) => lower_aggregate(aggregate)?,
@@ -58,7 +60,8 @@ fn lower_window(window: Window) -> Result<Transformed<LogicalPlan>> {
     project(operator, &schema, lowered.results)
 }
 
-/// The columns that the operator had before: those of its input or keys as they are, then the results.
+/// Adds a projection that restores the operator's original columns: first its input columns or grouping keys,
+/// then `results` under their original names.
 fn project(
     operator: LogicalPlan,
     before: &datafusion::common::DFSchema,
@@ -76,15 +79,16 @@ fn project(
     Ok(Transformed::yes(LogicalPlan::Projection(Projection::try_new(columns, Arc::new(operator))?)))
 }
 
-/// The calls that an operator makes, and its results over their columns.
+/// The primitive calls that the lowered operator computes, and one expression over their output columns for
+/// each original call.
 struct Lowered {
     parts: Vec<Expr>,
     results: Vec<Expr>,
 }
 
 impl Lowered {
-    /// Nothing if all calls run as they are. A name that a call was given moves above the operator: rules of DataFusion's know
-    /// calls without one only.
+    /// Lowers `calls`, or returns `None` if all can run unchanged. Aliases move to the projection, because
+    /// DataFusion's rules only recognize unaliased calls.
     fn of(calls: &[Expr], input: &LogicalPlan) -> Result<Option<Self>> {
         let forms = calls.iter().map(|call| form(call, input)).collect::<Result<Vec<_>>>()?;
         let is_named = |call: &Expr| matches!(call, Expr::Alias(_));
@@ -112,8 +116,10 @@ impl Lowered {
         Ok(over_columns.data)
     }
 
-    /// The column of a call, which is made once however often it is needed. A name does not tell all of a call: a cast in it
-    /// is not seen.
+    /// Returns the output column of `call`, adding the call unless an equal one exists.
+    ///
+    /// Schema names omit casts, so different calls can have the same name. A suffix such as `#1` separates
+    /// them.
     fn column(&mut self, call: Expr) -> Expr {
         if let Some(known) = self.parts.iter().find(|part| call_of(part) == call_of(&call)) {
             return Expr::Column(Column::new_unqualified(known.schema_name().to_string()));

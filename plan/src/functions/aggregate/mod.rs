@@ -1,10 +1,12 @@
-//! Aggregate functions, over groups and over windows.
+//! Aggregate functions, for both `GROUP BY` and `OVER` windows.
 //!
-//! `declared` gives them their names and Flink's types. Most do not run as they are: the analyzer rule `LowerAggregates`
-//! writes them out in the few that do (`AVG(x)` as a sum divided by a count, `COLLECT(x)` as a collected array whose elements
-//! are counted; `forms` has them all), so that equal parts of several are computed once, and windows and distributed plans
-//! know one kind of sum. Those few are DataFusion's, and our `sum`, which notices when a decimal has too many digits.
-//! `finish` has the functions that make the result of the parts.
+//! `declared` gives each function its name and Flink's types. The analyzer rule `LowerAggregates` then
+//! rewrites most of them in terms of a few primitive aggregates. For example, `AVG(x)` becomes a sum divided
+//! by a count, and `COLLECT(x)` collects an array and counts its elements. Shared parts are thus computed
+//! once, and windows and distributed plans handle only one kind of sum.
+//!
+//! The primitives are DataFusion's aggregates and our own `sum`, which detects decimal overflow. `forms`
+//! holds the rewrites, and `finish` the scalar functions that compute the final results.
 //!
 //! Modules are listed lowest first; a module uses only those above it.
 
@@ -30,18 +32,18 @@ pub use lower::LowerAggregates;
 
 use super::argument::Kind;
 
-/// An aggregate function that DataFusion runs as Flink does.
+/// The documentation entry of an aggregate or window function that DataFusion implements.
 #[derive(Debug, Clone, Copy)]
 pub struct Known {
-    /// Lower-case name.
+    /// The name in lower case.
     pub name: &'static str,
-    /// How it is called.
+    /// The call syntax shown in `docs/functions.md`.
     pub usage: &'static str,
-    /// What it does.
+    /// The description shown in `docs/functions.md`.
     pub doc: &'static str,
 }
 
-/// The aggregate functions that need no types of their own.
+/// Returns the aggregate functions whose DataFusion types need no adjustment.
 pub fn known() -> [Known; 9] {
     let known = |name, usage, doc| Known { name, usage, doc };
     [
@@ -65,7 +67,7 @@ pub fn known() -> [Known; 9] {
     ]
 }
 
-/// The aggregate functions with types of Flink's.
+/// Returns the aggregate functions that are declared here to follow Flink's typing rules.
 pub fn functions() -> Vec<Declared> {
     [numbers(), collections()].concat()
 }
@@ -147,7 +149,7 @@ fn collections() -> Vec<Declared> {
     ]
 }
 
-/// One number of a signed type.
+/// Accepts one numeric argument and coerces it to a signed type.
 fn number(given: &[DataType]) -> Result<Vec<DataType>> {
     use DataType::*;
     Ok(vec![match given {
@@ -172,7 +174,8 @@ fn texts(given: &[DataType]) -> Result<Vec<DataType>> {
     }
 }
 
-/// Text only: the parser has written the values as JSON. The last argument is the word before `ON NULL`.
+/// Accepts only strings, because the syntax rewrite has already wrapped the values in a conversion to JSON.
+/// The last argument is the keyword before `ON NULL`.
 fn json_arguments(given: &[DataType]) -> Result<Vec<DataType>> {
     match given {
         [texts @ .., on_null] if texts.iter().all(|given| Kind::Text.coerce(given).is_some()) => {
@@ -197,7 +200,6 @@ fn average_type(types: &[DataType]) -> Result<DataType> {
     }
 }
 
-/// An array of values of a type.
 fn array_of(value: DataType) -> DataType {
     DataType::List(Arc::new(Field::new_list_field(value, true)))
 }

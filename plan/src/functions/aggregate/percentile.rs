@@ -1,4 +1,5 @@
-//! `PERCENTILE(number, fraction [, frequency])`: the collected numbers, sorted, read between their places.
+//! `PERCENTILE(number, fraction [, frequency])`: collects the numbers, sorts them, and interpolates linearly
+//! between the two nearest ranks.
 
 use std::sync::Arc;
 
@@ -11,7 +12,8 @@ use datafusion::common::{Result, exec_err, plan_err};
 use super::array_of;
 use crate::functions::argument::{Call, numbers};
 
-/// What the function takes: a number, one fraction or an array of them, and a whole number.
+/// Coerces the argument types: a number, a fraction or an array of fractions, and an optional integer
+/// frequency.
 pub fn arguments(given: &[DataType]) -> Result<Vec<DataType>> {
     let fraction = |given: &DataType| match given {
         DataType::List(item) if item.data_type().is_numeric() => Some(array_of(DataType::Float64)),
@@ -31,7 +33,7 @@ pub fn arguments(given: &[DataType]) -> Result<Vec<DataType>> {
     }
 }
 
-/// Type of the result: as many as there are fractions.
+/// Returns the result type: DOUBLE for one fraction, or an array for an array of fractions.
 pub fn result(types: &[DataType]) -> Result<DataType> {
     match types {
         [_, fractions, ..] => Ok(fractions.clone()),
@@ -39,7 +41,7 @@ pub fn result(types: &[DataType]) -> Result<DataType> {
     }
 }
 
-/// Type of what is collected: a number, and how often it counts.
+/// Returns the type of a collected entry: a number and its frequency.
 pub fn weighted_type() -> DataType {
     DataType::Struct(Fields::from(vec![
         Field::new("number", DataType::Float64, true),
@@ -47,7 +49,8 @@ pub fn weighted_type() -> DataType {
     ]))
 }
 
-/// `percentile_entry(number, frequency)`: NULL where one is, or where the frequency is 0.
+/// `percentile_entry(number, frequency)`: builds an entry, or NULL if an argument is NULL or the frequency is
+/// 0.
 pub fn entry(call: &Call) -> Result<ArrayRef> {
     let (values, frequencies) = (call.column(0)?, call.column(1)?);
     let counts = frequencies.as_primitive::<Int64Type>();
@@ -61,7 +64,7 @@ pub fn entry(call: &Call) -> Result<ArrayRef> {
     Ok(Arc::new(StructArray::try_new(fields, vec![values, frequencies], Some(counted.into()))?))
 }
 
-/// `percentile_of(entries, fraction)`
+/// `percentile_of(entries, fraction)`: computes the percentiles of the collected entries.
 pub fn of(call: &Call) -> Result<ArrayRef> {
     let lists = call.column(0)?;
     let lists = lists.as_list::<i32>();
@@ -106,7 +109,7 @@ fn each(
     Ok(Arc::new(lists.finish()))
 }
 
-/// Numbers in their order, each with the count of those up to it.
+/// Numbers in ascending order, each with its cumulative frequency.
 struct Sorted(Vec<(f64, i64)>);
 
 impl Sorted {
@@ -121,7 +124,7 @@ impl Sorted {
         Self(entries)
     }
 
-    /// The value at this fraction of the way from the first to the last number.
+    /// Returns the interpolated value at the zero-based rank `fraction * (count - 1)`.
     fn at(&self, fraction: f64) -> Result<f64> {
         if !(0.0..=1.0).contains(&fraction) {
             return exec_err!("PERCENTILE takes a fraction from 0 to 1, not {fraction}");

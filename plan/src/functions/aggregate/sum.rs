@@ -1,7 +1,8 @@
-//! Sums of BIGINT, DOUBLE and DECIMAL. DataFusion's, except that a decimal sum of more than 38 digits is NULL.
+//! `SUM` for BIGINT, DOUBLE and DECIMAL. It behaves like DataFusion's, except that a decimal sum with more
+//! than 38 digits is NULL.
 //!
-//! Decimals so short that not even 10^12 of them reach 38 digits are summed without a look at the digits. An overflow that
-//! one part of the input had must reach the sum of all parts: a state then holds [`OVERFLOWED`], which no decimal is.
+//! The check is skipped for `DISTINCT`, and for decimal types so narrow that 10^12 values cannot overflow. An
+//! overflow in a partial sum must reach the final sum, so the partial state then holds `OVERFLOWED`.
 
 use std::{mem::size_of, sync::Arc};
 
@@ -24,16 +25,16 @@ use datafusion_functions_aggregate_common::aggregate::groups_accumulator::accumu
 
 use crate::functions::conversion::fits;
 
-/// The most digits of a decimal.
+/// The maximum precision of a decimal.
 pub const MOST_DIGITS: u8 = 38;
 
-/// A sum of 10^12 decimals of so many digits fits.
+/// The highest precision at which the sum of 10^12 values always fits in 38 digits.
 const SAFE_DIGITS: u8 = 26;
 
-/// The state of a sum with too many digits.
+/// Marks a partial sum that overflowed. No valid decimal has this value.
 const OVERFLOWED: i128 = i128::MAX;
 
-/// The function.
+/// Returns the sum aggregate that checks decimals for overflow.
 pub fn checked() -> Arc<AggregateUDF> {
     Arc::new(AggregateUDF::new_from_impl(CheckedSum {
         unchecked: Sum::new(),
@@ -47,7 +48,7 @@ struct CheckedSum {
     signature: Signature,
 }
 
-/// The scale of the decimals, if their sum must be checked.
+/// Returns the scale of the argument if it is a decimal whose sum needs the overflow check.
 fn to_check(args: &AccumulatorArgs) -> Option<i8> {
     match args.expr_fields.first()?.data_type() {
         DataType::Decimal128(precision, scale) if *precision > SAFE_DIGITS && !args.is_distinct => {
@@ -114,7 +115,8 @@ impl AggregateUDFImpl for CheckedSum {
     }
 }
 
-/// The sum of one group or window frame. It is wide enough to come back from an overflow, as a window's sum may.
+/// Accumulates the sum of one group or window frame. It uses 256 bits, so that a sliding frame recovers from
+/// an overflow when rows are retracted.
 #[derive(Debug)]
 struct Total {
     scale: i8,
@@ -134,7 +136,7 @@ impl Total {
     }
 }
 
-/// The sum of a batch: in 128 bits as far as they go.
+/// Sums a batch in 128 bits, and carries into 256 bits only on overflow.
 fn sum(values: &Decimal128Array) -> i256 {
     let (mut total, mut part) = (i256::ZERO, 0i128);
     for value in values.iter().flatten() {
@@ -188,12 +190,12 @@ impl Accumulator for Total {
     }
 }
 
-/// The sums of many groups.
+/// Accumulates one sum per group.
 #[derive(Debug)]
 struct Totals {
     scale: i8,
     totals: Vec<i128>,
-    /// Whether a group has overflowed; empty as long as none has.
+    /// One overflow flag per group. Empty until the first overflow.
     overflowed: Vec<bool>,
     /// Which groups have seen a value.
     seen: NullState,
@@ -223,7 +225,7 @@ impl Totals {
         });
     }
 
-    /// The sums, `instead` in place of those with too many digits.
+    /// Emits the sums. A sum that overflowed is replaced with `instead`, where `None` means NULL.
     fn take(&mut self, emit_to: EmitTo, instead: Option<i128>) -> Result<ArrayRef> {
         let mut totals = emit_to.take_needed(&mut self.totals);
         let overflowed =
@@ -291,7 +293,7 @@ impl GroupsAccumulator for Totals {
     }
 }
 
-/// A filter in which NULL is false.
+/// Replaces each NULL in a filter with false.
 fn passing(filter: &BooleanArray) -> BooleanArray {
     match filter.null_count() {
         0 => filter.clone(),

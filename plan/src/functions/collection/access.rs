@@ -1,4 +1,4 @@
-//! What is in a collection.
+//! Functions that inspect a collection: its size, its only element, searches, and `ARRAY_JOIN`.
 
 use arrow::{
     array::{Array, ArrayRef, AsArray, UInt32Array},
@@ -14,7 +14,7 @@ use crate::functions::{
     zone::Zone,
 };
 
-/// `CARDINALITY(array | map)`
+/// Implements the SQL function `CARDINALITY(array | map)`.
 pub fn cardinality(call: &Call) -> Result<ArrayRef> {
     let column = call.column(0)?;
     let offsets = match column.data_type() {
@@ -24,7 +24,7 @@ pub fn cardinality(call: &Call) -> Result<ArrayRef> {
     numbers::<Int32Type>(call.rows, |row| Ok(column.is_valid(row).then(|| offsets[row + 1] - offsets[row])))
 }
 
-/// `ELEMENT(array)`
+/// Implements the SQL function `ELEMENT(array)`.
 pub fn element(call: &Call) -> Result<ArrayRef> {
     let lists = Lists::of(call, 0..1)?;
     let places = (0..call.rows).map(|row| match lists.items(0, row) {
@@ -37,19 +37,19 @@ pub fn element(call: &Call) -> Result<ArrayRef> {
     Ok(take(&lists.values, &places.collect::<Result<UInt32Array>>()?, None)?)
 }
 
-/// `ARRAY_CONTAINS(array, element)`
+/// Implements the SQL function `ARRAY_CONTAINS(array, element)`.
 pub fn contains(call: &Call) -> Result<ArrayRef> {
     let found = find(call)?;
     booleans(call.rows, |row| Ok(found[row].map(|place| place > 0)))
 }
 
-/// `ARRAY_POSITION(array, element)`: NULL if the element is NULL.
+/// Implements `ARRAY_POSITION(array, element)`. Returns NULL if the element is NULL.
 pub fn position(call: &Call) -> Result<ArrayRef> {
     let (found, needles) = (find(call)?, call.column(1)?);
     numbers::<Int32Type>(call.rows, |row| Ok(found[row].filter(|_| needles.is_valid(row))))
 }
 
-/// The place of the element in each row's array, from 1; 0 if it is not there.
+/// Returns the 1-based position of the element in each row's array, or 0 if it is not found.
 fn find(call: &Call) -> Result<Vec<Option<i32>>> {
     let lists = Lists::of(call, 0..1)?;
     let comparable = Comparable::of(lists.values.data_type())?;
@@ -61,7 +61,7 @@ fn find(call: &Call) -> Result<Vec<Option<i32>>> {
     Ok((0..call.rows).map(find).collect())
 }
 
-/// `ARRAY_JOIN(array, delimiter [, null_replacement])`
+/// Implements the SQL function `ARRAY_JOIN(array, delimiter [, null_replacement])`.
 pub fn join(call: &Call) -> Result<ArrayRef> {
     let (lists, delimiters) = (Lists::of(call, 0..1)?, call.text(1)?);
     let replacements = if call.has(2) { call.text(2)? } else { Text::Constant(None) };

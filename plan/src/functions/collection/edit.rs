@@ -1,4 +1,4 @@
-//! Arrays made from arrays.
+//! Functions that build a new array by slicing, adding or removing elements.
 
 use arrow::array::{Array, ArrayRef};
 use datafusion::common::Result;
@@ -6,7 +6,7 @@ use datafusion::common::Result;
 use super::lists::{Comparable, Lists, build};
 use crate::functions::argument::Call;
 
-/// `ARRAY_SLICE(array, start [, end])`
+/// Implements the SQL function `ARRAY_SLICE(array, start [, end])`.
 pub fn slice(call: &Call) -> Result<ArrayRef> {
     let (lists, starts) = (Lists::of(call, 0..1)?, call.integers(1)?);
     let ends = call.has(2).then(|| call.integers(2)).transpose()?;
@@ -16,7 +16,7 @@ pub fn slice(call: &Call) -> Result<ArrayRef> {
             return Ok(None);
         };
         let length = items.len() as i64;
-        // From 0, the end exclusive; 0 is the first place, too.
+        // Convert to a 0-based, half-open range. A SQL position of 0 is treated as 1.
         let from = if start < 0 { length + start } else { start - i64::from(start > 0) }.max(0);
         let to = if end < 0 { length + end + 1 } else { end.max(1) }.min(length);
         if from < to {
@@ -26,7 +26,7 @@ pub fn slice(call: &Call) -> Result<ArrayRef> {
     })
 }
 
-/// `ARRAY_APPEND(array, element)`
+/// Implements the SQL function `ARRAY_APPEND(array, element)`.
 pub fn append(call: &Call) -> Result<ArrayRef> {
     let (lists, start) = Lists::with_items(call, &call.column(1)?)?;
     build(call, &lists.values, |row, picked| {
@@ -36,7 +36,7 @@ pub fn append(call: &Call) -> Result<ArrayRef> {
     })
 }
 
-/// `ARRAY_PREPEND(array, element)`
+/// Implements the SQL function `ARRAY_PREPEND(array, element)`.
 pub fn prepend(call: &Call) -> Result<ArrayRef> {
     let (lists, start) = Lists::with_items(call, &call.column(1)?)?;
     build(call, &lists.values, |row, picked| {
@@ -46,7 +46,7 @@ pub fn prepend(call: &Call) -> Result<ArrayRef> {
     })
 }
 
-/// `ARRAY_REMOVE(array, element)`
+/// Implements the SQL function `ARRAY_REMOVE(array, element)`.
 pub fn remove(call: &Call) -> Result<ArrayRef> {
     let lists = Lists::of(call, 0..1)?;
     let comparable = Comparable::of(lists.values.data_type())?;
@@ -59,7 +59,7 @@ pub fn remove(call: &Call) -> Result<ArrayRef> {
     })
 }
 
-/// `ARRAY_CONCAT(array, ...)`
+/// Implements the SQL function `ARRAY_CONCAT(array, ...)`.
 pub fn concat(call: &Call) -> Result<ArrayRef> {
     let lists = Lists::of(call, 0..call.count())?;
     build(call, &lists.values, |row, picked| {

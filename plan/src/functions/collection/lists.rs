@@ -1,4 +1,5 @@
-//! Arrays by row, with elements that can be compared whatever their type.
+//! Support for array functions that work on any element type. A function picks indices into one flat column
+//! of elements, and compares elements in Arrow's row format.
 
 use std::{ops::Range, sync::Arc};
 
@@ -13,33 +14,34 @@ use datafusion::common::{Result, plan_err};
 
 use crate::functions::argument::Call;
 
-/// Elements of any type as comparable bytes; NULL equals NULL and sorts first.
+/// Encodes values of any type as comparable bytes. NULL equals NULL and sorts first.
 pub struct Comparable {
     converter: RowConverter,
 }
 
 impl Comparable {
-    /// For elements of a type.
+    /// Creates an encoder for values of `data_type`.
     pub fn of(data_type: &DataType) -> Result<Self> {
         Ok(Self { converter: RowConverter::new(vec![SortField::new(data_type.clone())])? })
     }
 
-    /// The elements of a column.
+    /// Encodes each value of a column.
     pub fn rows(&self, column: &ArrayRef) -> Result<Rows> {
         Ok(self.converter.convert_columns(&[Arc::clone(column)])?)
     }
 }
 
-/// The array arguments of a call, their elements in one column.
+/// The array arguments of a call, with all their elements concatenated into one column.
 pub struct Lists {
     lists: Vec<ListArray>,
+    /// The index in `values` at which each argument's elements start.
     starts: Vec<usize>,
     /// The elements of all arguments, one argument after another.
     pub values: ArrayRef,
 }
 
 impl Lists {
-    /// The arguments at these places.
+    /// Collects the array arguments in the index range `arguments`.
     pub fn of(call: &Call, arguments: Range<usize>) -> Result<Self> {
         let lists = arguments
             .map(|index| Ok(call.column(index)?.as_list::<i32>().clone()))
@@ -47,7 +49,8 @@ impl Lists {
         Self::with_more(lists, None)
     }
 
-    /// The first argument, and after its elements those of `more`; returns where these begin, too.
+    /// Collects the first argument and appends `more` to its elements. Also returns the index at which `more`
+    /// starts.
     pub fn with_items(call: &Call, more: &ArrayRef) -> Result<(Self, usize)> {
         let list = call.column(0)?.as_list::<i32>().clone();
         let start = list.values().len();
@@ -67,21 +70,21 @@ impl Lists {
         Ok(Self { lists, starts, values })
     }
 
-    /// Where in `values` the elements of an argument's row are; nothing if the array is NULL.
+    /// Returns the range of `values` that holds an argument's array at `row`, or `None` if the array is NULL.
     pub fn items(&self, argument: usize, row: usize) -> Option<Range<usize>> {
         let list = &self.lists[argument];
         let (start, offsets) = (self.starts[argument], list.value_offsets());
         list.is_valid(row).then(|| start + offsets[row] as usize..start + offsets[row + 1] as usize)
     }
 
-    /// The elements, comparable.
+    /// Encodes `values` as comparable bytes.
     pub fn comparable(&self) -> Result<Rows> {
         Comparable::of(self.values.data_type())?.rows(&self.values)
     }
 }
 
-/// Builds an array column out of elements that are there; `pick` appends the places of a row's elements and says whether there
-/// is an array at all.
+/// Builds an array column from elements of `values`. For each row, `pick` appends the indices of its elements
+/// and returns `Some(())`, or returns `None` for a NULL array.
 pub fn build(
     call: &Call,
     values: &ArrayRef,
@@ -101,7 +104,7 @@ pub fn build(
     Ok(Arc::new(ListArray::try_new(Arc::clone(field), OffsetBuffer::from_lengths(lengths), values, nulls)?))
 }
 
-/// Whether an element is among the picked ones.
+/// Returns whether `element` equals one of the elements at the indices `picked`.
 pub fn is_picked(element: Row, picked: &[u32], rows: &Rows) -> bool {
     picked.iter().any(|place| rows.row(*place as usize) == element)
 }

@@ -1,4 +1,4 @@
-//! Maps made from maps.
+//! `MAP_UNION`, which merges maps. The last value of a duplicate key wins.
 
 use std::sync::Arc;
 
@@ -13,7 +13,7 @@ use datafusion::common::{Result, plan_err};
 use super::lists::Comparable;
 use crate::functions::argument::Call;
 
-/// `MAP_UNION(map, ...)`
+/// Implements the SQL function `MAP_UNION(map, ...)`.
 pub fn union(call: &Call) -> Result<ArrayRef> {
     let DataType::Map(field, sorted) = call.return_type else { return plan_err!("the result is a map") };
     let maps = (0..call.count())

@@ -1,4 +1,4 @@
-//! Arrays and maps.
+//! The definitions and typing rules of the array and map functions. The submodules hold the kernels.
 
 mod access;
 mod edit;
@@ -20,7 +20,7 @@ use super::{builtin::Builtin, reuse::Reused};
 
 pub use lists::Comparable;
 
-/// DataFusion's collection functions that mean what Flink's do.
+/// Returns DataFusion's collection functions that already behave like Flink's.
 pub fn reused() -> Vec<Reused> {
     vec![
         Reused::new(
@@ -48,7 +48,7 @@ pub fn reused() -> Vec<Reused> {
     ]
 }
 
-/// Our own collection functions.
+/// Returns the collection functions implemented here.
 pub fn functions() -> Vec<Builtin> {
     [reading(), changing(), sets()].concat()
 }

@@ -1,4 +1,4 @@
-//! Sorting arrays.
+//! `ARRAY_SORT`, for arrays of any element type.
 
 use arrow::array::{Array, ArrayRef};
 use datafusion::common::Result;
@@ -6,7 +6,7 @@ use datafusion::common::Result;
 use super::lists::{Lists, build};
 use crate::functions::argument::{Booleans, Call};
 
-/// `ARRAY_SORT(array [, ascending [, null_first]])`
+/// Implements the SQL function `ARRAY_SORT(array [, ascending [, null_first]])`.
 pub fn sort(call: &Call) -> Result<ArrayRef> {
     let lists = Lists::of(call, 0..1)?;
     let rows = lists.comparable()?;

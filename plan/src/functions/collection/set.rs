@@ -1,4 +1,4 @@
-//! Arrays as sets, in the order in which elements first come.
+//! Set operations on arrays. The results keep elements in order of first occurrence.
 
 use arrow::{array::ArrayRef, row::Rows};
 use datafusion::common::Result;
@@ -6,27 +6,28 @@ use datafusion::common::Result;
 use super::lists::{Lists, build, is_picked};
 use crate::functions::argument::Call;
 
-/// `ARRAY_DISTINCT(array)`
+/// Implements the SQL function `ARRAY_DISTINCT(array)`.
 pub fn distinct(call: &Call) -> Result<ArrayRef> {
     each_once(call, 1, |_, _, _| true)
 }
 
-/// `ARRAY_UNION(array1, array2)`
+/// Implements the SQL function `ARRAY_UNION(array1, array2)`.
 pub fn union(call: &Call) -> Result<ArrayRef> {
     each_once(call, 2, |_, _, _| true)
 }
 
-/// `ARRAY_EXCEPT(array1, array2)`
+/// Implements the SQL function `ARRAY_EXCEPT(array1, array2)`.
 pub fn except(call: &Call) -> Result<ArrayRef> {
     each_once(call, 1, |place, other, rows| !other.clone().any(|other| rows.row(other) == rows.row(place)))
 }
 
-/// `ARRAY_INTERSECT(array1, array2)`
+/// Implements the SQL function `ARRAY_INTERSECT(array1, array2)`.
 pub fn intersect(call: &Call) -> Result<ArrayRef> {
     each_once(call, 1, |place, other, rows| other.clone().any(|other| rows.row(other) == rows.row(place)))
 }
 
-/// The elements of the first `sources` arrays that `wanted` accepts, each once. It is told the elements of the second array.
+/// Returns the distinct elements of the first `sources` arrays that pass `wanted`. The predicate receives the
+/// element's index and the index range of the second array.
 fn each_once(
     call: &Call,
     sources: usize,

@@ -1,4 +1,4 @@
-//! Choices between values. They become CASE expressions, which evaluate only the branch that is taken.
+//! Conditional functions, which choose one of their arguments: `IF`, `COALESCE`, `GREATEST` and others.
 
 use std::sync::Arc;
 
@@ -27,7 +27,7 @@ use datafusion::{
 
 use super::{argument::type_name, reuse::Reused};
 
-/// DataFusion's conditional functions that mean what Flink's do.
+/// Returns DataFusion's conditional functions that already behave like Flink's.
 pub fn reused() -> Vec<Reused> {
     vec![
         Reused::new(
@@ -46,14 +46,14 @@ pub fn reused() -> Vec<Reused> {
     ]
 }
 
-/// A function that is short for a CASE.
+/// The implementation of `IF`, `GREATEST` or `LEAST`.
 #[derive(Debug, Clone, PartialEq, Eq, Hash)]
 pub struct Choice {
-    /// Lower-case name.
+    /// The name in lower case.
     pub name: &'static str,
-    /// How it is called.
+    /// The call syntax, shown in the docs and in error messages.
     pub usage: &'static str,
-    /// What it does.
+    /// The description shown in `docs/functions.md`.
     pub doc: &'static str,
     kind: Kind,
     signature: Signature,
@@ -66,7 +66,7 @@ enum Kind {
     Least,
 }
 
-/// The conditional functions of our own.
+/// Returns the conditional functions implemented here.
 pub fn functions() -> Vec<Choice> {
     let choice = |name, usage, doc, kind| Choice {
         name,
@@ -93,7 +93,7 @@ pub fn functions() -> Vec<Choice> {
 }
 
 impl Choice {
-    /// Makes the DataFusion function.
+    /// Converts the definition into a DataFusion scalar function.
     pub fn into_udf(self) -> Arc<ScalarUDF> {
         Arc::new(ScalarUDF::new_from_impl(self))
     }
@@ -144,7 +144,7 @@ impl ScalarUDFImpl for Choice {
         self.kind == Kind::If
     }
 
-    /// `IF` is a CASE: only the branch that is taken may be evaluated.
+    /// Rewrites `IF` to `CASE`, so that only the chosen branch is evaluated.
     fn simplify(&self, args: Vec<Expr>, _info: &SimplifyContext) -> Result<ExprSimplifyResult> {
         if self.kind != Kind::If {
             return Ok(ExprSimplifyResult::Original(args));
@@ -177,14 +177,15 @@ impl ScalarUDFImpl for Choice {
 
 type Compare = fn(&dyn Datum, &dyn Datum) -> std::result::Result<BooleanArray, ArrowError>;
 
-/// The one of two values that compares well with the other; NULL if one is NULL.
+/// For each row, returns `best` if `compare(best, next)` holds, otherwise `next`. Returns NULL if either is
+/// NULL.
 fn better(best: &ArrayRef, next: &ArrayRef, compare: Compare) -> Result<ArrayRef> {
     let keep = compare(best, next)?;
     let chosen = zip(&no_nulls(&keep), best, next)?;
     Ok(nullif(&chosen, &is_null(&keep)?)?)
 }
 
-/// NULL counts as false.
+/// Replaces each NULL in a mask with false.
 fn no_nulls(mask: &BooleanArray) -> BooleanArray {
     if mask.null_count() == 0 { mask.clone() } else { prep_null_mask_filter(mask) }
 }

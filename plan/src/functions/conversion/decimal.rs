@@ -1,11 +1,12 @@
-//! Decimals from text, and whether a decimal fits its type.
+//! Parses decimals from strings and checks their precision.
 
-/// Whether a decimal has at most so many digits.
+/// Returns whether the unscaled `value` has at most `precision` digits.
 pub fn fits(value: i128, precision: u8) -> bool {
     value.unsigned_abs() < 10_u128.pow(u32::from(precision.min(38)))
 }
 
-/// Reads a decimal as Java's `BigDecimal` does, rounded half up to `scale`; nothing if it is malformed or has too many digits.
+/// Parses a decimal like Java's `BigDecimal`, rounds it half up to `scale`, and returns the unscaled value.
+/// Returns `None` if the string is malformed or the value exceeds `precision`.
 pub fn parse_decimal(text: &str, precision: u8, scale: i8) -> Option<i128> {
     let text = text.trim();
     let (mantissa, exponent) = match text.split_once(['e', 'E']) {
@@ -20,7 +21,7 @@ pub fn parse_decimal(text: &str, precision: u8, scale: i8) -> Option<i128> {
     if whole.is_empty() && fraction.is_empty() {
         return None;
     }
-    // Digits kept: all up to the one of 10^-scale.
+    // Keep the digits down to the 10^-scale position. The next digit decides the rounding.
     let kept = i64::try_from(whole.len()).ok()? + i64::from(exponent) + i64::from(scale);
     let mut value: i128 = 0;
     let mut seen = 0;

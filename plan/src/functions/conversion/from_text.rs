@@ -1,4 +1,4 @@
-//! Text as values of other types.
+//! Casts from strings to other types, following Flink's parsing rules.
 
 use std::sync::Arc;
 
@@ -18,10 +18,10 @@ use crate::functions::{
     moment::{days_of, timestamps},
 };
 
-/// Converts a column of text.
+/// Casts a string column to `target`.
 pub fn cast(column: &ArrayRef, target: &DataType, session: &Session) -> Result<ArrayRef> {
     let (text, rows) = (Text::of(column)?, column.len());
-    /// Reads each row with one parser.
+    /// Builds the result column by applying one parser to every row.
     macro_rules! read {
         ($build:expr, $parse:expr) => {
             $build(rows, |row| {
@@ -72,7 +72,7 @@ fn parse_boolean(text: &str) -> Option<bool> {
     }
 }
 
-/// Reads a whole number; a fraction is allowed and cut off.
+/// Parses an integer. A fractional part is accepted and truncated.
 fn parse_whole<T: TryFrom<i64>>(text: &str) -> Option<T> {
     let text = text.trim();
     let (whole, fraction) = text.split_once('.').unwrap_or((text, ""));
@@ -81,7 +81,7 @@ fn parse_whole<T: TryFrom<i64>>(text: &str) -> Option<T> {
     digits_only.then(|| whole.parse::<i64>().ok()).flatten().and_then(|value| T::try_from(value).ok())
 }
 
-/// Reads a number as Java's `Double.parseDouble` does.
+/// Parses a number like Java's `Double.parseDouble`.
 fn parse_double(text: &str) -> Option<f64> {
     let text = text.trim();
     let (sign, digits) = match text.strip_prefix('-') {
@@ -98,7 +98,8 @@ fn parse_double(text: &str) -> Option<f64> {
     }
 }
 
-/// Reads `2020-01-05`, `2020-1-5`, `2020-01`, `2020`; what follows a space or `T` is ignored.
+/// Parses a date such as `2020-01-05`, `2020-1-5`, `2020-01` or `2020`. Anything after a space or `T` is
+/// ignored.
 pub fn parse_date(text: &str) -> Option<NaiveDateTime> {
     let text = text.trim();
     let date = text.split([' ', 'T']).next()?;
@@ -108,7 +109,7 @@ pub fn parse_date(text: &str) -> Option<NaiveDateTime> {
     NaiveDate::from_ymd_opt(year as i32, month, day)?.and_hms_opt(0, 0, 0)
 }
 
-/// Reads `10:11:12.345`, `10:11`, `10`.
+/// Parses a time such as `10:11:12.345`, `10:11` or `10`.
 fn parse_time(text: &str) -> Option<NaiveTime> {
     let (clock, fraction) = text.split_once('.').unwrap_or((text, ""));
     let mut parts = clock.splitn(3, ':').map(|part| digits(part, 2));
@@ -117,7 +118,8 @@ fn parse_time(text: &str) -> Option<NaiveTime> {
     NaiveTime::from_hms_nano_opt(hour, minute, second, parse_fraction(fraction)?)
 }
 
-/// Reads a date, or a date and a whole time: `2020-01-05 10:11:12.5`. A day that its month does not have is its last one.
+/// Parses a date with an optional time that includes seconds, such as `2020-01-05 10:11:12.5`. A day from 29
+/// to 31 is clamped to the last day of the month.
 pub fn parse_timestamp(text: &str) -> Option<NaiveDateTime> {
     let text = text.trim();
     let (date, time) = text.split_once(' ').unwrap_or((text, "0:0:0"));
@@ -139,7 +141,7 @@ fn digits(text: &str, most: usize) -> Option<u32> {
     valid.then(|| text.parse().ok()).flatten()
 }
 
-/// Nanoseconds from the digits after the point; those past the ninth are dropped.
+/// Converts the digits of a fractional second to nanoseconds. Digits after the ninth are dropped.
 fn parse_fraction(text: &str) -> Option<u32> {
     if !text.bytes().all(|byte| byte.is_ascii_digit()) {
         return None;

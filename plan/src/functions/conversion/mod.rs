@@ -1,6 +1,7 @@
-//! Casts as Flink does them, and `TYPEOF`.
+//! Casts with Flink's semantics, and `TYPEOF`.
 //!
-//! DataFusion's own cast stays wherever it means the same (`rewrite::needs_own`); the rest become calls of `cast_to`.
+//! DataFusion's cast is kept if it behaves the same (see `rewrite::needs_own`). All other casts become calls
+//! of the internal function `cast_to`.
 
 mod decimal;
 mod from_text;
@@ -32,7 +33,7 @@ pub use named::NamedCasts;
 pub use rewrite::{CastRewrite, cast_expr, needs_own};
 pub use to_text::{Writer, write_double};
 
-/// The conversion functions.
+/// Returns `TYPEOF` and the internal cast functions.
 pub fn functions() -> Vec<Builtin> {
     vec![
         Builtin::new("typeof", "TYPEOF(value)", "The SQL type of a value.", type_of).takes(&[Kind::Any]),
@@ -55,17 +56,17 @@ fn type_of(call: &Call) -> Result<ArrayRef> {
     slices(call.rows, |_| Ok(Some(name.as_str())))
 }
 
-/// `cast_to(value, CAST(NULL AS type))`: fails where a value cannot be converted.
+/// `cast_to(value, CAST(NULL AS type))`: implements `CAST`, which fails if a value cannot be converted.
 fn cast_to(call: &Call) -> Result<ArrayRef> {
     cast(&call.column(0)?, call.return_type, &Session { zone: Zone::of_session(call.config), lenient: false })
 }
 
-/// `try_cast_to(value, CAST(NULL AS type))`: NULL where a value cannot be converted.
+/// `try_cast_to(value, CAST(NULL AS type))`: implements `TRY_CAST`, which returns NULL instead of failing.
 fn try_cast_to(call: &Call) -> Result<ArrayRef> {
     cast(&call.column(0)?, call.return_type, &Session { zone: Zone::of_session(call.config), lenient: true })
 }
 
-/// What a cast depends on besides its input.
+/// The settings that affect a cast.
 #[derive(Debug, Clone, Copy)]
 pub struct Session {
     /// The session's time zone.
@@ -75,7 +76,7 @@ pub struct Session {
 }
 
 impl Session {
-    /// Settles what becomes of a value that was, or was not, converted.
+    /// Turns a failed conversion (`None`) into an error, unless the cast is lenient.
     fn settle<T>(&self, converted: Option<T>, value: &str, target: &DataType) -> Result<Option<T>> {
         match converted {
             None if !self.lenient => {
@@ -87,7 +88,7 @@ impl Session {
     }
 }
 
-/// Converts a column.
+/// Casts a column to `target` with Flink's semantics.
 pub fn cast(column: &ArrayRef, target: &DataType, session: &Session) -> Result<ArrayRef> {
     let source = column.data_type();
     if source == target {
@@ -146,7 +147,7 @@ fn from_moment(column: &ArrayRef, target: &DataType, session: &Session) -> Resul
     if matches!(target, DataType::Timestamp(..)) {
         return timestamps(target, session.zone, column.len(), |row| moments.get(row));
     }
-    // Local time first; then Arrow takes its date or its time.
+    // Convert to a local timestamp first, then let Arrow extract the date or time.
     let local = DataType::Timestamp(arrow::datatypes::TimeUnit::Microsecond, None);
     let local = timestamps(&local, session.zone, column.len(), |row| moments.get(row))?;
     Ok(arrow::compute::cast(&local, target)?)
@@ -175,7 +176,7 @@ fn cast_varchar(call: &Call) -> Result<ArrayRef> {
     })
 }
 
-/// Whether Flink has a cast between these types at all.
+/// Rejects casts between numbers and temporal types, as Flink does. The error suggests an alternative.
 pub fn check_allowed(source: &DataType, target: &DataType) -> Result<()> {
     let refused = match (source, target) {
         (DataType::Timestamp(..), _) if target.is_numeric() => "use UNIX_TIMESTAMP(CAST(value AS STRING))",

@@ -1,8 +1,8 @@
-//! Casts in the calls of aggregate and window functions, under names that tell them.
+//! Makes casts visible in the column names of aggregate and window calls.
 //!
-//! DataFusion names the column of a call after the call and leaves casts out of the name, so that `MIN(x)` and
-//! `MIN(CAST(x AS INT))` would be one column. Until the analyzer has the names, such a cast is a call of `cast_to`;
-//! `CastRewrite` makes a cast of it again where DataFusion's means the same.
+//! DataFusion names a call's output column after the call but omits casts, so `MIN(x)` and
+//! `MIN(CAST(x AS INT))` would collide. Such casts are therefore planned as calls of `cast_to`. Once the
+//! names are fixed, `CastRewrite` turns a call back into a cast if DataFusion's cast behaves the same.
 
 use datafusion::{
     common::{
@@ -18,7 +18,8 @@ use datafusion::{
 
 use super::rewrite::cast_call;
 
-/// Names casts while calls are planned; leaves the planning to others.
+/// Replaces casts inside aggregate and window calls with `cast_to`, then passes the call on to the next
+/// planner.
 #[derive(Debug)]
 pub struct NamedCasts;
 

@@ -1,5 +1,5 @@
-//! Numbers to narrower numbers: whole numbers keep their low bits, floating ones stop at the ends, and a decimal that does not
-//! fit is NULL.
+//! Narrowing numeric casts. Integers keep their low bits, floating-point numbers saturate, and a decimal that
+//! does not fit becomes NULL.
 
 use std::sync::Arc;
 
@@ -12,7 +12,7 @@ use datafusion::common::{Result, plan_err};
 use super::decimal::fits;
 use crate::functions::argument::type_name;
 
-/// Converts a column of numbers or truth values.
+/// Casts a numeric or boolean column to an integer, decimal or boolean type.
 pub fn cast(column: &ArrayRef, target: &DataType) -> Result<ArrayRef> {
     let source = column.data_type();
     match target {
@@ -49,7 +49,7 @@ fn to_bigint(column: &ArrayRef) -> Result<Int64Array> {
     Ok(arrow::compute::cast(column, &DataType::Int64)?.as_primitive::<Int64Type>().clone())
 }
 
-/// Java's narrowing of whole numbers.
+/// Narrows integers like Java, by keeping the low bits.
 fn narrow(column: &Int64Array, target: &DataType) -> Result<ArrayRef> {
     Ok(match target {
         DataType::Int8 => Arc::new(column.unary::<_, Int8Type>(|value| value as i8)),
@@ -60,7 +60,7 @@ fn narrow(column: &Int64Array, target: &DataType) -> Result<ArrayRef> {
     })
 }
 
-/// Java's narrowing of floating numbers: to INT or BIGINT first, stopping at the ends, NaN is 0.
+/// Converts like Java: saturates to INT or BIGINT, then narrows further if needed. NaN becomes 0.
 fn floating_to_whole(column: &ArrayRef, target: &DataType) -> Result<ArrayRef> {
     let doubles = arrow::compute::cast(column, &DataType::Float64)?;
     let doubles = doubles.as_primitive::<Float64Type>();
@@ -73,7 +73,7 @@ fn floating_to_whole(column: &ArrayRef, target: &DataType) -> Result<ArrayRef> {
 fn to_decimal(column: &ArrayRef, precision: u8, scale: i8) -> Result<ArrayRef> {
     let fitting = |value: i128| Some(value).filter(|value| fits(*value, precision));
     let result: Decimal128Array = if column.data_type().is_floating() {
-        // By way of the shortest decimal text, as Java's BigDecimal.valueOf.
+        // Convert through the shortest decimal representation, like Java's `BigDecimal.valueOf`.
         let doubles = arrow::compute::cast(column, &DataType::Float64)?;
         let doubles = doubles.as_primitive::<Float64Type>();
         doubles

@@ -1,4 +1,4 @@
-//! Finds the casts, and negations, that DataFusion would do otherwise than Flink and makes them calls of ours.
+//! Rewrites the casts and negations for which DataFusion's semantics differ from Flink's.
 
 use std::sync::{Arc, LazyLock};
 
@@ -14,7 +14,7 @@ use datafusion::{
 
 use super::{check_allowed, functions};
 
-/// The rewrite, for DataFusion's analyzer.
+/// The analyzer rewrite that chooses between DataFusion's cast and `cast_to` for each cast.
 #[derive(Debug)]
 pub struct CastRewrite;
 
@@ -34,7 +34,7 @@ impl FunctionRewrite for CastRewrite {
             && let number = inner.get_type(schema)?
             && number.is_signed_integer()
         {
-            // A negation fails for the smallest number, a difference wraps around.
+            // DataFusion's negation fails on the minimum integer. `0 - x` wraps around, as Flink does.
             let zero = Expr::Literal(ScalarValue::new_zero(&number)?, None);
             return Ok(Transformed::yes(zero - (**inner).clone()));
         }
@@ -60,7 +60,8 @@ impl FunctionRewrite for CastRewrite {
     }
 }
 
-/// Of a cast, or of a call that stands for one: what is cast, to what, and whether it may fail.
+/// Splits a cast, or an equivalent `cast_to` call, into its operand, its target type and whether it is a
+/// `TRY_CAST`.
 fn parts(expr: &Expr) -> Option<(&Expr, DataType, bool)> {
     match expr {
         Expr::Cast(Cast { expr, field }) => Some((expr, field.data_type().clone(), false)),
@@ -74,14 +75,14 @@ fn parts(expr: &Expr) -> Option<(&Expr, DataType, bool)> {
     }
 }
 
-/// The call that stands for a cast.
+/// Builds the `cast_to` or `try_cast_to` call that replaces a cast.
 pub fn cast_call(inner: &Expr, target: &DataType, try_cast: bool) -> Result<Option<Expr>> {
     let Some(function) = &FUNCTIONS[usize::from(try_cast)] else { return Ok(None) };
     let target = Expr::Literal(ScalarValue::try_from(target)?, None);
     Ok(Some(function.call(vec![inner.clone(), target])))
 }
 
-/// A cast that is made after the analyzer has rewritten those of the query.
+/// Builds a cast with Flink's semantics, for rules that run after `CastRewrite`.
 pub fn cast_expr(expr: Expr, source: &DataType, target: &DataType) -> Result<Expr> {
     match needs_own(source, target).then(|| cast_call(&expr, target, false)).transpose()?.flatten() {
         Some(call) => Ok(call),
@@ -89,7 +90,7 @@ pub fn cast_expr(expr: Expr, source: &DataType, target: &DataType) -> Result<Exp
     }
 }
 
-/// Whether a cast between these types is ours to do.
+/// Returns whether a cast needs our implementation because Arrow's would differ from Flink's.
 pub fn needs_own(source: &DataType, target: &DataType) -> bool {
     use DataType::*;
     if source == target || source.is_null() {
@@ -100,7 +101,7 @@ pub fn needs_own(source: &DataType, target: &DataType) -> bool {
         _ if source.is_string() => !(target.is_string() || is_binary(target)),
         _ if target.is_string() => true,
         (List(source), List(target)) => needs_own(source.data_type(), target.data_type()),
-        // Arrow goes by the names of fields, SQL by their places.
+        // Arrow matches struct fields by name, whereas SQL matches them by position.
         (Struct(source), Struct(target)) => {
             source.len() == target.len()
                 && source.iter().zip(target).any(|(source, target)| {
@@ -140,7 +141,7 @@ fn widens(source: &DataType, target: &DataType) -> bool {
     scale(target) >= scale(source) && whole_digits(target) >= whole_digits(source)
 }
 
-/// Digits that the largest value may have.
+/// Returns the maximum number of decimal digits in a value of this type.
 fn digits(data_type: &DataType) -> u8 {
     match data_type {
         DataType::Int8 | DataType::UInt8 => 3,

@@ -1,4 +1,4 @@
-//! Values of any type as text, the way that Flink's `CAST(... AS STRING)` writes them.
+//! Formats values of any type the way Flink's `CAST(... AS STRING)` does.
 
 use std::fmt::Write;
 
@@ -18,7 +18,7 @@ use crate::functions::{
     zone::Zone,
 };
 
-/// Writes the rows of a column.
+/// Formats the values of one column as strings.
 #[derive(Debug)]
 pub struct Writer {
     column: ArrayRef,
@@ -45,7 +45,7 @@ enum Shape {
 }
 
 impl Writer {
-    /// A writer of the column's rows.
+    /// Creates a writer for `column`. TIMESTAMP_LTZ values are shown in `zone`.
     pub fn of(column: &ArrayRef, zone: Zone) -> Result<Writer> {
         let moments = || Moments::of(column, zone);
         let shape = match column.data_type() {
@@ -76,12 +76,12 @@ impl Writer {
         Ok(Writer { column: ArrayRef::clone(column), shape })
     }
 
-    /// Whether the row is NULL.
+    /// Returns whether the value at `row` is NULL.
     pub fn is_null(&self, row: usize) -> bool {
         self.column.is_null(row) || self.column.data_type().is_null()
     }
 
-    /// Appends the text of a row that is not NULL.
+    /// Appends the value at `row`, which must not be NULL.
     pub fn write(&self, row: usize, out: &mut String) -> Result<()> {
         match &self.shape {
             Shape::Boolean => {
@@ -110,7 +110,7 @@ impl Writer {
             }
             Shape::Date(moments) => moments.get(row)?.into_iter().for_each(|moment| write_date(moment, out)),
             Shape::Time(moments, digits) => {
-                // TIME is TIME(0) nearly always: a fraction shows only where there is one.
+                // Most TIME columns are declared as TIME(0), so print a fraction only if it is not zero.
                 moments.get(row)?.into_iter().for_each(|moment| {
                     let whole = chrono::Timelike::nanosecond(&moment) == 0;
                     write_time(moment, if whole { 0 } else { *digits }, out);
@@ -182,7 +182,7 @@ fn write_joined(
     Ok(())
 }
 
-/// Digits of fraction that a unit counts.
+/// Returns the number of fractional second digits in `unit`.
 fn digits(unit: TimeUnit) -> usize {
     match unit {
         TimeUnit::Second => 0,

@@ -1,4 +1,4 @@
-//! Digests, in lower-case hexadecimal.
+//! The MD5 and SHA functions, which return digests in lower-case hexadecimal.
 
 use std::fmt::Write;
 
@@ -17,7 +17,7 @@ use super::{
     builtin::Builtin,
 };
 
-/// The hash functions.
+/// Returns the definitions of the hash functions.
 pub fn functions() -> Vec<Builtin> {
     let hash = |name, usage, doc, kernel| Builtin::new(name, usage, doc, kernel).takes(&[TextOrBytes]);
     vec![

@@ -1,4 +1,4 @@
-//! Building JSON text.
+//! The functions that build JSON strings: `JSON_OBJECT`, `JSON_ARRAY`, `JSON_STRING` and `JSON`.
 
 use arrow::{array::ArrayRef, datatypes::DataType};
 use datafusion::common::{Result, exec_err, plan_err};
@@ -12,7 +12,7 @@ use crate::functions::{
     zone::Zone,
 };
 
-/// `json_object(on_null, key, value, raw, ...)`
+/// Implements `JSON_OBJECT`, which the parser rewrites to `json_object(on_null, key, value, raw, ...)`.
 pub fn object(call: &Call) -> Result<ArrayRef> {
     if call.rows == 0 {
         return texts(0, |_, _| Ok(None));
@@ -21,7 +21,7 @@ pub fn object(call: &Call) -> Result<ArrayRef> {
     let members =
         (1..call.count()).step_by(3).map(|index| Ok((call.text(index)?, Item::of(call, index + 1)?)));
     let mut members = members.collect::<Result<Vec<_>>>()?;
-    // Keys are constants; an object is written in their order.
+    // Members are written in key order. Keys are expected to be constants, so sort by the first row.
     members.sort_by_key(|(key, _)| key.get(0));
     texts(call.rows, |row, out| {
         out.push('{');
@@ -42,7 +42,7 @@ pub fn object(call: &Call) -> Result<ArrayRef> {
     })
 }
 
-/// `json_array(on_null, value, raw, ...)`
+/// Implements `JSON_ARRAY`, which the parser rewrites to `json_array(on_null, value, raw, ...)`.
 pub fn array(call: &Call) -> Result<ArrayRef> {
     let absent = call.rows > 0 && call.text(0)?.get(0) == Some("ABSENT");
     let items =
@@ -58,7 +58,7 @@ pub fn array(call: &Call) -> Result<ArrayRef> {
     })
 }
 
-/// `JSON_STRING(value)`
+/// Implements the SQL function `JSON_STRING(value)`.
 pub fn string(call: &Call) -> Result<ArrayRef> {
     let writer = JsonWriter::new(call.column(0)?, Zone::of_session(call.config));
     texts(call.rows, |row, out| match writer.is_null(row) {
@@ -67,7 +67,7 @@ pub fn string(call: &Call) -> Result<ArrayRef> {
     })
 }
 
-/// `JSON(string)`
+/// Implements the SQL function `JSON(string)`.
 pub fn json(call: &Call) -> Result<ArrayRef> {
     let text = call.text(0)?;
     texts(call.rows, |row, out| {
@@ -82,7 +82,7 @@ pub fn json(call: &Call) -> Result<ArrayRef> {
     })
 }
 
-/// What [`object`] takes: keys are text.
+/// Validates the argument types of [`object`]. Keys must be strings.
 pub fn object_arguments(given: &[DataType]) -> Result<Vec<DataType>> {
     let coerce = |(index, given): (usize, &DataType)| match index % 3 {
         _ if index == 0 => Some(given.clone()),
@@ -95,12 +95,12 @@ pub fn object_arguments(given: &[DataType]) -> Result<Vec<DataType>> {
     }
 }
 
-/// What [`array()`] takes.
+/// Validates the number of arguments of [`array()`].
 pub fn array_arguments(given: &[DataType]) -> Result<Vec<DataType>> {
     if given.len() % 2 == 1 { Ok(given.to_vec()) } else { plan_err!("values are needed") }
 }
 
-/// A comma, unless what is written begins with the bracket only.
+/// Appends a comma, unless `out` holds only the opening bracket.
 fn separate(out: &mut String, open: char) {
     if out.len() > open.len_utf8() {
         out.push(',');
@@ -110,6 +110,7 @@ fn separate(out: &mut String, open: char) {
 /// A value that goes into an object or array.
 struct Item<'a> {
     writer: JsonWriter,
+    /// Whether the value is already JSON and is inserted without quoting.
     raw: Booleans<'a>,
     column: ArrayRef,
 }

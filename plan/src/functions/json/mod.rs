@@ -1,5 +1,5 @@
-//! SQL/JSON over text. The clauses in the calls (`RETURNING`, `ON EMPTY`, ...) arrive as arguments, put there by
-//! [`syntax`](super::syntax).
+//! The SQL/JSON functions, which operate on strings. The `syntax` module turns clauses such as `RETURNING`
+//! and `ON EMPTY` into ordinary arguments.
 
 mod construct;
 mod path;
@@ -19,7 +19,7 @@ use super::{
 pub use value::write_string;
 pub use write::JsonWriter;
 
-/// The JSON functions.
+/// Returns the definitions of the JSON functions.
 pub fn functions() -> Vec<Builtin> {
     vec![
         Builtin::new("is_json", "string IS [NOT] JSON [VALUE | SCALAR | ARRAY | OBJECT]", "Whether it is JSON (of a kind).", query::is_json)

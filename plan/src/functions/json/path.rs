@@ -1,11 +1,11 @@
-//! JSON paths: `[lax | strict] $.key['key'][0][-1][*].*`.
+//! Parses and evaluates JSON paths such as `[lax | strict] $.key['key'][0][-1][*].*`.
 //!
-//! Without a mode a path is strict, as in Flink; lax only means that a missing value is empty rather than an error, and does not
-//! unwrap arrays.
+//! As in Flink, the default mode is strict. In lax mode, a missing value is an empty result instead of an
+//! error. Lax mode does not unwrap arrays.
 
 use super::value::Json;
 
-/// A path.
+/// A parsed JSON path.
 #[derive(Debug, Clone, PartialEq)]
 pub struct Path {
     /// Whether a missing value is an error.
@@ -20,19 +20,18 @@ enum Step {
     Each,
 }
 
-/// What a path leads to.
+/// The result of evaluating a path.
 #[derive(Debug, Clone, PartialEq)]
 pub enum Found<'a> {
-    /// On a lax path, no value or `null`.
+    /// A lax path found no value, or found `null`. The `ON EMPTY` clause applies.
     Nothing,
-    /// One value.
     Value(Json<'a>),
-    /// On a strict path, no value or `null`.
+    /// A strict path found no value, or found `null`. The `ON ERROR` clause applies.
     Missing,
 }
 
 impl Path {
-    /// Reads a path; nothing if it is malformed or uses what is not supported.
+    /// Parses a path. Returns `None` if it is malformed or uses unsupported syntax.
     pub fn parse(text: &str) -> Option<Path> {
         let text = text.trim();
         let (strict, text) = match (text.strip_prefix("strict "), text.strip_prefix("lax ")) {
@@ -50,7 +49,7 @@ impl Path {
         Some(Path { strict, steps })
     }
 
-    /// Follows the path. Where it leads to many places, the values there make an array.
+    /// Evaluates the path on `root`. A path with a wildcard returns its matches as an array.
     pub fn follow<'a>(&self, root: Json<'a>) -> Found<'a> {
         let mut found = vec![root];
         let mut many = false;
@@ -95,7 +94,7 @@ impl Step {
     }
 }
 
-/// Reads one step, and returns what is left.
+/// Parses one step and returns it with the remaining input.
 fn step(text: &str) -> Option<(Step, &str)> {
     if let Some(rest) = text.strip_prefix('.') {
         if rest.starts_with('[') {

@@ -1,4 +1,4 @@
-//! Looking into JSON: `IS JSON`, `JSON_EXISTS`, `JSON_VALUE`, `JSON_QUERY`.
+//! The functions that query JSON: `IS JSON`, `JSON_EXISTS`, `JSON_VALUE` and `JSON_QUERY`.
 
 use std::{borrow::Cow, sync::Arc};
 
@@ -19,7 +19,7 @@ use crate::functions::{
     zone::Zone,
 };
 
-/// `is_json(string, kind)`
+/// Implements `IS JSON`, which the parser rewrites to `is_json(string, kind)`.
 pub fn is_json(call: &Call) -> Result<ArrayRef> {
     let (text, kind) = (call.text(0)?, call.text(1)?);
     booleans(call.rows, |row| {
@@ -33,7 +33,7 @@ pub fn is_json(call: &Call) -> Result<ArrayRef> {
     })
 }
 
-/// `json_exists(json, path, on_error)`
+/// Implements `JSON_EXISTS`, which the parser rewrites to `json_exists(json, path, on_error)`.
 pub fn exists(call: &Call) -> Result<ArrayRef> {
     let (text, on_error) = (call.text(0)?, call.text(2)?);
     let mut paths = Paths::new(call.text(1)?);
@@ -52,7 +52,8 @@ pub fn exists(call: &Call) -> Result<ArrayRef> {
     })
 }
 
-/// `json_value(json, path, type, on_empty, empty_default, on_error, error_default)`
+/// Implements `JSON_VALUE`, which the parser rewrites to
+/// `json_value(json, path, type, on_empty, empty_default, on_error, error_default)`.
 pub fn value(call: &Call) -> Result<ArrayRef> {
     let (text, on_empty, on_error) = (call.text(0)?, call.text(3)?, call.text(5)?);
     let mut paths = Paths::new(call.text(1)?);
@@ -85,6 +86,7 @@ pub fn value(call: &Call) -> Result<ArrayRef> {
     let session = Session { zone: Zone::of_session(call.config), lenient: true };
     let found = conversion::cast(&found, call.return_type, &session)?;
     let defaults = [call.column(4)?, call.column(6)?];
+    // Each entry is `(source, row)`: 0 is the value found, 1 the ON EMPTY default, 2 the ON ERROR default.
     let mut chosen = Vec::with_capacity(call.rows);
     for (row, outcome) in outcomes.into_iter().enumerate() {
         let (behaviour, default, problem) = match outcome {
@@ -107,7 +109,7 @@ pub fn value(call: &Call) -> Result<ArrayRef> {
     Ok(interleave(&[found.as_ref(), defaults[0].as_ref(), defaults[1].as_ref()], &chosen)?)
 }
 
-/// Whether a scalar may be returned as a type: a number for numbers, a truth value for truth values, anything as text.
+/// Returns whether a JSON scalar can be returned as `target`. Every scalar can be returned as a string.
 fn suits(value: &Json, target: &DataType) -> bool {
     match value {
         Json::Number(digits) if target.is_integer() => {
@@ -119,7 +121,8 @@ fn suits(value: &Json, target: &DataType) -> bool {
     }
 }
 
-/// `json_query(json, path, type, wrapper, on_empty, on_error)`
+/// Implements `JSON_QUERY`, which the parser rewrites to
+/// `json_query(json, path, type, wrapper, on_empty, on_error)`.
 pub fn query(call: &Call) -> Result<ArrayRef> {
     let (text, wrapper, on_empty, on_error) = (call.text(0)?, call.text(3)?, call.text(4)?, call.text(5)?);
     let mut paths = Paths::new(call.text(1)?);
@@ -159,7 +162,7 @@ pub fn query(call: &Call) -> Result<ArrayRef> {
     }
 }
 
-/// `RETURNING ARRAY<STRING>`
+/// Converts JSON arrays to SQL arrays, for `RETURNING ARRAY<STRING>`.
 fn as_lists(found: &ArrayRef, target: &DataType) -> Result<ArrayRef> {
     let found: &StringViewArray = datafusion::common::cast::as_string_view_array(found)?;
     let mut lists = ListBuilder::new(StringViewBuilder::new());
@@ -209,7 +212,7 @@ fn look<'a>(text: &'a str, path: Option<&Path>) -> Outcome<'a> {
     }
 }
 
-/// The paths of a column, which is nearly always a constant.
+/// Parses the path argument and caches the last result, because the path is almost always a constant.
 struct Paths<'a> {
     sources: Text<'a>,
     known: Option<(&'a str, Option<Path>)>,

@@ -1,4 +1,4 @@
-//! `JSON_QUOTE` and `JSON_UNQUOTE`.
+//! `JSON_QUOTE` and `JSON_UNQUOTE`, which convert between SQL strings and JSON string literals.
 
 use std::fmt::Write;
 
@@ -8,7 +8,7 @@ use datafusion::common::Result;
 use super::value::{Json, write_string};
 use crate::functions::argument::{Call, texts};
 
-/// `JSON_QUOTE(string)`
+/// Implements the SQL function `JSON_QUOTE(string)`.
 pub fn quote(call: &Call) -> Result<ArrayRef> {
     let text = call.text(0)?;
     let mut quoted = String::new();
@@ -28,7 +28,7 @@ pub fn quote(call: &Call) -> Result<ArrayRef> {
     })
 }
 
-/// `JSON_UNQUOTE(string)`
+/// Implements the SQL function `JSON_UNQUOTE(string)`.
 pub fn unquote(call: &Call) -> Result<ArrayRef> {
     let text = call.text(0)?;
     texts(call.rows, |row, out| {

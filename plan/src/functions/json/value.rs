@@ -1,29 +1,26 @@
-//! JSON text as a tree that borrows from it. Numbers keep their digits as they are written.
+//! A JSON parser whose tree borrows from the input. Numbers keep their original digits.
 
 use std::borrow::Cow;
 
-/// How deep arrays and objects may be nested: what is read recursively must not exhaust the stack.
+/// The nesting limit, which keeps the recursive parser from overflowing the stack.
 const DEPTH_MAX: usize = 256;
 
-/// A JSON value.
+/// A parsed JSON value.
 #[derive(Debug, Clone, PartialEq)]
 pub enum Json<'a> {
-    /// `null`
     Null,
-    /// `true` or `false`
     Bool(bool),
-    /// A number, as written.
+    /// The original text of a number.
     Number(&'a str),
-    /// A string's value.
+    /// A string with its escapes decoded.
     String(Cow<'a, str>),
-    /// Values in order.
     Array(Vec<Json<'a>>),
-    /// Members in order; the last one of a name counts.
+    /// The members in input order. A lookup of a duplicate name finds the last one.
     Object(Vec<(Cow<'a, str>, Json<'a>)>),
 }
 
 impl<'a> Json<'a> {
-    /// Reads text that is one JSON value; nothing if it is anything else.
+    /// Parses `text`. Returns `None` unless it is exactly one JSON value.
     pub fn parse(text: &'a str) -> Option<Json<'a>> {
         let mut reader = Reader { text, at: 0 };
         let value = reader.value(DEPTH_MAX)?;
@@ -31,12 +28,12 @@ impl<'a> Json<'a> {
         (reader.at == text.len()).then_some(value)
     }
 
-    /// Whether it is neither an object nor an array.
+    /// Returns whether the value is neither an object nor an array.
     pub fn is_scalar(&self) -> bool {
         !matches!(self, Json::Array(_) | Json::Object(_))
     }
 
-    /// Appends it as JSON without spaces, members sorted by name.
+    /// Appends the value as compact JSON, with object members sorted by name.
     pub fn write(&self, out: &mut String) {
         match self {
             Json::Null => out.push_str("null"),
@@ -70,7 +67,7 @@ impl<'a> Json<'a> {
         }
     }
 
-    /// Appends a scalar as plain text.
+    /// Appends a string without quotes or escapes, and any other value as JSON.
     pub fn write_text(&self, out: &mut String) {
         match self {
             Json::String(text) => out.push_str(text),
@@ -79,7 +76,7 @@ impl<'a> Json<'a> {
     }
 }
 
-/// Appends a number, its exponent as Java's `BigDecimal` writes it.
+/// Appends a number, formatting its exponent like Java's `BigDecimal`.
 fn write_number(digits: &str, out: &mut String) {
     match digits.split_once(['e', 'E']) {
         Some((mantissa, exponent)) => {
@@ -92,7 +89,7 @@ fn write_number(digits: &str, out: &mut String) {
     }
 }
 
-/// Appends text as a JSON string.
+/// Appends `text` as a quoted and escaped JSON string.
 pub fn write_string(text: &str, out: &mut String) {
     out.push('"');
     for character in text.chars() {

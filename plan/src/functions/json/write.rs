@@ -1,4 +1,4 @@
-//! Values of any type as JSON.
+//! Serializes SQL values of any type as JSON.
 
 use arrow::{
     array::{Array, ArrayRef, AsArray},
@@ -22,17 +22,17 @@ pub struct JsonWriter {
 }
 
 impl JsonWriter {
-    /// A writer of the column's rows; instants are written as the clocks of the zone show them.
+    /// Creates a writer for `column`. TIMESTAMP_LTZ values are written as local times in `zone`.
     pub fn new(column: ArrayRef, zone: Zone) -> Self {
         Self { column, zone }
     }
 
-    /// Whether the row is NULL.
+    /// Returns whether the value at `row` is NULL.
     pub fn is_null(&self, row: usize) -> bool {
         self.column.is_null(row) || self.column.data_type().is_null()
     }
 
-    /// Appends a row.
+    /// Appends the value at `row` as JSON. A NULL is written as `null`.
     pub fn write(&self, row: usize, out: &mut String) -> Result<()> {
         if self.is_null(row) {
             out.push_str("null");

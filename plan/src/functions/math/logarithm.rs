@@ -1,26 +1,26 @@
-//! Logarithms, with Java's answers outside their domain: -Infinity at zero, NaN below.
+//! The logarithm functions. As in Java, they return -Infinity for zero and NaN for negative numbers.
 
 use arrow::{array::ArrayRef, datatypes::Float64Type};
 use datafusion::common::Result;
 
 use crate::functions::argument::{Call, numbers};
 
-/// `LN(number)`
+/// Implements the SQL function `LN(number)`.
 pub fn ln(call: &Call) -> Result<ArrayRef> {
     each(call, f64::ln)
 }
 
-/// `LOG10(number)`
+/// Implements the SQL function `LOG10(number)`.
 pub fn log10(call: &Call) -> Result<ArrayRef> {
     each(call, f64::log10)
 }
 
-/// `LOG2(number)`
+/// Implements the SQL function `LOG2(number)`.
 pub fn log2(call: &Call) -> Result<ArrayRef> {
     each(call, f64::log2)
 }
 
-/// `LOG([base,] number)`
+/// Implements the SQL function `LOG([base,] number)`.
 pub fn log(call: &Call) -> Result<ArrayRef> {
     if !call.has(1) {
         return ln(call);

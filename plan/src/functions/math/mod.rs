@@ -1,4 +1,4 @@
-//! Math functions.
+//! The definitions of the math functions. The submodules hold the kernels.
 
 mod logarithm;
 mod random;
@@ -14,7 +14,7 @@ use super::{
     reuse::Reused,
 };
 
-/// DataFusion's math functions that mean what Flink's do.
+/// Returns DataFusion's math functions that already behave like Flink's.
 pub fn reused() -> Vec<Reused> {
     vec![
         Reused::new("exp", "EXP(number)", "e to the power of the number.", df::exp()),
@@ -32,7 +32,7 @@ pub fn reused() -> Vec<Reused> {
     ]
 }
 
-/// Our own math functions.
+/// Returns the math functions implemented here.
 pub fn functions() -> Vec<Builtin> {
     let real = |name, usage, doc, kernel| {
         Builtin::new(name, usage, doc, kernel).takes(&[Double]).returns(DataType::Float64)

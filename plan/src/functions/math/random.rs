@@ -1,4 +1,5 @@
-//! Random numbers: Java's generator, so that a seed gives the numbers that Flink gives.
+//! `RAND` and `RAND_INTEGER`. They use Java's generator, so a seed produces the same sequence as in Flink.
+//! The generator is seeded again for each batch.
 
 use std::sync::Arc;
 
@@ -7,13 +8,13 @@ use datafusion::common::{Result, exec_err};
 
 use crate::functions::argument::Call;
 
-/// `RAND([seed])`
+/// Implements the SQL function `RAND([seed])`.
 pub fn rand(call: &Call) -> Result<ArrayRef> {
     let mut random = generator(call, call.has(0))?;
     Ok(Arc::new(Float64Array::from_iter_values((0..call.rows).map(|_| random.double()))))
 }
 
-/// `RAND_INTEGER([seed,] bound)`
+/// Implements the SQL function `RAND_INTEGER([seed,] bound)`.
 pub fn rand_integer(call: &Call) -> Result<ArrayRef> {
     let seeded = call.has(1);
     let bounds = call.integers(usize::from(seeded))?;
@@ -33,7 +34,7 @@ fn generator(call: &Call, seeded: bool) -> Result<Random> {
     Ok(Random::new(call.integers(0)?.get(0).unwrap_or(0)))
 }
 
-/// The linear congruential generator that `java.util.Random` is documented to be.
+/// The linear congruential generator specified in the documentation of `java.util.Random`.
 struct Random(i64);
 
 impl Random {

@@ -1,5 +1,5 @@
-//! `ROUND`, `TRUNCATE`, `FLOOR`, `CEIL`. Floating numbers are rounded as the decimals that they are written as, so that
-//! `ROUND(1.005, 2)` is 1.01.
+//! `ROUND`, `TRUNCATE`, `FLOOR` and `CEIL` for numbers. A floating-point number is rounded by its shortest
+//! decimal representation, so 1.005 rounded to two digits is 1.01.
 
 use std::sync::Arc;
 
@@ -18,12 +18,13 @@ use crate::functions::{
     zone::Zone,
 };
 
-/// Type of a rounded number: a decimal loses digits after the point, and may get one more before it.
+/// Returns the result type of `ROUND`. A decimal that loses fractional digits gains one integer digit for the
+/// carry.
 pub fn rounded_type(arguments: &ReturnFieldArgs) -> Result<DataType> {
     cut_type(arguments, 1)
 }
 
-/// Type of a truncated number.
+/// Returns the result type of `TRUNCATE`, which is the same as for `ROUND`.
 pub fn truncated_type(arguments: &ReturnFieldArgs) -> Result<DataType> {
     cut_type(arguments, 1)
 }
@@ -48,7 +49,7 @@ fn cut_type(arguments: &ReturnFieldArgs, carry: i32) -> Result<DataType> {
     Ok(DataType::Decimal128((precision - scale + kept + carry).clamp(1, 38) as u8, kept as i8))
 }
 
-/// Type of a whole number: without digits after the point.
+/// Returns the result type of `FLOOR` and `CEIL`. A decimal gets scale 0.
 pub fn whole_type(types: &[DataType]) -> Result<DataType> {
     match types {
         [DataType::Decimal128(precision, scale)] if *scale > 0 => {
@@ -59,22 +60,22 @@ pub fn whole_type(types: &[DataType]) -> Result<DataType> {
     }
 }
 
-/// `ROUND(number [, digits])`
+/// Implements the SQL function `ROUND(number [, digits])`.
 pub fn round(call: &Call) -> Result<ArrayRef> {
     cut(call, Mode::HalfUp)
 }
 
-/// `TRUNCATE(number [, digits])`
+/// Implements the SQL function `TRUNCATE(number [, digits])`.
 pub fn truncate(call: &Call) -> Result<ArrayRef> {
     cut(call, Mode::Down)
 }
 
-/// `FLOOR(number)`
+/// Implements the SQL function `FLOOR(number)`.
 pub fn floor(call: &Call) -> Result<ArrayRef> {
     whole(call, Mode::Floor, f64::floor)
 }
 
-/// `CEIL(number)`
+/// Implements the SQL function `CEIL(number)`.
 pub fn ceil(call: &Call) -> Result<ArrayRef> {
     whole(call, Mode::Ceiling, f64::ceil)
 }
@@ -88,7 +89,7 @@ enum Mode {
 }
 
 impl Mode {
-    /// Divides by a power of ten.
+    /// Divides by `unit`, a power of ten, and rounds in this mode.
     fn divide(self, value: i128, unit: i128) -> i128 {
         let (quotient, remainder) = (value / unit, value % unit);
         quotient
@@ -100,7 +101,8 @@ impl Mode {
             }
     }
 
-    /// Keeps so many digits after the point of a number that has `scale` of them; the result has as many.
+    /// Rounds an unscaled value to `digits` fractional digits without changing its scale. For example, 1.256
+    /// rounded half up to one digit is 1.300. Returns `None` on overflow.
     fn keep(self, value: i128, scale: i32, digits: i64) -> Option<i128> {
         let dropped = i64::from(scale) - digits;
         match u32::try_from(dropped) {
@@ -165,7 +167,7 @@ fn cut(call: &Call, mode: Mode) -> Result<ArrayRef> {
     }
 }
 
-/// Rounds the shortest decimal that stands for the number.
+/// Rounds the shortest decimal representation of `value`. `single` is set if the value is a FLOAT.
 fn round_floating(value: f64, single: bool, digits: i64, mode: Mode) -> f64 {
     if !value.is_finite() || value.abs() >= 1e15 {
         return value;

@@ -1,4 +1,4 @@
-//! Functions of a number or two.
+//! Kernels of the basic math functions: roots, powers, trigonometry, `ABS`, `SIGN` and `MOD`.
 
 use std::sync::Arc;
 
@@ -16,22 +16,22 @@ use crate::functions::{
     zone::Zone,
 };
 
-/// `SQRT(number)`
+/// Implements the SQL function `SQRT(number)`.
 pub fn sqrt(call: &Call) -> Result<ArrayRef> {
     each(call, f64::sqrt)
 }
 
-/// `ASIN(number)`
+/// Implements the SQL function `ASIN(number)`.
 pub fn asin(call: &Call) -> Result<ArrayRef> {
     each(call, f64::asin)
 }
 
-/// `ACOS(number)`
+/// Implements the SQL function `ACOS(number)`.
 pub fn acos(call: &Call) -> Result<ArrayRef> {
     each(call, f64::acos)
 }
 
-/// `COT(number)`
+/// Implements the SQL function `COT(number)`.
 pub fn cot(call: &Call) -> Result<ArrayRef> {
     each(call, |value| 1.0 / value.tan())
 }
@@ -41,7 +41,7 @@ fn each(call: &Call, function: fn(f64) -> f64) -> Result<ArrayRef> {
     numbers::<Float64Type>(call.rows, |row| Ok(values.get(row).map(function)))
 }
 
-/// `POWER(base, exponent)`
+/// Implements the SQL function `POWER(base, exponent)`.
 pub fn power(call: &Call) -> Result<ArrayRef> {
     let (bases, exponents) = (call.doubles(0)?, call.doubles(1)?);
     numbers::<Float64Type>(call.rows, |row| {
@@ -49,12 +49,12 @@ pub fn power(call: &Call) -> Result<ArrayRef> {
     })
 }
 
-/// `E()`
+/// Implements the SQL function `E()`.
 pub fn e(call: &Call) -> Result<ArrayRef> {
     Ok(Arc::new(Float64Array::from_value(std::f64::consts::E, call.rows)))
 }
 
-/// `ABS(number)`
+/// Implements the SQL function `ABS(number)`.
 pub fn abs(call: &Call) -> Result<ArrayRef> {
     let column = call.column(0)?;
     Ok(match column.data_type() {
@@ -79,7 +79,7 @@ pub fn abs(call: &Call) -> Result<ArrayRef> {
     })
 }
 
-/// `SIGN(number)`
+/// Implements the SQL function `SIGN(number)`.
 pub fn sign(call: &Call) -> Result<ArrayRef> {
     let column = call.column(0)?;
     Ok(match column.data_type() {
@@ -105,7 +105,8 @@ pub fn sign(call: &Call) -> Result<ArrayRef> {
     })
 }
 
-/// The type of `MOD`: that of the divisor, among whole numbers.
+/// Returns the result type of `MOD`: the divisor's type for two integers, DOUBLE if either operand is
+/// floating-point, and a decimal otherwise.
 pub fn modulo_type(types: &[DataType]) -> Result<DataType> {
     let [number, divisor] = types else { return plan_err!("MOD takes two numbers") };
     if number.is_integer() && divisor.is_integer() {
@@ -123,7 +124,7 @@ pub fn modulo_type(types: &[DataType]) -> Result<DataType> {
     Ok(DataType::Decimal128((whole + fraction).clamp(1, 38) as u8, fraction))
 }
 
-/// `MOD(number, divisor)`
+/// Implements the SQL function `MOD(number, divisor)`.
 pub fn modulo(call: &Call) -> Result<ArrayRef> {
     let (number, divisor) = (call.column(0)?, call.column(1)?);
     let common = match (number.data_type(), divisor.data_type()) {

@@ -1,5 +1,5 @@
-//! Division and multiplication of decimals by Flink's rules: the quotient has at least six digits after the point, rounded half
-//! up; where 38 digits are not enough, digits after the point are given up, but not below six.
+//! Decimal arithmetic with Flink's typing rules. Results are rounded half up, and a quotient has a scale of
+//! at least 6. If a result type needs more than 38 digits, its scale is reduced, but not below 6.
 
 use std::sync::Arc;
 
@@ -14,38 +14,38 @@ use crate::functions::{argument::Call, conversion::fits};
 const MOST_DIGITS: i32 = 38;
 const FEWEST_DIGITS_AFTER_POINT: i32 = 6;
 
-/// Whether operands make a decimal: one is a decimal, the other a decimal or whole number.
+/// Returns whether one operand is a decimal and the other is a decimal or an integer.
 pub fn is_decimal_arithmetic(types: &[DataType; 2]) -> bool {
     let exact = |data_type: &DataType| shape(data_type).is_some();
     types.iter().any(DataType::is_decimal) && types.iter().all(exact)
 }
 
-/// Whether DataFusion would cut the product of these decimals differently.
+/// Returns whether Flink reduces the scale of this product, in which case DataFusion's result would differ.
 pub fn needs_rescaled_product(types: &[DataType; 2]) -> bool {
     let [Some((p1, s1)), Some((p2, s2))] = [shape(&types[0]), shape(&types[1])] else { return false };
     is_decimal_arithmetic(types) && adjusted(p1 + p2 + 1, s1 + s2).1 != s1 + s2
 }
 
-/// Type of a quotient.
+/// Returns the result type of a decimal division.
 pub fn quotient_type(types: &[DataType]) -> Result<DataType> {
     let ((p1, s1), (p2, s2)) = shapes(types)?;
     let scale = FEWEST_DIGITS_AFTER_POINT.max(s1 + p2 + 1);
     Ok(decimal(adjusted(p1 - s1 + s2 + scale, scale)))
 }
 
-/// Type of a product.
+/// Returns the result type of a decimal multiplication.
 pub fn product_type(types: &[DataType]) -> Result<DataType> {
     let ((p1, s1), (p2, s2)) = shapes(types)?;
     Ok(decimal(adjusted(p1 + p2 + 1, s1 + s2)))
 }
 
-/// Whether the sum of such decimals may need more than 38 digits, which DataFusion would not notice.
+/// Returns whether the sum of these types can exceed 38 digits, which DataFusion would not detect.
 pub fn may_overflow_sum(types: &[DataType; 2]) -> bool {
     let [Some(left), Some(right)] = [shape(&types[0]), shape(&types[1])] else { return false };
     is_decimal_arithmetic(types) && sum_shape(left, right).0 > MOST_DIGITS
 }
 
-/// Type of a sum or difference.
+/// Returns the result type of a decimal addition or subtraction.
 pub fn sum_type(types: &[DataType]) -> Result<DataType> {
     let (left, right) = shapes(types)?;
     let (precision, scale) = sum_shape(left, right);
@@ -57,12 +57,12 @@ fn sum_shape((p1, s1): (i32, i32), (p2, s2): (i32, i32)) -> (i32, i32) {
     ((p1 - s1).max(p2 - s2) + scale + 1, scale)
 }
 
-/// `left + right`; NULL if the sum has too many digits.
+/// Computes `left + right`. Returns NULL on overflow.
 pub fn plus(call: &Call) -> Result<ArrayRef> {
     add(call, i256::checked_add)
 }
 
-/// `left - right`; NULL if the difference has too many digits.
+/// Computes `left - right`. Returns NULL on overflow.
 pub fn minus(call: &Call) -> Result<ArrayRef> {
     add(call, i256::checked_sub)
 }
@@ -83,7 +83,7 @@ fn add(call: &Call, operation: fn(i256, i256) -> Option<i256>) -> Result<ArrayRe
     )
 }
 
-/// `left / right`; NULL if the quotient has too many digits.
+/// Computes `left / right`. Returns NULL on overflow, and fails on division by zero.
 pub fn divide(call: &Call) -> Result<ArrayRef> {
     each(
         call,
@@ -91,7 +91,8 @@ pub fn divide(call: &Call) -> Result<ArrayRef> {
             if right == i256::ZERO {
                 return exec_err!("division by zero");
             }
-            // up: the digits by which the dividend must be longer than the divisor.
+            // Scale the dividend by 10^up so that the quotient has the result's scale. If `up` is negative,
+            // scale the divisor instead.
             Ok(match up {
                 0.. => power_of_ten(up)
                     .and_then(|unit| left.checked_mul(unit))
@@ -105,7 +106,7 @@ pub fn divide(call: &Call) -> Result<ArrayRef> {
     )
 }
 
-/// `left * right`; NULL if the product has too many digits.
+/// Computes `left * right`. Returns NULL on overflow.
 pub fn multiply(call: &Call) -> Result<ArrayRef> {
     each(
         call,
@@ -117,6 +118,8 @@ pub fn multiply(call: &Call) -> Result<ArrayRef> {
     )
 }
 
+/// Applies `operation` to the unscaled operands of each row. Its third argument is the power of ten for
+/// rescaling, which `shift` computes from the left, right and result scales.
 fn each(
     call: &Call,
     operation: impl Fn(i256, i256, i32) -> Result<Option<i256>>,
@@ -159,7 +162,7 @@ fn power_of_ten(digits: i32) -> Option<i256> {
     i256::from_i128(10).checked_pow(u32::try_from(digits).ok()?)
 }
 
-/// Digits in all, and after the point.
+/// Returns the precision and scale of a decimal or integer type.
 fn shape(data_type: &DataType) -> Option<(i32, i32)> {
     Some(match data_type {
         DataType::Decimal32(precision, scale)
@@ -184,7 +187,7 @@ fn shapes(types: &[DataType]) -> Result<((i32, i32), (i32, i32))> {
     }
 }
 
-/// Gives up digits after the point where more than 38 would be needed.
+/// Caps the precision at 38 by reducing the scale, but not below 6.
 fn adjusted(precision: i32, scale: i32) -> (i32, i32) {
     if precision <= MOST_DIGITS {
         return (precision, scale);

@@ -1,4 +1,4 @@
-//! An interval so many times.
+//! Multiplication of an interval by an integer.
 
 use arrow::{
     array::ArrayRef,
@@ -8,15 +8,15 @@ use datafusion::common::Result;
 
 use crate::functions::argument::{Call, numbers};
 
-/// Type of the result.
+/// The type of both the interval operand and the result.
 pub const INTERVAL: DataType = DataType::Interval(IntervalUnit::MonthDayNano);
 
-/// Whether a multiplication is of an interval and a whole number, in this order.
+/// Returns whether the operands are an interval and an integer, in that order.
 pub fn is_multiple(types: &[DataType; 2]) -> bool {
     types[0] == INTERVAL && types[1].is_integer()
 }
 
-/// `interval * number`; NULL beyond the longest interval.
+/// Computes `interval * number`. Returns NULL on overflow.
 pub fn times(call: &Call) -> Result<ArrayRef> {
     let (intervals, factors) = (call.numbers::<IntervalMonthDayNanoType>(0)?, call.integers(1)?);
     numbers::<IntervalMonthDayNanoType>(call.rows, |row| {

@@ -1,6 +1,8 @@
-//! Operators whose Flink meaning differs from DataFusion's.
+//! The arithmetic operators that behave differently in Flink and DataFusion: those on decimals, intervals and
+//! times.
 //!
-//! Whole and floating numbers need nothing: both engines wrap around, and both refuse to divide a whole number by zero.
+//! Integers and floating-point numbers need no changes. In both engines, integer overflow wraps around and
+//! integer division by zero fails.
 
 mod decimal;
 mod interval;
@@ -18,7 +20,7 @@ use sqlparser::ast::BinaryOperator;
 
 use super::{argument::Kind, builtin::Builtin, temporal};
 
-/// The functions that operators become.
+/// Returns the internal functions that replace operators.
 pub fn functions() -> Vec<Builtin> {
     let two = [Kind::Number, Kind::Number];
     vec![
@@ -34,7 +36,8 @@ pub fn functions() -> Vec<Builtin> {
     ]
 }
 
-/// Plans operators.
+/// Plans an arithmetic operator as a call of an internal function if DataFusion's operator would differ from
+/// Flink's.
 #[derive(Debug)]
 pub struct FlinkOperators;
 

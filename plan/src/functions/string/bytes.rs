@@ -1,4 +1,4 @@
-//! Text and numbers as bytes, and bytes as text.
+//! Encoding functions: Base64, character sets, character codes, and binary and hexadecimal notation.
 
 use std::fmt::Write;
 
@@ -14,19 +14,19 @@ use datafusion::common::{Result, exec_datafusion_err, exec_err, plan_err};
 
 use crate::functions::argument::{Call, Kind, binaries, numbers, texts};
 
-/// Like Java's basic decoder: padding may be missing.
+/// Accepts missing padding, like Java's basic Base64 decoder.
 const LENIENT: GeneralPurpose = GeneralPurpose::new(
     &base64::alphabet::STANDARD,
     GeneralPurposeConfig::new().with_decode_padding_mode(DecodePaddingMode::Indifferent),
 );
 
-/// `TO_BASE64(string)`
+/// Implements the SQL function `TO_BASE64(string)`.
 pub fn to_base64(call: &Call) -> Result<ArrayRef> {
     let bytes = call.bytes(0)?;
     texts(call.rows, |row, out| Ok(bytes.get(row).map(|bytes| STANDARD.encode_string(bytes, out))))
 }
 
-/// `FROM_BASE64(string)`
+/// Implements the SQL function `FROM_BASE64(string)`.
 pub fn from_base64(call: &Call) -> Result<ArrayRef> {
     let text = call.text(0)?;
     texts(call.rows, |row, out| {
@@ -39,7 +39,7 @@ pub fn from_base64(call: &Call) -> Result<ArrayRef> {
     })
 }
 
-/// `ASCII(string)`
+/// Implements the SQL function `ASCII(string)`.
 pub fn ascii(call: &Call) -> Result<ArrayRef> {
     let text = call.text(0)?;
     numbers::<Int32Type>(call.rows, |row| {
@@ -47,7 +47,7 @@ pub fn ascii(call: &Call) -> Result<ArrayRef> {
     })
 }
 
-/// `CHR(integer)`
+/// Implements the SQL function `CHR(integer)`.
 pub fn chr(call: &Call) -> Result<ArrayRef> {
     let codes = call.integers(0)?;
     texts(call.rows, |row, out| {
@@ -59,7 +59,7 @@ pub fn chr(call: &Call) -> Result<ArrayRef> {
     })
 }
 
-/// `ENCODE(string, charset)`
+/// Implements the SQL function `ENCODE(string, charset)`.
 pub fn encode(call: &Call) -> Result<ArrayRef> {
     let (text, charset) = (call.text(0)?, call.text(1)?);
     binaries(call.rows, |row, out| {
@@ -79,7 +79,7 @@ pub fn encode(call: &Call) -> Result<ArrayRef> {
     })
 }
 
-/// `DECODE(binary, charset)`: what is malformed becomes U+FFFD.
+/// Implements `DECODE(binary, charset)`. Malformed input becomes U+FFFD.
 pub fn decode(call: &Call) -> Result<ArrayRef> {
     let (bytes, charset) = (call.bytes(0)?, call.text(1)?);
     texts(call.rows, |row, out| {
@@ -110,7 +110,7 @@ fn utf16(bytes: &[u8], unit: fn([u8; 2]) -> u16, out: &mut String) {
     }
 }
 
-/// The character sets that every Java has.
+/// The character sets that every JVM supports.
 enum Charset {
     Ascii,
     Latin1,
@@ -138,13 +138,13 @@ impl Charset {
     }
 }
 
-/// `BIN(integer)`
+/// Implements the SQL function `BIN(integer)`.
 pub fn bin(call: &Call) -> Result<ArrayRef> {
     let values = call.integers(0)?;
     texts(call.rows, |row, out| Ok(values.get(row).and_then(|value| write!(out, "{value:b}").ok())))
 }
 
-/// What [`hex`] takes.
+/// Coerces the argument of [`hex`], which is a string, a binary value or an integer.
 pub fn hex_argument(given: &[DataType]) -> Result<Vec<DataType>> {
     let [given] = given else { return plan_err!("one argument") };
     let kinds = [Kind::TextOrBytes, Kind::Integer];
@@ -154,7 +154,7 @@ pub fn hex_argument(given: &[DataType]) -> Result<Vec<DataType>> {
     }
 }
 
-/// `HEX(integer | string)`
+/// Implements the SQL function `HEX(integer | string)`.
 pub fn hex(call: &Call) -> Result<ArrayRef> {
     if call.arguments[0].data_type().is_integer() {
         let values = call.integers(0)?;
@@ -168,7 +168,7 @@ pub fn hex(call: &Call) -> Result<ArrayRef> {
     })
 }
 
-/// `UNHEX(string)`: an odd first digit is a byte of its own.
+/// Implements `UNHEX(string)`. If the number of digits is odd, the first digit forms a byte by itself.
 pub fn unhex(call: &Call) -> Result<ArrayRef> {
     let text = call.text(0)?;
     binaries(call.rows, |row, out| {

@@ -1,11 +1,11 @@
-//! Strings made from strings, character by character or whole.
+//! Functions that concatenate strings or replace parts of them.
 
 use arrow::array::ArrayRef;
 use datafusion::common::Result;
 
 use crate::functions::argument::{Call, texts};
 
-/// `CONCAT(string, ...)`
+/// Implements the SQL function `CONCAT(string, ...)`.
 pub fn concat(call: &Call) -> Result<ArrayRef> {
     let parts = call.texts(0)?;
     texts(call.rows, |row, out| {
@@ -13,7 +13,7 @@ pub fn concat(call: &Call) -> Result<ArrayRef> {
     })
 }
 
-/// `CONCAT_WS(separator, string, ...)`
+/// Implements the SQL function `CONCAT_WS(separator, string, ...)`.
 pub fn concat_ws(call: &Call) -> Result<ArrayRef> {
     let (separator, parts) = (call.text(0)?, call.texts(1)?);
     texts(call.rows, |row, out| {
@@ -28,7 +28,7 @@ pub fn concat_ws(call: &Call) -> Result<ArrayRef> {
     })
 }
 
-/// `REPLACE(string, search, replacement)`: an empty `search` is found between all characters.
+/// Implements `REPLACE(string, search, replacement)`. An empty `search` matches at every character boundary.
 pub fn replace(call: &Call) -> Result<ArrayRef> {
     let (text, search, replacement) = (call.text(0)?, call.text(1)?, call.text(2)?);
     texts(call.rows, |row, out| {
@@ -48,7 +48,7 @@ pub fn replace(call: &Call) -> Result<ArrayRef> {
     })
 }
 
-/// `TRANSLATE(string, from, to)`
+/// Implements the SQL function `TRANSLATE(string, from, to)`.
 pub fn translate(call: &Call) -> Result<ArrayRef> {
     let (text, from, to) = (call.text(0)?, call.text(1)?, call.text(2)?);
     texts(call.rows, |row, out| {
@@ -62,7 +62,7 @@ pub fn translate(call: &Call) -> Result<ArrayRef> {
     })
 }
 
-/// `INITCAP(string)`
+/// Implements the SQL function `INITCAP(string)`.
 pub fn initcap(call: &Call) -> Result<ArrayRef> {
     let text = call.text(0)?;
     texts(call.rows, |row, out| {

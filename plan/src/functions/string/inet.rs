@@ -1,11 +1,12 @@
-//! IPv4 addresses as numbers, and back.
+//! Conversions between IPv4 addresses and integers.
 
 use arrow::{array::ArrayRef, datatypes::Int64Type};
 use datafusion::common::Result;
 
 use crate::functions::argument::{Call, numbers, texts};
 
-/// `INET_ATON(address)`: NULL if it is none. With fewer than four parts the last one is the last byte: `127.1` is `127.0.0.1`.
+/// Implements `INET_ATON(address)`. Returns NULL for an invalid address. In a short address, the last part is
+/// the last byte: `127.1` means `127.0.0.1`.
 pub fn to_number(call: &Call) -> Result<ArrayRef> {
     let addresses = call.text(0)?;
     numbers::<Int64Type>(call.rows, |row| Ok(addresses.get(row).and_then(number)))
@@ -20,7 +21,7 @@ fn number(address: &str) -> Option<i64> {
     Some(i64::from(u32::from_be_bytes(bytes)))
 }
 
-/// `INET_NTOA(number)`: NULL outside 32 bits.
+/// Implements `INET_NTOA(number)`. Returns NULL unless the number is an unsigned 32-bit value.
 pub fn to_address(call: &Call) -> Result<ArrayRef> {
     let numbers = call.integers(0)?;
     texts(call.rows, |row, out| {

@@ -1,4 +1,4 @@
-//! String functions.
+//! The definitions of the string functions. The submodules hold the kernels.
 
 mod bytes;
 mod edit;
@@ -21,7 +21,7 @@ use super::{
     reuse::Reused,
 };
 
-/// DataFusion's string functions that mean what Flink's do.
+/// Returns DataFusion's string functions that already behave like Flink's.
 pub fn reused() -> Vec<Reused> {
     vec![
         Reused::new(
@@ -79,7 +79,7 @@ pub fn reused() -> Vec<Reused> {
     ]
 }
 
-/// Our own string functions.
+/// Returns the string functions implemented here.
 pub fn functions() -> Vec<Builtin> {
     [texts(), positions(), regular_expressions(), lists(), encodings()].concat()
 }

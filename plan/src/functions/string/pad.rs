@@ -1,14 +1,14 @@
-//! Making strings longer.
+//! `REPEAT`, `LPAD` and `RPAD`, with a limit on the result size.
 
 use arrow::array::ArrayRef;
 use datafusion::common::{Result, exec_err};
 
 use crate::functions::argument::{Call, texts};
 
-/// The longest string that one call may make, in bytes: a wrong count must not take all memory.
+/// The size limit of one result, so that a wrong count cannot exhaust memory.
 const MAX_LENGTH_BYTES: usize = 1 << 30;
 
-/// `REPEAT(string, n)`
+/// Implements the SQL function `REPEAT(string, n)`.
 pub fn repeat(call: &Call) -> Result<ArrayRef> {
     let (text, count) = (call.text(0)?, call.integers(1)?);
     texts(call.rows, |row, out| {
@@ -21,7 +21,7 @@ pub fn repeat(call: &Call) -> Result<ArrayRef> {
     })
 }
 
-/// `LPAD(string, length, pad)`
+/// Implements the SQL function `LPAD(string, length, pad)`.
 pub fn lpad(call: &Call) -> Result<ArrayRef> {
     pad(call, |text, filling, out| {
         out.extend(filling);
@@ -29,7 +29,7 @@ pub fn lpad(call: &Call) -> Result<ArrayRef> {
     })
 }
 
-/// `RPAD(string, length, pad)`
+/// Implements the SQL function `RPAD(string, length, pad)`.
 pub fn rpad(call: &Call) -> Result<ArrayRef> {
     pad(call, |text, filling, out| {
         out.push_str(text);
@@ -37,7 +37,7 @@ pub fn rpad(call: &Call) -> Result<ArrayRef> {
     })
 }
 
-/// NULL if the length is negative or there is nothing to pad with.
+/// Pads or truncates each string. Returns NULL if the length is negative or the padding is empty.
 fn pad(
     call: &Call,
     place: fn(&str, std::iter::Take<std::iter::Cycle<std::str::Chars>>, &mut String),

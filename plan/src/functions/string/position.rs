@@ -1,11 +1,11 @@
-//! Where one string is inside another, in characters from 1.
+//! Substring search. Positions count characters and start at 1, and 0 means not found.
 
 use arrow::{array::ArrayRef, datatypes::Int32Type};
 use datafusion::common::{Result, exec_err};
 
 use crate::functions::argument::{Call, numbers};
 
-/// `POSITION(search IN string)` and `LOCATE(search, string [, start])`
+/// Implements `POSITION(search IN string)` and `LOCATE(search, string [, start])`.
 pub fn locate(call: &Call) -> Result<ArrayRef> {
     let (search, text) = (call.text(0)?, call.text(1)?);
     let start = call.has(2).then(|| call.integers(2)).transpose()?;
@@ -18,7 +18,7 @@ pub fn locate(call: &Call) -> Result<ArrayRef> {
     })
 }
 
-/// `INSTR(string, search [, start [, nth]])`
+/// Implements the SQL function `INSTR(string, search [, start [, nth]])`.
 pub fn instr(call: &Call) -> Result<ArrayRef> {
     let (text, search) = (call.text(0)?, call.text(1)?);
     let start = call.has(2).then(|| call.integers(2)).transpose()?;

@@ -1,5 +1,5 @@
-//! `PRINTF`, with the conversions of Java's `Formatter` that make sense for SQL values: `%s %d %x %X %o %f %e %c %b %%`, with
-//! flags, width and precision.
+//! `PRINTF`. It supports the conversions of Java's `Formatter` that apply to SQL values
+//! (`%s %d %x %X %o %f %e %c %b %n %%`), with flags, width and precision.
 
 use std::fmt::Write;
 
@@ -14,7 +14,7 @@ use datafusion::common::{
 
 use crate::functions::argument::{Call, texts};
 
-/// `PRINTF(format, value, ...)`: NULL where the format does not fit the values.
+/// Implements `PRINTF(format, value, ...)`. Returns NULL if the format does not match the values.
 pub fn printf(call: &Call) -> Result<ArrayRef> {
     let format = call.text(0)?;
     let values =
@@ -25,7 +25,7 @@ pub fn printf(call: &Call) -> Result<ArrayRef> {
     })
 }
 
-/// A column in the three shapes that conversions ask for.
+/// An argument column cast to strings and, if its type allows, to integers or doubles.
 struct Values {
     text: ArrayRef,
     whole: Option<ArrayRef>,
@@ -53,7 +53,7 @@ impl Values {
     }
 }
 
-/// `%[flags][width][.precision]conversion`
+/// The options of one format specifier, `%[flags][width][.precision]conversion`.
 #[derive(Default)]
 struct Directive {
     left: bool,
@@ -198,7 +198,7 @@ fn grouped(digits: &str) -> String {
     text
 }
 
-/// Java writes at least two digits of exponent, with its sign.
+/// Formats in scientific notation like Java, whose exponent has a sign and at least two digits.
 fn scientific(value: f64, precision: usize) -> String {
     let text = format!("{value:.precision$e}");
     let (mantissa, exponent) = text.split_once('e').unwrap_or((&text, "0"));

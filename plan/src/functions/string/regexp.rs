@@ -1,5 +1,5 @@
-//! Regular expressions. Flink's are Java's; ours have the same syntax for all that is common, look-around and back references
-//! included.
+//! The regular expression functions. Flink uses Java's regex engine. We use `fancy_regex`, which has the same
+//! syntax for common features, including lookaround and backreferences.
 
 use std::sync::Arc;
 
@@ -13,7 +13,7 @@ use fancy_regex::Regex;
 use super::split::text_item;
 use crate::functions::argument::{Call, Text, booleans, numbers, slices, texts};
 
-/// `REGEXP_REPLACE(string, regex, replacement)`: NULL if the expression is malformed.
+/// Implements `REGEXP_REPLACE(string, regex, replacement)`. Returns NULL if the regex is malformed.
 pub fn replace(call: &Call) -> Result<ArrayRef> {
     let (text, replacement) = (call.text(0)?, call.text(2)?);
     let mut patterns = Patterns::new(call.text(1)?);
@@ -32,7 +32,7 @@ pub fn replace(call: &Call) -> Result<ArrayRef> {
     })
 }
 
-/// `REGEXP_EXTRACT(string, regex [, group])`
+/// Implements the SQL function `REGEXP_EXTRACT(string, regex [, group])`.
 pub fn extract(call: &Call) -> Result<ArrayRef> {
     let text = call.text(0)?;
     let group = call.has(2).then(|| call.integers(2)).transpose()?;
@@ -46,7 +46,7 @@ pub fn extract(call: &Call) -> Result<ArrayRef> {
     })
 }
 
-/// `REGEXP_EXTRACT_ALL(string, regex [, group])`: NULL if there is no such group.
+/// Implements `REGEXP_EXTRACT_ALL(string, regex [, group])`. Returns NULL if the group does not exist.
 pub fn extract_all(call: &Call) -> Result<ArrayRef> {
     let text = call.text(0)?;
     let group = call.has(2).then(|| call.integers(2)).transpose()?;
@@ -72,7 +72,7 @@ pub fn extract_all(call: &Call) -> Result<ArrayRef> {
     Ok(Arc::new(lists.finish()))
 }
 
-/// `REGEXP(string, regex)`: an empty or malformed expression matches nothing.
+/// Implements `REGEXP(string, regex)`. An empty or malformed regex matches nothing.
 pub fn matches(call: &Call) -> Result<ArrayRef> {
     let (text, pattern) = (call.text(0)?, call.text(1)?);
     let mut patterns = Patterns::new(pattern);
@@ -85,7 +85,7 @@ pub fn matches(call: &Call) -> Result<ArrayRef> {
     })
 }
 
-/// `REGEXP_COUNT(string, regex)`
+/// Implements the SQL function `REGEXP_COUNT(string, regex)`.
 pub fn count(call: &Call) -> Result<ArrayRef> {
     let text = call.text(0)?;
     let mut patterns = Patterns::new(call.text(1)?);
@@ -96,7 +96,7 @@ pub fn count(call: &Call) -> Result<ArrayRef> {
     })
 }
 
-/// `REGEXP_INSTR(string, regex)`
+/// Implements the SQL function `REGEXP_INSTR(string, regex)`.
 pub fn instr(call: &Call) -> Result<ArrayRef> {
     let text = call.text(0)?;
     let mut patterns = Patterns::new(call.text(1)?);
@@ -107,7 +107,7 @@ pub fn instr(call: &Call) -> Result<ArrayRef> {
     })
 }
 
-/// `REGEXP_SUBSTR(string, regex)`
+/// Implements the SQL function `REGEXP_SUBSTR(string, regex)`.
 pub fn substr(call: &Call) -> Result<ArrayRef> {
     let text = call.text(0)?;
     let mut patterns = Patterns::new(call.text(1)?);
@@ -117,7 +117,7 @@ pub fn substr(call: &Call) -> Result<ArrayRef> {
     })
 }
 
-/// `string SIMILAR TO pattern`: an SQL regular expression over the whole string.
+/// Implements `string SIMILAR TO pattern`. The pattern must match the whole string.
 pub fn similar_to(call: &Call) -> Result<ArrayRef> {
     let (text, pattern) = (call.text(0)?, call.text(1)?);
     let mut compiled: Option<(&str, Regex)> = None;
@@ -134,7 +134,7 @@ pub fn similar_to(call: &Call) -> Result<ArrayRef> {
     })
 }
 
-/// Writes an SQL regular expression (`%`, `_`, and the usual operators) as one of ours.
+/// Translates a `SIMILAR TO` pattern, with its `%` and `_` wildcards, into an anchored regex.
 fn from_sql_pattern(pattern: &str) -> String {
     let mut regex = String::from("(?s)^(?:");
     let mut in_class = false;
@@ -158,19 +158,19 @@ fn from_sql_pattern(pattern: &str) -> String {
     regex
 }
 
-/// The compiled expressions of a column, which is nearly always a constant.
+/// Compiles a regex argument and caches the last result, because the argument is almost always a constant.
 pub struct Patterns<'a> {
     sources: Text<'a>,
     compiled: Option<(&'a str, Option<Regex>)>,
 }
 
 impl<'a> Patterns<'a> {
-    /// Expressions by row.
+    /// Creates an empty cache for the patterns in `sources`.
     pub fn new(sources: Text<'a>) -> Self {
         Self { sources, compiled: None }
     }
 
-    /// The expression of a row; nothing if it is NULL or malformed.
+    /// Returns the compiled regex for `row`, or `None` if it is NULL or malformed.
     pub fn get(&mut self, row: usize) -> Option<&Regex> {
         let source = self.sources.get(row)?;
         if self.compiled.as_ref().is_none_or(|(known, _)| *known != source) {
@@ -180,7 +180,7 @@ impl<'a> Patterns<'a> {
     }
 }
 
-/// An expression that backtracks without end is given up.
+/// Converts a matching failure, such as exceeding the backtracking limit, into an execution error.
 pub fn failed(error: fancy_regex::Error) -> DataFusionError {
     exec_datafusion_err!("the regular expression cannot be run: {error}")
 }

@@ -1,4 +1,4 @@
-//! Strings taken apart.
+//! The functions that split strings (`SPLIT`, `SPLIT_INDEX`, `STR_TO_MAP`), and `ELT`.
 
 use std::sync::Arc;
 
@@ -11,17 +11,17 @@ use datafusion::common::Result;
 use super::regexp::{Patterns, failed};
 use crate::functions::argument::{Call, Text, slices};
 
-/// The type of an array of strings.
+/// Returns the Arrow type of `ARRAY<STRING>`.
 pub fn text_list() -> DataType {
     DataType::List(text_item())
 }
 
-/// The element field of such an array.
+/// Returns the element field of `ARRAY<STRING>`.
 pub fn text_item() -> FieldRef {
     Arc::new(Field::new_list_field(DataType::Utf8View, true))
 }
 
-/// The type of a map from strings to strings.
+/// Returns the Arrow type of `MAP<STRING, STRING>`.
 pub fn text_map() -> DataType {
     let key = Field::new("key", DataType::Utf8View, false);
     let value = Field::new("value", DataType::Utf8View, true);
@@ -29,7 +29,7 @@ pub fn text_map() -> DataType {
     DataType::Map(Arc::new(Field::new("entries", entries, false)), false)
 }
 
-/// `SPLIT_INDEX(string, delimiter, index)`: an empty string or delimiter has no parts.
+/// Implements `SPLIT_INDEX(string, delimiter, index)`. Returns NULL if the string or the delimiter is empty.
 pub fn split_index(call: &Call) -> Result<ArrayRef> {
     let (text, index) = (call.text(0)?, call.integers(2)?);
     let delimiters = Delimiters::of(call)?;
@@ -44,7 +44,7 @@ pub fn split_index(call: &Call) -> Result<ArrayRef> {
     })
 }
 
-/// The delimiters of [`split_index`]: text, or the codes of characters.
+/// The delimiter argument of [`split_index`]: strings, or character codes converted to strings.
 enum Delimiters<'a> {
     Text(Text<'a>),
     Codes(ArrayRef),
@@ -69,7 +69,7 @@ impl<'a> Delimiters<'a> {
     }
 }
 
-/// `SPLIT(string, delimiter)`
+/// Implements the SQL function `SPLIT(string, delimiter)`.
 pub fn split(call: &Call) -> Result<ArrayRef> {
     let (text, delimiter) = (call.text(0)?, call.text(1)?);
     let mut lists = ListBuilder::new(StringViewBuilder::new()).with_field(text_item());
@@ -89,7 +89,7 @@ pub fn split(call: &Call) -> Result<ArrayRef> {
     Ok(Arc::new(lists.finish()))
 }
 
-/// `STR_TO_MAP(string [, pairs, key_value])`: a pair without a value has a NULL one.
+/// Implements `STR_TO_MAP(string [, pairs, key_value])`. A key without a value maps to NULL.
 pub fn str_to_map(call: &Call) -> Result<ArrayRef> {
     let text = call.text(0)?;
     let delimiter =
@@ -123,7 +123,7 @@ pub fn str_to_map(call: &Call) -> Result<ArrayRef> {
     Ok(Arc::new(maps.finish()))
 }
 
-/// `ELT(index, value, ...)`
+/// Implements the SQL function `ELT(index, value, ...)`.
 pub fn elt(call: &Call) -> Result<ArrayRef> {
     let (index, values) = (call.integers(0)?, call.texts(1)?);
     slices(call.rows, |row| {

@@ -1,11 +1,11 @@
-//! Parts of a string by character position.
+//! Functions that extract or replace part of a string by character position.
 
 use arrow::array::ArrayRef;
 use datafusion::common::Result;
 
 use crate::functions::argument::{Call, slices, texts};
 
-/// `SUBSTRING(string, start [, length])`
+/// Implements the SQL function `SUBSTRING(string, start [, length])`.
 pub fn substring(call: &Call) -> Result<ArrayRef> {
     let (text, start) = (call.text(0)?, call.integers(1)?);
     let length = call.has(2).then(|| call.integers(2)).transpose()?;
@@ -21,7 +21,7 @@ pub fn substring(call: &Call) -> Result<ArrayRef> {
     })
 }
 
-/// `LEFT(string, n)`
+/// Implements the SQL function `LEFT(string, n)`.
 pub fn left(call: &Call) -> Result<ArrayRef> {
     let (text, count) = (call.text(0)?, call.integers(1)?);
     slices(call.rows, |row| {
@@ -30,7 +30,7 @@ pub fn left(call: &Call) -> Result<ArrayRef> {
     })
 }
 
-/// `RIGHT(string, n)`
+/// Implements the SQL function `RIGHT(string, n)`.
 pub fn right(call: &Call) -> Result<ArrayRef> {
     let (text, count) = (call.text(0)?, call.integers(1)?);
     slices(call.rows, |row| {
@@ -42,8 +42,10 @@ pub fn right(call: &Call) -> Result<ArrayRef> {
     })
 }
 
-/// `OVERLAY(string PLACING replacement FROM start [FOR length])`: unchanged if `start` is outside; a `length` that is not
-/// positive, or passes the end, replaces all the rest.
+/// Implements `OVERLAY(string PLACING replacement FROM start [FOR length])`.
+///
+/// The string is unchanged if `start` is out of range. If `length` is not positive or reaches past the end,
+/// the rest of the string is replaced.
 pub fn overlay(call: &Call) -> Result<ArrayRef> {
     let (text, replacement, start) = (call.text(0)?, call.text(1)?, call.integers(2)?);
     let lengths = call.has(3).then(|| call.integers(3)).transpose()?;
@@ -71,8 +73,8 @@ pub fn overlay(call: &Call) -> Result<ArrayRef> {
     })
 }
 
-/// The part of `length` characters from `start`: 1 and 0 are the first character, negative counts from the end, and a start
-/// before the text leaves nothing.
+/// Returns up to `length_wanted` characters from `start`. Both 0 and 1 mean the first character, and a
+/// negative start counts from the end. A start before the first character yields an empty string.
 fn part(text: &str, start: i64, length_wanted: i64) -> &str {
     let from = match start {
         0 => 0,
@@ -90,7 +92,7 @@ fn length(text: &str) -> i64 {
     if text.is_ascii() { text.len() as i64 } else { text.chars().count() as i64 }
 }
 
-/// Byte offset of a character, at most the end of the text.
+/// Converts a character offset to a byte offset, clamped to the length of `text`.
 fn offset_of(text: &str, characters: i64) -> usize {
     let Ok(characters) = usize::try_from(characters) else { return 0 };
     if characters >= text.len() {

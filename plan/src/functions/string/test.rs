@@ -1,21 +1,21 @@
-//! What a string is made of. A number is a decimal, made of nothing else.
+//! The predicates `IS_ALPHA`, `IS_DIGIT` and `IS_DECIMAL`. For a numeric argument, only `IS_DECIMAL` is true.
 
 use arrow::array::ArrayRef;
 use datafusion::common::{Result, plan_err};
 
 use crate::functions::argument::{Call, booleans, type_name};
 
-/// `IS_ALPHA(string)`
+/// Implements the SQL function `IS_ALPHA(string)`.
 pub fn is_alpha(call: &Call) -> Result<ArrayRef> {
     check(call, |text| !text.is_empty() && text.chars().all(char::is_alphabetic), false)
 }
 
-/// `IS_DIGIT(string)`
+/// Implements the SQL function `IS_DIGIT(string)`.
 pub fn is_digit(call: &Call) -> Result<ArrayRef> {
     check(call, |text| !text.is_empty() && text.chars().all(char::is_numeric), false)
 }
 
-/// `IS_DECIMAL(string)`
+/// Implements the SQL function `IS_DECIMAL(string)`.
 pub fn is_decimal(call: &Call) -> Result<ArrayRef> {
     check(call, |text| is_number(text.trim()), true)
 }
@@ -36,7 +36,8 @@ fn check(call: &Call, test: fn(&str) -> bool, of_numbers: bool) -> Result<ArrayR
     booleans(call.rows, |row| Ok(Some(text.get(row).is_some_and(test))))
 }
 
-/// Java's `Double.parseDouble` syntax, without hexadecimal.
+/// Returns whether `text` is a decimal number in the syntax of Java's `Double.parseDouble`. Hexadecimal is
+/// not accepted.
 fn is_number(text: &str) -> bool {
     let text = text.strip_suffix(['d', 'D', 'f', 'F']).unwrap_or(text);
     let digits = text.strip_prefix(['+', '-']).unwrap_or(text);

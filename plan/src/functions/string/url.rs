@@ -1,11 +1,11 @@
-//! URLs and form encoding.
+//! URL parsing, and the `application/x-www-form-urlencoded` encoding.
 
 use arrow::array::ArrayRef;
 use datafusion::common::Result;
 
 use crate::functions::argument::{Call, slices, texts};
 
-/// `PARSE_URL(url, part [, key])`: NULL if the part is missing or the text is no URL.
+/// Implements `PARSE_URL(url, part [, key])`. Returns NULL if the URL is invalid or lacks the part.
 pub fn parse_url(call: &Call) -> Result<ArrayRef> {
     let (url, part) = (call.text(0)?, call.text(1)?);
     let key = call.has(2).then(|| call.text(2)).transpose()?;
@@ -18,7 +18,7 @@ pub fn parse_url(call: &Call) -> Result<ArrayRef> {
     })
 }
 
-/// `URL_ENCODE(string)`
+/// Implements the SQL function `URL_ENCODE(string)`.
 pub fn encode(call: &Call) -> Result<ArrayRef> {
     let text = call.text(0)?;
     texts(call.rows, |row, out| {
@@ -34,7 +34,7 @@ pub fn encode(call: &Call) -> Result<ArrayRef> {
     })
 }
 
-/// `URL_DECODE(string)`
+/// Implements the SQL function `URL_DECODE(string)`.
 pub fn decode(call: &Call) -> Result<ArrayRef> {
     let text = call.text(0)?;
     texts(call.rows, |row, out| Ok(text.get(row).and_then(|text| decode_into(text, out))))

@@ -1,13 +1,15 @@
-//! `INTERVAL '1 02:03' DAY TO MINUTE` and the like, written out as `INTERVAL '1 day 2 hour 3 minute'`.
+//! Expands multi-unit interval literals for DataFusion. For example, `INTERVAL '1 02:03' DAY TO MINUTE`
+//! becomes `INTERVAL '1 DAY 02 HOUR 03 MINUTE'`.
 
 use sqlparser::ast::{DateTimeField, Interval};
 
 use super::{as_text, text};
 
-/// Units from the largest; `-`, ` `, `:` part them in a literal.
+/// The units, largest first. In a literal, their values are separated by a hyphen, a space or a colon.
 const UNITS: [&str; 6] = ["YEAR", "MONTH", "DAY", "HOUR", "MINUTE", "SECOND"];
 
-/// Rewrites an interval that names two units or a precision; leaves all others, malformed ones included, to the planner.
+/// Drops the precisions of an interval and expands a range of units. A malformed literal is left for the
+/// planner to report.
 pub fn rewrite(interval: &mut Interval) {
     interval.leading_precision = None;
     interval.fractional_seconds_precision = None;

@@ -1,4 +1,5 @@
-//! The SQL/JSON functions have clauses inside their parentheses. They become plain calls: each clause is an argument.
+//! Parses the SQL/JSON functions, which have clauses such as `ON ERROR` inside their parentheses. Each
+//! becomes a plain function call with the clauses as arguments.
 
 use sqlparser::{
     ast::{CastKind, DataType, Expr, Value, ValueWithSpan},
@@ -10,7 +11,7 @@ use sqlparser::{
 
 use super::{call, text};
 
-/// Parses the arguments of a SQL/JSON function whose name and `(` are read.
+/// Parses the arguments of a SQL/JSON function. The caller has consumed the name and `(`.
 pub fn parse_call(parser: &mut Parser, name: &str) -> Result<Expr, ParserError> {
     match name {
         "JSON_EXISTS" => exists(parser),
@@ -23,7 +24,7 @@ pub fn parse_call(parser: &mut Parser, name: &str) -> Result<Expr, ParserError> 
     }
 }
 
-/// `json_exists(json, path, on_error)`
+/// Parses into `json_exists(json, path, on_error)`.
 fn exists(parser: &mut Parser) -> Result<Expr, ParserError> {
     let (json, path) = json_and_path(parser)?;
     let on_error = match parser.parse_one_of_keywords(&[
@@ -42,7 +43,7 @@ fn exists(parser: &mut Parser) -> Result<Expr, ParserError> {
     Ok(call("json_exists", [json, path, text(on_error)]))
 }
 
-/// `json_value(json, path, type, on_empty, empty_default, on_error, error_default)`
+/// Parses into `json_value(json, path, type, on_empty, empty_default, on_error, error_default)`.
 fn value(parser: &mut Parser) -> Result<Expr, ParserError> {
     let (json, path) = json_and_path(parser)?;
     let returning = match word(parser, "RETURNING") {
@@ -71,7 +72,7 @@ fn value(parser: &mut Parser) -> Result<Expr, ParserError> {
     Ok(call("json_value", arguments))
 }
 
-/// A truth value as text is written as JSON writes it.
+/// Spells a boolean default of a string result as in JSON (`true`). A cast would produce `TRUE`.
 fn default_value(value: Expr, returning: &DataType) -> Expr {
     match (&value, returning) {
         (Expr::Value(ValueWithSpan { value: Value::Boolean(truth), .. }), DataType::String(_)) => {
@@ -81,7 +82,7 @@ fn default_value(value: Expr, returning: &DataType) -> Expr {
     }
 }
 
-/// `json_query(json, path, type, wrapper, on_empty, on_error)`
+/// Parses into `json_query(json, path, type, wrapper, on_empty, on_error)`.
 fn query(parser: &mut Parser) -> Result<Expr, ParserError> {
     let (json, path) = json_and_path(parser)?;
     let returning = match word(parser, "RETURNING") {
@@ -121,7 +122,7 @@ fn query(parser: &mut Parser) -> Result<Expr, ParserError> {
     Ok(call("json_query", [json, path, typed, text(wrapper), text(on_empty), text(on_error)]))
 }
 
-/// `json_object(on_null, key, value, raw, ...)`: `raw` says whether the value is JSON text already.
+/// Parses into `json_object(on_null, key, value, raw, ...)`. `raw` is true if the value is already JSON.
 fn object(parser: &mut Parser) -> Result<Expr, ParserError> {
     let mut pairs = vec![];
     let mut on_null = "NULL";
@@ -138,7 +139,7 @@ fn object(parser: &mut Parser) -> Result<Expr, ParserError> {
     Ok(call("json_object", [text(on_null)].into_iter().chain(pairs)))
 }
 
-/// `json_array(on_null, value, raw, ...)`
+/// Parses into `json_array(on_null, value, raw, ...)`.
 fn array(parser: &mut Parser) -> Result<Expr, ParserError> {
     let mut items = vec![];
     let mut on_null = "ABSENT";
@@ -155,7 +156,7 @@ fn array(parser: &mut Parser) -> Result<Expr, ParserError> {
     Ok(call("json_array", [text(on_null)].into_iter().chain(items)))
 }
 
-/// `json_objectagg(key, value_as_json, on_null)`
+/// Parses into `json_objectagg(key, value_as_json, on_null)`.
 fn object_agg(parser: &mut Parser) -> Result<Expr, ParserError> {
     let (key, value) = key_and_value(parser)?;
     let on_null = null_clause(parser)?.unwrap_or("NULL");
@@ -163,7 +164,7 @@ fn object_agg(parser: &mut Parser) -> Result<Expr, ParserError> {
     Ok(call("json_objectagg", [key, as_json(value), text(on_null)]))
 }
 
-/// `json_arrayagg(value_as_json, on_null)`
+/// Parses into `json_arrayagg(value_as_json, on_null)`.
 fn array_agg(parser: &mut Parser) -> Result<Expr, ParserError> {
     let value = parser.parse_expr()?;
     let on_null = null_clause(parser)?.unwrap_or("ABSENT");
@@ -183,7 +184,7 @@ fn json_and_path(parser: &mut Parser) -> Result<(Expr, Expr), ParserError> {
 
 fn key_and_value(parser: &mut Parser) -> Result<(Expr, Expr), ParserError> {
     let _ = parser.parse_keyword(Keyword::KEY);
-    // Not as far as a colon, which would be taken for an access to a field.
+    // Stop before a colon, which `sqlparser` would otherwise parse as a field access.
     let key = parser.parse_subexpr(GenericDialect.prec_value(Precedence::Colon))?;
     if !parser.consume_token(&Token::Colon) {
         parser.expect_keyword(Keyword::VALUE)?;
@@ -212,7 +213,7 @@ fn on_empty_or_error(parser: &mut Parser) -> Result<Event, ParserError> {
     expect_word(parser, "EMPTY").map(|()| Event::Empty)
 }
 
-/// Takes the next token if it is this word, keyword or not.
+/// Consumes the next token if it is the word `expected`, which need not be a `sqlparser` keyword.
 pub fn word(parser: &mut Parser, expected: &str) -> bool {
     let found =
         matches!(&parser.peek_token().token, Token::Word(word) if word.value.eq_ignore_ascii_case(expected));
@@ -229,7 +230,7 @@ fn expect_word(parser: &mut Parser, expected: &str) -> Result<(), ParserError> {
     }
 }
 
-/// Values from these functions go into other JSON as they are, not as strings.
+/// Returns whether `value` is a call that produces JSON. Its result is nested in other JSON without quoting.
 fn is_json_constructor(value: &Expr) -> bool {
     let Expr::Function(function) = value else { return false };
     let name = function.name.to_string().to_ascii_lowercase();

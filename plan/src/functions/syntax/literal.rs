@@ -1,5 +1,5 @@
-//! Numbers and timestamps written in SQL have the types that Flink gives them: `1` is an INT, `1e3` a DOUBLE, and
-//! `TIMESTAMP '...'` has as many fractional digits as are written.
+//! Gives literals Flink's types: `1` is an INT, `1e3` is a DOUBLE, and the precision of `TIMESTAMP '...'`
+//! follows the number of fractional digits.
 
 use sqlparser::ast::{
     CastKind, DataType, ExactNumberInfo, Expr, TypedString, Value, ValueWithSpan, WindowFrame,
@@ -8,18 +8,18 @@ use sqlparser::ast::{
 
 use super::text;
 
-/// Gives a number its type by a cast, which the planner folds away.
+/// Wraps a numeric literal in a cast to its Flink type. The planner folds the cast away.
 pub fn type_number(expr: &mut Expr) {
     let Expr::Value(ValueWithSpan { value: Value::Number(number, _), .. }) = &*expr else { return };
     if number.parse::<i32>().is_ok() {
         *expr = cast(expr.clone(), DataType::Int(None));
     } else if number.contains(['e', 'E']) {
-        // The planner would read the number as a decimal, which has too few digits for `1e308`.
+        // Cast from a string. The planner would parse a number as a decimal, which cannot hold `1e308`.
         *expr = cast(text(number.clone()), DataType::Double(ExactNumberInfo::None));
     }
 }
 
-/// The smallest INT and BIGINT: without its sign the number would be too large.
+/// Types the minimum INT and BIGINT literals, which would be out of range without their minus sign.
 pub fn type_smallest(expr: &mut Expr) {
     let Expr::UnaryOp { expr: number, .. } = &*expr else { return };
     let Expr::Value(ValueWithSpan { value: Value::Number(number, _), .. }) = &**number else { return };
@@ -31,7 +31,7 @@ pub fn type_smallest(expr: &mut Expr) {
     *expr = cast(text(format!("-{number}")), data_type);
 }
 
-/// Undoes [`type_number`] where SQL wants a bare number: `LIMIT 5`, `ORDER BY 1`.
+/// Undoes [`type_number`] in clauses that need a bare number, such as `LIMIT 5` and `ORDER BY 1`.
 pub fn untype_number(expr: &mut Expr) {
     let Expr::Cast { expr: inner, data_type: DataType::Int(None), .. } = expr else { return };
     if matches!(&**inner, Expr::Value(ValueWithSpan { value: Value::Number(..), .. })) {
@@ -48,7 +48,7 @@ pub fn untype_frame(frame: &mut WindowFrame) {
     }
 }
 
-/// `TIMESTAMP '2020-01-05 10:11:12.5'` as a cast to a timestamp of the right precision.
+/// Converts a literal such as `TIMESTAMP '2020-01-05 10:11:12.5'` into a cast with a precision from 3 to 9.
 pub fn timestamp(literal: &TypedString) -> Option<Expr> {
     let DataType::Timestamp(None, zone) = &literal.data_type else { return None };
     let Value::SingleQuotedString(text) = &literal.value.value else { return None };

@@ -1,7 +1,9 @@
-//! Flink's SQL forms that DataFusion's planner does not know, turned into forms that it does.
+//! Translates Flink's expression syntax into forms that DataFusion's planner understands, in two stages:
 //!
-//! Two places: while parsing, for what `sqlparser` cannot read ([`parse_prefix`], [`parse_infix`], called by the dialect), and on
-//! the parsed tree before planning ([`rewrite()`]), for what it reads and DataFusion would refuse or take differently.
+//! - During parsing, the dialect calls [`parse_prefix`] and [`parse_infix`] for syntax that `sqlparser`
+//!   lacks.
+//! - Before planning, [`rewrite()`] changes the AST nodes that DataFusion would reject or interpret
+//!   differently.
 
 mod interval;
 mod json;
@@ -17,7 +19,7 @@ use sqlparser::ast::{
 pub use parse::{parse_infix, parse_prefix};
 pub use rewrite::{rewrite, rewrite_expr};
 
-/// A call of a function.
+/// Builds a function call with positional arguments.
 fn call(name: &str, arguments: impl IntoIterator<Item = Expr>) -> Expr {
     let args = arguments.into_iter().map(|argument| FunctionArg::Unnamed(FunctionArgExpr::Expr(argument)));
     let list = FunctionArgumentList { duplicate_treatment: None, args: args.collect(), clauses: vec![] };
@@ -33,12 +35,12 @@ fn call(name: &str, arguments: impl IntoIterator<Item = Expr>) -> Expr {
     })
 }
 
-/// A string literal.
+/// Builds a string literal.
 fn text(value: impl Into<String>) -> Expr {
     Expr::value(Value::SingleQuotedString(value.into()))
 }
 
-/// The value of a string literal.
+/// Returns the value of `expr` if it is a string literal.
 fn as_text(expr: &Expr) -> Option<&str> {
     match expr {
         Expr::Value(value) => match &value.value {

@@ -1,4 +1,5 @@
-//! Expressions that `sqlparser` cannot read by itself. The dialect asks here first.
+//! Parses the Flink expressions that `sqlparser` does not support. The dialect tries these parsers first, and
+//! falls back to `sqlparser` if they return `None`.
 
 use sqlparser::{
     ast::{BinaryOperator, CaseWhen, Expr, UnaryOperator, helpers::attached_token::AttachedToken},
@@ -20,7 +21,7 @@ const JSON_FUNCTIONS: [&str; 7] = [
     "JSON_ARRAYAGG",
 ];
 
-/// Parses an expression that starts with a word of Flink's own: a SQL/JSON function, or `MAP[...]`.
+/// Parses an expression that starts with `CASE`, `POSITION`, `TRIM`, `MAP[` or a SQL/JSON function name.
 pub fn parse_prefix(parser: &mut Parser) -> Option<Result<Expr, ParserError>> {
     let [first, second] = parser.peek_tokens();
     let Token::Word(word) = first else { return None };
@@ -49,12 +50,13 @@ pub fn parse_prefix(parser: &mut Parser) -> Option<Result<Expr, ParserError>> {
     }
 }
 
-/// Parses what follows a value: `IS [NOT] JSON`, `[NOT] BETWEEN SYMMETRIC`.
+/// Parses `IS [NOT] JSON` or `[NOT] BETWEEN {SYMMETRIC | ASYMMETRIC}` after the operand `value`.
 pub fn parse_infix(parser: &mut Parser, value: &Expr) -> Option<Result<Expr, ParserError>> {
     is_json(parser, value).or_else(|| between(parser, value))
 }
 
-/// `value [NOT] BETWEEN {SYMMETRIC | ASYMMETRIC} low AND high`: symmetric means that the ends may come in any order.
+/// Parses `[NOT] BETWEEN {SYMMETRIC | ASYMMETRIC} low AND high`. `SYMMETRIC` accepts the bounds in either
+/// order.
 fn between(parser: &mut Parser, value: &Expr) -> Option<Result<Expr, ParserError>> {
     let [first, second, third] = parser.peek_tokens();
     let is = |token: &Token, name: &str| matches!(token, Token::Word(word) if word.quote_style.is_none() && word.value.eq_ignore_ascii_case(name));
@@ -85,7 +87,7 @@ fn between(parser: &mut Parser, value: &Expr) -> Option<Result<Expr, ParserError
     }))
 }
 
-/// `low AND high`
+/// Parses `low AND high`.
 fn ends(parser: &mut Parser) -> Result<(Expr, Expr), ParserError> {
     let precedence = GenericDialect.prec_value(Precedence::Between);
     let low = parser.parse_subexpr(precedence)?;
@@ -93,7 +95,7 @@ fn ends(parser: &mut Parser) -> Result<(Expr, Expr), ParserError> {
     Ok((low, parser.parse_subexpr(precedence)?))
 }
 
-/// `value IS [NOT] JSON [VALUE | SCALAR | ARRAY | OBJECT]`
+/// Parses `IS [NOT] JSON [VALUE | SCALAR | ARRAY | OBJECT]`.
 fn is_json(parser: &mut Parser, value: &Expr) -> Option<Result<Expr, ParserError>> {
     let negated = match parser.peek_tokens::<3>() {
         [Token::Word(is), Token::Word(json), _]
@@ -118,7 +120,7 @@ fn is_json(parser: &mut Parser, value: &Expr) -> Option<Result<Expr, ParserError
     }))
 }
 
-/// `CASE value WHEN a, b THEN ...`: one branch for several values.
+/// Parses `CASE`. Flink allows several values per branch, as in `CASE x WHEN a, b THEN ...`.
 fn case(parser: &mut Parser) -> Result<Expr, ParserError> {
     let case_token = AttachedToken(parser.next_token());
     let operand = match parser.peek_keyword(Keyword::WHEN) {
@@ -146,7 +148,7 @@ fn case(parser: &mut Parser) -> Result<Expr, ParserError> {
     Ok(Expr::Case { case_token, end_token, operand, conditions, else_result })
 }
 
-/// `POSITION(search IN string [FROM start])`
+/// Parses the arguments of `POSITION(search IN string [FROM start])`.
 fn position(parser: &mut Parser) -> Result<Expr, ParserError> {
     let search = parser.parse_subexpr(GenericDialect.prec_value(Precedence::Between))?;
     parser.expect_keyword(Keyword::IN)?;
@@ -162,7 +164,8 @@ fn position(parser: &mut Parser) -> Result<Expr, ParserError> {
     })
 }
 
-/// `TRIM([BOTH | LEADING | TRAILING] FROM string)`; with characters `sqlparser` reads it.
+/// Parses `TRIM({BOTH | LEADING | TRAILING} FROM string)`. `sqlparser` handles the form that lists
+/// characters.
 fn trim_without_characters(parser: &mut Parser) -> Option<Result<Expr, ParserError>> {
     let [_, _, side, from] = parser.peek_tokens();
     let (Token::Word(side), Token::Word(from)) = (side, from) else { return None };

@@ -1,4 +1,5 @@
-//! The pass over the parsed tree.
+//! The AST pass that runs before planning. It types literals, adapts casts and `LIKE` patterns, and turns
+//! special syntax such as `EXTRACT(unit FROM x)` into plain function calls.
 
 use std::ops::ControlFlow;
 
@@ -16,7 +17,7 @@ pub fn rewrite<T: VisitMut>(tree: &mut T) {
     let _: ControlFlow<()> = tree.visit(&mut Rewriter);
 }
 
-/// Rewrites one expression that stands alone, such as that of a computed column.
+/// Rewrites a standalone expression, such as the definition of a computed column.
 pub fn rewrite_expr(expr: &mut Expr) {
     rewrite(expr);
 }
@@ -81,7 +82,7 @@ impl VisitorMut for Rewriter {
     fn post_visit_select(&mut self, select: &mut Select) -> ControlFlow<()> {
         if let GroupByExpr::Expressions(keys, _) = &mut select.group_by {
             keys.iter_mut().for_each(literal::untype_number);
-            // `GROUP BY ()`: one group of all rows.
+            // `GROUP BY ()` puts all rows in one group.
             for key in keys.iter_mut().filter(|key| matches!(key, Expr::Tuple(list) if list.is_empty())) {
                 *key = Expr::GroupingSets(vec![vec![]]);
             }
@@ -105,7 +106,7 @@ fn rewrite_function(function: &mut Function) {
     }
 }
 
-/// Which grouping set a row is of, as BIGINT.
+/// Rewrites `GROUPING` and `GROUPING_ID` to DataFusion's `grouping`, and `GROUP_ID()` to 0, all as BIGINT.
 fn as_grouping(function: &Function) -> Option<Expr> {
     let name = function.name.to_string().to_ascii_uppercase();
     let bits = match name.as_str() {
@@ -126,7 +127,9 @@ fn as_grouping(function: &Function) -> Option<Expr> {
     })
 }
 
-/// The unit of `TIMESTAMPADD(DAY, ...)` looks like a column. Adding hours makes a timestamp of a date, adding days does not.
+/// Turns the unit in `TIMESTAMPADD(DAY, ...)`, which parses as a column, into a string.
+///
+/// Adding a unit shorter than a day to a DATE returns a TIMESTAMP, so those units use a separate function.
 fn name_the_unit(function: &mut Function) {
     let FunctionArguments::List(list) = &mut function.args else { return };
     let Some(FunctionArg::Unnamed(FunctionArgExpr::Expr(unit))) = list.args.first_mut() else { return };
@@ -139,7 +142,8 @@ fn name_the_unit(function: &mut Function) {
     }
 }
 
-/// The type of a rounded decimal depends on the number of digits: it must be seen to be a constant.
+/// Removes the cast around the `digits` argument. The result type of a rounded decimal depends on it, so the
+/// planner must see a literal.
 fn bare_digits(function: &mut Function) {
     let FunctionArguments::List(list) = &mut function.args else { return };
     match list.args.get_mut(1) {
@@ -159,14 +163,15 @@ fn rename(function: &mut Function, name: &str) {
     function.name = ObjectName::from(vec![Ident::new(name)]);
 }
 
-/// A cast to `CHAR(n)` or `VARCHAR(n)` cuts, and `CHAR(n)` fills with spaces; DataFusion's text has no length.
+/// Makes a cast to `VARCHAR(n)` truncate, and a cast to `CHAR(n)` truncate or pad. DataFusion's string types
+/// have no length.
 fn rewrite_cast(cast: &mut Expr) {
     let Expr::Cast { data_type, kind, .. } = cast else { return };
     if *kind == CastKind::DoubleColon {
         return;
     }
     let text_type = match &*data_type {
-        // The dialect carries a type as its text.
+        // Our dialect stores a Flink type as a custom type whose name is the SQL text.
         DataType::Custom(name, modifiers) if modifiers.is_empty() => match &name.0[..] {
             [part] => part.as_ident().and_then(|ident| ident.value.parse().ok()),
             _ => None,
@@ -182,7 +187,8 @@ fn rewrite_cast(cast: &mut Expr) {
     *cast = call(function, [cast.clone(), Expr::value(Value::Number(length.to_string(), false))]);
 }
 
-/// In Flink a backslash in a pattern is a character like any other unless it is named as the escape; in DataFusion it escapes.
+/// Rewrites a literal `LIKE` pattern to use backslash escapes. DataFusion treats a backslash as the escape
+/// character, whereas Flink has none unless `ESCAPE` specifies one.
 fn rewrite_like(pattern: &mut Expr, escape: &mut Option<ValueWithSpan>) {
     let Some(written) = as_text(pattern) else { return };
     let escape_character = match escape.take().map(|escape| escape.value) {
@@ -204,7 +210,7 @@ fn rewrite_like(pattern: &mut Expr, escape: &mut Option<ValueWithSpan>) {
     *pattern = text(rewritten);
 }
 
-/// SQL forms with words between their arguments, as plain calls.
+/// Converts syntax with keywords between the arguments, such as `SUBSTRING(s FROM 2)`, into a plain call.
 fn as_function(expr: &Expr) -> Option<Expr> {
     let call = match expr {
         Expr::Ceil { expr, field: CeilFloorKind::DateTimeField(unit) }
@@ -257,7 +263,7 @@ fn as_function(expr: &Expr) -> Option<Expr> {
     Some(call)
 }
 
-/// A period is written with its end or with its length.
+/// Returns the end of an `OVERLAPS` period, which is written as `(start, end)` or `(start, interval)`.
 fn end_of(period: &[Expr]) -> Expr {
     let [start, end] = period else { return Expr::value(Value::Null) };
     match end {

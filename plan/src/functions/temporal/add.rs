@@ -1,4 +1,4 @@
-//! Adding to timepoints.
+//! `TIMESTAMPADD`, and arithmetic between a TIME and an interval.
 
 use std::sync::Arc;
 
@@ -16,7 +16,7 @@ use crate::functions::{
     zone::Zone,
 };
 
-/// `TIMESTAMPADD(unit, n, timepoint)`
+/// Implements the SQL function `TIMESTAMPADD(unit, n, timepoint)`.
 pub fn timestampadd(call: &Call) -> Result<ArrayRef> {
     let (units, counts) = (call.text(0)?, call.integers(1)?);
     let zone = Zone::of_session(call.config);
@@ -38,7 +38,8 @@ pub fn timestampadd(call: &Call) -> Result<ArrayRef> {
     }
 }
 
-/// A moment so many units later; a day that the month does not have becomes its last.
+/// Adds `count` units to `moment`, clamping the day to the end of the month. Returns `None` on overflow, or
+/// if the unit is not a duration.
 pub fn add(moment: NaiveDateTime, unit: Unit, count: i64) -> Option<NaiveDateTime> {
     if let Some(months) = unit.months() {
         let months = count.checked_mul(months.into())?;
@@ -49,7 +50,7 @@ pub fn add(moment: NaiveDateTime, unit: Unit, count: i64) -> Option<NaiveDateTim
             moment.checked_add_months(distance)
         };
     }
-    // In whole seconds where possible, since nanoseconds reach only 292 years.
+    // Use seconds if possible, because 64-bit nanoseconds span only 292 years.
     let delta = match unit.nanos()? {
         nanos if nanos % 1_000_000_000 == 0 => {
             TimeDelta::try_seconds(count.checked_mul(nanos / 1_000_000_000)?)?
@@ -59,12 +60,12 @@ pub fn add(moment: NaiveDateTime, unit: Unit, count: i64) -> Option<NaiveDateTim
     moment.checked_add_signed(delta)
 }
 
-/// `time + interval`, around midnight.
+/// Computes `time + interval`, wrapping around at midnight.
 pub fn time_plus(call: &Call) -> Result<ArrayRef> {
     shift_time(call, 1)
 }
 
-/// `time - interval`, around midnight.
+/// Computes `time - interval`, wrapping around at midnight.
 pub fn time_minus(call: &Call) -> Result<ArrayRef> {
     shift_time(call, -1)
 }
@@ -80,7 +81,7 @@ fn shift_time(call: &Call, sign: i64) -> Result<ArrayRef> {
     })
 }
 
-/// Builds a column of times of day.
+/// Builds a TIME column from the time of day of each value.
 pub fn times(
     data_type: &DataType,
     rows: usize,

@@ -1,6 +1,8 @@
-//! Functions of the current time. In a bounded query all rows see the time at which the query started: the planner puts it in
-//! as a constant. `CURRENT_ROW_TIMESTAMP` and `PROCTIME` read the clock for each batch of rows, and in a stream, which has no such
-//! start, so do all others.
+//! The functions that return the current time.
+//!
+//! In a batch job, the planner replaces them with the query's start time, so all rows see the same value. In
+//! a streaming job, they read the clock once per record batch. `CURRENT_ROW_TIMESTAMP` and `PROCTIME` do that
+//! in both modes.
 
 use std::sync::Arc;
 
@@ -19,14 +21,14 @@ use datafusion::{
 
 use crate::functions::{argument::Call, builtin::Builtin, moment::days_of, zone::Zone};
 
-/// A function of the time at which the query started.
+/// A current-time function that the planner folds to the query's start time.
 #[derive(Debug, Clone, PartialEq, Eq, Hash)]
 pub struct QueryTime {
-    /// Lower-case name.
+    /// The name in lower case.
     pub name: &'static str,
-    /// How it is called.
+    /// The call syntax shown in `docs/functions.md`. Empty for an internal function.
     pub usage: &'static str,
-    /// What it does.
+    /// The description shown in `docs/functions.md`.
     pub doc: &'static str,
     value: Value,
     signature: Signature,
@@ -41,7 +43,7 @@ enum Value {
     UnixSeconds,
 }
 
-/// The functions of the current time.
+/// Returns the functions that are folded to the query's start time.
 pub fn functions() -> Vec<QueryTime> {
     let function = |name, usage, doc, value| QueryTime {
         name,
@@ -77,7 +79,7 @@ pub fn functions() -> Vec<QueryTime> {
     ]
 }
 
-/// `CURRENT_ROW_TIMESTAMP()`
+/// Returns `CURRENT_ROW_TIMESTAMP` and `PROCTIME`, which always read the clock at run time.
 pub fn row_functions() -> Vec<Builtin> {
     let ltz = DataType::Timestamp(TimeUnit::Millisecond, Some("UTC".into()));
     vec![
@@ -100,15 +102,16 @@ pub fn row_functions() -> Vec<Builtin> {
     ]
 }
 
-/// The name of the function whose value is processing time.
+/// The name of the processing-time function.
 pub const PROCTIME: &str = "proctime";
 
-/// The functions of the current time as a stream calls them; queries do not call them by these names.
+/// Returns the internal variants of the current-time functions that streaming jobs evaluate per record batch.
 pub fn batch_functions() -> Vec<BatchTime> {
     functions().into_iter().map(BatchTime::of).collect()
 }
 
-/// The call that a stream makes in place of one of the time at which a query started.
+/// Returns the streaming variant of `expr` if it calls a function that would be folded to the query's start
+/// time.
 pub fn for_each_batch(expr: &Expr) -> Option<Expr> {
     let Expr::ScalarFunction(call) = expr else { return None };
     let function = call.func.inner().downcast_ref::<QueryTime>()?;
@@ -116,7 +119,7 @@ pub fn for_each_batch(expr: &Expr) -> Option<Expr> {
     Some(function.call(Vec::new()))
 }
 
-/// A function of the time at which a batch of rows is worked on.
+/// The streaming variant of a current-time function. It reads the clock once per record batch.
 #[derive(Debug, Clone, PartialEq, Eq, Hash)]
 pub struct BatchTime {
     name: String,
@@ -130,7 +133,7 @@ impl BatchTime {
         Self { name, of_query, signature: Signature::nullary(Volatility::Volatile) }
     }
 
-    /// Makes the DataFusion function.
+    /// Converts the definition into a DataFusion scalar function.
     pub fn into_udf(self) -> Arc<ScalarUDF> {
         Arc::new(ScalarUDF::new_from_impl(self))
     }
@@ -161,7 +164,7 @@ fn row_timestamp(call: &Call) -> Result<ArrayRef> {
 }
 
 impl QueryTime {
-    /// Makes the DataFusion function.
+    /// Converts the definition into a DataFusion scalar function.
     pub fn into_udf(self) -> Arc<ScalarUDF> {
         Arc::new(ScalarUDF::new_from_impl(self))
     }

@@ -1,4 +1,4 @@
-//! How far timepoints are apart, and whether periods touch.
+//! `TIMESTAMPDIFF` and the `OVERLAPS` predicate.
 
 use arrow::{array::ArrayRef, datatypes::Int32Type};
 use chrono::{Datelike, NaiveDateTime};
@@ -11,7 +11,7 @@ use crate::functions::{
     zone::Zone,
 };
 
-/// `TIMESTAMPDIFF(unit, from, to)`
+/// Implements the SQL function `TIMESTAMPDIFF(unit, from, to)`.
 pub fn timestampdiff(call: &Call) -> Result<ArrayRef> {
     let units = call.text(0)?;
     let zone = Zone::of_session(call.config);
@@ -42,7 +42,7 @@ fn seconds_between(from: NaiveDateTime, to: NaiveDateTime) -> i64 {
     to.signed_duration_since(from).num_seconds()
 }
 
-/// The most months that can be added to the earlier without passing the later; negative if they are the other way round.
+/// Returns the number of complete months between two values. It is negative if `to` is earlier than `from`.
 fn months_between(from: NaiveDateTime, to: NaiveDateTime) -> i64 {
     if to < from {
         return -months_between(to, from);
@@ -52,7 +52,7 @@ fn months_between(from: NaiveDateTime, to: NaiveDateTime) -> i64 {
     months - i64::from(passed)
 }
 
-/// `(start, end) OVERLAPS (start, end)`; a period's ends may come in either order.
+/// Implements `(start, end) OVERLAPS (start, end)`. The bounds of a period can be in either order.
 pub fn overlaps(call: &Call) -> Result<ArrayRef> {
     let zone = Zone::of_session(call.config);
     let ends = (0..4).map(|index| Moments::of(&call.column(index)?, zone)).collect::<Result<Vec<_>>>()?;

@@ -1,4 +1,4 @@
-//! Fields of dates, times, timestamps and intervals.
+//! `EXTRACT` and its shorthands such as `YEAR`, for dates, times, timestamps and intervals.
 
 use std::sync::Arc;
 
@@ -20,7 +20,7 @@ use crate::functions::{
     zone::Zone,
 };
 
-/// `EXTRACT(unit FROM temporal)`
+/// Implements the SQL function `EXTRACT(unit FROM temporal)`.
 pub fn extract(call: &Call) -> Result<ArrayRef> {
     match call.text(0)? {
         Text::Constant(Some(unit)) => field(call, 1, Unit::named(unit)?),
@@ -28,7 +28,7 @@ pub fn extract(call: &Call) -> Result<ArrayRef> {
     }
 }
 
-/// Defines a function of one field.
+/// Defines kernels that each extract one fixed field.
 macro_rules! fields {
     ($($name:ident $unit:ident $doc:literal,)*) => {$(
         #[doc = $doc]
@@ -71,7 +71,7 @@ fn field(call: &Call, argument: usize, unit: Unit) -> Result<ArrayRef> {
     })
 }
 
-/// Arrow's kernel for a field, where it means the same.
+/// Returns the field for Arrow's vectorized `date_part` kernel, if that kernel matches Flink for `unit`.
 fn kernel_of(unit: Unit) -> Option<DatePart> {
     Some(match unit {
         Unit::Year => DatePart::Year,

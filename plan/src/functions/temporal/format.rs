@@ -1,4 +1,4 @@
-//! Timepoints as text.
+//! The functions that format timestamps as strings: `DATE_FORMAT`, `FROM_UNIXTIME` and `CONVERT_TZ`.
 
 use arrow::array::ArrayRef;
 use chrono::DateTime;
@@ -12,7 +12,7 @@ use crate::functions::{
     zone::Zone,
 };
 
-/// `DATE_FORMAT(timestamp | string, pattern)`
+/// Implements the SQL function `DATE_FORMAT(timestamp | string, pattern)`.
 pub fn date_format(call: &Call) -> Result<ArrayRef> {
     let mut patterns = Patterns::new(call.text(1)?);
     let zone = Zone::of_session(call.config);
@@ -33,7 +33,7 @@ pub fn date_format(call: &Call) -> Result<ArrayRef> {
     })
 }
 
-/// `FROM_UNIXTIME(seconds [, pattern])`
+/// Implements the SQL function `FROM_UNIXTIME(seconds [, pattern])`.
 pub fn from_unixtime(call: &Call) -> Result<ArrayRef> {
     let seconds = call.integers(0)?;
     let default = Pattern::parse("yyyy-MM-dd HH:mm:ss")?;
@@ -53,7 +53,8 @@ pub fn from_unixtime(call: &Call) -> Result<ArrayRef> {
     })
 }
 
-/// `CONVERT_TZ(string, from_zone, to_zone)`: NULL if the time cannot be read; a zone that is not known is UTC.
+/// Implements `CONVERT_TZ(string, from_zone, to_zone)`. Returns NULL if the string cannot be parsed. An
+/// unknown zone is treated as UTC.
 pub fn convert_tz(call: &Call) -> Result<ArrayRef> {
     let (text, from, to) = (call.text(0)?, call.text(1)?, call.text(2)?);
     texts(call.rows, |row, out| {

@@ -1,7 +1,7 @@
-//! Java's patterns for dates and times (`yyyy-MM-dd HH:mm:ss.SSS`): writing and reading by them, in English.
+//! Formats and parses timestamps with Java patterns such as `yyyy-MM-dd HH:mm:ss.SSS`, in the English locale.
 //!
-//! Letters as in `java.time.format.DateTimeFormatter`. Reading takes a number with fewer digits than letters, too, as
-//! `SimpleDateFormat` does, unless another number follows without a gap.
+//! The letters are those of `java.time.format.DateTimeFormatter`. Like `SimpleDateFormat`, the parser also
+//! accepts fewer digits than the pattern has letters, unless another numeric field follows immediately.
 
 use std::fmt::Write;
 
@@ -29,32 +29,32 @@ const MONTHS: [&str; 12] = [
 ];
 const WEEKDAYS: [&str; 7] = ["Monday", "Tuesday", "Wednesday", "Thursday", "Friday", "Saturday", "Sunday"];
 
-/// A pattern, taken apart.
+/// A parsed pattern: a sequence of literals and fields.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Pattern(Vec<Item>);
 
 #[derive(Debug, Clone, PartialEq, Eq)]
 enum Item {
     Literal(String),
-    /// A letter, so many times.
+    /// A pattern letter and its repeat count. `yyyy` is `Field('y', 4)`.
     Field(char, usize),
 }
 
-/// What was read by a pattern.
+/// A parsed timestamp, with its UTC offset in seconds if the input had one.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct Parsed {
-    /// What the clock shows.
+    /// The wall-clock time as written.
     pub local: NaiveDateTime,
     offset: Option<i32>,
 }
 
 impl Parsed {
-    /// A time without an offset of its own.
+    /// Wraps a wall-clock time that has no offset.
     pub fn local(local: NaiveDateTime) -> Self {
         Self { local, offset: None }
     }
 
-    /// The instant in UTC: by its own offset, or else in the zone.
+    /// Converts to UTC using the parsed offset, or using `zone` if there is none.
     pub fn instant(&self, zone: Zone) -> NaiveDateTime {
         match self.offset {
             Some(seconds) => self.local - TimeDelta::seconds(seconds.into()),
@@ -63,7 +63,7 @@ impl Parsed {
     }
 }
 
-/// The patterns of a column, which is nearly always a constant.
+/// Parses a pattern argument and caches the last result, because the argument is almost always a constant.
 #[derive(Debug)]
 pub struct Patterns<'a> {
     sources: Text<'a>,
@@ -71,12 +71,12 @@ pub struct Patterns<'a> {
 }
 
 impl<'a> Patterns<'a> {
-    /// Patterns by row.
+    /// Creates an empty cache for the patterns in `sources`.
     pub fn new(sources: Text<'a>) -> Self {
         Self { sources, known: None }
     }
 
-    /// The pattern of a row.
+    /// Returns the parsed pattern for `row`, or `None` if it is NULL.
     pub fn get(&mut self, row: usize) -> Result<Option<&Pattern>> {
         let Some(source) = self.sources.get(row) else { return Ok(None) };
         if self.known.as_ref().is_none_or(|(known, _)| *known != source) {
@@ -87,7 +87,7 @@ impl<'a> Patterns<'a> {
 }
 
 impl Pattern {
-    /// Takes a pattern apart.
+    /// Parses a pattern. Fails on an unknown pattern letter.
     pub fn parse(source: &str) -> Result<Pattern> {
         let mut items = vec![];
         let mut rest = source.chars().peekable();
@@ -111,7 +111,7 @@ impl Pattern {
         Ok(Pattern(items))
     }
 
-    /// Appends a moment, written by the pattern. The zone is for the letters that show one.
+    /// Appends `moment` in this format. Fails if the pattern has a zone field and `zone` is `None`.
     pub fn format(&self, moment: NaiveDateTime, zone: Option<Zone>, out: &mut String) -> Result<()> {
         for item in &self.0 {
             match item {
@@ -122,7 +122,7 @@ impl Pattern {
         Ok(())
     }
 
-    /// Reads text by the pattern; nothing if it does not fit.
+    /// Parses the start of `text` with this pattern. Returns `None` if it does not match.
     pub fn parse_text(&self, text: &str) -> Option<Parsed> {
         let mut reader = Reader { rest: text, fields: Fields::default() };
         for (index, item) in self.0.iter().enumerate() {
@@ -138,7 +138,7 @@ impl Pattern {
     }
 }
 
-/// What is between quotes; a doubled quote is one.
+/// Reads a quoted literal after its opening quote. Two quotes in a row stand for one.
 fn quoted(rest: &mut std::iter::Peekable<std::str::Chars>) -> String {
     if rest.next_if_eq(&'\'').is_some() {
         return "'".to_owned();
@@ -261,7 +261,7 @@ fn write_zone(
     Ok(())
 }
 
-/// Weeks of the United States: from Sunday, and the first has January 1st.
+/// Returns the US week number: weeks start on Sunday, and week 1 contains January 1.
 fn week_of_year(moment: NaiveDateTime) -> u32 {
     if week_year(moment) != moment.year() {
         return 1;
@@ -279,7 +279,7 @@ fn week_from(days: u32, moment: NaiveDateTime) -> u32 {
     (days + first) / 7 + 1
 }
 
-/// The year that the week belongs to.
+/// Returns the week-based year, which is the year of the week's Saturday.
 fn week_year(moment: NaiveDateTime) -> i32 {
     let saturday = moment.date() + TimeDelta::days(6 - i64::from(moment.weekday().num_days_from_sunday()));
     saturday.year()
@@ -380,7 +380,8 @@ fn take_digits<'a>(rest: &mut &'a str, most: usize) -> Option<&'a str> {
     (count > 0).then_some(digits)
 }
 
-/// Takes one of the names, or its first three letters, in any case.
+/// Consumes one of `names`, ignoring case, and returns its index. If `count` is 3, it matches three-letter
+/// abbreviations.
 fn name(rest: &mut &str, names: &[&str], count: usize) -> Option<u32> {
     let index = names.iter().position(|name| {
         let name = if count == 3 { &name[..3] } else { name };

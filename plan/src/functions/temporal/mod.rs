@@ -1,4 +1,4 @@
-//! Dates, times, timestamps and intervals.
+//! The definitions of the date, time, timestamp and interval functions. The submodules hold the kernels.
 
 mod add;
 mod clock;
@@ -23,7 +23,7 @@ pub use clock::{
     PROCTIME, batch_functions as clock_batch_functions, for_each_batch, functions as clock_functions,
 };
 
-/// The temporal functions that have arguments.
+/// Returns the temporal functions, except those that `clock_functions` returns.
 pub fn functions() -> Vec<Builtin> {
     [fields(), arithmetic(), texts(), clock::row_functions(), window_borders()].concat()
 }
@@ -56,7 +56,8 @@ fn fields() -> Vec<Builtin> {
     ]
 }
 
-/// The windows of a time: what describes them are constants.
+/// The internal functions that compute window bounds. All arguments but the first are constants that describe
+/// the window.
 fn window_borders() -> Vec<Builtin> {
     let millisecond = DataType::Timestamp(TimeUnit::Millisecond, None);
     let list = DataType::new_list(millisecond.clone(), true);
@@ -144,7 +145,7 @@ fn third(types: &[DataType]) -> Result<DataType> {
     types.get(2).map_or_else(|| plan_err!("an argument is missing"), |third| Ok(third.clone()))
 }
 
-/// Adding hours to a date gives a timestamp.
+/// Returns the type of the third argument, but widens DATE to TIMESTAMP so that hours can be added to it.
 fn third_as_timestamp(types: &[DataType]) -> Result<DataType> {
     third(types).map(|third| match third {
         DataType::Date32 => DataType::Timestamp(TimeUnit::Microsecond, None),

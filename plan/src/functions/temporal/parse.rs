@@ -1,4 +1,4 @@
-//! Timepoints from text and numbers.
+//! The functions that convert strings and numbers to dates and timestamps.
 
 use std::sync::Arc;
 
@@ -17,19 +17,19 @@ use crate::functions::{
     zone::Zone,
 };
 
-/// `TO_DATE(string [, pattern])`
+/// Implements the SQL function `TO_DATE(string [, pattern])`.
 pub fn to_date(call: &Call) -> Result<ArrayRef> {
     let mut read = reader(call, |text| parse_date(text).map(Parsed::local))?;
     numbers::<Date32Type>(call.rows, |row| Ok(read(row)?.map(|parsed| days_of(parsed.local))))
 }
 
-/// `TO_TIMESTAMP(string [, pattern])`
+/// Implements the SQL function `TO_TIMESTAMP(string [, pattern])`.
 pub fn to_timestamp(call: &Call) -> Result<ArrayRef> {
     let mut read = reader(call, |text| parse_timestamp(text).map(Parsed::local))?;
     timestamps(call.return_type, Zone::UTC, call.rows, |row| Ok(read(row)?.map(|parsed| parsed.local)))
 }
 
-/// `UNIX_TIMESTAMP(string [, pattern])`
+/// Implements the SQL function `UNIX_TIMESTAMP(string [, pattern])`.
 pub fn unix_timestamp(call: &Call) -> Result<ArrayRef> {
     let zone = Zone::of_session(call.config);
     let text = call.text(0)?;
@@ -43,7 +43,7 @@ pub fn unix_timestamp(call: &Call) -> Result<ArrayRef> {
     })
 }
 
-/// What [`to_timestamp_ltz`] takes.
+/// Coerces the arguments of [`to_timestamp_ltz`], for both its numeric and its string form.
 pub fn to_timestamp_ltz_arguments(given: &[DataType]) -> Result<Vec<DataType>> {
     let kinds: &[Kind] = match given {
         [first, ..] if first.is_numeric() => {
@@ -58,7 +58,7 @@ pub fn to_timestamp_ltz_arguments(given: &[DataType]) -> Result<Vec<DataType>> {
     }
 }
 
-/// `TO_TIMESTAMP_LTZ(number [, precision])`, `TO_TIMESTAMP_LTZ(string [, pattern [, zone]])`
+/// Implements `TO_TIMESTAMP_LTZ(number [, precision])` and `TO_TIMESTAMP_LTZ(string [, pattern [, zone]])`.
 pub fn to_timestamp_ltz(call: &Call) -> Result<ArrayRef> {
     if call.arguments[0].data_type().is_string() {
         return text_to_timestamp_ltz(call);
@@ -88,7 +88,7 @@ pub fn to_timestamp_ltz(call: &Call) -> Result<ArrayRef> {
     Ok(Arc::new(millis.with_timezone("UTC")))
 }
 
-/// Text without a zone is in UTC, in Flink too.
+/// As in Flink, a string without a zone is interpreted in UTC, not in the session time zone.
 fn text_to_timestamp_ltz(call: &Call) -> Result<ArrayRef> {
     let zones = call.has(2).then(|| call.text(2)).transpose()?;
     let mut read = reader(call, |text| parse_timestamp(text).map(Parsed::local))?;
@@ -101,7 +101,8 @@ fn text_to_timestamp_ltz(call: &Call) -> Result<ArrayRef> {
     })
 }
 
-/// Reads the text of a row by the pattern of the second argument, or as `default` does if there is none.
+/// Returns a closure that parses a row's string with the pattern in the second argument, or with `default` if
+/// there is no such argument.
 fn reader<'a>(
     call: &'a Call<'a>,
     default: fn(&str) -> Option<Parsed>,

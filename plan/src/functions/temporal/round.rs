@@ -1,7 +1,7 @@
-//! `FLOOR` and `CEIL` of a timepoint to a unit.
+//! `FLOOR` and `CEIL` of a date, time or timestamp to a unit.
 //!
-//! Like Flink's: to units of a day and more only the date counts (10 o'clock of a Sunday is at the start of a week already),
-//! and weeks begin on Sunday.
+//! As in Flink, weeks start on Sunday, and units longer than a day ignore the time of day. For example, the
+//! ceiling of Sunday 10:00 to `WEEK` is 00:00 on that same Sunday.
 
 use arrow::{
     array::ArrayRef,
@@ -17,12 +17,12 @@ use crate::functions::{
     zone::Zone,
 };
 
-/// `FLOOR(timepoint TO unit)`
+/// Implements the SQL function `FLOOR(timepoint TO unit)`.
 pub fn floor(call: &Call) -> Result<ArrayRef> {
     round(call, floor_moment)
 }
 
-/// `CEIL(timepoint TO unit)`
+/// Implements the SQL function `CEIL(timepoint TO unit)`.
 pub fn ceil(call: &Call) -> Result<ArrayRef> {
     round(call, ceil_moment)
 }
@@ -49,7 +49,7 @@ fn floor_moment(moment: NaiveDateTime, unit: Unit) -> Option<NaiveDateTime> {
     let date = moment.date();
     let start_of_month = |months: i32| {
         let since_0 = date.year() * 12 + date.month0() as i32;
-        // The first century and millennium begin with year 1.
+        // Centuries and millennia are counted from year 1, so they start in years such as 2001.
         let shift = if months > 120 { 12 } else { 0 };
         let first = (since_0 - shift).div_euclid(months) * months + shift;
         NaiveDate::from_ymd_opt(first.div_euclid(12), first.rem_euclid(12) as u32 + 1, 1)

@@ -1,8 +1,8 @@
-//! Units of time by their SQL names.
+//! The time units that `EXTRACT`, `FLOOR`, `CEIL`, `TIMESTAMPADD` and `TIMESTAMPDIFF` accept.
 
 use datafusion::common::{Result, exec_err};
 
-/// A unit of time.
+/// A unit of time, or a calendar field such as the day of the week.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Unit {
     Millennium,
@@ -27,7 +27,7 @@ pub enum Unit {
 }
 
 impl Unit {
-    /// The unit of a name: `DAY`, `days`, `SQL_TSI_DAY`.
+    /// Parses a unit name such as `DAY`, `days` or `SQL_TSI_DAY`.
     pub fn named(name: &str) -> Result<Unit> {
         let upper = name.to_ascii_uppercase();
         let upper = upper.strip_prefix("SQL_TSI_").unwrap_or(&upper);
@@ -59,7 +59,7 @@ impl Unit {
         })
     }
 
-    /// How long it is, if always the same.
+    /// Returns the length in nanoseconds, or `None` if the unit has no fixed length.
     pub fn nanos(self) -> Option<i64> {
         Some(match self {
             Unit::Week => 7 * 86_400_000_000_000,
@@ -74,7 +74,7 @@ impl Unit {
         })
     }
 
-    /// How many months it is, if it is a number of months.
+    /// Returns the length in months, or `None` if the unit is not a multiple of a month.
     pub fn months(self) -> Option<i32> {
         Some(match self {
             Unit::Month => 1,

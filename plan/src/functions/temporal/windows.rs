@@ -1,4 +1,5 @@
-//! The windows of a time, for window table functions over tables that end.
+//! Internal scalar functions that assign timestamps to windows, for `TUMBLE`, `HOP` and `CUMULATE` over
+//! bounded tables. Each takes `(timestamp, shape, slide_or_step_ms, size_ms, offset_ms)`.
 
 use std::sync::Arc;
 
@@ -15,7 +16,7 @@ use crate::{
     panes::{Panes, WindowShape},
 };
 
-/// The windows that the arguments behind the first describe, which are the same for every row.
+/// Reads the window definition from the constant arguments after the first.
 fn panes(call: &Call) -> Result<Panes> {
     let missing = || exec_datafusion_err!("windows are described by a shape and three numbers");
     let shape = call.text(1)?.get(0).ok_or_else(missing)?;
@@ -30,24 +31,24 @@ fn panes(call: &Call) -> Result<Panes> {
     Ok(Panes { shape, offset_ms })
 }
 
-/// The end of the last window that each time is in.
+/// Maps each timestamp to the end of the last window that contains it.
 pub fn last_end(call: &Call) -> Result<ArrayRef> {
     let panes = panes(call)?;
     each(call, |time| panes.last_window_end(panes.pane_start(time)))
 }
 
-/// The start of the window with each end.
+/// Maps each window end to the start of that window.
 pub fn start(call: &Call) -> Result<ArrayRef> {
     let panes = panes(call)?;
     each(call, |end| Some(panes.window_start(end)))
 }
 
-/// The last millisecond of the window with each end.
+/// Maps each window end to `window_time`, the last millisecond of that window.
 pub fn time(call: &Call) -> Result<ArrayRef> {
     each(call, |end| end.checked_sub(1))
 }
 
-/// The ends of all windows that each time is in.
+/// Maps each timestamp to an array with the ends of all windows that contain it.
 pub fn ends(call: &Call) -> Result<ArrayRef> {
     let panes = panes(call)?;
     let column = call.column(0)?;

@@ -1,7 +1,7 @@
-//! Window functions: DataFusion's, with whole numbers as BIGINT.
+//! `OVER` window functions. They wrap DataFusion's, converting unsigned results to BIGINT.
 //!
-//! Whether a function skips NULLs is not sent to workers, so those that do have names of their own, which only the lowering of
-//! calls uses ([`skipping_nulls`]).
+//! `IGNORE NULLS` is lost when a plan is serialized for workers. The variants that skip NULLs therefore have
+//! their own names, which the lowering of aggregates substitutes (see [`skipping_nulls`]).
 
 mod session;
 
@@ -25,19 +25,19 @@ use datafusion::{
 
 pub use session::{SESSION_END, SESSION_START};
 
-/// A window function.
+/// A window function, such as `RANK` or `LAG`, with its documentation.
 #[derive(Debug, Clone)]
 pub struct Ranking {
-    /// Lower-case name.
+    /// The name in lower case.
     pub name: &'static str,
-    /// How it is called.
+    /// The call syntax shown in `docs/functions.md`.
     pub usage: &'static str,
-    /// What it does.
+    /// The description shown in `docs/functions.md`.
     pub doc: &'static str,
     function: Arc<WindowUDF>,
 }
 
-/// The window functions; aggregate functions can stand over a window, too.
+/// Returns the functions that require an `OVER` clause. Aggregates, which also accept one, are not included.
 pub fn functions() -> Vec<Ranking> {
     let ranking = |name, usage, doc, function| Ranking { name, usage, doc, function };
     vec![
@@ -93,24 +93,25 @@ pub fn functions() -> Vec<Ranking> {
 }
 
 impl Ranking {
-    /// Makes the DataFusion function.
+    /// Converts the definition into a DataFusion window function.
     pub fn into_udwf(self) -> Arc<WindowUDF> {
         Signed { name: self.name, skips_nulls: false, function: self.function }.into_udwf()
     }
 }
 
-/// `ROW_NUMBER`, for calls that no query wrote.
+/// Returns `ROW_NUMBER`, for calls that the planner generates.
 pub fn row_number() -> Arc<WindowUDF> {
     Signed { name: "row_number", skips_nulls: false, function: df::row_number::row_number_udwf() }.into_udwf()
 }
 
-/// The functions that skip NULLs and those of sessions; queries do not call them by these names.
+/// Returns the window functions that only the planner calls: the NULL-skipping variants and the session
+/// bounds.
 pub fn internal_functions() -> Vec<Arc<WindowUDF>> {
     let skipping = ["first_value", "last_value", "lag", "lead"].into_iter().filter_map(skipping_nulls);
     skipping.chain(session::functions()).collect()
 }
 
-/// The function of this name that skips NULLs, if there is one.
+/// Returns the variant of the function `name` that skips NULLs, if it has one.
 pub fn skipping_nulls(name: &str) -> Option<Arc<WindowUDF>> {
     let (name, function) = match name {
         "first_value" => ("first_value_skipping_nulls", df::nth_value::first_value_udwf()),
@@ -122,7 +123,7 @@ pub fn skipping_nulls(name: &str) -> Option<Arc<WindowUDF>> {
     Some(Signed { name, skips_nulls: true, function }.into_udwf())
 }
 
-/// A window function whose unsigned numbers are made signed.
+/// Wraps a DataFusion window function to return `Int64` instead of `UInt64`, and optionally to skip NULLs.
 #[derive(Debug, PartialEq, Eq, Hash)]
 struct Signed {
     name: &'static str,
@@ -177,7 +178,7 @@ impl WindowUDFImpl for Signed {
 
     fn reverse_expr(&self) -> ReversedUDWF {
         match self.function.inner().reverse_expr() {
-            // The reverse has another name, which a worker would have to know.
+            // The reversed function has a different name, which workers would have to resolve.
             ReversedUDWF::Reversed(_) => ReversedUDWF::NotSupported,
             other => other,
         }

@@ -1,7 +1,8 @@
-//! The sessions of rows as window functions, for `SESSION` over tables that end.
+//! Internal `OVER` functions that compute `SESSION` windows over bounded tables.
 //!
-//! `session_start(time, gap_ms) OVER (PARTITION BY keys ORDER BY time)` and `session_end` of the same: rows whose times are not
-//! further apart than the gap are in one session, which ends a gap after its last row.
+//! They are called as `session_start_of(time, gap_ms) OVER (PARTITION BY keys ORDER BY time)`, and likewise
+//! for `session_end_of`. Consecutive rows at most `gap_ms` apart belong to the same session, which ends
+//! `gap_ms` after its last row.
 
 use std::sync::Arc;
 
@@ -19,14 +20,14 @@ use datafusion::{
     physical_plan::PhysicalExpr,
 };
 
-/// The name of the function that gives the start of a row's session.
+/// The name of the function that returns the start of a row's session.
 pub const SESSION_START: &str = "session_start_of";
-/// The name of the function that gives its end.
+/// The name of the function that returns the end of a row's session.
 pub const SESSION_END: &str = "session_end_of";
 
 const TIME: DataType = DataType::Timestamp(TimeUnit::Millisecond, None);
 
-/// Both functions; queries do not call them by these names.
+/// Returns both session functions, which only the planner calls.
 pub fn functions() -> [Arc<WindowUDF>; 2] {
     [(SESSION_START, Border::Start), (SESSION_END, Border::End)].map(|(name, border)| {
         let signature =

@@ -1,4 +1,4 @@
-//! `ALTER TABLE | VIEW | DATABASE | CATALOG`.
+//! Parses `ALTER TABLE | VIEW | DATABASE | CATALOG`.
 
 use sqlparser::tokenizer::Token;
 
@@ -120,7 +120,7 @@ impl StatementParser<'_> {
         }
     }
 
-    /// `('key', ...)`
+    /// Parses the option keys `('key', ...)`.
     fn keys(&mut self) -> Parsed<Vec<String>> {
         self.list(|parser| parser.parse_literal_string())
     }

@@ -1,4 +1,4 @@
-//! What stands between the brackets of `CREATE TABLE` and `ALTER TABLE ADD | MODIFY`: columns, keys, watermarks.
+//! Parses the columns, primary keys and watermarks of `CREATE TABLE` and `ALTER TABLE ADD | MODIFY`.
 
 use sqlparser::tokenizer::Token;
 
@@ -10,7 +10,7 @@ use crate::{
     words::peek_words,
 };
 
-/// What is said after a column's type.
+/// The constraints and comment that follow a column's type.
 struct Attributes {
     nullable: bool,
     primary_key: bool,
@@ -18,7 +18,7 @@ struct Attributes {
 }
 
 impl StatementParser<'_> {
-    /// `(part, ...)`
+    /// Parses a parenthesized list of columns, primary keys and watermarks.
     pub(super) fn table_parts(&mut self) -> Parsed<Vec<TablePart>> {
         self.parser.expect_token(&Token::LParen)?;
         let mut parts = vec![self.table_part()?];
@@ -29,7 +29,7 @@ impl StatementParser<'_> {
         Ok(parts)
     }
 
-    /// A column, a primary key or a watermark.
+    /// Parses one column, primary key or watermark.
     pub(super) fn table_part(&mut self) -> Parsed<TablePart> {
         let place = position(self.parser.peek_token_ref());
         if self.peek(&["WATERMARK", "FOR"]) {

@@ -1,4 +1,4 @@
-//! `CREATE` and `DROP` of everything but tables.
+//! Parses `CREATE` and `DROP`. The body of `CREATE TABLE` is parsed in `create_table`.
 
 use super::{Parsed, StatementParser};
 use crate::sql::command::{Command, CreateCatalog, CreateDatabase, CreateView, Drop, DropKind};
@@ -33,7 +33,7 @@ impl StatementParser<'_> {
         self.expected("`TABLE`, `VIEW`, `DATABASE` or `CATALOG` after `CREATE`")
     }
 
-    /// `REPLACE TABLE ... AS`, the older form.
+    /// Parses `REPLACE TABLE ... AS`, which is treated as `CREATE OR REPLACE TABLE ... AS`.
     pub(super) fn replace_table(&mut self) -> Parsed<Command> {
         self.expect(&["REPLACE", "TABLE"])?;
         self.create_table(false, true)

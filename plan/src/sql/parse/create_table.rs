@@ -1,4 +1,4 @@
-//! `CREATE TABLE`: columns, distribution, partitioning, options, `LIKE`, `AS`.
+//! Parses `CREATE TABLE`: columns, distribution, partitioning, options, `LIKE` and `AS`.
 
 use sqlparser::{parser::ParserError, tokenizer::Token};
 
@@ -10,7 +10,7 @@ use crate::{
 };
 
 impl StatementParser<'_> {
-    /// After `CREATE [OR REPLACE] [TEMPORARY] TABLE`.
+    /// Parses the rest of the statement after `CREATE [OR REPLACE] [TEMPORARY] TABLE`.
     pub(super) fn create_table(&mut self, temporary: bool, replace: bool) -> Parsed<Command> {
         let if_not_exists = self.if_not_exists();
         let name = self.name()?;
@@ -45,7 +45,7 @@ impl StatementParser<'_> {
         Ok(Command::CreateTable(Box::new(create)))
     }
 
-    /// `(a, b)`: the columns of CTAS by name only.
+    /// Returns whether the next tokens are column names without types, as in `CREATE TABLE t (a, b) AS ...`.
     fn at_bare_names(&self) -> bool {
         let [bracket, word, after] =
             [0, 1, 2].map(|position| &self.parser.peek_nth_token_ref(position).token);

@@ -1,4 +1,4 @@
-//! `DESCRIBE` and `EXPLAIN`.
+//! Parses `DESCRIBE` and `EXPLAIN`.
 
 use sqlparser::tokenizer::Token;
 
@@ -8,7 +8,7 @@ use crate::{
     words::take_one_of,
 };
 
-/// What `EXPLAIN` can add.
+/// The detail keywords that can follow `EXPLAIN`.
 const DETAILS: &[&str] = &["ESTIMATED_COST", "CHANGELOG_MODE", "JSON_EXECUTION_PLAN", "PLAN_ADVICE"];
 
 impl StatementParser<'_> {

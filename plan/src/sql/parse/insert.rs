@@ -1,4 +1,4 @@
-//! `INSERT INTO | OVERWRITE t [/*+ OPTIONS(..) */] [PARTITION (k = v, ..)] [(columns)] query`.
+//! Parses `INSERT {INTO | OVERWRITE} t [/*+ OPTIONS(..) */] [PARTITION (k = v, ..)] [(columns)] query`.
 
 use sqlparser::tokenizer::Token;
 
@@ -28,7 +28,7 @@ impl StatementParser<'_> {
         Ok(Insert { target, overwrite, hint, partition, columns, query })
     }
 
-    /// `(a, b)` rather than a query in brackets.
+    /// Returns whether the next tokens are a column list such as `(a, b)`, rather than a parenthesized query.
     fn at_column_list(&self) -> bool {
         let [bracket, word, after] =
             [0, 1, 2].map(|position| &self.parser.peek_nth_token_ref(position).token);
@@ -37,7 +37,7 @@ impl StatementParser<'_> {
             && matches!(after, Token::Comma | Token::RParen)
     }
 
-    /// `(k = v, ...)`
+    /// Parses the `(k = v, ...)` list of a `PARTITION` clause.
     fn partition(&mut self) -> Parsed<Vec<PartitionValue>> {
         self.list(|parser| {
             let place = position(parser.peek_token_ref());

@@ -1,4 +1,5 @@
-//! Statements of Flink that are known and not run yet: refused by name, never as a mistake in the text.
+//! Recognizes valid Flink statements and clauses that Thalweg does not support, so that the user sees "not
+//! supported yet" instead of a syntax error.
 
 use sqlparser::{
     parser::{Parser, ParserError},
@@ -8,7 +9,7 @@ use thalweg_graph::table::nearest;
 
 use crate::words::{is_word, not_yet, peek_words};
 
-/// The words that each such statement starts with.
+/// The leading keywords of each unsupported statement.
 const NOT_YET: &[&[&str]] = &[
     &["ADD", "JAR"],
     &["ADD", "CUSTOMJAR"],
@@ -61,7 +62,7 @@ const NOT_YET: &[&[&str]] = &[
     &["USE", "MODULES"],
 ];
 
-/// The first words of all statements, for "did you mean".
+/// The keywords that can start a statement, for "did you mean" suggestions.
 const FIRST_WORDS: &[&str] = &[
     "SELECT", "WITH", "VALUES", "INSERT", "EXECUTE", "BEGIN", "CREATE", "REPLACE", "DROP", "ALTER", "USE",
     "SET", "RESET", "SHOW", "DESCRIBE", "DESC", "EXPLAIN", "HELP", "CLEAR", "QUIT", "EXIT", "ADD", "REMOVE",
@@ -69,7 +70,7 @@ const FIRST_WORDS: &[&str] = &[
     "UPDATE",
 ];
 
-/// Refuses a statement that is known and not run yet.
+/// Fails if the parser is at the start of an unsupported Flink statement.
 pub fn refuse_statement(parser: &Parser<'_>) -> Result<(), ParserError> {
     match NOT_YET.iter().find(|words| peek_words(parser, words)) {
         Some(words) => Err(not_yet(&format!("`{}`", words.join(" ")), parser.peek_token_ref())),
@@ -77,7 +78,7 @@ pub fn refuse_statement(parser: &Parser<'_>) -> Result<(), ParserError> {
     }
 }
 
-/// Clauses of Flink that sqlparser would misread: the words they start with, and whether a bracket follows.
+/// Unsupported clauses that `sqlparser` would misparse: their leading keywords, and whether `(` must follow.
 const CLAUSES: &[(&[&str], bool)] = &[
     (&["MATCH_RECOGNIZE"], true),
     (&["ML_PREDICT"], true),
@@ -86,7 +87,7 @@ const CLAUSES: &[(&[&str], bool)] = &[
     (&["ON", "CONFLICT", "DO"], false),
 ];
 
-/// Refuses clauses whose grammar sqlparser does not know well enough to say so itself.
+/// Scans all tokens before parsing, and fails if they contain one of `CLAUSES`.
 pub fn refuse_anywhere(parser: &Parser<'_>) -> Result<(), ParserError> {
     let mut start = 0;
     while parser.token_at(start).token != Token::EOF {
@@ -102,7 +103,7 @@ pub fn refuse_anywhere(parser: &Parser<'_>) -> Result<(), ParserError> {
     Ok(())
 }
 
-/// The refusal of a text that starts like no statement.
+/// Returns the error for an unknown first keyword, suggesting a similar one.
 pub fn no_statement<T>(parser: &Parser<'_>) -> Result<T, ParserError> {
     let token = parser.peek_token();
     let found = token.token.to_string();

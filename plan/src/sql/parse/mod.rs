@@ -1,4 +1,5 @@
-//! Tokens to a [`Command`]: one file for each family of statements.
+//! A recursive descent parser from statement text to a [`Command`]. Each submodule handles one family of
+//! statements. Queries and expressions are delegated to `sqlparser`.
 
 mod alter;
 mod column;
@@ -33,10 +34,10 @@ use crate::{
     words::{expect_words, peek_word, peek_words, take_word, take_words},
 };
 
-/// How deep a statement may nest: each bracket or subquery takes a few levels.
+/// The parser's recursion limit. Each parenthesis or subquery uses a few levels.
 const RECURSION_LIMIT: usize = 4000;
 
-/// Reads one statement. `source` has no semicolon at its end, but those inside a statement set.
+/// Parses one statement. A statement set, with its inner semicolons, counts as one.
 pub fn parse(source: Source<'_>) -> Result<Command, SqlError> {
     let tokens = tokens::tokenise(source)?;
     let parser = Parser::new(&FlinkDialect)
@@ -50,8 +51,8 @@ pub fn parse(source: Source<'_>) -> Result<Command, SqlError> {
     })
 }
 
-/// The error without its place where that is of another token than the one that the error names: the parser's own places are
-/// one token late for what cannot start an expression.
+/// Strips the position from an error if it points at a different token than the one that the message names.
+/// `sqlparser` reports a position one token too late when a token cannot start an expression.
 fn without_wrong_place(parser: &Parser<'_>, refused: ParserError) -> ParserError {
     let ParserError::ParserError(text) = &refused else { return refused };
     let (message, Some(place)) = error::split_place(text) else { return refused };
@@ -63,7 +64,8 @@ fn without_wrong_place(parser: &Parser<'_>, refused: ParserError) -> ParserError
     }
 }
 
-/// Where the parser stood when it refused, for errors that do not say so: at the token that the error names, if it names one.
+/// Finds a position for an error that has none: that of the token named in the message, or of the current
+/// token if none is named. Returns `None` at the end of the input.
 fn place_reached(parser: &Parser<'_>, refused: &ParserError) -> Option<Position> {
     let text = refused.to_string();
     let found = text.rsplit_once(", found: ").map(|(_, found)| found);
@@ -76,7 +78,7 @@ fn place_reached(parser: &Parser<'_>, refused: &ParserError) -> Option<Position>
     token.map(position).filter(|place| place.line > 0)
 }
 
-/// Reads an expression of a table's declaration.
+/// Parses a standalone expression, such as a computed column or a watermark.
 pub fn parse_expression(text: &str) -> Result<ast::Expr, SqlError> {
     let source = Source::new(text);
     let tokens = tokens::tokenise(source)?;
@@ -87,7 +89,7 @@ pub fn parse_expression(text: &str) -> Result<ast::Expr, SqlError> {
     whole.map_err(|refused| error::from_parser(refused, source.end()))
 }
 
-/// Reads the name of a table that stands in an option.
+/// Parses a possibly qualified table name, such as one given in an option value.
 pub fn parse_name(text: &str) -> Result<Name, SqlError> {
     let source = Source::new(text);
     let tokens = tokens::tokenise(source)?;
@@ -97,7 +99,7 @@ pub fn parse_name(text: &str) -> Result<Name, SqlError> {
     whole.map_err(|refused| error::from_parser(refused, source.end()))
 }
 
-/// A statement that is being read.
+/// The parser state for one statement. `hints` holds the hints that no query or insert has claimed yet.
 struct StatementParser<'a> {
     parser: Parser<'a>,
     source: Source<'a>,
@@ -150,7 +152,7 @@ impl StatementParser<'_> {
         Ok(command)
     }
 
-    /// `STOP JOB 'id' [WITH SAVEPOINT [WITH DRAIN]]`
+    /// Parses `STOP JOB 'id' [WITH SAVEPOINT [WITH DRAIN]]`.
     fn stop_job(&mut self) -> Parsed<Command> {
         self.expect(&["STOP", "JOB"])?;
         let job = self.job_id()?;
@@ -193,7 +195,7 @@ impl StatementParser<'_> {
         self.parser.expected(what, self.parser.peek_token())
     }
 
-    /// `[[catalog.]database.]object`
+    /// Parses a name of the form `[[catalog.]database.]object`.
     fn name(&mut self) -> Parsed<Name> {
         let place = position(self.parser.peek_token_ref());
         let mut parts = vec![self.parser.parse_identifier()?.value];
@@ -203,13 +205,12 @@ impl StatementParser<'_> {
         Ok(Name { parts, position: place })
     }
 
-    /// One identifier.
     fn identifier(&mut self) -> Parsed<Name> {
         let place = position(self.parser.peek_token_ref());
         Ok(Name { parts: vec![self.parser.parse_identifier()?.value], position: place })
     }
 
-    /// `(a, b, ...)`
+    /// Parses `(a, b, ...)`.
     fn identifiers(&mut self) -> Parsed<Vec<Name>> {
         self.list(|parser| {
             let place = position(parser.peek_token_ref());
@@ -217,7 +218,7 @@ impl StatementParser<'_> {
         })
     }
 
-    /// `(item, ...)`
+    /// Parses a parenthesized, comma-separated list.
     fn list<T>(&mut self, item: impl FnMut(&mut Parser<'_>) -> Parsed<T>) -> Parsed<Vec<T>> {
         self.parser.expect_token(&Token::LParen)?;
         let items = self.parser.parse_comma_separated(item)?;
@@ -225,7 +226,7 @@ impl StatementParser<'_> {
         Ok(items)
     }
 
-    /// `('key' = 'value', ...)`
+    /// Parses `('key' = 'value', ...)`. A trailing comma is allowed, and a duplicate key is an error.
     fn options(&mut self) -> Parsed<BTreeMap<String, String>> {
         self.parser.expect_token(&Token::LParen)?;
         let mut options = BTreeMap::new();
@@ -246,12 +247,12 @@ impl StatementParser<'_> {
         Ok(options)
     }
 
-    /// `WITH (...)` where it is there.
+    /// Parses an optional `WITH (...)` clause.
     fn with_options(&mut self) -> Parsed<BTreeMap<String, String>> {
         if self.take(&["WITH"]) { self.options() } else { Ok(BTreeMap::new()) }
     }
 
-    /// `COMMENT 'text'` where it is there.
+    /// Parses an optional `COMMENT 'text'` clause.
     fn comment(&mut self) -> Parsed<Option<String>> {
         if take_word(&mut self.parser, "COMMENT") {
             self.parser.parse_literal_string().map(Some)
@@ -268,17 +269,17 @@ impl StatementParser<'_> {
         self.take(&["IF", "EXISTS"])
     }
 
-    /// Where the next token starts.
+    /// Returns the location of the next token.
     fn here(&self) -> Location {
         self.parser.peek_token_ref().span.start
     }
 
-    /// The text from a place to the end of the last token that was taken.
+    /// Returns the source text from `start` to the end of the last consumed token.
     fn text_since(&self, start: Location) -> String {
         self.source.between(start, self.parser.get_current_token().span.end).to_owned()
     }
 
-    /// An expression and its text.
+    /// Parses an expression and returns its source text.
     fn expression_text(&mut self) -> Parsed<String> {
         let start = self.here();
         self.parser.parse_expr()?;
@@ -310,7 +311,7 @@ impl StatementParser<'_> {
         self.statement_set()
     }
 
-    /// `INSERT ...; INSERT ...; END`
+    /// Parses the body of a statement set, `INSERT ...; INSERT ...; END`.
     fn statement_set(&mut self) -> Parsed<Command> {
         let mut inserts = Vec::new();
         while !self.take(&["END"]) {

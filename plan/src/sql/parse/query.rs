@@ -1,4 +1,4 @@
-//! Queries: sqlparser's own grammar, with Flink's hints, and without what other dialects add to it.
+//! Parses queries with `sqlparser`, attaches their hints, and rejects syntax from other SQL dialects.
 
 use std::collections::BTreeSet;
 
@@ -20,7 +20,7 @@ impl StatementParser<'_> {
         Ok(Command::Query(self.query()?))
     }
 
-    /// A query, and the hints that stand in it.
+    /// Parses a query and claims the hints that lie within its source range.
     pub(super) fn query(&mut self) -> Parsed<Query> {
         let start = self.here();
         let mut ast = self.parser.parse_query()?;
@@ -35,7 +35,7 @@ impl StatementParser<'_> {
             }
             !inside
         });
-        // A statement set has others behind it.
+        // Leave the other hints for the later queries of a statement set.
         let is_inside = |select: &Location| (start..end).contains(select);
         hints.joins = self.hints.joins.extract_if(.., |hint| is_inside(&hint.select)).collect();
         hints.state_ttls = self.hints.state_ttls.extract_if(.., |hint| is_inside(&hint.select)).collect();
@@ -56,7 +56,7 @@ fn check_places(hints: &Hints, places: &BTreeSet<Location>) -> Parsed<()> {
     }
 }
 
-/// `FETCH FIRST n ROWS ONLY` is `LIMIT n`, which DataFusion knows.
+/// Rewrites `FETCH FIRST n ROWS ONLY` to `LIMIT n`, which DataFusion supports.
 fn fetch_as_limit(query: &mut ast::Query) {
     let plain = |fetch: &mut ast::Fetch| !fetch.with_ties && !fetch.percent;
     let Some(fetch) = query.fetch.take_if(plain) else { return };

@@ -1,4 +1,4 @@
-//! `SET` and `RESET`, with keys and values in quotes or bare.
+//! Parses `SET` and `RESET`. Keys and values can be quoted or unquoted.
 
 use sqlparser::tokenizer::{Location, Token};
 
@@ -34,7 +34,8 @@ impl StatementParser<'_> {
         matches!(self.parser.peek_token_ref().token, Token::EOF | Token::SemiColon)
     }
 
-    /// `'a.b-c'`, or `a.b-c` as old scripts have it: everything up to `=` or the end.
+    /// Parses `'a.b-c'` or the legacy unquoted form `a.b-c`, which extends to the next `=` or the end of the
+    /// statement.
     fn bare_or_quoted(&mut self) -> Parsed<String> {
         if let Token::SingleQuotedString(_) = self.parser.peek_token_ref().token {
             return self.parser.parse_literal_string();

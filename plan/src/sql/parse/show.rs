@@ -1,4 +1,4 @@
-//! `SHOW ...`.
+//! Parses the `SHOW` statements, with their `FROM` and `LIKE` clauses.
 
 use super::{Parsed, StatementParser};
 use crate::sql::command::{Command, Show, ShowFilter, ShowKind};

@@ -1,4 +1,4 @@
-//! Flink's statements: those that are read, those that are known and refused, and what mistakes are called.
+//! Parser tests: supported statements, unsupported Flink statements, and syntax error messages.
 
 use thalweg_graph::sql_error::SqlErrorCode;
 
@@ -292,7 +292,7 @@ fn a_name_has_so_many_parts_and_no_more() {
     assert!(error.message.contains("64 parts"), "{error}");
 }
 
-/// What begins with a word of its own and is wrong far inside is not read again from each of its beginnings.
+/// An error inside nested keyword expressions must not cause exponential backtracking.
 #[test]
 fn a_mistake_deep_inside_is_found_at_once() {
     for open in ["ARRAY[", "SUBSTR(", "CEIL(", "INTERVAL (", "OVERLAY(", "EXTRACT(YEAR FROM "] {
