@@ -1,6 +1,6 @@
 #!/usr/bin/env bash
-# Runs a command until this script's standard input closes, then kills it: whoever holds the other end of the pipe leaves nothing
-# running, however it dies.
+# Runs a command and kills it when this script's standard input closes. If the caller connects a pipe, the
+# command cannot outlive the caller, even if the caller is killed.
 #
 # usage: guard.sh LOG_FILE COMMAND [ARGUMENT...]
 # prints: the command's process id
@@ -9,6 +9,6 @@ log=$1
 shift
 "$@" >>"$log" 2>&1 </dev/null &
 echo $!
-# The job, not the number: that may be somebody else's by then.
+# Kill by job id, because the pid may have been reused by then.
 trap 'kill -9 %1 2>/dev/null' EXIT
 cat >/dev/null

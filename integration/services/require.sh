@@ -1,9 +1,9 @@
 #!/usr/bin/env bash
-# Makes sure that the named commands exist: installs them by apt-get when run as root, else says what to install.
+# Checks that commands exist. As root, installs missing ones with apt-get; otherwise names their packages.
 # usage: require.sh [c++] [java] [mvn] [curl] [openssl] [python3] [ss] [ip] [pg_ctlcluster]
 set -euo pipefail
 
-# Hadoop 3.4 runs on Java 11 to 21; 17 is what it is tested with here.
+# Hadoop 3.4 runs on Java 11 to 21. These tests use 17.
 package_of() {
   case $1 in
     c++) echo g++ ;;

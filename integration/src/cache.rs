@@ -1,8 +1,9 @@
-//! The cache folder outside the checkout: downloads and generated data, kept from run to run.
+//! Locates the cache directory, which keeps downloads and generated data outside the checkout between runs.
 
 use std::{env, path::PathBuf};
 
-/// `$THALWEG_CACHE`, else `thalweg` in the user's cache folder, as the Makefile and the service scripts have it.
+/// Returns `$THALWEG_CACHE`, or else `thalweg` in the user's cache directory. The Makefile and the service
+/// scripts use the same rule.
 pub fn folder() -> PathBuf {
     let path = |name: &str| env::var_os(name).filter(|value| !value.is_empty()).map(PathBuf::from);
     path("THALWEG_CACHE")

@@ -1,4 +1,4 @@
-//! Authorities and certificates for clusters whose ports speak TLS; and calls to those, as their own processes make them.
+//! Generates certificates for test clusters that use TLS, and sends REST requests to such clusters.
 
 use std::{
     fs,
@@ -12,40 +12,36 @@ use serde_json::Value;
 use thalweg_graph::{Options, options};
 use thalweg_rpc::{Trust, call};
 
-/// Whoever vouches for the processes of a cluster.
+/// A certificate authority (CA) for the processes of a test cluster.
 pub struct Authority(CertifiedIssuer<'static, KeyPair>);
 
-/// The files of a process.
+/// The PEM files that a process needs for TLS.
 #[derive(Debug, Clone)]
 pub struct Files {
-    /// The authority's certificate.
     pub ca: PathBuf,
-    /// The process's certificate.
     pub certificate: PathBuf,
-    /// Its key.
     pub key: PathBuf,
 }
 
-/// When certificates hold.
+/// Whether to issue a valid or an expired certificate.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Validity {
-    /// Now.
     Now,
-    /// Not any more.
     Expired,
 }
 
 impl Authority {
-    /// A new one, which nobody else knows.
+    /// Creates a self-signed CA with a fresh key.
     pub fn new() -> Result<Self> {
         let mut params = CertificateParams::new([])?;
         params.is_ca = IsCa::Ca(BasicConstraints::Unconstrained);
-        // One of the same name as what it signs would be taken for that.
+        // The CA needs a distinct name, or the certificates that it issues would look self-signed.
         params.distinguished_name.push(DnType::CommonName, "authority");
         Ok(Self(CertifiedIssuer::self_signed(params, KeyPair::generate()?)?))
     }
 
-    /// Writes its certificate, and one for a process of this host with its key, into a folder that is made.
+    /// Issues a certificate for localhost. Creates `folder` and writes the certificate, its key and the CA
+    /// certificate there.
     pub fn issue(&self, folder: &Path, validity: Validity) -> Result<Files> {
         fs::create_dir_all(folder)?;
         let mut params = CertificateParams::new(["127.0.0.1".to_owned(), "localhost".to_owned()])?;
@@ -66,7 +62,7 @@ impl Authority {
 }
 
 impl Files {
-    /// The options that name them.
+    /// Returns the options that enable TLS with these files.
     pub fn options(&self) -> Options {
         let [ca, certificate, key] =
             [&self.ca, &self.certificate, &self.key].map(|path| path.display().to_string());
@@ -81,7 +77,7 @@ impl Files {
     }
 }
 
-/// Asks the REST API at `address`, as a process with these options would; a JobManager that sends elsewhere does not answer.
+/// Sends a GET request to the REST API with the TLS settings in `options`. A redirect is an error.
 pub async fn get(options: &Options, address: &str, path: &str) -> Result<Value> {
     let trust = Trust::from_options(options)?;
     let answer = call::call(address, &trust, reqwest::Method::GET, path, Default::default()).await?;

@@ -1,7 +1,8 @@
-//! Compares a query's result with an expected answer that another engine gave.
+//! Compares a query result with the reference answer from another engine.
 //!
-//! Rows are compared as a multiset, then their order on the `ORDER BY` columns alone, which leaves ties free. Decimals and floating
-//! point numbers may differ by 1e-6 relative or 0.01 absolute; everything else must be equal as text.
+//! Rows are first compared as a multiset. Their order is then checked on the `ORDER BY` columns only, so ties
+//! may come in any order. Decimals and floats may differ by 1e-6 relative or 0.01 absolute. All other values
+//! must be equal as strings.
 
 use std::collections::HashMap;
 
@@ -12,22 +13,20 @@ use arrow::{
     util::display::{ArrayFormatter, FormatOptions},
 };
 
-/// A cell as text; `None` is NULL.
+/// A value formatted as a string, or `None` for NULL.
 pub type Cell = Option<String>;
 
-/// Rows as text, with the columns that are compared as approximate numbers.
+/// A query result with all values formatted as strings.
 #[derive(Debug, Clone)]
 pub struct Rows {
-    /// Names of the columns.
     pub columns: Vec<String>,
-    /// Which columns hold decimals or floating point numbers.
+    /// For each column, whether it is compared with a tolerance. True for decimals and floats.
     pub approximate: Vec<bool>,
-    /// The rows.
     pub rows: Vec<Vec<Cell>>,
 }
 
 impl Rows {
-    /// Takes the rows of batches.
+    /// Formats all rows of `batches` as strings.
     pub fn of_batches(schema: &SchemaRef, batches: &[RecordBatch]) -> Result<Self> {
         let options = FormatOptions::default();
         let mut rows = Vec::new();
@@ -49,7 +48,7 @@ impl Rows {
         Ok(Self { columns, approximate, rows })
     }
 
-    /// Reads an answer in CSV with a header. Empty fields are NULL.
+    /// Parses CSV that has a header line. Empty fields are NULL.
     pub fn of_csv(text: &str) -> Result<Self> {
         let header = text.lines().next().context("the answer has no header")?;
         let columns: Vec<String> = header.split(',').map(str::to_owned).collect();
@@ -72,8 +71,9 @@ fn is_approximate(data_type: &DataType) -> bool {
         )
 }
 
-/// Checks that `actual` has the rows of `expected`, ordered alike on the columns named in `order_by`. Which columns are approximate is
-/// `actual`'s knowledge. The error names the first difference.
+/// Checks that `actual` has the same rows as `expected`, in the same order on the `order_by` columns.
+///
+/// `actual` determines which columns are approximate. The error describes the first difference.
 pub fn compare(actual: &Rows, expected: &Rows, order_by: &[String]) -> Result<()> {
     if actual.columns.len() != expected.columns.len() {
         bail!("{} columns {:?} instead of {:?}", actual.columns.len(), actual.columns, expected.columns);

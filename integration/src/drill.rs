@@ -1,5 +1,7 @@
-//! Kills workers at random moments of running jobs and checks that nobody could tell from the outcome: a query gives the right
-//! answer, an `INSERT` leaves exactly the right files, and rows that are other ones each time they are made are each counted once.
+//! The batch drill: kills workers at random times during batch jobs and checks that results are unaffected.
+//!
+//! A query must return the reference answer, an `INSERT` must leave exactly the expected files, and a
+//! nondeterministic query must count every row once.
 
 use std::{
     path::{Path, PathBuf},
@@ -20,48 +22,42 @@ use crate::{
     tpch_data,
 };
 
-/// Workers of the cluster. Two of them have the slots that a job needs.
+/// Two workers have enough slots for a job, so one is spare.
 pub const WORKERS: usize = 3;
-/// Slots of each worker.
 pub const SLOTS: u32 = 2;
 const PARALLELISM: u32 = 4;
-/// Queries that run long enough to be hit: joins of six tables, a vertex that two others read, a large aggregate, a triple read of
-/// `lineitem`.
+/// TPC-H queries that run long enough to be hit: a six-table join (9), a vertex with two consumers (15), a
+/// large aggregate (18) and three scans of `lineitem` (21).
 const QUERIES: [u32; 4] = [9, 15, 18, 21];
-/// Kinds of jobs, in turn.
+/// The number of `Job` variants, which the drill cycles through.
 const JOBS: usize = 3;
-/// Time for a job to recover and end.
 const JOB_TIMEOUT: Duration = Duration::from_secs(120);
 
-/// What to do.
+/// The parameters of a batch drill.
 #[derive(Debug, Clone, Copy)]
 pub struct Drill {
-    /// The data.
     pub scale: Scale,
-    /// How many kills.
     pub kills: u32,
-    /// Where the random moments come from.
+    /// Determines which workers are killed and when.
     pub seed: u64,
 }
 
-/// One kill and what came of it.
+/// The report of one job during which a worker was killed.
 #[derive(Debug, Clone, serde::Serialize)]
 pub struct Kill {
-    /// What ran: `q9`, `insert` or `random`.
+    /// A TPC-H query such as `q9`, or `insert`, or `random`.
     pub job: String,
-    /// How its vertices exchanged data.
+    /// The job's `execution.batch-shuffle-mode` setting.
     pub exchange: String,
-    /// Which worker was killed.
     pub worker: usize,
-    /// When, after the submission.
+    /// Time from job submission to the kill.
     pub after_ms: u64,
-    /// How long the job took in all.
     pub total_ms: u64,
-    /// How long it takes undisturbed.
+    /// Duration of the same job without faults.
     pub undisturbed_ms: u64,
 }
 
-/// Runs a drill; the error says which kill it was.
+/// Runs the drill and calls `report` after each job. An error names the seed and the kill that failed.
 pub async fn run(config: ClusterConfig, drill: Drill, mut report: impl FnMut(&Kill)) -> Result<Vec<Kill>> {
     let cluster = Cluster::start(config).await?;
     let outputs = tempfile::Builder::new().prefix("thalweg-drill-").tempdir()?;
@@ -125,7 +121,8 @@ async fn client(cluster: &Cluster, scale: Scale, exchange: &str) -> Result<Clien
 enum Job {
     Query(u32),
     Insert,
-    /// A producer that deals its rows otherwise each time it runs: whoever read its older output would count some twice, some never.
+    /// A query that partitions its rows differently on every attempt. If consumers mixed the output of two
+    /// attempts, some rows would be counted twice and others lost.
     Random,
 }
 
@@ -139,7 +136,7 @@ impl Job {
     }
 }
 
-/// What an undisturbed run left.
+/// The result of a run without faults.
 struct Undisturbed {
     duration: Duration,
     files: usize,
@@ -185,7 +182,8 @@ impl Target {
         Ok(total)
     }
 
-    /// Starts a job, does something meanwhile, and waits for the job; checks the rows of a query of TPC-H and returns those of others.
+    /// Runs a job to completion, concurrently with `meanwhile`. Checks the result of a TPC-H query. Returns
+    /// the result of `Job::Random`, and an empty string for the other jobs.
     async fn start_and_wait(
         &mut self,
         job: Job,
@@ -221,7 +219,8 @@ impl Target {
         result.with_context(|| format!("the job did not end in {} s", JOB_TIMEOUT.as_secs()))?
     }
 
-    /// The number of files and a summary of the rows that an `INSERT` left.
+    /// Returns the file count and checksums of an `INSERT`'s output. Other jobs have no files and pass
+    /// `counted` through.
     async fn outcome(&mut self, job: Job, table: &str, counted: String) -> Result<(usize, String)> {
         let Job::Insert = job else { return Ok((0, counted)) };
         let mut files = Vec::new();
@@ -234,7 +233,7 @@ impl Target {
     }
 }
 
-/// The values of a result of one row.
+/// Formats a single-row result for comparison.
 fn values(batches: &[RecordBatch]) -> String {
     format!("{:?}", batches.first().map(|batch| batch.columns().to_vec()))
 }
@@ -254,13 +253,13 @@ fn create_output(table: &str, path: &Path) -> String {
     )
 }
 
-/// All files below a folder, hidden ones included.
+/// Collects all files under `folder`, including hidden ones.
 fn list(folder: &Path, files: &mut Vec<PathBuf>) -> Result<()> {
     for entry in std::fs::read_dir(folder).with_context(|| folder.display().to_string())? {
         let path = entry?.path();
         match path.is_dir() {
             true => {
-                // An empty folder is a leftover too, unless it is the table itself.
+                // An empty subdirectory also counts as a leftover.
                 ensure!(std::fs::read_dir(&path)?.next().is_some(), "`{}` was left behind", path.display());
                 list(&path, files)?;
             }

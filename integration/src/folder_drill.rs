@@ -1,5 +1,8 @@
-//! A folder that is watched, through windows, into partitions of Parquet, while workers are killed: what is left is compared, row by row, with what the
-//! same query gives as a batch, and is in few files, each partition marked as complete, with nothing beside them.
+//! The watched-directory drill: kills workers while a streaming job reads new files, aggregates them in
+//! windows and writes partitioned Parquet.
+//!
+//! The output must match the same query in batch mode row by row. Each partition must hold a `_SUCCESS`
+//! marker, at most one file per subtask, and nothing else.
 
 use std::{
     collections::BTreeMap,
@@ -22,59 +25,52 @@ use crate::{
     web_hdfs::WebHdfs,
 };
 
-/// Workers of the cluster. Two of them have the slots that the job needs.
+/// Two workers have enough slots for the job, so one is spare.
 pub const WORKERS: usize = 3;
-/// Slots of each worker.
 pub const SLOTS: u32 = 1;
 const PARALLELISM: usize = 2;
-/// Rows of a file, and the seconds of event time that they cover.
+/// Rows per input file. Each file covers `SECONDS` seconds of event time.
 const ROWS: u32 = 500;
 const SECONDS: u32 = 5;
-/// Files that are not read yet. Together they are younger than the watermark is behind, so that no row is late.
+/// The maximum backlog of unread files. It spans less event time than the watermark delay, so no row is late.
 const UNREAD_MAX: u32 = 10;
-/// Time for whatever is waited for.
 const PATIENCE: Duration = Duration::from_secs(180);
 const LOOK_INTERVAL: Duration = Duration::from_millis(5);
 
-/// What to do.
+/// The parameters of a watched-directory drill.
 #[derive(Debug, Clone)]
 pub struct FolderDrill {
-    /// How many files come.
+    /// The number of input files to write.
     pub files: u32,
-    /// How many workers are killed meanwhile.
     pub kills: usize,
-    /// Where the random moments come from.
+    /// Determines which workers are killed and when.
     pub seed: u64,
-    /// Where the folders are.
     pub place: Place,
 }
 
-/// A file system, and the folder in it that has all others.
+/// The base directory for a drill's input, output and checkpoints.
 #[derive(Debug, Clone)]
 pub enum Place {
-    /// This machine's.
     Local(PathBuf),
-    /// HDFS: a client, and the folder as a path and as a URL.
+    /// A WebHDFS client, the directory's path and its `hdfs://` URL.
     Hdfs(WebHdfs, String, String),
 }
 
-/// What came of it.
+/// The report of a drill whose output passed the checks.
 #[derive(Debug, Clone)]
 pub struct Outcome {
-    /// Rows that were left, all of them right.
+    /// The number of output rows that were verified.
     pub rows: usize,
-    /// Files that they are in.
+    /// The number of Parquet files in the output.
     pub files: usize,
-    /// Partitions of the table.
     pub partitions: usize,
-    /// Those of them that were complete before the job was told to end.
+    /// The number of partitions that were committed before the job was drained.
     pub complete_early: usize,
-    /// How often the job started again.
     pub restarts: u64,
 }
 
 impl Place {
-    /// The URL of a folder in it.
+    /// Returns the URL of the subdirectory `name`.
     pub(crate) fn url(&self, name: &str) -> String {
         match self {
             Place::Local(folder) => format!("file://{}/{name}", folder.display()),
@@ -82,7 +78,7 @@ impl Place {
         }
     }
 
-    /// Puts a file into a folder; it appears whole.
+    /// Writes a file atomically, by renaming a hidden one.
     async fn put(&self, folder: &str, name: &str, bytes: Vec<u8>) -> Result<()> {
         match self {
             Place::Local(base) => {
@@ -100,7 +96,7 @@ impl Place {
         }
     }
 
-    /// Paths of all files below a folder; on this machine also of folders in which there is nothing.
+    /// Lists all files under `folder` as relative paths. On local disk, empty directories are listed too.
     pub(crate) async fn files(&self, folder: &str) -> Result<Vec<String>> {
         match self {
             Place::Local(base) => {
@@ -143,7 +139,7 @@ fn below(base: &Path, folder: &Path, files: &mut Vec<String>) -> Result<()> {
     Ok(())
 }
 
-/// Runs it.
+/// Starts a cluster and runs the drill. An error includes the seed and the cluster's logs.
 pub async fn run(mut config: ClusterConfig, drill: FolderDrill) -> Result<Outcome> {
     let checkpoints = drill.place.url("checkpoints");
     for (name, value) in [
@@ -243,7 +239,7 @@ impl Running {
         }
     }
 
-    /// Waits until so many files are read, as the newest checkpoint has it.
+    /// Waits until the latest checkpoint records at least `count` files as read.
     async fn until_read(&self, job: JobId, count: u32) -> Result<()> {
         let start = Instant::now();
         while count > 0 && self.files_read(job).await? < count {
@@ -257,7 +253,6 @@ impl Running {
         Ok(())
     }
 
-    /// Waits until a folder has no files.
     async fn until_removed(&self, folder: &str) -> Result<()> {
         let start = Instant::now();
         loop {
@@ -278,7 +273,7 @@ impl Running {
         };
         let Some(newest) = files.iter().filter_map(number).max() else { return Ok(0) };
         let path = format!("checkpoints/{job}/chk-{newest}/_metadata");
-        // It may have made room for the next one meanwhile.
+        // A newer checkpoint may have replaced this one since the listing.
         let Ok(text) = self.drill.place.read(&path).await else { return Ok(0) };
         let Ok(manifest) = serde_json::from_slice::<Manifest>(&text) else { return Ok(0) };
         let sources = manifest.subtasks.iter().filter_map(|(_, subtask)| subtask.source.as_ref());
@@ -289,7 +284,7 @@ impl Running {
         Ok(done.sum())
     }
 
-    /// Has the job end behind a savepoint, when all windows are out.
+    /// Stops the job with a savepoint, after firing all open windows.
     async fn drain(&self, job: JobId) -> Result<()> {
         let http = reqwest::Client::new();
         let url = self.cluster.url(&format!("/v1/jobs/{job}/stop"));
@@ -299,7 +294,7 @@ impl Running {
     }
 }
 
-/// The rows of a file.
+/// Generates the CSV content of an input file.
 fn content(number: u32) -> String {
     let mut text = String::new();
     for row in 0..ROWS {
@@ -316,12 +311,12 @@ fn content(number: u32) -> String {
     text
 }
 
-/// The partitions that are marked as complete.
+/// Returns the partitions that have a `_SUCCESS` marker.
 fn completed(files: &[String]) -> Vec<&str> {
     files.iter().filter_map(|file| file.strip_suffix("/_SUCCESS")).collect()
 }
 
-/// Few files in each partition, each partition complete, and nothing else; counts both.
+/// Checks the layout of the output. Returns the number of data files and of partitions.
 fn check_folder(files: &[String]) -> Result<(usize, usize)> {
     let mut by_partition = BTreeMap::<&str, usize>::new();
     for file in files {

@@ -1,4 +1,6 @@
-//! A real HDFS (one NameNode, or two behind a name service, and DataNodes), started from `integration/services/hadoop` and gone with this process.
+//! Runs a real HDFS for tests, using the scripts in `integration/services/hadoop`.
+//!
+//! It has one NameNode, or an active and a standby one behind a name service.
 
 use std::{
     io::{BufRead as _, BufReader},
@@ -12,54 +14,56 @@ use anyhow::{Context as _, Result, bail, ensure};
 
 use crate::{namespaces::Namespaces, web_hdfs::WebHdfs};
 
-/// The user who started HDFS, who may do everything there.
+/// The user who starts HDFS is its superuser.
 const SUPERUSER_VARIABLE: &str = "USER";
-/// The address at which all of its processes listen, for the scripts.
+/// Tells the scripts which address the HDFS processes listen on.
 const HOST_VARIABLE: &str = "THALWEG_HDFS_HOST";
-/// How often DataNodes tell of new blocks, for the scripts.
+/// Tells the scripts how often DataNodes report new blocks.
 const REPORT_VARIABLE: &str = "THALWEG_HDFS_REPORT_MS";
 
-/// A running HDFS. `run.sh` ends it when the pipe to its standard input closes, which happens at the latest when this process ends, in
-/// whichever way.
+/// A running HDFS cluster.
+///
+/// `run.sh` stops it when the script's standard input closes: on drop, or when this process exits or is
+/// killed.
 #[derive(Debug)]
 pub struct Hdfs {
-    /// `hdfs://host:port`.
+    /// The file system's URL, such as `hdfs://host:port`.
     pub url: String,
-    /// The NameNode's web address; of two, that of `namenode1`, which is active at first.
+    /// The web address of the NameNode that is active at startup.
     pub web: String,
-    /// The web address of `namenode2`, where there are two.
+    /// The web address of `namenode2`, if there is one.
     standby: Option<String>,
     folder: PathBuf,
     guard: Child,
 }
 
 impl Hdfs {
-    /// The HDFS that all tests of this process share, started at the first call.
+    /// Returns the HDFS shared by all tests in this process, starting it on first use.
     pub fn shared() -> &'static Hdfs {
         static SHARED: OnceLock<Hdfs> = OnceLock::new();
         SHARED.get_or_init(|| Hdfs::start().unwrap_or_else(|error| panic!("HDFS did not start: {error:#}")))
     }
 
-    /// Starts one with two DataNodes and waits until files can be written.
+    /// Starts HDFS with two DataNodes and waits until files can be written.
     pub fn start() -> Result<Self> {
         Self::run(command(&["2"]))
     }
 
-    /// Starts one with two NameNodes behind a name service, `namenode1` active and `namenode2` on standby, and one DataNode.
+    /// Starts HDFS with one DataNode and a name service: `namenode1` is active and `namenode2` is standby.
     pub fn start_with_standby() -> Result<Self> {
         Self::run(command(&["1", "ha"]))
     }
 
-    /// Starts one whose DataNode tells of new blocks late: until then a file is listed that cannot be read.
+    /// Starts HDFS with delayed block reports. Until a report arrives, a new file is listed but unreadable.
     pub fn start_with_late_reports() -> Result<Self> {
         let mut command = command(&["1"]);
         command.env(REPORT_VARIABLE, "10000");
         Self::run(command)
     }
 
-    /// Starts one with one DataNode as a node of a network.
+    /// Starts HDFS with one DataNode inside the network namespace of `node`.
     pub fn start_in(network: &Namespaces, node: &str) -> Result<Self> {
-        // From there the world is not reached.
+        // Download the jars first, because the namespace has no route to the outside.
         run(&mut Command::new(script("fetch.sh")))?;
         let mut command = command(&["1"]);
         command.env(HOST_VARIABLE, network.address(node)?);
@@ -70,7 +74,7 @@ impl Hdfs {
         let mut guard = command
             .stdin(Stdio::piped())
             .stdout(Stdio::piped())
-            // Ctrl-C in the terminal ends the tests; the guard then sees its input close and cleans up.
+            // A separate process group keeps Ctrl-C from killing the script before it can clean up.
             .process_group(0)
             .spawn()
             .context("run.sh")?;
@@ -93,39 +97,39 @@ impl Hdfs {
         }
     }
 
-    /// The URL of a path.
+    /// Returns the `hdfs://` URL of an absolute path.
     pub fn url_of(&self, path: &str) -> String {
         format!("{}{path}", self.url)
     }
 
-    /// A `HADOOP_CONF_DIR` for clients.
+    /// Returns the directory that clients should use as `HADOOP_CONF_DIR`.
     pub fn conf_dir(&self) -> PathBuf {
         self.folder.join("conf/client")
     }
 
-    /// A client as superuser.
+    /// Returns a WebHDFS client that acts as the superuser.
     pub fn client(&self) -> WebHdfs {
         self.client_as(&superuser())
     }
 
-    /// A client as some user.
+    /// Returns a WebHDFS client that acts as `user`.
     pub fn client_as(&self, user: &str) -> WebHdfs {
         WebHdfs::new(&self.web, user).expect("an HTTP client can be made")
     }
 
-    /// Kills a node: `namenode`, `datanode1`, `datanode2`.
+    /// Kills the process with the given role, such as `namenode` or `datanode1`.
     pub fn kill(&self, role: &str) -> Result<()> {
         run(Command::new(script("stop.sh")).arg(&self.folder).arg(role))
     }
 
-    /// Makes `namenode2` the active one, after `namenode1` was killed; returns a client of it as superuser.
+    /// Activates `namenode2` and returns a superuser client for it. Kill `namenode1` first.
     pub fn fail_over(&self) -> Result<WebHdfs> {
         let standby = self.standby.as_ref().context("there is one NameNode only")?;
         run(Command::new(script("activate.sh")).arg(&self.folder).arg("nn2"))?;
         WebHdfs::new(standby, &superuser())
     }
 
-    /// Brings back what was killed, on its old ports, and waits until all is ready.
+    /// Restarts killed processes on their original ports and waits until HDFS is ready.
     pub fn restart(&self) -> Result<()> {
         run(Command::new(script("start.sh")).arg(&self.folder))
     }
@@ -134,7 +138,7 @@ impl Hdfs {
 impl Drop for Hdfs {
     fn drop(&mut self) {
         drop(self.guard.stdin.take());
-        // Waits, so that nothing of it is left when the next thing starts.
+        // Wait for the cleanup, so that it does not overlap with the next test.
         let _ = self.guard.wait();
     }
 }

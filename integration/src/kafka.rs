@@ -1,5 +1,7 @@
-//! A real Kafka (one node, KRaft), started from `integration/services/kafka` and gone with this process; and topics in it, made,
-//! filled and read by its client alone, without any code of the connector.
+//! Runs a real single-node Kafka (KRaft) for tests, using the scripts in `integration/services/kafka`.
+//!
+//! Topics are created, filled and read with the client library directly, so checks do not depend on the
+//! connector.
 
 use std::{
     io::{BufRead as _, BufReader},
@@ -17,29 +19,30 @@ use krafka::{
     consumer::{AutoOffsetReset, Consumer, ConsumerRecord, IsolationLevel},
 };
 
-/// Time in which a topic must be made, filled or read.
+/// The time limit for creating or reading a topic.
 const TIMEOUT: Duration = Duration::from_secs(30);
 
-/// Time for records to come, and before what was refused is asked for again.
+/// The poll timeout, which is also the delay before a retry.
 const POLL_TIME: Duration = Duration::from_millis(100);
 
-/// How often Kafka is started before it is given up.
 const STARTS_MAX: u32 = 3;
 
-/// A running Kafka. `run.sh` ends it when the pipe to its standard input closes, which happens at the latest when this process ends,
-/// in whichever way.
+/// A running Kafka broker.
+///
+/// `run.sh` stops it when the script's standard input closes: on drop, or when this process exits or is
+/// killed.
 #[derive(Debug)]
 pub struct Kafka {
-    /// `host:port`.
+    /// The `host:port` of the listener without authentication.
     pub bootstrap: String,
-    /// The same for those who log in as `alice`, password `alice-secret`, by SASL PLAIN.
+    /// The `host:port` of the SASL PLAIN listener (user `alice`, password `alice-secret`).
     pub sasl: String,
     folder: PathBuf,
     guard: Child,
 }
 
 impl Kafka {
-    /// The Kafka that all tests of this process share, started at the first call.
+    /// Returns the broker shared by all tests in this process, starting it on first use.
     pub fn shared() -> &'static Kafka {
         static SHARED: OnceLock<Kafka> = OnceLock::new();
         SHARED.get_or_init(|| {
@@ -47,8 +50,9 @@ impl Kafka {
         })
     }
 
-    /// Starts one with more broker properties (`key=value`), and waits until topics can be made. The free ports that it looks for are no
-    /// longer free where another process takes them before Kafka does: then it looks for others.
+    /// Starts a broker with extra `key=value` properties and waits until topics can be created.
+    ///
+    /// Retries on failure, because another process may take a chosen port before Kafka binds it.
     pub fn start(properties: &[&str]) -> Result<Self> {
         for _ in 1..STARTS_MAX {
             match Self::try_start(properties) {
@@ -64,7 +68,7 @@ impl Kafka {
             .args(properties)
             .stdin(Stdio::piped())
             .stdout(Stdio::piped())
-            // Ctrl-C in the terminal ends the tests; the guard then sees its input close and cleans up.
+            // A separate process group keeps Ctrl-C from killing the script before it can clean up.
             .process_group(0)
             .spawn()
             .context("run.sh")?;
@@ -86,17 +90,17 @@ impl Kafka {
         }
     }
 
-    /// Ends the node with SIGKILL.
+    /// Kills the broker with SIGKILL.
     pub fn kill(&self) -> Result<()> {
         run(Command::new(script("stop.sh")).arg(&self.folder))
     }
 
-    /// Brings it back on its old ports, with its data, and waits until it is ready.
+    /// Restarts the broker with its original ports and data, and waits until it is ready.
     pub fn restart(&self) -> Result<()> {
         run(Command::new(script("start.sh")).arg(&self.folder))
     }
 
-    /// Sends the node a signal.
+    /// Sends a signal to the broker process.
     pub fn signal(&self, signal: i32) -> Result<()> {
         let pid = std::fs::read_to_string(self.folder.join("pid"))?.trim().parse()?;
         // SAFETY: kill has no memory preconditions.
@@ -104,7 +108,7 @@ impl Kafka {
         Ok(())
     }
 
-    /// A client of it.
+    /// Connects a new client to the broker.
     pub async fn topics(&self) -> Result<Topics> {
         Ok(Topics { kafka: KafkaClient::builder(&self.bootstrap).connect().await? })
     }
@@ -113,7 +117,7 @@ impl Kafka {
 impl Drop for Kafka {
     fn drop(&mut self) {
         drop(self.guard.stdin.take());
-        // Waits, so that nothing of it is left when the next thing starts.
+        // Wait for the cleanup, so that it does not overlap with the next test.
         let _ = self.guard.wait();
     }
 }
@@ -128,18 +132,17 @@ fn run(command: &mut Command) -> Result<()> {
     Ok(())
 }
 
-/// Topics of a cluster.
+/// A client for preparing and inspecting topics.
 #[derive(Debug)]
 pub struct Topics {
-    /// The client.
     pub kafka: KafkaClient,
 }
 
-/// A record to be written: its partition, key and value.
+/// The partition, key and value of a record to write.
 pub type Written<'a> = (i32, Option<&'a str>, Option<&'a str>);
 
 impl Topics {
-    /// Makes a topic and waits until it can be used.
+    /// Creates a topic and waits until all its partitions are visible.
     pub async fn create(&self, topic: &str, partitions: i32) -> Result<()> {
         let new = NewTopic::new(topic, partitions, 1)?;
         let made =
@@ -154,7 +157,7 @@ impl Topics {
         Ok(producer.close().await?)
     }
 
-    /// Gives a topic more partitions; returns a client that knows of them.
+    /// Increases a topic's partition count. Returns a new client whose metadata includes the new partitions.
     pub async fn grow(&self, topic: &str, partitions: i32, kafka: &Kafka) -> Result<Topics> {
         let grown = self.kafka.admin().create_partitions([(topic, partitions)], Default::default()).await?;
         grown.into_values().collect::<Result<Vec<()>, _>>()?;
@@ -169,7 +172,7 @@ impl Topics {
         }
     }
 
-    /// Deletes a topic.
+    /// Deletes a topic and its records.
     pub async fn delete(&self, topic: &str) -> Result<()> {
         let options = DeleteTopicsOptions::default().timeout(TIMEOUT);
         let deleted = self.kafka.admin().delete_topics([topic], options).await?;
@@ -177,7 +180,7 @@ impl Topics {
         Ok(())
     }
 
-    /// Writes records in order.
+    /// Writes records in order and waits until all are acknowledged.
     pub async fn write(&self, topic: &str, records: &[Written<'_>]) -> Result<()> {
         let producer = self.kafka.producer().build().await?;
         let mut deliveries = Vec::new();
@@ -210,14 +213,14 @@ impl Topics {
         Ok(producer.close().await?)
     }
 
-    /// Reads committed records of a topic until there are `count`, in the order of each partition.
+    /// Reads all committed records of a topic. Fails unless there are exactly `count`.
     pub async fn read(&self, topic: &str, count: usize) -> Result<Vec<ConsumerRecord>> {
         let records = self.read_all(topic, IsolationLevel::ReadCommitted).await?;
         ensure!(records.len() == count, "{} records, and not {count}", records.len());
         Ok(records)
     }
 
-    /// Reads what there is of a topic up to its end now.
+    /// Reads a topic up to its current end. Records are sorted by partition and offset.
     pub async fn read_all(&self, topic: &str, isolation: IsolationLevel) -> Result<Vec<ConsumerRecord>> {
         let consumer = self
             .kafka
@@ -256,7 +259,7 @@ impl Topics {
         Ok(records)
     }
 
-    /// The values of the committed records of a topic, as text, sorted.
+    /// Returns the sorted values of a topic's committed records. A tombstone appears as `(none)`.
     pub async fn values(&self, topic: &str) -> Result<Vec<String>> {
         let records = self.read_all(topic, IsolationLevel::ReadCommitted).await?;
         let text = |record: &ConsumerRecord| record.value_str().unwrap_or("(none)").to_owned();
@@ -265,7 +268,7 @@ impl Topics {
         Ok(values)
     }
 
-    /// Transactional ids with a prefix whose transaction is open.
+    /// Returns the transactional ids that start with `prefix` and have an open transaction.
     pub async fn open_transactions(&self, prefix: &str) -> Result<Vec<String>> {
         let listed = self.kafka.admin().list_transactions(ListTransactionsOptions::default()).await?;
         let mut open = Vec::new();
@@ -279,8 +282,7 @@ impl Topics {
     }
 }
 
-/// The offset behind the last record. It is asked for again where it cannot be told yet: a leader that has just come back refuses it for a
-/// moment.
+/// Returns a partition's end offset. Retries because a restarted broker briefly rejects the request.
 async fn end_of(consumer: &Consumer, topic: &str, partition: i32) -> Result<i64> {
     let deadline = Instant::now() + TIMEOUT;
     loop {

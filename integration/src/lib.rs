@@ -1,6 +1,7 @@
-//! What the tests and the benchmarks share: data, expected answers, real services, clusters of processes.
+//! Support code for integration tests and benchmarks: test data, reference answers, real services, clusters
+//! of processes and fault drills.
 //!
-//! Lowest first; a module uses those above it.
+//! Modules are listed in dependency order. Each may use only those listed before it.
 
 pub mod cache;
 pub mod comparison;

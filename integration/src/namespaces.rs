@@ -1,5 +1,7 @@
-//! A network of this machine's own: a namespace for each node, joined by one that routes between them, in which links are cut. Packets over a cut
-//! link vanish: nobody is refused, and nobody is told. Made by `integration/services/network/run.sh`; gone with this process, however it ends.
+//! A virtual network for partition tests, built by `integration/services/network/run.sh`.
+//!
+//! Each node has its own Linux network namespace, and a router namespace connects them. To partition nodes,
+//! the router silently drops their packets, so connections time out instead of being refused.
 
 use std::{
     collections::BTreeMap,
@@ -12,12 +14,12 @@ use std::{
 
 use anyhow::{Context as _, Result, bail, ensure};
 
-/// This process, seen as a node.
+/// The node name of the test process itself.
 pub const CLIENT: &str = "client";
-/// Where the rules of cuts begin: before those that find a way.
+/// The priority of the first blackhole rule. These rules must come before the main routing table.
 const FIRST_PREFERENCE: u32 = 100;
 
-/// The namespaces of some nodes.
+/// A running virtual network. It is removed on drop, or when this process exits or is killed.
 #[derive(Debug)]
 pub struct Namespaces {
     router: String,
@@ -28,21 +30,20 @@ pub struct Namespaces {
 
 #[derive(Debug)]
 struct Node {
-    /// `None` for this process, which stays where it is.
+    /// `None` for the test process, which stays in its original namespace.
     namespace: Option<String>,
     address: String,
 }
 
-/// Which packets of a cut link vanish.
+/// The directions in which a partition drops packets.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Ways {
-    /// Those of the one side to the other.
+    /// Drops only packets sent by `from` to `to`.
     One,
-    /// All.
     Both,
 }
 
-/// Links that are cut for as long as this is there.
+/// An active network partition. Dropping it restores the links.
 #[derive(Debug)]
 #[must_use]
 pub struct Cut<'a> {
@@ -51,7 +52,7 @@ pub struct Cut<'a> {
 }
 
 impl Namespaces {
-    /// Makes them; fails where this process may not, or the system cannot.
+    /// Creates a namespace for each node. Fails without root privileges or kernel support.
     pub fn start(nodes: &[String]) -> Result<Self> {
         let script = Path::new(env!("CARGO_MANIFEST_DIR")).join("services/network/run.sh");
         let mut guard = Command::new(script)
@@ -59,7 +60,7 @@ impl Namespaces {
             .stdin(Stdio::piped())
             .stdout(Stdio::piped())
             .stderr(Stdio::piped())
-            // Ctrl-C in the terminal ends the tests; the guard then sees its input close and cleans up.
+            // A separate process group keeps Ctrl-C from killing the script before it can clean up.
             .process_group(0)
             .spawn()
             .context("network/run.sh")?;
@@ -88,17 +89,17 @@ impl Namespaces {
         bail!("network/run.sh: {}, {}", output.status, String::from_utf8_lossy(&output.stderr).trim())
     }
 
-    /// The address of a node.
+    /// Returns the IP address of a node.
     pub fn address(&self, node: &str) -> Result<&str> {
         Ok(&self.node(node)?.address)
     }
 
-    /// The same command, run by a node.
+    /// Wraps `command` so that it runs in the namespace of `node`.
     pub fn inside(&self, node: &str, command: &Command) -> Result<Command> {
         let namespace = self.node(node)?.namespace.as_deref();
         let namespace = namespace.with_context(|| format!("`{node}` is no namespace"))?;
         let mut inside = Command::new("ip");
-        // It becomes the command: the process id stays.
+        // `ip` execs the command, so the child's process id is that of the command.
         inside.args(["netns", "exec", namespace]).arg(command.get_program()).args(command.get_args());
         for (name, value) in command.get_envs() {
             match value {
@@ -109,7 +110,7 @@ impl Namespaces {
         Ok(inside)
     }
 
-    /// Cuts each of some nodes off from each of others, until the cut is dropped.
+    /// Partitions every node in `from` from every node in `to` until the result is dropped.
     pub fn cut<S: AsRef<str>, T: AsRef<str>>(&self, from: &[S], to: &[T], ways: Ways) -> Result<Cut<'_>> {
         let preference = self.next_preference.fetch_add(1, Relaxed);
         let mut rules = Vec::new();
@@ -150,13 +151,13 @@ impl Namespaces {
 impl Drop for Namespaces {
     fn drop(&mut self) {
         drop(self.guard.stdin.take());
-        // Waits, so that nothing of it is left when the next thing starts.
+        // Wait for the cleanup, so that it does not overlap with the next test.
         let _ = self.guard.wait();
     }
 }
 
 impl Cut<'_> {
-    /// Mends the links.
+    /// Restores the links. Unlike dropping, this reports a failure.
     pub fn heal(mut self) -> Result<()> {
         let rules = std::mem::take(&mut self.rules);
         self.namespaces.change_rules("del", &rules)
@@ -166,7 +167,7 @@ impl Cut<'_> {
 impl Drop for Cut<'_> {
     fn drop(&mut self) {
         if !self.rules.is_empty() {
-            // What cannot be mended goes with the namespaces.
+            // Rules that cannot be deleted here disappear with the namespaces.
             let _ = self.namespaces.change_rules("del", &self.rules);
         }
     }
@@ -182,16 +183,16 @@ mod tests {
 
     use super::*;
 
-    /// Behind this, nobody answers.
+    /// The timeout for connections that are expected to get no response.
     const SILENCE: Duration = Duration::from_millis(300);
-    /// Time to answer on a busy machine.
+    /// The timeout for connections that should get a response, even on a busy machine.
     const PATIENCE: Duration = Duration::from_secs(30);
 
     fn connect(address: SocketAddr, patience: Duration) -> std::io::Result<TcpStream> {
         TcpStream::connect_timeout(&address, patience)
     }
 
-    /// How `timeout` ends when bash opens a connection from a node: 0 where it could, 124 where nobody answered.
+    /// Connects from inside `node` and returns the exit code: 0 on success, 124 on timeout.
     fn opens(namespaces: &Namespaces, node: &str, address: SocketAddr, patience: Duration) -> Option<i32> {
         let mut command = Command::new("timeout");
         let opens = format!("exec 3<>/dev/tcp/{}/{}", address.ip(), address.port());
@@ -230,7 +231,7 @@ mod tests {
         cut.heal().unwrap();
         assert_eq!(connect(nobody, PATIENCE).unwrap_err().kind(), ErrorKind::ConnectionRefused);
 
-        // One way: what it asks comes, what is answered does not.
+        // With a one-way partition, packets from `b` arrive but the replies are dropped.
         let cut = namespaces.cut(&[CLIENT], &["b"], Ways::One).unwrap();
         assert!(is_silent(&namespaces, "b", here));
         drop(cut);

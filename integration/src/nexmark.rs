@@ -1,4 +1,4 @@
-//! Nexmark: its tables and queries in `integration/nexmark`, for tests and benchmarks.
+//! Loads the Nexmark tables and queries from `integration/nexmark` for tests and benchmarks.
 
 use std::{
     fs,
@@ -7,42 +7,40 @@ use std::{
 
 use anyhow::{Context as _, Result};
 
-/// How many queries there are: `q0` and so on.
 const QUERIES: u32 = 24;
 
-/// What is no query of Nexmark: every event with all of its columns.
+/// The name of an extra query, not part of Nexmark, that reads all columns of all events.
 pub const ALL_COLUMNS: &str = "events";
 
-/// The names of the queries.
+/// Returns the query names, `q0` to `q23`.
 pub fn queries() -> impl Iterator<Item = String> {
     (0..QUERIES).map(|number| format!("q{number}"))
 }
 
-/// Rows of the side table of q13.
+/// The number of rows in the side input of q13.
 const SIDE_ROWS: u32 = 10_000;
 
-/// What the events are like.
+/// The settings of the Nexmark event generator.
 #[derive(Debug, Clone)]
 pub struct Events {
-    /// How many.
     pub count: u64,
-    /// How many a second of event time.
+    /// Events per second of event time.
     pub rate: u64,
-    /// More options of the table.
+    /// Extra `WITH` options for the generator table.
     pub options: &'static [(&'static str, &'static str)],
-    /// A folder for the side table.
+    /// The directory for the side input file.
     pub folder: PathBuf,
 }
 
 impl Events {
-    /// The statements that declare the tables.
+    /// Returns the SQL script that declares the tables.
     pub fn tables(&self) -> Result<String> {
         let more: String =
             self.options.iter().map(|(name, value)| format!("'{name}' = '{value}', ")).collect();
         Ok(self.filled("tables.sql")?.replace("'events.num'", &format!("{more}'events.num'")))
     }
 
-    /// The statements that a query needs before it, and the query.
+    /// Returns a query's setup statements, which may be empty, and the query itself.
     pub fn query(&self, name: &str) -> Result<(String, String)> {
         let text = self.filled(&format!("{name}.sql"))?;
         Ok(match text.rsplit_once(";\n") {
@@ -51,7 +49,7 @@ impl Events {
         })
     }
 
-    /// Writes the side table of q13: a text for each number.
+    /// Writes the side input of q13, a CSV file that maps numbers to strings.
     pub fn write_side_table(&self) -> Result<()> {
         let rows: String = (0..SIDE_ROWS).map(|number| format!("{number},value {number}\n")).collect();
         let file = self.side_table();

@@ -1,4 +1,4 @@
-//! A process under a guard: gone with this one, however it ends.
+//! Starts child processes that cannot outlive the test process, even if it is killed.
 
 use std::{
     fs,
@@ -11,20 +11,18 @@ use std::{
 
 use anyhow::{Context as _, Result, bail};
 
-/// Lines of a log that an error shows.
 const LOG_TAIL_LINES: usize = 30;
 
-/// How `thalweg` is run.
+/// A way to invoke the `thalweg` command line.
 #[derive(Debug, Clone)]
 pub struct Binary {
-    /// The executable.
     pub path: PathBuf,
-    /// Arguments before thalweg's own.
+    /// Arguments that precede Thalweg's own, such as `node` for the `bench` binary.
     pub prefix: Vec<String>,
 }
 
 impl Binary {
-    /// The `thalweg` beside this executable.
+    /// Finds the `thalweg` binary in the directory of the current executable.
     pub fn beside_this() -> Result<Self> {
         let path = std::env::current_exe()?.with_file_name("thalweg");
         if !path.exists() {
@@ -33,7 +31,7 @@ impl Binary {
         Ok(Self { path, prefix: Vec::new() })
     }
 
-    /// A command that runs it.
+    /// Returns a command with the prefix arguments already added.
     pub fn command(&self) -> Command {
         let mut command = Command::new(&self.path);
         command.args(&self.prefix);
@@ -41,18 +39,17 @@ impl Binary {
     }
 }
 
-/// One process under a guard, which kills it when its input closes.
+/// A process supervised by `guard.sh`, which kills it on drop or when the test process ends.
 #[derive(Debug)]
 pub struct Node {
-    /// Its process id.
+    /// The id of the supervised process, not of the guard.
     pub pid: u32,
-    /// Where its output goes.
     pub log: PathBuf,
     guard: Child,
 }
 
 impl Node {
-    /// Starts it with its output in a file.
+    /// Starts `command` with its output redirected to `log`.
     pub fn start(command: &Command, log: PathBuf) -> Result<Self> {
         let script = Path::new(env!("CARGO_MANIFEST_DIR")).join("services/guard.sh");
         let mut guarded = Command::new(script);
@@ -70,18 +67,18 @@ impl Node {
         Ok(Self { pid, log, guard })
     }
 
-    /// Ends the process with SIGKILL, as a crash would.
+    /// Kills the process with SIGKILL to simulate a crash.
     pub fn kill(&self) {
         self.signal(libc::SIGKILL);
     }
 
-    /// Sends a signal.
+    /// Sends a signal to the process, ignoring errors.
     pub fn signal(&self, signal: i32) {
         // SAFETY: kill has no memory preconditions.
         unsafe { libc::kill(self.pid as libc::pid_t, signal) };
     }
 
-    /// Whether it has ended, all its threads included: the last of them gives back its files and their locks.
+    /// Returns whether all threads of the process have exited. Its files and locks are released only then.
     pub fn has_ended(&self) -> bool {
         let stat = fs::read_to_string(format!("/proc/{}/stat", self.pid)).unwrap_or_default();
         let state = stat.rsplit_once(')').and_then(|(_, rest)| rest.split_whitespace().next());
@@ -89,17 +86,18 @@ impl Node {
         threads <= 1 && state.is_none_or(|state| matches!(state, "Z" | "X"))
     }
 
-    /// A number of `/proc/PID/status` in bytes: `VmRSS`, `VmHWM`.
+    /// Reads a field of `/proc/PID/status`, such as `VmRSS` or `VmHWM`, in bytes.
     pub fn memory_bytes(&self, name: &str) -> Option<u64> {
         let status = fs::read_to_string(format!("/proc/{}/status", self.pid)).ok()?;
         let line = status.lines().find_map(|line| line.strip_prefix(name)?.strip_prefix(':'))?;
         Some(line.split_whitespace().next()?.parse::<u64>().ok()? * 1024)
     }
 
-    /// CPU time used so far, of all its threads.
+    /// Returns the CPU time that all threads of the process have used so far.
     pub fn cpu_time(&self) -> Option<Duration> {
         let stat = fs::read_to_string(format!("/proc/{}/stat", self.pid)).ok()?;
-        // The name in parentheses may contain spaces; after it, user and system time are the 12th and 13th fields.
+        // The name in parentheses may contain spaces. User and system time are the 12th and 13th fields after
+        // it.
         let fields: Vec<&str> = stat.rsplit_once(')')?.1.split_whitespace().collect();
         let ticks = fields.get(11)?.parse::<u64>().ok()? + fields.get(12)?.parse::<u64>().ok()?;
         // SAFETY: sysconf has no preconditions.
@@ -107,7 +105,7 @@ impl Node {
         Some(Duration::from_millis(ticks * 1000 / ticks_per_second))
     }
 
-    /// The end of its log.
+    /// Returns the last lines of the log, for error messages.
     pub fn log_tail(&self) -> String {
         let log = fs::read_to_string(&self.log).unwrap_or_default();
         let lines: Vec<&str> = log.lines().collect();

@@ -1,5 +1,7 @@
-//! A real PostgreSQL, started from `integration/services/postgres` and gone with this process; and its tables, made, filled and read by its
-//! client alone, without any code of the connector.
+//! Runs a real PostgreSQL for tests, using the scripts in `integration/services/postgres`.
+//!
+//! Tables are created, filled and read with the client library directly, so checks do not depend on the
+//! connector.
 
 use std::{
     io::{BufRead as _, BufReader},
@@ -12,21 +14,22 @@ use std::{
 use anyhow::{Context as _, Result, bail, ensure};
 use tokio_postgres::{NoTls, SimpleQueryMessage};
 
-/// How often a server is started before it is given up.
 const STARTS_MAX: u32 = 3;
 
-/// A running server with the database `shop`, whose superuser is `alice`, password `alice-secret`. `run.sh` ends it when the pipe to its
-/// standard input closes, which happens at the latest when this process ends, in whichever way.
+/// A running server with the database `shop` and the superuser `alice` (password `alice-secret`).
+///
+/// `run.sh` stops it when the script's standard input closes: on drop, or when this process exits or is
+/// killed.
 #[derive(Debug)]
 pub struct Postgres {
-    /// `host:port`.
+    /// The server's address as `host:port`.
     pub server: String,
     folder: PathBuf,
     guard: Child,
 }
 
 impl Postgres {
-    /// The server that all tests of this process share, started at the first call.
+    /// Returns the server shared by all tests in this process, starting it on first use.
     pub fn shared() -> &'static Postgres {
         static SHARED: OnceLock<Postgres> = OnceLock::new();
         SHARED.get_or_init(|| {
@@ -34,7 +37,7 @@ impl Postgres {
         })
     }
 
-    /// Starts one. The free port that it looks for is no longer free where another process takes it before: then it looks for another.
+    /// Starts a server. Retries on failure, because another process may take the chosen port first.
     pub fn start() -> Result<Self> {
         for _ in 1..STARTS_MAX {
             match Self::try_start() {
@@ -49,7 +52,7 @@ impl Postgres {
         let mut guard = Command::new(script("run.sh"))
             .stdin(Stdio::piped())
             .stdout(Stdio::piped())
-            // Ctrl-C in the terminal ends the tests; the guard then sees its input close and cleans up.
+            // A separate process group keeps Ctrl-C from killing the script before it can clean up.
             .process_group(0)
             .spawn()
             .context("run.sh")?;
@@ -70,22 +73,23 @@ impl Postgres {
         }
     }
 
-    /// The certificate by which the server proves itself: its own authority.
+    /// Returns the path of the server's self-signed certificate.
     pub fn certificate(&self) -> PathBuf {
         self.folder.join("server.pem")
     }
 
-    /// Ends the server at once: connections break.
+    /// Stops the server immediately, which breaks open connections.
     pub fn stop(&self) -> Result<()> {
         run(Command::new(script("stop.sh")).arg(&self.folder))
     }
 
-    /// Brings it back on its old port, with its data, and waits until it takes connections.
+    /// Restarts the server with its original port and data, and waits until it accepts connections.
     pub fn restart(&self) -> Result<()> {
         run(Command::new(script("start.sh")).arg(&self.folder))
     }
 
-    /// Runs statements; returns the rows of queries as lines of values joined by commas, in the server's text.
+    /// Runs statements and returns one line per result row: comma-separated values in PostgreSQL's text
+    /// format.
     pub async fn sql(&self, statements: &str) -> Result<String> {
         let url = format!("postgresql://alice:alice-secret@{}/shop", self.server);
         let (client, connection) = tokio_postgres::connect(&url, NoTls).await?;
@@ -107,7 +111,7 @@ impl Postgres {
 impl Drop for Postgres {
     fn drop(&mut self) {
         drop(self.guard.stdin.take());
-        // Waits, so that nothing of it is left when the next thing starts.
+        // Wait for the cleanup, so that it does not overlap with the next test.
         let _ = self.guard.wait();
     }
 }

@@ -1,4 +1,6 @@
-//! A cluster of real processes on this machine: one JobManager or a quorum of them, any number of workers. Gone with this process, however it ends.
+//! Runs a Thalweg cluster as real processes on this machine: one JobManager or a quorum, plus workers.
+//!
+//! Tests can kill and replace the processes and query the REST API. No process outlives the test process.
 
 use std::{
     fs, io,
@@ -19,41 +21,36 @@ use thalweg_graph::{Options, options};
 pub use crate::node::{Binary, Node};
 use crate::{certificates, namespaces::Namespaces};
 
-/// Time for a process to become ready.
 const READY_TIMEOUT: Duration = Duration::from_secs(60);
-/// Time for one of several JobManagers to answer before the next is asked.
+/// How long to wait for one JobManager's response before trying the next.
 const LEADER_TIMEOUT: Duration = Duration::from_secs(2);
-/// Pause between two looks at a condition.
 const LOOK_INTERVAL: Duration = Duration::from_millis(5);
-/// Time for somebody to answer at a port that is to be free.
+/// The connect timeout when probing whether a port is still in use.
 const PORT_TIMEOUT: Duration = Duration::from_millis(200);
-/// The control port where each JobManager has an address of its own.
+/// The control port in a virtual network, where each JobManager has its own IP address.
 const CONTROL_PORT: u16 = 8081;
 
-/// How a cluster is started.
+/// The processes and settings of a test cluster.
 #[derive(Debug, Clone)]
 pub struct ClusterConfig {
-    /// How `thalweg` is run.
     pub binary: Binary,
-    /// How it is run as a worker, where another user runs those.
+    /// Overrides `binary` for workers, to run them as a different user.
     pub worker_binary: Option<Binary>,
-    /// JobManagers of a quorum; 0 for one alone, which keeps nothing.
+    /// The size of the quorum. 0 means a single JobManager without high availability.
     pub members: usize,
-    /// Slots of each worker.
+    /// The number of slots per worker.
     pub slots: u32,
-    /// Host names of the workers, one worker each; of a network their nodes there.
+    /// One entry per worker: its host name, or its node name if `network` is set.
     pub hosts: Vec<String>,
-    /// The network in which each process is a node of its own, JobManagers as [`job_manager_node`] names them; without one they share this
-    /// machine's loopback address.
+    /// A virtual network with one node per process. JobManager nodes are named by [`job_manager_node`]. If
+    /// `None`, all processes use loopback.
     pub network: Option<Arc<Namespaces>>,
-    /// Options of all processes.
     pub options: Options,
-    /// Environment variables of all processes.
     pub environment: Vec<(String, String)>,
 }
 
 impl ClusterConfig {
-    /// `workers` workers of `slots` slots each, with defaults else.
+    /// Configures a single JobManager and `workers` workers with `slots` slots each.
     pub fn new(binary: Binary, workers: usize, slots: u32) -> Self {
         let hosts = vec!["127.0.0.1".to_owned(); workers];
         Self {
@@ -69,18 +66,18 @@ impl ClusterConfig {
     }
 }
 
-/// The node of a JobManager in a network, by its position.
+/// Returns the network node name of the JobManager at `index`.
 pub fn job_manager_node(index: usize) -> String {
     format!("jobmanager{}", index + 1)
 }
 
-/// A running cluster.
+/// A running cluster. Dropping it kills all its processes.
 #[derive(Debug)]
 pub struct Cluster {
-    /// The control ports, `host:port`, separated by commas.
+    /// The comma-separated `host:port` addresses of the initial JobManagers.
     pub address: String,
     addresses: Mutex<Vec<String>>,
-    /// What clients come in by, where they are on another host than the JobManagers.
+    /// The REST token that clients need when the cluster runs in a virtual network.
     token: Option<String>,
     job_managers: Mutex<Vec<Node>>,
     config: ClusterConfig,
@@ -135,17 +132,18 @@ impl Cluster {
         Ok(cluster)
     }
 
-    /// Looks at the first JobManager's process.
+    /// Calls a closure with the process of the first JobManager.
     pub fn with_job_manager<T>(&self, look: impl FnOnce(&Node) -> T) -> T {
         look(&self.job_managers.lock()[0])
     }
 
-    /// Looks at all JobManagers' processes.
+    /// Calls a closure with the processes of all JobManagers.
     pub fn with_job_managers<T>(&self, look: impl FnOnce(&[Node]) -> T) -> T {
         look(&self.job_managers.lock())
     }
 
-    /// Kills the JobManager with SIGKILL, starts another one on its address, and waits until all workers have found it.
+    /// Kills the first JobManager, restarts it on the same address and waits until all workers have
+    /// registered.
     pub async fn restart_job_manager(&self) -> Result<()> {
         self.with_job_manager(Node::kill);
         self.replace_job_manager(0).await?;
@@ -153,12 +151,13 @@ impl Cluster {
         self.wait_for_workers(count).await
     }
 
-    /// Starts a JobManager in the place of one that was killed or told to end.
+    /// Waits for the JobManager at `index` to exit, then starts a new one with the same address and
+    /// directory.
     pub async fn replace_job_manager(&self, index: usize) -> Result<()> {
         let deadline = Instant::now() + READY_TIMEOUT;
         let address = self.member_address(index);
         let socket = address.to_socket_addrs()?.next().context("a control port has an address")?;
-        // Its port is free when nobody answers there.
+        // The port is free once connecting to it fails.
         while !self.with_job_managers(|nodes| nodes[index].has_ended())
             || TcpStream::connect_timeout(&socket, PORT_TIMEOUT).is_ok()
         {
@@ -170,7 +169,7 @@ impl Cluster {
         Ok(())
     }
 
-    /// Starts one more JobManager, which waits to be added to the quorum; returns its control port's address.
+    /// Starts an extra JobManager that waits to be added to the quorum, and returns its address.
     pub fn add_job_manager(&self) -> Result<String> {
         let index = self.addresses.lock().len();
         let address = control_addresses(&self.config, index, 1)?.remove(0);
@@ -182,7 +181,7 @@ impl Cluster {
         Ok(address)
     }
 
-    /// The JobManager that leads, by its position, once a majority confirms it; not one of those in `except`.
+    /// Waits for a leader that a majority confirms, and returns its index. Skips the members in `except`.
     pub async fn leader(&self, except: &[usize]) -> Result<usize> {
         let deadline = Instant::now() + READY_TIMEOUT;
         loop {
@@ -197,17 +196,17 @@ impl Cluster {
         }
     }
 
-    /// Whether a JobManager, by its position, answers as the one that leads, which a majority confirms to it.
+    /// Returns whether the JobManager at `index` responds as leader, which requires a majority to confirm it.
     pub async fn leads(&self, index: usize) -> bool {
         self.get_from(index, "/v1/overview").await.is_ok()
     }
 
-    /// The control port of a JobManager.
+    /// Returns the `host:port` of the JobManager at `index`.
     pub fn member_address(&self, index: usize) -> String {
         self.addresses.lock()[index].clone()
     }
 
-    /// What clients on this machine need to come in.
+    /// Returns the token and TLS options that a client needs to connect.
     pub fn client_options(&self) -> Options {
         let token = self.token.as_deref().map(|token| ("rest.token", token));
         let of_tls = self.config.options.0.iter().filter(|(name, _)| name.starts_with("security.ssl."));
@@ -215,7 +214,7 @@ impl Cluster {
         token.into_iter().chain(of_tls).collect()
     }
 
-    /// Bytes in the folder of a member of the quorum.
+    /// Returns the total size of the files in a member's Raft directory.
     pub fn member_folder_bytes(&self, index: usize) -> Result<u64> {
         let mut bytes = 0;
         for entry in fs::read_dir(self.folder.path().join(format!("member{}", index + 1)))? {
@@ -224,7 +223,8 @@ impl Cluster {
         Ok(bytes)
     }
 
-    /// Starts one more worker that calls itself `host`; returns its position. See [`Self::wait_for_workers`].
+    /// Starts an extra worker on `host` and returns its index. Use [`Self::wait_for_workers`] to wait until
+    /// it has registered.
     pub fn add_worker(&self, host: &str) -> Result<usize> {
         let number = {
             let mut started = self.started.lock();
@@ -256,7 +256,7 @@ impl Cluster {
         self.workers.lock()[position].kill();
     }
 
-    /// Starts a worker in the place of one that was killed, and waits until it has registered and the old one is forgotten.
+    /// Replaces a killed worker with a new one, and waits until the expected number of workers is registered.
     pub async fn replace_worker(&self, position: usize) -> Result<()> {
         let host = self.config.hosts[position].clone();
         self.add_worker(&host)?;
@@ -268,7 +268,7 @@ impl Cluster {
         self.wait_for_workers(count).await
     }
 
-    /// Looks at the worker processes.
+    /// Calls a closure with the processes of all workers.
     pub fn with_workers<T>(&self, look: impl FnOnce(&[Node]) -> T) -> T {
         look(&self.workers.lock())
     }
@@ -289,7 +289,7 @@ impl Cluster {
         }
     }
 
-    /// Asks the REST API: of several JobManagers the first that answers and does not send to another one.
+    /// Sends a GET request to each JobManager in turn and returns the first successful response.
     pub async fn get(&self, path: &str) -> Result<Value> {
         let mut problem = None;
         let members = self.addresses.lock().len();
@@ -302,7 +302,7 @@ impl Cluster {
         Err(problem.context("there is a JobManager")?)
     }
 
-    /// Asks the REST API of a JobManager, by its position; that it sends to another one is an error.
+    /// Sends a GET request to the JobManager at `index`. A redirect is an error.
     pub async fn get_from(&self, index: usize, path: &str) -> Result<Value> {
         let address = self.member_address(index);
         if self.speaks_tls() {
@@ -317,7 +317,7 @@ impl Cluster {
         Ok(answer.json().await?)
     }
 
-    /// Sends something to the leader's REST API; a refusal is told with its code.
+    /// Sends a PUT request to the leader. An error includes the status and the response body.
     pub async fn put(&self, path: &str, body: &Value) -> Result<()> {
         let leader = self.leader(&[]).await?;
         let url = format!("http://{}{path}", self.member_address(leader));
@@ -331,13 +331,13 @@ impl Cluster {
         self.config.options.get(&options::SSL_ENABLED).unwrap_or_default()
     }
 
-    /// The URL of a REST path.
+    /// Returns the URL of a REST path on the first JobManager.
     pub fn url(&self, path: &str) -> String {
         let scheme = if self.speaks_tls() { "https" } else { "http" };
         format!("{scheme}://{}{path}", self.member_address(0))
     }
 
-    /// The ends of all logs, for the message of a failed test.
+    /// Returns the tail of every process's log, for failure messages.
     pub fn logs(&self) -> String {
         let (job_managers, workers) = (self.job_managers.lock(), self.workers.lock());
         let nodes = job_managers.iter().chain(workers.iter());
@@ -370,7 +370,7 @@ fn start_job_manager(config: &ClusterConfig, folder: &Path, index: usize, addres
     Node::start(&command, folder.join(log))
 }
 
-/// Where some JobManagers listen, from the one at position `first`.
+/// Picks addresses for `count` JobManagers, starting at index `first`.
 fn control_addresses(config: &ClusterConfig, first: usize, count: usize) -> Result<Vec<String>> {
     let Some(network) = &config.network else {
         return Ok(free_ports(count)?.into_iter().map(|port| format!("127.0.0.1:{port}")).collect());
@@ -379,7 +379,7 @@ fn control_addresses(config: &ClusterConfig, first: usize, count: usize) -> Resu
     (first..first + count).map(address).collect()
 }
 
-/// What a cluster needs that others can reach: a secret, and paths that jobs may name.
+/// Adds the secret and the path allowlist that a cluster requires when it listens beyond loopback.
 fn protect(options: &mut Options, folder: &Path) -> Result<()> {
     let secret = folder.join("secret");
     fs::write(&secret, format!("{:032x}", rand::random::<u128>()))?;
@@ -389,7 +389,7 @@ fn protect(options: &mut Options, folder: &Path) -> Result<()> {
     Ok(())
 }
 
-/// A token for callers from this host, made by somebody who knows the secret.
+/// Creates an admin token using the cluster secret. Retries until the cluster is up.
 fn make_token(config: &ClusterConfig, folder: &Path, address: &str) -> Result<String> {
     let deadline = Instant::now() + READY_TIMEOUT;
     loop {
@@ -410,11 +410,11 @@ fn http_client(token: Option<&str>) -> Result<reqwest::Client> {
         headers.insert(header::AUTHORIZATION, format!("Bearer {token}").parse()?);
     }
     let builder = reqwest::Client::builder().timeout(READY_TIMEOUT).no_proxy().default_headers(headers);
-    // An HTTP client would not send the token along.
+    // Do not follow redirects: the client would drop the token when it changes hosts.
     Ok(builder.redirect(reqwest::redirect::Policy::none()).build()?)
 }
 
-/// Ports that nobody listens on. All are looked for before the first is given back, so that they differ.
+/// Finds free ports. All are bound at the same time, so they are distinct.
 fn free_ports(count: usize) -> Result<Vec<u16>> {
     let listeners = (0..count).map(|_| TcpListener::bind("127.0.0.1:0")).collect::<io::Result<Vec<_>>>()?;
     Ok(listeners
@@ -424,6 +424,6 @@ fn free_ports(count: usize) -> Result<Vec<u16>> {
 }
 
 fn config_text(options: &Options) -> String {
-    // JSON strings are YAML strings.
+    // A JSON string is also a valid YAML string.
     options.0.iter().map(|(key, value)| format!("{key}: {}\n", Value::from(value.as_str()))).collect()
 }

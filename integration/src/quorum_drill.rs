@@ -1,5 +1,7 @@
-//! Disturbs a quorum of three JobManagers at random moments of a stream that takes checkpoints: kills and stops the leader, kills others,
-//! also together with a worker, and rescales the stream meanwhile. Every row is to be there once, and where only JobManagers were disturbed no task is to start again.
+//! The quorum drill: injects faults into three JobManagers during a checkpointed streaming job.
+//!
+//! It kills or pauses the leader, kills other members and workers, and rescales the job. The output must hold
+//! every row exactly once, and faults that affect only JobManagers must not restart any task.
 
 use std::time::{Duration, Instant};
 
@@ -13,45 +15,37 @@ use crate::{
     stream_drill::{self, Ran, SourceRows, Undisturbed},
 };
 
-/// JobManagers of the quorum.
 pub const MEMBERS: usize = 3;
-/// Workers of the cluster. Two of them have the slots that the job needs.
+/// Two workers have enough slots for the job, so one is spare.
 pub const WORKERS: usize = 3;
-/// Slots of each worker.
 pub const SLOTS: u32 = 1;
-/// How long a leader is stopped: longer than another needs to be elected, and than workers wait before they look for that one.
+/// How long the leader is paused: long enough to elect a new one and for workers to start looking for it.
 const STOPPED: Duration = Duration::from_secs(6);
 
-/// The largest parallelism that a stream is rescaled to: as many as there are slots.
 const PARALLELISM_MAX: u32 = WORKERS as u32 * SLOTS;
-/// Time for a job to run, so that it can be rescaled.
+/// How long to wait for the job to be running before it can be rescaled.
 const RESCALE_TIMEOUT: Duration = Duration::from_secs(60);
-/// Pause between two tries.
 const LOOK_INTERVAL: Duration = Duration::from_millis(5);
 
-/// What is done to the cluster.
+/// A kind of fault in the quorum drill. Killed processes are always restarted.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, serde::Serialize)]
 pub enum Fault {
-    /// SIGKILL of the leader; it comes back.
     KillLeader,
-    /// SIGSTOP of the leader, SIGCONT after another leads: it must not act any more.
+    /// Pauses the leader until another is elected. Once resumed, it must not act as leader.
     StopLeader,
-    /// SIGKILL of another member; it comes back.
     KillFollower,
-    /// SIGKILL of the leader and of a worker at once.
     KillLeaderAndWorker,
-    /// SIGKILL of two members at once: nobody leads until one is back.
+    /// Kills the leader and one follower, so there is no leader until one is back.
     KillMajority,
-    /// SIGKILL of all members: they go on from their disks.
+    /// Kills all members, which must then recover from their disks.
     KillAll,
-    /// None: the stream goes on at another parallelism.
+    /// Changes the job's parallelism without killing anything.
     Rescale,
-    /// The same, and SIGKILL of the leader as soon as it is decided.
+    /// Kills the leader as soon as it has accepted a rescale request.
     RescaleAndKillLeader,
 }
 
 impl Fault {
-    /// All of them.
     pub const ALL: [Fault; 8] = [
         Fault::KillLeader,
         Fault::StopLeader,
@@ -63,65 +57,59 @@ impl Fault {
         Fault::RescaleAndKillLeader,
     ];
 
-    /// Whether the stream is rescaled.
     fn rescales(self) -> bool {
         matches!(self, Fault::Rescale | Fault::RescaleAndKillLeader)
     }
 
-    /// Whether tasks may start again.
+    /// Returns whether the fault is allowed to increase the job's restart count.
     fn takes_tasks(self) -> bool {
         matches!(self, Fault::KillLeaderAndWorker | Fault::RescaleAndKillLeader)
     }
 }
 
-/// What to do.
+/// The parameters of a quorum drill.
 #[derive(Debug, Clone)]
 pub struct QuorumDrill {
-    /// What the source gives.
     pub rows: SourceRows,
-    /// How many jobs, one after the other.
+    /// The number of jobs to run, one after another.
     pub jobs: u32,
-    /// How many faults in each.
+    /// The number of faults per job.
     pub faults: u32,
-    /// Which.
+    /// The kinds of fault to choose from at random.
     pub kinds: Vec<Fault>,
-    /// Where the random moments come from.
+    /// Determines the order, targets and timing of the faults.
     pub seed: u64,
 }
 
-/// One fault and how the cluster took it.
+/// The report of one injected fault and the recovery from it.
 #[derive(Debug, Clone, Copy, serde::Serialize)]
 pub struct Disturbance {
-    /// What was done.
     pub fault: Fault,
-    /// When, after the job's submission.
+    /// Time from job submission to the fault.
     pub after_ms: u64,
-    /// From the fault until a majority confirms a leader, where the one before was disturbed.
+    /// Time from the fault until a majority confirmed a leader, if the fault forced an election.
     pub failover_ms: Option<u64>,
-    /// The stream's new parallelism, where it has got one.
+    /// The job's new parallelism, if it was rescaled.
     pub rescaled_to: Option<u32>,
 }
 
-/// One job and what came of it.
+/// The report of one job whose output passed the checks.
 #[derive(Debug, Clone, serde::Serialize)]
 pub struct Disturbed {
-    /// What happened.
     pub faults: Vec<Disturbance>,
-    /// How often parts of the job started again.
     pub restarts: u64,
-    /// How long the job took in all.
     pub total_ms: u64,
-    /// How long it takes undisturbed.
+    /// Duration of the same job without faults.
     pub undisturbed_ms: u64,
-    /// The longest time in which nothing new was to be seen of its output; `None` where it was all seen at once.
+    /// The longest gap between two commits of output, or `None` if all output appeared at once.
     pub longest_gap_ms: Option<u64>,
-    /// The same where nothing disturbs it.
+    /// The longest gap in the run without faults.
     pub undisturbed_gap_ms: Option<u64>,
-    /// Rows that it left, all of them right.
+    /// The number of output rows that were verified.
     pub rows: usize,
 }
 
-/// Runs a drill; the error says which job it was.
+/// Runs the drill and calls `report` after each job. An error names the seed and the job that failed.
 pub async fn run(
     mut config: ClusterConfig,
     drill: QuorumDrill,
@@ -131,7 +119,7 @@ pub async fn run(
     let checkpoints = folder.path().join("checkpoints");
     std::fs::create_dir(&checkpoints)?;
     stream_drill::configure(&mut config, &format!("file://{}", checkpoints.display()));
-    // What the quorum keeps there is no checkpoint that was left behind.
+    // Keep the quorum's files out of the checkpoint directory, which must end up empty.
     let shared = format!("file://{}/shared", folder.path().display());
     config.options.0.insert("high-availability.storageDir".to_owned(), shared);
     config.members = MEMBERS;
@@ -192,7 +180,7 @@ pub async fn run(
     Ok(outcomes)
 }
 
-/// Does it, and heals the cluster; returns how long nobody led.
+/// Injects the fault and brings all processes back. Returns the failover time if there was an election.
 async fn strike(cluster: &Cluster, fault: Fault, worker: usize) -> Result<Option<Duration>> {
     let leader = cluster.leader(&[]).await?;
     let other = (leader + 1) % MEMBERS;
@@ -250,7 +238,8 @@ async fn strike(cluster: &Cluster, fault: Fault, worker: usize) -> Result<Option
     }
 }
 
-/// Lets the stream go on at another parallelism, `step` further on in their circle; tells which, or `None` where it has ended.
+/// Raises the running job's parallelism by `step`, wrapping around within `1..=PARALLELISM_MAX`. Returns the
+/// new parallelism, or `None` if the job ended first.
 async fn rescale(cluster: &Cluster, step: u32) -> Result<Option<u32>> {
     let deadline = Instant::now() + RESCALE_TIMEOUT;
     loop {
@@ -264,7 +253,7 @@ async fn rescale(cluster: &Cluster, step: u32) -> Result<Option<u32>> {
         for vertex in wanted.as_object_mut().into_iter().flat_map(|vertices| vertices.values_mut()) {
             vertex["parallelism"]["upperBound"] = next.into();
         }
-        // One without vertices is being planned.
+        // A job without vertices is still being planned.
         let asked = if before > 0 { Some(cluster.put(&path, &wanted).await) } else { None };
         match asked {
             Some(Ok(())) => {
@@ -272,14 +261,14 @@ async fn rescale(cluster: &Cluster, step: u32) -> Result<Option<u32>> {
                 return Ok((now == next).then_some(next));
             }
             Some(Err(refused)) if !refused.to_string().contains("not-running") => return Err(refused),
-            // Planned and not running yet, or about to end.
+            // The job is not running yet, or is about to end.
             _ => ensure!(Instant::now() < deadline, "the job does not run"),
         }
         tokio::time::sleep(LOOK_INTERVAL).await;
     }
 }
 
-/// The largest parallelism of a job's vertices.
+/// Returns the highest parallelism among a job's vertices, or 0 if it has none.
 fn parallelism(requirements: &Value) -> u32 {
     let bounds = requirements.as_object().into_iter().flat_map(|vertices| vertices.values());
     bounds.filter_map(|vertex| vertex["parallelism"]["upperBound"].as_u64()).max().unwrap_or(0) as u32

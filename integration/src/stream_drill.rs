@@ -1,5 +1,7 @@
-//! Kills workers at random moments of a stream that takes checkpoints and compares what it leaves, row by row, with what the same
-//! query gives as a batch: nothing lost, nothing doubled, no file left behind.
+//! The streaming drill: kills workers at random times during a checkpointed streaming job.
+//!
+//! The output is compared row by row with the same query in batch mode. No row may be lost or duplicated, and
+//! no temporary file may remain. Other drills reuse the job and the comparison.
 
 use std::{
     collections::BTreeMap,
@@ -19,25 +21,21 @@ use thalweg_plan::Session;
 
 use crate::processes::{Cluster, ClusterConfig};
 
-/// Workers of the cluster. Two of them have the slots that the job needs.
+/// Two workers have enough slots for the job, so one is spare.
 pub const WORKERS: usize = 3;
-/// Slots of each worker.
 pub const SLOTS: u32 = 1;
 const PARALLELISM: u32 = 2;
-/// Pause between two looks at what is to be seen of the output.
 const LOOK_INTERVAL: Duration = Duration::from_millis(10);
-/// Time for a job to recover and end.
 const JOB_TIMEOUT: Duration = Duration::from_secs(180);
 
-/// How often the rows of a query may be lost with the leader that had them.
+/// How many times a query is rerun after its result was lost in a leader change.
 const RESULTS_LOST_MAX: u32 = 3;
 
-/// What the source of a stream gives.
+/// The size and rate of the streaming job's input.
 #[derive(Debug, Clone, Copy)]
 pub struct SourceRows {
-    /// How many rows.
     pub count: u64,
-    /// How many of them a second; as fast as they are taken where nothing is said.
+    /// The rate limit, or `None` to run at full speed.
     pub per_second: Option<u64>,
 }
 
@@ -47,39 +45,36 @@ impl From<u64> for SourceRows {
     }
 }
 
-/// What to do.
+/// The parameters of a streaming drill.
 #[derive(Debug, Clone)]
 pub struct StreamDrill {
-    /// Rows that the source gives.
+    /// The number of input rows per job.
     pub rows: u64,
-    /// How many jobs.
     pub jobs: u32,
-    /// How many workers are killed in each, one after the other.
+    /// The number of workers to kill per job, one at a time.
     pub kills: u32,
-    /// Where the random moments come from.
+    /// Determines which workers are killed and when.
     pub seed: u64,
-    /// A folder for checkpoints, as a URL that the cluster can reach; one on this machine where none is given.
+    /// The URL of the checkpoint directory. Defaults to a local temporary directory.
     pub checkpoints: Option<String>,
 }
 
-/// One job and what came of it.
+/// The report of one job whose output passed the checks.
 #[derive(Debug, Clone, serde::Serialize)]
 pub struct Disturbed {
-    /// When workers were killed, after the submission.
+    /// The scheduled time of each kill, relative to job submission.
     pub kills_after_ms: Vec<u64>,
-    /// How often the job started again.
     pub restarts: u64,
-    /// How long the job took in all.
     pub total_ms: u64,
-    /// How long it takes undisturbed.
+    /// Duration of the same job without faults.
     pub undisturbed_ms: u64,
-    /// The longest time in which nothing new was to be seen of its output; `None` where it was all seen at once.
+    /// The longest gap between two commits of output, or `None` if all output appeared at once.
     pub longest_gap_ms: Option<u64>,
-    /// Rows that it left, all of them right.
+    /// The number of output rows that were verified.
     pub rows: usize,
 }
 
-/// Runs a drill; the error says which job it was.
+/// Runs the drill and calls `report` after each job. An error names the seed and the job that failed.
 pub async fn run(
     mut config: ClusterConfig,
     drill: StreamDrill,
@@ -127,7 +122,7 @@ pub async fn run(
     Ok(outcomes)
 }
 
-/// Frequent checkpoints into a folder, and quick restarts.
+/// Configures quick restarts and frequent checkpoints to the URL `checkpoints`.
 pub(crate) fn configure(config: &mut ClusterConfig, checkpoints: &str) {
     for (name, value) in [
         ("execution.checkpointing.interval", "100 ms"),
@@ -146,7 +141,7 @@ async fn client(cluster: &Cluster, rows: SourceRows) -> Result<Client> {
     Ok(client)
 }
 
-/// Rows of a hundred keys, a thousand a second by their event time.
+/// Returns the DDL of the `events` table, which has 100 keys and 1,000 rows per second of event time.
 pub(crate) fn create_source(SourceRows { count: rows, per_second }: SourceRows) -> String {
     let last = rows - 1;
     let rate = per_second.map(|rows| format!("'rows-per-second' = '{rows}', ")).unwrap_or_default();
@@ -160,30 +155,27 @@ pub(crate) fn create_source(SourceRows { count: rows, per_second }: SourceRows) 
     )
 }
 
-/// Windows that slide over several panes, so that state lives across many checkpoints.
+/// Hopping windows span several panes, so their state lives across many checkpoints.
 pub(crate) const QUERY: &str = "SELECT window_end, k, COUNT(*) AS n, SUM(v) AS s \
                      FROM TABLE(HOP(TABLE events, DESCRIPTOR(ts), INTERVAL '20' SECOND, INTERVAL '60' SECOND)) \
                      GROUP BY window_start, window_end, k";
 
-/// Each row with how often it is there.
+/// A multiset of rows: maps each row, formatted as `a|b|c`, to its number of occurrences.
 pub type Counted = BTreeMap<String, usize>;
 
-/// A cluster on which the stream has run once.
+/// A cluster and the measurements from running the streaming job on it once without faults.
 pub(crate) struct Undisturbed {
-    /// The cluster.
     pub cluster: Cluster,
-    /// The stream, to be run again.
     pub target: Target,
-    /// Its rows, as a batch gives them.
+    /// The result of the same query in batch mode.
     pub expected: Counted,
-    /// How long it took.
     pub time: Duration,
-    /// The longest time in which nothing new was to be seen of its output; `None` where it was all seen at once.
+    /// The longest gap between two commits of output, or `None` if all output appeared at once.
     pub longest_gap: Option<Duration>,
 }
 
 impl Undisturbed {
-    /// Starts a cluster and runs the stream on it; its tables lie in a folder.
+    /// Starts a cluster and runs the job once without faults. Output tables are created in `folder`.
     pub(crate) async fn run(config: ClusterConfig, rows: SourceRows, folder: &Path) -> Result<Self> {
         let cluster = Cluster::start(config).await?;
         let mut target = Target::new(&cluster, rows, folder).await?;
@@ -193,35 +185,32 @@ impl Undisturbed {
     }
 }
 
-/// One run of the stream.
+/// The measurements from one run of the streaming job.
 pub(crate) struct Ran {
-    /// How long it took.
     pub total: Duration,
-    /// Its job.
     pub job: JobId,
-    /// The longest time in which nothing new was to be seen of its output, from the first of it on; `None` where it was all seen at once.
+    /// The longest gap between two commits of output, or `None` if all output appeared at once.
     pub longest_gap: Option<Duration>,
 }
 
-/// The stream and its answer.
+/// A client session that runs the drill's query and checks its output.
 pub(crate) struct Target {
     client: Client,
     folder: PathBuf,
 }
 
 impl Target {
-    /// A session whose tables lie in a folder.
     async fn new(cluster: &Cluster, rows: SourceRows, folder: &Path) -> Result<Self> {
         Ok(Self { client: client(cluster, rows).await?, folder: folder.to_owned() })
     }
 
-    /// The answer as a batch.
+    /// Computes the expected result in batch mode.
     async fn batch(&mut self) -> Result<Counted> {
         self.client.sql("SET 'execution.runtime-mode' = 'BATCH'").await?;
         self.rows(QUERY).await
     }
 
-    /// The rows of a query, which is run again where its result went with a leader.
+    /// Returns a query's rows, rerunning it if the result was lost in a leader change.
     async fn rows(&mut self, query: &str) -> Result<Counted> {
         let mut tries = 0;
         loop {
@@ -233,7 +222,8 @@ impl Target {
         }
     }
 
-    /// Runs the stream into a table, whose rows are seen with their checkpoints, and does something meanwhile; checks the table.
+    /// Runs the streaming job concurrently with `meanwhile`, then checks `table` against `expected`. The sink
+    /// commits files at every checkpoint.
     pub(crate) async fn stream(
         &mut self,
         table: &str,
@@ -269,7 +259,8 @@ impl Target {
     }
 }
 
-/// Does something, and looks meanwhile how long nothing new is to be seen in a folder; `None` where something was seen there once at the most.
+/// Awaits `meanwhile` and measures the longest gap between new files in `folder`. The gap is `None` unless
+/// files appeared at least twice.
 async fn with_longest_gap<T>(folder: &Path, meanwhile: impl Future<Output = T>) -> (T, Option<Duration>) {
     let (mut seen, mut since, mut longest) = (0, Instant::now(), None);
     let mut looks = tokio::time::interval(LOOK_INTERVAL);
@@ -290,13 +281,13 @@ async fn with_longest_gap<T>(folder: &Path, meanwhile: impl Future<Output = T>) 
     }
 }
 
-/// How many files of a folder readers see.
+/// Counts the files in `folder` that are not hidden.
 fn visible(folder: &Path) -> usize {
     let names = std::fs::read_dir(folder).into_iter().flatten().flatten().map(|entry| entry.file_name());
     names.filter(|name| !name.to_string_lossy().starts_with('.')).count()
 }
 
-/// The rows of a result, each with how often it is there.
+/// Converts a query result into a multiset of formatted rows.
 pub fn counted(batches: &[RecordBatch]) -> Result<Counted> {
     let mut counted = Counted::new();
     let options = FormatOptions::default();
@@ -311,7 +302,7 @@ pub fn counted(batches: &[RecordBatch]) -> Result<Counted> {
     Ok(counted)
 }
 
-/// Fails where a row is lost, doubled or wrong.
+/// Fails if any row is missing, duplicated or unexpected.
 pub fn compare(expected: &Counted, found: &Counted) -> Result<()> {
     let lost = expected.iter().find(|(row, count)| found.get(*row).is_none_or(|there| there < count));
     let doubled = found.iter().find(|(row, count)| expected.get(*row).is_none_or(|there| there < count));
@@ -324,7 +315,7 @@ pub fn compare(expected: &Counted, found: &Counted) -> Result<()> {
     Ok(())
 }
 
-/// A table's folder has its files and nothing else, hidden or not.
+/// Checks that a table's directory holds only Parquet files.
 fn check_folder(folder: &Path) -> Result<()> {
     for entry in std::fs::read_dir(folder).with_context(|| folder.display().to_string())? {
         let path = entry?.path();

@@ -1,4 +1,5 @@
-//! TPC-H: tables, queries and the answers of an independent engine, from `integration/tpch`.
+//! Loads the TPC-H queries and reference answers from `integration/tpch`. An independent engine computed the
+//! answers.
 
 use std::{fs, path::Path};
 
@@ -6,26 +7,23 @@ use anyhow::{Context as _, Result};
 
 use crate::comparison::Rows;
 
-/// The tables.
 pub const TABLES: [&str; 8] =
     ["customer", "lineitem", "nation", "orders", "part", "partsupp", "region", "supplier"];
 
-/// The numbers of the queries.
 pub const QUERIES: std::ops::RangeInclusive<u32> = 1..=22;
 
-/// How much data: the scale factors for which answers are kept.
+/// The scale factors that have reference answers.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Scale {
     /// 0.01: 60 thousand line items, 3 MB of Parquet.
     Hundredth,
-    /// 0.1.
     Tenth,
     /// 1: 6 million line items, 240 MB of Parquet.
     One,
 }
 
 impl Scale {
-    /// The scale factor as text, as it stands in folder names: `0.01`.
+    /// Returns the scale factor as written in directory names, such as `0.01`.
     pub fn as_str(self) -> &'static str {
         match self {
             Scale::Hundredth => "0.01",
@@ -34,7 +32,7 @@ impl Scale {
         }
     }
 
-    /// The scale factor.
+    /// Returns the scale factor as a number.
     pub fn factor(self) -> f64 {
         match self {
             Scale::Hundredth => 0.01,
@@ -43,13 +41,13 @@ impl Scale {
         }
     }
 
-    /// The scale of a scale factor as text.
+    /// Parses `0.01`, `0.1` or `1`.
     pub fn of(text: &str) -> Option<Self> {
         [Scale::Hundredth, Scale::Tenth, Scale::One].into_iter().find(|scale| scale.as_str() == text)
     }
 }
 
-/// The text of a query, without the semicolon.
+/// Returns the SQL of a query, without the trailing semicolon.
 pub fn query(number: u32, scale: Scale) -> Result<String> {
     let text = read(&format!("queries/q{number}.sql"))?;
     // The specification makes this constant depend on the scale factor.
@@ -61,20 +59,21 @@ pub fn query(number: u32, scale: Scale) -> Result<String> {
     Ok(text.replace("{Q11FRAC}", fraction).trim().trim_end_matches(';').to_owned())
 }
 
-/// The expected rows of a query.
+/// Loads the reference answer of a query.
 pub fn answer(number: u32, scale: Scale) -> Result<Rows> {
     let file = format!("answers/sf{}/q{number}.csv", scale.as_str());
     Rows::of_csv(&read(&file)?).with_context(|| file)
 }
 
-/// The columns that a query orders its result by.
+/// Returns the column names in a query's last `order by` clause.
 pub fn order_by(query: &str) -> Vec<String> {
     let Some((_, tail)) = query.rsplit_once("order by ") else { return Vec::new() };
     let keys = tail.split_once(" limit ").map_or(tail, |(keys, _)| keys);
     keys.split(',').filter_map(|key| key.split_whitespace().next()).map(str::to_owned).collect()
 }
 
-/// Statements that declare the tables over Parquet files in a folder, `/path` or a URL. Their columns are read from the files.
+/// Returns `CREATE TABLE` statements for the Parquet files in `folder`, which is a path or URL. The columns
+/// are inferred from the files.
 pub fn create_tables(folder: &str) -> Vec<String> {
     let create = |table: &&str| {
         format!(

@@ -9,14 +9,14 @@ use crate::{
     tpch::{self, Scale},
 };
 
-/// Runs query `number` where the tables are declared already, and compares its rows with the answer of `scale`.
+/// Runs query `number` and checks its result. The client must have declared the tables already.
 pub async fn check(client: &mut Client, number: u32, scale: Scale) -> Result<()> {
     let query = tpch::query(number, scale)?;
     let batches = client.sql(&query).await?;
     check_rows(&batches, number, scale)
 }
 
-/// Compares the rows of query `number` with the answer of `scale`.
+/// Checks the result of query `number` against the reference answer for `scale`.
 pub fn check_rows(batches: &[RecordBatch], number: u32, scale: Scale) -> Result<()> {
     let first = batches.first().context("the result has no batch")?;
     let actual = Rows::of_batches(&first.schema(), batches)?;

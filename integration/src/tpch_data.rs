@@ -1,4 +1,4 @@
-//! Makes TPC-H data: one Parquet file (Snappy) a table, the rows of dbgen, kept in the cache folder.
+//! Generates and caches TPC-H data: the same rows as dbgen, in one Snappy-compressed Parquet file per table.
 
 use std::{
     fs::{self, File},
@@ -27,7 +27,8 @@ use crate::{
     tpch::{Scale, TABLES},
 };
 
-/// The folder with the tables of a scale as `TABLE.parquet`; makes them where they are missing. Several processes may ask at once.
+/// Returns the directory of the `TABLE.parquet` files for `scale`, generating them if needed. Several
+/// processes may call this concurrently.
 pub fn folder(scale: Scale) -> Result<PathBuf> {
     let folder = cache::folder().join("tpch").join(format!("sf{}", scale.as_str()));
     if !folder.exists() {
@@ -40,7 +41,7 @@ pub fn folder(scale: Scale) -> Result<PathBuf> {
     Ok(folder)
 }
 
-/// Moves a finished folder to its place, unless another process was faster.
+/// Renames the finished directory into place, or discards it if another process got there first.
 fn publish(staging: PathBuf, folder: &Path) -> Result<()> {
     match fs::rename(&staging, folder) {
         Err(error) if error.kind() == io::ErrorKind::DirectoryNotEmpty => Ok(fs::remove_dir_all(&staging)?),
@@ -48,7 +49,7 @@ fn publish(staging: PathBuf, folder: &Path) -> Result<()> {
     }
 }
 
-/// Writes all tables of a scale into a folder, two at a time.
+/// Writes all tables to `folder`, using two threads.
 pub fn generate(scale: Scale, folder: &Path) -> Result<()> {
     let halves =
         [&["lineitem"][..], &["customer", "nation", "orders", "part", "partsupp", "region", "supplier"]];
@@ -66,13 +67,13 @@ pub fn generate(scale: Scale, folder: &Path) -> Result<()> {
 fn write_table(table: &str, scale: Scale, folder: &Path) -> Result<()> {
     let path = folder.join(table).with_extension("parquet");
     let batches = batches(table, scale.factor());
-    // Small files still have several row groups, so that there is something to divide among subtasks.
+    // Give even small files several row groups, so that they can be split among subtasks.
     let row_group_rows = ((1_500_000.0 * scale.factor()) as usize).clamp(10_000, 122_880);
     let properties = WriterProperties::builder()
         .set_compression(Compression::SNAPPY)
         .set_max_row_group_row_count(Some(row_group_rows))
         .build();
-    // Readers see plain strings and not the generator's choice of Arrow types.
+    // Omit the Arrow schema, so that readers see plain strings instead of the generator's Arrow types.
     let options = ArrowWriterOptions::new().with_properties(properties).with_skip_arrow_metadata(true);
     let file = File::create(&path).with_context(|| path.display().to_string())?;
     let mut writer = ArrowWriter::try_new_with_options(file, batches.schema().clone(), options)?;

@@ -1,4 +1,4 @@
-//! A small WebHDFS client, independent of the engine's own HDFS code, for preparing and checking what is in HDFS.
+//! A small WebHDFS client that lets tests prepare and inspect files without using the engine's HDFS code.
 
 use std::{path::Path, time::Duration};
 
@@ -6,38 +6,35 @@ use anyhow::{Context as _, Result, bail, ensure};
 use reqwest::{Client, Method, Response, StatusCode};
 use serde_json::Value;
 
-/// Time for one request.
 const REQUEST_TIMEOUT: Duration = Duration::from_secs(60);
 
-/// A client that acts as one user.
+/// A WebHDFS client that sends all requests as one user.
 #[derive(Debug, Clone)]
 pub struct WebHdfs {
     /// The NameNode's web address, `http://host:port`.
     pub web: String,
-    /// Who asks.
     pub user: String,
     http: Client,
 }
 
-/// One entry of a folder.
+/// A file in a recursive directory listing.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Entry {
-    /// Its path below the listed folder.
+    /// The path relative to the listed directory.
     pub path: String,
-    /// Its length.
     pub bytes: u64,
 }
 
 impl WebHdfs {
-    /// A client for `web` as `user`.
+    /// Creates a client for the NameNode at the web address `web`.
     pub fn new(web: &str, user: &str) -> Result<Self> {
         let http = Client::builder().timeout(REQUEST_TIMEOUT).build()?;
         Ok(Self { web: web.to_owned(), user: user.to_owned(), http })
     }
 
-    /// Writes a file, making its folders.
+    /// Writes a file with 1 MiB blocks, creating its parent directories.
     pub async fn put(&self, path: &str, bytes: Vec<u8>) -> Result<()> {
-        // The NameNode names the DataNode first; the bytes are sent once.
+        // Ask the NameNode for a DataNode first. Following a redirect would send the body twice.
         let answer =
             self.call(Method::PUT, path, "CREATE&overwrite=true&blocksize=1048576&noredirect=true").await?;
         let answer: Value = answer.json().await?;
@@ -46,7 +43,7 @@ impl WebHdfs {
         check(response).await.map(drop)
     }
 
-    /// Gives a file another name.
+    /// Renames a file. Both paths must be absolute.
     pub async fn rename(&self, from: &str, to: &str) -> Result<()> {
         let answer = self.call(Method::PUT, from, &format!("RENAME&destination={to}")).await?;
         let answer: Value = answer.json().await?;
@@ -54,7 +51,7 @@ impl WebHdfs {
         Ok(())
     }
 
-    /// Copies local files into an HDFS folder.
+    /// Copies local files into an HDFS directory.
     pub async fn put_files(
         &self,
         files: impl IntoIterator<Item = impl AsRef<Path>>,
@@ -69,12 +66,12 @@ impl WebHdfs {
         Ok(())
     }
 
-    /// Reads a file.
+    /// Reads a whole file into memory.
     pub async fn get(&self, path: &str) -> Result<Vec<u8>> {
         Ok(self.call(Method::GET, path, "OPEN").await?.bytes().await?.to_vec())
     }
 
-    /// All files below a folder, in order of their paths; none where it does not exist.
+    /// Lists all files under `folder`, sorted by path. A missing directory counts as empty.
     pub async fn files(&self, folder: &str) -> Result<Vec<Entry>> {
         let mut files = Vec::new();
         let mut folders = vec![String::new()];
@@ -96,23 +93,23 @@ impl WebHdfs {
         Ok(files)
     }
 
-    /// Makes a folder with permissions such as `755`.
+    /// Creates a directory with octal permissions such as `755`.
     pub async fn make_folder(&self, path: &str, permission: &str) -> Result<()> {
         self.call(Method::PUT, path, &format!("MKDIRS&permission={permission}")).await.map(drop)
     }
 
-    /// Limits the bytes that all files below a folder may take, replicas counted.
+    /// Limits the total size of the files under a directory, including replicas.
     pub async fn set_space_quota(&self, path: &str, bytes: u64) -> Result<()> {
         let operation = format!("SETQUOTA&namespacequota={}&storagespacequota={bytes}", i64::MAX);
         self.call(Method::PUT, path, &operation).await.map(drop)
     }
 
-    /// Removes a file or folder, with all below it.
+    /// Deletes a file, or a directory recursively.
     pub async fn remove(&self, path: &str) -> Result<()> {
         self.call(Method::DELETE, path, "DELETE&recursive=true").await.map(drop)
     }
 
-    /// The hosts of each block of a file.
+    /// Returns the hosts that store each block of a file.
     pub async fn block_hosts(&self, path: &str) -> Result<Vec<Vec<String>>> {
         let answer: Value = self.call(Method::GET, path, "GETFILEBLOCKLOCATIONS").await?.json().await?;
         let blocks = answer["BlockLocations"]["BlockLocation"].as_array().cloned().unwrap_or_default();

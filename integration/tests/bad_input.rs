@@ -1,4 +1,6 @@
-//! Bad input of every kind: one clear error each, no panic, no hang, nothing half-written. Embedded and on a cluster.
+//! Tests invalid SQL, corrupt files and failing disks, both embedded and on a cluster.
+//!
+//! Each case must produce one clear error, without a panic, a hang or partial output.
 
 mod damaged_parquet;
 mod full_disk;
@@ -27,7 +29,7 @@ use crate::{
 
 const PLACES: [Place; 2] = [Place::Embedded(2), Place::Cluster(2, Exchange::Pipelined)];
 
-/// A session with a good table `good (id BIGINT, name STRING)` of three rows, and a folder for more.
+/// Returns a client with a three-row table `good (id BIGINT, name STRING)`, and a directory for more tables.
 async fn session(place: Place) -> (Client, TempDir) {
     let folder = tempfile::tempdir().unwrap();
     let mut client = place.client().await;
@@ -71,7 +73,7 @@ fn files(folder: &Path) -> Vec<PathBuf> {
     found
 }
 
-/// That a script fails with an error that contains each of some words.
+/// Asserts that `sql` fails with an error that contains all of `words`.
 async fn fails(client: &mut Client, place: Place, sql: &str, words: &[&str]) {
     let error = failure(client, sql).await;
     for word in words {
@@ -167,7 +169,7 @@ async fn missing_and_empty_folders() {
         client.sql(&create("missing", "a INT", folder.path(), "csv")).await.unwrap();
         fails(&mut client, place, "SELECT * FROM missing", &["missing"]).await;
         fs::create_dir(folder.path().join("empty")).unwrap();
-        // Its columns are known: no rows. Unknown: nothing to take them from.
+        // With declared columns, an empty directory has no rows. Without them, schema inference fails.
         client.sql(&create("empty", "a INT", folder.path(), "parquet")).await.unwrap();
         assert_eq!(text(&client.sql("SELECT count(*) FROM empty").await.unwrap()), "0", "{place}");
         client.sql("DROP TABLE empty").await.unwrap();
@@ -185,7 +187,7 @@ async fn arithmetic_follows_flink() {
         fails(&mut client, place, "SELECT 1 / (id - id) FROM good", &["zero"]).await;
         fails(&mut client, place, "INSERT INTO target SELECT 1 / (id - 2) FROM good", &["zero"]).await;
         assert_eq!(files(&folder.path().join("target")), Vec::<PathBuf>::new(), "{place}");
-        // Whole numbers wrap around as Java's do.
+        // Integer overflow wraps around, as in Java.
         let sql = "SELECT CAST(9223372036854775807 AS BIGINT) + id FROM good WHERE id = 1";
         assert_eq!(text(&client.sql(sql).await.unwrap()), i64::MIN.to_string(), "{place}");
     }

@@ -1,4 +1,5 @@
-//! Faults of every kind while a job goes from Kafka to Kafka and files. `make drill-exactly-once` does it longer.
+//! A short exactly-once drill that injects every kind of fault. `make drill-exactly-once` is the long
+//! version.
 
 use thalweg_integration::exactly_once::{self, ExactlyOnceDrill, Fault};
 
@@ -9,7 +10,7 @@ async fn each_fault_hits_and_no_row_is_lost_or_doubled() {
     let kinds = Fault::ALL.to_vec();
     let faults = kinds.len() as u32;
     let drill = ExactlyOnceDrill { records: 200_000, faults, faults_per_job: 3, kinds, seed: rand::random() };
-    // Printed where the test fails: `make drill-exactly-once SEED=...` repeats it.
+    // The test harness shows the seed if the test fails.
     eprintln!("seed {}", drill.seed);
     let config = cluster_config(exactly_once::WORKERS, exactly_once::SLOTS);
     let jobs = exactly_once::run(config, drill, |job| eprintln!("{job:?}")).await.unwrap();

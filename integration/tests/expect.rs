@@ -1,4 +1,4 @@
-//! What tests say about results and failures.
+//! Shared assertions and formatting for query results and errors.
 
 use std::{fmt::Debug, time::Duration};
 
@@ -6,16 +6,15 @@ use arrow::array::RecordBatch;
 use thalweg::Client;
 use thalweg_integration::comparison::Rows;
 
-/// Time in which every failure must have been told.
+/// How long a script that is expected to fail may run.
 const FAILURE_TIMEOUT: Duration = Duration::from_secs(90);
 
-/// Time in which what follows the end of a job must have come.
+/// How long cleanup may take after a job has ended.
 const AFTERMATH_TIMEOUT: Duration = Duration::from_secs(10);
 
-/// Between two looks at what is waited for.
 const LOOK_INTERVAL: Duration = Duration::from_millis(20);
 
-/// Waits until something is as it must be.
+/// Polls until the closure returns `expected`, and panics on timeout.
 pub async fn becomes<T: PartialEq + Debug>(what: &str, mut look: impl FnMut() -> T, expected: &T) {
     let deadline = tokio::time::Instant::now() + AFTERMATH_TIMEOUT;
     loop {
@@ -28,7 +27,7 @@ pub async fn becomes<T: PartialEq + Debug>(what: &str, mut look: impl FnMut() ->
     }
 }
 
-/// Rows as lines of cells joined by commas.
+/// Formats each row as one line of comma-separated values.
 pub fn text(batches: &[RecordBatch]) -> String {
     let Some(first) = batches.first() else { return String::new() };
     let rows = Rows::of_batches(&first.schema(), batches).expect("rows can be shown").rows;
@@ -38,7 +37,8 @@ pub fn text(batches: &[RecordBatch]) -> String {
     rows.into_iter().map(line).collect::<Vec<_>>().join("\n")
 }
 
-/// The error of a script that must fail: one that a user can read, and soon.
+/// Runs a script that must fail, and returns its error. Asserts that the error arrives in time, is reasonably
+/// short and shows no sign of a panic.
 pub async fn failure(client: &mut Client, sql: &str) -> String {
     let shown: String = sql.chars().take(200).collect();
     let result = tokio::time::timeout(FAILURE_TIMEOUT, client.sql(sql)).await;

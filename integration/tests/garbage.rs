@@ -1,6 +1,9 @@
-//! Bytes that nobody sent on purpose, given to everything that decodes what others send: the data plane's frames, the session between JobManager
-//! and worker, and SQL. Nothing may panic, hang, or take memory for what was only announced. `PROPTEST_CASES=1000000` looks
-//! longer; what fails is kept in `proptest-regressions` and tried first from then on.
+//! Property tests that feed random and mutated bytes to the decoders of external input: exchange frames, the
+//! session between JobManager and worker, and SQL.
+//!
+//! No decoder may panic, hang, or allocate memory just because a length prefix asks for it. Set
+//! `PROPTEST_CASES=1000000` for a longer run. Failing inputs are saved in `proptest-regressions` and tried
+//! first on later runs.
 
 mod exchange;
 mod session;
@@ -8,26 +11,23 @@ mod sql;
 
 use proptest::{collection::vec, prelude::*, sample::Index};
 
-/// One thing that is done to bytes.
+/// An edit to a byte string at a random position.
 #[derive(Debug, Clone)]
 pub enum Change {
-    /// Some bits of a byte are turned.
+    /// XORs one byte with the mask.
     Flip(Index, u8),
-    /// Bytes come in between.
     Insert(Index, Vec<u8>),
-    /// Bytes are written over others.
     Overwrite(Index, Vec<u8>),
-    /// Bytes go.
+    /// Removes up to this many bytes.
     Remove(Index, u8),
-    /// Bytes come twice.
+    /// Duplicates up to this many bytes.
     Repeat(Index, u8),
-    /// The end is missing.
     Cut(Index),
 }
 
-/// A few changes.
+/// Generates up to five mutations.
 pub fn changes() -> impl Strategy<Value = Vec<Change>> {
-    // What lengths and numbers are cut at.
+    // Boundary values for length prefixes and varints.
     let border = prop::sample::select(vec![
         vec![0_u8; 4],
         vec![0xff; 4],
@@ -48,7 +48,7 @@ pub fn changes() -> impl Strategy<Value = Vec<Change>> {
     vec(change, 0..6)
 }
 
-/// The bytes with the changes done to them, one after another.
+/// Returns a copy of `bytes` with the mutations applied in order.
 pub fn changed(bytes: &[u8], changes: &[Change]) -> Vec<u8> {
     let mut bytes = bytes.to_vec();
     for change in changes {

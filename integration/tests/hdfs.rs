@@ -1,4 +1,4 @@
-//! Against real NameNodes and DataNodes.
+//! Tests against a real HDFS. The test in this file checks the HDFS test setup itself.
 
 mod closing;
 mod name_service;

@@ -1,4 +1,4 @@
-//! Against a real Kafka.
+//! Tests the Kafka connectors against a real broker.
 
 mod table;
 mod formats;

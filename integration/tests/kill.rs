@@ -1,4 +1,4 @@
-//! kill -9 of a worker at random moments of running jobs. `make drill` does it longer and on more data.
+//! A short batch drill that kills workers during running jobs. `make drill` runs longer and on more data.
 
 use thalweg_integration::{
     drill::{self, Drill},
@@ -7,14 +7,14 @@ use thalweg_integration::{
 
 use crate::place::cluster_config;
 
-/// A query, an `INSERT` and a producer of random rows each with pipelined and with blocking exchange; the second query's shared vertex
-/// is read twice.
+/// Covers all three kinds of job with pipelined and with blocking exchanges. The second TPC-H query has a
+/// vertex with two consumers.
 const KILLS: u32 = 6;
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_killed_worker_changes_no_outcome() {
     let drill = Drill { scale: Scale::Hundredth, kills: KILLS, seed: rand::random() };
-    // Printed where the test fails: `make drill SEED=...` repeats it.
+    // The test harness shows the seed if the test fails.
     println!("seed {}", drill.seed);
     drill::run(cluster_config(drill::WORKERS, drill::SLOTS), drill, |kill| println!("{kill:?}"))
         .await

@@ -1,4 +1,5 @@
-//! Rows that come too late, in the table that is to have them: which ones, by whom they were left out, and each once whatever happens.
+//! Tests `table.exec.late-rows.table`: which rows each operator drops as late, and that each is recorded
+//! exactly once even if a worker fails.
 
 use std::{fs, time::Duration};
 
@@ -14,10 +15,9 @@ use thalweg_plan::Session;
 
 use crate::place::{Place, binary};
 
-/// Time for whatever is waited for.
 const PATIENCE: Duration = Duration::from_secs(60);
 
-/// Behind each row event time is two seconds behind it: at 10.5 s behind the third row, at 23 s behind the sixth.
+/// The watermark lags by two seconds. It is at 10.5 s after the third row and at 23 s after the sixth.
 const ROWS: &str = "\
 a,1,2026-01-01 00:00:01
 b,2,2026-01-01 00:00:04
@@ -30,7 +30,8 @@ c,8,2026-01-01 00:00:09.999
 a,9,2026-01-01 00:00:24
 ";
 
-/// The rows that are before event time when they come, as JSON; the second is in a window that is still open.
+/// The rows that arrive behind the watermark, as JSON, each with the watermark at that moment. The second
+/// row's window is still open.
 const LATE: [(&str, &str); 4] = [
     (r#"{"k":"a","v":4,"ts":"2026-01-01 00:00:03"}"#, "2026-01-01T00:00:10.500"),
     (r#"{"k":"b","v":5,"ts":"2026-01-01 00:00:10.200"}"#, "2026-01-01T00:00:10.500"),
@@ -48,7 +49,7 @@ impl Late {
     async fn start(parallelism: u32) -> Self {
         let options: Options = [
             ("execution.runtime-mode", "STREAMING"),
-            // One row at a time, and event time behind each.
+            // Emit one row at a time, each followed by a watermark.
             ("table.exec.source.rows-per-second", "150"),
             ("pipeline.auto-watermark-interval", "0 ms"),
         ]
@@ -78,7 +79,7 @@ impl Late {
         self.client.sql(&create).await.unwrap();
     }
 
-    /// The answer of a query, and the rows that it left out: operator, event time, how far that had come, content.
+    /// Returns a query's result and its late rows, the latter as `operator|event time|watermark|content`.
     async fn answer(&mut self, query: &str) -> (Vec<String>, Vec<String>) {
         self.statements += 1;
         let table = format!("late{}", self.statements);
@@ -95,13 +96,14 @@ fn folder() -> TempDir {
     tempfile::tempdir().unwrap()
 }
 
-/// Rows as text, sorted.
+/// Formats rows as sorted strings.
 fn rows(batches: &[arrow::array::RecordBatch]) -> Vec<String> {
     let counted = counted(batches).unwrap();
     counted.into_iter().flat_map(|(row, count)| std::iter::repeat_n(row, count)).collect()
 }
 
-/// Those of [`LATE`] as an operator tells them, each with the time by which it is late.
+/// Builds the expected content of the late-rows table from pairs of an index into `LATE` and the seconds of
+/// the row's event time.
 fn told(operator: &str, late: &[(usize, &str)]) -> Vec<String> {
     let told = late.iter().map(|(at, time)| {
         let (content, reached) = LATE[*at];
@@ -112,9 +114,9 @@ fn told(operator: &str, late: &[(usize, &str)]) -> Vec<String> {
     told
 }
 
-/// Three rows come when all of their windows are out.
+/// The three rows that arrive after all their windows have fired.
 const OF_CLOSED_WINDOWS: [(usize, &str); 3] = [(0, "03"), (2, "11"), (3, "09.999")];
-/// Four come when event time has passed them.
+/// All four rows that arrive behind the watermark.
 const PASSED: [(usize, &str); 4] = [(0, "03"), (1, "10.200"), (2, "11"), (3, "09.999")];
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
@@ -262,7 +264,7 @@ async fn a_table_that_cannot_have_them_is_refused() {
     }
 }
 
-/// A second of event time for a thousand rows, of which every tenth is of the first second.
+/// There are 1,000 rows per second of event time. Every tenth row is stamped with second 0 instead.
 const EVENTS: u64 = 60_000;
 
 async fn started(client: &mut Client, folder: &TempDir, table: &str) -> JobId {
@@ -319,7 +321,7 @@ impl Stream {
         Self { cluster, client, folder }
     }
 
-    /// Waits until an answer of the REST API is as it should be.
+    /// Polls a REST path until the response satisfies the predicate.
     async fn wait_for(&self, path: &str, is_it: impl Fn(&Value) -> bool) -> Value {
         let deadline = tokio::time::Instant::now() + PATIENCE;
         loop {
@@ -336,7 +338,8 @@ impl Stream {
         tokio::time::timeout(PATIENCE, self.client.wait(job)).await.expect("the job ends").unwrap();
     }
 
-    /// How many rows are in the table of late rows; all others, and none of them, are counted in a window.
+    /// Checks that each row is either counted in a window or recorded as late, exactly once. Returns the
+    /// number of late rows.
     async fn check(&mut self, table: &str) -> u64 {
         self.client.sql("SET 'execution.runtime-mode' = 'BATCH'").await.unwrap();
         let late = format!(

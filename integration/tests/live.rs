@@ -1,4 +1,5 @@
-//! Queries whose rows are read as they come: in order, until Ctrl-C, by one reader who need not be fast, and for nobody not at all.
+//! Tests streaming queries whose results are read as they arrive: ordering, Ctrl-C, backpressure from a slow
+//! reader, and cancellation when the reader goes away.
 
 use std::{
     io::{BufRead as _, BufReader},
@@ -12,10 +13,9 @@ use thalweg_integration::processes::{Cluster, ClusterConfig};
 
 use crate::place::binary;
 
-/// Time for whatever is waited for.
 const PATIENCE: Duration = Duration::from_secs(60);
 
-/// Numbers in order, shown as they come.
+/// Returns a script that selects changelog output and declares a practically endless sequence table.
 fn numbers(rate: &str) -> String {
     format!(
         "SET 'execution.runtime-mode' = 'STREAMING'; SET 'sql-client.execution.result-mode' = 'changelog'; \
@@ -24,7 +24,7 @@ fn numbers(rate: &str) -> String {
     )
 }
 
-/// The shell's process, and the rows that it prints.
+/// A running `thalweg sql` process and its standard output.
 struct Shell {
     process: Child,
     rows: BufReader<ChildStdout>,
@@ -50,11 +50,11 @@ impl Shell {
     }
 
     fn signal(&self, signal: i32) {
-        // SAFETY: the child has not been waited for, so the id is its own.
+        // SAFETY: the child has not been reaped, so the pid still refers to it.
         unsafe { libc::kill(self.process.id() as libc::pid_t, signal) };
     }
 
-    /// Waits for its end; how it was, and what it said.
+    /// Waits for the process to exit and returns its status and standard error.
     fn ended(mut self) -> (ExitStatus, String) {
         std::io::copy(&mut self.rows, &mut std::io::sink()).unwrap();
         let stderr = std::io::read_to_string(self.process.stderr.take().unwrap()).unwrap();
@@ -74,7 +74,7 @@ async fn start_cluster(options: &[(&str, &str)]) -> Cluster {
     Cluster::start(ClusterConfig { options, ..ClusterConfig::new(binary(), 1, 2) }).await.unwrap()
 }
 
-/// Waits until the answer at a path is as it is wanted.
+/// Polls a REST path until the response satisfies the predicate.
 async fn wait_for(cluster: &Cluster, path: &str, mut is_it: impl FnMut(&Value) -> bool) -> Value {
     let waiting = async {
         loop {
@@ -89,7 +89,7 @@ async fn wait_for(cluster: &Cluster, path: &str, mut is_it: impl FnMut(&Value) -
     answer.unwrap_or_else(|_| panic!("{path} did not become so:\n{}", cluster.logs()))
 }
 
-/// The only job.
+/// Waits until the cluster has exactly one job and returns its id.
 async fn job(cluster: &Cluster) -> String {
     let jobs =
         wait_for(cluster, "/v1/jobs", |jobs| jobs["jobs"].as_array().is_some_and(|jobs| jobs.len() == 1));
@@ -100,7 +100,7 @@ async fn is_canceled(cluster: &Cluster, job: &str) {
     wait_for(cluster, &format!("/v1/jobs/{job}/status"), |answer| answer["status"] == "CANCELED").await;
 }
 
-/// Runs a script with one job that has a result.
+/// Submits a script with a single query and returns the job id.
 async fn submit(cluster: &Cluster, script: &str) -> String {
     let http = reqwest::Client::new();
     let answer = http
@@ -167,7 +167,7 @@ async fn a_reader_that_does_not_read_slows_the_query_and_one_that_goes_ends_it()
     let mut shell = Shell::start(&(numbers("") + "SELECT n FROM numbers"), Some(&cluster));
     assert_eq!([shell.line(), shell.line()], ["n", "0"]);
     let job = job(&cluster).await;
-    // The rows stand still while the time counted as waiting goes on.
+    // Wait until the row count stops growing while the backpressured time keeps growing.
     let mut stood = (0, 0);
     wait_for(&cluster, &format!("/v1/jobs/{job}"), |details| {
         let metrics = &details["vertices"][0]["metrics"];

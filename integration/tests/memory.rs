@@ -1,5 +1,7 @@
-//! Queries that need more memory than the smallest pool has, embedded and on a cluster: they spill, however wrong the estimates were. Streams
-//! keep their state on the disk where they are told to.
+//! Tests queries that exceed the smallest memory pool, embedded and on a cluster.
+//!
+//! Batch jobs must spill even if size estimates are far off. Streaming jobs must keep their state on disk
+//! when the `lsm` backend is selected.
 
 use tempfile::TempDir;
 use thalweg::Client;
@@ -8,7 +10,7 @@ use thalweg_integration::processes::{Cluster, ClusterConfig};
 
 use crate::{expect::text, place::binary};
 
-/// Leaves the pool its minimum of 32 MiB. A restart strategy would hide that something failed.
+/// Shrinks the memory pool to its minimum of 32 MiB. Restarts are off, because they would hide failures.
 const LITTLE: [(&str, &str); 2] =
     [("taskmanager.memory.process.size", "160m"), ("restart-strategy.type", "none")];
 
@@ -16,7 +18,8 @@ fn options(more: &[(&str, &str)]) -> Options {
     LITTLE.iter().chain(more).copied().collect()
 }
 
-/// A table of 40 MB in files that look like a thousandth of it, since their size is what an estimate goes by.
+/// Creates a 40 MB table in highly compressed files. The planner estimates from file size, so it
+/// underestimates the table badly.
 async fn compressed_rows(client: &mut Client, folder: &TempDir) {
     let path = folder.path().join("rows");
     let written = path.exists();
@@ -71,7 +74,7 @@ async fn wide_rows_are_sorted_and_joined_in_the_smallest_pool_of_workers() {
     joins(&mut blocking).await;
 }
 
-/// Rows of both sides, of all partitions, or values of all groups are more than the whole pool.
+/// A join, a Top-N and a distinct aggregate whose state exceeds the pool, each with its expected result.
 const STREAMS: [(&str, &str); 3] = [
     (
         "SELECT COUNT(*), SUM(CHAR_LENGTH(a.s) + CHAR_LENGTH(b.s)), MIN(a.k) FROM packed a JOIN packed b ON a.k = b.k",

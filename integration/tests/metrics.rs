@@ -1,4 +1,5 @@
-//! What is measured of a running stream: under Flink's paths, as Prometheus reads it, and what holds event time back.
+//! Tests the metrics of a streaming job through Flink's REST paths and the Prometheus endpoint, as well as
+//! watermark diagnostics and alignment.
 
 use std::time::Duration;
 
@@ -10,10 +11,9 @@ use thalweg_plan::Session;
 
 use crate::place::binary;
 
-/// Time for whatever is waited for.
 const PATIENCE: Duration = Duration::from_secs(60);
 
-/// A second of event time for each row of `quick`, of which every tenth is from the beginning; `slow` stays there.
+/// `quick` advances event time by one second per row, and every tenth row is late. `slow` never advances.
 const TABLES: &str = "\
     CREATE TABLE quick (id BIGINT, \
       ts AS CAST(TIMESTAMPADD(SECOND, CAST(CASE WHEN MOD(id, 10) = 9 THEN 0 ELSE id END AS INT), TIMESTAMP '2026-01-01 00:00:00') AS TIMESTAMP(3)), \
@@ -72,7 +72,7 @@ impl Stream {
         }
     }
 
-    /// The vertices of a job by a part of their name.
+    /// Returns the id of the first vertex whose name contains `name`.
     async fn vertex(&self, job: JobId, name: &str) -> String {
         let details = self
             .wait_for(&format!("/v1/jobs/{job}"), |details| {
@@ -85,7 +85,7 @@ impl Stream {
     }
 }
 
-/// A measurement among others.
+/// Extracts a field of the metric `id` from a metrics response.
 fn measured(answer: &Value, id: &str, field: &str) -> Option<f64> {
     let line = answer.as_array()?.iter().find(|line| line["id"] == id)?;
     line[field].as_f64().or_else(|| line[field].as_str()?.parse().ok())
@@ -165,7 +165,7 @@ async fn what_holds_event_time_back_is_named() {
     assert!(sink.contains("Source: slow") && sink.contains("| 2026-01-01 00:00:00.000"), "{shown}");
 }
 
-/// Rows whose times are so many seconds after 2020 began.
+/// Returns the DDL of a table whose event time is 2020-01-01 plus the SQL expression `seconds`.
 fn table(name: &str, seconds: &str, rate: u32, options: &str) -> String {
     format!(
         "CREATE TABLE {name} (id BIGINT, \
@@ -176,7 +176,7 @@ fn table(name: &str, seconds: &str, rate: u32, options: &str) -> String {
     )
 }
 
-/// 2020-01-01 in milliseconds.
+/// 2020-01-01 in milliseconds since the Unix epoch.
 const START_MS: i64 = 1_577_836_800_000;
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
@@ -218,7 +218,7 @@ async fn a_source_waits_for_the_slowest_of_its_group() {
         let found = vertices.iter().find(|vertex| vertex["name"].as_str().unwrap().contains(name));
         found.and_then(|vertex| vertex["watermark"].as_i64())
     };
-    // By then the hare would be two thousand seconds ahead.
+    // Without alignment, the hare would be 2,000 seconds ahead by then.
     let answer = stream
         .wait_for(&format!("/v1/jobs/{job}/event-time"), |answer| {
             watermark(answer, "Source: tortoise") >= Some(START_MS + 20_000)

@@ -1,5 +1,5 @@
-//! Nexmark's queries over the events that the connector makes, as batches and as streams, against the answers of an independent
-//! engine (`nexmark/answers.py`).
+//! Runs the Nexmark queries in batch and streaming mode, and checks them against DuckDB's answers
+//! (`nexmark/answers.py`).
 
 use std::{collections::BTreeMap, fs, path::Path};
 
@@ -13,7 +13,7 @@ use thalweg_plan::functions::zone::Zone;
 
 use crate::place::{Exchange, Place};
 
-/// Queries whose answer depends on when they run: only that they give rows is checked.
+/// These queries depend on processing time, so the test only checks that they return rows.
 const BY_THE_CLOCK: [&str; 1] = ["q12"];
 
 #[derive(Debug, PartialEq, Eq, Deserialize)]
@@ -27,8 +27,8 @@ fn answers() -> BTreeMap<String, Answer> {
     serde_json::from_str(&fs::read_to_string(path).unwrap()).unwrap()
 }
 
-/// A hundred seconds around eight in the morning. No two events are at the same time, and of this seed no two of the ten highest bids
-/// for an auction are the same, whose order would be left open.
+/// Describes 100 seconds of events around 08:00. Timestamps are unique, and with this seed an auction's ten
+/// highest bids have no ties, so all results are deterministic.
 fn events(folder: &TempDir) -> Events {
     Events {
         count: 10_000,
@@ -38,7 +38,7 @@ fn events(folder: &TempDir) -> Events {
     }
 }
 
-/// The rows in some order, as one checksum.
+/// Computes the row count and a checksum that does not depend on row order.
 fn answer(batches: &[RecordBatch]) -> Answer {
     let mut rows = Vec::new();
     for batch in batches {
@@ -59,7 +59,6 @@ fn answer(batches: &[RecordBatch]) -> Answer {
     Answer { rows: rows.len(), crc32: crc32fast::hash(rows.concat().as_bytes()) }
 }
 
-/// Runs a query there; an error as text.
 async fn run(place: Place, mode: &str, events: &Events, name: &str) -> Result<Answer, String> {
     let options: Options = [("execution.runtime-mode", mode)].into_iter().collect();
     let mut client = place.client_with(options).await;
@@ -130,7 +129,7 @@ async fn a_table_without_an_end_is_no_batch() {
     );
 }
 
-/// What a query says of its own plan.
+/// Returns the `EXPLAIN` output for a query.
 async fn explained(mode: &str, sql: &str) -> String {
     let folder = TempDir::new().unwrap();
     let options: Options = [("execution.runtime-mode", mode)].into_iter().collect();

@@ -1,4 +1,4 @@
-//! Where tests run SQL: embedded, or on a cluster of processes that all tests of this binary share.
+//! Selects where a test runs SQL: embedded, or on a cluster of processes shared by all tests in this binary.
 
 use std::{fmt, sync::Arc};
 
@@ -10,20 +10,20 @@ use thalweg_integration::{
 };
 use tokio::sync::OnceCell;
 
-/// Workers of the shared cluster, and slots of each.
+/// The size of the shared cluster.
 const WORKERS: usize = 2;
 const SLOTS: u32 = 2;
 
-/// How vertices exchange data.
+/// The shuffle mode of a batch job.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Exchange {
-    /// Everything runs at once.
+    /// Producers and consumers run at the same time.
     Pipelined,
-    /// Producers first.
+    /// Consumers start after their producers have finished.
     Blocking,
 }
 
-/// One way of running the same SQL.
+/// Where, and at which parallelism, a test runs its SQL.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Place {
     /// In this process, with this many threads.
@@ -44,7 +44,7 @@ impl fmt::Display for Place {
 }
 
 impl Place {
-    /// The options that make it so.
+    /// Returns the options for the parallelism and shuffle mode.
     pub fn options(self) -> Options {
         let (parallelism, exchange) = match self {
             Place::Embedded(threads) => (threads, Exchange::Pipelined),
@@ -60,12 +60,12 @@ impl Place {
             .collect()
     }
 
-    /// A client there.
+    /// Creates a client, starting the shared cluster if needed.
     pub async fn client(self) -> Client {
         self.client_with(Options::default()).await
     }
 
-    /// A client there with more options.
+    /// Creates a client with extra options, which take precedence.
     pub async fn client_with(self, options: Options) -> Client {
         let options = self.options().overridden_by(&options);
         let client = match self {
@@ -76,12 +76,12 @@ impl Place {
     }
 }
 
-/// How the tests run `thalweg`: cargo keeps this binary as fresh as the tests.
+/// Returns `bench node` as a stand-in for `thalweg`, because Cargo always rebuilds it with these tests.
 pub fn binary() -> Binary {
     Binary { path: env!("CARGO_BIN_EXE_bench").into(), prefix: vec!["node".to_owned()] }
 }
 
-/// The configuration of a cluster that finds the shared HDFS.
+/// Configures a cluster that can reach the shared HDFS, which is started if needed.
 pub fn cluster_config(workers: usize, slots: u32) -> ClusterConfig {
     let mut config = ClusterConfig::new(binary(), workers, slots);
     let conf_dir = Hdfs::shared().conf_dir().display().to_string();
@@ -89,7 +89,7 @@ pub fn cluster_config(workers: usize, slots: u32) -> ClusterConfig {
     config
 }
 
-/// The cluster of all tests that do not harm theirs.
+/// Returns the shared cluster, starting it on first use. Tests that kill processes must start their own.
 pub async fn shared_cluster() -> Arc<Cluster> {
     static SHARED: OnceCell<Arc<Cluster>> = OnceCell::const_new();
     let start = || async {

@@ -1,4 +1,5 @@
-//! Against a real PostgreSQL. What is there is made and read by its client, not by the connector.
+//! Tests the `jdbc` connector against a real PostgreSQL. Tables are prepared and checked without the
+//! connector.
 
 mod scan;
 mod sink;
@@ -8,7 +9,7 @@ mod refused;
 
 use thalweg_integration::postgres::Postgres;
 
-/// A `jdbc` table of the table of the same name on the server that tests share.
+/// Returns the DDL of a `jdbc` table that maps to the table `name` on the shared server.
 fn table(name: &str, columns: &str, more: &str) -> String {
     table_on(Postgres::shared(), name, columns, more)
 }
@@ -21,7 +22,7 @@ fn table_on(postgres: &Postgres, name: &str, columns: &str, more: &str) -> Strin
     )
 }
 
-/// The numbers from 1 to `count`, as they come or so many a second.
+/// Returns the DDL of a table with the numbers 1 to `count`. `more` adds options, such as a rate limit.
 fn numbers(count: u32, more: &str) -> String {
     format!(
         "CREATE TABLE numbers (n BIGINT, pt AS PROCTIME()) WITH ('connector' = 'datagen', 'number-of-rows' = '{count}',

@@ -1,5 +1,4 @@
-//! Three JobManagers: their leader is killed and stopped, a majority and all of them are killed; a quorum grows and loses its first member.
-//! `make drill-quorum` does the first longer.
+//! Short quorum drills, and a test of adding members. `make drill-quorum` is the long version of the drills.
 
 use std::process::Command;
 
@@ -13,7 +12,7 @@ use crate::place::cluster_config;
 async fn drill(kinds: &[Fault], faults: u32) -> Vec<Disturbed> {
     let kinds = kinds.to_vec();
     let drill = QuorumDrill { rows: 3_000_000.into(), jobs: 1, faults, kinds, seed: rand::random() };
-    // Printed where the test fails: `make drill-quorum SEED=...` repeats it.
+    // The test harness shows the seed if the test fails.
     eprintln!("seed {}", drill.seed);
     let config = cluster_config(quorum_drill::WORKERS, quorum_drill::SLOTS);
     quorum_drill::run(config, drill, |job| eprintln!("{job:?}")).await.unwrap()
@@ -70,6 +69,6 @@ async fn a_quorum_of_one_grows_to_three_and_loses_its_first_member() {
     cluster.with_job_managers(|nodes: &[Node]| nodes[0].kill());
     let leader = cluster.leader(&[0]).await.unwrap();
     assert_ne!(leader, 0);
-    // Its worker was told of the others.
+    // The worker was configured with only the first member, so it must have learned of the others.
     cluster.wait_for_workers(1).await.unwrap();
 }

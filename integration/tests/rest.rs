@@ -1,4 +1,4 @@
-//! The REST API's own description against its real answers.
+//! Tests the REST API on a real cluster, and checks its responses against its own OpenAPI description.
 
 use jsonschema::Validator;
 use serde_json::{Value, json};
@@ -6,13 +6,13 @@ use thalweg_integration::processes::{Cluster, ClusterConfig};
 
 use crate::place::{binary, shared_cluster};
 
-/// The description, as the server gives it.
+/// The path of the OpenAPI description.
 pub const DESCRIPTION: &str = "/v1/openapi.json";
 
-/// A schedule that is there while its description is tested.
+/// The name of a schedule created so that the schedule endpoints have something to return.
 const SCHEDULE: &str = "described";
 
-/// What a path's parameters are replaced with.
+/// The values to substitute for path parameters.
 struct Ids {
     job: String,
     vertex: String,
@@ -33,7 +33,7 @@ impl Ids {
     }
 }
 
-/// Checks answers against the schemas of the description.
+/// Builds a validator for one response schema of the OpenAPI description.
 pub fn validator(description: &Value, schema: &Value) -> Validator {
     let mut schema = schema.clone();
     // References point into the description's components.
@@ -41,7 +41,7 @@ pub fn validator(description: &Value, schema: &Value) -> Validator {
     jsonschema::validator_for(&schema).unwrap_or_else(|error| panic!("{error}: {schema}"))
 }
 
-/// Runs a script whose first job ends well.
+/// Submits a script and waits until its first job has finished.
 async fn run_job(cluster: &Cluster, script: &str) -> Ids {
     let script = json!({ "script": script });
     let http = reqwest::Client::new();
@@ -79,11 +79,11 @@ async fn every_answer_has_the_shape_that_the_description_says() {
     for (path, operations) in paths {
         let Some(operation) = operations.get("get") else { continue };
         let schema = &operation["responses"]["200"]["content"]["application/json"]["schema"];
-        // Those of streams are tested where there is one.
+        // Trigger and checkpoint ids need a streaming job; `savepoints.rs` covers those paths.
         if schema.is_null() || path.contains("{triggerid}") || path.contains("{checkpointid}") {
             continue;
         }
-        // This JobManager is alone.
+        // The shared cluster has no quorum.
         if path == "/quorum" {
             continue;
         }
@@ -151,7 +151,7 @@ async fn an_idempotency_key_runs_a_script_once() {
     assert_eq!(answers[0]["jobs"], answers[1]["jobs"]);
 }
 
-/// A form with one file, as clients send a jar.
+/// Builds the multipart body that Flink clients use to upload a jar.
 fn form(name: &str, file: &[u8]) -> Vec<u8> {
     let head =
         format!("--b\r\nContent-Disposition: form-data; name=\"jarfile\"; filename=\"{name}\"\r\n\r\n");

@@ -1,5 +1,6 @@
-//! Savepoints of a running stream: taken, stopped with, and gone on from at other parallelisms, until what is left is compared with what
-//! the same query gives as a batch.
+//! Tests taking savepoints, stopping with them and restoring from them at a different parallelism.
+//!
+//! The combined output of the jobs must match the same query in batch mode.
 
 use std::{path::Path, time::Duration};
 
@@ -18,10 +19,8 @@ use crate::{
     rest::{DESCRIPTION, validator},
 };
 
-/// Rows of a job, and how many of them come in a second.
 const ROWS: u64 = 60_000;
 const ROWS_PER_SECOND: u64 = 20_000;
-/// Time for whatever is waited for.
 const PATIENCE: Duration = Duration::from_secs(60);
 
 const QUERY: &str = "SELECT window_end, k, COUNT(*) AS n, SUM(v) AS s \
@@ -67,7 +66,7 @@ impl Stream {
         Stream { cluster, client, folder }
     }
 
-    /// Starts the job, from a savepoint where one is given.
+    /// Starts the job, restoring from `savepoint` if one is given.
     async fn insert(&mut self, parallelism: u32, savepoint: Option<&str>) -> JobId {
         self.insert_of(QUERY, parallelism, savepoint).await
     }
@@ -85,7 +84,7 @@ impl Stream {
         }
     }
 
-    /// Why the job cannot go on from a savepoint.
+    /// Asserts that `query` cannot be restored from `savepoint`, and returns the error.
     async fn refused(&mut self, savepoint: &str, query: &str) -> String {
         let set = format!("SET 'execution.state-recovery.path' = '{savepoint}'");
         self.client.sql(&set).await.unwrap();
@@ -98,7 +97,7 @@ impl Stream {
         self.cluster.get(&format!("/v1{path}")).await.unwrap()
     }
 
-    /// Asks for something and waits until it is there.
+    /// Triggers a savepoint or a stop, waits for it to complete and returns the operation's result.
     async fn trigger(&self, job: JobId, what: &str, body: Value) -> Value {
         let url = self.cluster.url(&format!("/v1/jobs/{job}/{what}"));
         let response = reqwest::Client::new().post(url).json(&body).send().await.unwrap();
@@ -123,7 +122,7 @@ impl Stream {
         answer.unwrap_or_else(|_| panic!("{path} did not become so:\n{}", self.cluster.logs()))
     }
 
-    /// The answers about checkpoints, held against the API's description.
+    /// Checks the responses of the checkpoint endpoints against the OpenAPI description.
     async fn check_description(&self, job: JobId, checkpoint: u64) {
         let description = self.get(&DESCRIPTION["/v1".len()..]).await;
         for (path, url) in [
@@ -156,7 +155,7 @@ fn path_of(url: &str) -> &Path {
     Path::new(url.strip_prefix("file://").expect("the savepoint has a URL"))
 }
 
-/// Removes a savepoint; what is said, and whether it was done.
+/// Disposes of a savepoint through the CLI. Returns the output and whether the command succeeded.
 fn dispose(url: &str) -> (String, bool) {
     let ran = binary().command().args(["savepoint", "--dispose", url]).output().unwrap();
     let text = [ran.stdout, ran.stderr].concat();
@@ -196,7 +195,7 @@ async fn a_stream_goes_on_from_savepoints_at_other_parallelisms() {
     let third = stream.insert(1, stopped.as_str()).await;
     stream.finished(third).await;
 
-    // The same job without its windows has no use for their state.
+    // A query without the window aggregate leaves that operator's state unclaimed.
     let other = "SELECT ts, k, v, v FROM events";
     let why = stream.refused(&savepoint, other).await;
     assert!(why.contains("WindowAggregate") && why.contains("ignore-unclaimed-state"), "{why}");
@@ -204,7 +203,7 @@ async fn a_stream_goes_on_from_savepoints_at_other_parallelisms() {
     let fates = format!("{:?}", stream.client.sql(&explain).await.unwrap());
     assert!(fates.contains("kept Source: events 1") && fates.contains("dropped "), "{fates}");
 
-    // A checkpoint's manifest differs in nothing else.
+    // Disposing of a checkpoint must fail. Its manifest differs from a savepoint's only in this flag.
     let manifest = std::fs::read_to_string(path_of(&savepoint).join("_metadata")).unwrap();
     let checkpoint = manifest.replace("\"savepoint\":true", "\"savepoint\":false");
     assert_ne!(checkpoint, manifest);
@@ -225,7 +224,8 @@ async fn a_stream_goes_on_from_savepoints_at_other_parallelisms() {
     compare(&expected, &found).unwrap();
 }
 
-/// Alone in one subtask, what is below the `LIMIT` is in one chain with it, and has lost its state when it was not wanted any more.
+/// The operators that feed a `LIMIT` lose their state once it is reached. At parallelism 1 they share a chain
+/// with it, and restoring that chain must not emit more rows.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_limit_that_is_over_stays_over_at_parallelism_1() {
     const WANTED: usize = 3;

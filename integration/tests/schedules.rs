@@ -1,4 +1,4 @@
-//! A schedule on three JobManagers of which the leader is killed twice: each of its times leaves one partition with one row.
+//! Tests a schedule across two leader failovers. Each scheduled time must produce one partition with one row.
 
 use std::{collections::BTreeMap, fs, path::Path, time::Duration};
 
@@ -7,14 +7,13 @@ use thalweg_integration::processes::{Binary, Cluster, ClusterConfig, Node};
 
 use crate::place::binary;
 
-/// From one time to the next.
+/// The interval between scheduled runs.
 const INTERVAL_MS: u64 = 2_000;
-/// Pause between two looks at the folder.
 const LOOK_INTERVAL: Duration = Duration::from_millis(50);
-/// Time for what is waited for, on a machine that has much to do.
+/// Generous, because the machine may be busy with other tests.
 const PATIENCE: Duration = Duration::from_secs(120);
 
-/// Runs a verb of `thalweg schedule` and returns what it prints.
+/// Runs a `thalweg schedule` subcommand and returns its output.
 fn schedule(binary: &Binary, cluster: &Cluster, arguments: &[&str]) -> String {
     let mut command = binary.command();
     let output = command.arg("schedule").args(arguments).args(["-m", &cluster.address]).output().unwrap();
@@ -23,7 +22,7 @@ fn schedule(binary: &Binary, cluster: &Cluster, arguments: &[&str]) -> String {
     text
 }
 
-/// The rows of each partition, by the time that it is named for.
+/// Returns the row count of each partition, keyed by scheduled time.
 fn partitions(table: &Path) -> BTreeMap<u64, usize> {
     let mut rows = BTreeMap::new();
     for folder in fs::read_dir(table).into_iter().flatten().map(|entry| entry.unwrap()) {
@@ -90,7 +89,7 @@ async fn each_time_has_its_partition_once_whichever_leader_dies() {
         shown["running"] == 0
     };
     wait_for("the end of the runs", &cluster, is_idle).await;
-    // What waited for its turn when the pause began comes behind it, and nothing else.
+    // Runs still queued at the pause are later than all completed ones, so dropping them leaves no gap.
     schedule(&binary, &cluster, &["remove", "loads"]);
 
     let partitions = partitions(&table);

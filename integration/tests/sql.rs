@@ -1,9 +1,11 @@
-//! Runs `integration/sql/**/*.slt`: each file embedded at parallelism 1 and 4, and on worker processes with pipelined and with
-//! blocking exchange. One expected answer, four ways to be wrong. Those below `window`, `updating` and `join` run as bounded streams as well, and
-//! once more as streams that are stopped at random barriers and go on from there at another parallelism and with another state backend, and
-//! once as streams whose workers are killed.
+//! Runs the sqllogictest files in `integration/sql`. Every way of running a file must give the same results.
 //!
-//! `$__TEST_DIR__` in a file is a folder of its own. Strings print as they are, NULL as `NULL`, an empty string as `(empty)`.
+//! Each file runs in batch mode: embedded at parallelism 1 and 4, and on worker processes with pipelined and
+//! blocking exchanges. Files in `window`, `updating` and `join` also run in streaming mode, including with
+//! state on disk, with mini-batches, with restores from savepoints and with killed workers.
+//!
+//! `$__TEST_DIR__` is a temporary directory for each file. Strings print verbatim, NULL prints as `NULL`, and
+//! an empty string as `(empty)`.
 
 mod crashes;
 
@@ -36,28 +38,28 @@ struct Database {
     disturbance: Disturbance,
 }
 
-/// What happens to streams on their way.
+/// How a session interrupts its streaming jobs.
 enum Disturbance {
     None,
     Stops(Stops),
     Crashes(RandomCrashes),
 }
 
-/// Streams are stopped at random barriers.
+/// The state for stopping jobs with a savepoint at random times.
 struct Stops {
     random: StdRng,
     folder: TempDir,
-    /// How many barriers have come before the end of a stream.
+    /// The number of savepoints taken across all sessions.
     count: Arc<AtomicUsize>,
 }
 
-/// Rows that a source gives in a second, so that barriers come between them.
+/// Throttles the sources, so that barriers fall between the few rows of a test.
 const ROWS_PER_SECOND: u64 = 100;
-/// A stream is not stopped more often.
+/// The maximum number of stops per statement.
 const STOPS_MAX: usize = 3;
-/// The largest parallelism at which one goes on.
+/// The highest parallelism at which a stopped job is restored.
 const STOPPED_PARALLELISM_MAX: u32 = 4;
-/// The longest time until a stream is stopped.
+/// The maximum delay before each stop.
 const STOP_AFTER_MS_MAX: u64 = 60;
 
 impl Stops {
@@ -78,7 +80,7 @@ impl Stops {
     }
 }
 
-/// An error, as a client shows it.
+/// An error chain, formatted as the client shows it.
 #[derive(Debug, thiserror::Error)]
 #[error("{0}")]
 struct SqlFailure(String);
@@ -128,8 +130,8 @@ impl Database {
 }
 
 impl Database {
-    /// Stops a job at random barriers, each time to go on from there as another one at another parallelism and with another state backend;
-    /// the last of them. What they have answered until then is added to `answered`.
+    /// Repeatedly stops the job with a savepoint and restores it with a random parallelism and state backend.
+    /// Returns the last job, and appends the results of the stopped jobs to `answered`.
     async fn stopped_and_gone_on_with(
         &mut self,
         statement: &Statement,
@@ -141,7 +143,7 @@ impl Database {
             let Disturbance::Stops(stops) = &mut self.disturbance else { break };
             sleep(Duration::from_millis(stops.random.random_range(0..STOP_AFTER_MS_MAX))).await;
             let jobs = self.client.jobs();
-            // One that has ended in the meantime, or is no stream, has no savepoint.
+            // This fails if the job has already ended or is a batch job.
             let Ok(savepoint) = jobs.stop_with_savepoint(job, false).await else { break };
             stops.count.fetch_add(1, Ordering::Relaxed);
             let parallelism = stops.random.random_range(1..=STOPPED_PARALLELISM_MAX);
@@ -188,12 +190,12 @@ fn rows(batches: &[RecordBatch]) -> anyhow::Result<DBOutput<DefaultColumnType>> 
     Ok(DBOutput::Rows { types: vec![DefaultColumnType::Any; columns], rows })
 }
 
-/// Where files run, and what happens to their streams.
+/// Where the files run and how their jobs are interrupted. The `u64` fields are random seeds.
 enum Run {
     Undisturbed(Place),
-    /// Each stream is stopped at random barriers; the number counts them.
+    /// Each job is stopped and restored at random times. The counter sums up the savepoints.
     Stopped(Place, u64, Arc<AtomicUsize>),
-    /// A worker is killed on the way of each stream.
+    /// A worker is killed during each job.
     Crashed(Arc<Crashes>, u64),
 }
 
@@ -231,24 +233,25 @@ async fn run_all(place: Place) {
     run_folders(&Run::Undisturbed(place), &["sql"], [("execution.runtime-mode", "BATCH")]).await;
 }
 
-/// The files that hold for streams too.
+/// Runs the files that also apply to streaming mode.
 async fn run_streams(place: Place) {
     run_folders(&Run::Undisturbed(place), STREAMS, [STREAMING]).await;
 }
 
-/// The same, with state on the disk, and with a table for late rows: that makes other plans, whose rows are whole.
+/// Runs the streaming files with state on disk and a late-rows table. The table changes the plans, because
+/// operators must then receive all columns.
 async fn run_streams_on_disk(place: Place) {
     let options = [STREAMING, ("state.backend.type", "lsm"), ("table.exec.late-rows.table", LATE_TABLE)];
     run_folders(&Run::Undisturbed(place), STREAMS, options).await;
 }
 
-/// The same, with rows that are gathered before they are aggregated.
+/// Runs the streaming files with rows buffered into mini-batches before aggregation.
 async fn run_streams_in_mini_batches(place: Place) {
     let options = [STREAMING, ("table.exec.mini-batch.enabled", "true")];
     run_folders(&Run::Undisturbed(place), STREAMS, options).await;
 }
 
-/// The same, each stopped at random barriers.
+/// Runs the streaming files, stopping and restoring each job at random times.
 async fn run_stopped_streams(place: Place) {
     let stopped = Arc::new(AtomicUsize::new(0));
     run_folders(&Run::Stopped(place, rand::random(), Arc::clone(&stopped)), STREAMS, [STREAMING]).await;
@@ -256,7 +259,7 @@ async fn run_stopped_streams(place: Place) {
     assert!(stopped > STOPPED_MIN, "only {stopped} barriers came before the end of their stream");
 }
 
-/// The same, each with a worker that is killed behind a random checkpoint.
+/// Runs the streaming files, killing a worker after a random checkpoint of each job.
 async fn run_crashed_streams() {
     let crashes = Crashes::start().await;
     run_folders(&Run::Crashed(Arc::clone(&crashes), rand::random()), STREAMS, [STREAMING]).await;
@@ -265,17 +268,16 @@ async fn run_crashed_streams() {
 }
 
 const STREAMING: (&str, &str) = ("execution.runtime-mode", "STREAMING");
-/// A table that late rows go into, and what makes it.
 const LATE_TABLE: &str = "late_rows";
 const CREATE_LATE_TABLE: &str = "CREATE TEMPORARY TABLE late_rows (operator STRING, event_time TIMESTAMP(3), \
     watermark_time TIMESTAMP(3), content STRING) WITH ('connector' = 'blackhole')";
 const STREAMS: &[&str] = &["sql/window", "sql/updating", "sql/join"];
-/// Fewer would mean that hardly any stream is stopped.
+/// Guards against a run that passes only because most jobs finished before they could be stopped.
 const STOPPED_MIN: usize = 100;
-/// Fewer would mean that hardly any stream crashes and goes on.
+/// Guards against a run that passes only because few jobs had to restore from a checkpoint.
 const RESTORED_MIN: usize = 30;
 
-/// Runs files.
+/// Runs every `.slt` file under `folders` in a fresh session, and reports all failures together.
 async fn run_folders<const N: usize>(run: &Run, folders: &[&str], options: [(&str, &str); N]) {
     let options: Options = options.into_iter().collect();
     let mut files = Vec::new();

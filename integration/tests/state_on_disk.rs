@@ -1,5 +1,6 @@
-//! Windows, joins and functions over rows near each other whose state is several times as large as the worker's memory: it goes to the disk,
-//! into savepoints, and from there into memory where there is enough.
+//! Tests windows, joins and `OVER` aggregates whose state is several times larger than the worker's memory.
+//!
+//! The state must spill to disk, and savepoints must move it between the `lsm` and `memory` backends.
 
 use std::time::Duration;
 
@@ -10,16 +11,15 @@ use thalweg_plan::Session;
 
 use crate::{expect::text, place::binary};
 
-/// Rows of a kilobyte, one a second by their event time, which is more than a day.
+/// At one row per second of event time, the rows span a little more than a day.
 const ROWS: u64 = 100_000;
 const ROW_BYTES: u64 = 1000;
-/// Leaves operators a third of what the rows take.
+/// Leaves operators with memory for about a third of the rows.
 const LITTLE_MEMORY: &str = "160m";
 const MUCH_MEMORY: &str = "1g";
-/// Time for what is waited for.
 const PATIENCE: Duration = Duration::from_secs(120);
 
-/// What must keep all rows until event time has passed the last of them, and what it answers.
+/// Queries that must keep all rows in state until the final watermark, each with its expected result.
 const QUERIES: [(&str, &str); 6] = [
     (
         "SELECT COUNT(*), SUM(CHAR_LENGTH(m)), MIN(k) FROM (SELECT k, MAX(s) AS m \
@@ -56,7 +56,8 @@ const QUERIES: [(&str, &str); 6] = [
     ),
 ];
 
-/// One worker with so much memory, and a client whose streams read the rows, so many a second where that is said.
+/// Starts one worker with the given memory, and a streaming client with an optionally throttled `events`
+/// table.
 async fn start(memory: &str, rows_per_second: Option<u64>) -> (Cluster, Client) {
     let mut config = ClusterConfig::new(binary(), 1, 2);
     config.options = [("taskmanager.memory.process.size", memory)].into_iter().collect();
@@ -95,7 +96,7 @@ async fn answer(client: &Client, job: JobId) -> String {
     text(&client.rows(job).await.unwrap().collect().await.unwrap())
 }
 
-/// What the tasks of a job have written to the disk for lack of memory.
+/// Returns the total number of bytes that the job's tasks have spilled.
 async fn spilled_bytes(cluster: &Cluster, job: JobId) -> u64 {
     let details = cluster.get(&format!("/v1/jobs/{job}")).await.unwrap();
     let vertices = details["vertices"].as_array().unwrap();
@@ -131,7 +132,8 @@ async fn such_state_goes_into_memory_and_back_by_savepoints() {
     let savepoints =
         format!("SET 'execution.checkpointing.savepoint-dir' = 'file://{}'", folder.path().display());
     let (little, mut on_disk) = start(LITTLE_MEMORY, Some(ROWS / 5)).await;
-    // It only takes state and gives it back, and must not come to the end of the rows meanwhile.
+    // This cluster only restores state and saves it again. Its slow source keeps the job from finishing
+    // first.
     let (much, mut in_memory) = start(MUCH_MEMORY, Some(ROWS / 100)).await;
     on_disk.sql(&savepoints).await.unwrap();
     in_memory.sql(&savepoints).await.unwrap();

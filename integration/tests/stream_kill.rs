@@ -1,4 +1,5 @@
-//! kill -9 of workers at random moments of a stream with checkpoints. `make drill-stream` does it longer.
+//! Short streaming drills that kill workers during a checkpointed job. `make drill-stream` is the long
+//! version.
 
 use thalweg_integration::{
     hadoop::Hdfs,
@@ -9,7 +10,7 @@ use crate::place::cluster_config;
 
 async fn drill(jobs: u32, kills: u32, checkpoints: Option<String>) {
     let drill = StreamDrill { rows: 3_000_000, jobs, kills, seed: rand::random(), checkpoints };
-    // Printed where the test fails: `make drill-stream SEED=...` repeats it.
+    // The test harness shows the seed if the test fails.
     eprintln!("seed {}", drill.seed);
     let config = cluster_config(stream_drill::WORKERS, stream_drill::SLOTS);
     stream_drill::run(config, drill, |job| eprintln!("{job:?}")).await.unwrap();

@@ -1,5 +1,5 @@
-//! Clusters whose ports speak TLS, with certificates asked of processes: jobs run, a leader is replaced, strangers are told what is wrong and
-//! get nothing, and nobody who listens understands anything. Seen by curl and openssl, too, which are not ours.
+//! Tests clusters that use mutual TLS: leader failover, errors for bad certificates, encryption on the wire
+//! and certificate reloading. `curl` and `openssl` serve as independent clients.
 
 use std::{
     fs,
@@ -28,10 +28,9 @@ use tokio::{
 use crate::place::binary;
 
 const SECRET: &str = "known to all processes of it";
-/// Time for a process to do what it is expected to.
 const PATIENCE: Duration = Duration::from_secs(30);
 
-/// A cluster whose processes have a secret and certificates, and ask each other for both.
+/// The certificates and options of a cluster whose processes require both a secret and a client certificate.
 struct Protected {
     authority: Authority,
     files: Files,
@@ -61,7 +60,7 @@ impl Protected {
     }
 }
 
-/// Options of a process, in a file of their own.
+/// Writes `options` to a config file in `folder` and returns its path.
 fn config_file(folder: &Path, options: &Options) -> String {
     fs::create_dir_all(folder).unwrap();
     let path = folder.join("config.yaml");
@@ -87,7 +86,7 @@ fn text(output: &Output) -> String {
     String::from_utf8_lossy(&output.stdout).into_owned() + &String::from_utf8_lossy(&output.stderr)
 }
 
-/// Waits until the JobManager's log has a line with this.
+/// Waits until the tail of the JobManager's log contains `expected`.
 async fn logged(cluster: &Cluster, expected: &str) {
     let start = Instant::now();
     while !cluster.with_job_manager(Node::log_tail).contains(expected) {
@@ -153,18 +152,18 @@ async fn callers_need_the_authority_and_a_token_and_may_be_older_than_tls_1_3() 
         assert!(text(&answer).contains(r#""taskmanagers":2"#), "{version:?}: {}", text(&answer));
     }
 
-    // A client without a certificate, by its address alone and the authority's.
+    // A client needs the address, the CA certificate and a token, but no certificate of its own.
     let ca = format!("security.ssl.ca={ca}");
     let sql = "SELECT SUM(v) + 1000 FROM (VALUES (1), (2), (3)) AS t (v)";
-    // The secret is another user's.
+    // The client must also work if it cannot read the configured secret file.
     let no_secret = "security.cluster.secret-file=/of/another/user";
     let client = ["sql", "-m", &address, "-D", &ca, "-D", no_secret, "--token", &token, "-e", sql];
     let answer = thalweg(&client).await;
     assert!(answer.status.success() && text(&answer).contains("1006"), "{}", text(&answer));
-    // Nobody calls a process that does all by itself.
+    // An embedded session accepts no connections, so it needs no certificate.
     let alone = thalweg(&["sql", "-D", "security.ssl.enabled=true", "-D", &ca, "-e", sql]).await;
     assert!(alone.status.success() && text(&alone).contains("1006"), "{}", text(&alone));
-    // What knows the secret without a certificate is no process of the cluster.
+    // The secret alone, without a certificate, does not authenticate a cluster process.
     let secret = format!("security.cluster.secret={SECRET}");
     let refused = thalweg(&["token", "list", "-m", &address, "-D", &ca, "-D", &secret]).await;
     assert!(text(&refused).contains("set `security.ssl.certificate`"), "{}", text(&refused));
@@ -182,7 +181,7 @@ async fn workers_without_a_good_certificate_are_refused_and_both_sides_say_why()
     };
     let other = issue(&Authority::new().unwrap(), "other", Validity::Now);
     let expired = issue(&protected.authority, "expired", Validity::Expired);
-    // Those of another authority believe ours.
+    // The worker with the foreign certificate trusts our CA, so only the JobManager rejects the handshake.
     let other = Files { ca: protected.files.ca.clone(), ..other };
     let none: Options = [("security.ssl.certificate", ""), ("security.ssl.key", "")].into_iter().collect();
     let off: Options = [("security.ssl.enabled", "false")].into_iter().collect();
@@ -253,7 +252,7 @@ async fn without_a_secret_a_certificate_is_what_internal_calls_need() {
     let heard = curl(call(LEADER_PATH).chain(shown.clone()).collect()).await;
     assert!(!heard.contains("cluster-certificate") && heard.contains("quorum"), "{heard}");
 
-    // Where certificates are asked of all, callers of REST need one, too.
+    // With `all`, REST clients need a certificate too.
     let all = Protected::new(&[("security.ssl.client-authentication", "all")]);
     let cluster = Cluster::start(all.config(1)).await.unwrap();
     let ca = all.files.ca.display().to_string();
@@ -267,7 +266,7 @@ async fn without_a_secret_a_certificate_is_what_internal_calls_need() {
     assert_eq!(client.sql("SELECT 1").await.unwrap()[0].num_rows(), 1);
 }
 
-/// Stands between a client and a JobManager and notes what it carries.
+/// Starts a TCP proxy that records the traffic in both directions. Returns its address and the recording.
 async fn wiretap(to: String) -> (String, Arc<Mutex<Vec<u8>>>) {
     let heard = Arc::new(Mutex::new(Vec::new()));
     let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
@@ -314,7 +313,7 @@ async fn who_listens_hears_neither_statements_nor_rows() {
         assert!(heard.len() > 1000, "{} bytes went by", heard.len());
         for words in ["spoken_name", "row visible", "HTTP/1.1"] {
             let is_heard = heard.windows(words.len()).any(|window| window == words.as_bytes());
-            // In the clear it is all there: the wire is tapped.
+            // The run without TLS proves that the proxy would see these strings.
             assert_eq!(is_heard, !by_tls, "`{words}`, TLS: {by_tls}");
         }
     }
@@ -333,7 +332,7 @@ async fn who_opens_no_tls_holds_nobody_up_and_data_ports_are_held_to_the_same() 
             silent.push(TcpStream::connect(address).await.unwrap());
         }
     }
-    // Half a greeting is no better.
+    // Every second connection stalls partway through the handshake.
     for stream in silent.iter_mut().step_by(2) {
         stream.write_all(b"\x16\x03\x01").await.unwrap();
     }
@@ -350,7 +349,8 @@ async fn who_opens_no_tls_holds_nobody_up_and_data_ports_are_held_to_the_same() 
     let verify = ["s_client", "-brief", "-verify_return_error", "-CAfile", &ca, "-connect"];
     let of_control = run("openssl", &[&verify[..], &[&cluster.address]].concat()).await;
     assert!(text(&of_control).contains("Verification: OK"), "{}", text(&of_control));
-    // Of TLS 1.3 a caller hears behind the handshake that its certificate is refused: if it waits for what is said.
+    // In TLS 1.3, a client learns of a rejected certificate only after the handshake. `-ign_eof` makes it
+    // wait for the alert.
     let without = run("openssl", &[&verify[..], &[&data_address, "-ign_eof"]].concat()).await;
     assert!(text(&without).contains("certificate required"), "{}", text(&without));
     let Files { certificate, key, .. } = &protected.files;
@@ -380,7 +380,7 @@ async fn new_certificates_are_shown_without_a_restart() {
         assert!(start.elapsed() < PATIENCE, "the old one is still shown\n{}", cluster.logs());
         tokio::time::sleep(Duration::from_millis(200)).await;
     }
-    // The worker of before and a new one.
+    // The existing worker stays registered, and a new one can join.
     cluster.add_worker("127.0.0.1").unwrap();
     cluster.wait_for_workers(2).await.unwrap();
 }

@@ -1,5 +1,7 @@
-//! The 22 queries of TPC-H on real files against the answers of an independent engine: at parallelism 1, 2 and 4, embedded and on
-//! two worker processes, pipelined and blocking, from disk and from HDFS. At scale factor 0.01; `make test-tpch-long` runs more.
+//! Checks all 22 TPC-H queries at scale factor 0.01 against the answers of an independent engine.
+//!
+//! They run at parallelism 1, 2 and 4, embedded and on two worker processes, with pipelined and blocking
+//! exchanges, from local disk and from HDFS. `make test-tpch-long` uses scale factor 1.
 
 use thalweg_integration::{
     hadoop::Hdfs,
@@ -21,7 +23,7 @@ async fn from_hdfs(place: Place) {
     check(place, &Hdfs::shared().url_of(uploaded().await)).await;
 }
 
-/// The HDFS folder with the tables.
+/// Uploads the tables to HDFS on first use and returns their directory.
 async fn uploaded() -> &'static str {
     static UPLOADED: OnceCell<&str> = OnceCell::const_new();
     let upload = || async {

@@ -1,4 +1,4 @@
-//! A stream from files to files: a folder that is watched, windows, partitions of Parquet.
+//! Runs the watched-directory drill on local disk and on HDFS.
 
 use thalweg_integration::{
     folder_drill::{self, FolderDrill, Outcome, Place},
@@ -19,7 +19,7 @@ async fn drill(files: u32, kills: usize, place: Place) -> Outcome {
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn killed_workers_lose_and_double_no_row_and_leave_no_small_files() {
     let folder = tempfile::tempdir().unwrap();
-    // 20 minutes of event time; a minute is a partition.
+    // The files span 20 minutes of event time, with one partition per minute.
     let outcome = drill(240, 3, Place::Local(folder.path().to_owned())).await;
     assert!((20..=21).contains(&outcome.partitions), "{outcome:?}");
     assert!(outcome.complete_early >= 10, "partitions are complete while the job runs: {outcome:?}");

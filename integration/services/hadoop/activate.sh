@@ -1,7 +1,7 @@
 #!/usr/bin/env bash
-# Makes one of two NameNodes the active one. The other must be standby or gone: nobody fences it.
+# Activates one of two NameNodes. The other must be standby or stopped, because there is no fencing.
 #
-# usage: activate.sh DATA_FOLDER nn1|nn2
+# usage: activate.sh DATA_DIR nn1|nn2
 set -euo pipefail
 [ $# = 2 ] || { sed -n '2,4s/^# \{0,1\}//p' "$0" >&2; exit 2; }
 here=$(cd "$(dirname "${BASH_SOURCE[0]}")" && pwd)

@@ -1,4 +1,4 @@
-# What start.sh and stop.sh share. Sourced, with the data folder in $data.
+# Shared by start.sh and stop.sh. Source it with the data directory in $data.
 pids=$data/pids
 logs=$data/logs
 conf=$data/conf
@@ -6,17 +6,17 @@ conf=$data/conf
 alive() { # name
   local pid
   pid=$(cat "$pids/$1.pid" 2>/dev/null) || return 1
-  # The pid may belong to somebody else by now: ours carries the data folder in its command line.
+  # The pid may have been reused. Our process has the data directory in its command line.
   tr '\0' ' ' 2>/dev/null <"/proc/$pid/cmdline" | grep -qF -- "-Dthalweg.data=$data "
 }
 
-# Java 17 hides what Hadoop's RPC and JMX reach into.
+# Hadoop's RPC and JMX use JDK internals, which Java 17 exposes only with --add-opens.
 jvm=(-Xmx256m -Xss512k -XX:+UseSerialGC -XX:TieredStopAtLevel=1 -XX:MaxMetaspaceSize=128m -XX:-UsePerfData
   -Djava.net.preferIPv4Stack=true
   --add-opens=java.base/java.lang=ALL-UNNAMED --add-opens=java.base/java.util=ALL-UNNAMED
   --add-opens=java.base/java.nio=ALL-UNNAMED --add-opens=java.base/sun.nio.ch=ALL-UNNAMED)
 
-# In a session of its own: a daemon does not die with the terminal, stop.sh ends it.
+# setsid lets the daemon outlive the terminal; stop.sh stops it.
 java_of() { # role, main class, arguments...
   local role=$1
   shift

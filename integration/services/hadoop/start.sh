@@ -1,12 +1,12 @@
 #!/usr/bin/env bash
-# Starts a NameNode and DataNodes, each its own JVM, on free ports of the loopback interface, and waits until files can be
-# written. What runs already is left alone, so it also brings back a node that was stopped, on its old ports.
-# With `ha` there are two NameNodes behind the name service `thalweg`: namenode1, which is made the active one, and namenode2.
+# Starts a NameNode and DataNodes (2 by default) on free loopback ports, and waits until files can be written.
+# Each is a separate JVM. Run it again to restart stopped nodes on their original ports.
+# With `ha`, the name service `thalweg` has two NameNodes: namenode1 (active) and namenode2 (standby).
 #
-# usage: [THALWEG_HDFS_HOST=ADDRESS] [THALWEG_HDFS_REPORT_MS=MS] start.sh DATA_FOLDER [DATANODES] [ha]   (2 DataNodes by default)
-# writes: DATA_FOLDER/conf/client             a HADOOP_CONF_DIR for clients
-#         DATA_FOLDER/endpoints               namenode=hdfs://HOST:PORT and web=http://HOST:PORT, for scripts and tests; with `ha` the
-#                                             name service, and standby=http://HOST:PORT of the other NameNode
+# usage: [THALWEG_HDFS_HOST=ADDRESS] [THALWEG_HDFS_REPORT_MS=MS] start.sh DATA_DIR [DATANODES] [ha]
+# writes: DATA_DIR/conf/client   a HADOOP_CONF_DIR for clients
+#         DATA_DIR/endpoints     namenode=hdfs://HOST:PORT and web=http://HOST:PORT; with `ha`,
+#                                namenode=hdfs://thalweg and also standby=http://HOST:PORT
 set -euo pipefail
 [ $# -ge 1 ] || { sed -n '2,10s/^# \{0,1\}//p' "$0" >&2; exit 2; }
 here=$(cd "$(dirname "${BASH_SOURCE[0]}")" && pwd)
@@ -16,15 +16,15 @@ datanodes=${2:-2}
 . "$here/settings.sh"
 mkdir -p "$pids" "$logs" "$conf" "$data/tmp"
 ready_timeout_s=120
-# Where all listen, if others than this host are to reach it.
+# The listen address. Override it to make HDFS reachable from other hosts.
 host=${THALWEG_HDFS_HOST:-127.0.0.1}
 
 jars=$("$here/fetch.sh")
 "$here/../require.sh" java curl
 
-# --- ports and configuration: once, so that a restarted node keeps its address -----------------------------------------
+# --- Choose ports and write the configuration only once, so that a restarted node keeps its address.
 
-free_port() { # below the ephemeral range, so that no outgoing connection takes it meanwhile
+free_port() { # below the ephemeral range, so that no outgoing connection takes it first
   local port
   while :; do
     port=$((20000 + RANDOM % 10000))
@@ -43,7 +43,7 @@ write_xml() { # file; lines "key value" on stdin
   } >"$1"
 }
 
-# Without `ha` one NameNode by its address, else two by the name of their service.
+# Clients find a single NameNode by its address, and an `ha` pair by its name service.
 if [ "${3:-}" = ha ] || [ -d "$conf/namenode2" ]; then
   namenodes=(namenode1 namenode2)
 else
@@ -87,7 +87,7 @@ $addresses
 CLIENT
   for role in "${namenodes[@]}"; do
     shared=
-    # Both read the edits of whoever is active from a folder; in production they would be in journal nodes.
+    # The NameNodes share their edit log through a directory. Production setups use JournalNodes.
     [ "$service" = "$rpc" ] || shared="dfs.ha.namenode.id nn${role#namenode}
 dfs.namenode.shared.edits.dir file://$data/edits
 dfs.ha.tail-edits.period 1"
@@ -104,8 +104,8 @@ $shared
 NAMENODE
   done
   for index in $(seq "$datanodes"); do
-    # Every DataNode calls itself by another loopback address: block locations differ, and no name needs resolving. The NameNode
-    # sends block clients to the address that it saw (127.0.0.1) and web clients to the name.
+    # Each DataNode uses a different loopback address as its host name, so block locations differ without DNS.
+    # The NameNode sends block clients to the address that it saw (127.0.0.1), and web clients to the name.
     name=$host
     [ "$host" != 127.0.0.1 ] || name=127.0.0.$index
     write_xml "$conf/datanode$index/hdfs-site.xml" <<DATANODE
@@ -124,7 +124,7 @@ DATANODE
   printf 'namenode=hdfs://%s\n%s\n' "$service" "$endpoints" >"$data/endpoints"
 fi
 
-# --- processes ---------------------------------------------------------------------------------------------------------
+# --- Start the processes.
 
 launch() { # role, main class
   alive "$1" && return
@@ -136,7 +136,7 @@ first=${namenodes[0]}
 if [ ! -f "$data/$first/current/VERSION" ]; then
   (java_of "$first" org.apache.hadoop.hdfs.server.namenode.NameNode -format -nonInteractive) >"$logs/format.out" 2>&1 ||
     { tail -n 20 "$logs/format.out" >&2; exit 1; }
-  # The other one begins with the same empty file system.
+  # The standby starts from a copy of the same empty file system.
   for role in "${namenodes[@]:1}"; do cp -r "$data/$first" "$data/$role"; done
 fi
 for role in "${namenodes[@]}"; do
@@ -146,7 +146,7 @@ for index in $(seq "$datanodes"); do
   launch "datanode$index" org.apache.hadoop.hdfs.server.datanode.DataNode
 done
 
-# --- ready: every DataNode reported to every NameNode and safe mode left ----------------------------------------------
+# --- Wait until every NameNode has seen all DataNodes and left safe mode.
 
 bean() { curl -s -m 5 "$1/jmx?qry=Hadoop:service=NameNode,name=$2"; }
 is_ready() { # web address of a NameNode

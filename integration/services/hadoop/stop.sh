@@ -1,8 +1,8 @@
 #!/usr/bin/env bash
-# Ends nodes at once (kill -9: the data is for tests), all of them or the named ones.
+# Kills all nodes, or the named ones, with SIGKILL. Test data needs no clean shutdown.
 #
-# usage: stop.sh DATA_FOLDER [ROLE...]        (roles: namenode, datanode1, datanode2, ...)
-#        stop.sh --remove DATA_FOLDER         also removes the data folder
+# usage: stop.sh DATA_DIR [ROLE...]        (roles: namenode, datanode1, datanode2, ...)
+#        stop.sh --remove DATA_DIR         also deletes the data directory
 set -euo pipefail
 remove=no
 [ "${1:-}" != --remove ] || { remove=yes; shift; }

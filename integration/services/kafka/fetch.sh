@@ -1,6 +1,7 @@
 #!/usr/bin/env bash
-# Brings Kafka's jars from Maven Central into the cache folder, once for each version of pom.xml, and prints the folder. It also
-# holds `formatted`, the log folder of a node that has never run: to make one takes a JVM's start, to copy it nothing.
+# Downloads Kafka's jars from Maven Central into the cache, once per version of pom.xml.
+# Prints their directory. It also holds `formatted`, an empty log directory that start.sh copies, because
+# formatting a new one would need an extra JVM start.
 set -euo pipefail
 here=$(cd "$(dirname "${BASH_SOURCE[0]}")" && pwd)
 cache=${THALWEG_CACHE:-${XDG_CACHE_HOME:-$HOME/.cache}/thalweg}/kafka
@@ -9,17 +10,17 @@ jars=$cache/jars-$(sha256sum <"$here/pom.xml" | cut -c1-12)
 if [ ! -d "$jars" ]; then
   "$here/../require.sh" java mvn
   mkdir -p "$cache"
-  # Built beside its place and renamed, so that an interrupted download is never taken for a whole one.
+  # Download to a staging directory and rename it, so that a partial download is never used.
   staging=$(mktemp -d "$(cd "$cache" && pwd)/.fetch-XXXXXX")
   scratch=$(mktemp -d)
   trap 'rm -rf "$staging" "$scratch"' EXIT
   echo "fetching Kafka's jars with Maven into $jars" >&2
-  # Maven leaves files beside the pom.xml and in the current folder: both are thrown away.
+  # Maven leaves files next to pom.xml and in the working directory, so run it in a scratch directory.
   cp "$here/pom.xml" "$scratch"
   cd "$scratch"
   mvn -q -B dependency:copy-dependencies -DincludeScope=runtime -DoutputDirectory="$staging" >&2
   cd "$OLDPWD"
-  # What start.sh gives a node does not matter here, apart from its id.
+  # Only the node id has to match the configuration in start.sh.
   cat >"$scratch/format.properties" <<PROPERTIES
 process.roles=broker,controller
 node.id=1

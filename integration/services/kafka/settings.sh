@@ -1,7 +1,7 @@
-# What start.sh and stop.sh share. Sourced, with the data folder in $data.
+# Shared by start.sh and stop.sh. Source it with the data directory in $data.
 alive() {
   local pid
   pid=$(cat "$data/pid" 2>/dev/null) || return 1
-  # The pid may belong to somebody else by now: ours carries the data folder in its command line.
+  # The pid may have been reused. Our process has the data directory in its command line.
   tr '\0' ' ' 2>/dev/null <"/proc/$pid/cmdline" | grep -qF -- "-Dthalweg.data=$data "
 }

@@ -1,9 +1,9 @@
 #!/usr/bin/env bash
-# Starts one Kafka node (broker and controller, KRaft) on free ports of the loopback interface, and waits until topics can be made.
-# What runs already is left alone, so it also brings back a node that was stopped, on its old ports, with its data.
+# Starts one Kafka node (KRaft broker and controller) on free loopback ports, and waits until it is ready.
+# Run it again to restart a stopped node with its original ports and data.
 #
-# usage: start.sh DATA_FOLDER [KEY=VALUE...]     (more broker properties, kept for restarts)
-# writes: DATA_FOLDER/endpoints                  bootstrap=HOST:PORT and sasl=HOST:PORT, for scripts and tests
+# usage: start.sh DATA_DIR [KEY=VALUE...]     (more broker properties, kept for restarts)
+# writes: DATA_DIR/endpoints                  bootstrap=HOST:PORT and sasl=HOST:PORT, for scripts and tests
 #
 # `sasl` is SASL_PLAINTEXT with the mechanism PLAIN and one user: alice, password alice-secret.
 set -euo pipefail
@@ -18,7 +18,7 @@ ready_timeout_s=120
 jars=$("$here/fetch.sh")
 "$here/../require.sh" java
 
-free_port() { # below the ephemeral range, so that no outgoing connection takes it meanwhile
+free_port() { # below the ephemeral range, so that no outgoing connection takes it first
   local port
   while :; do
     port=$((20000 + RANDOM % 10000))
@@ -31,8 +31,8 @@ if [ ! -f "$data/endpoints" ]; then
   sasl=127.0.0.1:$(free_port)
   controller=127.0.0.1:$(free_port)
   cp -R "$jars/formatted" "$data/logs"
-  # Small internal topics and buffers: a node of a test holds little. No wait before a group's first assignment. Short sessions: a node that
-  # comes back is let in when its old self has timed out.
+  # Internal topics and buffers are small, and groups get their first assignment without delay. The session
+  # timeout is short, because a restarted node can register only after its old session has expired.
   cat >"$data/server.properties" <<PROPERTIES
 process.roles=broker,controller
 node.id=1
@@ -70,7 +70,7 @@ fi
 
 if ! alive; then
   : >"$data/kafka.log"
-  # In a session of its own: a daemon does not die with the terminal, stop.sh ends it.
+  # setsid lets the daemon outlive the terminal; stop.sh stops it.
   setsid nice -n 5 java -Xms64m -Xmx256m -Xss512k -XX:+UseSerialGC -XX:TieredStopAtLevel=1 -XX:MaxMetaspaceSize=128m -XX:-UsePerfData \
     -Xshare:auto -Djava.net.preferIPv4Stack=true -Dthalweg.data="$data" -Dthalweg.log="$data/kafka.log" \
     -Dlog4j2.configurationFile="$here/log4j2.properties" -cp "$jars/*" \

@@ -1,7 +1,7 @@
 #!/usr/bin/env bash
-# Ends the node at once (kill -9: the data is for tests).
+# Kills the node with SIGKILL. Test data needs no clean shutdown.
 #
-# usage: stop.sh [--remove] DATA_FOLDER          (--remove also removes the data folder)
+# usage: stop.sh [--remove] DATA_DIR          (--remove also deletes the data directory)
 set -euo pipefail
 remove=no
 [ "${1:-}" != --remove ] || { remove=yes; shift; }

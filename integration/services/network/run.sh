@@ -1,10 +1,10 @@
 #!/usr/bin/env bash
-# Makes a network namespace for each node, joined by one that routes between them, for as long as standard input stays open; then removes
-# them all. Whoever starts this with a pipe as its input leaves nothing behind; what a killed one has left, the next one removes.
-# Needs root and iproute2. The addresses are of 198.18.0.0/16, which is set aside for such tests (RFC 2544).
+# Creates a network namespace for each node, plus a router namespace that connects them, and removes them
+# when standard input closes. If this script is killed, its next run removes the leftovers.
+# Needs root and iproute2. Addresses come from 198.18.0.0/16, which RFC 2544 reserves for tests.
 #
 # usage: run.sh NODE...
-# prints: `router NAMESPACE`, `client ADDRESS` of this host, `NODE NAMESPACE ADDRESS` for each node, then `ready`
+# prints: `router NAMESPACE`, `client ADDRESS` (this host), `NODE NAMESPACE ADDRESS` per node, then `ready`
 set -euo pipefail
 [ $# -ge 1 ] || { sed -n '2,8s/^# \{0,1\}//p' "$0" >&2; exit 2; }
 prefix=thalweg-$$
@@ -15,24 +15,24 @@ remove() { # prefix
   local namespace
   for namespace in $(namespaces | grep "^$1-" || true); do ip netns del "$namespace" 2>/dev/null || true; done
 }
-# The process that has made them is in their names.
+# Remove namespaces left by killed runs. Each name contains its creator's pid.
 for pid in $(namespaces | sed -n 's/^thalweg-\([0-9]*\)-.*/\1/p' | sort -u); do
   tr '\0' ' ' 2>/dev/null <"/proc/$pid/cmdline" | grep -q 'network/run\.sh' || remove "thalweg-$pid"
 done
-# The links go with their namespaces.
+# Deleting a namespace also deletes its links.
 trap 'remove "$prefix"' EXIT
 trap 'exit 130' INT TERM HUP
 
 ip netns add "$router"
 ip netns exec "$router" bash -c 'echo 1 >/proc/sys/net/ipv4/ip_forward'
 
-# The name of this host's link says which addresses are taken.
+# Creating the link `thalwegN` claims the subnet 198.18.N.0/24, so concurrent runs do not collide.
 net=
 for try in $(seq 256); do
   number=$((($$ + try) % 256))
   ! ip link add "thalweg$number" type veth peer name client netns "$router" 2>/dev/null || { net=198.18.$number; break; }
 done
-[ -n "$net" ] || { echo "no link can be made (no veth, or 256 of them are there)" >&2; exit 1; }
+[ -n "$net" ] || { echo "cannot create a veth link (no kernel support, or all 256 subnets are in use)" >&2; exit 1; }
 ip -batch - <<HOST
 address add $net.254/32 dev thalweg$number
 link set thalweg$number up
@@ -67,5 +67,5 @@ NODE
   echo "$node $namespace $net.$host"
 done
 echo ready
-# Nothing is ever written to this input: reading ends when its last writer is gone.
+# Block until standard input closes. Nothing is ever written to it.
 cat >/dev/null

@@ -1,12 +1,12 @@
 #!/usr/bin/env bash
-# Starts one PostgreSQL server on a free port of the loopback interface, and waits until it takes connections. What runs already is left
-# alone, so it also brings back a server that was stopped, on its old port, with its data.
+# Starts a PostgreSQL server on a free loopback port, and waits until it accepts connections.
+# Run it again to restart a stopped server with its original port and data.
 #
-# usage: start.sh DATA_FOLDER [KEY=VALUE...]     (more settings of the server, kept for restarts)
-# writes: DATA_FOLDER/endpoints                  server=HOST:PORT, for scripts and tests
+# usage: start.sh DATA_DIR [KEY=VALUE...]     (more settings of the server, kept for restarts)
+# writes: DATA_DIR/endpoints                  server=HOST:PORT, for scripts and tests
 #
-# Its database is `shop`, its superuser `alice` with the password `alice-secret`. It also speaks TLS; its certificate, which is its own
-# authority, is DATA_FOLDER/server.pem.
+# The database is `shop`, and the superuser is `alice` with the password `alice-secret`.
+# TLS is enabled, with the self-signed certificate DATA_DIR/server.pem.
 set -euo pipefail
 [ $# -ge 1 ] || { sed -n '2,9s/^# \{0,1\}//p' "$0" >&2; exit 2; }
 here=$(cd "$(dirname "${BASH_SOURCE[0]}")" && pwd)
@@ -17,11 +17,11 @@ shift
 ready_timeout_s=60
 
 "$here/../require.sh" pg_ctlcluster openssl
-# Debian keeps servers of several versions side by side, out of the way of commands.
+# Debian installs servers in versioned directories outside PATH. Use the newest.
 bin=$(dirname "$(find /usr/lib/postgresql -path '*/bin/postgres' 2>/dev/null | sort -V | tail -n 1)")
 [ -x "$bin/postgres" ] || bin=$(dirname "$(command -v postgres)") || { echo "there is no \`postgres\`: install the package \`postgresql\`" >&2; exit 1; }
 
-free_port() { # below the ephemeral range, so that no outgoing connection takes it meanwhile
+free_port() { # below the ephemeral range, so that no outgoing connection takes it first
   local port
   while :; do
     port=$((20000 + RANDOM % 10000))
@@ -34,14 +34,14 @@ if [ ! -f "$data/endpoints" ]; then
   chmod 755 "$data"
   mkdir -m 700 "$data/db"
   printf 'alice-secret\n' >"$data/password"
-  # Without the system's configuration, which would make an authority of it that no client takes for a server.
+  # Bypass the system's OpenSSL configuration: it creates a CA certificate, which clients reject for a server.
   openssl req -x509 -config <(printf '[req]\ndistinguished_name = none\n[none]\n') -newkey ec -pkeyopt ec_paramgen_curve:prime256v1 -nodes \
     -days 365 -subj /CN=localhost -addext subjectAltName=DNS:localhost,IP:127.0.0.1 -keyout "$data/server.key" -out "$data/server.pem" 2>/dev/null
   chmod 600 "$data/server.key"
   if [ "$(id -u)" = 0 ]; then chown postgres "$data/db" "$data/server.key"; fi
   (cd / && as_owner "$bin/initdb" -D "$data/db" -U alice --pwfile="$data/password" -A scram-sha-256 -E UTF8 --locale=C.UTF-8 -N) \
     >"$data/initdb.log" 2>&1 || { cat "$data/initdb.log" >&2; exit 1; }
-  # Data is for tests: a crash of the machine may lose it, one of the server does not.
+  # Without fsync, data survives a server crash but not a machine crash, which is enough for tests.
   cat >>"$data/db/postgresql.conf" <<SETTINGS
 listen_addresses = '127.0.0.1'
 port = $port
@@ -62,7 +62,8 @@ fi
 server=$(sed -n 's/^server=//p' "$data/endpoints")
 if ! alive; then
   rm -f "$data/db/postmaster.pid"
-  # In a session of its own: a daemon does not die with the terminal, stop.sh ends it. Nothing of it keeps this script's output open.
+  # setsid lets the daemon outlive the terminal; stop.sh stops it.
+  # The redirections keep it from holding this script's output open.
   (cd / && as_owner setsid nice -n 5 "$bin/postgres" -D "$data/db") >>"$data/postgres.log" 2>&1 </dev/null &
 fi
 deadline=$((SECONDS + ready_timeout_s))

@@ -1,7 +1,7 @@
 #!/usr/bin/env bash
-# Ends the server at once, without a last checkpoint (SIGQUIT): connections break, and the next start goes through its log.
+# Stops the server without a final checkpoint (SIGQUIT). Connections break; the next start replays the WAL.
 #
-# usage: stop.sh [--remove] DATA_FOLDER          (--remove also removes the data folder)
+# usage: stop.sh [--remove] DATA_DIR          (--remove also deletes the data directory)
 set -euo pipefail
 remove=no
 [ "${1:-}" != --remove ] || { remove=yes; shift; }

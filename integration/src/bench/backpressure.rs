@@ -1,5 +1,6 @@
-//! How long checkpoints take while a sink takes a twentieth of what the job could give: barriers wait behind rows, and how many rows those are is
-//! bounded.
+//! Measures checkpoint duration under backpressure from a throttled sink.
+//!
+//! Barriers queue behind rows, so the result shows how well the amount of in-flight data is bounded.
 
 use std::time::Duration;
 
@@ -14,11 +15,11 @@ use crate::processes::ClusterConfig;
 
 const PARALLELISM: u32 = 2;
 const WARM_UP: Duration = Duration::from_secs(5);
-/// Checkpoints that are waited for, and for how long at most.
+/// The benchmark runs until this many checkpoints have been taken.
 const CHECKPOINTS: u64 = 10;
 const TIMEOUT: Duration = Duration::from_secs(120);
 
-/// A sink that takes all, then one that takes a `slower`th of that.
+/// Runs the job with an unthrottled sink, then with a sink limited to `1 / slower` of that throughput.
 pub async fn run(mut config: ClusterConfig, slower: u64) -> Result<Report> {
     for (name, value) in [("execution.checkpointing.interval", "1 s"), ("heartbeat.interval", "200 ms")] {
         config.options.0.insert(name.to_owned(), value.to_owned());

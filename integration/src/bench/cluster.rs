@@ -1,4 +1,4 @@
-//! TPC-H on two worker processes of one slot each, beside the embedded engine at two slots.
+//! Compares TPC-H on two worker processes with the embedded engine at the same parallelism.
 
 use std::time::{Duration, Instant};
 
@@ -16,14 +16,14 @@ use crate::{
     tpch, tpch_check,
 };
 
-/// What the processes of a cluster used.
+/// The cost of one query. CPU time is summed over the JobManager and all workers.
 #[derive(Debug, Clone, Copy)]
 struct Used {
     wall: Duration,
     cpu: Duration,
 }
 
-/// Runs the workload on both, interleaved, for some rounds.
+/// Runs the workload `rounds` times, alternating between the embedded engine and a fresh cluster.
 pub async fn run(config: ClusterConfig, workload: &Workload, rounds: u32) -> Result<Report> {
     let mut embedded: Vec<Vec<QueryCost>> = Vec::new();
     let mut distributed: Vec<Vec<Used>> = Vec::new();

@@ -1,4 +1,6 @@
-//! The engines that are compared, each run in a child process that prints a JSON line for each query.
+//! Runs TPC-H queries on one of the engines under comparison.
+//!
+//! Each engine runs in a child process, which prints one line of JSON per query.
 
 use std::{
     fmt,
@@ -22,15 +24,15 @@ use crate::{
     tpch_check::check_rows,
 };
 
-/// An engine.
+/// A SQL engine that the TPC-H benchmark can measure.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, clap::ValueEnum)]
 #[serde(rename_all = "lowercase")]
 pub enum Engine {
-    /// Ours, embedded.
+    /// Thalweg, embedded in the benchmark process.
     Thalweg,
     /// The DataFusion crate called directly, with its default settings.
     Datafusion,
-    /// DuckDB from PyPI, in a virtual environment in the cache folder.
+    /// DuckDB from PyPI, in a virtual environment in the cache directory.
     Duckdb,
 }
 
@@ -44,37 +46,32 @@ impl fmt::Display for Engine {
     }
 }
 
-/// What is run.
+/// The queries, data and settings of a TPC-H run.
 #[derive(Debug, Clone)]
 pub struct Workload {
-    /// How much data.
     pub scale: Scale,
-    /// The folder with `TABLE.parquet`.
+    /// The directory that holds a `TABLE.parquet` file for each table.
     pub folder: PathBuf,
-    /// Threads, or target partitions.
+    /// The number of threads, which is also Thalweg's parallelism and DataFusion's target partitions.
     pub threads: u32,
-    /// The queries, in order.
     pub queries: Vec<u32>,
-    /// Options of ours.
+    /// Thalweg options. The other engines ignore them.
     pub options: Options,
 }
 
-/// One query's cost, as a child prints it.
+/// The cost of one query, as printed by the child process.
 #[derive(Debug, Clone, Serialize, Deserialize)]
 pub struct QueryCost {
-    /// Which query.
     pub query: u32,
-    /// Wall time.
     pub wall_ms: f64,
-    /// CPU time of the process.
     pub cpu_ms: f64,
-    /// The process's largest resident set so far.
+    /// Peak resident set size of the process, earlier queries included.
     pub peak_bytes: u64,
 }
 
-/// Runs a workload in this process and prints a line for each query. Fails where an answer is wrong.
+/// Runs the workload in this process and prints each query's cost. Fails if a result is wrong.
 pub fn run_here(engine: Engine, workload: &Workload) -> Result<()> {
-    // As many compute threads as a user would give: neither engine is helped by more.
+    // Both engines get exactly the requested number of threads, to keep the comparison fair.
     let runtime = tokio::runtime::Builder::new_multi_thread()
         .worker_threads(workload.threads as usize)
         .enable_all()
@@ -89,7 +86,7 @@ pub fn run_here(engine: Engine, workload: &Workload) -> Result<()> {
 }
 
 async fn run_thalweg(workload: &Workload) -> Result<()> {
-    // As the binary does when it starts.
+    // Tune the allocator as the `thalweg` binary does at startup.
     thalweg::memory::keep_freed_buffers();
     let parallelism: Options = [("parallelism.default", workload.threads.to_string())].into_iter().collect();
     let mut client = Client::embedded(parallelism.overridden_by(&workload.options)).await?;
@@ -139,7 +136,7 @@ fn ms(duration: Duration) -> f64 {
     duration.as_secs_f64() * 1000.0
 }
 
-/// Whether an engine can run here; DuckDB is optional.
+/// Returns whether the engine is installed. Only DuckDB can be missing.
 pub fn is_available(engine: Engine) -> bool {
     engine != Engine::Duckdb || duckdb_python().exists()
 }
@@ -148,7 +145,7 @@ fn duckdb_python() -> PathBuf {
     cache::folder().join("duckdb/bin/python")
 }
 
-/// Runs a workload in a child process.
+/// Runs the workload in a child process and collects the costs that it prints.
 pub fn run_in_child(engine: Engine, workload: &Workload) -> Result<Vec<QueryCost>> {
     let mut command = match engine {
         Engine::Duckdb => duckdb_command(workload)?,

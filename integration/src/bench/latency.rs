@@ -1,4 +1,4 @@
-//! How long a small query takes on a warm cluster, from its submission to its rows.
+//! Measures the latency of a small query on a warm cluster, from submission until the rows arrive.
 
 use std::time::Instant;
 
@@ -16,7 +16,7 @@ use crate::{
 
 const WARM_UP: u32 = 20;
 
-/// Asks `repetitions` times for the number of rows of a table of 25.
+/// Times `repetitions` runs of `SELECT count(*)` on a 25-row table, after a warm-up.
 pub async fn run(config: ClusterConfig, repetitions: u32) -> Result<Report> {
     let cluster = Cluster::start(config).await?;
     let options: Options = [("parallelism.default", "1")].into_iter().collect();

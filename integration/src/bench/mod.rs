@@ -1,4 +1,4 @@
-//! The benchmarks: what each measures and how it prints. `integration/src/bin/bench.rs` is their command line.
+//! The benchmarks and their shared reporting code. Their command line is `integration/src/bin/bench.rs`.
 
 pub mod usage;
 pub mod report;

@@ -1,5 +1,7 @@
-//! Nexmark's queries over generated events into `blackhole`, each in a process of its own: events a second, events a second of
-//! CPU time, memory; and beside it what making the events costs that a query reads.
+//! Measures the throughput, CPU time and memory of the Nexmark queries.
+//!
+//! Each query runs in its own process, reads generated events and writes to a `blackhole` sink. The cost of
+//! generating the events is also measured on its own.
 
 use std::{
     io::{self, Write as _},
@@ -32,25 +34,23 @@ use thalweg_plan::{
 use super::{report::Report, usage};
 use crate::nexmark::Events;
 
-/// Queries that keep so much or write so much that fewer events tell as much.
+/// Queries with large state or output. They run on fewer events, which are enough to measure them.
 const HEAVY: [&str; 8] = ["q4", "q6", "q7", "q9", "q16", "q18", "q19", "q23"];
 
-/// Events of one query.
+/// The default number of events per query.
 const EVENTS: u64 = 10_000_000;
 const EVENTS_HEAVY: u64 = 3_000_000;
-/// As in the public benchmark.
+/// Events per second of event time, as in the public Nexmark benchmark.
 const RATE: u64 = 10_000_000;
 
-/// What is run.
+/// The queries and settings of a Nexmark run.
 #[derive(Debug, Clone)]
 pub struct Workload {
-    /// The queries, in order.
     pub queries: Vec<String>,
-    /// Events; by default as many as the query is heavy.
+    /// Events per query. The default depends on whether the query is in `HEAVY`.
     pub events: Option<u64>,
-    /// Subtasks of a vertex, and threads.
+    /// The job's parallelism, which is also the number of threads.
     pub parallelism: u32,
-    /// Options of ours.
     pub options: Options,
 }
 
@@ -66,24 +66,21 @@ impl Workload {
     }
 }
 
-/// One query's cost, as a child prints it.
+/// The cost of one query, as printed by the child process.
 #[derive(Debug, Clone, Serialize, Deserialize)]
 pub struct QueryCost {
-    /// `STREAMING`, or `BATCH` where the query cannot be run as a stream yet.
+    /// `STREAMING`, or `BATCH` if streaming mode does not support the query.
     pub mode: String,
-    /// How many events there were.
     pub events: u64,
-    /// Wall time.
     pub wall_s: f64,
-    /// CPU time of the process.
     pub cpu_s: f64,
-    /// The process's largest resident set.
+    /// Peak resident set size of the process.
     pub peak_bytes: u64,
-    /// CPU time to make what the query reads, by one thread and into nothing.
+    /// CPU time that one thread needs just to generate the query's input.
     pub source_cpu_s: f64,
 }
 
-/// Runs the queries one after the other.
+/// Runs each query in a child process. A query that fails is reported as "not run".
 pub fn run(workload: &Workload) -> Result<Report> {
     let method = format!(
         "Generated events into `blackhole`, parallelism {}, each query in its own process; CPU by getrusage. `source` is making the \
@@ -146,7 +143,7 @@ fn run_in_child(query: &str, workload: &Workload) -> Result<QueryCost> {
     for (key, value) in &workload.options.0 {
         command.arg("-D").arg(format!("{key}={value}"));
     }
-    // What a child says is shown as it is: without where it came from.
+    // The child's error goes into the report verbatim, so it should have no backtrace.
     command.env("RUST_LIB_BACKTRACE", "0");
     let output = command.stdin(Stdio::null()).stderr(Stdio::piped()).output()?;
     let errors = String::from_utf8_lossy(&output.stderr);
@@ -197,7 +194,7 @@ fn into_nothing(query: &str) -> String {
     format!("CREATE TABLE nothing WITH ('connector' = 'blackhole') AS {query}")
 }
 
-/// The query's job, as a stream if it can be one, and the options under which it is.
+/// Plans the query in streaming mode, or in batch mode if that is unsupported. Also returns the options used.
 async fn planned(query: &str, events: &Events, workload: &Workload) -> Result<(JobGraph, Options)> {
     let streaming: Options = [("execution.runtime-mode", "STREAMING")].into_iter().collect();
     let as_stream = streaming.overridden_by(&workload.options());
@@ -234,7 +231,7 @@ async fn job(
     Err(internal(anyhow::anyhow!("the query made no job")))
 }
 
-/// Reads all that the sources of a job give, and does nothing with it.
+/// Returns the CPU seconds needed to read all of the job's sources and discard the rows.
 async fn source_cpu_s(graph: &JobGraph, options: &Options) -> Result<f64> {
     let connectors = BuiltinConnectors::new(ConnectorsConfig::default())?;
     let runtime = thalweg_plan::connect::Connectors::runtime_env(connectors.as_ref());
@@ -252,7 +249,7 @@ async fn source_cpu_s(graph: &JobGraph, options: &Options) -> Result<f64> {
     Ok((usage::own().cpu - used.cpu).as_secs_f64())
 }
 
-/// The scans of a vertex that are read through connectors, with all of their splits.
+/// Returns the vertex's connector scans, each with all of its splits.
 fn sources(vertex: &JobVertex, context: &TaskContext) -> Result<Vec<(ConnectorSourceExec, Vec<Split>)>> {
     let plan = match vertex.fragment.mode {
         RuntimeMode::Batch => codec::decode(&vertex.fragment.plan, context)?,

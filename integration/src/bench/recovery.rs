@@ -1,4 +1,4 @@
-//! How long a stream with much state takes after `kill -9` of one of its workers until it is as fast as before.
+//! Measures how long a streaming job with large state takes to regain full speed after a worker is killed.
 
 use std::time::{Duration, Instant};
 
@@ -11,17 +11,17 @@ use super::{
 };
 use crate::processes::ClusterConfig;
 
-/// One slot each; one worker is there for the one that dies.
+/// Each worker has one slot. The third is a spare that takes over from the killed one.
 pub const WORKERS: usize = 3;
 const PARALLELISM: u32 = 2;
 const TIMEOUT: Duration = Duration::from_secs(300);
-/// The rate before is measured over this time, the one after over windows of this length.
+/// How long the baseline rate is measured. After the kill, the rate is measured over a sliding `WINDOW`.
 const BEFORE: Duration = Duration::from_secs(5);
 const WINDOW: Duration = Duration::from_millis(500);
-/// This much of the rate before counts as full speed.
+/// The fraction of the baseline rate that counts as full speed.
 const FULL_SPEED: f64 = 0.9;
 
-/// Counts random keys until so much state has gone into a checkpoint, then kills a worker.
+/// Aggregates random keys until a checkpoint reaches `state_mb`, then kills a worker and times the recovery.
 pub async fn run(mut config: ClusterConfig, state_mb: u64, keys: u64) -> Result<Report> {
     for (name, value) in [
         ("taskmanager.memory.process.size", "6 gb"),
@@ -45,7 +45,7 @@ pub async fn run(mut config: ClusterConfig, state_mb: u64, keys: u64) -> Result<
             Ok(newest.filter(|newest| newest["state_size"].as_u64() >= Some(state_mb << 20)))
         })
         .await?;
-    // What comes out: a source fills queues while operators take their state back.
+    // Use the output rate: the source already fills queues while operators are still restoring their state.
     let (_, before) = job.rates(BEFORE).await?;
     let restarts = restarts(&job).await?;
     let killed = Instant::now();
@@ -111,7 +111,7 @@ async fn restarts_or_failing(job: &StreamJob, before: u64) -> Result<bool> {
     Ok(details["restarts"].as_u64() > Some(before) || details["state"] == "RESTARTING")
 }
 
-/// The position of a worker that runs a subtask.
+/// Returns the index of a worker process that runs one of the job's subtasks.
 async fn used_worker(job: &StreamJob) -> Result<usize> {
     let details = job.get("").await?;
     let vertex = details["vertices"][0]["id"].as_str().context("there is a vertex")?.to_owned();
@@ -130,7 +130,7 @@ async fn used_worker(job: &StreamJob) -> Result<usize> {
     found.context("one of the processes is the worker")
 }
 
-/// Whether a process has a socket that listens on a port.
+/// Returns whether the process listens on the TCP port. `0A` is the `LISTEN` state in `/proc`.
 fn listens(pid: u32, port: u64) -> bool {
     let sockets = std::fs::read_to_string(format!("/proc/{pid}/net/tcp")).unwrap_or_default();
     let inodes: Vec<String> = sockets

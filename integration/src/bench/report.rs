@@ -1,4 +1,4 @@
-//! A result as a table for people and as JSON for machines.
+//! Formats benchmark results as a Markdown table and as JSON.
 
 use std::{
     fs,
@@ -9,23 +9,20 @@ use std::{
 use anyhow::{Context as _, Result};
 use serde_json::{Value, json};
 
-/// One table.
+/// The results of one benchmark.
 #[derive(Debug, Clone, Default)]
 pub struct Report {
-    /// Which benchmark.
     pub name: String,
-    /// How it was measured, in a sentence.
+    /// A description of the setup, printed above the table.
     pub method: String,
-    /// Column headers.
     pub columns: Vec<String>,
-    /// Rows as text.
     pub rows: Vec<Vec<String>>,
-    /// The figures.
+    /// The raw numbers for the JSON output.
     pub figures: Value,
 }
 
 impl Report {
-    /// An empty table.
+    /// Creates a report with the given column headers and no rows.
     pub fn new(name: &str, method: &str, columns: &[&str]) -> Self {
         let columns = columns.iter().map(|&column| column.to_owned()).collect();
         Self {
@@ -37,12 +34,12 @@ impl Report {
         }
     }
 
-    /// Adds a row.
+    /// Appends a row to the table.
     pub fn row(&mut self, cells: impl IntoIterator<Item = impl Into<String>>) {
         self.rows.push(cells.into_iter().map(Into::into).collect());
     }
 
-    /// Prints it in Markdown; writes the JSON to a file where one is given.
+    /// Prints the table as Markdown, and writes the figures to `json_file` if one is given.
     pub fn print(&self, json_file: Option<&Path>) -> Result<()> {
         let mut table = comfy_table::Table::new();
         table.load_preset(comfy_table::presets::ASCII_MARKDOWN).set_header(&self.columns);
@@ -56,12 +53,12 @@ impl Report {
     }
 }
 
-/// The middle of some numbers; the mean of both middles where their number is even.
+/// Returns the median. For an even count, this is the mean of the two middle values.
 pub fn median(numbers: &[f64]) -> f64 {
     quantile(numbers, 0.5)
 }
 
-/// A quantile of some numbers, interpolated; NaN of none.
+/// Returns a linearly interpolated quantile, or NaN if `numbers` is empty.
 pub fn quantile(numbers: &[f64], fraction: f64) -> f64 {
     let mut sorted = numbers.to_vec();
     sorted.sort_by(f64::total_cmp);

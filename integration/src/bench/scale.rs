@@ -1,4 +1,6 @@
-//! What many workers and tasks take of the control plane: real code, workers in this process.
+//! Measures the load that many workers and tasks put on the control plane.
+//!
+//! The JobManager code is real. The workers are stand-ins that run in this process.
 
 use std::time::{Duration, Instant};
 
@@ -8,10 +10,10 @@ use thalweg_scheduler::bench::scale;
 
 use super::{report::Report, usage};
 
-/// How long the job runs while heartbeats come.
+/// How long the job is left running to measure the cost of heartbeats.
 const RUNNING: Duration = Duration::from_secs(10);
 
-/// Measures clusters of these sizes.
+/// Runs a job of about `tasks` tasks once for each cluster size in `workers`.
 pub async fn run(workers: &[u32], tasks: u32) -> Result<Report> {
     let method = format!(
         "A pipelined job of about {tasks} tasks in four vertices on workers in this process, heartbeats every 2 s with a report of each task; \

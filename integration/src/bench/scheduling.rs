@@ -1,4 +1,4 @@
-//! What scheduling costs for each task: the control plane alone, on workers in this process that do nothing.
+//! Measures the scheduling overhead per task, using in-process workers whose tasks do nothing.
 
 use anyhow::Result;
 use serde_json::json;
@@ -9,7 +9,7 @@ use super::report::{Report, median};
 
 const ROUNDS: usize = 5;
 
-/// Schedules jobs of so many tasks, with either exchange.
+/// Schedules a job for each task count in `sizes`, with blocking and with pipelined exchanges.
 pub async fn run(sizes: &[u32]) -> Result<Report> {
     let method = format!(
         "Jobs of four vertices, all to all, on eight workers that do nothing, from submission to the end; medians of {ROUNDS}."

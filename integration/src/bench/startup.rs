@@ -1,4 +1,4 @@
-//! How long JobManager and worker take from their start until they are ready, and what they occupy then.
+//! Measures the startup time and idle memory of a JobManager and a worker.
 
 use std::time::Instant;
 
@@ -8,7 +8,7 @@ use serde_json::json;
 use super::report::{Report, median};
 use crate::processes::{Cluster, ClusterConfig};
 
-/// Starts a JobManager and then a worker, `repetitions` times. `config` names the binary; its workers are not started.
+/// Starts a JobManager and then one worker, `repetitions` times. Ignores the workers listed in `config`.
 pub async fn run(mut config: ClusterConfig, repetitions: u32) -> Result<Report> {
     config.hosts.clear();
     let (mut job_manager_ms, mut worker_ms) = (Vec::new(), Vec::new());

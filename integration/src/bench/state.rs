@@ -1,5 +1,7 @@
-//! State larger than memory: an updating `COUNT` over many keys in one worker of two gigabytes, with checkpoints; what it holds, how fast
-//! it is, and what checkpoints cost while keys are new, then while few of many change.
+//! Measures a job whose state is larger than memory: an updating `COUNT` on one 2 GB worker.
+//!
+//! The job first inserts every key once, then keeps updating a few hot keys. Memory, throughput and
+//! checkpoint cost are sampled during both phases.
 
 use std::time::{Duration, Instant};
 
@@ -12,31 +14,28 @@ use thalweg_plan::Session;
 use super::report::Report;
 use crate::processes::{Cluster, ClusterConfig};
 
-/// Slots of the worker, and subtasks of a vertex.
+/// The job's parallelism, which is also the worker's slot count.
 pub const PARALLELISM: u32 = 2;
-/// All the memory of the worker.
+/// The worker's total process memory.
 const MEMORY: &str = "2gb";
-/// Keys that change again and again when all are there.
+/// The number of keys that the second phase updates.
 const HOT_KEYS: u64 = 100_000;
-/// Rows of those.
+/// The number of rows in the second phase.
 const HOT_ROWS: u64 = 150_000_000;
-/// How often the job is looked at.
 const LOOK_INTERVAL: Duration = Duration::from_secs(5);
-/// The job is given up after this.
 const TIMEOUT: Duration = Duration::from_secs(3600);
-/// Spreads keys: with it, numbers below a power of ten are visited in no order, each once.
+/// Scatters the keys. It is coprime to 10, so `id * STRIDE % keys` visits every key exactly once.
 const STRIDE: u64 = 2_654_435_761;
 
-/// What is run.
+/// The size and settings of a state benchmark run.
 #[derive(Debug, Clone)]
 pub struct Workload {
-    /// Different keys: a power of ten.
+    /// The number of distinct keys. Must be a power of ten.
     pub keys: u64,
-    /// Options of ours.
     pub options: Options,
 }
 
-/// Counts the keys, then changes a few of them.
+/// Runs the job to completion and reports one row per sampling interval.
 pub async fn run(mut config: ClusterConfig, workload: &Workload) -> Result<Report> {
     let folder = tempfile::tempdir()?;
     let defaults: Options = [
@@ -122,7 +121,6 @@ async fn start(client: &mut Client, keys: u64) -> Result<JobId> {
     }
 }
 
-/// The job at one moment.
 struct Look {
     after_s: f64,
     rows: u64,

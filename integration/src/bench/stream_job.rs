@@ -1,4 +1,4 @@
-//! A stream without end on a cluster of processes, and what the REST API says of it, for benchmarks.
+//! Runs an unbounded streaming job on a cluster of processes, and lets benchmarks observe it through REST.
 
 use std::time::{Duration, Instant};
 
@@ -10,14 +10,12 @@ use thalweg_plan::Session;
 
 use crate::processes::{Cluster, ClusterConfig};
 
-/// Rows a second of a `datagen` table that gives as many as are taken.
+/// A `rows-per-second` value high enough that `datagen` never throttles.
 pub const UNLIMITED: u64 = 1_000_000_000;
-/// Pause between two looks.
 pub const LOOK_INTERVAL: Duration = Duration::from_millis(50);
 
-/// A job that runs.
+/// A running streaming job and the cluster that was started for it.
 pub struct StreamJob {
-    /// Its cluster.
     pub cluster: Cluster,
     client: Client,
     job: JobId,
@@ -25,7 +23,7 @@ pub struct StreamJob {
 }
 
 impl StreamJob {
-    /// Starts a cluster, whose checkpoints go to a folder of this machine, and on it the last statement of a script.
+    /// Starts a cluster that checkpoints to a temporary directory, runs `script` and tracks its last job.
     pub async fn start(mut config: ClusterConfig, parallelism: u32, script: &str) -> Result<Self> {
         let checkpoints = tempfile::Builder::new().prefix("thalweg-checkpoints-").tempdir()?;
         let dir = format!("file://{}", checkpoints.path().display());
@@ -43,12 +41,13 @@ impl StreamJob {
         Ok(Self { cluster, client, job, _checkpoints: checkpoints })
     }
 
-    /// What the REST API says of it below its path.
+    /// Fetches `path` relative to the job's REST resource, for example `/checkpoints`.
     pub async fn get(&self, path: &str) -> Result<Value> {
         self.cluster.get(&format!("/v1/jobs/{}{path}", self.job)).await
     }
 
-    /// Rows that its sources have given and that its last vertex has put out so far; those of a restart count once more.
+    /// Returns the rows emitted so far by the first and the last vertex. Rows replayed after a restart are
+    /// counted again.
     pub async fn rows(&self) -> Result<(u64, u64)> {
         let details = self.get("").await?;
         let vertices = details["vertices"].as_array().context("a job has vertices")?;
@@ -57,7 +56,7 @@ impl StreamJob {
         Ok((first.context("a job has a source")?, last.context("a job has a sink")?))
     }
 
-    /// Such rows a second, over some time from now on.
+    /// Measures the rows per second of the first and the last vertex over the next `time`.
     pub async fn rates(&self, time: Duration) -> Result<(f64, f64)> {
         let (before, begun) = (self.rows().await?, Instant::now());
         tokio::time::sleep(time).await;
@@ -66,14 +65,14 @@ impl StreamJob {
         Ok((rate(before.0, after.0), rate(before.1, after.1)))
     }
 
-    /// The newest checkpoints that are complete, the newest first.
+    /// Returns the recently completed checkpoints, newest first.
     pub async fn checkpoints(&self) -> Result<Vec<Value>> {
         let mut answer = self.get("/checkpoints").await?;
         let Value::Array(history) = answer["history"].take() else { return Ok(Vec::new()) };
         Ok(history.into_iter().filter(|one| one["status"] == "COMPLETED").collect())
     }
 
-    /// Waits until something can be said.
+    /// Polls until the closure returns a value. Fails with the cluster's logs after `timeout`.
     pub async fn until<T>(
         &self,
         what: &str,
@@ -95,7 +94,7 @@ impl StreamJob {
         }
     }
 
-    /// Cancels it.
+    /// Cancels the job and shuts the cluster down.
     pub async fn cancel(self) -> Result<()> {
         self.client.jobs().cancel(self.job).await
     }

@@ -1,5 +1,6 @@
-//! How many scripts a second are accepted, each kept by a majority of JobManagers on their disks before it is acknowledged, and what the
-//! leader's memory and log come to meanwhile.
+//! Measures how many script submissions per second a quorum accepts, and the leader's memory and log size.
+//!
+//! A majority of JobManagers syncs each submission to disk before it is acknowledged.
 
 use std::{
     sync::{
@@ -17,32 +18,32 @@ use serde_json::{Value, json};
 use super::report::Report;
 use crate::processes::{Cluster, ClusterConfig};
 
-/// What is submitted: a job that waits for slots, since there is no worker.
+/// The cluster has no workers, so this job stays waiting for slots.
 const SCRIPT: &str = "CREATE TABLE t (n BIGINT) WITH ('connector' = 'blackhole'); INSERT INTO t VALUES (1);";
-/// Lists of all jobs that are asked for.
+/// How many times the job list is fetched to measure its latency.
 const LISTS: usize = 11;
-/// Time for a JobManager to answer, whoever leads.
+/// How long a request is retried, across leader changes.
 const ANSWER_TIMEOUT: Duration = Duration::from_secs(60);
-/// Time for the last jobs to end, and pause between two looks.
+/// How long the last cancelled jobs may take to end.
 const END_TIMEOUT: Duration = Duration::from_secs(120);
 const END_PAUSE: Duration = Duration::from_millis(500);
-/// Pause before another one is asked.
+/// The delay before a request is retried on the next JobManager.
 const PAUSE: Duration = Duration::from_millis(20);
-/// Looks at memory and log.
+/// How many times the leader's memory and log size are sampled.
 const LOOKS: u64 = 20;
 
-/// What to do.
+/// The load that the benchmark generates.
 #[derive(Debug, Clone, Copy)]
 pub struct Submissions {
-    /// Scripts in all.
+    /// The total number of scripts, across all clients.
     pub scripts: u64,
-    /// Clients that send one after the other.
+    /// The number of concurrent clients. Each sends one request at a time.
     pub clients: usize,
-    /// Whether each job is cancelled at once, so that it ends.
+    /// Whether to cancel each job right after submitting it.
     pub cancel: bool,
 }
 
-/// Measures it on a quorum of three.
+/// Submits the scripts to a quorum of three JobManagers.
 pub async fn run(mut config: ClusterConfig, workload: Submissions) -> Result<Report> {
     config.members = 3;
     let most = u32::MAX.to_string();
@@ -76,7 +77,7 @@ pub async fn run(mut config: ClusterConfig, workload: Submissions) -> Result<Rep
         let next = looked + workload.scripts.div_ceil(LOOKS);
         while acknowledged.load(Ordering::Relaxed) < next.min(workload.scripts) {
             if clients.iter().all(tokio::task::JoinHandle::is_finished) {
-                // One of them says why.
+                // If a client failed, its error is reported when it is joined below.
                 break;
             }
             tokio::time::sleep(Duration::from_millis(10)).await;
@@ -121,7 +122,7 @@ pub async fn run(mut config: ClusterConfig, workload: Submissions) -> Result<Rep
     Ok(report)
 }
 
-/// Waits until no job is open: those that end while they are listed are not what is measured.
+/// Waits until all jobs have ended, so that pending cancellations do not distort the list latency.
 async fn until_all_have_ended(cluster: &Cluster) -> Result<()> {
     let start = Instant::now();
     loop {
@@ -136,9 +137,8 @@ async fn until_all_have_ended(cluster: &Cluster) -> Result<()> {
 }
 
 struct Client {
-    /// Where JobManagers are.
     addresses: Vec<String>,
-    /// Whom it asks.
+    /// The index in `addresses` of the presumed leader.
     member: usize,
     http: reqwest::Client,
     workload: Submissions,
@@ -168,7 +168,8 @@ impl Client {
         }
     }
 
-    /// Asks until a JobManager answers: another one may lead meanwhile. With its key a script runs once, however often it is sent.
+    /// Sends a request, trying each JobManager in turn because the leader may change. The idempotency key
+    /// makes it safe to resend a script.
     async fn ask(&mut self, method: Method, path: &str, body: &Value) -> Result<Value> {
         let deadline = Instant::now() + ANSWER_TIMEOUT;
         loop {

@@ -1,5 +1,7 @@
-//! TPC-H embedded, beside the DataFusion crate with its defaults and DuckDB: the same files, the same number of threads, each
-//! engine in a process of its own, rounds interleaved so that a noisy machine disturbs all alike.
+//! Compares embedded Thalweg with DataFusion (default settings) and DuckDB on TPC-H.
+//!
+//! All engines get the same files and thread count, and each runs in its own process. Rounds are interleaved
+//! so that noise on the machine affects all engines equally.
 
 use std::collections::BTreeMap;
 
@@ -11,7 +13,7 @@ use super::{
     report::{Report, median},
 };
 
-/// Runs all engines for some rounds.
+/// Runs the workload `rounds` times on each engine, skipping engines that are not installed.
 pub fn run(engines: &[Engine], workload: &Workload, rounds: u32) -> Result<Report> {
     let engines: Vec<Engine> = engines.iter().copied().filter(|engine| is_available(*engine)).collect();
     let mut costs: BTreeMap<Engine, Vec<Vec<QueryCost>>> = BTreeMap::new();

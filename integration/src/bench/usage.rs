@@ -1,17 +1,17 @@
-//! CPU time and memory of this process.
+//! Reads the CPU time and peak memory of this process.
 
 use std::{mem::MaybeUninit, time::Duration};
 
-/// What this process has used so far.
+/// The resources that this process has used since it started.
 #[derive(Debug, Clone, Copy)]
 pub struct Usage {
     /// User and system time of all threads.
     pub cpu: Duration,
-    /// Largest resident set.
+    /// Peak resident set size.
     pub peak_bytes: u64,
 }
 
-/// Asks the kernel.
+/// Returns this process's usage as reported by `getrusage`.
 pub fn own() -> Usage {
     let mut usage = MaybeUninit::<libc::rusage>::uninit();
     // SAFETY: getrusage fills the struct that it is given; RUSAGE_SELF is always valid, so it cannot fail.

@@ -1,4 +1,7 @@
-//! How long after the end of a window its count is in a topic: records of now through Kafka, a count second by second, Kafka again.
+//! Measures the latency from the end of a window until its result is in Kafka.
+//!
+//! A producer writes records stamped with the current time. The job reads them from Kafka, counts them in
+//! one-second windows and writes the counts to another topic.
 
 use std::time::{Duration, SystemTime, UNIX_EPOCH};
 
@@ -18,25 +21,24 @@ use crate::{
 
 const KEYS: u64 = 100;
 const PARTITIONS: i32 = 2;
-/// Records are written in portions, one each time.
+/// The producer writes one group of records per tick.
 const TICK: Duration = Duration::from_millis(1);
-/// Windows that do not count: connections are made, caches filled.
+/// Windows that end during the warm-up are ignored, because connections and caches are still being set up.
 const WARM_UP_MS: u64 = 5_000;
-/// Records are on their way for so long at most.
+/// How long the producer may buffer a record.
 const LINGER: Duration = Duration::from_millis(1);
 
-/// What is measured.
+/// The load that the producer generates.
 #[derive(Debug, Clone, Copy)]
 pub struct WindowLatency {
-    /// Records a second.
+    /// Records produced per second.
     pub rate: u64,
-    /// For how long.
     pub seconds: u64,
 }
 
-/// Measures it without and with checkpoints every second.
+/// Measures the latency twice: without checkpoints, and exactly-once with a checkpoint every second.
 pub async fn run(config: ClusterConfig, workload: WindowLatency) -> Result<Report> {
-    // Brokers stamp records when they append them.
+    // Use the broker's append time as the record timestamp.
     let kafka = Kafka::start(&["log.message.timestamp.type=LogAppendTime"])?;
     let method = format!(
         "{} records a second of {KEYS} keys, {PARTITIONS} partitions, one worker of two slots, COUNT(*) by key and second, {} s; from the window's \
@@ -114,7 +116,7 @@ fn now_ms() -> u64 {
     SystemTime::now().duration_since(UNIX_EPOCH).map_or(0, |since| since.as_millis() as u64)
 }
 
-/// Writes records of now for as long as is asked for, whatever happens to them later.
+/// Produces records stamped with the current time at a fixed rate, without waiting for acknowledgements.
 async fn produce(topics: &Topics, topic: &str, workload: WindowLatency) -> Result<()> {
     let producer = topics.kafka.producer().linger(LINGER).build().await?;
     let mut ticks = interval(TICK);
@@ -135,7 +137,8 @@ async fn produce(topics: &Topics, topic: &str, workload: WindowLatency) -> Resul
     Ok(producer.close().await?)
 }
 
-/// Of each result, from its window's end until it was appended; of windows that end after `from_ms`.
+/// Returns the milliseconds from window end to broker append for each result. Skips windows that end before
+/// `from_ms`.
 async fn latencies(topics: &Topics, topic: &str, from_ms: u64) -> Result<Vec<f64>> {
     let records = topics.read_all(topic, IsolationLevel::ReadUncommitted).await?;
     let mut latencies = Vec::new();

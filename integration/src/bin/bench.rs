@@ -1,5 +1,7 @@
-//! The benchmarks' command line: prints tables in Markdown, writes JSON with `--json FILE`. Measures what it finds beside itself, so
-//! build with `--release`; `make bench` does.
+//! The command line for benchmarks and drills. Prints Markdown tables, and writes JSON with `--json FILE`.
+//!
+//! Clusters use the `thalweg` binary in the same directory, so build both with `--release`, as `make bench`
+//! does.
 
 use std::{
     io::{self, Write as _},
@@ -31,11 +33,11 @@ use thalweg_integration::{
     tpch_data,
 };
 
-/// As in the binary that is measured.
+/// The same allocator as in the `thalweg` binary.
 #[global_allocator]
 static ALLOCATOR: LargeBuffers = LargeBuffers;
 
-/// Measures Thalweg
+/// Runs Thalweg's benchmarks and fault drills
 #[derive(Debug, Parser)]
 struct Cli {
     /// Writes the figures to this file as JSON
@@ -48,12 +50,12 @@ struct Cli {
 
 #[derive(Debug, Subcommand)]
 enum Command {
-    /// Makes TPC-H data and prints its folder
+    /// Generates TPC-H data and prints its directory
     Data {
         #[arg(long, default_value = "1", value_parser = scale)]
         scale: Scale,
     },
-    /// TPC-H embedded, beside DataFusion with its defaults and DuckDB (`make duckdb` installs it)
+    /// Compares embedded Thalweg with DataFusion and DuckDB on TPC-H (`make duckdb` installs DuckDB)
     Tpch {
         #[command(flatten)]
         workload: WorkloadArgs,
@@ -62,170 +64,170 @@ enum Command {
         #[arg(long, value_delimiter = ',', default_values_t = [Engine::Thalweg, Engine::Datafusion, Engine::Duckdb])]
         engines: Vec<Engine>,
     },
-    /// TPC-H on two worker processes of half as many slots as threads, beside embedded
+    /// Compares TPC-H on two worker processes, each with `threads / 2` slots, with the embedded engine
     Cluster {
         #[command(flatten)]
         workload: WorkloadArgs,
         #[arg(long, default_value_t = 3)]
         rounds: u32,
     },
-    /// A small query on a warm cluster, from submission to rows
+    /// Measures the latency of a small query on a warm cluster
     Latency {
         #[arg(long, default_value_t = 200)]
         repetitions: u32,
     },
-    /// The control plane alone: jobs of many tasks on workers that do nothing
+    /// Measures the scheduling overhead per task, with tasks that do nothing
     Scheduling {
         #[arg(long, value_delimiter = ',', default_values_t = [100, 1_000, 2_000, 10_000])]
         tasks: Vec<u32>,
     },
-    /// Start to ready and memory at rest of JobManager and worker
+    /// Measures the startup time and idle memory of a JobManager and a worker
     Startup {
         #[arg(long, default_value_t = 11)]
         repetitions: u32,
     },
-    /// Nexmark's queries over generated events into `blackhole`, as streams where they can be
+    /// Measures the Nexmark queries, in streaming mode if it supports them
     Nexmark(NexmarkArgs),
-    /// An updating count over more keys than a worker's memory holds, with checkpoints
+    /// Measures an updating count with checkpoints whose state is larger than the worker's memory
     State {
-        /// Different keys: a power of ten
+        /// Number of distinct keys; must be a power of ten
         #[arg(long, default_value_t = 100_000_000)]
         keys: u64,
-        /// Options of Thalweg, `key=value`
+        /// Sets a Thalweg option, as `key=value`
         #[arg(short = 'D', value_parser = option)]
         define: Vec<(String, String)>,
     },
-    /// Kills workers at random moments of running jobs and checks the outcome
+    /// Kills workers at random times during batch jobs and checks the results
     Kill {
         #[arg(long, default_value = "0.1", value_parser = scale)]
         scale: Scale,
         #[arg(long, default_value_t = 20)]
         kills: u32,
-        /// Where the random moments come from; another one each time where none is given
+        /// Seed for the fault schedule [default: random]
         #[arg(long)]
         seed: Option<u64>,
     },
-    /// Kills workers at random moments of streams with checkpoints and compares every row
+    /// Kills workers at random times during checkpointed streaming jobs and checks every row
     StreamKill {
         #[arg(long, default_value_t = 20_000_000)]
         rows: u64,
         #[arg(long, default_value_t = 20)]
         jobs: u32,
-        /// Workers that are killed in each job
+        /// Number of workers to kill per job
         #[arg(long, default_value_t = 3)]
         kills: u32,
-        /// Where the random moments come from; another one each time where none is given
+        /// Seed for the fault schedule [default: random]
         #[arg(long)]
         seed: Option<u64>,
-        /// A folder for checkpoints, as a URL
+        /// URL of the checkpoint directory [default: a temporary directory]
         #[arg(long)]
         checkpoints: Option<String>,
     },
-    /// Faults of three JobManagers and of workers while a stream runs: is every row there, once, and does no task start again
+    /// Injects faults into three JobManagers during streaming jobs, and checks rows and restarts
     Quorum {
         #[arg(long, default_value_t = 20_000_000)]
         rows: u64,
-        /// As fast as they are taken where nothing is said
+        /// Rate limit of the source [default: unlimited]
         #[arg(long)]
         rows_per_second: Option<u64>,
         #[arg(long, default_value_t = 25)]
         jobs: u32,
-        /// Faults in each job
+        /// Number of faults per job
         #[arg(long, default_value_t = 4)]
         faults: u32,
-        /// Only kill -9 of the leader
+        /// Injects only one kind of fault: `kill -9` of the leader
         #[arg(long)]
         leader_only: bool,
-        /// Where the random moments come from; another one each time where none is given
+        /// Seed for the fault schedule [default: random]
         #[arg(long)]
         seed: Option<u64>,
     },
-    /// Cuts links between three JobManagers, workers and storage, kills, stops and restarts them, while a stream and batches run
+    /// Partitions the network and kills, pauses and restarts processes during streaming and batch jobs
     Network {
-        /// How many faults must have hit in all
+        /// Total number of faults to inject
         #[arg(long, default_value_t = 100)]
         faults: usize,
-        /// How many faults a stream meets at most
+        /// Maximum number of faults per streaming job
         #[arg(long, default_value_t = 10)]
         faults_per_job: usize,
-        /// Which may happen; all where none is named
+        /// Kinds of fault to inject [default: all]
         #[arg(long, value_delimiter = ',')]
         kinds: Vec<NetworkFault>,
-        /// For how long links are cut and processes are stopped at most
+        /// Maximum duration of a network partition or process pause
         #[arg(long, default_value_t = 8)]
         seconds: u64,
-        /// Where the random moments come from; another one each time where none is given
+        /// Seed for the fault schedule [default: random]
         #[arg(long)]
         seed: Option<u64>,
     },
-    /// What many workers and tasks take of the control plane
+    /// Measures the load that many workers and tasks put on the control plane
     Scale {
         #[arg(long, value_delimiter = ',', default_values_t = [10, 100, 1_000, 5_000])]
         workers: Vec<u32>,
         #[arg(long, default_value_t = 100_000)]
         tasks: u32,
     },
-    /// Scripts that three JobManagers accept in a second, each synced to a majority of disks
+    /// Measures how many scripts per second three JobManagers accept and sync to disk
     Submissions {
         #[arg(long, default_value_t = 10_000)]
         scripts: u64,
         #[arg(long, default_value_t = 64)]
         clients: usize,
-        /// Cancel each job at once
+        /// Cancels each job right after submitting it
         #[arg(long)]
         cancel: bool,
     },
-    /// From a window's end to its result in Kafka, without and with checkpoints
+    /// Measures the latency from a window's end to its result in Kafka, with and without checkpoints
     WindowLatency {
-        /// Records a second
+        /// Records to produce per second
         #[arg(long, default_value_t = 100_000)]
         rate: u64,
         #[arg(long, default_value_t = 30)]
         seconds: u64,
     },
-    /// Checkpoints of a job whose sink is too slow
+    /// Measures checkpoint duration under backpressure from a slow sink
     Backpressure {
-        /// How many times
+        /// Factor by which the sink is slowed down
         #[arg(long, default_value_t = 20)]
         slower: u64,
     },
-    /// From `kill -9` of a worker until a stream is as fast as before
+    /// Measures how long a streaming job takes to regain full speed after `kill -9` of a worker
     Recovery {
-        /// State that the job has by then
+        /// State size at which the worker is killed
         #[arg(long, default_value_t = 1024)]
         state_mb: u64,
-        /// Keys that make it
+        /// Number of distinct keys
         #[arg(long, default_value_t = 60_000_000)]
         keys: u64,
     },
-    /// Kills, stops and tears apart workers, the JobManager, Kafka and their connections while jobs go from Kafka to Kafka and files
+    /// Checks exactly-once output to Kafka and files while processes and connections fail
     ExactlyOnce {
         #[arg(long, default_value_t = 2_000_000)]
         records: u64,
-        /// How many faults must have hit in all
+        /// Total number of faults to inject
         #[arg(long, default_value_t = 200)]
         faults: u32,
-        /// How many faults a job meets at most
+        /// Maximum number of faults per job
         #[arg(long, default_value_t = 10)]
         faults_per_job: usize,
-        /// Which may happen; all where none is named
+        /// Kinds of fault to inject
         #[arg(long, value_delimiter = ',', default_values_t = Fault::ALL)]
         kinds: Vec<Fault>,
-        /// Where the random moments come from; another one each time where none is given
+        /// Seed for the fault schedule [default: random]
         #[arg(long)]
         seed: Option<u64>,
     },
-    /// Runs one engine in this process; used by the other commands
+    /// Runs TPC-H on one engine in this process; used by `tpch` and `cluster`
     #[command(hide = true)]
     Engine {
         engine: Engine,
         #[command(flatten)]
         workload: WorkloadArgs,
     },
-    /// Runs one query of Nexmark in this process; used by the other command
+    /// Runs one Nexmark query in this process; used by `nexmark`
     #[command(hide = true)]
     NexmarkQuery(NexmarkArgs),
-    /// Thalweg's own command line; the tests start workers by it
+    /// Acts as the `thalweg` binary; the tests use it to start JobManagers and workers
     #[command(hide = true, disable_help_flag = true)]
     Node {
         #[arg(trailing_var_arg = true, allow_hyphen_values = true)]
@@ -235,15 +237,15 @@ enum Command {
 
 #[derive(Debug, Args)]
 struct NexmarkArgs {
-    /// Queries: `q0`, or `events` for all columns of all events; all where none are given
+    /// Queries to run, such as `q0`; `events` reads all columns of all events [default: all]
     #[arg(long, value_delimiter = ',')]
     queries: Vec<String>,
-    /// Events of each query; 10 million, and 3 million for heavy ones, where nothing is said
+    /// Events per query [default: 10 million, or 3 million for heavy queries]
     #[arg(long)]
     events: Option<u64>,
     #[arg(long, default_value_t = 2)]
     parallelism: u32,
-    /// Options of Thalweg, `key=value`
+    /// Sets a Thalweg option, as `key=value`
     #[arg(short = 'D', value_parser = option)]
     define: Vec<(String, String)>,
 }
@@ -261,15 +263,15 @@ impl NexmarkArgs {
 struct WorkloadArgs {
     #[arg(long, default_value = "1", value_parser = scale)]
     scale: Scale,
-    /// The folder with `TABLE.parquet`; made in the cache folder where none is given
+    /// Directory of the `TABLE.parquet` files [default: generated in the cache directory]
     #[arg(long)]
     folder: Option<PathBuf>,
     #[arg(long, default_value_t = 2)]
     threads: u32,
-    /// Numbers of queries; all where none are given
+    /// Query numbers to run [default: all]
     #[arg(long, value_delimiter = ',')]
     queries: Vec<u32>,
-    /// Options of Thalweg, `key=value`
+    /// Sets a Thalweg option, as `key=value`
     #[arg(short = 'D', value_parser = option)]
     define: Vec<(String, String)>,
 }
@@ -330,7 +332,7 @@ async fn on_cluster(command: Command) -> Result<Report> {
     let binary = Binary::beside_this()?;
     match command {
         Command::Cluster { workload, rounds } => {
-            // As many slots as subtasks of a vertex, so that all can run at once.
+            // The two workers together need a slot per subtask, so that all subtasks run at once.
             let slots = workload.threads.div_ceil(2);
             bench::cluster::run(ClusterConfig::new(binary, 2, slots), &workload.workload()?, rounds).await
         }

@@ -1,7 +1,9 @@
-//! A sink's task that dies after it has prepared a checkpoint: writes rows `{"id": n, "name": "nN"}` to a topic in a transaction,
-//! prints the committable and waits to be killed. Its transactional ids begin with the topic's name.
+//! Stands in for a Kafka sink task that dies between preparing and committing a checkpoint.
 //!
-//! usage: prepare-transaction BOOTSTRAP TOPIC ROWS
+//! It writes rows `{"id": n, "name": "nN"}` in a transaction, prints the committable and waits to be killed.
+//! The topic name is also the transactional id prefix.
+//!
+//! Usage: `prepare-transaction BOOTSTRAP TOPIC ROWS`
 
 use std::{collections::BTreeMap, io, sync::Arc};
 

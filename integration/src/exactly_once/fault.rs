@@ -1,4 +1,4 @@
-//! What can happen to a job from outside.
+//! The faults that the exactly-once drill injects into processes and connections.
 
 use std::{
     process::{Command, Stdio},
@@ -11,28 +11,29 @@ use tokio::task::block_in_place;
 
 use crate::{kafka::Kafka, processes::Cluster};
 
-/// Longer than the heartbeat's timeout.
+/// How long a process is paused. This exceeds the drill's heartbeat timeout.
 const PAUSE: Duration = Duration::from_secs(3);
 
-/// One thing that happens.
+/// A kind of fault in the exactly-once drill.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, serde::Serialize, clap::ValueEnum)]
 pub enum Fault {
-    /// SIGKILL of a worker; another one comes.
+    /// Kills a worker with SIGKILL and starts a replacement.
     KillWorker,
-    /// SIGSTOP of a worker until it counts as lost, then SIGCONT: it comes back and does not know.
+    /// Pauses a worker until it is declared lost. It then resumes, unaware that its tasks are stale.
     PauseWorker,
-    /// SIGKILL of Kafka; it comes back with its data.
+    /// Kills Kafka with SIGKILL and restarts it with its data.
     KillKafka,
-    /// SIGSTOP of Kafka for a while.
+    /// Pauses Kafka with SIGSTOP for a few seconds.
     PauseKafka,
-    /// All TCP connections to Kafka, to the JobManager and between workers are reset.
+    /// Resets all TCP connections to Kafka, to the JobManager and between workers.
     TearConnections,
-    /// SIGKILL of the JobManager. Another one comes, which knows of no job: the job is submitted again, from its newest checkpoint.
+    /// Kills the JobManager with SIGKILL. Its replacement has no jobs, so the drill resubmits the job from
+    /// its latest checkpoint.
     KillJobManager,
 }
 
 impl std::fmt::Display for Fault {
-    /// As it is named on the command line.
+    /// Writes the name used on the command line.
     fn fmt(&self, formatter: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
         let name = self.to_possible_value().map(|value| value.get_name().to_owned());
         formatter.write_str(&name.unwrap_or_default())
@@ -40,7 +41,6 @@ impl std::fmt::Display for Fault {
 }
 
 impl Fault {
-    /// All of them.
     pub const ALL: [Fault; 6] = [
         Fault::KillWorker,
         Fault::PauseWorker,
@@ -50,7 +50,7 @@ impl Fault {
         Fault::KillJobManager,
     ];
 
-    /// Lets it happen; returns when all processes are there again.
+    /// Injects the fault and returns once all processes are running again.
     pub(super) async fn strike(self, kafka: &Kafka, cluster: &Cluster, worker: usize) -> Result<()> {
         match self {
             Fault::KillWorker => {
@@ -91,7 +91,7 @@ fn port(address: &str) -> Result<u16> {
     Ok(port.parse()?)
 }
 
-/// Resets every established connection from and to a port of this machine.
+/// Resets every established TCP connection from or to `port`.
 fn tear(port: u16) -> Result<()> {
     let (from, to) = (format!("sport = :{port}"), format!("dport = :{port}"));
     let killed = Command::new("ss")

@@ -1,6 +1,8 @@
-//! Exactly once, tried: while a job goes from Kafka through windows and updating joins to Kafka and Parquet, workers, the JobManager, Kafka
-//! and the connections between them are killed, stopped and torn at random moments. What the job leaves is compared, row by row, with what
-//! the records give by plain arithmetic.
+//! The exactly-once drill: checks end-to-end delivery from Kafka to Kafka and Parquet under faults.
+//!
+//! While a job with windows and updating joins runs, the drill kills or pauses workers and Kafka, kills the
+//! JobManager and resets connections. The output is compared row by row with results computed without the
+//! engine.
 
 mod fault;
 mod workload;
@@ -24,43 +26,41 @@ use crate::{
     processes::{Cluster, ClusterConfig},
 };
 
-/// Workers of the cluster. Two of them have the slots that a job needs.
+/// Two workers have enough slots for a job, so one is spare.
 pub const WORKERS: usize = 3;
-/// Slots of each worker.
 pub const SLOTS: u32 = 1;
 const PARALLELISM: u32 = 2;
-/// Time for a job to recover from its last fault and to end.
+/// How long a job may take to finish after its last fault.
 const JOB_TIMEOUT: Duration = Duration::from_secs(180);
 
-/// What to do.
+/// The parameters of an exactly-once drill.
 #[derive(Debug, Clone)]
 pub struct ExactlyOnceDrill {
-    /// Records that the source topic has.
+    /// The number of records in the source topic.
     pub records: u64,
-    /// How many faults must have hit in all.
+    /// The drill runs jobs until at least this many faults have been injected.
     pub faults: u32,
-    /// How many a job meets at most.
+    /// An upper bound, because a job may finish before all its faults are injected.
     pub faults_per_job: usize,
-    /// What may happen: each is as likely, and each happens once before any happens again.
+    /// The kinds of fault to inject. They are shuffled, and each occurs once before any repeats.
     pub kinds: Vec<Fault>,
-    /// Where the random moments come from.
+    /// Determines the order, targets and timing of the faults.
     pub seed: u64,
 }
 
-/// One job and what came of it.
+/// The report of one job whose output passed the checks.
 #[derive(Debug, Clone, serde::Serialize)]
 pub struct Disturbed {
-    /// What happened while it ran, and when, in milliseconds after it was submitted.
+    /// The injected faults, each with its time in milliseconds since job submission.
     pub faults: Vec<(Fault, u64)>,
-    /// How long it took in all.
     pub total_ms: u64,
-    /// How long it takes undisturbed.
+    /// Duration of the same job without faults.
     pub undisturbed_ms: u64,
-    /// Rows that it left, all of them right.
+    /// The number of output rows that were verified.
     pub rows: usize,
 }
 
-/// Runs a drill; the error says which job it was.
+/// Runs the drill and calls `report` after each job. An error names the seed and the job that failed.
 pub async fn run(
     mut config: ClusterConfig,
     drill: ExactlyOnceDrill,
@@ -106,7 +106,7 @@ pub async fn run(
         let outcome = ran
             .with_context(|| format!("seed {}, job {number}", drill.seed))
             .with_context(|| place.cluster.logs())?;
-        // Those that a job was through with before come again in the next one.
+        // If the job finished early, its remaining faults carry over to the next job.
         kinds.extend(faults.drain(outcome.faults.len()..));
         hit += outcome.faults.len() as u32;
         report(&outcome);
@@ -123,10 +123,10 @@ struct Place {
     workload: Workload,
 }
 
-/// A job that was submitted, and the task that waits for its end.
+/// A submitted job and the task that waits for it to end.
 struct Running {
     job: JobId,
-    /// The checkpoint that it went on from.
+    /// The URL of the checkpoint that the job was restored from.
     from: Option<String>,
     ended: JoinHandle<Result<()>>,
 }
@@ -155,7 +155,7 @@ impl Place {
             eprintln!("{name}: {fault:?} of worker {worker} after {} ms", start.elapsed().as_millis());
             fault.strike(&self.kafka, &self.cluster, worker).await.with_context(|| format!("{fault:?}"))?;
             if fault == Fault::KillJobManager {
-                // Whoever waited for the job's end waits for nobody.
+                // The new JobManager does not know the job, so stop waiting for it.
                 running.ended.abort();
                 let own = newest_checkpoint(&self.checkpoints.join(running.job.to_string()))?;
                 if own.is_none() && self.workload.has_output(&tables) {
@@ -164,10 +164,10 @@ impl Place {
                     break;
                 }
                 if own.is_none() {
-                    // Nobody knows of it any more, but those who have run its tasks.
+                    // Only the workers still know of this job. They must clean up its files.
                     abandoned.push(running.job);
                 }
-                // What it had gone on from itself is then the newest that there is.
+                // If the job completed no checkpoint, reuse the one that it was restored from.
                 running = self.submit(name, &tables, own.or(running.from)).await?;
             }
         }
@@ -180,7 +180,8 @@ impl Place {
                 .with_context(|| format!("after {hit:?}"))?;
         }
         let total = start.elapsed();
-        // A worker that was stopped may come back behind the job's end, and begins its folders once more before it is told.
+        // A paused worker may resume after the job has ended and recreate its directories before it learns
+        // that its tasks are stale.
         self.until_idle().await?;
         let state_of = |job: &JobId| self.checkpoints.join(job.to_string());
         let mut leftovers: Vec<PathBuf> = abandoned.iter().chain([&job]).map(state_of).collect();
@@ -199,7 +200,7 @@ impl Place {
         })
     }
 
-    /// Waits until all workers are there and none runs anything.
+    /// Waits until all workers are registered and all slots are free.
     async fn until_idle(&self) -> Result<()> {
         let deadline = Instant::now() + REMOVAL_TIMEOUT;
         loop {
@@ -212,7 +213,7 @@ impl Place {
         }
     }
 
-    /// Starts the job, from a checkpoint if there is one.
+    /// Submits the job, restoring it from the checkpoint `from` if one is given.
     async fn submit(&self, name: &str, tables: &Path, from: Option<String>) -> Result<Running> {
         let mut options: Options = [("parallelism.default", PARALLELISM.to_string())].into_iter().collect();
         options.0.extend(from.clone().map(|url| ("execution.state-recovery.path".to_owned(), url)));
@@ -225,7 +226,6 @@ impl Place {
     }
 }
 
-/// The hidden folders of a table.
 fn staging_folders(table: &Path) -> Result<Vec<PathBuf>> {
     let paths = std::fs::read_dir(table)?.map(|entry| entry.map(|entry| entry.path()));
     let paths: Vec<PathBuf> = paths.collect::<std::io::Result<_>>()?;
@@ -234,7 +234,6 @@ fn staging_folders(table: &Path) -> Result<Vec<PathBuf>> {
     Ok(paths.into_iter().filter(is_staging).collect())
 }
 
-/// Waits until none of these is there.
 async fn until_gone(paths: &[PathBuf]) -> Result<()> {
     let deadline = Instant::now() + REMOVAL_TIMEOUT;
     for path in paths {
@@ -246,7 +245,7 @@ async fn until_gone(paths: &[PathBuf]) -> Result<()> {
     Ok(())
 }
 
-/// The folder of the newest whole checkpoint below a job's folder, as a URL.
+/// Returns the URL of the latest completed checkpoint in a job's checkpoint directory.
 fn newest_checkpoint(folder: &Path) -> Result<Option<String>> {
     let Ok(entries) = std::fs::read_dir(folder) else { return Ok(None) };
     let mut newest: Option<(u64, PathBuf)> = None;

@@ -1,4 +1,4 @@
-//! The records, the job, and what the job must leave, by plain arithmetic.
+//! The input, SQL and expected output of the exactly-once drill. The output is computed without the engine.
 
 use std::{
     collections::BTreeMap,
@@ -20,18 +20,21 @@ use crate::{
 
 const KEYS: u64 = 50;
 const PARTITIONS: i32 = 4;
-/// Records of one second of event time, and seconds of a window.
+/// Records per second of event time.
 const RECORDS_PER_SECOND: u64 = 1_000;
 const WINDOW_SECONDS: u64 = 10;
-/// Records that are on their way at once while topics are filled.
+/// The maximum number of unacknowledged records while filling a topic.
 const IN_FLIGHT: usize = 10_000;
 
-/// Time in which what a job leaves must be gone behind its end, and pause between two looks.
+/// How long temporary files and open transactions may outlive their job.
 pub const REMOVAL_TIMEOUT: Duration = Duration::from_secs(10);
 pub const LOOK_INTERVAL: Duration = Duration::from_millis(20);
 
-/// One job with three outputs: windows as files, windows joined with names in a topic, and totals that change with every record, joined with
-/// names, as a topic of newest values.
+/// One job with three sinks:
+///
+/// - `windows`: window aggregates, written to Parquet files.
+/// - `named`: the same aggregates joined with `names`, appended to a topic.
+/// - `totals`: running totals joined with `names`, written to an upsert topic.
 pub const JOB: &str = "EXECUTE STATEMENT SET BEGIN \
    INSERT INTO windows SELECT CAST(window_end AS STRING), k, COUNT(*), SUM(v) \
      FROM TABLE(TUMBLE(TABLE events, DESCRIPTOR(ts), INTERVAL '10' SECOND)) GROUP BY window_start, window_end, k; \
@@ -43,7 +46,7 @@ pub const JOB: &str = "EXECUTE STATEMENT SET BEGIN \
      JOIN names n ON t.k = n.k; \
  END";
 
-/// Topics that have been filled, and what follows from them.
+/// The rows expected in each of the three sinks.
 pub struct Workload {
     windows: Counted,
     named: Counted,
@@ -58,7 +61,7 @@ fn name(k: u64) -> String {
     format!("name {k}")
 }
 
-/// `2026-01-01 00:00:00` and so many seconds later.
+/// Formats the time that is `second` seconds after `2026-01-01 00:00:00`.
 fn time(second: u64) -> String {
     let start = chrono::DateTime::from_timestamp(1_767_225_600, 0).expect("it is a time");
     let time = start + chrono::TimeDelta::seconds(second as i64);
@@ -66,7 +69,7 @@ fn time(second: u64) -> String {
 }
 
 impl Workload {
-    /// Fills the topics of the sources.
+    /// Fills the source topics and computes the expected output.
     pub async fn prepare(kafka: &Kafka, records: u64) -> Result<Workload> {
         let topics = kafka.topics().await?;
         topics.create("events", PARTITIONS).await?;
@@ -96,14 +99,14 @@ impl Workload {
         })
     }
 
-    /// Makes the topics of one job's sinks.
+    /// Creates the sink topics for the job named `job`.
     pub async fn create_outputs(&self, kafka: &Kafka, job: &str) -> Result<()> {
         let topics = kafka.topics().await?;
         topics.create(&format!("{job}-named"), 2).await?;
         topics.create(&format!("{job}-totals"), 2).await
     }
 
-    /// The tables of one job.
+    /// Returns the `CREATE TABLE` statements for the job's sources and sinks.
     pub fn create_tables(&self, kafka: &Kafka, job: &str, files: &Path) -> String {
         let servers = format!("'properties.bootstrap.servers' = '{}'", kafka.bootstrap);
         let source = |topic: &str| {
@@ -134,15 +137,16 @@ impl Workload {
         )
     }
 
-    /// Whether a job has made something visible.
+    /// Returns whether the file sink holds committed files and nothing else.
     pub fn has_output(&self, files: &Path) -> bool {
         visible_files(files).is_ok_and(|files| !files.is_empty())
     }
 
-    /// Compares what a job has left with what it must; returns how many rows those are.
+    /// Checks all three sinks and that no transaction stays open. Returns the number of rows verified.
     pub async fn check(&self, kafka: &Kafka, job: &str, files: &Path) -> Result<usize> {
         let topics = kafka.topics().await?;
-        // A worker that was stopped may come back behind the job's end, and begins one before it is told.
+        // A paused worker may resume after the job has ended and open a transaction before it learns that its
+        // tasks are stale.
         let deadline = Instant::now() + REMOVAL_TIMEOUT;
         loop {
             let open = topics.open_transactions(job).await?;
@@ -184,7 +188,7 @@ impl Workload {
     }
 }
 
-/// The files of a table; fails where there is anything else.
+/// Lists a table's committed Parquet files. Fails if the directory holds anything else.
 fn visible_files(folder: &Path) -> Result<Vec<String>> {
     let mut files = Vec::new();
     for entry in fs::read_dir(folder).with_context(|| folder.display().to_string())? {
@@ -195,7 +199,7 @@ fn visible_files(folder: &Path) -> Result<Vec<String>> {
     Ok(files)
 }
 
-/// Fields of a JSON object, as the rows of a result are compared.
+/// Joins the given fields of a JSON object with `|`, which is the row format of `Counted`.
 fn cells(json: &str, fields: &[&str]) -> Result<String> {
     let object: Value = serde_json::from_str(json).with_context(|| json.to_owned())?;
     let cell = |field: &&str| match &object[field] {

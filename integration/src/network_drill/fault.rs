@@ -1,4 +1,4 @@
-//! What can happen to the processes and to the links between them.
+//! The faults that the network drill injects into processes and the links between them.
 
 use std::time::{Duration, Instant};
 
@@ -14,72 +14,72 @@ use crate::{
     processes::{Node, job_manager_node},
 };
 
-/// How often a flapping link goes, and for how long it is gone and there again each time.
+/// How many times a flapping link goes down. Each down and up phase lasts `FLAP`.
 const FLAPS: u32 = 5;
 const FLAP: Duration = Duration::from_millis(400);
-/// For how long a leader that was stopped is watched when it goes on.
+/// How long a deposed leader is watched after it resumes or reconnects.
 const STALE_WATCH: Duration = Duration::from_secs(1);
 
-/// One thing that happens.
+/// A kind of fault in the network drill.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, serde::Serialize, clap::ValueEnum)]
 pub enum Fault {
-    /// SIGKILL of the leader; it comes back.
+    /// Kills the leader with SIGKILL and restarts it.
     KillLeader,
-    /// SIGSTOP of the leader until another leads and for some seconds, then SIGCONT: it must not act any more.
+    /// Pauses the leader at least until another is elected. Once resumed, it must not act as leader.
     StopLeader,
-    /// SIGKILL of another member; it comes back.
+    /// Kills a follower with SIGKILL and restarts it.
     KillFollower,
-    /// SIGKILL of a worker; another one comes.
+    /// Kills a worker with SIGKILL and starts a replacement.
     KillWorker,
-    /// SIGSTOP of a worker for some seconds.
+    /// Pauses a worker with SIGSTOP for a few seconds.
     StopWorker,
-    /// SIGTERM of all members, one after the other, each when the one before is back and has caught up.
+    /// Restarts the members one at a time with SIGTERM, waiting for each to catch up.
     RestartMembers,
-    /// The same of the workers.
+    /// Restarts the workers one at a time with SIGTERM.
     RestartWorkers,
-    /// The leader does not reach the other members, nor they it; workers, clients and storage still do.
+    /// Partitions the leader from the other members. It still reaches workers, clients and storage.
     CutLeaderFromMembers,
-    /// What the leader says does not reach the other members.
+    /// Drops packets from the leader to the other members, in that direction only.
     MuteLeader,
-    /// The leader and the workers do not reach each other; it still leads.
+    /// Partitions the leader from all workers. It remains the leader.
     CutLeaderFromWorkers,
-    /// The leader does not reach the storage.
+    /// Partitions the leader from storage.
     CutLeaderFromStorage,
-    /// The leader reaches nobody.
+    /// Isolates the leader from all other nodes and the client.
     CutLeader,
-    /// A worker and the leader do not reach each other.
+    /// Partitions one worker from the leader.
     CutWorkerFromLeader,
-    /// A worker and another one do not reach each other.
+    /// Partitions two workers from each other.
     CutWorkerFromWorker,
-    /// A worker does not reach the storage.
+    /// Partitions one worker from storage.
     CutWorkerFromStorage,
-    /// The leader's link to all others goes and comes several times.
+    /// Takes the leader's links down and up several times.
     FlapLeader,
-    /// A worker's link to all others goes and comes several times.
+    /// Takes one worker's links down and up several times.
     FlapWorker,
 }
 
 impl std::fmt::Display for Fault {
-    /// As it is named on the command line.
+    /// Writes the name used on the command line.
     fn fmt(&self, formatter: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
         let name = self.to_possible_value().map(|value| value.get_name().to_owned());
         formatter.write_str(&name.unwrap_or_default())
     }
 }
 
-/// What chance says of a fault.
+/// The randomly chosen parameters of a fault.
 #[derive(Debug, Clone, Copy)]
 pub(super) struct Draw {
-    /// A worker.
+    /// The index of the affected worker.
     pub worker: usize,
-    /// Another one.
+    /// The index of a different worker, for a partition between two workers.
     pub other: usize,
-    /// For how long.
+    /// How long the partition or pause lasts.
     pub time: Duration,
 }
 
 impl Fault {
-    /// Those for which links must be cut.
+    /// Returns whether the fault requires network namespaces.
     pub fn needs_network(self) -> bool {
         match self {
             Fault::KillLeader | Fault::StopLeader | Fault::KillFollower | Fault::KillWorker => false,
@@ -91,7 +91,8 @@ impl Fault {
         }
     }
 
-    /// Whether tasks may start again: not where a leader is there whom all workers reach in time.
+    /// Returns whether the fault may restart tasks. It must not if all workers stay healthy and reach a
+    /// leader in time.
     pub fn takes_tasks(self) -> bool {
         match self {
             Fault::KillLeader | Fault::StopLeader | Fault::KillFollower | Fault::RestartMembers => false,
@@ -103,13 +104,14 @@ impl Fault {
         }
     }
 
-    /// All that can happen in a network, or without one.
+    /// Returns all faults, or only the process faults if `network` is false.
     pub fn all(network: bool) -> Vec<Fault> {
         let all = Self::value_variants().iter().copied();
         all.filter(|fault| network || !fault.needs_network()).collect()
     }
 
-    /// Lets it happen; returns when all processes are there and all links are whole again. Tells how long nobody led, where the leader was disturbed.
+    /// Injects the fault and returns once all processes and links are back. Returns the failover time if the
+    /// fault forced an election.
     pub(super) async fn strike(self, place: &Place, draw: Draw) -> Result<Option<Duration>> {
         let cluster = &place.cluster;
         let leader = cluster.leader(&[]).await?;
@@ -157,7 +159,7 @@ impl Fault {
     }
 }
 
-/// Ends all members in good order, the leader last, and brings each back before the next goes.
+/// Restarts the members gracefully, one at a time and the leader last.
 async fn restart_members(place: &Place, leader: usize) -> Result<()> {
     let cluster = &place.cluster;
     for step in 1..=MEMBERS {
@@ -173,7 +175,7 @@ fn workers() -> Vec<String> {
     (0..WORKERS).map(worker_node).collect()
 }
 
-/// What happens to a leader, and whom it can be kept from.
+/// Injects one fault. `leader` is the index of the member that was leading beforehand.
 struct Disturbance<'a> {
     place: &'a Place,
     draw: Draw,
@@ -181,12 +183,11 @@ struct Disturbance<'a> {
 }
 
 impl Disturbance<'_> {
-    /// The other members.
     fn members(&self) -> Vec<String> {
         (0..MEMBERS).filter(|member| *member != self.leader).map(job_manager_node).collect()
     }
 
-    /// All nodes but the leader, and this process.
+    /// Returns every node except the leader, including the test process.
     fn everybody(&self) -> Vec<String> {
         let others = [STORAGE.to_owned(), CLIENT.to_owned()];
         self.members().into_iter().chain(workers()).chain(others).collect()
@@ -215,7 +216,8 @@ impl Disturbance<'_> {
         Ok(Some(failover))
     }
 
-    /// Keeps the leader from others until another one leads, and for some time.
+    /// Partitions the leader from the given nodes until a new leader is elected and the fault's duration has
+    /// passed.
     async fn depose(&self, from: &[String], ways: Ways) -> Result<Option<Duration>> {
         let start = Instant::now();
         let cut = self.place.network()?.cut(&[job_manager_node(self.leader)], from, ways)?;
@@ -227,7 +229,7 @@ impl Disturbance<'_> {
         Ok(Some(failover))
     }
 
-    /// Watches that the leader of before does not answer as one, unless it was elected again.
+    /// Checks for `time` that the old leader does not respond as leader, unless it wins a later term.
     async fn is_deposed_by(&self, next: usize, time: Duration) -> Result<()> {
         let cluster = &self.place.cluster;
         let term = healing::quorum(cluster, next).await?.term;

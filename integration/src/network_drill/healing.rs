@@ -1,4 +1,7 @@
-//! Whether a cluster has healed: all members follow one leader and know what it knows, every worker is there, the stream runs and takes checkpoints.
+//! Waits for the cluster to heal after a fault.
+//!
+//! A cluster has healed when all members follow one leader and have caught up with it, all workers are
+//! registered, and the streaming job has completed a new checkpoint or finished.
 
 use std::time::{Duration, Instant, SystemTime, UNIX_EPOCH};
 
@@ -9,12 +12,10 @@ use thalweg_scheduler::QuorumStatus;
 use super::place::{MEMBERS, WORKERS};
 use crate::processes::Cluster;
 
-/// Pause between two looks.
 pub const LOOK_INTERVAL: Duration = Duration::from_millis(20);
-/// Time to heal.
 const HEAL_TIMEOUT: Duration = Duration::from_secs(60);
 
-/// Waits until the cluster has healed; tells how long that took and how often the job has been restarted.
+/// Waits until the cluster has healed. Returns how long that took and the job's total restart count.
 pub async fn healed(cluster: &Cluster, job: JobId) -> Result<(Duration, u64)> {
     let (start, since) = (Instant::now(), SystemTime::now().duration_since(UNIX_EPOCH)?.as_millis() as u64);
     members_agree(cluster).await?;
@@ -22,12 +23,12 @@ pub async fn healed(cluster: &Cluster, job: JobId) -> Result<(Duration, u64)> {
     Ok((start.elapsed(), restarts))
 }
 
-/// Waits until all members follow one leader and have applied what it had.
+/// Waits until all members follow the same leader and have caught up with its log.
 pub async fn members_agree(cluster: &Cluster) -> Result<()> {
     until(async || agree(cluster).await).await.context("no agreement")
 }
 
-/// Looks until what is looked for is there; the error says what was seen last.
+/// Retries a check until it succeeds. Returns its last error after `HEAL_TIMEOUT`.
 async fn until<T>(look: impl AsyncFn() -> Result<T>) -> Result<T> {
     let start = Instant::now();
     loop {
@@ -41,12 +42,12 @@ async fn until<T>(look: impl AsyncFn() -> Result<T>) -> Result<T> {
     }
 }
 
-/// How the quorum stands for one of its members.
+/// Returns the quorum status as seen by the member at `index`.
 pub async fn quorum(cluster: &Cluster, index: usize) -> Result<QuorumStatus> {
     Ok(serde_json::from_value(cluster.get_from(index, "/v1/quorum").await?)?)
 }
 
-/// Waits until no job holds a slot, and every worker is there.
+/// Waits until all workers are registered and all slots are free.
 pub async fn at_rest(cluster: &Cluster) -> Result<()> {
     let looking = until(async || {
         let overview = cluster.get("/v1/overview").await?;
@@ -73,7 +74,8 @@ async fn agree(cluster: &Cluster) -> Result<()> {
     Ok(())
 }
 
-/// The job's restarts, if it has finished, or runs and has taken a checkpoint that was begun since.
+/// Checks that all workers are registered and that the job has finished or completed a checkpoint triggered
+/// after `since_ms`. Returns the job's restart count.
 async fn is_whole(cluster: &Cluster, job: JobId, since_ms: u64) -> Result<u64> {
     let workers = cluster.get("/v1/overview").await?["taskmanagers"].clone();
     ensure!(workers == WORKERS, "there are {workers} workers");

@@ -1,7 +1,12 @@
-//! A quorum, its workers and their storage as nodes of a network, and everything that can happen to them: processes are killed, stopped and
-//! restarted, links are cut, one way or both, and flap, while a stream runs and batches run beside it. Behind each fault the cluster must heal in
-//! time; a leader that was deposed must not answer as one; no task may start again where every worker was reached by a leader; at the end each row
-//! is there once, and nothing else.
+//! The network drill: runs a quorum, workers and HDFS in separate network namespaces and injects faults.
+//!
+//! It partitions the network and kills, pauses and restarts processes while a streaming job and a series of
+//! batch jobs run. It checks that:
+//!
+//! - the cluster heals in time after each fault;
+//! - a deposed leader does not respond as leader;
+//! - no task restarts unless the fault affects a worker;
+//! - the output holds every row exactly once, with no leftover files.
 
 mod fault;
 mod healing;
@@ -31,67 +36,64 @@ pub use self::{
 };
 use crate::processes::ClusterConfig;
 
-/// The shortest time for which links are cut and processes are stopped, and the longest pause before.
+/// The minimum duration of a network partition or process pause.
 const TIME_MIN: Duration = Duration::from_millis(500);
+/// The maximum delay before the next fault.
 const PAUSE_MAX: Duration = Duration::from_secs(3);
-/// What a fault takes beside that, as a stream's length is reckoned.
+/// The estimated recovery time per fault, used to make the streaming job run long enough.
 const TIME_TO_HEAL: Duration = Duration::from_secs(2);
 
-/// What to do.
+/// The parameters of a network drill.
 #[derive(Debug, Clone)]
 pub struct NetworkDrill {
-    /// How many faults in all.
+    /// The total number of faults to inject.
     pub faults: usize,
-    /// How many a stream meets at most.
+    /// An upper bound, because the streaming job may finish before all its faults are injected.
     pub faults_per_job: usize,
-    /// What may happen: each is as likely, and each happens once before any happens again.
+    /// The kinds of fault to inject. They are shuffled, and each occurs once before any repeats.
     pub kinds: Vec<Fault>,
-    /// For how long links are cut and processes are stopped at most: longer than others wait for them, to see that.
+    /// The maximum duration of a partition or pause. It must exceed the cluster's timeouts to trigger them.
     pub time_max: Duration,
-    /// Where the random moments come from.
+    /// Determines the order, targets and timing of the faults.
     pub seed: u64,
 }
 
-/// One fault and how the cluster took it.
+/// The report of one injected fault and the recovery from it.
 #[derive(Debug, Clone, Copy, serde::Serialize)]
 pub struct Hit {
-    /// What happened.
     pub fault: Fault,
-    /// When, after the stream was submitted.
+    /// Time from the streaming job's submission to the fault.
     pub after_ms: u64,
-    /// From then until a majority confirms another leader, where the one before was disturbed.
+    /// Time from the fault until a majority confirmed a new leader, if the fault forced an election.
     pub failover_ms: Option<u64>,
-    /// From the moment when all processes and links were there again until the cluster had healed.
+    /// Time from the end of the fault until the cluster had healed.
     pub healed_ms: u64,
-    /// How often parts of the stream have started again by then.
+    /// The streaming job's total restart count after healing.
     pub restarts: u64,
 }
 
-/// One stream with its batches, and what came of them.
+/// The report of one streaming job and the batch jobs that ran alongside it.
 #[derive(Debug, Clone, serde::Serialize)]
 pub struct Disturbed {
-    /// What happened.
     pub hits: Vec<Hit>,
-    /// How long the stream took.
     pub stream_ms: u64,
-    /// How long the batches took, one after the other.
+    /// The duration of each batch job.
     pub batches_ms: Vec<u64>,
-    /// How often parts of them started again in all.
+    /// The total restart count of all batch jobs.
     pub batch_restarts: u32,
-    /// Rows that the stream left, all of them right.
+    /// The number of verified output rows of the streaming job.
     pub rows: usize,
 }
 
-/// What a drill came to.
+/// The report of a whole network drill.
 #[derive(Debug, Clone, serde::Serialize)]
 pub struct Outcome {
-    /// Why there was no network, and hence no fault of one.
+    /// The reason why namespaces could not be created, in which case network faults were skipped.
     pub without_network: Option<String>,
-    /// What happened.
     pub jobs: Vec<Disturbed>,
 }
 
-/// Runs a drill; the error says which job it was.
+/// Runs the drill and calls `report` after each round. An error names the seed and the job that failed.
 pub async fn run(
     config: ClusterConfig,
     drill: NetworkDrill,
@@ -118,7 +120,7 @@ pub async fn run(
         while deck.len() < wanted {
             let mut more = kinds.clone();
             more.shuffle(&mut random);
-            // The next is the last.
+            // Faults are drawn from the end of the deck, so refill it at the front.
             deck.splice(0..0, more);
         }
         let faults = deck.split_off(deck.len() - wanted);
@@ -128,7 +130,7 @@ pub async fn run(
         let disturbed = disturbed
             .with_context(|| format!("seed {}, job {number}", drill.seed))
             .with_context(|| place.cluster.logs())?;
-        // Those that the stream was through with before come again in the next one.
+        // If the job finished early, its remaining faults carry over to the next round.
         deck.extend(&faults[disturbed.hits.len()..]);
         hit += disturbed.hits.len();
         report(&disturbed);
@@ -137,7 +139,7 @@ pub async fn run(
     Ok(Outcome { without_network, jobs })
 }
 
-/// One stream with its batches.
+/// One streaming job and the batch jobs that run alongside it.
 struct Round<'a> {
     place: &'a Place,
     workload: &'a Workload,
@@ -154,7 +156,7 @@ impl Round<'_> {
         let name = format!("batch{number}");
         let batches = async {
             let ran = workload.batches(place, &name, &stop).await;
-            // Nothing more is to happen to those that are over.
+            // If a batch job failed, stop injecting faults.
             stop.store(true, Relaxed);
             ran
         };
@@ -185,7 +187,8 @@ impl Round<'_> {
         })
     }
 
-    /// Lets the faults happen, one after the other, each when the cluster has healed from the one before; as long as the stream runs.
+    /// Injects the faults in order and waits for the cluster to heal after each. Stops early if the streaming
+    /// job finishes.
     async fn disturb(
         &self,
         job: JobId,

@@ -1,4 +1,4 @@
-//! Where it happens: three JobManagers, three workers and a storage, each a node of a network of its own.
+//! The network drill's testbed: three JobManagers, three workers and HDFS, each in its own network namespace.
 
 use std::sync::Arc;
 
@@ -13,18 +13,16 @@ use crate::{
     processes::{Cluster, ClusterConfig, job_manager_node},
 };
 
-/// JobManagers of the quorum.
 pub const MEMBERS: usize = 3;
-/// Workers of the cluster. Two of them have the slots that a stream and a batch need together.
+/// Two workers have enough slots for the streaming job and one batch job, so one is spare.
 pub const WORKERS: usize = 3;
-/// Slots of each worker.
 pub const SLOTS: u32 = 3;
-/// The node of the NameNode and the DataNode.
+/// The network node that runs both the NameNode and the DataNode.
 pub const STORAGE: &str = "storage";
-/// The folder in it.
+/// The drill's base directory in HDFS.
 const FOLDER: &str = "/drill";
 
-/// Frequent checkpoints, short silences, and restarts without end: what is looked for is whether the cluster heals.
+/// Frequent checkpoints, short timeouts and practically unlimited restarts, so that jobs keep recovering.
 const OPTIONS: [(&str, &str); 7] = [
     ("execution.checkpointing.interval", "300 ms"),
     ("execution.checkpointing.tolerable-failed-checkpoints", "1000"),
@@ -35,26 +33,25 @@ const OPTIONS: [(&str, &str); 7] = [
     ("heartbeat.timeout", "4 s"),
 ];
 
-/// The node of a worker, by its position.
+/// Returns the network node name of the worker at `index`.
 pub fn worker_node(index: usize) -> String {
     format!("worker{}", index + 1)
 }
 
-/// The cluster, its storage and its network; without a network the storage is this machine's disk.
+/// A cluster with its storage and network. Without namespaces, it uses loopback and the local disk.
 pub struct Place {
-    /// The cluster.
     pub cluster: Cluster,
-    /// Where tables and checkpoints are.
+    /// Holds the tables and checkpoints.
     pub files: folder_drill::Place,
-    /// The network, where one could be made.
+    /// `None` if network namespaces are unavailable.
     pub network: Option<Arc<Namespaces>>,
-    // Ended in this order: the network last.
+    // These two are held only to be cleaned up on drop, after the cluster.
     _hdfs: Option<Hdfs>,
     _folder: TempDir,
 }
 
 impl Place {
-    /// Starts everything.
+    /// Starts the cluster, and also HDFS if `network` is given.
     pub async fn start(mut config: ClusterConfig, network: Option<Arc<Namespaces>>) -> Result<Self> {
         let folder = tempfile::Builder::new().prefix("thalweg-network-drill-").tempdir()?;
         let hdfs = network.as_ref().map(|network| Hdfs::start_in(network, STORAGE)).transpose()?;
@@ -79,18 +76,18 @@ impl Place {
         Ok(Self { cluster, files, network, _hdfs: hdfs, _folder: folder })
     }
 
-    /// The network; there is one where a fault asks for it.
+    /// Returns the virtual network, or an error if the drill runs on loopback.
     pub fn network(&self) -> Result<&Namespaces> {
         self.network.as_deref().context("without network namespaces no link can be cut")
     }
 
-    /// What a session on the cluster needs.
+    /// Returns the options that a client needs to connect, overridden by `more`.
     pub fn options(&self, more: &[(&str, &str)]) -> Options {
         self.cluster.client_options().overridden_by(&more.iter().copied().collect())
     }
 }
 
-/// A network for such a place.
+/// Creates a network with a node for each JobManager, each worker and the storage.
 pub fn network() -> Result<Namespaces> {
     let members = (0..MEMBERS).map(job_manager_node);
     let nodes: Vec<String> =

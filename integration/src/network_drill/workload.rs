@@ -1,4 +1,6 @@
-//! The jobs: a stream that takes its time, and batches one after the other, each into a table of its own; and what they must leave.
+//! The network drill's jobs: one rate-limited streaming job and a series of batch jobs.
+//!
+//! Each job writes to its own table, which is checked against the result from an embedded engine.
 
 use std::{
     sync::atomic::{AtomicBool, Ordering::Relaxed},
@@ -17,22 +19,20 @@ use crate::{
     stream_drill::{Counted, QUERY, compare, counted, create_source},
 };
 
-/// Subtasks of the stream's vertices: more than a worker has slots, so that rows are exchanged between workers.
+/// Exceeds the slots of one worker, so that rows must travel between workers.
 const STREAM_PARALLELISM: u64 = 4;
-/// Those of the batches'.
 const BATCH_PARALLELISM: u64 = 2;
-/// Rows of the stream that each subtask of its source gives in a second.
+/// The rate limit of each source subtask of the streaming job.
 const ROWS_PER_SECOND: u64 = 5_000;
-/// Rows of each batch.
 const BATCH_ROWS: u64 = 400_000;
-/// Time for a job to recover and end, beside what a stream takes undisturbed.
+/// Time allowed for recovery, in addition to the streaming job's normal duration.
 const JOB_TIMEOUT: Duration = Duration::from_secs(120);
-/// Time for what a job has put aside to be removed: workers that were cut off hear late that they are to.
+/// How long temporary files may outlive their job. Partitioned workers learn late that they must clean up.
 const REMOVAL_TIMEOUT: Duration = Duration::from_secs(30);
 
 const BATCH_QUERY: &str = "SELECT k, COUNT(*) AS n, SUM(v) AS s FROM numbers GROUP BY k";
 
-/// What the jobs are, and their answers.
+/// The size of the streaming job and the expected output of both kinds of job.
 pub struct Workload {
     stream_time: Duration,
     stream_rows: u64,
@@ -40,17 +40,15 @@ pub struct Workload {
     batch: Counted,
 }
 
-/// How a job has ended well.
+/// The duration and restart count of a job that finished successfully.
 #[derive(Debug, Clone, Copy)]
 pub struct Ended {
-    /// How long it took.
     pub time: Duration,
-    /// How often parts of it started again.
     pub restarts: u32,
 }
 
 impl Workload {
-    /// A stream that runs for so long, undisturbed; asks an engine in this process for the answers.
+    /// Sizes the streaming job to run for `time` without faults, and computes the expected results.
     pub async fn prepare(time: Duration) -> Result<Self> {
         let stream_rows = STREAM_PARALLELISM * ROWS_PER_SECOND * time.as_secs();
         let mut client = Client::embedded(Options::default()).await?;
@@ -60,7 +58,7 @@ impl Workload {
         Ok(Self { stream_time: time, stream_rows, stream, batch })
     }
 
-    /// Submits the stream.
+    /// Submits the streaming job, which writes to `table`.
     pub async fn start_stream(&self, place: &Place, table: &str) -> Result<Job> {
         let (parallelism, rate) = (STREAM_PARALLELISM.to_string(), ROWS_PER_SECOND.to_string());
         let options = [
@@ -72,7 +70,8 @@ impl Workload {
         self.start(place, &options, &create_sink(&place.files, table, columns), table, QUERY).await
     }
 
-    /// Runs batches until it is told to stop, at least one, and checks what they leave; how each ended.
+    /// Runs batch jobs one after another until `stop` is set, and checks the output of each. Runs at least
+    /// one.
     pub async fn batches(&self, place: &Place, name: &str, stop: &AtomicBool) -> Result<Vec<Ended>> {
         let mut all = Vec::new();
         while all.is_empty() || !stop.load(Relaxed) {
@@ -96,7 +95,7 @@ impl Workload {
         Ok(all)
     }
 
-    /// Checks what the stream has left.
+    /// Checks the streaming job's output and returns the number of rows verified.
     pub async fn check_stream(&self, place: &Place, table: &str) -> Result<usize> {
         let columns = "window_end TIMESTAMP(3), k BIGINT, n BIGINT, s BIGINT";
         let create = create_sink(&place.files, table, columns);
@@ -126,9 +125,8 @@ impl Workload {
     }
 }
 
-/// A job that was submitted.
+/// A submitted job that can be waited for.
 pub struct Job {
-    /// Its id.
     pub job: JobId,
     client: Client,
     start: Instant,
@@ -136,7 +134,7 @@ pub struct Job {
 }
 
 impl Job {
-    /// Waits until it has finished, in time.
+    /// Waits for the job to finish. Fails if the job fails or times out.
     pub async fn wait(self) -> Result<Ended> {
         let waiting = async {
             let mut progress = self.client.jobs().watch(self.job).await?;
@@ -172,7 +170,8 @@ fn create_sink(files: &folder_drill::Place, table: &str, columns: &str) -> Strin
     )
 }
 
-/// A table has its rows, its files and nothing else. It is read here, whatever happens to the cluster.
+/// Checks that a table has the expected rows and no leftover files. Reads it with an embedded engine, which
+/// faults in the cluster cannot affect.
 async fn check(
     files: &folder_drill::Place,
     create: &str,
@@ -187,7 +186,7 @@ async fn check(
     until_only(files, table, |file| file.ends_with(".parquet") && !file.contains('/')).await
 }
 
-/// Waits until a folder has no files but those that are wanted.
+/// Waits until every file in `folder` satisfies `is_wanted`.
 pub async fn until_only(
     files: &folder_drill::Place,
     folder: &str,

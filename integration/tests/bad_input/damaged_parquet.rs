@@ -1,4 +1,4 @@
-//! Parquet files that are no Parquet, in whole or in part, and such that do not fit their table.
+//! Tests Parquet files that are corrupt or do not match their table's schema.
 
 use std::{fs, sync::Arc};
 
@@ -40,7 +40,7 @@ async fn a_damaged_page_is_named_with_file_row_group_and_column() {
         let whole = fs::read(&bad).unwrap();
         let reader = SerializedFileReader::new(fs::File::open(&bad).unwrap()).unwrap();
         let (start, length) = reader.metadata().row_group(0).column(1).byte_range();
-        // The header of a page, its values, its end.
+        // Corrupt the page's header, its values and its end in turn.
         for (from, to) in [(0, 4), (length / 2, length / 2 + 8), (length - 6, length)] {
             let mut bytes = whole.clone();
             bytes[(start + from) as usize..(start + to) as usize].fill(0xff);
@@ -57,7 +57,7 @@ async fn a_damaged_page_is_named_with_file_row_group_and_column() {
             )
             .await;
             client.sql("RESET 'execution.runtime-mode'").await.unwrap();
-            // What the damage does not touch is read.
+            // The intact column is still readable.
             assert_eq!(text(&client.sql("SELECT sum(id) FROM damaged").await.unwrap()), "12", "{place}");
         }
     }
@@ -71,7 +71,7 @@ async fn files_of_different_schemas() {
         write_parquet(&folder.path().join("mixed/2.parquet"), &other_type());
         client.sql(&create("mixed", "id BIGINT, name STRING", folder.path(), "parquet")).await.unwrap();
         fails(&mut client, place, "SELECT sum(id) FROM mixed", &["`id`", "mixed/2.parquet"]).await;
-        // A column that one file lacks is NULL there, as in Flink; one that the table lacks is not read.
+        // A column missing from a file reads as NULL, as in Flink. Extra columns in a file are ignored.
         let lacking = good_batch().project(&[0]).unwrap();
         write_parquet(&folder.path().join("mixed/2.parquet"), &lacking);
         let extra: ArrayRef = Arc::new(Int64Array::from(vec![7, 8, 9]));
@@ -103,7 +103,7 @@ async fn a_file_whose_footer_was_not_looked_at_is_named_when_it_is_read() {
     }
 }
 
-/// A file whose `id` is no number.
+/// Returns a batch whose `id` column is a string instead of a number.
 fn other_type() -> RecordBatch {
     let ids: ArrayRef = Arc::new(StringArray::from(vec!["x"]));
     RecordBatch::try_from_iter([("id", ids)]).unwrap()

@@ -1,4 +1,4 @@
-//! Disks that take no more.
+//! Tests running out of disk space while writing output, spilling or shuffling.
 
 use std::{
     path::{Path, PathBuf},
@@ -16,12 +16,12 @@ use crate::{
     place::binary,
 };
 
-/// More rows than any disk of these tests takes.
+/// A table that does not fit on a `SmallDisk`.
 const ROWS: &str =
     "CREATE TABLE numbers (n BIGINT, s STRING) WITH ('connector' = 'datagen', 'number-of-rows' = '200000')";
 
-/// A disk of one megabyte where the tests run as root, who may mount one. Elsewhere processes that may not write longer files
-/// stand in for it: both fail a write in the middle.
+/// A 1 MB `tmpfs`. Without the privileges to mount one, a file size limit on the processes stands in for it.
+/// Both make a write fail partway through.
 struct SmallDisk {
     folder: TempDir,
     mounted: bool,
@@ -57,7 +57,7 @@ impl SmallDisk {
 impl Drop for SmallDisk {
     fn drop(&mut self) {
         if self.mounted {
-            // Lazily: what a test that failed left running may still hold it.
+            // Unmount lazily, because a failed test may have left a process using it.
             let _ = Command::new("umount").arg("-l").arg(self.folder.path()).status();
         }
     }
@@ -85,11 +85,12 @@ async fn a_full_disk_fails_the_insert_and_leaves_nothing() {
     }
 }
 
-/// Some 50 MB: more than the pool of [`small_options`] holds, far more than a small disk.
+/// About 50 MB, which exceeds both the memory pool of `small_options` and the small disk.
 const WIDE_ROWS: &str =
     "CREATE TABLE wide (n BIGINT, s STRING) WITH ('connector' = 'datagen', 'number-of-rows' = '400000')";
 
-/// That a job which writes to a full temporary disk fails once, says where and what to do, and leaves nothing.
+/// Asserts that a job that fills the temporary disk fails, names the directory and the option to change, and
+/// leaves no files.
 async fn fails_for_want_of_tmp_space(client: &mut Client, disk: &SmallDisk, select: &str, what: &str) {
     let outputs = tempfile::tempdir().unwrap();
     client.sql(WIDE_ROWS).await.unwrap();
@@ -97,7 +98,8 @@ async fn fails_for_want_of_tmp_space(client: &mut Client, disk: &SmallDisk, sele
     let error = failure(client, &format!("INSERT INTO target {select}")).await;
     assert_names_the_folder(disk, &error, what);
     assert_eq!(files(outputs.path()), Vec::<PathBuf>::new(), "{what}");
-    // Only the locks of living workers are left. Files of producers that had finished go when their worker hears of the job's end.
+    // Only the lock files of running workers may remain. Shuffle files of finished tasks are deleted once
+    // their worker learns that the job has ended.
     let leftovers = || {
         let files = files(disk.path()).into_iter();
         files.filter(|file| file.file_name() != Some("lock".as_ref())).collect::<Vec<_>>()
@@ -107,7 +109,7 @@ async fn fails_for_want_of_tmp_space(client: &mut Client, disk: &SmallDisk, sele
 }
 
 fn assert_names_the_folder(disk: &SmallDisk, error: &str, what: &str) {
-    // A limit on a file's length is no full disk.
+    // The file size limit produces a different error than a full disk.
     if disk.mounted {
         for words in ["no space is left in", &*disk.path().to_string_lossy(), what, "io.tmp.dirs"] {
             assert!(error.contains(words), "`{words}` is not in: {error}");
@@ -115,7 +117,7 @@ fn assert_names_the_folder(disk: &SmallDisk, error: &str, what: &str) {
     }
 }
 
-/// Options under which a sort of [`WIDE_ROWS`] does not fit into memory.
+/// Returns options that force a sort of `WIDE_ROWS` to spill to `disk`.
 fn small_options(disk: &SmallDisk) -> Options {
     let tmp_dirs = disk.path().display().to_string();
     [

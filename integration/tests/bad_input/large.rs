@@ -1,4 +1,4 @@
-//! Scripts, statements and plans of an unreasonable size: they run, or one clear error says what the limit is, and soon.
+//! Tests oversized scripts, statements and plans. They must run, or fail quickly and name the limit.
 
 use super::{PLACES, fails, session};
 use crate::{expect::text, place::Place};
@@ -20,7 +20,8 @@ async fn scripts_and_statements_of_50_mb_are_refused_at_once() {
         ] {
             fails(&mut client, place, &script, &["script is 524", "at most 16777216"]).await;
         }
-        // None of the script's first statements has run. The cluster has jobs of other tests.
+        // No statement of the script may have run. The shared cluster also lists other tests' jobs, so check
+        // this only when embedded.
         if let Place::Embedded(_) = place {
             assert_eq!(client.jobs().list().await.unwrap().len(), 0, "{place}");
         }
@@ -86,7 +87,7 @@ async fn plans_500_operators_deep_run() {
     }
 }
 
-/// Joins of a table with itself.
+/// Returns a query with `times` self-joins.
 fn joined(times: usize) -> String {
     let joins: Vec<String> = (1..=times)
         .map(|number| format!("JOIN good g{number} ON g{}.id = g{number}.id", number - 1))

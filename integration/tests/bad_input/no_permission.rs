@@ -1,4 +1,4 @@
-//! Local files and folders that the user may not read or write.
+//! Tests the errors for local files and directories that the user may not read or write.
 
 use std::{
     fs::{self, Permissions},
@@ -16,10 +16,10 @@ use crate::{
     place::binary,
 };
 
-/// `nobody`, to whom a test that runs as root changes: root may do anything. Other users are refused as they are.
+/// The id of the user `nobody`. Tests running as root switch to it, because root bypasses permissions.
 const NOBODY: u32 = 65_534;
 
-/// The folders of builds may be closed to others.
+/// Copies the binary to `folder`, because the build directory may be inaccessible to other users.
 fn open_executable(folder: &Path) -> PathBuf {
     fs::set_permissions(folder, Permissions::from_mode(0o755)).unwrap();
     let executable = folder.join("thalweg");
@@ -28,7 +28,7 @@ fn open_executable(folder: &Path) -> PathBuf {
     executable
 }
 
-/// The error of a script that must fail, run by a user who owns nothing.
+/// Runs a script as an unprivileged user, asserts that it fails and returns the error.
 fn failure_without_rights(folder: &Path, script: &str) -> String {
     let executable = open_executable(folder);
     let mut command = std::process::Command::new(executable);
@@ -74,7 +74,7 @@ fn what_the_user_may_not_read_or_write_is_named() {
     fs::set_permissions(folder.path().join("closed"), Permissions::from_mode(0o755)).unwrap();
 }
 
-/// How a user who owns nothing runs a worker.
+/// Returns a command line that runs `thalweg` as an unprivileged user.
 fn nobodys_binary(folder: &Path) -> Binary {
     let mut words = ["-u", "USER", "-u", "LOGNAME", "-u", "HOME"].map(str::to_owned).to_vec();
     // SAFETY: geteuid has no preconditions and cannot fail.

@@ -1,4 +1,4 @@
-//! The data plane's frames.
+//! Feeds random and mutated bytes to the decoder of the frames that workers exchange.
 
 use arrow::buffer::Buffer;
 use futures::executor::block_on;
@@ -45,7 +45,7 @@ fn frames() -> Vec<Frame> {
     ]
 }
 
-/// Reads frames until there are no more or one is refused, and returns the bytes of their blocks.
+/// Reads frames until the end of input or the first error. Returns the total size of the data blocks.
 fn drain(mut bytes: &[u8], role: Role) -> usize {
     let mut blocks = 0;
     while let Ok(Some(frame)) = block_on(read(&mut bytes, role)) {

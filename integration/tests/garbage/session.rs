@@ -1,4 +1,4 @@
-//! The session between JobManager and worker.
+//! Feeds random and mutated messages to both ends of the session between JobManager and worker.
 
 use std::{fmt::Debug, sync::Arc, time::Duration};
 
@@ -16,7 +16,7 @@ use tokio::io::AsyncWriteExt as _;
 
 use super::{changed, changes};
 
-/// Time for a session to end: more is a hang.
+/// A session that takes longer than this to end counts as hung.
 const PATIENCE: Duration = Duration::from_secs(20);
 
 fn attempt() -> Attempt {
@@ -94,18 +94,18 @@ fn to_worker() -> Vec<ToWorker> {
     ]
 }
 
-/// A message as it stands on the wire: its length, then itself.
+/// Encodes a message in wire format: a big-endian length followed by the payload.
 fn framed<M: Serialize>(message: &M) -> Vec<u8> {
     let encoded = postcard::to_stdvec(message).unwrap();
     [&(encoded.len() as u32).to_be_bytes()[..], &encoded].concat()
 }
 
-/// Gives a session bytes and their end, and reads what it makes of them until it ends.
+/// Feeds `bytes` and then EOF to a session. Returns the number of messages that it decoded.
 async fn drain<In: DeserializeOwned + Send + 'static>(bytes: Vec<u8>) -> usize {
     let (mut other, here) = tokio::io::duplex(256);
     let mut session = Session::<ToLeader, In>::over(here);
     let writing = tokio::spawn(async move {
-        // The session may have heard enough before all is written.
+        // The session may close on bad input before everything is written.
         let _ = other.write_all(&bytes).await;
     });
     let mut messages = 0;
@@ -122,7 +122,7 @@ fn drain_in_time<In: DeserializeOwned + Send + 'static>(bytes: Vec<u8>) -> usize
     drained.expect("the session ends")
 }
 
-/// What is decoded from anything is a message like any other.
+/// Checks that any message decoded from `bytes` survives a round trip.
 fn check_decoded<M: DeserializeOwned + Serialize + PartialEq + Debug>(bytes: &[u8]) {
     if let Ok(message) = postcard::from_bytes::<M>(bytes) {
         let again = postcard::to_stdvec(&message).unwrap();

@@ -1,4 +1,4 @@
-//! The SQL parser: statements of our own tests, changed; words in any order; nesting without end.
+//! Feeds the SQL parser mutated statements from our tests, random token sequences and very deep nesting.
 
 use std::{
     fs,
@@ -12,10 +12,10 @@ use thalweg_plan::Session;
 
 use super::{changed, changes};
 
-/// Time for a statement in a build without optimisation: more is a hang.
+/// Parsing that takes longer than this counts as hung, even in a debug build.
 const PATIENCE: Duration = Duration::from_secs(60);
 
-/// Statements that are right, or meant to be refused.
+/// The seed corpus: all statements, valid or not, from the SQL tests, Nexmark and the examples.
 static STATEMENTS: LazyLock<Vec<String>> = LazyLock::new(|| {
     let root = Path::new(env!("CARGO_MANIFEST_DIR"));
     let mut files = Vec::new();
@@ -40,7 +40,7 @@ fn find(folder: &Path, files: &mut Vec<PathBuf>) {
     }
 }
 
-/// A script's statements; of a test the lines between what is expected and how the answer looks.
+/// Extracts the statements of a `.sql` script or the SQL of each record in a `.slt` file.
 fn read(file: &Path) -> Vec<String> {
     let text = fs::read_to_string(file).unwrap();
     if file.extension().is_some_and(|extension| extension == "sql") {
@@ -54,7 +54,7 @@ fn read(file: &Path) -> Vec<String> {
     blocks.collect()
 }
 
-/// Words, signs and pieces of them that mean something somewhere.
+/// Keywords, literals, operators and incomplete tokens from which random input is built.
 const WORDS: &[&str] = &[
     "SELECT",
     "FROM",
@@ -184,7 +184,7 @@ const WORDS: &[&str] = &[
     "\u{202e}",
 ];
 
-/// Parses a script, whatever it is; a refusal has a text, and its place is in the script.
+/// Parses arbitrary input. Asserts that any error has a message and points to a line within the script.
 fn parse(script: &str) {
     let started = Instant::now();
     if let Err(refused) = Session::parse(script) {

@@ -1,4 +1,5 @@
-//! A watched folder in a real HDFS whose DataNode is late to tell what it has: for a moment files are listed that cannot be read.
+//! Tests a watched HDFS directory with delayed block reports, where new files are listed before they are
+//! readable.
 
 use std::{sync::Arc, time::Duration};
 
@@ -15,7 +16,7 @@ use tokio::time::timeout;
 const PATIENCE: Duration = Duration::from_secs(60);
 const FILES: i32 = 5;
 
-/// A table of `a INT` whose folder is looked at all the time.
+/// Describes a table `(a INT)` whose directory is polled for new files every 10 ms.
 fn watched(path: &str) -> TableDescriptor {
     let text = |text: &str| text.to_owned();
     let options = [
@@ -34,7 +35,7 @@ fn watched(path: &str) -> TableDescriptor {
     }
 }
 
-/// The next row.
+/// Returns the first value of the next batch. Each file has only one row.
 async fn next(reader: &mut dyn SourceReader) -> i32 {
     loop {
         if let SourceEvent::Rows { batch, .. } = reader.next().await.unwrap().unwrap() {

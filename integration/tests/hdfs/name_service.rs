@@ -1,4 +1,4 @@
-//! Two NameNodes behind the name of their service: who is active changes under running jobs.
+//! Tests a failover between the two NameNodes of a name service while jobs are running.
 
 use thalweg::Client;
 use thalweg_graph::Options;
@@ -9,7 +9,7 @@ use thalweg_integration::{
 
 use crate::{expect::text, place::binary};
 
-/// So many that a job which writes them in many files is still at it when the other NameNode takes over.
+/// Enough rows that the job is still writing files when the standby takes over.
 const ROWS: u64 = 600_000;
 
 fn table(name: &str) -> String {
@@ -45,7 +45,7 @@ async fn jobs_read_and_write_by_the_services_name_while_the_active_namenode_is_r
     let mut copying = Client::remote(&cluster.address, options).await.unwrap();
     copying.sql(&tables).await.unwrap();
     let copying = tokio::spawn(async move { copying.sql("INSERT INTO target SELECT n FROM numbers").await });
-    // The job has staged its first files: it is under way.
+    // Wait until the job has staged its first files.
     let staged = async {
         while !hdfs.client().files("/target").await.is_ok_and(|files| !files.is_empty()) {
             tokio::task::yield_now().await;
@@ -53,7 +53,7 @@ async fn jobs_read_and_write_by_the_services_name_while_the_active_namenode_is_r
     };
     tokio::time::timeout(std::time::Duration::from_secs(30), staged).await.expect("the job did not start");
     hdfs.kill("namenode1").unwrap();
-    // By the dead NameNode's name first, which every new reader has to get over.
+    // A new reader tries the dead NameNode first and has to fail over.
     let waiting = tokio::spawn(async move {
         let sum = text(&client.sql("SELECT SUM(n) FROM source").await.unwrap());
         (client, sum)

@@ -1,5 +1,5 @@
-//! SQL on a real HDFS: partitioned and overwriting inserts, locality, permissions, a NameNode that goes
-//! and comes back.
+//! Tests SQL on a real HDFS: partitioned inserts and overwrites, locality, permissions, quotas and a NameNode
+//! restart.
 
 use std::time::{Duration, Instant};
 
@@ -18,12 +18,12 @@ use crate::{
     place::{Exchange, Place, binary, cluster_config},
 };
 
-/// Time in which three statements must have failed that wait three seconds each for HDFS, and ten for their output to be removed.
+/// The time limit for three failing statements. Each retries HDFS for 3 s and its cleanup for 10 s.
 const FAILED_IN: Duration = Duration::from_secs(60);
 
 const PLACES: [Place; 2] = [Place::Embedded(2), Place::Cluster(2, Exchange::Pipelined)];
 
-/// A table of sales by day, with a file that says when a day is complete.
+/// Returns the DDL of a table that is partitioned by day and marks committed partitions with `_SUCCESS`.
 fn sales_table(url: &str) -> String {
     format!(
         "CREATE TABLE sales (id BIGINT, item STRING, sale_day STRING) PARTITIONED BY (sale_day) WITH (
@@ -32,7 +32,7 @@ fn sales_table(url: &str) -> String {
     )
 }
 
-/// The folders of a listing that hold data, and those that hold a success file.
+/// Returns the partitions that hold data and the partitions that hold a `_SUCCESS` file.
 async fn days(client: &WebHdfs, folder: &str) -> (Vec<String>, Vec<String>) {
     let (mut data, mut complete) = (Vec::new(), Vec::new());
     for file in client.files(folder).await.unwrap() {
@@ -74,7 +74,7 @@ async fn partitioned_inserts_and_overwrites_are_read_back() {
         let count = "SELECT count(*) FROM sales WHERE sale_day = '2024-01-01'";
         assert_eq!(text(&client.sql(count).await.unwrap()), "3", "{place}");
 
-        // Replaces the day that it has rows for and leaves the other.
+        // A dynamic overwrite replaces only the partitions for which it has rows.
         client.sql("INSERT OVERWRITE sales VALUES (5, 'e', '2024-01-01')").await.unwrap();
         assert_eq!(text(&client.sql(all).await.unwrap()), "3,c,2024-01-02\n5,e,2024-01-01", "{place}");
         client
@@ -97,7 +97,7 @@ async fn a_task_runs_where_its_blocks_lie() {
     let options: Options = [("parallelism.default", "1")].into_iter().collect();
     let mut client = Client::remote(&cluster.address, options).await.unwrap();
     for (number, host) in hosts.into_iter().enumerate() {
-        // Where a block goes is HDFS's choice: write until one lies where it is wanted.
+        // HDFS decides where a block goes, so retry until one lands on `host`.
         let folder = format!("/locality{number}");
         let mut attempt = 0;
         loop {
@@ -166,7 +166,7 @@ async fn a_quota_that_is_exceeded_fails_the_insert_and_leaves_nothing() {
     for (number, place) in PLACES.into_iter().enumerate() {
         let folder = format!("/quota{number}");
         web.make_folder(&folder, "777").await.unwrap();
-        // Less than one block, and a block is what a file takes when it is opened.
+        // The quota is less than one block, and HDFS reserves a whole block for an open file.
         web.set_space_quota(&folder, 512 << 10).await.unwrap();
         let options = [("restart-strategy.type", "none")].into_iter().collect();
         let mut client = place.client_with(options).await;
@@ -177,12 +177,11 @@ async fn a_quota_that_is_exceeded_fails_the_insert_and_leaves_nothing() {
     }
 }
 
-/// A table of one number in each line.
 fn numbers_table(url: &str) -> String {
     format!("CREATE TABLE t (n INT) WITH ('connector' = 'filesystem', 'path' = '{url}', 'format' = 'csv')")
 }
 
-/// A cluster that repeats calls to an HDFS for so long, and a client that knows the table `/t` there.
+/// Starts a cluster with the given HDFS retry timeout. The returned client has a table `t` at `/t`.
 async fn cluster_on(hdfs: &Hdfs, retry_timeout: &str) -> (Cluster, Client) {
     let mut config = ClusterConfig::new(binary(), 1, 1);
     config.environment.push(("HADOOP_CONF_DIR".to_owned(), hdfs.conf_dir().display().to_string()));
@@ -196,7 +195,7 @@ async fn cluster_on(hdfs: &Hdfs, retry_timeout: &str) -> (Cluster, Client) {
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_lost_namenode_is_one_clear_error_and_whoever_waits_long_enough_sees_it_return() {
-    // Not the shared one: other tests use that.
+    // Use a separate HDFS, because this test kills the NameNode.
     let hdfs = Hdfs::start().unwrap();
     hdfs.client().put("/t/a.csv", b"1\n2\n".to_vec()).await.unwrap();
     let (_one, mut impatient) = cluster_on(&hdfs, "3 s").await;

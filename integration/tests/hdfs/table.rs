@@ -1,4 +1,5 @@
-//! `filesystem` tables in a real HDFS: written in two phases, read, overwritten; what its users and its failures show.
+//! Tests the `filesystem` connector on a real HDFS without running a job: two-phase commits, reads,
+//! overwrites and error messages.
 
 use std::{collections::BTreeMap, process::Command, sync::Arc, time::Duration};
 
@@ -143,7 +144,7 @@ async fn block_locations_are_the_namenodes() {
 
 const CHILD: &str = "THALWEG_TEST_CHILD_OF";
 
-/// The user is the process's, so another user is another process: this test runs itself again as one who may not.
+/// The HDFS user is set per process, so this test reruns itself in a child process as another user.
 #[tokio::test]
 async fn a_user_without_permission_is_told_path_action_and_remedy() {
     if let Ok(conf_dir) = std::env::var(CHILD) {

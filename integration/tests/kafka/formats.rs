@@ -1,4 +1,4 @@
-//! What stands in records: keys, metadata, formats, changes, and what is malformed.
+//! Tests how Kafka records are decoded: keys, metadata, formats, changelogs and malformed records.
 
 use thalweg_integration::kafka::{Kafka, Topics, Written};
 
@@ -32,7 +32,7 @@ async fn keys_and_metadata_are_columns() {
     ];
     let options = [("key.format", "raw"), ("key.fields", "id"), ("value.fields-include", "EXCEPT_KEY")];
     let rows = table("columns", &columns, &options).rows().await.unwrap();
-    // A record without a value is no row.
+    // The tombstone produces no row.
     assert_eq!(rows, [",b,1,0,columns,CreateTime", "7,a,0,0,columns,CreateTime"]);
 }
 
@@ -78,7 +78,7 @@ async fn each_format_is_read() {
     topic("raw", &[(0, None, Some("any text, \"really\""))]).await;
     let raw = table("raw", &["line STRING"], &[("format", "raw")]);
     assert_eq!(raw.rows().await.unwrap(), ["any text, \"really\""]);
-    // Zigzag numbers; a column that may be NULL is a union: branch, then value.
+    // Avro zigzag-encodes integers. A nullable column is a union: the branch index precedes the value.
     topic("avro", &[(0, None, Some("\u{2}\u{6}\u{2}\u{4}ab")), (0, None, Some("\u{0}\u{2}\u{2}c"))]).await;
     let avro = table("avro", &["n BIGINT", "s STRING"], &[("format", "avro")]);
     assert_eq!(avro.rows().await.unwrap(), [",c", "3,ab"]);

@@ -1,4 +1,4 @@
-//! Writing topics without transactions.
+//! Tests the Kafka sink without transactions: keys, partitioners, upserts and flushing.
 
 use std::sync::Arc;
 
@@ -11,7 +11,7 @@ use thalweg_integration::kafka::Kafka;
 
 use super::table::Table;
 
-/// Rows of `id INT, name STRING`, with weights where asked for.
+/// Builds a batch of `(id INT, name STRING)` rows, with an optional weight column.
 pub fn batch(rows: &[(i32, &str)], weights: Option<&[i64]>) -> RecordBatch {
     let ids: ArrayRef = Arc::new(Int32Array::from_iter(rows.iter().map(|(id, _)| Some(*id))));
     let names: ArrayRef = Arc::new(StringViewArray::from_iter(rows.iter().map(|(_, name)| Some(*name))));
@@ -22,17 +22,17 @@ pub fn batch(rows: &[(i32, &str)], weights: Option<&[i64]>) -> RecordBatch {
     RecordBatch::try_from_iter_with_nullable(columns).unwrap()
 }
 
-/// The columns of such rows.
+/// Returns the schema of `batch` without weights.
 pub fn schema() -> SchemaRef {
     batch(&[], None).schema()
 }
 
-/// A JSON table of `id INT, name STRING`.
+/// Returns a JSON table `(id INT, name STRING)` on the shared broker.
 pub fn table(topic: &str, options: &[(&str, &str)]) -> Table {
     Table::new(&Kafka::shared().bootstrap, topic, &["id INT", "name STRING"], options)
 }
 
-/// Writes rows to a topic made for it, and ends.
+/// Creates the topic, writes `rows` through the sink, and returns each record's partition, key and value.
 async fn write(table: &Table, topic: &str, partitions: i32, rows: RecordBatch) -> Vec<(i32, String, String)> {
     let topics = Kafka::shared().topics().await.unwrap();
     topics.create(topic, partitions).await.unwrap();
@@ -69,7 +69,7 @@ async fn keys_find_the_partition_that_javas_client_finds() {
     assert_eq!(["alpha", "beta", "gamma"].map(partition), expected);
 }
 
-/// The hash by which Java's client finds a partition, written down once more.
+/// An independent implementation of the hash that the Java client partitions by.
 fn java_murmur2(data: &[u8]) -> u32 {
     const M: u32 = 0x5bd1_e995;
     let mut h = 0x9747_b28c ^ data.len() as u32;

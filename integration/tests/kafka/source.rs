@@ -1,4 +1,4 @@
-//! Reading topics: where it begins and ends, who reads what, and what a checkpoint goes on with.
+//! Tests the Kafka source: start and end offsets, partition assignment and restoring from checkpoints.
 
 use std::collections::BTreeSet;
 
@@ -9,7 +9,7 @@ use super::table::{ALONE, Table, drain, next, rows, take};
 
 const TO_NOW: (&str, &str) = ("scan.bounded.mode", "latest-offset");
 
-/// Makes a topic with `{"n": 0}`, `{"n": 1}`, ... dealt to its partitions in turn.
+/// Creates a topic and writes `{"n": 0}`, `{"n": 1}`, ... to its partitions round-robin.
 async fn numbers(topic: &str, partitions: i32, count: i32) -> Topics {
     let topics = Kafka::shared().topics().await.unwrap();
     topics.create(topic, partitions).await.unwrap();
@@ -84,7 +84,8 @@ async fn a_restored_job_goes_on_where_it_was_at_any_parallelism() {
     drop(first);
     write_numbers(&topics, "restore", 3, 300..400).await;
     let table = table.with(TO_NOW.0, TO_NOW.1);
-    // In a checkpoint of a stream nothing says where it ends: it is asked for when the table that ends is opened anew.
+    // The checkpoint of an unbounded reader holds no end offsets. A bounded table fetches them when it is
+    // opened.
     let unrestored = table.rows().await.unwrap();
     assert_eq!(unrestored, texts(0..400));
     for subtask in 0..2 {
@@ -101,7 +102,7 @@ async fn a_restored_job_goes_on_where_it_was_at_any_parallelism() {
     assert_eq!(seen, texts(0..400));
 }
 
-/// Rows that are left in some of the partitions, of `count` rows in three.
+/// Counts the unread rows in the `own` partitions, given `count` rows spread over three partitions.
 fn expected_after(all: &[SplitPosition], own: &[SplitPosition], count: i64) -> usize {
     let left = |position: &SplitPosition| {
         let at: serde_json::Value = serde_json::from_slice(&position.position).unwrap();
@@ -199,7 +200,7 @@ async fn new_partitions_are_found_and_read_from_their_beginning() {
     let mut reader = table("grows", &options).reader(ALONE, None).await.unwrap();
     let topics = topics.grow("grows", 2, Kafka::shared()).await.unwrap();
     let mut begun = Vec::new();
-    // Written before the reader knows of the partition.
+    // Write a record before the reader has discovered the new partition.
     let record = [(1, None, Some("{\"n\":7}"))];
     topics.write("grows", &record).await.unwrap();
     loop {
@@ -235,7 +236,7 @@ async fn a_call_that_is_dropped_while_it_waits_loses_nothing() {
     let mut all = Vec::new();
     let mut patience = 1;
     loop {
-        // Dropped sooner than it can answer, at first.
+        // Start with a timeout so short that the future is dropped before it completes.
         match tokio::time::timeout(std::time::Duration::from_micros(patience), reader.next()).await {
             Err(_) => patience = (patience * 2).min(1_000_000),
             Ok(event) => match event.unwrap() {

@@ -1,4 +1,4 @@
-//! What goes wrong while topics are read.
+//! Tests the Kafka source with missing topics, invalid offsets and an unavailable broker.
 
 use thalweg_graph::FailureKind;
 use thalweg_integration::kafka::{Kafka, Topics};

@@ -1,4 +1,4 @@
-//! SQL over topics.
+//! Tests SQL jobs that read and write `kafka` and `upsert-kafka` tables.
 
 use thalweg_integration::kafka::Kafka;
 
@@ -41,7 +41,7 @@ async fn rows_go_into_a_topic_and_come_out_of_it() {
             .await
             .unwrap();
         assert_eq!(text(&rows), "10000,50005000,2026-01-01T00:00:00,2500.00,7", "{place}");
-        // Each key in one partition, and nothing left open.
+        // Each key must be in a single partition, and no transaction may stay open.
         let sql = format!(
             "CREATE TABLE parts (k STRING, p INT METADATA FROM 'partition' VIRTUAL, o BIGINT METADATA FROM 'offset' VIRTUAL) {};
              SELECT count(*) FROM (SELECT k FROM parts GROUP BY k HAVING count(DISTINCT p) > 1) x",
@@ -80,7 +80,8 @@ async fn what_cannot_be_done_is_said() {
     assert!(error.contains("did you mean `scan.startup.mode`"), "{error}");
 }
 
-/// A topic of rows by key: 1 is replaced twice, 2 ends, 3 ends and comes again.
+/// Fills an upsert topic and returns the DDL of its table. Key 1 is updated twice, key 2 is deleted, and key
+/// 3 is deleted and inserted again.
 async fn upserted(topic: &str) -> String {
     let topics = Kafka::shared().topics().await.unwrap();
     topics.create(topic, 2).await.unwrap();
@@ -121,7 +122,7 @@ async fn rows_of_a_topic_replace_those_with_their_key() {
         client.sql(&upserted(&format!("sql_upserts{number}")).await).await.unwrap();
         let rows = client.sql("SELECT id, rate, twice FROM rates ORDER BY id").await.unwrap();
         assert_eq!(text(&rows), "1,12,24\n3,31,62", "{place}");
-        // Neither the key nor what is filtered by is selected.
+        // This query selects neither the key nor the filter column.
         let rows = client.sql("SELECT COUNT(*), SUM(twice) FROM rates WHERE rate < 20").await.unwrap();
         assert_eq!(text(&rows), "1,24", "{place}");
     }
@@ -145,7 +146,7 @@ async fn a_topic_of_upserts_has_versions() {
     let rows = text(&client.sql(&sql).await.unwrap());
     let rows: Vec<&str> = rows.lines().collect();
     let at = |id: u32, second: u32, rate: &str| format!("{id},2026-01-01T00:00:0{second},{rate}");
-    // Of a key that ended and came again the old row is valid until the new one begins.
+    // If a key is deleted and inserted again, its old version stays valid until the new one starts.
     let expected =
         [at(1, 2, "10"), at(1, 4, "11"), at(1, 9, "12"), at(2, 2, "NULL"), at(3, 2, "30"), at(3, 5, "31")];
     assert_eq!(rows, expected);

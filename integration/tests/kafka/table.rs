@@ -1,4 +1,4 @@
-//! A Kafka table as tests see it: its connector, without a job around it.
+//! A test harness that drives the Kafka connector directly, without running a job.
 
 use std::{collections::BTreeMap, sync::Arc, time::Duration};
 
@@ -15,21 +15,21 @@ use thalweg_graph::{
 };
 use thalweg_plan::{Connectors as _, exec::ConnectorScan, sql_type};
 
-/// Time in which a reader must have given what it is waited for.
+/// How long a reader may take to produce its next event.
 pub const TIMEOUT: Duration = Duration::from_secs(60);
-/// The only subtask.
+/// The assignment of a reader at parallelism 1.
 pub const ALONE: Share = Share { subtask: 0, parallelism: 1 };
 
-/// A table.
+/// A Kafka table on which tests open readers and writers.
 #[derive(Debug, Clone)]
 pub struct Table {
     connectors: Arc<BuiltinConnectors>,
-    /// What the connector is given of it.
     pub descriptor: TableDescriptor,
 }
 
 impl Table {
-    /// A JSON table of a topic; columns as `name TYPE`, or `name TYPE <- metadata`.
+    /// Describes a table on `topic`, in JSON format by default. Write each column as `name TYPE`, or as
+    /// `name TYPE <- key` for metadata.
     pub fn new(bootstrap: &str, topic: &str, columns: &[&str], options: &[(&str, &str)]) -> Self {
         let text = |text: &str| text.to_owned();
         let column = |declared: &str| {
@@ -64,7 +64,7 @@ impl Table {
         }
     }
 
-    /// The same table of connector `upsert-kafka`.
+    /// Converts the table to `upsert-kafka` with the given primary key.
     pub fn upsert(mut self, key: &str) -> Self {
         self.descriptor.primary_key = vec![key.to_owned()];
         let options = &mut self.descriptor.options;
@@ -77,19 +77,19 @@ impl Table {
         self
     }
 
-    /// The same table with one option more.
+    /// Adds or replaces a table option.
     pub fn with(mut self, name: &str, value: &str) -> Self {
         self.descriptor.options.insert(name.to_owned(), value.to_owned());
         self
     }
 
-    /// The columns that can be read.
+    /// Returns the schema of the physical and metadata columns.
     pub fn schema(&self) -> SchemaRef {
         let columns: Vec<Column> = self.descriptor.readable_columns().cloned().collect();
         Arc::new(sql_type::schema(&columns).unwrap())
     }
 
-    /// Opens a reader.
+    /// Validates the table and opens a reader, optionally at restored positions.
     pub async fn reader(
         &self,
         share: Share,
@@ -102,19 +102,19 @@ impl Table {
         open_reader(request).await
     }
 
-    /// All rows of a table that ends, sorted.
+    /// Reads a bounded table to its end and returns the sorted rows.
     pub async fn rows(&self) -> Result<Vec<String>, Error> {
         let mut rows = drain(self.reader(ALONE, None).await?.as_mut()).await?;
         rows.sort();
         Ok(rows)
     }
 
-    /// The sink.
+    /// Returns the descriptor of a sink that appends to the table.
     pub fn sink(&self) -> SinkDescriptor {
         SinkDescriptor { table: self.descriptor.clone(), overwrite: false, static_partition: BTreeMap::new() }
     }
 
-    /// Opens a writer: an attempt of the only subtask of vertex 3.
+    /// Opens a writer for the given attempt of job 7, vertex 3, subtask 0.
     pub async fn writer(&self, schema: SchemaRef, attempt: u32) -> Result<Box<dyn SinkWriter>, Error> {
         let sink = self.sink();
         self.connectors.validate_sink(&sink, &schema).map_err(|error| Error::Invalid(error.message))?;
@@ -123,25 +123,25 @@ impl Table {
         sink::open(&self.connectors, &sink, schema, attempt, 0).await
     }
 
-    /// Commits; returns the number of rows.
+    /// Commits prepared transactions and returns their row count.
     pub async fn commit(&self, committables: &[Committable]) -> Result<u64, Error> {
         commit::commit(&self.connectors, JobId(7), &self.sink(), committables)
             .await
             .map(|outcome| outcome.rows)
     }
 
-    /// Aborts what the job has left open.
+    /// Aborts all open transactions of the job.
     pub async fn abort(&self) -> Result<(), Error> {
         commit::abort(&self.connectors, JobId(7), &self.sink()).await
     }
 }
 
-/// The next event; fails when there is none in time.
+/// Returns the reader's next event, and panics on timeout.
 pub async fn next(reader: &mut dyn SourceReader) -> Result<Option<SourceEvent>, Error> {
     tokio::time::timeout(TIMEOUT, reader.next()).await.expect("a reader must not be silent for long")
 }
 
-/// All rows of a reader that ends.
+/// Reads a bounded reader to its end.
 pub async fn drain(reader: &mut dyn SourceReader) -> Result<Vec<String>, Error> {
     let mut all = Vec::new();
     while let Some(event) = next(reader).await? {
@@ -152,7 +152,7 @@ pub async fn drain(reader: &mut dyn SourceReader) -> Result<Vec<String>, Error> 
     Ok(all)
 }
 
-/// Rows of a reader until there are so many.
+/// Reads whole batches until there are at least `count` rows or the reader ends.
 pub async fn take(reader: &mut dyn SourceReader, count: usize) -> Result<Vec<String>, Error> {
     let mut all = Vec::new();
     while all.len() < count {
@@ -165,7 +165,7 @@ pub async fn take(reader: &mut dyn SourceReader, count: usize) -> Result<Vec<Str
     Ok(all)
 }
 
-/// Rows as texts of values joined by commas; NULL is empty.
+/// Formats each row as comma-separated values, with NULL as an empty string.
 pub fn rows(batch: &RecordBatch) -> Vec<String> {
     let cell = |row: usize| {
         let cells = batch.columns().iter().map(|column| array_value_to_string(column, row).unwrap());

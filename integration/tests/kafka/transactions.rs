@@ -1,4 +1,5 @@
-//! Exactly once: rows are visible when their checkpoint is committed, once, whoever dies in between.
+//! Tests the transactional Kafka sink. Rows must become visible exactly once, when their checkpoint is
+//! committed, even if the writer or committer dies.
 
 use std::{
     io::{BufRead as _, BufReader},
@@ -23,7 +24,7 @@ use crate::place::binary;
 
 const TIMEOUT: Duration = Duration::from_secs(60);
 
-/// A table whose transactional ids begin with its topic's name.
+/// Returns an exactly-once table that uses the topic name as its transactional id prefix.
 fn exactly_once(topic: &str) -> Table {
     table(topic, &[("sink.delivery-guarantee", "exactly-once"), ("sink.transactional-id-prefix", topic)])
 }
@@ -54,7 +55,7 @@ async fn rows_are_visible_once_their_checkpoint_is_committed() {
     for epoch in 0..5 {
         write(writer.as_mut(), &[epoch * 2, epoch * 2 + 1]).await.unwrap();
         let prepared = writer.prepare(CheckpointId(epoch as u64)).await.unwrap().unwrap();
-        // What comes before the commit is another transaction already.
+        // Prepared rows stay invisible until they are committed.
         assert_eq!(topics.values("epochs").await.unwrap(), visible);
         assert_eq!(table.commit(std::slice::from_ref(&prepared)).await.unwrap(), 2);
         visible.extend([row(epoch * 2), row(epoch * 2 + 1)]);
@@ -62,7 +63,7 @@ async fn rows_are_visible_once_their_checkpoint_is_committed() {
         assert_eq!(topics.values("epochs").await.unwrap(), visible);
         earlier.push(prepared);
     }
-    // A leader that died may have committed them or not: the next one commits them all again.
+    // A new leader cannot tell what its predecessor committed, so it commits everything again.
     assert_eq!(table.commit(&earlier).await.unwrap(), 10);
     assert_eq!(writer.prepare(CheckpointId(9)).await.unwrap(), None, "nothing was written");
     assert!(writer.finish().await.unwrap().committable.is_none());
@@ -74,7 +75,7 @@ async fn rows_are_visible_once_their_checkpoint_is_committed() {
 async fn a_commit_that_is_done_again_waits_for_no_other_transaction() {
     let topics = Kafka::shared().topics().await.unwrap();
     topics.create("again", 1).await.unwrap();
-    // Open from the first offset on: no committed row behind it can be read.
+    // Keep a transaction open at offset 0. It hides all later rows from `read_committed` consumers.
     let other = table(
         "again",
         &[("sink.delivery-guarantee", "exactly-once"), ("sink.transactional-id-prefix", "again-other")],
@@ -110,7 +111,7 @@ async fn checkpoints_may_be_committed_late_and_out_of_order() {
     prepared.rotate_left(1);
     assert_eq!(table.commit(&prepared).await.unwrap(), 3);
     assert_eq!(topics.values("late").await.unwrap(), [row(0), row(1), row(2)]);
-    // Their ids are free again: later epochs need no more.
+    // Later checkpoints reuse the three transactional ids, which are free again.
     for epoch in 3..6 {
         write(writer.as_mut(), &[epoch]).await.unwrap();
         let prepared = writer.prepare(CheckpointId(epoch as u64)).await.unwrap().unwrap();
@@ -122,7 +123,7 @@ async fn checkpoints_may_be_committed_late_and_out_of_order() {
     assert_eq!(topics.values("late").await.unwrap().len(), 6);
 }
 
-/// Runs a process that writes rows and prepares, and kills it then.
+/// Runs a process that writes rows and prepares a transaction, kills it and returns its committable.
 fn prepared_by_a_process_that_died(topic: &str, rows: &str) -> Committable {
     let program = std::env::current_exe().unwrap();
     let program = program.parent().unwrap().parent().unwrap().join("prepare-transaction");
@@ -148,7 +149,7 @@ async fn what_a_dead_process_has_prepared_is_committed_by_another() {
     let table = exactly_once("dead");
     assert_eq!(table.commit(std::slice::from_ref(&prepared)).await.unwrap(), 3);
     assert_eq!(topics.values("dead").await.unwrap(), [row(0), row(1), row(2)]);
-    // The next attempt goes on, and the commit stays one when it is done again.
+    // The next attempt can write, and repeating the first commit duplicates nothing.
     let mut writer = table.writer(schema(), 1).await.unwrap();
     write(writer.as_mut(), &[7]).await.unwrap();
     let next = writer.finish().await.unwrap().committable.unwrap();
@@ -163,14 +164,14 @@ async fn a_new_attempt_fences_the_old_one_off() {
     let table = exactly_once("zombie");
     let mut zombie = table.writer(schema(), 0).await.unwrap();
     write(zombie.as_mut(), &[1]).await.unwrap();
-    // Prepared for a checkpoint that is never complete.
+    // The checkpoint for this transaction never completes.
     let forgotten = zombie.prepare(CheckpointId(1)).await.unwrap().unwrap();
     write(zombie.as_mut(), &[2]).await.unwrap();
     let mut writer = table.writer(schema(), 1).await.unwrap();
     assert_eq!(topics.open_transactions("zombie").await.unwrap(), Vec::<String>::new());
     write(writer.as_mut(), &[3]).await.unwrap();
     let good = writer.prepare(CheckpointId(2)).await.unwrap().unwrap();
-    // The old attempt finds out at the latest when it is asked for a checkpoint.
+    // The old attempt notices that it is fenced by its next checkpoint at the latest.
     let result = match write(zombie.as_mut(), &[4]).await {
         Ok(()) => zombie.prepare(CheckpointId(2)).await.map(|_| ()),
         Err(error) => Err(error),
@@ -192,7 +193,7 @@ async fn an_attempt_that_stood_still_ends_nothing_of_its_successor() {
     write(writer.as_mut(), &[1]).await.unwrap();
     let first = writer.prepare(CheckpointId(1)).await.unwrap().unwrap();
     write(writer.as_mut(), &[2]).await.unwrap();
-    // It was ordered before, and begins now.
+    // Attempt 1 was deployed earlier, but stalled and starts after attempt 2.
     let error = table.writer(schema(), 1).await.err().unwrap();
     assert!(
         error.chain().contains("attempt 2 of this subtask has begun, and this is 1"),
@@ -220,7 +221,7 @@ async fn what_an_attempt_begins_behind_its_successor_is_aborted_at_the_next_comm
     assert_eq!(topics.values("behind").await.unwrap(), [row(2)]);
 }
 
-/// Waits until so many transactions are open: rows are sent, and aborts spread, behind the call.
+/// Waits until exactly `count` transactions are open. Writes and aborts take effect asynchronously.
 async fn until_open(topics: &Topics, prefix: &str, count: usize) {
     let deadline = Instant::now() + TIMEOUT;
     while topics.open_transactions(prefix).await.unwrap().len() != count {
@@ -238,7 +239,7 @@ async fn an_aborted_job_leaves_nothing_open() {
     write(writer.as_mut(), &[2]).await.unwrap();
     until_open(&topics, "aborted", 2).await;
     writer.abort().await;
-    // What is prepared is not the task's to abort.
+    // The task must not abort the transaction that it has already prepared.
     until_open(&topics, "aborted", 1).await;
     table.abort().await.unwrap();
     table.abort().await.unwrap();
@@ -260,7 +261,7 @@ async fn a_transaction_that_has_expired_is_told_with_what_was_lost() {
         error.to_string().contains("2 rows") && error.to_string().contains("transaction.timeout.ms"),
         "{error}"
     );
-    // Nothing comes behind what is lost: who takes the id over may be another attempt.
+    // The writer must stop after losing a transaction, because another attempt may have taken over the id.
     let error = write(writer.as_mut(), &[3]).await.unwrap_err();
     assert!(error.chain().contains("no longer this subtask's"), "{}", error.chain());
     assert_eq!(topics.values("expired").await.unwrap(), Vec::<String>::new());
@@ -278,7 +279,7 @@ async fn a_job_whose_transactions_the_broker_would_abort_too_early_does_not_star
     assert!(error.to_string().contains("`transaction.max.timeout.ms`"), "{error}");
 }
 
-/// What `thalweg transactions` says.
+/// Runs `thalweg transactions` and returns its output.
 fn transactions(args: &[&str]) -> String {
     let ran = binary().command().arg("transactions").args(args).output().unwrap();
     let text = String::from_utf8_lossy(&ran.stdout).into_owned();

@@ -1,4 +1,4 @@
-//! Rows of a stream find those of a table that have their key.
+//! Tests lookup joins against PostgreSQL: caches, hints, ordering and retries.
 
 use std::time::Duration;
 
@@ -24,7 +24,7 @@ async fn the_same_is_found_whatever_is_kept() {
     let made = "CREATE TABLE names (id int, region text, name text, low numeric, PRIMARY KEY (id, region));
         INSERT INTO names SELECT n, r, r || n, n % 10 FROM generate_series(1, 1000) AS n, (VALUES ('a'), ('b')) AS v (r)";
     Postgres::shared().sql(made).await.unwrap();
-    // What the database answers to the same question.
+    // Let PostgreSQL compute the expected result.
     let expected = Postgres::shared()
         .sql(
             "WITH numbers AS (SELECT generate_series(1, 30000) AS n)
@@ -75,7 +75,7 @@ async fn rows_come_out_as_they_came_and_a_batch_answers_alike() {
     }
 }
 
-/// Waits until the database was asked by a connection of this name for the rows of keys.
+/// Waits until a connection with this application name has run a lookup query.
 async fn asked(application: &str) {
     let question = format!(
         "SELECT count(*) FROM pg_stat_activity WHERE application_name = '{application}' AND state = 'idle' AND query LIKE 'SELECT%ANY%'"

@@ -1,4 +1,4 @@
-//! What cannot be done is said, with where and why.
+//! Tests the `jdbc` connector's errors for schema mismatches, failed connections and rejected rows.
 
 use thalweg_integration::postgres::Postgres;
 

@@ -1,4 +1,4 @@
-//! A database that goes away for a while costs time and no row.
+//! Tests that a streaming job loses no rows when PostgreSQL restarts.
 
 use std::time::Duration;
 

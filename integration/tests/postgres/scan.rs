@@ -1,4 +1,4 @@
-//! Tables are read as they are, in one piece and in several.
+//! Tests scans of PostgreSQL tables: type mapping, partitioned reads and TLS.
 
 use thalweg_integration::postgres::Postgres;
 

@@ -1,4 +1,4 @@
-//! What a job writes is in the database.
+//! Tests the `jdbc` sink: type mapping, upserts and deletes.
 
 use thalweg_integration::postgres::Postgres;
 
@@ -39,7 +39,7 @@ async fn a_query_whose_answers_change_leaves_its_last_ones() {
             .await
             .unwrap();
         let mut client = place.client().await;
-        // Keys 1 to 10 have one number more than the others, and 5 to 10 leave the table when it comes.
+        // Only keys 1 to 10 reach a count of 201. At that point the filter retracts keys 5 to 10.
         let script = format!(
             "{STREAMING} {} {} INSERT INTO {name} SELECT k, c, s FROM (
                SELECT n % 100 AS k, COUNT(*) AS c, SUM(n) AS s FROM numbers GROUP BY n % 100) AS g
@@ -54,7 +54,7 @@ async fn a_query_whose_answers_change_leaves_its_last_ones() {
         client.sql(&script).await.unwrap();
         let rows =
             Postgres::shared().sql(&format!("SELECT count(*), min(k), sum(s) FROM {name}")).await.unwrap();
-        // Worked out here: keys 1 to 10 have 201 numbers, of which 1 to 4 stay.
+        // Compute the expected result without the engine.
         let of_key = |key: u64| (1..=20_010u64).filter(|n| n % 100 == key).sum::<u64>();
         let stay: Vec<u64> = (0..100).filter(|key| !(5..=10).contains(key)).collect();
         let expected = format!("{},0,{}", stay.len(), stay.iter().map(|key| of_key(*key)).sum::<u64>());

@@ -1,4 +1,4 @@
-//! Crashes: a worker is killed behind a random checkpoint of a stream, which then goes on by itself from there.
+//! Fault injection for the SQL tests: kills a worker after a random checkpoint, so that the job must recover.
 
 use std::{
     sync::{
@@ -17,27 +17,25 @@ use thalweg_integration::processes::{Cluster, ClusterConfig};
 use super::ROWS_PER_SECOND;
 use crate::place::binary;
 
-/// Workers, and slots of each: two of them are enough for a job, so that it need not wait for another one.
+/// Two workers have enough slots for a job, so recovery need not wait for the replacement.
 const WORKERS: usize = 3;
 const SLOTS: u32 = 2;
-/// Subtasks of a vertex, at most.
 const PARALLELISM_MAX: u32 = 4;
-/// Behind so many checkpoints at most a worker is killed.
+/// The worker is killed after at most this many checkpoints.
 const CHECKPOINTS_MAX: u64 = 4;
-/// And so much later at most: while rows move, or the next checkpoint.
+/// The maximum extra delay, which lets the kill fall between checkpoints or during the next one.
 const LATER_MS_MAX: u64 = 10;
-/// Pause between two looks at a job.
 const LOOK_INTERVAL: Duration = Duration::from_millis(2);
 
-/// A cluster whose workers crash.
+/// A dedicated cluster whose workers the SQL tests kill.
 pub struct Crashes {
     cluster: Cluster,
-    /// How many jobs have gone on from a checkpoint.
+    /// The number of jobs that have been restored from a checkpoint.
     pub restored: AtomicUsize,
 }
 
 impl Crashes {
-    /// All workers run.
+    /// Starts the cluster with short heartbeat intervals and restart delays.
     pub async fn start() -> Arc<Self> {
         let options: Options = [
             ("heartbeat.interval", "50 ms"),
@@ -52,7 +50,7 @@ impl Crashes {
         Arc::new(Self { cluster, restored: AtomicUsize::new(0) })
     }
 
-    /// A client whose streams take checkpoints, with random parallelism and state backend.
+    /// Creates a client with frequent checkpoints and a random parallelism and state backend.
     pub async fn client(self: &Arc<Self>, options: &Options, seed: u64) -> (Client, RandomCrashes) {
         let mut random = StdRng::seed_from_u64(seed);
         let folder = tempfile::tempdir().expect("there is room for a folder");
@@ -73,7 +71,7 @@ impl Crashes {
         (client, RandomCrashes { crashes: Arc::clone(self), random, _folder: folder })
     }
 
-    /// Waits until so many checkpoints of a job are complete.
+    /// Waits until the job has completed `count` checkpoints.
     async fn checkpoints(&self, job: JobId, count: u64) -> Result<()> {
         let path = format!("/v1/jobs/{job}/checkpoints");
         while self.cluster.get(&path).await?["counts"]["completed"].as_u64() < Some(count) {
@@ -83,7 +81,7 @@ impl Crashes {
     }
 }
 
-/// The crashes of one session.
+/// Chooses when and which worker to kill for the jobs of one session.
 pub struct RandomCrashes {
     crashes: Arc<Crashes>,
     random: StdRng,
@@ -91,7 +89,7 @@ pub struct RandomCrashes {
 }
 
 impl RandomCrashes {
-    /// Kills a worker behind a random checkpoint of a job, unless it has ended before, and waits for the job's end.
+    /// Waits for the job to end, killing a worker after a random checkpoint if the job gets that far.
     pub async fn through(&mut self, client: &Client, job: JobId) -> Result<()> {
         let Crashes { cluster, restored } = self.crashes.as_ref();
         let count = self.random.random_range(1..=CHECKPOINTS_MAX);
