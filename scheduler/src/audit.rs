@@ -1,6 +1,7 @@
-//! The audit log: who has changed what, and who was refused; one line of JSON for each call, in a file that is bounded by rotation.
+//! The audit log records who changed what over REST, and which requests were denied. Each request is one line
+//! of JSON. The files are rotated by size.
 //!
-//! It has neither bodies nor query strings: those may hold passwords.
+//! Bodies and query strings are never logged, because they may contain passwords.
 
 use std::{
     fs::{self, File, OpenOptions},
@@ -19,29 +20,27 @@ use thalweg_graph::{
     options::{self, InvalidValue, MemorySize},
 };
 
-/// Longest path that is written whole.
+/// Longer request paths are truncated.
 const PATH_LENGTH_MAX: usize = 512;
-/// Refused calls that are written in a second: whoever floods the port is not to push out what others have done.
+/// Rate limit for logging denied requests, so that a flood of them cannot rotate useful entries away.
 const REFUSED_PER_SECOND: u32 = 20;
 
-/// One call.
+/// One REST request to be logged.
 #[derive(Debug, Clone)]
 pub struct Entry<'a> {
-    /// Who has made it, as far as that is known.
+    /// The authenticated caller, if known.
     pub who: Option<String>,
-    /// Where from.
     pub from: SocketAddr,
-    /// Its method.
     pub method: &'a str,
-    /// Its path, without query.
+    /// The request path, without the query string.
     pub path: &'a str,
-    /// The jobs that it is about, or has started.
+    /// The jobs that the request refers to or started.
     pub jobs: Vec<JobId>,
-    /// What it was answered.
+    /// The HTTP status of the response.
     pub status: u16,
 }
 
-/// As it is written.
+/// The JSON form of an entry.
 #[derive(Serialize)]
 struct Line<'a> {
     time: String,
@@ -52,7 +51,7 @@ struct Line<'a> {
     #[serde(skip_serializing_if = "<[JobId]>::is_empty")]
     jobs: &'a [JobId],
     status: u16,
-    /// Refused calls since the line before that have none of their own.
+    /// Denied requests that the rate limit suppressed since the previous line.
     #[serde(skip_serializing_if = "is_none")]
     unlisted: u64,
 }
@@ -61,27 +60,20 @@ fn is_none(count: &u64) -> bool {
     *count == 0
 }
 
-/// An audit log that cannot be kept.
+/// Why the audit log could not be opened.
 #[derive(Debug, thiserror::Error)]
 pub enum Error {
-    /// An option.
     #[error(transparent)]
     Option(#[from] InvalidValue),
-    /// Its file.
     #[error("cannot write the audit log `{}`", path.display())]
-    Open {
-        /// Which.
-        path: PathBuf,
-        /// Why.
-        source: io::Error,
-    },
+    Open { path: PathBuf, source: io::Error },
 }
 
-/// The file and those before it: `audit.log`, `audit.log.1`, ...
+/// The open audit log and its rotated files: `audit.log`, `audit.log.1`, and so on.
 pub struct AuditLog {
     path: PathBuf,
     bytes_max: u64,
-    /// With the newest.
+    /// Includes the current file.
     files_max: u32,
     open: Mutex<Open>,
 }
@@ -92,7 +84,7 @@ struct Open {
     refused: Refused,
 }
 
-/// How many refused calls were written lately.
+/// Limits how many denied requests are logged per second.
 struct Refused {
     since: Instant,
     written: u32,
@@ -100,7 +92,7 @@ struct Refused {
 }
 
 impl AuditLog {
-    /// Opens the one that the options name; `None` where they name none.
+    /// Opens the file named by `security.audit.path`. Returns `None` if that option is empty.
     pub fn open(options: &Options) -> Result<Option<Self>, Error> {
         let path: PathBuf = options.get(&options::AUDIT_PATH)?.into();
         if path.as_os_str().is_empty() {
@@ -114,7 +106,7 @@ impl AuditLog {
         Ok(Some(Self { path, bytes_max, files_max, open: Mutex::new(Open { file, bytes, refused }) }))
     }
 
-    /// Writes down a call. One that was refused at the door may be counted only.
+    /// Logs a request. A denied request (401 or 403) above the rate limit is only counted.
     pub fn note(&self, entry: &Entry<'_>) {
         let mut open = self.open.lock();
         let is_refused = matches!(entry.status, 401 | 403);
@@ -151,7 +143,7 @@ impl AuditLog {
         Ok(())
     }
 
-    /// Renames each file to the next number, the last one over the edge; begins a new one.
+    /// Renames each file to the next number, overwriting the oldest, and starts a new file.
     fn rotate(&self) -> io::Result<File> {
         let numbered = |number| match number {
             0 => self.path.clone(),
@@ -185,13 +177,13 @@ impl Refused {
     }
 }
 
-/// For its owner alone.
+/// Opens the file for appending. A new file is readable only by its owner.
 fn append(path: &Path) -> io::Result<File> {
     OpenOptions::new().create(true).append(true).mode(0o600).open(path)
 }
 
 fn shortened(path: &str) -> &str {
-    // A path of HTTP is ASCII.
+    // HTTP paths are ASCII, so any index is a character boundary.
     path.get(..PATH_LENGTH_MAX).unwrap_or(path)
 }
 

@@ -1,4 +1,5 @@
-//! The control plane alone: jobs of many tasks on workers inside this process that do nothing.
+//! Benchmarks of the control plane alone. Jobs run on in-process workers whose tasks finish immediately, so
+//! only scheduling is measured.
 
 pub mod scale;
 pub mod submissions;
@@ -22,47 +23,43 @@ use tokio::sync::mpsc;
 
 use crate::{CheckpointStorage, Committer, JobManager, JobManagerConfig, Planner, Script};
 
-/// Vertices of the job.
 const VERTICES: u32 = 4;
-/// Workers.
 const WORKERS: u32 = 8;
 
-/// What scheduling one job took.
+/// The time it took to schedule and finish one job.
 #[derive(Debug, Clone, Copy)]
 pub struct Measurement {
-    /// Its tasks.
     pub tasks: u32,
-    /// How its vertices exchange data.
+    /// The kind of every edge in the job.
     pub kind: ExchangeKind,
-    /// From the submission to the end.
+    /// From submission until the job finished.
     pub elapsed: Duration,
 }
 
 impl Measurement {
-    /// Time for each task.
+    /// Returns the elapsed time divided by the number of tasks.
     pub fn per_task(&self) -> Duration {
         self.elapsed / self.tasks.max(1)
     }
 }
 
-/// A measurement that could not be made.
+/// Why a benchmark could not be completed.
 #[derive(Debug, thiserror::Error)]
 pub enum Error {
-    /// The JobManager did not start.
     #[error(transparent)]
     Start(#[from] crate::job_manager::Error),
-    /// It refused the job.
+    /// The dispatcher rejected the job.
     #[error(transparent)]
     Refused(#[from] crate::dispatcher::Error),
     /// The control port failed.
     #[error(transparent)]
     Serve(#[from] std::io::Error),
-    /// The job did not finish.
     #[error("the job ended as {0}")]
     Ended(JobStatus),
 }
 
-/// Runs a job of about this many tasks, in four vertices that are connected all to all, on workers with as many slots as it needs.
+/// Times a job of about `tasks` tasks: a chain of four vertices with all-to-all edges. The workers have
+/// enough slots for it.
 pub async fn measure(tasks: u32, kind: ExchangeKind) -> Result<Measurement, Error> {
     let parallelism = (tasks / VERTICES).max(1);
     let config = JobManagerConfig::default();
@@ -140,7 +137,7 @@ fn graph(parallelism: u32, kind: ExchangeKind) -> JobGraph {
     }
 }
 
-/// A worker whose tasks finish at once.
+/// Runs a worker that reports each task as finished as soon as it is deployed.
 async fn do_nothing(session: Session<ToLeader, ToWorker>, registration: Registration) {
     let Session { sender, mut receiver } = session;
     if sender.send(ToLeader::Register(registration)).await.is_err() {

@@ -1,12 +1,14 @@
-//! Work that takes its time, beside the tasks of the runtime.
+//! A `spawn_blocking` that also works in the single-threaded simulation.
 
 use tokio::{
     runtime::{Handle, RuntimeFlavor},
     task::JoinError,
 };
 
-/// Does work on a thread where it holds nothing up. A runtime of one thread keeps it there: a simulation has no other, and who wants no
-/// threads gets none.
+/// Runs blocking or CPU-heavy `work` on tokio's blocking pool. A panic is returned as a `JoinError`.
+///
+/// On a current-thread runtime, `work` runs as an ordinary task and no thread is started. The simulation
+/// needs this to stay deterministic.
 pub async fn beside<T: Send + 'static>(work: impl FnOnce() -> T + Send + 'static) -> Result<T, JoinError> {
     match Handle::current().runtime_flavor() {
         RuntimeFlavor::CurrentThread => tokio::spawn(async move { work() }).await,

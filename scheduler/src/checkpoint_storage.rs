@@ -1,26 +1,28 @@
-//! What the control plane asks of the storage of checkpoints.
+//! The control plane's interface to checkpoint storage. The caller supplies the implementation, so this crate
+//! depends on no file system connector.
 
 use async_trait::async_trait;
 use thalweg_graph::{Failure, checkpoint::Manifest};
 
-/// Keeps the manifests of checkpoints. Every call may be repeated.
+/// Reads and writes checkpoint manifests (`_metadata`), and deletes checkpoints. Every call may be retried.
 #[async_trait]
 pub trait CheckpointStorage: Send + Sync {
-    /// Refuses a place that jobs may not name.
+    /// Returns an error if jobs are not allowed to use `url`.
     fn check(&self, url: &str) -> Result<(), Failure>;
 
-    /// Writes a manifest at a URL. It is durable when this returns.
+    /// Writes the manifest to `url`. The file is durable when this returns.
     async fn write(&self, url: &str, manifest: &Manifest) -> Result<(), Failure>;
 
-    /// Reads the manifest at a URL, of the file or of its folder.
+    /// Reads a manifest. `url` may name the file or its directory.
     async fn read(&self, url: &str) -> Result<Manifest, Failure>;
 
-    /// Removes the checkpoint whose manifest is at a URL, with those of its files that none of the others needs.
+    /// Deletes the checkpoint with this manifest URL, except for files that the `kept` manifests refer to.
     async fn remove(&self, manifest: &str, kept: &[String]) -> Result<(), Failure>;
 
-    /// Removes the savepoint at a URL, of its folder or its manifest, with all its files; anything else is refused.
+    /// Deletes a savepoint with all its files. `url` names its directory or its manifest. Fails if that is
+    /// not a savepoint.
     async fn dispose(&self, url: &str) -> Result<(), Failure>;
 
-    /// Removes a folder with all that is in it.
+    /// Deletes a directory recursively.
     async fn remove_folder(&self, folder: &str) -> Result<(), Failure>;
 }

@@ -1,6 +1,7 @@
-//! Time as the pure machines see it: milliseconds since the Unix epoch that never run backwards.
+//! Monotonic time for the control plane's state machines, in milliseconds since the Unix epoch.
 //!
-//! The dispatcher reads it from tokio's clock (so that tests can pause it) counted from the wall clock at its start.
+//! A [`Clock`] reads the wall clock once and then advances with tokio's clock. It never runs backwards, and
+//! tests can pause it.
 
 use std::time::{Duration, SystemTime, UNIX_EPOCH};
 
@@ -12,24 +13,24 @@ use tokio::time::Instant;
 pub struct Timestamp(pub u64);
 
 impl Timestamp {
-    /// The wall clock's time, for what is shown to people. Decisions read a [`Clock`].
+    /// Reads the wall clock, which can jump. Use a [`Clock`] for timeouts and delays.
     pub fn wall() -> Timestamp {
         let since_epoch = SystemTime::now().duration_since(UNIX_EPOCH).unwrap_or_default();
         Timestamp(since_epoch.as_millis() as u64)
     }
 
-    /// This time and a while.
+    /// Returns this time plus `duration`, saturating on overflow.
     pub fn after(self, duration: Duration) -> Timestamp {
         Timestamp(self.0.saturating_add(duration.as_millis().try_into().unwrap_or(u64::MAX)))
     }
 
-    /// Milliseconds from `earlier` to this time.
+    /// Returns the milliseconds since `earlier`, or 0 if `earlier` is in fact later.
     pub fn since_ms(self, earlier: Timestamp) -> u64 {
         self.0.saturating_sub(earlier.0)
     }
 }
 
-/// Reads the time.
+/// A monotonic source of timestamps.
 #[derive(Debug, Clone, Copy)]
 pub struct Clock {
     started: Instant,
@@ -37,22 +38,22 @@ pub struct Clock {
 }
 
 impl Clock {
-    /// A clock that starts at the wall clock's time.
+    /// Starts a clock at the current wall-clock time.
     pub fn start() -> Self {
         Self::start_at(Timestamp::wall())
     }
 
-    /// A clock that starts at this time.
+    /// Starts a clock that reads `time` at this moment.
     pub fn start_at(time: Timestamp) -> Self {
         Self { started: Instant::now(), started_ms: time.0 }
     }
 
-    /// The time now.
+    /// Returns the start time plus the time elapsed on tokio's clock.
     pub fn now(&self) -> Timestamp {
         Timestamp(self.started_ms).after(self.started.elapsed())
     }
 
-    /// The instant at which this clock will show `time`: late by less than a millisecond, never early.
+    /// Returns the instant at which this clock reaches `time`: less than a millisecond late, never early.
     pub fn instant_of(&self, time: Timestamp) -> Instant {
         self.started + Duration::from_millis(time.0.saturating_sub(self.started_ms))
     }

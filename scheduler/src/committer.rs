@@ -1,4 +1,5 @@
-//! What the control plane asks of sinks: to make a job's output visible, or to withdraw it.
+//! The control plane's interface to sinks: the second phase of the two-phase commit. Tasks stage output, and
+//! the leading JobManager commits or aborts it.
 
 use async_trait::async_trait;
 use thalweg_graph::{
@@ -6,11 +7,13 @@ use thalweg_graph::{
     table::{Committable, SinkDescriptor},
 };
 
-/// Commits and aborts. Both are idempotent: they are tried again after a failure of kind `Io` or
-/// `Unreachable` and after a change of leader.
+/// Commits and aborts staged sink output.
+///
+/// Every method must be idempotent. Calls are retried after an `Io` or `Unreachable` failure, and after a
+/// leader change.
 #[async_trait]
 pub trait Committer: Send + Sync {
-    /// Makes visible what the finished attempts of one sink have staged.
+    /// Commits the output that a sink's finished attempts staged. Called at the end of the job.
     async fn commit(
         &self,
         job: JobId,
@@ -18,7 +21,8 @@ pub trait Committer: Send + Sync {
         committables: &[Committable],
     ) -> Result<(), Failure>;
 
-    /// Makes visible what one sink has prepared for a checkpoint. The job goes on: what else it has staged stays.
+    /// Commits the output that a sink prepared for a checkpoint. The job keeps running, so other staged
+    /// output must stay.
     async fn commit_checkpoint(
         &self,
         job: JobId,
@@ -26,9 +30,9 @@ pub trait Committer: Send + Sync {
         committables: &[Committable],
     ) -> Result<(), Failure>;
 
-    /// Takes back what a commit of a checkpoint has made visible. Returns whether the sink's system can do that.
+    /// Rolls back an earlier `commit_checkpoint`. Returns `false` if the external system cannot do that.
     async fn withdraw(&self, sink: &SinkDescriptor, committables: &[Committable]) -> Result<bool, Failure>;
 
-    /// Removes everything that the job has staged for one sink.
+    /// Discards all uncommitted output that the job staged for the sink.
     async fn abort(&self, job: JobId, sink: &SinkDescriptor) -> Result<(), Failure>;
 }

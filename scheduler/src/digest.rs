@@ -1,4 +1,4 @@
-//! SHA-256 digests, in files and logs as hexadecimal digits.
+//! SHA-256 digests, displayed and serialized as hexadecimal strings.
 
 use std::{fmt, str::FromStr};
 
@@ -7,17 +7,17 @@ use serde::{Deserialize, Deserializer, Serialize, Serializer, de};
 
 const BYTES: usize = 32;
 
-/// The digest of some bytes.
+/// The SHA-256 digest of some bytes.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 pub struct Digest([u8; BYTES]);
 
-/// The text is no digest.
+/// The error for a string that is not 64 hexadecimal digits.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, thiserror::Error)]
 #[error("expected a digest of {} hexadecimal digits", 2 * BYTES)]
 pub struct InvalidDigest;
 
 impl Digest {
-    /// That of these bytes.
+    /// Computes the digest of `bytes`.
     pub fn of(bytes: &[u8]) -> Self {
         let mut of = [0; BYTES];
         of.copy_from_slice(digest(&SHA256, bytes).as_ref());
@@ -31,7 +31,7 @@ impl fmt::Display for Digest {
     }
 }
 
-/// Digits enough to tell two apart: of a token's digest the whole is of no use to anybody.
+/// Prints only the first eight digits. They tell digests apart without putting a token's digest in logs.
 impl fmt::Debug for Digest {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         write!(f, "{}..", &self.to_string()[..8])

@@ -1,4 +1,5 @@
-//! Where a member of the quorum keeps what must outlive its process: a folder of the operating system, or what a simulation has in its place.
+//! Local storage for a quorum member's Raft log and snapshot. It is a trait so that the simulation can
+//! replace the file system.
 
 use std::{
     fmt::Debug,
@@ -11,22 +12,22 @@ use std::{
 use futures::future::BoxFuture;
 use redb::{Builder, Database, DatabaseError};
 
-/// A disk.
+/// The file operations that a quorum member needs.
 pub trait Disk: Debug + Send + Sync {
-    /// Opens the database in a file, or begins it there.
+    /// Opens the database in `file`, creating it if necessary.
     fn open(&self, builder: &Builder, file: &Path) -> Result<Database, DatabaseError>;
 
-    /// Has the writer of a database run where it may wait for the disk.
+    /// Spawns the database's writer loop somewhere it may block on disk I/O.
     fn run_writer(&self, writer: BoxFuture<'static, ()>) -> io::Result<()>;
 
-    /// Reads a file, if there is one.
+    /// Reads a whole file. Returns `None` if it does not exist.
     fn read(&self, file: &Path) -> io::Result<Option<Vec<u8>>>;
 
-    /// Replaces a file: either the old one is there or the new one, whole and synced.
+    /// Replaces a file atomically and syncs it. A crash leaves either the old or the new content.
     fn replace(&self, file: &Path, bytes: &[u8]) -> io::Result<()>;
 }
 
-/// The file system.
+/// The [`Disk`] backed by the operating system's file system.
 #[derive(Debug, Clone, Copy, Default)]
 pub struct Files;
 

@@ -1,4 +1,4 @@
-//! What a JobManager stands on: a disk, the wall clock. A simulation puts others of them below it.
+//! The parts of a JobManager's host that the simulation replaces.
 
 use std::sync::Arc;
 
@@ -7,17 +7,19 @@ use crate::{
     disk::{Disk, Files},
 };
 
-/// See the module.
+/// The host environment of a JobManager: its local disk and its wall clock.
+///
+/// The default uses the operating system. The simulation passes in its own, to inject disk faults and to
+/// control time.
 #[derive(Debug, Clone)]
 pub struct Ground {
-    /// What the quorum's log is kept on.
+    /// Stores the quorum's log and snapshot.
     pub disk: Arc<dyn Disk>,
-    /// Reads the wall clock: once at the start, and for the times of schedules.
+    /// Called once at startup to set the monotonic clock, and whenever schedules need the calendar time.
     pub wall_clock: fn() -> Timestamp,
 }
 
 impl Default for Ground {
-    /// The operating system's.
     fn default() -> Self {
         Self { disk: Arc::new(Files), wall_clock: Timestamp::wall }
     }

@@ -1,4 +1,5 @@
-//! The JobManager: a dispatcher with its doors, as the command line starts it, embedded or as a process.
+//! Assembles a JobManager from the dispatcher, the REST server, the worker gateway and an optional quorum
+//! member. The command line starts one, either embedded or as a process of its own.
 
 use std::{io, path::PathBuf, sync::Arc, time::Duration};
 
@@ -42,50 +43,48 @@ use crate::{
     worker_gateway::WorkerGateway,
 };
 
-/// Inputs that wait for the dispatcher before their senders wait.
+/// Capacity of the driver's inbox. Senders wait while it is full.
 const INBOX: usize = 4096;
-/// Time in which a worker whose connection broke may come back before its tasks are started elsewhere. A connection that broke
-/// by itself is back in a few milliseconds; that of a killed process never is.
+/// How long a disconnected worker has to reconnect before its tasks restart elsewhere. It is short because a
+/// live worker reconnects within milliseconds, and a killed one never does.
 const SESSION_GRACE: Duration = Duration::from_millis(50);
 
-/// What a JobManager is started with.
+/// The settings and optional stores that a JobManager starts with.
 #[derive(Debug, Clone, Default)]
 pub struct JobManagerConfig {
-    /// Its options; jobs override those that concern them.
+    /// The cluster's options. A job may override the job-level ones.
     pub options: Options,
-    /// Its place in a quorum; one without others keeps nothing beyond its end.
+    /// Its quorum membership. With `None` it runs standalone and loses its jobs when it stops.
     pub quorum: Option<MemberConfig>,
-    /// What it proves itself by to the cluster's other processes, and whom it believes.
+    /// How it and the cluster's other processes authenticate each other.
     pub trust: Trust,
-    /// Who must log in at its control port.
+    /// Which callers must log in on the control port.
     pub login: Login,
-    /// The newest lines of the process's log.
+    /// The most recent log lines, which are served over REST.
     pub log: LogRing,
-    /// What it stands on.
+    /// The local disk and the wall clock.
     pub ground: Ground,
-    /// Where jobs that have ended are kept, if they are.
+    /// The archive of ended jobs, if one is configured.
     pub history: Option<History>,
-    /// Of a quorum: where graphs of jobs are kept that are too large for its log.
+    /// Quorum only: stores job graphs that are too large for the log.
     pub graphs: Option<Arc<GraphStore>>,
-    /// Of a quorum: where uploaded artifacts are kept, so that every leader has them.
+    /// Quorum only: stores uploaded artifacts where every leader can read them.
     pub artifacts: Option<SharedArtifacts>,
 }
 
-/// A JobManager that cannot start.
+/// Why a JobManager could not start.
 #[derive(Debug, thiserror::Error)]
 pub enum Error {
-    /// An option has a value that it cannot take.
     #[error(transparent)]
     InvalidOption(#[from] InvalidValue),
-    /// The audit log.
     #[error(transparent)]
     Audit(#[from] audit::Error),
-    /// The quorum.
     #[error(transparent)]
     Quorum(#[from] quorum::member::Error),
 }
 
-/// A running JobManager. It stops when it and all handles to its dispatcher are dropped, or when it is told to.
+/// A running JobManager. It runs until [`stop`](Self::stop) is called, or until it and all its dispatcher
+/// handles are dropped.
 pub struct JobManager {
     api: Api,
     deployments: Mutex<Vec<Arc<dyn Deployment>>>,
@@ -169,27 +168,28 @@ impl JobManager {
         Ok(JobManager { api, deployments: Mutex::default() })
     }
 
-    /// The way to its dispatcher.
+    /// Returns a handle for submitting and inspecting jobs.
     pub fn dispatcher(&self) -> DispatcherHandle {
         self.api.dispatcher.clone()
     }
 
-    /// Where the newest lines of its log are put.
+    /// Returns the buffer of recent log lines that is served over REST.
     pub fn log(&self) -> LogRing {
         self.api.log.clone()
     }
 
-    /// Takes a worker's session: of a worker inside this process, or one that came by the control port.
+    /// Serves a worker's session. The worker may be in this process or connected through the control port.
     pub fn attach_worker(&self, session: Session<ToWorker, ToLeader>) {
         self.api.gateway.attach(session);
     }
 
-    /// Serves the control port (REST and worker sessions) until a call of REST stops it.
+    /// Serves REST and worker sessions on the control port until shutdown is requested. Returns an error if
+    /// the quorum member fails.
     pub async fn serve(&self, listener: impl Listener) -> io::Result<()> {
         self.serve_within(listener, Connections::default(), Times::default()).await
     }
 
-    /// The same, with these limits.
+    /// Like `serve`, with explicit connection limits and timeouts.
     pub(crate) async fn serve_within(
         &self,
         listener: impl Listener,
@@ -208,12 +208,12 @@ impl JobManager {
         }
     }
 
-    /// Its place in the quorum, if it has one.
+    /// Returns its quorum member, or `None` if it runs standalone.
     pub fn quorum(&self) -> Option<&QuorumMember> {
         self.api.quorum.as_ref()
     }
 
-    /// Has workers started that register at `leader` (`host:port`); they end when the JobManager stops.
+    /// Starts workers that register with `leader` (`host:port`). They are stopped with this JobManager.
     pub async fn deploy(
         &self,
         deployment: Arc<dyn Deployment>,
@@ -225,7 +225,8 @@ impl JobManager {
         Ok(started)
     }
 
-    /// Stops: workers' sessions are closed, those that were started from here are ended, waiting calls end with `Stopped`.
+    /// Shuts down: stops the workers that `deploy` started and closes all sessions. Pending requests fail
+    /// with `Stopped`.
     pub async fn stop(&self) {
         self.api.stop.cancel();
         let deployments = std::mem::take(&mut *self.deployments.lock());
@@ -239,7 +240,7 @@ impl JobManager {
         }
         let (stopped, done) = oneshot::channel();
         if self.api.dispatcher.inputs.send(Input::Stop(stopped)).await.is_ok() {
-            // A dispatcher that is gone already has stopped.
+            // An error means that the driver has already stopped.
             let _ = done.await;
         }
         if let Some(history) = &self.api.dispatcher.history {
@@ -248,7 +249,7 @@ impl JobManager {
     }
 }
 
-/// Starts this JobManager's member of the quorum, and brings to the dispatcher what that says.
+/// Starts the quorum member, and forwards its state requests and leadership changes to the driver.
 async fn join(
     config: MemberConfig,
     trust: Trust,
@@ -278,7 +279,7 @@ async fn join(
     Ok(member)
 }
 
-/// The first of the configured temporary folders; the system's where there is none.
+/// Returns the first configured temporary directory, or else the system's.
 fn tmp_dir(options: &Options) -> Result<PathBuf, InvalidValue> {
     Ok(options.tmp_dirs()?.into_iter().next().unwrap_or_else(std::env::temp_dir))
 }

@@ -1,8 +1,11 @@
-//! The way of control: from a submitted script or job graph to tasks on workers and committed output.
+//! The control plane: takes a submitted script or job graph, runs its tasks on workers and commits the
+//! output.
 //!
-//! Decisions are made by pure machines (`quorum`, `resource_manager`, `job_master`: state and input in, actions out; no clock, no
-//! I/O, no randomness). The `dispatcher` runs them in one task and carries their actions out; `worker_gateway` and `rest` are
-//! its doors. Planning and committing are handed in as traits, so that this crate knows neither SQL nor file systems.
+//! State machines make all decisions: `quorum::State`, `resource_manager` and `job_master`. They take an
+//! input and return actions, and use no clock, I/O or randomness. The `dispatcher` runs them in one task and
+//! executes their actions. Clients reach it through `rest`, and workers through `worker_gateway`.
+//!
+//! Planning and committing are supplied as traits, so this crate depends on neither SQL nor connectors.
 
 #[cfg(test)]
 mod testing;

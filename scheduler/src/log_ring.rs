@@ -1,5 +1,7 @@
-//! The newest lines of this process's log, in memory, for those who read them over REST. The log itself goes wherever the process that
-//! was started with it writes it; a file of its own would have to be found, rotated and kept readable, and containers have none.
+//! An in-memory copy of the most recent log lines, served over REST.
+//!
+//! The log itself goes wherever the process's output is directed. Serving a log file would mean locating and
+//! rotating it, and containers usually have none.
 
 use std::{collections::VecDeque, io, sync::Arc};
 
@@ -7,10 +9,9 @@ use parking_lot::Mutex;
 
 use crate::clock::Timestamp;
 
-/// Bytes that are kept.
 const BYTES_MAX: usize = 1 << 20;
 
-/// A cheap clone of one ring, written to as lines come.
+/// A ring buffer with the last 1 MiB of log output. Clones share the buffer.
 #[derive(Debug, Clone, Default)]
 pub struct LogRing(Arc<Mutex<Ring>>);
 
@@ -21,19 +22,19 @@ struct Ring {
 }
 
 impl LogRing {
-    /// What is kept, oldest line first.
+    /// Returns the buffered lines, oldest first.
     pub fn contents(&self) -> Vec<u8> {
         let ring = self.0.lock();
         let (front, back) = ring.bytes.as_slices();
         [front, back].concat()
     }
 
-    /// Bytes that are kept.
+    /// Returns the number of buffered bytes.
     pub fn size(&self) -> usize {
         self.0.lock().bytes.len()
     }
 
-    /// When the newest line came.
+    /// Returns the time of the last write.
     pub fn changed(&self) -> Option<Timestamp> {
         self.0.lock().changed
     }
@@ -47,7 +48,7 @@ impl io::Write for LogRing {
         ring.bytes.extend(kept);
         let excess = ring.bytes.len().saturating_sub(BYTES_MAX);
         if excess > 0 {
-            // Whole lines go.
+            // Drop whole lines.
             let end = ring.bytes.range(excess..).position(|byte| *byte == b'\n');
             let cut = end.map_or(excess, |end| excess + end + 1);
             ring.bytes.drain(..cut);

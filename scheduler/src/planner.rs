@@ -1,50 +1,49 @@
-//! What the control plane asks of SQL: to open a script and to run its statements one by one.
+//! The control plane's interface to the SQL planner: parse a script, then run its statements one by one.
 
 use async_trait::async_trait;
 use thalweg_graph::{JobGraph, JobId, Options, SqlError};
 
-/// Opens scripts.
+/// Parses SQL scripts, each into a session of its own.
 #[async_trait]
 pub trait Planner: Send + Sync {
-    /// Parses a script. `slots` is the number of slots that the cluster has; jobs are planned to fit where they can.
+    /// Parses a script. `slots` is the cluster's total slot count, which jobs are planned to fit if possible.
     fn open(&self, script: &str, options: &Options, slots: u32) -> Result<Box<dyn Script>, SqlError>;
 }
 
-/// One opened script with its SQL session.
+/// A parsed script with its SQL session.
 #[async_trait]
 pub trait Script: Send {
-    /// Its statements, in order.
+    /// Returns the script's statements, in order.
     fn statements(&self) -> &[ScriptStatement];
 
-    /// Plans the jobs of the statements that follow for this parallelism, whatever the session's options say.
+    /// Sets the parallelism of all later statements, overriding the session's options.
     fn set_parallelism(&mut self, parallelism: u32);
 
-    /// Runs one statement: a change of the catalog or of an option takes place in the session, a statement that makes a job is
-    /// planned as `job`. Statements are run in order, each at most once.
+    /// Runs one statement. DDL and `SET` change the session. A statement that needs a job is only planned,
+    /// with `job` as its id. Statements must be run in order, each at most once.
     async fn run(&mut self, index: usize, job: JobId) -> Result<StatementOutcome, SqlError>;
 }
 
-/// A statement before it is run.
+/// A parsed statement that has not run yet.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct ScriptStatement {
-    /// Its text.
     pub text: String,
-    /// Whether running it gives a job.
+    /// Whether the statement runs as a job.
     pub makes_job: bool,
-    /// Whether that job has a result for the client.
+    /// Whether the job returns rows to the client.
     pub is_query: bool,
-    /// The line of the script on which it starts, from one.
+    /// The line on which the statement starts, counted from 1.
     pub line: u64,
 }
 
-/// What a statement came to.
+/// The result of running a statement in its session.
 #[derive(Debug)]
 pub enum StatementOutcome {
-    /// It is done.
+    /// The statement completed without a job.
     Done {
-        /// What it says.
+        /// A message to show to the user.
         message: Option<String>,
     },
-    /// It is this job.
+    /// The statement was planned as this job, which the caller must submit.
     Job(Box<JobGraph>),
 }

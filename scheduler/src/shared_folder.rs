@@ -1,21 +1,22 @@
-//! What the control plane asks of a folder that every JobManager reaches.
+//! The control plane's interface to a directory that all JobManagers can reach. Such directories hold the job
+//! history, large graphs and uploaded artifacts.
 
 use async_trait::async_trait;
 use bytes::Bytes;
 use thalweg_graph::Failure;
 
-/// Files of one folder. Names are used once, or always for the same content; every call may be repeated.
+/// A directory of immutable files: a name is never reused for different content. Every call may be retried.
 #[async_trait]
 pub trait SharedFolder: Send + Sync {
-    /// The names of all files.
+    /// Returns the names of all files.
     async fn list(&self) -> Result<Vec<String>, Failure>;
 
-    /// All of a file; `None` where there is none of this name.
+    /// Reads a whole file. Returns `None` if it does not exist.
     async fn read(&self, name: &str) -> Result<Option<Bytes>, Failure>;
 
-    /// Writes a new file: it appears whole or not at all, and is durable when this returns.
+    /// Writes a new file atomically. The file is durable when this returns.
     async fn write(&self, name: &str, bytes: Bytes) -> Result<(), Failure>;
 
-    /// Removes a file, if it is there.
+    /// Deletes a file. A missing file is not an error.
     async fn remove(&self, name: &str) -> Result<(), Failure>;
 }

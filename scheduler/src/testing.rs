@@ -10,7 +10,7 @@ use thalweg_graph::{
 };
 use thalweg_rpc::Registration;
 
-/// A job of vertices with these parallelisms; the last one writes into a table.
+/// Returns a batch job with one vertex per entry of `parallelisms`. The last vertex is a sink.
 pub(crate) fn graph(
     job: u128,
     parallelisms: &[u32],
@@ -53,7 +53,7 @@ pub(crate) fn graph(
     }
 }
 
-/// A job whose last vertex sends its rows to the client.
+/// Returns a job whose only vertex sends its rows to the client.
 pub(crate) fn query(job: u128) -> JobGraph {
     let mut graph = graph(job, &[1], &[], &[]);
     graph.vertices[0].output = VertexOutput::Result;
@@ -62,7 +62,7 @@ pub(crate) fn query(job: u128) -> JobGraph {
     graph
 }
 
-/// Gives a vertex a scan whose partitions lie on these hosts.
+/// Adds a scan to the vertex, with one partition on each of `hosts`.
 pub(crate) fn with_splits(mut graph: JobGraph, vertex: usize, hosts: &[&str]) -> JobGraph {
     let split = |host: &&str| Split {
         display: format!("file on {host}"),
@@ -75,7 +75,7 @@ pub(crate) fn with_splits(mut graph: JobGraph, vertex: usize, hosts: &[&str]) ->
     graph
 }
 
-/// A table that rows go to.
+/// Returns a sink for the table `c.d.t`.
 pub(crate) fn sink() -> SinkDescriptor {
     let path = TablePath { catalog: "c".to_owned(), database: "d".to_owned(), table: "t".to_owned() };
     SinkDescriptor {
@@ -92,7 +92,7 @@ pub(crate) fn sink() -> SinkDescriptor {
     }
 }
 
-/// A worker of this name, on a host of this name.
+/// Returns a registration that uses `name` as both worker id and host.
 pub(crate) fn registration(name: &str, slots: u32) -> Registration {
     Registration {
         worker: WorkerId(name.to_owned()),

@@ -1,4 +1,5 @@
-//! What can be read about jobs and workers: plain data, made by the dispatcher, shown by REST and the command line.
+//! Read-only views of jobs, workers and checkpoints. The dispatcher builds them, and the REST server and the
+//! command line display them.
 
 use std::{collections::BTreeMap, ops::Index, sync::Arc};
 
@@ -15,23 +16,23 @@ use crate::clock::Timestamp;
 pub struct TaskCounts([u32; TaskState::ALL.len()]);
 
 impl TaskCounts {
-    /// Counts one more in `state`.
+    /// Counts one more subtask in `state`.
     pub fn add(&mut self, state: TaskState) {
         self.0[state as usize] += 1;
     }
 
-    /// Moves one from a state to another.
+    /// Moves one subtask from one state to another.
     pub fn change(&mut self, from: TaskState, to: TaskState) {
         self.0[from as usize] -= 1;
         self.0[to as usize] += 1;
     }
 
-    /// Adds other counts to these.
+    /// Adds the counts of `other`, state by state.
     pub fn merge(&mut self, other: &TaskCounts) {
         self.0.iter_mut().zip(other.0).for_each(|(count, more)| *count += more);
     }
 
-    /// All of them.
+    /// Returns the number of subtasks in all states.
     pub fn total(&self) -> u32 {
         self.0.iter().sum()
     }
@@ -45,95 +46,84 @@ impl Index<TaskState> for TaskCounts {
     }
 }
 
-/// A job in a line.
+/// A job's entry in the job list.
 #[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
 pub struct JobSummary {
-    /// Its id.
     pub job: JobId,
-    /// Its name.
     pub name: String,
-    /// Where it stands.
     pub status: JobStatus,
-    /// When it was accepted.
     pub submitted: Timestamp,
-    /// When it ended.
     pub ended: Option<Timestamp>,
-    /// When its status changed last.
+    /// When the status last changed.
     pub changed: Timestamp,
-    /// Its subtasks by state.
     pub tasks: TaskCounts,
 }
 
-/// All about a job except its subtasks.
+/// Everything known about a job, except for its individual subtasks.
 #[derive(Debug, Clone, Serialize, Deserialize)]
 pub struct JobDetails {
-    /// The line.
     pub summary: JobSummary,
-    /// Batch or streaming; `None` until it is planned.
+    /// `None` until the job is planned.
     pub mode: Option<RuntimeMode>,
-    /// The statement it comes from.
     pub statement: String,
-    /// When it entered each status last.
+    /// When the job last entered each status.
     pub status_times: BTreeMap<JobStatus, Timestamp>,
-    /// Its vertices, producers first.
+    /// In topological order, producers first.
     pub vertices: Vec<VertexDetails>,
-    /// Why it does not run yet: `needs 4 slots, 2 are free on 1 worker`.
+    /// Why the job is waiting, for example `needs 4 slots, 2 are free on 1 worker`.
     pub waiting: Option<String>,
-    /// Why it failed.
+    /// The failure that ended the job.
     pub failure: Option<Failure>,
-    /// The newest failures met, also those that were recovered from, oldest first.
+    /// The most recent failures, oldest first, including those that the job recovered from.
     pub failures: Vec<FailureRecord>,
     /// Whether older failures were dropped from `failures`.
     pub failures_truncated: bool,
-    /// How often some part of it was restarted.
+    /// Restarts counted against the restart strategy.
     pub restarts: u32,
-    /// Its largest parallelism.
+    /// The highest parallelism of any vertex.
     pub parallelism: u32,
-    /// The plan in Flink's shape; null until it is planned.
+    /// The plan in Flink's JSON format. Null until the job is planned.
     pub plan: Arc<serde_json::Value>,
-    /// Its options.
     pub options: Arc<Options>,
-    /// Whether it has a result for the client.
+    /// Whether the job returns rows to the client.
     #[serde(default)]
     pub is_query: bool,
-    /// Whether its rows are read as they come.
+    /// Whether the rows are read while the job runs.
     pub has_live_result: bool,
-    /// The columns of its result, for a query.
     pub result_columns: Option<Arc<[Column]>>,
-    /// The newest of its checkpoints and savepoints, oldest first.
+    /// The most recent checkpoints and savepoints, oldest first.
     pub checkpoints: Vec<CheckpointRecord>,
-    /// How many have ended so far.
     pub checkpoint_counts: CheckpointCounts,
-    /// What it has gone on from last.
+    /// The checkpoint or savepoint that the job last restored from.
     pub restored: Option<RestoredCheckpoint>,
 }
 
-/// A job that has ended, as it is kept for readers.
+/// The archived record of an ended job.
 ///
-/// Files keep it by these names and those of what is in it: a field that comes later needs a default, and none may change its meaning.
+/// History files store its fields, and those of all nested types, by name. Never rename one or change its
+/// meaning, and give every new field a default.
 #[derive(Debug, Clone, Serialize, Deserialize)]
 pub struct EndedJob {
-    /// All about it.
     pub details: Arc<JobDetails>,
-    /// Its subtasks, in the order of the vertices.
+    /// Indexed by vertex, then by subtask.
     pub subtasks: Vec<Vec<SubtaskDetails>>,
-    /// How the savepoints that were asked for have ended.
+    /// The results of savepoint requests, by trigger id.
     pub savepoints: BTreeMap<String, SavepointStatus>,
 }
 
 impl EndedJob {
-    /// Its id.
+    /// Returns the job's id.
     pub fn job(&self) -> JobId {
         self.details.summary.job
     }
 
-    /// One vertex with its subtasks.
+    /// Returns a vertex with its subtasks, if both were archived.
     pub fn vertex(&self, vertex: VertexId) -> Option<(VertexDetails, Vec<SubtaskDetails>)> {
         let details = self.details.vertices.get(vertex.index()).cloned();
         details.zip(self.subtasks.get(vertex.index()).cloned())
     }
 
-    /// How far event time came.
+    /// Returns the last watermark of each vertex.
     pub fn event_time(&self) -> Vec<VertexEventTime> {
         let vertices = self.details.vertices.iter().map(|vertex| VertexEventTime {
             vertex: vertex.id,
@@ -144,7 +134,7 @@ impl EndedJob {
         vertices.collect()
     }
 
-    /// How far it came.
+    /// Returns the job's final status and counters.
     pub fn progress(&self) -> JobProgress {
         let details = &self.details;
         let vertices = details.vertices.iter().map(|vertex| VertexProgress {
@@ -166,27 +156,23 @@ impl EndedJob {
     }
 }
 
-/// One vertex.
+/// The state of one vertex, aggregated over its subtasks.
 #[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
 pub struct VertexDetails {
-    /// Its position.
     pub id: VertexId,
-    /// Its name.
     pub name: String,
-    /// How many subtasks it has.
     pub parallelism: u32,
-    /// Them by state.
     pub tasks: TaskCounts,
     /// When the first of its current attempts was deployed.
     pub started: Option<Timestamp>,
-    /// When the last one ended, if all have.
+    /// When the last subtask ended, if all have.
     pub ended: Option<Timestamp>,
-    /// The sum of their counters.
+    /// Summed over all subtasks.
     pub metrics: TaskMetrics,
 }
 
 impl VertexDetails {
-    /// One state for all its subtasks, as Flink shows it.
+    /// Returns one aggregate state for all subtasks, as Flink shows it.
     pub fn state(&self) -> TaskState {
         use TaskState::*;
         if self.tasks[Finished] == self.parallelism {
@@ -194,7 +180,7 @@ impl VertexDetails {
         }
         let first = [Failed, Canceling, Canceled, Running, Initializing, Deploying, Scheduled, Finished];
         match first.into_iter().find(|state| self.tasks[*state] > 0) {
-            // Some have finished, the others wait for their turn.
+            // Some subtasks have finished, and the others are not scheduled yet.
             Some(Finished) => Running,
             Some(state) => state,
             None => Created,
@@ -202,260 +188,212 @@ impl VertexDetails {
     }
 }
 
-/// One subtask's current attempt.
+/// The current attempt of one subtask.
 #[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
 pub struct SubtaskDetails {
-    /// Its index.
     pub index: u32,
-    /// The attempt's number.
     pub attempt: u32,
-    /// Where the attempt stands.
     pub state: TaskState,
-    /// The worker that runs or ran it.
     pub worker: Option<WorkerId>,
-    /// That worker's data port, `host:port`.
+    /// The worker's data port, as `host:port`.
     pub endpoint: Option<String>,
-    /// When it was deployed.
+    /// When the attempt was deployed.
     pub started: Option<Timestamp>,
-    /// When it ended.
     pub ended: Option<Timestamp>,
-    /// Its counters.
     pub metrics: TaskMetrics,
-    /// What it does in a second.
     pub rates: TaskRates,
 }
 
-/// What a task does in a second.
+/// A task's throughput and use of time. All values are per second.
 #[derive(Debug, Clone, Copy, PartialEq, Default, Serialize, Deserialize)]
 pub struct TaskRates {
-    /// Rows read.
     pub records_in: f64,
-    /// Rows written.
     pub records_out: f64,
-    /// Bytes read.
     pub bytes_in: f64,
-    /// Bytes written.
     pub bytes_out: f64,
-    /// Milliseconds of computing.
     pub busy_ms: f64,
-    /// Milliseconds of waiting for rows.
+    /// Time spent waiting for input.
     pub idle_ms: f64,
-    /// Milliseconds of waiting for consumers.
+    /// Time spent waiting for consumers.
     pub backpressured_ms: f64,
 }
 
-/// How far event time has come in a vertex.
+/// A vertex's watermark and the source that holds it back.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct VertexEventTime {
-    /// The vertex's position.
     pub vertex: VertexId,
-    /// Its name.
     pub name: String,
-    /// What its slowest subtask puts out, in milliseconds; `None` while that says nothing.
+    /// The output watermark of the slowest subtask. `None` until that subtask has emitted one.
     #[serde(rename = "watermark")]
     pub watermark_ms: Option<i64>,
-    /// What it waits for; `None` where nobody is waited for any more.
+    /// `None` if all upstream subtasks are finished or idle.
     #[serde(rename = "held-by")]
     pub held_by: Option<HeldBack>,
 }
 
-/// What holds event time back.
+/// The source subtask and split that hold a watermark back.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct HeldBack {
-    /// The source.
     pub vertex: VertexId,
-    /// Its name.
     pub name: String,
-    /// Its subtask.
     pub subtask: u32,
-    /// The split that the subtask waits for, if it has one.
+    /// The subtask's slowest split that is not idle, if any.
     pub split: Option<String>,
-    /// How far event time has come there, in milliseconds; `None` while no row has told.
+    /// The watermark of that split, or else of the subtask. `None` before the first row.
     #[serde(rename = "watermark")]
     pub watermark_ms: Option<i64>,
 }
 
-/// A failure that was met.
+/// An entry in a job's exception history.
 #[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
 pub struct FailureRecord {
-    /// When.
     pub at: Timestamp,
-    /// What.
     pub failure: Failure,
-    /// The name of the task that met it.
+    /// The name of the failed task, if a task failed.
     pub task: Option<String>,
 }
 
 impl FailureRecord {
-    /// The attempt that met it, if it was a task.
+    /// Returns the failed attempt, if the failure came from a task.
     pub fn attempt(&self) -> Option<Attempt> {
         self.failure.attempt
     }
 }
 
-/// How far a job is, for those who watch it.
+/// A job's status and counters, as sent to clients that watch it.
 #[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
 pub struct JobProgress {
-    /// Its id.
     pub job: JobId,
-    /// Where it stands.
     pub status: JobStatus,
-    /// Why it does not run yet.
+    /// Why the job is waiting, if it is.
     pub waiting: Option<String>,
-    /// Why it failed.
+    /// The failure that ended the job.
     pub failure: Option<Failure>,
-    /// How often some part of it was restarted.
+    /// Restarts counted against the restart strategy.
     pub restarts: u32,
-    /// Whether its rows are to be read as they come, not when it has ended.
+    /// Whether the rows must be read while the job runs.
     #[serde(default)]
     pub has_live_result: bool,
-    /// Its vertices, producers first.
+    /// In topological order, producers first.
     pub vertices: Vec<VertexProgress>,
 }
 
-/// How far a vertex is.
+/// One vertex's part of a [`JobProgress`].
 #[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
 pub struct VertexProgress {
-    /// Its name.
     pub name: String,
-    /// Number of subtasks.
     pub parallelism: u32,
-    /// Number of those that run.
+    /// Number of running subtasks.
     pub running: u32,
-    /// Number of those that have finished.
+    /// Number of finished subtasks.
     pub finished: u32,
-    /// The sum of their counters.
+    /// Summed over all subtasks.
     pub metrics: TaskMetrics,
 }
 
-/// How a job ended.
+/// A job's terminal status, and the cause if it failed.
 #[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
 pub struct JobEnd {
-    /// `Finished`, `Failed` or `Canceled`.
     pub status: JobStatus,
-    /// Why, if it failed.
     pub failure: Option<Failure>,
 }
 
-/// A worker.
+/// A registered worker's address, slots and memory use.
 #[derive(Debug, Clone, PartialEq)]
 pub struct WorkerDetails {
-    /// Its id.
     pub worker: WorkerId,
-    /// Its host.
     pub host: String,
-    /// Its data port, `host:port`.
+    /// The data port, as `host:port`.
     pub data_address: String,
-    /// Its process id.
     pub pid: u32,
-    /// Its slots.
     pub slots: u32,
-    /// Those that no job has.
     pub free_slots: u32,
-    /// Its memory budget.
+    /// The worker's memory budget.
     pub memory_bytes: u64,
-    /// What it uses of that.
     pub memory_used_bytes: u64,
-    /// When it was heard last.
     pub last_heard: Timestamp,
-    /// The jobs that have slots on it, one entry a slot.
+    /// The owning job of each granted slot.
     pub allocated: Vec<JobId>,
 }
 
-/// The cluster in a line.
+/// The cluster's worker, slot and job counts.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Default)]
 pub struct Overview {
-    /// Registered workers.
     pub workers: u32,
-    /// Their slots.
     pub slots_total: u32,
-    /// Those that no job has.
     pub slots_free: u32,
-    /// Jobs that have not ended.
+    /// All jobs that have not ended, including waiting ones.
     pub jobs_running: u32,
-    /// Jobs that ended well.
     pub jobs_finished: u32,
-    /// Jobs that were cancelled.
     pub jobs_canceled: u32,
-    /// Jobs that failed.
     pub jobs_failed: u32,
 }
 
-/// A checkpoint or savepoint of a job.
+/// The statistics of one checkpoint or savepoint.
 #[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
 pub struct CheckpointRecord {
-    /// Its number.
     pub checkpoint: CheckpointId,
-    /// What has become of it.
     pub status: CheckpointStatus,
-    /// Whether it belongs to the user.
     pub savepoint: bool,
-    /// Its folder, as a URL.
+    /// The URL of its directory.
     pub path: String,
-    /// When it was begun.
     pub triggered: Timestamp,
-    /// When it was complete or given up.
+    /// When it completed or failed.
     pub ended: Option<Timestamp>,
-    /// Bytes of the state that it keeps.
+    /// The full size of the state.
     pub state_bytes: u64,
-    /// Those of them that were stored for it.
+    /// The part of `state_bytes` that was written for this checkpoint.
     pub stored_bytes: u64,
-    /// The longest wait of a subtask for its last barrier.
+    /// The longest barrier alignment of any subtask.
     pub alignment_ms_max: u64,
-    /// The longest time that a subtask stood still.
+    /// The longest time that a subtask paused processing.
     pub sync_ms_max: u64,
-    /// The longest time that storing a subtask's part took.
+    /// The longest time that a subtask needed to store its snapshot.
     pub async_ms_max: u64,
-    /// How many subtasks take part.
     pub subtasks: u32,
-    /// How many have answered.
     pub acknowledged: u32,
-    /// How it went for each of those.
+    /// The statistics of each subtask that has acknowledged.
     pub parts: Arc<[(SubtaskId, SnapshotStatistics)]>,
 }
 
-/// What a job has gone on from.
+/// A checkpoint or savepoint that a job restored from.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct RestoredCheckpoint {
-    /// Its folder, as a URL.
+    /// The URL of its directory.
     pub path: String,
-    /// Its number, where that is known: of a savepoint of another job it is not.
+    /// `None` if unknown, as for another job's savepoint.
     pub checkpoint: Option<CheckpointId>,
-    /// Whether it belongs to the user, where that is known.
+    /// Whether it is a savepoint, if that is known.
     pub savepoint: Option<bool>,
-    /// When the job went on from it.
+    /// When the job restored from it.
     pub at: Timestamp,
 }
 
-/// Checkpoints and savepoints of a job that have ended.
+/// A job's totals of completed checkpoints, failed checkpoints and restores. Savepoints are included.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Default, Serialize, Deserialize)]
 pub struct CheckpointCounts {
-    /// Those that are complete.
     pub completed: u64,
-    /// Those that were given up.
     pub failed: u64,
-    /// How often the job has gone on from one.
     pub restored: u64,
 }
 
-/// What has become of a checkpoint.
+/// The status of a checkpoint, as shown to users.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub enum CheckpointStatus {
-    /// It is under way.
     InProgress,
-    /// It is complete, and its output is visible.
+    /// The checkpoint is complete and its output is committed.
     Completed,
-    /// It was given up: why.
+    /// Holds the error message.
     Failed(String),
 }
 
-/// How a savepoint that was asked for stands.
+/// The status of a savepoint request.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub enum SavepointStatus {
-    /// It is under way, or waits for its turn.
+    /// The savepoint is queued or being taken.
     InProgress,
-    /// It is complete: its folder, as a URL.
+    /// Holds the URL of the savepoint's directory.
     Completed(String),
-    /// It came to nothing: why.
+    /// Holds the error message.
     Failed(String),
 }

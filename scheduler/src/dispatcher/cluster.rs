@@ -1,8 +1,10 @@
-//! The control plane as one pure machine: the replicated state, the resource manager and the job masters, each fed with what the
-//! others decide. What the quorum is to decide comes out as proposals, and back by [`Cluster::apply`]; what is left to do outside comes out
-//! as effects, in order.
+//! The control plane as one state machine without I/O. It connects the replicated state, the resource manager
+//! and the job masters, passing the actions of each to the others.
 //!
-//! A member that does not lead has the replicated state only. See `leading.rs` for how one begins to lead.
+//! It has two outputs. *Proposals* are commands for the quorum, which come back through [`Cluster::apply`]
+//! once they are replicated. *Effects* are I/O for the driver to perform, in order.
+//!
+//! A follower holds only the replicated state. `cluster/leadership.rs` shows how it becomes the leader.
 
 mod alarms;
 mod late_manifests;
@@ -37,101 +39,101 @@ use crate::{
     view::{EndedJob, JobEnd, SavepointStatus},
 };
 
-/// Tasks in one message to a worker, so that the first start while the others are still on their way.
+/// Tasks per `Deploy` message. With a limit, the first tasks start while the rest are still being sent.
 const TASKS_PER_MESSAGE: usize = 64;
 
-/// One connection of one worker; a worker that comes back has another.
+/// Identifies one connection of a worker. A worker that reconnects gets a new id.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 pub struct SessionId(pub u64);
 
-/// Something to be done outside.
+/// I/O that the driver must perform for the [`Cluster`].
 #[derive(Debug)]
 pub enum Effect {
-    /// Send a message.
     Send(SessionId, ToWorker),
-    /// Close a session after what was sent.
+    /// Close the session after flushing its queued messages.
     Close(SessionId),
-    /// Make output visible; answered by [`Cluster::committed`].
+    /// Commit the job's final output, then call [`Cluster::committed`].
     Commit(JobId, Vec<SinkOutput>),
-    /// Withdraw output; answered by [`Cluster::aborted`].
+    /// Discard the job's staged output, then call [`Cluster::aborted`].
     Abort(JobId, Vec<SinkOutput>),
-    /// Write a checkpoint's manifest at a URL; answered by [`Cluster::checkpoint_stored`].
+    /// Write a checkpoint's manifest to the URL, then call [`Cluster::checkpoint_stored`].
     StoreCheckpoint(JobId, String, Box<Manifest>),
-    /// Make a checkpoint's output visible; answered by [`Cluster::checkpoint_committed`].
+    /// Commit a checkpoint's output, then call [`Cluster::checkpoint_committed`].
     CommitCheckpoint(JobId, CheckpointId, Vec<SinkOutput>),
-    /// Withdraw what a damaged checkpoint has made visible; answered by [`Cluster::output_withdrawn`].
+    /// Roll back the output of a corrupt checkpoint, then call [`Cluster::output_withdrawn`].
     WithdrawOutput(JobId, CompletedCheckpoint),
-    /// Make visible what the checkpoint at a URL has left, before a job goes on from it with these sinks; unless its job is one of those
-    /// that run. Answered by [`Cluster::output_recovered`].
+    /// Commit the output of the checkpoint that a job starts from, then call [`Cluster::output_recovered`].
+    /// Holds the starting job, the checkpoint's URL, the job's sinks and all running jobs. Fails if the
+    /// checkpoint belongs to another job that is still running.
     RecoverOutput(JobId, String, Vec<SinkOutput>, BTreeSet<JobId>),
-    /// Remove a checkpoint, by the URL of its manifest, as far as those with these manifests do not need it.
+    /// Delete the checkpoint with this manifest URL, except for files that the listed manifests refer to.
     RemoveCheckpoint(JobId, String, Vec<String>),
-    /// Remove checkpoints of a job, by the URL of their folder.
+    /// Delete the checkpoint directory at this URL.
     RemoveCheckpoints(JobId, String),
-    /// A query runs: rows will come.
+    /// Register a query with the result store, so that clients can wait for its rows.
     ExpectResult(JobId),
-    /// A query runs whose rows are read as they come.
+    /// Like `ExpectResult`, for a query whose rows are read while it runs.
     ExpectLiveResult(JobId),
-    /// An attempt's rows are the result.
+    /// Publish the rows that this attempt sent as the job's result.
     PublishResult(Attempt),
-    /// An attempt's rows are void.
+    /// Discard the rows that this attempt sent.
     DropResult(Attempt),
-    /// A job has changed.
+    /// The job may have changed: update the clients that watch its progress.
     Changed(JobId),
-    /// Load a job's graph; answered by [`Cluster::graph_loaded`].
+    /// Load the job's graph from the graph store, then call [`Cluster::graph_loaded`].
     LoadGraph(JobId, StoredGraph),
-    /// Remove a graph that a job had.
+    /// Delete a graph from the graph store.
     DropGraph(JobId, StoredGraph),
-    /// A job is over.
+    /// The job reached a terminal status: notify watchers and result readers.
     Ended(JobId, JobEnd),
-    /// Keep what there is to know of a job that has ended.
+    /// Write an ended job to the history.
     Archive(Arc<EndedJob>),
-    /// A job is dropped from memory.
+    /// The job was evicted from the replicated state: drop its result.
     Forgotten(JobId),
-    /// This member leads now; these jobs have ended before, and the leader that knew all about them may not have come to keep it.
+    /// This member became the leader. Holds the ended jobs, because the previous leader may have died before
+    /// writing them to the history.
     Leads(Vec<Arc<EndedJob>>),
-    /// Go on with a script whose leader is gone.
+    /// Resume a script that a previous leader accepted.
     ResumeScript(Box<AcceptedScript>),
-    /// Open the script of a schedule's run, and have its jobs accepted.
+    /// Parse the script of a scheduled run and propose its jobs.
     StartRun(Start),
 }
 
-/// How workers are watched, told to them when they register.
+/// Heartbeat and queue settings. Workers receive the heartbeat settings when they register.
 pub type WorkerSettings = resource_manager::Settings;
 
-/// The machine.
+/// All control-plane state of one JobManager.
 pub struct Cluster {
     settings: WorkerSettings,
     member: MemberId,
     ended_max: u32,
     leading: Leading,
-    /// Where the quorum's members are.
+    /// Addresses of the quorum's voting members.
     job_managers: Vec<String>,
-    /// The term in which this member was elected, if it was in the newest.
+    /// The current Raft term, if this member won its election.
     elected: Option<Term>,
-    /// What the quorum is to decide.
     proposals: Vec<Command>,
     pub(super) state: quorum::State,
     pub(super) resources: ResourceManager,
     pub(super) masters: BTreeMap<JobId, JobMaster>,
-    /// When those have something to do.
+    /// The next deadline of each job master.
     alarms: Alarms,
-    /// What is shown of jobs that have ended.
+    /// Details of the jobs that ended while this member was the leader.
     pub(super) archive: BTreeMap<JobId, Arc<EndedJob>>,
-    /// Plans in Flink's shape, made when first asked for.
+    /// Cache of job plans in Flink's JSON format.
     pub(super) plans: BTreeMap<JobId, Arc<serde_json::Value>>,
     sessions: BTreeMap<WorkerId, SessionId>,
-    /// When to look at the schedules.
+    /// When each schedule next needs attention.
     agenda: Agenda,
-    /// Tasks for workers, to go out in few messages.
+    /// Task deployments, buffered per worker so that they go out in few messages.
     orders: BTreeMap<WorkerId, Vec<Arc<TaskDescriptor>>>,
-    /// Of checkpoints, also from when this member led before.
+    /// Survives a loss of leadership, because a manifest write may still be in flight.
     manifests: LateManifests,
     effects: Vec<Effect>,
 }
 
 impl Cluster {
-    /// A member that does not lead, without jobs and workers. Of the jobs that end the newest `ended_max` are remembered.
+    /// Creates a follower with no jobs or workers. It remembers the latest `ended_max` ended jobs.
     pub fn new(settings: WorkerSettings, member: MemberId, ended_max: u32) -> Self {
         Self {
             settings: settings.clone(),
@@ -155,24 +157,24 @@ impl Cluster {
         }
     }
 
-    /// What the quorum is to decide, in order.
+    /// Takes the commands to propose to the quorum, in order.
     pub fn take_proposals(&mut self) -> Vec<Command> {
         std::mem::take(&mut self.proposals)
     }
 
-    /// What is now to be done, in order.
+    /// Flushes buffered deployments and takes the effects to perform, in order.
     pub fn take_effects(&mut self) -> Vec<Effect> {
         let workers: Vec<_> = self.orders.keys().cloned().collect();
         workers.iter().for_each(|worker| self.send_orders(worker));
         std::mem::take(&mut self.effects)
     }
 
-    /// When [`tick`](Self::tick) has something to do next.
+    /// Returns when [`tick`](Self::tick) must be called next.
     pub fn deadline(&self) -> Option<Timestamp> {
         self.alarms.next().into_iter().chain(self.resources.deadline()).chain(self.reconcile_deadline()).min()
     }
 
-    /// Does what the time asks for.
+    /// Fires all timers that are due at `now`.
     pub fn tick(&mut self, now: Timestamp) {
         let mut actions = Vec::new();
         self.resources.tick(now, &mut actions);
@@ -184,12 +186,12 @@ impl Cluster {
         self.settle(now);
     }
 
-    /// Looks at a planned job; returns what the quorum is to decide.
+    /// Validates a planned job and returns the command that submits it.
     pub fn submission(&self, graph: JobGraph, now: Timestamp) -> Result<Command, Error> {
         Ok(Command::SubmitJob { graph: self.runnable(graph)?, at: now })
     }
 
-    /// A planned graph as it can run here, if it can.
+    /// Checks that this cluster can run the graph, and breaks any cycles between its regions.
     fn runnable(&self, mut graph: JobGraph) -> Result<Arc<JobGraph>, Error> {
         graph.validate()?;
         if graph.build_id != BUILD_ID {
@@ -201,7 +203,7 @@ impl Cluster {
         Ok(Arc::new(graph))
     }
 
-    /// The master of a streaming job that runs.
+    /// Returns the master of a running streaming job, or an error for any other job.
     fn stream(&self, job: JobId) -> Result<&JobMaster, Error> {
         match self.masters.get(&job) {
             Some(master) if master.is_stream() => Ok(master),
@@ -211,7 +213,7 @@ impl Cluster {
         }
     }
 
-    /// Refuses options that name a queue which is not there.
+    /// Returns an error if `scheduler.queue` names a queue that does not exist.
     pub fn check_queue(&self, options: &Options) -> Result<(), Error> {
         let queue = options.get(&options::JOB_QUEUE)?;
         match self.settings.queues.has(&queue) {
@@ -220,26 +222,27 @@ impl Cluster {
         }
     }
 
-    /// Ends a job of a script that has not come to run: it could not be planned, its turn does not come, or it has nothing to do.
+    /// Ends a script's job that never got a graph: planning failed, an earlier statement failed, or the
+    /// statement had nothing to run.
     pub fn end_unplanned(&mut self, job: JobId, end: JobEnd, now: Timestamp) {
         if self.state.job(job).is_some_and(|record| record.graph.is_none() && record.end.is_none()) {
             self.end(job, end, now);
         }
     }
 
-    /// The output of a job was made visible, or cannot be.
+    /// Handles the result of [`Effect::Commit`].
     pub fn committed(&mut self, job: JobId, outcome: Result<(), Failure>, now: Timestamp) {
         self.tell(job, Event::Committed(outcome), now);
         self.settle(now);
     }
 
-    /// The output of a job was withdrawn, as far as possible.
+    /// Handles the completion of [`Effect::Abort`], which is best effort.
     pub fn aborted(&mut self, job: JobId, now: Timestamp) {
         self.tell(job, Event::Aborted, now);
         self.settle(now);
     }
 
-    /// A checkpoint's manifest is written, or cannot be.
+    /// Handles the result of [`Effect::StoreCheckpoint`].
     pub fn checkpoint_stored(
         &mut self,
         job: JobId,
@@ -253,7 +256,7 @@ impl Cluster {
         self.settle(now);
     }
 
-    /// The output of a checkpoint was made visible, or cannot be.
+    /// Handles the result of [`Effect::CommitCheckpoint`].
     pub fn checkpoint_committed(
         &mut self,
         job: JobId,
@@ -268,7 +271,7 @@ impl Cluster {
         self.settle(now);
     }
 
-    /// A job's graph is there that was asked for, or is lost.
+    /// Handles the result of [`Effect::LoadGraph`].
     pub fn graph_loaded(
         &mut self,
         job: JobId,
@@ -280,7 +283,8 @@ impl Cluster {
         self.settle(now);
     }
 
-    /// What a damaged checkpoint had made visible is withdrawn, as far as it can be. Nobody is to go on from it any more.
+    /// Handles the completion of [`Effect::WithdrawOutput`], which is best effort. Deletes the corrupt
+    /// checkpoint, so that no job can restore from it.
     pub fn output_withdrawn(&mut self, job: JobId, damaged: &CompletedCheckpoint, now: Timestamp) {
         let checkpoint = damaged.checkpoint;
         self.propose(Command::OutputWithdrawn { job, checkpoint });
@@ -291,24 +295,24 @@ impl Cluster {
         self.settle(now);
     }
 
-    /// What a checkpoint has left is visible, or cannot be made so.
+    /// Handles the result of [`Effect::RecoverOutput`].
     pub fn output_recovered(&mut self, job: JobId, outcome: Result<(), Failure>, now: Timestamp) {
         self.tell(job, Event::OutputRecovered(outcome), now);
         self.settle(now);
     }
 
-    /// Looks at an order of a savepoint; returns what the quorum is to decide.
+    /// Validates a savepoint request and returns the command that records it.
     pub fn savepoint_order(&self, job: JobId, order: SavepointOrder) -> Result<Command, Error> {
         self.stream(job)?;
         Ok(Command::OrderSavepoint { job, order })
     }
 
-    /// How a savepoint that was asked for stands.
+    /// Returns the status of the savepoint request with this trigger id.
     pub fn savepoint_status(&self, job: JobId, trigger: &str) -> Result<SavepointStatus, Error> {
         let running = self.masters.get(&job).and_then(|master| master.savepoint_status(trigger));
         let archived = self.archive.get(&job).and_then(|archived| archived.savepoints.get(trigger).cloned());
         let record = self.state.job(job).ok_or(Error::UnknownJob(job))?;
-        // Another leader took the order.
+        // A request that a previous leader handled is only in the replicated state.
         let remembered = record.savepoints.get(trigger).map(|savepoint| match &savepoint.outcome {
             None => SavepointStatus::InProgress,
             Some(Ok(folder)) => SavepointStatus::Completed(folder.clone()),
@@ -322,7 +326,7 @@ impl Cluster {
         self.proposals.push(command);
     }
 
-    /// Takes what the quorum has decided in a term.
+    /// Applies a command that the quorum committed in `term`. Only the leader acts on its effects.
     pub fn apply(&mut self, command: Command, term: Term, now: Timestamp) -> Result<(), Refusal> {
         for effect in self.state.apply(command, term)? {
             match &effect {
@@ -333,7 +337,7 @@ impl Cluster {
                 _ => {}
             }
             match effect {
-                // Not one of an earlier time, which is applied again when a member starts.
+                // The term check skips this member's old `Lead` entries, which are replayed when it restarts.
                 quorum::Effect::Led(member) if member == self.member && self.elected == Some(term) => {
                     self.lead(now);
                 }
@@ -344,7 +348,7 @@ impl Cluster {
                     self.effects.push(Effect::Forgotten(job));
                 }
                 effect if self.leads() => self.carry_out(effect, now),
-                // For the leader.
+                // Followers ignore all other effects.
                 _ => {}
             }
         }
@@ -352,7 +356,7 @@ impl Cluster {
         Ok(())
     }
 
-    /// Of jobs that are over, also while another member leads.
+    /// Deletes manifests that this member wrote too late for a job that has ended. Followers do this too.
     fn remove_late_manifests(&mut self) {
         let lost = self.manifests.take_lost(&self.state);
         self.effects.extend(lost.into_iter().map(|(job, folder)| Effect::RemoveCheckpoints(job, folder)));
@@ -405,12 +409,13 @@ impl Cluster {
         self.tell(job, Event::Start, now);
     }
 
-    /// Where a job's graph is stored, if the quorum has only the outline.
+    /// Returns the job's entry in the graph store, if the replicated state holds only an outline.
     fn stored_graph(&self, job: JobId) -> Option<StoredGraph> {
         self.state.job(job)?.stored
     }
 
-    /// What a job's options say. They were read before the job was proposed; a leader of another build may read them in another way.
+    /// Parses the job's options, and fails the job if they are invalid. They were validated at submission,
+    /// but a leader of another build may reject them.
     fn settings_of(&mut self, graph: &JobGraph, now: Timestamp) -> Option<job_master::Settings> {
         match job_master::Settings::read(&graph.options) {
             Ok(settings) => Some(settings),
@@ -430,7 +435,7 @@ impl Cluster {
         }
     }
 
-    /// Gives an event to a job's master and does what it says.
+    /// Passes an event to the job's master and executes the resulting actions.
     fn tell(&mut self, job: JobId, event: Event, now: Timestamp) {
         let Some(master) = self.masters.get_mut(&job) else { return };
         let actions = master.handle(event, now);
@@ -506,7 +511,8 @@ impl Cluster {
             Action::RemoveCheckpoints { folder } => self.effects.push(Effect::RemoveCheckpoints(job, folder)),
             Action::Ended { status, failure, workers } => {
                 for worker in &workers {
-                    // One that stops tasks which it has brought is told when it has.
+                    // A worker that is still stopping orphaned tasks of this job is notified once they have
+                    // stopped.
                     if !self.resources.worker(worker).is_some_and(|worker| worker.runs_out(job)) {
                         self.send(worker, ToWorker::ForgetJob { term, job, abandoned: false });
                     }
@@ -516,15 +522,15 @@ impl Cluster {
         }
     }
 
-    /// Has the quorum end a job; see [`ended`](Self::ended).
+    /// Releases the job's slots and proposes `EndJob`. `ended` runs when that command is applied.
     fn end(&mut self, job: JobId, end: JobEnd, now: Timestamp) {
         self.resources.forget_job(job);
         self.propose(Command::EndJob { job, end, at: now, ended_max: self.ended_max });
     }
 
-    /// A job is over, and everybody knows.
+    /// Archives a job and drops its master, after the quorum has recorded the job's end.
     fn ended(&mut self, job: JobId) {
-        // It may have asked for slots since its end was proposed.
+        // The job may have requested slots since its end was proposed.
         self.resources.forget_job(job);
         let plan = self.plan(job);
         if let Some(mut details) = self.details(job) {
@@ -560,10 +566,10 @@ impl Cluster {
         }
     }
 
-    /// Grants free slots until nothing more can be granted.
+    /// Grants slot requests until no more can be satisfied.
     fn settle(&mut self, now: Timestamp) {
         if self.is_reconciling() {
-            // What others hold is not known yet.
+            // It is not known yet which slots the running jobs occupy.
             return;
         }
         loop {
@@ -576,22 +582,22 @@ impl Cluster {
         }
     }
 
-    /// Jobs that wait or run.
+    /// Returns the number of jobs that are waiting or running.
     pub fn open_jobs(&self) -> usize {
         self.state.open_jobs()
     }
 
-    /// The slots of all workers.
+    /// Returns the number of slots on all registered workers.
     pub fn slots_total(&self) -> u32 {
         self.resources.slots().0
     }
 
-    /// What an idempotency key was used for.
+    /// Returns the earlier submission that used this idempotency key, if any.
     pub fn used_key(&self, key: &str) -> Option<&KeyRecord> {
         self.state.key(key)
     }
 
-    /// Where a job stands.
+    /// Returns the job's current status, or `None` if the job is unknown.
     pub fn job_status(&self, job: JobId) -> Option<JobStatus> {
         let record = self.state.job(job)?;
         let master = self.masters.get(&job).filter(|_| record.end.is_none());

@@ -1,4 +1,5 @@
-//! Runs commits and aborts beside the dispatcher, again after failures that may pass.
+//! Background tasks for sink and checkpoint I/O: commits, aborts, manifest writes and deletions. They retry
+//! transient failures and send their results to the driver's inbox.
 
 use std::{sync::Arc, time::Duration};
 
@@ -13,17 +14,18 @@ use tokio::{sync::mpsc, time};
 use super::input::Input;
 use crate::{checkpoint_storage::CheckpointStorage, committer::Committer};
 
-/// Tries of one sink before the job fails.
+/// Attempts per operation, including the first.
 const TRIES: u32 = 8;
-/// Delay after the first failed try; doubled after each, up to a limit.
+/// Delay before the first retry. It doubles with each retry, up to `DELAY_MAX`.
 const FIRST_DELAY: Duration = Duration::from_millis(100);
 const DELAY_MAX: Duration = Duration::from_secs(10);
-/// Time for one try: renaming many files takes its time, a name node that hangs takes all of it.
+/// Timeout per attempt. It allows for renaming many files, but ends a call to a NameNode that hangs.
 const TRY_TIMEOUT: Duration = Duration::from_secs(300);
-/// How long the end of a failed job waits for its staged output to be removed; the removal goes on after that.
+/// How long a job's end waits for its staged output to be deleted. The deletion then continues in the
+/// background.
 const ABORT_WAIT: Duration = Duration::from_secs(10);
 
-/// Makes the output of all sinks visible; the outcome comes back as input.
+/// Commits the final output of all sinks and reports `Input::Committed`.
 pub(super) fn spawn_commit(
     job: JobId,
     sinks: Vec<SinkOutput>,
@@ -35,7 +37,8 @@ pub(super) fn spawn_commit(
             for SinkOutput { sink, committables } in &sinks {
                 retry(job, "commit", || committer.commit(job, sink, committables)).await?;
             }
-            // What checkpoints have made visible has left its staging folders behind.
+            // If checkpoints already committed all of a sink's output, only its staging directories are left.
+            // Aborting deletes them.
             for SinkOutput { sink, .. } in sinks.iter().filter(|output| output.committables.is_empty()) {
                 abort(job, sink, &*committer).await;
             }
@@ -45,7 +48,7 @@ pub(super) fn spawn_commit(
     });
 }
 
-/// Makes visible what sinks have prepared for a checkpoint; the outcome comes back as input.
+/// Commits a checkpoint's output and reports `Input::CheckpointCommitted`.
 pub(super) fn spawn_commit_checkpoint(
     job: JobId,
     checkpoint: CheckpointId,
@@ -60,8 +63,9 @@ pub(super) fn spawn_commit_checkpoint(
     });
 }
 
-/// Makes visible what sinks of the job `of` have prepared for a checkpoint, all at once: they wait for one another where they share a topic,
-/// and one that waits holds up no other.
+/// Commits the output that the sinks of job `owner` prepared for a checkpoint. `job` is only for logging.
+///
+/// The commits run concurrently, because sinks that share a topic wait for each other.
 pub(super) async fn commit_prepared(
     job: JobId,
     of: JobId,
@@ -75,7 +79,7 @@ pub(super) async fn commit_prepared(
     join_all(commits).await.into_iter().collect()
 }
 
-/// Writes a checkpoint's manifest; the outcome comes back as input.
+/// Writes a checkpoint's manifest and reports `Input::CheckpointStored`.
 pub(super) fn spawn_store(
     job: JobId,
     url: String,
@@ -92,7 +96,7 @@ pub(super) fn spawn_store(
     });
 }
 
-/// Removes what a job's checkpoints have left: one that is not kept any more, or the folder of all. Nobody waits for it.
+/// Deletes checkpoint files in the background. A failure is only logged.
 pub(super) fn spawn_removal(job: JobId, removal: Removal, storage: Arc<dyn CheckpointStorage>) {
     tokio::spawn(async move {
         let removed = match &removal {
@@ -107,16 +111,19 @@ pub(super) fn spawn_removal(job: JobId, removal: Removal, storage: Arc<dyn Check
     });
 }
 
-/// What is to be removed.
+/// The checkpoint files to delete.
 #[derive(Debug)]
 pub(super) enum Removal {
-    /// A checkpoint, by its manifest, as far as the others do not need it.
-    Checkpoint { manifest: String, kept: Vec<String> },
-    /// A folder.
+    /// One checkpoint, except for files that the `kept` manifests refer to.
+    Checkpoint {
+        manifest: String,
+        kept: Vec<String>,
+    },
     Folder(String),
 }
 
-/// Withdraws the output of all sinks. What cannot be withdrawn stays in the staging folders, where no reader looks.
+/// Discards the staged output of all sinks and reports `Input::Aborted`. Files that cannot be deleted stay in
+/// the staging directories, which readers ignore.
 pub(super) fn spawn_abort(
     job: JobId,
     sinks: Vec<SinkOutput>,
@@ -138,14 +145,14 @@ pub(super) fn spawn_abort(
     });
 }
 
-/// Withdraws what a job has left of its output to a sink; tells where that fails.
+/// Discards the job's staged output for one sink. A failure is only logged.
 pub(super) async fn abort(job: JobId, sink: &SinkDescriptor, committer: &dyn Committer) {
     if let Err(failure) = retry(job, "abort", || committer.abort(job, sink)).await {
         tracing::warn!(%job, table = %sink.table.path, %failure, "staged output is left behind");
     }
 }
 
-/// Does something in a task of its own, so that a panic in a connector is an answer too.
+/// Runs `work` in its own task, so that a panic in a connector becomes a `Failure`.
 pub(super) async fn guarded(
     what: &str,
     work: impl Future<Output = Result<(), Failure>> + Send + 'static,
@@ -154,7 +161,7 @@ pub(super) async fn guarded(
     ended.unwrap_or_else(|error| Err(Failure::new(FailureKind::Internal, format!("{what} stopped: {error}"))))
 }
 
-/// Calls until it succeeds or fails in a way that does not pass, with growing pauses.
+/// Retries `call` with exponential backoff while it fails transiently, at most `TRIES` times in all.
 pub(super) async fn retry<T, F>(job: JobId, what: &str, mut call: impl FnMut() -> F) -> Result<T, Failure>
 where
     F: Future<Output = Result<T, Failure>>,
@@ -183,7 +190,7 @@ fn may_pass(failure: &Failure) -> bool {
 
 pub(super) async fn answer(inbox: &mpsc::WeakSender<Input>, input: Input) {
     if let Some(inbox) = inbox.upgrade() {
-        // A dispatcher that is gone needs no answer.
+        // Sending fails only if the driver has stopped.
         let _ = inbox.send(input).await;
     }
 }

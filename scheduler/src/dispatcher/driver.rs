@@ -1,5 +1,8 @@
-//! The dispatcher's task: takes what comes in, feeds it to the pure machines, carries out what they decide. It waits for nothing
-//! but its inbox and the next deadline; whatever may take long runs in a task of its own and comes back as input.
+//! The dispatcher's event loop. It feeds inputs to the [`Cluster`] state machine and performs the resulting
+//! effects.
+//!
+//! The loop awaits only its inbox and the next deadline. Anything slow runs in a separate task, which sends
+//! its result back as another input.
 
 use std::{
     collections::{BTreeMap, BTreeSet},
@@ -36,38 +39,38 @@ use crate::{
     view::JobProgress,
 };
 
-/// The term of a JobManager that has no others beside it.
+/// The fixed term of a JobManager without a quorum.
 const ALONE: Term = Term(1);
-/// Inputs that are taken at once.
+/// Most inputs handled in one iteration of the loop.
 const BATCH: usize = 512;
-/// Least time between two pictures of a job's progress while its status stays the same.
+/// Minimum time between two progress updates of a job, unless its status changes.
 const PROGRESS_INTERVAL: Duration = Duration::from_millis(50);
 
-/// How often the wall clock is looked at while a schedule's time is awaited: it may be set.
+/// Longest sleep while waiting for a schedule, because the wall clock may be adjusted meanwhile.
 const CLOCK_LOOK_INTERVAL: Duration = Duration::from_secs(10);
 
-/// What the task owns.
+/// The state owned by the dispatcher's task.
 pub(crate) struct Driver {
     pub(super) cluster: Cluster,
     pub(super) clock: Clock,
-    /// For schedules, whose times are those of calendars.
+    /// Used for schedules, which follow calendar time.
     pub(super) wall_clock: fn() -> Timestamp,
     pub(super) options: Options,
     pub(super) planner: Arc<dyn Planner>,
-    /// Statements that are planned at once: what was accepted waits for its turn, and leaves the processor to what else there is to do.
+    /// Limits how many statements are planned concurrently, so that planning leaves a core for other work.
     pub(super) planning: Arc<Semaphore>,
-    /// Jobs that may wait or run at once.
+    /// Limit on jobs that are waiting or running.
     pub(super) open_jobs_max: usize,
     pub(super) results: Arc<ResultStore>,
-    /// To itself, for tasks that come back with input.
+    /// Lets background tasks send their results back. It is weak so that the loop ends with the last handle.
     pub(super) inbox: mpsc::WeakSender<Input>,
     quorum: Quorum,
-    /// The tokens that there are.
+    /// Publishes the current access tokens to the REST server.
     tokens: watch::Sender<Arc<Tokens>>,
     leadership: Leadership,
     committer: Arc<dyn Committer>,
     storage: Arc<dyn CheckpointStorage>,
-    /// Graphs that are too large for the quorum's log.
+    /// Stores graphs that are too large for the quorum's log.
     graphs: Option<Arc<GraphStore>>,
     pub(super) history: Option<History>,
     outboxes: BTreeMap<SessionId, Outbox>,
@@ -121,7 +124,7 @@ impl Driver {
         }
     }
 
-    /// Runs until it is told to stop or nobody can tell it anything any more.
+    /// Runs until `Input::Stop` arrives or all senders are dropped.
     pub(crate) async fn run(mut self, mut inputs: mpsc::Receiver<Input>) {
         let mut batch = Vec::with_capacity(BATCH);
         if let Quorum::Alone = self.quorum {
@@ -138,7 +141,7 @@ impl Driver {
             let now = self.clock.now();
             for input in batch.drain(..) {
                 if let Input::Stop(stopped) = input {
-                    // Whoever asked may go already.
+                    // The caller may have stopped waiting.
                     let _ = stopped.send(());
                     return;
                 }
@@ -161,7 +164,7 @@ impl Driver {
         }
     }
 
-    /// Hands on what the quorum is to decide.
+    /// Proposes the cluster's pending commands. Without a quorum they apply immediately and may produce more.
     fn decide(&mut self, now: Timestamp) {
         loop {
             let proposals = self.cluster.take_proposals();
@@ -169,13 +172,14 @@ impl Driver {
                 return;
             }
             for command in proposals {
-                // A refusal means that what it was about is over; a leader that is one no more has been told.
+                // The result can be ignored. A rejection means that the command is obsolete, and lost
+                // leadership arrives as a separate input.
                 self.propose(command, Box::new(|_| {}), now);
             }
         }
     }
 
-    /// Has the quorum decide something; `decided` is called once it is done.
+    /// Proposes a command to the quorum. `decided` is called once it has been applied or has failed.
     pub(super) fn propose(&mut self, command: Command, decided: Decided, now: Timestamp) {
         match &self.quorum {
             Quorum::Alone => {
@@ -213,7 +217,7 @@ impl Driver {
                     commands.into_iter().map(|(command, term)| self.cluster.apply(command, term, now));
                 let outcomes = outcomes.collect();
                 self.share_tokens();
-                // Nobody waits where the member stops.
+                // The receiver is gone if the member is shutting down.
                 let _ = applied.send(outcomes);
             }
             Input::Quorum(ToState::Copy(reply)) => drop(reply.send(self.cluster.copy_state())),
@@ -227,17 +231,17 @@ impl Driver {
             Input::ScriptOpened { request, script, reply } => {
                 script::start(self, *request, script, reply, now);
             }
-            // The next leader opens it again.
+            // The next leader starts this run again.
             Input::RunOpened { .. } if !self.cluster.leads() => {}
             Input::RunOpened { start, opened } => schedule_runs::accept(self, *start, opened, now),
             Input::PlannedAgain { reply, .. } if !self.cluster.leads() => {
                 drop(reply.send(Err(Error::NotLeader { leader: self.leadership.leader.clone() })));
             }
             Input::PlannedAgain { graph, reply } => rescale::decide(self, *graph, reply, now),
-            // The next leader goes on with its script.
+            // The next leader resumes the job's script.
             Input::EndUnplanned(..) if !self.cluster.leads() => {}
             Input::EndUnplanned(job, end) => self.cluster.end_unplanned(job, end, now),
-            // Its session ends with its outbox; it looks for the leader again.
+            // Dropping the outbox closes the session, and the worker looks for the leader again.
             Input::Registered { .. } if !self.cluster.leads() => {}
             Input::Registered { session, registration, outbox } => {
                 self.outboxes.insert(session, outbox);
@@ -260,7 +264,7 @@ impl Driver {
             }
             Input::GraphLoaded(job, stored, loaded) => self.cluster.graph_loaded(job, stored, loaded, now),
             Input::OutputRecovered(job, outcome) => self.cluster.output_recovered(job, outcome, now),
-            // The next leader withdraws it once more.
+            // The next leader repeats the rollback.
             Input::OutputWithdrawn(..) if !self.cluster.leads() => {}
             Input::OutputWithdrawn(job, damaged) => self.cluster.output_withdrawn(job, &damaged, now),
             Input::ResultAbandoned(job) => self.end_unread(job, now),
@@ -268,7 +272,8 @@ impl Driver {
         }
     }
 
-    /// Shows changed tokens to those who let callers in, before anybody hears that they are decided.
+    /// Publishes the tokens to the REST server. Called before a command is acknowledged, so that a token
+    /// change is in force by the time its caller gets the response.
     fn share_tokens(&self) {
         let tokens = self.cluster.state.tokens();
         self.tokens.send_if_modified(|shared| {
@@ -278,14 +283,14 @@ impl Driver {
         });
     }
 
-    /// Ends a query that makes rows for nobody.
+    /// Cancels a query whose live result has no reader.
     fn end_unread(&mut self, job: JobId, now: Timestamp) {
         tracing::warn!(%job, "nobody reads the query's rows any more; it is cancelled");
-        // One that has ended meanwhile needs no end.
+        // This does nothing if the job has already ended.
         self.propose(Command::CancelJob { job }, Box::new(|_| {}), now);
     }
 
-    /// Answers a question. Whoever asked may have gone: then the answer goes nowhere.
+    /// Handles a request. The reply is dropped if the caller has stopped waiting.
     fn answer(&mut self, request: Request, now: Timestamp) {
         match request {
             Request::Submit(graph, reply) => {
@@ -343,8 +348,10 @@ impl Driver {
         }
     }
 
-    /// Takes note of who leads. A member that is told to lead does so once it knows all that was decided before: when its own word that it
-    /// leads comes back to it.
+    /// Handles a change of Raft leadership.
+    ///
+    /// A newly elected member proposes `Lead` and acts as the leader only when that command is applied. By
+    /// then it has applied every earlier entry of the log.
     fn led_by(&mut self, leadership: Leadership) {
         let Quorum::Member(proposer) = &self.quorum else { return };
         let began = leadership.leads && (!self.leadership.leads || self.leadership.term != leadership.term);
@@ -353,7 +360,8 @@ impl Driver {
         if began {
             proposer.propose(Command::Lead { member: leadership.member }, Box::new(|_| {}));
         }
-        // The log may have told already that another leads: then the cluster has stepped down, and nobody who waits knows.
+        // The cluster may already have stepped down on another member's `Lead` entry. Waiting clients must
+        // still be released.
         let led = self.cluster.leads() || self.leadership.leads;
         if led && (began || !leadership.leads) {
             tracing::warn!(leader = leadership.leader, "this JobManager leads no more");
@@ -362,7 +370,7 @@ impl Driver {
         self.leadership = leadership;
     }
 
-    /// Forgets what only a leader has: whoever waits for it asks the next one.
+    /// Drops all leader-only state. Clients that wait for progress or results must ask the next leader.
     fn forget_all(&mut self) {
         self.cluster.step_down();
         self.results.forget_all();
@@ -465,13 +473,15 @@ impl Driver {
     fn send(&mut self, session: SessionId, message: thalweg_rpc::ToWorker) {
         let Some(outbox) = self.outboxes.get(&session) else { return };
         if let Err(error) = outbox.messages.try_send(message) {
-            // Full: it reads too slowly. Closed: its session says so itself. Either way its session ends.
+            // The outbox is full because the worker reads too slowly, or it is already closed. Either way,
+            // dropping it ends the session.
             tracing::warn!(%error, "a worker does not take its messages");
             self.outboxes.remove(&session);
         }
     }
 
-    /// Shows changed jobs to those who watch them: a new status at once, counters now and then.
+    /// Notifies the watchers of changed jobs: immediately for a new status, otherwise at most once per
+    /// `PROGRESS_INTERVAL`.
     fn publish_progress(&mut self, now: Timestamp) {
         let watchers = &mut self.watchers;
         let cluster = &self.cluster;

@@ -1,4 +1,4 @@
-//! Why the dispatcher refuses something.
+//! The dispatcher's errors and their stable codes, which REST responses carry.
 
 use thalweg_graph::{Failure, JobId, SqlError, VertexId, job_graph, options};
 
@@ -7,151 +7,94 @@ use crate::{
     schedules,
 };
 
-/// A refusal.
+/// Why a request to the dispatcher failed.
 #[derive(Debug, Clone, thiserror::Error)]
 pub enum Error {
-    /// No job has this id, or it ended so long ago that it was dropped.
+    /// The job never existed, or ended so long ago that it was evicted.
     #[error("there is no job `{0}`")]
     UnknownJob(JobId),
-    /// The job has no such vertex.
     #[error("job `{job}` has no vertex `{vertex}`")]
-    UnknownVertex {
-        /// The job.
-        job: JobId,
-        /// What was asked for.
-        vertex: VertexId,
-    },
-    /// No worker has this id.
+    UnknownVertex { job: JobId, vertex: VertexId },
     #[error("there is no worker `{0}`")]
     UnknownWorker(String),
-    /// The graph does not hold together.
     #[error("the job graph is not valid: {0}")]
     InvalidGraph(#[from] job_graph::Error),
-    /// An option of the job has a value that it cannot take.
     #[error(transparent)]
     InvalidOption(#[from] thalweg_graph::options::InvalidValue),
-    /// The graph was planned by another build.
     #[error(
         "the job was planned by build `{planned}`, this JobManager is build `{ours}`: submit the script again"
     )]
-    OtherBuild {
-        /// Who planned it.
-        planned: String,
-        /// Who we are.
-        ours: String,
-    },
-    /// The cluster has no such queue.
+    OtherBuild { planned: String, ours: String },
     #[error("`{name}` cannot be `{queue}`: the cluster has {known}", name = options::JOB_QUEUE.name)]
     UnknownQueue {
-        /// What was asked for.
         queue: String,
-        /// What there is.
+        /// The configured queues, formatted for the message.
         known: String,
     },
-    /// A job of this id was submitted before.
     #[error("job `{0}` exists already")]
     JobExists(JobId),
-    /// The job returns no rows.
     #[error("job `{0}` has no result: it is not a query")]
     NoResult(JobId),
-    /// The result was dropped after its time.
+    /// The result expired, or was lost in a leader change.
     #[error(
         "the result of job `{0}` is gone: it was not read in time, or another JobManager leads since; run the query again"
     )]
     ResultGone(JobId),
-    /// A live result has one reader.
+    /// A live result can have only one reader.
     #[error("the rows of job `{0}` are read by another reader, or were: a live result can be read once")]
     ResultTaken(JobId),
-    /// A page of a live result that was given out, or does not come next.
+    /// The pages of a live result must be read in order.
     #[error("the live result of job `{job}` has no page {token} any more or yet: the next one is {next}")]
     PageOutOfTurn {
-        /// The job.
         job: JobId,
-        /// The page asked for.
+        /// The number of the requested page.
         token: u64,
-        /// The page that can be had.
         next: u64,
     },
-    /// A page that is not there.
+    /// The requested page is past the end of the result.
     #[error("the result of job `{job}` has no page {token}: it ends before")]
-    NoPage {
-        /// The job.
-        job: JobId,
-        /// The page asked for.
-        token: u64,
-    },
-    /// The spooled result cannot be read.
+    NoPage { job: JobId, token: u64 },
     #[error("cannot read the result of job `{job}`: {reason}")]
-    ResultUnreadable {
-        /// The job.
-        job: JobId,
-        /// Why.
-        reason: String,
-    },
-    /// The job ended without a result.
+    ResultUnreadable { job: JobId, reason: String },
     #[error("job `{job}` failed: {failure}")]
-    JobFailed {
-        /// The job.
-        job: JobId,
-        /// Why.
-        failure: Failure,
-    },
-    /// The job was cancelled.
+    JobFailed { job: JobId, failure: Failure },
     #[error("job `{0}` was cancelled")]
     JobCanceled(JobId),
-    /// Only a job that runs can have a savepoint.
+    /// Savepoints and rescaling need a running job.
     #[error("job `{0}` does not run")]
     NotRunning(JobId),
-    /// Only a stream can have a savepoint.
+    /// Savepoints and rescaling need a streaming job.
     #[error("job `{0}` is a batch job: it has no state to keep or to go on from")]
     NoStream(JobId),
-    /// The job cannot go on at another parallelism.
     #[error("job `{job}` cannot be rescaled: {why}")]
-    CannotRescale {
-        /// The job.
-        job: JobId,
-        /// Why.
-        why: String,
-    },
-    /// Nobody asked for this savepoint, or so long ago that it was dropped.
+    CannotRescale { job: JobId, why: String },
+    /// The savepoint was never requested, or its record was evicted.
     #[error("job `{job}` knows no trigger `{trigger}`")]
-    UnknownTrigger {
-        /// The job.
-        job: JobId,
-        /// What was asked for.
-        trigger: String,
-    },
-    /// The job may have ended long ago, and nobody can look.
+    UnknownTrigger { job: JobId, trigger: String },
+    /// The job may be in the history, but the history cannot be read.
     #[error("jobs that have ended cannot be looked at: {0}")]
     HistoryUnreadable(Failure),
-    /// The script was refused.
+    /// The script could not be parsed or planned.
     #[error(transparent)]
     Sql(#[from] SqlError),
-    /// The idempotency key belongs to another script.
     #[error("the idempotency key `{0}` was used for another script")]
     KeyReused(String),
-    /// A token has this name.
     #[error("{}", Refusal::TokenExists(.0.clone()))]
     TokenExists(String),
-    /// No token has this name.
     #[error("{}", Refusal::UnknownToken(.0.clone()))]
     UnknownToken(String),
-    /// There are as many tokens as are kept.
     #[error("{}", Refusal::TooManyTokens(*.0))]
     TooManyTokens(usize),
-    /// More is waiting than is good.
     #[error("{0} jobs wait or run already, as many as `{name}` allows; send the script again later", name = options::OPEN_JOBS_MAX.name)]
     TooManyJobs(usize),
-    /// A change of a schedule does not take place.
     #[error(transparent)]
     Schedule(#[from] schedules::Refusal),
-    /// Another JobManager leads, or none for the time being.
+    /// This JobManager is a follower, or no leader is elected.
     #[error("this JobManager does not lead{}", of_leader(.leader.as_deref()))]
     NotLeader {
-        /// Where the one is that does.
+        /// The leader's address, if known.
         leader: Option<String>,
     },
-    /// The JobManager is shutting down.
     #[error("the JobManager is stopping")]
     Stopped,
 }
@@ -189,7 +132,7 @@ impl From<Refusal> for Error {
 }
 
 impl Error {
-    /// A stable word for machines.
+    /// Returns the stable, machine-readable `code` of the REST error.
     pub fn code(&self) -> &'static str {
         match self {
             Error::UnknownJob(_) => "unknown-job",

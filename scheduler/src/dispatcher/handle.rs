@@ -1,4 +1,5 @@
-//! The way to the dispatcher for REST, the command line and tests: a cheap clone; each call is one message and its answer.
+//! The dispatcher's client API, used by the REST server, the command line and tests. Most calls send one
+//! request to the driver and await its reply. Lookups of ended jobs fall back to the history.
 
 use std::{cmp::Reverse, collections::HashSet, io, pin::Pin, sync::Arc, time::Duration};
 
@@ -24,19 +25,19 @@ use crate::{
     },
 };
 
-/// The bytes of a result: one Arrow IPC stream.
+/// A query's result, as the bytes of one Arrow IPC stream.
 pub type ResultStream = Pin<Box<dyn Stream<Item = io::Result<Bytes>> + Send>>;
 
-/// How long a page of a live result may take before it is answered without rows.
+/// How long a request for a live result's page waits for rows before it returns an empty page.
 const PAGE_WAIT: Duration = Duration::from_secs(10);
 
-/// What can be read of a query.
+/// A query result that is ready to be read.
 enum Readable {
     Finished(Arc<Finished>),
     Live(Arc<Live>),
 }
 
-/// Talks to the dispatcher.
+/// A cheaply cloneable handle for sending requests to the dispatcher.
 #[derive(Clone)]
 pub struct DispatcherHandle {
     pub(crate) inputs: mpsc::Sender<Input>,
@@ -45,69 +46,73 @@ pub struct DispatcherHandle {
 }
 
 impl DispatcherHandle {
-    /// Runs a planned job. It is accepted when this returns; see [`watch`](Self::watch) and [`wait`](Self::wait) for the rest.
+    /// Submits a planned job and returns once it is accepted. Use [`watch`](Self::watch) or
+    /// [`wait`](Self::wait) to follow it.
     pub async fn submit(&self, graph: JobGraph) -> Result<JobId, Error> {
         self.ask(|reply| Request::Submit(Box::new(graph), reply)).await
     }
 
-    /// Runs a script: its jobs' ids are known at once, they run one after another.
+    /// Submits a script and returns the ids of all its jobs. The jobs then run one after another.
     pub async fn submit_script(&self, script: ScriptRequest) -> Result<ScriptAccepted, Error> {
         self.ask(|reply| Request::Script(Box::new(script), reply)).await
     }
 
-    /// Asks a job to cancel. Does nothing to a job that has ended or is about to make its output visible.
+    /// Requests that a job be cancelled. Has no effect if the job has ended or has started its final commit.
     pub async fn cancel(&self, job: JobId) -> Result<(), Error> {
         self.ask(|reply| Request::Cancel(job, reply)).await
     }
 
-    /// Asks for a savepoint of a streaming job; see [`savepoint_status`](Self::savepoint_status) for how it goes.
+    /// Requests a savepoint of a streaming job. Poll [`savepoint_status`](Self::savepoint_status) for the
+    /// result.
     pub async fn savepoint(&self, job: JobId, order: SavepointOrder) -> Result<(), Error> {
         self.ask(|reply| Request::Savepoint(job, order, reply)).await
     }
 
-    /// How a savepoint that was asked for stands.
+    /// Returns the status of the savepoint request with this trigger id.
     pub async fn savepoint_status(&self, job: JobId, trigger: &str) -> Result<SavepointStatus, Error> {
         let asked = self.ask(|reply| Request::SavepointStatus(job, trigger.to_owned(), reply)).await;
         self.or_in_history(job, asked, |ended| ended.savepoints.get(trigger).cloned()).await
     }
 
-    /// Lets a stream go on at another parallelism, from its newest checkpoint. That is decided when this returns; its tasks start then.
+    /// Restarts a streaming job from its latest checkpoint with a new parallelism. Returns once the quorum
+    /// has recorded the change, without waiting for the new tasks.
     pub async fn rescale(&self, job: JobId, parallelism: u32) -> Result<(), Error> {
         self.ask(|reply| Request::Rescale(job, parallelism, reply)).await
     }
 
-    /// Takes a token in.
+    /// Adds an access token to the replicated state.
     pub async fn create_token(&self, token: TokenRecord) -> Result<(), Error> {
         self.ask(|reply| Request::CreateToken(token, reply)).await
     }
 
-    /// Lets a token count no more.
+    /// Revokes the access token with this name.
     pub async fn revoke_token(&self, name: String) -> Result<(), Error> {
         self.ask(|reply| Request::RevokeToken(name, reply)).await
     }
 
-    /// Has a change of schedules decided. It is not checked whether their scripts can be run.
+    /// Proposes a change to a schedule. Does not validate the schedule's script.
     pub(crate) async fn change_schedule(&self, command: schedules::Command) -> Result<(), Error> {
         self.ask(|reply| Request::ChangeSchedule(command, reply)).await
     }
 
-    /// The schedules with their runs, by name.
+    /// Returns all schedules with their runs, sorted by name.
     pub async fn schedules(&self) -> Result<Vec<Arc<ScheduleRecord>>, Error> {
         self.ask(Request::Schedules).await
     }
 
-    /// One of them.
+    /// Returns the schedule with this name, including its runs.
     pub async fn schedule(&self, name: &str) -> Result<Arc<ScheduleRecord>, Error> {
         let found = self.schedules().await?.into_iter().find(|record| record.schedule.name == name);
         found.ok_or_else(|| schedules::Refusal::Unknown(name.to_owned()).into())
     }
 
-    /// Every job that is remembered, newest first.
+    /// Returns all known jobs, including those in the history, newest first.
     pub async fn jobs(&self) -> Result<Vec<JobSummary>, Error> {
         let mut jobs = self.ask(Request::Jobs).await?;
         let Some(history) = &self.history else { return Ok(jobs) };
         let ended = history.summaries().await.map_err(Error::HistoryUnreadable)?;
-        // Of one that has ended under another leader the history knows more, and of one that has ended since it was asked too.
+        // Prefer the history's entry. It is more complete for a job that ended under another leader, and more
+        // recent for one that ended after the request above.
         let known: HashSet<JobId> = ended.iter().map(|job| job.job).collect();
         jobs.retain(|job| !known.contains(&job.job));
         jobs.extend(ended);
@@ -115,11 +120,11 @@ impl DispatcherHandle {
         Ok(jobs)
     }
 
-    /// All about a job.
+    /// Returns a job's details, from the history if necessary.
     pub async fn job(&self, job: JobId) -> Result<Arc<JobDetails>, Error> {
         let asked = self.ask(|reply| Request::Job(job, reply)).await;
         match asked {
-            // One without a graph was not planned, or has ended under another leader.
+            // The job was never planned, or it ended under another leader. The history may know more.
             Ok(line) if line.mode.is_none() && line.summary.status.is_terminal() => {
                 let ended = self.ended(job).await?;
                 Ok(ended.map_or(line, |ended| ended.details.clone()))
@@ -128,7 +133,7 @@ impl DispatcherHandle {
         }
     }
 
-    /// One vertex of a job with its subtasks.
+    /// Returns one vertex of a job with its subtasks.
     pub async fn vertex(
         &self,
         job: JobId,
@@ -138,11 +143,11 @@ impl DispatcherHandle {
         self.or_in_history(job, asked, |ended| ended.vertex(vertex)).await
     }
 
-    /// How far event time has come in each vertex of a job, and what holds it back.
+    /// Returns the watermark of each vertex and the source that holds it back.
     pub async fn event_time(&self, job: JobId) -> Result<Vec<VertexEventTime>, Error> {
         let asked = self.ask(|reply| Request::EventTime(job, reply)).await;
         match asked {
-            // One without a graph was not planned, or has ended under another leader.
+            // The job was never planned, or it ended under another leader. The history may know more.
             Ok(vertices) if vertices.is_empty() => {
                 Ok(self.ended(job).await?.map_or(vertices, |ended| ended.event_time()))
             }
@@ -150,14 +155,16 @@ impl DispatcherHandle {
         }
     }
 
-    /// A job's progress now and whenever it changes; the sender goes when the job has ended and was shown so.
+    /// Subscribes to a job's progress. The channel closes after the terminal status, or when this JobManager
+    /// loses leadership.
     pub async fn watch(&self, job: JobId) -> Result<watch::Receiver<Arc<JobProgress>>, Error> {
         let asked = self.ask(|reply| Request::Watch(job, reply)).await;
         let of_ended = |ended: &EndedJob| Some(watch::channel(Arc::new(ended.progress())).1);
         self.or_in_history(job, asked, of_ended).await
     }
 
-    /// What the dispatcher says; where it does not know, what the history does.
+    /// Returns the dispatcher's response, falling back to the history if the job, vertex or trigger is
+    /// unknown.
     async fn or_in_history<T>(
         &self,
         job: JobId,
@@ -172,7 +179,6 @@ impl DispatcherHandle {
         }
     }
 
-    /// A job that is in the history.
     async fn ended(&self, job: JobId) -> Result<Option<Arc<EndedJob>>, Error> {
         match &self.history {
             Some(history) => history.job(job).await.map_err(Error::HistoryUnreadable),
@@ -180,7 +186,7 @@ impl DispatcherHandle {
         }
     }
 
-    /// Where a job of an accepted script stands; `None` for one that has ended so long ago that it is forgotten.
+    /// Returns the status of an accepted job, or `None` if it has ended and been evicted.
     pub(crate) async fn status(&self, job: JobId) -> Result<Option<JobStatus>, Error> {
         match self.ask(|reply| Request::Status(job, reply)).await {
             Err(Error::UnknownJob(_)) => Ok(None),
@@ -188,7 +194,7 @@ impl DispatcherHandle {
         }
     }
 
-    /// Waits for a job's end.
+    /// Waits until the job reaches a terminal status.
     pub async fn wait(&self, job: JobId) -> Result<JobEnd, Error> {
         let mut progress = self.watch(job).await?;
         let last = progress.wait_for(|progress| progress.status.is_terminal()).await;
@@ -196,8 +202,10 @@ impl DispatcherHandle {
         Ok(JobEnd { status: last.status, failure: last.failure.clone() })
     }
 
-    /// The rows of a query as the bytes of an Arrow IPC stream. Waits until the job's output is complete; of a live result gives the
-    /// rows as they come, to one reader: when it goes, the job ends.
+    /// Returns a query's rows as an Arrow IPC stream, after waiting for the output to be complete.
+    ///
+    /// A live result is streamed while the job runs, and has only one reader. Dropping its stream cancels the
+    /// job.
     pub async fn result(&self, job: JobId) -> Result<ResultStream, Error> {
         match self.readable(job).await? {
             Readable::Finished(finished) => Ok(Box::pin(finished.spool.stream())),
@@ -209,8 +217,10 @@ impl DispatcherHandle {
         }
     }
 
-    /// One page of a query's rows. Waits until the job's output is complete; of a live result until there are rows, but not for ever:
-    /// a page without rows that is not the last is to be asked for again.
+    /// Returns one page of a query's rows, after waiting for the output to be complete.
+    ///
+    /// For a live result, waits only a limited time for rows. If the page is empty and not the last, request
+    /// it again.
     pub async fn result_page(&self, job: JobId, token: u64) -> Result<Page, Error> {
         let finished = match self.readable(job).await? {
             Readable::Finished(finished) => finished,
@@ -226,7 +236,7 @@ impl DispatcherHandle {
 
     async fn readable(&self, job: JobId) -> Result<Readable, Error> {
         let Some(mut states) = self.results.watch(job) else {
-            // Tells a job that is no query from one that is not there.
+            // Distinguish between an unknown job, a lost result and a job that is not a query.
             let details = self.job(job).await?;
             return Err(if details.is_query { Error::ResultGone(job) } else { Error::NoResult(job) });
         };
@@ -242,17 +252,17 @@ impl DispatcherHandle {
         }
     }
 
-    /// The cluster in a line.
+    /// Returns the cluster's worker, slot and job counts.
     pub async fn overview(&self) -> Result<Overview, Error> {
         self.ask(Request::Overview).await
     }
 
-    /// The registered workers.
+    /// Returns all registered workers.
     pub async fn workers(&self) -> Result<Vec<WorkerDetails>, Error> {
         self.ask(Request::Workers).await
     }
 
-    /// One worker.
+    /// Returns the registered worker with this id.
     pub async fn worker(&self, worker: &WorkerId) -> Result<WorkerDetails, Error> {
         let workers = self.workers().await?;
         let found = workers.into_iter().find(|details| details.worker == *worker);
@@ -266,12 +276,12 @@ impl DispatcherHandle {
     }
 }
 
-/// Why there are no rows of a job that has ended.
+/// Returns the error that explains why an ended job has no rows to read.
 fn ended(job: JobId, end: &JobEnd) -> Error {
     match end {
         JobEnd { failure: Some(failure), .. } => Error::JobFailed { job, failure: failure.clone() },
         JobEnd { status: JobStatus::Canceled, .. } => Error::JobCanceled(job),
-        // It has finished under another leader.
+        // The job finished under another leader, which held the rows.
         JobEnd { .. } => Error::ResultGone(job),
     }
 }
@@ -288,10 +298,10 @@ async fn live_page(live: &Live, job: JobId, token: u64) -> Result<Page, Error> {
     })
 }
 
-/// Takes all of a live result. When it is dropped before the end, nobody else can read on.
+/// The only reader of a live result. Dropping it early cancels the job, since no other reader can continue.
 struct LiveReader {
     job: JobId,
-    /// `None` behind the end.
+    /// `None` after the end of the result.
     live: Option<Arc<Live>>,
     inputs: mpsc::Sender<Input>,
 }
@@ -317,7 +327,7 @@ impl LiveReader {
 impl Drop for LiveReader {
     fn drop(&mut self) {
         if self.live.is_some() {
-            // Where it is not heard, the result's time to live ends the job.
+            // If the inbox is full, the job is cancelled later, when the result's TTL expires.
             let _ = self.inputs.try_send(Input::ResultAbandoned(self.job));
         }
     }

@@ -1,4 +1,4 @@
-//! What comes into the dispatcher's task, from all sides.
+//! The messages in the driver's inbox. They come from clients, workers, the quorum and background tasks.
 
 use std::sync::Arc;
 
@@ -19,52 +19,68 @@ use crate::{
     view::JobEnd,
 };
 
-/// Something for the dispatcher.
+/// A message for the driver.
 pub(crate) enum Input {
-    /// Somebody asks.
     Request(Request),
-    /// A script was parsed.
-    ScriptOpened { request: Box<ScriptRequest>, script: Box<dyn Script>, reply: Reply<ScriptAccepted> },
-    /// The script of a schedule's run was opened, or cannot be.
-    RunOpened { start: Box<Start>, opened: Result<OpenedRun, String> },
-    /// A job was planned again for another parallelism.
-    PlannedAgain { graph: Box<JobGraph>, reply: Reply<()> },
-    /// A job of a script ends without having run.
+    /// A submitted script was parsed successfully.
+    ScriptOpened {
+        request: Box<ScriptRequest>,
+        script: Box<dyn Script>,
+        reply: Reply<ScriptAccepted>,
+    },
+    /// The result of parsing the script of a scheduled run.
+    RunOpened {
+        start: Box<Start>,
+        opened: Result<OpenedRun, String>,
+    },
+    /// A job was replanned for a new parallelism.
+    PlannedAgain {
+        graph: Box<JobGraph>,
+        reply: Reply<()>,
+    },
+    /// A script's job ends without ever having run.
     EndUnplanned(JobId, JobEnd),
-    /// A worker has opened a session.
-    Registered { session: SessionId, registration: Box<Registration>, outbox: Outbox },
-    /// A worker said something.
-    Said { session: SessionId, worker: WorkerId, message: ToLeader },
-    /// A worker's session is over.
-    SessionEnded { session: SessionId, worker: WorkerId },
-    /// Output was made visible, or cannot be.
+    Registered {
+        session: SessionId,
+        registration: Box<Registration>,
+        outbox: Outbox,
+    },
+    Said {
+        session: SessionId,
+        worker: WorkerId,
+        message: ToLeader,
+    },
+    SessionEnded {
+        session: SessionId,
+        worker: WorkerId,
+    },
+    /// The result of `Effect::Commit`.
     Committed(JobId, Result<(), Failure>),
-    /// A checkpoint's manifest is written, or cannot be.
+    /// The result of `Effect::StoreCheckpoint`.
     CheckpointStored(JobId, CheckpointId, Result<(), Failure>),
-    /// A checkpoint's output was made visible, or cannot be.
+    /// The result of `Effect::CommitCheckpoint`.
     CheckpointCommitted(JobId, CheckpointId, Result<(), Failure>),
-    /// What a damaged checkpoint had made visible is withdrawn, as far as it can be.
+    /// `Effect::WithdrawOutput` is over, successfully or not.
     OutputWithdrawn(JobId, CompletedCheckpoint),
-    /// What a checkpoint has left is visible, or cannot be made so.
+    /// The result of `Effect::RecoverOutput`.
     OutputRecovered(JobId, Result<(), Failure>),
-    /// A job's graph is there that was asked for, or is lost.
+    /// The result of `Effect::LoadGraph`.
     GraphLoaded(JobId, StoredGraph, Result<Arc<JobGraph>, Failure>),
-    /// Output was withdrawn, as far as possible.
+    /// `Effect::Abort` is over, successfully or not.
     Aborted(JobId),
-    /// The reader of a live result has gone.
+    /// The reader of a live result disconnected.
     ResultAbandoned(JobId),
-    /// The quorum has decided something, or asks for the state.
+    /// Raft wants to apply commands, or to take or install a snapshot.
     Quorum(ToState),
-    /// Who leads has changed.
+    /// The Raft leader, term or membership changed.
     Leadership(Leadership),
-    /// The JobManager stops.
     Stop(oneshot::Sender<()>),
 }
 
-/// The dispatcher's end of a worker's session. Dropping it closes the session after what was sent.
+/// The driver's end of a worker session. Dropping it flushes the queued messages and closes the session.
 pub(crate) struct Outbox {
-    /// To the worker. A worker that lets it fill up is given up.
+    /// If this channel fills up, the driver closes the session.
     pub(crate) messages: mpsc::Sender<ToWorker>,
-    /// Goes with the outbox.
+    /// Never used to send. The gateway notices when it is dropped.
     pub(crate) _open: oneshot::Sender<()>,
 }

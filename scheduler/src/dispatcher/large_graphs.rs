@@ -1,5 +1,5 @@
-//! Graphs that are too large for the quorum's log: written before their jobs are decided, loaded when tasks are to start, removed behind the
-//! job's end. All beside the dispatcher.
+//! Background tasks for job graphs that are too large for the quorum's log. A graph is written to the graph
+//! store before its job is proposed, loaded when tasks must be deployed, and deleted when the job ends.
 
 use std::{collections::BTreeMap, sync::Arc, time::Duration};
 
@@ -15,10 +15,10 @@ use crate::{
     quorum::{Command, Decided, Proposer, Undecided},
 };
 
-/// Time for a graph to be written. Behind that the log takes it: a job does not wait for a storage that is away.
+/// If the write takes longer, the graph goes into the log, so that a storage outage does not block the job.
 const WRITE_TIMEOUT: Duration = Duration::from_secs(10);
 
-/// Has the quorum decide a command of this term's leader, with the outline of its graph if that is large.
+/// Proposes a command. If it carries a large graph, stores the graph first and proposes only its outline.
 pub(super) fn propose(
     graphs: Option<&Arc<GraphStore>>,
     proposer: &Proposer,
@@ -53,7 +53,7 @@ pub(super) fn propose(
     });
 }
 
-/// Loads a job's graph; it comes back as input.
+/// Loads a job's graph and reports `Input::GraphLoaded`.
 pub(super) fn spawn_load(
     graphs: Option<Arc<GraphStore>>,
     job: JobId,
@@ -73,7 +73,7 @@ pub(super) fn spawn_load(
     });
 }
 
-/// Removes a graph. Nobody waits for it.
+/// Deletes a stored graph in the background. A failure is only logged.
 pub(super) fn spawn_removal(graphs: Arc<GraphStore>, job: JobId, stored: StoredGraph) {
     tokio::spawn(async move {
         if let Err(failure) = retry(job, "removing the graph", || graphs.remove(job, stored)).await {
@@ -82,7 +82,7 @@ pub(super) fn spawn_removal(graphs: Arc<GraphStore>, job: JobId, stored: StoredG
     });
 }
 
-/// Removes what leaders before have left of these jobs.
+/// Deletes the stale graph files that earlier leaders left behind for these jobs.
 pub(super) fn spawn_tidying(graphs: Arc<GraphStore>, jobs: BTreeMap<JobId, Option<StoredGraph>>, term: Term) {
     tokio::spawn(async move {
         if let Err(failure) = graphs.tidy(&jobs, term).await {

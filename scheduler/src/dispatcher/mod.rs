@@ -1,4 +1,7 @@
-//! The driver of the control plane: one task that owns the pure machines, feeds them and carries out what they decide.
+//! The dispatcher: one task that owns all control-plane state.
+//!
+//! `cluster` is the state machine, `driver` the event loop around it, and `handle` the API for callers.
+//! Planning, commits and other slow work run in background tasks that report back to the driver.
 
 pub mod error;
 pub mod request;

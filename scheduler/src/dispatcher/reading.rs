@@ -1,4 +1,4 @@
-//! The control plane's state for readers.
+//! Builds the read-only views in [`crate::view`] from the cluster's state.
 
 use std::sync::Arc;
 
@@ -15,7 +15,7 @@ use crate::{
 };
 
 impl Cluster {
-    /// Every job, newest first.
+    /// Returns a summary of every job in the replicated state, newest first.
     pub fn jobs(&self) -> Vec<JobSummary> {
         let mut jobs: Vec<_> = self.state.jobs().collect();
         jobs.sort_by_key(|(_, record)| std::cmp::Reverse(record.number));
@@ -45,7 +45,7 @@ impl Cluster {
         }
     }
 
-    /// All about a job; its plan only if it was asked for before.
+    /// Returns a job's details with `plan` left empty.
     pub(super) fn details(&self, job: JobId) -> Option<JobDetails> {
         let record = self.state.job(job)?;
         let master = self.masters.get(&job);
@@ -82,7 +82,7 @@ impl Cluster {
         })
     }
 
-    /// All about a job.
+    /// Returns a job's details, including its plan.
     pub fn job(&mut self, job: JobId) -> Result<Arc<JobDetails>, Error> {
         if let Some(archived) = self.archive.get(&job) {
             return Ok(archived.details.clone());
@@ -92,7 +92,7 @@ impl Cluster {
         Ok(Arc::new(JobDetails { plan, ..details }))
     }
 
-    /// The job's plan in Flink's shape; made once.
+    /// Returns the job's plan in Flink's JSON format, caching it on first use.
     pub(super) fn plan(&mut self, job: JobId) -> Option<Arc<serde_json::Value>> {
         let graph = self.masters.get(&job).map(|master| &master.execution().graph)?;
         Some(self.plans.entry(job).or_insert_with(|| Arc::new(explain::json(graph))).clone())
@@ -109,7 +109,7 @@ impl Cluster {
         record.failure().or_else(|| self.masters.get(&job)?.failure()).cloned()
     }
 
-    /// One vertex with its subtasks.
+    /// Returns one vertex of a job with its subtasks.
     pub fn vertex(
         &self,
         job: JobId,
@@ -127,7 +127,7 @@ impl Cluster {
         Ok((execution.vertex_details(vertex), execution.subtask_details(vertex)))
     }
 
-    /// How far event time has come in a job, and what holds it back.
+    /// Returns the watermark of each vertex and the source that holds it back.
     pub fn event_time(&self, job: JobId) -> Result<Vec<VertexEventTime>, Error> {
         if let Some(archived) = self.archive.get(&job) {
             return Ok(archived.event_time());
@@ -137,7 +137,7 @@ impl Cluster {
         Ok(master.map(|master| event_time::explain(master.execution())).unwrap_or_default())
     }
 
-    /// How far a job is.
+    /// Returns a job's status and its counters per vertex.
     pub fn progress(&self, job: JobId) -> Result<JobProgress, Error> {
         let record = self.state.job(job).ok_or(Error::UnknownJob(job))?;
         if let Some(archived) = self.archive.get(&job) {
@@ -159,7 +159,7 @@ impl Cluster {
         })
     }
 
-    /// The cluster in a line.
+    /// Counts the cluster's workers, slots and jobs.
     pub fn overview(&self) -> Overview {
         let (slots_total, slots_free) = self.resources.slots();
         let workers = self.resources.workers().count() as u32;
@@ -175,7 +175,7 @@ impl Cluster {
         overview
     }
 
-    /// The registered workers.
+    /// Returns all registered workers, sorted by id.
     pub fn workers(&self) -> Vec<WorkerDetails> {
         let details = self.resources.workers().map(|(id, worker)| WorkerDetails {
             worker: id.clone(),

@@ -1,4 +1,5 @@
-//! Makes visible what the checkpoint that a job begins with has left: its job's leader may have died before it had done so.
+//! Commits the output of the checkpoint that a job starts from. The JobManager that took the checkpoint may
+//! have died between writing the manifest and committing.
 
 use std::{collections::BTreeSet, sync::Arc};
 
@@ -11,19 +12,18 @@ use super::{
 };
 use crate::{checkpoint_storage::CheckpointStorage, committer::Committer};
 
-/// What is to be recovered.
+/// A starting job and the checkpoint that it restores from.
 pub(super) struct Recovery {
-    /// The job that begins.
     pub job: JobId,
-    /// The checkpoint's manifest, or its folder, as a URL.
+    /// The URL of the checkpoint's manifest or directory.
     pub manifest: String,
-    /// The job's sinks.
+    /// The sinks of the starting job.
     pub sinks: Vec<SinkOutput>,
-    /// The jobs that run.
+    /// All jobs that are running in this cluster.
     pub running: BTreeSet<JobId>,
 }
 
-/// Recovers it; the outcome comes back as input.
+/// Runs the recovery in the background and reports `Input::OutputRecovered`.
 pub(super) fn spawn(
     recovery: Recovery,
     committer: Arc<dyn Committer>,
@@ -46,7 +46,8 @@ async fn recover(
     let Recovery { job, manifest: url, sinks, running } = recovery;
     let manifest = retry(job, "manifest", || storage.read(&url)).await?;
     let old = manifest.job;
-    // A job whose leader died before any task of it was found again goes on from a checkpoint of its own.
+    // `old == job` happens when a new leader found none of the job's tasks and starts it from its own
+    // checkpoint.
     if !manifest.savepoint && old != job && running.contains(&old) {
         let message = format!(
             "`{url}` is a checkpoint of job `{old}`, which still runs and would write the same rows: cancel it first, or take a savepoint"
@@ -55,19 +56,20 @@ async fn recover(
     }
     let outputs = outputs(&manifest, &sinks);
     commit_prepared(job, old, &outputs, committer).await?;
-    // That of a savepoint's job may go on.
+    // The job that took a savepoint may still be running, so leave its staged output alone.
     if manifest.savepoint {
         return Ok(());
     }
-    // What a job has staged behind its last checkpoint belongs to nobody once it is gone. All is committed by now: sinks may share a
-    // table or a prefix, and what one withdraws must not be what another has prepared.
+    // Discard the output that the old job staged after this checkpoint. This must follow all the commits:
+    // sinks may share a table or a prefix, so one sink's abort could discard another's prepared output.
     for SinkOutput { sink, .. } in &outputs {
         abort(old, sink, committer).await;
     }
     Ok(())
 }
 
-/// What the checkpoint has of each sink, reached as the new job does where it has the same table: the checkpoint keeps no secrets.
+/// Returns the sink outputs in the manifest. Manifests hold no secrets, so missing options are filled in from
+/// the new job's sink for the same table.
 fn outputs(manifest: &Manifest, sinks: &[SinkOutput]) -> Vec<SinkOutput> {
     let reached = manifest.sinks.iter().map(|output| {
         let same = |new: &&SinkOutput| {
@@ -105,7 +107,7 @@ mod tests {
         Abort(String),
     }
 
-    /// A checkpoint, and what is asked of its sinks.
+    /// A fake storage with one checkpoint, and a fake committer that records its calls.
     struct World {
         manifest: Manifest,
         asked: Mutex<Vec<Asked>>,
@@ -164,7 +166,8 @@ mod tests {
         }
     }
 
-    /// Of a checkpoint with two sinks that have prepared something and one that has not.
+    /// Recovers a checkpoint in which sinks `a` and `c` have committables and `b` has none. Returns the
+    /// committer's calls.
     async fn asked(savepoint: bool, running: &[u128], job: u128) -> Result<Vec<Asked>, Failure> {
         let output = |name: &str, count: usize| {
             let mut sink = sink();

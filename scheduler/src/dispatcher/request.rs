@@ -1,4 +1,4 @@
-//! What is asked of the dispatcher, with the way back for the answer.
+//! Requests to the dispatcher, and the JSON bodies for submitting a script.
 
 use std::sync::Arc;
 
@@ -18,38 +18,38 @@ use crate::view::{
     VertexEventTime, WorkerDetails,
 };
 
-/// A script to run: its statements that make jobs run one after another.
+/// A SQL script to run. Its jobs run one after another.
 #[derive(Debug, Clone, PartialEq, Eq, Default, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase", deny_unknown_fields)]
 pub struct ScriptRequest {
-    /// The script.
     pub script: String,
-    /// The name of its jobs; by default each statement's text, shortened.
+    /// The name for all its jobs. Defaults to a shortened form of each statement.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub name: Option<String>,
-    /// Options for its session.
+    /// Session options, which override those of the cluster.
     #[serde(default)]
     pub configuration: Options,
-    /// Subtasks of each vertex; wins over the option of that meaning.
+    /// If set, overrides `parallelism.default`.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub parallelism: Option<u32>,
-    /// The same key again gives the same answer and runs nothing.
+    /// Resubmitting with the same key returns the original response and starts nothing.
     #[serde(default, alias = "idempotency_key", skip_serializing_if = "Option::is_none")]
     pub idempotency_key: Option<String>,
 }
 
 impl ScriptRequest {
-    /// What a schedule asks of its sessions, without the script of a run.
+    /// Returns a request with the schedule's options and an empty script.
     pub(crate) fn of_schedule(schedule: &Schedule) -> Self {
         let (configuration, parallelism) = (schedule.configuration.clone(), schedule.parallelism);
         Self { configuration, parallelism, ..Self::default() }
     }
 
-    /// The options of its session, over those of the cluster. The operator's own are neither seen nor set.
+    /// Merges the request's options over the cluster's. Options reserved for the cluster's operator are left
+    /// out, and setting one is an error.
     pub(crate) fn session_options(&self, cluster: &Options) -> Result<Options, InvalidValue> {
         for (name, value) in &self.configuration.0 {
             if options::is_operators(name) {
-                // Not its value: it may be a secret that was sent by mistake.
+                // Mask the value: it may be a secret that was sent by mistake.
                 let expected = "to be set by the operator, where the processes are configured".to_owned();
                 return Err(InvalidValue { key: name.clone(), value: "******".to_owned(), expected });
             }
@@ -63,32 +63,30 @@ impl ScriptRequest {
     }
 }
 
-/// The answer to a script.
+/// The response to an accepted script.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct ScriptAccepted {
-    /// The first of its jobs.
+    /// The id of the first job, if there is one.
     pub jobid: Option<JobId>,
-    /// All its jobs, in order.
+    /// All jobs, in the order in which they run.
     pub jobs: Vec<ScriptJob>,
 }
 
-/// One job of a script.
+/// One job of an accepted script.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase")]
 pub struct ScriptJob {
-    /// Its id.
     pub jobid: JobId,
-    /// The statement that makes it.
     pub statement: String,
-    /// The line on which that starts.
+    /// The line on which the statement starts, counted from 1.
     pub line: u64,
-    /// Whether it has a result to read.
+    /// Whether the job returns rows to the client.
     pub is_query: bool,
 }
 
 pub(crate) type Reply<T> = oneshot::Sender<Result<T, Error>>;
 
-/// A question or an order from a [`DispatcherHandle`](super::DispatcherHandle).
+/// A request from a [`DispatcherHandle`](super::DispatcherHandle), with the channel for its reply.
 pub(crate) enum Request {
     Submit(Box<JobGraph>, Reply<JobId>),
     Script(Box<ScriptRequest>, Reply<ScriptAccepted>),
@@ -111,7 +109,7 @@ pub(crate) enum Request {
 }
 
 impl Request {
-    /// Answers that it is not done here.
+    /// Replies to the request with `error`.
     pub(crate) fn refuse(self, error: Error) {
         match self {
             Request::Submit(_, reply) => drop(reply.send(Err(error))),

@@ -1,5 +1,5 @@
-//! A running stream gets another parallelism: its statement is planned again beside the dispatcher, and the quorum decides that the new
-//! graph takes the place of the one that runs. What that means for its tasks stands in `job_master/rescale.rs`.
+//! Rescales a running streaming job. Its statement is replanned in a background task, and the new graph is
+//! proposed to the quorum. `job_master/rescale.rs` then replaces the tasks.
 
 use std::sync::Arc;
 
@@ -13,7 +13,7 @@ use crate::{
     quorum::{AcceptedScript, Undecided},
 };
 
-/// Plans a stream again, unless it has this parallelism.
+/// Starts replanning the job, unless it already has this parallelism.
 pub(super) fn start(driver: &Driver, job: JobId, parallelism: u32, reply: Reply<()>) {
     let accepted = match driver.cluster.rescalable(job, parallelism) {
         Ok(Some(accepted)) => accepted,
@@ -44,7 +44,7 @@ pub(super) fn start(driver: &Driver, job: JobId, parallelism: u32, reply: Reply<
     });
 }
 
-/// Has the quorum decide that a job goes on with the graph that was planned.
+/// Proposes that the job switch to the replanned graph.
 pub(super) fn decide(driver: &mut Driver, graph: JobGraph, reply: Reply<()>, now: Timestamp) {
     match driver.cluster.rescaling(graph) {
         Ok(command) => {
@@ -55,7 +55,7 @@ pub(super) fn decide(driver: &mut Driver, graph: JobGraph, reply: Reply<()>, now
     }
 }
 
-/// What a job is planned again with.
+/// Everything needed to replan a job outside the driver.
 struct Again {
     planner: Arc<dyn Planner>,
     planning: Arc<Semaphore>,
@@ -65,9 +65,10 @@ struct Again {
 }
 
 impl Again {
-    /// Runs the job's script as far as its statement, in a session of its own: what the statements before have left there is wanted.
+    /// Replays the script in a new session up to the job's statement. The earlier statements define the
+    /// tables and options that it needs. Their jobs are not submitted.
     async fn plan(self, accepted: AcceptedScript) -> Result<JobGraph, SqlError> {
-        // It is never closed.
+        // This cannot fail: the semaphore is never closed.
         let _turn = self.planning.acquire_owned().await;
         let record = *accepted.script;
         let mut script = runner::open(self.planner, record.text, record.options, self.slots).await?;

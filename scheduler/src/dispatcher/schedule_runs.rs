@@ -1,5 +1,5 @@
-//! Brings the runs of schedules on their way: the script of one is opened beside the dispatcher as any other is, and the quorum accepts its jobs
-//! together with the note that this attempt has them.
+//! Starts scheduled runs. A run's script is parsed in a background task, like any other script. One
+//! `StartRun` command then accepts its jobs and links them to the run's attempt.
 
 use thalweg_graph::Options;
 
@@ -16,13 +16,13 @@ use crate::{
     schedules::{self, Schedule, Start, Timing, substitute},
 };
 
-/// A script that can be run.
+/// The parsed script of a run.
 pub(crate) struct OpenedRun {
     script: Box<dyn Script>,
     record: Box<ScriptRecord>,
 }
 
-/// Opens the script of a run, if there is room for one more.
+/// Starts parsing a run's script, or postpones the run if too many jobs are open.
 pub(super) fn open(driver: &mut Driver, start: Start) {
     if driver.cluster.open_jobs() >= driver.open_jobs_max {
         return driver.cluster.postpone_run(&start, (driver.wall_clock)());
@@ -30,7 +30,8 @@ pub(super) fn open(driver: &mut Driver, start: Start) {
     let (planner, planning, inbox) = (driver.planner.clone(), driver.planning.clone(), driver.inbox.clone());
     let (cluster, slots) = (driver.options.clone(), driver.cluster.slots_total());
     tokio::spawn(async move {
-        // Thousands may have the same time: no more of them are open than are planned at once. It is never closed.
+        // Thousands of runs may be due together, so parsing takes a planning permit too. The semaphore is
+        // never closed.
         let _turn = planning.acquire_owned().await;
         let opened = match record_of(&start, &cluster) {
             Ok(record) => {
@@ -45,7 +46,7 @@ pub(super) fn open(driver: &mut Driver, start: Start) {
     });
 }
 
-/// What a run is to do, as any script that is accepted.
+/// Builds the run's script, job name and session options.
 fn record_of(start: &Start, cluster: &Options) -> Result<Box<ScriptRecord>, String> {
     let schedule = start.schedule.as_ref();
     let (text, name) = for_time(schedule, start.time).map_err(|error| error.to_string())?;
@@ -54,7 +55,8 @@ fn record_of(start: &Start, cluster: &Options) -> Result<Box<ScriptRecord>, Stri
     Ok(Box::new(ScriptRecord { text, name: Some(name), options }))
 }
 
-/// The script of a run, and the name of its jobs, by which they are found when the run is forgotten.
+/// Returns the script with its variables substituted, and the name for its jobs. The name contains the
+/// schedule and the time, so that the jobs can be found after the run's record is evicted.
 fn for_time(schedule: &Schedule, time: Timestamp) -> Result<(String, String), schedules::Error> {
     let timing = Timing::of(schedule)?;
     let shown = timing.local(time).map(|time| time.format(" %Y-%m-%d %H:%M:%S").to_string());
@@ -62,10 +64,10 @@ fn for_time(schedule: &Schedule, time: Timestamp) -> Result<(String, String), sc
     Ok((substitute(schedule, &timing, time)?, name))
 }
 
-/// Has the jobs of a run accepted, or the attempt refused.
+/// Proposes the run's jobs. If the script is invalid or has no jobs, proposes that the attempt fail.
 pub(super) fn accept(driver: &mut Driver, start: Start, opened: Result<OpenedRun, String>, now: Timestamp) {
     let at = (driver.wall_clock)();
-    // Others may have taken the room meanwhile.
+    // Other jobs may have reached the limit while the script was parsed.
     if opened.is_ok() && driver.cluster.open_jobs() >= driver.open_jobs_max {
         return driver.cluster.postpone_run(&start, at);
     }
@@ -87,7 +89,7 @@ pub(super) fn accept(driver: &mut Driver, start: Start, opened: Result<OpenedRun
     let Some(runner) = script::runner(driver) else { return };
     let command = Command::StartRun { run, attempt, script: record.clone(), jobs: jobs.clone(), at };
     let decided = move |outcome: Result<(), _>| {
-        // Otherwise another leader has brought it on its way, or will.
+        // On failure, another leader has started the run or will start it.
         if outcome.is_ok() {
             runner.start(AcceptedScript { script: record, jobs }, Some(script));
         }

@@ -1,4 +1,5 @@
-//! Scripts: opened beside the dispatcher, their jobs' ids given out at once, their statements run one after another (`runner.rs`).
+//! Accepts SQL scripts. A script is parsed in a background task, and all its jobs get their ids up front.
+//! Once the quorum has recorded it, `script/runner.rs` runs its statements in order.
 
 pub(super) mod runner;
 
@@ -18,10 +19,10 @@ use crate::{
     quorum::{AcceptedScript, Command, PlannedLater, Refusal, ScriptRecord, Undecided},
 };
 
-/// Characters of a statement that name its job.
+/// Characters of a statement that are used as the default job name.
 const NAME_CHARS: usize = 80;
 
-/// Parses a script, unless its key was used before.
+/// Validates the request and starts parsing the script. A known idempotency key is answered immediately.
 pub(super) fn open(driver: &mut Driver, request: Box<ScriptRequest>, reply: Reply<ScriptAccepted>) {
     if let Some(answer) = answer_by_key(driver, &request) {
         return drop(reply.send(answer));
@@ -39,7 +40,6 @@ pub(super) fn open(driver: &mut Driver, request: Box<ScriptRequest>, reply: Repl
     let (planner, inbox) = (driver.planner.clone(), driver.inbox.clone());
     let slots = driver.cluster.slots_total();
     tokio::spawn(async move {
-        // Parsing a large script takes its time, and a panic of the parser must not take anything with it.
         let opened = runner::open(planner, request.script.clone(), options, slots).await;
         match (opened, inbox.upgrade()) {
             (Ok(script), Some(inbox)) => {
@@ -60,7 +60,8 @@ fn answer_by_key(driver: &Driver, request: &ScriptRequest) -> Option<Result<Scri
     })
 }
 
-/// Tells scripts apart that were sent with the same key; the same in every build.
+/// Hashes a request, to detect an idempotency key that is reused for another script. The hash is stored, so
+/// it must be the same in every build.
 fn fingerprint(request: &ScriptRequest) -> u64 {
     let ScriptRequest { script, name, configuration, parallelism, idempotency_key: _ } = request;
     let text = serde_json::to_vec(&(script, name, configuration, parallelism));
@@ -80,7 +81,7 @@ fn accepted(jobs: &[PlannedLater]) -> ScriptAccepted {
     ScriptAccepted { jobid: jobs.first().map(|job| job.jobid), jobs }
 }
 
-/// Gives an opened script its jobs and starts it.
+/// Assigns ids to the jobs of a parsed script, proposes it, and runs it once it is accepted.
 pub(super) fn start(
     driver: &mut Driver,
     request: ScriptRequest,
@@ -110,7 +111,7 @@ pub(super) fn start(
             let _ = reply.send(Ok(accepted(&jobs)));
             runner.start(AcceptedScript { script: record, jobs }, Some(script));
         }
-        // The same script came at the same time: it has its answer.
+        // A concurrent request with the same key won. Resubmit this one, so that it gets the stored response.
         Err(Undecided::Refused(Refusal::KeyUsed(_))) => {
             let again = Input::Request(Request::Script(Box::new(request), reply));
             tokio::spawn(async move { drop(runner.dispatcher.inputs.send(again).await) });
@@ -120,7 +121,7 @@ pub(super) fn start(
     driver.propose(command, Box::new(decided), now);
 }
 
-/// The jobs of a script before they are planned.
+/// Lists the script's jobs, each with a new random id.
 pub(super) fn jobs_of(script: &dyn Script, name: Option<&str>) -> Vec<PlannedLater> {
     let statements = script.statements().iter().filter(|statement| statement.makes_job);
     let jobs = statements.map(|statement| PlannedLater {
@@ -147,7 +148,7 @@ pub(super) fn runner(driver: &Driver) -> Option<Runner> {
     })
 }
 
-/// Goes on with a script that another leader has accepted.
+/// Resumes a script that a previous leader accepted.
 pub(super) fn resume(driver: &Driver, accepted: AcceptedScript) {
     if let Some(runner) = runner(driver) {
         runner.start(accepted, None);
@@ -162,7 +163,8 @@ fn shortened(statement: &str) -> String {
     }
 }
 
-/// A script that only changes its own session: it can but succeed or fail.
+/// Runs a script that has no jobs. It changes only its own session, so the client just learns whether it
+/// succeeds.
 async fn run_without_jobs(mut script: Box<dyn Script>) -> Result<ScriptAccepted, Error> {
     for index in 0..script.statements().len() {
         script.run(index, JobId(0)).await?;

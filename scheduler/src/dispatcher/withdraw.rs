@@ -1,4 +1,5 @@
-//! Takes back what a damaged checkpoint has made visible: the job goes on from the one before, and its rows come again.
+//! Rolls back the committed output of a corrupt checkpoint. The job restores from the previous checkpoint and
+//! produces those rows again, so they would otherwise appear twice.
 
 use std::sync::Arc;
 
@@ -11,7 +12,7 @@ use super::{
 };
 use crate::{checkpoint_storage::CheckpointStorage, committer::Committer};
 
-/// Withdraws it; when that is through, or came to nothing, it comes back as input.
+/// Runs the rollback in the background. Reports `Input::OutputWithdrawn` even if it fails.
 pub(super) fn spawn(
     job: JobId,
     damaged: CompletedCheckpoint,
@@ -30,7 +31,7 @@ pub(super) fn spawn(
     });
 }
 
-/// What was made visible stands in the manifest, which is whole more often than the state is.
+/// Rolls back the committables in the manifest, which is often intact even if the state files are not.
 async fn withdraw(
     job: JobId,
     url: &str,

@@ -1,7 +1,8 @@
-//! Job graphs that are too large for the quorum's log, in files of a folder that all its members reach: the log has an outline and a digest.
+//! Stores job graphs that are too large for the quorum's log in a directory that all members share. The log
+//! holds only an *outline* (the graph without plans and splits) and a [`StoredGraph`].
 //!
-//! A graph is written before the quorum hears of it, and read by the leader that starts tasks of it. It goes when its job has ended or has got
-//! another graph; what a leader has left behind, the next one finds.
+//! A graph is written before its job is proposed, and read when a leader must deploy tasks. It is deleted
+//! when the job ends or is rescaled. A new leader deletes the files that earlier leaders left behind.
 
 mod sealed;
 
@@ -18,12 +19,13 @@ use thalweg_graph::{Failure, FailureKind, JobGraph, JobId, Term, failure::chain}
 pub use self::sealed::StoredGraph;
 use crate::{beside::beside, shared_folder::SharedFolder};
 
-/// Plans and splits that the log takes: each of its entries goes to every member between two signs of life of the leader.
+/// Largest size of a graph's plans and splits that still goes into the log. A log entry must reach each
+/// member within one heartbeat interval.
 const LOGGED_BYTES_MAX: usize = 64 << 10;
-/// Graphs that were written and not asked for yet: the leader that submits a job starts it a moment later.
+/// Newly written graphs kept in memory, because the leader that submits a job loads its graph right after.
 const AT_HAND: usize = 8;
 
-/// The graphs. Every call may be repeated.
+/// Encrypted job graphs in a shared directory. Every call may be retried.
 pub struct GraphStore {
     folder: Arc<dyn SharedFolder>,
     at_hand: Mutex<VecDeque<(StoredGraph, Arc<JobGraph>)>>,
@@ -36,17 +38,17 @@ impl fmt::Debug for GraphStore {
 }
 
 impl GraphStore {
-    /// Graphs in a folder that may have those of other clusters too.
+    /// Creates a store in `folder`, which other clusters may use too.
     pub fn new(folder: Arc<dyn SharedFolder>) -> Self {
         Self { folder, at_hand: Mutex::default() }
     }
 
-    /// Whether a graph is too large for the log.
+    /// Returns whether the graph is too large for the log and belongs in this store.
     pub fn takes(graph: &JobGraph) -> bool {
         graph.bytes_of_tasks() > LOGGED_BYTES_MAX
     }
 
-    /// Writes a graph, for the leader of a term; says how it is found again.
+    /// Encrypts and writes a graph. `term` is the current leader's. Returns the reference to put in the log.
     pub async fn keep(&self, graph: Arc<JobGraph>, term: Term) -> Result<StoredGraph, Failure> {
         let (job, whole) = (graph.job, graph.clone());
         let sealed =
@@ -59,7 +61,7 @@ impl GraphStore {
         Ok(stored)
     }
 
-    /// Reads a job's graph.
+    /// Reads a job's graph. A missing or corrupt file is a permanent failure.
     pub async fn load(&self, job: JobId, stored: StoredGraph) -> Result<Arc<JobGraph>, Failure> {
         if let Some(graph) = self.take_from_hand(stored) {
             return Ok(graph);
@@ -79,14 +81,14 @@ impl GraphStore {
         at_hand.remove(position).map(|(_, graph)| graph)
     }
 
-    /// Removes a job's graph.
+    /// Deletes a job's graph, if it exists.
     pub async fn remove(&self, job: JobId, stored: StoredGraph) -> Result<(), Failure> {
         self.take_from_hand(stored);
         self.folder.remove(&stored.file(job)).await
     }
 
-    /// Removes what leaders before that of this term have left of these jobs, except the graph that each has. Files of other jobs may be
-    /// another cluster's.
+    /// Deletes the files of `jobs` that were written before `term` and are not the job's current graph. Files
+    /// of unknown jobs stay, because they may belong to another cluster.
     pub async fn tidy(&self, jobs: &BTreeMap<JobId, Option<StoredGraph>>, term: Term) -> Result<(), Failure> {
         for name in self.folder.list().await? {
             let Some((job, written)) = sealed::parse(&name) else { continue };
@@ -121,7 +123,7 @@ mod tests {
     use super::*;
     use crate::{history::testing::FolderInMemory, testing::graph};
 
-    /// A graph whose plan has so many bytes.
+    /// Returns a graph whose plan is `bytes` long.
     fn large(job: u128, bytes: usize) -> Arc<JobGraph> {
         let mut graph = graph(job, &[2], &[], &[]);
         graph.vertices[0].fragment.plan = Bytes::from(vec![7; bytes]);
@@ -166,7 +168,7 @@ mod tests {
         keep(1, 1).await;
         keep(2, 1).await;
         let others = keep(3, 1).await;
-        // A leader that came meanwhile is about to submit it.
+        // A newer leader wrote this graph and is about to submit it.
         let later = keep(2, 3).await;
         folder.files.lock().insert("README".to_owned(), Bytes::new());
         store.tidy(&[(JobId(1), Some(current)), (JobId(2), None)].into(), Term(2)).await.unwrap();

@@ -1,4 +1,5 @@
-//! A graph as it lies in a folder that others may read: encrypted, since it has the passwords of its tables. The quorum's log has what opens it.
+//! The file format of a stored graph: MessagePack, encrypted with AES-128-GCM. Graphs contain table
+//! passwords, and other users may be able to read the directory. The key is in the quorum's log.
 
 use std::fmt;
 
@@ -12,14 +13,14 @@ use thalweg_graph::{JobGraph, JobId, Term};
 
 use crate::digest::Digest;
 
-/// By what a graph is found and opened.
+/// A reference to a stored graph: everything needed to find, verify and decrypt its file.
 #[derive(Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
 pub struct StoredGraph {
-    /// The term of the leader that has written it.
+    /// The term of the leader that wrote the file.
     pub(super) term: Term,
-    /// That of its file.
+    /// The digest of the encrypted file.
     digest: Digest,
-    /// What opens that; no other file has the same.
+    /// A random key that is used for this file only.
     key: u128,
 }
 
@@ -30,13 +31,13 @@ impl fmt::Debug for StoredGraph {
 }
 
 impl StoredGraph {
-    /// The name of its file.
+    /// Returns the file name, `<job>-<term>-<digest>`.
     pub(super) fn file(&self, job: JobId) -> String {
         format!("{job}-{}-{}", self.term.0, self.digest)
     }
 }
 
-/// What the name of a file says; `None` for one of somebody else's.
+/// Parses the job and term from a file name. Returns `None` if the file is not a stored graph.
 pub(super) fn parse(file: &str) -> Option<(JobId, Term)> {
     let mut parts = file.split('-');
     let (job, term, digest) = (parts.next()?, parts.next()?, parts.next()?);
@@ -45,19 +46,18 @@ pub(super) fn parse(file: &str) -> Option<(JobId, Term)> {
     parts.next().is_none().then_some(parsed)
 }
 
-/// A graph that cannot be written or read.
+/// Why a graph could not be written or read.
 #[derive(Debug, thiserror::Error)]
 pub enum Error {
-    /// It has no bytes.
     #[error("it cannot be encoded")]
     Encode(#[from] rmp_serde::encode::Error),
-    /// The file is another one.
+    /// The file does not match its digest.
     #[error("it is not what was written")]
     Damaged,
-    /// Nothing here has the key of another file.
+    /// Encryption or decryption failed, for example with a wrong key.
     #[error("it cannot be opened")]
     Sealed,
-    /// Another build wrote it.
+    /// The file is intact, but an incompatible build wrote it.
     #[error("it cannot be understood")]
     Decode(#[from] rmp_serde::decode::Error),
 }
@@ -68,13 +68,13 @@ impl From<Unspecified> for Error {
     }
 }
 
-/// A key opens one file only, so that the nonce need not differ.
+/// Returns the cipher for `key`. A constant nonce is safe because each key encrypts only one file.
 fn cipher(key: u128) -> Result<(LessSafeKey, Nonce), Unspecified> {
     let key = UnboundKey::new(&AES_128_GCM, &key.to_le_bytes())?;
     Ok((LessSafeKey::new(key), Nonce::assume_unique_for_key([0; NONCE_LEN])))
 }
 
-/// The file of a graph.
+/// Encrypts a graph with a new key. Returns its reference and the file's content.
 pub fn seal(graph: &JobGraph, term: Term) -> Result<(StoredGraph, Bytes), Error> {
     let mut bytes = rmp_serde::to_vec_named(graph)?;
     let key = rand::random();
@@ -83,7 +83,7 @@ pub fn seal(graph: &JobGraph, term: Term) -> Result<(StoredGraph, Bytes), Error>
     Ok((StoredGraph { term, digest: Digest::of(&bytes), key }, Bytes::from(bytes)))
 }
 
-/// The graph of a file.
+/// Verifies, decrypts and decodes a graph file.
 pub fn open(stored: StoredGraph, file: Bytes) -> Result<JobGraph, Error> {
     if Digest::of(&file) != stored.digest {
         return Err(Error::Damaged);

@@ -1,5 +1,5 @@
-//! The workers' door: one task for each session. Rows of queries go into the result store on the way, everything else to the
-//! dispatcher; what the dispatcher has for the worker goes out.
+//! Serves worker sessions, one task each. Result rows go straight to the result store, and all other messages
+//! go to the dispatcher. The dispatcher's messages are forwarded to the worker.
 
 use std::{
     sync::{
@@ -24,14 +24,15 @@ use crate::{
     result_store::{CannotKeep, ResultStore},
 };
 
-/// Time for the first message.
+/// How long a new session has to send its registration.
 const REGISTER_TIMEOUT: Duration = Duration::from_secs(10);
-/// Messages that may wait for one worker. The dispatcher never waits: a worker that is so far behind is given up.
+/// Messages that may be queued for one worker. The dispatcher never blocks, so it disconnects a worker that
+/// falls this far behind.
 const OUTBOX_MESSAGES: usize = 1 << 16;
-/// Time for what was sent before a session is closed.
+/// How long to flush queued messages before closing a session.
 const CLOSE_TIMEOUT: Duration = Duration::from_secs(1);
 
-/// Takes workers in.
+/// Connects worker sessions to the dispatcher.
 #[derive(Clone)]
 pub struct WorkerGateway {
     inputs: mpsc::Sender<Input>,
@@ -44,7 +45,7 @@ impl WorkerGateway {
         Self { inputs, results, sessions: Arc::default() }
     }
 
-    /// Runs a worker's session to its end, in a task of its own.
+    /// Spawns a task that serves the session until it closes.
     pub fn attach(&self, session: Session<ToWorker, ToLeader>) {
         tokio::spawn(self.clone().run(session));
     }
@@ -75,7 +76,7 @@ impl WorkerGateway {
             _ = closed => drop(time::timeout(CLOSE_TIMEOUT, &mut sending).await),
         }
         sending.abort();
-        // A dispatcher that is gone needs to know nothing.
+        // Sending fails only if the driver has stopped.
         let _ = self.inputs.send(Input::SessionEnded { session: id, worker }).await;
     }
 
@@ -128,7 +129,7 @@ async fn forward(mut queue: mpsc::Receiver<ToWorker>, sender: mpsc::Sender<ToWor
     }
 }
 
-/// Rows that cannot be kept fail the task that sends them.
+/// Builds the update that fails a task whose result rows could not be stored.
 fn cannot_keep(attempt: Attempt, error: &CannotKeep) -> ToLeader {
     let failure = Failure::new(error.kind(), error.to_string());
     ToLeader::Task { attempt, update: TaskUpdate::Failed { failure, metrics: TaskMetrics::default() } }

@@ -1,4 +1,4 @@
-//! When each job's master has something to do next: with thousands of open jobs nobody asks them all.
+//! The job masters' deadlines, ordered by time. This avoids polling thousands of jobs for the next one.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -6,7 +6,7 @@ use thalweg_graph::JobId;
 
 use crate::clock::Timestamp;
 
-/// At most one time for each job.
+/// Holds at most one deadline per job.
 #[derive(Debug, Default)]
 pub(super) struct Alarms {
     of_job: BTreeMap<JobId, Timestamp>,
@@ -14,7 +14,7 @@ pub(super) struct Alarms {
 }
 
 impl Alarms {
-    /// Takes note of a job's next time, or that it has none.
+    /// Replaces the job's deadline. `None` clears it.
     pub(super) fn set(&mut self, job: JobId, at: Option<Timestamp>) {
         let before = match at {
             Some(at) => self.of_job.insert(job, at),
@@ -29,12 +29,12 @@ impl Alarms {
         self.in_order.extend(at.map(|at| (at, job)));
     }
 
-    /// The next time of any job.
+    /// Returns the earliest deadline of any job.
     pub(super) fn next(&self) -> Option<Timestamp> {
         self.in_order.first().map(|(at, _)| *at)
     }
 
-    /// Jobs whose time has come.
+    /// Returns the jobs whose deadline has passed, without clearing it.
     pub(super) fn due(&self, now: Timestamp) -> Vec<JobId> {
         self.in_order.iter().take_while(|(at, _)| *at <= now).map(|(_, job)| *job).collect()
     }

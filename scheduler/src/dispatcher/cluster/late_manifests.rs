@@ -1,7 +1,8 @@
-//! Manifests of checkpoints that this member has ordered to be written, for as long as nobody else may find them.
+//! Cleans up checkpoint manifests that are written after their job has ended.
 //!
-//! A leader can be stopped for a while, or cut off, with such a write under way. When it is through at last, another leader may have ended the
-//! job and removed its folder: then the manifest has made that anew, and who wrote it removes it.
+//! A leader can be paused or partitioned while it writes a manifest. Meanwhile, a new leader may end the job
+//! and delete its checkpoint directory. The late write then recreates the directory. Only the old leader
+//! knows about that write, so it must delete the directory again.
 
 use std::collections::BTreeMap;
 
@@ -9,36 +10,38 @@ use thalweg_graph::{CheckpointId, JobId};
 
 use crate::quorum::State;
 
-/// Those that were ordered, also before this member led no more.
+/// The manifest writes that this member started and may have to clean up, even as a follower.
 #[derive(Debug, Default)]
 pub struct LateManifests(BTreeMap<(JobId, CheckpointId), Ordered>);
 
 #[derive(Debug)]
 struct Ordered {
     url: String,
-    /// Whether it is written, or will not be.
+    /// Whether the write has succeeded or failed.
     is_through: bool,
 }
 
 impl LateManifests {
-    /// One is to be written at a URL.
+    /// Records that a write to `url` is starting.
     pub fn ordered(&mut self, job: JobId, checkpoint: CheckpointId, url: String) {
         self.0.insert((job, checkpoint), Ordered { url, is_through: false });
     }
 
-    /// It is written, or was given up, perhaps half way.
+    /// Records that a write is over. A failed write may have left part of a file.
     pub fn through(&mut self, job: JobId, checkpoint: CheckpointId) {
         if let Some(ordered) = self.0.get_mut(&(job, checkpoint)) {
             ordered.is_through = true;
         }
     }
 
-    /// A checkpoint is complete, so that the job was there when it and those before it were written: whoever ends the job finds them.
+    /// Stops tracking the finished writes up to a completed checkpoint. The job was still running after they
+    /// were written, so its normal cleanup finds them.
     pub fn completed(&mut self, job: JobId, upto: CheckpointId) {
         self.0.retain(|(of, checkpoint), ordered| *of != job || *checkpoint > upto || !ordered.is_through);
     }
 
-    /// The folders that are to be removed now: of jobs that are over, all where nothing stays, else what came too late.
+    /// Takes the directories to delete for jobs that have ended. That is the job's whole directory if it
+    /// retains no checkpoints, and otherwise only that of the late checkpoint.
     pub fn take_lost(&mut self, state: &State) -> Vec<(JobId, String)> {
         let is_over = |job: JobId| state.job(job).is_none_or(|record| record.end.is_some());
         let lost = self.0.extract_if(.., |(job, _), ordered| ordered.is_through && is_over(*job));
@@ -73,7 +76,8 @@ mod tests {
         state.apply(command, Term(1)).unwrap();
     }
 
-    /// A job of which checkpoint 1 is complete, and the manifests that its first leader has ordered.
+    /// Returns a job whose checkpoint 1 is complete while the manifest of checkpoint 2 is still being
+    /// written.
     fn ordered(retention: &str) -> (State, LateManifests) {
         let mut state = State::default();
         let mut graph = graph(1, &[1], &[], &[]);

@@ -1,4 +1,7 @@
-//! How a member begins to lead and how it stops: what another leader has left is found out from the workers before anything is given out.
+//! Gaining and losing leadership.
+//!
+//! A new leader first *reconciles*: it waits for the known workers to register and report their tasks. It
+//! grants no slots until then, because it does not know which are free.
 
 use std::{
     collections::{BTreeMap, BTreeSet},
@@ -17,11 +20,11 @@ use crate::{
     view::{EndedJob, JobEnd},
 };
 
-/// Whether this member leads.
+/// This member's role in the cluster.
 #[derive(Debug)]
 pub(super) enum Leading {
     No,
-    /// It does, and waits for these workers.
+    /// The leader, still waiting for the `missing` workers to register.
     Reconciling {
         missing: BTreeSet<WorkerId>,
         until: Timestamp,
@@ -29,14 +32,14 @@ pub(super) enum Leading {
     Yes,
 }
 
-/// Time in which the workers of the leader before find this one. One that needs longer counts as lost.
+/// How long a new leader waits for the known workers. A worker that takes longer counts as lost.
 const RECONCILE_TIMEOUT: Duration = Duration::from_secs(10);
 
-/// Behind so much time a leader has removed what a job has left, or has given it up.
+/// This long after a job's end, its checkpoint cleanup is assumed to have succeeded or been abandoned.
 const REMOVAL_PATIENCE: Duration = Duration::from_secs(600);
 
 impl Cluster {
-    /// Whether this member leads.
+    /// Returns whether this member is the leader, even if it is still reconciling.
     pub fn leads(&self) -> bool {
         !matches!(self.leading, Leading::No)
     }
@@ -45,12 +48,13 @@ impl Cluster {
         matches!(self.leading, Leading::Reconciling { .. })
     }
 
-    /// This member was elected in a term, or was not.
+    /// Records the term that this member won, or `None` if it is not the Raft leader. It starts to act as the
+    /// leader when its `Lead` command for that term is applied.
     pub fn elected(&mut self, term: Option<Term>) {
         self.elected = term;
     }
 
-    /// Begins to lead, with all that was decided before.
+    /// Takes over all jobs, scripts and schedules in the replicated state, and starts reconciling.
     pub(super) fn lead(&mut self, now: Timestamp) {
         self.step_down();
         self.leading = Leading::Reconciling {
@@ -70,7 +74,7 @@ impl Cluster {
         self.end_reconciliation_if_due(now);
     }
 
-    /// Removes the checkpoints of jobs that have ended lately: the leader before may have died before it had.
+    /// Repeats the checkpoint cleanup of recently ended jobs, in case the previous leader died during it.
     fn remove_again(&mut self, now: Timestamp) {
         let lately = |end: &(JobEnd, Timestamp)| end.1.after(REMOVAL_PATIENCE) > now;
         let ended = self.state.jobs().filter(|(_, record)| record.end.as_ref().is_some_and(lately));
@@ -79,7 +83,8 @@ impl Cluster {
         self.effects.extend(removals);
     }
 
-    /// What this member knows of a job that has ended: all, if it led then.
+    /// Returns what this member knows about an ended job. It has the full details only if it was the leader
+    /// at the time.
     fn remembered_end(&self, job: JobId) -> Option<Arc<EndedJob>> {
         if let Some(archived) = self.archive.get(&job) {
             return Some(archived.clone());
@@ -111,7 +116,7 @@ impl Cluster {
         self.masters.insert(job, master.with_stored(stored));
     }
 
-    /// Leads no more: what only a leader has is forgotten.
+    /// Becomes a follower: drops all leader-only state and closes the worker sessions.
     pub fn step_down(&mut self) {
         self.leading = Leading::No;
         self.masters.clear();
@@ -124,12 +129,12 @@ impl Cluster {
         self.effects.extend(sessions.into_values().map(Effect::Close));
     }
 
-    /// The replicated state.
+    /// Clones the replicated state for a Raft snapshot.
     pub fn copy_state(&self) -> quorum::State {
         self.state.clone()
     }
 
-    /// Another replicated state, of a member that does not lead.
+    /// Installs the replicated state from a Raft snapshot. This member must be a follower.
     pub fn replace_state(&mut self, state: quorum::State) {
         self.state = state;
         self.remove_late_manifests();
@@ -145,7 +150,7 @@ impl Cluster {
         }
     }
 
-    /// A worker has registered with all that it has.
+    /// Stops waiting for a worker, which has registered and reported its tasks.
     pub(super) fn reconciled_with(&mut self, worker: &WorkerId, now: Timestamp) {
         if let Leading::Reconciling { missing, .. } = &mut self.leading {
             missing.remove(worker);
@@ -153,7 +158,7 @@ impl Cluster {
         }
     }
 
-    /// Goes on once every worker that was known has come, or had its time to.
+    /// Ends reconciliation once all known workers have registered or the timeout has expired.
     pub(super) fn end_reconciliation_if_due(&mut self, now: Timestamp) {
         let Leading::Reconciling { missing, until } = &mut self.leading else { return };
         if !missing.is_empty() && *until > now {
@@ -172,7 +177,8 @@ impl Cluster {
     }
 }
 
-/// The leader before may have begun it: its files are left alone.
+/// Appends the term to a savepoint's directory. The previous leader may have started writing to the original
+/// one.
 fn elsewhere(order: SavepointOrder, Term(term): Term) -> SavepointOrder {
     let folder = order.folder.map(|folder| format!("{}-{term}", folder.trim_end_matches('/')));
     SavepointOrder { folder, ..order }

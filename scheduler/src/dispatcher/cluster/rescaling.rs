@@ -1,4 +1,4 @@
-//! Which jobs can be rescaled, and to what.
+//! Validation of rescale requests, before and after the job is replanned.
 
 use thalweg_graph::{JobGraph, JobId, JobStatus, options};
 
@@ -9,7 +9,8 @@ use crate::{
 };
 
 impl Cluster {
-    /// The script of a stream that can be planned again for another parallelism; `None` where it runs at that one.
+    /// Checks that a job can be rescaled and returns the script to replan. Returns `None` if the job already
+    /// has this parallelism.
     pub fn rescalable(&self, job: JobId, parallelism: u32) -> Result<Option<AcceptedScript>, Error> {
         let master = self.stream(job)?;
         if !matches!(master.status().0, JobStatus::Running | JobStatus::Restarting) {
@@ -35,7 +36,7 @@ impl Cluster {
         }
     }
 
-    /// Looks at a job that was planned again; returns what the quorum is to decide.
+    /// Validates the replanned graph and returns the command that switches the job to it.
     pub fn rescaling(&self, mut graph: JobGraph) -> Result<Command, Error> {
         let Some(record) = self.state.job(graph.job) else { return Err(Error::UnknownJob(graph.job)) };
         graph.name.clone_from(&record.name);

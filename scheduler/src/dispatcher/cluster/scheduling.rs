@@ -1,4 +1,4 @@
-//! What a leader does about schedules: what is due is proposed, or given out to be begun.
+//! Connects schedules to the leader. Work that is due becomes a proposal or a `StartRun` effect.
 
 use std::{sync::Arc, time::Duration};
 
@@ -9,16 +9,16 @@ use crate::{
     schedules::{ScheduleRecord, Start, Todo},
 };
 
-/// Pause before a run is begun that there was no room for.
+/// Delay before retrying a run that hit the limit on open jobs.
 const NO_ROOM_PAUSE: Duration = Duration::from_secs(1);
 
 impl Cluster {
-    /// When [`attend_schedules`](Self::attend_schedules) has something to do next, by the wall clock.
+    /// Returns the wall-clock time at which to call [`attend_schedules`](Self::attend_schedules) next.
     pub fn schedules_deadline(&self) -> Option<Timestamp> {
         self.agenda.deadline()
     }
 
-    /// Does what schedules ask for at this time of the wall clock.
+    /// Proposes the schedule changes and starts the runs that are due at the wall-clock time `now`.
     pub fn attend_schedules(&mut self, now: Timestamp) {
         for todo in self.agenda.due(self.state.schedules(), now) {
             match todo {
@@ -28,17 +28,17 @@ impl Cluster {
         }
     }
 
-    /// There are too many jobs for a run to begin now.
+    /// Retries a run a little later, because too many jobs are open.
     pub fn postpone_run(&mut self, start: &Start, now: Timestamp) {
         self.agenda.postpone(start, now.after(NO_ROOM_PAUSE));
     }
 
-    /// The script of a run is open, and its jobs, or why it has none, are proposed.
+    /// Records that a run's jobs, or the reason why it cannot start, are being proposed.
     pub fn run_proposed(&mut self, start: &Start, now: Timestamp) {
         self.agenda.proposed(start, now);
     }
 
-    /// All schedules, by name.
+    /// Returns all schedules, sorted by name.
     pub fn schedules(&self) -> Vec<Arc<ScheduleRecord>> {
         self.state.schedules().iter().map(|(_, record)| record.clone()).collect()
     }

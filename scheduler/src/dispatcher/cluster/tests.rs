@@ -1,5 +1,5 @@
-//! The whole machine under random orders of everything that can happen: no panic, no slot lost, every job ends, every attempt is
-//! ordered once, and after the faults have stopped the cluster heals.
+//! Tests of the whole [`Cluster`] with fake workers, including random sequences of faults. No slot may leak,
+//! no attempt may be deployed twice, and every job must end once the faults stop.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -15,7 +15,7 @@ use crate::testing::{graph, registration};
 
 const SLOTS: u32 = 2;
 
-/// A worker as the machine sees it from outside.
+/// The state of a worker, as far as it shows in the protocol.
 #[derive(Default)]
 struct FakeWorker {
     session: Option<SessionId>,
@@ -28,7 +28,7 @@ struct FakeWorker {
 struct World {
     cluster: Cluster,
     term: u64,
-    /// Whether the quorum is slow: what is proposed waits.
+    /// While set, proposals queue up and are not applied.
     holds: bool,
     undecided: Vec<Command>,
     now: Timestamp,
@@ -67,7 +67,7 @@ impl World {
         world
     }
 
-    /// Another member leads, which has all that was decided; what was not is lost, and every session breaks.
+    /// Fails over to a new leader. Proposals that were not applied are lost, and all sessions break.
     fn elect(&mut self) {
         let mut next = Cluster::new(self.cluster.settings.clone(), self.term + 1, 100);
         next.replace_state(self.cluster.copy_state());
@@ -95,7 +95,7 @@ impl World {
                 return;
             }
             for command in std::mem::take(&mut self.undecided) {
-                // One about a job that has ended is refused.
+                // Commands for a job that has ended are rejected, which is expected.
                 let _ = self.cluster.apply(command, Term(self.term), self.now);
             }
         }
@@ -185,7 +185,7 @@ impl World {
         self.settle();
     }
 
-    /// The connection breaks; the worker lives on, or is killed with all that it has.
+    /// Breaks the worker's connection. If `killed`, the worker also loses its tasks and partitions.
     fn disconnect(&mut self, name: &str, killed: bool) {
         let Some(worker) = self.workers.get_mut(name) else { return };
         let session = worker.session.take();
@@ -266,7 +266,7 @@ impl World {
         self.update(name, attempt, update);
     }
 
-    /// No faults any more: everything that runs finishes.
+    /// Stops all faults and runs every job to its end.
     fn heal(&mut self, jobs: usize) {
         self.holds = false;
         self.settle();
@@ -317,7 +317,7 @@ enum Step {
     AnswerCancels,
     AnswerSinks,
     Advance(u64),
-    /// The quorum is slow from here on, or is not any more.
+    /// Stalls or resumes the quorum.
     Hold(bool),
     Elect,
 }
@@ -404,7 +404,7 @@ proptest! {
             take(&mut world, step, &mut jobs);
         }
         world.heal(jobs as usize);
-        // What workers had brought may still run.
+        // Orphaned tasks on reconnected workers may still be running.
         world.answer_cancels();
         let (total, free) = world.cluster.resources.slots();
         prop_assert_eq!((total, free), (3 * SLOTS, 3 * SLOTS));
@@ -459,7 +459,7 @@ fn what_a_job_asked_for_before_it_began_shrinks_with_the_cluster() {
     assert_eq!(world.ended[&JobId(0)], JobStatus::Finished);
 }
 
-/// What every worker runs.
+/// Returns the attempts running on all workers.
 fn running(world: &World) -> BTreeSet<Attempt> {
     world.workers.values().flat_map(|worker| worker.running.keys().copied()).collect()
 }
@@ -480,7 +480,7 @@ fn a_leader_change_restarts_nothing() {
     world.submit(graph(1, &[1], &[], &[]));
     world.register("w0");
     assert_eq!(running(&world).len(), 3, "nothing is given out before everything is known");
-    // One ends while nobody leads it: it says so again.
+    // A second task finishes while the new leader is still reconciling.
     let (name, second) = world.nth_running(0).unwrap();
     world.finish(&name, second);
     world.register("w1");
@@ -513,7 +513,7 @@ fn what_runs_on_a_worker_that_does_not_find_the_next_leader_runs_again() {
     world.answer_cancels();
     world.advance(1_000);
     assert_eq!(world.workers["w0"].running.len(), 6, "all run again, on the slots that are left");
-    // It comes late: what it runs is told to stop.
+    // The worker registers too late, so its tasks are cancelled.
     world.register("w1");
     assert_eq!(world.workers["w1"].canceling, world.workers["w1"].running.keys().copied().collect());
     world.finish_all(1);
@@ -626,7 +626,7 @@ fn nothing_is_deployed_again_before_the_quorum_knows_of_the_restart() {
     assert_eq!(running(&world), [Attempt { number: 1, ..attempt }].into());
 }
 
-/// A script of one job, which is still to be planned.
+/// Accepts a script with one job, which is not planned yet.
 fn accept(world: &mut World, job: u128) {
     let later = quorum::PlannedLater {
         job: JobId(job),
@@ -647,7 +647,7 @@ fn a_job_that_is_cancelled_while_it_is_planned_is_not_begun() {
     accept(&mut world, 0);
     world.holds = true;
     world.decide(Command::CancelJob { job: JobId(0) }).unwrap();
-    // Its planner has not heard of it, and its end is not decided yet.
+    // The planner has not seen the cancellation, and `EndJob` is not applied yet.
     let planned = world.cluster.submission(graph(0, &[1], &[], &[]), world.now).unwrap();
     let decided = world.cluster.apply(planned, Term(world.term), world.now);
     assert_eq!(decided, Err(Refusal::JobEnded(JobId(0))));

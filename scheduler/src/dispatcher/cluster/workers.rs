@@ -1,4 +1,5 @@
-//! The cluster's workers: how they come and go, what they say, what they are told.
+//! The leader's side of the worker protocol: registration, incoming messages, worker loss and batched task
+//! deployment.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -9,7 +10,7 @@ use super::{Cluster, Effect, SessionId, TASKS_PER_MESSAGE};
 use crate::{clock::Timestamp, job_master::Event, quorum::Command, resource_manager::AllocationId};
 
 impl Cluster {
-    /// A worker has opened a session.
+    /// Welcomes a new or reconnecting worker and reconciles the tasks that it reports.
     pub fn worker_registered(&mut self, session: SessionId, registration: Registration, now: Timestamp) {
         let worker = registration.worker.clone();
         if let Some(old) = self.sessions.insert(worker.clone(), session) {
@@ -40,7 +41,7 @@ impl Cluster {
         self.settle(now);
     }
 
-    /// The quorum has these members: workers look for a leader among them.
+    /// Updates the quorum's addresses and sends them to the workers, which use them to find the next leader.
     pub fn set_job_managers(&mut self, addresses: &[String]) {
         if self.job_managers == addresses {
             return;
@@ -52,7 +53,7 @@ impl Cluster {
         }
     }
 
-    /// Lets each job look at what the worker still has of it.
+    /// Passes each job master the tasks and partitions that the worker reports for its job.
     fn worker_returned(&mut self, worker: &WorkerId, registration: Registration, now: Timestamp) {
         let Registration { mut running, mut ended, mut partitions, .. } = registration;
         let Some(location) = self.resources.worker(worker).map(|worker| worker.location.clone()) else {
@@ -70,14 +71,14 @@ impl Cluster {
         }
     }
 
-    /// Has a worker stop what it runs in slots that are nobody's: it was given up, and its tasks have started elsewhere since, or their job is
-    /// over. The slots are taken until it has.
+    /// Cancels tasks that run in slots no job owns. Either the worker was declared lost and the tasks were
+    /// restarted elsewhere, or their job has ended. The slots stay occupied until the tasks stop.
     fn dismiss(&mut self, worker: &WorkerId, running: Vec<RunningTask>, jobs: &BTreeSet<JobId>) {
         let term = self.state.term();
         let mut leaving = BTreeMap::new();
         for RunningTask { attempt, slot, .. } in running {
             let (job, slot) = (attempt.job, AllocationId(slot));
-            // While a job is taken over, its master finds out which of its tasks go on.
+            // During reconciliation, the job master decides which of its tasks to keep.
             let is_open = self.masters.contains_key(&job);
             if is_open && (self.is_reconciling() || self.resources.holds(job, worker, slot)) {
                 continue;
@@ -94,7 +95,8 @@ impl Cluster {
         }
     }
 
-    /// Has a worker look after what is left of a job that is over, once nothing of it runs there. Whoever ended the job did so without it.
+    /// Tells a worker to clean up a job that ended in its absence, once the job's last task there has
+    /// stopped.
     fn forget_if_over(&mut self, worker: &WorkerId, job: JobId) {
         let is_leaving = self.resources.worker(worker).is_some_and(|worker| worker.runs_out(job));
         if !is_leaving && !self.masters.contains_key(&job) {
@@ -117,7 +119,7 @@ impl Cluster {
         }
     }
 
-    /// A worker said something. Words of a session that was replaced are void.
+    /// Handles a message from a worker. Messages from a replaced session are ignored.
     pub fn worker_said(&mut self, session: SessionId, worker: &WorkerId, message: ToLeader, now: Timestamp) {
         if self.sessions.get(worker) != Some(&session) {
             return;
@@ -136,7 +138,6 @@ impl Cluster {
                 self.resources.worker_left(worker, &reason, &mut actions, now);
                 self.manage(actions, now);
             }
-            // Rows go to the result store before they come here; a session registers once.
             ToLeader::Snapshot { attempt, checkpoint, snapshot } => {
                 self.tell(attempt.job, Event::Snapshot { attempt, checkpoint, snapshot }, now);
             }
@@ -144,6 +145,7 @@ impl Cluster {
                 let event = Event::SourceTime { attempt, group, watermark_ms, max_drift_ms };
                 self.tell(attempt.job, event, now);
             }
+            // The gateway sends result rows straight to the result store, and a session registers only once.
             ToLeader::ResultChunk { .. } | ToLeader::Register(_) => {}
         }
         self.settle(now);
@@ -159,7 +161,7 @@ impl Cluster {
         }
     }
 
-    /// A session is over.
+    /// Handles a closed connection. The worker counts as lost unless it reconnects within the grace period.
     pub fn session_ended(&mut self, session: SessionId, worker: &WorkerId, now: Timestamp) {
         if self.sessions.get(worker) == Some(&session) {
             self.sessions.remove(worker);
@@ -171,7 +173,7 @@ impl Cluster {
         tracing::info!(%worker, reason, "a worker is gone");
         self.propose(Command::WorkerLeft { worker: worker.clone() });
         self.orders.remove(&worker);
-        // A worker that registers anew at this moment has its session already.
+        // If the worker has just registered again, the session is its new one and must stay open.
         if self.resources.worker(&worker).is_none()
             && let Some(session) = self.sessions.remove(&worker)
         {
@@ -190,7 +192,7 @@ impl Cluster {
         }
     }
 
-    /// Orders wait for company, but never behind a later message to the same worker.
+    /// Sends the worker's buffered deployments. Called before any other message to it, to preserve the order.
     pub(super) fn send_orders(&mut self, worker: &WorkerId) {
         let Some(tasks) = self.orders.remove(worker) else { return };
         let Some(session) = self.sessions.get(worker).copied() else { return };
@@ -201,7 +203,7 @@ impl Cluster {
     }
 }
 
-/// The jobs that a worker has something of.
+/// Returns the jobs for which a worker reports a task or a partition.
 fn jobs_of(registration: &Registration) -> BTreeSet<JobId> {
     let running = registration.running.iter().map(|task| task.attempt.job);
     let ended = registration.ended.iter().map(|(attempt, _)| attempt.job);

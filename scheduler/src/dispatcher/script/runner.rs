@@ -1,4 +1,7 @@
-//! Runs an accepted script: its statements one after another, each job to its end before the next statement.
+//! Runs the statements of an accepted script in order. Each job must finish before the next statement runs.
+//!
+//! After a leader change, the script is replayed from the start to rebuild its session. Jobs that were
+//! already submitted are only awaited.
 
 use std::{collections::VecDeque, sync::Arc};
 
@@ -15,19 +18,17 @@ use crate::{
     view::JobEnd,
 };
 
-/// What scripts are run with.
+/// Everything needed to run a script outside the driver.
 pub(in crate::dispatcher) struct Runner {
-    /// The way back.
     pub dispatcher: DispatcherHandle,
-    /// Knows SQL.
     pub planner: Arc<dyn Planner>,
-    /// Statements that are planned at once.
+    /// Limits how many statements are planned concurrently.
     pub planning: Arc<Semaphore>,
-    /// Slots of the cluster.
+    /// The total number of slots in the cluster.
     pub slots: u32,
 }
 
-/// Parses a script beside the dispatcher: a large one takes its time, and a panic of the parser must not take anything with it.
+/// Parses a script on a blocking thread, because a large one is slow. A parser panic becomes an error.
 pub(in crate::dispatcher) async fn open(
     planner: Arc<dyn Planner>,
     text: String,
@@ -40,12 +41,12 @@ pub(in crate::dispatcher) async fn open(
     })
 }
 
-/// This JobManager leads no more, or stops: the next leader goes on with the script.
+/// This JobManager lost leadership or is stopping. The next leader resumes the script.
 struct Abandoned;
 
 impl Runner {
-    /// Runs a script's statements, in a task of its own. Only so many are planned at once; one whose turn does not come at once is opened
-    /// again then, so that what waits is text.
+    /// Runs the script in a new task. If no planning permit is free, the parsed script is dropped and parsed
+    /// again later, so that a waiting script holds only its text in memory.
     pub(in crate::dispatcher) fn start(self, accepted: AcceptedScript, opened: Option<Box<dyn Script>>) {
         let turn = self.planning.clone().try_acquire_owned().ok();
         let opened = opened.filter(|_| turn.is_some());
@@ -64,7 +65,7 @@ impl Runner {
     }
 
     async fn turn(&self) -> Option<OwnedSemaphorePermit> {
-        // It is never closed.
+        // This cannot fail: the semaphore is never closed.
         self.planning.clone().acquire_owned().await.ok()
     }
 
@@ -104,7 +105,8 @@ impl Runner {
             }
             let (makes_job, line) = (opened.statements()[index].makes_job, opened.statements()[index].line);
             let job = makes_job.then(|| jobs[0].job);
-            // A leader before this one may have come so far. What the statement leaves in the session is wanted all the same.
+            // A previous leader may have submitted this job. The statement still runs, for its effect on the
+            // session.
             let planned = match job {
                 Some(job) => self.is_planned(job).await?,
                 None => false,
@@ -116,7 +118,7 @@ impl Runner {
             let outcome = opened.run(index, job.unwrap_or(JobId(0))).await;
             drop(held);
             if makes_job && jobs.len() == 1 {
-                // A session is not kept for as long as its last job runs.
+                // Free the session before waiting for the last job, which may run indefinitely.
                 script = None;
             }
             let failure = self.follow(outcome, job, planned, &name).await?;
@@ -131,13 +133,14 @@ impl Runner {
         Ok(())
     }
 
-    /// Whether a job has its graph, or has ended.
+    /// Returns whether the job already has a graph or has ended.
     async fn is_planned(&self, job: JobId) -> Result<bool, Abandoned> {
         let status = self.dispatcher.status(job).await.map_err(|_| Abandoned)?;
         Ok(status != Some(JobStatus::Initializing))
     }
 
-    /// Whether nothing is left to be planned: a leader before has come to the last job, or all were cancelled while they waited.
+    /// Returns whether nothing is left to plan: a previous leader submitted the last job, or all jobs were
+    /// cancelled while they waited.
     async fn is_through(&self, jobs: &[PlannedLater]) -> Result<bool, Abandoned> {
         let Some((last, before)) = jobs.split_last() else { return Ok(true) };
         for later in before {
@@ -149,7 +152,7 @@ impl Runner {
         self.is_planned(last.job).await
     }
 
-    /// Waits for what a statement has begun; returns why the script does not go on.
+    /// Runs or awaits the statement's job, if it has one. Returns the failure that stops the script, if any.
     async fn follow(
         &self,
         outcome: Result<StatementOutcome, SqlError>,
@@ -164,7 +167,7 @@ impl Runner {
                     tracing::warn!(%job, %error, "a statement whose job was planned before cannot be planned again");
                 }
                 match dispatcher.wait(job).await {
-                    // Jobs behind it are open: it had finished.
+                    // The job was evicted. It must have finished, because later jobs are still open.
                     Err(Error::UnknownJob(_)) => Ok(None),
                     ended => end_of(ended),
                 }
@@ -180,7 +183,7 @@ impl Runner {
     }
 }
 
-/// Submits a planned job and waits for its end; returns why the script does not go on.
+/// Submits a planned job and waits for its end. Returns the failure that stops the script, if any.
 async fn run_job(
     handle: &DispatcherHandle,
     job: JobId,
@@ -189,16 +192,16 @@ async fn run_job(
 ) -> Result<Option<Failure>, Abandoned> {
     graph.name = name.clone().unwrap_or(graph.name);
     let ended = match handle.submit(graph).await {
-        // It exists where this member leads again, and what it began before was not noticed yet.
+        // The job can exist if this member regained leadership while its earlier runner was still active.
         Ok(_) | Err(Error::JobExists(_)) => handle.wait(job).await,
-        // Cancelled while it was planned: it has its end.
+        // The job was cancelled during planning.
         Err(Error::JobCanceled(_)) => Ok(JobEnd { status: JobStatus::Canceled, failure: None }),
         Err(error) => Err(error),
     };
     end_of(ended)
 }
 
-/// Why a script does not go on behind a job that ended so.
+/// Converts a job's end into the failure that stops the script, or `None` if the job finished.
 fn end_of(ended: Result<JobEnd, Error>) -> Result<Option<Failure>, Abandoned> {
     Ok(match ended {
         Ok(JobEnd { status: JobStatus::Finished, .. }) => None,
@@ -211,7 +214,7 @@ fn end_of(ended: Result<JobEnd, Error>) -> Result<Option<Failure>, Abandoned> {
     })
 }
 
-/// A statement failed: its own job with that, those after it because of it.
+/// Fails the job of a failed statement, and fails all later jobs as "not run".
 async fn fail_rest(
     handle: &DispatcherHandle,
     job: Option<JobId>,
@@ -236,7 +239,7 @@ async fn fail_all(handle: &DispatcherHandle, jobs: impl IntoIterator<Item = JobI
 }
 
 async fn end(handle: &DispatcherHandle, job: JobId, end: JobEnd) {
-    // A dispatcher that is gone has no jobs.
+    // Sending fails only if the driver has stopped.
     let _ = handle.inputs.send(Input::EndUnplanned(job, end)).await;
 }
 
