@@ -1,4 +1,5 @@
-//! Sources that keep pace: the slowest of a group says how far the others may go.
+//! Watermark alignment. A source may run ahead of the slowest source in its group by at most its maximum
+//! drift.
 
 use std::collections::BTreeMap;
 
@@ -6,12 +7,13 @@ use thalweg_graph::{Attempt, SubtaskId};
 
 use super::{Action, JobMaster};
 
-/// How far the sources of each group have come, in milliseconds.
+/// The latest watermark of each source subtask, in milliseconds, by alignment group.
 #[derive(Debug, Default)]
 pub struct AlignmentGroups(BTreeMap<String, BTreeMap<SubtaskId, i64>>);
 
 impl AlignmentGroups {
-    /// A source has come so far; nobody waits for one that does not say. Returns how far the slowest of the group is.
+    /// Records a source's watermark and returns the group's minimum. `None` excludes the source, for example
+    /// while it is idle.
     fn note(&mut self, group: &str, source: SubtaskId, watermark_ms: Option<i64>) -> Option<i64> {
         let group = self.0.entry(group.to_owned()).or_default();
         match watermark_ms {
@@ -21,7 +23,7 @@ impl AlignmentGroups {
         group.values().min().copied()
     }
 
-    /// A source does not run any more.
+    /// Removes a stopped source subtask from all groups.
     pub fn forget(&mut self, source: SubtaskId) {
         for group in self.0.values_mut() {
             group.remove(&source);
@@ -30,7 +32,7 @@ impl AlignmentGroups {
 }
 
 impl JobMaster {
-    /// A source says how far it has come, and hears how far it may go.
+    /// Records a source's watermark and replies with the highest watermark that it may reach.
     pub(super) fn align_source(
         &mut self,
         attempt: Attempt,

@@ -1,4 +1,5 @@
-//! Checkpoints of a job of two sources and one sink: when they are taken, what they commit, and what a job goes on from.
+//! Tests of checkpointing on a job with two source subtasks and one sink: triggering, commits and restores.
+//! Watermark alignment is tested here too.
 
 use thalweg_graph::{CheckpointId, FailureKind, VertexOutput, checkpoint::AfterBarrier};
 
@@ -36,7 +37,7 @@ fn a_checkpoint_is_complete_when_all_have_answered_and_commits_what_was_prepared
     let all = vec![stream.attempt(0, 0), stream.attempt(0, 1), stream.attempt(1, 0)];
     assert_eq!(told, [(all, CheckpointId(1))], "sources and sinks");
     assert_eq!(stream.master.checkpoint_records()[0].status, CheckpointStatus::Completed);
-    // The next is due an interval after the last began.
+    // The next checkpoint is due one interval after the previous one started.
     stream.pass(0);
     assert_eq!(stream.barriers()[0].1.checkpoint, CheckpointId(2));
 }
@@ -53,7 +54,7 @@ fn a_failure_gives_the_checkpoint_up_and_the_job_goes_on_from_the_last_complete_
     let manifest = Some(format!("file:///c/{}/chk-1/_metadata", stream.master.execution.graph.job));
     assert_eq!(stream.restored(), vec![manifest; 3]);
     assert_eq!(stream.master.checkpoint_counts().restored, 1);
-    // Answers to what was given up mean nothing.
+    // Acknowledgements of the aborted checkpoint are ignored.
     stream.run();
     stream.all_snapshots(2, Some("b"));
     assert!(stream.stored().is_empty());
@@ -110,7 +111,7 @@ fn what_was_prepared_for_a_checkpoint_that_was_given_up_comes_with_the_next() {
     stream.snapshot(0, 0, 1, None);
     stream.pass(5_000);
     stream.pass(0);
-    // A sink tells with each answer what it has prepared and was not told is visible.
+    // Each acknowledgement repeats the committables that the sink does not know to be committed.
     stream.snapshot_with(1, 0, 2, &[(1, "a")], "b");
     stream.snapshot(0, 0, 2, None);
     stream.snapshot(0, 1, 2, None);
@@ -122,7 +123,7 @@ fn what_was_prepared_for_a_checkpoint_that_was_given_up_comes_with_the_next() {
         _ => None,
     });
     assert_eq!(told, [(3, 2)], "sources and sinks");
-    // The word that it is visible was lost.
+    // The sink missed the completion notification, so it reports `a` and `b` again.
     stream.pass(INTERVAL_MS);
     stream.snapshot_with(1, 0, 3, &[(1, "a"), (2, "b")], "c");
     stream.snapshot(0, 0, 3, None);
@@ -130,12 +131,12 @@ fn what_was_prepared_for_a_checkpoint_that_was_given_up_comes_with_the_next() {
     stream.store(3);
     assert_eq!(stream.completed(), [(3, vec!["c".to_owned()])]);
     stream.commit(3);
-    // An answer to a checkpoint that was given up comes late, and changes nothing.
+    // A late acknowledgement of a timed-out checkpoint changes nothing.
     stream.pass(INTERVAL_MS);
     stream.pass(5_000);
     stream.snapshot(1, 0, 4, Some("d"));
     stream.pass(0);
-    // A sink that cannot say what it has prepared has to write it again.
+    // A sink whose snapshot fails loses its committables, so the job must restart.
     stream.pass(INTERVAL_MS);
     let (attempt, checkpoint) = (stream.attempt(1, 0), CheckpointId(5));
     let failure = Failure::new(FailureKind::Io, "the disk is gone");
@@ -156,7 +157,7 @@ fn a_job_goes_on_from_a_savepoint_whose_output_is_visible() {
     stream.commit(2);
     stream.fail(stream.attempt(0, 0), FailureKind::Io);
     assert_eq!(stream.restored()[0].as_deref(), Some("hdfs://nn/s/savepoint-1/_metadata"));
-    // Its owner may have removed it.
+    // The user may have deleted the savepoint.
     stream.fail(stream.attempt(0, 0), FailureKind::StateLost);
     assert!(stream.restored()[0].as_ref().unwrap().contains("chk-1/"));
 }
@@ -167,7 +168,7 @@ fn what_a_finished_subtask_left_is_committed_once() {
     stream.finish(0, 0, None);
     stream.pass(INTERVAL_MS);
     assert_eq!(stream.barriers()[0].0, [stream.attempt(0, 1)], "only sources that run");
-    // The sink passes the barrier, then ends before the checkpoint is complete.
+    // The sink acknowledges the barrier, then finishes before the checkpoint completes.
     stream.snapshot(1, 0, 1, Some("a"));
     stream.finish(0, 1, None);
     stream.finish(1, 0, Some("b"));
@@ -226,7 +227,7 @@ fn nothing_is_withdrawn_while_it_is_made_visible() {
     assert_eq!(aborts(&mut stream), 0);
     stream.commit(1);
     assert_eq!(aborts(&mut stream), 1);
-    // What a checkpoint that stays has prepared stays too when it cannot be made visible.
+    // After a failed commit, the staged output is kept only if the checkpoint is retained.
     for (retention, expected) in [("DELETE_ON_CANCELLATION", 0), ("NO_EXTERNALIZED_CHECKPOINTS", 1)] {
         let option = ("execution.checkpointing.externalized-checkpoint-retention", retention);
         let mut stream = Stream::start(&[option]);

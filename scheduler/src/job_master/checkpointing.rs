@@ -1,8 +1,11 @@
-//! How a streaming job takes checkpoints and goes on from them.
+//! The checkpoint coordinator of a streaming job. One checkpoint runs at a time, in three steps:
 //!
-//! Sources are told to let a barrier pass; every subtask answers when what it keeps is stored. When all have, the manifest is written; once
-//! it is, the checkpoint is the one to go on from, and what sinks have prepared is made visible. A task that fails before that gives the
-//! checkpoint up; after it, tasks start again only when the commit is through, so that no writer of theirs takes back what it makes visible.
+//! 1. *Collecting*: the sources inject a barrier, and each subtask acknowledges once its state is stored.
+//! 2. *Storing*: the manifest is written. The checkpoint is then complete and becomes the restore point.
+//! 3. *Committing*: the quorum records the checkpoint, and the sinks' prepared output is committed.
+//!
+//! A task failure in the first two steps aborts the checkpoint. In the third step the restart waits for the
+//! commit, because a new sink writer could discard the output that is being committed.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -24,7 +27,8 @@ use crate::{
 };
 
 impl JobMaster {
-    /// Begins. What is recovered from a checkpoint of another job has to be made visible before tasks of this one take the sinks over.
+    /// Starts the job. If it restores from a checkpoint, that checkpoint's output is committed before any new
+    /// sink writer starts.
     pub(super) fn start(&mut self, now: Timestamp) {
         if self.waits_for_output() {
             return;
@@ -43,7 +47,7 @@ impl JobMaster {
         }
     }
 
-    /// What the checkpoint that the job begins with has left is visible, or cannot be made so.
+    /// Requests slots once the restored checkpoint's output is committed, or fails the job.
     pub(super) fn output_recovered(&mut self, outcome: Result<(), Failure>, now: Timestamp) {
         if let Some(checkpoints) = &mut self.checkpoints {
             checkpoints.recovering = false;
@@ -57,7 +61,7 @@ impl JobMaster {
         }
     }
 
-    /// Begins the checkpoint that is due, or gives up the one that takes too long.
+    /// Triggers a checkpoint that is due, or aborts one that has timed out.
     pub(super) fn checkpoint_tick(&mut self, now: Timestamp) {
         let Some(checkpoints) = &self.checkpoints else { return };
         if checkpoints.deadline().is_none_or(|at| at > now) {
@@ -71,7 +75,7 @@ impl JobMaster {
         self.begin_checkpoint(None, now);
     }
 
-    /// Plans the first checkpoint as soon as every subtask runs.
+    /// Once all subtasks are running, schedules the first checkpoint and starts any queued savepoint.
     pub(super) fn plan_checkpoints(&mut self, now: Timestamp) {
         if !self.runs_whole() {
             return;
@@ -142,8 +146,10 @@ impl JobMaster {
         }
     }
 
-    /// Every subtask has finished. What they have left becomes a checkpoint too before it is made visible: whoever finds the job's leader
-    /// dead goes on from there, and writes nothing twice. Returns whether it has to be waited for.
+    /// Takes a final checkpoint after the subtasks have finished, if they left uncommitted output. Returns
+    /// whether one was started.
+    ///
+    /// If the JobManager dies during the commit, a job restored from this checkpoint writes no row twice.
     pub(super) fn begin_last_checkpoint(&mut self, now: Timestamp) -> bool {
         let Some(checkpoints) = &mut self.checkpoints else { return false };
         let is_staged =
@@ -178,7 +184,7 @@ impl JobMaster {
         by_worker
     }
 
-    /// Somebody wants a savepoint, or a checkpoint now.
+    /// Queues a savepoint or a manually triggered checkpoint, and starts it if possible.
     pub(super) fn order_savepoint(&mut self, order: SavepointOrder, now: Timestamp) {
         let ended = !matches!(self.stage, Stage::Executing | Stage::Reconciling);
         let Some(checkpoints) = &mut self.checkpoints else { return };
@@ -195,7 +201,7 @@ impl JobMaster {
         }
     }
 
-    /// A subtask has stored what it kept, or could not.
+    /// Handles a subtask's acknowledgement of a checkpoint, or its failure to take a snapshot.
     pub(super) fn snapshot_taken(
         &mut self,
         attempt: Attempt,
@@ -216,9 +222,10 @@ impl JobMaster {
                 }
                 self.store_if_collected();
             }
-            // The checkpoint was given up: what a sink has prepared for it, it tells again with the next.
+            // The checkpoint was aborted. A sink repeats these committables in its next acknowledgement.
             (None, Ok(_)) => {}
-            // What a sink has prepared is lost with its answer: only a restart writes it again.
+            // A sink's committables are lost with its snapshot, so the job must restart to write those rows
+            // again.
             (Some(_), Err(failure)) => self.checkpoint_failed(failure.message, is_sink, now),
             (None, Err(failure)) if is_sink && executing => {
                 self.record(&failure, now);
@@ -238,7 +245,7 @@ impl JobMaster {
         (pending.barrier.checkpoint == checkpoint && pending.step == Step::Collecting).then_some(pending)
     }
 
-    /// A subtask has finished: what it left stands for it from now on.
+    /// Records a finished subtask's final snapshot, which stands in for it in all later checkpoints.
     pub(super) fn note_last_snapshot(&mut self, subtask: SubtaskId, last: SubtaskSnapshot) {
         let Some(checkpoints) = &mut self.checkpoints else { return };
         if let Some(pending) = &mut checkpoints.pending
@@ -279,7 +286,7 @@ impl JobMaster {
         self.actions.push(Action::StoreCheckpoint { url, manifest: Box::new(manifest) });
     }
 
-    /// The manifest is written, or cannot be.
+    /// Completes the checkpoint once its manifest is written, or aborts it if the write failed.
     pub(super) fn checkpoint_stored(
         &mut self,
         checkpoint: CheckpointId,
@@ -305,7 +312,7 @@ impl JobMaster {
         if !completed.savepoint {
             checkpoints.completed.push_back(completed.clone());
         }
-        // Also of a savepoint: its output becomes visible, and must not be written again.
+        // A savepoint becomes the restore point too: its output is committed and must not be written again.
         checkpoints.restored = Some(completed.manifest.clone());
         let mut sinks = outputs(&self.execution, &snapshots, checkpoints);
         sinks.retain(|output| !output.committables.is_empty());
@@ -314,7 +321,8 @@ impl JobMaster {
         self.actions.push(Action::CompleteCheckpoint { completed, sinks, trigger });
     }
 
-    /// What subtasks had left when they finished and this checkpoint makes visible is not committed again at the job's end.
+    /// Clears the committables of finished subtasks that this checkpoint commits, so that the job's final
+    /// commit does not repeat them.
     fn forget_committed(&mut self, snapshots: &BTreeMap<SubtaskId, SubtaskSnapshot>) {
         let Some(checkpoints) = &mut self.checkpoints else { return };
         for (id, snapshot) in snapshots.iter().filter(|(_, snapshot)| !snapshot.committables.is_empty()) {
@@ -327,7 +335,8 @@ impl JobMaster {
         }
     }
 
-    /// What a checkpoint has made visible is visible, or cannot be made so.
+    /// Handles the result of a checkpoint's commit. On success, deletes subsumed checkpoints, notifies tasks
+    /// and schedules the next checkpoint. On failure, fails the job.
     pub(super) fn checkpoint_committed(
         &mut self,
         checkpoint: CheckpointId,
@@ -387,7 +396,7 @@ impl JobMaster {
         checkpoints.hurries = false;
     }
 
-    /// What had to wait for the checkpoint under way.
+    /// Resumes the work that waited for the pending checkpoint: finishing, restarting or a queued savepoint.
     fn go_on_after_checkpoint(&mut self, now: Timestamp) {
         if self.stage != Stage::Executing {
             return;
@@ -399,7 +408,7 @@ impl JobMaster {
         self.begin_ordered(now);
     }
 
-    /// Gives the checkpoint under way up. Too many in a row restart the job.
+    /// Aborts the pending checkpoint. Restarts the job if `restarts` is set or too many failed in a row.
     fn checkpoint_failed(&mut self, why: String, restarts: bool, now: Timestamp) {
         let Some(checkpoints) = &mut self.checkpoints else { return };
         let Some(pending) = checkpoints.pending.take() else { return };
@@ -410,7 +419,7 @@ impl JobMaster {
         checkpoints.failed_in_row += u32::from(pending.trigger.is_none());
         let too_many = restarts || checkpoints.failed_in_row > checkpoints.settings.tolerable_failures;
         self.plan_next(pending.triggered, now);
-        // Behind a barrier that ends the job sources have stopped: only a restart brings them back.
+        // After a stop-with-savepoint barrier the sources have stopped, and only a restart resumes them.
         if too_many || ends {
             if let Some(checkpoints) = &mut self.checkpoints {
                 checkpoints.failed_in_row = 0;
@@ -423,7 +432,7 @@ impl JobMaster {
         self.go_on_after_checkpoint(now);
     }
 
-    /// Subtasks are about to start again: the checkpoint under way comes to nothing, unless it is complete.
+    /// Aborts the pending checkpoint before tasks restart or stop, unless it is already committing.
     pub(super) fn interrupt_checkpoint(&mut self, why: &str, now: Timestamp) {
         let Some(checkpoints) = &mut self.checkpoints else { return };
         checkpoints.next_at = None;
@@ -435,21 +444,23 @@ impl JobMaster {
         }
     }
 
-    /// All tasks begin, or start again.
+    /// Updates the restore statistics when tasks start or restart.
     pub(super) fn count_restore(&mut self, now: Timestamp) {
         if let Some(checkpoints) = &mut self.checkpoints {
             checkpoints.count_restore(now);
         }
     }
 
-    /// The checkpoint that the job was to go on from cannot be read. Returns whether there is an older one.
+    /// Falls back to an older checkpoint because the restore point is unreadable. Returns `false` if there is
+    /// none.
     pub(super) fn fall_back(&mut self) -> bool {
         let Some(checkpoints) = &mut self.checkpoints else { return false };
         if checkpoints.changes_output() {
-            // Of a leader before. What is just being made visible can be withdrawn when it is: whoever starts from there fails again.
+            // A commit or rollback inherited from the previous leader must finish first. Just restart: if the
+            // restore fails again, the fallback happens then.
             return true;
         }
-        // A savepoint since the newest checkpoint.
+        // The restore point is a savepoint taken after the latest checkpoint.
         if let Some(newest) = checkpoints.completed.back()
             && checkpoints.restored.as_ref() != Some(&newest.manifest)
         {
@@ -478,7 +489,7 @@ impl JobMaster {
         true
     }
 
-    /// What a damaged checkpoint had made visible is withdrawn, as far as it can be: what comes again may come.
+    /// Resumes the job after a corrupt checkpoint's output was rolled back.
     pub(super) fn output_withdrawn(&mut self, checkpoint: CheckpointId, now: Timestamp) {
         let Some(checkpoints) = &mut self.checkpoints else { return };
         let is_it = |withdrawing: &mut CheckpointId| *withdrawing == checkpoint;
@@ -493,19 +504,19 @@ impl JobMaster {
         self.end_if_stopped(now);
     }
 
-    /// Whether tasks may not begin yet: output of before is being withdrawn, or made visible.
+    /// Returns whether deployment must wait for a rollback, or for the commit of the restored checkpoint.
     pub(super) fn waits_for_output(&self) -> bool {
         let checkpoints = self.checkpoints.as_ref();
         checkpoints.is_some_and(|checkpoints| checkpoints.withdrawing.is_some() || checkpoints.recovering)
     }
 
-    /// Where a task's state is kept and what it goes on from.
+    /// Returns the checkpoint directory and the restore point to send to tasks.
     pub(super) fn checkpoint_folder(&self) -> Option<CheckpointFolder> {
         let checkpoints = self.checkpoints.as_ref()?;
         Some(CheckpointFolder { folder: checkpoints.folder.clone(), restored: checkpoints.restored.clone() })
     }
 
-    /// Removes what the job does not leave behind.
+    /// Deletes the job's checkpoints, unless they are retained for this terminal status.
     pub(super) fn clean_checkpoints(&mut self, status: JobStatus) {
         let folder = removable_checkpoints(&self.execution.graph, status);
         self.actions.extend(folder.map(|folder| Action::RemoveCheckpoints { folder }));
@@ -524,33 +535,33 @@ impl JobMaster {
         }
     }
 
-    /// Its checkpoints for readers, oldest first.
+    /// Returns the statistics of the most recent checkpoints, oldest first.
     pub fn checkpoint_records(&self) -> Vec<CheckpointRecord> {
         let checkpoints = self.checkpoints.iter();
         checkpoints.flat_map(|checkpoints| checkpoints.records().cloned()).collect()
     }
 
-    /// How many checkpoints have ended so far.
+    /// Returns the counts of completed checkpoints, failed checkpoints and restores.
     pub fn checkpoint_counts(&self) -> CheckpointCounts {
         self.checkpoints.as_ref().map(Checkpoints::ended).unwrap_or_default()
     }
 
-    /// What it has gone on from last.
+    /// Returns the checkpoint or savepoint that the job last restored from.
     pub fn restored(&self) -> Option<RestoredCheckpoint> {
         self.checkpoints.as_ref().and_then(Checkpoints::last_restored).cloned()
     }
 
-    /// How a savepoint that was asked for stands.
+    /// Returns the status of the savepoint request with this trigger id.
     pub fn savepoint_status(&self, trigger: &str) -> Option<SavepointStatus> {
         self.checkpoints.as_ref()?.outcome(trigger).cloned()
     }
 
-    /// How all savepoints that were asked for stand.
+    /// Returns the status of all recent savepoint requests, by trigger id.
     pub fn savepoint_statuses(&self) -> BTreeMap<String, SavepointStatus> {
         self.checkpoints.as_ref().map(|checkpoints| checkpoints.outcomes().clone()).unwrap_or_default()
     }
 
-    /// Whether it is a stream, which can have savepoints.
+    /// Returns whether this is a streaming job.
     pub fn is_stream(&self) -> bool {
         self.checkpoints.is_some()
     }
@@ -563,7 +574,7 @@ fn abandon(checkpoints: &mut Checkpoints, pending: &Pending, message: &str, now:
     }
 }
 
-/// What each sink has prepared, for earlier checkpoints that were given up and for this one.
+/// Collects each sink's committables for this checkpoint, including those from earlier aborted checkpoints.
 fn outputs(
     execution: &ExecutionGraph,
     snapshots: &BTreeMap<SubtaskId, SubtaskSnapshot>,

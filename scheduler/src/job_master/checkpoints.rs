@@ -1,5 +1,5 @@
-//! What a streaming job's master knows of its checkpoints: the one under way, those that are complete, and the savepoints that
-//! were asked for.
+//! The checkpoint coordinator's state: settings, the pending checkpoint, completed checkpoints and savepoint
+//! requests. `checkpointing.rs` holds the logic that drives it.
 
 use std::{
     collections::{BTreeMap, BTreeSet, VecDeque},
@@ -19,45 +19,43 @@ use crate::{
     view::{CheckpointCounts, CheckpointRecord, CheckpointStatus, RestoredCheckpoint, SavepointStatus},
 };
 
-/// Checkpoints that readers are shown.
+/// Number of recent checkpoints whose statistics are kept.
 const RECORDS_MAX: usize = 10;
-/// Outcomes of savepoints that are remembered.
+/// Number of recent savepoint requests whose status is kept.
 const OUTCOMES_MAX: usize = 64;
 
-/// What a job's options say of its checkpoints.
+/// A job's parsed `execution.checkpointing.*` options.
 #[derive(Debug, Clone)]
 pub struct CheckpointSettings {
-    /// How often one is begun; `None` for never.
+    /// `None` disables periodic checkpoints.
     pub interval: Option<Duration>,
-    /// The least time between the end of one and the beginning of the next.
+    /// Minimum time from the end of one checkpoint to the start of the next.
     pub min_pause: Duration,
-    /// How long one may take.
     pub timeout: Duration,
-    /// How many in a row may fail.
+    /// Consecutive checkpoints that may fail without restarting the job.
     pub tolerable_failures: u32,
-    /// How many complete ones are kept.
+    /// Number of completed checkpoints to keep.
     pub retained: usize,
-    /// The folder of all jobs' checkpoints; empty where there is none.
+    /// The base directory for all jobs' checkpoints. Empty if none is configured.
     pub folder: String,
-    /// What becomes of them when the job ends.
     pub retention: Retention,
-    /// What the job goes on from when it begins.
+    /// The checkpoint or savepoint to start from (`execution.state-recovery.path`).
     pub recovery: Option<String>,
 }
 
-/// What becomes of a job's checkpoints when it ends without having finished.
+/// When a job's checkpoints are kept after it fails or is cancelled. A finished job never keeps them.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Retention {
-    /// They go.
+    /// Set by the value `NO_EXTERNALIZED_CHECKPOINTS`.
     Never,
-    /// They stay if it failed.
+    /// Set by the value `DELETE_ON_CANCELLATION`.
     OnFailure,
-    /// They stay.
+    /// Set by the value `RETAIN_ON_CANCELLATION`.
     Always,
 }
 
 impl Retention {
-    /// Whether they stay when the job has ended so.
+    /// Returns whether the checkpoints are kept when the job ends with `status`.
     pub fn keeps_after(self, status: JobStatus) -> bool {
         match self {
             _ if status == JobStatus::Finished => false,
@@ -69,7 +67,7 @@ impl Retention {
 }
 
 impl CheckpointSettings {
-    /// Reads them.
+    /// Parses and validates the settings from a job's options.
     pub fn read(job: &Options) -> Result<Self, InvalidValue> {
         let interval: Duration = job.get(&options::CHECKPOINT_INTERVAL)?;
         let interval = (!interval.is_zero()).then_some(interval);
@@ -107,25 +105,26 @@ impl CheckpointSettings {
         })
     }
 
-    /// The job's own folder; none where no folder is configured.
+    /// Returns the job's checkpoint directory, if a base directory is configured.
     fn folder_of(&self, job: JobId) -> Option<String> {
         (!self.folder.is_empty()).then(|| format!("{}/{job}", self.folder.trim_end_matches('/')))
     }
 }
 
-/// A savepoint that somebody wants.
+/// A request for a savepoint or a manually triggered checkpoint.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct SavepointOrder {
-    /// Names it to whoever asked.
+    /// The id by which the client polls for the result.
     pub trigger: String,
-    /// Its folder, as a URL; `None` for a checkpoint of the job's own at this moment.
+    /// The URL of the savepoint's directory. `None` requests an ordinary checkpoint.
     pub folder: Option<String>,
-    /// What becomes of the job behind it.
+    /// Whether the job continues, stops or drains after the barrier.
     pub then: AfterBarrier,
 }
 
-/// The folder of a savepoint: one of its own, named by `unique`, in the one that is asked for, or in that of the job's options. `None` where
-/// neither is.
+/// Returns the directory for a new savepoint: `<target>/savepoint-<job>-<unique>`, with both ids shortened.
+///
+/// `target` defaults to the savepoint directory in the job's options. Returns `None` if neither is set.
 pub fn savepoint_folder(
     job: JobId,
     job_options: &Options,
@@ -138,7 +137,8 @@ pub fn savepoint_folder(
         .then(|| format!("{}/savepoint-{}-{}", target.trim_end_matches('/'), &id[..6], &unique[..12]))
 }
 
-/// The folder of the checkpoints of a job that ends so, unless they stay.
+/// Returns the checkpoint directory to delete when the job ends with `status`, or `None` if there is none or
+/// it is retained.
 pub fn removable_checkpoints(graph: &JobGraph, status: JobStatus) -> Option<String> {
     if graph.mode != RuntimeMode::Streaming {
         return None;
@@ -147,79 +147,74 @@ pub fn removable_checkpoints(graph: &JobGraph, status: JobStatus) -> Option<Stri
     settings.folder_of(graph.job).filter(|_| !settings.retention.keeps_after(status))
 }
 
-/// The state.
+/// The checkpoint state of one streaming job.
 #[derive(Debug)]
 pub struct Checkpoints {
-    /// What the options say.
     pub settings: CheckpointSettings,
-    /// The job's own folder.
+    /// The URL of the job's checkpoint directory.
     pub folder: String,
-    /// The manifest from which tasks go on when they are deployed.
+    /// The restore point: the URL of the manifest that newly deployed tasks restore from.
     pub restored: Option<String>,
-    /// When the next one is due; `None` while the job does not run whole.
+    /// When the next checkpoint is due. `None` until all subtasks are running.
     pub next_at: Option<Timestamp>,
-    /// Whether the next one is due as soon as the one under way is through: the one between was given up with the leader that had begun it.
+    /// Whether to trigger the next checkpoint right after the pending one, to make up for a checkpoint lost
+    /// in a leader change.
     pub hurries: bool,
-    /// The one under way.
     pub pending: Option<Pending>,
-    /// Those that are complete and kept, the oldest first.
+    /// The retained checkpoints, oldest first, without savepoints.
     pub completed: VecDeque<CompletedCheckpoint>,
-    /// A damaged one, whose output is withdrawn before the job goes on from the one before.
+    /// A corrupt checkpoint whose output is being rolled back.
     pub withdrawing: Option<CheckpointId>,
-    /// Whether the output is being made visible of the checkpoint that the job begins with.
+    /// Whether the output of the checkpoint that the job starts from is being committed.
     pub recovering: bool,
-    /// What finished subtasks have left.
+    /// The final snapshot of each finished subtask.
     pub last: BTreeMap<SubtaskId, SubtaskSnapshot>,
-    /// Savepoints that wait for their turn.
+    /// Savepoint requests that have not started yet.
     pub orders: VecDeque<SavepointOrder>,
-    /// Whether what sinks have staged stays when the job fails: a checkpoint that stays too could not make it visible.
+    /// Set if the commit of a retained checkpoint failed. The staged output then survives the job, so that a
+    /// restore can commit it.
     pub keeps_staged: bool,
-    /// Whether the job's last one, behind which nothing comes, was taken.
+    /// Whether the job's final checkpoint has been started.
     pub last_taken: bool,
-    /// The newest that is complete, a savepoint too: what sinks had prepared up to it is visible, or will be.
+    /// The latest completed checkpoint or savepoint. Output prepared up to it is committed, or will be.
     pub complete_upto: Option<CheckpointId>,
-    /// How many in a row have failed.
     pub failed_in_row: u32,
     records: VecDeque<CheckpointRecord>,
     ended: CheckpointCounts,
     last_restored: Option<RestoredCheckpoint>,
     outcomes: BTreeMap<String, SavepointStatus>,
-    /// Savepoints that have come to nothing and whose order the quorum still remembers.
+    /// Failed savepoint requests, as trigger id and reason, that must still be reported to the quorum.
     pub refused: Vec<(String, String)>,
     outcomes_order: VecDeque<String>,
     next: u64,
 }
 
-/// A checkpoint under way.
+/// A checkpoint in progress.
 #[derive(Debug)]
 pub struct Pending {
-    /// Its barrier.
     pub barrier: Barrier,
-    /// When it was begun.
     pub triggered: Timestamp,
-    /// Who has not answered.
+    /// Subtasks that have not acknowledged yet.
     pub waiting: BTreeSet<SubtaskId>,
-    /// What was answered.
     pub snapshots: BTreeMap<SubtaskId, SubtaskSnapshot>,
-    /// How far it is.
     pub step: Step,
-    /// Who asked for it.
+    /// The trigger id, if a client requested this checkpoint.
     pub trigger: Option<String>,
 }
 
-/// How far a checkpoint is.
+/// The step that a pending checkpoint has reached.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Step {
-    /// Subtasks store their parts.
+    /// Waiting for the subtasks to acknowledge.
     Collecting,
-    /// Its manifest is written.
+    /// Waiting for the manifest to be written.
     Storing,
-    /// It is complete; what sinks have prepared is made visible.
+    /// Complete, and waiting for the sinks' output to be committed.
     Committing,
 }
 
 impl Checkpoints {
-    /// Of a job that begins.
+    /// Creates the state of a job that has taken no checkpoint yet.
     pub fn new(job: JobId, settings: CheckpointSettings) -> Self {
         Self {
             folder: settings.folder_of(job).unwrap_or_default(),
@@ -247,7 +242,7 @@ impl Checkpoints {
         }
     }
 
-    /// When there is something to do.
+    /// Returns when the pending checkpoint times out, or when the next one is due.
     pub fn deadline(&self) -> Option<Timestamp> {
         match &self.pending {
             Some(Pending { step: Step::Collecting, triggered, .. }) => {
@@ -258,23 +253,26 @@ impl Checkpoints {
         }
     }
 
-    /// The number of the next one.
+    /// Allocates the next checkpoint id.
     pub fn next_id(&mut self) -> CheckpointId {
         self.next += 1;
         CheckpointId(self.next - 1)
     }
 
-    /// The next one comes behind this one.
+    /// Makes sure that the next id is greater than `newest`.
     pub fn go_on_behind(&mut self, newest: Option<CheckpointId>) {
         self.next = self.next.max(newest.map_or(1, |newest| newest.0 + 1));
     }
 
-    /// Leaves numbers out.
+    /// Skips ids that a previous leader may have used.
     pub fn skip(&mut self, numbers: u64) {
         self.next += numbers;
     }
 
-    /// What the sink of a subtask has prepared and no complete checkpoint has taken: for earlier checkpoints that were given up, and for this.
+    /// Returns the snapshot's committables that no completed checkpoint covers.
+    ///
+    /// For example, the snapshot for checkpoint 5 may repeat the committables of 3 and 4. If 3 completed and
+    /// 4 was aborted, this returns those of 4 and 5.
     pub fn prepared<'a>(
         &self,
         snapshot: &'a SubtaskSnapshot,
@@ -284,7 +282,7 @@ impl Checkpoints {
         earlier.flat_map(|(_, prepared)| prepared).chain(&snapshot.committables)
     }
 
-    /// Where the manifest of the one under way goes.
+    /// Returns the URL of the manifest for this barrier's checkpoint or savepoint.
     pub fn manifest_url(&self, barrier: &Barrier) -> String {
         match &barrier.savepoint {
             Some(folder) => format!("{}/_metadata", folder.trim_end_matches('/')),
@@ -292,33 +290,34 @@ impl Checkpoints {
         }
     }
 
-    /// Whether the output of a checkpoint is being made visible, or withdrawn: tasks must not start again before that is through.
+    /// Returns whether a checkpoint's output is being committed or rolled back. Tasks must not restart
+    /// meanwhile.
     pub fn changes_output(&self) -> bool {
         self.withdrawing.is_some() || self.is_committing()
     }
 
-    /// Whether the one under way is complete and not yet visible.
+    /// Returns whether the pending checkpoint is complete but not yet committed.
     pub fn is_committing(&self) -> bool {
         self.pending.as_ref().is_some_and(|pending| pending.step == Step::Committing)
     }
 
-    /// Takes note of a savepoint that was asked for.
+    /// Queues a savepoint request and marks it as in progress.
     pub fn order(&mut self, order: SavepointOrder) {
         self.set_outcome(&order.trigger, SavepointStatus::InProgress);
         self.orders.push_back(order);
     }
 
-    /// How a savepoint that was asked for stands.
+    /// Returns the status of the savepoint request with this trigger id.
     pub fn outcome(&self, trigger: &str) -> Option<&SavepointStatus> {
         self.outcomes.get(trigger)
     }
 
-    /// How all that were asked for stand, as far as they are remembered.
+    /// Returns the status of all recent savepoint requests, by trigger id.
     pub fn outcomes(&self) -> &BTreeMap<String, SavepointStatus> {
         &self.outcomes
     }
 
-    /// Notes how a savepoint stands.
+    /// Updates a savepoint request's status. A failure is also queued for the quorum.
     pub fn set_outcome(&mut self, trigger: &str, status: SavepointStatus) {
         if let SavepointStatus::Failed(why) = &status {
             self.refused.push((trigger.to_owned(), why.clone()));
@@ -333,14 +332,14 @@ impl Checkpoints {
         }
     }
 
-    /// Every savepoint that waits comes to nothing.
+    /// Fails all queued savepoint requests.
     pub fn refuse_orders(&mut self, why: &Failure) {
         for order in std::mem::take(&mut self.orders) {
             self.set_outcome(&order.trigger, SavepointStatus::Failed(why.message.clone()));
         }
     }
 
-    /// Shows a checkpoint to readers, or what has become of it.
+    /// Adds or updates a checkpoint's statistics.
     pub fn record(&mut self, pending: &Pending, status: CheckpointStatus, ended: Option<Timestamp>) {
         let statistics = pending.snapshots.values().map(|snapshot| &snapshot.statistics);
         let record = CheckpointRecord {
@@ -374,7 +373,7 @@ impl Checkpoints {
         }
     }
 
-    /// The job begins or starts again: from a checkpoint or savepoint, where there is one.
+    /// Counts a start or restart as a restore, if there is a checkpoint or savepoint to restore from.
     pub fn count_restore(&mut self, now: Timestamp) {
         self.ended.restored += u64::from(self.restored.is_some() || self.changes_output());
         if let Some(manifest) = &self.restored {
@@ -382,7 +381,8 @@ impl Checkpoints {
         }
     }
 
-    /// A checkpoint of its own is among those that it shows; the name of another's folder tells what it is, unless somebody has moved it.
+    /// Describes a restore point. If it is not among the job's recent checkpoints, its id and kind are
+    /// inferred from the directory name. They stay unknown if the directory was renamed.
     fn restored_from(&self, manifest: &str, at: Timestamp) -> RestoredCheckpoint {
         let path = manifest.trim_end_matches("/_metadata").to_owned();
         let known = self.records.iter().find(|record| record.path == path);
@@ -397,24 +397,25 @@ impl Checkpoints {
         RestoredCheckpoint { path, checkpoint, savepoint, at }
     }
 
-    /// Takes over from another leader what the job has gone on from last. Where that is not known, it is what the job has begun with.
+    /// Sets the last restore after a leader change. If the quorum recorded none, uses the checkpoint that the
+    /// job was submitted with.
     pub fn remember_restored(&mut self, last: Option<RestoredCheckpoint>, submitted: Timestamp) {
         let begun_with = self.settings.recovery.as_ref();
         let begun_with = begun_with.map(|manifest| self.restored_from(manifest, submitted));
         self.last_restored = last.or(begun_with);
     }
 
-    /// What the job has gone on from last.
+    /// Returns the checkpoint or savepoint that the job last restored from.
     pub fn last_restored(&self) -> Option<&RestoredCheckpoint> {
         self.last_restored.as_ref()
     }
 
-    /// How many have ended so far.
+    /// Returns the counts of completed checkpoints, failed checkpoints and restores.
     pub fn ended(&self) -> CheckpointCounts {
         self.ended
     }
 
-    /// The newest checkpoints, oldest first.
+    /// Returns the statistics of the most recent checkpoints, oldest first.
     pub fn records(&self) -> impl Iterator<Item = &CheckpointRecord> {
         self.records.iter()
     }

@@ -1,4 +1,5 @@
-//! From a subtask with its slot to the order that a worker gets.
+//! Builds the `TaskDescriptor` that a worker needs to run a subtask: its fragment, splits, input gates and
+//! result partitions.
 
 use std::sync::Arc;
 
@@ -12,19 +13,18 @@ use thalweg_graph::{
 use super::execution_graph::ExecutionGraph;
 use crate::resource_manager::SlotWish;
 
-/// What all subtasks that are deployed together are told.
+/// Settings shared by all subtasks that are deployed together.
 #[derive(Clone)]
 pub(super) struct Deployment {
-    /// The job's epoch.
     pub epoch: JobEpoch,
-    /// Whether joins are to be those that spill.
+    /// Whether to use joins that can spill, in place of hash joins.
     pub spills_joins: bool,
-    /// Of a stream: where its state is kept.
+    /// Streaming only: the checkpoint directory and the restore point.
     pub checkpoints: Option<CheckpointFolder>,
 }
 
 impl ExecutionGraph {
-    /// The order for a subtask. Its own slot and those of all its producers are known.
+    /// Builds a subtask's descriptor. The subtask and all its producers must have slots.
     pub(super) fn descriptor(
         &mut self,
         id: SubtaskId,
@@ -65,7 +65,7 @@ impl ExecutionGraph {
             .collect()
     }
 
-    /// The producers of an edge, listed once for all consumers.
+    /// Returns the locations of an edge's producers. The list is built once and shared by all consumers.
     fn producers(&mut self, edge: thalweg_graph::EdgeId) -> Producers {
         if let Some(known) = &self.edges[edge.index()].producers {
             return known.clone();
@@ -101,7 +101,8 @@ impl ExecutionGraph {
             .collect()
     }
 
-    /// What a subtask of any of these vertices wishes of its slot: to be where its splits are.
+    /// Returns the preferred hosts for the slot that runs subtask `index` of these vertices: those that store
+    /// its splits.
     pub(super) fn slot_wish(&self, vertices: &[thalweg_graph::VertexId], index: u32) -> SlotWish {
         let hosts = vertices.iter().flat_map(|vertex| {
             let vertex = &self.graph.vertices[vertex.index()];
@@ -112,13 +113,14 @@ impl ExecutionGraph {
     }
 }
 
-/// Whether the partitions of a scan are those of its fragment. A scan below a union has its own, and which of them a partition of the
-/// fragment reads is known to the plan only.
+/// Returns whether the scan is partitioned like its fragment. A scan below a union is not, and only the plan
+/// knows which of its partitions each fragment partition reads.
 fn is_dealt(vertex: &JobVertex, source: &SourceSplits) -> bool {
     source.partitions.len() == vertex.fragment.partitions as usize
 }
 
-/// A subtask's share of one scan: the partitions that it runs, or all of a scan that is not dealt by them.
+/// Returns a subtask's splits for one scan. Partitions are assigned round-robin: at parallelism 3, subtask 1
+/// gets 1, 4, 7 and so on. If the scan is partitioned unlike its fragment, every subtask gets all of them.
 fn task_splits(vertex: &JobVertex, source: &SourceSplits, index: u32) -> TaskSplits {
     let (first, step) = match is_dealt(vertex, source) {
         true => (index as usize, vertex.parallelism as usize),

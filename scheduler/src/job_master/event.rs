@@ -1,4 +1,5 @@
-//! What a job master is told, and what it answers.
+//! The inputs and outputs of a job master. The dispatcher passes in an [`Event`] and executes the returned
+//! [`Action`]s. The result of an asynchronous action comes back as another event.
 
 use std::{collections::BTreeSet, sync::Arc};
 
@@ -17,287 +18,234 @@ use crate::{
     view::RestoredCheckpoint,
 };
 
-/// Something happened.
+/// An input to the job master.
 #[derive(Debug, Clone)]
 pub enum Event {
-    /// The job begins.
     Start,
-    /// A region has its slots.
     SlotsGranted {
-        /// Which.
         region: RegionId,
-        /// One for each wish, or fewer where that was allowed.
+        /// One slot per wish, or fewer if the request had `may_shrink` set.
         slots: Vec<GrantedSlot>,
     },
-    /// A region will not get its slots.
+    /// A region's slot request timed out.
     SlotsRefused {
-        /// Which.
         region: RegionId,
-        /// Why: `needs 4 slots, 2 are free on 1 worker`.
+        /// For example, `needs 4 slots, 2 are free on 1 worker`.
         reason: String,
     },
-    /// A task changed.
+    /// A worker reports that a task changed its state.
     Task {
-        /// The worker that says so.
         worker: WorkerId,
-        /// The attempt.
         attempt: Attempt,
-        /// How.
         update: TaskUpdate,
     },
-    /// What running tasks say of themselves.
+    /// Metrics of running tasks, from a worker's heartbeat.
     Reports(Vec<TaskReport>),
-    /// A worker is gone with all that ran and lay there.
+    /// A worker is lost, with its tasks and result partitions.
     WorkerLost {
-        /// Which.
         worker: WorkerId,
-        /// Why it counts as lost.
         reason: String,
     },
-    /// A worker registered again, after its connection broke, with what it still runs and holds of this job.
+    /// A worker registered after a broken connection or a leader change. Holds its tasks and result
+    /// partitions of this job.
     WorkerReturned {
-        /// Which, and where it is found.
         location: Arc<Location>,
-        /// The tasks.
         running: Vec<RunningTask>,
-        /// Tasks that have ended there, with how.
         ended: Vec<(Attempt, TaskUpdate)>,
-        /// The partitions.
         partitions: BTreeSet<ResultPartitionId>,
     },
-    /// Every worker that was known has registered with this leader, or had its time to.
+    /// All known workers have registered with the new leader, or the wait for them timed out.
     Reconciled,
-    /// The quorum knows of a restart.
+    /// The quorum recorded this generation, so its attempts may be deployed.
     RestartNoted(u32),
-    /// The quorum has decided that the job goes on with another graph.
+    /// The quorum replaced the job's graph with one of a different parallelism.
     Rescaled {
-        /// The graph.
         graph: Arc<JobGraph>,
-        /// Where the whole graph is stored, if that is its outline.
+        /// Set if `graph` is only an outline.
         stored: Option<StoredGraph>,
-        /// The number of its first attempts.
+        /// The attempt number of the new graph's first tasks.
         generation: u32,
     },
-    /// The graph is there that was asked for, or is lost.
+    /// The result of [`Action::LoadGraph`].
     GraphLoaded {
-        /// Where it is stored.
         stored: StoredGraph,
-        /// It.
         loaded: Result<Arc<JobGraph>, Failure>,
     },
-    /// The quorum knows that the job ends without output.
+    /// The quorum recorded [`Action::DecideEnd`], so the staged output may be discarded.
     EndDecided,
-    /// The user wants it to end.
     Cancel,
-    /// The output was made visible, or cannot be.
+    /// The result of [`Action::Commit`].
     Committed(Result<(), Failure>),
-    /// The output was withdrawn, as far as possible.
+    /// [`Action::Abort`] is over, successfully or not.
     Aborted,
-    /// A subtask has stored what it kept at a barrier, or could not.
+    /// A subtask acknowledges a checkpoint, or reports that its snapshot failed.
     Snapshot {
-        /// Which attempt.
         attempt: Attempt,
-        /// Which checkpoint.
         checkpoint: CheckpointId,
-        /// What was kept.
         snapshot: Result<Box<SubtaskSnapshot>, Failure>,
     },
-    /// A checkpoint's manifest is written, or cannot be.
+    /// The result of [`Action::StoreCheckpoint`].
     CheckpointStored {
-        /// Which.
         checkpoint: CheckpointId,
-        /// How it went.
         outcome: Result<(), Failure>,
     },
-    /// The output of a checkpoint was made visible, or cannot be.
+    /// The result of [`Action::CompleteCheckpoint`] or [`Action::CommitCheckpoint`].
     CheckpointCommitted {
-        /// Which.
         checkpoint: CheckpointId,
-        /// How it went.
         outcome: Result<(), Failure>,
     },
-    /// What a damaged checkpoint had made visible is withdrawn, as far as it can be.
+    /// The rollback for [`Action::FallBack`] is over, successfully or not.
     OutputWithdrawn(CheckpointId),
-    /// What the checkpoint that the job begins with has left to be made visible is visible, or cannot be made so.
+    /// The result of [`Action::RecoverOutput`].
     OutputRecovered(Result<(), Failure>),
-    /// A source that keeps pace with others has come so far.
+    /// A source reports its watermark for watermark alignment.
     SourceTime {
-        /// Which attempt.
         attempt: Attempt,
-        /// Its group.
         group: String,
-        /// In milliseconds of event time; `None` where nobody is to wait for it.
+        /// `None` if the group should not wait for this source.
         watermark_ms: Option<i64>,
-        /// How far it may be ahead of the slowest.
+        /// How far the source may run ahead of the slowest in its group.
         max_drift_ms: i64,
     },
-    /// Somebody wants a savepoint.
+    /// A client requested a savepoint or a manual checkpoint.
     Savepoint(SavepointOrder),
-    /// Time has passed.
+    /// The job master's deadline has passed.
     Tick,
 }
 
-/// Something must be done.
+/// Work that the dispatcher must do for the job master.
 #[derive(Debug, Clone)]
 pub enum Action {
-    /// Load the job's graph, of which the master has the outline; answered by `GraphLoaded`.
+    /// Load the full graph, because the master has only its outline. Answered by `GraphLoaded`.
     LoadGraph(StoredGraph),
-    /// Ask for slots for a region.
+    /// Request all slots of a region. Answered by `SlotsGranted` or `SlotsRefused`.
     RequestSlots {
-        /// Which.
         region: RegionId,
-        /// One for each slot.
+        /// One entry per requested slot.
         wishes: Vec<SlotWish>,
-        /// Whether fewer slots will do where the cluster has no more: each then takes several subtasks of a vertex.
+        /// Whether to accept fewer slots if the cluster is too small. A slot then runs several subtasks of
+        /// one vertex.
         may_shrink: bool,
     },
-    /// The region does not need its slots any more.
+    /// Cancel the region's pending slot request.
     CancelRequest(RegionId),
-    /// Give a slot back.
     ReleaseSlot(AllocationId),
-    /// A slot that another leader gave to the job is still in use.
+    /// Mark a slot that a previous leader granted to this job as occupied.
     AdoptSlot {
-        /// Where it is.
         worker: WorkerId,
-        /// Its number.
         allocation: AllocationId,
     },
-    /// Have the quorum know of a restart, before what is restarted is deployed; answered by `RestartNoted`.
+    /// Record a new generation in the quorum before deploying it, so that two leaders never use the same
+    /// attempt number. Answered by `RestartNoted`.
     NoteRestart {
-        /// The number of the attempts.
+        /// The attempt number of the restarted tasks.
         generation: u32,
-        /// How many restarts the restart strategy has allowed so far.
+        /// Restarts counted against the restart strategy so far.
         restarts: u32,
-        /// What the job has gone on from last.
+        /// The checkpoint that the job last restored from.
         restored: Option<RestoredCheckpoint>,
     },
-    /// Have the quorum know that the job ends so, before its output is withdrawn; answered by `EndDecided`.
+    /// Record in the quorum that the job fails or is cancelled, before discarding its staged output.
+    /// Otherwise a deposed leader could discard output that its successor commits. Answered by `EndDecided`.
     DecideEnd {
-        /// `Failed` or `Canceled`.
+        /// Either `Failed` or `Canceled`.
         status: JobStatus,
-        /// Why, if it failed.
         failure: Option<Failure>,
     },
-    /// A savepoint that was asked for has come to nothing.
+    /// Record in the quorum that a savepoint request failed.
     RefuseSavepoint {
-        /// Which.
         trigger: String,
-        /// Why.
         why: String,
     },
-    /// Make a checkpoint's output visible that is complete already; answered by `CheckpointCommitted`.
+    /// Repeat the commit of a checkpoint that a previous leader completed. Answered by `CheckpointCommitted`.
     CommitCheckpoint {
-        /// Which.
         checkpoint: CheckpointId,
-        /// What was prepared.
         sinks: Vec<SinkOutput>,
     },
-    /// Start tasks on a worker.
     Deploy {
-        /// Which worker.
         worker: WorkerId,
-        /// The tasks.
         tasks: Vec<Arc<TaskDescriptor>>,
     },
-    /// Stop a task.
     CancelTask {
-        /// Where it runs.
         worker: WorkerId,
-        /// Which attempt.
         attempt: Attempt,
     },
-    /// Nobody will read these partitions.
+    /// Delete blocking result partitions whose consumers have all finished.
     ReleasePartitions {
-        /// Where they lie.
         worker: WorkerId,
-        /// Which.
         partitions: Vec<ResultPartitionId>,
     },
-    /// The rows that this attempt has sent are the job's result.
+    /// Publish the rows that this attempt sent as the job's result.
     PublishResult(Attempt),
-    /// The rows that this attempt has sent are void.
+    /// Discard the rows that this attempt sent.
     DropResult(Attempt),
-    /// Let a barrier pass from sources.
+    /// Tell source tasks to inject a barrier.
     TriggerCheckpoint {
-        /// Where they run.
         worker: WorkerId,
-        /// Their attempts.
         attempts: Vec<Attempt>,
-        /// The barrier.
         barrier: Barrier,
     },
-    /// Tell a source how far it may go in event time.
+    /// Send a source the highest watermark that it may reach.
     AlignSource {
-        /// Where it runs.
         worker: WorkerId,
-        /// Its attempt.
         attempt: Attempt,
-        /// In milliseconds.
         allowed_ms: i64,
     },
-    /// Tell sources that a checkpoint is complete.
+    /// Notify source and sink tasks that a checkpoint is committed.
     NotifyCheckpoint {
-        /// Where they run.
         worker: WorkerId,
-        /// Their attempts.
         attempts: Vec<Attempt>,
-        /// Which.
         checkpoint: CheckpointId,
     },
-    /// Write a manifest; answered by `CheckpointStored`.
+    /// Write a checkpoint's manifest. Answered by `CheckpointStored`.
     StoreCheckpoint {
-        /// Where, as a URL.
         url: String,
-        /// The manifest.
         manifest: Box<Manifest>,
     },
-    /// The checkpoint is complete: make visible what was prepared for it; answered by `CheckpointCommitted`.
+    /// Record a completed checkpoint in the quorum, then commit its output. Answered by
+    /// `CheckpointCommitted`.
     CompleteCheckpoint {
-        /// The checkpoint.
         completed: CompletedCheckpoint,
-        /// What was prepared.
         sinks: Vec<SinkOutput>,
-        /// Who asked for it.
+        /// The trigger id, if a client requested this checkpoint.
         trigger: Option<String>,
     },
-    /// The newest checkpoint is damaged: have the quorum know that the job goes on from the one before, and withdraw what the newest has made
-    /// visible, since it comes again; answered by `OutputWithdrawn`.
+    /// Fall back from a corrupt checkpoint to the previous one. Answered by `OutputWithdrawn`.
+    ///
+    /// For example, if checkpoint 3 is unreadable, the quorum records 2 as the restore point. The output
+    /// committed with 3 is then rolled back, because the job will produce those rows again.
     FallBack {
-        /// The one that is damaged.
         damaged: CompletedCheckpoint,
-        /// The manifest of the one before.
+        /// The manifest URL of the previous checkpoint.
         restored: String,
     },
-    /// The job begins with this checkpoint of another one: make visible what that may have left; answered by `OutputRecovered`.
+    /// Commit the output of the checkpoint that the job starts from, in case its original job did not.
+    /// Answered by `OutputRecovered`.
     RecoverOutput {
-        /// The manifest, or its folder, as a URL.
+        /// The URL of the manifest or its directory.
         manifest: String,
-        /// This job's sinks.
+        /// This job's sinks, which supply the credentials that a manifest omits.
         sinks: Vec<SinkOutput>,
     },
-    /// A checkpoint is not kept any more.
+    /// Delete a checkpoint that newer ones have subsumed.
     RemoveCheckpoint {
-        /// Its manifest.
         manifest: String,
-        /// The manifests of those that are, with which it may share files.
+        /// Manifest URLs of the retained checkpoints. Files shared with them must stay.
         kept: Vec<String>,
     },
-    /// No checkpoint of the job is kept.
+    /// Delete the job's whole checkpoint directory.
     RemoveCheckpoints {
-        /// Their folder.
         folder: String,
     },
-    /// Make the output visible; answered by `Committed`.
+    /// Record the final commit in the quorum, then perform it. Answered by `Committed`.
     Commit(Vec<SinkOutput>),
-    /// Withdraw the output; answered by `Aborted`.
+    /// Discard the staged output. Answered by `Aborted`.
     Abort(Vec<SinkOutput>),
-    /// The job is over.
+    /// The job reached a terminal status. This is the master's last action.
     Ended {
-        /// `Finished`, `Failed` or `Canceled`.
         status: JobStatus,
-        /// Why, if it failed.
         failure: Option<Failure>,
-        /// Workers that may keep something of it.
+        /// Workers that may still hold data of the job.
         workers: BTreeSet<WorkerId>,
     },
 }

@@ -1,11 +1,12 @@
-//! What holds event time back: for each vertex the source, its subtask and its split whose time is lowest above it.
+//! Explains why a watermark is not advancing. For each vertex, finds the upstream source subtask and split
+//! with the lowest watermark.
 
 use thalweg_graph::{SubtaskId, TaskState, VertexId};
 
 use super::execution_graph::{ExecutionGraph, Subtask};
 use crate::view::{HeldBack, VertexEventTime};
 
-/// How far event time has come in each vertex, and what it waits for.
+/// Returns the watermark of each vertex and the source that holds it back.
 pub fn explain(execution: &ExecutionGraph) -> Vec<VertexEventTime> {
     let vertices = execution.vertices.iter().map(|vertex| {
         let source = source_of(execution, vertex.id);
@@ -20,7 +21,7 @@ pub fn explain(execution: &ExecutionGraph) -> Vec<VertexEventTime> {
     vertices.collect()
 }
 
-/// The source that the slowest way into a vertex begins with.
+/// Follows the slowest input upstream until it reaches a source.
 fn source_of(execution: &ExecutionGraph, vertex: VertexId) -> Option<VertexId> {
     let mut at = vertex;
     loop {
@@ -29,12 +30,12 @@ fn source_of(execution: &ExecutionGraph, vertex: VertexId) -> Option<VertexId> {
             return Some(at);
         }
         let producers: Vec<_> = edges.iter().map(|edge| execution.graph.edges[edge.index()].source).collect();
-        // Producers stand before their consumers, so that this comes to an end.
+        // The loop terminates because producers precede their consumers in the graph.
         at = slowest(execution, &producers)?.0.vertex;
     }
 }
 
-/// The subtask of these vertices that event time waits for: none that has ended or that nobody waits for.
+/// Returns the subtask with the lowest watermark, ignoring finished and idle ones.
 fn slowest<'a>(execution: &'a ExecutionGraph, vertices: &[VertexId]) -> Option<(SubtaskId, &'a Subtask)> {
     let subtasks = vertices.iter().flat_map(|vertex| {
         let subtasks = execution.vertices[vertex.index()].subtasks.iter().enumerate();

@@ -1,4 +1,4 @@
-//! The job as deployed: each vertex's subtasks with their current attempt.
+//! The runtime counterpart of a `JobGraph`: the subtasks of each vertex, each with its current attempt.
 
 use std::sync::Arc;
 
@@ -16,89 +16,78 @@ use crate::{
     view::{SubtaskDetails, TaskCounts, VertexDetails, VertexProgress},
 };
 
-/// The job as deployed.
+/// A job graph together with the state of all its subtasks.
 #[derive(Debug)]
 pub struct ExecutionGraph {
-    /// The job as submitted.
     pub graph: Arc<JobGraph>,
-    /// In the graph's order.
+    /// Indexed like the graph's vertices.
     pub vertices: Vec<ExecutionVertex>,
-    /// In the graph's order.
+    /// Indexed like the graph's edges.
     pub edges: Vec<ExecutionEdge>,
 }
 
-/// A vertex as deployed.
+/// A job vertex with all its subtasks, like Flink's `ExecutionJobVertex`.
 #[derive(Debug)]
 pub struct ExecutionVertex {
-    /// Its position.
     pub id: VertexId,
-    /// What its subtasks run.
     pub fragment: Arc<Fragment>,
-    /// Where their rows leave the job.
     pub output: Arc<VertexOutput>,
-    /// The edges that lead into it.
     pub inputs: Vec<EdgeId>,
-    /// The edges that lead out of it.
     pub outputs: Vec<EdgeId>,
-    /// Its subtasks.
     pub subtasks: Vec<Subtask>,
-    /// Them by state.
+    /// Number of subtasks in each state, maintained by `set_state`.
     pub counts: TaskCounts,
 }
 
-/// An edge as deployed.
+/// The runtime state of a job edge.
 #[derive(Debug, Default)]
 pub struct ExecutionEdge {
-    /// The producers' list, while no producer has changed since it was made.
+    /// Cached locations of the producers. Cleared when a producer restarts.
     pub producers: Option<Producers>,
-    /// Whether the partitions were given up because every consumer had finished.
+    /// Whether the result partitions were deleted because all consumers had finished.
     pub released: bool,
 }
 
 /// A subtask with its current attempt.
 #[derive(Debug, Clone, Default)]
 pub struct Subtask {
-    /// The attempt's number.
     pub attempt: u32,
-    /// Where the attempt stands.
+    /// `None` until the subtask is first scheduled or adopted.
     pub state: Option<TaskState>,
-    /// The slot it was deployed to.
+    /// The slot that the attempt was deployed to. Stays set after it ends, to locate its output.
     pub slot: Option<(AllocationId, Arc<Location>)>,
-    /// When it was deployed.
+    /// When the attempt was deployed.
     pub started: Option<Timestamp>,
-    /// When it ended.
     pub ended: Option<Timestamp>,
-    /// Its counters.
     pub metrics: TaskMetrics,
-    /// What it does in a second.
     pub meter: RateMeter,
-    /// Of a source: its slowest splits.
+    /// For a source, the splits with the lowest watermarks.
     pub splits: Vec<SplitProgress>,
-    /// What it has staged, once finished.
+    /// The staged output, set when the attempt finishes.
     pub committables: Vec<Committable>,
-    /// Whether it had finished but its output over blocking edges is gone.
+    /// Whether the attempt finished but its blocking result partitions were lost.
     pub output_lost: bool,
 }
 
 impl Subtask {
-    /// Where the attempt stands.
+    /// Returns the attempt's state, which is `Created` until it is scheduled.
     pub fn state(&self) -> TaskState {
         self.state.unwrap_or(TaskState::Created)
     }
 
-    /// Whether a worker has it or is about to get it.
+    /// Returns whether the attempt is deploying, initializing or running.
     pub fn is_live(&self) -> bool {
         matches!(self.state(), TaskState::Deploying | TaskState::Initializing | TaskState::Running)
     }
 
-    /// The worker it was deployed to.
+    /// Returns the worker that the attempt was deployed to.
     pub fn location(&self) -> Option<&Arc<Location>> {
         self.slot.as_ref().map(|(_, location)| location)
     }
 }
 
 impl ExecutionGraph {
-    /// Nothing deployed.
+    /// Creates the execution graph with every subtask in state `Created`.
     pub fn new(graph: Arc<JobGraph>) -> Self {
         let mut vertices: Vec<_> = graph
             .vertices
@@ -125,7 +114,7 @@ impl ExecutionGraph {
         Self { graph, vertices, edges }
     }
 
-    /// Takes the whole graph, where there was its outline.
+    /// Replaces the outline with the full graph, keeping the state of all subtasks.
     pub fn complete(&mut self, graph: Arc<JobGraph>) {
         for (vertex, planned) in self.vertices.iter_mut().zip(&graph.vertices) {
             vertex.fragment = Arc::new(planned.fragment.clone());
@@ -133,17 +122,17 @@ impl ExecutionGraph {
         self.graph = graph;
     }
 
-    /// A subtask.
+    /// Returns a subtask. Panics if `id` is not in this graph.
     pub fn subtask(&self, id: SubtaskId) -> &Subtask {
         &self.vertices[id.vertex.index()].subtasks[id.index as usize]
     }
 
-    /// A subtask to be changed; its state by [`set_state`](Self::set_state) only.
+    /// Returns a subtask for modification. Change its state only through [`set_state`](Self::set_state).
     pub fn subtask_mut(&mut self, id: SubtaskId) -> &mut Subtask {
         &mut self.vertices[id.vertex.index()].subtasks[id.index as usize]
     }
 
-    /// Changes a subtask's state and the counts by state.
+    /// Sets a subtask's state and updates its vertex's counts.
     pub fn set_state(&mut self, id: SubtaskId, state: TaskState) {
         let vertex = &mut self.vertices[id.vertex.index()];
         let subtask = &mut vertex.subtasks[id.index as usize];
@@ -151,7 +140,8 @@ impl ExecutionGraph {
         subtask.state = Some(state);
     }
 
-    /// The subtask whose current attempt this is; `None` for attempts of old, of other jobs, or of subtasks that do not exist.
+    /// Returns the subtask if `attempt` is its current attempt. Returns `None` for a stale attempt, another
+    /// job or an unknown subtask.
     pub fn current(&self, attempt: Attempt) -> Option<&Subtask> {
         let vertex = self.vertices.get(attempt.subtask.vertex.index())?;
         let subtask = vertex.subtasks.get(attempt.subtask.index as usize)?;
@@ -159,36 +149,37 @@ impl ExecutionGraph {
             .then_some(subtask)
     }
 
-    /// The current attempt of a subtask.
+    /// Returns the id of a subtask's current attempt.
     pub fn attempt(&self, subtask: SubtaskId) -> Attempt {
         Attempt { job: self.graph.job, subtask, number: self.subtask(subtask).attempt }
     }
 
-    /// All subtasks' ids.
+    /// Iterates over all subtasks, producers first.
     pub fn subtask_ids(&self) -> impl Iterator<Item = SubtaskId> + '_ {
         self.vertices.iter().flat_map(|vertex| {
             (0..vertex.subtasks.len() as u32).map(|index| SubtaskId { vertex: vertex.id, index })
         })
     }
 
-    /// Whether all subtasks of a vertex have finished.
+    /// Returns whether all subtasks of the vertex have finished.
     pub fn vertex_finished(&self, vertex: VertexId) -> bool {
         let vertex = &self.vertices[vertex.index()];
         vertex.counts[TaskState::Finished] as usize == vertex.subtasks.len()
     }
 
-    /// Whether consumers can read an edge: it is pipelined, or all producers have finished and their output is still there.
+    /// Returns whether the edge's consumers can start: it is pipelined, or all its producers have finished
+    /// and their output is not released.
     pub fn edge_ready(&self, edge: EdgeId) -> bool {
         let source = self.graph.edges[edge.index()].source;
         self.is_pipelined(edge) || (self.vertex_finished(source) && !self.edges[edge.index()].released)
     }
 
-    /// Whether both ends of an edge run at once.
+    /// Returns whether the edge's producers and consumers run at the same time.
     pub fn is_pipelined(&self, edge: EdgeId) -> bool {
         self.graph.edges[edge.index()].kind == ExchangeKind::Pipelined
     }
 
-    /// Whether everything that leaves the job has left it.
+    /// Returns whether every vertex that writes a sink or a result, or has no consumers, has finished.
     pub fn output_complete(&self) -> bool {
         let mut last = self
             .vertices
@@ -197,7 +188,7 @@ impl ExecutionGraph {
         last.all(|vertex| self.vertex_finished(vertex.id))
     }
 
-    /// A vertex for readers.
+    /// Returns a vertex's details, with metrics summed over its subtasks.
     pub fn vertex_details(&self, vertex: VertexId) -> VertexDetails {
         let execution = &self.vertices[vertex.index()];
         let mut metrics = TaskMetrics::default();
@@ -214,7 +205,7 @@ impl ExecutionGraph {
         }
     }
 
-    /// A vertex for those who watch.
+    /// Returns a vertex's progress, with metrics summed over its subtasks.
     pub fn vertex_progress(&self, vertex: VertexId) -> VertexProgress {
         let execution = &self.vertices[vertex.index()];
         let mut metrics = TaskMetrics::default();
@@ -228,12 +219,12 @@ impl ExecutionGraph {
         }
     }
 
-    /// Every vertex's subtasks for readers.
+    /// Returns the details of all subtasks, grouped by vertex.
     pub fn all_subtask_details(&self) -> Vec<Vec<SubtaskDetails>> {
         self.vertices.iter().map(|vertex| self.subtask_details(vertex.id)).collect()
     }
 
-    /// A vertex's subtasks for readers.
+    /// Returns the details of one vertex's subtasks.
     pub fn subtask_details(&self, vertex: VertexId) -> Vec<SubtaskDetails> {
         let subtasks = self.vertices[vertex.index()].subtasks.iter().enumerate();
         subtasks

@@ -1,9 +1,13 @@
-//! How a job meets failures.
+//! Region failover: which tasks restart after a failure.
 //!
-//! A failure that would come again ends the job. Any other restarts the region that met it, if the restart strategy allows, and
-//! those finished regions whose blocking output it needs and cannot read any more. Where a region that runs again may give other
-//! rows than before, all that has read its older output runs again too, and what has read the output of that. Failures met while a restart is pending join
-//! it: one lost worker is one failure, however many tasks notice.
+//! A failure that would recur fails the job. For any other, if the restart strategy allows, these restart:
+//!
+//! - the region of the failed task;
+//! - finished regions whose blocking output is needed again, but was lost or released;
+//! - all regions downstream of a restarted nondeterministic region, whose new rows may differ from the old.
+//!
+//! Failures during a pending restart join that restart. A lost worker therefore counts as one failure,
+//! however many tasks notice it.
 
 use std::collections::BTreeSet;
 
@@ -17,7 +21,7 @@ use super::{Action, JobMaster, RegionId, Stage, checkpoints::Checkpoints, region
 use crate::{clock::Timestamp, view::FailureRecord};
 
 impl JobMaster {
-    /// A task's failure.
+    /// Handles the failure of a current attempt, by restarting regions or failing the job.
     pub(super) fn task_failed(&mut self, failure: Failure, now: Timestamp) {
         let Some(attempt) = failure.attempt else { return self.fail(failure, now) };
         let region = self.regions.of_subtask(attempt.subtask);
@@ -30,7 +34,7 @@ impl JobMaster {
             return self.end_if_stopped(now);
         }
         if failure.kind == FailureKind::StateLost {
-            // All of the job is to go on from one checkpoint.
+            // All regions restart, because the whole job must restore from the same checkpoint.
             let regions = self.regions.ids().collect();
             return match self.fall_back() {
                 true => self.recover(regions, failure, false, now),
@@ -46,8 +50,8 @@ impl JobMaster {
         }
     }
 
-    /// All that runs, runs again with joins that spill, at once and whatever the restart strategy says: it is another way to run the
-    /// job, which is tried once.
+    /// Restarts all running regions with joins that can spill. This happens at most once per job,
+    /// immediately, and regardless of the restart strategy.
     fn spill_joins(&mut self, failure: Failure, now: Timestamp) {
         self.spills_joins = true;
         let has_tasks = |id: &RegionId| matches!(self.regions[*id].phase, Phase::Running);
@@ -55,7 +59,8 @@ impl JobMaster {
         self.recover(running, failure, true, now);
     }
 
-    /// A consumer could not read a producer's output. Returns whether that was known before.
+    /// Marks a producer's output as lost after a consumer failed to fetch it. Returns whether the loss was
+    /// already known.
     fn output_unreadable(&mut self, edge: EdgeId, producer: Attempt) -> bool {
         let is_input = self.execution.graph.edges.get(edge.index());
         let is_input = is_input.is_some_and(|edge| edge.source == producer.subtask.vertex);
@@ -64,7 +69,7 @@ impl JobMaster {
                 let subtask = self.execution.subtask_mut(producer.subtask);
                 std::mem::replace(&mut subtask.output_lost, true)
             }
-            // It runs: then both ends are one region.
+            // The producer is still running, so it is in the consumer's region.
             Some(_) => false,
             None => self.is_replaced(producer),
         }
@@ -76,8 +81,11 @@ impl JobMaster {
         subtask.is_some_and(|subtask| subtask.attempt > attempt.number)
     }
 
-    /// A task that was told to stop failed instead. The others of its region may have noticed its failure before it could report
-    /// it: a failure that would come again ends the job all the same, and explains an end that they caused.
+    /// Handles the failure of a task that was already being cancelled.
+    ///
+    /// This may be the root cause: a consumer can report a broken connection before the producer reports its
+    /// own error. So a permanent failure still fails the job, and any other cause replaces a fetch failure as
+    /// the job's reported failure.
     pub(super) fn stray_failed(&mut self, failure: Failure, now: Timestamp) {
         let is_fetch = |failure: &Failure| matches!(failure.kind, FailureKind::FetchFailed { .. });
         match self.stage {
@@ -95,7 +103,8 @@ impl JobMaster {
         }
     }
 
-    /// The failure that the job ends with, if trying again is pointless.
+    /// Returns the failure to end the job with, if a restart would not help. Remembers panics, to detect a
+    /// repeat.
     fn is_final(&mut self, failure: &Failure) -> Option<Failure> {
         let vertex = failure.attempt.map(|attempt| attempt.subtask.vertex)?;
         match failure.kind {
@@ -108,7 +117,8 @@ impl JobMaster {
         }
     }
 
-    /// Restarts regions after the strategy's delay, or ends the job if it allows no more.
+    /// Restarts `regions` after the restart strategy's delay, or fails the job if no restart is left. With
+    /// `already_known`, the restart bypasses the strategy.
     pub(super) fn recover(
         &mut self,
         regions: BTreeSet<RegionId>,
@@ -143,13 +153,14 @@ impl JobMaster {
         self.restart_delayed(now);
     }
 
-    /// What is deployed from now on has attempts of a new number, once the quorum knows of it.
+    /// Starts a new generation of attempts. They are deployed only after the quorum has recorded it.
     pub(super) fn begin_generation(&mut self) {
         self.generation += 1;
         self.note_restart();
     }
 
-    /// Has the quorum know of what a later leader cannot find out from tasks.
+    /// Records the generation, restart count and last restore in the quorum. A new leader cannot learn them
+    /// from workers.
     pub(super) fn note_restart(&mut self) {
         let (generation, restarts, restored) = (self.generation, self.restarts, self.restored());
         self.actions.push(Action::NoteRestart { generation, restarts, restored });
@@ -164,12 +175,11 @@ impl JobMaster {
         self.fail(Failure { message, ..failure }, now);
     }
 
-    /// Takes regions back to before their deployment, with all finished regions that they need and that are gone, and all that have
-    /// read what will not come again.
+    /// Resets `regions` for a restart at `until`, with all producers and consumers that must rerun with them.
     fn reset(&mut self, regions: BTreeSet<RegionId>, until: Timestamp) {
         let mut open: Vec<RegionId> = regions.into_iter().collect();
         let mut reset = BTreeSet::new();
-        // Regions that will read other rows than before.
+        // Regions whose input may differ from that of their previous attempt.
         let mut misled = BTreeSet::new();
         while let Some(id) = open.pop() {
             if reset.insert(id) {
@@ -234,7 +244,7 @@ impl JobMaster {
         }
     }
 
-    /// Tells a live attempt to stop; its slot stays taken until it answers.
+    /// Cancels a live attempt and makes it a stray. Its slot stays occupied until it reports its end.
     pub(super) fn stop_attempt(&mut self, id: SubtaskId) {
         let subtask = self.execution.subtask(id);
         if !subtask.is_live() {
@@ -246,7 +256,7 @@ impl JobMaster {
         self.actions.push(Action::CancelTask { worker: location.worker.clone(), attempt });
     }
 
-    /// Finished regions whose blocking output a region needs and that is gone.
+    /// Returns the finished regions whose blocking output this region needs, but which is lost or released.
     fn missing_producers(&mut self, id: RegionId) -> Vec<RegionId> {
         let mut missing = BTreeSet::new();
         let vertices = self.regions[id].vertices.clone();
@@ -269,8 +279,9 @@ impl JobMaster {
         missing.into_iter().collect()
     }
 
-    /// Regions after a reset region that cannot go on: those which have asked for slots too early now, and, where rows are dealt in
-    /// turn, all: the next attempt deals them in another order.
+    /// Returns the consumers that must restart with this region: those that read it over a round-robin edge,
+    /// because a new attempt distributes rows differently. Also cancels the slot requests of consumers whose
+    /// input has become incomplete.
     fn consumers_to_reset(&mut self, id: RegionId) -> Vec<RegionId> {
         let mut reset = Vec::new();
         for (consumer, dealt) in self.consumers(id) {
@@ -283,7 +294,8 @@ impl JobMaster {
         reset
     }
 
-    /// The regions that read a region's output over blocking edges, and whether they are dealt its rows in turn.
+    /// Returns the regions that read this one over a blocking edge, each with whether that edge is
+    /// round-robin.
     fn consumers(&self, id: RegionId) -> Vec<(RegionId, bool)> {
         let graph = &self.execution.graph;
         let outputs = self.regions[id]
@@ -310,7 +322,7 @@ impl JobMaster {
         }
     }
 
-    /// Lets regions go whose delay is over.
+    /// Schedules the regions whose restart delay has expired.
     pub(super) fn restart_delayed(&mut self, now: Timestamp) {
         if self.checkpoints.as_ref().is_some_and(Checkpoints::changes_output)
             || self.generation_noted < self.generation
@@ -330,7 +342,7 @@ impl JobMaster {
         }
     }
 
-    /// A worker is gone: its tasks run elsewhere, and finished regions whose output was there run again if it is still needed.
+    /// Restarts a lost worker's tasks, and the finished regions whose output it held if that is still needed.
     pub(super) fn worker_lost(&mut self, worker: &WorkerId, reason: &str, now: Timestamp) {
         if !self.workers.remove(worker) {
             return;
@@ -351,8 +363,8 @@ impl JobMaster {
         self.recover_if_needed(failed, failure, now);
     }
 
-    /// A worker's connection broke and it is back: what it still has is kept. A task that sends a result is not: rows may be lost
-    /// between the two connections.
+    /// Handles a worker that reconnected: keeps the tasks and partitions that it still has, and restarts the
+    /// rest. A task that sends a result always restarts, because rows may have been lost with the connection.
     pub(super) fn worker_returned(
         &mut self,
         worker: &WorkerId,
@@ -407,7 +419,7 @@ impl JobMaster {
         }
     }
 
-    /// Whether a finished subtask's output over every blocking edge is among these partitions.
+    /// Returns whether the subtask has finished and `partitions` contains all its unreleased blocking output.
     pub(super) fn holds(&self, id: SubtaskId, partitions: &BTreeSet<ResultPartitionId>) -> bool {
         let producer = self.execution.attempt(id);
         let mut edges = self.execution.vertices[id.vertex.index()].outputs.iter();
@@ -427,7 +439,8 @@ impl JobMaster {
         self.execution.subtask_ids().filter(on_worker).collect()
     }
 
-    /// Marks subtasks as lost with their worker or its memory; returns the regions that must run again.
+    /// Marks live subtasks as failed, and the output of finished ones as lost. Returns the regions to
+    /// restart.
     fn lose(&mut self, subtasks: &[SubtaskId], now: Timestamp) -> BTreeSet<RegionId> {
         let mut failed = BTreeSet::new();
         for id in subtasks {
@@ -446,7 +459,7 @@ impl JobMaster {
         failed
     }
 
-    /// Whether a consumer over a blocking edge has still to read a finished subtask's output.
+    /// Returns whether an unfinished consumer still needs the subtask's blocking output.
     pub(super) fn output_needed(&self, id: SubtaskId) -> bool {
         let mut edges = self.execution.vertices[id.vertex.index()].outputs.iter();
         edges.any(|edge| {
@@ -467,10 +480,10 @@ impl JobMaster {
         }
     }
 
-    /// Keeps a failure for readers.
+    /// Adds a failure to the job's exception history.
     pub(super) fn record(&mut self, failure: &Failure, now: Timestamp) {
         let task = failure.attempt.map(|Attempt { subtask, .. }| {
-            // One of a graph that was replaced may have no place in this one.
+            // After rescaling, the vertex of an old attempt may not exist in the current graph.
             let vertex = self.execution.graph.vertices.get(subtask.vertex.index());
             vertex.map_or_else(
                 || format!("subtask {} of a vertex that was replaced", subtask.index + 1),

@@ -1,4 +1,5 @@
-//! How a job ends: output committed or withdrawn, tasks stopped, workers told.
+//! How a job ends. A successful job goes through the stages `Committing` and `Draining`. A failed or
+//! cancelled job goes through `Stopping`, `Deciding` and `Aborting`.
 
 use thalweg_graph::{
     Attempt, Failure, FailureKind, JobStatus, TaskState, VertexId, VertexOutput, exchange::ResultPartitionId,
@@ -9,19 +10,19 @@ use super::{Action, JobMaster, RegionId, STOP_TIMEOUT, Stage, checkpoints::Check
 use crate::clock::Timestamp;
 
 impl JobMaster {
-    /// Everything that leaves the job has left its tasks.
+    /// Starts the final commit, once all sink and result vertices have finished.
     pub(super) fn output_complete(&mut self, now: Timestamp) {
         if self.stage != Stage::Executing {
             return;
         }
-        // A checkpoint under way goes first: its output comes before what is left.
+        // Wait for the pending checkpoint, whose output must be committed first.
         if self.checkpoints.as_ref().is_some_and(|checkpoints| checkpoints.pending.is_some()) {
             return;
         }
         if self.begin_last_checkpoint(now) {
             return;
         }
-        // A consumer that has seen enough leaves producers behind that nobody reads.
+        // Producers may still be running if a consumer finished early, for example at a `LIMIT`.
         self.stop_everything();
         let sinks = self.sinks(true);
         if sinks.is_empty() {
@@ -72,7 +73,8 @@ impl JobMaster {
         self.end_if_stopped(now);
     }
 
-    /// Ends the job with a failure: at once if it never ran, else after its tasks have stopped and its output is withdrawn.
+    /// Fails the job. It ends after its tasks have stopped and its staged output is discarded, or immediately
+    /// if it never ran.
     pub(super) fn fail(&mut self, failure: Failure, now: Timestamp) {
         if matches!(self.stage, Stage::Executing | Stage::Committing) {
             self.failure = Some(failure);
@@ -81,7 +83,7 @@ impl JobMaster {
     }
 
     pub(super) fn cancel(&mut self, now: Timestamp) {
-        // Once the commit has begun the output may be visible already: the job finishes.
+        // Once the final commit has started, the output may be visible, so the job finishes regardless.
         if self.stage == Stage::Executing {
             self.stop(JobStatus::Cancelling, now);
         }
@@ -137,7 +139,7 @@ impl JobMaster {
         }
     }
 
-    /// A task that was told to stop has answered or is gone.
+    /// Marks a `Canceling` attempt as `Canceled`, after it reported its end or its worker was lost.
     pub(super) fn stray_ended(&mut self, attempt: Attempt, now: Timestamp) {
         let canceling =
             self.execution.current(attempt).is_some_and(|subtask| subtask.state() == TaskState::Canceling);
@@ -147,9 +149,9 @@ impl JobMaster {
         }
     }
 
-    /// Goes on with the job's end once no task is left or the time for that is over.
+    /// Continues ending the job once all tasks have stopped or `STOP_TIMEOUT` has expired.
     pub(super) fn end_if_stopped(&mut self, now: Timestamp) {
-        // What is being made visible must not be withdrawn meanwhile.
+        // An abort must not race with a checkpoint's commit or rollback.
         if self.checkpoints.as_ref().is_some_and(Checkpoints::changes_output) {
             return;
         }
@@ -160,7 +162,7 @@ impl JobMaster {
             Stage::Stopping { until } if self.strays.is_empty() || until <= now => {
                 let sinks = self.sinks(false);
                 let stays = self.checkpoints.as_ref().is_some_and(|checkpoints| checkpoints.keeps_staged);
-                // What was never deployed has staged nothing.
+                // Skip the abort if nothing was staged, or if the staged output must be kept.
                 if !self.deployed || stays || sinks.is_empty() {
                     self.stage = Stage::Aborting;
                     return self.aborted(now);
@@ -173,7 +175,7 @@ impl JobMaster {
         }
     }
 
-    /// Whoever leads from now on, the job ends without output: that may be withdrawn.
+    /// Discards the staged output. This is safe once the quorum has recorded that no leader will commit it.
     pub(super) fn end_decided(&mut self) {
         if self.stage == Stage::Deciding {
             self.stage = Stage::Aborting;
@@ -200,7 +202,7 @@ impl JobMaster {
         self.actions.push(Action::Ended { status, failure, workers });
     }
 
-    /// A vertex has finished: nobody reads its blocking inputs any more.
+    /// Releases the blocking result partitions that a finished vertex consumed.
     pub(super) fn release_inputs(&mut self, vertex: VertexId) {
         for edge in self.execution.vertices[vertex.index()].inputs.clone() {
             let released = self.execution.edges[edge.index()].released;

@@ -1,8 +1,11 @@
-//! One job while it runs. Pure: events in, actions out; the time is an argument.
+//! The job master runs one job. It is a state machine without I/O: it takes an [`Event`] and the current
+//! time, and returns [`Action`]s.
 //!
-//! Regions whose blocking inputs are complete ask for slots and are deployed whole. When everything that leaves the job has left
-//! its tasks the output is committed; a failure that is not recovered from, or a cancel, stops all tasks and withdraws it.
-//! How failures are met stands in `failover.rs`.
+//! A region requests slots once its blocking inputs are complete, and is deployed as a unit. When all sinks
+//! have finished, the output is committed. A cancellation or a permanent failure stops all tasks and discards
+//! the staged output.
+//!
+//! See `failover.rs` for restarts, `checkpointing.rs` for checkpoints and `take_over.rs` for leader changes.
 
 mod alignment;
 mod checkpointing;
@@ -56,23 +59,23 @@ use crate::{
     view::FailureRecord,
 };
 
-/// How long a job that ends waits for its tasks to stop. A task that does not stop in this time is left to its worker.
+/// How long an ending job waits for its tasks to stop. After that, they are left to their workers.
 const STOP_TIMEOUT: Duration = Duration::from_secs(30);
 
-/// What a job's options say to its master.
+/// The job options that the job master uses, parsed.
 #[derive(Debug, Clone)]
 pub struct Settings {
     strategy: RestartStrategy,
     failures_kept: usize,
-    /// How long a request for slots that the cluster is too small for is kept.
+    /// How long a slot request may wait while the cluster is too small for it.
     pub slot_timeout: Duration,
-    /// Where the job stands among others that wait for slots.
+    /// The job's queue and priority.
     pub class: JobClass,
     checkpoints: CheckpointSettings,
 }
 
 impl Settings {
-    /// Reads them.
+    /// Parses and validates the settings from a job's options.
     pub fn read(job: &Options) -> Result<Self, options::InvalidValue> {
         Ok(Self {
             strategy: RestartStrategy::read(job)?,
@@ -87,84 +90,87 @@ impl Settings {
     }
 }
 
-/// A slot that the job has.
+/// A slot that is granted to this job.
 #[derive(Debug)]
 struct HeldSlot {
     location: Arc<Location>,
-    /// Tasks in it that have not answered for the last time.
+    /// Number of tasks in the slot that have not reported their end.
     live: u32,
 }
 
-/// What the job is about.
+/// The job master's lifecycle. It is more detailed than the `JobStatus` that users see.
 #[derive(Debug, Clone, PartialEq)]
 enum Stage {
-    /// Finding out what another leader has left.
+    /// Collecting the workers' reports after a leader change.
     Reconciling,
-    /// Running tasks.
     Executing,
-    /// Making its output visible.
+    /// Waiting for the final commit.
     Committing,
-    /// Its output is visible; waits for tasks that nobody needs any more.
-    Draining { until: Timestamp },
-    /// Waiting for its tasks to stop before the output is withdrawn.
-    Stopping { until: Timestamp },
-    /// Waiting for the quorum to know that it ends without output.
+    /// The output is committed. Waiting for leftover tasks to stop.
+    Draining {
+        until: Timestamp,
+    },
+    /// Failing or cancelling. Waiting for the tasks to stop.
+    Stopping {
+        until: Timestamp,
+    },
+    /// Waiting for the quorum to record that the job fails or is cancelled.
     Deciding,
-    /// Withdrawing its output.
+    /// Waiting for the staged output to be discarded.
     Aborting,
-    /// Over.
     Ended,
 }
 
-/// A running job.
+/// The state machine that schedules, checkpoints and recovers one job.
 #[derive(Debug)]
 pub struct JobMaster {
     execution: ExecutionGraph,
-    /// Where the graph is missing that its outline is of.
+    /// Set while `execution` has only the outline of a large graph.
     outline: Option<Outline>,
     regions: Regions,
     options: Arc<Options>,
     epoch: JobEpoch,
-    /// Counts restarts of any part of the job: the number of the attempts that they make, so that none is used twice.
+    /// Increases with every restart or rescale. Restarted subtasks take it as their attempt number, so no
+    /// number is reused.
     generation: u32,
-    /// The generation that the quorum knows of: none is deployed before.
+    /// The latest generation that the quorum has recorded. Deployment waits until it equals `generation`.
     generation_noted: u32,
-    /// While the job is taken over from another leader.
+    /// Set during the stage `Reconciling`.
     take_over: Option<TakeOver>,
     settings: Settings,
-    /// Of a stream.
+    /// `None` for a batch job.
     checkpoints: Option<Checkpoints>,
     stage: Stage,
     status: JobStatus,
     status_times: BTreeMap<JobStatus, Timestamp>,
     slots: BTreeMap<AllocationId, HeldSlot>,
-    /// Attempts that were told to stop and have not answered.
+    /// Cancelled attempts that have not reported their end, and so still occupy a slot.
     strays: BTreeMap<Attempt, AllocationId>,
-    /// Regions that wait for their restart.
+    /// Regions waiting to restart, ordered by restart time.
     delayed: BTreeSet<(Timestamp, RegionId)>,
-    /// Workers that had tasks of this job.
+    /// Workers to notify when the job ends.
     workers: BTreeSet<WorkerId>,
-    /// Whether a task was deployed: it may have staged something.
+    /// Whether any task was deployed, and so may have staged output.
     deployed: bool,
     panics: BTreeSet<(VertexId, String)>,
     failures: VecDeque<FailureRecord>,
     failures_dropped: bool,
     restarts: u32,
-    /// Of a stream: sources that keep pace with each other.
     alignment: AlignmentGroups,
-    /// Whether tasks are deployed with joins that spill: memory has run out.
+    /// Set after an out-of-memory failure. Tasks are then deployed with joins that can spill.
     spills_joins: bool,
     failure: Option<Failure>,
     actions: Vec<Action>,
 }
 
 impl JobMaster {
-    /// A master for an accepted job: its graph is valid and without cycles of regions (see [`break_cycles`]).
+    /// Creates the master of a new job. The graph must be valid and have no cycles between regions (see
+    /// [`break_cycles`]).
     pub fn new(graph: Arc<JobGraph>, epoch: JobEpoch, settings: Settings, now: Timestamp) -> Self {
         let is_stream = graph.mode == RuntimeMode::Streaming;
         let mut checkpoints = settings.checkpoints.clone();
         if graph.has_live_result() {
-            // It does not go on after a failure.
+            // A query with a live result never restarts, so it needs no checkpoints.
             checkpoints.interval = None;
         }
         let checkpoints = is_stream.then(|| Checkpoints::new(graph.job, checkpoints));
@@ -198,7 +204,7 @@ impl JobMaster {
         }
     }
 
-    /// Takes an event in and says what must be done.
+    /// Handles one event and returns the actions to execute, in order.
     pub fn handle(&mut self, event: Event, now: Timestamp) -> Vec<Action> {
         match event {
             event if self.stage == Stage::Reconciling => self.reconcile(event, now),
@@ -252,7 +258,7 @@ impl JobMaster {
         }
         let refused = self.checkpoints.iter_mut().flat_map(|checkpoints| checkpoints.refused.drain(..));
         let refused = refused.map(|(trigger, why)| Action::RefuseSavepoint { trigger, why });
-        // Before the end of a job that has ended.
+        // These must precede `Ended`, because the quorum rejects commands for an ended job.
         let at = self.actions.iter().position(|action| matches!(action, Action::Ended { .. }));
         let refused: Vec<_> = refused.collect();
         let at = at.unwrap_or(self.actions.len());
@@ -260,10 +266,10 @@ impl JobMaster {
         std::mem::take(&mut self.actions)
     }
 
-    /// When a `Tick` has something to do next.
+    /// Returns when the next [`Event::Tick`] is due.
     pub fn deadline(&self) -> Option<Timestamp> {
         let checkpoints = self.checkpoints.as_ref();
-        // Whoever waits for a commit, or for the quorum, is told when it is through.
+        // No timer is needed while waiting for a commit or for the quorum: an event ends those waits.
         let changes_output = checkpoints.is_some_and(Checkpoints::changes_output);
         match self.stage {
             Stage::Executing => {
@@ -293,7 +299,7 @@ impl JobMaster {
         self.regions.ids().for_each(|region| self.request_if_ready(region));
     }
 
-    /// Asks for a region's slots if all that it reads over blocking edges is there.
+    /// Requests a region's slots if its blocking inputs are complete and nothing else blocks deployment.
     fn request_if_ready(&mut self, id: RegionId) {
         let region = &self.regions[id];
         if region.phase != Phase::Waiting
@@ -318,12 +324,13 @@ impl JobMaster {
     fn request_slots(&mut self, id: RegionId) {
         let region = &self.regions[id];
         let wishes = region.subtasks.clone().map(|i| self.execution.slot_wish(&region.vertices, i)).collect();
-        // A job that has begun goes on with what the cluster has left: better slowly than not at all.
+        // A job that has started accepts fewer slots, because running slowly is better than failing.
         let may_shrink = self.status != JobStatus::Created;
         self.actions.push(Action::RequestSlots { region: id, wishes, may_shrink });
     }
 
-    /// Asks again for what was asked for before the job had begun: the cluster may have become too small for it.
+    /// Reissues pending slot requests after a worker is lost. Those made before the job started may not
+    /// shrink, and the cluster may have become too small for them.
     fn renew_requests(&mut self) {
         if self.status == JobStatus::Created || self.stage != Stage::Executing {
             return;
@@ -368,7 +375,7 @@ impl JobMaster {
             subtask.slot = Some((*allocation, location.clone()));
             subtask.started = Some(now);
         }
-        // Only now are all producers' places known.
+        // Descriptors list the producers' locations, so they are built after every subtask has its slot.
         let mut orders = BTreeMap::<&WorkerId, Vec<_>>::new();
         let (epoch, spills_joins) = (self.epoch, self.spills_joins);
         let deployment = Deployment { epoch, spills_joins, checkpoints: self.checkpoint_folder() };
@@ -385,7 +392,7 @@ impl JobMaster {
     fn task_changed(&mut self, worker: &WorkerId, attempt: Attempt, update: TaskUpdate, now: Timestamp) {
         let ends = !matches!(update, TaskUpdate::Running);
         if let Some(allocation) = self.strays.get(&attempt).copied() {
-            // One that had finished when it was told to stop has counted to its end.
+            // Keep the final metrics of a task that ended before the cancellation reached it.
             if let TaskUpdate::Finished { metrics, .. } | TaskUpdate::Failed { metrics, .. } = &update
                 && self.execution.current(attempt).is_some()
             {
@@ -444,7 +451,7 @@ impl JobMaster {
         self.task_left_slot(allocation);
     }
 
-    /// A task in a slot has answered for the last time; the last one frees the slot.
+    /// Records that a task in the slot has ended, and releases the slot after the last one.
     fn task_left_slot(&mut self, allocation: AllocationId) {
         let Some(slot) = self.slots.get_mut(&allocation) else { return };
         slot.live -= 1;
@@ -497,32 +504,32 @@ impl JobMaster {
         }
     }
 
-    /// The job as deployed, for readers.
+    /// Returns the execution graph, for building views.
     pub fn execution(&self) -> &ExecutionGraph {
         &self.execution
     }
 
-    /// Where it stands, and since when in each status.
+    /// Returns the current status, and when the job last entered each status.
     pub fn status(&self) -> (JobStatus, &BTreeMap<JobStatus, Timestamp>) {
         (self.status, &self.status_times)
     }
 
-    /// The newest failures, oldest first, and whether older ones were dropped.
+    /// Returns the most recent failures, oldest first, and whether older ones were dropped.
     pub fn failures(&self) -> (&VecDeque<FailureRecord>, bool) {
         (&self.failures, self.failures_dropped)
     }
 
-    /// The failure that ends it.
+    /// Returns the failure that is ending the job, if any.
     pub fn failure(&self) -> Option<&Failure> {
         self.failure.as_ref()
     }
 
-    /// A worker has something of the job, though none of its tasks may run there: it is told when the job is over.
+    /// Records that a worker holds data of this job, so that it is notified when the job ends.
     pub fn note_worker(&mut self, worker: &WorkerId) {
         self.workers.insert(worker.clone());
     }
 
-    /// How often some part of it was restarted.
+    /// Returns the number of restarts counted against the restart strategy.
     pub fn restarts(&self) -> u32 {
         self.restarts
     }

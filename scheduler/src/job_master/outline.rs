@@ -1,5 +1,7 @@
-//! A job whose graph is too large for the quorum's log. Its master has the outline, which is all that it takes to know tasks by and to take them
-//! over; the graph itself is asked for when tasks are to start.
+//! Lazy loading of graphs that are too large for the quorum's log.
+//!
+//! The master starts with an *outline*: the graph without plans and splits. That is enough to track and adopt
+//! running tasks. The full graph is loaded only when tasks must be deployed.
 
 use std::sync::Arc;
 
@@ -8,7 +10,7 @@ use thalweg_graph::{Failure, JobGraph};
 use super::{Action, JobMaster};
 use crate::{clock::Timestamp, graph_store::StoredGraph};
 
-/// What a master that has only the outline knows of its graph.
+/// Where to find the full graph, while the master has only its outline.
 #[derive(Debug, Clone, Copy)]
 pub(super) struct Outline {
     stored: StoredGraph,
@@ -22,13 +24,13 @@ impl Outline {
 }
 
 impl JobMaster {
-    /// Says where the whole graph is stored, if the master was given its outline.
+    /// Marks the master's graph as the outline of `stored`. `None` means that the graph is complete.
     pub fn with_stored(mut self, stored: Option<StoredGraph>) -> Self {
         self.outline = stored.map(Outline::of);
         self
     }
 
-    /// Whether tasks can be started. Where the graph is missing for that, asks for it.
+    /// Returns whether the full graph is loaded. If not, requests it once.
     pub(super) fn has_graph(&mut self) -> bool {
         let Some(outline) = &mut self.outline else { return true };
         if !std::mem::replace(&mut outline.is_asked_for, true) {
@@ -37,14 +39,14 @@ impl JobMaster {
         false
     }
 
-    /// The graph is there, or lost: then the job ends, since it has tasks to start.
+    /// Resumes scheduling with the loaded graph, or fails the job if loading failed.
     pub(super) fn graph_loaded(
         &mut self,
         stored: StoredGraph,
         loaded: Result<Arc<JobGraph>, Failure>,
         now: Timestamp,
     ) {
-        // The job may have got another one meanwhile.
+        // The job may have been rescaled to another graph meanwhile.
         if self.outline.is_none_or(|outline| outline.stored != stored) {
             return;
         }
@@ -75,7 +77,7 @@ mod tests {
         serde_json::from_value(json!({ "term": 1, "digest": Digest::of(b"graph"), "key": 1 })).unwrap()
     }
 
-    /// A master that has the outline of a graph, and that graph.
+    /// Returns a master that has only an outline, and the full graph.
     fn outlined() -> (JobMaster, Arc<JobGraph>) {
         let mut graph = graph(7, &[2], &[], &[]);
         graph.vertices[0].fragment.plan = Bytes::from_static(b"plan");

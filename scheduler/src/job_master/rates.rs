@@ -1,13 +1,13 @@
-//! What a task does in a second, from what it has done at two moments.
+//! Derives per-second rates from the cumulative counters that tasks report.
 
 use thalweg_graph::TaskMetrics;
 
 use crate::{clock::Timestamp, view::TaskRates};
 
-/// The least time between two moments: shorter ones would make the rates jump.
+/// Minimum time between two samples. Shorter intervals make the rates noisy.
 const INTERVAL_MS_MIN: u64 = 1_000;
 
-/// Follows what one attempt of a task has done.
+/// Tracks the rates of one task attempt.
 #[derive(Debug, Clone, Default)]
 pub struct RateMeter {
     since: Option<(Timestamp, TaskMetrics)>,
@@ -15,7 +15,7 @@ pub struct RateMeter {
 }
 
 impl RateMeter {
-    /// The task has done so much by now.
+    /// Takes the task's current counters, and updates the rates if enough time has passed.
     pub fn note(&mut self, metrics: &TaskMetrics, now: Timestamp) {
         let (since, before) = *self.since.get_or_insert((now, TaskMetrics::default()));
         let passed_ms = now.since_ms(since);
@@ -25,7 +25,7 @@ impl RateMeter {
         let rate = |now: u64, before: u64| now.saturating_sub(before) as f64 * 1_000.0 / passed_ms as f64;
         let of = |what: fn(&TaskMetrics) -> u64| rate(what(metrics), what(&before));
         let (busy, idle, backpressured) = (of(|m| m.busy_ms), of(|m| m.idle_ms), of(|m| m.backpressured_ms));
-        // What runs side by side in one task spends more than a second in a second.
+        // A task with several threads can spend more than 1,000 ms per second. Scale the three times to fit.
         let share = 1_000.0 / (busy + idle + backpressured).max(1_000.0);
         self.rates = TaskRates {
             records_in: of(|m| m.records_in),
@@ -39,7 +39,7 @@ impl RateMeter {
         self.since = Some((now, *metrics));
     }
 
-    /// The newest rates.
+    /// Returns the rates of the last complete interval.
     pub fn rates(&self) -> TaskRates {
         self.rates
     }

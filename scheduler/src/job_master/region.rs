@@ -1,7 +1,8 @@
-//! Regions: the parts of a job that are deployed and restarted as one.
+//! Pipelined regions: the units in which a job is deployed and restarted.
 //!
-//! Vertices that pipelined edges connect are one region: all their subtasks run at once, those of the same index in one slot. A
-//! vertex without pipelined edges falls into one region for each subtask, so that it can run in waves on few slots.
+//! Vertices connected by pipelined edges form one region. All its subtasks run at the same time, and those
+//! with the same index share a slot. A vertex without pipelined edges has one region per subtask, so that it
+//! can run in waves on a few slots.
 
 use std::{
     collections::{BTreeMap, BTreeSet},
@@ -12,31 +13,28 @@ use thalweg_graph::{JobGraph, SubtaskId, VertexId, exchange::ExchangeKind};
 
 use crate::{clock::Timestamp, resource_manager::RegionId};
 
-/// Where a region stands.
+/// The scheduling state of a region.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Phase {
-    /// Its blocking inputs are not complete.
+    /// Waiting for its blocking inputs to be complete.
     Waiting,
-    /// It failed and waits for the restart strategy's delay.
+    /// Waiting to restart at this time.
     Delayed(Timestamp),
-    /// It has asked for slots.
+    /// Waiting for the slots that it requested.
     Requested,
-    /// It is deployed.
     Running,
-    /// All its subtasks have finished.
     Finished,
 }
 
-/// One region.
+/// A set of subtasks that are deployed and restarted together.
 #[derive(Debug, Clone)]
 pub struct Region {
-    /// Its vertices, producers first.
+    /// In topological order, producers first.
     pub vertices: Vec<VertexId>,
-    /// The subtasks that it has of each vertex, cut to the vertex's parallelism.
+    /// The subtask indexes in this region. For each vertex, the range is clamped to its parallelism.
     pub subtasks: Range<u32>,
-    /// Where it stands.
     pub phase: Phase,
-    /// Subtasks that have not finished.
+    /// Number of subtasks that have not finished.
     pub unfinished: u32,
 }
 
@@ -44,12 +42,12 @@ pub struct Region {
 #[derive(Debug, Clone)]
 pub struct Regions {
     list: Vec<Region>,
-    /// The region of each vertex's subtask 0, and whether each further subtask has the next one.
+    /// For each vertex: the region of subtask 0, and whether each subtask has its own, with consecutive ids.
     of_vertex: Vec<(RegionId, bool)>,
 }
 
 impl Regions {
-    /// Cuts a job into regions.
+    /// Splits a job graph into regions.
     pub fn of(graph: &JobGraph) -> Self {
         let leaders = pipelined_groups(graph);
         let mut list = Vec::new();
@@ -77,19 +75,19 @@ impl Regions {
         Self { list, of_vertex }
     }
 
-    /// The region of a subtask.
+    /// Returns the region that contains the subtask.
     pub fn of_subtask(&self, subtask: SubtaskId) -> RegionId {
         let (RegionId(first), split) = self.of_vertex[subtask.vertex.index()];
         RegionId(if split { first + subtask.index } else { first })
     }
 
-    /// The regions of a vertex.
+    /// Returns the regions that contain the vertex's subtasks.
     pub fn of_vertex(&self, vertex: VertexId, parallelism: u32) -> impl Iterator<Item = RegionId> + use<> {
         let (RegionId(first), split) = self.of_vertex[vertex.index()];
         (first..first + if split { parallelism } else { 1 }).map(RegionId)
     }
 
-    /// All their ids.
+    /// Iterates over all region ids without borrowing `self`.
     pub fn ids(&self) -> impl Iterator<Item = RegionId> + use<> {
         (0..self.list.len() as u32).map(RegionId)
     }
@@ -113,7 +111,8 @@ fn region(vertices: Vec<VertexId>, subtasks: Range<u32>, unfinished: u32) -> Reg
     Region { vertices, subtasks, phase: Phase::Waiting, unfinished }
 }
 
-/// For each vertex the first vertex that pipelined edges connect it with.
+/// Groups the vertices connected by pipelined edges, using union-find. Returns the lowest vertex index in
+/// each vertex's group.
 fn pipelined_groups(graph: &JobGraph) -> Vec<usize> {
     let mut parents: Vec<usize> = (0..graph.vertices.len()).collect();
     fn root(parents: &mut [usize], mut vertex: usize) -> usize {
@@ -131,8 +130,11 @@ fn pipelined_groups(graph: &JobGraph) -> Vec<usize> {
     (0..parents.len()).map(|vertex| root(&mut parents, vertex)).collect()
 }
 
-/// Makes pipelined edges blocking where regions would wait for each other: a region that (perhaps by others) reads over a blocking
-/// edge what it makes itself could never start. Edges lead forward, so that in the end there is an order.
+/// Makes pipelined edges blocking wherever a region would otherwise wait for itself.
+///
+/// For example, take a pipelined edge `A -> C` and blocking edges `A -> B -> C`. The region `{A, C}` needs
+/// the output of `B`, and `B` needs that of `A`, so neither can start. Making `A -> C` blocking solves this.
+/// It always works, because the job graph itself is acyclic.
 pub fn break_cycles(graph: &mut JobGraph) {
     loop {
         let groups = pipelined_groups(graph);
@@ -182,10 +184,10 @@ mod tests {
 
     #[test]
     fn regions_that_wait_for_each_other_are_cut_and_others_stay() {
-        // A region that reads over a blocking edge what it makes itself.
+        // A region reads its own output over a blocking edge.
         let inside = [(0, 1, Pipelined), (0, 1, Blocking), (1, 2, Pipelined)];
         assert_eq!(kinds(&[1, 1, 1], &inside), [Blocking; 3]);
-        // By a detour over another region.
+        // The cycle goes through another region.
         let detour = [(0, 2, Pipelined), (0, 1, Blocking), (1, 2, Blocking)];
         assert_eq!(kinds(&[1, 1, 1], &detour), [Blocking; 3]);
         let fine = [(0, 1, Pipelined), (1, 2, Blocking), (2, 3, Pipelined)];

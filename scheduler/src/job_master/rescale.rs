@@ -1,8 +1,8 @@
-//! A stream goes on at another parallelism.
+//! Switches a streaming job to a graph with a different parallelism.
 //!
-//! Its statement was planned again; the quorum has put the new graph in the place of the old one and given its attempts a number that
-//! none had before. All tasks of the old graph are told to stop, as before a restart, and those of the new one go on from the newest
-//! checkpoint. What has to be known of tasks of the old graph that have not answered yet is in their attempts and slots.
+//! The quorum has already recorded the new graph and a new generation. All old tasks are cancelled, and the
+//! new ones restore from the latest checkpoint. Old tasks are tracked as strays until they stop, which needs
+//! only their attempts and slots, not the old graph.
 
 use std::sync::Arc;
 
@@ -14,7 +14,7 @@ use super::{
 use crate::{clock::Timestamp, graph_store::StoredGraph};
 
 impl JobMaster {
-    /// Goes on with another graph of the job.
+    /// Cancels all tasks and restarts the job with `graph`.
     pub(super) fn rescaled(
         &mut self,
         graph: Arc<JobGraph>,
@@ -25,7 +25,7 @@ impl JobMaster {
         self.generation = self.generation.max(generation);
         self.generation_noted = self.generation_noted.max(generation);
         if self.stage != Stage::Executing {
-            // It is ending: what has run is what counts.
+            // The job is already ending, so it keeps the graph that ran.
             return;
         }
         self.interrupt_checkpoint("the job is rescaled", now);
@@ -52,7 +52,7 @@ impl JobMaster {
         self.restart_delayed(now);
     }
 
-    /// Puts a graph of which nothing is deployed in the place of the one before.
+    /// Replaces the execution graph with a new one in which nothing is deployed.
     pub(super) fn replace_graph(&mut self, graph: Arc<JobGraph>, stored: Option<StoredGraph>) {
         self.outline = stored.map(Outline::of);
         self.regions = Regions::of(&graph);

@@ -1,11 +1,11 @@
-//! A stream of two sources and one sink goes on with three of each, or with fewer.
+//! Tests of rescaling a streaming job that starts with two source subtasks and one sink.
 
 use thalweg_graph::{CheckpointId, exchange::ExchangeKind::Pipelined};
 
 use super::{stream_testing::Stream, take_over::Remembered, *};
 use crate::{testing::graph, view::CheckpointStatus};
 
-/// The stream's graph with so many sources and sinks.
+/// Returns the job's graph with these source and sink parallelisms.
 fn planned(stream: &Stream, parallelisms: &[u32; 2]) -> Arc<JobGraph> {
     let before = &stream.master.execution.graph;
     let options: Vec<_> =
@@ -34,7 +34,7 @@ fn all_tasks_stop_and_those_of_the_new_graph_go_on_from_the_newest_checkpoint() 
     stream.pass(1_000);
     let barriers = stream.barriers();
     assert_eq!((barriers[0].0.len(), barriers[0].1.checkpoint), (3, CheckpointId(2)));
-    // Back to one of each.
+    // Scale down while checkpoint 2 is pending.
     rescale(&mut stream, &[1, 1], 2);
     assert_eq!(stream.tasks.len(), 2);
     let record = stream.master.checkpoint_records().pop().unwrap();
@@ -61,7 +61,7 @@ fn the_last_word_of_a_task_that_has_no_place_any_more_does_no_harm() {
     stream.checkpoint(1, None);
     let graph = planned(&stream, &[1, 1]);
     let (first, last) = (stream.attempt(0, 0), stream.attempt(0, 1));
-    // They do not answer yet.
+    // Call the master directly, so that the cancellations stay unanswered.
     let actions = stream.master.handle(Event::Rescaled { graph, stored: None, generation: 1 }, stream.now);
     let told = actions.iter().filter(|action| matches!(action, Action::CancelTask { .. })).count();
     assert_eq!(told, 3);
@@ -88,7 +88,7 @@ fn what_has_ended_under_the_old_graph_is_not_committed_with_the_new_one() {
     stream.run();
     stream.finish(0, 0, None);
     stream.finish(1, 0, Some("file"));
-    // The job's last checkpoint has what the new sink has left.
+    // The final checkpoint commits the new sink's output.
     stream.store(1);
     assert_eq!(stream.completed(), [(1, vec!["file".to_owned()])]);
 }
@@ -102,7 +102,6 @@ fn a_job_that_ends_is_not_rescaled() {
     assert_eq!(stream.master.execution.graph.vertices[0].parallelism, 2);
 }
 
-/// A leader that finds tasks of both graphs adopts those of the new one only.
 #[test]
 fn the_next_leader_adopts_no_task_of_the_old_graph() {
     let stream = Stream::start(&[]);

@@ -1,4 +1,4 @@
-//! Whether a failed job may try again, and after which delay: Flink's restart strategies by their options.
+//! Flink's restart strategies, which decide whether a job may restart after a failure, and after what delay.
 
 use std::{collections::VecDeque, time::Duration};
 
@@ -6,38 +6,28 @@ use thalweg_graph::{Options, options};
 
 use crate::clock::Timestamp;
 
-/// A strategy with its memory.
+/// A restart strategy with its current counters.
 #[derive(Debug, Clone)]
 pub enum RestartStrategy {
-    /// Never.
     None,
-    /// A number of times in all, always after the same delay.
+    /// Allows `left` more restarts, each after the same delay.
     FixedDelay {
-        /// Restarts left.
         left: u32,
-        /// The delay.
         delay: Duration,
     },
-    /// As long as failures are not too frequent.
+    /// Allows restarts while there are at most `max` failures per `interval`.
     FailureRate {
-        /// Failures that are allowed in the interval.
         max: usize,
-        /// The interval.
         interval: Duration,
-        /// The delay.
         delay: Duration,
-        /// The newest failures.
+        /// Times of the failures within the last `interval`.
         recent: VecDeque<Timestamp>,
     },
-    /// A number of times, each after a longer delay.
+    /// Allows `left` more restarts. The delay `next` grows by `multiplier` each time, up to `max`.
     ExponentialDelay {
-        /// Restarts left.
         left: u32,
-        /// The next delay.
         next: Duration,
-        /// The largest delay.
         max: Duration,
-        /// The factor between delays.
         multiplier: f64,
     },
 }
@@ -74,8 +64,8 @@ impl RestartStrategy {
         })
     }
 
-    /// Goes on where another leader was, as far as the number of restarts tells. When they were it does not: failures of before do not count
-    /// for their rate.
+    /// Accounts for the restarts under previous leaders. Their times are not recorded, so `failure-rate`
+    /// starts afresh.
     pub fn go_on_behind(&mut self, restarts: u32) {
         match self {
             RestartStrategy::None | RestartStrategy::FailureRate { .. } => {}
@@ -87,7 +77,7 @@ impl RestartStrategy {
         }
     }
 
-    /// The delay before the restart that a failure at `now` asks for; `None`: no restart any more.
+    /// Counts a failure and returns the delay before the restart, or `None` if no restart is left.
     pub fn on_failure(&mut self, now: Timestamp) -> Option<Duration> {
         match self {
             RestartStrategy::None => None,

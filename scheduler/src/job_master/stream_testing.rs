@@ -1,4 +1,5 @@
-//! A stream for tests: two sources and one sink, deployed on one worker that does what it is told at once.
+//! A test harness for streaming jobs: two source subtasks and one sink, on a fake worker. Slot requests,
+//! cancellations and restart proposals are answered immediately.
 
 use thalweg_graph::{
     CheckpointId, FailureKind, TaskDescriptor,
@@ -10,26 +11,26 @@ use thalweg_graph::{
 use super::*;
 use crate::testing::graph;
 
-/// Between two checkpoints.
+/// The job's checkpoint interval.
 pub(super) const INTERVAL_MS: u64 = 1_000;
 
-/// A job that runs on one worker, and all that it has asked for.
+/// A job master under test, with its deployed tasks.
 pub(super) struct Stream {
     pub(super) master: JobMaster,
     pub(super) now: Timestamp,
     slots_made: u64,
     pub(super) tasks: BTreeMap<SubtaskId, Arc<TaskDescriptor>>,
-    /// What was asked for and not looked at yet.
+    /// Actions that the test has not taken yet.
     pub(super) actions: Vec<Action>,
 }
 
 impl Stream {
-    /// Two subtasks of a source, one of a sink.
+    /// Starts the job and reports all its tasks as running.
     pub(super) fn start(options: &[(&str, &str)]) -> Stream {
         Self::start_with(options, |_| {})
     }
 
-    /// The same with a change of its graph.
+    /// Like `start`, but applies `change` to the graph first.
     pub(super) fn start_with(options: &[(&str, &str)], change: impl FnOnce(&mut JobGraph)) -> Stream {
         let mut all = vec![
             ("execution.checkpointing.interval", "1 s"),
@@ -84,7 +85,7 @@ impl Stream {
         self.tell(Event::Task { worker: WorkerId("w".to_owned()), attempt, update });
     }
 
-    /// Every subtask's operators stand.
+    /// Reports every deployed task as running.
     pub(super) fn run(&mut self) {
         let attempts: Vec<_> = self.tasks.values().map(|task| task.attempt).collect();
         attempts.into_iter().for_each(|attempt| self.update(attempt, TaskUpdate::Running));
@@ -94,7 +95,7 @@ impl Stream {
         self.tasks[&SubtaskId { vertex: VertexId(vertex), index }].attempt
     }
 
-    /// Lets so much time pass.
+    /// Advances the clock and sends a tick.
     pub(super) fn pass(&mut self, ms: u64) {
         self.now = self.now.after(Duration::from_millis(ms));
         self.tell(Event::Tick);
@@ -106,7 +107,7 @@ impl Stream {
         found
     }
 
-    /// The barriers that sources were told to let pass.
+    /// Takes the triggered barriers, each with the sources that it was sent to.
     pub(super) fn barriers(&mut self) -> Vec<(Vec<Attempt>, Barrier)> {
         self.taken(|action| match action {
             Action::TriggerCheckpoint { attempts, barrier, .. } => Some((attempts.clone(), barrier.clone())),
@@ -121,7 +122,7 @@ impl Stream {
         self.tell(Event::Snapshot { attempt, checkpoint, snapshot: Ok(Box::new(snapshot)) });
     }
 
-    /// A sink's answer, with what it had prepared for earlier checkpoints.
+    /// Acknowledges a checkpoint for a sink, repeating the committables of `earlier` checkpoints.
     pub(super) fn snapshot_with(
         &mut self,
         vertex: u32,
@@ -144,7 +145,7 @@ impl Stream {
         self.snapshot(1, 0, checkpoint, committable);
     }
 
-    /// Where manifests were to be written.
+    /// Takes the URLs of the requested manifest writes.
     pub(super) fn stored(&mut self) -> Vec<String> {
         self.taken(|action| match action {
             Action::StoreCheckpoint { url, .. } => Some(url.clone()),
@@ -152,7 +153,7 @@ impl Stream {
         })
     }
 
-    /// What was to be committed, by checkpoint.
+    /// Takes the completed checkpoints, each with its committables.
     pub(super) fn completed(&mut self) -> Vec<(u64, Vec<String>)> {
         self.taken(|action| match action {
             Action::CompleteCheckpoint { completed, sinks, .. } => {
@@ -170,7 +171,7 @@ impl Stream {
         self.tell(Event::CheckpointCommitted { checkpoint: CheckpointId(checkpoint), outcome: Ok(()) });
     }
 
-    /// A whole checkpoint, as it goes well.
+    /// Runs one successful checkpoint from trigger to commit.
     pub(super) fn checkpoint(&mut self, checkpoint: u64, committable: Option<&str>) {
         self.pass(INTERVAL_MS);
         self.all_snapshots(checkpoint, committable);
@@ -194,7 +195,7 @@ impl Stream {
         self.update(attempt, TaskUpdate::Finished { metrics, committables, last });
     }
 
-    /// What the tasks were last told to go on from.
+    /// Returns the restore point in each task's latest deployment.
     pub(super) fn restored(&self) -> Vec<Option<String>> {
         self.tasks.values().map(|task| task.checkpoints.clone().unwrap().restored).collect()
     }

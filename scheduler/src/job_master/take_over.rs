@@ -1,8 +1,9 @@
-//! A leader takes a job over whose tasks another leader has started.
+//! Takes over a running job after a leader change, without restarting its tasks if possible.
 //!
-//! What workers say of the job is gathered until every worker that was known has spoken, or had its time to. Then each region of which
-//! every subtask is there, of one attempt, is adopted as it is and restarts nothing; what runs and was not adopted is told to stop; what
-//! is missing runs again, with attempts of a new number, so that a worker that comes late cannot have the same.
+//! The master collects the workers' reports until reconciliation ends. A region is adopted if all its
+//! subtasks are found with the same attempt number. Running tasks that are not adopted are cancelled. All
+//! other regions are deployed in a new generation, so their attempts cannot collide with those of a worker
+//! that registers late.
 
 use std::{
     collections::{BTreeMap, BTreeSet, VecDeque},
@@ -29,43 +30,43 @@ use crate::{
     view::RestoredCheckpoint,
 };
 
-/// Numbers of checkpoints that are left out where tasks are missing: they may have met barriers that nobody tells of.
+/// Checkpoint ids to skip if some tasks are missing or have ended. They may have seen barriers that no worker
+/// reports.
 const BARRIERS_UNKNOWN: u64 = 16;
 
-/// What the quorum remembers of a job.
+/// The part of a job's replicated state that a new leader needs to take the job over.
 #[derive(Debug, Clone, Default)]
 pub struct Remembered {
-    /// The newest restart.
+    /// The latest generation that the quorum recorded.
     pub generation: u32,
-    /// The number of the first attempts of the job's graph: older ones are of a graph that was replaced.
+    /// The generation of the last rescale. Lower attempt numbers belong to a replaced graph.
     pub graph_since: u32,
-    /// How many restarts the restart strategy has allowed.
+    /// Restarts counted against the restart strategy so far.
     pub restarts: u32,
-    /// What it has gone on from at its last restart.
+    /// The checkpoint that the last restart restored from.
     pub last_restored: Option<RestoredCheckpoint>,
-    /// When it was accepted.
     pub submitted: Timestamp,
-    /// The newest complete checkpoints, oldest first.
+    /// The retained checkpoints, oldest first.
     pub checkpoints: VecDeque<CompletedCheckpoint>,
-    /// The newest that is complete, a savepoint too.
+    /// The latest completed checkpoint or savepoint.
     pub complete_upto: Option<CheckpointId>,
-    /// The manifest that it goes on from.
+    /// The manifest URL that the next restart restores from.
     pub restored: Option<String>,
-    /// The checkpoint whose output is not known to be visible.
+    /// A completed checkpoint whose output may not be committed yet.
     pub open_commit: Option<(CheckpointId, Vec<SinkOutput>)>,
-    /// The damaged checkpoint whose output is not known to be withdrawn.
+    /// A corrupt checkpoint whose output may not be rolled back yet.
     pub withdrawing: Option<CheckpointId>,
-    /// What is to be made visible at its end, if that is decided.
+    /// The final output, if the quorum has decided to commit it.
     pub commit: Option<Vec<SinkOutput>>,
-    /// How it ends without output, if that is decided.
+    /// The terminal status, if the quorum has decided that the job fails or is cancelled.
     pub ending: Option<(JobStatus, Option<Failure>)>,
-    /// Whether the user wants it to end.
+    /// Whether cancellation was requested.
     pub cancel_wished: bool,
-    /// Savepoints that were asked for and are not complete.
+    /// Savepoint requests that have no result yet.
     pub savepoints: Vec<SavepointOrder>,
 }
 
-/// What is gathered while a job is taken over.
+/// The workers' reports collected during reconciliation. Tasks are keyed by subtask and attempt number.
 #[derive(Debug)]
 pub(super) struct TakeOver {
     remembered: Remembered,
@@ -73,7 +74,7 @@ pub(super) struct TakeOver {
     partitions: BTreeSet<ResultPartitionId>,
 }
 
-/// A task that a worker has.
+/// A task attempt that a worker reported.
 #[derive(Debug)]
 struct Found {
     location: Arc<Location>,
@@ -83,9 +84,9 @@ struct Found {
 #[derive(Debug)]
 enum What {
     Running(RunningTask),
-    /// It ended before its worker registered: what is left of its output, the registration says.
+    /// Ended before its worker registered. The registration lists the partitions that still exist.
     Ended(TaskUpdate),
-    /// It has ended since.
+    /// Ended after its worker registered, so its partitions exist but are not listed.
     EndedSince(TaskUpdate),
 }
 
@@ -142,13 +143,13 @@ impl TakeOver {
         self.found.get(&subtask)?.get(&number)
     }
 
-    /// Whether tasks have ended under the leader before.
+    /// Returns whether any reported task has ended.
     fn has_ended(&self) -> bool {
         let mut found = self.found.values().flat_map(BTreeMap::values);
         found.any(|found| matches!(found.what, What::Ended(_) | What::EndedSince(_)))
     }
 
-    /// The newest checkpoint whose barrier is known to be under way or through.
+    /// Returns the latest barrier that any running task has seen.
     fn newest_barrier(&self) -> Option<CheckpointId> {
         let found = self.found.values().flat_map(BTreeMap::values);
         found
@@ -161,7 +162,8 @@ impl TakeOver {
 }
 
 impl JobMaster {
-    /// A master for a job that another leader has run: it waits for [`Event::Reconciled`] and gathers meanwhile.
+    /// Creates the master of a job that a previous leader ran. It only collects the workers' reports until
+    /// [`Event::Reconciled`].
     pub fn take_over(
         graph: Arc<JobGraph>,
         epoch: JobEpoch,
@@ -190,7 +192,7 @@ impl JobMaster {
         master
     }
 
-    /// Takes an event in while the job is being taken over.
+    /// Handles an event during the stage `Reconciling`.
     pub(super) fn reconcile(&mut self, event: Event, now: Timestamp) {
         let Some(over) = &mut self.take_over else { return };
         match event {
@@ -212,7 +214,7 @@ impl JobMaster {
             Event::Savepoint(order) => self.order_savepoint(order, now),
             Event::OutputWithdrawn(checkpoint) => self.output_withdrawn(checkpoint, now),
             Event::Reconciled => self.reconciled(now),
-            // Whatever else comes was meant for the leader before.
+            // All other events were meant for the previous leader's master.
             _ => {}
         }
     }
@@ -239,17 +241,18 @@ impl JobMaster {
         if let Some((checkpoint, sinks)) = over.remembered.open_commit.take() {
             self.commit_again(checkpoint, sinks, now);
         }
-        // Of one that has completed a checkpoint, tasks did run, though none was found.
+        // A completed checkpoint proves that tasks ran, even if none was found.
         self.deployed = over.remembered.generation > 0
             || !over.found.is_empty()
             || !over.remembered.checkpoints.is_empty();
         let (mut broken, missing) = self.adopt_regions(&over);
         self.stop_strays(&over);
         let orders = std::mem::take(&mut over.remembered.savepoints);
-        // Behind a barrier that was to end the job sources have stopped: only a restart brings them back.
+        // After a stop-with-savepoint barrier the sources have stopped, and only a restart resumes them.
         let has_stopped =
             orders.iter().any(|order| order.then != AfterBarrier::GoOn) && self.has_stopped_source();
-        // What runs has gone on from a checkpoint whose output is withdrawn.
+        // During a rollback, the running tasks were restored from the corrupt checkpoint and must restart
+        // too.
         if has_stopped || over.remembered.withdrawing.is_some() {
             broken.extend(self.regions.ids().filter(|id| !missing.contains(id)));
         }
@@ -260,7 +263,8 @@ impl JobMaster {
         }
     }
 
-    /// Adopts every region that is there whole. Returns those of which a part is there, and those of which nothing is.
+    /// Adopts every region that was found intact. Returns the regions found only in part, and those not found
+    /// at all.
     fn adopt_regions(&mut self, over: &TakeOver) -> (BTreeSet<RegionId>, BTreeSet<RegionId>) {
         let (mut broken, mut missing) = (BTreeSet::new(), BTreeSet::new());
         for id in self.regions.ids() {
@@ -303,7 +307,8 @@ impl JobMaster {
         sources.flat_map(|vertex| &vertex.subtasks).any(|subtask| subtask.state() == TaskState::Finished)
     }
 
-    /// Rows for a client went to the leader that is gone, as far as they went: such a task runs again.
+    /// Returns whether a task can be kept. One that sends a result cannot, because its rows went to the
+    /// previous leader.
     fn can_adopt(&self, id: SubtaskId, found: &Found) -> bool {
         let sends_result = self.execution.vertices[id.vertex.index()].output.is_result();
         !sends_result
@@ -313,7 +318,7 @@ impl JobMaster {
             }
     }
 
-    /// Takes a task over as it is. Returns whether it still runs.
+    /// Makes a reported task the current attempt of its subtask. Returns whether it is still running.
     fn adopt(&mut self, id: SubtaskId, number: u32, found: &Found) -> bool {
         self.execution.subtask_mut(id).attempt = number;
         match &found.what {
@@ -325,7 +330,7 @@ impl JobMaster {
             }
             ended => {
                 self.execution.set_state(id, TaskState::Finished);
-                // Its slot is not its own any more.
+                // A finished task holds no slot. Only the location matters, for finding its output.
                 self.execution.subtask_mut(id).slot = Some((AllocationId(0), found.location.clone()));
                 if let Some(TaskUpdate::Finished { metrics, committables, last }) = ended.end() {
                     let subtask = self.execution.subtask_mut(id);
@@ -353,12 +358,12 @@ impl JobMaster {
         allocation
     }
 
-    /// Tells everything to stop that runs and was not adopted.
+    /// Cancels every running task that was not adopted.
     fn stop_strays(&mut self, over: &TakeOver) {
         for attempts in over.found.values() {
             for found in attempts.values() {
                 let What::Running(task) = &found.what else { continue };
-                // Only what was adopted is the current attempt of its subtask.
+                // Only adopted tasks are current attempts at this point.
                 if self.execution.current(task.attempt).is_some() {
                     continue;
                 }
@@ -370,7 +375,7 @@ impl JobMaster {
         }
     }
 
-    /// What is there goes on, what is not runs again.
+    /// Resumes the job: restarts the `broken` regions and schedules the `missing` ones.
     fn go_on(&mut self, broken: BTreeSet<RegionId>, missing: BTreeSet<RegionId>, now: Timestamp) {
         let any_adopted = broken.len() + missing.len() < self.regions.ids().count();
         let begun = any_adopted || !broken.is_empty();
@@ -409,13 +414,14 @@ impl JobMaster {
         }
         self.plan_checkpoints(now);
         if let Some(checkpoints) = &mut self.checkpoints {
-            // The one before was given up.
+            // Checkpoint immediately, because the leader change aborted any pending checkpoint.
             checkpoints.next_at = checkpoints.next_at.map(|_| now);
             checkpoints.hurries = checkpoints.is_committing();
         }
     }
 
-    /// Goes on behind the newest barrier that is known; a task that has ended may have met newer ones, and does not tell.
+    /// Continues the checkpoint ids after the latest known barrier. Leaves a gap if a task has ended, because
+    /// ended tasks do not report their last barrier.
     fn number_checkpoints(&mut self, newest_barrier: Option<CheckpointId>, has_ended: bool) {
         if let Some(checkpoints) = &mut self.checkpoints {
             checkpoints.go_on_behind(newest_barrier.max(checkpoints.complete_upto));
@@ -425,7 +431,7 @@ impl JobMaster {
         }
     }
 
-    /// A checkpoint was complete, and its output may not be visible.
+    /// Repeats the commit of a completed checkpoint, which the previous leader may not have finished.
     fn commit_again(&mut self, checkpoint: CheckpointId, sinks: Vec<SinkOutput>, now: Timestamp) {
         let Some(checkpoints) = &mut self.checkpoints else { return };
         let barrier = Barrier { checkpoint, savepoint: None, then: AfterBarrier::GoOn };

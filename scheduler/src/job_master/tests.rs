@@ -1,4 +1,4 @@
-//! The job master against a small world of workers: what it orders, how it recovers, that it always ends.
+//! Tests of the job master on batch jobs with fake workers: scheduling, failover, and that every job ends.
 
 use std::collections::BTreeMap;
 
@@ -17,20 +17,20 @@ fn running_task(attempt: Attempt) -> RunningTask {
     RunningTask { attempt, epoch: JobEpoch(0), state: TaskState::Running, slot: 0, barrier: None }
 }
 
-/// A job master with slots without end and workers that do what the test says.
+/// A job master with unlimited slots, and workers that the test controls.
 struct World {
     master: JobMaster,
     now: Timestamp,
     slots_made: u64,
-    /// Slots that the job holds, and where.
+    /// The slots that the job holds, with their workers.
     slots: BTreeMap<AllocationId, WorkerId>,
-    /// Deployed attempts that have not answered for the last time.
+    /// Deployed attempts that have not reported their end.
     running: BTreeMap<Attempt, (WorkerId, Arc<TaskDescriptor>)>,
-    /// Those of them that were told to stop.
+    /// Running attempts that the master has cancelled.
     canceling: BTreeSet<Attempt>,
     /// Every attempt ever deployed.
     deployed: Vec<Attempt>,
-    /// The attempts whose output each of them was told to read.
+    /// The producer attempts that each attempt was deployed to read.
     read: BTreeMap<Attempt, Vec<Attempt>>,
     requests: BTreeMap<RegionId, usize>,
     released: Vec<ResultPartitionId>,
@@ -127,7 +127,7 @@ impl World {
         }
     }
 
-    /// Grants every request.
+    /// Grants all pending slot requests.
     fn grant(&mut self) {
         while let Some((region, width)) = self.requests.pop_first() {
             let slots: Vec<_> = (0..width)
@@ -150,13 +150,14 @@ impl World {
         *self.running.keys().filter(|attempt| attempt.subtask == id).max().expect("the subtask runs")
     }
 
-    /// The newest attempt of a subtask.
+    /// Returns a subtask's latest attempt, even if it has ended.
     fn attempt_of(&self, vertex: u32, index: u32) -> Attempt {
         let id = SubtaskId { vertex: VertexId(vertex), index };
         *self.deployed.iter().filter(|attempt| attempt.subtask == id).max().expect("the subtask ran")
     }
 
-    /// What an attempt's rows depend on besides the job's input: its own number and those of what it read, where rows vary.
+    /// Returns a fingerprint of an attempt's output, built from the attempt numbers of the nondeterministic
+    /// tasks that contribute to it. Equal fingerprints mean equal rows.
     fn version(&self, attempt: Attempt) -> String {
         let vertex = &self.master.execution.graph.vertices[attempt.subtask.vertex.index()];
         let own = if vertex.deterministic { 0 } else { attempt.number };
@@ -200,7 +201,7 @@ impl World {
         self.tell(Event::WorkerLost { worker, reason: "killed".to_owned() });
     }
 
-    /// Time passes until nothing is due.
+    /// Advances the clock until the master has no deadline.
     fn wait(&mut self) {
         while let Some(at) = self.master.deadline() {
             self.now = self.now.max(at);
@@ -225,7 +226,7 @@ impl World {
         }
     }
 
-    /// Everything goes well from here on.
+    /// Runs the job to its end without further faults.
     fn run_to_end(&mut self) -> JobStatus {
         for _ in 0..1_000 {
             if let Some((status, _)) = &self.end {
@@ -287,7 +288,7 @@ fn a_job_whose_memory_ran_out_runs_again_at_once_with_joins_that_spill() {
     world.grant();
     assert_eq!(world.running.len(), 3);
     assert!(world.running.values().all(|(_, order)| order.spills_joins && order.attempt.number == 1));
-    // Once: then it is a failure like any other.
+    // The second time, it is an ordinary failure.
     world.fail(world.attempt(0, 1), FailureKind::OutOfMemory, "no memory");
     assert_eq!(world.run_to_end(), JobStatus::Failed);
 }
@@ -427,7 +428,8 @@ fn a_lost_worker_whose_output_nobody_needs_any_more_costs_nothing() {
     world.grant();
     world.lose("w1");
     assert_eq!(world.master.restarts(), 0);
-    // The middle vertex' output is needed: with it all that it reads. That the last one notices is no failure of its own.
+    // The middle vertex's output is still needed, so it reruns with its producers. The consumer's fetch
+    // failure does not count as a second failure.
     world.lose("w3");
     let fetch = FailureKind::FetchFailed { edge: thalweg_graph::EdgeId(1), producer: world.deployed[2] };
     world.fail(world.attempt(2, 0), fetch, "no such partition");
@@ -450,7 +452,7 @@ fn a_worker_that_returns_keeps_its_tasks() {
     assert_eq!(world.canceling, [Attempt { number: 7, ..kept }].into());
     world.canceling.clear();
     assert_eq!(world.master.restarts(), 0);
-    // Without them they run again.
+    // If the worker returns with nothing, both subtasks rerun.
     let (running, ended, partitions) = Default::default();
     world.tell(Event::WorkerReturned { location, running, ended, partitions });
     world.running.clear();
@@ -553,7 +555,7 @@ fn a_subtask_gets_its_splits_and_wishes_for_their_host() {
     }
 }
 
-/// A graph whose vertices at these positions give other rows each time.
+/// Marks these vertices as nondeterministic.
 fn varying(mut graph: JobGraph, vertices: &[usize]) -> JobGraph {
     vertices.iter().for_each(|vertex| graph.vertices[*vertex].deterministic = false);
     graph
@@ -590,7 +592,7 @@ fn rows_that_differ_make_what_is_computed_of_them_differ() {
     }
     world.grant();
     world.finish(world.attempt(2, 0));
-    // The output of vertex 1 is lost; that of vertex 0, which it needs again, was released.
+    // The output of vertex 1 is lost. Rerunning it needs the output of vertex 0, which was released.
     let fetch = FailureKind::FetchFailed { edge: thalweg_graph::EdgeId(1), producer: world.attempt_of(1, 0) };
     world.fail(world.attempt(2, 1), fetch, "checksum");
     assert_eq!(world.run_to_end(), JobStatus::Finished);
@@ -644,7 +646,7 @@ fn job() -> impl Strategy<Value = JobGraph> {
     )
 }
 
-/// What the master believes agrees with itself and with the world.
+/// Checks the master's counters against its subtasks, and its slots against those granted.
 fn check(world: &World) {
     let execution = &world.master.execution;
     for vertex in &execution.vertices {

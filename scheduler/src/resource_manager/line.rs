@@ -1,57 +1,56 @@
-//! The jobs of one queue, in the order in which they come to slots.
+//! One job queue (`scheduler.queue`): its limits, its current usage, and the order in which its jobs get
+//! slots.
 
 use std::collections::BTreeSet;
 
 use thalweg_graph::{JobId, job_queues::Limits};
 
-/// Position in the order of arrival.
+/// The sequence number of a slot request, in order of arrival.
 pub(super) type Ticket = u64;
 
-/// A job that waits for slots. The least comes first: those of a higher priority; of these the one that holds the fewest slots; of these the
-/// one with the oldest request.
+/// The sort key of a job that waits for slots. The smallest goes first: the highest priority, then the fewest
+/// slots held, then the oldest request.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 pub(super) struct Turn {
-    /// The lower the higher its priority.
+    /// The negated priority, so that higher priorities sort first.
     pub(super) before: i64,
-    /// The slots that it holds.
+    /// Number of slots that the job holds.
     pub(super) held: u32,
-    /// Its oldest request that can be granted.
+    /// The job's oldest request that the cluster is large enough for.
     pub(super) ticket: Ticket,
-    /// Which.
     pub(super) job: JobId,
 }
 
-/// One queue.
+/// The usage and the waiting jobs of one queue.
 #[derive(Debug)]
 pub(super) struct Line {
     limits: Limits,
-    /// Slots that its jobs hold.
+    /// Number of slots that the queue's jobs hold.
     held: u32,
-    /// Jobs that have begun and are not over.
+    /// Number of jobs that were granted a slot and have not ended.
     begun: u32,
-    /// Of jobs that have begun.
+    /// Waiting jobs that have already started.
     turns: BTreeSet<Turn>,
-    /// Of jobs that have not.
+    /// Waiting jobs that have not started. Only these are held back by the job limit.
     new: BTreeSet<Turn>,
 }
 
 impl Line {
-    /// Without jobs.
     pub(super) fn new(limits: Limits) -> Self {
         Self { limits, held: 0, begun: 0, turns: BTreeSet::new(), new: BTreeSet::new() }
     }
 
-    /// Whether nobody waits here or holds anything.
+    /// Returns whether no job is waiting or running in this queue.
     pub(super) fn is_empty(&self) -> bool {
         self.held == 0 && self.begun == 0 && self.turns.is_empty() && self.new.is_empty()
     }
 
-    /// Slots that are held and jobs that have begun.
+    /// Returns the number of held slots and the number of started jobs.
     pub(super) fn in_use(&self) -> (u32, u32) {
         (self.held, self.begun)
     }
 
-    /// Takes a job in, with what it holds.
+    /// Adds a job's usage, and its turn if it is waiting.
     pub(super) fn add(&mut self, turn: Option<Turn>, has_begun: bool, held: u32) {
         self.held += held;
         self.begun += u32::from(has_begun);
@@ -59,7 +58,7 @@ impl Line {
         turns.extend(turn);
     }
 
-    /// Takes a job out, as it was taken in.
+    /// Undoes an `add` with the same arguments.
     pub(super) fn remove(&mut self, turn: Option<Turn>, has_begun: bool, held: u32) {
         self.held -= held;
         self.begun -= u32::from(has_begun);
@@ -69,8 +68,8 @@ impl Line {
         }
     }
 
-    /// Whose turn it is, if the queue has room for it. While it has none nobody else of the queue passes: wide requests are not starved by
-    /// narrow ones.
+    /// Returns the next job, if its request is within the queue's limits. No other job in the queue may
+    /// overtake it, so that small requests cannot starve a large one.
     pub(super) fn next(&self, width: impl Fn(Ticket) -> usize) -> Option<Turn> {
         let may_begin = self.limits.jobs.is_none_or(|max| self.begun < max);
         let new = self.new.first().filter(|_| may_begin);

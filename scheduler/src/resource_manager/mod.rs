@@ -1,10 +1,13 @@
-//! Workers and their slots: who is registered, who has gone silent, which job gets which slots. Pure: the time is an argument,
-//! what must be done comes back as actions.
+//! The resource manager tracks workers and their heartbeats, and grants their slots to jobs. It is a state
+//! machine without I/O: the time is an argument, and the results are [`Action`]s.
 //!
-//! A request asks for all the slots of one region at once and is granted whole or not at all. Next in turn is the job of the highest priority,
-//! of these the one that holds the fewest slots, of these the oldest request; nobody passes it, so that wide requests are not starved by narrow
-//! ones. A queue of jobs that may not have more passes its turn on to the others. A request wider than the whole cluster, or than its queue may
-//! be, blocks nobody: it waits apart and times out.
+//! A request covers all slots of one region and is granted all at once. Jobs are served by highest priority,
+//! then fewest slots held, then oldest request. No job overtakes the next in line, so that small requests
+//! cannot starve a large one. There are two exceptions:
+//!
+//! - A job queue that is at its limit is skipped.
+//! - A request larger than the whole cluster, or than its queue's limit, blocks no others. It times out
+//!   unless the cluster grows enough.
 
 mod line;
 mod queue;
@@ -27,27 +30,26 @@ pub use self::{
 };
 use crate::clock::Timestamp;
 
-/// The part of a job that slots are asked for at once: its position among those of its job.
+/// The index of a region within its job. Slots are requested per region.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub struct RegionId(pub u32);
 
-/// One slot given to one job.
+/// Identifies one grant of a slot to a job.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub struct AllocationId(pub u64);
 
-/// What a job wants of one slot.
+/// The locality preference for one requested slot.
 #[derive(Debug, Clone, PartialEq, Eq, Default)]
 pub struct SlotWish {
-    /// Hosts where its data is, best first. A wish, not a condition.
+    /// Hosts that store the input, best first. If none has a free slot, any other host is used.
     pub preferred_hosts: Vec<String>,
 }
 
-/// Where a job stands among others.
+/// A job's queue and priority, which decide when it gets slots.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct JobClass {
-    /// The queue that it belongs to.
     pub queue: Arc<str>,
-    /// Those of a higher one come first.
+    /// Jobs with a higher priority are served first.
     pub priority: i32,
 }
 
@@ -57,57 +59,34 @@ impl Default for JobClass {
     }
 }
 
-/// A slot that was given.
+/// A slot that was granted to a job.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct GrantedSlot {
-    /// Names the grant when it is released.
     pub allocation: AllocationId,
-    /// Where it is.
     pub location: Arc<Location>,
 }
 
-/// What must now be done.
+/// An output of the resource manager, which the dispatcher must act on.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub enum Action {
-    /// A region has its slots, in the order of the wishes.
-    Grant {
-        /// Whose.
-        job: JobId,
-        /// Which region.
-        region: RegionId,
-        /// The slots.
-        slots: Vec<GrantedSlot>,
-    },
-    /// A request was given up: the cluster was too small for it for too long.
-    TimedOut {
-        /// Whose.
-        job: JobId,
-        /// Which region.
-        region: RegionId,
-        /// What was missing.
-        shortfall: Shortfall,
-    },
-    /// A worker is to be given a sign of life.
+    /// A region got its slots, in the order of the request's wishes.
+    Grant { job: JobId, region: RegionId, slots: Vec<GrantedSlot> },
+    /// The cluster or the queue was too small for a request until its timeout expired.
+    TimedOut { job: JobId, region: RegionId, shortfall: Shortfall },
+    /// Send a heartbeat to this worker.
     Heartbeat(WorkerId),
     /// A worker is lost with all its slots.
-    Lost {
-        /// Which.
-        worker: WorkerId,
-        /// Why it counts as lost.
-        reason: String,
-    },
+    Lost { worker: WorkerId, reason: String },
 }
 
-/// How workers are watched, and what jobs may have of them.
+/// The worker timeouts and the job queues of a cluster.
 #[derive(Debug, Clone)]
 pub struct Settings {
-    /// Time between signs of life.
     pub heartbeat_interval: Duration,
-    /// Silence after which a worker is lost.
+    /// A worker that is silent for this long counts as lost.
     pub heartbeat_timeout: Duration,
-    /// Time in which a worker whose connection broke may come back.
+    /// How long a disconnected worker has to reconnect.
     pub session_grace: Duration,
-    /// The queues that jobs belong to.
     pub queues: Arc<JobQueues>,
 }
 
@@ -116,11 +95,11 @@ struct Allocation {
     worker: WorkerId,
 }
 
-/// The state.
+/// The registered workers, the granted slots and the pending slot requests.
 pub struct ResourceManager {
     settings: Settings,
     workers: BTreeMap<WorkerId, Worker>,
-    /// Workers with free slots by number of free slots.
+    /// Workers that have free slots, ordered by how many.
     by_free: BTreeSet<(u32, WorkerId)>,
     by_host: BTreeMap<String, BTreeSet<WorkerId>>,
     allocations: BTreeMap<AllocationId, Allocation>,
@@ -132,7 +111,8 @@ pub struct ResourceManager {
 }
 
 impl ResourceManager {
-    /// Without workers. What it gives out in one term has other numbers than in another.
+    /// Creates a resource manager with no workers. Allocation ids have `term` in their upper 32 bits, so they
+    /// differ between leaders.
     pub fn new(settings: Settings, term: Term) -> Self {
         let queue = Queue::new(settings.queues.clone());
         Self {
@@ -149,14 +129,15 @@ impl ResourceManager {
         }
     }
 
-    /// The next one, without workers, of a member that begins to lead in a term or leads no more. What it gives out has other numbers than
-    /// what this one gave: a member can begin to lead twice in one term, and then meets its own slots again.
+    /// Returns an empty resource manager to use after a change of leadership. It reuses none of this one's
+    /// allocation ids, because a member can regain leadership within a term and adopt its own slots.
     pub fn successor(&self, term: Term) -> Self {
         let next = Self::new(self.settings.clone(), term);
         Self { allocations_made: next.allocations_made.max(self.allocations_made), ..next }
     }
 
-    /// Takes a worker in (its slots are given out by the next [`grant`](Self::grant)), or back in within its grace: then it keeps its allocations. Returns whether it was known.
+    /// Registers a worker, whose slots the next [`grant`](Self::grant) can use. Returns `true` if it was
+    /// still registered with the same slot count, in which case it keeps its allocations.
     pub fn register(
         &mut self,
         registration: &Registration,
@@ -184,7 +165,7 @@ impl ResourceManager {
         false
     }
 
-    /// Notes a sign of life.
+    /// Records a message from the worker, which resets its heartbeat timeout.
     pub fn heard(&mut self, worker: &WorkerId, memory_used_bytes: Option<u64>, now: Timestamp) {
         if let Some(worker) = self.workers.get_mut(worker) {
             worker.last_heard = now;
@@ -192,14 +173,14 @@ impl ResourceManager {
         }
     }
 
-    /// The worker's connection broke; it has a short grace to come back.
+    /// Starts the grace period in which a disconnected worker may reconnect.
     pub fn session_ended(&mut self, worker: &WorkerId, now: Timestamp) {
         if let Some(worker) = self.workers.get_mut(worker) {
             worker.lost_at = Some(now.after(self.settings.session_grace));
         }
     }
 
-    /// The worker is gone for good.
+    /// Removes a worker and its slots immediately, and emits `Lost`.
     pub fn worker_left(
         &mut self,
         worker: &WorkerId,
@@ -211,13 +192,13 @@ impl ResourceManager {
         self.queue.slots_changed(self.slots_total, now);
     }
 
-    /// Says where a job stands among others, before it asks for anything.
+    /// Sets a job's queue and priority. Must be called before its first request.
     pub fn introduce(&mut self, job: JobId, class: JobClass) {
         self.queue.introduce(job, class);
     }
 
-    /// Asks for all the slots of a region at once; answered by `Grant` or `TimedOut` unless it is cancelled before. With
-    /// `may_shrink` it gets fewer where the cluster has no more.
+    /// Requests all slots of a region. Unless it is cancelled, the request ends in `Grant` or `TimedOut`.
+    /// With `may_shrink`, it gets fewer slots if the cluster or its queue is too small.
     pub fn request(
         &mut self,
         job: JobId,
@@ -230,13 +211,13 @@ impl ResourceManager {
         self.queue.push(job, region, wishes, may_shrink, timeout, self.slots_total, now);
     }
 
-    /// Takes a request back.
+    /// Cancels the region's pending request, if there is one.
     pub fn cancel_request(&mut self, job: JobId, region: RegionId) {
         self.queue.remove(job, region);
     }
 
-    /// Takes note of a slot that an earlier leader gave to a job and that is still in use. A worker that has no slot left keeps it beside
-    /// its own.
+    /// Marks a slot that a previous leader granted as occupied. If the worker has no free slot, the
+    /// allocation is not counted.
     pub fn adopt(&mut self, job: JobId, worker: &WorkerId, allocation: AllocationId) {
         let free = self.workers.get(worker).map_or(0, Worker::free);
         if free == 0 || self.allocations.contains_key(&allocation) {
@@ -247,32 +228,33 @@ impl ResourceManager {
         self.allocations.insert(allocation, Allocation { job, worker: worker.clone() });
     }
 
-    /// Gives a slot back. One that went with its worker is ignored.
+    /// Frees a slot. Does nothing if the slot was lost with its worker.
     pub fn release(&mut self, allocation: AllocationId) {
         let Some(Allocation { job, worker }) = self.allocations.remove(&allocation) else { return };
         self.queue.released(job);
         self.change(&worker, |worker| _ = worker.allocations.remove(&allocation));
     }
 
-    /// Whether a slot of a worker is a job's.
+    /// Returns whether `job` owns this allocation on `worker`.
     pub fn holds(&self, job: JobId, worker: &WorkerId, allocation: AllocationId) -> bool {
         let worker = self.workers.get(worker);
         worker.is_some_and(|worker| worker.allocations.get(&allocation) == Some(&job))
     }
 
-    /// Takes note of what runs on a worker that has just registered and is to end, in slots that are nobody's: none of them is given out before.
+    /// Records the orphaned tasks of a worker that has just registered. No job owns their slots, but those
+    /// stay occupied until the tasks have stopped.
     pub fn let_end(&mut self, worker: &WorkerId, leaving: BTreeMap<Attempt, AllocationId>) {
         self.change(worker, |worker| worker.leaving = leaving);
     }
 
-    /// A task of a worker has ended.
+    /// Stops counting an orphaned task against the worker's slots. Does nothing for other tasks.
     pub fn task_ended(&mut self, worker: &WorkerId, attempt: Attempt) {
         if self.workers.get(worker).is_some_and(|worker| worker.leaving.contains_key(&attempt)) {
             self.change(worker, |worker| _ = worker.leaving.remove(&attempt));
         }
     }
 
-    /// Changes what a worker's slots are taken by, and keeps the books of those that are free.
+    /// Applies `change` to a worker, and updates the count and the index of free slots.
     fn change(&mut self, id: &WorkerId, change: impl FnOnce(&mut Worker)) {
         let Some(worker) = self.workers.get_mut(id) else { return };
         let before = worker.free();
@@ -285,7 +267,7 @@ impl ResourceManager {
         self.slots_free = self.slots_free + after - before;
     }
 
-    /// Takes back everything that a job asked for and everything that it has.
+    /// Cancels all of a job's requests and frees all its slots.
     pub fn forget_job(&mut self, job: JobId) {
         if !self.queue.knows(job) {
             return;
@@ -296,7 +278,7 @@ impl ResourceManager {
         self.queue.forget(job);
     }
 
-    /// Grants what can be granted: to be called after requests and releases.
+    /// Grants pending requests while slots are free. Call this after requests, releases and registrations.
     pub fn grant(&mut self, actions: &mut Vec<Action>) {
         while self.slots_free > 0 {
             let free_hosts = self.by_free.iter().rev().map(|(_, worker)| self.workers[worker].host.as_str());
@@ -330,7 +312,7 @@ impl ResourceManager {
         workers.filter(|(free, _)| *free > 0).max().map(|(free, id)| (free, id.clone()))
     }
 
-    /// Does what the time asks for: signs of life, lost workers, requests given up.
+    /// Removes silent workers, sends the heartbeats that are due, and times out requests.
     pub fn tick(&mut self, now: Timestamp, actions: &mut Vec<Action>) {
         self.drop_silent_workers(now, actions);
         if self.next_heartbeat.is_some_and(|at| at <= now) {
@@ -376,7 +358,7 @@ impl ResourceManager {
         actions.push(Action::Lost { worker: id.clone(), reason: reason.to_owned() });
     }
 
-    /// When `tick` has something to do next.
+    /// Returns when [`tick`](Self::tick) must be called next.
     pub fn deadline(&self) -> Option<Timestamp> {
         let silent = self.workers.values().map(|worker| {
             let silent = worker.last_heard.after(self.settings.heartbeat_timeout);
@@ -385,7 +367,7 @@ impl ResourceManager {
         silent.chain(self.next_heartbeat).chain(self.queue.next_expiry()).min()
     }
 
-    /// Why the job waits, if it does.
+    /// Explains why the job is waiting for slots. Returns `None` if it has no pending request.
     pub fn shortfall(&self, job: JobId) -> Option<Shortfall> {
         self.queue.first_width(job, self.slots_total).map(|width| self.shortfall_of(job, width))
     }
@@ -396,17 +378,17 @@ impl ResourceManager {
         Shortfall { needed: width as u32, free, total, workers: self.workers.len() as u32, queue }
     }
 
-    /// The registered workers.
+    /// Iterates over the registered workers, sorted by id.
     pub fn workers(&self) -> impl Iterator<Item = (&WorkerId, &Worker)> {
         self.workers.iter()
     }
 
-    /// One worker.
+    /// Returns the registered worker with this id.
     pub fn worker(&self, id: &WorkerId) -> Option<&Worker> {
         self.workers.get(id)
     }
 
-    /// All slots and the free ones.
+    /// Returns the total and the free number of slots.
     pub fn slots(&self) -> (u32, u32) {
         (self.slots_total, self.slots_free)
     }

@@ -1,4 +1,5 @@
-//! The requests that wait for slots, and whose turn it is.
+//! The pending slot requests of all jobs, and the choice of which to grant next. A request's *width* is its
+//! number of slots.
 
 use std::{
     collections::{BTreeMap, BTreeSet},
@@ -18,31 +19,31 @@ use super::{
 };
 use crate::clock::Timestamp;
 
-/// A request that waits.
+/// A pending request for the slots of one region.
 #[derive(Debug)]
 pub(super) struct Request {
     pub(super) job: JobId,
     pub(super) region: RegionId,
     pub(super) wishes: Vec<SlotWish>,
-    /// Whether fewer slots will do where the cluster has no more.
+    /// Whether to accept fewer slots if the cluster or the queue is too small.
     may_shrink: bool,
     timeout: Duration,
-    /// When it is given up: only while it is wider than the cluster.
+    /// Set only while the request is too wide for the cluster or its queue.
     expires: Option<Timestamp>,
 }
 
 impl Request {
-    /// Whether a cluster of this size can ever grant it.
+    /// Returns whether the request could be granted if all `slots_total` slots were free.
     fn fits(&self, slots_total: u32) -> bool {
         slots_total > 0 && (self.may_shrink || self.wishes.len() <= slots_total as usize)
     }
 
-    /// The slots that it gets from a cluster of this size.
+    /// Returns how many slots the request gets if at most `slots_total` are available to its job.
     fn width(&self, slots_total: u32) -> usize {
         if self.may_shrink { self.wishes.len().min(slots_total as usize) } else { self.wishes.len() }
     }
 
-    /// Hosts that a request for one slot prefers. Wider requests have too many for one to matter.
+    /// Returns the preferred hosts of a single-slot request. Wider requests are not reordered for locality.
     fn hosts(&self) -> &[String] {
         match self.wishes.as_slice() {
             [wish] => &wish.preferred_hosts,
@@ -51,42 +52,41 @@ impl Request {
     }
 }
 
-/// What one job waits for and holds.
+/// One job's pending requests and its number of held slots.
 #[derive(Debug, Default)]
 struct Job {
     class: JobClass,
     held: u32,
-    /// Whether it has ever been given a slot.
+    /// Whether the job was ever granted a slot.
     has_begun: bool,
     tickets: BTreeMap<RegionId, Ticket>,
-    /// Requests that the cluster is large enough for.
+    /// Requests that the cluster and the queue are large enough for.
     fitting: BTreeSet<Ticket>,
-    /// Those of them for one slot, by preferred host.
+    /// The single-slot requests in `fitting`, by preferred host.
     by_host: BTreeMap<String, BTreeSet<Ticket>>,
 }
 
 impl Job {
-    /// Its turn, if it waits for slots that there can be.
+    /// Returns the job's sort key, if it has a request that fits.
     fn turn(&self, id: JobId) -> Option<Turn> {
         let ticket = *self.fitting.first()?;
         Some(Turn { before: -i64::from(self.class.priority), held: self.held, ticket, job: id })
     }
 }
 
-/// All that waits.
+/// All pending requests, indexed by job, by job queue and by expiry.
 #[derive(Debug)]
 pub(super) struct Queue {
     limits: Arc<JobQueues>,
     requests: BTreeMap<Ticket, Request>,
     jobs: BTreeMap<JobId, Job>,
-    /// The jobs of each queue.
+    /// The job queues, by name.
     lines: BTreeMap<Arc<str>, Line>,
     expiring: BTreeSet<(Timestamp, Ticket)>,
     tickets_made: Ticket,
 }
 
 impl Queue {
-    /// Without any job.
     pub(super) fn new(limits: Arc<JobQueues>) -> Self {
         Self {
             limits,
@@ -98,12 +98,12 @@ impl Queue {
         }
     }
 
-    /// Says which queue a job belongs to, before it asks for anything.
+    /// Sets a job's queue and priority. Must be called before its first request.
     pub(super) fn introduce(&mut self, job: JobId, class: JobClass) {
         self.jobs.insert(job, Job { class, ..Job::default() });
     }
 
-    /// Whether a job was introduced, or has slots, and was not forgotten.
+    /// Returns whether the job is tracked here.
     pub(super) fn knows(&self, job: JobId) -> bool {
         self.jobs.contains_key(&job)
     }
@@ -112,7 +112,7 @@ impl Queue {
         self.jobs.get(&job).map_or(Limits::default(), |job| self.limits.of(&job.class.queue))
     }
 
-    /// The most slots that a job can have.
+    /// Returns the most slots that the job could get: the cluster's size, capped by its queue's limit.
     fn reach(&self, job: JobId, slots_total: u32) -> u32 {
         self.limits_of(job).slots.map_or(slots_total, |slots| slots.min(slots_total))
     }
@@ -135,7 +135,7 @@ impl Queue {
         self.sort_in(ticket, slots_total, now);
     }
 
-    /// Puts a request among the fitting or the expiring ones.
+    /// Makes a request eligible if it fits, and otherwise starts its timeout.
     fn sort_in(&mut self, ticket: Ticket, slots_total: u32, now: Timestamp) {
         let reach = self.reach(self.requests[&ticket].job, slots_total);
         let request = self.requests.get_mut(&ticket).expect("the caller has the ticket of a request");
@@ -156,7 +156,7 @@ impl Queue {
         });
     }
 
-    /// Changes a job and keeps its turn and its queue's books right.
+    /// Applies `change` to a job, and updates its position and usage in its queue.
     fn change(&mut self, id: JobId, change: impl FnOnce(&mut Job)) {
         let job = self.jobs.entry(id).or_default();
         let line = match self.lines.get_mut(&job.class.queue) {
@@ -171,7 +171,7 @@ impl Queue {
         line.add(job.turn(id), job.has_begun, job.held);
     }
 
-    /// A job holds a slot that it did not ask for here.
+    /// Counts a slot that a previous leader granted to the job.
     pub(super) fn adopted(&mut self, job: JobId) {
         self.change(job, |job| {
             job.held += 1;
@@ -186,7 +186,7 @@ impl Queue {
         }
     }
 
-    /// Forgets a job that holds nothing any more.
+    /// Removes a job and its requests. Its slots must already be released.
     pub(super) fn forget(&mut self, id: JobId) {
         let tickets: Vec<_> =
             self.jobs.get(&id).into_iter().flat_map(|job| job.tickets.values().copied()).collect();
@@ -220,8 +220,8 @@ impl Queue {
         request
     }
 
-    /// Takes out the next request if it fits into the free slots. Among a job's requests for one slot those go first that prefer a
-    /// host with free slots.
+    /// Takes the next request, if enough slots are free. Among a job's single-slot requests, one whose
+    /// preferred host has a free slot goes first.
     pub(super) fn pop<'a>(
         &mut self,
         slots_free: u32,
@@ -252,12 +252,12 @@ impl Queue {
         Some(request)
     }
 
-    /// One slot of a job came back.
+    /// Records that the job released one slot.
     pub(super) fn released(&mut self, job: JobId) {
         self.change(job, |job| job.held -= 1);
     }
 
-    /// Takes out a request whose time is over.
+    /// Takes one request whose timeout has expired.
     pub(super) fn pop_expired(&mut self, now: Timestamp) -> Option<Request> {
         let (expires, ticket) = *self.expiring.first()?;
         (expires <= now).then(|| self.take(ticket))
@@ -267,7 +267,7 @@ impl Queue {
         self.expiring.first().map(|(expires, _)| *expires)
     }
 
-    /// The cluster grew or shrank: sorts all requests anew.
+    /// Rechecks which requests fit, after the cluster grew or shrank.
     pub(super) fn slots_changed(&mut self, slots_total: u32, now: Timestamp) {
         let tickets: Vec<_> = self.requests.keys().copied().collect();
         for ticket in tickets {
@@ -286,13 +286,13 @@ impl Queue {
         }
     }
 
-    /// The width of the job's oldest request.
+    /// Returns the width of the job's oldest request.
     pub(super) fn first_width(&self, job: JobId, slots_total: u32) -> Option<usize> {
         let ticket = self.jobs.get(&job)?.tickets.values().min()?;
         Some(self.requests[ticket].width(self.reach(job, slots_total)).max(1))
     }
 
-    /// Why the job's queue has no room for so many more slots of it, if it has none.
+    /// Returns the queue limit that prevents the job from getting `width` more slots, if any.
     pub(super) fn full(&self, job: JobId, width: u32) -> Option<QueueFull> {
         let job = self.jobs.get(&job)?;
         let limits = self.limits.of(&job.class.queue);

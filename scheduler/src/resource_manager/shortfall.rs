@@ -1,41 +1,27 @@
-//! Why a job waits for slots, in words.
+//! Explains why a job is waiting for slots, for status lines and timeout errors.
 
 use std::{fmt, sync::Arc};
 
-/// Why a job does not run.
+/// A slot request compared with what is available. Displays as, for example,
+/// `needs 4 slots, 2 are free on 1 worker`.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Shortfall {
-    /// Slots that must be free at once.
+    /// Slots that must be free at the same time.
     pub needed: u32,
-    /// Slots that are free.
     pub free: u32,
-    /// All slots.
     pub total: u32,
-    /// Registered workers.
     pub workers: u32,
-    /// What its queue has to say.
+    /// Set if a limit of the job's queue blocks the request.
     pub queue: Option<QueueFull>,
 }
 
-/// A queue without room.
+/// The queue limit that blocks a request.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub enum QueueFull {
-    /// Its jobs hold as many slots as they may.
-    Slots {
-        /// Which.
-        queue: Arc<str>,
-        /// Slots that they hold.
-        held: u32,
-        /// Those that they may.
-        max: u32,
-    },
-    /// As many jobs run as may.
-    Jobs {
-        /// Which.
-        queue: Arc<str>,
-        /// So many.
-        max: u32,
-    },
+    /// The queue's jobs hold `held` slots, and the request would exceed `max`.
+    Slots { queue: Arc<str>, held: u32, max: u32 },
+    /// The queue already runs `max` jobs.
+    Jobs { queue: Arc<str>, max: u32 },
 }
 
 impl fmt::Display for Shortfall {

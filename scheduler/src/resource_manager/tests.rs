@@ -1,4 +1,4 @@
-//! The resource manager's turns, limits and books.
+//! Tests of the resource manager: grant order, queue limits, timeouts and slot accounting.
 
 use proptest::prelude::*;
 
@@ -25,7 +25,7 @@ fn introduce(manager: &mut ResourceManager, job: u128, queue: &str, priority: i3
     manager.introduce(JobId(job), JobClass { queue: queue.into(), priority });
 }
 
-/// Asks for slots of a job's only region.
+/// Requests `width` slots for the job's region 0.
 fn request(manager: &mut ResourceManager, job: u128, width: usize) {
     manager.request(JobId(job), RegionId(0), wishes(width), false, TIMEOUT, Timestamp(0));
 }
@@ -201,7 +201,7 @@ fn a_queue_has_no_more_slots_than_it_may_and_stops_nobody_else() {
         introduce(&mut manager, job, queue, 0);
         request(&mut manager, job, width);
     }
-    // The third would fit, and would keep the second waiting for ever.
+    // Job 3 would fit, but letting it overtake could starve job 2.
     assert_eq!(granted(&mut manager), [1, 4]);
     assert_eq!(waits(&manager, 2), "needs 2 slots, queue `etl` holds 2 of its 3");
     manager.forget_job(JobId(1));
@@ -235,7 +235,7 @@ fn a_queue_runs_no_more_jobs_than_it_may() {
     }
     assert_eq!(granted(&mut manager), [1]);
     assert_eq!(waits(&manager, 2), "waits for its turn: in queue `etl` 1 job runs at a time");
-    // Between two of its stages it holds nothing, and runs all the same.
+    // Between two stages a job holds no slots, but still counts as running.
     let held = *manager.allocations.keys().next().unwrap();
     manager.release(held);
     assert_eq!(granted(&mut manager), [] as [u128; 0]);
@@ -269,7 +269,7 @@ fn steps() -> impl Strategy<Value = Vec<Step>> {
     proptest::collection::vec(step, 0..80)
 }
 
-/// The books agree with each other, and nothing that fits is left waiting at the head.
+/// Checks that the indexes and counters agree with the workers, and that the queue is within its limits.
 fn check(manager: &ResourceManager) {
     let mut held = BTreeMap::new();
     for worker in manager.workers.values() {
@@ -293,11 +293,11 @@ fn check(manager: &ResourceManager) {
     assert!(of_queue.collect::<BTreeSet<_>>().len() <= QUEUE_JOBS, "a queue runs more than it may");
 }
 
-/// What the jobs of the queue `etl` may have.
+/// The limits of the queue `etl`.
 const QUEUE_SLOTS: usize = 4;
 const QUEUE_JOBS: usize = 2;
 
-/// The jobs of odd numbers are in it.
+/// Jobs with odd ids belong to the queue `etl`.
 fn in_queue(JobId(job): JobId) -> bool {
     job % 2 == 1
 }
@@ -353,7 +353,7 @@ proptest! {
             }
             check(&manager);
         }
-        // All that was asked for and fits is granted once everything else is given back.
+        // Once all slots are released, some request must be granted if any fits.
         for job in 0..8_u128 {
             let mine: Vec<_> = manager.allocations.iter().filter(|(_, held)| held.job == JobId(job)).map(|(id, _)| *id).collect();
             mine.into_iter().for_each(|id| manager.release(id));
@@ -385,7 +385,7 @@ fn who_leads_twice_in_a_term_gives_no_number_twice() {
         register(&mut next, "a", 2);
         next.adopt(JobId(1), &WorkerId("a".to_owned()), first);
         assert_ne!(allocation(&mut next, "b"), first);
-        // The books of both workers agree.
+        // Removing the second worker would panic if both shared an allocation id.
         for worker in ["a", "b"] {
             let mut actions = Vec::new();
             next.worker_left(&WorkerId(worker.to_owned()), "it is gone", &mut actions, Timestamp(0));

@@ -1,4 +1,4 @@
-//! One registered worker as the resource manager keeps it.
+//! The resource manager's record of one worker.
 
 use std::{
     collections::{BTreeMap, BTreeSet},
@@ -11,37 +11,31 @@ use thalweg_rpc::Registration;
 use super::AllocationId;
 use crate::clock::Timestamp;
 
-/// Where a slot is: shared by all that runs there.
+/// The worker that a slot belongs to, and the address at which consumers fetch its data.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Location {
-    /// The worker.
     pub worker: WorkerId,
-    /// Its data port, `host:port`.
+    /// The data port, as `host:port`.
     pub data_address: String,
 }
 
-/// A registered worker.
+/// A registered worker with its slots and liveness.
 #[derive(Debug, Clone)]
 pub struct Worker {
-    /// Where it is reached.
     pub location: Arc<Location>,
-    /// Its host.
     pub host: String,
-    /// Its process id.
     pub pid: u32,
-    /// Its slots.
     pub slots: u32,
-    /// Its memory budget.
+    /// The worker's memory budget.
     pub memory_bytes: u64,
-    /// What it uses of it, by its newest heartbeat.
+    /// As of the latest heartbeat.
     pub memory_used_bytes: u64,
-    /// When it was heard last.
     pub last_heard: Timestamp,
-    /// When it counts as lost because its connection broke.
+    /// The end of the grace period, while the worker is disconnected.
     pub lost_at: Option<Timestamp>,
-    /// Its slots that jobs have.
     pub allocations: BTreeMap<AllocationId, JobId>,
-    /// Tasks that it has brought and that are to end: their slots are none that were given out here, and taken all the same.
+    /// Orphaned tasks that the worker reported at registration and that are being cancelled. Their slots are
+    /// occupied, although they are not in `allocations`.
     pub leaving: BTreeMap<Attempt, AllocationId>,
 }
 
@@ -64,7 +58,7 @@ impl Worker {
         }
     }
 
-    /// The same worker over a new connection; its data port may have moved.
+    /// Updates a worker that reconnected. Its data port may have changed.
     pub(super) fn came_back(&mut self, registration: &Registration, now: Timestamp) {
         self.last_heard = now;
         self.lost_at = None;
@@ -74,13 +68,13 @@ impl Worker {
         }
     }
 
-    /// Slots that no job has and in which nothing runs.
+    /// Returns the number of slots that are neither granted nor occupied by orphaned tasks.
     pub fn free(&self) -> u32 {
         let leaving = self.leaving.values().collect::<BTreeSet<_>>().len();
         self.slots.saturating_sub((self.allocations.len() + leaving) as u32)
     }
 
-    /// Whether tasks of a job run there that are to end.
+    /// Returns whether the worker is still stopping orphaned tasks of `job`.
     pub fn runs_out(&self, job: JobId) -> bool {
         self.leaving.keys().any(|attempt| attempt.job == job)
     }
