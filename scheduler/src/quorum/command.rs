@@ -1,4 +1,4 @@
-//! Changes of the replicated state, as they stand in the log.
+//! The commands in the Raft log. `state.rs` applies them to the replicated state.
 
 use std::sync::Arc;
 
@@ -17,196 +17,157 @@ use crate::{
     view::{JobEnd, RestoredCheckpoint},
 };
 
-/// A JobManager's number in the quorum.
+/// A JobManager's id in the quorum.
 pub type MemberId = u64;
 
-/// A change of the replicated state.
+/// A change to the replicated state.
 ///
-/// The log keeps commands by these names and those of their fields: an older log is read by a newer build, so that a field that comes
-/// later needs a default, and none may change its meaning.
+/// The log stores variants and fields by name, and newer builds read older logs. Never rename one or change
+/// its meaning, and give every new field a default.
 #[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
 pub enum Command {
-    /// A member leads from here on; the term is that of the log's entry.
+    /// A member becomes the leader, in the term of this log entry.
     Lead {
-        /// Who.
         member: MemberId,
     },
-    /// A worker has registered: a later leader waits for it.
+    /// A worker registered. A new leader waits for it during reconciliation.
     WorkerCame {
-        /// Which.
         worker: WorkerId,
     },
-    /// A worker is lost or has left.
+    /// A worker was lost or shut down.
     WorkerLeft {
-        /// Which.
         worker: WorkerId,
     },
-    /// A script was accepted: its jobs exist, without graphs.
+    /// Accepts a script and creates its jobs, which have no graphs yet.
     AcceptScript {
-        /// The client's key and what the script was, by a fingerprint.
+        /// The idempotency key and the fingerprint of the request.
         key: Option<(String, u64)>,
-        /// What to run, for a later leader.
+        /// Stored so that a new leader can resume the script.
         script: Box<ScriptRecord>,
-        /// Its jobs.
         jobs: Vec<PlannedLater>,
-        /// When.
         at: Timestamp,
     },
-    /// A job has its graph.
+    /// Starts a job with its planned graph. Creates the job if no script did.
     SubmitJob {
-        /// The graph.
         graph: Arc<JobGraph>,
-        /// When.
         at: Timestamp,
     },
-    /// The user wants a job to end.
+    /// Records a request to cancel a job.
     CancelJob {
-        /// Which.
         job: JobId,
     },
-    /// Parts of a job run again: their attempts have this number.
+    /// Records a restart of some or all of a job's regions, before they are deployed.
     RestartJob {
-        /// Which.
         job: JobId,
-        /// The number.
+        /// The attempt number of the restarted tasks.
         generation: u32,
-        /// How many restarts the job's restart strategy has allowed so far.
+        /// Restarts counted against the restart strategy so far.
         #[serde(default)]
         restarts: u32,
-        /// What the job has gone on from last.
+        /// The checkpoint that the job last restored from.
         #[serde(default)]
         restored: Option<RestoredCheckpoint>,
     },
-    /// All output is staged: from now on the job can only finish, whoever leads.
+    /// Decides to commit a job's final output. The job cannot be cancelled after this, and a new leader
+    /// repeats the commit.
     DecideCommit {
-        /// Which.
         job: JobId,
-        /// What is to be made visible.
         sinks: Vec<SinkOutput>,
     },
-    /// The job ends without output, whoever leads: that may be withdrawn.
+    /// Decides that a job fails or is cancelled. No leader will commit its staged output, so that may be
+    /// discarded.
     DecideEnd {
-        /// Which.
         job: JobId,
-        /// `Failed` or `Canceled`.
+        /// Either `Failed` or `Canceled`.
         status: JobStatus,
-        /// Why, if it failed.
         failure: Option<Failure>,
     },
-    /// A checkpoint is complete: from now on it is the one to go on from, and what was prepared for it is to be made visible, whoever
-    /// leads.
+    /// Makes a checkpoint the job's restore point and decides to commit its output. A new leader repeats the
+    /// commit unless `CheckpointVisible` follows.
     CompleteCheckpoint {
-        /// Of which job.
         job: JobId,
-        /// The checkpoint.
         completed: CompletedCheckpoint,
-        /// What is to be made visible.
         sinks: Vec<SinkOutput>,
-        /// The savepoint order that it fulfils.
+        /// The trigger id, if a client requested this checkpoint or savepoint.
         #[serde(default)]
         trigger: Option<String>,
     },
-    /// A savepoint was asked for: a later leader takes it, if this one does not come to it.
+    /// Records a savepoint request, so that it survives a leader change.
     OrderSavepoint {
-        /// Of which job.
         job: JobId,
-        /// What was asked for.
         order: SavepointOrder,
     },
-    /// A savepoint that was asked for has come to nothing.
+    /// Records that a savepoint request failed.
     RefuseSavepoint {
-        /// Of which job.
         job: JobId,
-        /// Which.
         trigger: String,
-        /// Why.
         why: String,
     },
-    /// The newest checkpoint is damaged: from now on the job goes on from the one before, and what the newest has made visible is to be
-    /// withdrawn, whoever leads.
+    /// Replaces a corrupt checkpoint with the previous one as the restore point, and decides to roll back its
+    /// output. A new leader repeats the rollback unless `OutputWithdrawn` follows.
     FallBack {
-        /// Which job.
         job: JobId,
-        /// The one that is damaged.
         damaged: CompletedCheckpoint,
-        /// The manifest of the one before.
+        /// The manifest URL of the previous checkpoint.
         restored: String,
     },
-    /// What a damaged checkpoint had made visible is withdrawn, as far as it can be.
+    /// The rollback of a corrupt checkpoint's output is over, successfully or not.
     OutputWithdrawn {
-        /// Of which job.
         job: JobId,
-        /// Which.
         checkpoint: CheckpointId,
     },
-    /// What was prepared for a checkpoint is visible.
+    /// A checkpoint's output has been committed.
     CheckpointVisible {
-        /// Of which job.
         job: JobId,
-        /// Which.
         checkpoint: CheckpointId,
     },
-    /// A job is over.
+    /// Records a job's terminal status.
     EndJob {
-        /// Which.
         job: JobId,
-        /// How.
         end: JobEnd,
-        /// When.
         at: Timestamp,
-        /// How many jobs that have ended are remembered.
+        /// How many ended jobs to keep. It is in the command so that all members evict the same jobs.
         ended_max: u32,
     },
-    /// A token was made.
     CreateToken {
-        /// What is kept of it.
         token: TokenRecord,
     },
-    /// A token counts no more.
     RevokeToken {
-        /// Which.
         name: String,
     },
-    /// A stream goes on from its newest checkpoint with another graph: that of the same statement, planned for another parallelism.
+    /// Replaces a streaming job's graph with one planned for a different parallelism. The job restarts from
+    /// its latest checkpoint.
     RescaleJob {
-        /// The graph.
         graph: Arc<JobGraph>,
     },
-    /// A schedule or what is kept of its runs changes.
+    /// Changes a schedule or its runs.
     Schedule(schedules::Command),
-    /// The script of a schedule's run was accepted: its jobs exist, without graphs.
+    /// Like `AcceptScript`, for one attempt of a scheduled run.
     StartRun {
-        /// Which run.
         run: RunId,
-        /// Which of its attempts.
         attempt: u32,
-        /// What to run, for a later leader.
+        /// Stored so that a new leader can resume the script.
         script: Box<ScriptRecord>,
-        /// Its jobs.
         jobs: Vec<PlannedLater>,
-        /// When.
         at: Timestamp,
     },
-    /// The same as `SubmitJob` for a graph that is too large for the log.
+    /// Like `SubmitJob`, for a graph that is too large for the log.
     SubmitLargeJob {
-        /// The graph without what only tasks need.
+        /// The graph without plans and splits.
         outline: Arc<JobGraph>,
-        /// Where the whole graph is.
         stored: StoredGraph,
-        /// When.
         at: Timestamp,
     },
-    /// The same as `RescaleJob` for a graph that is too large for the log.
+    /// Like `RescaleJob`, for a graph that is too large for the log.
     RescaleLargeJob {
-        /// The graph without what only tasks need.
+        /// The graph without plans and splits.
         outline: Arc<JobGraph>,
-        /// Where the whole graph is.
         stored: StoredGraph,
     },
 }
 
 impl Command {
-    /// The graph that it brings whole.
+    /// Returns the full job graph in this command, if it carries one.
     pub fn graph(&self) -> Option<&Arc<JobGraph>> {
         match self {
             Command::SubmitJob { graph, .. } | Command::RescaleJob { graph } => Some(graph),
@@ -214,7 +175,7 @@ impl Command {
         }
     }
 
-    /// The same with no more than the outline of that graph, which is stored.
+    /// Replaces the command's graph with its outline and a reference to the stored file.
     pub fn with_outline(self, stored: StoredGraph) -> Command {
         match self {
             Command::SubmitJob { graph, at } => {
@@ -228,28 +189,25 @@ impl Command {
     }
 }
 
-/// A script as a later leader needs it to go on.
+/// Everything that a new leader needs to parse a script again.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct ScriptRecord {
-    /// The script.
     pub text: String,
-    /// The name of its jobs, if the client gave one.
+    /// The name for its jobs, if the client gave one.
     pub name: Option<String>,
-    /// The options of its session.
+    /// The session options, already merged with the cluster's.
     pub options: Options,
 }
 
-/// A job of a script before its statement's turn.
+/// A job of an accepted script. It has its id from the start, but is planned only when its statement is
+/// reached.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct PlannedLater {
-    /// Its id.
     pub job: JobId,
-    /// Its name.
     pub name: String,
-    /// Its statement.
     pub statement: String,
-    /// The line on which that starts.
+    /// The line on which the statement starts, counted from 1.
     pub line: u64,
-    /// Whether it has a result for the client.
+    /// Whether the job returns rows to the client.
     pub is_query: bool,
 }

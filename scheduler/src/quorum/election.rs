@@ -1,11 +1,14 @@
-//! When a member stands for election.
+//! Decides when a member starts an election. Who wins is still decided by openraft alone.
 //!
-//! The library draws one waiting time at the start of the process, looks at it once in a heartbeat and a half, and lets members stand that cannot
-//! win, each of whom ends the leader's term or costs the others an election. So its timer is off. Here, a member that has not heard of the leader for as
-//! long as the lease asks the others first, on which nothing is written, whether they would vote for it (pre-vote: Ongaro, Consensus:
-//! bridging theory and practice, 2014, section 9.6), and stands if a majority would: one that was cut off drives out no leader, and one whose log is
-//! behind keeps nobody up. Members have their turns one after another, so that two seldom stand at once. Who may be elected is decided by the
-//! library's votes alone: this is only about when.
+//! openraft's election timer is disabled. It picks one random timeout per process, checks it only every 1.5
+//! heartbeats, and lets members campaign that cannot win. Each such campaign deposes the leader or delays the
+//! election.
+//!
+//! Here, a member that has not heard from the leader for a full lease first runs a *pre-vote* (Ongaro,
+//! "Consensus: Bridging Theory and Practice", 2014, section 9.6). It asks the others whether they would vote
+//! for it, which writes nothing, and campaigns only if a majority would. So a partitioned member cannot
+//! depose the leader, and a member with a stale log cannot delay an election. Members take turns, which makes
+//! split votes rare.
 
 use std::{
     collections::{BTreeMap, BTreeSet},
@@ -26,25 +29,24 @@ use super::{
     types::{LogId, TypeConfig},
 };
 
-/// Behind the end of the leader's lease: others have heard of it a little later, and count from there.
+/// Extra wait after the lease expires. Other members may have heard from the leader slightly later.
 const MARGIN: Duration = Duration::from_millis(30);
-/// How long one that has the next turn waits for those before it: an election with two syncs of a disk fits in.
+/// Time between the turns of two members. It is enough for an election with two disk syncs.
 const TURN: Duration = Duration::from_millis(100);
-/// Pause of one whom the others would not elect.
+/// Delay before retrying a failed pre-vote.
 const ASK_AGAIN: Duration = Duration::from_millis(50);
-/// How often a member looks whether it has become one that stands.
+/// How often a leader or a learner checks whether it has become eligible to campaign.
 const LOOK_AGAIN: Duration = Duration::from_secs(1);
 
-/// Asks whether a member would get another one's vote.
+/// A request that asks a member whether it would vote for `candidate`.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct PreVote {
-    /// Who would stand.
     pub candidate: MemberId,
-    /// How far its log reaches.
+    /// The last entry in the candidate's log.
     pub last_log_id: Option<LogId>,
 }
 
-/// What one member has heard.
+/// Tracks when this member last heard from a leader.
 #[derive(Debug)]
 pub struct Silence {
     started: Instant,
@@ -53,34 +55,36 @@ pub struct Silence {
 }
 
 impl Silence {
-    /// Of a member that starts now; a leader that was heard is believed to lead for `lease`.
+    /// Starts with no known leader. A leader is considered alive for `lease` after each contact.
     pub fn new(lease: Duration) -> Self {
         Self { started: Instant::now(), heard: Mutex::new(None), lease }
     }
 
-    /// The leader was heard, or somebody was voted for who may be it soon.
+    /// Renews the lease, after hearing from the leader or granting a vote.
     pub fn broken(&self, now: Instant) {
         *self.heard.lock() = Some(now);
     }
 
-    /// Whether a leader was heard so lately that it is believed to lead.
+    /// Returns whether the lease has not expired yet.
     pub fn hears(&self, now: Instant) -> bool {
         self.heard.lock().is_some_and(|heard| now.duration_since(heard) < self.lease)
     }
 
-    /// Whether this member would vote for another whose log reaches so far.
+    /// Returns whether to grant a pre-vote: the lease has expired, and the candidate's log is at least as
+    /// recent as this member's.
     pub fn would_vote(&self, other: Option<LogId>, own: Option<LogId>, now: Instant) -> bool {
         !self.hears(now) && other >= own
     }
 
-    /// When it is this member's turn to stand, which so many others have before it.
+    /// Returns when this member may campaign, if `rank` others go first.
     fn turn(&self, rank: u32) -> Instant {
         let since = self.heard.lock().unwrap_or(self.started);
         since + self.lease + MARGIN + TURN * rank
     }
 }
 
-/// How many of those that vote have their turn before this member: they come in a ring behind the last leader, which has the last one.
+/// Returns how many voters take their turn before `member`, or `None` if it is not a voter. Turns go by id,
+/// starting after the last leader: with voters 1, 2, 3 and last leader 2, the order is 3, 1, 2.
 fn rank(member: MemberId, last_leader: Option<MemberId>, voters: &BTreeSet<MemberId>) -> Option<u32> {
     let behind = |leader: MemberId| voters.range(leader + 1..).chain(voters.range(..=leader));
     let position = match last_leader {
@@ -90,7 +94,7 @@ fn rank(member: MemberId, last_leader: Option<MemberId>, voters: &BTreeSet<Membe
     position.map(|position| position as u32)
 }
 
-/// A member as far as elections are concerned.
+/// The background task that starts this member's elections.
 pub(super) struct Candidate {
     pub(super) raft: Raft<TypeConfig>,
     pub(super) member: MemberId,
@@ -100,7 +104,8 @@ pub(super) struct Candidate {
 }
 
 impl Candidate {
-    /// Stands for election whenever it is its turn, until the member stops.
+    /// Runs a pre-vote whenever it is this member's turn, and campaigns if that succeeds. Returns when Raft
+    /// stops.
     pub(super) async fn run(self) {
         let mut metrics = self.raft.metrics();
         let mut last_leader = None;
@@ -138,7 +143,7 @@ impl Candidate {
         }
     }
 
-    /// Whether a majority would vote for this member.
+    /// Runs a pre-vote and returns whether a majority, counting this member, would vote for it.
     async fn would_win(&self, others: BTreeMap<MemberId, BasicNode>) -> bool {
         let last_log_id = match self.log.last_log_id() {
             Ok(last_log_id) => last_log_id,
@@ -184,7 +189,7 @@ mod tests {
         assert_eq!(ranks(None), [0, 1, 2, 3]);
         assert_eq!(ranks(Some(2)), [2, 3, 0, 1]);
         assert_eq!(ranks(Some(7)), [0, 1, 2, 3]);
-        // One that was removed meanwhile.
+        // The last leader has been removed from the quorum.
         assert_eq!(ranks(Some(5)), [1, 2, 3, 0]);
         assert_eq!(rank(4, Some(2), &voters), None, "one that does not vote does not stand");
     }

@@ -1,31 +1,31 @@
-//! How commands and states are kept: a version, a checksum, and MessagePack with the names of fields, so that a newer build reads what an
-//! older one wrote where a field that came later has a default.
+//! The encoding of log entries, snapshots and Raft messages: a version byte, a little-endian CRC-32 of the
+//! body, and the body as MessagePack.
+//!
+//! Fields are stored by name, so a newer build can read older data as long as new fields have defaults.
 
 use serde::{Serialize, de::DeserializeOwned};
 
-/// The version that is written. Older ones are read as long as [`decode`] knows them.
+/// The format version that this build writes, and the highest that it reads.
 const VERSION: u8 = 1;
-/// Version and checksum.
+/// Bytes of the version and the checksum.
 const HEADER: usize = 5;
 
-/// Kept bytes that cannot be read.
+/// Why a value could not be encoded or decoded.
 #[derive(Debug, thiserror::Error)]
 pub enum Error {
-    /// They are not what was written.
+    /// The data is truncated or fails its checksum.
     #[error("it is damaged: its checksum is wrong")]
     Damaged,
-    /// A later build wrote them.
     #[error("it is of version {0}, which a later build wrote; this one reads up to {VERSION}")]
     Newer(u8),
-    /// They are of this version and mean nothing.
+    /// The checksum matches, but the body is not a value of the expected type.
     #[error("it cannot be read")]
     Decode(#[from] rmp_serde::decode::Error),
-    /// A value that cannot be written.
     #[error("it cannot be written")]
     Encode(#[from] rmp_serde::encode::Error),
 }
 
-/// Writes a value.
+/// Serializes a value with the version and checksum header.
 pub fn encode(value: &impl Serialize) -> Result<Vec<u8>, Error> {
     let mut bytes = vec![0; HEADER];
     rmp_serde::encode::write_named(&mut bytes, value)?;
@@ -35,7 +35,7 @@ pub fn encode(value: &impl Serialize) -> Result<Vec<u8>, Error> {
     Ok(bytes)
 }
 
-/// Reads a value.
+/// Verifies the header and deserializes the value.
 pub fn decode<T: DeserializeOwned>(bytes: &[u8]) -> Result<T, Error> {
     let (header, body) = bytes.split_at_checked(HEADER).ok_or(Error::Damaged)?;
     if header[0] > VERSION {

@@ -1,6 +1,7 @@
-//! The log on disk, in one redb database of a member. Nothing is acknowledged before it is synced; one sync takes all that waits for it.
+//! A member's Raft log and vote, stored in one redb database.
 //!
-//! A write that fails stops the member: what it has not kept it must never have promised.
+//! No write is acknowledged before it is synced. All queued writes share one transaction and one sync. A
+//! failed write stops the member, which must never acknowledge data that it has not stored.
 
 use std::{
     collections::Bound,
@@ -34,50 +35,35 @@ pub(super) const LOG: TableDefinition<u64, &[u8]> = TableDefinition::new("log");
 const META: TableDefinition<&str, &[u8]> = TableDefinition::new("meta");
 const VOTE: &str = "vote";
 const PURGED: &str = "purged";
-/// How often it is looked whether another process has let go of the log.
+/// How often to retry opening a log that another process has locked.
 const RELEASE_PAUSE: Duration = Duration::from_millis(50);
-/// Writes that wait for the disk.
+/// Capacity of the writer's queue.
 const QUEUE: usize = 4096;
-/// Bytes of the database that are kept in memory.
+/// Size of redb's page cache.
 const CACHE_BYTES: usize = 32 << 20;
-/// Bytes of entries that go to a member at once, except that one entry always does: a call has no more time than is between two signs of
-/// life of the leader.
+/// Limit on the bytes replicated in one request, which must complete within a heartbeat interval. A larger
+/// entry is sent on its own.
 const READ_BYTES_MAX: usize = 1 << 20;
 
-/// A log that cannot be opened or used.
+/// Why the log could not be opened.
 #[derive(Debug, thiserror::Error)]
 pub enum Error {
-    /// The folder.
     #[error("cannot use `{}` for the quorum's log", folder.display())]
-    Folder {
-        /// Which.
-        folder: PathBuf,
-        /// Why.
-        source: io::Error,
-    },
-    /// Another process has it open.
+    Folder { folder: PathBuf, source: io::Error },
+    /// Another process holds the lock on the database.
     #[error(
         "another process uses the quorum's log `{}`: does a JobManager still run there? Each needs a folder of its own",
         file.display()
     )]
-    InUse {
-        /// Which file.
-        file: PathBuf,
-    },
-    /// The database.
+    InUse { file: PathBuf },
     #[error("cannot use the quorum's log in `{}`", file.display())]
-    Database {
-        /// Which file.
-        file: PathBuf,
-        /// Why.
-        source: redb::Error,
-    },
-    /// What it has voted.
+    Database { file: PathBuf, source: redb::Error },
+    /// The stored vote could not be read or written.
     #[error("cannot use the vote in the quorum's log")]
     Vote(#[source] io::Error),
 }
 
-/// A failure of one operation.
+/// The failure of one read or write.
 #[derive(Debug, thiserror::Error)]
 pub(super) enum Broken {
     #[error(transparent)]
@@ -101,7 +87,7 @@ macro_rules! from_redb {
 }
 from_redb!(TransactionError, TableError, StorageError, CommitError);
 
-/// Something for the writer.
+/// A request to the writer.
 enum Write {
     Append { entries: Vec<(u64, Vec<u8>)>, flushed: LogFlushed<TypeConfig> },
     Change { change: Change, done: oneshot::Sender<Result<(), Broken>> },
@@ -113,17 +99,18 @@ enum Change {
     Purge(LogId),
 }
 
-/// The log of one member.
+/// A member's durable Raft log. Clones share the database and the writer.
 #[derive(Clone)]
 pub struct LogStore {
     database: Arc<Database>,
-    /// Entries that are not on disk yet, and others that are read again soon.
+    /// Entries that are not synced yet, and a cache of the latest synced ones.
     newest: Arc<Mutex<NewestEntries>>,
     writes: mpsc::Sender<Write>,
 }
 
 impl LogStore {
-    /// Opens the log in a folder, or begins it there. A process that was told to end may have it open for a moment longer: that is waited for.
+    /// Like [`open`](Self::open), but waits a limited time for another process to release the log. After a
+    /// restart, the old process may still be shutting down.
     pub async fn open_once_free(disk: &dyn Disk, folder: &Path, patience: Duration) -> Result<Self, Error> {
         let (since, mut told) = (Instant::now(), false);
         loop {
@@ -140,7 +127,7 @@ impl LogStore {
         }
     }
 
-    /// Opens the log in a folder, or begins it there.
+    /// Opens the log in `folder`, creating it if necessary, and starts its writer.
     pub fn open(disk: &dyn Disk, folder: &Path) -> Result<Self, Error> {
         let folder_error = |source| Error::Folder { folder: folder.to_owned(), source };
         let file = folder.join("log.redb");
@@ -163,9 +150,11 @@ impl LogStore {
         Ok(Self { database, newest, writes })
     }
 
-    /// Has a member that led when its process ended lead no more: the Raft library would have it go on in the same term, in which workers
-    /// may still follow orders of the process before, and slots have numbers that this one would give again. What it voted stays; it is elected
-    /// like any other. Returns whether it led.
+    /// Forces a new election if this member was the leader when its process ended. Returns whether it was.
+    ///
+    /// openraft would otherwise resume leading in the same term. Workers could then not fence off the old
+    /// process's commands, and slot allocation ids would be reused. The vote is kept, but marked as
+    /// uncommitted.
     pub fn stand_down(&self, member: u64) -> Result<bool, Error> {
         let standing_down = || -> Result<bool, Broken> {
             let Some(vote) = self.meta::<Vote>(VOTE)? else { return Ok(false) };
@@ -182,7 +171,7 @@ impl LogStore {
         standing_down().map_err(|broken| Error::Vote(io::Error::other(broken)))
     }
 
-    /// How far the log reaches.
+    /// Returns the id of the last entry, even if it was purged or is not synced yet.
     pub(super) fn last_log_id(&self) -> Result<Option<LogId>, Broken> {
         Ok(self.state()?.last_log_id)
     }
@@ -202,7 +191,7 @@ impl LogStore {
 
     fn entries(&self, range: impl RangeBounds<u64>, bytes_max: usize) -> Result<Vec<Entry>, Broken> {
         let (start, end) = half_open(&range);
-        // First what is in memory: it may leave that meanwhile, but never before it is on disk.
+        // Read memory before the disk. An entry may be evicted meanwhile, but only after it is on disk.
         let newest = self.newest.lock().range(start, end);
         let on_disk = start..newest.first().map_or(end, |(first, _)| first.log_id.index);
         let (mut entries, mut bytes_read) = (Vec::<Entry>::new(), 0);
@@ -269,7 +258,7 @@ fn create_tables(database: &Database) -> Result<(), Broken> {
     Ok(transaction.commit()?)
 }
 
-/// Writes in the order in which it was asked.
+/// Performs the queued writes in order.
 struct Writer {
     database: Arc<Database>,
     newest: Arc<Mutex<NewestEntries>>,
@@ -291,10 +280,10 @@ impl Writer {
         }
     }
 
-    /// All of them in one transaction, with one sync.
+    /// Applies all `writes` in one transaction, with one sync.
     fn write(&self, writes: &[Write]) -> Result<(), Broken> {
         let mut transaction = self.database.begin_write()?;
-        // It is the default; said because all depends on it.
+        // This is redb's default. It is explicit because Raft's safety depends on it.
         transaction.set_durability(Durability::Immediate).map_err(|error| Broken::Database(error.into()))?;
         {
             let mut log = transaction.open_table(LOG)?;

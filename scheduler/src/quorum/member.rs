@@ -1,4 +1,5 @@
-//! One member of the quorum: its log, its part in the consensus, and what others may ask of it.
+//! One member of the quorum. It starts the openraft node, reports leadership, changes the membership and
+//! handles the other members' RPCs.
 
 use std::{
     collections::BTreeMap,
@@ -37,32 +38,31 @@ use super::{
 };
 use crate::ground::Ground;
 
-/// Shortest lease of a leader: several heartbeats and syncs of a disk fit in.
+/// Lower limit of the leader lease. It must cover several heartbeats and disk syncs.
 const LEASE_MS_MIN: u64 = 50;
-/// Signs of life of a leader in its lease.
+/// Heartbeats that the leader sends per lease.
 const HEARTBEATS: u64 = 6;
-/// Times for an election behind which a quorum begins without its first member.
+/// Election timeouts to wait for the first member before initializing a new quorum without it.
 const FIRST_IS_LATE: u32 = 10;
-/// How often it is looked after.
+/// Longest time between two checks of leadership.
 const WATCH_INTERVAL: Duration = Duration::from_millis(50);
-/// Time for a part of a snapshot to arrive and be written.
+/// Timeout for sending and writing one chunk of a snapshot.
 const SNAPSHOT_TIMEOUT_MS: u64 = 10_000;
-/// Time for the process before to let go of the log: one that was told to end has some seconds for what it is about.
+/// How long to wait for the previous process to release the log. A graceful shutdown can take seconds.
 const RELEASE_PATIENCE: Duration = Duration::from_secs(30);
-/// Time for a change of the members.
+/// Timeout for adding or removing a member.
 const CHANGE_TIMEOUT: Duration = Duration::from_secs(30);
 
-/// A member and where its control port is found.
+/// A member's id and address, written as `2@jm-2:8081`.
 #[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
 #[serde(try_from = "MemberFields")]
 pub struct MemberAddress {
-    /// Its number.
     pub member: MemberId,
-    /// `host:port`.
+    /// The control port, as `host:port`.
     pub address: String,
 }
 
-/// The text is not `number@host:port`.
+/// The error for a string that is not `number@host:port`.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 #[error("`{0}` is not a member: expected `number@host:port`")]
 pub struct InvalidMember(String);
@@ -80,7 +80,7 @@ impl FromStr for MemberAddress {
     }
 }
 
-/// What is given as fields is held to the same as what is given as text.
+/// Validates the JSON form by the same rules as the string form.
 impl TryFrom<MemberFields> for MemberAddress {
     type Error = InvalidMember;
 
@@ -89,7 +89,7 @@ impl TryFrom<MemberFields> for MemberAddress {
     }
 }
 
-/// A member as JSON has it.
+/// The JSON form of a `MemberAddress`, before validation.
 #[derive(Deserialize)]
 struct MemberFields {
     member: MemberId,
@@ -102,27 +102,26 @@ impl fmt::Display for MemberAddress {
     }
 }
 
-/// What a member is started with.
+/// The configuration of one quorum member.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct MemberConfig {
-    /// Its number, which it keeps for life.
+    /// This member's id, which must never change.
     pub member: MemberId,
-    /// All members of a quorum that begins; none for one that waits to be added to a quorum.
+    /// The initial members of a new quorum. Empty if this member waits to be added to an existing one.
     pub members: Vec<MemberAddress>,
-    /// Its own folder on a local disk.
+    /// A local directory that only this member uses.
     pub folder: PathBuf,
-    /// Silence of the leader behind which another member may stand for election.
+    /// How long the leader may be silent before another member starts an election.
     pub election_timeout: Duration,
-    /// How long the log becomes.
     pub log: LogLimits,
 }
 
-/// How long a member's log becomes.
+/// Controls when the Raft log is compacted into a snapshot.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct LogLimits {
     /// Entries between two snapshots.
     pub snapshot_every: u64,
-    /// Entries that stay in the log behind a snapshot, for members that are a little late.
+    /// Entries to keep although a snapshot covers them, so that a slightly lagging member needs no snapshot.
     pub kept: u64,
 }
 
@@ -132,13 +131,12 @@ impl Default for LogLimits {
     }
 }
 
-/// How long members wait for each other.
+/// The Raft timings derived from the election timeout.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 struct Patience {
-    /// Time between a leader's signs of life.
     heartbeat_ms: u64,
-    /// For so long a leader that was heard is believed to lead, and nobody else is voted for; one that has not heard of a majority for so
-    /// long leads no more.
+    /// A follower votes for no other member for this long after hearing from the leader. A leader steps down
+    /// after this long without hearing from a majority.
     lease_ms: u64,
 }
 
@@ -153,104 +151,95 @@ impl Patience {
     }
 }
 
-/// A member that cannot start, or a change that cannot be made.
+/// Why a member could not start or handle a request.
 #[derive(Debug, thiserror::Error)]
 pub enum Error {
-    /// Its log.
     #[error(transparent)]
     Log(#[from] log_store::Error),
-    /// Its snapshot.
     #[error(transparent)]
     Snapshot(#[from] snapshot::Error),
-    /// It could not start.
     #[error("this member of the quorum cannot start: {0}")]
     Start(String),
-    /// It has stopped.
     #[error("this member of the quorum has stopped: {0}")]
     Stopped(String),
-    /// Another member leads, or none for the time being.
+    /// This member is a follower, or no leader is elected.
     #[error("this member does not lead")]
     NotLeader {
-        /// Where the one is that does.
+        /// The leader's address, if known.
         leader: Option<String>,
     },
-    /// A change of the members was refused.
+    /// A membership change was rejected.
     #[error("the members cannot be changed so: {0}")]
     Change(String),
-    /// A change of the members takes too long.
+    /// A membership change timed out.
     #[error("the members were not changed within {} s: is a majority of them there, and the new one?", CHANGE_TIMEOUT.as_secs())]
     Timeout,
-    /// What another member sent cannot be read.
+    /// Another member's request could not be decoded, or the response could not be encoded.
     #[error("a call of another member: {0}")]
     Call(#[from] encoding::Error),
 }
 
-/// Who leads, as one member sees it.
+/// One member's view of who the leader is.
 #[derive(Debug, Clone, PartialEq, Eq, Default)]
 pub struct Leadership {
-    /// The member that sees it.
+    /// The member whose view this is.
     pub member: MemberId,
-    /// Whether that one leads.
+    /// Whether this member is the leader and has heard from a majority within its lease.
     pub leads: bool,
-    /// The newest term that it has seen.
+    /// The highest term that this member has seen.
     pub term: u64,
-    /// Where the leader is, if one is known.
+    /// The leader's address, if known.
     pub leader: Option<String>,
-    /// Where all members are that vote.
+    /// The addresses of all voting members.
     pub members: Vec<String>,
 }
 
-/// A member for those who look after the quorum.
+/// One member's entry in a [`QuorumStatus`].
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "kebab-case")]
 pub struct MemberStatus {
-    /// Its number.
     pub member: MemberId,
-    /// Where its control port is found.
+    /// The control port, as `host:port`.
     pub address: String,
-    /// Whether it votes; one that does not is learning the log.
+    /// `false` for a learner, which is still catching up.
     pub votes: bool,
-    /// Whether it leads.
     pub leads: bool,
-    /// How far its log is known to be like the leader's; only the leader knows.
+    /// The highest log index known to be replicated to this member. Only the leader reports it.
     pub matched: Option<u64>,
 }
 
-/// The quorum for those who look after it, as one member sees it.
+/// One member's view of the quorum, as shown by `thalweg quorum status`.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "kebab-case")]
 pub struct QuorumStatus {
-    /// The member that answers.
+    /// The member whose view this is.
     pub member: MemberId,
-    /// The newest term that it has seen.
+    /// The highest term that this member has seen.
     pub term: u64,
-    /// Who leads.
     pub leader: Option<MemberId>,
-    /// How far its log reaches.
     pub last_log_index: Option<u64>,
-    /// How far of it is applied.
     pub applied_index: Option<u64>,
-    /// How far the newest snapshot reaches.
+    /// The last log index that the latest snapshot covers.
     pub snapshot_index: Option<u64>,
-    /// All members.
     pub members: Vec<MemberStatus>,
 }
 
-/// A running member.
+/// A cloneable handle to a running quorum member.
 #[derive(Clone)]
 pub struct QuorumMember {
     raft: Raft<TypeConfig>,
     config: MemberConfig,
     log: LogStore,
     silence: Arc<Silence>,
-    /// How many entries are decided, as leaders have told since the start; 0 where none has.
+    /// The highest commit index plus one that a leader has sent since startup, or 0 if none has.
     told: Arc<AtomicU64>,
     leadership: watch::Receiver<Leadership>,
     failure: watch::Receiver<Option<String>>,
 }
 
 impl QuorumMember {
-    /// Starts a member, which proves itself to the others by `trust`. The replicated state is held by whoever answers `to_state`; what it is to decide comes as `proposals`.
+    /// Starts a member, which authenticates to the others with `trust`. It replicates the commands from
+    /// `proposals`, and sends committed ones to the owner of the state through `to_state`.
     pub async fn start(
         config: MemberConfig,
         trust: Trust,
@@ -265,7 +254,8 @@ impl QuorumMember {
         let raft_config = Config {
             cluster_name: "thalweg".to_owned(),
             heartbeat_interval: patience.heartbeat_ms,
-            // The greater one is the lease, the lesser one means nothing: see `election`.
+            // openraft uses the maximum as the leader lease. The minimum has no effect, because `election.rs`
+            // triggers the elections.
             election_timeout_min: patience.lease_ms / 2,
             election_timeout_max: patience.lease_ms,
             enable_elect: false,
@@ -294,24 +284,25 @@ impl QuorumMember {
         Ok(Self { raft, config, log, silence, told, leadership: seen, failure: failed })
     }
 
-    /// What it was started with.
+    /// Returns the configuration that the member was started with.
     pub fn config(&self) -> &MemberConfig {
         &self.config
     }
 
-    /// Who leads, now and when it changes.
+    /// Subscribes to changes of the leader, term and membership.
     pub fn leadership(&self) -> watch::Receiver<Leadership> {
         self.leadership.clone()
     }
 
-    /// Waits until the member has failed; says why. Its process is to end then.
+    /// Waits until the member fails or stops, and returns the reason. The process should then exit.
     pub async fn failed(&self) -> String {
         let mut failure = self.failure.clone();
         let why = failure.wait_for(Option::is_some).await.ok().and_then(|why| why.clone());
         why.unwrap_or_else(|| "it was stopped".to_owned())
     }
 
-    /// Makes sure that this member leads and that its state has all that was decided when this was asked.
+    /// Confirms with a majority that this member is the leader, and waits until it has applied all committed
+    /// entries. A read after this is linearizable.
     pub async fn ensure_leads(&self) -> Result<(), Error> {
         match self.raft.ensure_linearizable().await {
             Ok(_) => Ok(()),
@@ -325,19 +316,20 @@ impl QuorumMember {
         }
     }
 
-    /// Whether its state has what was decided, but for the newest: one that has just started, or does not hear its leader, lacks more.
+    /// Returns whether this member's state is up to date, apart from entries in flight. That is not the case
+    /// right after startup, or without contact to a leader.
     pub fn is_in_step(&self) -> bool {
         let metrics = self.raft.metrics().borrow().clone();
         let Some(applied) = metrics.last_applied else { return false };
         if metrics.current_leader == Some(self.config.member) {
-            // A term begins with an entry of its own, behind all that was decided before.
+            // Each term starts with a blank entry. Once that is applied, so is every earlier entry.
             return applied.leader_id.term == metrics.current_term;
         }
         let told = self.told.load(Relaxed);
         self.silence.hears(Instant::now()) && (1..=applied.index + 1).contains(&told)
     }
 
-    /// How the quorum stands.
+    /// Returns this member's view of the quorum, without contacting the others.
     pub fn status(&self) -> QuorumStatus {
         let metrics = self.raft.metrics().borrow().clone();
         let membership = metrics.membership_config.membership();
@@ -364,7 +356,7 @@ impl QuorumMember {
         }
     }
 
-    /// Adds a member: it learns the log first, then it votes. One that is there already gets another address.
+    /// Adds a member as a learner, and makes it a voter once it has caught up.
     pub async fn add(&self, new: MemberAddress) -> Result<(), Error> {
         let node = BasicNode { addr: new.address };
         let adding = async {
@@ -375,7 +367,7 @@ impl QuorumMember {
         within_time(adding).await
     }
 
-    /// Removes a member.
+    /// Removes a voting member. This member must be the leader.
     pub async fn remove(&self, member: MemberId) -> Result<(), Error> {
         let removing = async {
             let known: Vec<_> = self.status().members.into_iter().map(|known| known.member).collect();
@@ -388,7 +380,7 @@ impl QuorumMember {
         within_time(removing).await
     }
 
-    /// Answers the call of another member.
+    /// Handles an encoded RPC from another member. Returns `None` if `call` is not a known RPC.
     pub async fn answer(&self, call: &str, question: &[u8]) -> Option<Result<Vec<u8>, Error>> {
         Some(match call {
             "append" => self.append(question).await,
@@ -420,13 +412,14 @@ impl QuorumMember {
     fn would_vote(&self, question: &[u8]) -> Result<Vec<u8>, Error> {
         let PreVote { last_log_id, .. } = encoding::decode(question)?;
         let leads = self.leadership.borrow().leads;
-        // One that cannot read its log has no vote to give.
+        // A member that cannot read its log denies the pre-vote.
         let own = self.log.last_log_id();
         let would = !leads && own.is_ok_and(|own| self.silence.would_vote(last_log_id, own, Instant::now()));
         Ok(encoding::encode(&would)?)
     }
 
-    /// A call of whoever leads, unless another one is known that does since then. It counts when it comes: the disk may take its time.
+    /// Renews the leader's lease, unless the request is from a stale leader. Called on arrival, so that a
+    /// slow disk does not cause an election.
     fn heard(&self, of: &Vote) {
         if *of >= self.raft.metrics().borrow().vote {
             self.silence.broken(Instant::now());
@@ -439,28 +432,30 @@ impl QuorumMember {
         Ok(encoding::encode(&self.raft.install_snapshot(request).await)?)
     }
 
-    /// Stops it.
+    /// Shuts down the Raft node and waits for it.
     pub async fn stop(&self) {
-        // One that has failed has stopped.
+        // An error means that the node has already stopped.
         let _ = self.raft.shutdown().await;
     }
 }
 
-/// Begins the quorum, unless it has begun. Whoever begins it stands for election at once, so that the first of its members does; another does
-/// if nothing was heard of the first for a while: it begins in the same way.
+/// Initializes a new quorum. Does nothing if the quorum exists.
+///
+/// Initializing starts an election, so only the member with the lowest id does it right away. The others do
+/// it after a delay, if no member has contacted them by then.
 async fn begin(raft: &Raft<TypeConfig>, config: &MemberConfig) -> Result<(), Error> {
     let members = config.members.iter();
     let members: BTreeMap<_, _> =
         members.map(|member| (member.member, BasicNode { addr: member.address.clone() })).collect();
     match members.keys().next() {
-        // It waits to be added.
+        // This member waits to be added to an existing quorum.
         None => Ok(()),
         Some(first) if *first == config.member => initialize(raft, members).await,
         Some(_) => {
             let (raft, wait) = (raft.clone(), config.election_timeout * FIRST_IS_LATE);
             tokio::spawn(async move {
                 tokio::time::sleep(wait).await;
-                // What has failed by then says so itself.
+                // If Raft has failed by now, `look_after` reports that.
                 if matches!(raft.is_initialized().await, Ok(false))
                     && let Err(error) = initialize(&raft, members).await
                 {
@@ -479,6 +474,7 @@ async fn initialize(raft: &Raft<TypeConfig>, members: BTreeMap<u64, BasicNode>) 
     }
 }
 
+/// Publishes leadership changes and fatal errors from openraft's metrics, until Raft stops.
 async fn look_after(
     raft: Raft<TypeConfig>,
     member: MemberId,

@@ -1,10 +1,15 @@
-//! What must outlive the leader, and how several JobManagers keep it: jobs with their graphs and wished state, decided commits and ends,
-//! the newest complete checkpoints, scripts and their idempotency keys, schedules and their runs, the workers that a later leader waits for.
+//! The state that must survive a leader change, replicated between JobManagers with Raft.
 //!
-//! `state` is the replicated state, `command` what changes it; both are pure. A `member` keeps the log of commands (`log_store`, `snapshot`,
-//! in the words of `encoding`) and agrees with the others on it by Raft (Ongaro and Ousterhout, In search of an understandable consensus
-//! algorithm, 2014) through `openraft`; `election` says when a member stands for it; `state_machine` brings what is committed to the dispatcher, which holds the state, and `proposer`
-//! brings what the dispatcher wants decided. What can be asked of workers again is not here but in the job masters' memory.
+//! It covers jobs and their graphs, cancel requests, commit and abort decisions, completed checkpoints,
+//! scripts and their idempotency keys, schedules, tokens and worker ids. Anything that workers can report
+//! again, such as task states, stays in the job masters' memory.
+//!
+//! - `state` and `command` are the deterministic state machine.
+//! - `member` runs Raft through `openraft` (Ongaro and Ousterhout, "In Search of an Understandable Consensus
+//!   Algorithm", 2014). `election` decides when to campaign, and `network` sends the RPCs.
+//! - `log_store` and `snapshot` store the data, in the format of `encoding`.
+//! - `proposer` passes commands from the dispatcher to Raft. `state_machine` passes committed commands back
+//!   to the dispatcher, which owns the state.
 
 mod command;
 mod state;

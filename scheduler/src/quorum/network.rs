@@ -1,4 +1,4 @@
-//! What members say to each other: calls over their control ports.
+//! The client side of the Raft RPCs. Each is an HTTP POST to another member's control port.
 
 use std::{
     sync::atomic::{AtomicBool, Ordering::Relaxed},
@@ -23,17 +23,15 @@ use thalweg_rpc::trust::{self, Connector, Trust};
 
 use super::{election::PreVote, encoding, types::TypeConfig};
 
-/// Largest answer of a member.
 const ANSWER_BYTES_MAX: usize = 1 << 20;
-/// Time for a connection.
 const CONNECT_TIMEOUT: Duration = Duration::from_millis(500);
-/// Time before a member that was not reached is called again.
+/// Delay before retrying an unreachable member.
 const RETRY_DELAY: Duration = Duration::from_millis(100);
 
-/// The path of a call; what is behind it names the call.
+/// The path prefix of the RPCs. The next segment names the RPC, as in `/internal/quorum/vote`.
 pub const CALL_PATH: &str = "/internal/quorum";
 
-/// A call that has failed.
+/// Why an RPC failed.
 #[derive(Debug, thiserror::Error)]
 enum CallError {
     #[error("cannot reach {address}")]
@@ -49,7 +47,7 @@ enum CallError {
 }
 
 impl CallError {
-    /// Why the two members do not believe each other, if that is it.
+    /// Returns the reason if this is an authentication failure, in either direction.
     fn refusal(&self) -> Option<String> {
         match self {
             CallError::Connect { source, .. } => {
@@ -64,14 +62,14 @@ impl CallError {
     }
 }
 
-/// Calls every member.
+/// Creates the RPC clients for other members. They share one connection pool.
 #[derive(Clone)]
 pub struct Calls {
     client: Client<Connector, Full<Bytes>>,
 }
 
 impl Calls {
-    /// No connection yet.
+    /// Creates the pool. Connections are opened on first use and authenticated with `trust`.
     pub fn new(trust: Trust) -> Self {
         let connector = Connector { trust, timeout: CONNECT_TIMEOUT };
         Self { client: Client::builder(TokioExecutor::new()).build(connector) }
@@ -79,7 +77,7 @@ impl Calls {
 }
 
 impl Calls {
-    /// The way to a member.
+    /// Returns a client for the member `target`.
     pub fn peer(&self, target: u64, node: &BasicNode) -> Peer {
         Peer {
             client: self.client.clone(),
@@ -98,23 +96,23 @@ impl RaftNetworkFactory<TypeConfig> for Calls {
     }
 }
 
-/// Calls one member.
+/// The RPC client for one other member.
 pub struct Peer {
     client: Client<Connector, Full<Bytes>>,
     target: u64,
     address: String,
-    /// Whether the newest call found that the two do not believe each other.
+    /// Whether the last RPC failed authentication.
     is_refused: AtomicBool,
 }
 
 type Rpc<E> = RPCError<u64, BasicNode, RaftError<u64, E>>;
 
 impl Peer {
-    /// Whether this member would vote for another; one that does not answer would not.
+    /// Sends a pre-vote request. No response counts as a denial.
     pub async fn would_vote(&self, question: &PreVote, timeout: Duration) -> bool {
         match self.ask("would-vote", question, timeout).await {
             Ok(answer) => answer,
-            // It is of a build that does not know the question.
+            // The peer runs a build without pre-vote. Let the real election decide.
             Err(CallError::Status { status: StatusCode::NOT_FOUND, .. }) => true,
             Err(error) => {
                 tracing::debug!(%error, "a member was not asked whether it would vote");
@@ -142,7 +140,7 @@ impl Peer {
         answer.map_err(|error| RPCError::RemoteError(RemoteError::new(self.target, error)))
     }
 
-    /// Says once that the two do not believe each other: calls are many.
+    /// Logs only the first of a series of authentication failures, because RPCs are frequent.
     fn note(&self, error: Option<&CallError>) {
         let why = error.and_then(CallError::refusal);
         let was_refused = self.is_refused.swap(why.is_some(), Relaxed);

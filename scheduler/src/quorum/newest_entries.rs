@@ -1,15 +1,17 @@
-//! The end of the log in memory: entries that are not on disk yet, and behind them the newest of those that are. Each entry is read again a
-//! moment after it was appended, once for each member that it goes to and once to be applied.
+//! The tail of the Raft log in memory: all entries that are not synced yet, and the latest synced ones.
+//!
+//! Each entry is read back right after it is appended, once per follower and once to be applied. This cache
+//! keeps those reads off the disk.
 
 use std::collections::BTreeMap;
 
 use super::types::{Entry, LogId};
 
-/// Entries on disk that stay in memory too, and their bytes as they are encoded.
+/// Limits on the number and the encoded size of the synced entries that stay cached.
 const SYNCED_MAX: usize = 1024;
 const SYNCED_BYTES_MAX: usize = 4 << 20;
 
-/// A piece of the log without gaps that reaches to its end.
+/// A contiguous suffix of the log.
 #[derive(Debug, Default)]
 pub(super) struct NewestEntries {
     entries: BTreeMap<u64, Kept>,
@@ -25,12 +27,12 @@ struct Kept {
 }
 
 impl NewestEntries {
-    /// Takes the next entry in, which has so many bytes.
+    /// Appends an entry that is not synced yet. `bytes` is its encoded size.
     pub(super) fn push(&mut self, entry: Entry, bytes: usize) {
         self.entries.insert(entry.log_id.index, Kept { entry, bytes, is_synced: false });
     }
 
-    /// An entry is on disk.
+    /// Marks an entry as synced, and evicts the oldest synced entries above the limits.
     pub(super) fn note_synced(&mut self, index: u64) {
         let Some(kept) = self.entries.get_mut(&index).filter(|kept| !kept.is_synced) else { return };
         kept.is_synced = true;
@@ -51,14 +53,14 @@ impl NewestEntries {
         }
     }
 
-    /// The log ends before this index.
+    /// Removes the entries at index `from` and above.
     pub(super) fn truncate(&mut self, from: u64) {
         for kept in self.entries.split_off(&from).into_values() {
             self.forget(&kept);
         }
     }
 
-    /// The log begins behind this index.
+    /// Removes the entries up to and including `upto`.
     pub(super) fn purge(&mut self, upto: u64) {
         let rest = self.entries.split_off(&(upto + 1));
         for kept in std::mem::replace(&mut self.entries, rest).into_values() {
@@ -66,12 +68,13 @@ impl NewestEntries {
         }
     }
 
-    /// How far the log reaches, if its end is known here.
+    /// Returns the id of the log's last entry, or `None` if the cache is empty.
     pub(super) fn last(&self) -> Option<LogId> {
         self.entries.last_key_value().map(|(_, kept)| kept.entry.log_id)
     }
 
-    /// Those of `start..end` that are here, with their bytes, without a gap up to the last.
+    /// Returns the cached entries in `start..end` with their sizes. Only the start of the range can be
+    /// missing.
     pub(super) fn range(&self, start: u64, end: u64) -> Vec<(Entry, usize)> {
         let there = if start < end { Some(self.entries.range(start..end)) } else { None };
         there.into_iter().flatten().map(|(_, kept)| (kept.entry.clone(), kept.bytes)).collect()

@@ -1,4 +1,5 @@
-//! What an earlier build has written into its log is read. A change of [`Command`] that breaks this breaks every quorum at its upgrade.
+//! Checks that logs written by earlier builds can still be read. A change to [`Command`] that fails this test
+//! would break every quorum on upgrade.
 
 use std::sync::Arc;
 
@@ -27,14 +28,15 @@ use crate::{
     view::JobEnd,
 };
 
-/// One command a line, in hexadecimal digits, as version 1 wrote them; `THALWEG_UPDATE_OLD_LOG=1` adds what it lacks.
+/// Commands as version 1 encoded them, one hexadecimal line each. `THALWEG_UPDATE_OLD_LOG=1` appends the
+/// missing ones.
 const VERSION_1: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/src/quorum/old_log_v1.hex");
 
-/// One of each, as a job's life has them.
+/// Returns every kind of command, in an order that can be applied. Add new ones at the end.
 fn commands() -> Vec<Command> {
     let job = JobId(7);
     let mut graph = graph(7, &[2, 1], &[(0, 1, Pipelined)], &[("execution.checkpointing.num-retained", "2")]);
-    // Not that of the build, which the file would follow.
+    // A fixed id keeps the fixture independent of the current build.
     "0.1.0-test".clone_into(&mut graph.build_id);
     let sinks = vec![SinkOutput {
         sink: Box::new(crate::testing::sink()),
@@ -128,7 +130,7 @@ fn commands() -> Vec<Command> {
     of_jobs.into_iter().chain(of_schedules()).chain(of_large_graphs).chain(of_damage).collect()
 }
 
-/// One of each, as a schedule's life has them.
+/// Returns every kind of schedule command, in an order that can be applied.
 fn of_schedules() -> Vec<Command> {
     let schedule = |name: &str| {
         Box::new(Schedule {
@@ -198,7 +200,7 @@ fn the_log_of_an_earlier_build_is_read() {
     let mut kept: Vec<String> =
         std::fs::read_to_string(VERSION_1).unwrap_or_default().lines().map(str::to_owned).collect();
     if std::env::var_os("THALWEG_UPDATE_OLD_LOG").is_some() {
-        // What is there stays: it is what members have on their disks.
+        // Only append. The existing lines stand for the logs that are on members' disks.
         kept.extend(expected[kept.len()..].iter().map(|command| hex(&encoding::encode(command).unwrap())));
         std::fs::write(VERSION_1, kept.join("\n") + "\n").unwrap();
     }
@@ -219,7 +221,7 @@ fn the_log_of_an_earlier_build_is_read() {
     let ended = [(Cause::Schedule, RunStatus::Finished), (Cause::Trigger, RunStatus::Failed)];
     let others = [(Cause::CatchUp, RunStatus::Waiting), (Cause::Backfill, RunStatus::Canceled)];
     assert_eq!(runs, [ended, others].concat());
-    // A snapshot of it, too.
+    // The state must also survive a snapshot round trip.
     let snapshot: State = encoding::decode(&encoding::encode(&state).unwrap()).unwrap();
     assert_eq!(snapshot.schedules(), state.schedules());
 }

@@ -1,4 +1,5 @@
-//! How the dispatcher has something decided.
+//! Passes commands from the dispatcher to Raft without blocking the dispatcher. A callback receives each
+//! command's result.
 
 use openraft::{
     Raft,
@@ -8,50 +9,51 @@ use tokio::sync::mpsc;
 
 use super::{command::Command, state::Refusal, types::TypeConfig};
 
-/// Why something was not decided.
+/// Why a proposed command did not succeed.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 pub enum Undecided {
-    /// It was decided and changes nothing.
+    /// The command was committed to the log, but the state machine rejected it.
     #[error(transparent)]
     Refused(#[from] Refusal),
-    /// Another member leads, or none for the time being.
+    /// This member is a follower, or no leader is elected.
     #[error("this member does not lead")]
     NotLeader {
-        /// Where the one is that does.
+        /// The leader's address, if known.
         leader: Option<String>,
     },
-    /// The member stops. Whether it was decided is not known.
+    /// The member is stopping. The command may or may not have been committed.
     #[error("this member stops")]
     Stopped,
 }
 
-/// Called once it is known whether something was decided.
+/// The callback that receives the result of a proposal.
 pub type Decided = Box<dyn FnOnce(Result<(), Undecided>) + Send>;
 
-/// Who decides.
+/// Where the dispatcher sends its commands.
 pub enum Quorum {
-    /// The dispatcher itself: there is no other member, and nothing is kept.
+    /// A standalone JobManager applies commands immediately and does not store them.
     Alone,
-    /// The members of a quorum.
+    /// Commands are replicated through Raft before they are applied.
     Member(Proposer),
 }
 
-/// Brings proposals to the leader of a quorum, which this member is believed to be.
+/// Sends proposals to the local Raft node. They fail unless it is the leader.
 #[derive(Clone)]
 pub struct Proposer(mpsc::UnboundedSender<(Command, Decided)>);
 
-/// Proposals on their way to a member.
+/// The receiving end of a [`Proposer`].
 pub struct Proposals(mpsc::UnboundedReceiver<(Command, Decided)>);
 
 impl Proposer {
-    /// A way to a member that is still to be started.
+    /// Creates the channel, so that the dispatcher can start before the member does.
     pub fn pair() -> (Self, Proposals) {
-        // Not bounded here: a client's proposals wait for their answers, and a job has few of its own.
+        // The channel is unbounded because the driver must not block. In practice, each client waits for its
+        // proposal's result, and a job has only a few proposals in flight.
         let (proposals, queue) = mpsc::unbounded_channel();
         (Self(proposals), Proposals(queue))
     }
 
-    /// Proposes something.
+    /// Queues a command. `decided` is called with its result.
     pub fn propose(&self, command: Command, decided: Decided) {
         if let Err(mpsc::error::SendError((_, decided))) = self.0.send((command, decided)) {
             decided(Err(Undecided::Stopped));
@@ -59,7 +61,7 @@ impl Proposer {
     }
 }
 
-/// Brings proposals to a member, in the order in which they come.
+/// Appends proposals to the Raft log in order, without waiting for earlier ones to commit.
 pub(super) async fn propose(raft: Raft<TypeConfig>, mut proposals: Proposals) {
     while let Some((command, decided)) = proposals.0.recv().await {
         let answer = match raft.client_write_ff(command).await {

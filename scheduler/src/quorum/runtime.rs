@@ -1,5 +1,5 @@
-//! The runtime of the Raft library: tokio, with the process's own random numbers, so that a simulation that repeats those repeats its
-//! elections.
+//! The async runtime for openraft: tokio, but with this workspace's `rand`. The simulation seeds that
+//! generator, which makes elections reproducible.
 
 use std::time::Duration;
 
@@ -7,11 +7,11 @@ use openraft::{AsyncRuntime, OptionalSend, TokioRuntime};
 use rand::RngCore as _;
 use rand_core_06::{Error, RngCore};
 
-/// See the module.
+/// Delegates everything except random numbers to openraft's `TokioRuntime`.
 #[derive(Debug, Default, PartialEq, Eq)]
 pub struct Runtime;
 
-/// The thread's generator in the words of the `rand` that the Raft library has.
+/// Adapts the thread-local generator to the older `rand_core` version that openraft uses.
 pub struct ThreadRng(rand::rngs::ThreadRng);
 
 impl RngCore for ThreadRng {

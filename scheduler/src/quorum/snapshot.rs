@@ -1,4 +1,4 @@
-//! The newest snapshot of the replicated state, as a file beside the log.
+//! The latest Raft snapshot of the replicated state, stored in one file next to the log.
 
 use std::{
     io,
@@ -11,35 +11,24 @@ use serde::{Deserialize, Serialize};
 use super::{encoding, state::State, types::SnapshotMeta};
 use crate::disk::Disk;
 
-/// A state as of an entry of the log.
+/// The replicated state as of one log entry.
 #[derive(Debug, Clone, Serialize, Deserialize)]
 pub(super) struct Snapshot {
     pub(super) meta: SnapshotMeta,
     pub(super) state: State,
 }
 
-/// A snapshot that cannot be kept or read.
+/// Why a snapshot could not be read or written.
 #[derive(Debug, thiserror::Error)]
 pub enum Error {
-    /// The file.
     #[error("cannot use `{}`", file.display())]
-    File {
-        /// Which.
-        file: PathBuf,
-        /// Why.
-        source: io::Error,
-    },
-    /// What is in it.
+    File { file: PathBuf, source: io::Error },
+    /// The content could not be encoded or decoded.
     #[error("the quorum's snapshot `{}`: {source}", file.display())]
-    Content {
-        /// Which.
-        file: PathBuf,
-        /// Why.
-        source: encoding::Error,
-    },
+    Content { file: PathBuf, source: encoding::Error },
 }
 
-/// Where it lies.
+/// A member's snapshot file.
 #[derive(Debug, Clone)]
 pub(super) struct SnapshotFile {
     file: PathBuf,
@@ -51,7 +40,7 @@ impl SnapshotFile {
         Self { file: folder.join("snapshot"), disk }
     }
 
-    /// Reads it, if there is one.
+    /// Returns the snapshot and its encoded bytes, or `None` if there is no file.
     pub(super) fn read(&self) -> Result<Option<(Snapshot, Vec<u8>)>, Error> {
         let read = self.disk.read(&self.file).map_err(|source| self.error(source))?;
         let Some(bytes) = read else { return Ok(None) };
@@ -59,7 +48,7 @@ impl SnapshotFile {
         Ok(Some((snapshot, bytes)))
     }
 
-    /// Reads one that came from another member.
+    /// Decodes a snapshot that was read from disk or sent by the leader.
     pub(super) fn decode(&self, bytes: &[u8]) -> Result<Snapshot, Error> {
         encoding::decode(bytes).map_err(|source| Error::Content { file: self.file.clone(), source })
     }
@@ -68,7 +57,7 @@ impl SnapshotFile {
         encoding::encode(snapshot).map_err(|source| Error::Content { file: self.file.clone(), source })
     }
 
-    /// Replaces it: either the old one is there or the new one, whole.
+    /// Replaces the file atomically.
     pub(super) fn write(&self, bytes: &[u8]) -> Result<(), Error> {
         self.disk.replace(&self.file, bytes).map_err(|source| self.error(source))
     }

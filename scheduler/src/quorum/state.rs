@@ -1,4 +1,5 @@
-//! The replicated state and how a committed command changes it: a pure function, so that every member reaches the same state.
+//! The replicated state, and how committed commands change it. Applying a command is deterministic, so every
+//! member reaches the same state.
 
 use std::{
     collections::{BTreeMap, BTreeSet, VecDeque},
@@ -21,165 +22,151 @@ use crate::{
     view::{JobEnd, RestoredCheckpoint},
 };
 
-/// What the leader must now do.
+/// A consequence of an applied command. Followers act only on `Led` and `Forgotten`, and clean up their own
+/// late manifests.
 #[derive(Debug, Clone, PartialEq)]
 pub enum Effect {
-    /// A member leads from here on.
+    /// The given member became the leader.
     Led(MemberId),
-    /// Queries were accepted: readers may wait for their rows.
+    /// These queries were accepted, so clients may wait for their results.
     Expect(Vec<JobId>),
-    /// A restart is known.
+    /// This generation of the job is recorded and may be deployed.
     Restarted(JobId, u32),
-    /// Go on with another graph of the job, whose attempts have this number at least.
+    /// Switch the job to this graph, starting at this generation.
     Rescale(Arc<JobGraph>, u32),
-    /// That a job ends without output is known.
+    /// The job's failure or cancellation is recorded, so its staged output may be discarded.
     EndDecided(JobId),
-    /// Take a savepoint.
     TakeSavepoint(JobId, SavepointOrder),
-    /// Nobody needs this graph of a job any more.
+    /// Delete a graph from the graph store.
     DropGraph(JobId, StoredGraph),
-    /// Run the job.
+    /// Create a job master and start the job.
     Run(Arc<JobGraph>),
-    /// End the job: it runs.
     Cancel(JobId),
-    /// Make its output visible.
+    /// Commit the job's final output.
     Commit(JobId, Vec<SinkOutput>),
-    /// Make a checkpoint's output visible.
+    /// Commit a checkpoint's output.
     CommitCheckpoint(JobId, CheckpointId, Vec<SinkOutput>),
-    /// Withdraw what a damaged checkpoint has made visible.
+    /// Roll back the output of a corrupt checkpoint.
     WithdrawOutput(JobId, CompletedCheckpoint),
-    /// The job is over.
     Ended(JobId),
-    /// The job is dropped: too many ended after it.
+    /// The ended job was evicted, because too many jobs ended after it.
     Forgotten(JobId),
-    /// Look at a schedule again.
+    /// This schedule changed, so check what is due for it.
     LookAtSchedule(String),
 }
 
-/// A command that changes nothing.
+/// Why the state machine rejected a command. The state is unchanged.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, thiserror::Error)]
 pub enum Refusal {
-    /// There is no such job.
     #[error("there is no job `{0}`")]
     UnknownJob(JobId),
-    /// It exists already.
     #[error("job `{0}` exists already")]
     JobExists(JobId),
-    /// It was cancelled or failed before it was planned.
+    /// The job has ended or is ending, possibly before it was planned.
     #[error("job `{0}` has ended")]
     JobEnded(JobId),
-    /// Another script was accepted with the idempotency key meanwhile.
+    /// A concurrent request with the same idempotency key was accepted first.
     #[error("the idempotency key `{0}` was used")]
     KeyUsed(String),
-    /// A token has this name.
     #[error("there is a token `{0}` already: revoke it, or name the new one otherwise")]
     TokenExists(String),
-    /// No token has this name.
     #[error("there is no token `{0}`")]
     UnknownToken(String),
-    /// More tokens than anybody keeps an eye on.
     #[error("there are {0} tokens, which is as many as are kept: revoke some")]
     TooManyTokens(usize),
-    /// Of a schedule.
     #[error(transparent)]
     Schedule(#[from] schedules::Refusal),
 }
 
-/// What is kept of a job.
+/// The replicated state of one job.
 #[derive(Debug, Clone, Serialize, Deserialize)]
 pub struct JobRecord {
-    /// Position in the order of acceptance.
+    /// A sequence number, in the order in which jobs were accepted.
     pub number: u64,
-    /// Its name.
     pub name: String,
-    /// The statement it comes from.
     pub statement: String,
-    /// Whether it has a result for the client.
+    /// Whether the job returns rows to the client.
     pub is_query: bool,
-    /// When it was accepted.
     pub submitted: Timestamp,
-    /// The first job of its script, if it has one.
+    /// The job's script, identified by the id of its first job.
     #[serde(default)]
     pub script: Option<JobId>,
-    /// The idempotency key of that.
+    /// The script's idempotency key.
     #[serde(default)]
     pub key: Option<String>,
-    /// Its graph, or the outline of it, from its planning to its end.
+    /// The graph or its outline. `None` before planning and after the job has ended.
     pub graph: Option<Arc<JobGraph>>,
-    /// Where the whole graph is, if `graph` is its outline.
+    /// Set if `graph` is only an outline.
     #[serde(default)]
     pub stored: Option<StoredGraph>,
-    /// Whether the user wants it to end.
+    /// Whether cancellation was requested.
     pub cancel_wished: bool,
-    /// The newest restart of any of its parts.
+    /// The highest attempt number that may be deployed. Increases with every restart or rescale.
     pub generation: u32,
-    /// The first attempts' number of the graph that it has now: those before are of a graph that was replaced.
+    /// The generation of the last rescale. Lower attempt numbers belong to a replaced graph.
     #[serde(default)]
     pub graph_since: u32,
-    /// How many restarts its restart strategy has allowed.
+    /// Restarts counted against the restart strategy so far.
     #[serde(default)]
     pub restarts: u32,
-    /// What it has gone on from at its last restart.
+    /// The checkpoint that the last restart restored from.
     #[serde(default)]
     pub last_restored: Option<RestoredCheckpoint>,
-    /// How it ends without output, once that is decided.
+    /// The decided failure or cancellation, from `DecideEnd` until `EndJob`.
     pub ending: Option<JobEnd>,
-    /// What is to be made visible, from the decision to the end.
+    /// The final output to commit, from `DecideCommit` until `EndJob`.
     pub commit: Option<Vec<SinkOutput>>,
-    /// The complete checkpoints that are kept, the oldest first, without savepoints.
+    /// The retained checkpoints, oldest first, without savepoints.
     pub checkpoints: VecDeque<CompletedCheckpoint>,
-    /// The newest that is complete, a savepoint too.
+    /// The latest completed checkpoint or savepoint.
     pub complete_upto: Option<CheckpointId>,
-    /// The manifest of that: what the job goes on from.
+    /// The manifest URL that the next restart restores from.
     pub restored: Option<String>,
-    /// Savepoints that were asked for, by their triggers: the newest, and those that are not complete.
+    /// All pending savepoint requests and the latest finished ones, by trigger id.
     #[serde(default)]
     pub savepoints: BTreeMap<String, SavepointRecord>,
-    /// What was prepared for checkpoints and is not known to be visible.
+    /// The output of completed checkpoints that may not be committed yet.
     pub open_commits: BTreeMap<CheckpointId, Vec<SinkOutput>>,
-    /// The damaged checkpoint whose output is not known to be withdrawn.
+    /// A corrupt checkpoint whose output may not be rolled back yet.
     #[serde(default)]
     pub withdrawing: Option<CompletedCheckpoint>,
-    /// How and when it ended.
     pub end: Option<(JobEnd, Timestamp)>,
-    /// Of one that has ended: the folder of its checkpoints, unless they stay. Whoever ended it may not have come to remove it.
+    /// The checkpoint directory to delete after the job has ended. Stored so that a new leader can repeat an
+    /// interrupted cleanup.
     #[serde(default)]
     pub removable: Option<String>,
 }
 
-/// A savepoint that was asked for.
+/// A savepoint request and its result.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct SavepointRecord {
-    /// Its place in the order of all of its job.
+    /// A sequence number among the job's savepoint requests.
     pub number: u64,
-    /// What was asked for.
     pub order: SavepointOrder,
-    /// Its folder, or why there is none; `None` while it is not complete.
+    /// The savepoint's directory or the error message. `None` while the request is pending.
     pub outcome: Option<Result<String, String>>,
 }
 
-/// Savepoints that are remembered of a job behind their ends.
+/// Savepoint requests kept per job. Only finished ones are evicted.
 const SAVEPOINTS_MAX: usize = 64;
 
-/// An idempotency key that was used.
+/// The submission that used an idempotency key.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct KeyRecord {
-    /// Of the script.
+    /// A hash of the request, to detect reuse of the key for another script.
     pub fingerprint: u64,
-    /// Its jobs.
     pub jobs: Vec<PlannedLater>,
 }
 
-/// An accepted script.
+/// A script that the quorum has accepted, with its jobs.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct AcceptedScript {
-    /// What to run.
     pub script: Box<ScriptRecord>,
-    /// Its jobs, in order.
+    /// In the order in which they run.
     pub jobs: Vec<PlannedLater>,
 }
 
-/// The replicated state.
+/// The state that every member of the quorum holds a copy of.
 #[derive(Debug, Default, Clone, Serialize, Deserialize)]
 pub struct State {
     term: Term,
@@ -187,10 +174,10 @@ pub struct State {
     jobs: BTreeMap<JobId, JobRecord>,
     jobs_accepted: u64,
     keys: BTreeMap<String, KeyRecord>,
-    /// Scripts of which a job has not ended, by their first job.
+    /// Scripts with at least one open job, keyed by the id of their first job.
     scripts: BTreeMap<JobId, AcceptedScript>,
     ended: VecDeque<JobId>,
-    /// Shared with those who let callers in.
+    /// Shared with the REST server, which authenticates callers against it.
     #[serde(default)]
     tokens: Arc<Tokens>,
     #[serde(default)]
@@ -198,7 +185,7 @@ pub struct State {
 }
 
 impl State {
-    /// Applies one command that was committed in a term, and says what the leader must now do.
+    /// Applies a command that was committed in `term`, and returns its effects.
     pub fn apply(&mut self, command: Command, term: Term) -> Result<Vec<Effect>, Refusal> {
         match command {
             Command::Lead { member } => {
@@ -251,7 +238,7 @@ impl State {
                 let record = self.running(job)?;
                 record.checkpoints.retain(|kept| kept.checkpoint != damaged.checkpoint);
                 record.restored = Some(restored);
-                // Whoever leads next must not make it visible once more.
+                // A new leader must not commit this output again.
                 record.open_commits.remove(&damaged.checkpoint);
                 record.withdrawing = Some(damaged.clone());
                 Ok(vec![Effect::WithdrawOutput(job, damaged)])
@@ -282,12 +269,13 @@ impl State {
     }
 
     fn schedule_changed(&mut self, Changed { schedule, cancel }: Changed) -> Vec<Effect> {
-        // A job that is not known any more has ended.
+        // An unknown job has ended and been evicted, so the error is ignored.
         let cancelled = cancel.into_iter().flat_map(|job| self.cancel(job).unwrap_or_default());
         cancelled.chain([Effect::LookAtSchedule(schedule)]).collect()
     }
 
-    /// In one decision, so that no leader brings the jobs of a run twice.
+    /// Accepts a run's jobs and marks its attempt as started in one step, so that no leader can start it
+    /// twice.
     fn start_run(
         &mut self,
         run: RunId,
@@ -395,7 +383,7 @@ impl State {
                 self.insert(job, name, statement, graph.result_columns.is_some(), at)
             }
             Some(record) if record.graph.is_some() => return Err(Refusal::JobExists(job)),
-            // One that is to end without having run is not begun.
+            // The job was cancelled or failed while it was being planned.
             Some(record) if record.end.is_some() || record.cancel_wished => {
                 return Err(Refusal::JobEnded(job));
             }
@@ -413,7 +401,7 @@ impl State {
         if record.commit.is_some() || record.ending.is_some() || record.cancel_wished {
             return Err(Refusal::JobEnded(job));
         }
-        // No attempt has this number: none is deployed before its number is known here.
+        // No attempt has this number yet, because a generation is recorded here before it is deployed.
         record.generation += 1;
         record.graph_since = record.generation;
         record.graph = Some(graph.clone());
@@ -488,7 +476,7 @@ impl State {
         Ok(effects)
     }
 
-    /// Drops a script, by its first job, if all its jobs have ended.
+    /// Drops the script whose first job is `first`, if all its jobs have ended.
     fn drop_script(&mut self, first: Option<JobId>) {
         let jobs = &self.jobs;
         let has_ended = |later: &PlannedLater| jobs.get(&later.job).is_none_or(|record| record.end.is_some());
@@ -496,19 +484,20 @@ impl State {
         match first {
             Some(first) if self.scripts.get(&first).is_some_and(is_over) => drop(self.scripts.remove(&first)),
             Some(_) => {}
-            // A job without a script, or one that an older build has taken in.
+            // The job has no script, or an older build accepted it without recording the link.
             None => self.scripts.retain(|_, accepted| !is_over(accepted)),
         }
     }
 
-    /// Drops a key none of whose jobs is remembered.
+    /// Drops an idempotency key once all its jobs have been evicted.
     fn drop_key(&mut self, key: Option<String>) {
         let jobs = &self.jobs;
         let is_used = |key: &KeyRecord| key.jobs.iter().any(|job| jobs.contains_key(&job.job));
         match key {
             Some(key) if self.keys.get(&key).is_some_and(|key| !is_used(key)) => drop(self.keys.remove(&key)),
             Some(_) => {}
-            // As above; there are never more keys than jobs.
+            // An older build may not have recorded the job's key. More keys than jobs means that some are
+            // stale.
             None if self.keys.len() > jobs.len() => self.keys.retain(|_, key| is_used(key)),
             None => {}
         }
@@ -519,47 +508,47 @@ impl State {
         if record.end.is_some() { Err(Refusal::JobEnded(job)) } else { Ok(record) }
     }
 
-    /// The term of the leader.
+    /// Returns the term of the last applied `Lead` command.
     pub fn term(&self) -> Term {
         self.term
     }
 
-    /// Those who may come in.
+    /// Returns the access tokens, by name.
     pub fn tokens(&self) -> &Arc<Tokens> {
         &self.tokens
     }
 
-    /// The schedules and their runs.
+    /// Returns the schedules and their runs.
     pub fn schedules(&self) -> &Schedules {
         &self.schedules
     }
 
-    /// The workers that have registered and were not lost.
+    /// Returns the workers that have registered and not left.
     pub fn workers(&self) -> &BTreeSet<WorkerId> {
         &self.workers
     }
 
-    /// Scripts of which a job has not ended.
+    /// Iterates over the scripts that have an open job.
     pub fn scripts(&self) -> impl Iterator<Item = &AcceptedScript> {
         self.scripts.values()
     }
 
-    /// Every job that is remembered.
+    /// Iterates over all open jobs and the ended jobs that are still kept.
     pub fn jobs(&self) -> impl Iterator<Item = (JobId, &JobRecord)> {
         self.jobs.iter().map(|(job, record)| (*job, record))
     }
 
-    /// How many of them have not ended.
+    /// Returns the number of jobs that have not ended.
     pub fn open_jobs(&self) -> usize {
         self.jobs.len() - self.ended.len()
     }
 
-    /// One job.
+    /// Returns a job's record, or `None` if it is unknown or was evicted.
     pub fn job(&self, job: JobId) -> Option<&JobRecord> {
         self.jobs.get(&job)
     }
 
-    /// What an idempotency key was used for.
+    /// Returns the submission that used this idempotency key, if any.
     pub fn key(&self, key: &str) -> Option<&KeyRecord> {
         self.keys.get(key)
     }
@@ -579,7 +568,7 @@ impl JobRecord {
         }
     }
 
-    /// Savepoints that were asked for and are not complete, in order.
+    /// Returns the pending savepoint requests, oldest first.
     pub fn open_savepoints(&self) -> Vec<SavepointOrder> {
         let mut open: Vec<_> =
             self.savepoints.values().filter(|savepoint| savepoint.outcome.is_none()).collect();
@@ -587,7 +576,8 @@ impl JobRecord {
         open.into_iter().map(|savepoint| savepoint.order.clone()).collect()
     }
 
-    /// Its status as far as the replicated state knows it.
+    /// Returns `Initializing`, `Created` or the terminal status. Only the job master knows the statuses in
+    /// between.
     pub fn status(&self) -> JobStatus {
         match &self.end {
             Some((end, _)) => end.status,
@@ -596,7 +586,7 @@ impl JobRecord {
         }
     }
 
-    /// Why it failed.
+    /// Returns the cause, if the job ended with a failure.
     pub fn failure(&self) -> Option<&Failure> {
         self.end.as_ref().and_then(|(end, _)| end.failure.as_ref())
     }

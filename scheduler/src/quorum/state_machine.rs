@@ -1,4 +1,5 @@
-//! Between the log and the dispatcher, which holds the replicated state: what is committed goes there in order.
+//! Implements openraft's state machine as a channel to the dispatcher, which owns the only copy of the
+//! replicated state. Committed commands are forwarded in log order.
 
 use std::{io::Cursor, path::Path, sync::Arc};
 
@@ -17,18 +18,17 @@ use super::{
 };
 use crate::{beside::beside, disk::Disk};
 
-/// What is asked of whoever holds the replicated state.
+/// A request from Raft to the owner of the replicated state.
 #[derive(Debug)]
 pub enum ToState {
-    /// Apply these, each of its term.
+    /// Apply these commands, each with the term of its entry, and reply with one result per command.
     Apply(Vec<(Command, Term)>, oneshot::Sender<Vec<Decision>>),
-    /// Say how it stands.
+    /// Reply with a clone of the state, for a snapshot.
     Copy(oneshot::Sender<State>),
-    /// Take another one.
+    /// Replace the state with one from a snapshot.
     Replace(Box<State>, oneshot::Sender<()>),
 }
 
-/// Whoever holds the state is gone.
 #[derive(Debug, thiserror::Error)]
 #[error("the dispatcher has stopped")]
 struct Gone;
@@ -39,7 +39,7 @@ struct Applied {
     membership: StoredMembership,
 }
 
-/// The state machine of one member.
+/// A member's `RaftStateMachine`. It tracks the last applied entry and manages the snapshot file.
 #[derive(Clone)]
 pub struct StateMachine {
     file: SnapshotFile,
@@ -48,7 +48,7 @@ pub struct StateMachine {
 }
 
 impl StateMachine {
-    /// Takes the state up where the newest snapshot in a folder leaves it.
+    /// Creates the state machine, and restores the state from the snapshot in `folder` if there is one.
     pub async fn open(
         disk: Arc<dyn Disk>,
         folder: &Path,
@@ -58,7 +58,7 @@ impl StateMachine {
         let machine = Self { file, to_state, applied: Arc::default() };
         if let Some((Snapshot { meta, state }, _)) = machine.file.read()? {
             let applied = Applied { last: meta.last_log_id, membership: meta.last_membership };
-            // A dispatcher that has stopped has no use for it.
+            // This fails only if the dispatcher has stopped.
             let _ = machine.replace(state).await;
             *machine.applied.lock().await = applied;
         }
@@ -78,7 +78,7 @@ impl StateMachine {
 
 impl RaftSnapshotBuilder<TypeConfig> for StateMachine {
     async fn build_snapshot(&mut self) -> Result<RaftSnapshot<TypeConfig>, StorageError> {
-        // Nothing may be applied between the two.
+        // Hold the lock while copying, so that the state matches the last applied entry.
         let (applied, state) = {
             let applied = self.applied.lock().await;
             let state = self.ask(ToState::Copy).await;

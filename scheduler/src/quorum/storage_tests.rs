@@ -1,4 +1,4 @@
-//! Log, snapshot and state machine against the suite that the Raft library brings for them, and against damage.
+//! Tests of the log, snapshot and state machine: openraft's storage suite, crashes, locking and corruption.
 
 use std::{path::Path, sync::Arc, time::Duration};
 
@@ -19,7 +19,7 @@ use super::{
 };
 use crate::disk::Files;
 
-/// Holds a replicated state, as the dispatcher does.
+/// Owns the replicated state in place of the dispatcher.
 async fn hold(mut questions: mpsc::Receiver<ToState>) {
     let mut state = State::default();
     while let Some(question) = questions.recv().await {
@@ -68,7 +68,7 @@ async fn what_was_acknowledged_is_there_after_the_process_was_killed() {
     log.blocking_append((1..=200).map(|index| blank_ent::<TypeConfig>(3, 1, index))).await.unwrap();
     log.truncate(id(3, 151)).await.unwrap();
     log.purge(id(3, 50)).await.unwrap();
-    // What a killed process leaves is what was written: the file as it is, while the log is still open.
+    // Copying the file while the log is open gives the state that a killed process would leave.
     let copy = tempfile::tempdir().unwrap();
     std::fs::copy(folder.path().join("log.redb"), copy.path().join("log.redb")).unwrap();
     let mut again = LogStore::open(&Files, copy.path()).unwrap();
@@ -94,7 +94,7 @@ async fn a_member_that_led_keeps_its_vote_and_leads_no_more() {
     assert!(!log.stand_down(1).unwrap());
 }
 
-/// The file of a log that is being closed, once it is.
+/// Opens the database as soon as the log's writer has closed it.
 async fn closed(file: &Path) -> Database {
     loop {
         match Database::open(file) {

@@ -1,4 +1,4 @@
-//! What the Raft library is told of this quorum.
+//! The openraft type configuration, and aliases for the generic types that use it.
 
 use std::io::Cursor;
 
@@ -6,11 +6,11 @@ use openraft::BasicNode;
 
 use super::{command::Command, runtime::Runtime, state::Refusal};
 
-/// What the state machine answers to an entry of the log.
+/// The result of applying one log entry.
 pub type Decision = Result<(), Refusal>;
 
 openraft::declare_raft_types!(
-    /// The types of the quorum.
+    /// Binds openraft's generic parameters to this quorum's types.
     pub TypeConfig:
         D = Command,
         R = Decision,
