@@ -1,4 +1,4 @@
-# Sourced by the other scripts: where the binary, the configuration, logs and process ids are; and how a process is kept.
+# Sourced by the other scripts: locates the binary, configuration, logs and pid files, and manages daemons.
 bin=$(dirname "$(readlink -f "${BASH_SOURCE[0]}")")
 home=$(dirname "$bin")
 cache=${THALWEG_CACHE:-${XDG_CACHE_HOME:-$HOME/.cache}/thalweg}
@@ -26,7 +26,7 @@ daemon() {
     esac
 }
 
-# Starts a process in the background and waits until it says that it is ready, or ends.
+# Starts a process in the background and waits until it prints its ready line or exits.
 start() {
     local name=$1 command=$2 pids=$3 number log pid
     shift 3
@@ -49,7 +49,7 @@ start() {
     return 1
 }
 
-# Asks the processes of a name to end and waits for it.
+# Stops the daemons with this name and waits for them to exit.
 stop() {
     local name=$1 pids=$2 pid
     [ -s "$pids" ] || { echo "no $name of $run is running"; return; }

@@ -1,5 +1,5 @@
 #!/usr/bin/env bash
-# Starts a JobManager and THALWEG_WORKERS workers (1 where not set) on this machine.
+# Starts a JobManager and THALWEG_WORKERS workers (default 1) on this machine.
 set -euo pipefail
 here=$(dirname "$(readlink -f "$0")")
 "$here/jobmanager.sh" start

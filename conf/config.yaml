@@ -1,20 +1,21 @@
-# Options of all processes that are started from this folder. Nested or flat keys; every option with its default is in
-# docs/configuration.md. `-D key=value` on a command line wins over this file.
+# Options for the processes that the scripts in bin/ start. Keys may be nested or flat.
+# docs/configuration.md lists all options. `-D key=value` overrides this file.
 
 rest:
   # Where clients and workers find the JobManager.
   address: 127.0.0.1
   port: 8081
-  # What the control port binds. Anything but loopback needs `security.cluster.secret-file` and `security.paths.allow`: see docs/security.md.
+  # Bind address of the control port. Anything but loopback needs `security.cluster.secret-file` and
+  # `security.paths.allow`: see docs/security.md.
   bind-address: 127.0.0.1
 
 taskmanager:
   numberOfTaskSlots: 2
   memory:
-    # All that one worker may use; operators, exchange and shuffle share it and spill when it is used up.
+    # A worker's total memory. Operators, exchange and shuffle share it and spill when it runs out.
     process:
       size: 1728m
 
 parallelism:
-  # 0: the cores in embedded mode, the free slots of the cluster elsewhere.
+  # 0 means the number of cores in embedded mode, and the number of slots on a cluster.
   default: 0

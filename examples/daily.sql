@@ -1,4 +1,4 @@
--- What the sample orders of `make run` come to: a partition for each time that it is scheduled for.
+-- Totals the sample orders of `make run`, and writes one partition per scheduled run.
 -- thalweg schedule add daily examples/daily.sql --cron @daily
 
 CREATE TABLE orders (

@@ -1,5 +1,5 @@
 #!/usr/bin/env bash
-# Three JobManagers and two workers on this machine; a stream runs, the leader is killed, the stream ends as if nothing had happened:
+# Starts three JobManagers and two workers, kills the leader, and shows that a streaming job is unaffected:
 # quorum.sh <thalweg>
 set -euo pipefail
 thalweg=$1
@@ -11,7 +11,7 @@ say() { printf '\n\033[1m%s\033[0m\n' "$*"; }
 
 rm -rf "$data/counted" "$data/checkpoints" "$data/quorum"
 mkdir -p "$data/quorum" "$data/checkpoints"
-# Only this example's processes: their pids, logs and ports are kept apart.
+# Use separate pid files, logs and ports, so that other clusters on this machine are not touched.
 export THALWEG=$thalweg THALWEG_RUN_DIR=$data/quorum/run
 conf=$(mktemp -d)
 export THALWEG_CONF_DIR=$conf
@@ -26,7 +26,7 @@ for member in 1 2 3; do
 done
 for _ in 1 2; do "$here/../bin/taskmanager.sh" start; done
 
-# The member that leads, once there is one.
+# Waits for a leader and prints its id.
 leader() {
     local line
     for _ in $(seq 300); do
@@ -42,7 +42,7 @@ first=$(leader)
 "$thalweg" quorum status
 say "2. A stream: thalweg run -d examples/quorum.sql"
 "$thalweg" run -d "$here/quorum.sql"
-# It has state by then that would have to be read again, if anything started again.
+# By then the job has state that a restart would have to restore.
 for _ in $(seq 300); do
     compgen -G "$data/checkpoints/*/chk-3/_metadata" >/dev/null && break
     sleep 0.1

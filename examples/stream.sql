@@ -1,5 +1,5 @@
--- Bids of an online auction, as they come: a thousand events a second. Each second's bids are counted when event time has passed it, and
--- shown at once. Ctrl-C ends it.
+-- Counts the bids of a generated online auction (1,000 events a second) in one-second windows.
+-- Each count is printed when the watermark passes its window. Press Ctrl-C to stop.
 
 CREATE TABLE bid (
     auction BIGINT,
