@@ -9,7 +9,7 @@ THALWEG_CACHE ?= $(or $(XDG_CACHE_HOME),$(HOME)/.cache)/thalweg
 CARGO_TARGET_DIR ?= $(THALWEG_CACHE)/target
 export THALWEG_CACHE CARGO_TARGET_DIR
 
-# `dev` has a first result soonest and shares its build with `make test`; `make run PROFILE=release` is what to measure.
+# `dev` builds fastest and shares its build with `make test`. Use `make run PROFILE=release` to measure.
 PROFILE ?= dev
 PROFILE_DIR := $(if $(filter dev,$(PROFILE)),debug,$(PROFILE))
 THALWEG := $(CARGO_TARGET_DIR)/$(PROFILE_DIR)/thalweg
@@ -33,11 +33,11 @@ run: build ## Builds, makes sample data, runs the example ETL script in this pro
 	@examples/run.sh "$(THALWEG)"
 
 .PHONY: run-cluster
-run-cluster: build ## Three JobManagers and two workers on this machine: a stream runs on while the leader is killed.
+run-cluster: build ## Starts three JobManagers and two workers, and kills the leader under a running job.
 	@examples/quorum.sh "$(THALWEG)"
 
 .PHONY: run-stream
-run-stream: build ## Shows the bids of an auction counted second by second as they come, until Ctrl-C.
+run-stream: build ## Counts auction bids per second until Ctrl-C.
 	@"$(THALWEG)" sql -f examples/stream.sql
 
 .PHONY: sql
@@ -55,7 +55,19 @@ lint: ## Checks format, lints and documentation, warnings denied.
 	cargo fmt --all -- --check
 	cd integration/fuzz && cargo fmt --all -- --check
 	cargo clippy $(CARGO_FLAGS) --all-targets -- -D warnings
-	RUSTDOCFLAGS="-D warnings" cargo doc $(CARGO_FLAGS) --no-deps
+	RUSTDOCFLAGS="-D warnings --force-warn missing_docs" \
+	  cargo doc $(CARGO_FLAGS) --no-deps --message-format short 2>&1 | awk -f .ci/missing-docs.awk
+
+PYTHON_TOOLS := $(THALWEG_CACHE)/python-tools
+
+.PHONY: lint-python
+lint-python: ## Checks format, lints and types of the Python scripts.
+	integration/services/require.sh python3
+	test -x "$(PYTHON_TOOLS)/bin/pip" || python3 -m venv "$(PYTHON_TOOLS)"
+	"$(PYTHON_TOOLS)/bin/pip" install --quiet --disable-pip-version-check -r integration/requirements.txt
+	"$(PYTHON_TOOLS)/bin/ruff" format --no-cache --check integration
+	"$(PYTHON_TOOLS)/bin/ruff" check --no-cache integration
+	"$(PYTHON_TOOLS)/bin/mypy" --strict --cache-dir "$(PYTHON_TOOLS)/cache" integration/bench integration/nexmark
 
 .PHONY: deny
 deny: ## Checks licences, sources and advisories of all dependencies (installs cargo-deny if it is missing).
@@ -65,10 +77,15 @@ deny: ## Checks licences, sources and advisories of all dependencies (installs c
 ## ---- Testing it
 
 .PHONY: test
-test: services lint lint-sim ## Everything that CI runs: checks, unit tests, SQL, TPC-H, kills, simulation, a real HDFS, Kafka and PostgreSQL.
+test: services lint lint-sim lint-python ## Runs everything that CI runs (see docs/testing.md).
 	cargo test $(CARGO_FLAGS)
+	integration/released/check.sh "$(CARGO_TARGET_DIR)/debug/thalweg"
 	cd integration/sim && CARGO_TARGET_DIR="$(SIM_TARGET_DIR)" cargo test --locked
 	$(MAKE) --no-print-directory fuzz TIME=5
+
+.PHONY: test-released
+test-released: build ## Checks that this build keeps the interfaces and stored formats of every release.
+	integration/released/check.sh "$(THALWEG)"
 
 # The simulation is a workspace of its own: other flags (integration/sim/.cargo/config.toml), no DataFusion.
 SIM_TARGET_DIR := $(THALWEG_CACHE)/target-sim
@@ -79,23 +96,23 @@ lint-sim: ## Checks format and lints of the simulation.
 	cd integration/sim && CARGO_TARGET_DIR="$(SIM_TARGET_DIR)" cargo clippy --locked --all-targets -- -D warnings
 
 .PHONY: sim
-sim: ## Lives the lives of SEEDS=2000 (or FROM..TO) in the simulation; ARGS=--trace prints them.
+sim: ## Runs the simulation for SEEDS=2000 (or FROM..TO); ARGS=--trace prints every event.
 	cd integration/sim && CARGO_TARGET_DIR="$(SIM_TARGET_DIR)" cargo run --locked -- $(or $(SEEDS),2000) $(ARGS)
 
-# So is what is fuzzed: built with coverage (integration/fuzz/.cargo/config.toml), no DataFusion.
+# The fuzz targets are another workspace: built with coverage (integration/fuzz/.cargo/config.toml), no DataFusion.
 FUZZ_TARGET_DIR := $(THALWEG_CACHE)/target-fuzz
 
 .PHONY: lint-fuzz
-lint-fuzz: ## Checks lints of the fuzz targets; `make test` has the compiler check them, which saves three minutes of building.
+lint-fuzz: ## Lints the fuzz targets. `make test` only compiles them, which saves three minutes.
 	cd integration/fuzz && CARGO_TARGET_DIR="$(FUZZ_TARGET_DIR)" cargo clippy --locked --lib --bins -- -D warnings
 
 .PHONY: fuzz
-fuzz: ## Lets libFuzzer look for input that breaks decoders or the SQL parser, for TIME=60 seconds each (TARGETS="sql_scripts ...").
+fuzz: ## Fuzzes the decoders and the SQL parser for TIME=60 seconds each (TARGETS="sql_scripts ...").
 	cd integration/fuzz && CARGO_TARGET_DIR="$(FUZZ_TARGET_DIR)" cargo build --locked
 	integration/fuzz/run.sh "$(FUZZ_TARGET_DIR)/$$(rustc --print host-tuple)/debug" $(or $(TIME),60) $(TARGETS)
 
 .PHONY: services
-services: ## Installs or names what real services need, and brings their jars.
+services: ## Installs the packages and jars that the test services need.
 	integration/services/require.sh c++ java mvn curl openssl ss ip pg_ctlcluster
 	integration/services/hadoop/fetch.sh
 	integration/services/kafka/fetch.sh
@@ -132,12 +149,12 @@ test-tpch-long: ## Checks all 22 answers at scale factor 1 at parallelism 1, 2 a
 	done
 
 .PHONY: drill-quorum
-drill-quorum: ## Disturbs three JobManagers and their workers at 100 random moments of 25 streams (SEED=... repeats one).
+drill-quorum: ## Injects 100 random faults into a quorum and its workers over 25 streaming jobs (SEED=... repeats one).
 	cargo build $(CARGO_FLAGS) --release --bins
 	$(BENCH) quorum --jobs 25 --faults 4 $(if $(SEED),--seed $(SEED))
 
 .PHONY: drill-network
-drill-network: ## Cuts links between JobManagers, workers and HDFS, kills, stops and restarts them, at 100 random moments (as root; SEED=...).
+drill-network: ## Injects 100 random network partitions, kills, pauses and restarts (as root; SEED=...).
 	cargo build $(CARGO_FLAGS) --release --bins
 	integration/services/require.sh java mvn curl ip
 	$(BENCH) network --faults 100 $(if $(SEED),--seed $(SEED))
@@ -148,7 +165,7 @@ drill-stream: ## Kills workers at 60 random moments of 20 streams with checkpoin
 	$(BENCH) stream-kill --jobs 20 --kills 3 $(if $(SEED),--seed $(SEED))
 
 .PHONY: drill-exactly-once
-drill-exactly-once: ## Kills, stops and tears apart everything at 200 random moments of jobs from Kafka to Kafka and files (SEED=...).
+drill-exactly-once: ## Injects 200 random faults into jobs from Kafka to Kafka and files (SEED=...).
 	cargo build $(CARGO_FLAGS) --release --bins
 	integration/services/require.sh java mvn curl ss
 	$(BENCH) exactly-once --faults 200 $(if $(SEED),--seed $(SEED))

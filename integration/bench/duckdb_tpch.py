@@ -1,4 +1,4 @@
-"""Runs SQL queries over Parquet files with DuckDB and prints a JSON line for each, as `bench engine` does for the other engines.
+"""Runs queries on Parquet files with DuckDB and prints one JSON line per query, like `bench engine`.
 
 usage: duckdb_tpch.py FOLDER THREADS NUMBER:SQL...
 """
@@ -12,12 +12,12 @@ import time
 import duckdb
 
 
-def usage():
+def usage() -> tuple[float, int]:
     used = resource.getrusage(resource.RUSAGE_SELF)
     return used.ru_utime + used.ru_stime, used.ru_maxrss * 1024
 
 
-def main():
+def main() -> None:
     folder, threads, *queries = sys.argv[1:]
     connection = duckdb.connect(config={"threads": threads})
     for file in sorted(pathlib.Path(folder).glob("*.parquet")):
@@ -27,7 +27,12 @@ def main():
         (cpu_before, _), start = usage(), time.perf_counter()
         connection.execute(sql).fetchall()
         wall, (cpu_after, peak) = time.perf_counter() - start, usage()
-        cost = {"query": int(number), "wall_ms": wall * 1e3, "cpu_ms": (cpu_after - cpu_before) * 1e3, "peak_bytes": peak}
+        cost = {
+            "query": int(number),
+            "wall_ms": wall * 1e3,
+            "cpu_ms": (cpu_after - cpu_before) * 1e3,
+            "peak_bytes": peak,
+        }
         print(json.dumps(cost), flush=True)
 
 

@@ -1,15 +1,16 @@
 #!/usr/bin/env python3
-"""The answers of Nexmark's queries by DuckDB, which knows nothing of our SQL or our operators: one JSON object of rows and CRC-32 each.
+"""Computes independent Nexmark reference answers with DuckDB: a row count and a CRC-32 per query.
 
     answers.py FOLDER > answers.json
 
-FOLDER has `person.parquet`, `auction.parquet` and `bid.parquet` with the events that the tests make (`tests/nexmark.rs`). Only when
-those change are the answers to be made again.
+FOLDER has `person.parquet`, `auction.parquet` and `bid.parquet` with the events that `tests/nexmark.rs`
+generates. Run this again only if those events change.
 """
 
 import json
 import sys
 import zlib
+from datetime import datetime
 
 import duckdb
 
@@ -23,7 +24,7 @@ DISTINCT = ", ".join(
 EURO = "CAST(0.908 AS DECIMAL(3, 3)) * CAST(price AS DECIMAL(20, 0))"
 DAY = "strftime(t, '%Y-%m-%d')"
 BIG = "lower(channel) IN ('apple', 'google', 'facebook', 'baidu')"
-# Ten seconds from the epoch on, as milliseconds.
+# Start of the ten-second window, in epoch milliseconds.
 TEN = "ms // 10000 * 10000"
 HOP = """SELECT auction, start, count(*) AS num
     FROM (SELECT auction, ms // 2000 * 2000 - 2000 * k AS start FROM bid, range(5) AS hops(k)) GROUP BY ALL"""
@@ -46,7 +47,7 @@ QUERIES = {
     7: f"""WITH best AS (SELECT max(price) AS best, {TEN} AS start FROM bid GROUP BY start)
         SELECT auction, price, bidder, t, extra FROM bid, best
         WHERE price = best AND ms >= start AND ms <= start + 10000""",
-    8: f"""SELECT DISTINCT p.id, name, epoch_ms(p.ms // 10000 * 10000) FROM person p, auction a
+    8: """SELECT DISTINCT p.id, name, epoch_ms(p.ms // 10000 * 10000) FROM person p, auction a
         WHERE p.id = seller AND p.ms // 10000 = a.ms // 10000""",
     9: f"SELECT * EXCLUDE (place, ms) FROM ({WON}) WHERE place = 1",
     10: f"SELECT auction, bidder, price, t, extra, {DAY}, strftime(t, '%H:%M') FROM bid",
@@ -81,15 +82,15 @@ QUERIES = {
 }
 
 
-def cell(value):
+def cell(value: object) -> str:
     if value is None:
         return "NULL"
-    if hasattr(value, "microsecond"):
+    if isinstance(value, datetime):
         return value.strftime("%Y-%m-%d %H:%M:%S.") + f"{value.microsecond // 1000:03}"
     return str(value)
 
 
-def main():
+def main() -> None:
     folder = sys.argv[1]
     database = duckdb.connect()
     for table in ["person", "auction", "bid"]:
@@ -100,7 +101,10 @@ def main():
     answers = {}
     for query, sql in QUERIES.items():
         rows = sorted("|".join(cell(value) for value in row) for row in database.sql(sql).fetchall())
-        answers[f"q{query}"] = {"rows": len(rows), "crc32": zlib.crc32("".join(row + "\n" for row in rows).encode())}
+        answers[f"q{query}"] = {
+            "rows": len(rows),
+            "crc32": zlib.crc32("".join(row + "\n" for row in rows).encode()),
+        }
     print(json.dumps(answers, indent=2))
 
 
