@@ -1,8 +1,8 @@
-//! What an expression is beneath its names and casts.
+//! Strips aliases and casts from logical expressions, so that callers can match on the expression inside.
 
 use datafusion::logical_expr::Expr;
 
-/// The expression without the names that it is given.
+/// Returns the expression without its enclosing aliases.
 pub fn unaliased(expr: &Expr) -> &Expr {
     match expr {
         Expr::Alias(alias) => unaliased(&alias.expr),
@@ -10,7 +10,7 @@ pub fn unaliased(expr: &Expr) -> &Expr {
     }
 }
 
-/// The expression without names and casts around it.
+/// Returns the expression without its enclosing aliases and casts.
 pub fn uncast(expr: &Expr) -> &Expr {
     match unaliased(expr) {
         Expr::Cast(cast) => uncast(&cast.expr),

@@ -1,12 +1,13 @@
-//! Whether a table's rows stay, as they are read and as they can be written.
+//! Changelog modes of sources and sinks.
 
-/// What can become of a table's rows.
+/// The kinds of changes that a source produces or a sink accepts, like Flink's `ChangelogMode`.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Changes {
-    /// They stay as they come.
+    /// Rows are only inserted.
     Append,
-    /// A row replaces the one with the same primary key; a row of weight -1 is that key's end and has nothing but the key.
+    /// A row replaces the row with the same primary key. A row of weight -1 deletes its key and carries no
+    /// other columns.
     Upsert,
-    /// They are taken back as they were given, column by column.
+    /// A full changelog, in which a retraction repeats every column of the row that it retracts.
     All,
 }

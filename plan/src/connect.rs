@@ -1,6 +1,8 @@
-//! What planning asks of the world: option checks, column inference, table providers, block locations.
+//! The planner's interface to connectors: option validation, schema inference, table providers and block
+//! locations.
 //!
-//! Implemented by `thalweg-connectors`, handed in to a [`crate::Session`], so that this crate does no I/O of its own.
+//! `thalweg-connectors` implements it. A [`crate::Session`] is given an implementation, so this crate does no
+//! I/O itself.
 
 use std::{fmt::Debug, sync::Arc};
 
@@ -19,48 +21,51 @@ use thalweg_graph::{
 
 use crate::changes::Changes;
 
-/// A range of bytes of one file.
+/// A byte range within one file.
 #[derive(Debug, Clone, PartialEq, Eq, Hash)]
 pub struct FileRange {
-    /// The file, with its scheme and authority: `hdfs://nn/warehouse/t/part-0.parquet`.
+    /// Includes scheme and authority: `hdfs://nn/warehouse/t/part-0.parquet`.
     pub url: String,
-    /// First byte.
     pub start: u64,
-    /// The byte after the last one.
+    /// The end offset, exclusive.
     pub end: u64,
 }
 
-/// How a stream's rows find those of a table.
+/// How a lookup join reads its table.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum LookupKind {
-    /// Each subtask keeps all of the table.
+    /// Each subtask caches the whole table.
     Whole,
-    /// The table's system is asked for the rows of some keys.
+    /// The external system is queried for the keys of incoming rows.
     ByKey,
 }
 
-/// The world as planning sees it.
+/// Everything that the planner needs from connectors and external systems.
 #[async_trait]
 pub trait Connectors: Debug + Send + Sync {
-    /// Checks a table's `WITH` options: connector and format exist, options are known (else names the nearest) and have legal values.
+    /// Validates a table's `WITH` options: the connector and format exist, and each option is known and has a
+    /// legal value. The error for an unknown option suggests the closest name.
     fn validate(&self, table: &TableDescriptor) -> Result<(), SqlError>;
 
-    /// Whether the rows of a table come to an end; a table without an end is read as a stream.
+    /// Returns whether the table is bounded. Only a streaming job can read an unbounded table.
     fn is_bounded(&self, table: &TableDescriptor) -> bool;
 
-    /// Columns of which every value keeps coming in all parts of a table. A stream may leave out rows by them before it reads off
-    /// the others how far event time has come; with other filters it would stand still while no row passes.
+    /// Returns the columns in which every value keeps recurring in every split.
+    ///
+    /// Filters on these columns may run before watermark generation. Any other filter could stall the
+    /// watermark for as long as no row passes it.
     fn steady_columns(&self, _table: &TableDescriptor) -> &'static [&'static str] {
         &[]
     }
 
-    /// Returns the columns of a table that was declared without columns, partition columns included, from its files.
+    /// Infers the columns, including partition columns, from the files of a table that was declared without
+    /// any.
     async fn infer_columns(&self, table: &TableDescriptor) -> Result<Vec<Column>, SqlError>;
 
-    /// Reads the manifest of a checkpoint or savepoint, by the URL of it or of its folder.
+    /// Reads the manifest of a checkpoint or savepoint. `url` names the manifest or its directory.
     async fn checkpoint(&self, url: &str) -> Result<Manifest, SqlError>;
 
-    /// Returns what DataFusion reads the table through. `schema` has the table's physical columns in declared order.
+    /// Creates the provider through which DataFusion scans the table. `schema` lists the readable columns.
     async fn table_provider(
         &self,
         table: &TableDescriptor,
@@ -68,33 +73,34 @@ pub trait Connectors: Debug + Send + Sync {
         state: &SessionState,
     ) -> Result<Arc<dyn TableProvider>, SqlError>;
 
-    /// Checks that rows of `schema` can be written to the table in the way that is asked.
+    /// Checks that the table supports the requested write for rows of `schema`.
     fn validate_sink(&self, sink: &SinkDescriptor, schema: &Schema) -> Result<(), SqlError>;
 
-    /// What becomes of the rows that are read from a table. Where they do not stay, they have weights (see [`crate::stream::changelog`]).
+    /// Returns the table's changelog mode as a source. Unless that is append-only, rows carry weights (see
+    /// [`crate::stream::changelog`]).
     fn source_changes(&self, _table: &TableDescriptor) -> Result<Changes, SqlError> {
         Ok(Changes::Append)
     }
 
-    /// How a stream's rows look up those of a table.
+    /// Returns how a lookup join reads the table, or an error if the connector does not support lookups.
     fn lookup(&self, table: &TableDescriptor) -> Result<LookupKind, SqlError> {
         Err(cannot_look_up(table))
     }
 
-    /// Which changes a table takes when it is written.
+    /// Returns the changelog mode that the sink accepts.
     fn sink_changes(&self, _sink: &SinkDescriptor) -> Result<Changes, SqlError> {
         Ok(Changes::Append)
     }
 
-    /// Returns the hosts that hold each range on their own disks, one answer for each range; empty where that means nothing.
-    /// Never fails a plan.
+    /// Returns, for each range, the hosts that store it locally. A list is empty if there is no locality
+    /// information, so this never fails planning.
     async fn locate(&self, ranges: &[FileRange]) -> Vec<Vec<String>>;
 
-    /// The runtime whose object store registry opens the supported file systems.
+    /// Returns the runtime whose object store registry opens the supported file systems.
     fn runtime_env(&self) -> Arc<RuntimeEnv>;
 }
 
-/// The refusal of a table whose connector finds no rows by key.
+/// Returns the error for a lookup join on a connector that does not support lookups.
 pub fn cannot_look_up(table: &TableDescriptor) -> SqlError {
     let message = format!(
         "`{}` cannot be looked up `FOR SYSTEM_TIME AS OF` processing time: connector `{}` finds no rows by key (`filesystem` and `jdbc` do); join \

@@ -1,11 +1,11 @@
-//! Room for recursion: parsing, planning and dropping walk trees as deep as the statement nests.
+//! Runs code on a large stack. Parsing, planning and dropping a statement recurse as deeply as it nests.
 //!
-//! Parser and planner grow the stack at some of their own functions, but not at all, and not when a tree is dropped. So whole
-//! calls run on a stack of their own; its pages cost nothing until they are touched.
+//! The parser and DataFusion grow the stack in only some of their functions, and never while a tree is
+//! dropped. So whole calls run on a separate stack, whose pages cost no memory until they are touched.
 
 use std::{future::Future, pin::pin, task::Poll};
 
-/// Enough for the deepest statement that the parser lets through, in a build without optimisation.
+/// Enough for the deepest statement that the parser accepts, in a debug build.
 const STACK_BYTES: usize = 256 << 20;
 
 /// Runs a function on a deep stack.

@@ -1,4 +1,5 @@
-//! From the tokenizer's, the parser's and DataFusion's errors to one error with a code, a place and the nearest name.
+//! Converts tokenizer, parser and DataFusion errors to `SqlError`, with a code, a position and, for unknown
+//! names, a suggestion.
 
 mod syntax;
 
@@ -17,7 +18,7 @@ pub(crate) use self::syntax::split_place;
 pub use self::syntax::{from_parser, from_tokenizer};
 use crate::words::NOT_YET;
 
-/// An error of planning. The place is that of the piece of text which DataFusion names, where it names one.
+/// Converts a DataFusion error, taking the position from its diagnostic span if it has one.
 pub fn from_datafusion(error: DataFusionError) -> SqlError {
     let place = error.diagnostic().and_then(|diagnostic| diagnostic.span);
     let place = place.map(|span| Position { line: span.start.line, column: span.start.column });
@@ -28,7 +29,7 @@ pub fn from_datafusion(error: DataFusionError) -> SqlError {
     }
 }
 
-/// Errors that have a form of their own.
+/// Converts the error variants that need special handling.
 fn from_root(root: &DataFusionError) -> Option<SqlError> {
     match root {
         DataFusionError::External(source) => source.downcast_ref::<SqlError>().cloned(),
@@ -93,7 +94,7 @@ fn did_you_mean(name: Option<&str>) -> String {
     name.map(|name| format!(": did you mean `{name}`?")).unwrap_or_default()
 }
 
-/// DataFusion says in a text of its own that it cannot do something.
+/// Converts a `NotImplemented` error, whose text is either a full sentence or just the name of a feature.
 fn not_implemented(text: &str) -> SqlError {
     let text = strip(text);
     let message = if text.contains("supported") || text.contains("not implemented") {
@@ -104,7 +105,7 @@ fn not_implemented(text: &str) -> SqlError {
     SqlError::new(SqlErrorCode::Unsupported, message)
 }
 
-/// Errors that DataFusion has no type for.
+/// Classifies a `Plan` error by its text, because DataFusion has no finer variants.
 fn from_plan(text: &str) -> Option<SqlError> {
     let unknown = text.strip_prefix("Invalid function '").and_then(|rest| rest.split('\'').next());
     if let Some(name) = unknown.or_else(|| text.strip_prefix("There is no window function named ")) {

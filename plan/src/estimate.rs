@@ -1,4 +1,4 @@
-//! What statistics say: the size of a plan's output, and how many values a column can have.
+//! Estimates from statistics: the size of a plan's output and the number of values in a column's range.
 
 use std::sync::Arc;
 
@@ -11,10 +11,10 @@ use datafusion::{
     },
 };
 
-/// Bytes that a column of strings or nested values is taken for, a row.
+/// Assumed size of one string or nested value.
 const VARIABLE_WIDTH_BYTES: u64 = 24;
 
-/// The estimated bytes of all rows of a plan; `None` where nothing is known about their number.
+/// Estimates the total size of the plan's output. Returns `None` if there are no statistics.
 pub(crate) fn estimated_bytes(plan: &Arc<dyn ExecutionPlan>) -> Option<u64> {
     let statistics = StatisticsContext::new().compute(plan.as_ref(), &StatisticsArgs::new()).ok()?;
     let rows = statistics.num_rows.get_value().map(|rows| *rows as u64);
@@ -22,7 +22,7 @@ pub(crate) fn estimated_bytes(plan: &Arc<dyn ExecutionPlan>) -> Option<u64> {
     by_rows.or_else(|| statistics.total_byte_size.get_value().map(|bytes| *bytes as u64))
 }
 
-/// The number of whole values from `min` to `max`; `None` where they are no whole numbers or days.
+/// Returns the number of values in `min..=max`, or `None` unless both are integers or dates.
 pub(crate) fn value_range(min: &ScalarValue, max: &ScalarValue) -> Option<f64> {
     let whole = |value: &ScalarValue| -> Option<f64> {
         Some(match value {

@@ -1,5 +1,8 @@
-//! Which parts of a plan compute the same rows: their encodings are equal, files included, and nothing in them varies from run
-//! to run. A query that names a view twice holds its plan twice; with this such a plan is found and computed once.
+//! Detects identical subplans, so that they are computed once. For example, a query that reads a view twice
+//! contains its plan twice.
+//!
+//! Two subplans are identical if their encodings, including their files, are equal and they call no volatile
+//! function.
 
 use std::sync::Arc;
 
@@ -20,8 +23,11 @@ use datafusion::{
 
 use crate::exec::codec;
 
-/// What equal plans have in common. `None` for a plan that is cheaper to compute again than to keep (mere scans and filters), that
-/// has volatile functions, each use of which has values of its own, or that cannot be encoded.
+/// Returns a key that is equal for identical plans, or `None` if the plan should not be shared:
+///
+/// - It has no join, aggregation or window, so recomputing it is cheaper than storing its output.
+/// - It calls a volatile function, and each use must get its own values.
+/// - It cannot be encoded.
 pub(crate) fn fingerprint(plan: &Arc<dyn ExecutionPlan>) -> Result<Option<Bytes>> {
     if !plan.exists(|node| Ok(is_costly(node)))? || plan.exists(has_volatile)? {
         return Ok(None);
@@ -29,7 +35,7 @@ pub(crate) fn fingerprint(plan: &Arc<dyn ExecutionPlan>) -> Result<Option<Bytes>
     Ok(codec::identity(plan).ok())
 }
 
-/// Whether a node's own expressions hold `RAND`, `UUID` and the like.
+/// Returns whether the node itself calls a volatile function such as `RAND` or `UUID`.
 pub(crate) fn has_volatile(node: &Arc<dyn ExecutionPlan>) -> Result<bool> {
     let mut found = false;
     node.apply_expressions(&mut |expression| {

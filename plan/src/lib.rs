@@ -1,10 +1,11 @@
-//! What a job is: Flink SQL in, job graph out.
+//! The SQL planner: turns Flink SQL into job graphs.
 //!
-//! A script is split and parsed (`sql`), its statements run against a session's catalogs (`session`, `catalog`), queries and
-//! inserts become DataFusion plans which `planner` cuts into a [`thalweg_graph::JobGraph`]. No sockets, no disks, no clock: what
-//! planning must know of the world it asks through [`connect::Connectors`].
+//! `sql` splits and parses a script, and `session` runs its statements against the `catalog`. `bind` turns
+//! queries and inserts into DataFusion logical plans, and `planner` turns those into a
+//! [`thalweg_graph::JobGraph`]. The crate does no I/O itself: it reaches external systems through
+//! [`connect::Connectors`].
 //!
-//! Modules are listed lowest first; a module uses only those above it.
+//! Modules are listed in dependency order. Each uses only those listed before it.
 
 pub mod target;
 pub mod panes;

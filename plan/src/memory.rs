@@ -1,25 +1,27 @@
-//! How a process's one memory number is dealt out: a fixed base for what nobody counts, the rest one pool; and how many rows
-//! operators hand on at once so that a few batches of wide rows fit into their share of it.
+//! Derives the memory pool size and the batch size from a process's memory limit.
+//!
+//! A fixed amount is set aside for untracked allocations, and the rest is one pool. Small pools get smaller
+//! batches, so that a few batches of wide rows fit into each partition's share.
 
-/// Code, stacks, metadata, decoders' buffers: what lives outside the pool.
+/// Memory outside the pool: code, stacks, metadata and decoder buffers.
 const BASE_BYTES: u64 = 128 << 20;
-/// A pool smaller than this runs nothing useful.
+/// No useful query runs in a smaller pool.
 const POOL_BYTES_MIN: u64 = 32 << 20;
 
-/// Rows of a batch where memory is plenty: what Arrow's kernels like.
+/// The batch size if memory is plentiful. Arrow's kernels are efficient at this size.
 const BATCH_ROWS_MAX: u64 = 8192;
-/// Fewer cost more in calls than they save in memory.
+/// Below this size, the per-batch overhead outweighs the memory saved.
 const BATCH_ROWS_MIN: u64 = 512;
-/// Bytes of a partition's share of the pool for each row of a batch. A sort that spills holds twice a batch of each of at least
-/// two runs: with this, rows of a kilobyte take a quarter of the share.
+/// A batch gets one row for this many bytes of a partition's share of the pool. A spilling sort reserves two
+/// batches for each of at least two runs, so 1 KiB rows use a quarter of the share.
 const SHARE_BYTES_PER_ROW: u64 = 16 << 10;
 
-/// The pool of a process that may use so many bytes in all.
+/// Returns the pool size for a process with a total memory limit of `process_bytes`.
 pub fn pool_bytes(process_bytes: u64) -> u64 {
     process_bytes.saturating_sub(BASE_BYTES).max(POOL_BYTES_MIN)
 }
 
-/// Rows of a batch where so many partitions share a pool.
+/// Returns the batch size in rows for `partitions` partitions that share one pool.
 pub fn batch_rows(pool_bytes: u64, partitions: u64) -> usize {
     let share = pool_bytes / partitions.max(1);
     (share / SHARE_BYTES_PER_ROW).clamp(BATCH_ROWS_MIN, BATCH_ROWS_MAX) as usize

@@ -1,53 +1,43 @@
-//! Windows of a fixed shape as unions of panes: the longest ranges of time that no window's border cuts.
+//! Window arithmetic for `TUMBLE`, `HOP` and `CUMULATE`, based on panes (slices in Flink).
 //!
-//! Rows are aggregated by pane and panes merged to windows, so that a row is touched once however many windows it is in
-//! ("No Pane, No Gain", Li et al., SIGMOD Record 34(1), 2005). All times are milliseconds; borders are `[start, end)`.
+//! Panes are equal time ranges that no window boundary crosses. A 10-minute window that slides by 2 minutes
+//! consists of five 2-minute panes. Rows are aggregated per pane and panes are merged into windows, so each
+//! row is processed once ("No Pane, No Gain", Li et al., SIGMOD Record 34(1), 2005).
+//!
+//! All times are in milliseconds, and all ranges are `[start, end)`.
 
 use std::fmt;
 
 use serde::{Deserialize, Serialize};
 
-/// How windows follow each other.
+/// The kind and size of a window with fixed boundaries.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Hash, PartialOrd, Ord, Serialize, Deserialize)]
 pub enum WindowShape {
-    /// One after the other.
-    Tumble {
-        /// Their length.
-        size_ms: i64,
-    },
-    /// One starts every `slide_ms`.
-    Hop {
-        /// From start to start.
-        slide_ms: i64,
-        /// Their length.
-        size_ms: i64,
-    },
-    /// Each starts with the others of its `max_size_ms` and ends `step_ms` after the one before.
-    Cumulate {
-        /// From end to end.
-        step_ms: i64,
-        /// The length of the longest.
-        max_size_ms: i64,
-    },
+    /// Consecutive windows that do not overlap.
+    Tumble { size_ms: i64 },
+    /// A window of `size_ms` starts every `slide_ms`.
+    Hop { slide_ms: i64, size_ms: i64 },
+    /// Windows share a start and grow by `step_ms` up to `max_size_ms`. Step 1 and size 3 give `[0, 1)`,
+    /// `[0, 2)`, `[0, 3)`, then `[3, 4)`.
+    Cumulate { step_ms: i64, max_size_ms: i64 },
 }
 
-/// One of the columns that a window gives its rows.
+/// One of the three columns that a window table function adds.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Hash, Serialize, Deserialize)]
 pub enum WindowBound {
-    /// `window_start`
+    /// `window_start`, the first millisecond in the window.
     Start,
-    /// `window_end`, the first millisecond that is not in it.
+    /// `window_end`, the first millisecond after the window.
     End,
-    /// `window_time`, the last millisecond that is.
+    /// `window_time`, the last millisecond in the window.
     Time,
 }
 
-/// Windows and their panes.
+/// Maps timestamps to panes and panes to windows.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Hash, PartialOrd, Ord, Serialize, Deserialize)]
 pub struct Panes {
-    /// The windows.
     pub shape: WindowShape,
-    /// Where one of them starts.
+    /// Shifts all window boundaries relative to the Unix epoch.
     pub offset_ms: i64,
 }
 
@@ -67,7 +57,7 @@ impl fmt::Display for Panes {
 }
 
 impl Panes {
-    /// The length of a pane.
+    /// Returns the length of a pane.
     pub fn pane_ms(&self) -> i64 {
         match self.shape {
             WindowShape::Tumble { size_ms } => size_ms,
@@ -76,19 +66,20 @@ impl Panes {
         }
     }
 
-    /// Where the pane of a time starts.
+    /// Returns the start of the pane that contains `time_ms`.
     pub fn pane_start(&self, time_ms: i64) -> i64 {
         self.floor(time_ms, self.pane_ms())
     }
 
-    /// The ends of all windows that a pane is in, ascending; none where it lies between two windows.
+    /// Returns the ends of all windows that contain the pane, in ascending order. A pane in a gap between
+    /// windows has none.
     pub fn window_ends(&self, pane_start_ms: i64) -> impl Iterator<Item = i64> + use<> {
         let (first, last, step) = match self.shape {
             WindowShape::Tumble { size_ms } => (pane_start_ms + size_ms, pane_start_ms + size_ms, size_ms),
             WindowShape::Hop { slide_ms, size_ms } => {
                 let last_start = self.floor(pane_start_ms, slide_ms);
                 let before = pane_start_ms + self.pane_ms() - size_ms;
-                // The first start that is not before the pane's end less the size.
+                // Round up to the earliest window start whose window still covers the end of the pane.
                 let first_start = self.floor(before + slide_ms - 1, slide_ms);
                 (first_start + size_ms, last_start + size_ms, slide_ms)
             }
@@ -99,7 +90,7 @@ impl Panes {
         (0..).map(move |n| first + n * step).take_while(move |end| *end <= last)
     }
 
-    /// The end of the last window that a pane is in.
+    /// Returns the end of the last window that contains the pane, if any does.
     pub fn last_window_end(&self, pane_start_ms: i64) -> Option<i64> {
         let last = match self.shape {
             WindowShape::Tumble { size_ms } => pane_start_ms + size_ms,
@@ -109,7 +100,7 @@ impl Panes {
         (last > pane_start_ms).then_some(last)
     }
 
-    /// Where the window with this end starts.
+    /// Returns the start of the window that ends at `end_ms`.
     pub fn window_start(&self, end_ms: i64) -> i64 {
         match self.shape {
             WindowShape::Tumble { size_ms } | WindowShape::Hop { size_ms, .. } => end_ms - size_ms,
@@ -141,7 +132,7 @@ mod tests {
         ]
     }
 
-    /// The windows of a time by their definition alone: try every end nearby.
+    /// Finds the windows that contain `time` by brute force, without using panes.
     fn ends_by_definition(panes: &Panes, time: i64) -> Vec<i64> {
         let is_end = |end: i64| match panes.shape {
             WindowShape::Tumble { size_ms } => (end - panes.offset_ms).rem_euclid(size_ms) == 0,

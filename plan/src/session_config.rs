@@ -1,5 +1,5 @@
-//! The one DataFusion configuration, used both when planning and when running, so that both know the same functions and
-//! decode what the other encoded.
+//! The DataFusion configuration. The planner and the workers both use it, so that they have the same
+//! functions and a worker can decode every plan.
 
 use std::sync::Arc;
 
@@ -22,22 +22,24 @@ use crate::{
     target::Target,
 };
 
-/// Within a process collecting a build side copies nothing, which costs less than to partition both sides by their keys.
-/// But one thread builds it, for which the others wait: this is divided by their number.
+/// In embedded mode, a join shares its build side if that is smaller than this divided by the number of
+/// threads. Sharing copies nothing and is cheaper than partitioning both sides, but the other threads wait
+/// while one builds the table.
 const EMBEDDED_COLLECT_BYTES: usize = 256 << 20;
 
-/// A join's keys up to this number reach the probe side's scan as a list, whose length says what the scan may save.
+/// Up to this many join keys reach the probe side's scan as an `IN` list. The scan estimates the filter's
+/// selectivity from the list's length.
 const RUNTIME_FILTER_VALUES_MAX: usize = 2_000;
 
-/// Sorts of a plan that are taken to run side by side when memory is dealt out.
+/// The number of concurrent sorts assumed when sizing their reservations.
 const SORTS_AT_ONCE: u64 = 8;
 
-/// The session in which a worker decodes and runs fragments on so many threads.
+/// Creates the session state in which a worker decodes and runs fragments.
 pub fn session_state(options: &Options, runtime: Arc<RuntimeEnv>, threads: u32) -> SessionState {
     planning_state(options, runtime, Target::Embedded { threads })
 }
 
-/// The session in which statements are planned for a target.
+/// Creates the session state in which a statement is planned for `target`.
 pub fn planning_state(options: &Options, runtime: Arc<RuntimeEnv>, target: Target) -> SessionState {
     let memory_bytes = memory_bytes(options, &runtime, target);
     let builder = SessionStateBuilder::new()
@@ -58,7 +60,7 @@ pub fn planning_state(options: &Options, runtime: Arc<RuntimeEnv>, target: Targe
     };
     let mut state = builder.with_physical_optimizer_rules(rules).build();
     functions::register(&mut state).expect("a session's registry takes every function");
-    // The time that CURRENT_TIMESTAMP and its like have in the statement that is planned with this state.
+    // Fixes the value of `CURRENT_TIMESTAMP` and similar functions for this statement.
     let options = Arc::clone(state.config_options());
     state.execution_props_mut().mark_start_execution(options);
     state
@@ -74,13 +76,13 @@ fn session_config(options: &Options, target: Target, memory_bytes: u64) -> Sessi
     settings.sql_parser.parse_float_as_decimal = true;
     settings.catalog.information_schema = false;
     settings.execution.time_zone = local_time_zone(options);
-    // It moves `m['k']` below the projection that makes `m`, under a name that is taken there.
+    // This rule moves `m['k']` below the projection that computes `m`, which causes a name clash.
     settings.optimizer.enable_leaf_expression_pushdown = false;
     if let Ok(MemorySize(bytes)) = options.get(&options::BROADCAST_THRESHOLD) {
         settings.optimizer.hash_join_single_partition_threshold = bytes as usize;
     }
     settings.optimizer.hash_join_inlist_pushdown_max_distinct_values = RUNTIME_FILTER_VALUES_MAX;
-    // Every partition of every sort holds this from its start.
+    // Each partition of each sort reserves this amount up front.
     let sort_share = memory_bytes / (SORTS_AT_ONCE * target.partitions() as u64);
     let reserved = &mut settings.execution.sort_spill_reservation_bytes;
     *reserved = (*reserved).min(sort_share as usize);
@@ -94,12 +96,12 @@ fn session_config(options: &Options, target: Target, memory_bytes: u64) -> Sessi
     config
 }
 
-/// The zone of a session with these options, in which `TIMESTAMP_LTZ` is shown.
+/// Returns the session time zone, in which `TIMESTAMP_LTZ` values are displayed.
 pub fn session_zone(options: &Options) -> Zone {
     local_time_zone(options).as_deref().and_then(Zone::named).unwrap_or(Zone::UTC)
 }
 
-/// The pool of a process that runs the plan: the one here, or that of a worker on a cluster.
+/// Returns the pool size of the process that will run the plan: this one, or a cluster worker.
 fn memory_bytes(options: &Options, runtime: &RuntimeEnv, target: Target) -> u64 {
     match (target, runtime.memory_pool.memory_limit()) {
         (Target::Embedded { .. }, MemoryLimit::Finite(bytes)) => bytes as u64,
@@ -110,14 +112,14 @@ fn memory_bytes(options: &Options, runtime: &RuntimeEnv, target: Target) -> u64 
     }
 }
 
-/// The session's zone; by default that of the machine, as far as the environment names it.
+/// Returns the configured time zone, falling back to the `TZ` environment variable.
 fn local_time_zone(options: &Options) -> Option<String> {
     let named = options.get(&options::LOCAL_TIME_ZONE).ok().filter(|zone| zone != "default");
     named.or_else(|| std::env::var("TZ").ok()).filter(|zone| Zone::named(zone).is_some())
 }
 
-/// A filter that one operator makes for another, a subquery that all partitions wait for and a repartition without a key
-/// all take it that both ends run in one process.
+/// Disables optimizations that assume a single process: dynamic filters, scalar subqueries that all
+/// partitions wait for, and round-robin repartitioning.
 fn forbid_what_cuts_break(settings: &mut ConfigOptions) {
     settings.optimizer.enable_round_robin_repartition = false;
     settings.optimizer.enable_dynamic_filter_pushdown = false;

@@ -1,24 +1,21 @@
-//! What jobs are planned for: this process, or workers.
+//! The planning target: a single process or a cluster.
 
-/// What jobs are planned for.
+/// Where a job will run, which determines its parallelism and how its plan is split.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Target {
-    /// One process: the plan is not cut; its one vertex has as many partitions as there are threads.
-    Embedded {
-        /// Partitions that run side by side.
-        threads: u32,
-    },
-    /// Workers: the plan is cut where rows change hands.
+    /// A single process. A batch plan stays one vertex, with one partition per thread.
+    Embedded { threads: u32 },
+    /// A cluster of workers. The plan is split into vertices at its exchanges.
     Cluster {
-        /// Subtasks of a vertex where nothing else is said; 0 takes `max_slots`.
+        /// The default number of subtasks per vertex. Zero means `max_slots`.
         parallelism: u32,
-        /// Slots that a job can have at most.
+        /// The maximum number of slots that a job can get.
         max_slots: u32,
     },
 }
 
 impl Target {
-    /// The number of partitions that plans are made for; at least one.
+    /// Returns the target number of partitions, which is at least one.
     pub fn partitions(self) -> usize {
         let partitions = match self {
             Target::Embedded { threads } => threads,

@@ -1,4 +1,5 @@
-//! Whether what a query reads comes to an end: that decides how its job can run, before it is bound.
+//! Finds out whether a query reads an unbounded table. This decides the runtime mode, which must be known
+//! before the query is bound.
 
 use std::collections::BTreeMap;
 
@@ -15,7 +16,8 @@ use crate::{
 };
 
 impl Binder<'_> {
-    /// The first table without an end that a query reads, in views too. Names that lead nowhere are left to binding.
+    /// Returns the first unbounded table that the query reads, directly or through views. Unknown names are
+    /// ignored here and reported by binding.
     pub fn unbounded(&self, query: &Query) -> Result<Option<TablePath>, SqlError> {
         let mut ast = query.ast.clone();
         let hinted = relations::separate_hinted(&mut ast, &query.hints);

@@ -1,4 +1,4 @@
-//! Columns of a declared table: the types of computed ones, and whether its parts fit together.
+//! Derives the types of a table's computed columns and validates its declaration.
 
 use std::sync::Arc;
 
@@ -22,7 +22,7 @@ use crate::{
 };
 
 impl Binder<'_> {
-    /// Plans an expression of a table's declaration over its columns.
+    /// Plans the expression of a computed column or watermark. `column` is only used in error messages.
     pub(super) fn expression(&self, column: &str, text: &str, schema: &DFSchema) -> Result<Expr, SqlError> {
         let planned = sql::parse_expression(text).and_then(|mut ast| {
             functions::syntax::rewrite_expr(&mut ast);
@@ -37,7 +37,7 @@ impl Binder<'_> {
         })
     }
 
-    /// All columns of a table as a reader sees them, with the types of computed ones.
+    /// Returns all columns of the table as a query sees them, with derived types for computed columns.
     pub fn columns(&self, table: &Table) -> Result<Vec<Column>, SqlError> {
         let schema = base_schema(table)?;
         table
@@ -59,7 +59,8 @@ impl Binder<'_> {
             .collect()
     }
 
-    /// Checks that what a table declares fits together: names of columns, types of computed ones, the watermark.
+    /// Validates a table declaration: computed columns, primary key, partitioning, distribution and
+    /// watermark.
     pub fn check_table(&self, table: &Table) -> Result<(), SqlError> {
         let columns = self.columns(table)?;
         for key in table.primary_key.iter().flat_map(|key| &key.columns) {
@@ -106,7 +107,7 @@ impl Binder<'_> {
     }
 }
 
-/// The columns that computed ones can use: physical and metadata.
+/// Returns the columns that a computed column may refer to: the physical and metadata columns.
 fn base_schema(table: &Table) -> Result<DFSchema, SqlError> {
     let field = |column: &crate::catalog::TableColumn| match &column.kind {
         ColumnKind::Physical { sql_type, nullable } | ColumnKind::Metadata { sql_type, nullable, .. } => {

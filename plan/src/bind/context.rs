@@ -1,4 +1,5 @@
-//! What DataFusion's SQL planner asks: tables that were looked up ahead, and those of the session's functions that Flink has.
+//! The `ContextProvider` for DataFusion's SQL planner. It serves tables that were resolved in advance, and
+//! only those session functions that also exist in Flink.
 
 use std::{collections::HashMap, sync::Arc};
 
@@ -19,11 +20,11 @@ use thalweg_graph::SqlError;
 use super::{types::FlinkTypes, window_functions::WindowFunctions};
 use crate::functions::is_callable;
 
-/// What a name leads to: a table, or why there is none. The refusal counts only if the planner asks for the name, which it
-/// does not where a `WITH` clause has it.
+/// The result of resolving a table name. An error is reported only if the planner requests the name, which it
+/// does not do for names defined by a `WITH` clause.
 pub type Found = std::result::Result<Arc<dyn TableSource>, SqlError>;
 
-/// The tables of one query and the session's functions.
+/// The tables and functions that are visible while one query is planned.
 pub struct Context<'a> {
     state: &'a SessionState,
     tables: HashMap<TableReference, Found>,
@@ -31,13 +32,14 @@ pub struct Context<'a> {
 }
 
 impl<'a> Context<'a> {
-    /// Answers from these tables.
+    /// Creates a context from tables that are already resolved.
     pub fn new(state: &'a SessionState, tables: HashMap<TableReference, Found>) -> Self {
         Self { state, tables, relation_planners: [Arc::new(WindowFunctions)] }
     }
 }
 
-/// How texts are taken: names as they are written, numbers with a point as decimals, NULL as the smallest value.
+/// Returns planner options that match Flink: identifiers keep their case, `1.5` is a decimal, and NULL sorts
+/// as the smallest value.
 pub fn parser_options() -> ParserOptions {
     ParserOptions::new()
         .with_enable_ident_normalization(false)
@@ -46,7 +48,7 @@ pub fn parser_options() -> ParserOptions {
         .with_default_null_ordering(NullOrdering::NullsMin)
 }
 
-/// The function of this name, if Flink has it.
+/// Looks up a function, hiding DataFusion functions that Flink lacks.
 fn callable<T>(functions: &HashMap<String, Arc<T>>, name: &str) -> Option<Arc<T>> {
     is_callable(name).then(|| functions.get(&name.to_lowercase()).cloned()).flatten()
 }

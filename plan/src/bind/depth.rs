@@ -1,15 +1,18 @@
-//! How deep the expressions of a statement may nest. Every pass over a plan asks an expression for its type at each of its
-//! levels, which asks all levels below: the time grows with the square of the depth and more.
+//! Limits the nesting depth of expressions.
+//!
+//! Every planner pass derives the type at each level of an expression, and each derivation visits all levels
+//! below. Planning time therefore grows at least quadratically with the depth.
 
 use std::ops::ControlFlow;
 
 use sqlparser::ast::{self, Visit, Visitor};
 use thalweg_graph::{SqlError, sql_error::SqlErrorCode};
 
-/// Levels that take some seconds to plan. A chain such as `a + b + c` has one for each operator.
+/// An expression of this depth takes a few seconds to plan. In a chain such as `a + b + c`, each operator is
+/// one level.
 pub const EXPRESSION_DEPTH_MAX: usize = 1000;
 
-/// Refuses a query with an expression that is too deep.
+/// Rejects a query with an expression deeper than `EXPRESSION_DEPTH_MAX`.
 pub fn check(query: &ast::Query) -> Result<(), SqlError> {
     let mut depth = Depth(0);
     match query.visit(&mut depth) {
@@ -24,7 +27,7 @@ pub fn check(query: &ast::Query) -> Result<(), SqlError> {
     }
 }
 
-/// Expressions around the one that is visited.
+/// The nesting depth of the expression being visited.
 struct Depth(usize);
 
 impl Visitor for Depth {

@@ -1,7 +1,8 @@
-//! The older group windows: `GROUP BY TUMBLE(ts, INTERVAL '1' HOUR), k` with `TUMBLE_START(ts, INTERVAL '1' HOUR)` and its like.
+//! Flink's legacy group windows: `GROUP BY TUMBLE(ts, INTERVAL '1' HOUR), k`, with auxiliary functions such
+//! as `TUMBLE_START`.
 //!
-//! They are written out as window table functions, on the parsed tree: what stands in `FROM` and `WHERE` becomes the function's table,
-//! and the columns with the windows' borders take the place of the calls.
+//! They are rewritten to window table functions on the syntax tree. The `FROM` and `WHERE` clauses become the
+//! table argument, and the window columns (`window_start` etc.) replace the auxiliary calls.
 
 use std::ops::ControlFlow;
 
@@ -20,10 +21,10 @@ use crate::{
     window::BORDER_NAMES,
 };
 
-/// The functions that group by windows, and how many lengths each takes.
+/// The group window functions, each with its number of interval arguments.
 const FUNCTIONS: &[(&str, usize)] = &[("TUMBLE", 1), ("HOP", 2), ("SESSION", 1)];
 
-/// What of a window a function of it gives, by the end of its name.
+/// The suffixes of the auxiliary functions, each with the window property that it returns.
 const PARTS: &[(&str, Part)] = &[
     ("_START", Part::Border(0)),
     ("_END", Part::Border(1)),
@@ -33,13 +34,13 @@ const PARTS: &[(&str, Part)] = &[
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 enum Part {
-    /// A column with a border, by its place among [`BORDER_NAMES`].
+    /// A window column, as an index into [`BORDER_NAMES`].
     Border(usize),
-    /// The time at which the result is worked on.
+    /// The processing time of the result.
     Clock,
 }
 
-/// Writes out the group windows of a query and of all queries in it.
+/// Rewrites the group windows of a query and its subqueries to window table functions.
 pub fn write_out(query: &mut Query) -> Result<(), SqlError> {
     match query.visit(&mut Writer) {
         ControlFlow::Continue(()) => Ok(()),
@@ -82,7 +83,7 @@ fn select(select: &mut Select, order_by: Option<&mut OrderBy>) -> Result<(), Sql
     let Some(window) = GroupWindow::of(&call) else { return Ok(()) };
     window.check(&call)?;
     let keys = group_by.clone();
-    // Results are told apart by the first two; the third one only where it is asked for.
+    // Always group by `window_start` and `window_end`. `window_time` is added only if the query uses it.
     let mut borders = vec![0, 1];
     window.replace(&mut select.projection, &mut borders);
     window.replace(&mut select.having, &mut borders);
@@ -97,7 +98,7 @@ fn select(select: &mut Select, order_by: Option<&mut OrderBy>) -> Result<(), Sql
     no_window_left(select)
 }
 
-/// Puts what the query reads into the window function.
+/// Moves the `FROM` and `WHERE` clauses into the table argument of a window table function.
 fn put_into(
     select: &mut Select,
     window: &GroupWindow<'_>,
@@ -123,7 +124,7 @@ fn put_into(
     let mut items = vec![SelectItem::Wildcard(WildcardAdditionalOptions::default())];
     let mut table = Vec::new();
     if window.name == "SESSION" {
-        // A session is of rows with the same keys.
+        // Sessions are per key, so the other grouping keys become `PARTITION BY`.
         for (at, key) in keys.iter().enumerate() {
             let ident = match last_name(key) {
                 Some(ident) => ident.clone(),
@@ -171,7 +172,7 @@ fn query_of(select: Select) -> Query {
     }
 }
 
-/// A call by which rows are grouped.
+/// A `TUMBLE`, `HOP` or `SESSION` call in `GROUP BY`.
 struct GroupWindow<'e> {
     name: &'static str,
     lengths_wanted: usize,
@@ -211,7 +212,7 @@ impl<'e> GroupWindow<'e> {
         Ok(())
     }
 
-    /// What a call gives of this window, if it is of it.
+    /// Returns the requested property if `call` is an auxiliary function with this window's arguments.
     fn part(&self, call: &Function) -> Option<Part> {
         let name = simple_name(call)?.to_ascii_uppercase();
         let (_, part) = PARTS.iter().find(|(end, _)| name.strip_suffix(end) == Some(self.name))?;
@@ -220,7 +221,8 @@ impl<'e> GroupWindow<'e> {
         (time.value == self.time.value && arguments.eq(self.lengths.iter().copied())).then_some(*part)
     }
 
-    /// Replaces the calls that give something of this window, and adds the borders that they ask for.
+    /// Replaces this window's auxiliary calls in `tree`, and adds the window columns that they use to
+    /// `borders`.
     fn replace<T: VisitMut>(&self, tree: &mut T, borders: &mut Vec<usize>) {
         let _: ControlFlow<()> = visit_expressions_mut(tree, |expr| {
             let part = match expr {
@@ -242,7 +244,7 @@ impl<'e> GroupWindow<'e> {
     }
 }
 
-/// Refuses calls that belong to no window of the query's own.
+/// Rejects window calls in the select list that match no window in `GROUP BY`.
 fn no_window_left(select: &Select) -> Result<(), SqlError> {
     let is_part = |name: &str| {
         let name = name.to_ascii_uppercase();
@@ -297,7 +299,7 @@ fn arguments_of(call: &Function) -> Vec<&Expr> {
     plain.collect()
 }
 
-/// The name of a column that is only mentioned.
+/// Returns the column name if the expression is a plain column reference.
 fn last_name(expr: &Expr) -> Option<&Ident> {
     match expr {
         Expr::Identifier(ident) => Some(ident),

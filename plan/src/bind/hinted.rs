@@ -1,7 +1,8 @@
-//! Hints after `SELECT` that are about tables of its `FROM`: `STATE_TTL('o'='1 d')`, `BROADCAST(c)`.
+//! Binds query hints that name tables in `FROM`, such as `STATE_TTL('o'='1 d')` and `BROADCAST(c)`.
 //!
-//! Before a query is planned each such table is put into a subquery of its own, by whose name it is found in the plan: a name means nothing
-//! outside of its `SELECT`.
+//! A name in a hint is only meaningful inside its own `SELECT`. So before planning, each hinted table is
+//! wrapped in a subquery with a unique alias. After planning, that alias shows where to insert a
+//! `HintedNode`.
 
 use std::{collections::BTreeSet, ops::ControlFlow, sync::Arc};
 
@@ -24,12 +25,14 @@ use crate::{
     sql::{self, Command, Source, command::Query, hint::Hints},
 };
 
-/// Begins the names of such subqueries.
+/// Prefix of the unique aliases. The index of the hint follows it.
 const NAME: &str = "__hinted_relation_";
 const STATE_TTL: &str = "STATE_TTL";
 
-/// Puts the tables that hints name into subqueries; returns what is wished for each, by the number in its name. A batch keeps nothing that a
-/// time could be set for, and a stream knows one way to join.
+/// Wraps each hinted table in a subquery and returns the hints, indexed by the number in the alias.
+///
+/// Hints that do not apply are validated but not returned: a batch job has no state TTL, and a streaming job
+/// has only one join strategy.
 pub fn set_apart(query: &mut ast::Query, hints: &Hints, mode: RuntimeMode) -> Result<Vec<Wish>, SqlError> {
     let mut apart = Apart { hints, mode, wishes: Vec::new(), selects: BTreeSet::new() };
     if let ControlFlow::Break(refused) = query.visit(&mut apart) {
@@ -46,7 +49,7 @@ pub fn set_apart(query: &mut ast::Query, hints: &Hints, mode: RuntimeMode) -> Re
     }
 }
 
-/// The plan with what is wished above the tables.
+/// Inserts a `HintedNode` above each table that `set_apart` wrapped.
 pub fn with_wishes(plan: LogicalPlan, wishes: &[Wish]) -> Result<LogicalPlan, SqlError> {
     if wishes.is_empty() {
         return Ok(plan);
@@ -72,7 +75,7 @@ struct Apart<'a> {
     hints: &'a Hints,
     mode: RuntimeMode,
     wishes: Vec<Wish>,
-    /// Where those that were met stand.
+    /// Locations of the `SELECT` keywords visited so far.
     selects: BTreeSet<Location>,
 }
 
@@ -95,7 +98,7 @@ impl Apart<'_> {
         let mut kept = BTreeSet::new();
         for hint in hints.state_ttls.iter().filter(|hint| hint.select == place) {
             for (table, ms) in &hint.ttl_ms {
-                // Of two hints the first counts.
+                // If two hints name the same table, the first wins.
                 let is_wished =
                     self.mode == RuntimeMode::Streaming && keeps_rows(select) && kept.insert(table);
                 let wish = is_wished.then_some(Wish::StateTtl { ms: *ms });
@@ -136,18 +139,18 @@ impl Apart<'_> {
     }
 }
 
-/// Whether a `SELECT` joins tables.
 fn joins(select: &Select) -> bool {
     select.from.len() > 1 || select.from.iter().any(|from| !from.joins.is_empty())
 }
 
-/// Whether something in a `SELECT` keeps what it knows of rows. If not, the next around it would take the hint for its own.
+/// Returns whether the `SELECT` has a stateful operator. If it has none, its TTL hint must be dropped, or an
+/// operator of an enclosing query would pick it up.
 fn keeps_rows(select: &Select) -> bool {
     let groups = !matches!(&select.group_by, GroupByExpr::Expressions(keys, _) if keys.is_empty());
     joins(select) || groups || select.distinct.is_some()
 }
 
-/// The table or subquery of this name.
+/// Finds the table or subquery with this name in a `FROM` item.
 fn named<'a>(from: &'a mut TableWithJoins, name: &str) -> Option<&'a mut TableFactor> {
     let joined = from.joins.iter_mut().map(|join| &mut join.relation);
     std::iter::once(&mut from.relation).chain(joined).find_map(|relation| match relation {
@@ -156,7 +159,7 @@ fn named<'a>(from: &'a mut TableWithJoins, name: &str) -> Option<&'a mut TableFa
     })
 }
 
-/// A table with an alias has no other name; one without goes by its last word, or all of them.
+/// An aliased table matches only by its alias. Any other table matches by its simple or qualified name.
 fn is_named(relation: &TableFactor, name: &str) -> bool {
     match relation {
         TableFactor::Table { alias: None, name: table, args: None, .. } => {
@@ -180,7 +183,8 @@ fn alias(relation: &TableFactor) -> Option<&TableAlias> {
     }
 }
 
-/// What is read as of a time is kept by other rules, and what looks at the tables before it must stand beside them.
+/// Returns whether the relation can be wrapped in a subquery. A `FOR SYSTEM_TIME AS OF` table has its own
+/// state retention, and a lateral relation must stay next to the tables that it refers to.
 fn can_be_apart(relation: &TableFactor) -> bool {
     matches!(
         relation,
@@ -188,7 +192,7 @@ fn can_be_apart(relation: &TableFactor) -> bool {
     )
 }
 
-/// `t AS a` becomes `(SELECT * FROM t AS own) AS a`.
+/// Rewrites `t AS a` to `(SELECT * FROM t AS unique_alias) AS a`.
 fn in_subquery(relation: &mut TableFactor, own: &str) -> Result<(), SqlError> {
     let Command::Query(Query { ast: mut subquery, .. }) = sql::parse(Source::new("SELECT * FROM t"))? else {
         return Err(SqlError::new(SqlErrorCode::Internal, "a query is none"));
@@ -206,7 +210,7 @@ fn in_subquery(relation: &mut TableFactor, own: &str) -> Result<(), SqlError> {
         && let [from] = &mut select.from[..]
     {
         std::mem::swap(&mut from.relation, relation);
-        // No hint stands behind it.
+        // Clear the location, so that no hint is attributed to this generated `SELECT`.
         select.select_token = AttachedToken::empty();
     }
     *relation = TableFactor::Derived { lateral: false, subquery, alias: outer, sample: None };

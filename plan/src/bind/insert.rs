@@ -1,4 +1,5 @@
-//! `INSERT`: the query's columns are matched to the table's, cast where nothing is lost, and filled up.
+//! Binds `INSERT`: matches the query's columns to the table's, adds implicit casts, and fills the remaining
+//! columns with static partition values or NULL.
 
 use std::collections::BTreeMap;
 
@@ -22,17 +23,16 @@ use crate::{
     sql_type::SqlType,
 };
 
-/// A planned insert: rows in the table's columns, and where they go.
+/// A bound `INSERT`: a query and the sink that receives its rows.
 #[derive(Debug)]
 pub struct InsertInto {
-    /// The rows.
+    /// Produces rows with the target table's writable columns.
     pub plan: LogicalPlan,
-    /// Where they go.
     pub sink: SinkDescriptor,
 }
 
 impl InsertInto {
-    /// Leaves out the rows that have a NULL where the table takes none.
+    /// Adds a filter that drops rows with a NULL in a `NOT NULL` column of the table.
     pub fn without_nulls(self) -> Result<Self, SqlError> {
         let schema = self.plan.schema().clone();
         let filled = |field: &&Field| field.is_nullable() && self.sink.table.is_not_null(field.name());
@@ -44,18 +44,18 @@ impl InsertInto {
     }
 }
 
-/// Where a column of the table comes from.
+/// The source of a target column's values.
 enum Given {
-    /// This column of the query.
+    /// The query column with this index.
     Query(usize),
-    /// The `PARTITION` clause; `None` is NULL.
+    /// A value from the `PARTITION` clause. `None` is NULL.
     Static(Option<String>),
-    /// Nowhere.
+    /// The column list of the `INSERT` omits the column.
     Missing,
 }
 
 impl Binder<'_> {
-    /// Plans an `INSERT`.
+    /// Binds an `INSERT` statement and validates its sink.
     pub async fn insert(&self, insert: &Insert) -> Result<InsertInto, SqlError> {
         let (path, table) = self.catalogs.get_table(&insert.target)?;
         let plan = self.query(&insert.query).await?;
@@ -74,7 +74,7 @@ impl Binder<'_> {
         .map_err(at)
     }
 
-    /// Plans filling a table with a plan that has its columns in order.
+    /// Binds an insert of an existing plan into a table, matching columns by position.
     pub fn fill(
         &self,
         path: &TablePath,
@@ -94,7 +94,7 @@ impl Binder<'_> {
     }
 }
 
-/// The columns that can be written, with their types and whether they may be NULL.
+/// Returns the name, type and nullability of each writable column.
 fn writable(path: &TablePath, table: &Table) -> Result<Vec<(String, SqlType, bool)>, SqlError> {
     let mut columns = Vec::new();
     for column in &table.columns {
@@ -198,7 +198,7 @@ fn static_partition(
     Ok(values)
 }
 
-/// The text of a literal; an inner `None` is NULL.
+/// Returns a literal as a string: `Some(None)` for NULL, and `None` if `expr` is not a literal.
 fn literal_text(expr: &ast::Expr) -> Option<Option<String>> {
     match expr {
         ast::Expr::Value(value) => match &value.value {
@@ -216,7 +216,7 @@ fn literal_text(expr: &ast::Expr) -> Option<Option<String>> {
     }
 }
 
-/// The query's rows in the table's columns.
+/// Projects the query's output to the table's writable columns.
 fn aligned(
     path: &TablePath,
     table: &Table,
@@ -277,7 +277,8 @@ fn null(data_type: &DataType) -> Result<Expr, SqlError> {
     ScalarValue::try_from(data_type).map(lit).map_err(error::from_datafusion)
 }
 
-/// Whether a cast between the types loses nothing: what does not fit fails when it is met, nothing is rounded or cut.
+/// Returns whether `source` may be cast implicitly to `target`. Casts that drop fractional digits or narrow
+/// an integer are not allowed. A value that overflows the target fails at run time.
 fn fits(source: &DataType, target: &DataType) -> bool {
     use DataType::{Boolean, Date32, Decimal128, Float32, Float64, Null, Struct, Timestamp};
     match (source, target) {
@@ -325,7 +326,7 @@ fn unit_digits(unit: &arrow::datatypes::TimeUnit) -> u8 {
     }
 }
 
-/// What a list or map holds.
+/// Returns the element type of a list, or the entry type of a map.
 fn element(data_type: &DataType) -> Option<DataType> {
     match data_type {
         DataType::List(field) | DataType::LargeList(field) | DataType::FixedSizeList(field, _) => {

@@ -1,4 +1,4 @@
-//! The table of late rows, which an option of the session names.
+//! Binds the table that receives a streaming job's late rows. A session option names it.
 
 use std::sync::Arc;
 
@@ -9,10 +9,10 @@ use super::{Binder, InsertInto, output_columns};
 use crate::{error, sql, stream::LateRowsNode};
 
 impl Binder<'_> {
-    /// Plans putting all rows that a stream leaves out because they came too late into the table of this name.
+    /// Binds an insert of all rows that the job drops as late into the table `name`.
     pub fn late_rows(&self, name: &str) -> Result<InsertInto, SqlError> {
         let option = LATE_ROWS_TABLE.name;
-        // The place would be one in the option.
+        // Discard the error's position: it refers to the option value, not to the script.
         let of_option = |error: SqlError| {
             SqlError::new(error.code, format!("option `{option}` cannot be `{name}`: {}", error.message))
         };

@@ -1,7 +1,9 @@
-//! Subqueries that take the first rows for each row around them: `FROM a, LATERAL (SELECT .. FROM b WHERE b.k = a.k ORDER BY .. LIMIT 3)`.
+//! Rewrites correlated subqueries that contain `LIMIT` or `OVER`, such as
+//! `FROM a, LATERAL (SELECT .. FROM b WHERE b.k = a.k ORDER BY .. LIMIT 3)`.
 //!
-//! DataFusion makes a join of a subquery by moving its comparisons with the rows around it above all else, which a `LIMIT` or a function `OVER`
-//! rows must not see. So these are computed here for all values of `b.k` at once, partitioned by it, and the comparison stands above them.
+//! DataFusion decorrelates a subquery by pulling its correlated predicates to the top. Pulling them above a
+//! `LIMIT` or an `OVER` window would change the result. So the limit or window is computed here for all
+//! values of `b.k` at once, partitioned by `b.k`, and the predicate is placed above it.
 
 use datafusion::{
     common::{
@@ -24,10 +26,10 @@ use thalweg_graph::SqlError;
 
 use crate::{bare_expr::unaliased, error, functions::window::row_number};
 
-/// Begins the names of the columns that are compared with the rows around a subquery.
+/// Name prefix of the generated correlation key columns.
 const KEY: &str = "__compared";
 
-/// The plan whose subqueries can be made into joins.
+/// Rewrites the plan's correlated subqueries so that DataFusion can turn them into joins.
 pub fn partitioned(plan: LogicalPlan, state: &SessionState) -> std::result::Result<LogicalPlan, SqlError> {
     let names = &state.execution_props().alias_generator;
     let made = plan.transform_up_with_subqueries(|node| {
@@ -38,7 +40,7 @@ pub fn partitioned(plan: LogicalPlan, state: &SessionState) -> std::result::Resu
     made.data().map_err(error::from_datafusion)
 }
 
-/// What stands behind `LATERAL`. Without a look at the rows around it, it is a table like any other.
+/// Rewrites a `LATERAL` subquery. An uncorrelated one becomes an ordinary input.
 fn in_from(input: LogicalPlan, names: &AliasGenerator) -> Result<Transformed<LogicalPlan>> {
     match input {
         LogicalPlan::Subquery(lateral) if !looks_around(&lateral.subquery) => {
@@ -72,7 +74,8 @@ fn in_expression(expr: Expr, names: &AliasGenerator) -> Result<Transformed<Expr>
     }
 }
 
-/// The subquery with its comparisons above all that they must not cross. `is_exists`: how many rows there are does not matter.
+/// Moves the correlated predicates above the subquery's limits and `OVER` windows. In `EXISTS` (`is_exists`)
+/// the row count is irrelevant, so a limit needs this only if it has an `OFFSET`.
 fn of_all_keys(subquery: Subquery, is_exists: bool, names: &AliasGenerator) -> Result<Transformed<Subquery>> {
     let plan = &subquery.subquery;
     let is_crossed = plan.exists(|node| {
@@ -100,7 +103,8 @@ fn of_all_keys(subquery: Subquery, is_exists: bool, names: &AliasGenerator) -> R
     Ok(Transformed::yes(subquery.with_plan(plan.into())))
 }
 
-/// The same for DataFusion to see that there is one row at most: `LIMIT 1` is gone.
+/// Wraps a scalar subquery in `MAX`. The rewrite removed its `LIMIT 1`, and DataFusion needs to see that it
+/// returns at most one row.
 fn one_value(subquery: Subquery) -> Result<Subquery> {
     let value: Column = subquery.subquery.schema().qualified_field(0).into();
     let plan = LogicalPlanBuilder::from(subquery.subquery.as_ref().clone())
@@ -109,12 +113,12 @@ fn one_value(subquery: Subquery) -> Result<Subquery> {
     Ok(subquery.with_plan(plan.into()))
 }
 
-/// Whether a subquery compares with the rows around it.
+/// Returns whether the plan has an outer reference, not counting subqueries in its expressions.
 fn is_correlated(plan: &LogicalPlan) -> bool {
     plan.exists(|node| Ok(node.contains_outer_reference())).unwrap_or(true)
 }
 
-/// Whether it or a subquery in it does.
+/// Like `is_correlated`, but also searches nested subqueries.
 fn looks_around(plan: &LogicalPlan) -> bool {
     let mut found = false;
     let searched = plan.apply_with_subqueries(|node| {
@@ -124,16 +128,16 @@ fn looks_around(plan: &LogicalPlan) -> bool {
     found || searched.is_err()
 }
 
-/// A part of a subquery without the rows around it.
+/// A part of a subquery with its correlated predicates removed.
 struct Keyed {
-    /// Has its columns, and the keys behind them or between.
+    /// Produces the original columns and the key columns.
     plan: LogicalPlan,
-    /// What must be equal: a column, and an expression over the rows around.
+    /// The removed predicates. Each key column must equal its expression over the outer row.
     keys: Vec<(Column, Expr)>,
 }
 
 impl Keyed {
-    /// `None` where the rows around are more than compared with by `=`.
+    /// Returns `None` unless all outer references are in `=` predicates that can be pulled up.
     fn of(plan: &LogicalPlan, names: &AliasGenerator) -> Result<Option<Self>> {
         if !is_correlated(plan) {
             return Ok(Some(Self { plan: plan.clone(), keys: Vec::new() }));
@@ -160,7 +164,7 @@ impl Keyed {
                     keys: keys.collect(),
                 }));
             }
-            // It orders nothing but what a `LIMIT` above it would have taken.
+            // The order only matters to a `LIMIT` above, and `limited` handles that case.
             LogicalPlan::Sort(sort) if sort.fetch.is_none() => own,
             LogicalPlan::Distinct(Distinct::All(_)) => own.distinct()?,
             LogicalPlan::Aggregate(aggregate)
@@ -181,7 +185,6 @@ impl Keyed {
         Ok(Some(Self { plan: keyed.build()?, keys }))
     }
 
-    /// The columns of the keys.
     fn columns(&self) -> Vec<Expr> {
         self.keys.iter().map(|(column, _)| Expr::Column(column.clone())).collect()
     }
@@ -208,7 +211,8 @@ impl Keyed {
         Ok(Some(Self { plan: rows.project(columns)?.build()?, keys }))
     }
 
-    /// The first rows of each key, in the order that stands below the columns which are selected.
+    /// Replaces `limit` with a filter on `ROW_NUMBER()` per key. The order comes from the sort below the
+    /// limit, looking through projections.
     fn limited(plan: &LogicalPlan, limit: &Limit, names: &AliasGenerator) -> Result<Option<Self>> {
         let (rows, order): (&LogicalPlan, &[SortExpr]) = match plan {
             LogicalPlan::Projection(projection) if !plan.contains_outer_reference() => {
@@ -241,7 +245,7 @@ impl Keyed {
     }
 }
 
-/// Of `inner = around` both sides.
+/// Splits an equality into its inner and its outer side, in that order.
 fn equality(condition: Expr) -> Option<(Expr, Expr)> {
     let Expr::BinaryExpr(BinaryExpr { left, op: Operator::Eq, right }) = condition else { return None };
     let is_around = |expr: &Expr| expr.contains_outer() && expr.column_refs().is_empty();
@@ -252,7 +256,7 @@ fn equality(condition: Expr) -> Option<(Expr, Expr)> {
     }
 }
 
-/// A function over rows that are also equal in these, under its own name.
+/// Adds `keys` to a window function's `PARTITION BY`, keeping its output name.
 fn by_keys(function: &Expr, keys: &[Expr]) -> Expr {
     let name = function.schema_name().to_string();
     let Expr::WindowFunction(function) = unaliased(function) else { return function.clone() };

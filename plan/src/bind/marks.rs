@@ -1,7 +1,8 @@
-//! `IN` and `EXISTS` as values: in a `SELECT` list, in a `CASE`, below an `OR`.
+//! Rewrites `IN` and `EXISTS` subqueries that are used as values: in a select list, in `CASE` or under `OR`.
 //!
-//! A condition of its own becomes a semi or anti join, which DataFusion makes. Everywhere else each row is marked by whether it has a
-//! partner (a mark join), and the expression is over marks. `IN` is NULL where a NULL could be what is looked for, which further marks tell.
+//! DataFusion itself turns a top-level conjunct of a filter into a semi or anti join. Every other use becomes
+//! a mark join here, which adds a boolean column that says whether the row has a match. The expression then
+//! reads that column. `IN` needs further marks to decide whether its result is NULL.
 
 use std::collections::{BTreeSet, HashMap};
 
@@ -28,19 +29,19 @@ use thalweg_graph::{RuntimeMode, SqlError};
 
 use crate::error;
 
-/// Begins the names of the subqueries that rows are marked by.
+/// Alias prefix for the right side of a mark join.
 const MARKED_BY: &str = "__marked_by";
-/// The column that DataFusion adds to the rows of a mark join.
+/// Name of the column that DataFusion's mark join adds.
 const MARK: &str = "mark";
-/// The column of a subquery among which a value is looked for.
+/// Alias of the subquery column that `IN` searches.
 const MEMBER: &str = "__member";
 
-/// The plan with marks in the place of `IN` and `EXISTS`, but where they are conditions of their own.
+/// Replaces `IN` and `EXISTS` with mark joins, except where DataFusion can use a semi or anti join.
 pub fn marked(plan: LogicalPlan, state: &SessionState, mode: RuntimeMode) -> Result<LogicalPlan, SqlError> {
     let names = &state.execution_props().alias_generator;
     let mut is_changed = false;
     let marked = plan.transform_up_with_subqueries(|node| {
-        // What `IN` gives can be NULL, which the columns above have to know.
+        // A rewritten `IN` can be nullable, and the schemas above must reflect that.
         let node = if is_changed { node.recompute_schema()? } else { node };
         let marked = with_marks(node, names, mode)?;
         is_changed |= marked.transformed;
@@ -73,7 +74,7 @@ fn with_marks(
         LogicalPlan::Join(join)
             if join.join_type == JoinType::Inner && join.filter.as_ref().is_some_and(has_test) =>
         {
-            // Of an inner join a condition may as well stand behind it.
+            // An inner join's condition is equivalent to a filter above the join.
             let mut join = join;
             let conditions = join.filter.take().map(split_conjunction_owned).unwrap_or_default();
             let (tests, others): (Vec<Expr>, Vec<Expr>) = conditions.into_iter().partition(has_test);
@@ -106,7 +107,8 @@ fn with_marks(
     }
 }
 
-/// Whether DataFusion makes a join of its own of a filter's condition, or there is nothing to be done.
+/// Returns whether a filter conjunct needs no mark join, because it has no `IN` or `EXISTS` or because
+/// DataFusion turns it into a semi or anti join.
 fn is_own_condition(condition: &Expr, filter: &Filter, mode: RuntimeMode) -> bool {
     let (condition, is_negated) = match condition {
         Expr::Not(inner) => (inner.as_ref(), true),
@@ -115,7 +117,7 @@ fn is_own_condition(condition: &Expr, filter: &Filter, mode: RuntimeMode) -> boo
     match condition {
         Expr::Exists(_) => true,
         Expr::InSubquery(test) if test.negated == is_negated => !has_test(&test.expr),
-        // `NOT IN`, which has to know NULLs: a batch's anti join does, of one key.
+        // `NOT IN` must be null-aware. Only the batch anti join is, and only on a single key.
         Expr::InSubquery(test) if !has_test(&test.expr) => {
             let may_be_null = test.expr.nullable(filter.input.schema()).unwrap_or(true)
                 || test.subquery.subquery.schema().field(0).is_nullable();
@@ -129,14 +131,15 @@ fn has_test(expr: &Expr) -> bool {
     expr.exists(|expr| Ok(matches!(expr, Expr::Exists(_) | Expr::InSubquery(_)))).unwrap_or(true)
 }
 
-/// Rows that are given marks, one for each subquery that is met.
+/// Adds one mark join to `rows` for each subquery that it rewrites.
 struct Marks<'a> {
     rows: LogicalPlan,
     names: &'a AliasGenerator,
 }
 
 impl Marks<'_> {
-    /// The expression over marks. `null_is_false`: nobody asks which of the two it is.
+    /// Rewrites an expression to read mark columns. `null_is_false` means that the context treats NULL as
+    /// false, as `WHERE` does.
     fn value(&mut self, expr: Expr, null_is_false: bool) -> Result<Expr> {
         match expr {
             Expr::Exists(Exists { subquery, negated }) => {
@@ -164,8 +167,8 @@ impl Marks<'_> {
         }
     }
 
-    /// Whether a value is among the rows of a subquery, as SQL has it: NULL where it is not found and could be a NULL among them, or is NULL
-    /// itself and there are any.
+    /// Builds a three-valued `IN`. The result is NULL if the value is not found and the subquery contains a
+    /// NULL, or if the value is NULL and the subquery is not empty.
     fn is_in(&mut self, value: &Expr, members: &LogicalPlan, null_is_false: bool) -> Result<Expr> {
         let found = self.mark(members, Some(value))?;
         if null_is_false {
@@ -190,10 +193,11 @@ impl Marks<'_> {
         }
     }
 
-    /// Marks the rows by whether a subquery has a row for them: one that is equal to `value`, where that is given.
+    /// Adds a mark join with `subquery` and returns the mark column. If `value` is given, only rows equal to
+    /// it match.
     fn mark(&mut self, subquery: &LogicalPlan, value: Option<&Expr>) -> Result<Expr> {
         let name = self.names.next(MARKED_BY);
-        // Under a name that no column has which the subquery's own conditions add.
+        // The alias avoids a name clash with the columns that decorrelation adds.
         let member = match value {
             Some(_) => Expr::Column(subquery.schema().qualified_field(0).into()),
             None => lit(true),

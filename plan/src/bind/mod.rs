@@ -1,7 +1,8 @@
-//! Binding: a parsed query and the catalogs become a logical plan.
+//! Binding: resolves a parsed query against the catalogs and produces a logical plan.
 //!
-//! Tables are looked up ahead, since providers are made asynchronously; views and computed columns are planned into the
-//! query. `relations` (names in the query) `-> tables` (names to sources) `-> context` (what DataFusion's planner asks).
+//! Table providers are created asynchronously, so all tables are resolved before DataFusion's planner runs:
+//! `relations` collects the names, `tables` resolves them, and `context` serves them to the planner. Views
+//! and computed columns are inlined. Most other modules rewrite Flink constructs that DataFusion lacks.
 
 mod boundedness;
 mod columns;
@@ -45,20 +46,20 @@ use crate::{
 
 pub use insert::InsertInto;
 
-/// What binding needs: names, the world, and DataFusion's functions and settings.
+/// Turns parsed queries and inserts into logical plans.
 #[derive(Debug, Clone, Copy)]
 pub struct Binder<'a> {
     catalogs: &'a Catalogs,
     connectors: &'a dyn Connectors,
     state: &'a SessionState,
-    /// What the plans are for: a batch needs no watermarks.
+    /// Only streaming plans get watermarks and changelog normalization.
     mode: RuntimeMode,
-    /// How many views lead here.
+    /// Number of enclosing views that are being expanded.
     view_depth: usize,
 }
 
 impl<'a> Binder<'a> {
-    /// Binds names to these catalogs, tables by these connectors, functions by this state.
+    /// Creates a binder for a top-level statement. `state` supplies DataFusion's functions and settings.
     pub fn new(
         catalogs: &'a Catalogs,
         connectors: &'a dyn Connectors,
@@ -68,7 +69,7 @@ impl<'a> Binder<'a> {
         Self { catalogs, connectors, state, mode, view_depth: 0 }
     }
 
-    /// Plans a query. Its columns have types that SQL knows.
+    /// Binds a query. The output columns have Flink's names and types.
     pub async fn query(&self, query: &Query) -> Result<LogicalPlan, SqlError> {
         depth::check(&query.ast)?;
         let mut ast = query.ast.clone();
@@ -100,19 +101,20 @@ impl<'a> Binder<'a> {
         names::named(in_sql_types(plan)?, &names)
     }
 
-    /// Analyses a plan: the type of a CASE, say, is known only once the types of its branches are brought together.
+    /// Runs the analyzer. Some types, such as that of a `CASE`, are only known after type coercion.
     fn with_final_types(&self, plan: LogicalPlan) -> Result<LogicalPlan, SqlError> {
         let analyzed = self.state.analyzer().execute_and_check(plan, self.state.config_options(), |_, _| {});
         analyzed.map_err(error::from_datafusion)
     }
 }
 
-/// The columns of a plan's rows.
+/// Returns the plan's output columns with their SQL types.
 pub fn output_columns(plan: &LogicalPlan) -> Result<Vec<Column>, SqlError> {
     sql_type::columns(plan.schema().as_arrow())
 }
 
-/// Casts columns whose type SQL does not have: counts and row numbers are unsigned in DataFusion, `BIGINT` in Flink.
+/// Casts unsigned output columns to signed types. Row numbers, for example, are unsigned in DataFusion and
+/// `BIGINT` in Flink.
 fn in_sql_types(plan: LogicalPlan) -> Result<LogicalPlan, SqlError> {
     use arrow::datatypes::DataType::{self, UInt8, UInt16, UInt32, UInt64};
     let signed = |data_type: &DataType| match data_type {
@@ -139,7 +141,7 @@ fn in_sql_types(plan: LogicalPlan) -> Result<LogicalPlan, SqlError> {
     projected.map_err(error::from_datafusion)
 }
 
-/// Adds the nearest name to the refusal of an unknown function.
+/// Adds a "did you mean" suggestion to an unknown-function error.
 pub fn name_function(error: SqlError) -> SqlError {
     if error.code != SqlErrorCode::UnknownFunction {
         return error;
@@ -152,12 +154,12 @@ pub fn name_function(error: SqlError) -> SqlError {
     }
 }
 
-/// What stands in the first backticks of a message.
+/// Returns the first backtick-quoted name in a message.
 fn quoted(message: &str) -> Option<&str> {
     message.split('`').nth(1)
 }
 
-/// Gives an error without a place that of the word which its message names, if the statement has it; else the statement's.
+/// Gives an error without a position that of the name in its message, or else the start of the statement.
 pub fn locate(error: SqlError, source: Source<'_>) -> SqlError {
     if error.position.is_some() {
         return error;
@@ -178,12 +180,12 @@ fn place_of(name: &str, source: Source<'_>) -> Option<Position> {
     Some(Position { line: token.span.start.line, column: token.span.start.column })
 }
 
-/// A column reference by name, whatever characters the name has.
+/// Refers to a column without parsing its name, which may contain dots or upper case.
 fn column(name: &str) -> Expr {
     Expr::Column(datafusion::common::Column::new_unqualified(name))
 }
 
-/// The SQL type of an Arrow type, for messages.
+/// Returns the SQL name of an Arrow type, for error messages.
 fn type_name(data_type: &arrow::datatypes::DataType) -> String {
     SqlType::from_arrow(data_type).map_or_else(|_| data_type.to_string(), |sql_type| sql_type.to_string())
 }

@@ -1,4 +1,4 @@
-//! Names of a query's columns where the query gives none, or one twice: as Flink has them.
+//! Names unnamed and duplicate output columns as Flink does: `EXPR$1`, `a0`.
 
 use std::{collections::HashSet, ops::ControlFlow};
 
@@ -10,7 +10,7 @@ use thalweg_graph::SqlError;
 
 use crate::error;
 
-/// Gives the second and later columns of the same name in a `SELECT` names of their own: `SELECT a, a` has `a` and `a0`.
+/// Adds aliases to duplicate items in each select list: `SELECT a, a` produces `a` and `a0`.
 pub fn separate_duplicates(query: &mut Query) {
     let _: ControlFlow<()> = query.visit(&mut Separator);
 }
@@ -27,7 +27,8 @@ impl VisitorMut for Separator {
             let SelectItem::UnnamedExpr(expr) = item else { continue };
             let is_first = seen.insert(expr.to_string())
                 && !matches!(&*expr, Expr::Identifier(name) if taken.contains(&name.value));
-            // DataFusion's name does not tell casts, places in arrays and subqueries, and so may be that of another column.
+            // DataFusion's generated names omit casts, array subscripts and subqueries, so different
+            // expressions can get the same name.
             if is_first && !hides_parts(expr) {
                 continue;
             }
@@ -66,7 +67,7 @@ fn unique(base: &str, taken: &HashSet<String>) -> String {
     numbered.into_iter().find(|name| !taken.contains(name)).unwrap_or_default()
 }
 
-/// The name of a column that is only mentioned.
+/// Returns the column name if the expression is a plain column reference.
 fn simple_name(expr: &Expr) -> Option<&str> {
     match expr {
         Expr::Identifier(name) => Some(&name.value),
@@ -75,7 +76,8 @@ fn simple_name(expr: &Expr) -> Option<&str> {
     }
 }
 
-/// The names of the query's columns, where the text decides them; empty where it does not, as after `*`.
+/// Returns the query's output names, or an empty list if the syntax alone does not determine them, as with
+/// `*`.
 pub fn output_names(query: &Query) -> Vec<String> {
     let mut body = &*query.body;
     let select = loop {
@@ -96,7 +98,7 @@ pub fn output_names(query: &Query) -> Vec<String> {
     select.projection.iter().enumerate().map(name).collect::<Option<_>>().unwrap_or_default()
 }
 
-/// The plan with its columns under these names, if there is one for each.
+/// Renames the output columns. Does nothing unless `names` has one distinct name for each column.
 pub fn named(plan: LogicalPlan, names: &[String]) -> Result<LogicalPlan, SqlError> {
     let fields = plan.schema().fields();
     let fits = names.len() == fields.len() && names.iter().collect::<HashSet<_>>().len() == names.len();

@@ -1,4 +1,5 @@
-//! The tables that a query names, and those that it names with options of their own.
+//! Collects the table names in a query, and singles out references that have an `OPTIONS` hint or
+//! `FOR SYSTEM_TIME AS OF`.
 
 use std::{collections::BTreeMap, ops::ControlFlow};
 
@@ -24,34 +25,33 @@ use crate::{
     },
 };
 
-/// A mention of a table that is read in a way of its own: the name that stands for it in the query, and what it means.
+/// A table reference that needs its own provider, because it has an `OPTIONS` hint or
+/// `FOR SYSTEM_TIME AS OF`.
 pub struct Hinted {
-    /// The name that stands for it.
+    /// The unique name that replaces `name` in the query.
     pub stand_in: String,
-    /// The table.
     pub name: Name,
-    /// Its options.
+    /// The options from the `OPTIONS` hint.
     pub options: BTreeMap<String, String>,
-    /// The time that it is read as of.
     pub as_of: Option<AsOf>,
 }
 
-/// What is said of a table that a join looks up.
+/// The `FOR SYSTEM_TIME AS OF` clause of a table reference.
 pub struct AsOf {
-    /// As of when.
     pub time: Expr,
-    /// How its system is asked, where the query says so.
+    /// The `LOOKUP` hint that names this table.
     pub hint: Option<LookupHint>,
 }
 
-/// Gives each mention of a table with a hint or a time a name of its own, so that other mentions are read without.
+/// Gives a unique name to each reference with a hint or an `AS OF` clause, so that other references to the
+/// same table are not affected.
 pub fn separate_hinted(query: &mut Query, hints: &Hints) -> Vec<Hinted> {
     let mut separator = Separator { hints, found: Vec::new() };
     let _: ControlFlow<()> = query.visit(&mut separator);
     separator.found
 }
 
-/// Refuses a hint for a table that nothing looks up.
+/// Rejects a `LOOKUP` hint that matches no `FOR SYSTEM_TIME AS OF` table.
 pub fn check_lookup_hints(hints: &[LookupHint], hinted: &[Hinted]) -> Result<(), SqlError> {
     let is_used = |hint: &LookupHint| {
         hinted.iter().filter_map(|table| table.as_of.as_ref()).any(|as_of| as_of.hint.as_ref() == Some(hint))
@@ -94,7 +94,7 @@ impl VisitorMut for Separator<'_> {
 }
 
 impl Separator<'_> {
-    /// The hint for a table: the last one before it that names it, since each `SELECT` has its own.
+    /// Returns the nearest preceding `LOOKUP` hint that names the table. Each `SELECT` can have its own.
     fn lookup_hint(&self, name: &ObjectName, alias: Option<&TableAlias>) -> Option<LookupHint> {
         let place = name.span().start;
         let known = |hint: &&LookupHint| {
@@ -126,7 +126,7 @@ impl Separator<'_> {
     }
 }
 
-/// Every name that stands where a table can, once.
+/// Returns the distinct table names in the query, including references to `WITH` queries.
 pub fn references(query: &Query) -> Vec<Name> {
     let mut collector = Collector { found: Vec::new() };
     let _: ControlFlow<()> = query.visit(&mut collector);
@@ -145,7 +145,7 @@ impl Visitor for Collector {
         ControlFlow::Continue(())
     }
 
-    /// `TABLE t` as the argument of a table function.
+    /// Collects the `TABLE t` arguments of table functions.
     fn pre_visit_expr(&mut self, expr: &Expr) -> ControlFlow<()> {
         if let Some(table) = table_argument(expr) {
             self.add(&table);
@@ -163,7 +163,7 @@ impl Collector {
     }
 }
 
-/// The names that `WITH` clauses give, wherever they stand.
+/// Returns the names defined by `WITH` clauses anywhere in the query.
 pub fn with_names(query: &Query) -> Vec<String> {
     let mut collector = WithNames { found: Vec::new() };
     let _: ControlFlow<()> = query.visit(&mut collector);

@@ -1,13 +1,13 @@
-//! Names for subqueries in `FROM` that have none.
+//! Adds aliases to anonymous subqueries in `FROM`, to work around a DataFusion bug.
 //!
-//! DataFusion 55 drops one of two projections that follow each other with equal expressions, as if computing `a + 1 AS a` twice were
-//! computing it once (apache/datafusion#24686). Under a name of its own a subquery's projection does not follow another directly.
+//! DataFusion 55 drops one of two adjacent projections with equal expressions, which is wrong for
+//! `a + 1 AS a` (apache/datafusion#24686). An alias node keeps the two projections apart.
 
 use std::ops::ControlFlow;
 
 use sqlparser::ast::{Ident, Query, TableAlias, TableFactor, VisitMut, VisitorMut};
 
-/// Gives each such subquery a name of its own.
+/// Gives a unique alias to each subquery in `FROM` that has none.
 pub fn name_anonymous(query: &mut Query) {
     let _: ControlFlow<()> = query.visit(&mut Namer { named: 0 });
 }

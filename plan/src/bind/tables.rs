@@ -1,4 +1,7 @@
-//! From names to what DataFusion scans: a connector's provider, a table with its computed columns, a view's plan.
+//! Resolves table names to DataFusion table sources.
+//!
+//! A plain table becomes its connector's provider. A view becomes an inlined plan, and so does a table that
+//! needs computed columns, a watermark or changelog normalization.
 
 use std::{
     collections::{BTreeMap, HashMap, hash_map},
@@ -32,11 +35,13 @@ use crate::{
 
 type BoxFuture<'a, T> = Pin<Box<dyn Future<Output = T> + Send + 'a>>;
 
-/// How many views may stand on each other; a view cannot be its own ground, but its names can be changed under it.
+/// Maximum nesting of views. A view cannot refer to itself when it is created, but later changes to the names
+/// that it reads can form a cycle.
 pub(super) const VIEW_DEPTH_MAX: usize = 64;
 
 impl Binder<'_> {
-    /// Looks up each name. What is not found is kept as a refusal, for the planner to meet.
+    /// Resolves all table names. Errors for `references` are stored and only reported if the planner requests
+    /// the name.
     pub(super) async fn table_sources(
         &self,
         references: Vec<Name>,
@@ -128,7 +133,7 @@ impl Binder<'_> {
         Ok(LogicalPlan::Extension(Extension { node: Arc::new(node) }))
     }
 
-    /// A table with all its columns in declared order; computed ones are made where it is read.
+    /// Scans the table and projects all columns in declared order, evaluating the computed ones.
     fn with_computed(
         &self,
         path: &TablePath,
@@ -149,7 +154,7 @@ impl Binder<'_> {
         scan.project(exprs).and_then(LogicalPlanBuilder::build).map_err(error::from_datafusion)
     }
 
-    /// A view's plan. Its names mean what they meant when it was made.
+    /// Expands a view. Its names resolve in the catalog and database that were current when it was created.
     fn view<'b>(
         &'b self,
         path: &'b TablePath,
@@ -162,7 +167,7 @@ impl Binder<'_> {
                 return Err(SqlError::new(SqlErrorCode::Invalid, message));
             }
             let planned = self.view_plan(view).await;
-            // A place in the view's text means nothing in the script.
+            // Discard the position: it refers to the view's text, not to the script.
             planned.map_err(|error| SqlError {
                 message: format!("in view `{path}`: {}", error.message),
                 position: None,
@@ -198,7 +203,7 @@ impl Binder<'_> {
     }
 }
 
-/// The columns of rows that may be nothing but their key, because that has ended.
+/// Makes all non-key columns nullable, because an upsert source's deletes carry only the key.
 fn nullable_but_key(schema: &Schema, keys: &[String]) -> Schema {
     let fields = schema.fields().iter().map(|field| {
         field.as_ref().clone().with_nullable(field.is_nullable() || !keys.contains(field.name()))
@@ -206,7 +211,7 @@ fn nullable_but_key(schema: &Schema, keys: &[String]) -> Schema {
     Schema::new(fields.collect::<Vec<_>>())
 }
 
-/// New rows of keys, and ends of keys, as rows that are added and taken back.
+/// Adds the node that turns upserts and deletes into inserts and retractions.
 fn normalized(input: LogicalPlan, keys: &[String]) -> Result<LogicalPlan, SqlError> {
     let key = |name: &String| {
         let found = input.schema().qualified_field_with_unqualified_name(name);

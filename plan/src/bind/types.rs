@@ -1,4 +1,5 @@
-//! SQL types in queries: DataFusion asks here before it follows its own defaults, which are not Flink's.
+//! Resolves type names in queries. DataFusion consults this planner before its own defaults, which differ
+//! from Flink's.
 
 use arrow::datatypes::{Field, FieldRef};
 use datafusion::{common::Result, logical_expr::planner::TypePlanner};
@@ -6,7 +7,7 @@ use sqlparser::ast::DataType;
 
 use crate::sql_type::SqlType;
 
-/// Flink's types.
+/// Maps Flink SQL type names to Arrow types.
 #[derive(Debug)]
 pub struct FlinkTypes;
 
@@ -17,7 +18,8 @@ impl TypePlanner for FlinkTypes {
     }
 }
 
-/// A type's text: the dialect carries types that sqlparser does not know as one quoted name.
+/// Returns the SQL text of a type. The dialect passes types that sqlparser does not know as a single quoted
+/// identifier.
 fn text_of(sql_type: &DataType) -> String {
     match sql_type {
         DataType::Custom(name, modifiers) if modifiers.is_empty() => match &name.0[..] {

@@ -1,5 +1,7 @@
-//! `FROM t CROSS JOIN UNNEST(t.items) AS u (item)`: DataFusion plans it as a subquery that looks out at `t` for each row, which
-//! it then cannot run. Here it becomes what it means: the rows of `t`, each repeated for every item.
+//! Rewrites `FROM t CROSS JOIN UNNEST(t.items) AS u (item)`.
+//!
+//! DataFusion plans this as a correlated subquery that it cannot execute. The rewrite uses an `Unnest` node
+//! instead, which repeats each row of `t` once per item.
 
 use std::sync::Arc;
 
@@ -14,7 +16,7 @@ use thalweg_graph::SqlError;
 
 use crate::error;
 
-/// Replaces every join with an `UNNEST` of the other side's column.
+/// Replaces each join whose right side is an `UNNEST` of left-side columns with an `Unnest` node.
 pub fn flatten(plan: LogicalPlan) -> std::result::Result<LogicalPlan, SqlError> {
     let flat = plan.transform_up_with_subqueries(|node| match &node {
         LogicalPlan::Join(join) => match arrays_of(join)? {
@@ -26,7 +28,7 @@ pub fn flatten(plan: LogicalPlan) -> std::result::Result<LogicalPlan, SqlError> 
     flat.map(|flat| flat.data).map_err(error::from_datafusion)
 }
 
-/// If the join's right side is an `UNNEST`: its alias, and the arrays as expressions over the left side.
+/// If the right side is an `UNNEST`, returns its alias and its arrays as expressions over the left side.
 fn arrays_of(join: &Join) -> Result<Option<(&SubqueryAlias, Vec<Expr>)>> {
     let always = match &join.filter {
         None => true,
@@ -56,7 +58,7 @@ fn arrays_of(join: &Join) -> Result<Option<(&SubqueryAlias, Vec<Expr>)>> {
     Ok(Some((alias, inner)))
 }
 
-/// An expression of the subquery as one of the other side of the join.
+/// Replaces outer references with plain columns of the join's left side.
 fn from_inside(expr: Expr) -> Result<Expr> {
     let inside = expr.unalias().transform(|expr| match expr {
         Expr::OuterReferenceColumn(_, column) => Ok(Transformed::yes(Expr::Column(column))),
@@ -72,7 +74,7 @@ fn unnested(join: &Join, alias: &SubqueryAlias, arrays: Vec<Expr>) -> Result<Log
     let items = names.iter().zip(alias.schema.iter()).map(|(name, (qualifier, field))| {
         Expr::Column(Column::new_unqualified(name)).alias_qualified(qualifier.cloned(), field.name())
     });
-    // A left join keeps the rows that have no items.
+    // A left join keeps rows whose array is NULL.
     let options = UnnestOptions::new().with_preserve_nulls(join.join_type == JoinType::Left);
     LogicalPlanBuilder::new_from_arc(Arc::clone(&join.left))
         .project(own().chain(carried))?

@@ -1,6 +1,10 @@
-//! A view that keeps the newest row of each key as the versions that it chooses from:
+//! Recognizes versioned views, which deduplicate a table to the latest row of each key:
 //!
-//! `SELECT .. FROM (SELECT *, ROW_NUMBER() OVER (PARTITION BY k ORDER BY ts DESC) AS place FROM t) WHERE place = 1`
+//! ```sql
+//! SELECT .. FROM (SELECT *, ROW_NUMBER() OVER (PARTITION BY k ORDER BY ts DESC) AS n FROM t) WHERE n = 1
+//! ```
+//!
+//! A temporal join needs every version, so it reads the view's plan without the deduplication.
 
 use std::sync::Arc;
 
@@ -14,19 +18,19 @@ use datafusion::{
 
 use crate::bare_expr::{unaliased, uncast};
 
-/// The rows that such a view chooses from.
+/// All row versions of a versioned view.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Versions {
-    /// The view's plan without the choice.
+    /// The view's plan without the deduplication.
     pub plan: LogicalPlan,
-    /// The names of the columns of the key.
+    /// Names of the `PARTITION BY` columns.
     pub keys: Vec<String>,
-    /// That of the column with the time.
+    /// Name of the `ORDER BY` column, at which a version becomes valid.
     pub time: String,
 }
 
 impl Versions {
-    /// What the plan of a view chooses from, if that is all that it does.
+    /// Returns the versions if the plan is a deduplication with only projections and aliases above it.
     pub fn of(plan: &LogicalPlan) -> Option<Self> {
         let found = Found::in_plan(plan)?;
         let schema = found.plan.schema();
@@ -36,13 +40,13 @@ impl Versions {
     }
 }
 
-/// A part of the plan that has the number of each row's place, or has chosen by it.
+/// The part of the pattern matched so far, from the `ROW_NUMBER()` upwards.
 struct Found {
     plan: LogicalPlan,
-    /// Places of columns.
+    /// Column indices in `plan`, as is `time`.
     keys: Vec<usize>,
     time: usize,
-    /// The column with the number, as long as nothing has chosen by it.
+    /// Index of the row number column. `None` once the filter on it has been matched.
     place: Option<usize>,
 }
 
@@ -61,7 +65,7 @@ impl Found {
         }
     }
 
-    /// Every row is a version, so each has the place of the one that is chosen.
+    /// Matches `ROW_NUMBER()` and replaces it with the constant 1, since every row is kept as a version.
     fn numbered(window: &Window) -> Option<Self> {
         let [expr] = window.window_expr.as_slice() else { return None };
         let Expr::WindowFunction(function) = unaliased(expr) else { return None };
@@ -114,7 +118,7 @@ impl Found {
     }
 }
 
-/// The place of the column that an expression is.
+/// Returns the column's index if the expression is a column reference.
 fn position(expr: &Expr, schema: &DFSchema) -> Option<usize> {
     match unaliased(expr) {
         Expr::Column(column) => schema.maybe_index_of_column(column),

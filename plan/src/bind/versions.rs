@@ -1,4 +1,8 @@
-//! `JOIN t FOR SYSTEM_TIME AS OF a.time`: what `t` is looked up by, and whether `a.time` is processing time or event time.
+//! Binds `JOIN t FOR SYSTEM_TIME AS OF a.time`.
+//!
+//! Before planning, `t` is wrapped in an `AsOf` node that only knows the name `a.time`. After planning, that
+//! name is resolved against the join's left side. Processing time makes a lookup join, and event time makes a
+//! temporal join.
 
 use std::{collections::BTreeMap, sync::Arc};
 
@@ -27,7 +31,7 @@ use crate::{
 };
 
 impl Binder<'_> {
-    /// A table that is read as of a time, which a join's left side is yet to tell.
+    /// Wraps a provider in an `AsOf` node whose time column is still unresolved.
     pub(super) fn as_of(
         &self,
         name: &Name,
@@ -80,7 +84,7 @@ impl Binder<'_> {
     }
 }
 
-/// The plan whose joins know as of which column their tables are looked up.
+/// Resolves the time column of every `AsOf` node. Fails if one is not the right side of a join.
 pub fn found(plan: LogicalPlan) -> Result<LogicalPlan, SqlError> {
     let joined = plan.transform_up_with_subqueries(|node| match &node {
         LogicalPlan::Join(join) => match as_of_below(&join.right) {
@@ -117,7 +121,7 @@ pub fn found(plan: LogicalPlan) -> Result<LogicalPlan, SqlError> {
     }
 }
 
-/// The table that a join's right side is, if it is one as of a time.
+/// Returns the `AsOf` node at the top of the plan, looking through aliases.
 fn as_of_below(plan: &LogicalPlan) -> Option<&AsOf> {
     match plan {
         LogicalPlan::SubqueryAlias(alias) => as_of_below(&alias.input),
@@ -183,7 +187,7 @@ fn joined(join: &Join, named: &[String], dimension: &Dimension) -> Result<Join> 
     Ok(Join { right: Arc::new(right), filter, ..join.clone() })
 }
 
-/// The key and the time of a versioned table among its own columns.
+/// Resolves the versioned table's key and time columns against its own schema.
 fn event_time(right: &LogicalPlan, begin: &str, keys: &[String]) -> Result<AsOfTime> {
     let Some(as_of) = as_of_below(right) else {
         return datafusion::common::internal_err!("a versioned table is lost");
@@ -213,8 +217,8 @@ fn with_time(right: &LogicalPlan, time: &AsOfTime) -> Result<LogicalPlan> {
     }
 }
 
-/// The table, where one of its versions is asked for by event time with all of them: those that a view of the newest rows chooses from,
-/// and those that soon replace each other.
+/// Returns the input for an `AsOf` node. A temporal join needs every version, so for event time a versioned
+/// view loses its deduplication, and changelog normalization emits every intermediate update.
 fn input_as_of(as_of: &AsOf, time: &AsOfTime) -> Result<LogicalPlan> {
     if !matches!(time, AsOfTime::Event { .. }) {
         return Ok(as_of.input.clone());
@@ -235,7 +239,7 @@ fn input_as_of(as_of: &AsOf, time: &AsOfTime) -> Result<LogicalPlan> {
     Ok(each.data)
 }
 
-/// The column that a name means.
+/// Resolves a possibly qualified column name against the plan's output.
 fn column_named(named: &[String], plan: &LogicalPlan) -> Option<Column> {
     let (name, qualifier) = named.split_last()?;
     let relation = match qualifier {
@@ -254,7 +258,7 @@ fn column_named(named: &[String], plan: &LogicalPlan) -> Option<Column> {
     plan.schema().has_column(&column).then_some(column)
 }
 
-/// Whether a column of a plan is `PROCTIME()`, under whatever name.
+/// Returns whether the output column at `position` traces back to `PROCTIME()`.
 fn is_processing_time(plan: &LogicalPlan, position: usize) -> bool {
     match plan {
         LogicalPlan::Projection(projection) => match unaliased(&projection.expr[position]) {

@@ -1,4 +1,5 @@
-//! `TUMBLE`, `HOP`, `CUMULATE` and `SESSION` in `FROM`: from their arguments to the logical node.
+//! Binds the window table functions `TUMBLE`, `HOP`, `CUMULATE` and `SESSION`: validates their arguments and
+//! builds a `WindowTableFunction` node.
 
 use std::sync::Arc;
 
@@ -30,7 +31,7 @@ use crate::{
     window::{BORDER_NAMES, LOCAL_TIME, WindowKind, WindowTableFunction},
 };
 
-/// Plans the window table functions.
+/// The DataFusion relation planner for window table functions.
 #[derive(Debug)]
 pub struct WindowFunctions;
 
@@ -48,7 +49,7 @@ impl RelationPlanner for WindowFunctions {
     }
 }
 
-/// The table that a function's argument `TABLE t [PARTITION BY ..]` names.
+/// Returns the table name if `expr` is an argument of the form `TABLE t [PARTITION BY ..]`.
 pub fn table_argument(expr: &SqlExpr) -> Option<ObjectName> {
     let SqlExpr::Function(function) = expr else { return None };
     let is_table = function.name.0.first()?.as_ident()?.value == TABLE_ARGUMENT;
@@ -73,7 +74,7 @@ fn table_factor(name: ObjectName) -> TableFactor {
     }
 }
 
-/// What a group window is of, in the same place (see [`super::group_windows`]).
+/// Returns the subquery that [`super::group_windows`] passes as the table argument.
 fn subquery_argument(expr: &SqlExpr) -> Option<TableFactor> {
     let SqlExpr::Function(function) = expr else { return None };
     match plain_arguments(function).first() {
@@ -91,7 +92,7 @@ fn subquery_argument(expr: &SqlExpr) -> Option<TableFactor> {
     }
 }
 
-/// A function and what its arguments are called where they have no names.
+/// A window function's name and the names of its interval parameters, in positional order.
 struct Signature {
     name: &'static str,
     intervals: &'static [&'static str],
@@ -184,7 +185,7 @@ impl Call {
         if !zoned {
             return self.node(input, time, kind);
         }
-        // The windows of a TIMESTAMP_LTZ are those of what the clocks of the session's zone show.
+        // Windows over a TIMESTAMP_LTZ column use local time in the session's time zone.
         let own = input.schema().iter().map(|column| Expr::Column(column.into()));
         let names: Vec<String> = input.schema().fields().iter().map(|field| field.name().clone()).collect();
         let ltz = input.schema().field_from_column(&time)?.data_type().clone();
@@ -211,7 +212,7 @@ impl Call {
         Ok(WindowKind::Fixed(Panes { shape, offset_ms }))
     }
 
-    /// The lengths of windows that start or end more often than they are long.
+    /// Returns the slide or step of `HOP` or `CUMULATE` and the window size, in milliseconds.
     fn step_and_size(&self, context: &mut dyn RelationPlannerContext, step: &str) -> Result<(i64, i64)> {
         let (step_ms, size_ms) = (self.length(context, step)?, self.length(context, "SIZE")?);
         if size_ms % step_ms != 0 {
@@ -230,7 +231,7 @@ impl Call {
             .ok_or_else(|| self.wrong(format!("`{}` lacks its argument `{name}`", self.signature.name)))
     }
 
-    /// `DESCRIPTOR(ts)`
+    /// Resolves the `DESCRIPTOR(ts)` argument.
     fn time_column(&self, schema: &DFSchema) -> Result<Column> {
         let wrong = || {
             self.wrong(format!("`{}` needs `DESCRIPTOR(column)` for its time column", self.signature.name))
@@ -268,7 +269,7 @@ impl Call {
         Err(DataFusionError::External(Box::new(error)))
     }
 
-    /// An interval of at least a millisecond.
+    /// Like `interval`, but requires at least one millisecond.
     fn length(&self, context: &mut dyn RelationPlannerContext, name: &str) -> Result<i64> {
         match self.interval(context, name)? {
             ms if ms > 0 => Ok(ms),
@@ -277,7 +278,7 @@ impl Call {
         }
     }
 
-    /// An interval in milliseconds.
+    /// Evaluates the interval argument `name` to milliseconds.
     fn interval(&self, context: &mut dyn RelationPlannerContext, name: &str) -> Result<i64> {
         let empty = DFSchema::empty();
         let expr = context.sql_to_expr(self.argument(name)?.clone(), &empty)?;
@@ -313,7 +314,7 @@ impl Call {
 
 const DAY_MS: i64 = 24 * 60 * 60 * 1000;
 
-/// The arguments of a function that have no names.
+/// Returns the positional arguments of a call.
 fn plain_arguments(function: &Function) -> Vec<&SqlExpr> {
     let FunctionArguments::List(list) = &function.args else { return Vec::new() };
     let plain = list.args.iter().filter_map(|argument| match argument {

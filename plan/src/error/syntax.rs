@@ -1,4 +1,4 @@
-//! From the tokenizer's and the parser's errors to one error with a code and a place.
+//! Converts sqlparser's tokenizer and parser errors to `SqlError`, with a code and a position.
 
 use sqlparser::{parser::ParserError, tokenizer::TokenizerError};
 use thalweg_graph::{
@@ -8,7 +8,7 @@ use thalweg_graph::{
 
 use crate::words::NOT_YET;
 
-/// An error of the tokenizer, whose place counts from `start`.
+/// Converts a tokenizer error whose location is relative to `start`.
 pub fn from_tokenizer(error: TokenizerError, start: Position) -> SqlError {
     let TokenizerError { message, location } = error;
     let position = match location.line {
@@ -19,7 +19,7 @@ pub fn from_tokenizer(error: TokenizerError, start: Position) -> SqlError {
     SqlError::new(SqlErrorCode::Syntax, sentence(&message)).at(position)
 }
 
-/// An error of the parser, which writes the place into the text; where it does not, `place` is it.
+/// Converts a parser error. sqlparser embeds the position in the message. If it is missing, `place` is used.
 pub fn from_parser(error: ParserError, place: Position) -> SqlError {
     let text = match error {
         ParserError::TokenizerError(text) | ParserError::ParserError(text) => text,
@@ -35,7 +35,7 @@ pub fn from_parser(error: ParserError, place: Position) -> SqlError {
     SqlError::new(code, sentence(message)).at(said.unwrap_or(place))
 }
 
-/// `text at Line: 3, Column: 7` to its parts.
+/// Splits `message at Line: 3, Column: 7` into the message and the position.
 pub fn split_place(text: &str) -> (&str, Option<Position>) {
     let Some((message, place)) = text.rsplit_once(" at Line: ") else { return (text, None) };
     let Some((line, column)) = place.split_once(", Column: ") else { return (text, None) };
@@ -46,7 +46,7 @@ pub fn split_place(text: &str) -> (&str, Option<Position>) {
     }
 }
 
-/// `Expected: a, found: b` to our words.
+/// Rewrites sqlparser's `Expected: a, found: b` in the style of this project's messages.
 fn sentence(message: &str) -> String {
     let rest = message.strip_prefix("Expected: ").or_else(|| message.strip_prefix("Expected "));
     let Some(rest) = rest else { return lower_first(message) };
@@ -57,11 +57,11 @@ fn sentence(message: &str) -> String {
     }
 }
 
-/// A message in our manner: no capital at its start, no full stop at its end.
+/// Lowercases the first letter of a message and removes its final full stop.
 pub fn lower_first(message: &str) -> String {
     let mut chars = message.trim_end_matches('.').chars();
     match (chars.next(), chars.clone().next()) {
-        // An abbreviation stays.
+        // Keep the case of an acronym or keyword.
         (Some(first), Some(second)) if second.is_uppercase() => format!("{first}{}", chars.as_str()),
         (Some(first), _) => first.to_lowercase().chain(chars).collect(),
         (None, _) => String::new(),

@@ -1,6 +1,7 @@
-//! Fragments, expressions and files as bytes: `datafusion-proto` for DataFusion's nodes, our own messages for ours.
+//! Serializes fragments, expressions and file splits. DataFusion's nodes use `datafusion-proto`, and this
+//! crate's nodes use the protobuf messages defined here.
 //!
-//! The encoding is stable only within one build, so a job graph carries a build id (see [`thalweg_graph::BUILD_ID`]).
+//! The encoding is only stable within one build, so a job graph carries [`thalweg_graph::BUILD_ID`].
 
 use std::sync::Arc;
 
@@ -33,17 +34,17 @@ use super::{
     splits::{self, Scan, ScanSettings},
 };
 
-/// Operators that nest no deeper than this can always be decoded.
+/// Plans up to this depth always stay within the protobuf decoder's recursion limit.
 const DEPTH_SAFE: usize = 30;
 
-/// Encodes a fragment. The files and splits of its scans stay out: they stand beside it in the job graph and are put back
-/// by [`put_splits`](super::put_splits).
+/// Encodes a fragment without its scans' files and splits. The job graph stores those separately, and
+/// [`put_splits`](super::put_splits) restores them.
 pub fn encode(plan: &Arc<dyn ExecutionPlan>) -> Result<Bytes> {
     let depth = depth(plan);
     let (plan, scans) = splits::strip(plan)?;
     let plan = DeduplicatingProtoConverter {}.execution_plan_to_proto(&plan, &FragmentCodec)?;
     let bytes = FragmentMessage { plan: Some(plan), scans }.encode_to_vec();
-    // The decoder takes a message only so deep.
+    // Try decoding a deep plan, so that it hits the recursion limit here instead of on a worker.
     if depth > DEPTH_SAFE && FragmentMessage::decode(bytes.as_slice()).is_err() {
         return plan_err!(
             "the query's operators nest {depth} deep, which is more than a task can be sent; write the inner ones, such as half of its \
@@ -57,8 +58,9 @@ fn depth(plan: &Arc<dyn ExecutionPlan>) -> usize {
     1 + plan.children().into_iter().map(depth).max().unwrap_or_default()
 }
 
-/// Bytes that are equal for plans that do the same over the same files. They are not for decoding: [`encode`] marks expressions
-/// that are one in memory, which says nothing of what they are.
+/// Returns bytes that are equal for identical plans over the same files. They are only for comparison.
+///
+/// [`encode`] is unsuitable for this, because its output also records which expressions share an allocation.
 pub(crate) fn identity(plan: &Arc<dyn ExecutionPlan>) -> Result<Bytes> {
     let (stripped, scans) = splits::strip(plan)?;
     let stripped = DefaultPhysicalProtoConverter {}.execution_plan_to_proto(&stripped, &FragmentCodec)?;
@@ -84,8 +86,7 @@ pub(crate) fn identity(plan: &Arc<dyn ExecutionPlan>) -> Result<Bytes> {
     Ok(identity.into())
 }
 
-/// Decodes a fragment, its scans without files. Functions are looked up by name in the context, object stores are opened
-/// in its runtime environment.
+/// Decodes a fragment, whose scans have no files yet. `context` resolves function names and object stores.
 pub fn decode(bytes: &[u8], context: &TaskContext) -> Result<Arc<dyn ExecutionPlan>> {
     let message = FragmentMessage::decode(bytes).map_err(invalid)?;
     let plan = required(message.plan, "plan")?;
@@ -94,7 +95,7 @@ pub fn decode(bytes: &[u8], context: &TaskContext) -> Result<Arc<dyn ExecutionPl
     splits::restore_settings(&plan, &message.scans)
 }
 
-/// Encodes an expression over a producer's columns.
+/// Encodes a physical expression, such as a key of a hash exchange.
 pub fn encode_expr(expr: &Arc<dyn PhysicalExpr>) -> Result<Bytes> {
     Ok(serialize_physical_expr(expr, &FragmentCodec)?.encode_to_vec().into())
 }
@@ -105,17 +106,17 @@ pub fn decode_expr(bytes: &[u8], schema: &Schema, context: &TaskContext) -> Resu
     parse_physical_expr(&node, context, schema, &FragmentCodec)
 }
 
-/// Encodes a file, or a range of one, with its partition values and statistics: the descriptor of a split.
+/// Encodes a file or file range, with its partition values and statistics, as a split descriptor.
 pub fn encode_file(file: &PartitionedFile) -> Result<Bytes> {
     Ok(protobuf::PartitionedFile::try_from(file)?.encode_to_vec().into())
 }
 
-/// Decodes a split's descriptor.
+/// Decodes a split descriptor written by [`encode_file`].
 pub fn decode_file(bytes: &[u8]) -> Result<PartitionedFile> {
     PartitionedFile::try_from(&protobuf::PartitionedFile::decode(bytes).map_err(invalid)?)
 }
 
-/// Our part of the encoding: the nodes of this module.
+/// The extension codec for this crate's physical nodes.
 #[derive(Debug)]
 struct FragmentCodec;
 
@@ -189,7 +190,7 @@ enum Node {
     RuntimeFilteredScan(RuntimeFilteredScanMessage),
 }
 
-/// The scan is the node's input.
+/// Empty, because the wrapped scan is encoded as the node's input.
 #[derive(Clone, PartialEq, Message)]
 struct RuntimeFilteredScanMessage {}
 
@@ -237,14 +238,14 @@ struct ExchangeMessage {
     partitioning: Option<protobuf::Partitioning>,
     #[prost(message, repeated, tag = "5")]
     orderings: Vec<protobuf::PhysicalSortExprNodeCollection>,
-    /// Lists of equal expressions. Operators choose their mode by them when they are built, so the decoded fragment must
-    /// know what the planned one knew.
+    /// Equivalence classes. Operators choose their execution mode from these when they are constructed, so
+    /// the decoded fragment needs the same ones as the planned fragment.
     #[prost(message, repeated, tag = "6")]
     equal: Vec<ExpressionsMessage>,
-    /// Expressions with one value in all partitions.
+    /// Constants with the same value in all partitions.
     #[prost(message, optional, tag = "7")]
     uniform: Option<ExpressionsMessage>,
-    /// Expressions with one value in each partition.
+    /// Constants whose value may differ between partitions.
     #[prost(message, optional, tag = "8")]
     constant: Option<ExpressionsMessage>,
 }

@@ -1,4 +1,4 @@
-//! The leaf of a fragment that reads a source which is not one of DataFusion's file scans: generated rows, ORC files.
+//! The scan node for sources that do not use DataFusion's file scan, such as generators and ORC files.
 
 use std::{fmt, sync::Arc};
 
@@ -22,33 +22,32 @@ use futures::TryStreamExt as _;
 use serde::{Deserialize, Serialize};
 use thalweg_graph::{source::Split, table::TableDescriptor};
 
-/// What a connector is asked to read.
+/// The table to scan and everything that was pushed down into the scan.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct ConnectorScan {
-    /// The table.
     pub table: TableDescriptor,
-    /// The columns wanted, as positions in the table's columns, in the order wanted; `None` is all of them.
+    /// Indices of the table columns to read, in output order. `None` reads all columns.
     pub projection: Option<Vec<usize>>,
-    /// Rows after which the reader may stop, in each partition.
+    /// Each partition may stop after this many rows.
     pub limit: Option<usize>,
-    /// Of each column wanted that is a ROW, the fields that are read; in the others may be anything that their types allow. `None`, or
-    /// no entry, is all of them.
+    /// For each projected ROW column, the nested fields that the query reads. The connector may fill the
+    /// other fields with any value of their type. `None` or a missing entry means all fields.
     pub read_fields: Vec<Option<Vec<String>>>,
-    /// What the connector has made of the filters that it takes, in its own words.
+    /// The pushed-down filters, in a connector-specific encoding.
     pub taken: Bytes,
 }
 
 impl ConnectorScan {
-    /// A scan of these columns, with all their fields and without a filter.
+    /// Creates a scan that reads all nested fields and has no filters.
     pub fn new(table: TableDescriptor, projection: Option<Vec<usize>>, limit: Option<usize>) -> Self {
         Self { table, projection, limit, read_fields: Vec::new(), taken: Bytes::new() }
     }
 }
 
-/// Opens sources in a task. Implemented by the connectors.
+/// Opens sources inside a task. The connectors crate implements this.
 pub trait OpenSource: Send + Sync {
-    /// The rows of some splits of a scan, with exactly the columns of `schema`. Rows that are left out because they cannot be
-    /// read are counted in `skipped`.
+    /// Reads `splits` as batches with exactly the columns of `schema`. Unreadable rows that are skipped are
+    /// counted in `skipped`.
     fn open(
         &self,
         scan: &ConnectorScan,
@@ -59,16 +58,16 @@ pub trait OpenSource: Send + Sync {
     ) -> Result<SendableRecordBatchStream>;
 }
 
-/// The counter, among a scan's, of rows that were left out because they cannot be read.
+/// Name of the scan metric that counts skipped unreadable rows.
 pub const SKIPPED_ROWS: &str = "skipped_rows";
 
-/// The session-config extension under which [`ConnectorSourceExec`] finds the connectors.
+/// The session config extension through which [`ConnectorSourceExec`] reaches the connectors.
 pub struct ConnectorReader(pub Arc<dyn OpenSource>);
 
-/// Reads a table through its connector. Its splits stand in the job graph beside the fragment, like those of file scans.
+/// Scans a table through its connector. As with file scans, the job graph stores the splits outside the
+/// encoded fragment.
 #[derive(Debug, Clone)]
 pub struct ConnectorSourceExec {
-    /// What is read.
     pub scan: ConnectorScan,
     /// The splits of each partition.
     pub splits: Vec<Vec<Split>>,
@@ -78,7 +77,7 @@ pub struct ConnectorSourceExec {
 }
 
 impl ConnectorSourceExec {
-    /// A scan whose rows have `schema` (the projected one), with the splits of each partition.
+    /// Creates a scan with one partition per entry of `splits`. `schema` is the schema after projection.
     pub fn new(scan: ConnectorScan, schema: SchemaRef, splits: Vec<Vec<Split>>) -> Self {
         let statistics = Arc::new(Statistics::new_unknown(&schema));
         let properties = Arc::new(
@@ -93,18 +92,18 @@ impl ConnectorSourceExec {
         Self { scan, splits, statistics, properties, metrics: ExecutionPlanMetricsSet::new() }
     }
 
-    /// The same scan with what is known about its rows.
+    /// Sets the statistics that the optimizer sees.
     pub fn with_statistics(self, statistics: Statistics) -> Self {
         Self { statistics: Arc::new(statistics), ..self }
     }
 
-    /// The same scan with fewer fields of its columns wanted.
+    /// Returns a copy that reads only these nested fields.
     pub fn with_read_fields(&self, read_fields: Vec<Option<Vec<String>>>) -> Self {
         let scan = ConnectorScan { read_fields, ..self.scan.clone() };
         Self::new(scan, self.schema(), self.splits.clone()).with_statistics(self.statistics.as_ref().clone())
     }
 
-    /// The same scan with other splits.
+    /// Returns a copy that reads these splits.
     pub fn with_splits(&self, splits: Vec<Vec<Split>>) -> Self {
         Self::new(self.scan.clone(), self.schema(), splits).with_statistics(self.statistics.as_ref().clone())
     }
@@ -158,7 +157,7 @@ impl ExecutionPlan for ConnectorSourceExec {
         Ok(self)
     }
 
-    /// Deals the splits over as many partitions as there are splits, up to the target.
+    /// Spreads the splits round-robin over up to `target` partitions, leaving none empty.
     fn repartitioned(&self, target: usize, _: &ConfigOptions) -> Result<Option<Arc<dyn ExecutionPlan>>> {
         let count = self.splits.iter().map(Vec::len).sum::<usize>().min(target);
         if count <= self.splits.len() {
@@ -182,9 +181,9 @@ impl ExecutionPlan for ConnectorSourceExec {
         let Some(splits) = self.splits.get(partition) else {
             return internal_err!("table {} has no partition {partition}", self.scan.table.path);
         };
-        // A source that always has rows would otherwise never give its thread back, not even to be cancelled.
         let skipped = MetricBuilder::new(&self.metrics).counter(SKIPPED_ROWS, partition);
         let rows = reader.0.open(&self.scan, splits, self.schema(), context, skipped)?;
+        // Otherwise a source that is always ready would never yield, and could not be cancelled.
         let rows = make_cooperative(rows);
         let counted = BaselineMetrics::new(&self.metrics, partition);
         let rows = rows.inspect_ok(move |batch| counted.record_output(batch.num_rows()));

@@ -1,4 +1,4 @@
-//! The leaf of a fragment that reads what other vertices wrote over one edge.
+//! The leaf node through which a fragment reads one input edge.
 
 use std::{fmt, sync::Arc};
 
@@ -14,39 +14,40 @@ use datafusion::{
 };
 use thalweg_graph::EdgeId;
 
-/// Which of an edge's producers are read.
+/// Selects which producers of an edge to read.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Hash)]
 pub enum Channel {
-    /// All of them, in whatever order their batches arrive.
+    /// All producers, interleaved in arrival order.
     All,
-    /// The producer subtask of this index alone, in its order.
+    /// Only the producer subtask with this index, in its output order.
     Producer(usize),
 }
 
-/// Opens the edges that lead into a task. Implemented by the worker.
+/// Opens a task's input edges. The worker implements this.
 pub trait OpenExchange: Send + Sync {
-    /// The rows that the edge brings to this subtask over a channel. Each channel is opened at most once.
+    /// Returns the batches that this subtask receives on a channel of `edge`. Each channel is opened at most
+    /// once.
     fn open(&self, edge: EdgeId, channel: Channel, schema: SchemaRef) -> Result<SendableRecordBatchStream>;
 }
 
-/// The session-config extension under which [`ExchangeSourceExec`] finds its worker.
+/// The session config extension through which [`ExchangeSourceExec`] reaches the task's inputs.
 pub struct ExchangeReader(pub Arc<dyn OpenExchange>);
 
 /// Reads an edge of the job graph.
 ///
-/// Usually partition `i` is what subtask `i` of the vertex receives, so a task opens one channel. Under a sort-preserving
-/// merge (`per_producer`) it is what producer `i` sends to the only subtask.
+/// Normally partition `i` is the input of consumer subtask `i`, so each task opens one channel. Below a
+/// sort-preserving merge (`per_producer`) there is only one consumer, and partition `i` is the output of
+/// producer `i`.
 #[derive(Debug, Clone)]
 pub struct ExchangeSourceExec {
-    /// The edge.
     pub edge: EdgeId,
-    /// Whether partitions are producers rather than subtasks.
+    /// Whether partitions correspond to producer subtasks instead of consumer subtasks.
     pub per_producer: bool,
     properties: Arc<PlanProperties>,
 }
 
 impl ExchangeSourceExec {
-    /// A reader of `edge` whose rows have the given schema, order and equivalences.
+    /// Creates a reader of `edge`. `equivalences` supplies the schema and the ordering.
     pub fn new(
         edge: EdgeId,
         per_producer: bool,
@@ -59,7 +60,7 @@ impl ExchangeSourceExec {
         Self { edge, per_producer, properties: Arc::new(properties) }
     }
 
-    /// The reader of the rows that one subtask receives, as its only partition.
+    /// Returns a single-partition copy for use inside one subtask.
     pub(super) fn for_one_subtask(&self) -> Self {
         let partitioning = match &self.properties.partitioning {
             Partitioning::Hash(keys, _) => Partitioning::Hash(keys.clone(), 1),
@@ -68,7 +69,7 @@ impl ExchangeSourceExec {
         Self::new(self.edge, false, self.properties.eq_properties.clone(), partitioning)
     }
 
-    /// The same reader for an edge of another number.
+    /// Returns a copy that reads another edge.
     pub fn with_edge(&self, edge: EdgeId) -> Self {
         Self { edge, ..self.clone() }
     }

@@ -1,7 +1,7 @@
-//! The nodes that we add to DataFusion's physical plans, and how a fragment travels as bytes.
+//! This crate's physical plan nodes, and the serialization of fragments.
 //!
-//! The planner puts these nodes into fragments; a worker gives them life through the extension traits
-//! ([`OpenExchange`], [`OpenSource`]), which it hangs into the session config of the task that runs the fragment.
+//! The nodes do no I/O themselves. A worker registers implementations of [`OpenExchange`] and [`OpenSource`]
+//! in the session config of the task that runs the fragment.
 
 pub mod connector_source;
 pub mod exchange_source;

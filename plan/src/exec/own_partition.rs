@@ -1,7 +1,8 @@
-//! The part of a fragment that one subtask runs: what is left when every operator keeps only the subtask's partition.
+//! Narrows a fragment to the single partition that one subtask runs.
 //!
-//! Operators wait for one another's partitions: a hash join tells the probe side's scan which keys it has when all partitions
-//! of its build side have reported. Those of other subtasks never would.
+//! Some DataFusion operators synchronize their partitions. For example, a hash join publishes its runtime
+//! filter only after all build partitions have reported. Partitions that run in other subtasks would never
+//! report.
 
 use std::sync::Arc;
 
@@ -21,11 +22,11 @@ use super::{
 
 type Plan = Arc<dyn ExecutionPlan>;
 
-/// The plan of which partition 0 is partition `index` of `plan`. `None` where the partition does not stand for itself; then `plan`
-/// runs as it is.
+/// Returns a single-partition plan that computes partition `index` of `plan`. Returns `None` if that
+/// partition cannot be isolated, in which case the caller runs `plan` unchanged.
 pub fn own_partition(plan: &Plan, index: usize) -> Result<Option<Plan>> {
     let count = plan.output_partitioning().partition_count();
-    // All that is below runs in this subtask.
+    // The whole subtree runs in this subtask.
     if count == 1 {
         return Ok((index == 0).then(|| Arc::clone(plan)));
     }
@@ -75,8 +76,8 @@ fn narrow_leaf(leaf: &Plan, index: usize) -> Option<Plan> {
     }
 }
 
-/// Operators whose partition `i` is not made of partition `i` of their inputs. The planner puts none into a fragment of
-/// several subtasks.
+/// Returns whether output partition `i` depends on input partitions other than `i`. The planner never puts
+/// such an operator into a parallel fragment.
 fn moves_rows_between_partitions(plan: &Plan) -> bool {
     plan.is::<RepartitionExec>() || plan.is::<UnionExec>() || plan.is::<InterleaveExec>()
 }

@@ -1,8 +1,9 @@
-//! A Parquet scan that decides when it starts whether the filters which joins made for it are worth applying in the reader.
+//! A Parquet scan that decides at run time whether to apply a join's runtime filters to individual rows.
 //!
-//! A reader that filters decodes the key first and the other columns only of the rows kept, which pays when few are kept
-//! and costs more than it saves when many are. How many keys a join's build side has is known only when it is built, and a
-//! probe side is read after that. Otherwise the scan only skips row groups and pages by the same filters.
+//! With row filtering, the reader decodes the key first and the other columns only for matching rows. That is
+//! faster if few rows match and slower if many do. The number of keys is known once the join's build side is
+//! complete, which is before the probe side is scanned. Without row filtering, the filters still prune row
+//! groups and pages.
 
 use std::{
     collections::HashSet,
@@ -34,25 +35,26 @@ use futures::{TryStreamExt, stream};
 use super::splits::Scan;
 use crate::estimate::value_range;
 
-/// The share of a key's values up to which rows are filtered in the reader. Measured on TPC-H: 0.1% of the values (q17) and
-/// less (q18) halve a scan, 4% (q21) make it slower.
+/// Rows are filtered in the reader if a filter keeps at most this fraction of the key's value range. On
+/// TPC-H, 0.1% (q17) or less (q18) halves the scan time, and 4% (q21) slows the scan down.
 const KEPT_SHARE_MAX: f64 = 0.02;
 
-/// The node; its input is the scan.
+/// Wraps a Parquet scan and enables row filtering if a runtime filter turns out to be selective.
 #[derive(Debug, Clone)]
 pub struct RuntimeFilteredScanExec {
     scan: Arc<dyn ExecutionPlan>,
-    /// What runs: decided by the partition that starts first, since partitions share the files.
+    /// The scan that actually runs. The first partition to start chooses for all, because they share the
+    /// files.
     chosen: Arc<OnceLock<Arc<dyn ExecutionPlan>>>,
 }
 
 impl RuntimeFilteredScanExec {
-    /// Wraps a scan.
+    /// Wraps a scan that [`Self::fits`] accepts.
     pub fn new(scan: Arc<dyn ExecutionPlan>) -> Self {
         Self { scan, chosen: Arc::default() }
     }
 
-    /// Whether a plan is a Parquet scan that has filters made at run time.
+    /// Returns whether the plan is a Parquet scan with a runtime filter.
     pub fn fits(plan: &Arc<dyn ExecutionPlan>) -> bool {
         let Some((_, source)) = parquet(plan) else { return false };
         source.filter().is_some_and(|predicate| {
@@ -68,7 +70,7 @@ fn parquet(plan: &Arc<dyn ExecutionPlan>) -> Option<(&FileScanConfig, &ParquetSo
     Some((config, config.file_source().downcast_ref::<ParquetSource>()?))
 }
 
-/// The scan with its filters applied in the reader; `None` if none of those made at run time keeps few rows.
+/// Returns the scan with row filtering enabled, or `None` if no runtime filter is selective.
 fn filtering(scan: &Arc<dyn ExecutionPlan>) -> Option<Arc<dyn ExecutionPlan>> {
     let (config, source) = parquet(scan)?;
     let statistics = config.statistics();
@@ -79,7 +81,7 @@ fn filtering(scan: &Arc<dyn ExecutionPlan>) -> Option<Arc<dyn ExecutionPlan>> {
     if few.is_empty() {
         return None;
     }
-    // The reader applies them in this order.
+    // The reader evaluates predicates in order, so the selective ones go first.
     let source =
         source.with_predicate(conjunction(few.into_iter().chain(others))).with_pushdown_filters(true);
     let config = FileScanConfigBuilder::from(config.clone()).with_source(Arc::new(source)).build();
@@ -98,7 +100,8 @@ fn keeps_few(filter: &Arc<dyn PhysicalExpr>, statistics: &Statistics) -> bool {
     share().is_some_and(|share| share <= KEPT_SHARE_MAX)
 }
 
-/// The column that a filter compares with a list of values, and the values. A list repeats a value for each of its rows.
+/// Finds an `IN` list in a runtime filter and returns its column index and distinct values. The list itself
+/// has one entry per build row.
 fn listed(filter: &Arc<dyn PhysicalExpr>) -> Option<(usize, HashSet<ScalarValue>)> {
     if let Some(list) = filter.downcast_ref::<InListExpr>().filter(|list| !list.negated()) {
         let values = list.list().iter().map(|value| Some(value.downcast_ref::<Literal>()?.value().clone()));
@@ -108,7 +111,7 @@ fn listed(filter: &Arc<dyn PhysicalExpr>) -> Option<(usize, HashSet<ScalarValue>
         let sides = [both.left(), both.right()];
         return sides.into_iter().filter_map(listed).min_by_key(|(_, values)| values.len());
     }
-    // One branch for each partition of the build side.
+    // A partitioned join's filter is a `CASE` with one branch per build partition.
     let branches = filter.downcast_ref::<CaseExpr>()?.when_then_expr().iter().map(|(_, then)| listed(then));
     branches
         .collect::<Option<Vec<_>>>()?
@@ -159,7 +162,7 @@ impl ExecutionPlan for RuntimeFilteredScanExec {
 
     fn execute(&self, partition: usize, context: Arc<TaskContext>) -> Result<SendableRecordBatchStream> {
         let Self { scan, chosen } = self.clone();
-        // Runs when the first row is asked for: the build sides above are complete then.
+        // Decide on the first poll. By then the joins above have completed their build sides.
         let open = async move {
             chosen.get_or_init(|| filtering(&scan).unwrap_or(scan)).execute(partition, context)
         };
@@ -189,7 +192,7 @@ mod tests {
 
     use super::*;
 
-    /// A filter on a column of whole numbers from 1 to 1000, as a join makes it from build rows with these keys.
+    /// Builds a join's runtime filter for these build keys, and judges it for a column with values 1 to 1000.
     fn keeps_few_of_a_thousand(keys: impl Iterator<Item = i64>) -> bool {
         let schema = Schema::new(vec![Field::new("k", DataType::Int64, false)]);
         let column: Arc<dyn PhysicalExpr> = Arc::new(Column::new("k", 0));

@@ -1,6 +1,6 @@
-//! The scans of a fragment and what they read: taken out of a plan before it is encoded, put back on the worker.
+//! Removes the splits from a fragment's scans before encoding, and restores them on the worker.
 //!
-//! A scan's number is its position, depth first, among the file scans and connector sources of its fragment.
+//! A scan is identified by its depth-first index among the fragment's file scans and connector sources.
 
 use std::{str::FromStr, sync::Arc};
 
@@ -21,7 +21,7 @@ use thalweg_graph::task::TaskSplits;
 
 use super::{ConnectorSourceExec, codec};
 
-/// Fills the scans of a decoded fragment with a task's splits. Partitions that the task was given no splits for stay
+/// Fills the scans of a decoded fragment with a task's splits. Partitions that belong to other tasks stay
 /// empty and must not be executed.
 pub fn put_splits(plan: Arc<dyn ExecutionPlan>, splits: &[TaskSplits]) -> Result<Arc<dyn ExecutionPlan>> {
     rewrite_scans(&plan, &mut |position, scan| {
@@ -57,14 +57,12 @@ fn slot<T>(groups: &mut [T], partition: u32) -> Result<&mut T> {
 
 /// A leaf of a fragment that reads splits.
 pub(crate) enum Scan<'a> {
-    /// DataFusion's scan over files.
     Files(&'a FileScanConfig),
-    /// A source read through its connector.
     Connector(&'a ConnectorSourceExec),
 }
 
 impl<'a> Scan<'a> {
-    /// The scan that a node is, if it is one.
+    /// Returns the node as a scan, if it is one.
     pub(crate) fn of(node: &'a Arc<dyn ExecutionPlan>) -> Option<Self> {
         if let Some(source) = node.downcast_ref::<ConnectorSourceExec>() {
             return Some(Scan::Connector(source));
@@ -74,7 +72,7 @@ impl<'a> Scan<'a> {
     }
 }
 
-/// The scans of a fragment in order of their numbers.
+/// Calls `f` for each scan of a fragment, in index order.
 pub(crate) fn for_each_scan(
     plan: &Arc<dyn ExecutionPlan>,
     f: &mut dyn FnMut(Scan<'_>) -> Result<()>,
@@ -88,7 +86,7 @@ pub(crate) fn for_each_scan(
     Ok(())
 }
 
-/// Settings of a file scan that `datafusion-proto` drops.
+/// File scan settings that `datafusion-proto` does not serialize.
 #[derive(Clone, PartialEq, Message)]
 pub(super) struct ScanSettings {
     #[prost(string, tag = "1")]
@@ -97,7 +95,8 @@ pub(super) struct ScanSettings {
     preserve_order: bool,
 }
 
-/// The plan without what its scans read (their partitions stay), and the settings of its file scans in order.
+/// Empties all scans while keeping their partition counts. Also returns the file scans' settings, in index
+/// order.
 pub(super) fn strip(plan: &Arc<dyn ExecutionPlan>) -> Result<(Arc<dyn ExecutionPlan>, Vec<ScanSettings>)> {
     let mut settings = Vec::new();
     let stripped = rewrite_scans(plan, &mut |_, scan| match scan {
@@ -115,7 +114,7 @@ pub(super) fn strip(plan: &Arc<dyn ExecutionPlan>) -> Result<(Arc<dyn ExecutionP
     Ok((stripped, settings))
 }
 
-/// Gives the file scans of a decoded plan the settings that the encoding dropped.
+/// Applies the settings saved by `strip` to the file scans of a decoded plan.
 pub(super) fn restore_settings(
     plan: &Arc<dyn ExecutionPlan>,
     settings: &[ScanSettings],
@@ -134,16 +133,15 @@ pub(super) fn restore_settings(
     })
 }
 
-/// The same scan over other files.
+/// Returns a copy of the scan that reads `groups`.
 pub(crate) fn with_file_groups(config: &FileScanConfig, groups: Vec<FileGroup>) -> Arc<dyn ExecutionPlan> {
     let config = FileScanConfigBuilder::from(config.clone()).with_file_groups(groups).build();
     DataSourceExec::from_data_source(config)
 }
 
-/// What replaces a scan; `None` leaves it.
 type ScanRewrite<'a> = &'a mut dyn FnMut(usize, Scan<'_>) -> Result<Option<Arc<dyn ExecutionPlan>>>;
 
-/// Replaces scans; `f` is given each scan with its number, `None` leaves it.
+/// Calls `f` with each scan and its index, and replaces the scan if `f` returns a plan.
 pub(crate) fn rewrite_scans(
     plan: &Arc<dyn ExecutionPlan>,
     f: ScanRewrite<'_>,

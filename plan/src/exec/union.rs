@@ -1,7 +1,8 @@
-//! `UNION ALL` for distributed plans: partition `i` of the output is partition `i` of every input.
+//! `UNION ALL` for distributed plans: output partition `i` concatenates partition `i` of every input.
 //!
-//! DataFusion's `UnionExec` puts the partitions of its inputs side by side, so that a subtask's number is not its
-//! number within an input, and an exchange below it would deliver rows to the wrong subtask.
+//! DataFusion's `UnionExec` numbers its inputs' partitions consecutively instead. A subtask's index would
+//! then differ from its partition index within an input, and an exchange below the union would send rows to
+//! the wrong subtask.
 
 use std::{fmt, sync::Arc};
 
@@ -19,7 +20,7 @@ use datafusion::{
 };
 use futures::{StreamExt, stream};
 
-/// All rows of all inputs. Has as many partitions as the input with the most; orders and equivalences are given up.
+/// A union with as many partitions as its widest input. It preserves neither orderings nor equivalences.
 #[derive(Debug, Clone)]
 pub struct PartitionwiseUnionExec {
     inputs: Vec<Arc<dyn ExecutionPlan>>,
@@ -27,7 +28,7 @@ pub struct PartitionwiseUnionExec {
 }
 
 impl PartitionwiseUnionExec {
-    /// The union of at least one input; their columns have the types of `schema`.
+    /// Creates a union of inputs that have the column types of `schema`. Fails if there are none.
     pub fn try_new(inputs: Vec<Arc<dyn ExecutionPlan>>, schema: SchemaRef) -> Result<Self> {
         let Some(partitions) = inputs.iter().map(|input| input.output_partitioning().partition_count()).max()
         else {

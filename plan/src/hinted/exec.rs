@@ -1,4 +1,4 @@
-//! The same relation in a physical plan, until the rule that follows hints has seen it.
+//! The physical node that carries a join hint until the join hint rule removes it.
 
 use std::{fmt, sync::Arc};
 
@@ -18,16 +18,14 @@ use datafusion::{
 
 use super::{HintedNode, JoinWish, Wish};
 
-/// A relation that is to be joined in this way.
+/// Marks its input with a join hint and passes rows through unchanged.
 #[derive(Debug, Clone)]
 pub struct HintedExec {
-    /// The relation.
     pub input: Arc<dyn ExecutionPlan>,
-    /// The way.
     pub wish: JoinWish,
 }
 
-/// Makes physical nodes of logical ones.
+/// Converts a [`HintedNode`] with a join hint to a [`HintedExec`], and drops other hints.
 #[derive(Debug)]
 pub struct HintPlanner;
 

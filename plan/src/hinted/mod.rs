@@ -1,5 +1,7 @@
-//! Relations that a hint of their `SELECT` names. A node above each carries the wish to where it is decided: to the operators of a stream
-//! (`node`), or to the physical rules of a batch (`exec`).
+//! Marker nodes that carry a query hint from binding to the code that applies it.
+//!
+//! The streaming planner reads state TTL hints from the logical node (`node`). The batch optimizer reads join
+//! hints from the physical node (`exec`).
 
 mod exec;
 mod node;

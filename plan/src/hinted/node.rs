@@ -1,4 +1,4 @@
-//! The logical node above a relation that a hint names.
+//! The logical node that marks a relation named by a query hint.
 
 use std::{collections::HashSet, fmt};
 
@@ -7,51 +7,45 @@ use datafusion::{
     logical_expr::{Expr, LogicalPlan, UserDefinedLogicalNodeCore},
 };
 
-/// Rows pass unchanged.
+/// Marks its input with a hint and passes rows through unchanged.
 #[derive(Debug, Clone, PartialEq, Eq, Hash, PartialOrd)]
 pub struct HintedNode {
-    /// The relation.
     pub input: LogicalPlan,
-    /// What is wished for it.
     pub wish: Wish,
 }
 
-/// What a hint wishes for a relation.
+/// A query hint as it applies to one relation.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Hash, PartialOrd)]
 pub enum Wish {
-    /// The join or aggregation that keeps its rows keeps them so long; for ever where that is zero.
-    StateTtl {
-        /// How long.
-        ms: u64,
-    },
-    /// It is joined in this way.
+    /// The TTL of this relation's state in the join or aggregation that reads it. Zero disables expiry.
+    StateTtl { ms: u64 },
+    /// The strategy for joining this relation.
     Join(JoinWish),
 }
 
-/// A way to join a relation. Of several for one join the first counts that it can follow.
+/// A join hint for one relation. If a join has several, the first applicable one wins.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Hash, PartialOrd)]
 pub struct JoinWish {
-    /// The way.
     pub strategy: JoinStrategy,
-    /// Its place among those of its `SELECT`.
+    /// The position among the join hints of the same `SELECT`. Lower takes priority.
     pub place: u32,
 }
 
-/// Ways to join in a batch.
+/// The batch join strategies that a hint can request.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Hash, PartialOrd)]
 pub enum JoinStrategy {
-    /// Everyone who joins gets all of the relation, and finds partners by their hash.
+    /// A hash join that broadcasts the relation as its build side.
     Broadcast,
-    /// Both sides are divided by their keys; the relation's rows are found by their hash.
+    /// A hash join with both sides partitioned by key and the relation as its build side.
     ShuffleHash,
-    /// Both sides are divided by their keys, sorted and merged.
+    /// A sort-merge join with both sides partitioned by key.
     ShuffleMerge,
-    /// Everyone who joins gets all of the relation, and compares each row with each.
+    /// A nested loop join that broadcasts the relation.
     NestLoop,
 }
 
 impl JoinStrategy {
-    /// The strategy that a hint is called by.
+    /// Returns the strategy for an upper-case hint name.
     pub fn named(name: &str) -> Option<Self> {
         Some(match name {
             "BROADCAST" => Self::Broadcast,
@@ -94,7 +88,7 @@ impl UserDefinedLogicalNodeCore for HintedNode {
         Ok(Self { input, wish: self.wish })
     }
 
-    /// Every filter may go below.
+    /// Allows all filters to be pushed below this node.
     fn prevent_predicate_push_down_columns(&self) -> HashSet<String> {
         HashSet::new()
     }

@@ -1,15 +1,15 @@
-//! Cuts a physical plan into the vertices of a job graph, at the places where rows change partitions.
+//! Splits a batch physical plan into job vertices wherever rows move between partitions.
 //!
-//! | where | edge | what the consumer reads |
+//! | plan node | edge | a consumer subtask reads |
 //! |---|---|---|
-//! | repartition by hash | hash | its own subpartition of every producer |
-//! | coalesce into one partition | single | everything |
-//! | sort-preserving merge | single | each producer by itself, merged in order |
-//! | collected build side of a join | broadcast | everything, in each subtask |
-//! | input of a union with fewer partitions | round robin | its own subpartition of every producer |
+//! | hash repartition | hash | its own subpartition of every producer |
+//! | coalesce to one partition | single | all rows |
+//! | sort-preserving merge | single | each producer separately, merged in order |
+//! | collected build side of a join | broadcast | all rows |
+//! | union input with fewer partitions | round robin | its own subpartition of every producer |
 //!
-//! A vertex has as many subtasks as its fragment has partitions, and within a fragment partition `i` of a source always
-//! belongs to subtask `i`. What is exchanged in several places, such as a view that a query names twice, is computed by one vertex.
+//! A vertex has one subtask per partition of its fragment, and partition `i` of a source always belongs to
+//! subtask `i`. Identical producers, such as a view that is read twice, share one vertex.
 
 use std::{collections::HashMap, sync::Arc};
 
@@ -40,50 +40,45 @@ use crate::{
     rules::emits_unmatched_build_rows,
 };
 
-/// The vertices and edges of a job, before splits are dealt and fragments encoded.
+/// Collects the vertices and edges of a batch job, before splits are assigned and fragments are encoded.
 #[derive(Default)]
 pub(super) struct Cut {
-    /// Producers before consumers.
+    /// In topological order, producers first.
     pub vertices: Vec<CutVertex>,
-    /// In order of their ids.
+    /// Indexed by edge id.
     pub edges: Vec<CutEdge>,
-    /// Producers that may be wanted again, by what they compute.
+    /// Reusable producers by their plan's fingerprint.
     producers: HashMap<Bytes, VertexId>,
 }
 
-/// A vertex to be.
+/// A vertex whose fragment is not encoded yet.
 pub(super) struct CutVertex {
-    /// What it runs.
     pub plan: Arc<dyn ExecutionPlan>,
-    /// Where its rows leave the job.
     pub output: VertexOutput,
-    /// What it puts out, by estimate.
+    /// Estimated size of the output.
     pub bytes: Option<u64>,
 }
 
-/// An edge to be.
+/// An edge whose exchange kind is not chosen yet.
 pub(super) struct CutEdge {
-    /// The producer.
     pub source: VertexId,
-    /// The consumer.
     pub target: VertexId,
-    /// Who gets which row.
     pub partitioning: Partitioning,
 }
 
-/// A vertex that is being put together: the edges that it reads so far.
+/// The input edges of the vertex under construction.
 #[derive(Default)]
 struct Inputs(Vec<EdgeId>);
 
 impl Cut {
-    /// Cuts a plan; the rows of its last vertex go to `output`.
+    /// Splits a plan into vertices. The last vertex writes to `output`.
     pub fn add_root(&mut self, plan: &Arc<dyn ExecutionPlan>, output: VertexOutput) -> Result<()> {
         let plan = gather_probes(Arc::clone(plan))?;
         self.add_vertex(&plan, output)?;
         Ok(())
     }
 
-    /// Adds a plan as one vertex that is not cut.
+    /// Adds the whole plan as a single vertex.
     pub fn add_whole(&mut self, plan: Arc<dyn ExecutionPlan>, output: VertexOutput) {
         let bytes = estimated_bytes(&plan);
         self.vertices.push(CutVertex { plan, output, bytes });
@@ -101,7 +96,7 @@ impl Cut {
         Ok(id)
     }
 
-    /// Makes `producer` a vertex of its own, and returns the edge on which a consumer reads it.
+    /// Moves `producer` into its own vertex and returns a new edge from it.
     fn exchange(
         &mut self,
         producer: &Arc<dyn ExecutionPlan>,
@@ -110,13 +105,13 @@ impl Cut {
     ) -> Result<EdgeId> {
         let source = self.producer(producer)?;
         let id = EdgeId(self.edges.len() as u32);
-        // The consumer's id is not known before all its inputs are: `add_vertex` puts it in.
+        // `target` is a placeholder. The consumer gets its id after all its inputs, in `add_vertex`.
         self.edges.push(CutEdge { source, target: source, partitioning });
         inputs.0.push(id);
         Ok(id)
     }
 
-    /// The vertex that computes a plan: one for all who read the same.
+    /// Returns a vertex that computes `plan`, reusing an identical one if possible.
     fn producer(&mut self, plan: &Arc<dyn ExecutionPlan>) -> Result<VertexId> {
         let Some(fingerprint) = fingerprint(plan)? else {
             return self.add_vertex(plan, VertexOutput::Edges);
@@ -129,12 +124,13 @@ impl Cut {
         Ok(vertex)
     }
 
-    /// Whether several edges lead out of a vertex.
+    /// Returns whether the vertex has more than one output edge.
     pub fn is_shared(&self, vertex: VertexId) -> bool {
         self.edges.iter().filter(|edge| edge.source == vertex).nth(1).is_some()
     }
 
-    /// The part of a plan that stays in the vertex of its root.
+    /// Returns the part of the plan that runs in the same vertex as `node`, with exchanges replaced by
+    /// `ExchangeSourceExec`.
     fn fragment(
         &mut self,
         node: &Arc<dyn ExecutionPlan>,
@@ -189,7 +185,8 @@ impl Cut {
         let ordering = properties.output_ordering().cloned();
         equivalences.clear_orderings();
         let source = source(edge, false, equivalences, properties.partitioning.clone());
-        // Merging the producers in order would need all of them to keep pace: sort again instead.
+        // An order-preserving merge would force all producers to keep pace with each other, so sort again
+        // instead.
         Ok(match ordering {
             Some(ordering) => Arc::new(SortExec::new(ordering, source).with_preserve_partitioning(true)),
             None => source,
@@ -237,7 +234,7 @@ impl Cut {
         replace_children_if_necessary(Arc::clone(node), vec![merged])
     }
 
-    /// A join whose build side every subtask reads as a whole.
+    /// Broadcasts the build side of a join, unless the probe side has only one partition.
     fn collect_join(
         &mut self,
         node: &Arc<dyn ExecutionPlan>,
@@ -259,7 +256,7 @@ impl Cut {
         replace_children_if_necessary(Arc::clone(node), vec![build, probe])
     }
 
-    /// Inputs with fewer partitions than the union are spread over all of them, unless they are mere scans.
+    /// Rebalances union inputs that have fewer partitions than the union, unless they contain no exchange.
     fn union(
         &mut self,
         node: &Arc<dyn ExecutionPlan>,
@@ -301,7 +298,7 @@ fn unordered(plan: &Arc<dyn ExecutionPlan>) -> EquivalenceProperties {
     equivalences
 }
 
-/// The side that a join collects before it reads the other, where all partitions of the join share it.
+/// Returns the build side if `node` is a join whose partitions all share it.
 fn collected_build_side(node: &Arc<dyn ExecutionPlan>) -> Option<&Arc<dyn ExecutionPlan>> {
     if let Some(join) = node.downcast_ref::<HashJoinExec>() {
         return (*join.partition_mode() == PartitionMode::CollectLeft).then(|| join.left());
@@ -321,8 +318,8 @@ fn has_cuts(plan: &Arc<dyn ExecutionPlan>) -> Result<bool> {
     })
 }
 
-/// Gives joins that collect their build side and return its unmatched rows a single probe partition: on several workers
-/// each would return the rows that only it did not match.
+/// Merges the probe side into one partition if a join shares its build side and emits unmatched build rows.
+/// Otherwise each subtask would emit build rows that only another subtask matched.
 fn gather_probes(plan: Arc<dyn ExecutionPlan>) -> Result<Arc<dyn ExecutionPlan>> {
     plan.transform_up(|node| {
         let unmatched = if let Some(join) = node.downcast_ref::<HashJoinExec>() {

@@ -1,4 +1,5 @@
-//! Splits: the files of a scan cut into ranges and dealt to its partitions, by bytes and by the hosts that have them.
+//! Split assignment: divides a scan's files into byte ranges and assigns them to partitions, balancing size
+//! and preferring data locality.
 
 use std::{collections::BTreeMap, sync::Arc};
 
@@ -17,24 +18,23 @@ use crate::{
     },
 };
 
-/// Ranges shorter than this cost more to open than they give.
+/// Smaller ranges are not worth the cost of opening them.
 const SPLIT_MIN_BYTES: u64 = 1 << 20;
 
-/// A partition with local data may be this much (in percent) above the least loaded one and still get a split.
+/// How far a partition's load may exceed the lowest load for the sake of locality.
 const AFFINITY_SLACK_PERCENT: u64 = 25;
 
-/// How a plan's splits are made.
+/// Creates a fragment's splits and assigns them to partitions.
 pub(super) struct Dealer<'a> {
-    /// Where block locations are asked.
+    /// Used to look up block locations.
     pub connectors: &'a dyn Connectors,
-    /// Bytes that one split covers at most.
     pub split_max_bytes: u64,
-    /// Whether partitions run on different workers, so that who gets which split matters.
+    /// Whether partitions run on different workers. If not, DataFusion's file groups are kept.
     pub distributed: bool,
 }
 
 impl Dealer<'_> {
-    /// The splits of each scan of a fragment.
+    /// Returns the assigned splits of each scan in the fragment.
     pub async fn deal(&self, plan: &Arc<dyn ExecutionPlan>) -> Result<Vec<SourceSplits>> {
         let mut scans = Vec::new();
         for_each_scan(plan, &mut |scan| {
@@ -58,7 +58,7 @@ impl Dealer<'_> {
 
     async fn deal_files(&self, config: &FileScanConfig) -> Result<Vec<Vec<Split>>> {
         let url = config.object_store_url.as_str().trim_end_matches('/').to_owned();
-        // Files in an order, or grouped by their values, must stay as they were dealt.
+        // Keep DataFusion's file groups if the plan relies on their order or partitioning.
         if !self.distributed || config.preserve_order || config.output_partitioning.is_some() {
             let groups = config.file_groups.iter();
             let groups = groups.map(|group| group.iter().map(|file| split(&url, file, Vec::new())).collect());
@@ -96,7 +96,7 @@ impl Dealer<'_> {
     }
 }
 
-/// A scan, owned, so that it can be held while hosts are asked for.
+/// An owned `Scan`, which can be held across an `await`.
 enum Dealt {
     Files(FileScanConfig),
     Connector(ConnectorSourceExec),
@@ -111,7 +111,7 @@ impl Dealt {
     }
 }
 
-/// What a scan reads, for people: its table's name, or, of files without a table, what their paths have in common.
+/// Returns a display name for a scan: its table's name, or else a name guessed from the first file's path.
 pub(super) fn table_name(scan: &Scan<'_>) -> String {
     let config = match scan {
         Scan::Connector(source) => return source.scan.table.path.table.clone(),
@@ -133,7 +133,7 @@ pub(super) fn table_name(scan: &Scan<'_>) -> String {
     }
 }
 
-/// The files of a scan, each once, as the ranges that DataFusion made of it together cover it.
+/// Merges the ranges into which DataFusion divided the scan's files, so that each file appears once.
 fn whole_files(config: &FileScanConfig) -> Vec<PartitionedFile> {
     let mut files: BTreeMap<String, PartitionedFile> = BTreeMap::new();
     for file in config.file_groups.iter().flat_map(|group| group.iter()) {
@@ -158,7 +158,8 @@ fn bounds(file: &PartitionedFile) -> (u64, u64) {
         .map_or((0, size), |range| (range.start.max(0) as u64, (range.end.max(0) as u64).min(size)))
 }
 
-/// Equal ranges of at most `bytes`. A Parquet row group is read by the range in which it starts.
+/// Divides a file into equal ranges of at most `bytes`. A Parquet row group belongs to the range in which it
+/// starts.
 fn ranges(file: PartitionedFile, bytes: u64) -> Vec<PartitionedFile> {
     let (start, end) = bounds(&file);
     let count = (end - start).div_ceil(bytes).max(1);
@@ -179,7 +180,8 @@ fn split(url: &str, file: &PartitionedFile, hosts: Vec<String>) -> Result<Split>
     })
 }
 
-/// Largest first, each to the least loaded partition, or to one not much more loaded that has more of its host's data.
+/// Assigns splits greedily, largest first. Among the partitions close to the lowest load, a split goes to the
+/// one that already has the most data from one of its hosts.
 fn assign(mut splits: Vec<Split>, count: usize) -> Vec<Vec<Split>> {
     splits.sort_by(|a, b| b.size_bytes.cmp(&a.size_bytes).then_with(|| a.display.cmp(&b.display)));
     let mut loads = vec![0u64; count];

@@ -1,8 +1,9 @@
-//! Whether a fragment that runs again gives the same rows again. Where it does not, whoever has read its older output must run again
-//! too, or a job would mix rows of two attempts.
+//! Decides whether rerunning a batch fragment produces the same rows. If not, the consumers of its earlier
+//! output must rerun too, or the job would mix rows from two attempts.
 //!
-//! In doubt a fragment counts as not deterministic: that only costs work, and only after an output was lost. Sums of floating point
-//! numbers, whose last digits depend on the order of rows, do count as deterministic: each key's value comes from one attempt.
+//! Doubtful cases count as nondeterministic, which only costs extra work after an output is lost.
+//! Floating-point sums count as deterministic although their last digits depend on row order, because each
+//! key's value comes from a single attempt.
 
 use std::sync::Arc;
 
@@ -18,18 +19,18 @@ use datafusion::{
 
 use crate::fingerprint::has_volatile;
 
-/// Aggregates whose value depends on the order of their rows, by the names of those that run: `LISTAGG`, `COLLECT` and others are
-/// written out in these (`functions/aggregate`).
+/// The DataFusion aggregates whose result depends on row order. `functions/aggregate` lowers `LISTAGG`,
+/// `COLLECT` and others to these.
 const ORDER_DEPENDENT: [&str; 4] = ["array_agg", "first_value", "last_value", "string_agg"];
 
-/// Whether the fragment gives the same rows each time.
+/// Returns whether every run of the fragment produces the same rows.
 pub(super) fn is_deterministic(plan: &Arc<dyn ExecutionPlan>) -> Result<bool> {
     let varies =
         plan.exists(|node| Ok(has_volatile(node)? || (depends_on_order(node) && !inputs_ordered(node))))?;
     Ok(!varies)
 }
 
-/// First come, first served: which rows a limit takes, how rows of the same rank are numbered, in what order texts are joined.
+/// Returns whether the result depends on input order, as with a limit, the numbering of ties or `LISTAGG`.
 fn depends_on_order(node: &Arc<dyn ExecutionPlan>) -> bool {
     if let Some(aggregate) = node.downcast_ref::<AggregateExec>() {
         let mut functions = aggregate.aggr_expr().iter();
@@ -39,8 +40,8 @@ fn depends_on_order(node: &Arc<dyn ExecutionPlan>) -> bool {
     node.fetch().is_some() || node.is::<WindowAggExec>() || node.is::<BoundedWindowAggExec>()
 }
 
-/// Whether rows come into a node in the same order each time: none of them came from another task, or through a place where streams
-/// that run side by side become one. A sort does not help, since it leaves equal rows as they came.
+/// Returns whether the node's input order is reproducible, meaning that nothing below it interleaves
+/// concurrent streams. A sort does not help, because ties stay in arrival order.
 fn inputs_ordered(node: &Arc<dyn ExecutionPlan>) -> bool {
     let children = node.children();
     children.into_iter().all(|child| !mixes(child) && inputs_ordered(child))

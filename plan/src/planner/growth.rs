@@ -1,6 +1,8 @@
-//! How far expressions grow when filters are pushed down: a filter over a computed column becomes one over its expression. In
-//! a deep nest of computing and filtering subqueries that adds up, and multiplies where a column is used twice, until a plan
-//! takes hours. Such a nest is refused before it is optimised.
+//! Rejects queries whose filters would grow too large during filter pushdown.
+//!
+//! Pushdown replaces each computed column in a filter with its expression. Across nested subqueries the sizes
+//! add up, and they multiply if a column is used twice, so planning could take hours. This check runs before
+//! the optimizer.
 
 use std::collections::HashMap;
 
@@ -13,13 +15,13 @@ use datafusion::{
 };
 use thalweg_graph::{SqlError, sql_error::SqlErrorCode};
 
-/// Operators that computed columns may add to the filters above them. This many take some seconds to plan.
+/// The number of expression nodes that pushdown may add to filters. This many take a few seconds to plan.
 const GROWTH_MAX: usize = 3000;
 
-/// Operators in the expression of each column of a plan's output, counted from the last operator that is no projection.
+/// For each output column, the number of nodes in its fully inlined expression. Zero if it is not computed.
 type Sizes = Vec<usize>;
 
-/// Refuses a plan whose filters would grow too far.
+/// Rejects a plan whose filters would grow by more than `GROWTH_MAX`.
 pub fn check(plan: &LogicalPlan) -> Result<(), SqlError> {
     let mut grown = 0;
     sizes(plan, &mut grown);
@@ -62,7 +64,7 @@ fn passes_through(plan: &LogicalPlan) -> bool {
     matches!(plan, SubqueryAlias(_) | Sort(_) | Limit(_) | Distinct(_) | Repartition(_))
 }
 
-/// The columns that an expression is over, with their sizes where they are computed.
+/// The sizes of the computed columns in a node's input.
 struct Input {
     size_by_column: HashMap<Column, usize>,
 }
@@ -74,12 +76,12 @@ impl Input {
         Self { size_by_column: computed.collect() }
     }
 
-    /// What an expression grows by when the columns that it names are replaced by theirs.
+    /// Returns the number of nodes that inlining adds to `expr`.
     fn growth(&self, expr: &Expr) -> usize {
         self.count(expr, |_| 0)
     }
 
-    /// The operators of an expression after that.
+    /// Returns the number of nodes in `expr` after inlining.
     fn size(&self, expr: &Expr) -> usize {
         self.count(expr, |expr| {
             usize::from(!matches!(expr, Expr::Alias(_) | Expr::Literal(..) | Expr::Column(_)))

@@ -1,12 +1,12 @@
-//! How many joins a query may have: the time to plan them grows with more than their square.
+//! Limits the number of joins in a query, because planning time grows more than quadratically with it.
 
 use datafusion::{common::tree_node::TreeNodeRecursion, logical_expr::LogicalPlan};
 use thalweg_graph::{SqlError, sql_error::SqlErrorCode};
 
-/// This many take some seconds to plan.
+/// This many joins take a few seconds to plan.
 const JOINS_MAX: usize = 200;
 
-/// Refuses a plan with too many joins before it is optimised.
+/// Rejects a plan with too many joins. Runs before the optimizer.
 pub fn check(plan: &LogicalPlan) -> Result<(), SqlError> {
     let mut joins = 0;
     let counted = plan.apply_with_subqueries(|node| {

@@ -1,4 +1,8 @@
-//! From logical plans to a job graph: optimise, choose operators, cut into vertices, deal splits.
+//! Turns bound logical plans into a job graph.
+//!
+//! A batch job is optimized and planned by DataFusion, then split into vertices at its exchanges. A streaming
+//! job is translated to this engine's own operators in `streaming`. In both, the sources' splits are then
+//! assigned to subtasks.
 
 mod cut;
 mod deal;
@@ -51,52 +55,44 @@ use crate::{
     window,
 };
 
-/// A statement, or a set of them, to be made into one job.
+/// A statement or statement set to plan as one job.
 pub struct PlanRequest<'a> {
-    /// The job's id.
     pub job: JobId,
-    /// The job's name, for people.
     pub name: String,
-    /// The text it is planned from.
+    /// The SQL text of the job.
     pub statement: String,
-    /// What is computed, and where it goes. Several in a statement set.
+    /// One root for each query or `INSERT`.
     pub roots: Vec<Root>,
-    /// Where a stream's late rows go, where anybody wants them.
+    /// The insert into the late rows table, if one is configured.
     pub late: Option<Root>,
-    /// How it is to run.
     pub mode: RuntimeMode,
-    /// The options in force.
     pub options: &'a Options,
-    /// What it is planned for.
     pub target: Target,
-    /// Where block locations are asked.
     pub connectors: &'a dyn Connectors,
-    /// The session made by [`planning_state`](crate::session_config::planning_state) for the same target.
+    /// Must come from [`planning_state`](crate::session_config::planning_state) for the same target.
     pub state: &'a SessionState,
 }
 
-/// One result of a job.
+/// One output of a job: a plan and its destination.
 pub struct Root {
-    /// What is computed; not yet optimised.
+    /// Bound, but not yet optimized.
     pub plan: LogicalPlan,
-    /// Where it goes.
     pub output: RootOutput,
 }
 
-/// Where the rows of a root go.
+/// The destination of a root's rows.
 pub enum RootOutput {
-    /// Into a table.
     Sink(Box<SinkDescriptor>),
-    /// To the client.
+    /// The rows are returned to the client.
     Result {
-        /// What it is told about the columns.
         columns: Vec<Column>,
-        /// Whether it sees the rows as they come, with all changes, instead of what there is in the end.
+        /// Whether the client receives the changelog as it is produced, instead of the final result.
         live: bool,
     },
 }
 
-/// Plans a job.
+/// Builds and validates the job graph. For a streaming job that restores from a checkpoint, also checks that
+/// the state is compatible.
 pub async fn plan_job(request: PlanRequest<'_>) -> Result<JobGraph, SqlError> {
     for root in &request.roots {
         refuse_recursion(&root.plan)?;
@@ -145,7 +141,7 @@ pub async fn plan_job(request: PlanRequest<'_>) -> Result<JobGraph, SqlError> {
     Ok(graph)
 }
 
-/// How many key groups the keys of a stream are divided into: at least one for each subtask.
+/// Returns the configured number of key groups, which must be at least the parallelism.
 fn key_groups(given: &Options, parallelism: u32) -> Result<u16, SqlError> {
     let asked = given.get(&options::MAX_PARALLELISM).map_err(invalid_option)?;
     match u16::try_from(asked) {
@@ -158,7 +154,7 @@ fn key_groups(given: &Options, parallelism: u32) -> Result<u16, SqlError> {
     }
 }
 
-/// The graph of a batch job: physical plans cut into vertices.
+/// Plans the vertices and edges of a batch job.
 async fn batch(request: &PlanRequest<'_>) -> Result<(Vec<JobVertex>, Vec<JobEdge>), SqlError> {
     let mut cut = Cut::default();
     for root in &request.roots {
@@ -188,7 +184,7 @@ async fn physical(
     planner.create_physical_plan(&plan, state).await
 }
 
-/// A recursive query's branches share a table in memory, which no fragment can carry.
+/// The branches of a recursive query share an in-memory work table, which cannot be serialized.
 fn refuse_recursion(plan: &LogicalPlan) -> Result<(), SqlError> {
     let recursive = plan
         .exists(|node| Ok(matches!(node, LogicalPlan::RecursiveQuery(_))))
@@ -199,7 +195,7 @@ fn refuse_recursion(plan: &LogicalPlan) -> Result<(), SqlError> {
     Ok(())
 }
 
-/// The plan with one partition, in its order if it has one.
+/// Merges the output into one partition, preserving its ordering if it has one.
 fn gathered(plan: Arc<dyn ExecutionPlan>) -> Arc<dyn ExecutionPlan> {
     if plan.output_partitioning().partition_count() == 1 {
         return plan;
@@ -235,7 +231,6 @@ async fn vertices(request: &PlanRequest<'_>, cut: Vec<CutVertex>) -> Result<Vec<
     Ok(vertices)
 }
 
-/// How this job's splits are dealt.
 fn dealer<'a>(request: &PlanRequest<'a>) -> Result<Dealer<'a>, SqlError> {
     let distributed = matches!(request.target, Target::Cluster { .. });
     let MemorySize(split_max_bytes) =
@@ -250,7 +245,8 @@ fn edges(request: &PlanRequest<'_>, cut: &Cut) -> Result<Vec<JobEdge>, SqlError>
         source: edge.source,
         target: edge.target,
         partitioning: edge.partitioning.clone(),
-        // One consumer may end before the other begins to read, which must not hold up their producer.
+        // One consumer of a shared producer may have to finish before another starts reading, so a pipelined
+        // exchange could stall the producer.
         kind: if cut.is_shared(edge.source) {
             ExchangeKind::Blocking
         } else {
@@ -260,7 +256,7 @@ fn edges(request: &PlanRequest<'_>, cut: &Cut) -> Result<Vec<JobEdge>, SqlError>
     Ok(edges.collect())
 }
 
-/// How exchanges are timed, by `execution.batch-shuffle-mode`.
+/// Chooses between pipelined and blocking exchanges according to `execution.batch-shuffle-mode`.
 enum ExchangeChoice {
     All(ExchangeKind),
     BlockingAbove(u64),
@@ -297,7 +293,8 @@ impl ExchangeChoice {
     }
 }
 
-/// Whether the subtasks of one vertex cannot all have a slot at once, as pipelined exchanges need.
+/// Returns whether a vertex has more subtasks than there are slots. Pipelined exchanges need all subtasks to
+/// run at once.
 fn too_wide(target: Target, cut: &Cut) -> bool {
     let Target::Cluster { max_slots, .. } = target else { return false };
     let counts = cut.vertices.iter().map(|vertex| vertex.plan.output_partitioning().partition_count());

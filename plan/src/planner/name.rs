@@ -1,4 +1,4 @@
-//! Names of vertices in Flink's manner: the chain of their operators, `Source: lineitem -> Filter -> HashAggregate`.
+//! Names batch vertices after their operators, as Flink does: `Source: lineitem -> Filter -> HashAggregate`.
 
 use std::sync::Arc;
 
@@ -12,7 +12,7 @@ use thalweg_graph::VertexOutput;
 use super::deal::table_name;
 use crate::exec::splits::Scan;
 
-/// The name of a vertex that runs `plan`.
+/// Returns the name of the vertex that runs `plan`.
 pub(super) fn vertex_name(plan: &Arc<dyn ExecutionPlan>, output: &VertexOutput) -> String {
     let mut chain = Vec::new();
     collect(plan, &mut chain);
@@ -24,7 +24,7 @@ pub(super) fn vertex_name(plan: &Arc<dyn ExecutionPlan>, output: &VertexOutput) 
     if chain.is_empty() { "Forward".to_owned() } else { chain.join(" -> ") }
 }
 
-/// Operators from the source up. Of several inputs the last is followed: a join's probe side.
+/// Appends operator names from the source upwards. Follows only the last input, which is a join's probe side.
 fn collect(plan: &Arc<dyn ExecutionPlan>, chain: &mut Vec<String>) {
     if let Some(input) = plan.children().last() {
         collect(input, chain);

@@ -1,7 +1,7 @@
-//! Which fields of ROW columns a plan reads, told to the scans of connectors that can leave the others out.
+//! Nested projection pushdown: tells connector scans which fields of their ROW columns the plan reads.
 //!
-//! A scan keeps its columns and their types; what it puts into a field that nobody reads does not matter. So no expression changes,
-//! and where this does not see through a node, all fields below it are read.
+//! A scan keeps its schema and may fill unread fields with anything, so no expression has to change. A node
+//! that this pass does not understand is assumed to read all fields.
 
 use std::{collections::BTreeSet, sync::Arc};
 
@@ -21,7 +21,7 @@ use datafusion::{
 
 use crate::{exec::ConnectorSourceExec, stream::WatermarkNode};
 
-/// What is read of a column.
+/// The nested fields of one column that are read.
 #[derive(Debug, Clone, PartialEq, Eq)]
 enum Read {
     Fields(BTreeSet<String>),
@@ -41,13 +41,13 @@ impl Read {
     }
 }
 
-/// The plan whose scans know which fields are read. Comes after all rules: none may read another field behind it.
+/// Pushes the set of read fields into each scan. Must run after all optimizer rules, which could add reads.
 pub(super) fn tell_scans(plan: LogicalPlan) -> Result<LogicalPlan> {
     let all = vec![Read::All; plan.schema().fields().len()];
     told(plan, &all)
 }
 
-/// The plan, of whose columns so much is read.
+/// Pushes down through one node. `read` has an entry for each of its output columns.
 fn told(plan: LogicalPlan, read: &[Read]) -> Result<LogicalPlan> {
     match &plan {
         LogicalPlan::TableScan(_) => scan(plan, read),
@@ -79,12 +79,13 @@ fn told(plan: LogicalPlan, read: &[Read]) -> Result<LogicalPlan> {
     }
 }
 
-/// Whether a node needs no column for itself.
+/// Returns whether the node forwards its input without reading any column.
 fn passes_on(node: &dyn UserDefinedLogicalNode) -> bool {
     node.expressions().is_empty() && node.necessary_children_exprs(&[]) == Some(vec![Vec::new()])
 }
 
-/// One of some plans that differ in nothing but in the fields that their one scan reads: it reads what any of them does.
+/// Merges plans that differ only in the fields that their single scan reads. The result reads the union of
+/// those fields.
 pub(super) fn together(plans: Vec<LogicalPlan>) -> Result<Option<LogicalPlan>> {
     let mut plans = plans.into_iter();
     let Some(first) = plans.next() else { return Ok(None) };
@@ -113,7 +114,7 @@ pub(super) fn together(plans: Vec<LogicalPlan>) -> Result<Option<LogicalPlan>> {
     Ok(Some(plan.data))
 }
 
-/// The fields that the scan of a plan reads; `None` where it reads all.
+/// Returns the fields that the plan's scan reads, or `None` if it reads all.
 fn fields_read(plan: &LogicalPlan) -> Result<Option<Vec<Option<Vec<String>>>>> {
     let mut fields = None;
     plan.apply(|node| {
@@ -142,7 +143,7 @@ fn with_input(plan: LogicalPlan, below: &[Read]) -> Result<LogicalPlan> {
     rebuilt(plan, vec![input])
 }
 
-/// A subquery's own plan may read columns of the row around it.
+/// A correlated subquery may read any field of the outer row.
 fn has_subquery(plan: &LogicalPlan) -> Result<bool> {
     let mut found = false;
     plan.apply_expressions(|expr| {
@@ -160,7 +161,7 @@ fn has_subquery(plan: &LogicalPlan) -> Result<bool> {
     Ok(found)
 }
 
-/// A node of another kind reads all of its inputs' columns.
+/// Handles an unknown node by assuming that it reads all fields of its inputs.
 fn below_unknown(plan: LogicalPlan) -> Result<LogicalPlan> {
     let inputs = plan.inputs().into_iter().cloned().map(tell_scans).collect::<Result<Vec<_>>>()?;
     if inputs.is_empty() { Ok(plan) } else { rebuilt(plan, inputs) }
@@ -172,7 +173,7 @@ fn rebuilt(plan: LogicalPlan, inputs: Vec<LogicalPlan>) -> Result<LogicalPlan> {
     Ok(rebuilt.data)
 }
 
-/// What an expression reads of the columns of `schema`, when so much is read of its value.
+/// Adds the input fields that `expr` reads to `below`, given that `read` is needed of its result.
 fn add(expr: &Expr, read: &Read, schema: &DFSchema, below: &mut [Read]) {
     match expr {
         Expr::Alias(alias) => add(&alias.expr, read, schema, below),
@@ -206,7 +207,7 @@ fn scan(plan: LogicalPlan, read: &[Read]) -> Result<LogicalPlan> {
     let LogicalPlan::TableScan(mut scan) = plan else { return Ok(plan) };
     let mut read = read.to_vec();
     for filter in &scan.filters {
-        // Filters may use columns that the scan does not give.
+        // A pushed-down filter may use columns outside the scan's projection.
         if filter.column_refs().iter().any(|column| scan.projected_schema.has_column(column)) {
             add(filter, &Read::All, &scan.projected_schema, &mut read);
         }
@@ -228,7 +229,7 @@ fn scan(plan: LogicalPlan, read: &[Read]) -> Result<LogicalPlan> {
     Ok(LogicalPlan::TableScan(scan))
 }
 
-/// A table of which only some fields are read.
+/// Wraps a table provider to pass the read fields to its scan.
 #[derive(Debug)]
 struct Narrowed {
     inner: Arc<dyn TableProvider>,

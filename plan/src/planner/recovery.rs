@@ -1,4 +1,5 @@
-//! What becomes of a checkpoint's state in a job that goes on from it: kept, begun anew, or left behind.
+//! Matches a checkpoint's state to a job's operators by uid. Used to validate a restore and by
+//! `EXPLAIN UPGRADE`.
 
 use std::collections::BTreeSet;
 
@@ -11,18 +12,17 @@ use thalweg_graph::{
 
 use crate::stream::{Head, StreamFragment};
 
-/// What becomes of the state of one operator or source.
+/// The outcome of a restore for the state of one operator, source or sink.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Fate {
-    /// `kept`, `rebuilt`, `dropped`.
+    /// `kept` (restored), `rebuilt` (starts empty) or `dropped` (not claimed by the job).
     pub what: &'static str,
-    /// The operator's or source's name for its state.
     pub uid: String,
-    /// Why.
+    /// An explanation for the user.
     pub why: &'static str,
 }
 
-/// What becomes of everything that a checkpoint keeps, and of everything in a job that keeps something.
+/// Returns the outcome for each uid that has state in the checkpoint or in the job, sorted by uid.
 pub fn fates(graph: &JobGraph, manifest: &Manifest) -> Result<Vec<Fate>, SqlError> {
     let old = kept(manifest);
     let new = stateful(graph, &old)?;
@@ -40,7 +40,8 @@ pub fn fates(graph: &JobGraph, manifest: &Manifest) -> Result<Vec<Fate>, SqlErro
     Ok(new.union(&old).map(fate).collect())
 }
 
-/// Refuses a checkpoint that the job cannot go on from.
+/// Rejects a checkpoint with a different number of key groups, or with unclaimed state unless the options
+/// allow that.
 pub fn check(graph: &JobGraph, manifest: &Manifest, given: &Options) -> Result<(), SqlError> {
     let groups = given.get(&MAX_PARALLELISM).unwrap_or_default();
     if groups != u32::from(manifest.key_groups) {
@@ -66,7 +67,8 @@ fn refused(message: String) -> SqlError {
     SqlError::new(SqlErrorCode::Invalid, message)
 }
 
-/// The names of everything in a job that keeps something; of sinks, which seldom do, those that have.
+/// Returns the uids of the job's sources and stateful operators. Sinks rarely have state, so they count only
+/// if they are in `old`.
 fn stateful(graph: &JobGraph, old: &BTreeSet<String>) -> Result<BTreeSet<String>, SqlError> {
     let mut uids = BTreeSet::new();
     for vertex in &graph.vertices {
@@ -83,7 +85,7 @@ fn stateful(graph: &JobGraph, old: &BTreeSet<String>) -> Result<BTreeSet<String>
     Ok(uids)
 }
 
-/// The names of everything that a checkpoint keeps.
+/// Returns the uids that have state in the checkpoint.
 fn kept(manifest: &Manifest) -> BTreeSet<String> {
     let subtasks = manifest.subtasks.iter().map(|(_, subtask)| subtask);
     let operators =

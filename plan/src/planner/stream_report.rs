@@ -1,4 +1,5 @@
-//! What there is to say of a planned stream: which changes its vertices put out, and whose state grows as long as it runs.
+//! Reports on a planned streaming job: the changelog mode of each vertex, and the operators with unbounded
+//! state.
 
 use thalweg_graph::{
     JobGraph, JobVertex, SqlError,
@@ -8,7 +9,7 @@ use thalweg_graph::{
 
 use crate::stream::{Head, OperatorKind, PairKind, StreamFragment};
 
-/// For each vertex the kinds of changes that it puts out, as Flink writes them.
+/// Returns one line per vertex with its changelog mode in Flink's notation, such as `[I,UB,UA,D]`.
 pub fn changelog_modes(graph: &JobGraph) -> Result<Vec<String>, SqlError> {
     let line = |vertex: &JobVertex| {
         let mode = if fragment(vertex)?.updating { "[I,UB,UA,D]" } else { "[I]" };
@@ -17,17 +18,17 @@ pub fn changelog_modes(graph: &JobGraph) -> Result<Vec<String>, SqlError> {
     graph.vertices.iter().map(line).collect()
 }
 
-/// The operators that keep more the longer the job runs, each with what it keeps.
+/// Describes each operator whose state grows for as long as the job runs.
 pub fn growing(graph: &JobGraph) -> Result<Vec<String>, SqlError> {
     let forgets = !graph.options.get(&options::STATE_TTL).unwrap_or_default().is_zero();
     let grows = |own_ms: Option<u64>| own_ms.map_or(!forgets, |own_ms| own_ms == 0);
     let on_disk = graph.options.get(&options::STATE_BACKEND) == Ok(StateBackend::Lsm);
-    // Some do whichever backend is chosen.
+    // Some operators keep their state in memory even with the disk backend.
     let in_memory = if on_disk { ", in memory" } else { "" };
     let mut growing = Vec::new();
     for vertex in &graph.vertices {
         let fragment = fragment(vertex)?;
-        // Joins of windows and intervals keep rows until event time has passed them.
+        // Window and interval joins are not listed, because the watermark expires their rows.
         if let Head::Pair { name, kind: PairKind::Join(join), .. } = &fragment.head
             && let Some(sides) = match join.state_ttl_ms.map(grows) {
                 [true, true] => Some("both sides"),

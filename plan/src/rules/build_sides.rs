@@ -1,6 +1,7 @@
-//! What can be done about hash joins when memory has run out: the same plan with joins that sort and merge, and so spill.
+//! The fallback for a task that ran out of memory: replaces its hash joins with sort-merge joins, which can
+//! spill.
 //!
-//! Which joins those would be is decided by estimates when a plan is made (`spillable_joins`); an estimate can be far too low.
+//! `spillable_joins` makes the same choice during planning, but its estimates can be far too low.
 
 use std::sync::Arc;
 
@@ -25,18 +26,20 @@ use super::spillable_joins::{can_merge, sort_merge};
 
 type Plan = Arc<dyn ExecutionPlan>;
 
-/// Whether operators of a plan hold a side of a join in memory that could be sorted instead.
+/// Returns whether the plan has a hash join that could be replaced with a sort-merge join.
 pub fn holds_build_sides(plan: &Plan) -> bool {
     plan.exists(|node| Ok(node.downcast_ref::<HashJoinExec>().is_some_and(can_merge))).unwrap_or(false)
 }
 
-/// The same plan, with every hash join sorted and merged that can be. Rows may only move between the partitions of a `whole` plan:
-/// another process runs the others of a part.
+/// Replaces hash joins with sort-merge joins where possible.
+///
+/// `whole` means that this process runs all partitions of the plan. Only then may the rewrite repartition
+/// rows.
 pub fn without_build_sides(plan: Plan, options: &ConfigOptions, whole: bool) -> Result<Plan> {
     if !whole {
         return plan.transform_up(merged_in_place).data();
     }
-    // Partitions that share the memory would each have less of it for their sorts.
+    // Use one partition, so that the sorts do not have to divide the memory among partitions.
     let mut single = options.clone();
     single.execution.target_partitions = 1;
     let options = &single;
@@ -54,7 +57,8 @@ pub fn without_build_sides(plan: Plan, options: &ConfigOptions, whole: bool) -> 
     OutputRequirements::new_remove_mode().optimize(plan, options)
 }
 
-/// A join whose sides are sorted where they are: both of one partition, and nobody above may count on the order of the probe side.
+/// Converts a join without repartitioning. Both sides must have one partition. The probe side must be
+/// unordered, because operators above could rely on its order.
 fn merged_in_place(node: Plan) -> Result<Transformed<Plan>> {
     let Some(join) = node.downcast_ref::<HashJoinExec>().filter(|join| can_merge(join)) else {
         return Ok(Transformed::no(node));

@@ -1,6 +1,7 @@
-//! Columns that a filter fixes to one value, replaced by that value where they are computed with.
+//! Constant propagation from equality filters into the projection above them.
 //!
-//! Of `CASE WHEN kind = 0 THEN a WHEN kind = 1 THEN b ELSE c END` above `kind = 2` only `c` is left, and neither `a` nor `b` is read.
+//! Above the filter `kind = 2`, the expression `CASE WHEN kind = 0 THEN a WHEN kind = 1 THEN b ELSE c END`
+//! simplifies to `c`, so `a` and `b` are not read.
 
 use std::collections::HashMap;
 
@@ -18,7 +19,8 @@ use datafusion::{
 
 use crate::bare_expr::unaliased;
 
-/// The rule. It comes before expressions are simplified and columns that nobody reads are left out.
+/// Replaces columns with the constants that a filter equates them to. Runs before expression simplification
+/// and column pruning.
 #[derive(Debug)]
 pub struct FilterConstants;
 
@@ -40,7 +42,7 @@ impl OptimizerRule for FilterConstants {
         let mut changed = false;
         let mut exprs = Vec::with_capacity(projection.expr.len());
         for expr in &projection.expr {
-            // A column that is only passed on stays what it is, so that its name and its nullability do.
+            // Leave a plain column reference alone, to preserve its name and nullability.
             let computes = !matches!(unaliased(expr), Expr::Column(_));
             let replaced = match computes {
                 true => replaced(expr.clone(), &constants)?,
@@ -56,7 +58,7 @@ impl OptimizerRule for FilterConstants {
     }
 }
 
-/// The columns that a filter directly below fixes.
+/// Returns the columns that are constant because `input` is a filter or a scan with exact filters.
 fn constants(input: &LogicalPlan) -> Result<HashMap<Column, ScalarValue>> {
     let mut constants = HashMap::new();
     match input {
@@ -84,14 +86,14 @@ fn collect(predicate: &Expr, constants: &mut HashMap<Column, ScalarValue>) {
             | (Expr::Literal(value, _), Expr::Column(column)) => (column, value),
             _ => continue,
         };
-        // Of other types values can be equal and not the same: 0.0 and -0.0.
+        // Other types can have values that are equal but not identical, such as 0.0 and -0.0.
         if fixed.1.data_type().is_integer() || fixed.1.data_type() == DataType::Boolean {
             constants.insert(fixed.0.clone(), fixed.1.clone());
         }
     }
 }
 
-/// The expression with its columns replaced, under the name that it had.
+/// Substitutes the constants in an expression, keeping its output name.
 fn replaced(expr: Expr, constants: &HashMap<Column, ScalarValue>) -> Result<Transformed<Expr>> {
     let name = expr.qualified_name();
     let replaced = expr.transform(|node| match &node {
@@ -111,7 +113,7 @@ fn replaced(expr: Expr, constants: &HashMap<Column, ScalarValue>) -> Result<Tran
     Ok(replaced)
 }
 
-/// `CASE 2 WHEN v THEN ...` as `CASE WHEN 2 = v THEN ...`, which the simplifier knows how to decide.
+/// Rewrites `CASE 2 WHEN v THEN ...` to `CASE WHEN 2 = v THEN ...`, which the simplifier can fold.
 fn searched(case: &Case) -> Option<Expr> {
     let base = case.expr.as_ref().filter(|base| matches!(base.as_ref(), Expr::Literal(..)))?;
     let when = case

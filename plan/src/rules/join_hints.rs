@@ -1,7 +1,7 @@
-//! Joins as hints wish them: `SELECT /*+ BROADCAST(t) */ ... FROM a JOIN t ON ...`.
+//! Applies batch join hints such as `SELECT /*+ BROADCAST(t) */ ... FROM a JOIN t ON ...`.
 //!
-//! The join is the next one above the relation that a hint names. Runs when the order of joins is chosen from statistics, and takes the marks of
-//! hints out of the plan. A wish that no join can follow is noted in the log, and the plan is as without it.
+//! A hint applies to the nearest join above the relation that it names. A hint that the join cannot follow is
+//! logged and ignored.
 
 use std::sync::Arc;
 
@@ -34,7 +34,7 @@ use crate::hinted::{HintedExec, JoinStrategy, JoinWish};
 
 type Plan = Arc<dyn ExecutionPlan>;
 
-/// The rule.
+/// Applies join hints and removes their marker nodes. Runs after join ordering.
 #[derive(Debug)]
 pub struct JoinHints;
 
@@ -63,7 +63,7 @@ impl PhysicalOptimizerRule for JoinHints {
     }
 }
 
-/// The join as it is wished for one of its sides; `None` where nothing is wished, or it cannot be.
+/// Rewrites a join according to its first applicable hint. Returns `None` if the node stays unchanged.
 fn followed(node: &Plan) -> Result<Option<Plan>> {
     let [left, right] = node.children()[..] else { return Ok(None) };
     let mut wished = Vec::new();
@@ -87,7 +87,7 @@ fn followed(node: &Plan) -> Result<Option<Plan>> {
     Ok(None)
 }
 
-/// What is wished for the relation that a side of a join is.
+/// Collects the hints on one side of a join, looking through projections and filters.
 fn wishes(side: &Plan) -> Vec<JoinWish> {
     let hinted = side.downcast_ref::<HintedExec>();
     let passes =
@@ -100,7 +100,7 @@ fn wishes(side: &Plan) -> Vec<JoinWish> {
 }
 
 fn hash_joined(join: &HashJoinExec, side: JoinSide, strategy: JoinStrategy) -> Result<Option<Plan>> {
-    // The relation is the side that is held, the left one.
+    // The hinted relation becomes the build side, which is the left one.
     let is_turned = side == JoinSide::Right;
     let join_type = if is_turned { join.join_type().swap() } else { *join.join_type() };
     let can_turn = !is_turned || join.join_type().supports_swap() && !join.null_aware;
@@ -109,7 +109,7 @@ fn hash_joined(join: &HashJoinExec, side: JoinSide, strategy: JoinStrategy) -> R
             Some(sort_merge(join, [Arc::clone(join.left()), Arc::clone(join.right())])?)
         }
         JoinStrategy::ShuffleHash if can_turn => Some(held(join, is_turned, PartitionMode::Partitioned)?),
-        // Which of its rows have no partner, none of those who have all of them knows.
+        // With a broadcast build side, no single subtask knows which build rows are unmatched.
         JoinStrategy::Broadcast if can_turn && !emits_unmatched_build_rows(join_type) => {
             Some(held(join, is_turned, PartitionMode::CollectLeft)?)
         }
@@ -128,7 +128,7 @@ fn held(join: &HashJoinExec, is_turned: bool, mode: PartitionMode) -> Result<Pla
     }
 }
 
-/// The same join by comparing each row with each.
+/// Converts a hash join to an equivalent nested loop join.
 fn nested_loop(join: &HashJoinExec) -> Result<NestedLoopJoinExec> {
     let (left, right) = (join.left().schema(), join.right().schema());
     let width = left.fields().len();
@@ -160,7 +160,7 @@ fn nested_loop(join: &HashJoinExec) -> Result<NestedLoopJoinExec> {
     NestedLoopJoinExec::try_new(left, right, filter, join.join_type(), projection)
 }
 
-/// An expression whose columns stand at other places.
+/// Maps each column index in `expr` through `to`.
 fn moved(expr: &Arc<dyn PhysicalExpr>, to: impl Fn(usize) -> usize) -> Result<Arc<dyn PhysicalExpr>> {
     let moved = Arc::clone(expr).transform(|expr| match expr.downcast_ref::<Column>() {
         Some(column) => Ok(Transformed::yes(Arc::new(Column::new(column.name(), to(column.index()))) as _)),

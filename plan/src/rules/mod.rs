@@ -1,4 +1,4 @@
-//! Our own rules of the optimiser, logical and physical ones, one file each.
+//! The optimizer rules that this crate adds to DataFusion's, and the order in which they run.
 
 mod filter_constants;
 mod join_hints;
@@ -27,14 +27,14 @@ pub use unmatched_build_rows::{UnmatchedBuildRows, emits_unmatched_build_rows};
 
 type Rule = Arc<dyn PhysicalOptimizerRule + Send + Sync>;
 
-/// DataFusion's logical rules, with ours.
+/// Returns DataFusion's logical rules together with this crate's.
 pub fn logical_rules() -> Vec<Arc<dyn OptimizerRule + Send + Sync>> {
     let mut rules = Optimizer::new().rules;
     rules.insert(0, Arc::new(FilterConstants));
     rules
 }
 
-/// DataFusion's physical rules, with those added that make better plans.
+/// Returns the physical rules for a plan that runs in one process.
 pub fn physical_rules(spillable_joins: SpillableJoins) -> Vec<Rule> {
     let mut rules = PhysicalOptimizer::new().rules;
     let join_selection =
@@ -45,7 +45,7 @@ pub fn physical_rules(spillable_joins: SpillableJoins) -> Vec<Rule> {
     rules
 }
 
-/// The physical rules, with those added that make a plan fit for cutting.
+/// Returns [`physical_rules`] plus the rules that prepare a plan for splitting into distributed fragments.
 pub fn physical_rules_for_cutting(spillable_joins: SpillableJoins) -> Vec<Rule> {
     let mut rules = physical_rules(spillable_joins);
     let before_requirements =

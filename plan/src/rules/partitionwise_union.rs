@@ -1,6 +1,4 @@
-//! Replaces `UnionExec` by [`PartitionwiseUnionExec`], whose partitions are those of its inputs.
-//!
-//! Runs before orders are enforced, since the replacement keeps none.
+//! Prepares unions for distributed execution, where subtask `i` must read partition `i` of every input.
 
 use std::sync::Arc;
 
@@ -16,7 +14,8 @@ use datafusion::{
 
 use crate::exec::PartitionwiseUnionExec;
 
-/// The rule.
+/// Replaces `UnionExec` with [`PartitionwiseUnionExec`]. Runs before sorts are enforced, because the
+/// replacement preserves no ordering.
 #[derive(Debug)]
 pub struct PartitionwiseUnions;
 

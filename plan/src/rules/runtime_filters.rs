@@ -1,5 +1,5 @@
-//! Lets Parquet scans decide when they start whether to apply the filters that joins made for them
-//! ([`RuntimeFilteredScanExec`]). Runs last, when every filter has found its scan.
+//! Runtime filters (dynamic filters in DataFusion): filters that a join derives from its build side and
+//! pushes into the scan of its probe side.
 
 use std::sync::Arc;
 
@@ -16,8 +16,10 @@ use datafusion::{
 
 use crate::exec::RuntimeFilteredScanExec;
 
-/// Adds the filters that operators make for the scans of a plan while they run, all of whose partitions run in this process.
-/// A plan that has them already is left: one that was made for a single process keeps them when it is encoded.
+/// Adds runtime filters to a plan whose partitions all run in this process.
+///
+/// A plan that already has them is returned unchanged. That is the case for embedded plans, whose filters
+/// survive encoding.
 pub fn add_runtime_filters(
     plan: Arc<dyn ExecutionPlan>,
     options: &ConfigOptions,
@@ -40,7 +42,8 @@ fn has_runtime_filters(plan: &Arc<dyn ExecutionPlan>) -> Result<bool> {
     })
 }
 
-/// The rule.
+/// Wraps each Parquet scan that has a runtime filter in a [`RuntimeFilteredScanExec`]. Runs last, after all
+/// filter pushdown.
 #[derive(Debug)]
 pub struct RuntimeFilters;
 

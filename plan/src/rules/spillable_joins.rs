@@ -1,7 +1,7 @@
-//! Joins by sorting and merging where the build side of a hash join would not fit into memory.
+//! Chooses a sort-merge join if a hash join's build side would not fit in memory.
 //!
-//! `HashJoinExec` holds its build side whole and cannot spill; a sort-merge join sorts both sides, and sorts spill. Runs
-//! before distribution and orders are enforced, which adds the sorts.
+//! `HashJoinExec` cannot spill, but sorts can. The rule runs before `EnsureRequirements`, which adds the
+//! sorts.
 
 use std::sync::Arc;
 
@@ -23,15 +23,15 @@ use datafusion::{
 
 use crate::estimate::estimated_bytes;
 
-/// The share of memory that one build side may take: beside it stand other operators, and its hash table.
+/// A build side may use `1 / BUILD_SHARE` of the memory. The rest is for its hash table and other operators.
 const BUILD_SHARE: u64 = 3;
 
-/// The rule.
+/// Replaces hash joins whose estimated build side is too large with sort-merge joins.
 #[derive(Debug)]
 pub struct SpillableJoins {
-    /// Bytes of memory of a process that runs the plan.
+    /// The memory available to one process that runs the plan.
     pub memory_bytes: u64,
-    /// Partitions of a plan that one process runs.
+    /// The number of partitions that one process runs.
     pub partitions_each: u64,
 }
 
@@ -72,13 +72,13 @@ impl SpillableJoins {
     }
 }
 
-/// Whether the same join can be done by merging. Whether a null-aware anti join returns anything depends on all rows of the other
-/// side, which no merge knows.
+/// Returns whether a sort-merge join can replace this join. A null-aware anti join depends on all rows of the
+/// other side, which a merge does not see at once.
 pub(super) fn can_merge(join: &HashJoinExec) -> bool {
     !join.null_aware
 }
 
-/// The same join of these inputs, with the same columns.
+/// Builds a sort-merge join over the given inputs, with the same condition and output as `join`.
 pub(super) fn sort_merge(
     join: &HashJoinExec,
     [left, right]: [Arc<dyn ExecutionPlan>; 2],
@@ -132,7 +132,7 @@ mod tests {
         RuntimeEnvBuilder::new().with_memory_pool(pool).build_arc().unwrap()
     }
 
-    /// Two tables with the same keys, far apart so that no perfect hash table takes them.
+    /// Creates a table whose keys are too sparse for DataFusion's perfect hash join.
     fn table() -> Arc<MemTable> {
         let batches: Vec<RecordBatch> = (0..ROWS / 8_000)
             .map(|batch| {

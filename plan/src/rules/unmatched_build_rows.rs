@@ -1,7 +1,7 @@
-//! Partitions the joins that return build rows without a match.
+//! Prevents broadcasting the build side of a join that emits unmatched build rows.
 //!
-//! With a collected build side every probe partition has all build rows, and which of them matched is known only to all
-//! probe partitions together: one process shares that, subtasks on several workers cannot.
+//! A build row is unmatched only if no probe partition matched it. Partitions in one process share that
+//! information, but subtasks on different workers cannot.
 
 use std::sync::Arc;
 
@@ -18,8 +18,10 @@ use datafusion::{
     },
 };
 
-/// The rule. A null-aware anti join stays collected (it must know whether any probe row exists); the cutter gives it a
-/// single probe partition.
+/// Switches joins that emit unmatched build rows from `CollectLeft` to `Partitioned` mode.
+///
+/// A null-aware anti join must know whether any probe row exists, so it keeps its mode. It gets a single
+/// probe partition when the plan is split.
 #[derive(Debug)]
 pub struct UnmatchedBuildRows;
 
@@ -46,7 +48,7 @@ impl PhysicalOptimizerRule for UnmatchedBuildRows {
     }
 }
 
-/// Whether a join returns rows of its build (left) side that depend on all probe rows.
+/// Returns whether the join's output for a build (left) row depends on all probe rows.
 pub fn emits_unmatched_build_rows(join: JoinType) -> bool {
     matches!(
         join,

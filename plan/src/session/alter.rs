@@ -1,4 +1,5 @@
-//! `ALTER TABLE | VIEW | DATABASE | CATALOG`: a changed copy is checked, then takes the old one's place.
+//! `ALTER TABLE | VIEW | DATABASE | CATALOG`. A table or view is modified as a copy, which replaces the
+//! original only if it is valid.
 
 use std::{collections::BTreeMap, sync::Arc};
 
@@ -53,7 +54,7 @@ impl Session {
 
     fn rename(&mut self, path: &TablePath, to: &Name) -> Result<Outcome, SqlError> {
         let temporary = self.catalogs.temporary.contains_key(path);
-        // A bare name stays in the database of the old one.
+        // An unqualified new name refers to the table's database, not the current one.
         let new = match &to.parts[..] {
             [table] => TablePath { table: table.clone(), ..path.clone() },
             _ => self.catalogs.resolve(to)?,

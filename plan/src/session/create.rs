@@ -1,4 +1,4 @@
-//! `CREATE VIEW | DATABASE | CATALOG`.
+//! Executes `CREATE VIEW`, `CREATE DATABASE` and `CREATE CATALOG`.
 
 use std::sync::Arc;
 
@@ -32,7 +32,7 @@ impl Session {
         Ok(DONE)
     }
 
-    /// The columns of a view's query under the names that the view gives them.
+    /// Binds a view's query and returns its columns, renamed to `names` if that is not empty.
     pub(super) async fn view_columns(&self, query: &Query, names: &[Name]) -> Result<Vec<Column>, SqlError> {
         let state = self.state();
         let plan = self.binder(&state, RuntimeMode::Batch).query(query).await?;

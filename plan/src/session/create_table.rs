@@ -1,4 +1,5 @@
-//! `CREATE TABLE`, by declaration, like another, from files, or from a query.
+//! Executes `CREATE TABLE`. The columns are declared, copied with `LIKE`, inferred from files or taken from a
+//! query (`CREATE TABLE AS`).
 
 use std::{collections::BTreeMap, sync::Arc};
 
@@ -50,7 +51,7 @@ impl Session {
         Ok(Prepared::Job { declared: Some(path) })
     }
 
-    /// Where the table goes; `None` if it is there already and may be.
+    /// Returns the new table's path, or `None` if it exists and the statement has `IF NOT EXISTS`.
     fn free_path(&self, create: &CreateTable) -> Result<Option<TablePath>, SqlError> {
         let path = self.catalogs.resolve(&create.name)?;
         let database = self.catalogs.get_database(&path.catalog, &path.database);
@@ -63,7 +64,8 @@ impl Session {
         put.map_err(|error| error.at(create.name.position))
     }
 
-    /// Whether the table is there already and may be; else that is an error.
+    /// Returns whether `IF NOT EXISTS` makes the statement a no-op. Otherwise an existing table is an error,
+    /// unless the statement replaces it.
     fn is_taken(&self, path: &TablePath, create: &CreateTable) -> Result<bool, SqlError> {
         let taken = match create.temporary {
             true => self.catalogs.temporary.get(path),
@@ -79,7 +81,7 @@ impl Session {
         }
     }
 
-    /// The table with what `LIKE` and its files add.
+    /// Builds the table definition, applying `LIKE` and inferring the columns if none are declared.
     async fn declared(&self, path: &TablePath, create: &CreateTable) -> Result<Table, SqlError> {
         if let Some(column) = create.column_names.first() {
             let message = format!("column `{column}` needs a type");
@@ -100,14 +102,14 @@ impl Session {
         Ok(table)
     }
 
-    /// Checks the declaration in itself, then by its connector.
+    /// Validates the declaration, then the connector options.
     fn check(&self, path: &TablePath, table: &Table) -> Result<(), SqlError> {
         let state = self.state();
         self.binder(&state, RuntimeMode::Batch).check_table(table)?;
         self.connectors.validate(&table.descriptor(path, &BTreeMap::new()))
     }
 
-    /// The table of a `CREATE TABLE AS`, and its query as what fills it.
+    /// Binds `CREATE TABLE AS`. Returns the table, the insert that fills it and the runtime mode.
     async fn table_as(
         &self,
         path: &TablePath,
@@ -140,7 +142,7 @@ fn physical(columns: &[Column]) -> Result<Vec<TableColumn>, SqlError> {
     columns.iter().map(declared).collect()
 }
 
-/// The query's columns in the order of the names that CTAS gives, which must be all of them.
+/// Reorders the query's columns by the statement's column list, which must name all of them.
 fn reordered(plan: LogicalPlan, names: &[Name]) -> Result<LogicalPlan, SqlError> {
     let Some(first) = names.first() else { return Ok(plan) };
     let fields: Vec<&String> = plan.schema().fields().iter().map(|field| field.name()).collect();
@@ -168,7 +170,7 @@ fn select<'a>(plan: LogicalPlan, names: impl Iterator<Item = &'a str>) -> Result
     projected.map_err(error::from_datafusion)
 }
 
-/// Declared columns first, then those of the query that are not declared, as Flink orders them.
+/// Returns the declared columns followed by the query's other columns, as in Flink.
 fn merged(declared: &Table, query: &[Column]) -> Result<Vec<TableColumn>, SqlError> {
     let mut columns = declared.columns.clone();
     for column in physical(query)? {
@@ -179,7 +181,7 @@ fn merged(declared: &Table, query: &[Column]) -> Result<Vec<TableColumn>, SqlErr
     Ok(columns)
 }
 
-/// The query's columns in the order of the table's; declared ones that the query does not give are NULL.
+/// Projects the query to the table's column order. Declared columns that the query lacks become NULL.
 fn in_table_order(plan: LogicalPlan, table: &Table) -> Result<LogicalPlan, SqlError> {
     let exprs = table.physical_columns().into_iter().map(|column| {
         match plan.schema().iter().find(|(_, field)| *field.name() == column.name) {

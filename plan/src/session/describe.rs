@@ -1,4 +1,4 @@
-//! `DESCRIBE`, and the rows of `SHOW COLUMNS`, in Flink's columns.
+//! Executes `DESCRIBE` and `SHOW COLUMNS`, with the same result columns as Flink.
 
 use thalweg_graph::{RuntimeMode, SqlError, sql_error::SqlErrorCode, table::Column};
 
@@ -10,7 +10,7 @@ use crate::{
     sql::command::ContainerKind,
 };
 
-/// Flink's columns; the last only where some column has a comment.
+/// As in Flink, `comment` appears only if some column has a comment.
 const COLUMNS: [&str; 7] = ["name", "type", "null", "key", "extras", "watermark", "comment"];
 
 impl Session {
@@ -18,7 +18,7 @@ impl Session {
         self.described(name, |_| true)?.outcome()
     }
 
-    /// The columns of a table or view whose names are wanted.
+    /// Describes the columns of a table or view whose names pass `wanted`.
     pub(super) fn described(&self, name: &Name, wanted: impl Fn(&str) -> bool) -> Result<Rows, SqlError> {
         let (mut rows, mut has_comments) = (Rows::new(&COLUMNS), false);
         match self.catalogs.get(name)?.1 {
@@ -78,7 +78,7 @@ impl Session {
         rows.outcome()
     }
 
-    /// The built-in function of this name; there are no others.
+    /// Describes a built-in function. There are no user-defined functions.
     pub(super) fn describe_function(&self, name: &Name, extended: bool) -> Result<Outcome, SqlError> {
         let Some(function) = functions::find(name.last()) else {
             let message = format!("function `{}` does not exist", name.last());

@@ -1,4 +1,4 @@
-//! `DROP`.
+//! Executes `DROP` for tables, views, databases and catalogs.
 
 use thalweg_graph::{SqlError, sql_error::SqlErrorCode};
 

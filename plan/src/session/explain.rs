@@ -1,4 +1,4 @@
-//! `EXPLAIN`: what a statement becomes, from the query as it was understood to the job graph.
+//! Executes `EXPLAIN`: shows the bound plan, the optimized plan, the job graph and any requested details.
 
 use datafusion::{execution::SessionState, logical_expr::LogicalPlan};
 use thalweg_graph::{JobGraph, JobId, RuntimeMode, SqlError, explain, sql_error::SqlErrorCode};
@@ -52,7 +52,7 @@ impl Session {
         Rows::of("result", [sections.join("\n\n")]).outcome()
     }
 
-    /// What becomes of the state of a checkpoint in a job, a line for each operator.
+    /// Executes `EXPLAIN UPGRADE`: one row per operator that says whether its state would be restored.
     async fn explain_upgrade(
         &self,
         checkpoint: &str,
@@ -96,7 +96,7 @@ fn section(title: &str, text: &str) -> String {
     format!("== {title} ==\n{}", text.trim_end())
 }
 
-/// The plans of all roots, each under its sink.
+/// Formats each root's plan below its sink, after applying `change`.
 fn plans(
     roots: &[Root],
     change: impl Fn(&LogicalPlan) -> Result<LogicalPlan, SqlError>,
@@ -121,7 +121,7 @@ fn optimized(plan: &LogicalPlan, state: &SessionState) -> Result<LogicalPlan, Sq
     state.optimize(plan).map_err(error::from_datafusion)
 }
 
-/// Which changes go over the edges of a job.
+/// Formats the `CHANGELOG_MODE` section.
 fn changelog_mode(graph: &JobGraph) -> Result<String, SqlError> {
     match graph.mode {
         RuntimeMode::Batch => Ok("every vertex: [I] (the job only inserts)".to_owned()),

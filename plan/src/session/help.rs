@@ -1,6 +1,5 @@
-//! The text of `HELP`.
+//! The output of the `HELP` statement.
 
-/// Statements and what they do, a line each.
 const STATEMENTS: &[(&str, &str)] = &[
     ("SELECT ... / WITH ... / VALUES ...", "Runs a query and shows its rows."),
     ("INSERT INTO | OVERWRITE t ...", "Writes a query's rows to a table."),
@@ -20,7 +19,7 @@ const STATEMENTS: &[(&str, &str)] = &[
     ("QUIT / EXIT", "Ends the session."),
 ];
 
-/// Returns the help.
+/// Returns the statements and their descriptions in two aligned columns.
 pub fn text() -> String {
     let width = STATEMENTS.iter().map(|(statement, _)| statement.len()).max().unwrap_or_default();
     let lines = STATEMENTS.iter().map(|(statement, does)| format!("{statement:width$}  {does}"));

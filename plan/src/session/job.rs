@@ -1,4 +1,5 @@
-//! Statements that make jobs: queries, inserts, statement sets.
+//! Plans the statements that run as jobs: queries, inserts and statement sets. Also chooses their runtime
+//! mode.
 
 use datafusion::execution::SessionState;
 use thalweg_graph::{JobGraph, JobId, RuntimeMode, SqlError, options, sql_error::SqlErrorCode};
@@ -10,7 +11,7 @@ use crate::{
     sql::command::{Insert, Query},
 };
 
-/// Characters of a statement that name its job where nothing else does.
+/// Maximum length of a job name that is derived from the statement's text.
 const NAME_CHARS_MAX: usize = 80;
 
 impl Session {
@@ -38,7 +39,7 @@ impl Session {
         Ok(Outcome::Job(Box::new(graph)))
     }
 
-    /// Warns of each operator of a stream whose state grows without end, because a table has none.
+    /// Logs a warning for each operator with unbounded state, if the job reads an unbounded table.
     fn warn_of_growth(
         &self,
         graph: &JobGraph,
@@ -71,7 +72,8 @@ impl Session {
         Ok(Root { plan, output: RootOutput::Result { columns, live } })
     }
 
-    /// Whether a stream's rows are shown as they come: because they never end, or because that is asked for.
+    /// Returns whether a streaming query returns its changelog continuously: if its input is unbounded or the
+    /// result mode is `changelog`.
     fn shows_changes(&self, query: &Query, state: &SessionState) -> Result<bool, SqlError> {
         let wish = self.options.get(&options::RESULT_MODE).unwrap_or_default();
         match wish.to_ascii_lowercase().as_str() {
@@ -99,13 +101,13 @@ impl Session {
         Ok(roots)
     }
 
-    /// A planned insert as a root of a job.
+    /// Turns a bound insert into a job root, applying the `NOT NULL` enforcer option.
     pub(super) fn sink_root(&self, insert: InsertInto) -> Result<Root, SqlError> {
         let InsertInto { plan, sink } = if self.drops_nulls()? { insert.without_nulls()? } else { insert };
         Ok(Root { plan, output: RootOutput::Sink(Box::new(sink)) })
     }
 
-    /// Where a stream's late rows go: into the table that an option names.
+    /// Returns the insert into the late rows table, if the job is streaming and a table is configured.
     pub(super) fn late_root(
         &self,
         state: &SessionState,
@@ -120,7 +122,7 @@ impl Session {
         }
     }
 
-    /// Whether rows with a NULL in a `NOT NULL` column are left out; otherwise the sink refuses them.
+    /// Returns whether rows that violate `NOT NULL` are dropped. Otherwise the sink fails on them.
     fn drops_nulls(&self) -> Result<bool, SqlError> {
         let wish = self.options.get(&options::NOT_NULL_ENFORCER).unwrap_or_default();
         match wish.to_ascii_uppercase().as_str() {
@@ -159,13 +161,13 @@ impl Session {
         plan_job(request).await
     }
 
-    /// Checks options that a session may have been started with, which `SET` was not asked for.
+    /// Validates initial options, which did not go through the checks of `SET`.
     pub(super) fn check_options(&self) -> Result<(), SqlError> {
         check_zone(&self.options.get(&options::LOCAL_TIME_ZONE).unwrap_or_default())?;
         Ok(())
     }
 
-    /// How the job of some inserts runs.
+    /// Chooses the runtime mode for a job of inserts.
     pub(super) fn insert_mode(
         &self,
         inserts: &[Insert],
@@ -174,7 +176,7 @@ impl Session {
         self.mode(&inserts.iter().map(|insert| &insert.query).collect::<Vec<_>>(), state)
     }
 
-    /// How a job of these queries runs: as it is asked for, else as a batch where all that it reads ends.
+    /// Chooses the runtime mode. `AUTOMATIC` means batch if all sources are bounded, and streaming otherwise.
     pub(super) fn mode(&self, queries: &[&Query], state: &SessionState) -> Result<RuntimeMode, SqlError> {
         let key = options::RUNTIME_MODE.name;
         let wish = self.options.get(&options::RUNTIME_MODE).unwrap_or_default().to_ascii_uppercase();
@@ -211,7 +213,7 @@ impl Session {
     }
 }
 
-/// A statement on one line, cut.
+/// Collapses whitespace and truncates the statement at a word boundary.
 fn shortened(text: &str) -> String {
     let mut line = String::new();
     for word in text.split_whitespace() {

@@ -1,6 +1,7 @@
-//! A SQL session: its catalogs, its options, and running one statement after another.
+//! A SQL session, which holds catalogs and options and executes statements one at a time.
 //!
-//! One file for each family of statements; those that make jobs end in [`crate::planner::plan_job`].
+//! Each kind of statement has its own file. Queries and inserts are planned by [`crate::planner::plan_job`]
+//! and returned as job graphs for the caller to run.
 
 mod alter;
 mod create;
@@ -31,58 +32,50 @@ use crate::{
 
 pub use rows::Rows;
 
-/// What running a statement led to.
+/// The result of a statement, or the action that the client must take for it.
 #[derive(Debug)]
 pub enum Outcome {
-    /// It is done; a message for people, where there is more to say than that.
-    Ok {
-        /// The message.
-        message: Option<String>,
-    },
-    /// Rows that the session itself knows: `SHOW`, `DESCRIBE`, `EXPLAIN`.
-    Rows {
-        /// Their columns.
-        schema: arrow::datatypes::SchemaRef,
-        /// The rows.
-        batches: Vec<arrow::array::RecordBatch>,
-    },
-    /// A job to run.
+    /// The statement succeeded, possibly with a warning for the user.
+    Ok { message: Option<String> },
+    /// Rows that need no job, as for `SHOW`, `DESCRIBE` and `EXPLAIN`.
+    Rows { schema: arrow::datatypes::SchemaRef, batches: Vec<arrow::array::RecordBatch> },
+    /// The client should submit this job.
     Job(Box<JobGraph>),
-    /// `SHOW JOBS`: the client lists the jobs of the place where its jobs run.
+    /// `SHOW JOBS`: the client should list the jobs on its execution target.
     ShowJobs,
-    /// `STOP JOB`: the client has a job stopped there.
+    /// `STOP JOB`: the client should stop this job.
     StopJob(JobId, StopMode),
-    /// `EXPLAIN WATERMARK`: the client asks there what holds a job's event time back.
+    /// `EXPLAIN WATERMARK`: the client should report what holds back this job's watermark.
     ExplainWatermark(JobId),
-    /// `QUIT`: the client ends.
+    /// `QUIT`: the client should exit.
     Quit,
-    /// `CLEAR`: the client empties its screen.
+    /// `CLEAR`: the client should clear the screen.
     Clear,
-    /// `HELP`: a text for people.
+    /// `HELP`: the client should print this text.
     Help(String),
 }
 
-/// What is left of a statement once it is prepared.
+/// The work that remains after [`Session::prepare`].
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub enum Prepared {
-    /// Nothing: it makes no job.
+    /// The statement needs no job.
     Nothing,
-    /// Its job is to be planned and run.
+    /// The statement's job must still be planned and run.
     Job {
-        /// The table that the statement declared.
+        /// The table that `CREATE TABLE AS` added to the catalog.
         declared: Option<TablePath>,
     },
 }
 
-/// The outcome of a statement after which nothing is left to say.
+/// Success without a message.
 const DONE: Outcome = Outcome::Ok { message: None };
 
-/// A SQL session.
+/// The catalogs and options in which a client's statements run.
 #[derive(Debug)]
 pub struct Session {
     connectors: Arc<dyn Connectors>,
     catalogs: Catalogs,
-    /// The options of the session's start, to which `RESET` goes back.
+    /// The options at the start of the session, which `RESET` restores.
     initial: Options,
     options: Options,
     target: Target,
@@ -94,17 +87,18 @@ impl Session {
         Self { connectors, catalogs: Catalogs::default(), initial: options.clone(), options, target }
     }
 
-    /// Plans the jobs of the statements that follow for this parallelism, whatever was set before.
+    /// Overrides `parallelism.default` for the following statements.
     pub fn set_parallelism(&mut self, parallelism: u32) {
         self.options.0.insert(options::PARALLELISM_DEFAULT.name.to_owned(), parallelism.to_string());
     }
 
-    /// Splits a script into statements and checks the syntax of each, so that a script with a mistake does nothing.
+    /// Splits a script into statements and checks the syntax of all of them, so that a script with a syntax
+    /// error has no effect.
     pub fn parse(script: &str) -> Result<Vec<Statement>, SqlError> {
         sql::parse_script(script)
     }
 
-    /// Runs one statement. `job` is the id that its job gets, where it makes one.
+    /// Executes one statement. If it produces a job, the job gets the id `job`.
     pub async fn execute(&mut self, statement: &Statement, job: JobId) -> Result<Outcome, SqlError> {
         let outcome = deep_stack::run(async {
             let command = statement.command()?;
@@ -113,8 +107,8 @@ impl Session {
         outcome.await.map_err(|error| locate(error, statement.source()))
     }
 
-    /// Does all of a statement except planning its job: names and types are checked, and the table of a `CREATE TABLE AS` is
-    /// declared. For a client whose jobs are planned elsewhere.
+    /// Checks a statement's names and types without planning its job, and declares the table of a
+    /// `CREATE TABLE AS`. Used by clients whose jobs are planned remotely.
     pub async fn prepare(&mut self, statement: &Statement) -> Result<Prepared, SqlError> {
         let prepared = deep_stack::run(async {
             self.check_options()?;
@@ -140,12 +134,12 @@ impl Session {
         prepared.await.map_err(|error| locate(error, statement.source()))
     }
 
-    /// The options in force: those of the session's start, overridden by `SET`.
+    /// Returns the initial options with all `SET` statements applied.
     pub fn options(&self) -> &Options {
         &self.options
     }
 
-    /// The catalogs, databases, tables and views, for completion.
+    /// Returns the session's catalogs, for example for tab completion.
     pub fn catalogs(&self) -> &Catalogs {
         &self.catalogs
     }
@@ -183,17 +177,17 @@ impl Session {
         }
     }
 
-    /// DataFusion's session for one statement.
+    /// Creates the DataFusion session state for one statement.
     fn state(&self) -> SessionState {
         planning_state(&self.options, self.connectors.runtime_env(), self.target())
     }
 
-    /// What binds the queries of a job, or, as a batch, those that make none.
+    /// Creates a binder. Statements that run no job pass batch mode.
     fn binder<'a>(&'a self, state: &'a SessionState, mode: RuntimeMode) -> Binder<'a> {
         Binder::new(&self.catalogs, self.connectors.as_ref(), state, mode)
     }
 
-    /// What jobs are planned for, with the parallelism that was set since the session's start.
+    /// Returns the planning target with the current `parallelism.default` applied.
     fn target(&self) -> Target {
         let set = self.options.get(&options::PARALLELISM_DEFAULT).ok().filter(|parallelism| *parallelism > 0);
         match (self.target, set) {

@@ -1,4 +1,4 @@
-//! Rows that the session itself makes: a few columns of text.
+//! Builds the results of statements that need no job, such as `SHOW` and `DESCRIBE`.
 
 use std::sync::Arc;
 
@@ -10,7 +10,7 @@ use thalweg_graph::{SqlError, sql_error::SqlErrorCode};
 
 use super::Outcome;
 
-/// Rows of text, being collected.
+/// A builder for a result of nullable string columns.
 #[derive(Debug)]
 pub struct Rows {
     names: Vec<&'static str>,
@@ -18,36 +18,36 @@ pub struct Rows {
 }
 
 impl Rows {
-    /// No rows of these columns.
+    /// Creates an empty result with these column names.
     pub fn new(names: &[&'static str]) -> Self {
         Self { names: names.to_vec(), columns: vec![Vec::new(); names.len()] }
     }
 
-    /// One column with these values.
+    /// Creates a result with a single column.
     pub fn of(name: &'static str, values: impl IntoIterator<Item = String>) -> Self {
         Self { names: vec![name], columns: vec![values.into_iter().map(Some).collect()] }
     }
 
-    /// Adds a row.
+    /// Appends a row, which must have one value per column.
     pub fn push<const N: usize>(&mut self, row: [Option<String>; N]) {
         for (column, value) in self.columns.iter_mut().zip(row) {
             column.push(value);
         }
     }
 
-    /// Takes the last column away.
+    /// Removes the last column.
     pub fn drop_last(&mut self) {
         self.names.pop();
         self.columns.pop();
     }
 
-    /// The rows as a statement's outcome.
+    /// Converts the rows to an [`Outcome::Rows`].
     pub fn outcome(self) -> Result<Outcome, SqlError> {
         let (schema, batches) = self.batches()?;
         Ok(Outcome::Rows { schema, batches })
     }
 
-    /// The rows and their columns.
+    /// Converts the rows to an Arrow schema and batches.
     pub fn batches(self) -> Result<(SchemaRef, Vec<RecordBatch>), SqlError> {
         let fields: Vec<Field> =
             self.names.iter().map(|name| Field::new(*name, DataType::Utf8, true)).collect();

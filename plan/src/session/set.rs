@@ -1,4 +1,4 @@
-//! `SET`, `RESET`, `USE`.
+//! Executes `SET`, `RESET` and `USE`.
 
 use thalweg_graph::{
     SqlError,
@@ -69,7 +69,7 @@ impl Session {
     }
 }
 
-/// Refuses a time zone that nobody knows.
+/// Rejects an unknown time zone.
 pub(super) fn check_zone(value: &str) -> Result<(), SqlError> {
     let key = options::LOCAL_TIME_ZONE.name;
     if value == options::LOCAL_TIME_ZONE.default || Zone::named(value).is_some() {
@@ -82,7 +82,7 @@ pub(super) fn check_zone(value: &str) -> Result<(), SqlError> {
     Err(SqlError::new(SqlErrorCode::InvalidOption, message))
 }
 
-/// Scripts written for Flink set many options that mean nothing here, so an unknown one is kept, but said.
+/// An unknown option is only a warning, because Flink scripts set many options that do not apply here.
 fn unknown_option(key: &str) -> String {
     match nearest(key) {
         Some(meant) => format!("option `{key}` is not known and has no effect: did you mean `{meant}`?"),

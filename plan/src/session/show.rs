@@ -1,4 +1,4 @@
-//! `SHOW`.
+//! Executes the `SHOW` statements, including their `LIKE` filters.
 
 use thalweg_graph::{SqlError, sql_error::SqlErrorCode};
 
@@ -113,7 +113,7 @@ fn passes(filter: Option<&ShowFilter>, name: &str) -> bool {
     matches_pattern(&pattern, &name) != filter.negated
 }
 
-/// SQL's LIKE: `%` is any text, `_` any character. Goes back only to the last `%`, so it cannot take long.
+/// Matches a SQL `LIKE` pattern. It backtracks only to the last `%`, so it never takes exponential time.
 fn matches_pattern(pattern: &[char], text: &[char]) -> bool {
     let (mut at_pattern, mut at_text) = (0, 0);
     let mut retry: Option<(usize, usize)> = None;

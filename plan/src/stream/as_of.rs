@@ -1,4 +1,4 @@
-//! Joins as of a time as a worker receives them.
+//! Operator specs for lookup joins and temporal joins (`FOR SYSTEM_TIME AS OF`).
 
 use bytes::Bytes;
 use serde::{Deserialize, Serialize};
@@ -7,62 +7,59 @@ use thalweg_graph::table::TableDescriptor;
 use super::fragment::TimedRows;
 use crate::versions::Asking;
 
-/// A join of each row with what a table holds when it comes.
+/// A lookup join, which joins each row with the table's current contents.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct LookupJoinSpec {
-    /// Whether a row for which nothing is found comes out with NULLs.
+    /// True for a `LEFT JOIN`: a row without a match is emitted with NULLs.
     pub keeps_all: bool,
-    /// The table.
     pub table: TableDescriptor,
-    /// The columns of it that are read, by their places among those that can be read.
+    /// The columns to read, as indices into the table's readable columns.
     pub projection: Vec<u32>,
-    /// What is made of its rows before they are looked up: `FilterExec`s and `ProjectionExec`s over an `EmptyExec`.
+    /// The filters and projections to apply to table rows before matching, as a plan over an `EmptyExec`.
     pub rows: Bytes,
-    /// What must be equal: of the rows that come.
+    /// The join key expressions over the input rows.
     pub left_keys: Vec<Bytes>,
-    /// The same of the table's rows, of the same types.
+    /// The corresponding expressions over the output of `rows`, with the same types.
     pub right_keys: Vec<Bytes>,
-    /// What must hold besides, over the columns of both.
+    /// The remaining join condition, over the columns of both sides.
     pub filter: Option<Bytes>,
-    /// How the table's system is asked for rows by their key; `None` where each subtask keeps all of them.
+    /// Set if the external system is queried by key. `None` if each subtask caches the whole table.
     pub by_key: Option<LookupByKey>,
-    /// The columns put out, as an `EmptyExec`.
+    /// The output schema, encoded as an `EmptyExec`.
     pub columns: Bytes,
 }
 
-/// How the rows of keys are asked for.
+/// The key and the settings for asynchronous lookups in an external system.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct LookupByKey {
-    /// The key.
     pub key: Vec<KeyColumn>,
-    /// When, and how often.
     pub asking: Asking,
 }
 
-/// A column by which a system finds rows.
+/// One column of a lookup key.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
 pub struct KeyColumn {
-    /// Its place among the table's columns that can be read.
+    /// Index into the table's readable columns.
     pub column: u32,
-    /// Which of the keys of the rows that come it must be equal to, of whatever type.
+    /// Index of the expression in [`LookupJoinSpec::left_keys`] that supplies the value. Its type may differ
+    /// from the column's.
     pub equal_to: u32,
 }
 
-/// A join of each left row with the version of a right row that was valid at its time.
+/// A temporal join, which joins each left row with the version that was valid at its event time.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct TemporalJoinSpec {
-    /// Whether a row without a version comes out with NULLs.
+    /// True for a `LEFT JOIN`: a row without a matching version is emitted with NULLs.
     pub keeps_all: bool,
-    /// Rows of the left side.
     pub left: TimedRows,
-    /// Versions: their keys, and the times at which they begin.
+    /// The versioned table: its primary key and the time at which a version becomes valid.
     pub right: TimedRows,
-    /// What must hold for a version, over all columns of the right side.
+    /// A filter on the chosen version, over all columns of the right side.
     pub predicate: Option<Bytes>,
-    /// The columns of the right side that are put out.
+    /// Indices of the right-side columns to emit.
     pub picks: Vec<u32>,
-    /// What must hold besides, over the columns put out.
+    /// The remaining join condition, over the output columns.
     pub filter: Option<Bytes>,
-    /// The columns put out, as an `EmptyExec`.
+    /// The output schema, encoded as an `EmptyExec`.
     pub columns: Bytes,
 }

@@ -1,7 +1,8 @@
-//! A streaming vertex as a worker receives it.
+//! The serializable description of a streaming vertex, from which a worker builds its operator chain.
 //!
-//! Pieces that DataFusion knows are plans over an `EmptyExec` of the input's columns, encoded like the fragments of a batch
-//! ([`crate::exec::codec`]): they carry expressions, aggregates and schemas, and are taken apart rather than executed.
+//! Fields of type `Bytes` hold DataFusion expressions or plans, encoded by [`crate::exec::codec`]. In these
+//! plans an `EmptyExec` stands for the input, and a bare `EmptyExec` carries just a schema. Most operators
+//! only extract the expressions and aggregates from their plan and do not execute it.
 
 use bytes::Bytes;
 use serde::{Deserialize, Serialize};
@@ -14,307 +15,287 @@ use super::{
 };
 use crate::panes::{Panes, WindowBound};
 
-/// A head and the operators behind it, in the order in which rows pass them.
+/// The input and the operator chain of one streaming vertex.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct StreamFragment {
-    /// Where rows come from.
+    /// The input of the chain.
     pub head: Head,
-    /// What is done with them.
+    /// The operators, in the order in which rows pass through them.
     pub chain: Vec<OperatorSpec>,
-    /// Whether it puts out rows with weights, to take some back.
+    /// Whether the output has a weight column.
     pub updating: bool,
-    /// Names what its sink keeps in a checkpoint, as [`OperatorSpec::uid`] does an operator's state; `None` where it has none.
+    /// The uid of the sink's state (see [`OperatorSpec::uid`]). `None` if the vertex has no sink.
     pub sink: Option<String>,
-    /// The edge over which the rows go that its operators leave out because they came too late, and no others; `None` where they are
-    /// only counted.
+    /// The output edge that carries only late rows. If `None`, late rows are just counted.
     pub late: Option<EdgeId>,
 }
 
-/// Where a vertex's rows come from.
+/// The input of an operator chain: a source, input edges or a two-input operator.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub enum Head {
-    /// A scan, whose splits stand beside the fragment. Subtask `i` runs its partition `i`.
+    /// A scan. Subtask `i` runs partition `i`, and the job graph stores the splits separately.
     Source {
-        /// Names the positions of its splits in a checkpoint, as [`OperatorSpec::uid`] does an operator's state.
+        /// Identifies the split positions in a checkpoint (see [`OperatorSpec::uid`]).
         uid: String,
-        /// The scan.
         plan: Bytes,
-        /// Whether its rows come with weights, behind the scan's columns.
+        /// Whether a weight column follows the scan's columns.
         updating: bool,
     },
-    /// Other vertices, over all these edges alike.
+    /// The union of one or more edges with the same schema.
     Edges {
-        /// The edges.
         edges: Vec<EdgeId>,
-        /// Their columns, as an `EmptyExec`.
+        /// The input schema, encoded as an `EmptyExec`.
         columns: Bytes,
     },
-    /// Two kinds of rows, put together by an operator that stands before the chain.
+    /// A two-input operator, whose output feeds the chain.
     Pair {
-        /// Rows of the left side.
         left: PairInput,
-        /// Rows of the right side.
         right: PairInput,
-        /// Names its state.
+        /// Identifies the operator's state in a checkpoint.
         uid: String,
-        /// Its name, for people.
         name: String,
-        /// What it does.
         kind: PairKind,
     },
 }
 
-/// One side of a pair.
+/// One input of a two-input operator.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct PairInput {
-    /// The edges over which its rows come.
     pub edges: Vec<EdgeId>,
-    /// Its columns, as an `EmptyExec`.
+    /// The input schema, encoded as an `EmptyExec`.
     pub columns: Bytes,
 }
 
-/// What an operator of two inputs does.
+/// The kinds of two-input operators.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub enum PairKind {
-    /// Joins rows of the same window, when it is complete.
+    /// Joins the rows of a window when the watermark closes it.
     WindowJoin(Box<WindowJoinSpec>),
-    /// Joins rows whose times are not far apart, as they come.
+    /// Joins rows within a time interval of each other, as they arrive.
     IntervalJoin(Box<IntervalJoinSpec>),
-    /// Joins all rows of both sides.
+    /// A regular join, which keeps both inputs in state.
     Join(Box<JoinSpec>),
-    /// Joins rows of the left side with the versions of the right side that were valid at their times.
+    /// Joins each left row with the right-side version that was valid at its event time.
     TemporalJoin(Box<TemporalJoinSpec>),
 }
 
-/// One operator.
+/// One operator in a chain.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct OperatorSpec {
-    /// Names its state in a checkpoint. The same in a job that is planned again, and as far as possible in one whose query was edited.
+    /// Identifies the operator's state in a checkpoint. It stays the same if the job is planned again and, as
+    /// far as possible, if its query is edited.
     pub uid: String,
-    /// Its name, for people.
     pub name: String,
-    /// What it does.
     pub kind: OperatorKind,
 }
 
-/// What an operator does.
+/// The kinds of single-input operators, with their parameters.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub enum OperatorKind {
-    /// Filters and computes columns, row by row.
+    /// Filters and projects rows.
     Calc {
-        /// `FilterExec` and `ProjectionExec` on each other.
+        /// A stack of `FilterExec` and `ProjectionExec` nodes.
         plan: Bytes,
     },
-    /// Says how far event time has come.
+    /// Generates watermarks from the rows.
     Watermarks {
-        /// An expression over a row's columns: no row that follows will be as early. Its type is that of a time column.
+        /// The table's `WATERMARK` expression, which has a timestamp type.
         expression: Bytes,
-        /// What else the table says about it.
         options: WatermarkOptions,
     },
-    /// Puts a row into each of its windows, with their borders as columns behind its own.
+    /// Emits each row once per window, with the window columns appended.
     AssignWindows {
-        /// The column with the row's time.
+        /// Index of the event time column.
         time: u32,
-        /// The windows.
         windows: Panes,
-        /// The columns added.
+        /// The window columns to append, in order.
         bounds: Vec<WindowBound>,
-        /// All columns, as an `EmptyExec`.
+        /// The output schema, encoded as an `EmptyExec`.
         columns: Bytes,
     },
-    /// Puts each row out several times, each time by another `ProjectionExec`.
-    Expand {
-        /// The projections.
-        plans: Vec<Bytes>,
-    },
-    /// Puts the time at which a row comes into a column, and lets event time follow the clock.
+    /// Emits each row once per `ProjectionExec` in `plans`, for grouping sets.
+    Expand { plans: Vec<Bytes> },
+    /// Writes the current time into `column` and generates watermarks from the clock, for processing-time
+    /// windows.
     ProcessingTime {
-        /// The column.
         column: u32,
-        /// How often it says how far time has come.
+        /// The interval between watermarks.
         every_ms: i64,
-        /// One of the times at which it does.
+        /// Watermarks are emitted at `offset_ms + n * every_ms`.
         offset_ms: i64,
     },
-    /// Says how far event time has come as the clocks of the session's zone show it.
+    /// Shifts watermarks to the session's time zone, for windows over TIMESTAMP_LTZ.
     LocalTime,
-    /// Aggregates windows and puts each out once, when it is complete.
+    /// Aggregates by window and emits each result once, when the window closes.
     WindowAggregate(Box<WindowAggregateSpec>),
-    /// Aggregates sessions and puts each out once, when it is complete.
+    /// Aggregates by session and emits each result once, when the session closes.
     SessionAggregate(Box<SessionAggregateSpec>),
-    /// Holds rows until their session is complete, and puts them out with its borders.
+    /// Buffers rows until their session closes, then emits them with the window columns.
     AssignSessions(Box<AssignSessionsSpec>),
-    /// Adds aggregates over the rows before it to each row, in the order of event time.
+    /// Computes `OVER` aggregates in event time order.
     OverAggregate(Box<OverAggregateSpec>),
-    /// Holds rows until their window is complete, and puts out what a plan makes of those of complete windows.
+    /// Buffers rows until their window closes, then runs a plan over them, as for window Top-N.
     WithinWindows(Box<WithinWindowsSpec>),
-    /// Gives rows that are only added their weight, one, where rows that have weights come beside them.
+    /// Adds a weight of 1 to append-only rows, for a union with an updating stream.
     AddWeights,
-    /// Aggregates all rows there are and puts out what changes.
+    /// Aggregates by key without windows and emits updates.
     GroupAggregate(Box<GroupAggregateSpec>),
-    /// Makes of new rows of keys, and of keys that have ended, rows that are added and taken back.
+    /// Turns upserts and deletes into inserts and retractions.
     ChangelogNormalize {
-        /// The columns of the key.
+        /// Indices of the primary key columns.
         keys: Vec<u32>,
-        /// Whether each row comes out, also one that is replaced by another that comes with it.
+        /// Whether to emit a row even if the same batch replaces it. A temporal join needs every version.
         each: bool,
     },
-    /// Repeats rows for each item of a column of theirs.
+    /// Repeats each row once per element of an array or map.
     Unnest {
-        /// An `UnnestExec` over the rows' columns.
+        /// An `UnnestExec` over the input columns.
         plan: Bytes,
-        /// The columns put out, as an `EmptyExec`.
+        /// The output schema, encoded as an `EmptyExec`.
         columns: Bytes,
     },
-    /// Adds functions over whole partitions to rows, and changes them when other rows come or go.
+    /// Computes `OVER` functions on whole partitions, and updates the results when a partition changes.
     OverPartitions(Box<OverPartitionsSpec>),
-    /// Joins rows with what a table holds when they come.
+    /// Joins each row with a table's current contents.
     LookupJoin(Box<LookupJoinSpec>),
-    /// Keeps the first rows in an order.
+    /// Maintains the first rows of each partition in a sort order.
     TopN(Box<TopNSpec>),
-    /// Puts out what there is when the input ends.
+    /// Buffers the result and emits it at the end of input.
     FinalResult(Box<FinalResultSpec>),
 }
 
-/// An aggregation by windows and keys.
+/// An aggregation by keys and `TUMBLE`, `HOP` or `CUMULATE` windows.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct WindowAggregateSpec {
-    /// Keys, aggregates and their filters: an `AggregateExec` over the columns of the rows.
+    /// An `AggregateExec` over the input rows that carries the keys, aggregate calls and filters.
     pub plan: Bytes,
-    /// The windows.
     pub windows: Panes,
-    /// Its part of the work.
     pub phase: Phase,
-    /// What each column put out is; not used by `Local`.
+    /// The source of each output column. Empty in the `Local` phase.
     pub output: Vec<OutputColumn>,
-    /// The columns put out, as an `EmptyExec`. Those of `Local`: keys, the start of the pane, states.
+    /// The output schema, encoded as an `EmptyExec`. For `Local` it has the keys, the pane start and the
+    /// accumulator states.
     pub columns: Bytes,
 }
 
-/// An aggregation by sessions and their keys.
+/// An aggregation by session windows and their partition keys.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct SessionAggregateSpec {
-    /// Keys, which are those of the sessions, aggregates and their filters: an `AggregateExec` over the columns of the rows.
+    /// An `AggregateExec` over the input rows that carries the session keys, aggregate calls and filters.
     pub plan: Bytes,
-    /// The pause that ends a session.
+    /// The period of inactivity that closes a session.
     pub gap_ms: i64,
-    /// The column with a row's time.
+    /// Index of the event time column.
     pub time: u32,
-    /// What each column put out is.
+    /// The source of each output column.
     pub output: Vec<OutputColumn>,
-    /// The columns put out, as an `EmptyExec`.
+    /// The output schema, encoded as an `EmptyExec`.
     pub columns: Bytes,
 }
 
-/// The sessions of single rows.
+/// A `SESSION` table function that is not fused with an aggregation.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct AssignSessionsSpec {
-    /// The pause that ends a session.
+    /// The period of inactivity that closes a session.
     pub gap_ms: i64,
-    /// The column with a row's time.
+    /// Index of the event time column.
     pub time: u32,
-    /// The columns that are the keys of sessions.
+    /// Indices of the `PARTITION BY` columns.
     pub keys: Vec<u32>,
-    /// The columns added.
+    /// The window columns to append, in order.
     pub bounds: Vec<WindowBound>,
-    /// All columns, as an `EmptyExec`.
+    /// The output schema, encoded as an `EmptyExec`.
     pub columns: Bytes,
 }
 
-/// What is done with the rows of a complete window, all of which are needed for it.
+/// A computation that needs all rows of a window at once, such as window Top-N.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct WithinWindowsSpec {
-    /// The plan over an `EmptyExec`, which the rows of complete windows take the place of.
+    /// The plan to run. The rows of closed windows replace its `EmptyExec`.
     pub plan: Bytes,
-    /// The rows.
     pub rows: TimedRows,
-    /// The columns put out, as an `EmptyExec`.
+    /// The output schema, encoded as an `EmptyExec`.
     pub columns: Bytes,
 }
 
-/// Aggregates over the rows before each row.
+/// An `OVER` aggregation in event time order, with frames that end at the current row.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct OverAggregateSpec {
-    /// A window operator over the columns of the rows.
+    /// A DataFusion window plan over the input columns.
     pub plan: Bytes,
-    /// The column with a row's time.
+    /// Index of the event time column.
     pub time: u32,
-    /// Expressions for the keys.
+    /// The `PARTITION BY` expressions.
     pub keys: Vec<Bytes>,
-    /// The columns put out, as an `EmptyExec`.
+    /// The output schema, encoded as an `EmptyExec`.
     pub columns: Bytes,
 }
 
-/// Rows that are held until event time has passed a time of theirs.
+/// The time column and keys of an input that is buffered until the watermark passes its rows.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct TimedRows {
-    /// The column with the time; the end of a window where it is complete before.
+    /// Index of the event time column, or of `window_end` for windowed rows.
     pub time: u32,
-    /// Expressions for the keys by which rows are divided among subtasks.
+    /// The key expressions by which the rows are partitioned.
     pub keys: Vec<Bytes>,
 }
 
-/// A join of rows of the same window.
+/// A join of rows that are in the same window.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct WindowJoinSpec {
-    /// The join, of two `EmptyExec`s, which the rows of complete windows take the place of.
+    /// The join to run. The rows of closed windows replace its two `EmptyExec` inputs.
     pub plan: Bytes,
-    /// Rows of the left side.
     pub left: TimedRows,
-    /// Rows of the right side.
     pub right: TimedRows,
-    /// The columns put out, as an `EmptyExec`.
+    /// The output schema, encoded as an `EmptyExec`.
     pub columns: Bytes,
 }
 
-/// A join of rows whose times are not far apart.
+/// A join of rows whose event times are within an interval of each other.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct IntervalJoinSpec {
-    /// The join, of two `EmptyExec`s, which rows take the place of. Its condition says no less than the bounds do.
+    /// The join to run, over two `EmptyExec` inputs. Its condition includes the time bounds.
     pub plan: Bytes,
-    /// Rows of the left side.
     pub left: TimedRows,
-    /// Rows of the right side.
     pub right: TimedRows,
-    /// A left row's time is at least so much after a right row's.
+    /// The inclusive lower bound of left time minus right time.
     pub lower_ms: i64,
-    /// And at most so much.
+    /// The inclusive upper bound of left time minus right time.
     pub upper_ms: i64,
-    /// The columns put out, as an `EmptyExec`.
+    /// The output schema, encoded as an `EmptyExec`.
     pub columns: Bytes,
 }
 
-/// A part of an aggregation.
+/// The phase of a window aggregation that an operator runs.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
 pub enum Phase {
-    /// All of it: rows to results.
+    /// Aggregates rows directly to results.
     Single {
-        /// The column with a row's time.
+        /// Index of the event time column.
         time: u32,
     },
-    /// Rows to states by pane, to send fewer of them.
+    /// Pre-aggregates rows per pane, to reduce the data sent over the exchange.
     Local {
-        /// The column with a row's time.
+        /// Index of the event time column.
         time: u32,
     },
-    /// States of several `Local`s to results.
+    /// Merges the accumulator states from `Local` into results.
     Global,
 }
 
-/// A column of an aggregation's results.
+/// The source of one output column of a window aggregation.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
 pub enum OutputColumn {
-    /// A key, by its position.
+    /// The grouping key with this index.
     Key(u32),
-    /// A border of the window.
+    /// `window_start`, `window_end` or `window_time`.
     Bound(WindowBound),
-    /// An aggregate, by its position.
+    /// The aggregate call with this index.
     Aggregate(u32),
 }
 
 impl PairKind {
-    /// Whether it leaves out rows that come too late.
+    /// Returns whether the operator drops late rows.
     pub fn leaves_out_late_rows(&self) -> bool {
         match self {
             PairKind::WindowJoin(_) | PairKind::IntervalJoin(_) | PairKind::TemporalJoin(_) => true,
@@ -324,7 +305,8 @@ impl PairKind {
 }
 
 impl OperatorKind {
-    /// Whether it leaves out rows that come too late, and has them as they came.
+    /// Returns whether the operator drops late rows and can report them in their original form. A two-phase
+    /// aggregation cannot.
     pub fn leaves_out_late_rows(&self) -> bool {
         match self {
             OperatorKind::WindowAggregate(aggregate) => matches!(aggregate.phase, Phase::Single { .. }),
@@ -337,7 +319,7 @@ impl OperatorKind {
         }
     }
 
-    /// Whether it keeps something from one row to another.
+    /// Returns whether the operator has state in checkpoints.
     pub fn has_state(&self) -> bool {
         match self {
             OperatorKind::Calc { .. }
@@ -356,9 +338,9 @@ impl OperatorKind {
             | OperatorKind::ChangelogNormalize { .. }
             | OperatorKind::OverPartitions(_)
             | OperatorKind::FinalResult(_) => true,
-            // Rows that wait for an answer.
+            // Rows with pending lookups are checkpointed.
             OperatorKind::LookupJoin(join) => join.by_key.is_some(),
-            // What a first phase holds goes on before a barrier.
+            // A local phase flushes before each barrier.
             OperatorKind::GroupAggregate(aggregate) => !matches!(aggregate.phase, GroupPhase::Local(_)),
             OperatorKind::WindowAggregate(aggregate) => !matches!(aggregate.phase, Phase::Local { .. }),
         }
@@ -366,12 +348,12 @@ impl OperatorKind {
 }
 
 impl StreamFragment {
-    /// The fragment as bytes, stable within one build.
+    /// Serializes the fragment. The format is only stable within one build.
     pub fn encode(&self) -> Bytes {
         postcard::to_stdvec(self).expect("a fragment is plain data").into()
     }
 
-    /// The fragment that these bytes are.
+    /// Deserializes the output of [`Self::encode`].
     pub fn decode(bytes: &[u8]) -> Result<Self, postcard::Error> {
         postcard::from_bytes(bytes)
     }

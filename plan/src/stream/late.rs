@@ -1,4 +1,4 @@
-//! Rows that a stream leaves out because they came too late: what is told of each, and the logical node that stands for all of a job's.
+//! The schema of reported late rows, and the logical node that produces all late rows of a job.
 
 use std::{cmp::Ordering, fmt, sync::Arc};
 
@@ -8,8 +8,8 @@ use datafusion::{
     logical_expr::{Expr, LogicalPlan, UserDefinedLogicalNodeCore},
 };
 
-/// The columns that late rows have, whichever operator left them out: its name, the row's time, how far event time had come, and the row's
-/// own columns as a JSON object.
+/// Returns the schema of a late row: the operator that dropped it, its event time, the watermark at that
+/// moment, and its columns as a JSON object.
 pub fn late_columns() -> SchemaRef {
     let time = DataType::Timestamp(TimeUnit::Millisecond, None);
     Arc::new(Schema::new(vec![
@@ -20,20 +20,21 @@ pub fn late_columns() -> SchemaRef {
     ]))
 }
 
-/// The late rows of all operators of a job, as a leaf of the plan that puts them into a table.
+/// A leaf that produces the late rows of all operators in a job. It is the source of the insert into the late
+/// rows table.
 #[derive(Debug, Clone, PartialEq, Eq, Hash)]
 pub struct LateRowsNode {
     schema: DFSchemaRef,
 }
 
 impl LateRowsNode {
-    /// The only one of a job.
+    /// Creates the node with the schema of [`late_columns`].
     pub fn try_new() -> Result<Self> {
         Ok(Self { schema: Arc::new(DFSchema::try_from(late_columns())?) })
     }
 }
 
-/// There is nothing by which two would differ.
+/// All instances are equal.
 impl PartialOrd for LateRowsNode {
     fn partial_cmp(&self, _: &Self) -> Option<Ordering> {
         Some(Ordering::Equal)

@@ -1,8 +1,8 @@
-//! What a streaming vertex is: the words that the planner and a worker share.
+//! The types that describe a streaming job, shared by the planner and the workers.
 //!
-//! A vertex of a streaming job is a chain of our own operators behind a head that reads a source or the edges of the job graph.
-//! DataFusion describes the pieces (expressions, aggregates, scans) and computes their kernels; rows, watermarks and the end of
-//! input move through the chain in order.
+//! A streaming vertex is an input ([`Head`]) followed by a chain of this engine's own operators. Rows,
+//! watermarks and the end of input pass through the chain in order. DataFusion supplies the expressions,
+//! aggregates and scans inside the operators.
 
 mod as_of;
 pub mod changelog;

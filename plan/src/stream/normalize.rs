@@ -1,4 +1,4 @@
-//! The logical node above a table whose rows replace those with the same key.
+//! The logical node that the binder places above an upsert source.
 
 use std::{collections::HashSet, fmt};
 
@@ -7,14 +7,14 @@ use datafusion::{
     logical_expr::{Expr, LogicalPlan, UserDefinedLogicalNodeCore},
 };
 
-/// New rows of keys, and keys that have ended, become whole rows that are added and taken back.
+/// Turns upserts and deletes into a full changelog of inserts and retractions.
 #[derive(Debug, Clone, PartialEq, Eq, Hash, PartialOrd)]
 pub struct ChangelogNormalizeNode {
-    /// The table, computed columns included. Of a key that has ended a row has nothing but the key.
+    /// The table, including computed columns. A delete has values only in the key columns.
     pub input: LogicalPlan,
-    /// The columns of the key.
+    /// The primary key columns.
     pub keys: Vec<Column>,
-    /// Whether each row comes out, also one that is replaced soon: it is a version.
+    /// Whether to emit every intermediate update. A temporal join needs them as versions.
     pub each: bool,
 }
 
@@ -51,7 +51,8 @@ impl UserDefinedLogicalNodeCore for ChangelogNormalizeNode {
         Ok(Self { input, keys: keys.collect::<Result<_>>()?, each: self.each })
     }
 
-    /// A row that a filter leaves out replaces the one before it nevertheless.
+    /// Only filters on the key may be pushed down. A row that fails another filter must still replace the
+    /// previous row of its key.
     fn prevent_predicate_push_down_columns(&self) -> HashSet<String> {
         let is_key = |name: &str| self.keys.iter().any(|key| key.name == name);
         let names = self.input.schema().fields().iter().map(|field| field.name().clone());

@@ -1,6 +1,7 @@
-//! Partial aggregates: what is known of some rows of each key, before all rows of a key meet.
+//! Partial aggregates, which the local phase of a group aggregation sends to the global phase.
 //!
-//! A row of them is the key's columns, the sum of the weights of its rows, and the state of each aggregate. They may be added up in any order.
+//! A partial row has the key columns, the total weight of its input rows and each aggregate's state. Partial
+//! rows can be merged in any order.
 
 use std::sync::Arc;
 
@@ -10,8 +11,8 @@ use datafusion::{
     physical_plan::aggregates::AggregateExec,
 };
 
-/// Whether rows that are equal in all columns can come as one with a weight: what each aggregate counts is known to count by weight, or does not
-/// ask how often a value is there.
+/// Returns whether equal input rows may be merged into one weighted row. Each aggregate must either honor
+/// weights (`COUNT`, `SUM`) or ignore duplicates (`MIN`, `MAX`).
 pub fn takes_weights(aggregate: &AggregateExec) -> Result<bool> {
     let rows = aggregate.input_schema();
     for function in aggregate.aggr_expr() {
@@ -31,7 +32,8 @@ pub fn takes_weights(aggregate: &AggregateExec) -> Result<bool> {
     Ok(true)
 }
 
-/// The columns of partial aggregates; `None` where an aggregate must know single values. `updating`: rows are taken back too.
+/// Returns the schema of partial rows, or `None` if an aggregate needs individual values: a `DISTINCT`
+/// aggregate, or `MIN` or `MAX` over `updating` input.
 pub fn columns(aggregate: &AggregateExec, updating: bool) -> Result<Option<SchemaRef>> {
     let rows = aggregate.input_schema();
     let mut fields = Vec::new();

@@ -1,164 +1,156 @@
-//! The operators of updating queries as a worker receives them.
+//! Operator specs for updating queries: group aggregation, Top-N, `OVER`, regular joins and final results.
 //!
-//! Expressions are over a row's columns without its weight. Whether rows have weights, their columns say ([`super::changelog`]).
+//! Expressions refer to the row columns without the weight. The schema shows whether rows have weights (see
+//! [`super::changelog`]).
 
 use bytes::Bytes;
 use serde::{Deserialize, Serialize};
 
-/// An aggregation without windows.
+/// An aggregation by key without windows.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct GroupAggregateSpec {
-    /// Keys, aggregates and their filters: an `AggregateExec` over the columns of the rows.
+    /// An `AggregateExec` over the input rows that carries the keys, aggregate calls and filters.
     pub plan: Bytes,
-    /// Which part of it this is.
     pub phase: GroupPhase,
-    /// How long what does not change is kept, for ever where that is zero; where not given, as the job's options say.
+    /// The TTL from a `STATE_TTL` hint, counted from the last update. Zero disables expiry, and `None` uses
+    /// the job's setting.
     pub state_ttl_ms: Option<u64>,
-    /// The columns put out, keys before aggregates, as an `EmptyExec`.
+    /// The output schema (keys, then aggregates), encoded as an `EmptyExec`.
     pub columns: Bytes,
 }
 
-/// A part of an aggregation without windows.
+/// The phase of a group aggregation that an operator runs.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
 pub enum GroupPhase {
-    /// All of it: of rows the results.
+    /// Aggregates rows directly to results.
     Single,
-    /// Gathers rows, and puts out [partial aggregates](super::partial) of them. Of all columns and no aggregates that is each row with its
-    /// weight.
+    /// Buffers a mini-batch and emits [partial aggregates](super::partial). With all columns as keys and no
+    /// aggregates, it just merges equal rows into weighted rows.
     Local(MiniBatch),
-    /// Of rows that were gathered, equal ones as one with a weight, the results.
+    /// Aggregates the weighted rows that a `Local` phase merged.
     Gathered {
-        /// Whether some are taken back.
+        /// Whether the original input has retractions.
         updating: bool,
     },
-    /// Of partial aggregates the results.
+    /// Merges partial aggregates into results.
     Global {
-        /// Whether they are of rows that are taken back too.
+        /// Whether the original input has retractions.
         updating: bool,
     },
 }
 
-/// How much is gathered.
+/// The limits of a mini-batch, which is flushed when it reaches either one.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
 pub struct MiniBatch {
-    /// For how long at most.
+    /// The maximum time that a row is buffered.
     pub wait_ms: u64,
-    /// How many rows at most.
+    /// The maximum number of input rows.
     pub rows: u64,
 }
 
-/// A part of an order.
+/// One item of an `ORDER BY` clause.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct SortKey {
-    /// What it is ordered by.
     pub expression: Bytes,
-    /// The greatest first.
     pub descending: bool,
-    /// NULL before everything else.
     pub nulls_first: bool,
 }
 
-/// The first rows in an order, of all or of each partition.
+/// A Top-N per partition, or over all rows if there are no partition keys.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct TopNSpec {
-    /// Rows that are equal in these are of one partition.
     pub partition_by: Vec<Bytes>,
-    /// The order; of equal rows the first one that came is the first.
+    /// Ties are broken by arrival order.
     pub order_by: Vec<SortKey>,
-    /// So many rows at the front are left out.
+    /// `OFFSET`: the number of leading rows to skip.
     pub skip: u64,
-    /// So many rows behind them are kept.
+    /// `LIMIT`: the number of rows to emit after the skipped ones.
     pub fetch: u64,
-    /// Whether a row's place, from one, is a column behind its own.
+    /// Whether to append the 1-based row number as a column.
     pub with_rank: bool,
-    /// The columns put out, as an `EmptyExec`.
+    /// The output schema, encoded as an `EmptyExec`.
     pub columns: Bytes,
 }
 
-/// Functions over whole partitions of rows.
+/// `OVER` functions that are computed on whole partitions.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct OverPartitionsSpec {
-    /// A window operator over an `EmptyExec`, which all rows of some partitions take the place of.
+    /// A DataFusion window plan. All rows of the affected partitions replace its `EmptyExec`.
     pub plan: Bytes,
-    /// Rows that are equal in these are of one partition.
+    /// The `PARTITION BY` expressions that all functions share.
     pub keys: Vec<Bytes>,
-    /// Given where what is computed for a row is known when event time has passed it.
+    /// Set if a row's result is final once the watermark passes it. The output is then append-only.
     pub settled: Option<Settled>,
-    /// The columns put out: those of rows, then the functions, as an `EmptyExec`.
+    /// The output schema (input columns, then functions), encoded as an `EmptyExec`.
     pub columns: Bytes,
 }
 
-/// Functions of the rows before a row in the order of event time.
+/// Describes `OVER` functions that read no later rows in event time order, so that their results never
+/// change.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Settled {
-    /// The column with a row's time.
+    /// Index of the event time column.
     pub time: u32,
-    /// So many rows before a row are looked at; all of them where not given.
+    /// The number of preceding rows that the functions read. `None` means all of them.
     pub history: Option<u64>,
 }
 
-/// What a query that ends answers.
+/// The result of a bounded streaming query, which is sorted and emitted at the end of input.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct FinalResultSpec {
-    /// The order of its rows.
     pub order_by: Vec<SortKey>,
-    /// So many rows at the front are left out.
+    /// `OFFSET`: the number of leading rows to skip.
     pub skip: u64,
-    /// So many rows behind them are kept; all where not given.
+    /// `LIMIT`: the number of rows to emit after the skipped ones.
     pub fetch: Option<u64>,
-    /// The columns put out, as an `EmptyExec`.
+    /// The output schema, encoded as an `EmptyExec`.
     pub columns: Bytes,
 }
 
-/// A join of all rows of two streams.
+/// A regular join, which keeps both inputs in state.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct JoinSpec {
-    /// What is put out.
     pub kind: JoinKind,
-    /// What must be equal: of the left side.
+    /// The join key expressions over the left input.
     pub left_keys: Vec<Bytes>,
-    /// The same of the right side, of the same types.
+    /// The corresponding expressions over the right input, with the same types.
     pub right_keys: Vec<Bytes>,
-    /// Whether NULL equals NULL.
+    /// Whether NULL keys match each other.
     pub nulls_equal: bool,
-    /// What must hold besides, over the columns of the left side and behind them those of the right.
+    /// The remaining join condition, over the left columns followed by the right columns.
     pub filter: Option<Bytes>,
-    /// How long rows of each side are kept, as with an aggregation.
+    /// The TTL of the left and the right state, as in [`GroupAggregateSpec::state_ttl_ms`].
     pub state_ttl_ms: [Option<u64>; 2],
-    /// The columns put out, as an `EmptyExec`.
+    /// The output schema, encoded as an `EmptyExec`.
     pub columns: Bytes,
 }
 
-/// Which rows a join puts out.
+/// The type of a regular join.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
 pub enum JoinKind {
-    /// Pairs.
     Inner,
-    /// Pairs, and rows of the left side without a partner.
     Left,
-    /// Pairs, and rows of the right side without a partner.
     Right,
-    /// Pairs, and rows of both sides without a partner.
     Full,
-    /// Rows of the left side that have a partner.
+    /// Left rows that have a match.
     LeftSemi,
-    /// Rows of the left side that have none.
+    /// Left rows that have no match.
     LeftAnti,
-    /// Rows of the left side, each with a column behind its own that tells whether it has a partner.
+    /// All left rows, with an extra boolean column that says whether each has a match.
     LeftMark,
-    /// Rows of the right side that have a partner.
+    /// Right rows that have a match.
     RightSemi,
-    /// Rows of the right side that have none.
+    /// Right rows that have no match.
     RightAnti,
 }
 
 impl JoinKind {
-    /// Whether pairs come out.
+    /// Returns whether the output has the columns of both sides.
     pub fn gives_pairs(self) -> bool {
         matches!(self, Self::Inner | Self::Left | Self::Right | Self::Full)
     }
 
-    /// Whether a row may be put out for want of a partner, and taken back when it gets one.
+    /// Returns whether the join emits unmatched rows, which it must retract if a match arrives.
     pub fn takes_back(self) -> bool {
         !matches!(self, Self::Inner | Self::LeftSemi | Self::RightSemi)
     }

@@ -1,4 +1,5 @@
-//! The logical node above a table that declares `WATERMARK FOR column AS expression`.
+//! The logical node for `WATERMARK FOR column AS expression`, and the watermark options that every connector
+//! accepts.
 
 use std::{
     cmp::Ordering,
@@ -14,37 +15,36 @@ use datafusion::{
 use serde::{Deserialize, Serialize};
 use thalweg_graph::options::Value as _;
 
-/// The table options about event time, which the tables of all connectors have.
+/// The option for [`WatermarkOptions::max_ahead_ms`].
 pub const MAX_AHEAD: &str = "scan.watermark.max-ahead";
-/// Sources of the same group do not run away from each other.
+/// The option for [`WatermarkAlignment::group`].
 pub const ALIGNMENT_GROUP: &str = "scan.watermark.alignment.group";
-/// How far one may be ahead of the slowest of its group.
+/// The option for [`WatermarkAlignment::max_drift_ms`].
 pub const ALIGNMENT_MAX_DRIFT: &str = "scan.watermark.alignment.max-drift";
-/// How often they compare.
+/// The option for [`WatermarkAlignment::update_interval_ms`].
 pub const ALIGNMENT_UPDATE_INTERVAL: &str = "scan.watermark.alignment.update-interval";
 
-/// What a table says about its event time besides the expression.
+/// A table's `scan.watermark.*` options.
 #[derive(Debug, Clone, PartialEq, Eq, Hash, Default, Serialize, Deserialize)]
 pub struct WatermarkOptions {
-    /// Rows further ahead of the clock than this do not move event time.
+    /// Rows that are more than this far ahead of the wall clock do not advance the watermark.
     pub max_ahead_ms: Option<i64>,
-    /// With which other sources it keeps pace.
     pub alignment: Option<WatermarkAlignment>,
 }
 
-/// How sources keep pace with each other.
+/// Watermark alignment, which pauses a source that gets too far ahead of others.
 #[derive(Debug, Clone, PartialEq, Eq, Hash, Serialize, Deserialize)]
 pub struct WatermarkAlignment {
-    /// The group's name, within a job.
+    /// Sources in one job with the same group name are aligned.
     pub group: String,
-    /// How far a source may be ahead of the slowest of the group.
+    /// How far a source's watermark may be ahead of the lowest in the group.
     pub max_drift_ms: i64,
-    /// How often they compare.
+    /// How often the group's watermarks are compared.
     pub update_interval_ms: u64,
 }
 
 impl WatermarkOptions {
-    /// Those of a table with these options; else what is wrong with them.
+    /// Parses the watermark options from a table's options. The error is a message for the user.
     pub fn of(options: &BTreeMap<String, String>) -> Result<Self, String> {
         let duration = |name: &str| match options.get(name) {
             None => Ok(None),
@@ -70,18 +70,17 @@ impl WatermarkOptions {
     }
 }
 
-/// Rows pass unchanged; behind them goes how far event time has come.
+/// Generates watermarks for a table and passes its rows through unchanged.
 #[derive(Debug, Clone, PartialEq, Eq, Hash)]
 pub struct WatermarkNode {
-    /// The table, computed columns included.
+    /// The table, including computed columns.
     pub input: LogicalPlan,
     /// The event time column.
     pub time: Column,
-    /// No row that follows will have a time at or before this.
+    /// The watermark for a row. No later row is expected at or before this time.
     pub expression: Expr,
-    /// Columns by which rows may be left out below: every value of them keeps coming, so that time keeps rising.
+    /// Columns whose filters may be pushed below this node (see [`crate::Connectors::steady_columns`]).
     pub steady: Vec<String>,
-    /// What else the table says.
     pub options: WatermarkOptions,
 }
 

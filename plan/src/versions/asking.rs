@@ -1,47 +1,42 @@
-//! How a system is asked for the rows of a table while a stream's rows wait for them.
+//! Settings for asynchronous lookup joins, from the job's options and the `LOOKUP` hint.
 
 use std::time::Duration;
 
 use serde::{Deserialize, Serialize};
 use thalweg_graph::options::{self, InvalidValue, Options, OutputMode};
 
-/// What holds for one table.
+/// The asynchronous lookup settings of one join.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Asking {
-    /// Whether rows come out as they came; otherwise each as soon as its answer is there.
+    /// Whether rows are emitted in input order. Otherwise each is emitted when its lookup completes.
     pub in_order: bool,
-    /// Questions that wait for their answers at once, in each subtask.
+    /// The maximum number of pending requests per subtask. A request covers one batch.
     pub capacity: u32,
-    /// How long a row waits at most.
+    /// The maximum time that a row waits, including retries.
     pub timeout: Duration,
-    /// Whether rows for which nothing is found ask again.
+    /// Set if lookups that find nothing are retried.
     pub retry: Option<AskAgain>,
 }
 
-/// When rows for which nothing was found ask again.
+/// The fixed-delay retry policy for lookups that find nothing.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
 pub struct AskAgain {
-    /// After so long.
     pub delay: Duration,
-    /// So often at most, behind the first time.
+    /// The maximum number of retries after the first lookup.
     pub attempts: u32,
 }
 
-/// What the hint `LOOKUP` says of one table. Where it is silent a job's options hold.
+/// The [`Asking`] settings that a `LOOKUP` hint overrides. `None` keeps the job's setting.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
 pub struct AskingHint {
-    /// [`Asking::in_order`].
     pub in_order: Option<bool>,
-    /// [`Asking::capacity`].
     pub capacity: Option<u32>,
-    /// [`Asking::timeout`].
     pub timeout: Option<Duration>,
-    /// [`Asking::retry`].
     pub retry: Option<AskAgain>,
 }
 
 impl Asking {
-    /// What options say: `table.exec.async-lookup.*`.
+    /// Reads the `table.exec.async-lookup.*` options.
     pub fn of(options: &Options) -> Result<Self, InvalidValue> {
         Ok(Self {
             in_order: options.get(&options::ASYNC_LOOKUP_OUTPUT_MODE)? == OutputMode::Ordered,
@@ -51,7 +46,7 @@ impl Asking {
         })
     }
 
-    /// The same where a hint says nothing else.
+    /// Returns these settings with the hint's overrides applied.
     pub fn hinted(self, hint: &AskingHint) -> Self {
         Self {
             in_order: hint.in_order.unwrap_or(self.in_order),

@@ -1,4 +1,7 @@
-//! The condition of a temporal join, as a function call between two columns: it keeps both alive, and belongs to no side alone.
+//! The marker condition of a temporal join: `__version_at(left_time, version_time)`.
+//!
+//! It reads a column of each side, so the optimizer neither prunes those columns nor pushes it below the
+//! join.
 
 use std::sync::{Arc, LazyLock};
 
@@ -13,7 +16,7 @@ use datafusion::{
 
 const NAME: &str = "__version_at";
 
-/// Holds for a left row's time and the version of the right side that is valid then.
+/// The marker function. Planning replaces it, so it is never evaluated.
 #[derive(Debug, PartialEq, Eq, Hash)]
 struct VersionAt {
     signature: Signature,
@@ -42,13 +45,14 @@ static FUNCTION: LazyLock<Arc<ScalarUDF>> = LazyLock::new(|| {
     Arc::new(ScalarUDF::from(VersionAt { signature }))
 });
 
-/// The condition that the right row is the version valid at `time`; `version` is when a version begins.
+/// Returns the condition that the right row is the version valid at `time`. `version` is the column with each
+/// version's start time.
 pub fn at(time: Column, version: Column) -> Expr {
     let args = vec![Expr::Column(time), Expr::Column(version)];
     Expr::ScalarFunction(ScalarFunction::new_udf(Arc::clone(&FUNCTION), args))
 }
 
-/// The two times, if an expression is that condition.
+/// Returns the two arguments if `expr` was built by [`at`].
 pub fn times_of(expr: &Expr) -> Option<(&Column, &Column)> {
     match expr {
         Expr::ScalarFunction(call) if call.name() == NAME => match &call.args[..] {

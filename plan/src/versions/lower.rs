@@ -1,5 +1,7 @@
-//! Joins as of a time over tables that end. As of processing time they are joins with what is there; as of event time with the
-//! versions, each from its own time to that of the next one with its key.
+//! Lowers `FOR SYSTEM_TIME AS OF` joins for batch jobs.
+//!
+//! A lookup join becomes a plain join. A temporal join becomes a join on `start <= time < end`, where a
+//! version ends at the start of the next version with the same key.
 
 use datafusion::{
     common::{Column, Result, exec_datafusion_err, internal_err, tree_node::Transformed},
@@ -14,10 +16,10 @@ use datafusion::{
 
 use super::{AsOf, AsOfTime, times_of};
 
-/// The column with the time at which a version ends.
+/// The column with a version's end time, which is NULL for the latest version.
 const END: &str = "__version_end";
 
-/// The plan with its joins as of a time written out.
+/// Rewrites all lookup and temporal joins in the plan to ordinary joins.
 pub fn lower(plan: LogicalPlan, functions: &dyn FunctionRegistry) -> Result<LogicalPlan> {
     let joined = plan.transform_up_with_subqueries(|node| match &node {
         LogicalPlan::Join(join) => match written_out(join, functions)? {
@@ -40,7 +42,7 @@ fn as_of(plan: &LogicalPlan) -> Option<&AsOf> {
     }
 }
 
-/// The join, if it is one as of event time.
+/// Rewrites a temporal join. Returns `None` for any other join.
 fn written_out(join: &Join, functions: &dyn FunctionRegistry) -> Result<Option<LogicalPlan>> {
     let conditions: Vec<&Expr> = join.filter.iter().flat_map(split_conjunction).collect();
     let Some((time, begin)) = conditions.iter().find_map(|condition| times_of(condition)) else {
@@ -69,7 +71,7 @@ fn written_out(join: &Join, functions: &dyn FunctionRegistry) -> Result<Option<L
     Ok(Some(joined.project(columns)?.build()?))
 }
 
-/// The right side with the end of each version as its last column.
+/// Appends each version's end time to the right side, computed with `LEAD`.
 fn with_ends(plan: &LogicalPlan, functions: &dyn FunctionRegistry) -> Result<LogicalPlan> {
     if let LogicalPlan::SubqueryAlias(alias) = plan {
         let input = with_ends(&alias.input, functions)?;

@@ -1,7 +1,8 @@
-//! Tables as they were at a time: the logical node of `FOR SYSTEM_TIME AS OF` in a join, and what it means for tables that end.
+//! The logical representation of lookup and temporal joins (`FOR SYSTEM_TIME AS OF`), and its lowering for
+//! batch jobs.
 //!
-//! The node stands on the right side of an ordinary join, so that all rules for joins hold. In event time the join's condition
-//! says besides which time is looked up ([`at`]).
+//! Both are ordinary joins with an [`AsOf`] node on the right side, so DataFusion's join rules apply. A
+//! temporal join also has a marker condition ([`at`]) that names its time columns.
 
 mod asking;
 mod condition;

@@ -1,4 +1,4 @@
-//! The logical node above a table that a join looks up as of a time.
+//! The logical node that marks the right side of a `FOR SYSTEM_TIME AS OF` join.
 
 use std::{
     cmp::Ordering,
@@ -16,49 +16,49 @@ use thalweg_graph::{sql_error::Position, table::TableDescriptor};
 
 use super::AskingHint;
 
-/// What is looked up, as the catalog knows it.
+/// Catalog information about the table or view on the right side of a lookup or temporal join.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Dimension {
-    /// Its name, for people.
+    /// The qualified name, for messages and `EXPLAIN`.
     pub name: String,
-    /// Where it stands in the statement.
+    /// The position of the name in the script.
     pub position: Position,
-    /// The table; none where it is a view.
+    /// `None` for a view.
     pub table: Option<TableDescriptor>,
-    /// The columns of which each value has one version at a time; empty where nothing says so.
+    /// The primary key, or a versioned view's partition keys. Empty if there is neither.
     pub keys: Vec<String>,
-    /// The column with the time at which a version begins.
+    /// The column with the time at which a version becomes valid.
     pub time: Option<String>,
-    /// All versions, where the table is a view that keeps the newest ones.
+    /// For a versioned view, its plan without the deduplication.
     pub versions: Option<LogicalPlan>,
-    /// How its system is asked, where the query says so.
+    /// The settings from the `LOOKUP` hint.
     pub asking: Option<AskingHint>,
 }
 
-/// As of which time a table is looked up.
+/// The kind of time in `FOR SYSTEM_TIME AS OF`.
 #[derive(Debug, Clone, PartialEq, Eq, Hash, PartialOrd)]
 pub enum AsOfTime {
-    /// What the query names: not yet found among the columns of the join's left side.
+    /// The parts of a column name that is not yet resolved against the join's left side.
     Named(Vec<String>),
-    /// When the row of the left side comes.
+    /// Processing time, which makes a lookup join.
     Processing,
-    /// The event time of the row of the left side.
+    /// Event time, which makes a temporal join.
     Event {
-        /// The column with the time at which a version begins.
+        /// The column with the time at which a version becomes valid.
         begin: Column,
-        /// The columns of the key.
+        /// The primary key columns.
         keys: Vec<Column>,
     },
 }
 
-/// A table as of a time. Rows pass unchanged; a filter above must not hide a version from the choice of the one that is valid.
+/// Marks a table as read `FOR SYSTEM_TIME AS OF`, and passes its rows through unchanged.
+///
+/// It blocks filter pushdown, because removing a version would make an older one appear valid.
 #[derive(Debug, Clone)]
 pub struct AsOf {
-    /// The table, computed columns included.
+    /// The table, including computed columns.
     pub input: LogicalPlan,
-    /// What it is.
     pub dimension: Arc<Dimension>,
-    /// As of when.
     pub time: AsOfTime,
 }
 

@@ -1,4 +1,7 @@
-//! Window table functions over tables that end, as projections: the borders are functions of the row's time.
+//! Lowers window table functions for batch jobs.
+//!
+//! `TUMBLE` becomes a projection that computes the window columns from the row's time. `HOP` and `CUMULATE`
+//! also unnest a list of window ends, and `SESSION` uses `OVER` functions.
 
 use datafusion::{
     common::{Column, Result, exec_datafusion_err, tree_node::Transformed},
@@ -12,7 +15,7 @@ use crate::{
     panes::{Panes, WindowShape},
 };
 
-/// The plan with its window functions written out.
+/// Replaces each window table function in the plan with standard DataFusion nodes.
 pub fn lower(plan: LogicalPlan, functions: &dyn FunctionRegistry) -> Result<LogicalPlan> {
     let lowered = plan.transform_up_with_subqueries(|node| {
         let LogicalPlan::Extension(extension) = &node else { return Ok(Transformed::no(node)) };
@@ -67,7 +70,7 @@ fn fixed(
     with_ends.project(columns.chain(borders))?.build()
 }
 
-/// Sessions by window functions, which see the rows of a key in the order of their times.
+/// Computes session boundaries with `OVER` functions, partitioned by key and ordered by time.
 fn session(
     function: &WindowTableFunction,
     gap_ms: i64,
@@ -97,22 +100,22 @@ fn session(
     windowed.project(columns.chain(borders))?.build()
 }
 
-/// The input without rows that have no time: those are in no window.
+/// Filters out rows with a NULL time, which belong to no window.
 fn timed(function: &WindowTableFunction) -> Result<LogicalPlanBuilder> {
     let time = Expr::Column(function.time.clone());
     LogicalPlanBuilder::from(function.input.clone()).filter(time.is_not_null())
 }
 
-/// The input's columns, and what they are called behind the function.
+/// Returns each input column with its unqualified output name.
 fn own_columns(function: &WindowTableFunction) -> Vec<(Column, String)> {
     let columns = function.input.schema().iter();
     columns.map(|(qualifier, field)| (Column::from((qualifier, field)), field.name().clone())).collect()
 }
 
-/// The last millisecond of a window is the same for all shapes.
+/// A dummy argument for `window_time_of_end`, whose result does not depend on the window shape.
 const EACH_MS: Panes = Panes { shape: WindowShape::Tumble { size_ms: 1 }, offset_ms: 0 };
 
-/// The windows as the functions take them.
+/// Encodes a window definition as the literal arguments of the internal window functions.
 fn description(panes: &Panes) -> [Expr; 4] {
     let (name, first_ms, second_ms) = match panes.shape {
         WindowShape::Tumble { size_ms } => ("tumble", size_ms, size_ms),

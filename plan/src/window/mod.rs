@@ -1,4 +1,4 @@
-//! Windows over tables: the logical node of `TUMBLE`, `HOP`, `CUMULATE` and `SESSION`, and what it means for a table that ends.
+//! The logical node for `TUMBLE`, `HOP`, `CUMULATE` and `SESSION`, and its lowering for batch jobs.
 
 mod lower;
 mod node;

@@ -1,4 +1,4 @@
-//! The logical node of a window table function: each row once for each window that it is in, with the window's borders.
+//! The logical node of a window table function, shared by batch and streaming plans.
 
 use std::{cmp::Ordering, collections::HashSet, fmt, sync::Arc};
 
@@ -10,46 +10,37 @@ use datafusion::{
 
 use crate::panes::Panes;
 
-/// Which windows there are.
+/// The window definition of a window table function.
 #[derive(Debug, Clone, PartialEq, Eq, Hash, PartialOrd)]
 pub enum WindowKind {
-    /// Of a fixed shape.
+    /// `TUMBLE`, `HOP` or `CUMULATE`.
     Fixed(Panes),
-    /// Rows of the same keys without a pause of `gap_ms`.
-    Session {
-        /// The pause that ends a session.
-        gap_ms: i64,
-        /// The keys.
-        partition_by: Vec<Column>,
-    },
+    /// `SESSION`: a key's window closes after `gap_ms` without a row.
+    Session { gap_ms: i64, partition_by: Vec<Column> },
 }
 
-/// The names of the columns that are added.
 const START: &str = "window_start";
 const END: &str = "window_end";
 const TIME: &str = "window_time";
 
-/// The names of the columns that are added: start, end and time.
+/// The names of the window columns, in output order.
 pub const BORDER_NAMES: [&str; 3] = [START, END, TIME];
 
-/// The name of a column that shows a TIMESTAMP_LTZ as the clocks of the session's zone do.
+/// The name of the hidden column that holds a TIMESTAMP_LTZ time converted to the session's time zone.
 pub const LOCAL_TIME: &str = "__local_time";
 
-/// A window table function over a table.
+/// Emits each input row once per window that contains it, with the window columns appended.
 #[derive(Debug, Clone, PartialEq, Eq, Hash)]
 pub struct WindowTableFunction {
-    /// The table.
     pub input: LogicalPlan,
-    /// The column with a row's time.
     pub time: Column,
-    /// The windows.
     pub kind: WindowKind,
-    /// The table's columns without its name, then `window_start`, `window_end` and `window_time`.
+    /// The input columns without qualifiers, then `window_start`, `window_end` and `window_time`.
     pub schema: DFSchemaRef,
 }
 
 impl WindowTableFunction {
-    /// The function over `input`, whose column `time` is a TIMESTAMP(3).
+    /// Creates the node. Fails if `time` is not a TIMESTAMP(3) or the input already has a window column.
     pub fn try_new(input: LogicalPlan, time: Column, kind: WindowKind) -> Result<Self> {
         let border = DataType::Timestamp(TimeUnit::Millisecond, None);
         if input.schema().field_from_column(&time)?.data_type() != &border {
@@ -72,12 +63,12 @@ impl WindowTableFunction {
         Ok(Self { input, time, kind, schema })
     }
 
-    /// The names of the columns that are added: start, end and time.
+    /// Returns [`BORDER_NAMES`] as owned strings.
     pub fn border_names(&self) -> [String; 3] {
         [START, END, TIME].map(str::to_owned)
     }
 
-    /// The number of columns that the input has.
+    /// Returns the number of input columns.
     fn width(&self) -> usize {
         self.input.schema().fields().len()
     }
@@ -111,7 +102,8 @@ impl UserDefinedLogicalNodeCore for WindowTableFunction {
         std::iter::once(&self.time).chain(keys).cloned().map(Expr::Column).collect()
     }
 
-    /// The borders are made here. Less rows would make other sessions.
+    /// The window columns do not exist below this node. For sessions, only filters on the keys may be pushed
+    /// down, because removing other rows would change the sessions.
     fn prevent_predicate_push_down_columns(&self) -> HashSet<String> {
         let free = |name: &str| match &self.kind {
             WindowKind::Session { partition_by, .. } => partition_by.iter().any(|key| key.name == name),
@@ -153,7 +145,8 @@ impl UserDefinedLogicalNodeCore for WindowTableFunction {
         Self::try_new(input, time, kind)
     }
 
-    /// The input's columns that are wanted, and those with time and keys. The others are dropped below, hence from what is put out.
+    /// Requires the requested input columns, the time and the keys. Pruned columns also disappear from the
+    /// output.
     fn necessary_children_exprs(&self, output_columns: &[usize]) -> Option<Vec<Vec<usize>>> {
         let width = self.width();
         let mut needed: Vec<usize> = output_columns.iter().copied().filter(|at| *at < width).collect();

@@ -1,4 +1,5 @@
-//! Aggregations of a stream: by windows, in two phases where several subtasks share the work.
+//! Chooses the operator for a streaming aggregation, and plans window aggregations. A parallel window
+//! aggregation runs in a local and a global phase.
 
 use std::{collections::BTreeSet, sync::Arc};
 
@@ -31,28 +32,28 @@ use crate::{
     stream::{OperatorKind, OutputColumn, Phase, WindowAggregateSpec},
 };
 
-/// An aggregation over the rows of a stream.
+/// The physical pieces of a window or session aggregation.
 pub(super) struct Parts {
-    /// Keys, aggregates and filters, over the rows' columns.
+    /// An `AggregateExec` that carries the keys, aggregate calls and filters.
     pub plan: Arc<dyn ExecutionPlan>,
-    /// What each column of the result is.
+    /// The source of each output column.
     pub output: Vec<OutputColumn>,
-    /// The columns between the phases.
+    /// The schema between the local and the global phase: keys, pane, accumulator states.
     states: SchemaRef,
-    /// The keys among those.
+    /// The grouping keys as columns of `states`.
     keys: Vec<Arc<dyn PhysicalExpr>>,
-    /// The same over the rows' columns.
+    /// The grouping keys as expressions over the input rows.
     pub row_keys: Vec<Arc<dyn PhysicalExpr>>,
-    /// What the query calls them.
     pub key_names: Vec<String>,
 }
 
-/// The name of the last millisecond of a window that the query does not ask for.
+/// Name of the `window_time` column that is added if the query does not select one.
 const HIDDEN_WINDOW_TIME: &str = "__window_time";
 
 impl PendingWindows {
-    /// Whether an aggregation can take rows whose windows are not assigned: it groups by the windows, uses their borders for
-    /// nothing else, and by sessions it groups with exactly the sessions' keys.
+    /// Returns whether the aggregation can assign the windows itself. It must group by `window_start` and
+    /// `window_end` and use the window columns in no other expression. For sessions, its other keys must be
+    /// exactly the partition keys.
     fn take(&self, aggregate: &Aggregate, input: &Stream) -> bool {
         let groups = &aggregate.group_expr;
         let has = |wanted| groups.iter().any(|expr| self.bound(expr) == Some(wanted));
@@ -75,7 +76,7 @@ impl PendingWindows {
     }
 }
 
-/// The results of an aggregation by windows.
+/// Returns the output stream of a window aggregation that runs in `vertex`.
 pub(super) fn results_of(
     input: &Stream,
     aggregate: &Aggregate,
@@ -91,7 +92,8 @@ pub(super) fn results_of(
 }
 
 impl Translation<'_> {
-    /// An aggregation: by windows where it groups by them, otherwise of all rows there are.
+    /// Plans a window aggregation if the query groups by a window, and an updating group aggregation
+    /// otherwise.
     pub(super) fn aggregate(&mut self, input: Stream, aggregate: &Aggregate) -> Result<Stream, SqlError> {
         let (input, aggregate) = match &aggregate.group_expr[..] {
             [Expr::GroupingSet(set)] => {
@@ -120,8 +122,9 @@ impl Translation<'_> {
         }
     }
 
-    /// Rows that are in one window each, as rows whose window begins and ends at its last millisecond: its start is then a key like
-    /// others, and all rows of a window are in the same one.
+    /// Prepares rows that already have a window for another window aggregation. They are assigned to 1 ms
+    /// tumbling windows on `window_time`, which end when the real windows end. `window_start` becomes an
+    /// ordinary key.
     fn own_windows(&mut self, input: Stream) -> Result<(Stream, (PendingWindows, Panes)), SqlError> {
         let mut input = self.with_window_time(input)?;
         let columns = input.borders.iter().filter(|(_, bound)| *bound != WindowBound::Start);
@@ -138,7 +141,7 @@ impl Translation<'_> {
         Ok((input, (PendingWindows { windows: PendingKind::Fixed(panes), time, columns }, panes)))
     }
 
-    /// The stream with the last millisecond of each row's window among its columns.
+    /// Adds a `window_time` column (`window_end` minus 1 ms) if the stream has none.
     fn with_window_time(&mut self, input: Stream) -> Result<Stream, SqlError> {
         if input.borders.iter().any(|(_, bound)| *bound == WindowBound::Time) {
             return Ok(input);
@@ -192,7 +195,7 @@ impl Translation<'_> {
             single(self.draft, input.vertex)?;
             input.vertex
         } else if self.keeps_late {
-            // What a first phase hands on are no rows any more.
+            // Use a single phase. A local phase emits accumulators, from which late rows cannot be recovered.
             let keys = self.by_keys(&parts.row_keys).map_err(error::from_datafusion)?;
             let vertex = self.draft.exchange(&input, keys.0, keys.1)?;
             single(self.draft, vertex)?;
@@ -271,7 +274,7 @@ impl Translation<'_> {
     }
 }
 
-/// The columns of an aggregate's state, under names that are unique among the others.
+/// Returns an aggregate's state columns, numbered from `first` to keep their names unique.
 fn state_fields(function: &AggregateFunctionExpr, first: usize) -> Result<Vec<Field>> {
     let fields = function.state_fields()?.into_iter().enumerate();
     Ok(fields.map(|(at, field)| field.as_ref().clone().with_name(format!("state{}", first + at))).collect())

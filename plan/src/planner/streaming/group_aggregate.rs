@@ -1,4 +1,5 @@
-//! Aggregations without windows: a result for each key, which changes with every row.
+//! Plans aggregations without windows, which update each key's result as rows arrive. Includes mini-batch and
+//! local-global aggregation.
 
 use std::sync::Arc;
 
@@ -32,17 +33,16 @@ use crate::{
     stream::{GroupAggregateSpec, GroupPhase, MiniBatch, OperatorKind, partial},
 };
 
-/// How rows are gathered before they are aggregated.
+/// The mini-batch settings of a job.
 #[derive(Debug, Clone, Copy)]
 pub struct Gathering {
-    /// How many.
     pub mini_batch: MiniBatch,
-    /// Whether before the exchange by key, or behind it.
+    /// Whether to pre-aggregate before the keyed exchange (local-global) instead of after it.
     pub before_exchange: bool,
 }
 
 impl Gathering {
-    /// As options say: `table.exec.mini-batch.*`.
+    /// Reads the `table.exec.mini-batch.*` options. Returns `None` if mini-batching is off.
     pub fn of(options: &Options) -> Result<Option<Self>, InvalidValue> {
         if !options.get(&options::MINI_BATCH)? {
             return Ok(None);
@@ -57,18 +57,20 @@ impl Gathering {
     }
 }
 
-/// An aggregation, and how people see it.
+/// The parts of an aggregation that all its phases share.
 struct Aggregation {
     plan: Arc<AggregateExec>,
     shape: String,
     state_ttl_ms: Option<u64>,
 }
 
-/// What can take a row back that it has counted. Every other aggregate that the SQL has is made of these, or of all values.
+/// The DataFusion aggregates that support retraction. Every other SQL aggregate is either lowered to these or
+/// collects all its values.
 const TAKES_BACK: &[&str] = &["count", "sum", "min", "max"];
 
 impl Translation<'_> {
-    /// An aggregation of all rows that there are. Keys alone, of rows that are only added, are only added themselves.
+    /// Plans a group aggregation. Its output is updating, except for a plain `DISTINCT` over append-only
+    /// input.
     pub(super) fn group_aggregate(
         &mut self,
         input: Stream,
@@ -131,7 +133,7 @@ impl Translation<'_> {
         Ok(stream)
     }
 
-    /// The vertex in which partial aggregates of gathered rows meet, by their keys.
+    /// Adds the local phase and the keyed exchange. Returns the vertex for the global phase.
     fn gathered(
         &mut self,
         input: &Stream,
@@ -156,8 +158,8 @@ impl Translation<'_> {
         self.keyed(&Stream::of(input.vertex, Arc::new(columns)), &keys)
     }
 
-    /// The vertex in which rows meet by their keys that were gathered as they are, equal ones as one: for aggregates that must know single
-    /// values.
+    /// Plans mini-batching for aggregates that need individual values. The local phase only merges equal rows
+    /// by summing their weights. Returns the vertex for the aggregation.
     fn gathered_rows(
         &mut self,
         input: &Stream,
@@ -216,7 +218,8 @@ impl Translation<'_> {
         Ok(())
     }
 
-    /// The vertex in which rows that are equal in these keys meet: that of the rows where it has but one subtask.
+    /// Partitions `input` by `keys` and returns the receiving vertex. At parallelism 1 no exchange is needed,
+    /// and the input's own vertex is returned.
     pub(super) fn keyed(
         &mut self,
         input: &Stream,

@@ -1,5 +1,7 @@
-//! `GROUPING SETS`, `CUBE` and `ROLLUP`: each row once for each set, with NULL for the keys that are not in it and the set's number as
-//! a key of its own; then an aggregation like others.
+//! Plans `GROUPING SETS`, `CUBE` and `ROLLUP` as an `Expand` operator followed by a plain aggregation.
+//!
+//! `Expand` emits each row once per set. Keys that are not in the set become NULL, and the set's grouping id
+//! is an extra key.
 
 use std::sync::Arc;
 
@@ -18,11 +20,11 @@ use super::{
 };
 use crate::{error, exec::codec, stream::OperatorKind};
 
-/// Begins the names of keys that some sets have.
+/// Name prefix for the copies of keys that only some sets contain.
 const KEY: &str = "__key";
 
 impl Translation<'_> {
-    /// The rows of an aggregation by sets of keys, and the aggregation of these by plain keys.
+    /// Adds the `Expand` operator. Returns its output and the plain aggregation to run over it.
     pub(super) fn expanded(
         &mut self,
         input: Stream,
@@ -32,7 +34,7 @@ impl Translation<'_> {
         let sets = written_out(set);
         let mut fields = fields_of(&input.schema);
         let mut groups = Vec::new();
-        // The expressions that some sets have and some have not.
+        // The keys that are missing from at least one set.
         let mut partial: Vec<&Expr> = Vec::new();
         let all = set.distinct_expr();
         for (at, expr) in all.iter().copied().enumerate() {
@@ -70,7 +72,8 @@ impl Translation<'_> {
                     false => null().map_err(error::from_datafusion)?,
                 });
             }
-            // A set that stands there twice counts twice.
+            // The grouping id has one bit per key, set if the key is absent. A set that is listed twice must
+            // produce its groups twice, so its ordinal goes into the higher bits.
             let ordinal = sets[..set_at].iter().filter(|other| same(other, set)).count() as u64;
             let number = all.iter().fold(0, |bits: u64, expr| bits << 1 | u64::from(!set.contains(expr)));
             let number = ScalarValue::UInt64(Some(number | ordinal << all.len())).cast_to(&number_type);
@@ -97,7 +100,7 @@ impl Translation<'_> {
     }
 }
 
-/// The sets that `CUBE` and `ROLLUP` stand for.
+/// Expands `CUBE` and `ROLLUP` to explicit sets.
 fn written_out(set: &GroupingSet) -> Vec<Vec<Expr>> {
     match set {
         GroupingSet::GroupingSets(sets) => sets.clone(),

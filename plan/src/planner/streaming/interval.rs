@@ -1,4 +1,4 @@
-//! How far apart the times of two rows may be that a join's condition lets meet.
+//! Extracts the time bounds of an interval join from its condition.
 
 use datafusion::{
     common::{Column, ScalarValue},
@@ -8,26 +8,22 @@ use datafusion::{
 use super::stream::Stream;
 use crate::{bare_expr::unaliased, panes::WindowBound};
 
-/// The times of both sides, and by how much that of the left side may be after that of the right side.
+/// The bounds `lower_ms <= left - right <= upper_ms` between the time columns of the two sides.
 pub(super) struct Interval {
-    /// The left side's time.
     pub left: Column,
-    /// The right side's time.
     pub right: Column,
-    /// At least so many milliseconds.
     pub lower_ms: i64,
-    /// At most so many.
     pub upper_ms: i64,
 }
 
-/// A time of one side, moved.
+/// A time column plus a constant offset.
 struct Moved<'e> {
     column: &'e Column,
     by_ms: i64,
 }
 
 impl Interval {
-    /// The interval that the condition of a join sets on both ends.
+    /// Returns the bounds if both inputs are append-only and the condition sets a lower and an upper bound.
     pub fn of(join: &Join, left: &Stream, right: &Stream) -> Option<Self> {
         if left.updating || right.updating {
             return None;
@@ -39,7 +35,7 @@ impl Interval {
         });
         let mut found: Option<Interval> = None;
         for (a, op, b) in equal.chain(filters) {
-            // `left + x op right + y` says `left - right op y - x`.
+            // `left + x op right + y` is equivalent to `left - right op y - x`.
             let (from_left, from_right, op) =
                 match (moved(a, left), moved(b, right), moved(b, left), moved(a, right)) {
                     (Some(a), Some(b), ..) => (a, b, op),
@@ -69,7 +65,8 @@ impl Interval {
     }
 }
 
-/// An event time of a stream, or the end of a window, which event time passes as late, with an interval added or taken away.
+/// Matches an event time column plus or minus constant intervals. `window_end` also qualifies, because the
+/// watermark passes it only after the window's rows.
 fn moved<'e>(expr: &'e Expr, stream: &Stream) -> Option<Moved<'e>> {
     match unaliased(expr) {
         Expr::Column(column) => {
@@ -91,7 +88,7 @@ fn moved<'e>(expr: &'e Expr, stream: &Stream) -> Option<Moved<'e>> {
     }
 }
 
-/// An interval of days or less in milliseconds.
+/// Converts an interval to milliseconds. Returns `None` for months and years.
 fn milliseconds(interval: &ScalarValue) -> Option<i64> {
     const DAY_MS: i64 = 24 * 60 * 60 * 1000;
     match interval {

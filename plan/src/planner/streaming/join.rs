@@ -1,4 +1,5 @@
-//! Joins of all rows of two streams: both are kept, since any of them may find a partner later.
+//! Chooses the kind of a streaming join, and plans regular joins. A regular join keeps both inputs in state,
+//! because any row may find a match later.
 
 use std::sync::Arc;
 
@@ -22,7 +23,8 @@ use crate::{
 };
 
 impl Translation<'_> {
-    /// A join. What it puts out is only added where both sides are and nothing is put out for want of a partner.
+    /// Plans a join. A regular join's output is append-only if both inputs are and it never emits unmatched
+    /// rows.
     pub(super) async fn join(&mut self, join: &Join) -> Result<Stream, SqlError> {
         if let Some(joined) = self.as_of_join(join).await? {
             return Ok(joined);
@@ -122,7 +124,7 @@ fn kind(join: &Join) -> Result<JoinKind, SqlError> {
         JoinType::RightSemi => JoinKind::RightSemi,
         JoinType::RightAnti => JoinKind::RightAnti,
         JoinType::LeftMark => JoinKind::LeftMark,
-        // Only the planner of batches turns marks round.
+        // Only the batch optimizer swaps the sides of a mark join.
         JoinType::RightMark => return Err(internal("a join marks the rows of its right side")),
     })
 }

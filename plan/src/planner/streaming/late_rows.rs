@@ -1,4 +1,5 @@
-//! The way of late rows: from every operator that leaves some out, over an edge of their own, into one table.
+//! Routes late rows to the late rows table. Each vertex that drops late rows gets an extra output edge, like
+//! a side output in Flink.
 
 use std::sync::Arc;
 
@@ -17,14 +18,15 @@ use super::{
 use crate::{error, stream::late_columns};
 
 impl Draft {
-    /// Whether any operator so far leaves out rows that come too late.
+    /// Returns whether any operator planned so far drops late rows.
     pub(super) fn leaves_out_late_rows(&self) -> bool {
         self.vertices.iter().any(StreamVertex::leaves_out_late_rows)
     }
 }
 
 impl Translation<'_> {
-    /// The late rows of all vertices so far. They are few, so one subtask takes them.
+    /// Adds a vertex that receives the late rows of all existing vertices. Late rows are rare, so it has one
+    /// subtask.
     pub(super) fn late_rows(&mut self) -> Result<Stream, SqlError> {
         let draft = &mut *self.draft;
         let target = draft.vertices.len();

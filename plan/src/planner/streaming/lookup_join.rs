@@ -1,6 +1,7 @@
-//! A join as of processing time: each row with what a table holds when it comes.
+//! Plans lookup joins (`FOR SYSTEM_TIME AS OF` processing time), which join each row with the table's current
+//! contents.
 //!
-//! Each subtask keeps all of the table, or asks the table's system for the rows of the keys that come.
+//! Each subtask either caches the whole table or queries the external system by key.
 
 use datafusion::{
     common::JoinType,
@@ -24,7 +25,8 @@ use crate::{
 };
 
 impl Translation<'_> {
-    /// Joins rows where they are: the table is read by each subtask.
+    /// Chains the lookup to the left input. No exchange is needed, because every subtask can access the whole
+    /// table.
     pub(super) async fn lookup_join(
         &mut self,
         join: &Join,
@@ -93,7 +95,7 @@ impl Translation<'_> {
     }
 }
 
-/// The columns of the table by which its system is asked: those of the condition that say nothing but that one is equal to something.
+/// Derives the lookup key from the equality conditions whose right side is a plain table column.
 fn lookup_by_key(
     join: &Join,
     dimension: &Dimension,

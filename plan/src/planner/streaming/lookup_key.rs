@@ -1,4 +1,4 @@
-//! Which column of a table an expression of a join's condition is.
+//! Traces an expression in a lookup join's condition back to a column of the table.
 
 use datafusion::{
     arrow::datatypes::{DataType, TimeUnit},
@@ -7,8 +7,8 @@ use datafusion::{
 
 use crate::bare_expr::unaliased;
 
-/// The name of the table's column, if the expression is one, alone or as a wider type: whoever finds rows by that column finds all for
-/// which the expression has a value.
+/// Returns the name of the table column that `expr` refers to. Lossless casts are allowed, because a lookup
+/// by the column still finds every matching row.
 pub(super) fn column_of(expr: &Expr, plan: &LogicalPlan) -> Option<String> {
     match unaliased(expr) {
         Expr::Column(column) => below(plan, plan.schema().maybe_index_of_column(column)?),
@@ -24,7 +24,7 @@ fn below(plan: &LogicalPlan, position: usize) -> Option<String> {
     match plan {
         LogicalPlan::TableScan(scan) => Some(scan.projected_schema.field(position).name().clone()),
         LogicalPlan::Projection(projection) => column_of(projection.expr.get(position)?, &projection.input),
-        // The others hand their rows on as they are.
+        // Filters, aliases and similar nodes keep their input's columns.
         other => match &other.inputs()[..] {
             [input] if input.schema().fields().len() == other.schema().fields().len() => {
                 below(input, position)
@@ -34,7 +34,7 @@ fn below(plan: &LogicalPlan, position: usize) -> Option<String> {
     }
 }
 
-/// Whether values that differ still differ as the other type, and are found again by what they are there.
+/// Returns whether the cast keeps distinct values distinct and can be reversed.
 fn keeps_apart(own: &DataType, wide: &DataType) -> bool {
     let digits = |data_type: &DataType| match data_type {
         DataType::Int8 => Some(3),

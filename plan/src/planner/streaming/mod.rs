@@ -1,7 +1,8 @@
-//! From a logical plan to the vertices of a streaming job.
+//! Plans a streaming job.
 //!
-//! `optimize` (the rules that hold for endless input) `-> translate` (a node of the plan to operators of a vertex; a new vertex
-//! where rows change hands) `-> vertex` (chains and what a worker receives of them).
+//! `optimize` applies the logical rules that are valid for unbounded input. `translate` then turns each plan
+//! node into operators, starting a new vertex at each exchange. `vertex` encodes the operator chains for the
+//! workers.
 
 mod aggregate;
 mod group_aggregate;
@@ -46,31 +47,28 @@ use self::{
 use super::{Root, RootOutput, deal::Dealer};
 use crate::{error, versions::Asking};
 
-/// The vertices and edges of a job, while they come about.
+/// The job graph under construction.
 #[derive(Default)]
 struct Draft {
     vertices: Vec<StreamVertex>,
     edges: Vec<JobEdge>,
 }
 
-/// What a job looks like whatever its query is.
+/// The job-wide settings that affect planning.
 pub(super) struct Shape {
-    /// Subtasks of a vertex.
     pub parallelism: u32,
-    /// How many key groups the keys of the job are divided into.
     pub key_groups: u16,
-    /// How rows are gathered before they are aggregated, if they are.
     pub mini_batch: Option<Gathering>,
-    /// How systems are asked for the rows of keys, where no hint says it.
+    /// Lookup settings for joins without a `LOOKUP` hint.
     pub asking: Asking,
-    /// Whether the job may go on from a checkpoint of its own.
+    /// Whether periodic checkpointing is enabled.
     pub takes_checkpoints: bool,
-    /// Whether a table is read once though its readers want different columns and rows.
+    /// Whether consumers of a table share one scan even if their projections and filters differ.
     pub reuse_sources: bool,
 }
 
-/// The vertices, producers before consumers, and edges of a job of these roots, and of one that its late rows go to, where anybody wants
-/// them.
+/// Plans the vertices, in topological order, and the edges of a job. `late` is the insert into the late rows
+/// table.
 pub(super) async fn plan(
     roots: &[Root],
     late: Option<&Root>,
@@ -80,7 +78,7 @@ pub(super) async fn plan(
 ) -> Result<(Vec<JobVertex>, Vec<JobEdge>), SqlError> {
     let keeps_late = late.is_some();
     let mut draft = Draft::default();
-    // Late rows come last: by then it is known who leaves out some.
+    // Plan the late rows sink last, when all operators that drop late rows are known.
     let roots: Vec<&Root> = roots.iter().chain(late).collect();
     let optimization = Optimization { state, whole_rows: keeps_late, reuse_sources };
     let plans = optimization.of(roots.iter().map(|root| root.plan.clone()).collect()).await;
@@ -154,14 +152,14 @@ async fn job_vertex(
         },
         sources,
         output: vertex.output.clone(),
-        // All of a job's vertices restart together, so nobody reads an older output.
+        // All vertices of a streaming job restart together, so output from different attempts never mixes.
         deterministic: true,
         estimated_bytes: None,
     })
 }
 
 impl Draft {
-    /// Adds a vertex that reads what `stream` puts out; says which.
+    /// Adds a vertex that reads `stream` through a new edge, and returns its index.
     fn exchange(
         &mut self,
         stream: &Stream,
@@ -197,7 +195,7 @@ impl Draft {
         id
     }
 
-    /// The same rows in one subtask.
+    /// Sends all rows to a single subtask, unless the stream already has only one.
     fn gathered(&mut self, stream: Stream) -> Result<Stream, SqlError> {
         if self.vertices[stream.vertex].parallelism == 1 {
             return Ok(stream);

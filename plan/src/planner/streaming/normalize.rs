@@ -1,4 +1,4 @@
-//! Tables whose rows replace those with the same key, as rows that are added and taken back.
+//! Plans `ChangelogNormalize`, which turns an upsert stream into inserts and retractions.
 
 use datafusion::logical_expr::Expr;
 use thalweg_graph::SqlError;
@@ -10,7 +10,7 @@ use super::{
 use crate::stream::{ChangelogNormalizeNode, OperatorKind};
 
 impl Translation<'_> {
-    /// The rows of a key meet in one subtask, which knows the last one.
+    /// Partitions by primary key and adds the operator, which stores the latest row of each key.
     pub(super) async fn normalize(&mut self, node: &ChangelogNormalizeNode) -> Result<Stream, SqlError> {
         let input = self.root(&node.input).await?;
         if !input.updating {

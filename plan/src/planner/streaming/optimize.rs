@@ -1,4 +1,5 @@
-//! The logical plan of a stream: the rules of batch plans, without those that hold only for an input that ends.
+//! Optimizes the logical plans of a streaming job. It uses the batch rules, except those that need bounded
+//! input.
 
 use std::sync::Arc;
 
@@ -15,24 +16,24 @@ use datafusion::{
 use super::tables::Tables;
 use crate::{functions::temporal::for_each_batch, planner::read_fields, rules};
 
-/// Rules that make of one aggregation two, of which the first never ends, or that count on an order or an end.
+/// The first rule splits an aggregation in two, and the inner one would never finish. The second relies on
+/// ordered or bounded input.
 const BATCH_ONLY: &[&str] = &["single_distinct_aggregation_to_group_by", "push_down_limit"];
 
-/// The rule that leaves out columns which the result does not need.
+/// The rule that removes unused columns.
 const PRUNING: &str = "optimize_projections";
 
-/// How the plans of a job are optimised.
+/// The settings for optimizing one job's plans.
 pub(super) struct Optimization<'a> {
-    /// Functions and settings.
     pub state: &'a SessionState,
-    /// Whether all operators have all columns of the tables.
+    /// Disables column pruning, so that late rows can be reported with all their columns.
     pub whole_rows: bool,
-    /// Whether a table is read once though its readers want different columns and rows.
+    /// Whether consumers of a table share one scan even if their projections and filters differ.
     pub reuse_sources: bool,
 }
 
 impl Optimization<'_> {
-    /// The plans as the translation takes them.
+    /// Optimizes all plans of the job together, so that they can share scans.
     pub async fn of(&self, plans: Vec<LogicalPlan>) -> Result<Vec<LogicalPlan>> {
         if !self.reuse_sources {
             return plans
@@ -47,7 +48,7 @@ impl Optimization<'_> {
     }
 
     fn by_rules(&self, plan: LogicalPlan) -> Result<LogicalPlan> {
-        // A subquery that gives one value becomes a join, since that value may change.
+        // Plan scalar subqueries as joins, because their value can change.
         let mut state = self.state.clone();
         state.config_mut().options_mut().optimizer.enable_physical_uncorrelated_scalar_subquery = false;
         let analyzed = state.analyzer().execute_and_check(plan, state.config_options(), |_, _| {});
@@ -59,12 +60,14 @@ impl Optimization<'_> {
         if !self.whole_rows {
             return Ok(optimized);
         }
-        // Pruning would have seen to it: a subquery's value that has become a join's column can be NULL before it is known.
+        // A scalar subquery that became a join column is nullable. The pruning rule would normally refresh
+        // the schemas above it.
         optimized.transform_up(|node| node.recompute_schema().map(Transformed::yes)).data()
     }
 }
 
-/// A stream has no start whose time all of its rows could see.
+/// Makes `CURRENT_TIMESTAMP` and similar functions read the clock for each batch, instead of once at the
+/// start of the query.
 fn read_clock_for_each_batch(plan: LogicalPlan) -> Result<LogicalPlan> {
     let replaced = |expr: Expr| {
         Ok(match for_each_batch(&expr) {

@@ -1,4 +1,4 @@
-//! `OVER` in the order of event time.
+//! Plans `OVER` aggregations that are ordered by event time.
 
 use std::sync::Arc;
 
@@ -21,7 +21,8 @@ use crate::{
 };
 
 impl Translation<'_> {
-    /// Aggregates over the rows before each row, in the order of event time.
+    /// Plans an `OverAggregate` if all functions qualify and share one partitioning. Otherwise falls back to
+    /// `over_partitions`.
     pub(super) async fn over(&mut self, window: &Window, input: Stream) -> Result<Stream, SqlError> {
         let params = window.window_expr.iter().map(|expr| aggregate_params(expr, &input));
         let Some(params) = params.collect::<Option<Vec<_>>>() else {
@@ -61,7 +62,8 @@ impl Translation<'_> {
     }
 }
 
-/// The description of a window function, if what it gives for a row is known when event time has passed the row.
+/// Returns the parameters if `expr` is a plain aggregate over append-only input, ordered by event time, with
+/// a frame that ends at the current row. Its result is final once the watermark passes the row.
 fn aggregate_params<'e>(expr: &'e Expr, input: &Stream) -> Option<&'e WindowFunctionParams> {
     let Expr::WindowFunction(function) = unaliased(expr) else { return None };
     let params = &function.params;

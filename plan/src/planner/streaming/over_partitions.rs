@@ -1,4 +1,5 @@
-//! `OVER` rows in any order, or rows that change: what comes changes what was put out of its partition.
+//! Plans the general case of `OVER`: any function, any order and updating input. A new row can change results
+//! that were already emitted for its partition.
 
 use std::sync::Arc;
 
@@ -26,7 +27,7 @@ use crate::{
 };
 
 impl Translation<'_> {
-    /// Functions over whole partitions, computed again for those in which rows come or go.
+    /// Plans an operator that recomputes a partition whenever its rows change.
     pub(super) async fn over_partitions(
         &mut self,
         window: &Window,
@@ -70,7 +71,8 @@ impl Translation<'_> {
     }
 }
 
-/// By which event time rows settle, if what is computed for each looks at no row behind it, and how many rows before it do matter.
+/// Checks whether a row's result is final once the watermark passes it, which makes the output append-only.
+/// If so, returns the event time column and the number of preceding rows to retain (`None` for all).
 fn settled(window: &Window, input: &Stream, partitions: &[&[Expr]]) -> Option<(Column, Option<u64>)> {
     if input.updating {
         return None;
@@ -94,7 +96,8 @@ fn settled(window: &Window, input: &Stream, partitions: &[&[Expr]]) -> Option<(C
     Some((time, rows.filter(|_| is_one_partition)))
 }
 
-/// How many rows before a row a function looks at; `Some(None)` where that may be all of them, `None` where it looks at others too.
+/// Returns the number of preceding rows that the function reads: `Some(None)` if there is no limit, and
+/// `None` if it may also read following rows.
 fn rows_before(function: &WindowFunction) -> Option<Option<u64>> {
     let frame = &function.params.window_frame;
     match &function.fun {

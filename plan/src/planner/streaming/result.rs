@@ -1,4 +1,5 @@
-//! Where a stream leaves the job: what a query answers when its input ends, and which sinks take rows that change.
+//! Plans the outputs of a streaming job: query results for the client, and the check that a sink accepts
+//! updates.
 
 use datafusion::logical_expr::{LogicalPlan, Projection, SortExpr};
 use thalweg_graph::{SqlError, sql_error::SqlErrorCode, table::SinkDescriptor};
@@ -16,7 +17,7 @@ use crate::{
     stream::{FinalResultSpec, OperatorKind},
 };
 
-/// Refuses to put rows that change into a table that cannot take them back.
+/// Rejects writing an updating stream to an append-only sink.
 pub(super) fn check_sink(
     stream: &Stream,
     sink: &SinkDescriptor,
@@ -35,18 +36,18 @@ pub(super) fn check_sink(
     Err(SqlError::new(SqlErrorCode::Unsupported, message))
 }
 
-/// The order of a query's answer, and how much of it is wanted.
+/// The top-level `ORDER BY` and `LIMIT` of a query.
 struct Order<'a> {
     limit: Option<Place>,
     sort: &'a [SortExpr],
-    /// What is computed of ordered rows, the last one first.
+    /// The projections to apply after sorting, outermost first.
     projections: Vec<&'a Projection>,
-    /// What is ordered.
+    /// The plan below the sort and limit.
     input: &'a LogicalPlan,
 }
 
 impl<'a> Order<'a> {
-    /// What a plan asks for.
+    /// Splits the sort, the limit and the projections around them off the top of a plan.
     fn of(plan: &'a LogicalPlan) -> Result<Self, SqlError> {
         let (mut limit, mut projections) = (None, Vec::new());
         let mut at = plan;
@@ -71,7 +72,7 @@ impl<'a> Order<'a> {
 }
 
 impl Translation<'_> {
-    /// A query whose rows go to the client as they come, with all changes, in one subtask.
+    /// Plans a query whose changelog is sent to the client continuously, from one subtask.
     pub(super) async fn live_result(&mut self, plan: &LogicalPlan) -> Result<Stream, SqlError> {
         let order = Order::of(plan)?;
         if order.limit.is_none() && !order.sort.is_empty() {
@@ -90,14 +91,16 @@ impl Translation<'_> {
         Ok(stream)
     }
 
-    /// A query whose rows go to the client, in one subtask. Where they change or have an order, they come when the input has ended. So
-    /// they do where checkpoints are taken: a job that goes on from one gives only the rows behind it, and what was sent before is void.
+    /// Plans a query whose final rows are sent to the client, from one subtask.
+    ///
+    /// An updating or sorted result is buffered until the input ends. So is any result if checkpointing is
+    /// on: a restart discards the rows already sent, and the restored job would produce only the rest.
     pub(super) async fn result(&mut self, plan: &LogicalPlan) -> Result<Stream, SqlError> {
         let order = Order::of(plan)?;
         let mut stream = self.root(order.input).await?;
         let is_plain = order.sort.is_empty() && !stream.updating && !self.takes_checkpoints;
         if let Some(limit) = order.limit {
-            // What cannot be among the answer need not be kept until the end.
+            // Apply a Top-N first, so that only rows that can be in the result are buffered.
             let upto = Place { skip: 0, fetch: limit.skip.saturating_add(limit.fetch) };
             let keep = if is_plain { limit } else { upto };
             stream = self.top_n(stream, &[], order.sort, keep, None)?;
@@ -122,7 +125,7 @@ impl Translation<'_> {
     }
 }
 
-/// An order, for people.
+/// Formats sort keys for `EXPLAIN`.
 pub(super) fn display(sort: &[SortExpr]) -> String {
     sort.iter().map(ToString::to_string).collect::<Vec<_>>().join(", ")
 }

@@ -1,4 +1,5 @@
-//! Sessions of a stream: aggregated as their rows come, or assigned to single rows when they are complete.
+//! Plans session windows. An aggregation by session runs incrementally. Any other use buffers the rows until
+//! their session closes.
 
 use datafusion::{
     common::{Column, DFSchema},
@@ -19,7 +20,7 @@ use crate::{
 };
 
 impl Translation<'_> {
-    /// An aggregation by sessions and exactly their keys.
+    /// Plans an aggregation that groups by the session window and exactly its partition keys.
     pub(super) fn session_aggregate(
         &mut self,
         input: Stream,
@@ -42,7 +43,7 @@ impl Translation<'_> {
         Ok(results_of(&input, aggregate, pending, vertex))
     }
 
-    /// The vertex where rows have got the borders of their sessions.
+    /// Adds an operator that appends the session's window columns to each row, and returns its vertex.
     pub(super) fn assign_sessions(
         &mut self,
         input: &Stream,

@@ -1,6 +1,8 @@
-//! Parts of a job that stand there more than once, and are computed once: a view that two branches read, a source of several sinks.
+//! Subplan reuse: a subplan that occurs several times in a job is computed once. Examples are a view that two
+//! branches read and a source that feeds several sinks.
 //!
-//! Two parts are the same if their plans are, their scans read the same, and nothing in them would give something else the second time.
+//! Two subplans are identical if their logical plans and their physical scans are equal and they call no
+//! volatile function.
 
 use std::{
     collections::{HashMap, HashSet},
@@ -23,23 +25,24 @@ use super::{
 };
 use crate::{error, exec::codec, stream::WatermarkNode};
 
-/// Which parts of some plans are the same. Plans are known by their place in memory: they must stay where they are.
+/// Groups a job's subplans into classes of identical ones. Nodes are identified by their address, so the
+/// plans must not move while this is in use.
 #[derive(Default)]
 pub(super) struct Shared {
-    /// The plans of scans, by their nodes.
+    /// The physical plan of each scan, by node address.
     scans: HashMap<usize, Arc<dyn ExecutionPlan>>,
-    /// What each node is, as far as it may be shared.
+    /// The class of each shareable node, by node address.
     classes: HashMap<usize, usize>,
-    /// What stands there more than once.
+    /// The classes that occur more than once.
     repeated: HashSet<usize>,
-    /// What was made of it.
+    /// The output of each class that has been translated.
     made: HashMap<usize, Stream>,
 }
 
-/// What makes a part: its nodes, and what its scans read, in order.
+/// The identity of a subplan: its logical plan and its encoded scans, in order.
 type Part = (LogicalPlan, Vec<Bytes>);
 
-/// What is found on the way.
+/// The classes found so far during the traversal.
 #[derive(Default)]
 struct Search {
     known: HashMap<Part, usize>,
@@ -47,7 +50,7 @@ struct Search {
 }
 
 impl Shared {
-    /// Looks through the plans of a job.
+    /// Finds the repeated subplans in a job's plans.
     pub async fn among(plans: &[LogicalPlan], state: &SessionState) -> Result<Self, SqlError> {
         let mut shared = Shared::default();
         let mut leaves = Vec::new();
@@ -71,34 +74,36 @@ impl Shared {
         Ok(shared)
     }
 
-    /// The plan of a scan.
+    /// Returns the physical plan of a scan node.
     pub fn scan(&self, leaf: &LogicalPlan) -> Option<Arc<dyn ExecutionPlan>> {
         self.scans.get(&place(leaf)).cloned()
     }
 
-    /// What a node is, if it stands there more than once.
+    /// Returns the node's class if it occurs more than once.
     pub fn class(&self, node: &LogicalPlan) -> Option<usize> {
         self.classes.get(&place(node)).copied().filter(|class| self.repeated.contains(class))
     }
 
-    /// What was made of it when it was met first.
+    /// Returns the output of a class that has already been translated.
     pub fn made(&self, class: usize) -> Option<&Stream> {
         self.made.get(&class)
     }
 
-    /// Keeps what was made of it.
+    /// Records the output of a class for its later occurrences.
     pub fn keep(&mut self, class: usize, stream: Stream) {
         self.made.insert(class, stream);
     }
 
-    /// Tells what each node is. What is below another node that was met before is not met again.
+    /// Assigns classes top-down. It does not descend into a repeated subplan, so only the largest common
+    /// subplans are shared.
     fn visit(
         &mut self,
         node: &LogicalPlan,
         below_watermark: bool,
         search: &mut Search,
     ) -> datafusion::error::Result<()> {
-        // Between a source and its watermarks nothing changes hands: they are of its splits.
+        // Watermarks are generated per split, so no exchange may separate a source from its watermark
+        // assigner.
         if !below_watermark && let Some(scans) = self.shareable(node)? {
             let next = search.known.len();
             let class = *search.known.entry((node.clone(), scans)).or_insert(next);
@@ -112,7 +117,7 @@ impl Shared {
         node.inputs().into_iter().try_for_each(|input| self.visit(input, below_watermark, search))
     }
 
-    /// What the scans of a part read; `None` where it must not be shared.
+    /// Returns the subplan's encoded scans, or `None` if it has no scan or is volatile.
     fn shareable(&self, node: &LogicalPlan) -> datafusion::error::Result<Option<Vec<Bytes>>> {
         let (mut scans, mut steady) = (Vec::new(), true);
         node.apply(|node| {
@@ -136,7 +141,7 @@ fn is_watermark(node: &LogicalPlan) -> bool {
     matches!(node, LogicalPlan::Extension(extension) if extension.node.as_any().is::<WatermarkNode>())
 }
 
-/// Whether an expression may give something else for the same row the next time.
+/// Returns whether the expression may return different values for the same row.
 pub(super) fn has_volatile(expr: &Expr) -> bool {
     expr.exists(|expr| Ok(is_volatile(expr))).unwrap_or(true)
 }
@@ -144,21 +149,23 @@ pub(super) fn has_volatile(expr: &Expr) -> bool {
 fn is_volatile(expr: &Expr) -> bool {
     match expr {
         Expr::ScalarFunction(call) => call.func.signature().volatility == Volatility::Volatile,
-        // Its plan is not looked through.
+        // Subqueries are not inspected, so assume that they are volatile.
         Expr::ScalarSubquery(_) | Expr::Exists(_) | Expr::InSubquery(_) => true,
         _ => false,
     }
 }
 
 impl Draft {
-    /// The same rows in a vertex of one's own, subtask by subtask.
+    /// Continues the stream in a new vertex after a forward edge, so that a consumer can chain operators
+    /// without affecting other consumers.
     pub(super) fn forward(&mut self, stream: &Stream) -> Result<Stream, SqlError> {
         let parallelism = self.vertices[stream.vertex].parallelism;
         let vertex = self.exchange(stream, Partitioning::Forward, parallelism)?;
         Ok(Stream { vertex, ..stream.clone() })
     }
 
-    /// Takes those vertices out that only hand on what one other gives: who reads them reads that.
+    /// Removes forward vertices that received no operators, and connects their consumers directly to the
+    /// producer.
     pub(super) fn without_forwards(mut self) -> Self {
         let mut gone_vertices = vec![false; self.vertices.len()];
         let mut gone_edges = vec![false; self.edges.len()];
@@ -192,7 +199,7 @@ impl Draft {
         self
     }
 
-    /// The one edge of a vertex that does nothing but hand on.
+    /// Returns the index of the input edge if the vertex only forwards its input.
     fn only_forwards(&self, position: usize) -> Option<usize> {
         let StreamVertex { head: VertexHead::Edges { edges, .. }, chain, output, .. } =
             &self.vertices[position]
@@ -205,7 +212,7 @@ impl Draft {
     }
 }
 
-/// The new number of each that stays.
+/// Maps each old index to its index after the removal.
 fn renumbered(gone: &[bool]) -> Vec<u32> {
     let mut next = 0;
     let number = gone.iter().map(|gone| {

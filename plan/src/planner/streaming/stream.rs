@@ -1,4 +1,5 @@
-//! The rows between two operators of a streaming plan: their columns, and the windows that they are to be put into.
+//! What the planner knows about the rows between two streaming operators: schema, changelog mode, time
+//! attributes and windows.
 
 use std::{fmt, sync::Arc};
 
@@ -18,52 +19,52 @@ use crate::{
     window::LOCAL_TIME,
 };
 
-/// A column as a schema has it: its qualifier and its field.
+/// A field together with its table qualifier.
 pub(super) type QualifiedField = (Option<TableReference>, FieldRef);
 
-/// What a part of the plan puts out.
+/// The output of a translated subplan.
 #[derive(Clone)]
 pub(super) struct Stream {
-    /// The vertex that makes it.
+    /// Index of the producing vertex.
     pub vertex: usize,
-    /// The columns of its rows, in order, without their weight. More than the logical plan knows of where windows are pending.
+    /// The row columns, without the weight. While windows are pending, this lacks the window columns and may
+    /// have hidden columns that the logical plan lacks.
     pub schema: DFSchemaRef,
-    /// Whether it also takes rows back: then a row's weight stands behind its columns.
+    /// Whether rows can be retracted. If so, a weight column follows the row columns.
     pub updating: bool,
-    /// Those of them that are event time.
+    /// The event time attributes.
     pub times: Vec<Column>,
-    /// The windows that its rows are in, as long as nobody has needed their borders.
+    /// Windows that have not been assigned yet, because nothing has read their columns.
     pub pending: Option<PendingWindows>,
-    /// Those of the columns that are borders of the one window that each row is in. Event time passes a window's end only behind
-    /// its rows.
+    /// The window columns of rows that have been assigned a window. The watermark passes a window's end only
+    /// after all its rows.
     pub borders: Vec<(Column, WindowBound)>,
-    /// Those of the columns that are processing time.
+    /// The processing time attributes.
     pub clocks: Vec<Column>,
-    /// How long a join or an aggregation keeps the rows, where a hint says so.
+    /// The TTL from a `STATE_TTL` hint, for the next join or aggregation.
     pub state_ttl_ms: Option<u64>,
 }
 
-/// Windows that were asked for and not yet assigned: an aggregation by them needs no row in more than one place.
+/// A window table function whose evaluation is deferred.
+///
+/// Assigning windows copies each row once per window. A window aggregation avoids this by working on panes,
+/// so windows are assigned only if another operator needs them.
 #[derive(Clone)]
 pub(super) struct PendingWindows {
-    /// The windows.
     pub windows: PendingKind,
-    /// The column with a row's time, among those of the rows.
+    /// The time column, in the stream's schema.
     pub time: Column,
-    /// The columns with their borders, as the logical plan names them.
+    /// The window columns, named as in the logical plan.
     pub columns: Vec<(QualifiedField, WindowBound)>,
 }
 
-/// Which windows are pending.
+/// The definition of pending windows. Session keys are columns of the stream's schema.
 #[derive(Clone)]
 pub(super) enum PendingKind {
-    /// Of a fixed shape.
+    /// `TUMBLE`, `HOP` or `CUMULATE`.
     Fixed(Panes),
-    /// Rows of the same keys without a pause.
     Session {
-        /// The pause that ends a session.
         gap_ms: i64,
-        /// The keys, among the columns of the rows.
         keys: Vec<Column>,
     },
 }
@@ -81,7 +82,7 @@ impl fmt::Display for PendingKind {
 }
 
 impl PendingWindows {
-    /// The same with those columns under other names.
+    /// Applies `rename` to the time column and the session keys.
     pub fn renamed<E>(mut self, mut rename: impl FnMut(&Column) -> Result<Column, E>) -> Result<Self, E> {
         self.time = rename(&self.time)?;
         if let PendingKind::Session { keys, .. } = &mut self.windows {
@@ -93,13 +94,13 @@ impl PendingWindows {
         Ok(self)
     }
 
-    /// Which border an expression is, if it is nothing but one.
+    /// Returns which window column `expr` is, if it is a plain reference to one.
     pub fn bound(&self, expr: &Expr) -> Option<WindowBound> {
         let Expr::Column(column) = unaliased(expr) else { return None };
         self.columns.iter().find(|(field, _)| is_column(field, column)).map(|(_, bound)| *bound)
     }
 
-    /// Whether an expression needs a border's value.
+    /// Returns whether `expr` reads a window column.
     pub fn is_used_by(&self, expr: &Expr) -> bool {
         expr.column_refs()
             .into_iter()
@@ -108,20 +109,21 @@ impl PendingWindows {
 }
 
 impl Stream {
-    /// What a vertex puts out that only adds rows, without any notion of time.
+    /// Creates an append-only stream without time attributes.
     pub fn of(vertex: usize, schema: DFSchemaRef) -> Self {
         let (times, borders, clocks) = (Vec::new(), Vec::new(), Vec::new());
         Self { vertex, schema, updating: false, times, pending: None, borders, clocks, state_ttl_ms: None }
     }
 
-    /// The same of rows that come when their window is complete: of all their times only its last millisecond is not late.
+    /// Makes `window_time` the only event time attribute. Rows that are emitted when their window closes are
+    /// late by any other time column.
     pub fn timed_by_windows(mut self) -> Self {
         let times = self.borders.iter().filter(|(_, bound)| *bound == WindowBound::Time);
         self.times = times.map(|(column, _)| column.clone()).collect();
         self
     }
 
-    /// The columns of its rows as they travel: with the weight where there is one.
+    /// Returns the physical schema, which includes the weight if the stream is updating.
     pub fn columns(&self) -> Result<DFSchemaRef> {
         if !self.updating {
             return Ok(Arc::clone(&self.schema));
@@ -131,19 +133,19 @@ impl Stream {
         schema_of(fields)
     }
 
-    /// The weight of a row, to be passed on, where rows have one.
+    /// Returns a projection expression that forwards the weight, if the stream has one.
     pub fn weight(&self) -> Option<ProjectionExpr> {
         let weight = || Arc::new(PhysicalColumn::new(WEIGHT, self.schema.fields().len()));
         self.updating.then(|| ProjectionExpr { expr: weight(), alias: WEIGHT.to_owned() })
     }
 
-    /// Whether a column is event time.
+    /// Returns whether the column is an event time attribute.
     pub fn is_time(&self, column: &Column) -> bool {
         let index = self.schema.maybe_index_of_column(column);
         index.is_some() && self.times.iter().any(|time| self.schema.maybe_index_of_column(time) == index)
     }
 
-    /// Which border of its window an expression is, if it is nothing but one.
+    /// Returns which assigned window column `expr` is, if it is a plain reference to one.
     pub fn border(&self, expr: &Expr) -> Option<WindowBound> {
         let Expr::Column(column) = unaliased(expr) else { return None };
         let index = self.schema.maybe_index_of_column(column)?;
@@ -151,7 +153,7 @@ impl Stream {
         self.borders.iter().find(|(border, _)| is_it(border)).map(|(_, bound)| *bound)
     }
 
-    /// Whether rows that are equal in these are of one window.
+    /// Returns whether the stream is append-only and `exprs` include both `window_start` and `window_end`.
     pub fn are_of_one_window<'e>(&self, exprs: impl IntoIterator<Item = &'e Expr>) -> bool {
         if self.updating {
             return false;
@@ -160,12 +162,12 @@ impl Stream {
         bounds.contains(&WindowBound::Start) && bounds.contains(&WindowBound::End)
     }
 
-    /// The borders that these expressions pass on, under their new names.
+    /// Returns the window columns that a projection forwards, under their output names.
     pub fn borders_through(&self, exprs: &[(Expr, QualifiedField)]) -> Vec<(Column, WindowBound)> {
         exprs.iter().filter_map(|(expr, field)| Some((column_of(field), self.border(expr)?))).collect()
     }
 
-    /// The event time columns that these expressions pass on, under their new names.
+    /// Returns the event time attributes that a projection forwards, under their output names.
     pub fn times_through(&self, exprs: &[(Expr, QualifiedField)]) -> Vec<Column> {
         let is_time = |(expr, field): &&(Expr, QualifiedField)| {
             shown_time(expr, field).is_some_and(|column| self.is_time(column))
@@ -173,13 +175,14 @@ impl Stream {
         exprs.iter().filter(is_time).map(|(_, field)| column_of(field)).collect()
     }
 
-    /// Whether a column is processing time.
+    /// Returns whether the column is a processing time attribute.
     pub fn is_clock(&self, column: &Column) -> bool {
         let index = self.schema.maybe_index_of_column(column);
         index.is_some() && self.clocks.iter().any(|clock| self.schema.maybe_index_of_column(clock) == index)
     }
 
-    /// The processing time columns that these expressions make or pass on, under their new names.
+    /// Returns the processing time attributes that a projection creates or forwards, under their output
+    /// names.
     pub fn clocks_through(&self, exprs: &[(Expr, QualifiedField)]) -> Vec<Column> {
         let is_clock = |(expr, field): &&(Expr, QualifiedField)| {
             is_proctime(shown(expr, field))
@@ -188,7 +191,7 @@ impl Stream {
         exprs.iter().filter(is_clock).map(|(_, field)| column_of(field)).collect()
     }
 
-    /// The same rows under another table's name.
+    /// Qualifies all columns with a table alias.
     pub fn aliased(mut self, alias: &TableReference) -> Result<Self> {
         let fields = self.schema.iter().map(|(_, field)| (Some(alias.clone()), Arc::clone(field)));
         let aliased = schema_of(fields.collect())?;
@@ -211,22 +214,19 @@ impl Stream {
     }
 }
 
-/// How long state is kept, for people.
+/// Formats a state TTL for `EXPLAIN`.
 pub(super) fn shown_ttl(ttl_ms: Option<u64>) -> String {
     ttl_ms.map_or_else(|| "-".to_owned(), |ms| format!("{ms} ms"))
 }
 
-/// A schema of these columns.
 pub(super) fn schema_of(fields: Vec<QualifiedField>) -> Result<DFSchemaRef> {
     Ok(Arc::new(DFSchema::new_with_metadata(fields, Default::default())?))
 }
 
-/// The columns of a schema, in order.
 pub(super) fn fields_of(schema: &DFSchema) -> Vec<QualifiedField> {
     schema.iter().map(|(qualifier, field)| (qualifier.cloned(), Arc::clone(field))).collect()
 }
 
-/// The name of a column.
 pub(super) fn column_of((qualifier, field): &QualifiedField) -> Column {
     Column::new(qualifier.clone(), field.name())
 }
@@ -235,7 +235,8 @@ fn is_column(field: &QualifiedField, column: &Column) -> bool {
     field.1.name() == &column.name && (column.relation.is_none() || column.relation == field.0)
 }
 
-/// What an expression shows: itself, or a time as the clocks of the session's zone show it.
+/// Strips aliases and the conversion to local time that precedes a window over TIMESTAMP_LTZ. The converted
+/// column remains a time attribute.
 fn shown<'e>(expr: &'e Expr, field: &QualifiedField) -> &'e Expr {
     match unaliased(expr) {
         Expr::ScalarFunction(call) if field.1.name() == LOCAL_TIME && !call.args.is_empty() => {

@@ -1,8 +1,11 @@
-//! Tables that a job reads more than once, each time with other columns and filters: they are read once, with all columns and all rows that
-//! anybody wants, and what each reader wants stands above.
+//! Source reuse: a table that a job reads several times, with different projections and filters, is scanned
+//! once. The scan produces every column and row that any consumer needs.
 //!
-//! While plans are optimised such a table is a leaf, so that its columns and filters come to stand directly above it (`set_apart`). Then it is
-//! known what is wanted in all (`merged`), and at last which fields of the columns (`settled`). That equal parts of plans are computed once, `shared` sees to.
+//! 1. `set_apart` wraps each such table in a `TableNode`, which stops filter pushdown.
+//! 2. After optimization, `merged` gives all uses of a table the union of their columns and filters.
+//! 3. After nested projection pushdown, `settled` merges the nested fields and removes the wrappers.
+//!
+//! All uses of the table are then identical subplans, which `shared` computes once.
 
 use std::{collections::HashSet, fmt, sync::Arc};
 
@@ -26,28 +29,28 @@ use crate::{
     versions::AsOf,
 };
 
-/// A table with several readers. Rows pass unchanged; no filter goes below.
+/// Marks a table with several consumers. It passes rows through and blocks filter pushdown.
 #[derive(Debug, Clone, PartialEq, Eq, Hash, PartialOrd)]
 struct TableNode {
-    /// Which one.
+    /// Index into `Tables`.
     number: usize,
-    /// The table with its watermarks.
+    /// The scan, with its watermark and normalization nodes.
     input: LogicalPlan,
 }
 
-/// The tables of some plans that have several readers, as they were bound.
+/// The unoptimized plan of each distinct table in the job.
 pub(super) struct Tables(Vec<LogicalPlan>);
 
-/// What the readers of a table want.
+/// The columns and rows that a table's consumers need.
 #[derive(Default)]
 struct Wanted {
     columns: HashSet<Column>,
-    /// What each filters by; `None` where one wants all rows.
+    /// Each consumer's filter. `None` stands for a consumer that needs all rows.
     filters: HashSet<Option<Expr>>,
 }
 
 impl Tables {
-    /// The plans with those tables as leaves, and which these are.
+    /// Wraps each table that is used more than once in a `TableNode`.
     pub async fn set_apart(
         plans: Vec<LogicalPlan>,
         state: &SessionState,
@@ -77,7 +80,8 @@ impl Tables {
         Ok((plans, Self(known.into_iter().map(|(table, ..)| table).collect())))
     }
 
-    /// Optimised plans whose readers of a table read the same, and take of it what they want. `optimize` is told about it like about a plan.
+    /// Replaces each use of a table with the merged scan and a projection to that use's columns. `optimize`
+    /// is applied to each merged scan.
     pub fn merged(
         &self,
         plans: Vec<LogicalPlan>,
@@ -106,7 +110,8 @@ impl Tables {
         merged.collect()
     }
 
-    /// The same without leaves, after each plan's scans were told which fields are read: those of a table read what any of its readers does.
+    /// Removes the `TableNode` wrappers, and makes each scan read the nested fields that any of its consumers
+    /// needs.
     pub fn settled(&self, plans: Vec<LogicalPlan>) -> Result<Vec<LogicalPlan>> {
         let mut uses: Vec<Vec<LogicalPlan>> = self.0.iter().map(|_| Vec::new()).collect();
         for plan in &plans {
@@ -126,11 +131,11 @@ impl Tables {
 }
 
 impl Wanted {
-    /// The table with what is wanted of it.
+    /// Applies the `OR` of all filters and the union of all projections to `table`.
     fn of(&self, table: &LogicalPlan) -> Result<LogicalPlan> {
         let mut columns = table.schema().columns();
         columns.retain(|column| self.columns.contains(column));
-        // Rows that are only counted.
+        // Keep one column even if the consumers only count rows.
         if columns.is_empty() {
             columns.extend(table.schema().columns().into_iter().next());
         }
@@ -145,7 +150,7 @@ impl Wanted {
     }
 }
 
-/// The plan with each table as a leaf, numbered by its place in `found`.
+/// Wraps every table in a `TableNode` that holds its index in `found`.
 fn marked(plan: LogicalPlan, found: &mut Vec<LogicalPlan>) -> Result<LogicalPlan> {
     let marked = plan.transform_down_with_subqueries(|node| match kind(&node) {
         Kind::Table => {
@@ -161,9 +166,10 @@ fn marked(plan: LogicalPlan, found: &mut Vec<LogicalPlan>) -> Result<LogicalPlan
 }
 
 enum Kind {
-    /// A table with its watermarks.
+    /// A scan, possibly below watermark and normalization nodes.
     Table,
-    /// What a join looks up: it looks for the table itself. And what gives something else each time.
+    /// Not shareable: a table with volatile expressions, or a `FOR SYSTEM_TIME AS OF` table, whose join must
+    /// see the scan itself.
     Apart,
     Other,
 }
@@ -198,7 +204,7 @@ fn is_steady(table: &LogicalPlan) -> bool {
     steady && searched.is_ok()
 }
 
-/// What the scans of a table read, all of its columns.
+/// Returns the table's encoded physical scans, before any pushdown, for comparison.
 async fn reads(table: &LogicalPlan, state: &SessionState) -> Result<Vec<Bytes>> {
     let mut scans = Vec::new();
     table.apply(|node| {
@@ -215,7 +221,7 @@ async fn reads(table: &LogicalPlan, state: &SessionState) -> Result<Vec<Bytes>> 
     Ok(reads)
 }
 
-/// Notes the columns of each leaf of an optimised plan, and the filter above it.
+/// Records the columns of each `TableNode` in an optimized plan, and the filter directly above it.
 fn collect(plan: &LogicalPlan, filter: Option<&Expr>, wanted: &mut [Wanted]) {
     if let Some(TableNode { number, input }) = table_node(plan) {
         wanted[*number].columns.extend(input.schema().columns());
@@ -229,7 +235,7 @@ fn collect(plan: &LogicalPlan, filter: Option<&Expr>, wanted: &mut [Wanted]) {
     plan.inputs().into_iter().for_each(|input| collect(input, filter, wanted));
 }
 
-/// The plan without filters that all readers of a table have, and that stand below it now.
+/// Removes a filter that all consumers of a table share, because the merged scan applies it.
 fn without_common_filters(plan: LogicalPlan, wanted: &[Wanted]) -> Result<LogicalPlan> {
     let without = plan.transform_down_with_subqueries(|node| {
         let LogicalPlan::Filter(filter) = &node else { return Ok(Transformed::no(node)) };
@@ -253,7 +259,7 @@ fn table_node(plan: &LogicalPlan) -> Option<&TableNode> {
     }
 }
 
-/// The plan with something else in the place of each leaf.
+/// Replaces each `TableNode` with the result of `make`.
 fn replaced(
     plan: LogicalPlan,
     mut make: impl FnMut(TableNode) -> Result<LogicalPlan>,

@@ -1,4 +1,5 @@
-//! A join as of event time: each row with the version of another row that was valid at its time.
+//! Plans temporal joins (`FOR SYSTEM_TIME AS OF` event time), which join each row with the version that was
+//! valid at its time.
 
 use std::sync::Arc;
 
@@ -27,18 +28,19 @@ use crate::{
     versions::{self, AsOfTime},
 };
 
-/// What a temporal join asks.
+/// The parts of a temporal join's condition.
 struct Condition<'a> {
-    /// The left side's time.
+    /// The event time column of the left side.
     time: &'a Column,
-    /// What must equal the key of a version.
+    /// One equality for each primary key column.
     on: Vec<(Expr, Expr)>,
-    /// What must hold for the version that was chosen.
+    /// The remaining conditions, which apply to the chosen version.
     rest: Option<Expr>,
 }
 
 impl<'a> Condition<'a> {
-    /// The version is chosen by its key; whatever else must be equal is asked of it afterwards.
+    /// Splits the join's condition. Only the primary key selects a version, so other equalities go into
+    /// `rest`.
     fn of(join: &'a Join, side: &VersionSide<'_>, keys: &[Column]) -> Result<Self, SqlError> {
         let conditions: Vec<&Expr> = join.filter.iter().flat_map(split_conjunction).collect();
         let time = conditions.iter().find_map(|condition| versions::times_of(condition));
@@ -72,7 +74,8 @@ impl<'a> Condition<'a> {
 }
 
 impl Translation<'_> {
-    /// Both sides meet where equal keys do; a row waits until event time has passed it.
+    /// Partitions both sides by the primary key and adds the join, which buffers each left row until the
+    /// watermark passes it.
     pub(super) async fn temporal_join(
         &mut self,
         join: &Join,
@@ -132,7 +135,7 @@ impl Translation<'_> {
         Ok(Stream { times, borders, ..Stream::of(vertex, Arc::clone(&join.schema)) })
     }
 
-    /// The join as of a time that a join is, if it is one.
+    /// Plans a lookup or temporal join. Returns `None` if the join has no `FOR SYSTEM_TIME AS OF`.
     pub(super) async fn as_of_join(&mut self, join: &Join) -> Result<Option<Stream>, SqlError> {
         let Some(side) = VersionSide::of(&join.right)? else { return Ok(None) };
         let left = self.root(&join.left).await?;

@@ -1,4 +1,4 @@
-//! Joins that need not keep rows for ever: of rows in the same window, and of rows whose times are not far apart.
+//! Plans window joins and interval joins. The watermark expires their rows, so their state is bounded.
 
 use std::sync::Arc;
 
@@ -25,18 +25,18 @@ use crate::{
     stream::{IntervalJoinSpec, PairKind, WindowJoinSpec},
 };
 
-/// Two sides on their way into one vertex.
+/// The inputs of a two-input vertex.
 pub(super) struct Pair {
     pub left: Stream,
     pub right: Stream,
-    /// How the rows of each side are divided.
+    /// For the left and the right input.
     pub partitionings: [Partitioning; 2],
     pub parallelism: u32,
 }
 
-/// What the kinds of joins have in common.
+/// The pieces that window joins and interval joins share.
 struct Joining {
-    /// The join over stand-ins.
+    /// The encoded DataFusion join over placeholder inputs.
     plan: Bytes,
     left_keys: Vec<Arc<dyn PhysicalExpr>>,
     right_keys: Vec<Arc<dyn PhysicalExpr>>,
@@ -45,7 +45,7 @@ struct Joining {
 }
 
 impl Translation<'_> {
-    /// Whether a join is of rows that are each in one window.
+    /// Returns whether both inputs are append-only and are joined on `window_start` and `window_end`.
     pub(super) fn is_of_windows(join: &Join, left: &Stream, right: &Stream) -> bool {
         let equal = |wanted: WindowBound| {
             let is_it =
@@ -74,14 +74,14 @@ impl Translation<'_> {
         })
     }
 
-    /// Both sides on their way to where equal keys meet.
+    /// Partitions both inputs by their join keys.
     fn meeting(&self, left: Stream, right: Stream, joining: &Joining) -> Result<Pair, SqlError> {
         let (left_to, parallelism) = self.by_keys(&joining.left_keys).map_err(error::from_datafusion)?;
         let (right_to, _) = self.by_keys(&joining.right_keys).map_err(error::from_datafusion)?;
         Ok(Pair { left, right, partitionings: [left_to, right_to], parallelism })
     }
 
-    /// A join of rows of the same window.
+    /// Plans a join that runs once per window, when the watermark closes it.
     pub(super) async fn window_join(
         &mut self,
         join: &Join,
@@ -103,7 +103,7 @@ impl Translation<'_> {
             JoinType::Right | JoinType::RightSemi | JoinType::RightAnti | JoinType::RightMark => {
                 right.borders.clone()
             }
-            // Each side's are NULL where the other has no row.
+            // Either side's window columns can be NULL.
             JoinType::Full => Vec::new(),
         };
         let display = format!("WindowJoin: {}", joining.display);
@@ -112,7 +112,7 @@ impl Translation<'_> {
         Ok(Stream { borders, ..Stream::of(vertex, Arc::clone(&join.schema)) }.timed_by_windows())
     }
 
-    /// A join of rows whose times are not far apart.
+    /// Plans an inner join of rows whose times differ by at most `interval`.
     pub(super) async fn interval_join(
         &mut self,
         join: &Join,
@@ -142,7 +142,7 @@ impl Translation<'_> {
 }
 
 impl Draft {
-    /// Adds a vertex of an operator of two inputs; says which.
+    /// Adds a vertex that starts with a two-input operator, and returns its index.
     pub(super) fn pair(
         &mut self,
         pair: &Pair,

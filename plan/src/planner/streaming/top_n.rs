@@ -1,4 +1,4 @@
-//! The first rows in an order: of each partition where a query filters `ROW_NUMBER()`, of all rows where it has a `LIMIT`.
+//! Plans Top-N: per partition for a filter on `ROW_NUMBER()`, and over all rows for `LIMIT`.
 
 use std::sync::Arc;
 
@@ -28,33 +28,33 @@ use crate::{
     stream::{OperatorKind, SortKey, TopNSpec},
 };
 
-/// Places in an order: so many are left out, so many behind them are kept.
+/// A range of ranks, expressed as `OFFSET skip LIMIT fetch`.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(super) struct Place {
     pub skip: u64,
     pub fetch: u64,
 }
 
-/// Rows that a filter keeps by their place in their partition.
+/// A filter that puts an upper bound on `ROW_NUMBER()`.
 pub(super) struct Ranked<'a> {
     filter: &'a Filter,
     found: Found<'a>,
     place: Place,
-    /// What the filter asks besides.
+    /// The filter's other conjuncts.
     rest: Vec<Expr>,
-    /// Whether anything needs the place itself.
+    /// Whether the query reads the row number outside the rank conditions.
     with_rank: bool,
 }
 
-/// `ROW_NUMBER()` below a filter.
+/// A `ROW_NUMBER()` call found below a filter.
 struct Found<'a> {
     window: &'a Window,
     function: &'a WindowFunction,
-    /// What stands between, the lowest first.
+    /// The nodes between the window and the filter, lowest first.
     steps: Vec<Step<'a>>,
-    /// The column with the number, above all steps.
+    /// The row number column, as named after all steps.
     column: Column,
-    /// Whether a step computes with it.
+    /// Whether a step uses the row number in an expression.
     is_used: bool,
 }
 
@@ -63,7 +63,7 @@ enum Step<'a> {
     Alias(&'a SubqueryAlias),
 }
 
-/// The filter below a projection, if it keeps rows by their place. The place is needed only if the projection does.
+/// Matches a Top-N directly below a projection. Seeing the projection allows an unused rank to be omitted.
 pub(super) fn ranked_below(projection: &Projection) -> Result<Option<Ranked<'_>>, SqlError> {
     let LogicalPlan::Filter(filter) = projection.input.as_ref() else { return Ok(None) };
     let Some(mut ranked) = ranked(filter)? else { return Ok(None) };
@@ -74,7 +74,7 @@ pub(super) fn ranked_below(projection: &Projection) -> Result<Option<Ranked<'_>>
     Ok(Some(ranked))
 }
 
-/// What a filter keeps, if it keeps rows by their place.
+/// Matches a filter as a Top-N and derives its rank range.
 pub(super) fn ranked(filter: &Filter) -> Result<Option<Ranked<'_>>, SqlError> {
     let Some(found) = find(&filter.input) else { return Ok(None) };
     let (mut low, mut high) = (1u64, None::<u64>);
@@ -130,7 +130,7 @@ fn find(plan: &LogicalPlan) -> Option<Found<'_>> {
     }
 }
 
-/// A condition on the place: at most, at least or exactly this number.
+/// Normalizes a comparison of the row number with a literal to `<=`, `>=` or `=`.
 fn place(condition: &Expr, column: &Column) -> Option<(Operator, u64)> {
     let Expr::BinaryExpr(BinaryExpr { left, op, right }) = condition else { return None };
     let is_number = |expr: &Expr| matches!(uncast(expr), Expr::Column(found) if found == column);
@@ -155,7 +155,7 @@ fn place(condition: &Expr, column: &Column) -> Option<(Operator, u64)> {
     }
 }
 
-/// What a `LIMIT` keeps.
+/// Returns the rank range of a `LIMIT`, whose arguments must be literals.
 pub(super) fn bounds(limit: &Limit) -> Result<Place, SqlError> {
     let not_constant = || SqlError::new(SqlErrorCode::Unsupported, "`LIMIT` and `OFFSET` must be numbers");
     let SkipType::Literal(skip) = limit.get_skip_type().map_err(error::from_datafusion)? else {
@@ -168,7 +168,7 @@ pub(super) fn bounds(limit: &Limit) -> Result<Place, SqlError> {
 }
 
 impl Translation<'_> {
-    /// Rows by their place in their partition.
+    /// Plans a Top-N, or a window Top-N if it is partitioned by window.
     pub(super) async fn ranked(&mut self, ranked: &Ranked<'_>) -> Result<Stream, SqlError> {
         let Ranked { filter, found, place, rest, with_rank } = ranked;
         let input = self.root(&found.window.input).await?;
@@ -183,7 +183,7 @@ impl Translation<'_> {
         let given = with_rank.then_some(&rank);
         let mut stream = self.top_n(input, &params.partition_by, &params.order_by, *place, given)?;
         if !with_rank {
-            // Nobody looks at it.
+            // Nothing reads the rank, but the steps above expect the column, so fill it with a constant.
             let one =
                 ScalarValue::Int64(Some(1)).cast_to(rank.1.data_type()).map_err(error::from_datafusion)?;
             let columns = fields.into_iter().map(|field| match field == rank {
@@ -213,7 +213,7 @@ impl Translation<'_> {
         Ok(stream)
     }
 
-    /// `LIMIT` within a query, by the order below it where there is one.
+    /// Plans a `LIMIT` in a subquery or `INSERT` as a Top-N, using the sort below it if there is one.
     pub(super) async fn limit(&mut self, limit: &Limit) -> Result<Stream, SqlError> {
         let place = bounds(limit)?;
         match limit.input.as_ref() {
@@ -235,7 +235,8 @@ impl Translation<'_> {
         }
     }
 
-    /// `ORDER BY` means something only where a number of rows is asked for, or where the rows leave.
+    /// Plans a sort with a fetch as a Top-N. A full sort is only supported at the top of a query (see
+    /// `result`).
     pub(super) async fn sort(&mut self, sort: &Sort) -> Result<Stream, SqlError> {
         let Some(fetch) = sort.fetch else {
             return Err(unsupported("`ORDER BY` without `LIMIT` in streaming mode"));
@@ -244,7 +245,7 @@ impl Translation<'_> {
         self.top_n(input, &[], &sort.expr, Place { skip: 0, fetch: fetch as u64 }, None)
     }
 
-    /// Keeps the rows at these places of each partition, and puts out their place as the column `rank` if that is given.
+    /// Adds the Top-N operator. If `rank` is given, the row number is appended as that column.
     pub(super) fn top_n(
         &mut self,
         input: Stream,
@@ -261,7 +262,7 @@ impl Translation<'_> {
         let mut fields = fields_of(&input.schema);
         fields.extend(rank.cloned());
         let schema = super::stream::schema_of(fields).map_err(error::from_datafusion)?;
-        // Without an order nothing that comes later takes a place.
+        // Without an order, later rows never displace earlier ones.
         let updating = input.updating || !order_by.is_empty();
         let order = self.sort_keys(order_by, &input.schema)?;
         let stream = Stream { updating, ..Stream::of(vertex, schema) };

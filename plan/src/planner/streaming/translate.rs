@@ -1,4 +1,7 @@
-//! Node by node from the logical plan to operators.
+//! Translates an optimized logical plan to streaming operators, node by node.
+//!
+//! This file has the dispatch, sources, projections, filters, unions and window assignment. The sibling
+//! modules add the stateful operators.
 
 use std::{future::Future, pin::Pin, sync::Arc};
 
@@ -44,45 +47,39 @@ use crate::{
     words::NOT_YET,
 };
 
-/// Begins the names of columns that only pending windows need.
+/// Name prefix for columns that are kept only because pending windows need them.
 const HIDDEN: &str = "__of_row_";
 
-/// How often in a session's gap time is told by the clock: a session comes out so much later than it could.
+/// Clock ticks per gap for processing-time sessions. A session is emitted up to one tick late.
 const CLOCK_TICKS_IN_GAP: i64 = 10;
 
 type BoxFuture<'a, T> = Pin<Box<dyn Future<Output = T> + Send + 'a>>;
 
-/// One root's way into the draft of a job.
+/// Translates one root plan and adds its operators to the job graph.
 pub(super) struct Translation<'a> {
-    /// Functions and settings.
     pub state: &'a SessionState,
-    /// Subtasks of a vertex.
     pub parallelism: u32,
-    /// How many key groups the keys of the job are divided into.
     pub key_groups: u16,
-    /// How rows are gathered before they are aggregated, if they are.
     pub mini_batch: Option<Gathering>,
-    /// How systems are asked for the rows of keys, where no hint says it.
+    /// Lookup settings for joins without a `LOOKUP` hint.
     pub asking: Asking,
-    /// Whether somebody wants the rows that come too late.
+    /// Whether late rows are written to a table.
     pub keeps_late: bool,
-    /// Whether the job may go on from a checkpoint of its own.
+    /// Whether periodic checkpointing is enabled.
     pub takes_checkpoints: bool,
-    /// What tables are.
     pub connectors: &'a dyn Connectors,
-    /// What stands in the job more than once.
     pub shared: &'a mut Shared,
-    /// What has come about so far.
     pub draft: &'a mut Draft,
 }
 
 impl Translation<'_> {
-    /// A whole plan, with exactly its columns.
+    /// Translates a plan to a stream with exactly the plan's columns and no pending windows.
     pub async fn root(&mut self, plan: &LogicalPlan) -> Result<Stream, SqlError> {
         let stream = self.node(plan).await?;
         self.settled(stream, plan)
     }
 
+    /// Translates a plan, or reuses an identical subplan. The result may have pending windows.
     pub(super) fn node<'b>(&'b mut self, plan: &'b LogicalPlan) -> BoxFuture<'b, Result<Stream, SqlError>> {
         Box::pin(async move {
             let Some(class) = self.shared.class(plan) else { return self.translated(plan).await };
@@ -141,7 +138,7 @@ impl Translation<'_> {
         })
     }
 
-    /// A scan, or rows that stand in the query.
+    /// Adds a source vertex for a table scan or `VALUES`.
     async fn source(&mut self, leaf: &LogicalPlan) -> Result<Stream, SqlError> {
         let plan = match self.shared.scan(leaf) {
             Some(plan) => plan,
@@ -164,7 +161,7 @@ impl Translation<'_> {
         Ok(Stream { updating, ..Stream::of(vertex, Arc::clone(leaf.schema())) })
     }
 
-    /// Whether a scan's rows come with weights.
+    /// Returns whether the scan produces weighted rows.
     fn is_changelog(&self, plan: &Arc<dyn ExecutionPlan>) -> Result<bool, SqlError> {
         let leaf = plan.downcast_ref::<CooperativeExec>().map_or(plan, |cooperative| cooperative.input());
         let Some(source) = leaf.downcast_ref::<ConnectorSourceExec>() else { return Ok(false) };
@@ -210,7 +207,7 @@ impl Translation<'_> {
         Ok(input)
     }
 
-    /// Windows wait until somebody needs them.
+    /// Records a window table function as pending, without assigning windows yet.
     fn window_function(&mut self, input: Stream, function: &WindowTableFunction) -> Result<Stream, SqlError> {
         let input = self.assigned(input)?;
         if input.updating {
@@ -227,7 +224,7 @@ impl Translation<'_> {
             );
             return Err(SqlError::new(SqlErrorCode::Invalid, message));
         }
-        // The function's own columns have other qualifiers than its input's.
+        // The function's output has different qualifiers than its input, so map the columns by index.
         let all = fields_of(&function.schema);
         let (made, added) = all.split_at(all.len() - 3);
         let renamed = |column: &Column| -> Option<Column> {
@@ -257,7 +254,8 @@ impl Translation<'_> {
         Ok(Stream { times, pending: Some(pending), ..Stream::of(input.vertex, schema) })
     }
 
-    /// The stream with event time as the function's windows are closed by it: that of the session's zone, or the clock's.
+    /// Adds the operator that produces suitable watermarks for the windows: from the clock for processing
+    /// time, or shifted to the session's time zone for TIMESTAMP_LTZ.
     fn timed_for(&mut self, mut input: Stream, function: &WindowTableFunction) -> Result<Stream, SqlError> {
         let is_clock = input.is_clock(&function.time);
         if !is_clock && (function.time.name != LOCAL_TIME || !input.is_time(&function.time)) {
@@ -275,7 +273,7 @@ impl Translation<'_> {
         } else {
             vertex.push("LocalTime", "LocalTime".to_owned(), OperatorKind::LocalTime);
         }
-        // Others are not of the same clock.
+        // The new watermarks do not apply to any other time column.
         input.times = vec![function.time.clone()];
         Ok(input)
     }
@@ -283,7 +281,7 @@ impl Translation<'_> {
     pub(super) fn filter(&mut self, input: Stream, filter: &Filter) -> Result<Stream, SqlError> {
         let input = self.assigned_for(input, std::slice::from_ref(&filter.predicate))?;
         let input = match &input.pending {
-            // Less rows would make other sessions.
+            // Assign sessions first, because removing rows would change them.
             Some(PendingWindows { windows: PendingKind::Session { .. }, .. }) => self.assigned(input)?,
             _ => input,
         };
@@ -299,7 +297,7 @@ impl Translation<'_> {
         self.project(input, projection.expr.iter().cloned().zip(fields_of(&projection.schema)).collect())
     }
 
-    /// Computes columns. Borders of pending windows that are only passed on stay pending.
+    /// Adds a projection. Pending windows stay pending if their columns are only forwarded.
     pub(super) fn project(
         &mut self,
         input: Stream,
@@ -344,7 +342,8 @@ impl Translation<'_> {
         Ok(Stream { schema, times, pending, borders, clocks, ..input })
     }
 
-    /// A column that pending windows need, among those made; added, hidden, where it is not there.
+    /// Makes a projection keep a column that pending windows need, adding it under a hidden name if
+    /// necessary. Returns its output name.
     fn keep(
         &self,
         input: &Stream,
@@ -369,7 +368,7 @@ impl Translation<'_> {
         Ok(column)
     }
 
-    /// All inputs into one vertex, in whatever order their rows come.
+    /// Connects all inputs to one new vertex, which interleaves them in arrival order.
     async fn union(&mut self, union: &Union) -> Result<Stream, SqlError> {
         let mut inputs = Vec::with_capacity(union.inputs.len());
         for input in &union.inputs {
@@ -389,7 +388,7 @@ impl Translation<'_> {
         let parallelism =
             inputs.iter().map(|input| self.draft.vertices[input.vertex].parallelism).max().unwrap_or(1);
         let fields = fields_of(&union.schema);
-        // A column is event time where it is in all inputs.
+        // A column is an event time attribute only if it is one in every input.
         let is_time = |position: usize| {
             inputs.iter().all(|input| input.is_time(&input.schema.qualified_field(position).into()))
         };
@@ -409,13 +408,13 @@ impl Translation<'_> {
         Ok(stream)
     }
 
-    /// The stream with its windows assigned if any of these expressions needs a border.
+    /// Assigns pending windows if any of `exprs` reads a window column.
     pub(super) fn assigned_for(&mut self, input: Stream, exprs: &[Expr]) -> Result<Stream, SqlError> {
         let needed = |pending: &PendingWindows| exprs.iter().any(|expr| pending.is_used_by(expr));
         if input.pending.as_ref().is_some_and(needed) { self.assigned(input) } else { Ok(input) }
     }
 
-    /// The stream with each row once for each of its windows, whose borders are columns behind the row's own.
+    /// Assigns pending windows: each row is emitted once per window, with the window columns appended.
     pub(super) fn assigned(&mut self, input: Stream) -> Result<Stream, SqlError> {
         let Some(pending) = input.pending.clone() else { return Ok(input) };
         let mut fields = fields_of(&input.schema);
@@ -444,7 +443,7 @@ impl Translation<'_> {
         Ok(Stream { times, borders, ..Stream::of(input.vertex, schema) })
     }
 
-    /// The stream with exactly the columns of a plan, in its order.
+    /// Assigns pending windows and projects the stream to exactly the columns of `plan`.
     pub(super) fn settled(&mut self, stream: Stream, plan: &LogicalPlan) -> Result<Stream, SqlError> {
         let stream = self.assigned(stream)?;
         let fields = fields_of(plan.schema());
@@ -460,14 +459,15 @@ impl Translation<'_> {
         self.project(stream, exprs)
     }
 
-    /// An expression over the columns of a stream.
+    /// Converts a logical expression to a physical one.
     pub(super) fn physical(&self, expr: &Expr, schema: &DFSchema) -> Result<Arc<dyn PhysicalExpr>, SqlError> {
         let context = PhysicalPlanningContext::default();
         create_physical_expr(expr, schema, self.state.execution_props(), &context)
             .map_err(error::from_datafusion)
     }
 
-    /// Equal keys to the same subtask, which has their key group; without keys all to one.
+    /// Returns the partitioning by key group and the consumer's parallelism. Without keys, all rows go to one
+    /// subtask.
     pub(super) fn by_keys(
         &self,
         keys: &[Arc<dyn PhysicalExpr>],
@@ -483,14 +483,14 @@ impl Translation<'_> {
         Ok((partitioning, self.parallelism))
     }
 
-    /// The place of a column among those of a stream.
+    /// Returns the index of a column in the stream's schema.
     pub(super) fn position(&self, stream: &Stream, column: &Column) -> Result<u32, SqlError> {
         let position = stream.schema.maybe_index_of_column(column);
         position.map(|position| position as u32).ok_or_else(|| internal("a column is lost"))
     }
 }
 
-/// The scan with as many partitions as there are to be subtasks, if it can have them.
+/// Repartitions a scan to the job's parallelism, if the scan supports that.
 fn spread(
     plan: Arc<dyn ExecutionPlan>,
     parallelism: u32,
@@ -517,13 +517,13 @@ fn not_yet(plan: &LogicalPlan) -> SqlError {
     })
 }
 
-/// The refusal of what a stream cannot do yet.
+/// Returns the error for a feature that only batch mode supports.
 pub(super) fn unsupported(what: &str) -> SqlError {
     let message = format!("{what} {NOT_YET}; where the input ends, set `execution.runtime-mode` to `BATCH`");
     SqlError::new(SqlErrorCode::Unsupported, message)
 }
 
-/// The refusal of a stream that replaces what is there: it would do so again with each checkpoint.
+/// Returns the error for a streaming `INSERT OVERWRITE`, which would overwrite the table at every checkpoint.
 pub(super) fn overwrite(sink: &SinkDescriptor) -> SqlError {
     let message = format!(
         "a stream cannot overwrite `{}`: use `INSERT INTO`, or set `execution.runtime-mode` to `BATCH` where the input ends",

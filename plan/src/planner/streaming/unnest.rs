@@ -1,4 +1,4 @@
-//! Rows repeated for each item of an array or map of theirs.
+//! Plans `UNNEST`, which repeats a row for each element of an array or map.
 
 use std::sync::Arc;
 
@@ -21,7 +21,7 @@ use crate::{
 };
 
 impl Translation<'_> {
-    /// Rows pass one by one; a row that is taken back takes its items back.
+    /// Adds the stateless operator. It copies the weight, so retracting a row retracts all its elements.
     pub(super) async fn unnest(&mut self, unnest: &Unnest) -> Result<Stream, SqlError> {
         let input = self.root(&unnest.input).await?;
         let mut fields = fields_of(unnest.input.schema());

@@ -1,4 +1,5 @@
-//! The right side of a join as of a time: a table, and what filters and projections make of the row that is found in it.
+//! Analyzes the right side of a lookup or temporal join: an `AsOf` table with the filters and projections
+//! that the optimizer placed above it.
 
 use std::sync::Arc;
 
@@ -14,18 +15,17 @@ use thalweg_graph::SqlError;
 use super::{translate::internal, within::stand_in};
 use crate::{bare_expr::unaliased, error, stream::WatermarkNode, versions::AsOf};
 
-/// The right side of such a join.
+/// The right side of a `FOR SYSTEM_TIME AS OF` join.
 pub(super) struct VersionSide<'a> {
-    /// The table.
     pub as_of: &'a AsOf,
-    /// What must hold for the row that is found, over the table's columns.
+    /// Filters on the matched row, over the table's columns.
     pub predicates: Vec<Expr>,
-    /// The table's columns that the join sees, by their places.
+    /// Indices of the table columns that the join sees.
     pub picks: Vec<usize>,
 }
 
 impl<'a> VersionSide<'a> {
-    /// The right side, if it is one.
+    /// Returns `None` unless `plan` is an `AsOf` node below only filters, projections and aliases.
     pub fn of(plan: &'a LogicalPlan) -> Result<Option<Self>, SqlError> {
         let side = match plan {
             LogicalPlan::Extension(Extension { node }) => {
@@ -55,7 +55,7 @@ impl<'a> VersionSide<'a> {
         Ok(Some(side))
     }
 
-    /// An expression over what is seen so far as one over the table's columns.
+    /// Rewrites an expression over the output of `seen` to use the table's columns.
     pub fn of_table(&self, expr: &Expr, seen: &LogicalPlan) -> Result<Expr, SqlError> {
         let table = self.as_of.input.schema();
         let moved = |expr: Expr| -> Result<Transformed<Expr>> {
@@ -66,12 +66,13 @@ impl<'a> VersionSide<'a> {
         expr.clone().transform_up(moved).map(|moved| moved.data).map_err(error::from_datafusion)
     }
 
-    /// What the filters ask, as one condition.
+    /// Returns the conjunction of all filters.
     pub fn predicate(&self) -> Option<Expr> {
         conjunction(self.predicates.iter().cloned())
     }
 
-    /// The scan at the bottom, if what is above it are projections and filters alone, and these without it.
+    /// Splits the plan into its table scan and the filters and projections above it, which get a placeholder
+    /// input. Returns `None` for any other shape.
     pub fn scan(plan: &LogicalPlan) -> Option<(&TableScan, Arc<LogicalPlan>)> {
         let with = |plan: &LogicalPlan, input: Arc<LogicalPlan>| {
             plan.with_new_exprs(plan.expressions(), vec![input.as_ref().clone()]).ok().map(Arc::new)

@@ -1,4 +1,4 @@
-//! The vertices of a streaming job while their chains grow.
+//! Builds the operator chain of a streaming vertex, and derives its fragment, name and `EXPLAIN` text.
 
 use std::{collections::BTreeMap, sync::Arc};
 
@@ -15,42 +15,39 @@ use crate::{
     stream::{Head, OperatorKind, OperatorSpec, PairInput, PairKind, StreamFragment},
 };
 
-/// A vertex to be.
+/// A streaming vertex under construction.
 pub(super) struct StreamVertex {
-    /// Its subtasks.
     pub parallelism: u32,
-    /// Where its rows come from.
     pub head: VertexHead,
-    /// Its operators so far.
     pub chain: Vec<Link>,
-    /// Whether it puts out rows with weights.
+    /// Whether its output has a weight column.
     pub updating: bool,
-    /// The edge over which its late rows go.
+    /// The output edge for late rows.
     pub late: Option<EdgeId>,
-    /// Where its rows leave the job.
     pub output: VertexOutput,
 }
 
-/// Where a vertex's rows come from.
+/// The input of a vertex's chain.
 pub(super) enum VertexHead {
-    /// A scan of a table, or rows that stand in the query.
+    /// A table scan or `VALUES`.
     Source { plan: Arc<dyn ExecutionPlan>, name: String, updating: bool },
-    /// Edges, with the columns that come over them.
+    /// One or more edges with the same schema.
     Edges { edges: Vec<EdgeId>, schema: SchemaRef },
-    /// Two kinds of rows: an edge for each, with the columns that come over it, and the operator that puts them together.
+    /// A two-input operator, with the edge and schema of each input.
     Pair { inputs: [(EdgeId, SchemaRef); 2], name: String, display: String, kind: PairKind },
 }
 
-/// An operator to be.
+/// An operator in a chain under construction.
 pub(super) enum Link {
-    /// Filters and projections, which grow while more follow.
+    /// Consecutive filters and projections, fused into one DataFusion plan.
     Calc(Arc<dyn ExecutionPlan>),
-    /// Any other.
+    /// Any other operator, already in its final form.
     Done { spec: OperatorSpec, display: String },
 }
 
 impl StreamVertex {
-    /// Adds a filter or a projection: `make` puts it on what is there, or on an empty input of these columns.
+    /// Adds a filter or projection. `make` receives the plan of the trailing `Calc`, or a placeholder with
+    /// the schema `input` if there is none.
     pub fn calc(
         &mut self,
         input: &DFSchema,
@@ -67,14 +64,14 @@ impl StreamVertex {
         Ok(())
     }
 
-    /// Adds an operator.
+    /// Appends an operator to the chain.
     pub fn push(&mut self, name: &str, display: String, kind: OperatorKind) {
-        // Named when the whole job is known.
+        // `fragment` assigns the uid once the whole job is planned.
         let spec = OperatorSpec { uid: String::new(), name: name.to_owned(), kind };
         self.chain.push(Link::Done { spec, display });
     }
 
-    /// What a worker receives.
+    /// Builds the fragment that is sent to workers, and assigns its uids.
     pub fn fragment(&self, uids: &mut Uids) -> Result<StreamFragment> {
         let head = match &self.head {
             VertexHead::Source { plan, name, updating } => Head::Source {
@@ -99,7 +96,7 @@ impl StreamVertex {
             }
         };
         let chain = self.chain.iter().map(|link| match link {
-            // It has no state.
+            // A `Calc` is stateless and needs no uid.
             Link::Calc(plan) => Ok(OperatorSpec {
                 uid: String::new(),
                 name: "Calc".to_owned(),
@@ -115,7 +112,7 @@ impl StreamVertex {
         Ok(StreamFragment { head, chain, updating: self.updating, sink, late: self.late })
     }
 
-    /// Whether any of its operators leaves out rows that come too late.
+    /// Returns whether any of the vertex's operators drops late rows.
     pub fn leaves_out_late_rows(&self) -> bool {
         let pair = matches!(&self.head, VertexHead::Pair { kind, .. } if kind.leaves_out_late_rows());
         let of_chain =
@@ -123,7 +120,7 @@ impl StreamVertex {
         pair || self.chain.iter().any(of_chain)
     }
 
-    /// The chain of its operators, as Flink names a vertex.
+    /// Returns a Flink-style name, such as `Source: bid -> Calc -> Sink: out`.
     pub fn name(&self) -> String {
         let mut names = Vec::new();
         match &self.head {
@@ -143,7 +140,8 @@ impl StreamVertex {
         if names.is_empty() { "Forward".to_owned() } else { names.join(" -> ") }
     }
 
-    /// Its operators, the last first, an operator a line, indented like the plans of a batch.
+    /// Formats the chain for `EXPLAIN` like a batch plan: one indented line per operator, last operator
+    /// first.
     pub fn display(&self) -> String {
         let mut lines: Vec<String> = match &self.head {
             VertexHead::Source { plan, .. } => lines_of(plan, false),
@@ -168,13 +166,15 @@ impl StreamVertex {
     }
 }
 
-/// Names for the state of a job's operators: each by what it is and how many such stand before it. A query that is edited elsewhere keeps them.
+/// Generates operator uids from the operator name and a counter per name, such as `Join 2`. A uid survives
+/// edits to the query that only add or remove operators of other kinds.
 #[derive(Default)]
 pub(super) struct Uids(BTreeMap<String, u32>);
 
 impl Uids {
     fn next(&mut self, name: &str) -> String {
-        // The second of two phases keeps what one does that does all of the work: the parallelism decides which it is.
+        // A global aggregation has the same state as a single-phase one, and the parallelism decides which is
+        // planned. They share a uid so that the state survives rescaling.
         let name = name.strip_prefix("Global").unwrap_or(name);
         let count = self.0.entry(name.to_owned()).or_default();
         *count += 1;
@@ -182,7 +182,7 @@ impl Uids {
     }
 }
 
-/// The lines of a plan without their indentation; of a calc without the empty input.
+/// Returns the unindented lines of a plan. A `Calc`'s placeholder input is omitted.
 fn lines_of(plan: &Arc<dyn ExecutionPlan>, is_calc: bool) -> Vec<String> {
     let text = displayable(plan.as_ref()).indent(false).to_string();
     let mut lines: Vec<String> = text.lines().map(|line| line.trim_start().to_owned()).collect();
@@ -192,12 +192,12 @@ fn lines_of(plan: &Arc<dyn ExecutionPlan>, is_calc: bool) -> Vec<String> {
     lines
 }
 
-/// A plan that stands for rows of these columns.
+/// Returns an empty placeholder plan with this schema.
 pub(super) fn columns_plan(schema: &SchemaRef) -> Arc<dyn ExecutionPlan> {
     Arc::new(EmptyExec::new(Arc::clone(schema)))
 }
 
-/// The same as bytes.
+/// Encodes a schema as an empty plan.
 pub(super) fn encode_columns(schema: &SchemaRef) -> Result<Bytes> {
     codec::encode(&columns_plan(schema))
 }

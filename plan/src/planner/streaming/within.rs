@@ -1,7 +1,7 @@
-//! What is computed of all rows of a window at once, when it is complete: window functions whose partitions are within windows
-//! (Top-N and deduplication among them).
+//! Plans `OVER` functions that are partitioned by window, including window Top-N and window deduplication.
 //!
-//! Such a part of the plan stays a plan: a worker runs it over the rows of the windows that event time has passed.
+//! They remain a DataFusion plan, which the worker runs over a window's rows once the watermark closes it.
+//! The helpers for building such embedded plans are here too.
 
 use std::sync::Arc;
 
@@ -28,11 +28,11 @@ use crate::{
     stream::{OperatorKind, TimedRows, WithinWindowsSpec},
 };
 
-/// The only physical rule: it puts sorts where operators need an order.
+/// The only physical rule that embedded plans use. It inserts the sorts that operators require.
 const SORTING_RULE: &str = "EnsureRequirements";
 
 impl Translation<'_> {
-    /// Window functions whose partitions are each in one window.
+    /// Plans `OVER` functions per window if all are partitioned by window. Otherwise falls back to `over`.
     pub(super) async fn within_windows(
         &mut self,
         window: &Window,
@@ -64,7 +64,7 @@ impl Translation<'_> {
         Ok(Stream { borders, ..Stream::of(vertex, Arc::clone(&window.schema)) }.timed_by_windows())
     }
 
-    /// How rows of one window each are kept until it is complete.
+    /// Describes a buffer that holds rows by `window_end` and key.
     pub(super) fn windowed_rows(
         &self,
         input: &Stream,
@@ -75,7 +75,7 @@ impl Translation<'_> {
         self.timed_rows(input, end, keys)
     }
 
-    /// How rows are kept by a time of theirs.
+    /// Describes a buffer that holds rows by `time` and key.
     pub(super) fn timed_rows(
         &self,
         input: &Stream,
@@ -86,7 +86,7 @@ impl Translation<'_> {
         Ok(TimedRows { time: self.position(input, time)?, keys: keys.map_err(error::from_datafusion)? })
     }
 
-    /// Expressions over the columns of a stream.
+    /// Converts logical expressions to physical ones over the stream's schema.
     pub(super) fn physical_all(
         &self,
         exprs: &[Expr],
@@ -95,7 +95,7 @@ impl Translation<'_> {
         exprs.iter().map(|expr| self.physical(expr, &input.schema)).collect()
     }
 
-    /// A part of the plan over stand-ins, as one thread runs it.
+    /// Creates a single-partition physical plan for a subplan with placeholder inputs.
     pub(super) async fn plan_of(&self, part: &LogicalPlan) -> Result<Arc<dyn ExecutionPlan>, SqlError> {
         let state = single_threaded(self.state);
         let plan = DefaultPhysicalPlanner::default().create_physical_plan(part, &state).await;
@@ -103,18 +103,18 @@ impl Translation<'_> {
     }
 }
 
-/// Stands for rows that are there only when the part of the plan is run.
+/// Returns a placeholder input, which the worker replaces with actual rows.
 pub(super) fn stand_in(schema: &DFSchemaRef) -> Arc<LogicalPlan> {
     Arc::new(LogicalPlan::EmptyRelation(EmptyRelation { produce_one_row: false, schema: Arc::clone(schema) }))
 }
 
-/// What all of some window functions are partitioned by: it divides the rows.
+/// Returns the `PARTITION BY` keys that all functions have in common. The stream is partitioned by these.
 pub(super) fn shared(partitions: &[&[Expr]]) -> Vec<Expr> {
     let Some((first, others)) = partitions.split_first() else { return Vec::new() };
     first.iter().filter(|key| others.iter().all(|keys| keys.contains(key))).cloned().collect()
 }
 
-/// What a window function is partitioned by.
+/// Returns the `PARTITION BY` keys if `expr` is a window function.
 pub(super) fn partition_by(expr: &Expr) -> Option<&[Expr]> {
     match unaliased(expr) {
         Expr::WindowFunction(function) => Some(&function.params.partition_by),

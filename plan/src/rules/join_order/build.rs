@@ -1,4 +1,4 @@
-//! From a join tree back to operators: each join carries only the columns that are still needed.
+//! Builds the physical plan for a chosen join order. Each join emits only the columns that are still needed.
 
 use std::{collections::BTreeSet, sync::Arc};
 
@@ -23,17 +23,17 @@ use super::{
     order::Tree,
 };
 
-/// Bytes that a column is taken for when a build side is weighed.
+/// Assumed size of one value when estimating a build side.
 const COLUMN_BYTES: f64 = 16.0;
 
-/// A subtree with the columns it puts out.
+/// The plan of a subtree, with the origin of each output column.
 struct Built {
     plan: Arc<dyn ExecutionPlan>,
     columns: Vec<Leaf>,
     relations: BTreeSet<usize>,
 }
 
-/// Builds the operators of a tree; the result has the columns and names of `schema`.
+/// Builds the plan for `tree`, with the columns and names of `schema`.
 pub fn plan(
     graph: &JoinGraph,
     tree: &Tree,
@@ -92,7 +92,8 @@ fn subtree(graph: &JoinGraph, tree: &Tree, config: &ConfigOptions) -> Result<Bui
     Ok(built)
 }
 
-/// The columns that something above still reads: the result, a condition, or (one of each class) another join.
+/// Returns the columns that the output, a condition or a later join needs. A later join needs only one column
+/// from each equivalence class.
 fn kept(
     graph: &JoinGraph,
     all: &[Leaf],
@@ -139,7 +140,7 @@ impl Built {
         Ok(Arc::new(Column::new(self.plan.schema().field(position).name(), position)))
     }
 
-    /// A condition over the columns of this subtree.
+    /// Rewrites a condition to use this subtree's column indices.
     fn rebased(&self, condition: &Condition) -> Result<Arc<dyn PhysicalExpr>> {
         Arc::clone(&condition.expression)
             .transform_up(|expr| match expr.downcast_ref::<Column>() {

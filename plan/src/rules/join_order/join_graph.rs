@@ -1,4 +1,4 @@
-//! A tree of inner hash joins as a set: relations, classes of equal columns, other conditions, and the columns wanted.
+//! Flattens a tree of inner hash joins into relations, equivalence classes and other conditions.
 
 use std::sync::Arc;
 
@@ -8,40 +8,35 @@ use datafusion::{
     physical_plan::{ExecutionPlan, joins::HashJoinExec, projection::ProjectionExec},
 };
 
-/// A column of a relation.
+/// A column of one of the joined relations, by index.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub struct Leaf {
-    /// Which relation.
     pub relation: usize,
-    /// Which of its columns.
     pub column: usize,
 }
 
-/// A condition besides the equalities, over an intermediate row of some columns.
+/// A join condition other than a key equality.
 #[derive(Debug, Clone)]
 pub struct Condition {
-    /// The expression; column `i` is `columns[i]`.
+    /// Column `i` in this expression refers to `columns[i]`.
     pub expression: Arc<dyn PhysicalExpr>,
-    /// What it reads.
     pub columns: Vec<Leaf>,
 }
 
-/// The set.
+/// A multi-way inner join, independent of any join order.
 #[derive(Debug, Default)]
 pub struct JoinGraph {
-    /// What is joined.
     pub relations: Vec<Arc<dyn ExecutionPlan>>,
-    /// Columns that are equal in every row of the result. No relation has two columns in one class.
+    /// Equivalence classes: columns that are equal in every result row. No class has two columns of the same
+    /// relation.
     pub classes: Vec<Vec<Leaf>>,
-    /// The other conditions.
     pub conditions: Vec<Condition>,
-    /// The columns of the result.
     pub output: Vec<Leaf>,
 }
 
 impl JoinGraph {
-    /// Takes a join tree apart, or a choice of its columns; `None` if the plan is no inner hash join or holds a condition
-    /// that cannot be moved.
+    /// Flattens a join tree, looking through projections that only select columns. Returns `None` if the plan
+    /// is not an inner hash join or has a condition that cannot be moved.
     pub fn of(plan: &Arc<dyn ExecutionPlan>) -> Option<Self> {
         if !is_join_tree(plan) {
             return None;
@@ -91,7 +86,7 @@ impl JoinGraph {
         }
     }
 
-    /// Merges the classes of two columns.
+    /// Merges the equivalence classes of two columns.
     fn equate(&mut self, a: Leaf, b: Leaf) {
         let mut merged = vec![a, b];
         self.classes.retain(|class| {
@@ -119,7 +114,7 @@ fn is_join_tree(plan: &Arc<dyn ExecutionPlan>) -> bool {
     inner_join(plan).is_some() || renamed(plan).is_some_and(|(input, _)| is_join_tree(input))
 }
 
-/// The input of a projection that only picks columns, and the columns.
+/// If `plan` is a projection that only selects columns, returns its input and their indices.
 fn renamed(plan: &Arc<dyn ExecutionPlan>) -> Option<(&Arc<dyn ExecutionPlan>, Vec<usize>)> {
     let projection = plan.downcast_ref::<ProjectionExec>()?;
     let columns = projection.expr().iter().map(|picked| Some(picked.expr.downcast_ref::<Column>()?.index()));

@@ -1,9 +1,8 @@
-//! Orders inner equi-joins by cost.
+//! Cost-based ordering of inner equi-joins.
 //!
-//! DataFusion joins in the order of the text and only swaps sides. This rule takes a tree of inner hash joins apart into
-//! relations and equalities ([`JoinGraph`]), finds the cheapest tree by dynamic programming over sets of relations
-//! ([`order`]), and builds it again. Row counts come from the statistics of the relations; how many values a key has is
-//! estimated by its range. Runs after DataFusion's join selection, and chooses build sides and modes itself.
+//! DataFusion joins tables in query order and only swaps sides. This rule flattens a tree of inner hash joins
+//! into a [`JoinGraph`], finds the cheapest tree ([`order`]) and rebuilds the plan. Row counts come from
+//! statistics. A key without a distinct count is estimated by its value range.
 
 mod build;
 mod join_graph;
@@ -20,10 +19,11 @@ use datafusion::{
 
 use self::join_graph::JoinGraph;
 
-/// With fewer relations there is nothing to order; with more the search takes too long.
+/// Fewer relations leave nothing to reorder, and more make the search too slow.
 const RELATIONS: std::ops::RangeInclusive<usize> = 3..=10;
 
-/// The rule.
+/// Reorders inner joins. It runs after DataFusion's join selection, so it chooses build sides and partition
+/// modes itself.
 #[derive(Debug)]
 pub struct JoinOrder;
 

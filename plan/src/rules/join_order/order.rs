@@ -1,4 +1,5 @@
-//! The cheapest order of joins, by dynamic programming over sets of relations (bushy trees, no cross products).
+//! Finds the cheapest join order by dynamic programming over sets of relations, represented as bit masks. It
+//! considers bushy trees but no cross products.
 
 use std::sync::Arc;
 
@@ -12,47 +13,40 @@ use datafusion::physical_plan::{
 use super::join_graph::{JoinGraph, Leaf};
 use crate::estimate::value_range;
 
-/// What a build row costs, where a probe row and a row of output each cost one: it is hashed, stored and found again.
+/// The cost of a build row, which is hashed, stored and looked up. A probe row and an output row each cost 1.
 const BUILD_ROW_COST: f64 = 3.0;
 
-/// The share of rows that a condition which is no equality is taken to keep.
+/// The assumed selectivity of a non-equality condition.
 const CONDITION_SELECTIVITY: f64 = 0.2;
 
 /// A join tree over the relations of a graph.
 #[derive(Debug, Clone, PartialEq)]
 pub enum Tree {
-    /// One relation, by its number.
+    /// An index into the graph's relations.
     Relation(usize),
-    /// The left side is built, the right one probes.
-    Join {
-        /// Fewer rows, by estimate.
-        build: Box<Tree>,
-        /// More rows.
-        probe: Box<Tree>,
-        /// The estimated rows of the build side.
-        build_rows: f64,
-    },
+    /// A hash join that builds on the side with fewer estimated rows.
+    Join { build: Box<Tree>, probe: Box<Tree>, build_rows: f64 },
 }
 
-/// What is known of a relation.
+/// The estimated statistics of a relation.
 struct Relation {
     rows: f64,
-    /// Before filters.
+    /// The row count before filters.
     base_rows: f64,
-    /// For each column, at most how many values it had before filters.
+    /// An upper bound on each column's number of distinct values.
     values: Vec<f64>,
 }
 
-/// The best way to join one set of relations.
+/// The cheapest known plan for one set of relations.
 #[derive(Clone)]
 struct Best {
     cost: f64,
     rows: f64,
-    /// The build set and the probe set; none for a single relation.
+    /// The build set and the probe set. `None` for a single relation.
     split: Option<(usize, usize)>,
 }
 
-/// The cheapest tree; `None` if the size of a relation is not known or the relations do not hang together.
+/// Returns the cheapest tree, or `None` if a row count is unknown or the graph is not connected.
 pub fn cheapest(graph: &JoinGraph) -> Option<Tree> {
     let relations = graph.relations.iter().map(relation).collect::<Option<Vec<_>>>()?;
     let all = (1usize << relations.len()) - 1;
@@ -60,7 +54,7 @@ pub fn cheapest(graph: &JoinGraph) -> Option<Tree> {
     for (position, relation) in relations.iter().enumerate() {
         best[1 << position] = Some(Best { cost: 0.0, rows: relation.rows, split: None });
     }
-    // A set's subsets have smaller numbers, so they are ready.
+    // A subset's mask is smaller than the set's, so all subsets are already solved.
     for set in 1..=all {
         if set.count_ones() < 2 {
             continue;
@@ -98,7 +92,7 @@ fn consider(graph: &JoinGraph, relations: &[Relation], best: &mut [Option<Best>]
     }
 }
 
-/// The number of values that the keys between two sets can have; `None` without a key.
+/// Estimates the number of distinct join keys between two sets. Returns `None` if no equality connects them.
 fn key_values(graph: &JoinGraph, relations: &[Relation], a: usize, b: usize) -> Option<f64> {
     let within = |leaf: &Leaf, set: usize| set & (1 << leaf.relation) != 0;
     let crossing: Vec<&Vec<Leaf>> = graph
@@ -109,12 +103,13 @@ fn key_values(graph: &JoinGraph, relations: &[Relation], a: usize, b: usize) -> 
     if crossing.is_empty() {
         return None;
     }
-    // Of a key and its references the one with the fewest values is the key: the others' ranges only bound theirs.
+    // Assume that the column with the fewest values is the primary key. The ranges of the foreign keys are
+    // only upper bounds.
     let values = |class: &Vec<Leaf>| {
         class.iter().map(|leaf| relations[leaf.relation].values[leaf.column]).fold(f64::INFINITY, f64::min)
     };
     let product: f64 = crossing.iter().map(|class| values(class)).product();
-    // A relation with all columns of a composite key has no more keys than rows.
+    // A composite key cannot have more values than the row count of a relation that has all its columns.
     let holders = relations.iter().enumerate().filter(|(position, _)| {
         (a | b) & (1 << position) != 0
             && crossing.iter().all(|class| class.iter().any(|leaf| leaf.relation == *position))
@@ -145,7 +140,7 @@ fn relation(plan: &Arc<dyn ExecutionPlan>) -> Option<Relation> {
     Some(Relation { rows: rows.max(1.0), base_rows, values: values.collect() })
 }
 
-/// The rows below a relation's filters.
+/// Returns the relation's row count before its filters.
 fn base_rows(plan: &Arc<dyn ExecutionPlan>) -> Option<f64> {
     let mut plan = plan;
     while plan.downcast_ref::<FilterExec>().is_some() || plan.downcast_ref::<ProjectionExec>().is_some() {

@@ -1,4 +1,4 @@
-//! Shapes of ordered plans: small relations are joined first, columns stay what they were.
+//! Tests that join ordering joins small relations first and preserves the result.
 
 use datafusion::{
     arrow::{
@@ -16,7 +16,7 @@ use thalweg_graph::Options;
 use super::*;
 use crate::{session_config::planning_state, target::Target};
 
-/// A table whose column `key` counts up and whose column `reference` takes so many values.
+/// Creates a table with a sequential `_key` column and a `_ref` column of `references` distinct values.
 fn table(prefix: &str, rows: i64, references: i64) -> Arc<MemTable> {
     let keys: ArrayRef = Arc::new(Int64Array::from_iter_values(0..rows));
     let others: ArrayRef = Arc::new(Int64Array::from_iter_values((0..rows).map(|row| row % references)));
@@ -25,7 +25,7 @@ fn table(prefix: &str, rows: i64, references: i64) -> Arc<MemTable> {
     Arc::new(MemTable::try_new(batch.schema(), vec![vec![batch]]).unwrap())
 }
 
-/// A fact table, a dimension, and a dimension of the dimension.
+/// Registers a snowflake schema: `fact` references `dim`, which references `sub`.
 fn context(with_rule: bool) -> SessionContext {
     let state = planning_state(&Options::default(), Default::default(), Target::Embedded { threads: 2 });
     let rules = state.physical_optimizers().iter().filter(|rule| with_rule || rule.name() != "join_order");
@@ -42,7 +42,7 @@ async fn plan(sql: &str) -> Arc<dyn ExecutionPlan> {
     context(true).sql(sql).await.unwrap().create_physical_plan().await.unwrap()
 }
 
-/// The columns of the build side of each join, from the root down.
+/// Returns the column names of each join's build side, from the root down.
 fn build_sides(plan: &Arc<dyn ExecutionPlan>) -> Vec<Vec<String>> {
     let mut sides = Vec::new();
     plan.apply(|node| {

@@ -1,4 +1,4 @@
-//! Statements that are deep or long: planned or refused, but never a crash and never a hang.
+//! Very deep or long statements must be planned or rejected, without a crash or a hang.
 
 use std::fmt::Write as _;
 

@@ -1,4 +1,4 @@
-//! Tables, views, databases and catalogs: made, shown, changed, dropped.
+//! Tests DDL statements for tables, views, databases and catalogs.
 
 use super::*;
 

@@ -1,4 +1,4 @@
-//! Hints after `SELECT`: which tables they are about, and what becomes of the joins and the state of those.
+//! Tests join hints and `STATE_TTL` hints: name resolution and their effect on the plan.
 
 use super::*;
 use crate::planner::growing;
@@ -8,7 +8,7 @@ const TABLES: &str = "CREATE TABLE a (id BIGINT, name STRING) WITH ('connector' 
     CREATE TABLE c (id BIGINT, name STRING) WITH ('connector' = 'x', 'path' = '/c');
     CREATE TABLE d (id BIGINT, name STRING) WITH ('connector' = 'x', 'path' = '/d');";
 
-/// What the vertices of a query's job do.
+/// Returns the plan text of all vertices in the query's job.
 async fn displayed(query: &str) -> String {
     let mut session = after(TABLES).await;
     let graph = job(&mut session, query).await;

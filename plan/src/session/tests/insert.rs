@@ -1,4 +1,4 @@
-//! `INSERT`: matching, casting, filling up, and what is refused.
+//! Tests column matching, implicit casts and errors in `INSERT`.
 
 use thalweg_graph::VertexOutput;
 

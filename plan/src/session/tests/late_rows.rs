@@ -1,4 +1,4 @@
-//! Where the rows of a stream go that come too late.
+//! Tests how late rows are routed to the late rows table.
 
 use super::*;
 use crate::stream::StreamFragment;

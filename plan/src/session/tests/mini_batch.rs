@@ -1,4 +1,4 @@
-//! Where rows are gathered before they are aggregated.
+//! Tests the plans of mini-batch and local-global aggregation.
 
 use super::*;
 
@@ -7,7 +7,7 @@ const TABLES: &str = "CREATE TABLE t (id BIGINT, name STRING) WITH ('connector' 
     SET 'table.exec.mini-batch.enabled' = 'true';
     SET 'parallelism.default' = '2';";
 
-/// The names of the vertices of a query's job, of those that aggregate.
+/// Returns the names of the vertices that contain a group aggregation.
 async fn aggregating(options: &str, query: &str) -> Vec<String> {
     let mut session = after(&format!("{TABLES} {options}")).await;
     let graph = job(&mut session, query).await;

@@ -1,4 +1,4 @@
-//! Mistakes in queries: each has a code, a place in the whole script, and the nearest name.
+//! Tests that errors have the right code, position in the script and suggestion.
 
 use thalweg_graph::sql_error::Position;
 

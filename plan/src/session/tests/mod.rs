@@ -1,4 +1,4 @@
-//! Sessions over connectors that know their tables' columns and nothing else.
+//! Session tests and their helpers. They use a stub connector whose tables are all empty.
 
 mod deep;
 mod definition;
@@ -27,10 +27,10 @@ use thalweg_graph::{
 use super::*;
 use crate::{changes::Changes, connect::FileRange};
 
-/// Options that the connectors know.
+/// The table options that the stub connector accepts.
 const OPTIONS: &[&str] = &["connector", "format", "path"];
 
-/// The path of tables without an end.
+/// A table with this path is unbounded.
 const ENDLESS: &str = "/endless";
 
 #[derive(Debug)]
@@ -100,7 +100,7 @@ fn session() -> Session {
     Session::new(Arc::new(Empty), Options::default(), Target::Embedded { threads: 1 })
 }
 
-/// Runs a script; the outcome of its last statement.
+/// Runs a script and returns the outcome of its last statement.
 async fn run(session: &mut Session, script: &str) -> Result<Outcome, SqlError> {
     let mut outcome = Ok(DONE);
     for statement in Session::parse(script)? {
@@ -109,14 +109,14 @@ async fn run(session: &mut Session, script: &str) -> Result<Outcome, SqlError> {
     outcome
 }
 
-/// A session after a script that must succeed.
+/// Returns a new session in which `script` has run successfully.
 async fn after(script: &str) -> Session {
     let mut session = session();
     run(&mut session, script).await.unwrap();
     session
 }
 
-/// The rows of a script's last statement as a table of text.
+/// Runs a script and formats the last result as a table.
 async fn shown(session: &mut Session, script: &str) -> String {
     match run(session, script).await.unwrap() {
         Outcome::Rows { batches, .. } => pretty_format_batches(&batches).unwrap().to_string(),
@@ -124,7 +124,7 @@ async fn shown(session: &mut Session, script: &str) -> String {
     }
 }
 
-/// The one text that a script's last statement shows.
+/// Runs a script and returns the first value of the last result.
 async fn text(session: &mut Session, script: &str) -> String {
     match run(session, script).await.unwrap() {
         Outcome::Rows { batches, .. } => {
@@ -134,7 +134,7 @@ async fn text(session: &mut Session, script: &str) -> String {
     }
 }
 
-/// How a script is refused.
+/// Runs a script that must fail and returns its error.
 async fn refused(session: &mut Session, script: &str) -> SqlError {
     match run(session, script).await {
         Err(error) => error,
@@ -142,7 +142,7 @@ async fn refused(session: &mut Session, script: &str) -> SqlError {
     }
 }
 
-/// The job of a script's last statement.
+/// Runs a script and returns the job of its last statement.
 async fn job(session: &mut Session, script: &str) -> JobGraph {
     match run(session, script).await.unwrap() {
         Outcome::Job(graph) => *graph,

@@ -1,4 +1,4 @@
-//! How a job runs, by what it reads and what is asked for.
+//! Tests how source boundedness and options determine the runtime mode and the result mode.
 
 use thalweg_graph::RuntimeMode;
 

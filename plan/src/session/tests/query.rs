@@ -1,4 +1,4 @@
-//! Queries: names, types, computed columns, hints, `EXPLAIN`.
+//! Tests query binding: names, types, computed columns, hints and `EXPLAIN`.
 
 use super::*;
 
@@ -115,7 +115,7 @@ async fn what_a_stream_cannot_do_yet_is_refused_by_name() {
     }
 }
 
-/// The rows of a query, run where it is planned.
+/// Executes a query directly with DataFusion and formats its rows.
 async fn rows(session: &Session, query: &str) -> String {
     let Command::Query(query) = sql::parse(sql::Source::new(query)).unwrap() else { panic!("not a query") };
     let state = session.state();

@@ -1,4 +1,4 @@
-//! What a stream computes once though its query says it twice.
+//! Tests subplan reuse and source reuse in streaming jobs.
 
 use thalweg_graph::{JobGraph, exchange::Partitioning};
 
