@@ -1,4 +1,4 @@
-//! Puts each row into each of its windows: a window table function whose borders are used row by row.
+//! The `TUMBLE`, `HOP` and `CUMULATE` table functions, for queries that use the window bounds row by row.
 
 use std::sync::Arc;
 
@@ -15,15 +15,15 @@ use super::{
     times::times,
 };
 
-/// Adds the borders of a row's windows to it, once for each window. A row without a time is in none.
+/// Emits each row once for every window that contains it, with that window's bounds appended. Rows with a
+/// NULL time are dropped.
 pub struct AssignWindows {
-    /// The column with a row's time.
+    /// Index of the time column.
     pub time: usize,
-    /// The windows.
     pub windows: Panes,
-    /// The columns added.
+    /// The window columns to append.
     pub bounds: Vec<WindowBound>,
-    /// All columns.
+    /// The output schema: the input columns, then `bounds`.
     pub schema: SchemaRef,
 }
 
@@ -49,7 +49,7 @@ impl Operator for AssignWindows {
     }
 }
 
-/// A border of the windows with these ends, as a column of a time type.
+/// Builds the `window_start`, `window_end` or `window_time` column for the windows that end at `ends`.
 pub fn border_column(windows: &Panes, bound: WindowBound, ends: &[i64], data_type: &DataType) -> ArrayRef {
     let values = ends.iter().map(|end| match bound {
         WindowBound::Start => windows.window_start(*end),

@@ -1,4 +1,4 @@
-//! Operators from their descriptions.
+//! Builds a vertex's operator chain from the operator specs in the job graph.
 
 use std::{cell::RefCell, collections::BTreeMap, sync::Arc, time::Duration};
 
@@ -69,58 +69,55 @@ use crate::{
     wall_clock::now_ms,
 };
 
-/// What building operators needs.
+/// The task's settings and resources from which operator chains are built.
 pub struct Building<'a> {
-    /// Functions, and memory.
+    /// Provides the function registry and the memory pool.
     pub context: &'a TaskContext,
-    /// The shortest time between two watermarks of a source.
+    /// The minimum interval between two watermarks of a source.
     pub watermark_interval: Duration,
-    /// How many key groups the job's keys are divided into.
+    /// The job's number of key groups.
     pub key_groups: u16,
-    /// One of those that the task has: what has no keys comes back to where this one is.
+    /// A key group that this subtask owns. Unkeyed state is stored under it, so that exactly one subtask
+    /// restores it after rescaling.
     pub own_key_group: KeyGroup,
-    /// What the task counts.
     pub counters: &'a Arc<TaskCounters>,
-    /// Where operators keep their state.
     pub state_backend: StateBackend,
-    /// How long what does not change is kept; for ever where that is zero.
+    /// `table.exec.state.ttl`; zero keeps state forever.
     pub state_ttl: Duration,
-    /// Whether somebody wants the rows that come too late.
+    /// Whether late rows go to `table.exec.late-rows.table`.
     pub keeps_late: bool,
-    /// The tables that rows look up.
     pub lookups: &'a Lookups,
 }
 
-/// The tables that a chain's rows look up, by the names of their operators.
+/// The tables of a chain's lookup joins, by operator uid.
 #[derive(Default)]
 pub struct Lookups {
-    /// Those that are in memory.
+    /// Tables that are fully cached in memory.
     pub whole: BTreeMap<String, watch::Receiver<Arc<LookupTable>>>,
-    /// Those that are asked for rows by their key, and which answers are kept. An operator takes its own.
+    /// Tables that are queried by key, with their cache settings. Building an operator removes its entry.
     pub by_key: RefCell<BTreeMap<String, (Line, Option<PartialCache>)>>,
-    /// Tells when such have answered.
+    /// Notified when a lookup by key has a response.
     pub answers: Arc<Notify>,
 }
 
-/// An operator of two inputs that stands before a chain.
+/// Describes the two-input operator at the head of a chain.
 pub struct PairSpec<'a> {
-    /// Names its state.
+    /// Identifies the operator's state in checkpoints.
     pub uid: &'a str,
-    /// Its name, for people.
+    /// The display name, as `EXPLAIN` shows it.
     pub name: &'a str,
-    /// What it does.
     pub kind: &'a PairKind,
-    /// The columns of its sides.
+    /// The schemas of the left and right inputs.
     pub inputs: [SchemaRef; 2],
 }
 
 impl Building<'_> {
-    /// The operators described, for rows with the columns of `input`.
+    /// Builds a chain of one-input operators that reads rows of schema `input`.
     pub fn chain(&self, specs: &[OperatorSpec], input: SchemaRef) -> Result<Chain> {
         self.extend(self.empty(input), specs)
     }
 
-    /// The operators described behind one of two inputs.
+    /// Builds a chain that starts with a two-input operator, followed by `specs`.
     pub fn pair_chain(&self, pair: &PairSpec<'_>, specs: &[OperatorSpec]) -> Result<Chain> {
         let (mut operator, schema) = self.pair(pair)?;
         let mut chain = self.empty(schema);
@@ -139,7 +136,8 @@ impl Building<'_> {
         Chain { pair: None, uids: Vec::new(), operators: Vec::new(), schema, late }
     }
 
-    /// The way of one operator's late rows. Windows are out that end where event time begins to be open: a millisecond behind the watermark.
+    /// Creates an operator's late-row output. `ahead_ms` is 1 for window operators: they track progress by
+    /// window end, and watermark `w` fires the windows that end at `w + 1`.
     fn late_rows(&self, name: &str, ahead_ms: i64, output: &LateOutput) -> LateRows {
         LateRows { operator: name.to_owned(), ahead_ms, zone: self.zone(), output: output.clone() }
     }
@@ -197,7 +195,7 @@ impl Building<'_> {
         })
     }
 
-    /// A part of a plan, and the columns of what it puts out.
+    /// Decodes a DataFusion plan and its output schema.
     fn sub_plan(&self, plan: &[u8], columns: &[u8]) -> Result<(SubPlan, SchemaRef)> {
         let schema = codec::decode(columns, self.context)?.schema();
         let plan = SubPlan::new(codec::decode(plan, self.context)?, self.context, Arc::clone(&schema))?;
@@ -228,7 +226,7 @@ impl Building<'_> {
         Ok((Box::new(operator), schema))
     }
 
-    /// When what does not change is forgotten, if it ever is: as a hint says, or else the job's options.
+    /// Returns the state TTL, if any. A `STATE_TTL` hint (`own_ms`) overrides the job's option.
     fn expiry(&self, own_ms: Option<u64>) -> Option<Expiry> {
         Expiry::after(own_ms.map_or(self.state_ttl, Duration::from_millis))
     }
@@ -533,7 +531,8 @@ impl Building<'_> {
         Ok((Box::new(operator), output))
     }
 
-    /// By the clocks of the session's zone where times are without one.
+    /// Builds the `scan.watermark.max-ahead` check. Timestamps without a zone are compared with the session's
+    /// local time.
     fn ahead(&self, max_ms: i64, data_type: &DataType) -> Ahead {
         let zone = match data_type {
             DataType::Timestamp(_, None) => self.zone(),
@@ -542,7 +541,7 @@ impl Building<'_> {
         Ahead { max_ms, now_ms: Box::new(move || zone.local_ms(now_ms())) }
     }
 
-    /// Has an operator keep on the disk what does not fit into memory, where that is wanted; `keep` says whether it can.
+    /// Enables spilling if the state backend allows it. `keep` returns whether the operator is able to spill.
     fn on_disk(&self, operator: &str, keep: impl FnOnce(&LocalDisk) -> Result<bool>) -> Result<()> {
         if let Some(disk) = self.disk()?
             && !keep(&disk)?
@@ -552,7 +551,7 @@ impl Building<'_> {
         Ok(())
     }
 
-    /// Where state goes that does not fit into memory, if it may be larger.
+    /// Returns the disk to spill state to, or `None` with the memory backend.
     fn disk(&self) -> Result<Option<LocalDisk>> {
         if self.state_backend == StateBackend::Memory {
             return Ok(None);

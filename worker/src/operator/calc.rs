@@ -1,4 +1,4 @@
-//! Filters and computed columns, row by row.
+//! Stateless filters and projections, like Flink's `Calc`.
 
 use std::sync::Arc;
 
@@ -19,20 +19,26 @@ use super::{
     predicate::mask,
 };
 
-/// Some steps, the first one first.
+/// Applies a sequence of filters and projections to each batch.
 pub struct Calc {
     steps: Vec<Step>,
 }
 
 enum Step {
-    /// Keeps the rows for which the predicate is true, and of these the columns that are used after it.
-    Filter { predicate: Arc<dyn PhysicalExpr>, kept: Option<Vec<usize>> },
-    /// Computes columns.
-    Project { exprs: Vec<Arc<dyn PhysicalExpr>>, schema: SchemaRef },
+    /// Keeps the rows for which the predicate is true. `kept` lists the columns that the following projection
+    /// reads, so that the others are not copied.
+    Filter {
+        predicate: Arc<dyn PhysicalExpr>,
+        kept: Option<Vec<usize>>,
+    },
+    Project {
+        exprs: Vec<Arc<dyn PhysicalExpr>>,
+        schema: SchemaRef,
+    },
 }
 
 impl Calc {
-    /// The filters and projections of a plan that ends in an empty input.
+    /// Collects the steps of a plan that consists of filters and projections over an `EmptyExec`.
     pub fn of(plan: &Arc<dyn ExecutionPlan>) -> Result<Self> {
         let mut steps = Vec::new();
         collect(plan, &mut steps)?;
@@ -66,7 +72,7 @@ fn collect(plan: &Arc<dyn ExecutionPlan>, steps: &mut Vec<Step>) -> Result<()> {
     }
 }
 
-/// The columns that expressions use, to which they are then made to point.
+/// Returns the columns that `exprs` read, and rewrites `exprs` to index into that list.
 fn narrow(exprs: &mut [Arc<dyn PhysicalExpr>]) -> Result<Vec<usize>> {
     let mut kept: Vec<usize> = exprs.iter().flat_map(collect_columns).map(|column| column.index()).collect();
     kept.sort_unstable();
@@ -84,7 +90,7 @@ fn narrow(exprs: &mut [Arc<dyn PhysicalExpr>]) -> Result<Vec<usize>> {
 }
 
 impl Calc {
-    /// What is made of rows; `None` where none is left.
+    /// Runs all steps on a batch. Returns `None` if a filter rejects every row.
     pub fn apply(&self, mut batch: RecordBatch) -> Result<Option<RecordBatch>> {
         for step in &self.steps {
             batch = match step {

@@ -1,4 +1,5 @@
-//! A vertex's operators in a row: what comes in passes all of them.
+//! The operator chain of a streaming vertex. The task feeds it rows, watermarks and timer calls, and sends
+//! its output downstream.
 
 use std::collections::BTreeSet;
 
@@ -14,24 +15,24 @@ use crate::{
     watermark::Watermark,
 };
 
-/// Operators in a row, behind one of two inputs where the vertex has such.
+/// A sequence of one-input operators, optionally headed by a two-input operator.
 pub struct Chain {
     pub(super) pair: Option<(String, Box<dyn PairOperator>)>,
-    /// Each with the name of its state.
+    /// The state uid of each of `operators`; empty for a stateless one.
     pub(super) uids: Vec<String>,
     pub(super) operators: Vec<Box<dyn Operator>>,
     pub(super) schema: SchemaRef,
-    /// Where rows go that come too late for any of them, if anybody wants them.
+    /// Collects the late rows of all operators, if the job has a late-rows table.
     pub(super) late: Option<LateOutput>,
 }
 
 impl Chain {
-    /// The columns of what comes out.
+    /// Returns the output schema of the last operator.
     pub fn schema(&self) -> &SchemaRef {
         &self.schema
     }
 
-    /// Takes rows; puts what follows from them into `out`.
+    /// Processes a batch and appends the output to `out`. A one-input chain ignores `side`.
     pub fn rows(&mut self, side: Side, batch: RecordBatch, out: &mut Vec<Element>) -> Result<()> {
         let mut next = Next::new(&mut self.operators, out);
         match &mut self.pair {
@@ -40,7 +41,7 @@ impl Chain {
         }
     }
 
-    /// Takes a watermark; puts what follows from it into `out`.
+    /// Processes a watermark and appends the output to `out`.
     pub fn watermark(&mut self, watermark: Watermark, out: &mut Vec<Element>) -> Result<()> {
         let mut next = Next::new(&mut self.operators, out);
         match &mut self.pair {
@@ -49,10 +50,10 @@ impl Chain {
         }
     }
 
-    /// Puts a part of what still follows from what came last into `out`; says whether there was any. To be called until there is none, before
-    /// anything else comes.
+    /// Appends the next part of any pending output to `out`, and returns whether there was any. Call it until
+    /// it returns `false` before passing in more input.
     pub fn go_on(&mut self, out: &mut Vec<Element>) -> Result<bool> {
-        // The last operator first: what it has must be out before more comes to it.
+        // Start downstream: an operator must drain its pending output before it receives more input.
         if let Some(at) = self.operators.iter().rposition(|operator| operator.has_more()) {
             let (upto, rest) = self.operators.split_at_mut(at + 1);
             upto[at].go_on(&mut Next::new(rest, out))?;
@@ -64,48 +65,49 @@ impl Chain {
         }
     }
 
-    /// Takes note that nothing is said about event time for the time being.
+    /// Signals that the input is idle, so downstream watermarks need not wait for it.
     pub fn idle(&mut self, out: &mut Vec<Element>) -> Result<()> {
         Next::new(&mut self.operators, out).idle()
     }
 
-    /// Tells all operators of a change of splits.
+    /// Notifies every operator that a source split has changed its status.
     pub fn split(&mut self, split: SplitChange, out: &mut Vec<Element>) -> Result<()> {
         self.each(out, |operator, next| operator.split(split, next))
     }
 
-    /// Puts what operators hold back, and need not keep at a barrier, into `out`.
+    /// Flushes buffered rows that are not part of checkpointed state into `out`.
     pub fn before_barrier(&mut self, out: &mut Vec<Element>) -> Result<()> {
         self.each(out, |operator, next| operator.before_barrier(next))
     }
 
-    /// Whether an operator wants no more rows.
+    /// Returns whether an operator needs no more input, such as a `LIMIT` that has been reached.
     pub fn is_over(&self) -> bool {
         self.operators.iter().any(|operator| operator.is_over())
     }
 
-    /// Rows that have come too late for any of the operators.
+    /// Returns the number of late rows that the operators have dropped.
     pub fn late_rows(&self) -> u64 {
         let pair = self.pair.as_ref().map_or(0, |(_, pair)| pair.late_rows());
         pair + self.operators.iter().map(|operator| operator.late_rows()).sum::<u64>()
     }
 
-    /// Those of them since the last call, for the table that is to have them.
+    /// Takes the late rows collected since the last call, formatted for the late-rows table.
     pub fn take_late(&self) -> Vec<RecordBatch> {
         self.late.as_ref().map(LateOutput::take).unwrap_or_default()
     }
 
-    /// Whether an operator takes no more rows for the time being.
+    /// Returns whether an operator accepts no more rows until a lookup completes.
     pub fn is_full(&self) -> bool {
         self.operators.iter().any(|operator| operator.is_full())
     }
 
-    /// Whether rows wait in an operator for answers from elsewhere.
+    /// Returns whether any rows are waiting for an asynchronous lookup.
     pub fn is_waiting(&self) -> bool {
         self.operators.iter().any(|operator| operator.is_waiting())
     }
 
-    /// Has operators look for answers, the last one first: what is before one that is full stays where it is.
+    /// Lets operators process lookup responses, last operator first. Operators upstream of a full one are
+    /// skipped.
     pub fn answers(&mut self, out: &mut Vec<Element>) -> Result<()> {
         for at in (0..self.operators.len()).rev() {
             let (upto, rest) = self.operators.split_at_mut(at + 1);
@@ -117,12 +119,12 @@ impl Chain {
         Ok(())
     }
 
-    /// When an operator wants to be woken next.
+    /// Returns the earliest processing-time timer of any operator.
     pub fn wake_at_ms(&self) -> Option<i64> {
         self.operators.iter().filter_map(|operator| operator.wake_at_ms()).min()
     }
 
-    /// Wakes the operators whose time has come.
+    /// Fires the processing-time timers that are due at `now_ms`.
     pub fn wake(&mut self, now_ms: i64, out: &mut Vec<Element>) -> Result<()> {
         self.each(out, |operator, next| match operator.wake_at_ms() {
             Some(at_ms) if at_ms <= now_ms => operator.wake(now_ms, next),
@@ -130,7 +132,7 @@ impl Chain {
         })
     }
 
-    /// The state of each operator, by its name; the first one first.
+    /// Returns the uid and a state snapshot of each operator, in chain order.
     pub fn snapshot(&mut self) -> Result<Vec<(String, Snapshot)>> {
         let mut states = Vec::with_capacity(self.operators.len() + 1);
         if let Some((uid, pair)) = &mut self.pair {
@@ -142,14 +144,14 @@ impl Chain {
         Ok(states)
     }
 
-    /// The names of the operators' states. What has none has no name.
+    /// Returns the uids of the stateful operators.
     pub fn uids(&self) -> impl Iterator<Item = &str> {
         let uids = self.pair.iter().map(|(uid, _)| uid.as_str()).chain(self.uids.iter().map(String::as_str));
         uids.filter(|uid| !uid.is_empty())
     }
 
-    /// Takes out the last operator that had said all it had to say before a restore, and all before it: whatever comes to them, nothing
-    /// follows from it, and they have no state any more. Returns their names.
+    /// Removes the last operator that had finished in the restored checkpoint, and all operators before it.
+    /// They have no state left and can produce no more output. Returns their uids.
     pub fn without_finished(&mut self, has_finished: impl Fn(&str) -> bool) -> BTreeSet<String> {
         let last = self.uids.iter().rposition(|uid| has_finished(uid));
         if last.is_none() && !self.pair.as_ref().is_some_and(|(uid, _)| has_finished(uid)) {
@@ -161,7 +163,7 @@ impl Chain {
         self.uids.drain(..count).chain(pair).filter(|uid| !uid.is_empty()).collect()
     }
 
-    /// The names of the operators that take their state back a chunk at a time.
+    /// Returns the uids of the operators that restore their state one chunk at a time.
     pub fn uids_in_parts(&self) -> impl Iterator<Item = &str> {
         let pair =
             self.pair.iter().filter(|(_, pair)| pair.takes_state_in_parts()).map(|(uid, _)| uid.as_str());
@@ -170,7 +172,7 @@ impl Chain {
         pair.chain(operators.map(|(uid, _)| uid.as_str()))
     }
 
-    /// Gives one of these a part of its state back.
+    /// Restores part of the state of an operator listed by [`Self::uids_in_parts`].
     pub fn restore_part(&mut self, uid: &str, part: Restored) -> Result<()> {
         if let Some((_, pair)) = self.pair.as_mut().filter(|(known, _)| known == uid) {
             return pair.restore(part);
@@ -181,7 +183,7 @@ impl Chain {
         }
     }
 
-    /// Gives each operator its state back, by its name.
+    /// Restores each operator from the state that `restored` returns for its uid.
     pub fn restore(&mut self, mut restored: impl FnMut(&str) -> Restored) -> Result<()> {
         if let Some((uid, pair)) = &mut self.pair {
             pair.restore(restored(uid))?;
@@ -192,7 +194,8 @@ impl Chain {
             .try_for_each(|(uid, operator)| operator.restore(restored(uid)))
     }
 
-    /// Calls each operator, the first one first, so that what one hands on has passed the next before that is called.
+    /// Calls each operator in chain order, so an operator has processed its predecessor's output before its
+    /// own call.
     fn each(
         &mut self,
         out: &mut Vec<Element>,

@@ -1,4 +1,5 @@
-//! Rows with weights, as [`thalweg_plan::stream::changelog`] describes them.
+//! Reads and builds changelog batches, whose last column is a weight: positive inserts the row, negative
+//! retracts it. [`thalweg_plan::stream::changelog`] defines the format.
 
 use std::sync::Arc;
 
@@ -11,10 +12,10 @@ use thalweg_plan::stream::changelog::is_updating;
 
 use super::link::{Next, Operator};
 
-/// The weights of a batch's rows; `None` where each is one.
+/// The weight column of a batch. `None` means insert-only: every weight is 1.
 pub type Weights = Option<Int64Array>;
 
-/// The rows of a batch and their weights.
+/// Splits a batch into its data columns and its weights.
 pub fn split(batch: &RecordBatch) -> Result<(RecordBatch, Weights)> {
     if !is_updating(batch.schema_ref()) {
         return Ok((batch.clone(), None));
@@ -27,12 +28,12 @@ pub fn split(batch: &RecordBatch) -> Result<(RecordBatch, Weights)> {
     Ok((batch.project(&columns)?, Some(weights)))
 }
 
-/// A row's weight.
+/// Returns the weight of a row, which is 1 in an insert-only batch.
 pub fn weight(weights: &Weights, row: usize) -> i64 {
     weights.as_ref().map_or(1, |weights| weights.value(row))
 }
 
-/// Rows of these columns, with their weights where the columns have one.
+/// Builds a batch from data columns, appending `weights` if `schema` has a weight column.
 pub fn batch(schema: &SchemaRef, mut columns: Vec<ArrayRef>, weights: Vec<i64>) -> Result<RecordBatch> {
     let rows = weights.len();
     if is_updating(schema) {
@@ -42,9 +43,9 @@ pub fn batch(schema: &SchemaRef, mut columns: Vec<ArrayRef>, weights: Vec<i64>) 
     Ok(RecordBatch::try_new_with_options(Arc::clone(schema), columns, &options)?)
 }
 
-/// Gives rows that are only added the weight one.
+/// Turns an insert-only stream into a changelog by giving every row weight 1.
 pub struct AddWeights {
-    /// The columns put out.
+    /// The output schema, including the weight column.
     pub schema: SchemaRef,
 }
 

@@ -1,4 +1,4 @@
-//! Event time by the clock: processing time, and event time as the clocks of a zone show it.
+//! Operators that change the time domain of a stream: to processing time, or to the local time of a zone.
 
 use std::sync::Arc;
 
@@ -9,28 +9,29 @@ use thalweg_plan::functions::zone::Zone;
 use super::link::{Next, Operator};
 use crate::{wall_clock::now_ms, watermark::Watermark};
 
-/// Puts the time at which a row comes into a column, as the clocks of a zone show it, and says so how far event time has come.
-/// It never goes back, whatever the clock does.
+/// Stamps rows with the local wall-clock time and emits matching watermarks, so that event-time operators can
+/// run on processing time. The time never decreases, even if the clock does.
 pub struct ProcessingTime {
     column: usize,
     every_ms: i64,
     offset_ms: i64,
     zone: Zone,
     clock: fn() -> i64,
-    /// The latest time that was put into a row or told.
+    /// The latest local time read from the clock.
     latest_ms: i64,
-    /// The time up to which was told, and when that is to happen next by the clock.
+    /// The last watermark emitted.
     told_ms: i64,
     wake_at_ms: i64,
 }
 
 impl ProcessingTime {
-    /// Time in `column`, told at each of the times that are a multiple of `every_ms` away from `offset_ms`.
+    /// Creates an operator that fills `column` and emits a watermark at each local time
+    /// `offset_ms + n * every_ms`.
     pub fn new(column: usize, every_ms: i64, offset_ms: i64, zone: Zone) -> Self {
         Self::by_clock(column, every_ms, offset_ms, zone, now_ms)
     }
 
-    /// The same by another clock.
+    /// Creates the operator like [`Self::new`], with a custom clock in epoch milliseconds.
     pub fn by_clock(column: usize, every_ms: i64, offset_ms: i64, zone: Zone, clock: fn() -> i64) -> Self {
         let mut made = Self {
             column,
@@ -46,7 +47,7 @@ impl ProcessingTime {
         made
     }
 
-    /// When the clock shows the next time at which to tell.
+    /// Returns the epoch time at which the next watermark is due.
     fn next_ms(&self, now_ms: i64) -> i64 {
         let shown = self.zone.local_ms(now_ms);
         let next = (shown - self.offset_ms).div_euclid(self.every_ms) + 1;
@@ -77,12 +78,12 @@ impl Operator for ProcessingTime {
         next.rows(RecordBatch::try_new(batch.schema(), columns)?)
     }
 
-    /// Event time of the rows is another one; only the end is the same.
+    /// Drops upstream watermarks, which are in event time, except for the end of input.
     fn watermark(&mut self, watermark: Watermark, next: &mut Next<'_>) -> Result<()> {
         if watermark == Watermark::END { next.watermark(watermark) } else { Ok(()) }
     }
 
-    /// The clock goes on when no rows come.
+    /// Ignores idleness, because processing time advances without rows.
     fn idle(&mut self, _: &mut Next<'_>) -> Result<()> {
         Ok(())
     }
@@ -96,11 +97,11 @@ impl Operator for ProcessingTime {
     }
 }
 
-/// Says how far event time has come as the clocks of a zone show it. When they are put back, it stands still.
+/// Converts watermarks from UTC to local time. When clocks are set back, the watermark pauses until they
+/// catch up.
 pub struct LocalTime {
-    /// The zone.
     pub zone: Zone,
-    /// What was told last.
+    /// The last watermark emitted.
     pub told: Option<Watermark>,
 }
 
@@ -112,7 +113,6 @@ impl Operator for LocalTime {
     fn watermark(&mut self, watermark: Watermark, next: &mut Next<'_>) -> Result<()> {
         let local = match watermark {
             Watermark::END => watermark,
-            // All up to the millisecond before the next time that a row may have.
             Watermark(ms) => Watermark(self.zone.local_ms(ms)),
         };
         let told = self.told.max(Some(local));
@@ -137,6 +137,7 @@ mod tests {
         static NOW: Cell<i64> = const { Cell::new(0) };
     }
 
+    /// Returns the time of each element; watermarks are negated to tell them from rows.
     fn told(elements: &[Element]) -> Vec<i64> {
         let each = elements.iter().map(|element| match element {
             Element::Rows(rows) => rows.column(0).as_primitive::<TimestampMillisecondType>().value(0),
@@ -162,11 +163,11 @@ mod tests {
         Next::new(&mut chain, &mut out).rows(rows.clone()).unwrap();
         chain[0].wake(20_001, &mut Next::new(&mut [], &mut out)).unwrap();
         assert_eq!(chain[0].wake_at_ms(), Some(30_000));
-        // The clock is put back: time stands still.
+        // The clock is set back, so processing time pauses.
         NOW.set(11_000);
         Next::new(&mut chain, &mut out).rows(rows.clone()).unwrap();
         Next::new(&mut chain, &mut out).watermark(Watermark(99)).unwrap();
-        // A border has passed, and nobody has woken it.
+        // A watermark is due, but a row arrives before the timer fires.
         NOW.set(30_005);
         Next::new(&mut chain, &mut out).rows(rows).unwrap();
         Next::new(&mut chain, &mut out).watermark(Watermark::END).unwrap();

@@ -1,7 +1,8 @@
-//! Rows by key in a table on the local disk, for operators that have only some of them in memory.
+//! An on-disk multimap from keys to rows. Joins, Top-N and distinct aggregates spill their state to it.
 //!
-//! Each row has a number that tells it from the others of its key. Each key has a head besides, which says how many rows it has and what
-//! their weights add up to: so a key that is not there is told without a search, and rows are read only where they are needed.
+//! Each row is one LSM entry, addressed by its key and a number that is unique within the key. Each key also
+//! has a header entry (its "head") with its row count and total weight. A point lookup of the header shows
+//! whether a key exists, so a range scan is needed only to read its rows.
 
 use std::sync::Arc;
 
@@ -22,44 +23,44 @@ use arrow::{
 };
 use datafusion::error::{DataFusionError, Result};
 
-/// The bytes of a row, as long as there is none in memory.
+/// The assumed size of a row if there are no rows in memory to measure.
 const ROW_BYTES_DEFAULT: usize = 128;
 
-/// Rows on the disk; of those that are in memory too, what they were.
+/// Spilled rows by key. A row may be stale if the operator also has it in memory.
 pub struct ColdRows {
     table: LsmTable,
     shape: Shape,
     is_timed: bool,
-    /// Whether there are none.
+    /// True until the first write.
     pub is_empty: bool,
-    /// A snapshot is to store all rows, because the changes since the last one are not at hand.
+    /// The next snapshot must be a full one, because the state log is incomplete.
     pub all_wanted: bool,
 }
 
-/// What the table's columns are: keys, the row's number (NULL of a head), then those of the row, its weight, and a count.
+/// The numbers of key and data columns. The table's layout is: key columns, row number (NULL in a header),
+/// data columns, weight, count. The count is a row's join matches, or a header's number of rows.
 #[derive(Clone, Copy)]
 struct Shape {
     keys: usize,
     columns: usize,
 }
 
-/// Rows as they are kept, a vector or column for each thing.
+/// Rows and their metadata in columnar form, as read from or written to [`ColdRows`].
 #[derive(Default)]
 pub struct Kept {
-    /// What tells each from the others of its key.
+    /// Identifies each row among the rows of its key.
     pub numbers: Vec<u64>,
-    /// Their columns.
     pub columns: Vec<ArrayRef>,
-    /// How often each is there.
+    /// The multiplicity of each row.
     pub weights: Vec<i64>,
-    /// How many partners each has, where that is counted.
+    /// The number of join matches of each row; may be empty if they are not counted.
     pub partners: Vec<i64>,
-    /// When each was changed last, where that matters.
+    /// The last update time of each row; empty without a state TTL.
     pub changed_ms: Vec<i64>,
 }
 
 impl Kept {
-    /// Those rows of which this is true.
+    /// Returns the rows for which `is_kept` is true.
     pub fn filtered(self, is_kept: &[bool]) -> Result<Self> {
         if is_kept.iter().all(|is_kept| *is_kept) {
             return Ok(self);
@@ -80,40 +81,39 @@ fn kept<T>(values: Vec<T>, is_kept: &[bool]) -> Vec<T> {
     values.into_iter().zip(is_kept).filter(|(_, is_kept)| **is_kept).map(|(value, _)| value).collect()
 }
 
-/// Rows that were found, each with the place of its key among those asked for.
+/// The rows that a lookup found.
 pub struct Found {
-    /// The places.
+    /// For each row, the position of its key in the request.
     pub places: Vec<u32>,
-    /// The rows.
     pub rows: Kept,
 }
 
-/// How many rows keys have.
+/// The header entries of several keys, in columnar form.
 #[derive(Default)]
 pub struct Heads {
-    /// Of those asked for, the places of the keys that are there.
+    /// The positions in the request of the keys that exist. Ignored when writing.
     pub places: Vec<u32>,
-    /// The number of rows of each.
+    /// The row count of each key.
     pub rows: Vec<i64>,
-    /// The sum of their weights.
+    /// The total weight of each key's rows.
     pub totals: Vec<i64>,
 }
 
-/// About how much memory so many rows take, where those in memory take so much.
+/// Estimates the memory needed to load `rows` rows, from the average size of the rows in memory.
 pub fn bytes_about(rows: i64, held_bytes: usize, held_rows: usize) -> usize {
     let row_bytes = held_bytes.checked_div(held_rows).unwrap_or(ROW_BYTES_DEFAULT);
     usize::try_from(rows).unwrap_or_default().saturating_mul(row_bytes)
 }
 
 impl ColdRows {
-    /// Whether rows with such columns can be kept on the disk.
+    /// Returns whether all key and data column types can be stored on disk.
     pub fn supports(keys: &Schema, columns: &Schema) -> bool {
         let fields = keys.fields().iter().chain(columns.fields());
         let fields: Vec<_> = fields.map(|field| SortField::new(field.data_type().clone())).collect();
         RowConverter::supports_fields(&fields)
     }
 
-    /// None yet, of rows with these columns. `is_timed`: each with the time of its last change.
+    /// Creates an empty table. With `is_timed`, each row also stores its last update time, for state TTL.
     pub fn create(disk: &Arc<StateDisk>, keys: &Schema, columns: &Schema, is_timed: bool) -> Result<Self> {
         let field = |name: String, data_type: &DataType| Field::new(name, data_type.clone(), true);
         let mut fields: Vec<Field> = Vec::new();
@@ -131,7 +131,7 @@ impl ColdRows {
         Ok(Self { table, shape, is_timed, is_empty: true, all_wanted: false })
     }
 
-    /// How many rows these keys have.
+    /// Looks up the headers of `keys`, without reading their rows.
     pub fn heads(&self, keys: &[ArrayRef]) -> Result<Heads> {
         let mut key = keys.to_vec();
         key.push(new_null_array(&DataType::UInt64, keys.first().map_or(0, |column| column.len())));
@@ -141,7 +141,7 @@ impl ColdRows {
         Ok(Heads { places: found.places, rows: numbers(at + 1), totals: numbers(at) })
     }
 
-    /// All rows of these keys.
+    /// Reads all rows of `keys`.
     pub fn all_of(&self, keys: &[ArrayRef]) -> Result<Found> {
         let found = self.table.scan(keys)?;
         let [number] = &found.rest[..] else {
@@ -156,7 +156,7 @@ impl ColdRows {
         Ok(Found { places, rows: self.kept(numbers, values.collect::<Result<_>>()?) })
     }
 
-    /// Those of these rows that are there, each by its key and its number.
+    /// Looks up single rows by key and row number, skipping those that do not exist.
     pub fn find(&self, keys: Vec<ArrayRef>, numbers: &[u64]) -> Result<Found> {
         let mut key = keys;
         key.push(Arc::new(UInt64Array::from(numbers.to_vec())));
@@ -172,7 +172,8 @@ impl ColdRows {
         Kept { numbers, columns, weights: next(), partners: next(), changed_ms: next() }
     }
 
-    /// Writes rows, each of which comes once, and heads of keys. Rows of weight zero and heads of no rows are taken out.
+    /// Writes rows and headers. Each row may appear only once. Rows of weight zero and headers with no rows
+    /// are deleted.
     pub fn put(
         &mut self,
         (keys, rows): (&[ArrayRef], &Kept),
@@ -208,8 +209,8 @@ impl ColdRows {
         Ok(())
     }
 
-    /// All rows as they are now, in chunks with the columns of `schema`, without those that have changed last at `oldest_ms` or before. Which
-    /// columns these are, besides those of the rows, `of_chunk` says.
+    /// Returns a point-in-time view of all rows, as checkpoint chunks of `schema`. Skips rows last updated at
+    /// or before `oldest_ms`.
     pub fn all(
         &self,
         table: u16,
@@ -223,16 +224,16 @@ impl ColdRows {
     }
 }
 
-/// What a chunk has besides the columns of rows.
+/// Selects the columns that a checkpoint chunk has in addition to the data columns.
 #[derive(Debug, Clone, Copy)]
 pub struct ChunkColumns {
-    /// Those of their keys, in front.
+    /// Prepend the key columns.
     pub keys: bool,
-    /// Their weight, behind.
+    /// Append the weight column.
     pub weight: bool,
 }
 
-/// All rows of a table, as a checkpoint has them.
+/// Converts the table to the checkpoint layout, dropping headers and internal columns.
 struct WithoutHeads {
     all: Arc<dyn StoredRows>,
     shape: Shape,

@@ -1,8 +1,8 @@
-//! Rows on the local disk that wait for event time, in the order in which they are needed.
+//! Sorted runs on the local disk, for spilled rows that wait for the watermark.
 //!
-//! What is left to the disk at once is sorted by time, then by the hash of the keys that divide rows among subtasks, and cut into blocks.
-//! So it comes back from one end, as much at a time as fits into memory. It may be cut between any two keys: their rows could as well be
-//! in two subtasks.
+//! Each spill writes a run that is sorted by time, then by the hash of the partition key, and divided into
+//! blocks. Rows are read back in that order, in steps that fit into memory. A step may end between any two
+//! keys, because different keys could just as well be processed by different subtasks.
 
 use std::{
     ops::{Range, RangeInclusive},
@@ -28,27 +28,26 @@ use crate::{
     },
 };
 
-/// A block has one part in so many of what may be in memory: many are open at once, one for each time that rows were left to the disk.
+/// A block is the operator's memory share divided by this. Blocks are small because a read touches every run.
 const BLOCK_PARTS: usize = 32;
-/// Of rows that come back one part in so many is in memory at a time: what is made of them needs as much again, or more.
+/// A read step is the memory share divided by this. Processing the rows needs at least as much again.
 const STEP_PARTS: usize = 4;
 
-/// Where a row stands: by its time, then by the hash of its keys.
+/// A row's position in the sort order: by time, then by key hash.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 pub struct Place {
-    /// Its time; that of a row without one is before all others.
+    /// `i64::MIN` for a NULL time, which therefore sorts first.
     pub time_ms: i64,
-    /// The hash of its keys.
+    /// The hash of the partition key.
     pub hash: u64,
 }
 
 impl Place {
-    /// The last one of a time.
+    /// Returns the last position that has time `time_ms`.
     pub fn end_of(time_ms: i64) -> Self {
         Self { time_ms, hash: u64::MAX }
     }
 
-    /// The next one before it.
     fn before(self) -> Self {
         match self.hash.checked_sub(1) {
             Some(hash) => Self { hash, ..self },
@@ -56,7 +55,6 @@ impl Place {
         }
     }
 
-    /// The next one behind it.
     fn after(self) -> Self {
         match self.hash.checked_add(1) {
             Some(hash) => Self { hash, ..self },
@@ -65,17 +63,17 @@ impl Place {
     }
 }
 
-/// What the places of rows are told by.
+/// Defines how the sort position of a row is computed.
 #[derive(Clone)]
 pub struct Order {
-    /// The column with the time: milliseconds.
+    /// Index of the time column, in milliseconds.
     pub time: usize,
-    /// The keys by which rows are divided among subtasks.
+    /// The keys that partition rows among subtasks.
     pub keys: Vec<Arc<dyn PhysicalExpr>>,
 }
 
 impl Order {
-    /// The place of each row.
+    /// Computes the sort position of each row.
     pub fn places(&self, rows: &RecordBatch) -> Result<Vec<Place>> {
         let (times, nulls) = milliseconds(rows.column(self.time))?;
         let time_of = |row: usize| match nulls.as_ref().is_none_or(|nulls| nulls.is_valid(row)) {
@@ -96,50 +94,49 @@ fn milliseconds(column: &ArrayRef) -> Result<(&[i64], Option<NullBuffer>)> {
     Ok((values, column.nulls().cloned()))
 }
 
-/// Sorted rows in files.
+/// The spilled runs of one state table, with an in-memory index of their blocks.
 pub struct ColdRuns {
     disk: LocalDisk,
     order: Order,
-    /// Which of its operator's tables the rows are of.
+    /// The id of the state table within its operator.
     table: u16,
-    /// How many key groups there are.
     key_groups: u16,
     blocks: Vec<Block>,
 }
 
-/// Some rows of a run.
+/// A contiguous range of a run, stored as one checkpoint chunk.
 struct Block {
     chunk: Arc<SpilledChunk>,
-    /// Its rows before this place are out.
+    /// Rows before this position have already been taken.
     first: Place,
     last: Place,
     bytes: usize,
 }
 
-/// Rows on the disk that do not count yet.
+/// Blocks that are on disk but not yet in the index. [`ColdRuns::replace`] adds them.
 pub struct Written(Vec<Block>);
 
-/// Rows that were read.
+/// The rows that [`ColdRuns::take`] removed from disk.
 #[derive(Default)]
 pub struct Taken {
-    /// Those asked for.
+    /// The rows up to the requested position.
     pub rows: Vec<RecordBatch>,
-    /// Those that stood in the same blocks and are not on the disk any more, in the order of their times.
+    /// Later rows from the same blocks, each batch sorted by time. The caller must keep them.
     pub rest: Vec<RecordBatch>,
 }
 
 impl ColdRuns {
-    /// None yet, of rows in this order.
+    /// Creates an empty set of runs for state table `table`.
     pub fn new(disk: &LocalDisk, order: Order, table: u16, key_groups: u16) -> Self {
         Self { disk: disk.clone(), order, table, key_groups, blocks: Vec::new() }
     }
 
-    /// The disk.
+    /// Returns the disk that holds the runs.
     pub fn disk(&self) -> &LocalDisk {
         &self.disk
     }
 
-    /// As many rows come back into memory at a time.
+    /// Returns the target number of bytes to read back in one step.
     pub fn step_bytes(&self) -> usize {
         self.disk.share_bytes() / STEP_PARTS
     }
@@ -148,14 +145,14 @@ impl ColdRuns {
         self.disk.share_bytes() / BLOCK_PARTS
     }
 
-    /// Leaves rows to the disk. Each part is sorted by itself, and shares no block with others.
+    /// Spills rows. Each of `parts` becomes a separate sorted run.
     pub fn leave(&mut self, parts: impl IntoIterator<Item = Result<Vec<RecordBatch>>>) -> Result<()> {
         let Written(blocks) = self.write(parts)?;
         self.blocks.extend(blocks);
         Ok(())
     }
 
-    /// Writes rows that are to [take the place](Self::replace) of others.
+    /// Writes runs without adding them to the index, for use with [`Self::replace`].
     pub fn write(&self, parts: impl IntoIterator<Item = Result<Vec<RecordBatch>>>) -> Result<Written> {
         let mut writer = ChunkWriter::create(&self.disk)?;
         let mut blocks = Vec::new();
@@ -193,7 +190,8 @@ impl ColdRuns {
         Ok(())
     }
 
-    /// Leaves a chunk of a checkpoint to the disk where it was one of its blocks: in order, and of such a size. Says whether it has.
+    /// Stores a restored checkpoint chunk as a block, if it is sorted and at least half a block in size.
+    /// Returns whether it did.
     pub fn adopt(&mut self, chunk: &Arc<StateChunk>) -> Result<bool> {
         let bytes = batch_bytes(&chunk.rows);
         if bytes < self.block_bytes() / 2 {
@@ -211,12 +209,13 @@ impl ColdRuns {
         Ok(true)
     }
 
-    /// The bytes of blocks that begin at or before a place.
+    /// Returns the total size of the blocks that start at or before `upto`.
     pub fn bytes_to(&self, upto: Place) -> usize {
         self.blocks.iter().filter(|block| block.first <= upto).map(|block| block.bytes).sum()
     }
 
-    /// Up to which place, and no further than `upto`, rows fit into memory at a time; none where there are none.
+    /// Returns the position, at most `upto`, at which the next read step must end to fit into memory. Returns
+    /// `None` if no rows are due.
     pub fn reach(&self, upto: Place) -> Option<Place> {
         let due = self.blocks.iter().filter(|block| block.first <= upto);
         let due: Vec<(Place, usize)> = due.map(|block| (block.first, block.bytes)).collect();
@@ -225,7 +224,8 @@ impl ColdRuns {
         is_any.then(|| next.map_or(upto, Place::before))
     }
 
-    /// Takes out the rows up to a place. Where that is the end of a time, the others of their blocks are taken out too.
+    /// Removes and returns the rows up to and including `upto`. If `upto` is a [`Place::end_of`], the
+    /// remainder of each partly read block is removed too, as [`Taken::rest`].
     pub fn take(&mut self, upto: Place) -> Result<Taken> {
         let mut taken = Taken::default();
         let blocks = std::mem::take(&mut self.blocks).into_iter();
@@ -253,8 +253,8 @@ impl ColdRuns {
         Ok(taken)
     }
 
-    /// The hashes of the keys of rows of these times, in ranges that fit into memory one by one; none where there are no rows. Each part that was
-    /// left to the disk must be of one time.
+    /// Divides the hash space into ranges whose rows within `times` fit into one read step. Returns no ranges
+    /// if there are no such rows. All rows of a run must have the same time.
     pub fn hash_ranges(&self, times: &Range<i64>) -> Vec<RangeInclusive<u64>> {
         let begins = self.of_times(times).map(|block| (block.first.hash, block.bytes));
         let begins: Vec<(u64, usize)> = begins.collect();
@@ -267,7 +267,7 @@ impl ColdRuns {
         firsts.zip(lasts).map(|(first, last)| first..=last).collect()
     }
 
-    /// Reads the rows of these times whose keys have these hashes, a block at a time; they stay where they are.
+    /// Reads the rows within `times` and `hashes` one block at a time, without removing them.
     pub fn read(
         &self,
         times: &Range<i64>,
@@ -292,13 +292,13 @@ impl ColdRuns {
         self.blocks.iter().filter(|block| times.contains(&block.first.time_ms))
     }
 
-    /// How many blocks have rows of this time around a hash.
+    /// Returns how many blocks of `time_ms` overlap at `hash`.
     pub fn depth(&self, time_ms: i64, hash: u64) -> usize {
         let times = time_ms..time_ms + 1;
         self.of_times(&times).filter(|block| block.first.hash <= hash && hash <= block.last.hash).count()
     }
 
-    /// Has other rows take the place of those of a time whose keys have these hashes. What else stood in their blocks is written again.
+    /// Replaces the rows of `time_ms` within `hashes`. Other rows in the affected blocks are rewritten.
     pub fn replace(&mut self, time_ms: i64, hashes: &RangeInclusive<u64>, by: Written) -> Result<()> {
         let is_touched = |block: &Block| {
             block.first.time_ms == time_ms
@@ -325,19 +325,20 @@ impl ColdRuns {
         Ok(())
     }
 
-    /// Keeps only rows whose time is still needed.
+    /// Drops each block whose first time fails `is_needed`.
     pub fn retain(&mut self, is_needed: impl Fn(i64) -> bool) {
         self.blocks.retain(|block| is_needed(block.first.time_ms));
     }
 
-    /// Adds all rows to a snapshot.
+    /// Adds all blocks to a snapshot without reading them.
     pub fn snapshot(&self, snapshot: &mut Snapshot) {
         let chunks = self.blocks.iter().map(|block| Arc::clone(&block.chunk) as Arc<_>);
         snapshot.on_disk.extend(chunks);
     }
 }
 
-/// Where to cut what begins at these places, and has so many bytes each, so that the parts fit. A part has at least what begins first.
+/// Takes the start and size of each block, and returns split points that keep each part within `bytes_max`. A
+/// part always includes all blocks at its first position, even if they exceed the limit.
 fn cuts<P: Ord + Copy>(mut begins: Vec<(P, usize)>, bytes_max: usize) -> Vec<P> {
     begins.sort_unstable();
     let (mut cuts, mut part, mut bytes) = (Vec::new(), None, 0);

@@ -1,4 +1,4 @@
-//! Puts each row out several times, each time with other columns computed.
+//! Emits several projections of each row, as `GROUPING SETS`, `CUBE` and `ROLLUP` need.
 
 use std::sync::Arc;
 
@@ -14,15 +14,14 @@ use super::{
 };
 use crate::with_schema::with_schema;
 
-/// Calcs side by side: every row passes all of them.
+/// Runs every batch through each of several calcs and emits all results.
 pub struct Expand {
-    /// What computes the columns.
     pub calcs: Vec<Calc>,
-    /// The columns of all, as [`schema`] has them.
+    /// The common output schema, as computed by [`schema`].
     pub schema: SchemaRef,
 }
 
-/// The columns of all that these plans compute: NULL may be in one that any of them lets be NULL.
+/// Returns the common schema of `plans`. A column is nullable if it is nullable in any plan.
 pub fn schema(plans: &[Arc<dyn ExecutionPlan>]) -> Option<SchemaRef> {
     let schemas: Vec<SchemaRef> = plans.iter().map(|plan| plan.schema()).collect();
     let nullable = |(at, field): (usize, &Arc<Field>)| {

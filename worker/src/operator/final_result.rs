@@ -1,4 +1,5 @@
-//! What a query answers when its input has ended: the rows that are left when all changes are added up, in the order asked for.
+//! Materializes the result of a streaming query over bounded input. It sums the changelog, then applies
+//! `ORDER BY`, `OFFSET` and `LIMIT`.
 
 use std::sync::Arc;
 
@@ -24,10 +25,10 @@ use crate::{
     watermark::Watermark,
 };
 
-/// Rows that go on at once.
+/// Maximum rows per output batch.
 const BATCH_ROWS: usize = 8192;
 
-/// Gathers rows until the input ends.
+/// Buffers all rows and emits the result when the input ends.
 pub struct FinalResult {
     order_by: SortOrder,
     skip: usize,
@@ -40,14 +41,14 @@ pub struct FinalResult {
 }
 
 enum Kept {
-    /// Rows that are only added.
+    /// All rows of an insert-only input.
     Added(RowStore),
-    /// Rows that are taken back too, and how often each is there.
+    /// The distinct rows of an updating input, with their multiplicities.
     Counted { rows: KeyTable, counts: Vec<i64>, dirty: Marks },
 }
 
 impl FinalResult {
-    /// The answer of rows of `input`, in rows of `schema`.
+    /// Creates the operator. `skip` is the `OFFSET`, `fetch` the `LIMIT`, and `schema` the output schema.
     pub fn new(
         order_by: SortOrder,
         skip: usize,
@@ -145,7 +146,7 @@ impl Operator for FinalResult {
             }
         }
         let mut snapshot = Snapshot::default();
-        // There is one subtask, which has all rows.
+        // The operator runs in a single subtask, so its state needs no key.
         self.log.snapshot(&mut snapshot, self.key_groups, |_| Ok(Vec::new()))?;
         Ok(snapshot)
     }

@@ -1,4 +1,4 @@
-//! Rows that are kept until event time has passed them.
+//! Buffers rows until the watermark passes them, spilling to sorted runs if the state backend allows it.
 
 use std::sync::Arc;
 
@@ -23,20 +23,18 @@ use crate::{
     state::{Snapshot, StateChunk, key_group::key_groups, local_disk::LocalDisk},
 };
 
-/// Rows by a time of theirs: of single rows, or the ends of the windows that they are in.
+/// A checkpointed buffer that releases rows by a time column: their event time or their window's end.
 pub struct HeldRows {
-    /// Their times, and the keys by which they are divided among subtasks.
     order: Order,
-    /// Which of its operator's tables it is.
+    /// The id of the state table within its operator.
     table: u16,
-    /// How many key groups there are.
     key_groups: u16,
-    /// Those in memory.
+    /// The batches in memory.
     parts: Vec<Part>,
-    /// No row's time in memory is before this.
+    /// The earliest time in memory, or `i64::MAX` if there are no rows.
     first_ms: i64,
     bytes: usize,
-    /// Those for which there was no room.
+    /// `None` if all rows stay in memory.
     cold: Option<ColdRuns>,
 }
 
@@ -45,14 +43,14 @@ struct Part {
     bytes: usize,
     first_ms: i64,
     last_ms: i64,
-    /// Whether they are in the order of their times.
+    /// Whether the rows are sorted by time.
     is_sorted: bool,
-    /// The same rows as a checkpoint has stored them.
+    /// The chunk from an earlier snapshot, reused so that the rows are stored only once.
     chunk: Option<Arc<StateChunk>>,
 }
 
 impl Part {
-    /// None of no rows. A row without a time is complete at once.
+    /// Returns `None` for an empty batch. A row with a NULL time is due immediately.
     fn of(rows: RecordBatch, time: usize) -> Result<Option<Self>> {
         let times = times(rows.column(time))?;
         let (mut range, mut is_sorted) = (None, true);
@@ -65,7 +63,7 @@ impl Part {
         Ok(range.map(|(first_ms, last_ms)| Self { rows, bytes, first_ms, last_ms, is_sorted, chunk: None }))
     }
 
-    /// Its rows with a time at or before this, and the others.
+    /// Splits the batch into the rows at or before `until_ms` and the later ones.
     fn split(&self, until_ms: i64, time: usize) -> Result<(RecordBatch, RecordBatch)> {
         let times = times(self.rows.column(time))?;
         let is_due = |row: usize| time_of(times, row) <= until_ms;
@@ -84,39 +82,39 @@ fn time_of(times: &TimestampMillisecondArray, row: usize) -> i64 {
 }
 
 impl HeldRows {
-    /// No rows yet.
+    /// Creates an empty buffer. `time` is the time column's index, and `keys` determine each row's key group.
     pub fn new(time: usize, keys: Vec<Arc<dyn PhysicalExpr>>, table: u16, key_groups: u16) -> Self {
         let order = Order { time, keys };
         Self { order, table, key_groups, parts: Vec::new(), first_ms: i64::MAX, bytes: 0, cold: None }
     }
 
-    /// Leaves rows to this disk when there is no room for them.
+    /// Enables spilling to `disk`.
     pub fn keep_on_disk(&mut self, disk: &LocalDisk) {
         self.cold = Some(ColdRuns::new(disk, self.order.clone(), self.table, self.key_groups));
     }
 
-    /// What rows are told apart by when only some of them are taken.
+    /// Returns the time column and partition keys by which rows are released.
     pub fn order(&self) -> &Order {
         &self.order
     }
 
-    /// How many key groups there are.
+    /// Returns the job's number of key groups.
     pub fn key_groups(&self) -> u16 {
         self.key_groups
     }
 
-    /// Whether there may be more rows than fit into memory.
+    /// Returns whether spilling is enabled.
     pub fn is_on_disk(&self) -> bool {
         self.cold.is_some()
     }
 
-    /// Keeps rows; leaves those out that come too late.
+    /// Buffers the on-time rows of `batch` and reports the late ones to `progress`.
     pub fn add(&mut self, batch: RecordBatch, progress: &mut Progress) -> Result<()> {
         let batch = self.in_time(batch, progress)?;
         self.hold(batch)
     }
 
-    /// Keeps rows, whatever their time.
+    /// Buffers rows without checking for lateness.
     pub fn hold(&mut self, batch: RecordBatch) -> Result<()> {
         if let Some(part) = Part::of(batch, self.order.time)? {
             self.keep(part);
@@ -124,7 +122,7 @@ impl HeldRows {
         Ok(())
     }
 
-    /// The rows without those that come too late: their time is one at which all is out.
+    /// Returns the on-time rows of `batch` and reports the late ones to `progress`.
     pub fn in_time(&self, batch: RecordBatch, progress: &mut Progress) -> Result<RecordBatch> {
         let complete_ms = progress.fired_ms;
         let times = times(batch.column(self.order.time))?;
@@ -137,7 +135,7 @@ impl HeldRows {
         Ok(filter_record_batch(&batch, &kept)?)
     }
 
-    /// Takes the memory that they need beside `others`, or leaves them to the disk.
+    /// Reserves memory for the buffer plus `others` bytes, spilling first if necessary.
     pub fn fit(&mut self, memory: &MemoryReservation, others: usize) -> Result<()> {
         if !self.has_room(memory, self.bytes, others) {
             self.leave()?;
@@ -145,12 +143,13 @@ impl HeldRows {
         memory.try_resize(self.bytes + others)
     }
 
-    /// Whether so many bytes of rows may be in memory, and there is as much beside `others`. What cannot be left to the disk may take all.
+    /// Tries to reserve `bytes + others`, with `bytes` limited to the operator's share. If spilling is
+    /// disabled, returns `true` and reserves nothing.
     pub fn has_room(&self, memory: &MemoryReservation, bytes: usize, others: usize) -> bool {
         self.cold.as_ref().is_none_or(|cold| cold.disk().takes(memory, bytes, others))
     }
 
-    /// Leaves all rows to the disk, where there is one.
+    /// Spills all rows in memory, if spilling is enabled.
     pub fn leave(&mut self) -> Result<()> {
         let Some(cold) = self.cold.as_mut().filter(|_| !self.parts.is_empty()) else { return Ok(()) };
         cold.leave([Ok(self.parts.drain(..).map(|part| part.rows).collect())])?;
@@ -158,8 +157,9 @@ impl HeldRows {
         Ok(())
     }
 
-    /// Up to which place the rows with a time at or before this one are to be [taken](Self::take) next, so that they fit into memory: the last
-    /// time at `Place::end_of(until_ms)`. None where there are none.
+    /// Returns the position to pass to the next [`Self::take`], so that the rows up to `until_ms` are read in
+    /// steps that fit into memory. The last step ends at `Place::end_of(until_ms)`. Returns `None` if no rows
+    /// are due.
     pub fn reach(&mut self, until_ms: i64) -> Result<Option<Place>> {
         let end = Place::end_of(until_ms);
         let in_memory = (self.first_ms <= until_ms).then_some(end);
@@ -172,10 +172,10 @@ impl HeldRows {
         Ok(self.cold.as_ref().and_then(|cold| cold.reach(end)))
     }
 
-    /// Gives out the rows up to a place.
+    /// Removes and returns the rows up to and including `upto`.
     pub fn take(&mut self, upto: Place) -> Result<Vec<RecordBatch>> {
         if upto != Place::end_of(upto.time_ms) {
-            // Only on the disk are rows of the same time in order.
+            // The step ends within one timestamp, and only spilled rows are sorted by key hash.
             self.leave()?;
         }
         let mut taken = self.take_from_memory(upto.time_ms)?;
@@ -187,7 +187,7 @@ impl HeldRows {
         Ok(taken)
     }
 
-    /// Gives out all rows with a time at or before this, whether or not they fit into memory.
+    /// Removes and returns all rows at or before `until_ms`, whether or not they fit into memory.
     pub fn take_until(&mut self, until_ms: i64) -> Result<Vec<RecordBatch>> {
         self.take(Place::end_of(until_ms))
     }
@@ -213,17 +213,17 @@ impl HeldRows {
         Ok(taken)
     }
 
-    /// All rows in memory.
+    /// Iterates over the batches in memory, ignoring spilled rows.
     pub fn rows(&self) -> impl Iterator<Item = &RecordBatch> {
         self.parts.iter().map(|part| &part.rows)
     }
 
-    /// The bytes that it holds in memory.
+    /// Returns the size of the rows in memory.
     pub fn bytes(&self) -> usize {
         self.bytes
     }
 
-    /// Adds all rows to a snapshot; those that have not changed are the chunks of before.
+    /// Adds all rows to a snapshot. Unchanged batches reuse their earlier chunks.
     pub fn snapshot(&mut self, snapshot: &mut Snapshot) -> Result<()> {
         self.cold.iter().for_each(|cold| cold.snapshot(snapshot));
         for part in &mut self.parts {
@@ -241,7 +241,7 @@ impl HeldRows {
         Ok(())
     }
 
-    /// Takes back a chunk.
+    /// Restores a chunk, straight to disk if it can serve as a spilled block.
     pub fn restore(&mut self, chunk: Arc<StateChunk>) -> Result<()> {
         if chunk.table != self.table {
             return Err(DataFusionError::Internal("a chunk of another table".to_owned()));

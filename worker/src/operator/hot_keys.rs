@@ -1,4 +1,5 @@
-//! Keys that stay in memory, where the others are on the disk: those that were asked for lately.
+//! The eviction policy and memory budget of operators that spill keyed state. Recently used ("hot") keys stay
+//! in memory.
 
 use std::sync::Arc;
 
@@ -8,41 +9,41 @@ use datafusion::{error::Result, execution::memory_pool::MemoryReservation};
 use super::state_log::StateLog;
 use crate::state::{local_disk::LocalDisk, state_disk::StateDisk};
 
-/// What a batch brings into memory at once may take one part in so many of that.
+/// One batch may load at most the memory budget divided by this.
 const LOAD_PARTS: usize = 4;
-/// Changes that wait for a snapshot may take one part in so many of what is in memory.
+/// The state log is spilled when it exceeds the memory budget divided by this.
 const WAITING_PARTS: usize = 4;
 
-/// When each key in memory was asked for last, and how much memory they may take.
+/// Tracks when each in-memory key was last used, for approximate LRU eviction.
 pub struct HotKeys {
-    /// Where the others are, and where changes may wait for a snapshot.
+    /// Holds the evicted keys and the spilled state log.
     pub disk: Arc<StateDisk>,
-    /// What is in memory may take.
+    /// Bytes that state in memory may use before it is spilled.
     bytes_max: usize,
-    /// The batch in which each key was asked for last.
+    /// For each key, the sequence number of the last batch that used it.
     used: Vec<u32>,
     batch: u32,
 }
 
 impl HotKeys {
-    /// None yet; the others are on this disk.
+    /// Creates an empty tracker whose budget is one operator's share of the worker's memory.
     pub fn new(disk: &LocalDisk) -> Result<Self> {
         let bytes_max = disk.share_bytes();
         Ok(Self { disk: StateDisk::of(disk)?, bytes_max, used: Vec::new(), batch: 0 })
     }
 
-    /// The next batch begins; so many keys are in memory.
+    /// Starts the next input batch. `keys` is the number of keys in memory, including new ones.
     pub fn begin(&mut self, keys: usize) {
         self.batch = self.batch.saturating_add(1);
         self.used.resize(keys, self.batch);
     }
 
-    /// A key was asked for.
+    /// Marks `key` as used by the current batch.
     pub fn asked(&mut self, key: usize) {
         self.used[key] = self.batch;
     }
 
-    /// The keys that stay in memory: those asked for lately, not more than half.
+    /// Returns the keys that should survive an eviction: the most recently used, at most half of all.
     pub fn hot(&self) -> Vec<u32> {
         let mut used = self.used.clone();
         let half = used.len() / 2;
@@ -53,27 +54,28 @@ impl HotKeys {
         (0..self.used.len() as u32).filter(|key| self.used[*key as usize] > median).collect()
     }
 
-    /// Only these keys are left in memory, and have new numbers: the first of them is then key zero.
+    /// Keeps only `keys`, renumbered by their position in the slice.
     pub fn keep(&mut self, keys: &[u32]) {
         self.used = keys.iter().map(|key| self.used[*key as usize]).collect();
     }
 
-    /// Takes so much memory, where that is no more than its share and there is as much; says whether it has.
+    /// Tries to resize `memory` to `bytes`. Returns `false` if that exceeds the budget or the pool is
+    /// exhausted.
     pub fn takes(&self, memory: &MemoryReservation, bytes: usize) -> bool {
         bytes <= self.bytes_max && memory.try_resize(bytes).is_ok()
     }
 
-    /// Whether so many bytes leave enough of the share for more to come.
+    /// Returns whether `bytes` leaves at least a quarter of the budget free.
     pub fn has_room(&self, bytes: usize) -> bool {
         bytes <= self.bytes_max / 4 * 3
     }
 
-    /// How many bytes a batch may bring into memory at once; more are brought by parts of it.
+    /// Returns how many bytes one batch may load from disk. A batch that needs more is split.
     pub fn load_bytes_max(&self) -> usize {
         self.bytes_max / LOAD_PARTS
     }
 
-    /// Leaves changes that wait for a snapshot to the disk where they take much of the memory.
+    /// Spills the changes that await the next snapshot, if they use too much memory.
     pub fn spill_waiting(
         &self,
         log: &mut StateLog,
@@ -86,8 +88,8 @@ impl HotKeys {
         Ok(())
     }
 
-    /// Leaves changes that wait for a snapshot to the disk where they take much of the memory. More than twice as many as the rows there
-    /// are, `live`, are not worth it: they are dropped, which is said by `false`, and the next snapshot is to store everything.
+    /// Spills the log like [`Self::spill_waiting`], unless it has grown beyond twice the `live` rows. Such a
+    /// log is dropped and `false` is returned: the next snapshot must then be a full one.
     pub fn spill(
         &self,
         log: &mut StateLog,
@@ -103,7 +105,7 @@ impl HotKeys {
         Ok(true)
     }
 
-    /// The bytes it holds, besides the cache.
+    /// Returns the memory used, excluding the LSM block cache.
     pub fn bytes(&self) -> usize {
         self.used.capacity() * size_of::<u32>()
     }

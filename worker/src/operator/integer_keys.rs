@@ -1,8 +1,9 @@
-//! Keys of one column of whole numbers, or of times, which are such: a hash table of eight bytes a place beside the keys by number.
+//! A hash table that assigns dense ids to the keys of a single integer or temporal column. It uses linear
+//! probing over 8-byte slots, and stores the keys in a separate vector indexed by id.
 //!
-//! A table larger than the caches is slow by what it waits for. So a batch first reads all places and all keys that it is about, which
-//! the processor does side by side, and only then goes from row to row. A table that grows moves its places in their order, which reads and
-//! writes memory from one end to the other; keys are not looked at.
+//! Memory latency dominates once a table outgrows the CPU caches. A batch therefore first reads all its
+//! slots, then all its candidate keys, so that the cache misses overlap. Only then does it resolve rows one
+//! by one. Resizing moves the slots in order and never reads the keys, so its memory access is sequential.
 
 use std::sync::Arc;
 
@@ -18,31 +19,32 @@ use datafusion::error::{DataFusionError, Result};
 
 use crate::state::key_group::hashes;
 
-/// Rows of which places and keys are read ahead.
+/// The number of rows whose slots and keys are prefetched together.
 const AHEAD_ROWS: usize = 256;
 
-/// Fewer numbers are not worth being put in order.
+/// Fewer ids than this are not worth sorting by slot.
 const ORDERED_MIN: usize = 64 << 10;
 
-/// Keys are put in order by this part of the table, one of two to this power: it fits into a cache.
+/// Sorting by slot divides the table into `2^REGION_BITS` regions, so that a region fits into a CPU cache.
 const REGION_BITS: u32 = 10;
 
-/// All regions are gone through so many times, two to this power, with a part of the keys each: a smaller table that takes keys in this order,
-/// and does not know how many come, would have many of them in a region and none in the next.
+/// Sorting by slot makes `2^ROUND_BITS` passes over the regions, each with a share of the keys. With a single
+/// pass, a still-growing table that receives the keys in this order would overfill some regions while others
+/// are empty.
 const ROUND_BITS: u32 = 2;
 
-/// A new table has two to this power places.
+/// A new table has `2^FIRST_BITS` slots.
 const FIRST_BITS: u32 = 8;
 
-/// A table grows when more than five of eight places are taken.
+/// The maximum load factor is 5/8.
 const fn is_full(keys: usize, places: usize) -> bool {
     keys * 8 > places * 5
 }
 
-/// What stands in a place: half of the key's hash, which says where it belongs, above the key's number plus one.
+/// The high half holds 32 bits of the key's hash. The low half holds the key's id plus one.
 type Place = u64;
 
-/// A place without a key. Memory that the system gives is full of such.
+/// An empty slot is zero, so zeroed pages from the OS need no initialization.
 const FREE: Place = 0;
 
 fn place(hash: u32, number: u32) -> Place {
@@ -53,30 +55,30 @@ fn hash_in(place: Place) -> u32 {
     (place >> 32) as u32
 }
 
-/// That of no key where the place is free.
+/// Returns `u32::MAX` for an empty slot.
 fn number_in(place: Place) -> u32 {
     (place as u32).wrapping_sub(1)
 }
 
-/// Numbers of keys that are whole numbers.
+/// Assigns consecutive ids to integer keys.
 pub trait IntegerKeys: Send {
-    /// Puts the number of each of these keys into `numbers`; new ones get the next.
+    /// Appends the id of each key in `column` to `numbers`. An unseen key gets the next free id.
     fn intern(&mut self, column: &ArrayRef, numbers: &mut Vec<usize>) -> Result<()>;
 
-    /// The keys with these numbers.
+    /// Returns the keys that have the given ids.
     fn take(&self, numbers: &[u32]) -> ArrayRef;
 
-    /// The same numbers, in an order in which the places of their keys are close to each other from one to the next.
+    /// Reorders ids so that consecutive keys are in nearby slots.
     fn by_place(&self, numbers: Vec<u32>) -> Result<Vec<u32>>;
 
-    /// How many keys there are.
+    /// Returns the number of distinct keys.
     fn count(&self) -> usize;
 
-    /// The bytes it holds.
+    /// Returns the memory used, in bytes.
     fn bytes(&self) -> usize;
 }
 
-/// An empty table for keys of this type, where it is one of whole numbers.
+/// Creates an empty table, or returns `None` if `data_type` is neither an integer nor a temporal type.
 pub fn integer_keys(data_type: &DataType) -> Option<Box<dyn IntegerKeys>> {
     macro_rules! of {
         ($kind:ty) => {
@@ -94,10 +96,10 @@ pub fn integer_keys(data_type: &DataType) -> Option<Box<dyn IntegerKeys>> {
 
 struct Table<T: ArrowPrimitiveType> {
     data_type: DataType,
-    /// Each key stands in the first free place at or behind the one that the lower bits of its hash say. Two to the power `bits`.
+    /// `2^bits` slots. Probing starts at a key's home slot, given by the low bits of its hash.
     places: Vec<Place>,
     bits: u32,
-    /// The key of each number; of NULL anything.
+    /// The keys by id. The NULL key has a placeholder here and no slot.
     keys: Vec<T::Native>,
     null: Option<u32>,
 }
@@ -120,18 +122,17 @@ where
         hash as usize & (self.places.len() - 1)
     }
 
-    /// When the key with this hash has its turn.
+    /// Returns the counting-sort bucket of a hash: its pass, then its region.
     fn turn(&self, hash: u32) -> usize {
         let region = self.home(hash) >> self.bits.saturating_sub(REGION_BITS);
         ((hash >> (u32::BITS - ROUND_BITS)) as usize) << REGION_BITS | region
     }
 
-    /// Whether this place has this key.
     fn is(&self, place: Place, hash: u32, key: T::Native) -> bool {
         hash_in(place) == hash && self.keys.get(number_in(place) as usize).is_some_and(|known| *known == key)
     }
 
-    /// The number of a key, found a place after the other.
+    /// Probes for a key and returns its id, inserting the key if it is new.
     fn number_of(&mut self, hash: u32, key: T::Native) -> Result<u32> {
         let last = self.places.len() - 1;
         let mut at = self.home(hash);
@@ -161,7 +162,7 @@ where
         Ok(number)
     }
 
-    /// Makes room for so many more keys.
+    /// Grows the table so that `more` additional keys fit.
     fn reserve(&mut self, more: usize) {
         let mut bits = self.bits;
         while is_full(self.keys.len() + more, 1 << bits) && bits < u32::BITS {
@@ -173,7 +174,7 @@ where
         self.bits = bits;
         let before = std::mem::replace(&mut self.places, vec![FREE; 1 << bits]);
         let last = self.places.len() - 1;
-        // What was at one place goes to two, in order: memory is gone through from one end to the other.
+        // On doubling, home slot `i` becomes `i` or `i + old_len`, so the writes are sequential too.
         for place in before.into_iter().filter(|place| *place != FREE) {
             let mut at = self.home(hash_in(place));
             while self.places[at] != FREE {
@@ -183,7 +184,7 @@ where
         }
     }
 
-    /// The numbers of these keys, none of which is NULL.
+    /// Interns up to `AHEAD_ROWS` non-NULL keys, with prefetching.
     fn intern_part(&mut self, keys: &[T::Native], hashes: &[u64], numbers: &mut Vec<usize>) -> Result<()> {
         self.reserve(keys.len());
         let mut homes = [FREE; AHEAD_ROWS];
@@ -208,7 +209,8 @@ where
         Ok(())
     }
 
-    /// The number in the first place with this hash, where `there` is what stands at home; that of no key where there is none.
+    /// Returns the id in the first slot that matches `hash`, or `u32::MAX`. `there` is the prefetched home
+    /// slot.
     fn candidate(&self, hash: u32, mut there: Place) -> u32 {
         let mut at = self.home(hash);
         while there != FREE && hash_in(there) != hash {
@@ -218,7 +220,7 @@ where
         number_in(there)
     }
 
-    /// The numbers of these keys, some of which are NULL.
+    /// Interns keys that may be NULL, without prefetching.
     fn intern_each(
         &mut self,
         keys: &PrimitiveArray<T>,
@@ -342,7 +344,7 @@ mod tests {
     #[test]
     fn keys_with_the_same_hash_are_told_apart() {
         let mut crowded = Table::<Int64Type>::new(DataType::Int64);
-        // All belong into the last place, behind which comes the first.
+        // All keys hash to the last slot, so probing wraps around.
         let hashes = vec![u64::from(u32::MAX); 1000];
         let keys: Vec<i64> = (0..1000).collect();
         let mut numbers = Vec::new();
@@ -358,7 +360,7 @@ mod tests {
 
     #[test]
     fn keys_in_the_order_of_places_do_not_crowd_a_table_that_grows() {
-        // Tables that are nearly empty, in between, and nearly full.
+        // These sizes give a low, a medium and a nearly maximal load factor.
         for keys in [170_000i64, 240_000, 320_000] {
             let mut table = Table::<Int64Type>::new(DataType::Int64);
             let column: ArrayRef = Arc::new(Int64Array::from_iter_values(0..keys));

@@ -1,4 +1,4 @@
-//! Joins rows whose times are not further apart than bounds say.
+//! The interval join: an inner join of rows whose event times are within a bounded distance.
 
 use std::ops::RangeInclusive;
 
@@ -20,39 +20,40 @@ use crate::{
     watermark::Watermark,
 };
 
-/// Rows that are read from the disk at once may take one part in so many of what may be in memory.
+/// One batch may read at most the operator's memory share divided by this from disk.
 const LOAD_PARTS: usize = 4;
 
-/// Joins each row when it comes with those of the other side that are there, and holds it as long as one may come that it joins.
+/// Joins each arriving row with the other side's buffered rows, and buffers it while a match can still
+/// arrive.
 ///
-/// Event time behind it is as far behind that before it as the times of two rows can be apart: both are times of the joined row.
+/// Both time columns are event time in the output, so the watermark is delayed by the largest distance
+/// between them.
 pub struct IntervalJoin {
     plan: BatchJoin,
     sides: TwoSides,
     bounds: Bounds,
-    /// Rows of the left and of the right side for which there was no room.
+    /// The spilled rows of the left and right sides; `None` if all rows stay in memory.
     cold: Option<[KeyedRuns; 2]>,
     progress: Progress,
     memory: MemoryReservation,
 }
 
-/// By how many milliseconds the left row's time may be after the right row's.
+/// The inclusive range of `left.time - right.time`. Either bound may be negative.
 #[derive(Debug, Clone, Copy)]
 pub struct Bounds {
-    /// At least; before it where this is negative.
     pub lower_ms: i64,
-    /// At most.
     pub upper_ms: i64,
 }
 
 impl IntervalJoin {
-    /// The join, whose condition says no less than the bounds do.
+    /// Creates the operator. `bounds` only limits which rows are kept and read, so the condition of `plan`
+    /// must enforce it.
     pub fn new(plan: BatchJoin, sides: TwoSides, bounds: Bounds, memory: MemoryReservation) -> Self {
         Self { plan, sides, bounds, cold: None, progress: Progress::default(), memory }
     }
 
-    /// Leaves rows to this disk when there is no room for them. Not without equal keys, and not where the disk cannot find such rows: then all
-    /// stay in memory, which is said by `false`.
+    /// Enables spilling to `disk`. Returns `false`, and keeps all rows in memory, if the join has no equality
+    /// keys or its column types cannot be stored.
     pub fn keep_on_disk(&mut self, disk: &LocalDisk) -> Result<bool> {
         let (disk, TwoSides { left, right, inputs }) = (StateDisk::of(disk)?, &self.sides);
         let runs = |held: &HeldRows, input, table| {
@@ -63,8 +64,8 @@ impl IntervalJoin {
         Ok(self.cold.is_some())
     }
 
-    /// Joins rows of one side with those of the other that are there: with those of the disk that have their keys. Where these are too many at
-    /// once, half of the rows come first.
+    /// Joins `batch` with the other side's rows in memory and its spilled rows with the same keys. If those
+    /// are too many to load, the batch is joined in halves.
     fn join(&self, side: Side, batch: &RecordBatch, next: &mut Next<'_>) -> Result<()> {
         let mut others: Vec<RecordBatch> = match side {
             Side::Left => self.sides.right.rows().cloned().collect(),
@@ -94,7 +95,7 @@ impl IntervalJoin {
         self.plan.join(left, right)?.into_iter().try_for_each(|joined| next.rows(joined))
     }
 
-    /// The times of the other side that rows of one can be joined with.
+    /// Returns the range of times on the other side that can match a row of `batch`.
     fn near(&self, side: Side, batch: &RecordBatch) -> Result<RangeInclusive<i64>> {
         let times = times(batch.column(self.sides.order(side).time))?.iter().flatten();
         let (first, last) =
@@ -106,7 +107,7 @@ impl IntervalJoin {
         })
     }
 
-    /// Takes the memory that rows need, or leaves them to the disk.
+    /// Resizes the memory reservation to fit the rows, spilling first if necessary.
     fn fit(&mut self) -> Result<()> {
         let bytes = self.sides.bytes();
         if let Some(cold) = &mut self.cold

@@ -1,4 +1,4 @@
-//! Joins of rows by their times, and that a barrier changes nothing.
+//! Checks the interval join against a nested-loop join, across batch sizes, watermarks and restores.
 
 use std::sync::Arc;
 
@@ -35,7 +35,7 @@ use super::{
 };
 use crate::state::{key_group::key_groups, local_disk::LocalDisk};
 
-/// Key, value, time.
+/// A key, a value and an event time.
 type Row = [i64; 3];
 
 /// `left.t - right.t BETWEEN lower_ms AND upper_ms`

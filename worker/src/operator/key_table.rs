@@ -1,4 +1,4 @@
-//! Keys with numbers: equal keys have the same one, and a key is found by its number.
+//! Interns keys, so that operators can keep per-key state in vectors indexed by a key id.
 
 use std::{ops::Range, sync::Arc};
 
@@ -20,32 +20,33 @@ use super::{
     row_store::RowStore,
 };
 
-/// A hash table from keys to numbers from zero.
+/// A two-way mapping between keys and dense ids that start at zero.
 pub struct KeyTable {
     kind: Kind,
     schema: SchemaRef,
-    /// The number of each key of the batch at hand.
+    /// The ids from the last call to `intern`.
     numbers: Vec<usize>,
     len: usize,
 }
 
-/// What is made of the columns of keys.
+/// The implementation, chosen by the key's columns.
 enum Kind {
-    /// Without any columns there is one key.
+    /// No key columns, so all rows share one key.
     One,
-    /// One column of whole numbers.
+    /// A single integer or temporal column.
     Integers(Box<dyn IntegerKeys>),
-    /// Any columns; the keys themselves beside, where they are asked for.
+    /// DataFusion's table for any other key, plus a copy of the keys if they are read back by id.
     Any(Box<dyn GroupValues>, Option<RowStore>),
 }
 
 impl KeyTable {
-    /// An empty table for keys of these columns.
+    /// Creates an empty table for keys of `schema`.
     pub fn new(schema: SchemaRef) -> Result<Self> {
         Self::of(schema, true)
     }
 
-    /// The same, of keys that nobody asks for by their number.
+    /// Creates a one-way table, which saves a copy of the keys. Do not call [`Self::take`] or [`Self::keep`]
+    /// on it.
     pub fn numbering(schema: SchemaRef) -> Result<Self> {
         Self::of(schema, false)
     }
@@ -66,22 +67,22 @@ impl KeyTable {
         Ok(Self { kind, schema, numbers: Vec::new(), len: 0 })
     }
 
-    /// How many keys there are.
+    /// Returns the number of distinct keys.
     pub fn count(&self) -> usize {
         self.len
     }
 
-    /// The columns of keys.
+    /// Returns the schema of the key columns.
     pub fn schema(&self) -> &SchemaRef {
         &self.schema
     }
 
-    /// The numbers of the keys that were last asked for.
+    /// Returns the result of the last call to [`Self::intern`].
     pub fn numbers(&self) -> &[usize] {
         &self.numbers
     }
 
-    /// The bytes it holds.
+    /// Returns the memory used, in bytes.
     pub fn bytes(&self) -> usize {
         match &self.kind {
             Kind::One => 0,
@@ -90,7 +91,7 @@ impl KeyTable {
         }
     }
 
-    /// The numbers of these keys; new ones get the next.
+    /// Returns the id of each row's key. Unseen keys get the next free ids, not necessarily in row order.
     pub fn intern(&mut self, columns: &[ArrayRef], rows: usize) -> Result<&[usize]> {
         self.numbers.clear();
         match &mut self.kind {
@@ -113,7 +114,7 @@ impl KeyTable {
         Ok(&self.numbers)
     }
 
-    /// The keys with these numbers.
+    /// Returns the keys that have the given ids.
     pub fn take(&self, numbers: &[u32]) -> Result<Vec<ArrayRef>> {
         match &self.kind {
             Kind::Integers(keys) => Ok(vec![keys.take(numbers)]),
@@ -122,7 +123,7 @@ impl KeyTable {
         }
     }
 
-    /// The same numbers, in an order in which a table that takes their keys does not go to and fro in its memory.
+    /// Reorders ids so that inserting their keys into another table causes few cache misses.
     pub fn in_order(&self, numbers: Vec<u32>) -> Result<Vec<u32>> {
         match &self.kind {
             Kind::Integers(keys) => keys.by_place(numbers),
@@ -130,7 +131,7 @@ impl KeyTable {
         }
     }
 
-    /// Keeps only the keys with these numbers, and gives them new ones: returns the old ones in the order of the new.
+    /// Keeps only the given keys and renumbers them. Returns the old id for each new id.
     pub fn keep(&mut self, numbers: &[u32]) -> Result<Vec<u32>> {
         if let Kind::One = self.kind {
             return Ok((0..self.len as u32).collect());
@@ -147,9 +148,9 @@ impl KeyTable {
     }
 }
 
-/// Adds the keys that are new in a batch, which have these numbers.
+/// Appends the keys whose ids are in `new` to the store, in id order.
 fn push_new(keys: &mut RowStore, columns: &[ArrayRef], numbers: &[usize], new: Range<usize>) -> Result<()> {
-    // They are not always numbered in the order of the rows.
+    // DataFusion does not always assign ids in row order.
     let mut first = vec![u32::MAX; new.len()];
     for (row, number) in numbers.iter().enumerate() {
         if *number >= new.start && first[number - new.start] == u32::MAX {

@@ -1,6 +1,8 @@
-//! Rows on the local disk that others ask for by their keys, until event time has passed them.
+//! Spilled rows that are looked up by key until the watermark passes them. Interval joins and `OVER`
+//! aggregates with `RANGE` frames use this.
 //!
-//! What is left to the disk at once is a table of its own: it never changes, is stored by one checkpoint, and goes as a whole.
+//! Each spill creates an immutable LSM table. It is checkpointed once and later dropped as a whole, so rows
+//! are never deleted one by one.
 
 use std::{ops::RangeInclusive, sync::Arc};
 
@@ -23,13 +25,13 @@ use crate::{
     state::{Snapshot, StoredRows, local_disk::LocalDisk, state_disk::StateDisk},
 };
 
-/// Rows by key, in as many tables as there were times when memory was used up.
+/// Rows on disk, indexed by key, in one table per spill.
 pub struct KeyedRuns {
     disk: Arc<StateDisk>,
     order: Order,
     columns: SchemaRef,
     keys: SchemaRef,
-    /// Which of its operator's tables the rows are of.
+    /// The id of the state table within its operator.
     table: u16,
     key_groups: u16,
     runs: Vec<Run>,
@@ -39,12 +41,12 @@ struct Run {
     rows: ColdRows,
     stored: Arc<dyn StoredRows>,
     times: RangeInclusive<i64>,
-    /// The bytes and the number of its rows.
+    /// The size in bytes and in rows.
     size: (usize, usize),
 }
 
 impl KeyedRuns {
-    /// None yet, of rows with these columns. `None` where the disk cannot find such rows by their keys.
+    /// Creates an empty set of runs. Returns `None` if there are no keys or a column type cannot be stored.
     pub fn create(
         disk: &Arc<StateDisk>,
         order: Order,
@@ -64,22 +66,22 @@ impl KeyedRuns {
         Ok(Some(Self { disk, order, columns, keys, table, key_groups, runs: Vec::new() }))
     }
 
-    /// The disk.
+    /// Returns the disk that holds the runs.
     pub fn disk(&self) -> &LocalDisk {
         self.disk.disk()
     }
 
-    /// The types of the keys that rows are found by.
+    /// Returns the schema of the lookup key.
     pub fn keys(&self) -> &SchemaRef {
         &self.keys
     }
 
-    /// Whether there are none.
+    /// Returns whether no rows are on disk.
     pub fn is_empty(&self) -> bool {
         self.runs.is_empty()
     }
 
-    /// Leaves rows to the disk.
+    /// Spills `batches` as a new run.
     pub fn leave(&mut self, batches: &[RecordBatch]) -> Result<()> {
         let rows = concat_batches(&self.columns, batches)?;
         let times = times(rows.column(self.order.time))?.iter().flatten();
@@ -87,7 +89,7 @@ impl KeyedRuns {
             Some((first, last)) => Some((first.min(time), last.max(time))),
             None => Some((time, time)),
         });
-        // What has no time is not near any other.
+        // Every time is NULL, so no row can ever match.
         let Some((first_ms, last_ms)) = range else { return Ok(()) };
         let count = rows.num_rows();
         let keys = evaluated(&self.order.keys, &rows)?;
@@ -111,7 +113,8 @@ impl KeyedRuns {
         Ok(())
     }
 
-    /// The rows with the keys of others, of those that may have one of these times; `None` where they are more than `bytes_max`.
+    /// Reads all rows of `keys` from the runs that overlap `times`. Some rows may lie outside `times`.
+    /// Returns `None` if their estimated size exceeds `bytes_max`.
     pub fn find(
         &self,
         keys: &[ArrayRef],
@@ -144,12 +147,12 @@ impl KeyedRuns {
         Ok(Some(found))
     }
 
-    /// Forgets what has no row whose time is behind this.
+    /// Drops the runs whose rows are all at or before `until_ms`.
     pub fn forget_until(&mut self, until_ms: i64) {
         self.runs.retain(|run| *run.times.end() > until_ms);
     }
 
-    /// Adds all rows to a snapshot.
+    /// Adds all runs to a snapshot without reading them.
     pub fn snapshot(&self, snapshot: &mut Snapshot) {
         snapshot.on_disk.extend(self.runs.iter().map(|run| Arc::clone(&run.stored)));
     }

@@ -1,4 +1,5 @@
-//! Rows that came too late, on their way to the table that is to have them: whatever its columns are, each becomes a line of the same few.
+//! The side output for `table.exec.late-rows.table`. Late rows of any schema are converted to four columns:
+//! operator name, event time, watermark, and the row as JSON.
 
 use std::sync::Arc;
 
@@ -14,38 +15,38 @@ use thalweg_plan::{functions::zone::Zone, stream::late_columns};
 
 use super::times::times;
 
-/// Columns that the planner has added begin so: nobody knows them.
+/// The name prefix of planner-internal columns, which are omitted from the JSON.
 const HIDDEN: &str = "__";
 
-/// How a time is written among a row's columns: as SQL does.
+/// Timestamps in the JSON use the SQL format.
 const TIMES_AS: &str = "%Y-%m-%d %H:%M:%S%.f";
 
-/// The late rows of all operators of a chain, until its task takes them.
+/// Buffers the late rows of all operators in a chain until the task takes them.
 #[derive(Debug, Clone, Default)]
 pub struct LateOutput(Arc<Mutex<Vec<RecordBatch>>>);
 
 impl LateOutput {
-    /// Those since the last call.
+    /// Takes the rows buffered since the last call.
     pub fn take(&self) -> Vec<RecordBatch> {
         std::mem::take(&mut self.0.lock())
     }
 }
 
-/// The way of one operator's late rows.
+/// Converts one operator's late rows and appends them to the chain's [`LateOutput`].
 #[derive(Debug)]
 pub struct LateRows {
-    /// The operator's name.
+    /// The operator's name, as `EXPLAIN` shows it.
     pub operator: String,
-    /// What the operator takes for complete is so far ahead of event time.
+    /// How far the operator's `fired_ms` is ahead of the watermark: 1 if it tracks window ends, otherwise 0.
     pub ahead_ms: i64,
-    /// The zone of the session, whose clocks show event time.
+    /// The session time zone, in which `TIMESTAMP_LTZ` values are reported.
     pub zone: Zone,
-    /// Where they go.
     pub output: LateOutput,
 }
 
 impl LateRows {
-    /// Hands rows on that came when all up to `complete_ms` was out; `time` is the column by which they are late.
+    /// Emits late rows. `time` is the index of the column that made them late, and `complete_ms` is the
+    /// operator's `fired_ms`.
     pub fn hand_on(&self, rows: &RecordBatch, time: usize, complete_ms: i64) -> Result<()> {
         let count = rows.num_rows();
         if count == 0 {
@@ -59,7 +60,7 @@ impl LateRows {
         let event_times = times(column)?;
         let event_times: TimestampMillisecondArray =
             event_times.iter().map(|instant| instant.map(shown)).collect();
-        // Behind the end of all time there is none to tell.
+        // After the end of input, the watermark is reported as NULL.
         let watermark = (complete_ms < i64::MAX).then(|| shown(complete_ms - self.ahead_ms));
         let columns: Vec<ArrayRef> = vec![
             Arc::new(StringArray::from_iter_values(std::iter::repeat_n(&self.operator, count))),
@@ -72,7 +73,7 @@ impl LateRows {
     }
 }
 
-/// Each row as a JSON object.
+/// Encodes each row as a JSON object.
 fn content(rows: &RecordBatch) -> Result<StringArray> {
     let schema = rows.schema();
     let shown: Vec<usize> =
@@ -89,7 +90,7 @@ fn content(rows: &RecordBatch) -> Result<StringArray> {
     Ok(StringArray::from(texts.collect::<Result<Vec<&str>>>()?))
 }
 
-/// The rows, those of their columns as text that JSON has nothing for.
+/// Converts the columns that JSON cannot represent to strings.
 fn written(rows: &RecordBatch) -> Result<RecordBatch> {
     if rows.columns().iter().all(|column| has_json(column.data_type())) {
         return Ok(rows.clone());
@@ -111,7 +112,7 @@ fn written(rows: &RecordBatch) -> Result<RecordBatch> {
     Ok(RecordBatch::try_new(Arc::new(Schema::new(fields)), columns)?)
 }
 
-/// Whether values of a type are written as JSON: the keys of an object are strings.
+/// Returns `false` for types that contain a map with non-string keys.
 fn has_json(data_type: &DataType) -> bool {
     match data_type {
         DataType::Map(entries, _) => match entries.data_type() {

@@ -1,4 +1,5 @@
-//! What operators have in common, and how one hands on to the next.
+//! The traits that streaming operators implement, and [`Next`], through which an operator emits to the rest
+//! of its chain.
 
 use arrow::array::RecordBatch;
 use datafusion::error::Result;
@@ -9,180 +10,185 @@ use crate::{
     watermark::Watermark,
 };
 
-/// What moves through a chain.
+/// One item of a chain's output stream.
 #[derive(Debug, Clone)]
 pub enum Element {
-    /// Rows; at least one.
+    /// A batch with at least one row.
     Rows(RecordBatch),
-    /// How far event time has come.
     Watermark(Watermark),
-    /// Nothing is said about event time for the time being.
+    /// The stream is idle: downstream watermarks need not wait for it.
     Idle,
 }
 
-/// One step of a chain.
+/// A streaming operator with one input. The task calls it synchronously, and it emits its output through
+/// `next`.
 pub trait Operator: Send {
-    /// Takes rows.
+    /// Processes a batch of input rows.
     fn rows(&mut self, batch: RecordBatch, next: &mut Next<'_>) -> Result<()>;
 
-    /// Takes a watermark, which never falls. Whatever follows from it goes before it.
+    /// Processes a watermark. Watermarks never decrease. Any rows that it triggers must be emitted before it
+    /// is forwarded.
     fn watermark(&mut self, watermark: Watermark, next: &mut Next<'_>) -> Result<()> {
         next.watermark(watermark)
     }
 
-    /// Whether more follows from what came last than was put out at once, so that memory need not hold all of it.
+    /// Returns whether output from the last input is still pending. Large results are emitted in parts to
+    /// bound memory.
     fn has_more(&self) -> bool {
         false
     }
 
-    /// Puts out a part of what is still to come out, if there is any. Called until there is none, before anything else comes.
+    /// Emits the next part of the pending output. Called until [`Self::has_more`] is false, before any
+    /// further input.
     fn go_on(&mut self, _next: &mut Next<'_>) -> Result<()> {
         Ok(())
     }
 
-    /// Takes note that nothing is said about event time for the time being.
+    /// Called when the input becomes idle.
     fn idle(&mut self, next: &mut Next<'_>) -> Result<()> {
         next.idle()
     }
 
-    /// The rows that come now are of this split of the source. Asked of the operators of a source's vertex only.
+    /// Called when a source split changes its status. Only operators chained to a source receive this.
     fn split(&mut self, _split: SplitChange, _next: &mut Next<'_>) -> Result<()> {
         Ok(())
     }
 
-    /// A barrier is next: hands on what is held back and need not be kept.
+    /// Called before a checkpoint barrier, to flush buffered rows that are not part of the state.
     fn before_barrier(&mut self, _next: &mut Next<'_>) -> Result<()> {
         Ok(())
     }
 
-    /// Gives its state, as it is at the barrier. It is called between two batches, so it must not take long: rows that are there
-    /// already are shared, not copied.
+    /// Returns the state as of the barrier. Processing pauses meanwhile, so share existing rows instead of
+    /// copying them.
     fn snapshot(&mut self) -> Result<Snapshot> {
         Ok(Snapshot::default())
     }
 
-    /// Takes its state back, before anything else comes. Not called in a job that begins.
+    /// Restores state before any input arrives. Not called when a job starts without a checkpoint or
+    /// savepoint.
     fn restore(&mut self, _restored: Restored) -> Result<()> {
         Ok(())
     }
 
-    /// Whether nothing that may still come can change what it puts out: its input may as well have ended.
+    /// Returns whether no further input can change the output, so that the task may finish early.
     fn is_over(&self) -> bool {
         false
     }
 
-    /// Rows that have come too late and were left out since it was made.
+    /// Returns the number of late rows dropped since this instance was created.
     fn late_rows(&self) -> u64 {
         0
     }
 
-    /// From now on somebody wants the rows that come too late. Asked of operators that leave such out.
+    /// Sets the side output for late rows. Only called on operators that drop late rows.
     fn hand_on_late(&mut self, _to: LateRows) {}
 
-    /// Whether its state may be larger than memory: then it is taken back a chunk at a time, by as many calls.
+    /// Returns whether [`Self::restore`] should be called once per chunk, which allows state larger than
+    /// memory.
     fn takes_state_in_parts(&self) -> bool {
         false
     }
 
-    /// Whether it takes no more rows until it has got an answer from elsewhere.
+    /// Returns whether the operator accepts no more rows until an asynchronous lookup completes.
     fn is_full(&self) -> bool {
         false
     }
 
-    /// Whether rows are in it that wait for such answers.
+    /// Returns whether any rows are waiting for an asynchronous lookup.
     fn is_waiting(&self) -> bool {
         false
     }
 
-    /// Answers may have come: hands on what has waited for them.
+    /// Polls for lookup responses and emits the rows that are ready.
     fn answers(&mut self, _next: &mut Next<'_>) -> Result<()> {
         Ok(())
     }
 
-    /// When it wants to be woken next, in milliseconds since 1970: for what depends on the time of day.
+    /// Returns the next processing-time timer, in epoch milliseconds.
     fn wake_at_ms(&self) -> Option<i64> {
         None
     }
 
-    /// It is now so late.
+    /// Called when processing time has reached the timer. `now_ms` is the current time.
     fn wake(&mut self, _now_ms: i64, _next: &mut Next<'_>) -> Result<()> {
         Ok(())
     }
 }
 
-/// What a source's vertex is told of its splits.
+/// A change in the status of a source split, used for per-split watermarks. Each variant holds the split's
+/// id.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum SplitChange {
-    /// A split begins: event time does not pass it by.
+    /// The split was added. The watermark waits for it, even before it has produced rows.
     Begin(u32),
-    /// The rows that follow are of this one.
+    /// The following rows come from this split.
     Rows(u32),
-    /// Nothing comes of this one for the time being: event time does not wait for it until rows come.
+    /// The watermark ignores this split until it produces rows again.
     Idle(u32),
-    /// It has ended.
+    /// The split has been read completely.
     End(u32),
 }
 
 /// One of the two inputs of a [`PairOperator`].
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Side {
-    /// The first.
     Left,
-    /// The second.
     Right,
 }
 
-/// An operator of two inputs: it stands before a chain. The watermark is that of both together.
+/// A streaming operator with two inputs. It is always first in its chain and receives the combined watermark
+/// of both inputs.
 pub trait PairOperator: Send {
-    /// Takes rows of one side.
+    /// Processes a batch from one of the inputs.
     fn rows(&mut self, side: Side, batch: RecordBatch, next: &mut Next<'_>) -> Result<()>;
 
-    /// Takes a watermark, as [`Operator::watermark`].
+    /// Processes a watermark, like [`Operator::watermark`].
     fn watermark(&mut self, watermark: Watermark, next: &mut Next<'_>) -> Result<()>;
 
-    /// Whether more follows from what came last, as [`Operator::has_more`].
+    /// Returns whether output is still pending, like [`Operator::has_more`].
     fn has_more(&self) -> bool {
         false
     }
 
-    /// Puts out a part of that, as [`Operator::go_on`].
+    /// Emits the next part of the pending output, like [`Operator::go_on`].
     fn go_on(&mut self, _next: &mut Next<'_>) -> Result<()> {
         Ok(())
     }
 
-    /// Rows that have come too late, as [`Operator::late_rows`].
+    /// Returns the number of dropped late rows, like [`Operator::late_rows`].
     fn late_rows(&self) -> u64 {
         0
     }
 
-    /// Where such rows go, as [`Operator::hand_on_late`].
+    /// Sets the side output for late rows, like [`Operator::hand_on_late`].
     fn hand_on_late(&mut self, _to: LateRows) {}
 
-    /// Gives its state, as [`Operator::snapshot`].
+    /// Returns the state as of the barrier, like [`Operator::snapshot`].
     fn snapshot(&mut self) -> Result<Snapshot>;
 
-    /// Whether its state may be larger than memory, as [`Operator::takes_state_in_parts`].
+    /// Returns whether to restore one chunk at a time, like [`Operator::takes_state_in_parts`].
     fn takes_state_in_parts(&self) -> bool {
         false
     }
 
-    /// Takes its state back, as [`Operator::restore`].
+    /// Restores state before any input arrives, like [`Operator::restore`].
     fn restore(&mut self, restored: Restored) -> Result<()>;
 }
 
-/// The rest of a chain, behind an operator.
+/// The downstream part of a chain, into which an operator emits. It corresponds to Flink's `Output`.
 pub struct Next<'a> {
     operators: &'a mut [Box<dyn Operator>],
     out: &'a mut Vec<Element>,
 }
 
 impl<'a> Next<'a> {
-    /// A chain whose last operator's results are put into `out`.
+    /// Creates an output that runs `operators` in order and appends their result to `out`.
     pub fn new(operators: &'a mut [Box<dyn Operator>], out: &'a mut Vec<Element>) -> Self {
         Self { operators, out }
     }
 
-    /// Hands on rows; none is nothing.
+    /// Emits a batch, unless it is empty.
     pub fn rows(&mut self, batch: RecordBatch) -> Result<()> {
         if batch.num_rows() == 0 {
             return Ok(());
@@ -196,7 +202,7 @@ impl<'a> Next<'a> {
         }
     }
 
-    /// Hands on a watermark.
+    /// Emits a watermark to the next operator.
     pub fn watermark(&mut self, watermark: Watermark) -> Result<()> {
         match first(self.operators, self.out)? {
             Some((first, rest)) => first.watermark(watermark, &mut Next::new(rest, self.out)),
@@ -207,7 +213,7 @@ impl<'a> Next<'a> {
         }
     }
 
-    /// Hands on that nothing is said about event time for the time being.
+    /// Signals idleness to the next operator.
     pub fn idle(&mut self) -> Result<()> {
         match first(self.operators, self.out)? {
             Some((first, rest)) => first.idle(&mut Next::new(rest, self.out)),
@@ -219,7 +225,7 @@ impl<'a> Next<'a> {
     }
 }
 
-/// The first operator of a chain, and those behind it. It puts out first what is still to come out of what it has.
+/// Splits off the first operator, after draining its pending output so that it can accept input.
 fn first<'a>(operators: &'a mut [Box<dyn Operator>], out: &mut Vec<Element>) -> Result<Option<First<'a>>> {
     let Some((first, rest)) = operators.split_first_mut() else { return Ok(None) };
     while first.has_more() {

@@ -1,6 +1,6 @@
-//! Which of many numbered things have been touched.
+//! Tracks which keys, groups or rows have been touched or are dirty.
 
-/// A list without repetition, and whether a number is in it.
+/// An insertion-ordered set of dense ids. Draining it costs time only for the ids that it contains.
 #[derive(Default)]
 pub struct Marks {
     marked: Vec<bool>,
@@ -8,7 +8,7 @@ pub struct Marks {
 }
 
 impl Marks {
-    /// Adds a number; says whether it was not there.
+    /// Adds an id and returns whether it was new.
     pub fn mark(&mut self, number: usize) -> bool {
         if number >= self.marked.len() {
             self.marked.resize(number + 1, false);
@@ -20,24 +20,24 @@ impl Marks {
         new
     }
 
-    /// The numbers, in the order in which they were first added.
+    /// Returns the ids in insertion order.
     pub fn list(&self) -> &[u32] {
         &self.list
     }
 
-    /// Takes all numbers out.
+    /// Removes and returns all ids, in insertion order.
     pub fn take(&mut self) -> Vec<u32> {
         let list = std::mem::take(&mut self.list);
         list.iter().for_each(|number| self.marked[*number as usize] = false);
         list
     }
 
-    /// The bytes it holds.
+    /// Returns the memory used, in bytes.
     pub fn bytes(&self) -> usize {
         self.marked.capacity() + self.list.capacity() * size_of::<u32>()
     }
 
-    /// Starts afresh: the things have new numbers.
+    /// Clears the set and frees its memory, typically after the ids were renumbered.
     pub fn reset(&mut self) {
         *self = Self::default();
     }

@@ -1,7 +1,16 @@
-//! The operators of streams: each takes rows and watermarks in order and hands on what follows from them.
+//! The streaming operators. Each one consumes batches and watermarks in order and emits to the next operator
+//! in its chain.
 //!
-//! An operator computes and does not wait: rows come from and go to the task, which does ([`crate::task`]). [`mod@build`] makes a
-//! vertex's operators and [`chain`] links them; one file or folder for each of the others.
+//! Operators are synchronous: the [`crate::task`] does all waiting for input and output. [`link`] defines the
+//! operator traits, [`mod@build`] creates a vertex's operators, and [`chain`] runs them.
+//!
+//! Stateful operators share these building blocks:
+//!
+//! - [`key_table`] and [`row_store`] give keys and rows dense ids, often called numbers in the code.
+//! - [`state_log`] records changes for incremental checkpoints.
+//! - [`held_rows`] buffers rows until the watermark passes them, and [`progress`] tracks late rows.
+//! - [`cold_rows`], [`cold_runs`] and [`keyed_runs`] hold spilled ("cold") state, and [`hot_keys`] decides
+//!   what to evict.
 
 pub mod link;
 #[cfg(test)]

@@ -1,4 +1,4 @@
-//! The rows for which a condition holds.
+//! Evaluates a SQL condition to a filter mask.
 
 use std::sync::Arc;
 
@@ -11,7 +11,7 @@ use datafusion::{
     physical_expr::PhysicalExpr,
 };
 
-/// For each row whether the predicate is true; one that is unknown is not.
+/// Returns for each row whether `predicate` is true. NULL counts as false.
 pub fn mask(predicate: &Arc<dyn PhysicalExpr>, batch: &RecordBatch) -> Result<BooleanArray> {
     let values = predicate.evaluate(batch)?.into_array(batch.num_rows())?;
     let values = values.as_boolean_opt().ok_or_else(|| {

@@ -1,4 +1,4 @@
-//! How far an operator of windows has come.
+//! The event-time progress of an operator that waits for watermarks, and its handling of late rows.
 
 use arrow::array::RecordBatch;
 use bytes::Bytes;
@@ -8,17 +8,18 @@ use serde::{Deserialize, Serialize};
 use super::late_rows::LateRows;
 use crate::{state::decode_value, watermark::Watermark};
 
-/// What an operator of windows keeps besides rows.
+/// The time up to which an operator has emitted its results, and its late-row count. Both are checkpointed.
 #[derive(Debug, Serialize, Deserialize)]
 pub struct Progress {
-    /// Windows that end here or before are out.
+    /// Windows that end at or before this time have fired. In operators without windows, this is the
+    /// watermark.
     pub fired_ms: i64,
-    /// Rows that came too late.
+    /// The number of late rows, including those from restored state.
     pub late: u64,
-    /// Those of them that came before the state was taken back.
+    /// The part of `late` that came from restored state.
     #[serde(skip)]
     late_before: u64,
-    /// Where they go, if anybody wants them.
+    /// The side output, if the job has a late-rows table.
     #[serde(skip)]
     late_to: Option<LateRows>,
 }
@@ -30,8 +31,10 @@ impl Default for Progress {
 }
 
 impl Progress {
-    /// Takes back that of the subtasks whose key groups these were. Where inputs were idle their watermarks differ at a barrier, by the order in
-    /// which each has heard of its inputs: what the last of them has not let out is still to come out.
+    /// Merges the progress of all subtasks whose key groups this subtask takes over.
+    ///
+    /// With idle inputs, subtasks can have different watermarks at the same barrier. This takes the minimum,
+    /// so that windows still fire if any subtask had not fired them.
     pub fn restore(&mut self, values: &[Bytes]) -> Result<()> {
         let mut fired_ms = None;
         for value in values {
@@ -44,12 +47,13 @@ impl Progress {
         Ok(())
     }
 
-    /// From now on somebody wants the rows that come too late.
+    /// Sets the side output for late rows.
     pub fn hand_on_late(&mut self, to: LateRows) {
         self.late_to = Some(to);
     }
 
-    /// Leaves rows out that came too late by their column `time`: counts them, and hands them on where somebody wants them.
+    /// Counts `rows` as late and sends them to the side output, if any. `time` is the index of their time
+    /// column.
     pub fn leave_out(&mut self, rows: &RecordBatch, time: usize) -> Result<()> {
         self.late += rows.num_rows() as u64;
         match &self.late_to {
@@ -58,12 +62,12 @@ impl Progress {
         }
     }
 
-    /// Rows that came too late since it was made.
+    /// Returns the number of late rows since the start or the last restore.
     pub fn late_rows(&self) -> u64 {
         self.late - self.late_before
     }
 
-    /// Event time has come so far.
+    /// Advances to `watermark`. At the end of input, it also logs the number of late rows.
     pub fn advance(&mut self, watermark: Watermark) {
         self.fired_ms = self.fired_ms.max(watermark.0);
         if watermark == Watermark::END {
@@ -71,7 +75,7 @@ impl Progress {
         }
     }
 
-    /// Says in the log that rows were left out.
+    /// Logs a warning if any late rows were dropped.
     pub fn tell_late(&self) {
         if self.late > 0 {
             tracing::warn!(

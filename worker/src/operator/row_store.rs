@@ -1,4 +1,4 @@
-//! Rows that are kept, by number.
+//! Columnar in-memory storage for the rows of an operator's state, with random access by row id.
 
 use std::sync::Arc;
 
@@ -9,49 +9,50 @@ use arrow::{
 };
 use datafusion::error::{DataFusionError, Result};
 
-/// Blocks are not made larger than this by putting small ones together.
+/// Merging small blocks never creates a block with more rows than this.
 const BLOCK_ROWS: usize = 64 << 10;
 
-/// Rows in the order in which they were pushed; the first one is number zero.
+/// An append-only sequence of rows in record batches ("blocks"). A row's id is its position in the sequence.
 pub struct RowStore {
     schema: SchemaRef,
     blocks: Vec<RecordBatch>,
-    /// The number of each block's first row.
+    /// The id of each block's first row.
     starts: Vec<u32>,
     rows: u32,
     bytes: usize,
-    /// So many blocks do not change any more.
+    /// The number of leading blocks that must not be merged again.
     sealed: usize,
 }
 
 impl RowStore {
-    /// A store of rows with these columns.
+    /// Creates an empty store for rows of `schema`.
     pub fn new(schema: SchemaRef) -> Self {
         Self { schema, blocks: Vec::new(), starts: Vec::new(), rows: 0, bytes: 0, sealed: 0 }
     }
 
-    /// The columns.
+    /// Returns the schema of the rows.
     pub fn schema(&self) -> &SchemaRef {
         &self.schema
     }
 
-    /// How many rows there are.
+    /// Returns the number of rows, which is also the next row id.
     pub fn count(&self) -> usize {
         self.rows as usize
     }
 
-    /// The bytes they take.
+    /// Returns the memory used, in bytes.
     pub fn bytes(&self) -> usize {
         self.bytes
     }
 
-    /// The rows that were pushed since this was last called, some at a time. They stay where they are and can be shared.
+    /// Returns the blocks added since the last call and excludes them from merging, so that a snapshot can
+    /// share them.
     pub fn seal(&mut self) -> &[RecordBatch] {
         let first = std::mem::replace(&mut self.sealed, self.blocks.len());
         &self.blocks[first..]
     }
 
-    /// Adds rows.
+    /// Appends rows. Fails if the store would exceed `u32::MAX` rows.
     pub fn push(&mut self, columns: Vec<ArrayRef>, rows: usize) -> Result<()> {
         if rows == 0 {
             return Ok(());
@@ -64,7 +65,7 @@ impl RowStore {
         })?;
         let options = RecordBatchOptions::new().with_row_count(Some(rows));
         let mut block = RecordBatch::try_new_with_options(Arc::clone(&self.schema), columns, &options)?;
-        // Each row is copied about as often as the number of rows doubles.
+        // Merge blocks of similar size, so that each row is copied only O(log n) times.
         while self.blocks.len() > self.sealed
             && let Some(last) = self.blocks.last()
             && last.num_rows() <= 2 * block.num_rows()
@@ -82,7 +83,7 @@ impl RowStore {
         Ok(())
     }
 
-    /// The rows with these numbers, in this order.
+    /// Gathers the rows that have the given ids, in the given order.
     pub fn take(&self, numbers: &[u32]) -> Result<Vec<ArrayRef>> {
         if numbers.is_empty() {
             return Ok(RecordBatch::new_empty(Arc::clone(&self.schema)).columns().to_vec());
@@ -108,7 +109,8 @@ impl RowStore {
         (0..self.schema.fields().len()).map(column).collect()
     }
 
-    /// The blocks in which these rows stand, and for each row its block, by its place among those, and its place in the block.
+    /// Prepares the arguments of `interleave`: the blocks used, and for each row an index into that list and
+    /// an offset in the block.
     fn places(&self, numbers: &[u32]) -> (Vec<usize>, Vec<(usize, usize)>) {
         let mut used = Vec::new();
         let mut place_of_block = vec![usize::MAX; self.blocks.len()];
@@ -128,7 +130,7 @@ impl RowStore {
         (used, places)
     }
 
-    /// Keeps only the rows with these numbers, in this order, which gives them new numbers.
+    /// Keeps only the given rows, renumbered by their position in the slice.
     pub fn keep(&mut self, numbers: &[u32]) -> Result<()> {
         let mut kept = Self::new(Arc::clone(&self.schema));
         for part in numbers.chunks(BLOCK_ROWS) {

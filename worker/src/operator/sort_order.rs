@@ -1,4 +1,4 @@
-//! An order of rows.
+//! Evaluates the `ORDER BY` keys of Top-N and of a query's final result.
 
 use std::sync::Arc;
 
@@ -9,23 +9,23 @@ use arrow::{
 };
 use datafusion::{error::Result, physical_expr::PhysicalExpr};
 
-/// What rows are ordered by, the first part first.
+/// A list of sort expressions with their directions, most significant first.
 pub struct SortOrder {
     parts: Vec<(Arc<dyn PhysicalExpr>, SortOptions)>,
 }
 
 impl SortOrder {
-    /// An order by these.
+    /// Creates an order from `parts`, which may be empty.
     pub fn new(parts: Vec<(Arc<dyn PhysicalExpr>, SortOptions)>) -> Self {
         Self { parts }
     }
 
-    /// Whether all rows are equal in it.
+    /// Returns whether there are no sort keys, so that all rows tie.
     pub fn is_empty(&self) -> bool {
         self.parts.is_empty()
     }
 
-    /// What turns rows' values into bytes with this order.
+    /// Creates a converter to byte strings that compare in this order, or `None` for an empty order.
     pub fn converter(&self, schema: &arrow::datatypes::Schema) -> Result<Option<RowConverter>> {
         if self.is_empty() {
             return Ok(None);
@@ -36,14 +36,14 @@ impl SortOrder {
         Ok(Some(RowConverter::new(self.parts.iter().map(field).collect::<Result<_>>()?)?))
     }
 
-    /// The bytes of each row.
+    /// Encodes the sort key of each row with the result of [`Self::converter`].
     pub fn keys(&self, converter: &mut Option<RowConverter>, rows: &RecordBatch) -> Result<Option<Rows>> {
         let Some(converter) = converter else { return Ok(None) };
         let columns = self.parts.iter().map(|(expr, _)| expr.evaluate(rows)?.into_array(rows.num_rows()));
         Ok(Some(converter.convert_columns(&columns.collect::<Result<Vec<ArrayRef>>>()?)?))
     }
 
-    /// The columns to sort rows by.
+    /// Evaluates the sort keys in the form that Arrow's `lexsort` takes.
     pub fn columns(&self, rows: &RecordBatch) -> Result<Vec<SortColumn>> {
         let column = |(expr, options): &(Arc<dyn PhysicalExpr>, SortOptions)| {
             let values = expr.evaluate(rows)?.into_array(rows.num_rows())?;

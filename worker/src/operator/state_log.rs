@@ -1,4 +1,8 @@
-//! A table of an operator's state as the changes that made it: a checkpoint stores those that came since the last one.
+//! Incremental checkpoints for one table of an operator's state.
+//!
+//! The operator appends its changes to a log, and a restore replays the log in order. A checkpoint stores
+//! only the chunks added since the previous one. When the log grows much larger than the live state, the
+//! operator replaces it with a full copy.
 
 use std::sync::Arc;
 
@@ -13,29 +17,29 @@ use crate::state::{
     spilled::SpilledChunks,
 };
 
-/// Changes beyond this number of rows, and twice what is there, are replaced by what is there.
+/// A log is too long when it has this many rows more than twice the live state.
 const SLACK_ROWS: usize = 16 << 10;
 
-/// Batches of fewer rows are put together, to chunks of no more than eight times as many.
+/// Smaller batches are concatenated into chunks of up to eight times this size.
 const SMALL_ROWS: usize = 8 << 10;
 
-/// Changes, oldest first.
+/// The changes to one state table, oldest first.
 pub struct StateLog {
     table: u16,
-    /// What older changes are known by that are not held once a snapshot has them; none where all are held.
+    /// The ids of chunks that were released after a snapshot. `None` if the log retains all chunks in memory.
     kept: Option<Vec<ChunkId>>,
-    /// Changes that are held.
+    /// The chunks held in memory.
     chunks: Vec<Arc<StateChunk>>,
-    /// Those that wait on the disk for a snapshot.
+    /// Changes that wait on the local disk for the next snapshot.
     spilled: Vec<Arc<dyn StoredRows>>,
-    /// Those that no chunk has yet.
+    /// Changes that have not been turned into chunks yet.
     fresh: Vec<RecordBatch>,
     fresh_bytes: usize,
     rows: usize,
 }
 
 impl StateLog {
-    /// The log of one of an operator's tables.
+    /// Creates a log for state table `table` that retains its chunks in memory.
     pub fn new(table: u16) -> Self {
         Self {
             table,
@@ -48,17 +52,17 @@ impl StateLog {
         }
     }
 
-    /// The same, of which changes do not stay in memory once a snapshot has them.
+    /// Creates a log that releases its chunks after a snapshot and remembers only their ids.
     pub fn outside(table: u16) -> Self {
         Self { kept: Some(Vec::new()), ..Self::new(table) }
     }
 
-    /// Which of the operator's tables it is of.
+    /// Returns the id of the state table within its operator.
     pub fn table(&self) -> u16 {
         self.table
     }
 
-    /// Adds changes.
+    /// Appends a batch of changes.
     pub fn push(&mut self, batch: RecordBatch) {
         self.rows += batch.num_rows();
         if batch.num_rows() > 0 {
@@ -67,9 +71,10 @@ impl StateLog {
         }
     }
 
-    /// Takes back a chunk of a checkpoint.
+    /// Appends a restored chunk that this job's checkpoint files already contain.
     pub fn restore(&mut self, chunk: Arc<StateChunk>) {
-        // Behind a chunk that is held, all are: their order counts.
+        // Released chunks are replayed first. Once one chunk is held, later ones must be held too, to keep
+        // their order.
         match self.kept.as_mut().filter(|_| self.chunks.is_empty()) {
             Some(kept) => {
                 self.rows += chunk.rows.num_rows();
@@ -79,18 +84,20 @@ impl StateLog {
         }
     }
 
-    /// Takes back a chunk that is in no file of this job: it is held until the next snapshot.
+    /// Appends a restored chunk that is not in this job's checkpoint files. It stays in memory at least until
+    /// the next snapshot.
     pub fn restore_unstored(&mut self, chunk: Arc<StateChunk>) {
         self.rows += chunk.rows.num_rows();
         self.chunks.push(chunk);
     }
 
-    /// The bytes of the changes that no snapshot has.
+    /// Returns the size of the changes pushed since the last snapshot or spill.
     pub fn fresh_bytes(&self) -> usize {
         self.fresh_bytes
     }
 
-    /// Leaves the changes that no snapshot has to a file on this disk. `keys` finds the keys of some. Only of a log outside of memory.
+    /// Moves the pending changes to a file on `disk`. `keys` extracts a batch's key columns. Only valid for a
+    /// log created by [`Self::outside`].
     pub fn spill(
         &mut self,
         disk: &LocalDisk,
@@ -102,7 +109,8 @@ impl StateLog {
         Ok(())
     }
 
-    /// Replaces all changes by what there is, of which there are so many rows, and adds that to a snapshot.
+    /// Replaces the log with `all`, a full copy of the state with `rows` rows, and adds that copy to
+    /// `snapshot`.
     pub fn replace(&mut self, all: Arc<dyn StoredRows>, rows: usize, snapshot: &mut Snapshot) {
         self.clear();
         self.rows = rows;
@@ -112,12 +120,12 @@ impl StateLog {
         snapshot.on_disk.push(all);
     }
 
-    /// Whether there are many more changes than rows that are left of them.
+    /// Returns whether the log has outgrown the live state and should be replaced with a full copy.
     pub fn is_long(&self, live_rows: usize) -> bool {
         self.rows > 2 * live_rows + SLACK_ROWS
     }
 
-    /// Forgets all changes; what is there is to be pushed.
+    /// Discards the log. The caller must supply the full state before the next snapshot.
     pub fn clear(&mut self) {
         self.chunks.clear();
         self.kept.iter_mut().for_each(Vec::clear);
@@ -126,13 +134,15 @@ impl StateLog {
         (self.fresh_bytes, self.rows) = (0, 0);
     }
 
-    /// The bytes of the changes that are not shared with rows kept elsewhere.
+    /// Returns the memory used. Pending batches count only in a log created by [`Self::outside`]; otherwise
+    /// they are assumed to share buffers with the operator's rows.
     pub fn bytes(&self) -> usize {
         let kept = self.kept.as_ref().map(|_| self.fresh_bytes);
         self.chunks.iter().map(|chunk| chunk.bytes()).sum::<usize>() + kept.unwrap_or_default()
     }
 
-    /// Adds all changes to a snapshot. `keys` finds the keys of some.
+    /// Adds the whole log to `snapshot`, referring to released chunks by id. `keys` extracts a batch's key
+    /// columns.
     pub fn snapshot(
         &mut self,
         snapshot: &mut Snapshot,
@@ -155,7 +165,7 @@ impl StateLog {
         Ok(())
     }
 
-    /// The changes that no snapshot has, in chunks.
+    /// Drains the pending changes into chunks.
     fn take_fresh(
         &mut self,
         groups: u16,

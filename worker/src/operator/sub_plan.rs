@@ -1,7 +1,7 @@
-//! A part of a plan that is run whenever all of its rows are there: DataFusion's operators over rows in memory, to their end.
+//! Runs a DataFusion plan to completion over in-memory rows, from inside a streaming operator.
 //!
-//! It runs within a call. Its operators must never wait for others: they have one partition, what they sort in one batch, and no disk
-//! to spill to, so that none of them starts a task.
+//! The call is synchronous, so the plan must never spawn a task and wait for it. To ensure that, it has one
+//! partition, sorts a single batch in place, and cannot spill.
 
 use std::sync::Arc;
 
@@ -22,21 +22,22 @@ use datafusion::{
 
 use crate::with_schema::with_schema;
 
-/// A plan over stand-ins for rows.
+/// A reusable plan whose `EmptyExec` leaves are placeholders for input rows.
 pub struct SubPlan {
     plan: Arc<dyn ExecutionPlan>,
-    /// Whether a side's rows may come in several batches: a join does not sort.
+    /// Whether inputs can be passed without concatenating them. This is true for a hash join, which does not
+    /// sort.
     takes_parts: bool,
     context: Arc<TaskContext>,
-    /// The columns of what it puts out.
+    /// The schema of the output.
     schema: SchemaRef,
 }
 
 impl SubPlan {
-    /// The plan, with the functions and the memory of `context`. Its results are given the columns of `schema`.
+    /// Prepares `plan` to run with the settings and memory pool of `context`, producing rows of `schema`.
     pub fn new(plan: Arc<dyn ExecutionPlan>, context: &TaskContext, schema: SchemaRef) -> Result<Self> {
         let mut config = context.session_config().clone().with_target_partitions(1);
-        // Above it a sort of several batches would start tasks.
+        // Above this threshold, a sort would spawn tasks.
         config.options_mut().execution.sort_in_place_threshold_bytes = usize::MAX;
         let no_disk = DiskManagerBuilder::default().with_mode(DiskManagerMode::Disabled);
         let runtime = RuntimeEnvBuilder::from_runtime_env(&context.runtime_env())
@@ -46,12 +47,13 @@ impl SubPlan {
         Ok(Self { takes_parts: plan.is::<HashJoinExec>(), plan, context: Arc::new(context), schema })
     }
 
-    /// The plan.
+    /// Returns the plan with its placeholders.
     pub fn plan(&self) -> &Arc<dyn ExecutionPlan> {
         &self.plan
     }
 
-    /// What the plan makes of these rows: for each of its stand-ins, from left to right, those that take its place.
+    /// Runs `plan`, which is [`Self::plan`] or a variant of it. `rows` has the input for each placeholder,
+    /// from left to right.
     pub fn run(
         &self,
         plan: &Arc<dyn ExecutionPlan>,
@@ -72,9 +74,10 @@ impl SubPlan {
             let source = MemorySourceConfig::try_new_exec(&[batches], schema, None)?;
             Ok(Transformed::yes(source as Arc<dyn ExecutionPlan>))
         });
-        // A join keeps its hash table, also when its inputs are exchanged.
+        // A hash join would otherwise reuse its hash table from the previous run.
         let fresh = reset_plan_states(ready.data()?)?;
-        // Nothing in it waits; but the runtime's budget of a task would be used up, and then it would.
+        // Disable tokio's cooperative budget. Once exhausted, it would make the plan yield to a runtime that
+        // is blocked here.
         let collecting = tokio::task::unconstrained(collect(fresh, Arc::clone(&self.context)));
         let made = futures::executor::block_on(collecting)?;
         let made = made.iter().filter(|batch| batch.num_rows() > 0);

@@ -1,4 +1,5 @@
-//! What tests of operators have in common: rows, runs of one operator, and its state divided among two.
+//! A test harness for event-time operators. It runs an operator with and without spilling, and restores it
+//! into two subtasks at every point of its input.
 
 use std::{collections::BTreeMap, ops::Range, path::Path, sync::Arc};
 
@@ -17,30 +18,28 @@ use crate::{
     watermark::Watermark,
 };
 
-/// How many key groups tests have.
 pub const KEY_GROUPS: u16 = 128;
 
-/// The type of times.
 pub const TIME: DataType = DataType::Timestamp(TimeUnit::Millisecond, None);
 
-/// Memory without a limit.
+/// Returns a reservation in an unbounded pool.
 pub fn memory() -> MemoryReservation {
     let pool: Arc<dyn MemoryPool> = Arc::new(UnboundedMemoryPool::default());
     MemoryConsumer::new("test").register(&pool)
 }
 
-/// A disk that state is left to when it takes more than a share of this memory.
+/// Returns a disk to which operators spill when they exceed their share of `pool`.
 pub fn disk(folder: &Path, pool: &Arc<dyn MemoryPool>) -> LocalDisk {
     LocalDisk::new(folder, pool, &Arc::default())
 }
 
-/// Columns of numbers, then a time.
+/// Builds a schema of `BIGINT` columns followed by a timestamp.
 pub fn schema(numbers: &[&str], time: &str) -> SchemaRef {
     let numbers = numbers.iter().map(|name| Field::new(*name, DataType::Int64, true));
     Arc::new(Schema::new(numbers.chain([Field::new(time, TIME, true)]).collect::<Vec<_>>()))
 }
 
-/// Rows of such columns.
+/// Builds a batch for a schema created by `schema`.
 pub fn batch<const N: usize>(schema: &SchemaRef, rows: &[[i64; N]]) -> RecordBatch {
     let column = |at: usize| -> Arc<dyn arrow::array::Array> {
         let values = rows.iter().map(|row| row[at]);
@@ -52,7 +51,7 @@ pub fn batch<const N: usize>(schema: &SchemaRef, rows: &[[i64; N]]) -> RecordBat
     RecordBatch::try_new(Arc::clone(schema), (0..N).map(column).collect()).unwrap()
 }
 
-/// The rows that came out, sorted; NULL as `None`.
+/// Returns the rows among `elements`, sorted, with `None` for NULL.
 pub fn rows_of(elements: &[Element]) -> Vec<Vec<Option<i64>>> {
     let mut rows = Vec::new();
     for element in elements {
@@ -70,16 +69,14 @@ pub fn rows_of(elements: &[Element]) -> Vec<Vec<Option<i64>>> {
     rows
 }
 
-/// An operator of one or of two inputs.
+/// An operator with one or two inputs.
 pub enum Any {
-    /// Of one.
     One(Box<dyn Operator>),
-    /// Of two.
     Two(Box<dyn PairOperator>),
 }
 
 impl Any {
-    /// What comes out for rows.
+    /// Processes a batch and returns the output.
     pub fn rows(&mut self, side: Side, batch: RecordBatch) -> Vec<Element> {
         let mut out = Vec::new();
         let mut next = Next::new(&mut [], &mut out);
@@ -91,7 +88,7 @@ impl Any {
         out
     }
 
-    /// What comes out for a watermark.
+    /// Processes a watermark and returns all output, including pending parts.
     pub fn watermark(&mut self, watermark: Watermark) -> Vec<Element> {
         let mut out = Vec::new();
         let mut next = Next::new(&mut [], &mut out);
@@ -126,7 +123,7 @@ impl Any {
         .unwrap()
     }
 
-    /// Takes back what a snapshot has of some key groups: a chunk at a time where it wants it so.
+    /// Restores the key groups `groups`, one chunk at a time if the operator asks for that.
     fn restore(&mut self, snapshot: &Snapshot, groups: &Range<KeyGroup>) {
         let on_disk = snapshot.on_disk.iter().flat_map(|rows| rows.chunks()).map(Result::unwrap);
         let chunks = on_disk.chain(snapshot.chunks.iter().cloned());
@@ -154,19 +151,17 @@ impl Any {
     }
 }
 
-/// Something that comes to an operator.
+/// One element of a test's input stream.
 #[derive(Debug, Clone)]
 pub enum Input {
-    /// Rows of one side.
     Rows(Side, RecordBatch),
-    /// A watermark.
     Watermark(i64),
 }
 
-/// All of a worker's memory, where state is left to the disk: an operator may take an eighth of it, which is room for a few rows.
+/// The worker's memory in spilling tests. An operator gets an eighth, which holds only a few rows.
 const MEMORY_BYTES: usize = 2 << 10;
 
-/// A disk that nearly everything is left to, in a folder of its own.
+/// Returns a temporary disk with so little memory that nearly all state spills.
 fn small_disk() -> (TempDir, LocalDisk) {
     let folder = tempfile::tempdir().unwrap();
     let pool: Arc<dyn MemoryPool> = Arc::new(GreedyMemoryPool::new(MEMORY_BYTES));
@@ -174,7 +169,8 @@ fn small_disk() -> (TempDir, LocalDisk) {
     (folder, disk)
 }
 
-/// All rows that come out of an operator, to the end of event time. They are the same when its state is left to a disk.
+/// Runs an operator to the end of input and returns its sorted output. Asserts that spilling gives the same
+/// output and leaves no files.
 pub fn run(make: impl Fn(Option<&LocalDisk>) -> Any, inputs: &[Input]) -> Vec<Vec<Option<i64>>> {
     let rows = rows_of(&go_on(&mut [make(None)], inputs, |_| 0));
     let (folder, disk) = small_disk();
@@ -183,8 +179,8 @@ pub fn run(make: impl Fn(Option<&LocalDisk>) -> Any, inputs: &[Input]) -> Vec<Ve
     rows
 }
 
-/// The same with a barrier before each of the inputs, from which two subtasks go on with half of the key groups each. Some of them have their
-/// state in memory and some on a disk, before the barrier and behind it.
+/// For each position in `inputs`, takes a snapshot there and continues in two subtasks with half of the key
+/// groups each. The state backend varies on both sides of the snapshot. Returns the output of every run.
 pub fn run_restored(
     make: impl Fn(Option<&LocalDisk>) -> Any,
     inputs: &[Input],

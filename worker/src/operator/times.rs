@@ -1,4 +1,4 @@
-//! The event times of rows.
+//! Typed access to event-time columns.
 
 use arrow::{
     array::{Array, ArrayRef, AsArray as _, TimestampMillisecondArray},
@@ -6,7 +6,7 @@ use arrow::{
 };
 use datafusion::error::{DataFusionError, Result};
 
-/// A column of times in milliseconds.
+/// Downcasts a column to millisecond timestamps, or fails if it has another type.
 pub fn times(column: &ArrayRef) -> Result<&TimestampMillisecondArray> {
     column.as_primitive_opt::<TimestampMillisecondType>().ok_or_else(|| {
         let data_type = column.data_type();

@@ -1,4 +1,5 @@
-//! What joins of held rows have in common: the rows of both sides, and the batch join that is run over some of them.
+//! The parts shared by window joins and interval joins: a row buffer per side, and a DataFusion join to run
+//! over buffered rows.
 
 use std::sync::Arc;
 
@@ -20,23 +21,21 @@ use super::{
 };
 use crate::state::{Snapshot, StateChunk, check_schema, local_disk::LocalDisk};
 
-/// The table of the left side in a join's state.
+/// The state table id of a join's left side.
 pub const LEFT: u16 = 0;
-/// That of the right side.
+/// The state table id of a join's right side.
 pub const RIGHT: u16 = 1;
 
-/// The rows of both sides that a join holds.
+/// The buffered rows of both sides of a join, which share one memory budget.
 pub struct TwoSides {
-    /// Of the left side: table [`LEFT`].
     pub left: HeldRows,
-    /// Of the right side: table [`RIGHT`].
     pub right: HeldRows,
-    /// Their columns.
+    /// The schemas of the left and right inputs.
     pub inputs: [SchemaRef; 2],
 }
 
 impl TwoSides {
-    /// The rows of one side.
+    /// Returns the buffer of one side.
     pub fn of(&mut self, side: Side) -> &mut HeldRows {
         match side {
             Side::Left => &mut self.left,
@@ -44,7 +43,7 @@ impl TwoSides {
         }
     }
 
-    /// What the rows of one side are told apart by.
+    /// Returns the time column and join keys of one side.
     pub fn order(&self, side: Side) -> &Order {
         match side {
             Side::Left => self.left.order(),
@@ -52,18 +51,18 @@ impl TwoSides {
         }
     }
 
-    /// The bytes they hold.
+    /// Returns the size of both sides' rows in memory.
     pub fn bytes(&self) -> usize {
         self.left.bytes() + self.right.bytes()
     }
 
-    /// Leaves rows to this disk when there is no room for them.
+    /// Enables spilling to `disk` for both sides.
     pub fn keep_on_disk(&mut self, disk: &LocalDisk) {
         self.left.keep_on_disk(disk);
         self.right.keep_on_disk(disk);
     }
 
-    /// Takes the memory that they need, or leaves them to the disk.
+    /// Resizes `memory` to fit the rows, spilling both sides first if necessary.
     pub fn fit(&mut self, memory: &MemoryReservation) -> Result<()> {
         if !self.left.has_room(memory, self.bytes(), 0) {
             self.left.leave()?;
@@ -72,19 +71,19 @@ impl TwoSides {
         memory.try_resize(self.bytes())
     }
 
-    /// Up to which place the rows of both sides are to be taken next, as [`HeldRows::reach`].
+    /// Returns the end of the next read step for both sides, like [`HeldRows::reach`].
     pub fn reach(&mut self, until_ms: i64) -> Result<Option<Place>> {
         let both = [self.left.reach(until_ms)?, self.right.reach(until_ms)?];
         Ok(both.into_iter().flatten().min())
     }
 
-    /// Adds them to a snapshot.
+    /// Adds the rows of both sides to a snapshot.
     pub fn snapshot(&mut self, snapshot: &mut Snapshot) -> Result<()> {
         self.left.snapshot(snapshot)?;
         self.right.snapshot(snapshot)
     }
 
-    /// Takes back their chunks.
+    /// Restores each chunk to the side that its table id names.
     pub fn restore(&mut self, chunks: Vec<Arc<StateChunk>>) -> Result<()> {
         for chunk in chunks {
             let (rows, schema) = match chunk.table {
@@ -98,23 +97,23 @@ impl TwoSides {
     }
 }
 
-/// A join as a plan over rows in memory.
+/// A DataFusion join over rows in memory.
 pub struct BatchJoin {
     plan: SubPlan,
-    /// The same join with its sides exchanged: the smaller one is to be in the hash table.
+    /// The same join with its inputs swapped, so that the smaller input can be the build side.
     swapped: Option<Arc<dyn ExecutionPlan>>,
 }
 
 impl BatchJoin {
-    /// The join that a plan is.
+    /// Wraps a join plan, and prepares a swapped variant if it is a hash join.
     pub fn new(plan: SubPlan) -> Result<Self> {
-        // One that treats NULL in its own way has a fixed side.
+        // A null-aware anti join (`NOT IN`) cannot be swapped.
         let hash_join = plan.plan().downcast_ref::<HashJoinExec>().filter(|join| !join.null_aware);
         let swapped = hash_join.map(|join| join.swap_inputs(PartitionMode::CollectLeft)).transpose()?;
         Ok(Self { plan, swapped })
     }
 
-    /// Joins rows.
+    /// Joins the two inputs, building the hash table from the smaller one if possible.
     pub fn join(&self, left: Vec<RecordBatch>, right: Vec<RecordBatch>) -> Result<Vec<RecordBatch>> {
         let count = |side: &[RecordBatch]| side.iter().map(RecordBatch::num_rows).sum::<usize>();
         match &self.swapped {

@@ -1,4 +1,4 @@
-//! Repeats each row for every item of an array or map of its.
+//! `UNNEST`: repeats each row for every element of an array or map column.
 
 use arrow::array::RecordBatch;
 use datafusion::error::Result;
@@ -8,7 +8,7 @@ use super::{
     sub_plan::SubPlan,
 };
 
-/// The plan that does so for some rows.
+/// Runs a DataFusion unnest plan on each batch.
 pub struct Unnest(pub SubPlan);
 
 impl Operator for Unnest {

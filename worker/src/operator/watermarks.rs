@@ -1,4 +1,4 @@
-//! Says how far event time has come, by an expression over the rows: `WATERMARK FOR t AS expression`.
+//! Generates a source's watermarks from its `WATERMARK FOR t AS expression` clause.
 
 use std::{
     collections::BTreeMap,
@@ -28,37 +28,39 @@ use crate::{
     watermark::{AlignedWatermark, TimeChange, Watermark},
 };
 
-/// Follows the largest value that the expression has had in each split of a source, and tells the lowest of these at most once in an
-/// interval.
+/// Tracks the maximum of the expression per split and emits the minimum over all active splits, at most once
+/// per interval.
 pub struct Watermarks {
     expression: Arc<dyn PhysicalExpr>,
-    /// The column with which the expression's value rises, if it is that simple: then the row with the latest time decides.
+    /// Set if the expression is monotonic in this column. Only the latest row of a batch then needs to be
+    /// evaluated.
     rises_with: Option<usize>,
     interval: Duration,
     aligned: AlignedWatermark,
-    /// By the split's number: its place in `aligned`.
+    /// Maps a split id to its input index in `aligned`.
     splits: BTreeMap<u32, usize>,
-    /// The split whose rows come, and its place.
+    /// The id and input index of the split being read.
     current: Option<(u32, usize)>,
-    /// How far ahead of the clock a row may be to count.
     ahead: Option<Ahead>,
-    /// Where it is told how far each split has come.
+    /// Receives the per-split watermarks for metrics.
     counters: Arc<TaskCounters>,
-    /// What all splits have reached, and when something was told last.
+    /// The combined watermark of all splits, which may not have been emitted yet.
     reached: Option<i64>,
+    /// When the last watermark was emitted, and its value.
     told: Option<(Instant, i64)>,
 }
 
-/// Rows far ahead of the clock do not move event time: one row with a wrong time would make all others late.
+/// The `scan.watermark.max-ahead` limit. Rows too far ahead of the wall clock do not advance the watermark,
+/// so one wrong timestamp cannot make all other rows late.
 pub struct Ahead {
-    /// How far is too far.
+    /// How far the watermark expression may be ahead of the clock.
     pub max_ms: i64,
-    /// What the clocks show that the rows' times are of.
+    /// Reads the wall clock in the time zone of the rows' timestamps.
     pub now_ms: Box<dyn Fn() -> i64 + Send>,
 }
 
 impl Watermarks {
-    /// Watermarks by `expression`; with an interval of zero behind every batch.
+    /// Creates the generator. With a zero `interval`, it emits after every batch that advances the watermark.
     pub fn new(
         expression: Arc<dyn PhysicalExpr>,
         interval: Duration,
@@ -79,7 +81,7 @@ impl Watermarks {
         }
     }
 
-    /// The largest value of the expression in a batch.
+    /// Returns the watermark candidate of a batch: the maximum of the expression.
     fn largest_of(&self, batch: &RecordBatch) -> Result<Option<i64>> {
         let rows = match self.rises_with {
             Some(column) => {
@@ -97,7 +99,7 @@ impl Watermarks {
         }
     }
 
-    /// The same of the rows that are not too far ahead; counts those that are.
+    /// Returns the maximum of the values up to `latest_ms`, and counts the rows beyond it.
     fn largest_upto(&self, batch: &RecordBatch, latest_ms: i64) -> Result<Option<i64>> {
         let values = self.values(batch)?;
         let mut largest = None;
@@ -124,7 +126,8 @@ impl Watermarks {
         }
     }
 
-    /// Follows a change of one split. The end is told by the task, when all of its input has ended.
+    /// Handles a change of the combined watermark. It ignores `END`, which the task sends when all input has
+    /// been read.
     fn changed(&mut self, change: Option<TimeChange>, next: &mut Next<'_>) -> Result<()> {
         match change {
             Some(TimeChange::Idle) => {
@@ -156,7 +159,7 @@ impl Operator for Watermarks {
         next.rows(batch)?;
         let (split, place) = match self.current {
             Some(current) => current,
-            // A source that knows no splits is one.
+            // A source that reports no splits counts as one split.
             None => (0, self.place_of(0)),
         };
         if let Some(largest) = largest {
@@ -169,7 +172,7 @@ impl Operator for Watermarks {
         self.tell(next)
     }
 
-    /// What comes from below says nothing about this column, unless it is the end.
+    /// Drops upstream watermarks, which do not describe this column, except for the end of input.
     fn watermark(&mut self, watermark: Watermark, next: &mut Next<'_>) -> Result<()> {
         if watermark == Watermark::END { next.watermark(watermark) } else { Ok(()) }
     }
@@ -209,7 +212,7 @@ impl Ahead {
     }
 }
 
-/// The column of `column` or `column - constant`.
+/// Returns the column index if the expression is `column` or `column - constant`.
 fn rises_with(expression: &Arc<dyn PhysicalExpr>) -> Option<usize> {
     if let Some(column) = expression.downcast_ref::<Column>() {
         return Some(column.index());
@@ -219,7 +222,7 @@ fn rises_with(expression: &Arc<dyn PhysicalExpr>) -> Option<usize> {
     difference.left().downcast_ref::<Column>().filter(|_| constant).map(Column::index)
 }
 
-/// The row with the latest time.
+/// Returns the index of the row with the latest time.
 fn latest(batch: &RecordBatch, column: usize) -> Result<Option<usize>> {
     let times = times(batch.column(column))?;
     let valid = (0..times.len()).filter(|row| times.is_valid(*row));

@@ -1,4 +1,4 @@
-//! Joins rows of the same window: both sides are kept until it is complete, then joined by a batch join.
+//! The window join: buffers both sides until a window is complete, then runs a batch join on its rows.
 
 use arrow::array::RecordBatch;
 use datafusion::{error::Result, execution::memory_pool::MemoryReservation};
@@ -16,23 +16,24 @@ use crate::{
     watermark::Watermark,
 };
 
-/// Joins the rows of complete windows; of as many of them at once as are complete.
+/// Joins the rows of complete windows. One run of the join can cover several windows, or part of a spilled
+/// one.
 pub struct WindowJoin {
     plan: BatchJoin,
     sides: TwoSides,
     progress: Progress,
-    /// Windows that are complete by this are still to come out.
+    /// The watermark being processed, while some of its output is still pending.
     completing: Option<Watermark>,
     memory: MemoryReservation,
 }
 
 impl WindowJoin {
-    /// The join of rows that are held by the ends of their windows.
+    /// Creates the operator. Both `sides` must use the window end as their time column.
     pub fn new(plan: BatchJoin, sides: TwoSides, memory: MemoryReservation) -> Self {
         Self { plan, sides, progress: Progress::default(), completing: None, memory }
     }
 
-    /// Leaves rows to this disk when there is no room for them.
+    /// Enables spilling of buffered rows to `disk`.
     pub fn keep_on_disk(&mut self, disk: &LocalDisk) {
         self.sides.keep_on_disk(disk);
     }
@@ -58,7 +59,7 @@ impl PairOperator for WindowJoin {
         let until_ms = watermark.open_from_ms();
         if let Some(upto) = self.sides.reach(until_ms)? {
             let (left, right) = (self.sides.left.take(upto)?, self.sides.right.take(upto)?);
-            // What was on the disk is in memory now, whether or not there was room for it.
+            // The rows have already been read, so account for them even if that exceeds the pool's limit.
             let taken: usize = left.iter().chain(&right).map(batch_bytes).sum();
             self.memory.resize(self.sides.bytes() + taken);
             if taken > 0 {

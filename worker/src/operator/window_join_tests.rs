@@ -1,4 +1,4 @@
-//! Joins of windows by a plan, and that a barrier changes nothing.
+//! Checks a full outer window join against a nested-loop join, across batch sizes, watermarks and restores.
 
 use std::sync::Arc;
 
@@ -25,7 +25,7 @@ use super::{
 };
 use crate::state::{key_group::key_groups, local_disk::LocalDisk};
 
-/// Key, value, end of the window.
+/// A key, a value and a window end.
 type Row = [i64; 3];
 
 fn join(disk: Option<&LocalDisk>) -> Any {
@@ -102,7 +102,7 @@ proptest! {
                     inputs.push(Input::Rows(side, batch(&windows, &of_side)));
                 }
             }
-            // The last millisecond before the first window that is still to come.
+            // Send the highest watermark that does not fire the window of any remaining row.
             if let Some(first) = rows.chunks(size).skip(at + 1).flatten().map(|row| row.3 * 10).min() {
                 inputs.push(Input::Watermark(first - 2));
             }

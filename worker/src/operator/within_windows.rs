@@ -1,4 +1,4 @@
-//! What is computed of all rows of a window at once: they are kept until it is complete, then a plan is run over them.
+//! Computations that need all rows of a window, such as window Top-N and window deduplication.
 
 use arrow::{array::RecordBatch, datatypes::SchemaRef};
 use datafusion::{error::Result, execution::memory_pool::MemoryReservation};
@@ -17,25 +17,25 @@ use crate::{
     watermark::Watermark,
 };
 
-/// Runs a plan over the rows of complete windows; of as many of them at once as are complete.
+/// Buffers rows until their window is complete, then runs a batch plan on them. One run can cover several
+/// windows, or part of a spilled one.
 pub struct WithinWindows {
     plan: SubPlan,
     rows: HeldRows,
-    /// The columns of rows.
     input: SchemaRef,
     progress: Progress,
-    /// Windows that are complete by this are still to come out.
+    /// The watermark being processed, while some of its output is still pending.
     completing: Option<Watermark>,
     memory: MemoryReservation,
 }
 
 impl WithinWindows {
-    /// The plan over rows with the columns of `input`.
+    /// Creates the operator. `rows` must use the window end as its time column.
     pub fn new(plan: SubPlan, rows: HeldRows, input: SchemaRef, memory: MemoryReservation) -> Self {
         Self { plan, rows, input, progress: Progress::default(), completing: None, memory }
     }
 
-    /// Leaves rows to this disk when there is no room for them.
+    /// Enables spilling of buffered rows to `disk`.
     pub fn keep_on_disk(&mut self, disk: &LocalDisk) {
         self.rows.keep_on_disk(disk);
     }
@@ -61,7 +61,7 @@ impl Operator for WithinWindows {
         let until_ms = watermark.open_from_ms();
         if let Some(upto) = self.rows.reach(until_ms)? {
             let rows = self.rows.take(upto)?;
-            // What was on the disk is in memory now, whether or not there was room for it.
+            // The rows have already been read, so account for them even if that exceeds the pool's limit.
             self.memory.resize(self.rows.bytes() + rows.iter().map(batch_bytes).sum::<usize>());
             if !rows.is_empty() {
                 for batch in self.plan.run(self.plan.plan(), vec![rows])? {

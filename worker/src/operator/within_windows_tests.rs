@@ -1,4 +1,4 @@
-//! A plan over complete windows, and that a barrier changes nothing.
+//! Checks that a plan sees each complete window once, across batch sizes, watermarks and restores.
 
 use std::{collections::BTreeMap, sync::Arc};
 
@@ -30,10 +30,10 @@ use crate::{
     watermark::Watermark,
 };
 
-/// Key, value, end of the window.
+/// A key, a value and a window end.
 type Row = [i64; 3];
 
-/// `SUM(v)` for each key and window, by a plan that sees all of their rows.
+/// Creates an operator that computes `SUM(v)` per key and window.
 fn sums(disk: Option<&LocalDisk>) -> Any {
     let rows = schema(&["k", "v"], "e");
     let sum = AggregateExprBuilder::new(sum_udaf(), vec![col("v", &rows).unwrap()]).schema(rows.clone());
@@ -82,7 +82,7 @@ proptest! {
         for at in (0..rows.len()).step_by(size) {
             let end = rows.len().min(at + size);
             inputs.push(Input::Rows(Side::Left, batch(&columns, &rows[at..end])));
-            // The last millisecond before the first window that is still to come.
+            // Send the highest watermark that does not fire the window of any remaining row.
             if let Some(first) = rows[end..].iter().map(|row| row[2]).min() {
                 inputs.push(Input::Watermark(first - 2));
             }

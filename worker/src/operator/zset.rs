@@ -1,4 +1,5 @@
-//! For tests: operators as subtasks that are stopped and go on from their state, and what all that they put out adds up to.
+//! A test harness for changelog operators. It runs them through checkpoints and rescaling, and sums their
+//! output into a Z-set: a map from row to total weight.
 
 use std::{
     collections::{BTreeMap, HashMap},
@@ -29,23 +30,22 @@ use crate::{
     watermark::Watermark,
 };
 
-/// The key groups of a test.
 pub const KEY_GROUPS: u16 = 128;
 
-/// The values of a row.
+/// A row of nullable integers.
 pub type Row = Vec<Option<i64>>;
 
-/// How often each row is there.
+/// The total weight of each row.
 pub type ZSet = BTreeMap<Row, i64>;
 
-/// Columns of numbers with these names, and a weight.
+/// Builds a schema of `BIGINT` columns, with a weight column if `updating`.
 pub fn schema(names: &[&str], updating: bool) -> SchemaRef {
     let fields: Vec<Field> = names.iter().map(|name| Field::new(*name, DataType::Int64, true)).collect();
     let schema = Arc::new(Schema::new(fields));
     if updating { with_weight(&schema) } else { schema }
 }
 
-/// Rows with their weights.
+/// Builds a batch from rows and their weights.
 pub fn batch(schema: &SchemaRef, rows: &[(Row, i64)]) -> RecordBatch {
     let columns = schema.fields().len() - usize::from(is_updating(schema));
     let column = |at: usize| -> arrow::array::ArrayRef {
@@ -55,53 +55,53 @@ pub fn batch(schema: &SchemaRef, rows: &[(Row, i64)]) -> RecordBatch {
     changelog::batch(schema, (0..columns).map(column).collect(), weights).unwrap()
 }
 
-/// Memory without a bound.
+/// Returns a reservation in an unbounded pool.
 pub fn memory() -> MemoryReservation {
     let pool: Arc<dyn MemoryPool> = Arc::new(UnboundedMemoryPool::default());
     MemoryConsumer::new("test").register(&pool)
 }
 
-/// Memory of so many bytes.
+/// Creates a memory pool limited to `bytes`.
 pub fn pool(bytes: usize) -> Arc<dyn MemoryPool> {
     Arc::new(GreedyMemoryPool::new(bytes))
 }
 
-/// A part of that.
+/// Registers a new reservation in `pool`.
 pub fn memory_of(pool: &Arc<dyn MemoryPool>) -> MemoryReservation {
     MemoryConsumer::new("test").register(pool)
 }
 
-/// Numbers that are the same in each run.
+/// Returns a random number generator with a fixed seed.
 pub fn random() -> TestRng {
     TestRng::deterministic_rng(RngAlgorithm::ChaCha)
 }
 
-/// An operator of one or of two inputs.
+/// An operator with one or two inputs.
 pub enum Any {
     One(Box<dyn Operator>),
     Pair(Box<dyn PairOperator>),
 }
 
-/// Subtasks of an operator, each with its key groups.
+/// The running subtasks of an operator, each with its range of key groups.
 pub struct Run<F> {
     make: F,
     subtasks: Vec<(Range<KeyGroup>, Any)>,
-    /// The column by which the rows of each side are divided; without one there is one subtask.
+    /// The partition column of each side. Without one, there is always a single subtask.
     keys: [Option<usize>; 2],
-    /// What earlier snapshots had, which operators may not have any more.
+    /// Simulates checkpoint storage, because a snapshot may refer to earlier chunks by id.
     stored: HashMap<ChunkId, Vec<Arc<StateChunk>>>,
-    /// The sum of all that came out.
+    /// The sum of all output so far.
     pub total: ZSet,
 }
 
 impl<F: Fn() -> Any> Run<F> {
-    /// One subtask.
+    /// Starts a run with a single subtask.
     pub fn new(keys: [Option<usize>; 2], make: F) -> Self {
         let subtasks = vec![(0..KEY_GROUPS, make())];
         Self { make, subtasks, keys, stored: HashMap::new(), total: ZSet::new() }
     }
 
-    /// Takes rows.
+    /// Routes each row to its subtask and adds the output to `total`.
     pub fn rows(&mut self, side: Side, batch: &RecordBatch) {
         let mut out = Vec::new();
         for (range, operator) in &mut self.subtasks {
@@ -123,7 +123,7 @@ impl<F: Fn() -> Any> Run<F> {
         self.add(&out);
     }
 
-    /// The input has ended.
+    /// Sends the end-of-input watermark to every subtask.
     pub fn end(&mut self) {
         let mut out = Vec::new();
         for (_, operator) in &mut self.subtasks {
@@ -153,20 +153,21 @@ impl<F: Fn() -> Any> Run<F> {
         self.total.retain(|_, weight| *weight != 0);
     }
 
-    /// A barrier, after which all go on.
+    /// Snapshots every subtask without restarting it.
     pub fn checkpoint(&mut self) {
         for (_, operator) in &mut self.subtasks {
             store(&mut self.stored, snapshot(operator));
         }
     }
 
-    /// Stops all and goes on from their state, in two subtasks where there was one, and the other way round.
+    /// Snapshots and restores the operator, rescaling from one subtask to two or from two to one.
     pub fn restart(&mut self) {
         let mut chunks = Vec::new();
         for (_, operator) in &mut self.subtasks {
             chunks.extend(store(&mut self.stored, snapshot(operator)));
         }
-        // Each is known by itself from now on, also one that was stored as a part of what was on disk.
+        // Restored operators refer to each chunk by its own id, even if it was stored as part of on-disk
+        // state.
         self.stored.extend(chunks.iter().map(|chunk| (chunk.id(), vec![Arc::clone(chunk)])));
         let ranges = match self.subtasks.len() {
             1 if self.keys[0].is_some() => vec![0..KEY_GROUPS / 2, KEY_GROUPS / 2..KEY_GROUPS],
@@ -187,7 +188,7 @@ impl<F: Fn() -> Any> Run<F> {
     }
 }
 
-/// The chunks of a snapshot, those included that only earlier ones had.
+/// Stores a snapshot and returns all its chunks, including those that it refers to only by id.
 fn store(
     stored: &mut HashMap<ChunkId, Vec<Arc<StateChunk>>>,
     snapshot: crate::state::Snapshot,
@@ -196,7 +197,7 @@ fn store(
     for rows in snapshot.on_disk {
         parts.push(rows.id());
         let chunks: Vec<_> = rows.chunks().collect::<Result<_, _>>().unwrap();
-        // One that goes on from here knows each of them.
+        // A restored operator refers to these chunks individually.
         chunks.iter().for_each(|chunk| _ = stored.insert(chunk.id(), vec![Arc::clone(chunk)]));
         stored.insert(rows.id(), chunks);
     }
@@ -214,19 +215,19 @@ fn snapshot(operator: &mut Any) -> crate::state::Snapshot {
     }
 }
 
-/// An operator with all of its state in memory, and the same with most of it on the disk: they give the same.
+/// Runs an operator with and without spilling, to compare the results.
 pub struct Both<F, G> {
     in_memory: Run<F>,
     on_disk: Run<G>,
 }
 
 impl<F: Fn() -> Any, G: Fn() -> Any> Both<F, G> {
-    /// One subtask of each, whose rows are divided by these columns.
+    /// Starts both runs with a single subtask. `keys` are the partition columns.
     pub fn new(keys: [Option<usize>; 2], in_memory: F, on_disk: G) -> Self {
         Self { in_memory: Run::new(keys, in_memory), on_disk: Run::new(keys, on_disk) }
     }
 
-    /// Takes rows, and lets something happen then. `what` says which rows those are.
+    /// Feeds `batch` and then `event` to both runs, and asserts equal totals. `what` is the failure message.
     pub fn rows(&mut self, side: Side, batch: &RecordBatch, event: Event, what: &str) {
         self.in_memory.rows(side, batch);
         self.on_disk.rows(side, batch);
@@ -236,14 +237,15 @@ impl<F: Fn() -> Any, G: Fn() -> Any> Both<F, G> {
     }
 }
 
-/// Two subtasks whose state is on the disk have held to their shares of `small`, and to one cache for both; in memory it is far more.
+/// Asserts that two spilling subtasks stayed within their shares of `small` plus one block cache, and that
+/// the in-memory run used far more.
 pub fn assert_shares_of_two(small: &Arc<dyn MemoryPool>, memory_bytes: usize, large: &Arc<dyn MemoryPool>) {
     let shares = 2 * memory_bytes / 8 + memory_bytes / 8;
     assert!(small.reserved() <= shares, "{} bytes", small.reserved());
     assert!(large.reserved() > 8 * shares, "{} bytes", large.reserved());
 }
 
-/// What happens to a run between its batches.
+/// An event to inject between two batches.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Event {
     Nothing,
@@ -252,7 +254,7 @@ pub enum Event {
 }
 
 impl<F: Fn() -> Any> Run<F> {
-    /// Lets it happen.
+    /// Applies `event` to all subtasks.
     pub fn happen(&mut self, event: Event) {
         match event {
             Event::Nothing => {}
@@ -262,15 +264,14 @@ impl<F: Fn() -> Any> Run<F> {
     }
 }
 
-/// Rows of a table that changes: a wish to remove one that is not there adds it instead, where rows are taken back at all.
+/// A model of an updating input table, used to generate valid changelogs.
 #[derive(Default)]
 pub struct Table {
-    /// What is there.
     pub rows: ZSet,
 }
 
 impl Table {
-    /// The change that a wish becomes.
+    /// Retracts `row` if `remove` is set and the row exists; otherwise inserts it. Returns the change.
     pub fn change(&mut self, row: Row, remove: bool) -> (Row, i64) {
         let count = self.rows.entry(row.clone()).or_default();
         let weight = if remove && *count > 0 { -1 } else { 1 };

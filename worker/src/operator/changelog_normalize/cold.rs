@@ -1,4 +1,4 @@
-//! Last rows of keys that are not in memory: a table on the local disk.
+//! The on-disk state of `ChangelogNormalize`: an LSM table with the latest row of each key.
 
 use std::{collections::HashMap, sync::Arc};
 
@@ -14,27 +14,28 @@ use crate::{
     state::{ChunkId, StateChunk, StoredRows, local_disk::LocalDisk, lsm::LsmTable},
 };
 
-/// Where the rows of keys are that are not in memory.
+/// The LSM table, and the in-memory changes that have not been flushed to it.
 pub struct ColdRow {
-    /// The row of each key on the disk; of a key that is in memory too, what it was.
+    /// May be stale for keys that are also in memory.
     pub table: LsmTable,
-    /// Rows in memory of which the disk does not know.
+    /// Rows in memory that have not been flushed.
     pub unsaved: Marks,
-    /// Keys that have ended since the disk was last written, each with the number of the row that said so.
+    /// Keys deleted since the last flush, each with the index of the row that deleted it.
     pub ended: HashMap<Box<[u8]>, u32>,
-    /// How many keys have a row, in memory or not.
+    /// The number of keys that have a row, in memory or on disk.
     pub live: usize,
-    /// Whether the disk has none.
+    /// True until the first flush.
     pub is_empty: bool,
-    /// A snapshot is to store all rows, because the changes since the last one are not at hand.
+    /// The next snapshot must be a full one, because the state log is incomplete.
     pub all_wanted: bool,
-    /// What is in memory may take, and where the rest is.
+    /// Used only for the memory budget and the disk. Row indices already show which keys are recent.
     pub share: HotKeys,
     keys: usize,
 }
 
 impl ColdRow {
-    /// None yet, of rows with these columns, of which some are the key. `None` where the disk cannot keep such rows.
+    /// Creates an empty table keyed by the columns at `keys`. Returns `None` if a column type cannot be
+    /// stored.
     pub fn create(disk: &LocalDisk, columns: &Schema, keys: &[usize]) -> Result<Option<Self>> {
         let of_key = keys.iter().map(|key| columns.field(*key));
         let fields = of_key.chain(columns.fields().iter().map(Arc::as_ref)).enumerate();
@@ -60,34 +61,34 @@ impl ColdRow {
         }))
     }
 
-    /// The last row of a key is now this one; `is_new`: it had none.
+    /// Records that `row` is the latest row of `key`. `is_new` means that the key had no row.
     pub fn changed(&mut self, key: &[u8], row: u32, is_new: bool) {
         self.live += usize::from(is_new);
         self.ended.remove(key);
         self.unsaved.mark(row as usize);
     }
 
-    /// A key has no row any more, says this one; `had_one`: it had one before.
+    /// Records that `row` deleted `key`. Does nothing unless the key had a row.
     pub fn ended(&mut self, key: &[u8], row: u32, had_one: bool) {
         if had_one && self.ended.insert(key.into(), row).is_none() {
             self.live -= 1;
         }
     }
 
-    /// All rows on the disk as they are now, in chunks with the columns of `schema`.
+    /// Returns a point-in-time view of the table, as checkpoint chunks of `schema`.
     pub fn all(&self, groups: u16, schema: &SchemaRef) -> Result<Arc<dyn StoredRows>> {
         let all = self.table.all(0, groups, None)?;
         Ok(Arc::new(Weighted { all, keys: self.keys, schema: Arc::clone(schema) }))
     }
 
-    /// The bytes it holds, besides the cache.
+    /// Returns the memory used, excluding the LSM block cache.
     pub fn bytes(&self) -> usize {
         let ended = self.ended.keys().map(|key| key.len() + size_of::<(Box<[u8]>, u32)>());
         self.unsaved.bytes() + ended.sum::<usize>()
     }
 }
 
-/// All rows of the table, as a checkpoint has them: without their keys in front, and each with the weight one.
+/// Converts table rows to the checkpoint layout: drops the leading key columns and appends weight 1.
 struct Weighted {
     all: Arc<dyn StoredRows>,
     keys: usize,

@@ -1,7 +1,7 @@
-//! Of tables that tell only the new row of a key: the row before it is taken back too.
+//! Turns an upsert stream into a full changelog: a new row for a key also retracts the key's previous row.
 //!
-//! The last row of each key is kept (`operator`); where not all fit into memory, those of keys that did not come lately are on the disk
-//! (`residence`).
+//! `operator` keeps the latest row of each key. With the `lsm` backend, `spill` moves the least recently
+//! updated keys to `disk_state`.
 
 mod cold;
 mod operator;

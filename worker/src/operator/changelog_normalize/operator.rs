@@ -1,4 +1,5 @@
-//! New rows of keys, and keys that have ended, as whole rows that are added and taken back.
+//! The `ChangelogNormalize` operator: converts upserts and deletes into insertions and retractions of whole
+//! rows.
 
 use std::{
     collections::{HashMap, hash_map::Entry},
@@ -24,33 +25,35 @@ use crate::{
     state::{Restored, Snapshot, check_schema, key_group::hashes},
 };
 
-/// Rows that have been replaced are thrown out when they are more than this and than twice the others.
+/// The row store is compacted when dead rows outnumber live rows by more than this.
 pub(super) const DEAD_MAX: usize = 16 << 10;
 
-/// Keeps the last row of each key.
+/// Keeps the latest row of each key, in order to retract it when the key is updated or deleted.
 pub struct ChangelogNormalize {
-    /// The columns of the key.
+    /// Indices of the key columns.
     pub(super) keys: Vec<usize>,
-    /// Whether each row comes out, also one that is replaced by another of its batch.
+    /// Whether to emit every change, or only each key's net change per batch. Versioned tables need every
+    /// change.
     each: bool,
     converter: RowConverter,
-    /// The number of each key's row.
+    /// Maps an encoded key to the index of its latest row in `rows`.
     pub(super) of_key: HashMap<Box<[u8]>, u32>,
     pub(super) key_bytes: usize,
     pub(super) rows: RowStore,
-    /// The hash of each row, which tells one that has not changed.
+    /// The hash of each row, used to suppress updates that change nothing.
     pub(super) hashes: Vec<u64>,
     pub(super) log: StateLog,
-    /// All columns, the weight behind them.
+    /// The data columns followed by the weight.
     pub(super) schema: SchemaRef,
-    /// Where the rows of keys are that are not in memory; all are where there is no such place.
+    /// `None` if all state stays in memory.
     pub(super) cold: Option<ColdRow>,
     pub(super) key_groups: u16,
     pub(super) memory: MemoryReservation,
 }
 
 impl ChangelogNormalize {
-    /// An operator for rows with the columns of `input`, which have weights: below zero where a key ends.
+    /// Creates the operator for an `input` in which a negative weight deletes the key. With `each`, it also
+    /// emits rows that are replaced within the same batch.
     pub fn new(
         keys: Vec<usize>,
         each: bool,
@@ -75,8 +78,8 @@ impl ChangelogNormalize {
         })
     }
 
-    /// Takes rows; returns, for each key that changed, the number of its row before and of its row now; where each row is to come
-    /// out, for each change.
+    /// Applies a batch to the state. Returns the indices of the old and new row for each changed key, or for
+    /// every input row if `each` is set.
     fn take(&mut self, batch: &RecordBatch) -> Result<Vec<(Option<u32>, Option<u32>)>> {
         let (rows, weights) = changelog::split(batch)?;
         let keys: Vec<ArrayRef> = self.keys.iter().map(|key| Arc::clone(rows.column(*key))).collect();
@@ -131,7 +134,7 @@ impl ChangelogNormalize {
             return Ok(each);
         }
         let mut changed: Vec<_> = changed.into_values().collect();
-        // In the order of the rows, not of the map.
+        // Hash map order is arbitrary, so sort by row index.
         changed.sort_unstable_by_key(|(before, now)| (*now, *before));
         Ok(changed)
     }
@@ -176,7 +179,8 @@ impl ChangelogNormalize {
         Ok(())
     }
 
-    /// Keeps only the rows with these numbers, which are in order; all of keys are among them.
+    /// Keeps only the rows at `kept` and renumbers them. `kept` must be sorted and include every row that a
+    /// key refers to.
     pub(super) fn keep(&mut self, kept: &[u32]) -> Result<()> {
         self.rows.keep(kept)?;
         self.hashes = kept.iter().map(|row| self.hashes[*row as usize]).collect();
@@ -195,7 +199,7 @@ impl ChangelogNormalize {
         Ok(())
     }
 
-    /// The rows of all keys, in the order in which they came.
+    /// Returns the index of each in-memory key's latest row, in arrival order.
     pub(super) fn live(&self) -> Vec<u32> {
         let mut live: Vec<u32> = self.of_key.values().copied().collect();
         live.sort_unstable();

@@ -1,6 +1,7 @@
-//! Which rows are in memory: those of keys that came lately; those of the others are on the disk.
+//! Spills the least recently updated keys of `ChangelogNormalize` to disk, and loads them on demand.
 //!
-//! Each row that comes is its key's last one, so the rows with the highest numbers are those of the keys that came last.
+//! Every input row becomes the latest row of its key, so the highest row indices belong to the most recent
+//! keys.
 
 use std::{collections::HashSet, sync::Arc};
 
@@ -18,8 +19,8 @@ use crate::{
 };
 
 impl ChangelogNormalize {
-    /// Keeps in memory only as many rows as there is room for, the others on this disk. Not where the disk cannot keep such rows: then all
-    /// stay in memory, which is said by `false`.
+    /// Enables spilling to `disk`. Returns `false`, and keeps all state in memory, if a column type cannot be
+    /// stored.
     pub fn keep_on_disk(&mut self, disk: &LocalDisk) -> Result<bool> {
         self.cold = ColdRow::create(disk, self.rows.schema(), &self.keys)?;
         if self.cold.is_some() {
@@ -28,7 +29,7 @@ impl ChangelogNormalize {
         Ok(self.cold.is_some())
     }
 
-    /// Brings the rows of these keys into memory.
+    /// Loads the spilled rows of `keys` into memory.
     pub(super) fn load(&mut self, keys: &[ArrayRef], converted: &Rows) -> Result<()> {
         let Some(cold) = self.cold.as_ref().filter(|cold| !cold.is_empty) else { return Ok(()) };
         let mut asked = HashSet::new();
@@ -54,7 +55,7 @@ impl ChangelogNormalize {
         Ok(())
     }
 
-    /// Takes the memory that it needs, or makes do with less.
+    /// Resizes the memory reservation to fit the state, spilling first if necessary.
     pub(super) fn fit(&mut self) -> Result<()> {
         let bytes = self.bytes();
         let Some(cold) = &self.cold else { return self.memory.try_resize(bytes) };
@@ -65,7 +66,7 @@ impl ChangelogNormalize {
         Ok(())
     }
 
-    /// Leaves the rows of keys that did not come lately to the disk.
+    /// Flushes, then evicts the older half of the keys, or all keys if that frees too little.
     fn make_room(&mut self) -> Result<()> {
         self.save()?;
         let Some(cold) = &mut self.cold else { return Ok(()) };
@@ -82,7 +83,7 @@ impl ChangelogNormalize {
         Ok(())
     }
 
-    /// Leaves all rows but these, the last ones, to the disk, which has everything.
+    /// Evicts all rows except `kept`, which must be the newest ones. Requires a preceding flush.
     fn keep_last(&mut self, kept: Vec<u32>) -> Result<()> {
         let first = kept.first().copied().unwrap_or(u32::MAX);
         self.of_key.retain(|_, row| *row >= first);
@@ -91,7 +92,7 @@ impl ChangelogNormalize {
         self.keep(&kept)
     }
 
-    /// Writes the rows that have changed to the disk.
+    /// Writes changed rows and deletions to the LSM table.
     fn save(&mut self) -> Result<()> {
         let Some(cold) = &mut self.cold else { return Ok(()) };
         let unsaved: HashSet<u32> = cold.unsaved.take().into_iter().collect();
@@ -112,12 +113,12 @@ impl ChangelogNormalize {
         Ok(())
     }
 
-    /// Whether the next snapshot stores all rows.
+    /// Returns whether the state log is incomplete or too long for an incremental snapshot.
     pub(super) fn is_all_wanted(&self) -> bool {
         self.cold.as_ref().is_some_and(|cold| cold.all_wanted || self.log.is_long(cold.live))
     }
 
-    /// Adds all rows to a snapshot.
+    /// Adds a full copy of the state to `snapshot`, replacing the state log.
     pub(super) fn snapshot_all(&mut self, snapshot: &mut Snapshot) -> Result<()> {
         self.save()?;
         if let Some(cold) = &mut self.cold {

@@ -1,4 +1,4 @@
-//! What is there is the last row of each key, in memory or on the disk.
+//! Checks that the output sums to the latest row of each key, with and without spilling.
 
 use std::{collections::BTreeMap, path::Path, sync::Arc};
 
@@ -15,14 +15,14 @@ use crate::operator::{
     },
 };
 
-/// A key, and its new value; without one the key ends.
+/// A key and its new value; `None` deletes the key.
 type Wish = (i64, Option<i64>);
 
 fn normalize(each: bool, memory: MemoryReservation) -> ChangelogNormalize {
     ChangelogNormalize::new(vec![0], each, &schema(&["k", "v"], true), KEY_GROUPS, memory).unwrap()
 }
 
-/// The same, with no more rows in memory than there is room for in so many bytes.
+/// Creates an operator that spills when it exceeds its share of `pool`.
 fn on_disk(each: bool, folder: &Path, pool: &Arc<dyn MemoryPool>) -> Any {
     let mut operator = normalize(each, memory_of(pool));
     assert!(operator.keep_on_disk(&disk(folder, pool)).unwrap());
@@ -30,7 +30,7 @@ fn on_disk(each: bool, folder: &Path, pool: &Arc<dyn MemoryPool>) -> Any {
 }
 
 fn rows_of(wishes: &[Wish]) -> Vec<(Row, i64)> {
-    // Of a key that ends nothing else is known.
+    // A delete carries only its key.
     let row = |(key, value): &Wish| (vec![Some(*key), *value], if value.is_some() { 1 } else { -1 });
     wishes.iter().map(row).collect()
 }

@@ -1,4 +1,4 @@
-//! Any other aggregate, of rows that are only added: one of DataFusion's accumulators for each group.
+//! The fallback for aggregates without a columnar implementation. It supports insert-only input only.
 
 use std::sync::Arc;
 
@@ -14,7 +14,7 @@ use datafusion::{
 
 use super::values::{Rows, Values};
 
-/// Accumulators.
+/// Holds one lazily created DataFusion accumulator per group.
 pub struct ByGroup {
     function: Arc<AggregateFunctionExpr>,
     state_types: Vec<DataType>,
@@ -23,7 +23,7 @@ pub struct ByGroup {
 }
 
 impl ByGroup {
-    /// No groups yet.
+    /// Creates empty state for `function`.
     pub fn new(function: Arc<AggregateFunctionExpr>) -> Result<Self> {
         let state_types = function.state_fields()?.iter().map(|field| field.data_type().clone()).collect();
         Ok(Self { function, state_types, accumulators: Vec::new(), bytes: 0 })
@@ -75,7 +75,7 @@ impl Values for ByGroup {
         let mut columns = vec![Vec::with_capacity(groups.len()); self.state_types.len()];
         for group in groups {
             let states = self.of(*group as usize)?.state()?;
-            // Some give their state away.
+            // `state()` drains some accumulators, so rebuild this one from the state it returned.
             let mut again = self.function.create_accumulator()?;
             let own = states.iter().map(ScalarValue::to_array).collect::<Result<Vec<_>>>()?;
             again.merge_batch(&own)?;

@@ -1,4 +1,4 @@
-//! Which kind of values an aggregate gets.
+//! Chooses the accumulator implementation for an aggregate function.
 
 use std::sync::Arc;
 
@@ -13,7 +13,8 @@ use super::{
     ordered::Ordered, sum::Sum, values::Values,
 };
 
-/// The values of aggregate number `at` over arguments of these types, in groups with these keys. `updating`: rows are taken back too.
+/// Creates the accumulators for the operator's aggregate at index `at`. `types` are the argument types, and
+/// `updating` is true if the input has retractions.
 pub fn values_of(
     function: &Arc<AggregateFunctionExpr>,
     types: &[DataType],
@@ -21,7 +22,7 @@ pub fn values_of(
     keys: &Schema,
     updating: bool,
 ) -> Result<Box<dyn Values>> {
-    // Table zero has the groups.
+    // State table 0 holds the groups.
     let entries = || Entries::new(at as u16 + 1, keys, types);
     let name = function.fun().name();
     let own: Option<Box<dyn Values>> = match (name, types.first()) {
@@ -40,7 +41,7 @@ pub fn values_of(
         _ => None,
     };
     match own {
-        // The least of the different values is the least of all.
+        // `DISTINCT` makes no difference to `MIN` and `MAX`.
         Some(own) if function.is_distinct() && name != "min" && name != "max" => {
             Ok(Box::new(Distinct { entries: entries()?, inner: own }))
         }

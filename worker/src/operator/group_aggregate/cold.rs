@@ -1,4 +1,4 @@
-//! Groups that are not in memory: those that have not been asked for lately are in a table on the local disk.
+//! The on-disk state of `GroupAggregate`: an LSM table with one row of accumulator state per group.
 
 use arrow::datatypes::SchemaRef;
 use datafusion::error::Result;
@@ -8,22 +8,22 @@ use crate::{
     state::lsm::LsmTable,
 };
 
-/// Where groups are that are not in memory, and which of those in memory it knows.
+/// The LSM table, and the recency and flush status of the groups in memory.
 pub struct ColdGroups {
-    /// The groups on disk; of those that are in memory too, what they were.
+    /// May be stale for groups that are also in memory.
     pub table: LsmTable,
-    /// Groups in memory of which the table does not know the newest.
+    /// Groups that have changed since the last flush.
     pub unsaved: Marks,
-    /// Whether the table has any.
+    /// True until the first flush.
     pub is_empty: bool,
-    /// A snapshot is to store all groups, because the changes since the last one are not at hand.
+    /// The next snapshot must be a full one, because the state log is incomplete.
     pub all_wanted: bool,
-    /// Those in memory.
     pub hot: HotKeys,
 }
 
 impl ColdGroups {
-    /// None yet, of groups with these columns, of which the first are the key. `is_timed`: each with the time of its last change.
+    /// Creates an empty table keyed by the first `keys` columns. With `is_timed`, each group also stores its
+    /// last update time.
     pub fn create(hot: HotKeys, schema: SchemaRef, keys: usize, is_timed: bool) -> Result<Self> {
         Ok(Self {
             table: LsmTable::create(&hot.disk, schema, keys, is_timed)?,
@@ -34,19 +34,19 @@ impl ColdGroups {
         })
     }
 
-    /// A group was asked for, and changed.
+    /// Marks a group as recently used and in need of a flush.
     pub fn changed(&mut self, group: usize) {
         self.hot.asked(group);
         self.unsaved.mark(group);
     }
 
-    /// Only these groups are left in memory.
+    /// Tracks only `groups` after an eviction, renumbered by their position in the slice.
     pub fn keep(&mut self, groups: &[u32]) {
         self.hot.keep(groups);
         self.unsaved.reset();
     }
 
-    /// The bytes it holds, besides its cache.
+    /// Returns the memory used, excluding the LSM block cache.
     pub fn bytes(&self) -> usize {
         self.hot.bytes()
     }

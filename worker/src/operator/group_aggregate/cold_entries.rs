@@ -1,6 +1,6 @@
-//! Entries whose groups are not in memory: they are in a table on the local disk, by the keys of their groups.
+//! Spills per-value counts (`Entries`) to an LSM table keyed by the group key.
 //!
-//! A group that is in memory has all its entries there.
+//! Entries are loaded and evicted with their group: a group in memory has all its entries in memory.
 
 use std::sync::Arc;
 
@@ -22,17 +22,17 @@ use crate::{
     state::{Snapshot, StateChunk, check_schema, key_group::hashes, state_disk::StateDisk},
 };
 
-/// Where entries are, and which of those in memory it knows.
+/// The spilled entries, and the flush status of those in memory.
 pub struct ColdEntries {
     rows: ColdRows,
-    /// Entries in memory that have changed since the disk was last written, but for those that no snapshot has yet.
+    /// Entries changed since the last flush. Entries that are still in `Entries::dirty` may be missing here.
     unsaved: Marks,
-    /// How many entries each group in memory has.
+    /// The number of entries of each group in memory.
     of_group: Vec<i64>,
 }
 
 impl ColdEntries {
-    /// Values have come to groups, or left them.
+    /// Updates the per-group entry counts for values that appeared or disappeared.
     pub fn count(&mut self, changes: &Changes) {
         for (group, weight) in changes.groups.iter().zip(changes.weights.values()) {
             self.count_one(*group, *weight);
@@ -46,31 +46,31 @@ impl ColdEntries {
         self.of_group[group] += weight;
     }
 
-    /// The disk does not know the newest of these entries.
+    /// Marks entries as in need of a flush.
     pub fn changed(&mut self, numbers: &[u32]) {
         numbers.iter().for_each(|number| _ = self.unsaved.mark(*number as usize));
     }
 
-    /// Only these groups are left in memory, all of whose entries the disk knows: the first of them is then group zero.
+    /// Tracks only `groups`, renumbered by their position in the slice. Requires a preceding flush.
     pub fn keep(&mut self, groups: &[u32]) {
         let of_group = groups.iter().map(|group| self.of_group.get(*group as usize).copied().unwrap_or(0));
         self.of_group = of_group.collect();
         self.unsaved.reset();
     }
 
-    /// The bytes it holds, besides its cache.
+    /// Returns the memory used, excluding the LSM block cache.
     pub fn bytes(&self) -> usize {
         self.unsaved.bytes() + self.of_group.capacity() * size_of::<i64>()
     }
 }
 
 impl Entries {
-    /// Whether the disk can keep such entries.
+    /// Returns whether the key and value types can be stored on disk.
     pub fn can_be_on_disk(&self, keys: &KeyTable) -> bool {
         ColdRows::supports(keys.schema(), &self.schema)
     }
 
-    /// Keeps only those in memory whose groups are, the others in this folder.
+    /// Enables spilling to a new table on `disk`.
     pub fn keep_on_disk(&mut self, disk: &Arc<StateDisk>, keys: &KeyTable) -> Result<()> {
         let values = &self.schema.fields()[self.key_columns..self.schema.fields().len() - 1];
         let values = Schema::new(values.to_vec());
@@ -79,7 +79,7 @@ impl Entries {
         Ok(())
     }
 
-    /// Brings all entries of groups into memory, which have these keys; says which they are.
+    /// Loads all spilled entries of `groups`, whose keys are `keys`, and returns them as insertions.
     pub fn load(&mut self, groups: &[u32], keys: &[ArrayRef]) -> Result<Option<Changes>> {
         let Some(cold) = self.cold.as_mut().filter(|cold| !cold.rows.is_empty) else { return Ok(None) };
         let heads = cold.rows.heads(keys)?;
@@ -102,7 +102,8 @@ impl Entries {
         Ok(Some(Changes { groups, columns: found.rows.columns, weights }))
     }
 
-    /// Takes note of what has changed since it last did: in the log too, where the next snapshot stores changes.
+    /// Marks the dirty entries for flushing. Also appends them to the state log, unless the next snapshot is
+    /// a full one.
     pub fn note_changes(&mut self, keys: &KeyTable, all_wanted: bool) -> Result<()> {
         let dirty = self.dirty.take();
         if all_wanted {
@@ -113,18 +114,18 @@ impl Entries {
         self.push_changes(&dirty, keys)
     }
 
-    /// Leaves changes that wait for a snapshot to the disk when they take much of the memory.
+    /// Spills the state log if it uses too much memory. Returns `false` if the log was dropped instead.
     pub fn spill_changes(&mut self, hot: &HotKeys, key_groups: u16) -> Result<bool> {
         let width = self.key_columns;
         hot.spill(&mut self.log, self.live, key_groups, |batch| Ok(batch.columns()[..width].to_vec()))
     }
 
-    /// Whether there are many more changes than entries.
+    /// Returns whether the state log is much larger than the live entries.
     pub fn is_long(&self) -> bool {
         self.log.is_long(self.live)
     }
 
-    /// Writes what has changed to the disk. `groups` are all that have changed since the last time, with these keys.
+    /// Writes changed entries to disk. `groups` must list every group that has changed since the last flush.
     pub fn save(&mut self, groups: &[u32], keys: &KeyTable) -> Result<()> {
         let dirty = self.dirty.list().to_vec();
         let Some(cold) = &mut self.cold else { return Ok(()) };
@@ -148,7 +149,7 @@ impl Entries {
         cold.rows.put((&keys.take(&of_rows)?, &kept), (&keys.take(groups)?, &heads))
     }
 
-    /// Adds all entries to a snapshot. After they were saved.
+    /// Adds a full copy of the entries to `snapshot`. Requires a preceding flush.
     pub fn snapshot_all(&mut self, snapshot: &mut Snapshot, key_groups: u16) -> Result<()> {
         let Some(cold) = &self.cold else { return Ok(()) };
         let of_chunk = ChunkColumns { keys: true, weight: true };
@@ -158,7 +159,8 @@ impl Entries {
         Ok(())
     }
 
-    /// Takes back a chunk of entries of these groups, all of whose entries are in memory; says which have come or gone by it.
+    /// Restores a chunk and returns the values that appeared or disappeared. `groups` gives the group of each
+    /// row; those groups must be loaded.
     pub fn restore_part(&mut self, chunk: Arc<StateChunk>, groups: &[usize]) -> Result<Changes> {
         let rows = check_schema(&chunk.rows, &self.schema)?;
         let last = rows.num_columns() - 1;

@@ -1,4 +1,4 @@
-//! `COUNT`.
+//! The `COUNT` aggregate, with support for retractions.
 
 use std::sync::Arc;
 
@@ -10,7 +10,7 @@ use datafusion::error::Result;
 
 use super::values::{Rows, Values, gather};
 
-/// The number of rows without a NULL.
+/// Counts, per group, the rows that have no NULL argument.
 #[derive(Default)]
 pub struct Count {
     counts: Vec<i64>,

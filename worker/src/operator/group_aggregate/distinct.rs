@@ -1,4 +1,4 @@
-//! An aggregate with `DISTINCT`: each value counts once, however often it is there.
+//! `DISTINCT` aggregates, such as `COUNT(DISTINCT x)`.
 
 use arrow::{array::ArrayRef, datatypes::DataType};
 use datafusion::{common::internal_err, error::Result};
@@ -8,11 +8,10 @@ use super::{
     values::{Rows, Values},
 };
 
-/// An aggregate of the values that there are.
+/// Passes a value to `inner` when it first appears in a group, and retracts it when its last occurrence is
+/// retracted.
 pub struct Distinct {
-    /// The values.
     pub entries: Entries,
-    /// What counts each once.
     pub inner: Box<dyn Values>,
 }
 
@@ -38,7 +37,7 @@ impl Values for Distinct {
     }
 
     fn state_types(&self) -> Vec<DataType> {
-        // It follows from the entries.
+        // The state is rebuilt from the entries.
         Vec::new()
     }
 

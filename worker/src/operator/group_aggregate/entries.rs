@@ -1,4 +1,5 @@
-//! How often each value is there in each group: for aggregates that must know values one by one.
+//! Counts the occurrences of each value in each group, like a `MapView` in a Flink accumulator. `DISTINCT`
+//! aggregates need this, and so do `MIN` and `MAX` over updating input.
 
 use std::{collections::HashSet, sync::Arc};
 
@@ -15,40 +16,39 @@ use crate::{
     state::{Snapshot, StateChunk, check_schema},
 };
 
-/// Entries that are there no more are thrown out when they are more than this and than those that are.
+/// The table is compacted when dead entries outnumber live entries by more than this.
 const DEAD_MAX: usize = 16 << 10;
 
-/// Values that are read at once.
+/// Maximum entries to materialize in one batch.
 const PART_ROWS: usize = 64 << 10;
 
-/// Counts by group and value.
+/// A count for each entry, which is a pair of a group and a value. An entry is live while its count is
+/// positive.
 pub struct Entries {
-    /// The group's number, then the values.
+    /// Assigns an id to each entry. Its columns are the group id, then the aggregate's arguments.
     pub(super) table: KeyTable,
     pub(super) counts: Vec<i64>,
     pub(super) live: usize,
     touched: Marks,
     pub(super) dirty: Marks,
     pub(super) log: StateLog,
-    /// The columns of its part of the state: keys, values, the count.
+    /// The checkpoint schema: group key, arguments, count.
     pub(super) schema: SchemaRef,
     pub(super) key_columns: usize,
-    /// Where entries are whose groups are not in memory; all are where there is no such place.
+    /// `None` if all entries stay in memory.
     pub(super) cold: Option<ColdEntries>,
 }
 
-/// Values that have come to a group, or left it.
+/// Distinct values that appeared in a group or disappeared from it.
 pub struct Changes {
-    /// Their groups.
     pub groups: Vec<usize>,
-    /// The values.
     pub columns: Vec<ArrayRef>,
-    /// One for each that has come, minus one for each that has left.
+    /// 1 for a value that appeared, -1 for one that disappeared.
     pub weights: Int64Array,
 }
 
 impl Entries {
-    /// No entries, of values of these types. They are table `number` of an operator whose groups have these keys.
+    /// Creates empty counts for values of `types`, checkpointed as state table `number`.
     pub fn new(number: u16, keys: &Schema, types: &[DataType]) -> Result<Self> {
         let values = types
             .iter()
@@ -71,7 +71,7 @@ impl Entries {
         })
     }
 
-    /// Counts rows; says which values are new or gone by it. A value is NULL in no entry.
+    /// Counts `rows` and returns the values that appeared or disappeared. NULL values are skipped.
     pub fn update(&mut self, rows: &Rows<'_>) -> Result<Changes> {
         let groups = UInt32Array::from_iter_values(rows.groups.iter().map(|group| *group as u32));
         let mut columns: Vec<ArrayRef> = vec![Arc::new(groups)];
@@ -97,7 +97,8 @@ impl Entries {
         Ok(changes)
     }
 
-    /// The first row of each entry that is new or gone, and which of both.
+    /// Updates the counts. For each entry that appeared or disappeared, returns its first input row and 1 or
+    /// -1.
     fn count(&mut self, columns: &[ArrayRef], weights: Option<&Int64Array>) -> Result<(Vec<u32>, Vec<i64>)> {
         self.table.intern(columns, columns[0].len())?;
         self.counts.resize(self.table.count(), 0);
@@ -105,7 +106,7 @@ impl Entries {
         let mut rows = Vec::new();
         let mut signs = Vec::new();
         let Some(weights) = weights else {
-            // Of rows that are only added, nobody asks how often.
+            // Without retractions, only presence matters, so the count stays at 1.
             for (row, number) in numbers.iter().enumerate() {
                 if self.counts[*number] == 0 {
                     self.counts[*number] = 1;
@@ -136,7 +137,7 @@ impl Entries {
         Ok((rows, signs))
     }
 
-    /// All values that are there, some at a time.
+    /// Returns all live entries as batches of insertions.
     pub fn all(&self) -> Result<Vec<Changes>> {
         self.live().chunks(PART_ROWS).map(|numbers| self.changes(numbers, 1)).collect()
     }
@@ -151,7 +152,7 @@ impl Entries {
         Ok(Changes { groups, columns, weights: Int64Array::from(vec![weight; numbers.len()]) })
     }
 
-    /// Takes out all values of these groups; says which they were.
+    /// Removes all values of `groups` and returns them as retractions.
     pub fn forget(&mut self, groups: &[u32]) -> Result<Vec<Changes>> {
         let groups: HashSet<usize> = groups.iter().map(|group| *group as usize).collect();
         let mut forgotten = Vec::new();
@@ -169,7 +170,7 @@ impl Entries {
         Ok(forgotten)
     }
 
-    /// Adds what has changed since the last snapshot. `keys` are those of the groups.
+    /// Adds the changes since the last snapshot to `snapshot`. `keys` maps group ids to keys.
     pub fn snapshot(&mut self, snapshot: &mut Snapshot, keys: &KeyTable, key_groups: u16) -> Result<()> {
         let mut dirty = self.dirty.take();
         if self.cold.is_none() && self.log.is_long(self.live) {
@@ -181,7 +182,7 @@ impl Entries {
         self.log.snapshot(snapshot, key_groups, |batch| Ok(batch.columns()[..width].to_vec()))
     }
 
-    /// Adds these entries, as they are, to the changes for the next snapshot.
+    /// Appends the current counts of the given entries to the state log.
     pub(super) fn push_changes(&mut self, numbers: &[u32], keys: &KeyTable) -> Result<()> {
         for part in numbers.chunks(PART_ROWS) {
             let mut values = self.table.take(part)?;
@@ -196,7 +197,7 @@ impl Entries {
         Ok(())
     }
 
-    /// Takes back a chunk, of which `keys` gives the numbers of the groups.
+    /// Restores a chunk, interning its group keys in `keys`.
     pub fn restore(&mut self, chunk: Arc<StateChunk>, unstored: bool, keys: &mut KeyTable) -> Result<()> {
         let rows = check_schema(&chunk.rows, &self.schema)?;
         let (key_columns, values) = rows.columns().split_at(self.key_columns);
@@ -218,13 +219,13 @@ impl Entries {
         Ok(())
     }
 
-    /// Whether much of it is of values that are gone.
+    /// Returns whether there are enough dead entries to justify compaction.
     pub fn is_sparse(&self) -> bool {
         self.counts.len() > 2 * self.live + DEAD_MAX
     }
 
-    /// Throws out what is gone, and what is of other groups than these, and gives each entry the new number of its group: the first of `groups` is then number zero. Only
-    /// after a snapshot, which has taken note of what is gone.
+    /// Keeps only the live entries of `groups`, and renumbers the groups by their position in the slice. No
+    /// entry may be dirty, or the next snapshot would miss its change.
     pub fn keep(&mut self, groups: &[u32], groups_before: usize) -> Result<()> {
         debug_assert!(self.dirty.list().is_empty());
         let mut new_number = vec![u32::MAX; groups_before];
@@ -250,14 +251,14 @@ impl Entries {
         Ok(())
     }
 
-    /// The bytes it holds.
+    /// Returns the memory used, including the state log.
     pub fn bytes(&self) -> usize {
         let cold = self.cold.as_ref().map_or(0, ColdEntries::bytes);
         self.table.bytes() + self.counts.capacity() * size_of::<i64>() + self.log.bytes() + cold
     }
 }
 
-/// A column of numbers of groups.
+/// Converts a `UInt32` column of group ids to indices.
 pub(super) fn group_numbers(groups: &ArrayRef) -> Vec<usize> {
     groups.as_primitive::<UInt32Type>().values().iter().map(|group| *group as usize).collect()
 }

@@ -1,4 +1,4 @@
-//! `MIN` and `MAX` of rows that are only added.
+//! `MIN` and `MAX` of primitive values over insert-only input.
 
 use std::sync::Arc;
 
@@ -10,7 +10,7 @@ use datafusion::error::Result;
 
 use super::values::{Rows, Values, gather};
 
-/// The least or the greatest value of each group.
+/// The minimum or maximum of each group.
 pub struct Extreme<T: ArrowPrimitiveType> {
     data_type: DataType,
     is_max: bool,
@@ -19,7 +19,7 @@ pub struct Extreme<T: ArrowPrimitiveType> {
 }
 
 impl<T: ArrowPrimitiveType> Extreme<T> {
-    /// No values yet.
+    /// Creates empty state for `MAX` if `is_max`, otherwise for `MIN`.
     pub fn new(data_type: DataType, is_max: bool) -> Self {
         Self { data_type, is_max, best: Vec::new(), is_there: Vec::new() }
     }
@@ -49,7 +49,7 @@ where
     }
 
     fn merge(&mut self, groups: &[usize], states: &[ArrayRef]) -> Result<()> {
-        // The best of some rows is a value like others; NULL where there is none.
+        // A partial minimum or maximum is aggregated like any input value.
         self.update(&Rows { groups, columns: states, filter: None, weights: None })
     }
 

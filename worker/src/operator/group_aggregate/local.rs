@@ -1,4 +1,5 @@
-//! Gathers rows before all rows of a key meet: of many rows of a key one partial aggregate goes on.
+//! Mini-batch pre-aggregation: reduces the rows of each key to one partial aggregate, normally before the
+//! exchange.
 
 use std::sync::Arc;
 
@@ -24,26 +25,26 @@ use crate::{
     watermark::Watermark,
 };
 
-/// Rows that go on at once.
+/// Maximum rows per output batch.
 const BATCH_ROWS: usize = 8192;
 
-/// The first phase of an aggregation without windows, which keeps nothing over a barrier.
+/// The local phase of a group aggregation. It flushes before every barrier, so it has no checkpointed state.
 pub struct LocalGroupAggregate {
     kernel: Kernel,
     schema: SchemaRef,
     keys: KeyTable,
-    /// The sum of the weights of each group's rows.
+    /// The total weight of each group's rows.
     weights: Vec<i64>,
     values: Vec<Box<dyn Values>>,
     mini_batch: MiniBatch,
-    /// Rows that were gathered, and since when.
+    /// The number of input rows in the current mini-batch, which started at `since_ms`.
     rows: u64,
     since_ms: Option<i64>,
     memory: MemoryReservation,
 }
 
 impl LocalGroupAggregate {
-    /// An aggregation of rows into partial aggregates with the columns of `schema`.
+    /// Creates an operator that emits partial aggregates of `schema`: key, weight, then accumulator states.
     pub fn new(
         kernel: Kernel,
         mini_batch: MiniBatch,
@@ -53,7 +54,8 @@ impl LocalGroupAggregate {
         let key_schema = Arc::clone(kernel.key_schema());
         let mut values = Vec::with_capacity(kernel.functions().len());
         for (at, function) in kernel.functions().iter().enumerate() {
-            // What is taken back of it may have come in an earlier part.
+            // `updating` is false because a mini-batch can retract rows of an earlier one. A sum must then
+            // survive a count of zero: retracting 3 and inserting 5 leaves 2.
             values.push(values_of(function, &kernel.argument_types(at)?, at, &key_schema, false)?);
         }
         Ok(Self {
@@ -90,7 +92,7 @@ impl LocalGroupAggregate {
         Ok(())
     }
 
-    /// Sends what was gathered.
+    /// Emits the partial aggregates and starts a new mini-batch.
     fn send(&mut self, next: &mut Next<'_>) -> Result<()> {
         if self.rows == 0 {
             return Ok(());
@@ -131,7 +133,8 @@ impl Operator for LocalGroupAggregate {
         Ok(())
     }
 
-    /// Results of all rows that there are know no event time: rows wait beyond a watermark, but not beyond the last.
+    /// Flushes only at the end of input. The result has no event time, so other watermarks may overtake
+    /// buffered rows.
     fn watermark(&mut self, watermark: Watermark, next: &mut Next<'_>) -> Result<()> {
         if watermark == Watermark::END {
             self.send(next)?;

@@ -1,10 +1,13 @@
-//! Aggregation without windows: a result for each key, put out again whenever it changes.
+//! `GROUP BY` without windows: keeps a result per key and emits an update whenever it changes.
 //!
-//! Each batch of input gives one batch of changes: of each key whose result is another than before, the old one is taken back and the
-//! new one added. `values` is what an aggregate keeps of all groups; a file for each kind. `entries` counts single values for
-//! those that need them: `DISTINCT`, and the least and greatest of rows that may be taken back. `cold` is where groups are that are not in
-//! memory, `cold_entries` where their values are; `residence` decides which those are. `local` is the first of two phases, where there are
-//! two: what it puts out, `operator` takes in the place of rows.
+//! Each input batch produces one changelog batch. For every key whose result changed, it retracts the old
+//! result and inserts the new one.
+//!
+//! - `operator` is the aggregation itself, and `local` its optional mini-batch first phase.
+//! - `accumulators` is the trait for one aggregate function's state. Each implementation has its own file,
+//!   and `factory` chooses among them.
+//! - `entries` counts individual values, for `DISTINCT` and for `MIN` and `MAX` with retractions.
+//! - `spill` moves groups between memory and `disk_state`, and their entries to `spilled_entries`.
 
 mod values;
 mod count;

@@ -1,4 +1,4 @@
-//! Groups, and what of them has changed.
+//! The `GroupAggregate` operator: updates groups, emits changed results, and snapshots changed groups.
 
 use std::sync::Arc;
 
@@ -28,72 +28,74 @@ use crate::{
     watermark::Watermark,
 };
 
-/// Groups without rows are thrown out when they are more than this and than those with rows.
+/// The state is compacted when empty groups outnumber live groups by more than this.
 const DEAD_MAX: usize = 16 << 10;
 
-/// The table with the groups.
+/// The id of the state table that holds the groups. Table `i + 1` holds the entries of aggregate `i`.
 pub(super) const GROUPS: u16 = 0;
 
-/// An aggregation of all rows that there are.
+/// Aggregates an unbounded input by key and emits the results as a changelog.
 pub struct GroupAggregate {
     arriving: Arriving,
     pub(super) kernel: Kernel,
     schema: SchemaRef,
     pub(super) keys: KeyTable,
-    /// The sum of the weights of each group's rows.
+    /// The total weight of each group's rows. A group is live while this is positive.
     pub(super) weights: Vec<i64>,
     pub(super) values: Vec<Box<dyn Values>>,
-    /// Whether some of them count values one by one.
+    /// Whether any aggregate counts individual values in `Entries`.
     counts_values: bool,
+    /// Groups that the current batch affects.
     touched: Marks,
+    /// Groups with changes that are not in `log` yet.
     pub(super) dirty: Marks,
     pub(super) log: StateLog,
     pub(super) state_schema: SchemaRef,
     pub(super) live: usize,
-    /// Without keys there is always a result: whether it is out.
+    /// Whether a first result was emitted. An aggregation without keys has a result even for empty input.
     started: bool,
-    /// Where groups are that are not in memory; all are where there is no such place.
+    /// `None` if all state stays in memory.
     pub(super) cold: Option<ColdGroups>,
-    /// When groups that do not change are forgotten, and when each in memory has changed last.
+    /// The state TTL. If it is set, `changed_ms` has the last update time of each group in memory.
     pub(super) expiry: Option<Expiry>,
     pub(super) changed_ms: Vec<i64>,
     pub(super) key_groups: u16,
     pub(super) memory: MemoryReservation,
 }
 
-/// What comes.
+/// The kind of input that a [`GroupAggregate`] receives.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Arriving {
-    /// Rows; `updating`: some are taken back.
+    /// Rows that have not been aggregated.
     Rows {
-        /// Whether.
+        /// Whether the rows include retractions.
         updating: bool,
     },
-    /// Partial aggregates of such rows.
+    /// Partial aggregates from the local phase.
     Partials {
-        /// Whether.
+        /// Whether the input of the local phase includes retractions.
         updating: bool,
     },
 }
 
-/// A batch, evaluated.
+/// An input batch with its key, argument and filter expressions evaluated.
 struct Arrived {
     keys: Vec<ArrayRef>,
     weights: Weights,
-    /// The columns of each aggregate: arguments, or states.
+    /// For each aggregate, its arguments or its partial states.
     columns: Vec<Vec<ArrayRef>>,
-    /// Which rows each aggregate takes.
+    /// For each aggregate, the result of its `FILTER` clause.
     filters: Vec<Option<BooleanArray>>,
 }
 
-/// Results of groups before and after rows have come, side by side.
+/// The results of the affected groups before a batch was applied.
 struct Results {
     was_there: Vec<bool>,
     before: Vec<ArrayRef>,
 }
 
 impl GroupAggregate {
-    /// An aggregation into rows of `schema`.
+    /// Creates an aggregation whose output `schema` is the key, the aggregates and the weight.
     pub fn new(
         kernel: Kernel,
         arriving: Arriving,
@@ -146,7 +148,7 @@ impl GroupAggregate {
         if self.is_keyless() { self.started } else { self.weights[group] > 0 }
     }
 
-    /// Makes room for the groups that there are.
+    /// Grows the per-group vectors to cover all interned keys.
     pub(super) fn resize(&mut self) {
         let groups = self.keys.count();
         self.weights.resize(groups, 0);
@@ -219,7 +221,7 @@ impl GroupAggregate {
         self.fit()
     }
 
-    /// Takes back groups with these keys; says which they are.
+    /// Restores the state of the groups with `keys` and returns their ids.
     fn restore_groups(&mut self, keys: &[ArrayRef], states: &[ArrayRef], rows: usize) -> Result<Vec<usize>> {
         let weights = states[0].as_primitive::<Int64Type>().values();
         let groups = match self.cold {
@@ -227,6 +229,7 @@ impl GroupAggregate {
             None => self.keys.intern(keys, rows)?.to_vec(),
         };
         let known = self.weights.len();
+        // Fast path: all groups are new and in order, so their states can be appended.
         if groups.iter().copied().eq(known..known + rows) {
             self.live += weights.iter().filter(|weight| **weight > 0).count();
             self.weights.extend_from_slice(weights);
@@ -243,14 +246,14 @@ impl GroupAggregate {
         Ok(groups)
     }
 
-    /// Puts what was kept of groups in the place of what they have.
+    /// Overwrites the state of `groups`. The first column of `states` is the weight.
     pub(super) fn set(&mut self, groups: &[usize], states: &[ArrayRef]) -> Result<()> {
         let weights = states[0].as_primitive::<Int64Type>();
         groups.iter().zip(weights.values()).for_each(|(group, weight)| self.weights[*group] = *weight);
         self.with_states(&states[1..], |values, states| values.set(groups, states))
     }
 
-    /// Calls `give` with each aggregate and the columns that are its own.
+    /// Calls `give` with each aggregate and its slice of the state columns.
     fn with_states(
         &mut self,
         states: &[ArrayRef],
@@ -265,7 +268,7 @@ impl GroupAggregate {
         Ok(())
     }
 
-    /// The groups have new numbers: these were theirs before.
+    /// Keeps only `groups`, renumbered by their position in the slice.
     pub(super) fn keep_groups(&mut self, groups: &[u32]) -> Result<()> {
         self.weights = super::values::gather(&self.weights, groups);
         if self.expiry.is_some() {
@@ -291,7 +294,7 @@ impl GroupAggregate {
         }
     }
 
-    /// Puts out what has become of these groups.
+    /// Retracts the old result and emits the new result of each group that changed.
     fn emit(
         &mut self,
         groups: &[u32],
@@ -327,7 +330,7 @@ impl GroupAggregate {
         next.rows(changelog::batch(&self.schema, columns, weights)?)
     }
 
-    /// The result of no rows, where there are no keys and no rows have come.
+    /// Emits the result for empty input, such as a count of 0, if there are no keys and no rows have arrived.
     fn start(&mut self, next: &mut Next<'_>) -> Result<()> {
         if !self.is_keyless() || self.started {
             return Ok(());
@@ -367,7 +370,8 @@ impl GroupAggregate {
         all.filter(|group| self.is_there(*group)).map(|group| group as u32).collect()
     }
 
-    /// Throws out groups without rows, and values that are gone. Only after a snapshot has taken note of them.
+    /// Removes empty groups and dead entries if there are many. A snapshot must have recorded their deletion
+    /// first.
     fn compact(&mut self) -> Result<()> {
         let groups_before = self.keys.count();
         let is_sparse =
@@ -424,7 +428,7 @@ impl Operator for GroupAggregate {
             self.log.clear();
             changed = self.live_groups();
         }
-        // A job that goes on from here then gives their keys places without going to and fro in its memory.
+        // Storing keys in hash table order lets a restore insert them with few cache misses.
         let changed = self.keys.in_order(changed)?;
         self.push_changes(&changed)?;
         let keys = self.kernel.key_schema().fields().len();
@@ -441,7 +445,8 @@ impl Operator for GroupAggregate {
     }
 
     fn takes_state_in_parts(&self) -> bool {
-        // In memory, what is made of values that are counted one by one is made when all of them are there.
+        // Without spilling, accumulators are rebuilt from their entries once, so all chunks must arrive
+        // together.
         self.cold.is_some() || !self.counts_values
     }
 
@@ -482,7 +487,7 @@ impl Operator for GroupAggregate {
     }
 }
 
-/// Which rows are not the same in both. Values that cannot be compared count as different.
+/// Returns for each row whether any column differs. Values that cannot be compared count as different.
 fn differs(before: &[ArrayRef], after: &[ArrayRef], rows: usize) -> Vec<bool> {
     let mut differs = vec![false; rows];
     for (before, after) in before.iter().zip(after) {

@@ -1,4 +1,5 @@
-//! `MIN` and `MAX` of rows that are taken back too: when the best value goes, the next one must be known.
+//! `MIN` and `MAX` over updating input. All values are kept, because retracting the minimum or maximum
+//! exposes the next one.
 
 use std::{collections::BTreeSet, sync::Arc};
 
@@ -15,19 +16,19 @@ use super::{
     values::{Rows, Values},
 };
 
-/// All values of each group, in order.
+/// The distinct values of each group, in sorted order.
 pub struct Ordered {
     entries: Entries,
     data_type: DataType,
     is_max: bool,
     converter: RowConverter,
-    /// Group, and value as bytes that are ordered like it.
+    /// Pairs of a group id and a value in Arrow's order-preserving row format.
     values: BTreeSet<(u32, Box<[u8]>)>,
     value_bytes: usize,
 }
 
 impl Ordered {
-    /// No values yet.
+    /// Creates empty state for `MAX` if `is_max`, otherwise for `MIN`.
     pub fn new(entries: Entries, data_type: DataType, is_max: bool) -> Result<Self> {
         let converter = RowConverter::new(vec![SortField::new(data_type.clone())])?;
         Ok(Self { entries, data_type, is_max, converter, values: BTreeSet::new(), value_bytes: 0 })
@@ -85,7 +86,7 @@ impl Values for Ordered {
     }
 
     fn state_types(&self) -> Vec<DataType> {
-        // It follows from the entries.
+        // The state is rebuilt from the entries.
         Vec::new()
     }
 
@@ -120,7 +121,7 @@ impl Values for Ordered {
     }
 
     fn bytes(&self) -> usize {
-        // A node of the tree takes about twice what it holds.
+        // A B-tree node uses about twice the size of its elements.
         let nodes = self.values.len() * 2 * size_of::<(u32, Arc<[u8]>)>();
         self.entries.bytes() + nodes + self.value_bytes
     }

@@ -1,4 +1,4 @@
-//! Which groups are in memory: those that were asked for lately, where the others are on the disk; and which are forgotten.
+//! Spills the least recently used groups to disk, loads them on demand, and applies the state TTL.
 
 use std::sync::Arc;
 
@@ -18,18 +18,18 @@ use crate::{
     state::{StateChunk, local_disk::LocalDisk, lsm::Known},
 };
 
-/// After so many changes that wait for a snapshot it is looked whether they are too many for memory.
+/// While spilling, the size of the state log is checked after each batch of this many groups.
 const SPILLED_ROWS: usize = 256 << 10;
 
 impl GroupAggregate {
-    /// Forgets groups that do not change for long. Not called where groups are on the disk already.
+    /// Sets the state TTL. Call it before [`Self::keep_on_disk`].
     pub fn forget_after(&mut self, expiry: Expiry) {
-        // Without keys there is always a result.
+        // An aggregation without keys always has a result, so it never expires.
         self.expiry = (!self.is_keyless()).then_some(expiry);
     }
 
-    /// Keeps in memory only as many groups as there is room for, the others on this disk. Not without keys, and not where values are kept one
-    /// by one and forgotten after a time: then all groups stay in memory, which is said by `false`.
+    /// Enables spilling to `disk`. Returns `false`, and keeps all state in memory, if there are no keys, or
+    /// if an aggregate counts individual values that have a TTL or cannot be stored.
     pub fn keep_on_disk(&mut self, disk: &LocalDisk) -> Result<bool> {
         let is_timed = self.expiry.is_some();
         let keys = &self.keys;
@@ -48,7 +48,7 @@ impl GroupAggregate {
         Ok(true)
     }
 
-    /// The groups of these keys, in memory.
+    /// Returns the group id of each row, loading spilled groups and creating new ones.
     pub(super) fn intern(&mut self, keys: &[ArrayRef], rows: usize) -> Result<Vec<usize>> {
         let known = self.keys.count();
         let groups = self.keys.intern(keys, rows)?.to_vec();
@@ -79,7 +79,7 @@ impl GroupAggregate {
         Ok(groups)
     }
 
-    /// Takes back a chunk of values of groups, which are brought into memory.
+    /// Restores a chunk of entries, after loading the groups that they belong to.
     pub(super) fn restore_entries(&mut self, chunk: Arc<StateChunk>, unstored: bool) -> Result<()> {
         let keys = self.kernel.key_schema().fields().len();
         let groups =
@@ -97,7 +97,7 @@ impl GroupAggregate {
         self.fit()
     }
 
-    /// Forgets the groups in memory that have not changed for long, when it is time to look for them.
+    /// Clears the expired groups in memory, if a sweep is due.
     pub(super) fn forget_old(&mut self) -> Result<()> {
         let Some(oldest_ms) = self.expiry.as_mut().and_then(Expiry::look) else { return Ok(()) };
         let old =
@@ -106,7 +106,7 @@ impl GroupAggregate {
         self.forget(&old)
     }
 
-    /// Nothing is known of these groups any more. What is out of them stays as it is.
+    /// Clears the state of `groups` without retracting their results.
     fn forget(&mut self, groups: &[u32]) -> Result<()> {
         for group in groups {
             let group = *group as usize;
@@ -121,7 +121,7 @@ impl GroupAggregate {
         self.values.iter_mut().try_for_each(|values| values.forget(groups))
     }
 
-    /// Takes the memory that it needs, or makes do with less.
+    /// Resizes the memory reservation to fit the state, spilling first if necessary.
     pub(super) fn fit(&mut self) -> Result<()> {
         let bytes = self.bytes();
         let Some(cold) = &self.cold else { return self.memory.try_resize(bytes) };
@@ -132,11 +132,11 @@ impl GroupAggregate {
         Ok(())
     }
 
-    /// Leaves groups that were not asked for lately to the disk.
+    /// Flushes, then evicts the least recently used groups, or all groups if that frees too little.
     fn make_room(&mut self) -> Result<()> {
         let changed = self.dirty.take();
         let Some(cold) = &mut self.cold else { return Ok(()) };
-        // More changes than twice what there is are not worth writing down: the next snapshot reads everything from the disk.
+        // Once the log is more than twice the live state, a full snapshot is cheaper than keeping it.
         cold.all_wanted |= self.log.is_long(self.live);
         for entries in entries_of(&mut self.values) {
             cold.all_wanted |= entries.is_long();
@@ -166,7 +166,7 @@ impl GroupAggregate {
         Ok(())
     }
 
-    /// Leaves to the disk, which has everything, all groups but these.
+    /// Evicts all groups except `hot`. Requires a preceding flush.
     fn keep_in_memory(&mut self, hot: &[u32]) -> Result<()> {
         let before = self.keys.count();
         let groups = self.keys.keep(hot)?;
@@ -177,14 +177,14 @@ impl GroupAggregate {
         self.keep_groups(&groups)
     }
 
-    /// Leaves changes that wait for a snapshot to the disk when they take much of the memory.
+    /// Spills the state log if it uses too much memory.
     fn spill_changes(&mut self) -> Result<()> {
         let Some(cold) = &self.cold else { return Ok(()) };
         let keys = self.kernel.key_schema().fields().len();
         cold.hot.spill_waiting(&mut self.log, self.key_groups, |batch| Ok(batch.columns()[..keys].to_vec()))
     }
 
-    /// Writes the groups that have changed to the disk.
+    /// Writes changed groups and their entries to the LSM tables.
     pub(super) fn save(&mut self) -> Result<()> {
         let Some(cold) = &mut self.cold else { return Ok(()) };
         let groups = cold.unsaved.take();

@@ -1,4 +1,4 @@
-//! `SUM`, of the three types that sums are computed in.
+//! `SUM` over `BIGINT`, `DOUBLE` and `DECIMAL`, the three types in which sums are computed.
 
 use std::sync::Arc;
 
@@ -13,24 +13,24 @@ use datafusion::error::Result;
 
 use super::values::{Rows, Values, gather};
 
-/// A type of numbers and how they are added up.
+/// The arithmetic of a type that can be summed.
 pub trait Summand: ArrowPrimitiveType {
-    /// A type that is wide enough for what sums may be on the way.
+    /// The type of the running total, which may be wider than the input.
     type Total: ArrowPrimitiveType;
 
-    /// The type of totals that are kept, for numbers of this type.
+    /// Returns the Arrow type of the running total for an input type.
     fn total_type(number: &DataType) -> DataType;
 
-    /// A number, so many times.
+    /// Multiplies an input value by its row's weight.
     fn times(number: Self::Native, weight: i64) -> <Self::Total as ArrowPrimitiveType>::Native;
 
-    /// One total and another.
+    /// Adds two totals. Integers wrap on overflow.
     fn plus(
         total: <Self::Total as ArrowPrimitiveType>::Native,
         more: <Self::Total as ArrowPrimitiveType>::Native,
     ) -> <Self::Total as ArrowPrimitiveType>::Native;
 
-    /// The sum, if it has not too many digits.
+    /// Converts a total to the result type. Returns `None` if a decimal exceeds the maximum precision.
     fn result(total: <Self::Total as ArrowPrimitiveType>::Native) -> Option<Self::Native>;
 }
 
@@ -98,18 +98,18 @@ impl Summand for Decimal128Type {
 
 type Total<T> = <<T as Summand>::Total as ArrowPrimitiveType>::Native;
 
-/// Sums; NULL of no numbers.
+/// The sum of each group, which is NULL if the group has no non-NULL values.
 pub struct Sum<T: Summand> {
-    /// The type of results.
+    /// The type of the result.
     data_type: DataType,
-    /// Whether numbers go again: where none is left, their total is nothing.
+    /// Whether to reset a total when all its values have been retracted.
     takes_back: bool,
     totals: Vec<Total<T>>,
     counts: Vec<i64>,
 }
 
 impl<T: Summand> Sum<T> {
-    /// No sums yet. `takes_back`: of numbers that are taken back after they have come.
+    /// Creates empty state. Set `takes_back` if the input retracts values that this accumulator has seen.
     pub fn new(data_type: DataType, takes_back: bool) -> Self {
         Self { data_type, takes_back, totals: Vec::new(), counts: Vec::new() }
     }
@@ -120,7 +120,7 @@ impl<T: Summand> Sum<T> {
         self.totals[group] = T::plus(self.totals[group], total);
         self.counts[group] += count;
         if self.takes_back && self.counts[group] == 0 {
-            // What rounding has left of numbers that are gone.
+            // Discard the floating-point error left by the retracted values.
             self.totals[group] = Total::<T>::default();
         }
     }

@@ -1,4 +1,4 @@
-//! Results are those of the rows that are there, whatever came in between, and whatever was stopped in between.
+//! Checks group aggregation against a reference model, across retractions, spilling and restarts.
 
 use std::{cell::Cell, collections::BTreeMap, path::Path, sync::Arc, time::Duration};
 
@@ -42,10 +42,10 @@ use crate::{
     watermark::Watermark,
 };
 
-/// What the tests compute: `COUNT(*), SUM(v), MIN(v), MAX(v), COUNT(DISTINCT v)`, by these names.
+/// Aliases for `COUNT(*), SUM(v), MIN(v), MAX(v), COUNT(DISTINCT v)`.
 const FUNCTIONS: [&str; 5] = ["count", "sum", "min", "max", "different"];
 
-/// The first so many of them, by `k` or of everything.
+/// Builds a kernel for the first `functions` of `FUNCTIONS`, grouped by `k` if `keyed`.
 fn kernel(keyed: bool, functions: usize) -> Kernel {
     let rows = schema(&["k", "v"], false);
     let value = || vec![col("v", &rows).unwrap()];
@@ -72,7 +72,6 @@ fn kernel(keyed: bool, functions: usize) -> Kernel {
     Kernel::of(&plan).unwrap()
 }
 
-/// The same, as an aggregation of what arrives.
 fn aggregate_of(arriving: Arriving, keyed: bool, functions: usize) -> GroupAggregate {
     aggregate_with(arriving, keyed, functions, memory())
 }
@@ -88,12 +87,12 @@ fn aggregate_with(
     GroupAggregate::new(kernel(keyed, functions), arriving, output, KEY_GROUPS, memory).unwrap()
 }
 
-/// All of them.
+/// Creates an in-memory aggregation with all of `FUNCTIONS`.
 fn aggregate(keyed: bool, updating: bool) -> Any {
     Any::One(Box::new(aggregate_of(Arriving::Rows { updating }, keyed, FUNCTIONS.len())))
 }
 
-/// The same, most of whose groups are on the disk.
+/// Creates a `COUNT` and `SUM` aggregation that spills.
 fn on_disk(folder: &Path, updating: bool, memory_bytes: usize) -> GroupAggregate {
     let mut aggregate = aggregate_of(Arriving::Rows { updating }, true, 2);
     assert!(aggregate.keep_on_disk(&disk(folder, &pool(memory_bytes))).unwrap());
@@ -104,14 +103,14 @@ fn all_functions(updating: bool, memory: MemoryReservation) -> GroupAggregate {
     aggregate_with(Arriving::Rows { updating }, true, FUNCTIONS.len(), memory)
 }
 
-/// The same with all functions: values that are known one by one are on the disk too.
+/// Creates a spilling aggregation with all of `FUNCTIONS`, so that entries are spilled too.
 fn all_on_disk(folder: &Path, updating: bool, pool: &Arc<dyn MemoryPool>) -> Any {
     let mut aggregate = all_functions(updating, memory_of(pool));
     assert!(aggregate.keep_on_disk(&disk(folder, pool)).unwrap());
     Any::One(Box::new(aggregate))
 }
 
-/// The results by their definition.
+/// Computes the expected results directly from `rows`.
 fn expected(rows: &ZSet, keyed: bool) -> ZSet {
     let mut groups: BTreeMap<Option<i64>, Vec<(Option<i64>, i64)>> = BTreeMap::new();
     if !keyed {
@@ -142,7 +141,7 @@ fn event() -> impl Strategy<Value = Event> {
     prop_oneof![4 => Just(Event::Nothing), 2 => Just(Event::Checkpoint), 1 => Just(Event::Restart)]
 }
 
-/// A key, a value, and whether such a row is to go.
+/// A key, a value, and whether to try to retract that row.
 type Wish = (Option<i64>, Option<i64>, bool);
 
 fn batches() -> impl Strategy<Value = Vec<(Vec<Wish>, Event)>> {
@@ -188,10 +187,10 @@ proptest! {
     }
 }
 
-/// A first phase of so many functions that gathers everything, and the columns between the phases.
+/// Creates a local phase with no limit on the mini-batch size.
 fn local(keyed: bool, functions: usize) -> LocalGroupAggregate {
     let mut fields = if keyed { vec![Field::new("key0", DataType::Int64, true)] } else { Vec::new() };
-    // The weight, a count, a sum with its count, a least and a greatest value.
+    // The state columns are: weight, count, sum and its count, minimum, maximum.
     let states = [0, 2, 4, 5, 6][functions];
     fields.extend((0..states).map(|at| Field::new(format!("state{at}"), DataType::Int64, true)));
     let gathering = MiniBatch { wait_ms: 500, rows: u64::MAX };
@@ -202,7 +201,7 @@ fn local(keyed: bool, functions: usize) -> LocalGroupAggregate {
 proptest! {
     #[test]
     fn two_phases_are_as_good_as_one(batches in batches(), updating in any::<bool>(), keyed in any::<bool>()) {
-        // The least and the greatest of rows that are taken back must know all values.
+        // With retractions, `MIN` and `MAX` need every value and have no partial aggregate.
         let functions = if updating { 2 } else { 4 };
         let input = schema(&["k", "v"], updating);
         let mut locals = [local(keyed, functions), local(keyed, functions)];
@@ -212,7 +211,7 @@ proptest! {
         for (wishes, event) in batches {
             for (key, value, remove) in wishes {
                 let change = table.change(vec![key, value], remove && updating);
-                // A row goes the way that it came.
+                // A retraction goes to the same subtask as its insertion.
                 let local = &mut locals[usize::from(value > Some(2))];
                 local.rows(batch(&input, &[change]), &mut Next::new(&mut [], &mut Vec::new())).unwrap();
             }
@@ -266,7 +265,7 @@ fn rows_are_gathered_until_there_are_enough_or_it_is_time() {
     local.wake(at + 1, &mut next).unwrap();
     assert_eq!(local.wake_at_ms(), None);
     let [Element::Watermark(_), Element::Rows(rows)] = &out[..] else { panic!("{out:?}") };
-    // The key, two rows, of which two count, a sum of five of two numbers.
+    // Key 1, weight 2, count 2, and a sum of 5 over 2 values.
     let row: Vec<i64> =
         rows.columns().iter().map(|column| column.as_primitive::<Int64Type>().value(0)).collect();
     assert_eq!((rows.num_rows(), row), (1, vec![1, 2, 2, 5, 2]));
@@ -374,7 +373,7 @@ fn groups_that_do_not_change_are_forgotten() {
         run.checkpoint();
         add(&mut run, 140, KEYS..KEYS + 1);
         add(&mut run, 141, 0..2);
-        // What was out of the one that was forgotten stays out, and it begins anew.
+        // An expired group's result is not retracted, and the group starts again from zero.
         let result = |key: i64, count: i64| (vec![Some(key), Some(count), Some(count)], 1);
         let mut expected: ZSet = (0..KEYS + 1).map(|key| result(key, 1)).collect();
         expected.insert(result(0, 1).0, 2);

@@ -1,4 +1,4 @@
-//! What one aggregate knows of every group.
+//! The interface between a group aggregation and the state of each of its aggregate functions.
 
 use arrow::{
     array::{ArrayRef, BooleanArray, Int64Array},
@@ -9,25 +9,25 @@ use datafusion::error::Result;
 
 use super::entries::{Changes, Entries};
 
-/// Rows that an aggregate is to count, or, with a weight below zero, to count no more.
+/// The input of one aggregate function. Rows with a negative weight are retractions.
 pub struct Rows<'a> {
-    /// The group of each.
+    /// The group id of each row.
     pub groups: &'a [usize],
-    /// The arguments.
+    /// The arguments of the function.
     pub columns: &'a [ArrayRef],
-    /// Which rows count; all where not given.
+    /// The rows that pass the `FILTER` clause; `None` means all.
     pub filter: Option<NullBuffer>,
-    /// The weight of each; one where not given.
+    /// `None` means that every weight is 1.
     pub weights: Option<&'a Int64Array>,
 }
 
 impl Rows<'_> {
-    /// The rows for which a `FILTER` clause is true.
+    /// Converts the result of a `FILTER` clause to a validity mask.
     pub fn filter(mask: Option<&BooleanArray>) -> Option<NullBuffer> {
         mask.map(|mask| NullBuffer::new(mask.values().clone()))
     }
 
-    /// The rows that count and have no NULL among their arguments; all where there is nothing to leave out.
+    /// Returns the rows that pass the filter and have no NULL argument, or `None` if all do.
     pub fn valid(&self) -> Option<NullBuffer> {
         let mut valid = self.filter.clone();
         for column in self.columns {
@@ -36,7 +36,7 @@ impl Rows<'_> {
         valid.filter(|valid| valid.null_count() > 0)
     }
 
-    /// Calls `take` with row, group and weight of those rows.
+    /// Calls `take` with the index, group and weight of each valid row.
     pub fn each(&self, mut take: impl FnMut(usize, usize, i64)) {
         let rows = self.groups.iter().copied().enumerate();
         match (self.valid(), self.weights) {
@@ -52,30 +52,31 @@ impl Rows<'_> {
     }
 }
 
-/// One aggregate's values, a group beside the other.
+/// The state of one aggregate function for all groups, indexed by group id. Unlike DataFusion's
+/// `GroupsAccumulator`, it takes weighted rows and can read any group without consuming it.
 pub trait Values: Send {
-    /// Makes room for so many groups.
+    /// Grows the state to hold `groups` groups.
     fn resize(&mut self, groups: usize);
 
-    /// Takes rows.
+    /// Accumulates or retracts `rows`.
     fn update(&mut self, rows: &Rows<'_>) -> Result<()>;
 
-    /// The results of these groups, as they are now.
+    /// Returns the current result of each of `groups`.
     fn results(&mut self, groups: &[u32]) -> Result<ArrayRef>;
 
-    /// The types of the columns that are kept of a group.
+    /// Returns the types of the state columns.
     fn state_types(&self) -> Vec<DataType>;
 
-    /// Those columns.
+    /// Returns the state columns of `groups`, leaving the state intact.
     fn states(&mut self, groups: &[u32]) -> Result<Vec<ArrayRef>>;
 
-    /// Adds such columns of other rows to what these groups have. Not of values that are counted one by one.
+    /// Merges partial states into `groups`. Fails for aggregates that have entries.
     fn merge(&mut self, groups: &[usize], states: &[ArrayRef]) -> Result<()>;
 
-    /// Puts such columns in the place of what these groups have.
+    /// Overwrites the state of `groups` with `states`.
     fn set(&mut self, groups: &[usize], states: &[ArrayRef]) -> Result<()>;
 
-    /// Takes such columns of new groups, the first of which has number `first`, behind all that there are.
+    /// Appends the states of new groups. `first` is the current number of groups.
     fn extend(&mut self, first: usize, states: &[ArrayRef]) -> Result<()> {
         let rows = states.first().map_or(0, |column| column.len());
         self.resize(first + rows);
@@ -83,37 +84,38 @@ pub trait Values: Send {
         self.set(&groups, states)
     }
 
-    /// These groups have nothing any more.
+    /// Resets `groups` to the empty state.
     fn forget(&mut self, groups: &[u32]) -> Result<()>;
 
-    /// Keeps only these groups: the first of them is then group zero.
+    /// Keeps only `groups`, renumbered by their position in the slice.
     fn keep(&mut self, groups: &[u32]) -> Result<()>;
 
-    /// The bytes it holds.
+    /// Returns the memory used, in bytes.
     fn bytes(&self) -> usize;
 
-    /// The values that it counts one by one, which are a table of the state by themselves.
+    /// Returns the per-value counts, if the aggregate has any. They are checkpointed as a separate state
+    /// table.
     fn entries(&mut self) -> Option<&mut Entries> {
         None
     }
 
-    /// Entries have come into memory, or left it, beside those that rows bring about.
+    /// Applies entries that were loaded from disk or restored, bypassing `update`.
     fn entries_changed(&mut self, _changes: &Changes) -> Result<()> {
         Ok(())
     }
 
-    /// All of its entries have come back: computes what follows from them.
+    /// Recomputes the state from the entries, once all of them are restored.
     fn rebuild(&mut self) -> Result<()> {
         Ok(())
     }
 }
 
-/// The values of these places.
+/// Returns the elements of `values` at the given indices.
 pub fn gather<T: Copy>(values: &[T], places: &[u32]) -> Vec<T> {
     places.iter().map(|place| values[*place as usize]).collect()
 }
 
-/// The values that are counted one by one, of each aggregate that does.
+/// Iterates over the per-value counts of the aggregates that have them.
 pub fn entries_of(values: &mut [Box<dyn Values>]) -> impl Iterator<Item = &mut Entries> {
     values.iter_mut().filter_map(|values| values.entries())
 }

@@ -1,26 +1,25 @@
-//! What a side of a join knows of its rows on the disk: which of those in memory are there, and which keys are in memory with all their rows.
+//! The on-disk state of one side of a join, and how it relates to the rows in memory.
 
 use crate::operator::{cold_rows::ColdRows, marks::Marks};
 
-/// Where a side's rows are that are not in memory.
+/// A side's spilled rows, with the load and flush status of the keys and rows in memory.
 pub struct ColdSide {
-    /// The rows on the disk.
     pub rows: ColdRows,
-    /// How many rows each key has.
+    /// The number of rows of each key, in memory or on disk.
     pub counts: Vec<i64>,
-    /// Whether all rows of a key are in memory.
+    /// For each key, whether all its rows are in memory.
     pub is_whole: Vec<bool>,
-    /// Keys of which rows have come or gone since the disk was last written.
+    /// Keys whose header has changed since the last flush.
     pub unsaved_keys: Marks,
-    /// Rows in memory that have come, gone or changed since then.
+    /// Rows inserted, updated or deleted since the last flush.
     pub unsaved: Marks,
-    /// Whether the disk has each row in memory, as it was.
+    /// For each row in memory, whether the disk has a copy, which may be stale.
     pub on_disk: Vec<bool>,
     next_number: u64,
 }
 
 impl ColdSide {
-    /// A side whose rows go there.
+    /// Creates the state for a side that spills to `rows`.
     pub fn new(rows: ColdRows) -> Self {
         Self {
             rows,
@@ -33,20 +32,20 @@ impl ColdSide {
         }
     }
 
-    /// Makes room for so many keys.
+    /// Grows the per-key vectors to hold `keys` keys.
     pub fn resize(&mut self, keys: usize) {
         self.counts.resize(keys, 0);
         self.is_whole.resize(keys, true);
     }
 
-    /// Numbers for rows that nothing else tells apart.
+    /// Allocates unique ids for insert-only rows, which are not identified by their hash.
     pub fn numbers(&mut self, rows: usize) -> Vec<u64> {
         let first = self.next_number;
         self.next_number += rows as u64;
         (first..self.next_number).collect()
     }
 
-    /// A new row is in memory.
+    /// Records that a new row was added in memory.
     pub fn added(&mut self, row: usize, key: usize) {
         self.on_disk.resize(row + 1, false);
         self.counts[key] += 1;
@@ -54,7 +53,8 @@ impl ColdSide {
         self.unsaved_keys.mark(key);
     }
 
-    /// A row in memory has changed; says whether it is to stay there: one that is gone must be remembered until it is gone from the disk.
+    /// Records a change of a row's weight, and returns whether the row must stay linked. A deleted row stays
+    /// as a tombstone while the disk has a copy.
     pub fn changed(&mut self, row: usize, key: usize, was_there: bool, is_there: bool) -> bool {
         self.counts[key] += i64::from(is_there) - i64::from(was_there);
         self.unsaved.mark(row);
@@ -62,30 +62,30 @@ impl ColdSide {
         is_there || self.on_disk[row]
     }
 
-    /// Rows have come into memory that are on the disk; so many rows are in memory now.
+    /// Records that the rows just appended came from disk. `rows` is the new total in memory.
     pub fn loaded(&mut self, rows: usize) {
         self.on_disk.resize(rows, true);
     }
 
-    /// Whether the disk has a row in memory, as it was.
+    /// Returns whether the disk has a copy of an in-memory row.
     pub fn is_on_disk(&self, row: usize) -> bool {
         self.on_disk.get(row).copied().unwrap_or_default()
     }
 
-    /// Only these keys are left in memory: the first of them is then key zero.
+    /// Keeps only `keys`, renumbered by their position in the slice.
     pub fn keep_keys(&mut self, keys: &[u32]) {
         self.counts = keys.iter().map(|key| self.counts[*key as usize]).collect();
         self.is_whole = keys.iter().map(|key| self.is_whole[*key as usize]).collect();
         self.unsaved_keys.reset();
     }
 
-    /// Only rows that are on the disk as they are have been kept in memory, with new numbers.
+    /// Resets the per-row status after rows were renumbered. Requires a preceding flush.
     pub fn kept(&mut self) {
         self.unsaved.reset();
         self.on_disk.clear();
     }
 
-    /// The bytes it holds.
+    /// Returns the memory used, in bytes.
     pub fn bytes(&self) -> usize {
         self.counts.capacity() * size_of::<i64>()
             + self.is_whole.capacity()

@@ -1,9 +1,9 @@
-//! Joins of all rows of two streams.
+//! The regular streaming join, which keeps all rows of both inputs.
 //!
-//! Both sides are kept (`side`), their keys numbered by one table. Rows that come are paired with those of the other side that have
-//! the same key; weights are multiplied. Where rows without a partner matter (outer, semi and anti joins), rows that come
-//! may also give partners to rows of the other side, or take the last one away (`operator`). Where not all rows fit into memory,
-//! those of keys that were not asked for lately are on the disk (`residence`).
+//! `side` stores one input's rows; both sides share a table of key ids. `operator` pairs each arriving row
+//! with the other side's rows of the same key and multiplies their weights. In outer, semi and anti joins, an
+//! arriving row also changes the output for a stored row if it adds that row's first match or retracts its
+//! last. With the `lsm` backend, `spill` moves the least recently used keys to `disk_state`.
 
 mod cold_side;
 mod side;

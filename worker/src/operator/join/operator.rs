@@ -1,4 +1,5 @@
-//! What rows that come mean for the pairs, and for rows without a partner.
+//! The `Join` operator: computes the changelog of joined pairs and of the single rows that outer, semi, anti
+//! and mark joins emit.
 
 use std::sync::Arc;
 
@@ -31,60 +32,58 @@ use crate::{
     watermark::Watermark,
 };
 
-/// Pairs that go on at once.
+/// Maximum pairs per output batch.
 const BATCH_ROWS: usize = 8192;
 
-/// Keys without rows are thrown out when they are more than this and than twice the rows.
+/// The key table is rebuilt when it has this many more keys than twice the number of live rows.
 const DEAD_MAX: usize = 16 << 10;
 
-/// What is joined how.
+/// The kind, condition and output schema of a regular join.
 pub struct JoinPlan {
-    /// Which rows are put out.
     pub kind: JoinKind,
-    /// What must be equal, of the left and of the right side.
+    /// The equality keys of the left and right sides.
     pub keys: [Vec<Arc<dyn PhysicalExpr>>; 2],
-    /// Whether NULL equals NULL.
+    /// Whether NULL keys match each other, as in `IS NOT DISTINCT FROM`.
     pub nulls_equal: bool,
-    /// What must hold besides, over both sides' columns.
+    /// The rest of the condition, over the left columns followed by the right columns.
     pub filter: Option<Arc<dyn PhysicalExpr>>,
-    /// The columns put out.
     pub schema: SchemaRef,
 }
 
-/// What becomes of a side's rows by whether they have a partner.
+/// What a side emits for a row on its own, depending on whether the row has a match.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 enum Alone {
-    /// Nothing: only pairs come out.
+    /// The side's rows appear only in pairs, if at all.
     Ignored,
-    /// A row without a partner comes out with NULLs in the place of one.
+    /// Outer join: an unmatched row is emitted with NULLs for the other side.
     Padded,
-    /// A row with a partner comes out.
+    /// A row is emitted if it has a match.
     Semi,
-    /// A row without a partner comes out.
+    /// A row is emitted if it has no match.
     Anti,
-    /// Each row comes out, and behind its columns whether it has a partner.
+    /// Every row is emitted, with an extra column that says whether it has a match.
     Marked,
 }
 
-/// A join.
+/// A symmetric hash join of two insert-only or updating streams.
 pub struct Join {
     gives_pairs: bool,
     nulls_equal: bool,
     pub(super) filter: Option<Arc<dyn PhysicalExpr>>,
     schema: SchemaRef,
-    /// Both sides' columns.
+    /// The left columns followed by the right columns.
     pair_schema: SchemaRef,
     pub(super) keys: KeyTable,
     pub(super) sides: [SideRows; 2],
     alone: [Alone; 2],
     pub(super) touched: Marks,
-    /// Which keys are in memory, where not all are.
+    /// `None` if all state stays in memory.
     pub(super) hot: Option<HotKeys>,
     pub(super) key_groups: u16,
     pub(super) memory: MemoryReservation,
 }
 
-/// Pairs of rows that have come and rows that are there.
+/// Candidate pairs, as indices of an incoming row and of a stored row of the other side.
 #[derive(Default)]
 struct Pairs {
     incoming: Vec<u32>,
@@ -98,16 +97,16 @@ impl Pairs {
     }
 }
 
-/// How the partners of the other side's rows have changed, and of the rows that have come.
+/// The effect of one batch on match counts. A match count is the total weight of a row's matches.
 struct Matches {
-    /// For each row that has come: the weight of its partners.
+    /// The match count of each incoming row.
     incoming: Vec<i64>,
-    /// Rows of the other side, each with the weight that its partners had before.
+    /// The affected rows of the other side, each with its match count before the batch.
     before: Vec<(u32, i64)>,
 }
 
 impl Join {
-    /// A join of rows with these columns, of the left and of the right side.
+    /// Creates a join of the left and right `inputs`.
     pub fn new(
         plan: JoinPlan,
         inputs: &[SchemaRef; 2],
@@ -155,17 +154,18 @@ impl Join {
         })
     }
 
-    /// Forgets rows of each side that do not change for long, where that is ever too long.
+    /// Sets the state TTL of the left and right sides. `None` keeps a side's rows forever.
     pub fn forget_after(&mut self, expiry: [Option<Expiry>; 2]) {
         self.sides.iter_mut().zip(expiry).for_each(|(side, expiry)| side.expiry = expiry);
     }
 
-    /// Whether rows come out by whether they have a partner.
+    /// Returns whether either side emits rows on their own, which is true of all but inner joins.
     pub(super) fn has_alone(&self) -> bool {
         self.alone != [Alone::Ignored; 2]
     }
 
-    /// Takes rows of one side; `next` is not given while state comes back. Returns those that are kept.
+    /// Joins and stores a batch. Returns it without the rows whose NULL key cannot match. `next` is `None`
+    /// during a restore, which emits nothing.
     fn take(
         &mut self,
         side: usize,
@@ -183,6 +183,7 @@ impl Join {
         let changes_others =
             self.filter.is_none() && self.alone[1 - side] != Alone::Ignored && next.is_some();
         if !self.load(side, &incoming, &keys, known, counts_partners || gives_pairs || changes_others)? {
+            // The batch needs too many spilled rows at once, so process it in halves.
             let half = batch.num_rows() / 2;
             for part in [batch.slice(0, half), batch.slice(half, batch.num_rows() - half)] {
                 self.take(side, &part, next.as_deref_mut())?;
@@ -215,7 +216,7 @@ impl Join {
         Ok(incoming.kept)
     }
 
-    /// Throws out keys without rows where they are many.
+    /// Rebuilds the key table if many keys have no rows.
     fn compact(&mut self) -> Result<()> {
         let live: usize = self.sides.iter().map(SideRows::len).sum();
         if self.keys.count() > 2 * live + DEAD_MAX {
@@ -229,7 +230,7 @@ impl Join {
         Ok(())
     }
 
-    /// Rows that can have no partner and are not kept.
+    /// Handles rows with a NULL key, which never match and are not stored.
     fn without_key(
         &self,
         side: usize,
@@ -244,7 +245,7 @@ impl Join {
         self.emit_alone(side, rows.columns().to_vec(), weights, false, next)
     }
 
-    /// Pairs rows that have come with those of the other side.
+    /// Pairs the incoming rows with the other side's rows, emits the pairs, and counts matches.
     fn pairs(
         &mut self,
         side: usize,
@@ -261,7 +262,7 @@ impl Join {
                 let weight = changelog::weight(&incoming.weights, row);
                 let room = BATCH_ROWS - pairs.len();
                 let mut taken = 0;
-                // A key with many rows gives its pairs a batch at a time.
+                // The pairs of a key with many rows span several batches.
                 for kept in other.with_key(*key).skip(from).take(room) {
                     pairs.incoming.push(row as u32);
                     pairs.kept.push(kept);
@@ -286,6 +287,7 @@ impl Join {
         Ok(matches)
     }
 
+    /// Materializes candidate pairs, applies the filter, and emits the pairs that pass.
     fn put_together(
         &mut self,
         side: usize,
@@ -332,7 +334,7 @@ impl Join {
         }
     }
 
-    /// Takes note of pairs for which the condition holds.
+    /// Updates the match counts for the pairs at `held`, which passed the filter.
     fn count_partners(
         &mut self,
         side: usize,
@@ -355,7 +357,7 @@ impl Join {
         }
     }
 
-    /// Puts out rows by how many partners each has.
+    /// Emits single rows for a join with a filter, which needs a match count per row.
     fn by_partners(
         &self,
         side: usize,
@@ -376,7 +378,7 @@ impl Join {
         self.alone_kept(1 - side, &rows, weights, next)
     }
 
-    /// Puts out rows by whether the other side has their key.
+    /// Emits single rows for a join without a filter, where a row has a match if the other side has its key.
     fn by_keys(
         &mut self,
         side: usize,
@@ -414,7 +416,8 @@ impl Join {
         self.alone_kept(1 - side, &rows, weights, next)
     }
 
-    /// Whether a row comes out, or goes, when the weight of its partners changes so.
+    /// Returns 1 to emit a row or -1 to retract it when its match count goes from `before` to `after`. For
+    /// example, a first match retracts the NULL-padded row of an outer join.
     fn sign(&self, side: usize, before: i64, after: i64) -> Option<i64> {
         let gets = match (before > 0, after > 0) {
             (false, true) => 1,
@@ -428,7 +431,7 @@ impl Join {
         }
     }
 
-    /// Rows that have come, as far as they come out alone.
+    /// Emits the incoming rows that appear in the output on their own.
     fn alone_incoming(
         &self,
         side: usize,
@@ -459,7 +462,7 @@ impl Join {
         Ok(())
     }
 
-    /// Rows that come out because they have a partner now, or none any more.
+    /// Emits or retracts stored rows that gained their first match or lost their last.
     fn alone_kept(&self, side: usize, rows: &[u32], weights: Vec<i64>, next: &mut Next<'_>) -> Result<()> {
         if rows.is_empty() {
             return Ok(());

@@ -1,7 +1,8 @@
-//! Which rows are in memory: those of keys that were asked for lately, as far as they were needed; the others are on the disk.
+//! Spills a join's least recently used keys to disk, and loads rows on demand.
 //!
-//! A row that comes is paired with the other side's rows of its key, so these are read where memory has not all of them. Of its own side
-//! only the row that it changes is looked for, by its hash: a key may have many rows that nobody reads again.
+//! An incoming row is paired with all of the other side's rows of its key, so those are loaded. On its own
+//! side, only the row that it updates is looked up, by hash. A key may have many rows that are never read
+//! again.
 
 use std::{collections::HashSet, sync::Arc};
 
@@ -26,8 +27,8 @@ use crate::{
 };
 
 impl Join {
-    /// Keeps in memory only as many rows as there is room for, the others on this disk. Not without keys, and not where the disk cannot
-    /// keep such rows: then all stay in memory, which is said by `false`. After [`Self::forget_after`].
+    /// Enables spilling to `disk`. Returns `false`, and keeps all rows in memory, if the join has no equality
+    /// keys or a column type cannot be stored. Call it after [`Self::forget_after`].
     pub fn keep_on_disk(&mut self, disk: &LocalDisk) -> Result<bool> {
         let keys = Arc::clone(self.keys.schema());
         let supported = self.sides.iter().all(|side| ColdRows::supports(&keys, &side.schema));
@@ -46,8 +47,8 @@ impl Join {
         Ok(true)
     }
 
-    /// Brings into memory what rows of one side ask for, of which the first `known` keys were there; `false` where that is too much
-    /// at once. `with_others`: whether they are paired with the rows of the other side.
+    /// Loads the spilled rows that `incoming` needs, or returns `false` if they are too many to load at once.
+    /// Key ids from `known` upwards are new in memory. `with_others` requests the other side's rows.
     pub(super) fn load(
         &mut self,
         side: usize,
@@ -65,7 +66,8 @@ impl Join {
             let columns = self.keys.take(&new)?;
             self.sides.iter_mut().try_for_each(|side| side.meet(&new, &columns))?;
         }
-        // Of rows that the disk has and that are too old, only those know that are read.
+        // Per-key totals include expired rows on disk until those are read, so with a TTL all rows must be
+        // loaded.
         let counts_by_key = self.filter.is_none() && self.has_alone();
         let with_all = counts_by_key && self.sides.iter().any(|side| side.expiry.is_some());
         let missing = [(1 - side, with_others || with_all), (side, with_all)].map(|(side, is_needed)| {
@@ -85,7 +87,7 @@ impl Join {
         Ok(true)
     }
 
-    /// Takes the memory that it needs, or makes do with less.
+    /// Resizes the memory reservation to fit the state, spilling first if necessary.
     pub(super) fn fit(&mut self) -> Result<()> {
         let bytes = self.bytes();
         let Some(hot) = &self.hot else { return self.memory.try_resize(bytes) };
@@ -96,7 +98,7 @@ impl Join {
         Ok(())
     }
 
-    /// Leaves rows of keys that were not asked for lately to the disk; all rows, where that is not enough.
+    /// Flushes, then evicts the least recently used keys, or all keys if that frees too little.
     fn make_room(&mut self) -> Result<()> {
         let Some(hot) = &self.hot else { return Ok(()) };
         let kept = hot.hot();
@@ -117,7 +119,7 @@ impl Join {
         Ok(())
     }
 
-    /// Leaves to the disk, which has everything, all rows but those of these keys.
+    /// Evicts all keys except `keys`. Requires a preceding flush.
     fn keep_keys(&mut self, keys: &[u32]) -> Result<()> {
         let mut new_number = vec![None; self.keys.count()];
         let keys = self.keys.keep(keys)?;
@@ -127,7 +129,7 @@ impl Join {
         self.sides.iter_mut().try_for_each(|side| side.keep_keys(&keys, &new_number))
     }
 
-    /// Adds a side's rows to a snapshot: what has changed since the last one, or all.
+    /// Adds a side to a snapshot: incrementally, or in full if its state log is incomplete or too long.
     pub(super) fn snapshot_side(&mut self, side: usize, snapshot: &mut Snapshot) -> Result<()> {
         let side = &mut self.sides[side];
         let is_long = side.log.is_long(side.live);
@@ -150,7 +152,7 @@ impl Join {
 }
 
 impl SideRows {
-    /// Learns how many rows there are of keys that are new in memory.
+    /// Reads the row count and total weight of keys that are new in memory.
     fn meet(&mut self, new: &[u32], columns: &[ArrayRef]) -> Result<()> {
         let Some(cold) = self.cold.as_mut().filter(|cold| !cold.rows.is_empty) else { return Ok(()) };
         let heads = cold.rows.heads(columns)?;
@@ -162,7 +164,7 @@ impl SideRows {
         Ok(())
     }
 
-    /// Those of these keys that have rows which are not in memory, each once.
+    /// Returns the distinct keys among `keys` that are not fully loaded.
     fn missing(&self, keys: &[usize]) -> Vec<u32> {
         let Some(cold) = &self.cold else { return Vec::new() };
         let mut missing: Vec<u32> =
@@ -172,14 +174,14 @@ impl SideRows {
         missing
     }
 
-    /// About how much memory the rows of these keys take.
+    /// Estimates the memory needed for all rows of `keys`.
     fn bytes_of(&self, keys: &[u32]) -> usize {
         let Some(cold) = &self.cold else { return 0 };
         let rows: i64 = keys.iter().map(|key| cold.counts[*key as usize]).sum();
         bytes_about(rows, self.rows.bytes(), self.rows.count())
     }
 
-    /// Brings all rows of these keys into memory; those that are there are newer.
+    /// Loads all rows of the `missing` keys. Rows already in memory are newer and take precedence.
     fn load_keys(&mut self, missing: &[u32], columns: Vec<ArrayRef>) -> Result<()> {
         let Some(cold) = self.cold.as_ref().filter(|_| !missing.is_empty()) else { return Ok(()) };
         let found = cold.rows.all_of(&columns)?;
@@ -202,7 +204,7 @@ impl SideRows {
         Ok(())
     }
 
-    /// Brings those rows into memory that rows which have come may change.
+    /// Loads the spilled rows that equal an incoming row, so that their weights can be updated.
     fn load_rows(&mut self, incoming: &Incoming, keys: &[usize]) -> Result<()> {
         let Some(cold) = &self.cold else { return Ok(()) };
         let (mut wanted, mut numbers, mut places) = (HashSet::new(), Vec::new(), Vec::new());
@@ -226,7 +228,7 @@ impl SideRows {
         self.loaded(rows, &keys)
     }
 
-    /// Rows that the disk has come into memory. Those that are too old are gone.
+    /// Adds rows read from disk to memory, and deletes the expired ones.
     fn loaded(&mut self, rows: Kept, keys: &[usize]) -> Result<()> {
         let (first, oldest_ms) = (self.rows.count(), self.expiry.as_ref().map(Expiry::oldest_ms));
         self.hold(rows, keys)?;
@@ -248,7 +250,7 @@ impl SideRows {
         self.weights[row] != 0 && self.changed_ms[row] <= oldest_ms
     }
 
-    /// A row in memory is gone.
+    /// Deletes an expired row without emitting a retraction.
     fn forget(&mut self, row: usize) {
         let key = self.key_of[row] as usize;
         self.totals[key] -= std::mem::take(&mut self.weights[row]);
@@ -258,8 +260,8 @@ impl SideRows {
         }
     }
 
-    /// Forgets the rows in memory that have not changed for long. Those on the disk are forgotten when they are read, and are left out when the
-    /// next snapshot stores all that is there.
+    /// Deletes the expired rows in memory and requests a full snapshot, which skips the expired rows on disk.
+    /// Those are deleted when they are next loaded.
     pub(super) fn forget_in_memory(&mut self, oldest_ms: i64) {
         let old: Vec<usize> = (0..self.rows.count()).filter(|row| self.is_old(*row, oldest_ms)).collect();
         let Some(cold) = self.cold.as_mut().filter(|cold| !cold.rows.is_empty || !old.is_empty()) else {
@@ -273,11 +275,11 @@ impl SideRows {
         }
     }
 
-    /// Writes what has changed in memory to the disk.
+    /// Writes changed rows and key headers to the LSM table.
     fn save(&mut self, keys: &KeyTable) -> Result<()> {
         let Some(cold) = &mut self.cold else { return Ok(()) };
         let (mut rows, heads) = (cold.unsaved.take(), cold.unsaved_keys.take());
-        // What has come and gone since the last time was never there.
+        // A row that was inserted and deleted between two flushes needs no tombstone.
         rows.retain(|row| self.weights[*row as usize] != 0 || cold.on_disk[*row as usize]);
         if rows.is_empty() && heads.is_empty() {
             return Ok(());
@@ -301,7 +303,7 @@ impl SideRows {
         Ok(())
     }
 
-    /// Leaves only rows of these keys in memory, which have new numbers.
+    /// Keeps only the rows of `keys`. `new_number` maps old key ids to new ones.
     fn keep_keys(&mut self, keys: &[u32], new_number: &[Option<u32>]) -> Result<()> {
         let kept = |row: &u32| new_number[self.key_of[*row as usize] as usize];
         let rows: Vec<u32> = self.live_rows().into_iter().filter(|row| kept(row).is_some()).collect();
@@ -319,7 +321,7 @@ impl SideRows {
         Ok(())
     }
 
-    /// Takes note that a row's partners have changed.
+    /// Marks a row for flushing after its match count has changed.
     pub(super) fn partners_changed(&mut self, row: u32) {
         if let Some(cold) = &mut self.cold {
             cold.unsaved.mark(row as usize);

@@ -1,4 +1,4 @@
-//! The rows of one side of a join, by key.
+//! The state of one side of a join: columnar rows, chained into a linked list per key.
 
 use std::{
     collections::{HashMap, hash_map::Entry},
@@ -26,63 +26,62 @@ use crate::{
     state::{StateChunk, key_group::hashes},
 };
 
-/// No row.
+/// Ends a linked list.
 const NONE: u32 = u32::MAX;
 
-/// Rows that are gone are thrown out when they are more than this and than those that are there.
+/// The row store is compacted when dead rows outnumber live rows by more than this.
 const DEAD_MAX: usize = 16 << 10;
 
-/// One side's rows.
+/// The stored rows of one join input. A row is dead when its weight is zero.
 pub struct SideRows {
-    /// What must be equal.
+    /// The side's equality keys.
     pub keys: Vec<Arc<dyn PhysicalExpr>>,
-    /// Its changes.
     pub log: StateLog,
-    /// The columns of its rows, without their weight.
+    /// The input schema without the weight column.
     pub schema: SchemaRef,
     pub(super) updating: bool,
     pub(super) rows: RowStore,
-    /// The first row with each key.
+    /// For each key, the first row of its list.
     first: Vec<u32>,
-    /// The row behind each with the same key.
+    /// For each row, the next row with the same key.
     next: Vec<u32>,
-    /// The key of each row.
+    /// The key id of each row.
     pub(super) key_of: Vec<u32>,
-    /// The weight of each row; empty where each is one.
+    /// The weight of each row. Empty for an insert-only side that does not spill.
     pub(super) weights: Vec<i64>,
-    /// What tells each row from the others of its key: of one that may be taken back its hash. Empty where nothing is looked for by it.
+    /// Identifies each row within its key: by its hash on an updating side, otherwise by a sequence number.
+    /// Empty for an insert-only side that does not spill.
     pub(super) hashes: Vec<u64>,
-    /// The sum of the weights of the rows with each key.
+    /// The total weight of each key's rows.
     pub(super) totals: Vec<i64>,
-    /// How many partners each row has; empty where that follows from its key.
+    /// The match count of each row. Empty unless the join has a filter and emits this side's rows on their
+    /// own.
     pub partners: Vec<i64>,
     counts_partners: bool,
     pub(super) live: usize,
-    /// When each row was added or changed last; empty where that does not matter.
+    /// The last update time of each row; empty without a state TTL.
     pub(super) changed_ms: Vec<i64>,
     pub(super) expiry: Option<Expiry>,
-    /// Where rows are that are not in memory; all are where there is no such place.
+    /// `None` if all rows stay in memory.
     pub(super) cold: Option<ColdSide>,
 }
 
-/// Rows of a batch that can have partners.
+/// An input batch, prepared for joining.
 pub struct Incoming {
-    /// The rows, without weights.
+    /// The rows that can match, without the weight column.
     pub rows: RecordBatch,
-    /// Their weights.
     pub weights: Weights,
-    /// Both.
+    /// The same rows in the input schema, for the state log.
     pub kept: RecordBatch,
-    /// Their keys.
     pub keys: Vec<ArrayRef>,
-    /// Their hashes; empty where no row is taken back.
+    /// The hash of each whole row; empty on an insert-only side.
     pub hashes: Vec<u64>,
-    /// Rows whose key is NULL, which equals nothing.
+    /// Rows that cannot match because their key contains a NULL.
     pub without_key: Option<(RecordBatch, Weights)>,
 }
 
 impl SideRows {
-    /// A side with rows of `input`. `counts_partners`: a row's partners must be counted one by one.
+    /// Creates an empty side. With `counts_partners`, it keeps a match count for each row.
     pub fn new(
         table: u16,
         keys: Vec<Arc<dyn PhysicalExpr>>,
@@ -111,7 +110,7 @@ impl SideRows {
         }
     }
 
-    /// Forgets the rows that have not changed for long, when it is time to look for them. What is out of them stays as it is.
+    /// Deletes expired rows if a sweep is due. Their results are not retracted.
     pub fn forget_old(&mut self) -> Result<()> {
         let Some(oldest_ms) = self.expiry.as_mut().and_then(Expiry::look) else { return Ok(()) };
         if self.cold.is_some() {
@@ -133,17 +132,17 @@ impl SideRows {
         if self.updating { self.rewrite_log() } else { Ok(()) }
     }
 
-    /// Whether its rows are taken back too.
+    /// Returns whether the input can contain retractions.
     pub fn is_updating(&self) -> bool {
         self.updating
     }
 
-    /// The keys of rows.
+    /// Evaluates the side's equality keys on `rows`.
     pub fn keys_of(&self, rows: &RecordBatch) -> Result<Vec<ArrayRef>> {
         keys_of(&self.keys, rows)
     }
 
-    /// A batch, divided by whether its rows have a key.
+    /// Evaluates the keys of a batch and, unless `nulls_equal`, sets aside the rows with a NULL key.
     pub fn incoming(&self, batch: &RecordBatch, nulls_equal: bool) -> Result<Incoming> {
         let (rows, weights) = changelog::split(batch)?;
         let keys = self.keys_of(&rows)?;
@@ -169,7 +168,7 @@ impl SideRows {
         if self.updating { hashes(rows.columns(), rows.num_rows()) } else { Ok(Vec::new()) }
     }
 
-    /// Makes room for so many keys.
+    /// Grows the per-key vectors to hold `keys` keys.
     pub fn resize(&mut self, keys: usize) {
         if keys > self.first.len() {
             self.first.resize(keys, NONE);
@@ -178,12 +177,12 @@ impl SideRows {
         }
     }
 
-    /// The rows with a key.
+    /// Iterates over the live in-memory rows of `key`.
     pub fn with_key(&self, key: usize) -> impl Iterator<Item = u32> + '_ {
         self.linked(key).filter(|row| self.weights.get(*row as usize) != Some(&0))
     }
 
-    /// The same, with those that are gone and still have to be taken out on the disk.
+    /// Iterates over the in-memory rows of `key`, including tombstones for rows on disk.
     pub(super) fn linked(&self, key: usize) -> impl Iterator<Item = u32> + '_ {
         let mut at = self.first[key];
         std::iter::from_fn(move || {
@@ -195,22 +194,22 @@ impl SideRows {
         })
     }
 
-    /// The weight of a row.
+    /// Returns the multiplicity of a stored row.
     pub fn weight(&self, row: u32) -> i64 {
         self.weights.get(row as usize).copied().unwrap_or(1)
     }
 
-    /// The sum of the weights of the rows with a key.
+    /// Returns the total weight of the rows of `key`.
     pub fn total(&self, key: usize) -> i64 {
         self.totals[key]
     }
 
-    /// These rows.
+    /// Gathers the columns of the given rows.
     pub fn take(&self, rows: &[u32]) -> Result<Vec<ArrayRef>> {
         self.rows.take(rows)
     }
 
-    /// Adds rows, or takes back those that are there. `partners`: how many each has.
+    /// Applies insertions and retractions. `partners` has the match count of each incoming row, or is empty.
     pub fn apply(&mut self, incoming: &Incoming, keys: &[usize], partners: &[i64]) -> Result<()> {
         let rows = incoming.rows.num_rows();
         for (row, key) in keys.iter().enumerate() {
@@ -226,7 +225,8 @@ impl SideRows {
             return self.append(&incoming.rows, kept, keys);
         }
         let mut added: Vec<u32> = Vec::with_capacity(rows);
-        // What comes and goes in one batch stays in it, whichever is first; not where each row has one place on the disk.
+        // Equal new rows of one batch are stored separately, even if their weights cancel. With spilling they
+        // must be merged, because they share one LSM entry.
         let mut weights = Vec::with_capacity(rows);
         let mut places = self.cold.as_ref().map(|_| HashMap::new());
         for (row, key) in keys.iter().enumerate() {
@@ -266,8 +266,9 @@ impl SideRows {
         self.append(&rows, Kept { numbers, weights, partners, ..Kept::default() }, &own_keys)
     }
 
-    /// Changes the weight of a row that is there; says whether it is. Of two rows with one key, a hash of 64 bits tells whether they
-    /// are the same. `partners`: how many it has, if it comes again.
+    /// Adds `weight` to a stored row, and returns `false` if there is no such row. Rows of one key are
+    /// considered equal if their 64-bit hashes are. `partners` is the match count to set if a tombstone is
+    /// revived.
     fn change(&mut self, key: usize, hash: u64, weight: i64, partners: Option<i64>) -> bool {
         let (mut before, mut at) = (NONE, self.first[key]);
         while at != NONE && self.hashes[at as usize] != hash {
@@ -305,7 +306,7 @@ impl SideRows {
         true
     }
 
-    /// Adds rows with these keys.
+    /// Stores new rows and counts them as live.
     fn append(&mut self, rows: &RecordBatch, kept: Kept, keys: &[usize]) -> Result<()> {
         let first = self.rows.count();
         let kept = Kept { columns: rows.columns().to_vec(), ..kept };
@@ -317,7 +318,7 @@ impl SideRows {
         Ok(())
     }
 
-    /// Has rows in memory from now on.
+    /// Appends new or loaded rows to the row store and links them to their keys.
     pub(super) fn hold(&mut self, kept: Kept, keys: &[usize]) -> Result<()> {
         let first = self.rows.count();
         self.rows.push(kept.columns, keys.len())?;
@@ -338,7 +339,8 @@ impl SideRows {
         Ok(())
     }
 
-    /// Takes note of changes for the next snapshot. Rows that are only added are there anyway.
+    /// Appends changes to the state log. An insert-only side in memory skips this and snapshots its row store
+    /// instead.
     pub fn note(&mut self, changes: RecordBatch) -> Result<()> {
         if let Some(cold) = &self.cold {
             if !cold.rows.all_wanted {
@@ -353,14 +355,14 @@ impl SideRows {
         if self.log.is_long(self.live) { self.rewrite_log() } else { Ok(()) }
     }
 
-    /// Puts into the log what a snapshot needs.
+    /// Adds the new row blocks of an insert-only side in memory to the state log, ahead of a snapshot.
     pub fn prepare_log(&mut self) {
         if !self.updating && self.cold.is_none() {
             self.rows.seal().iter().for_each(|block| self.log.push(block.clone()));
         }
     }
 
-    /// Takes back a chunk whose rows are there again.
+    /// Registers a restored chunk in the state log, after its rows have been applied.
     pub fn restored(&mut self, chunk: Arc<StateChunk>, unstored: bool) {
         self.log.restore(chunk);
         match &mut self.cold {
@@ -369,7 +371,7 @@ impl SideRows {
         }
     }
 
-    /// Replaces the log by what is there.
+    /// Replaces the state log with the live rows.
     fn rewrite_log(&mut self) -> Result<()> {
         self.log.clear();
         let schema = with_weight(&self.schema);
@@ -381,7 +383,7 @@ impl SideRows {
         Ok(())
     }
 
-    /// Throws out rows that are gone where they are many.
+    /// Removes dead rows if there are many.
     pub fn compact(&mut self) -> Result<()> {
         if self.rows.count() <= 2 * self.live + DEAD_MAX {
             return Ok(());
@@ -409,7 +411,7 @@ impl SideRows {
         Ok(())
     }
 
-    /// So many keys are left, and rows have their new numbers; they are linked again afterwards.
+    /// Clears the lists after keys were renumbered. The caller must relink the rows.
     pub(super) fn renamed(&mut self, keys: usize) {
         self.first = vec![NONE; keys];
     }
@@ -418,7 +420,7 @@ impl SideRows {
         self.first.fill(NONE);
         self.next.clear();
         for (row, key) in self.key_of.iter().enumerate() {
-            // What is gone is in no list.
+            // Dead rows are unlinked, except for tombstones.
             let is_gone = self.weights.get(row) == Some(&0)
                 && !self.cold.as_ref().is_some_and(|cold| cold.is_on_disk(row));
             let next =
@@ -427,7 +429,7 @@ impl SideRows {
         }
     }
 
-    /// Gives its rows the numbers that their keys have in another table.
+    /// Interns the keys of all live rows in a new table and switches to its ids.
     pub fn renumber(&mut self, keys: &mut KeyTable) -> Result<()> {
         let live = self.live_rows();
         for part in live.chunks(64 << 10) {
@@ -442,13 +444,13 @@ impl SideRows {
         for row in live {
             self.totals[self.key_of[row as usize] as usize] += self.weight(row);
         }
-        // The others are in no list.
+        // Dead rows still have old key ids. They are not linked, so any id in range will do.
         self.key_of.iter_mut().for_each(|key| *key = (*key).min(keys.count().saturating_sub(1) as u32));
         self.link();
         Ok(())
     }
 
-    /// How many rows there are.
+    /// Returns the number of live rows, including spilled ones.
     pub fn len(&self) -> usize {
         self.live
     }
@@ -461,7 +463,7 @@ impl SideRows {
         all.filter(|row| self.weights[*row as usize] != 0).collect()
     }
 
-    /// The bytes it holds.
+    /// Returns the memory used, including the state log.
     pub fn bytes(&self) -> usize {
         let numbers = self.first.capacity() + self.next.capacity() + self.key_of.capacity();
         let wide = self.weights.capacity()
@@ -474,7 +476,7 @@ impl SideRows {
     }
 }
 
-/// What must be equal, of these rows; columns behind those of a side do not matter.
+/// Evaluates `keys` on `rows`, which may have a trailing weight column.
 pub fn keys_of(keys: &[Arc<dyn PhysicalExpr>], rows: &RecordBatch) -> Result<Vec<ArrayRef>> {
     keys.iter().map(|key| key.evaluate(rows)?.into_array(rows.num_rows())).collect()
 }

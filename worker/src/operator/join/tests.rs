@@ -1,4 +1,5 @@
-//! A join puts out what the join of the rows that are there is, whichever came first and whatever was taken back.
+//! Checks every join kind against a nested-loop join, across arrival orders, retractions, spilling and
+//! restarts.
 
 use std::{cell::Cell, path::Path, sync::Arc, time::Duration};
 
@@ -37,7 +38,7 @@ const KINDS: [JoinKind; 9] = [
     JoinKind::RightAnti,
 ];
 
-/// What is joined: `l.k = r.k`, and `l.v < r.w` where asked for.
+/// A join on `l.k = r.k`, and also on `l.v < r.w` if `filtered`.
 #[derive(Debug, Clone, Copy)]
 struct Case {
     kind: JoinKind,
@@ -55,7 +56,7 @@ impl Case {
         Any::Pair(Box::new(self.operator()))
     }
 
-    /// The same, with no more rows in memory than there is room for in so many bytes.
+    /// Creates a join that spills when it exceeds its share of `pool`.
     fn on_disk(&self, folder: &Path, pool: &Arc<dyn MemoryPool>) -> Join {
         let mut join = self.with_memory(memory_of(pool));
         assert!(join.keep_on_disk(&disk(folder, pool)).unwrap());
@@ -94,7 +95,7 @@ impl Case {
         same && (less || !self.filtered)
     }
 
-    /// The join by its definition.
+    /// Computes the expected result with nested loops.
     fn expected(&self, left: &ZSet, right: &ZSet) -> ZSet {
         use JoinKind::{Full, Left, LeftAnti, LeftMark, LeftSemi, Right, RightAnti, RightSemi};
         let mut expected = ZSet::new();
@@ -123,7 +124,7 @@ impl Case {
     }
 }
 
-/// These columns, and behind them one that tells whether a row has a partner.
+/// Appends the boolean column of a mark join.
 fn marked(columns: &SchemaRef, updating: bool) -> SchemaRef {
     let mark = Arc::new(Field::new("mark", DataType::Boolean, false));
     let fields: Vec<_> = columns.fields().iter().cloned().chain([mark]).collect();
@@ -141,7 +142,7 @@ fn case() -> impl Strategy<Value = Case> {
     })
 }
 
-/// Rows of the left or the right side: key, value, and whether such a row is to go.
+/// Whether the batch is for the right side, and its rows: key, value, and whether to try to retract the row.
 type Wishes = (bool, Vec<(Option<i64>, Option<i64>, bool)>);
 
 fn batches() -> impl Strategy<Value = Vec<(Wishes, Event)>> {
@@ -153,7 +154,7 @@ fn batches() -> impl Strategy<Value = Vec<(Wishes, Event)>> {
 }
 
 impl Case {
-    /// Lets batches come to an operator, which gives the join of the rows that are there.
+    /// Feeds `batches` to an operator and checks the accumulated output after each one.
     fn check(&self, batches: Vec<(Wishes, Event)>, make: impl Fn() -> Any) -> Result<(), TestCaseError> {
         let inputs = self.inputs();
         let mut run = Run::new([Some(0), Some(0)], make);
@@ -191,7 +192,7 @@ proptest! {
     }
 }
 
-/// Many times more rows than fit: pairs alone, rows whose partners are counted one by one, and such that are told by their key.
+/// Covers the three code paths: pairs only, match counts per row, and match counts per key.
 #[test]
 fn many_more_rows_than_fit_give_what_they_give_in_memory() {
     const MEMORY_BYTES: usize = 512 << 10;
@@ -231,7 +232,7 @@ fn many_more_rows_than_fit_give_what_they_give_in_memory() {
     }
 }
 
-/// More pairs than go on at once, of one key.
+/// One key produces more pairs than fit into an output batch.
 #[test]
 fn a_key_with_many_rows_gives_all_its_pairs() {
     let case = Case { kind: JoinKind::Inner, filtered: false, nulls_equal: false, updating: [false; 2] };
@@ -295,7 +296,7 @@ fn rows_that_do_not_change_are_forgotten() {
         run.rows(Side::Right, &batch(&right, &[row(1, 9), row(2, 9)]));
         let young = ZSet::from([(vec![Some(1), Some(2), Some(1), Some(9)], 1)]);
         assert_eq!(run.total, young, "updating: {is_updating}, on disk: {is_on_disk}");
-        // What was forgotten is in no checkpoint either.
+        // Expired rows must not reappear after a restore.
         run.restart();
         run.rows(Side::Right, &batch(&right, &[row(2, 8)]));
         assert_eq!(run.total, young, "updating: {is_updating}, on disk: {is_on_disk}");

@@ -1,7 +1,8 @@
-//! Rows that look up others by asking the system that has them.
+//! The asynchronous lookup join, which queries an external system by key.
 //!
-//! What comes in waits in a queue until its answer is there; rows come out in their order, or, where that is allowed, as soon as they can,
-//! but none passes a watermark. At a barrier rows that wait are state: they ask again in a job that goes on from there.
+//! Input batches wait in a queue for their responses. They are emitted in input order or, in unordered mode,
+//! as soon as they are ready, but they never cross a watermark. Queued rows are checkpointed and looked up
+//! again after a restore.
 
 use std::{
     collections::{HashMap, VecDeque},
@@ -41,47 +42,50 @@ use crate::{
     watermark::Watermark,
 };
 
-/// Bytes of rows that may wait at once. More come only where an operator before this one puts out more at once.
+/// The operator reports that it is full at this many queued bytes. It can exceed the limit if a chained
+/// upstream operator emits several batches in one call.
 const WAITING_BYTES_MAX: usize = 32 << 20;
 
-/// What is made of the rows that a system gives.
+/// Describes how rows from the external system are prepared for the join.
 pub struct FoundRows {
-    /// Filters and columns.
+    /// The query's filters and projections on the lookup table.
     pub calc: Calc,
-    /// Their keys, equal to those of the rows that ask.
+    /// The join keys, over the output of `calc`.
     pub keys: Vec<Arc<dyn PhysicalExpr>>,
-    /// Their columns.
+    /// The output schema of `calc`.
     pub schema: SchemaRef,
 }
 
-/// What the system is asked by.
+/// Describes how the external system is queried.
 pub struct AskedBy {
-    /// For each column of the key: which of the values that are looked up it is equal to, and its type.
+    /// For each column of the lookup key: the index of the join key that supplies it, and its type in the
+    /// table.
     pub key: Vec<(usize, DataType)>,
-    /// When, and how often.
+    /// The capacity, timeout, output order and retry settings.
     pub asking: Asking,
-    /// Which answers are kept.
+    /// The cache limits; `None` disables caching.
     pub cache: Option<PartialCache>,
-    /// The way to who asks.
+    /// The channels to the background task that runs the lookups.
     pub line: Line,
 }
 
-/// A lookup join with a table that is asked for rows by their key.
+/// A lookup join that sends one request per input batch, for the keys that are not cached.
 pub struct LookupJoinByKey {
     plan: LookupPlan,
     found: FoundRows,
     asked_by: AskedBy,
-    /// Keys as bytes, and rows that are found.
+    /// Encodes keys as bytes for hashing and caching.
     key_encoder: RowConverter,
     row_encoder: RowConverter,
     cache: Option<KeyCache>,
     queue: VecDeque<Entry>,
-    /// Rows in the queue: batches, bytes, and how many of the batches have asked.
+    /// The number of batches in `queue`.
     batches: u32,
     bytes: usize,
+    /// The number of requests that have no response yet.
     asked: u32,
     last_question: u64,
-    /// Rows that were kept when that was told last.
+    /// The cache size last reported to the metrics.
     kept_rows: u64,
     input: SchemaRef,
     own_key_group: KeyGroup,
@@ -96,7 +100,8 @@ enum Entry {
 }
 
 impl LookupJoinByKey {
-    /// A join of rows with the columns of `input`. Those that wait at a barrier come back to the subtask that has `own_key_group`.
+    /// Creates the operator. Queued rows are checkpointed under `own_key_group`, so the subtask that owns
+    /// that group restores them.
     pub fn new(
         plan: LookupPlan,
         found: FoundRows,
@@ -141,7 +146,7 @@ impl LookupJoinByKey {
         Ok(())
     }
 
-    /// Asks for the keys of the first rows that have not, as many as may ask at once.
+    /// Resolves the keys of new batches from the cache and sends requests for the rest, up to the capacity.
     fn ask(&mut self) -> Result<()> {
         let now = Instant::now();
         for entry in &mut self.queue {
@@ -167,7 +172,7 @@ impl LookupJoinByKey {
             self.last_question += 1;
             waiting.stage = Stage::Asked(self.last_question);
             let column = |(key, data_type): &(usize, DataType)| -> Result<ArrayRef> {
-                // What the column's type cannot say is in no row of it.
+                // A value that does not fit the column's type becomes NULL and matches no row.
                 Ok(cast(&take(&waiting.keys[*key], &unknown, None)?, data_type)?)
             };
             let repeats = self.asked_by.asking.retry.filter(|_| waiting.repeated > 0);
@@ -197,7 +202,7 @@ impl LookupJoinByKey {
         for wanted in waiting.wanted.iter_mut().filter(|wanted| wanted.found.is_none()) {
             let found: Found = rows_by_key.remove(&wanted.key[..]).unwrap_or_default().into();
             if let Some(cache) = &mut self.cache
-                // Who asks again wants to know what is there then.
+                // Do not cache a miss if retries are enabled, because a retry must reach the external system.
                 && !(found.is_empty() && retry.is_some())
             {
                 cache.put(&wanted.key, &found, now);
@@ -219,7 +224,7 @@ impl LookupJoinByKey {
         Ok(())
     }
 
-    /// What was found, by the bytes of its key.
+    /// Applies the calc to a response and groups its rows by encoded key.
     fn by_key(&self, batches: Vec<RecordBatch>) -> Result<HashMap<Box<[u8]>, Vec<OwnedRow>>> {
         let mut rows_by_key: HashMap<Box<[u8]>, Vec<OwnedRow>> = HashMap::new();
         for batch in batches {
@@ -233,7 +238,7 @@ impl LookupJoinByKey {
         Ok(rows_by_key)
     }
 
-    /// Hands on what need not wait any more.
+    /// Emits the queue entries that are ready, as far as the output order allows.
     fn hand_on(&mut self, next: &mut Next<'_>) -> Result<()> {
         let mut at = 0;
         while let Some(entry) = self.queue.get(at) {
@@ -271,7 +276,7 @@ impl LookupJoinByKey {
         self.plan.join(&waiting.rows, pairs, &table)
     }
 
-    /// Takes as much memory as is needed; answers that are kept give way to rows that wait.
+    /// Resizes the memory reservation, evicting cache entries if the pool is exhausted.
     fn account(&mut self) -> Result<()> {
         loop {
             let kept = self.cache.as_ref().map_or(0, KeyCache::bytes);
@@ -298,7 +303,7 @@ impl Operator for LookupJoinByKey {
     }
 
     fn watermark(&mut self, watermark: Watermark, next: &mut Next<'_>) -> Result<()> {
-        // Of several with no rows between them the last one says all.
+        // A watermark supersedes the watermarks and idle markers directly before it.
         while matches!(self.queue.back(), Some(Entry::Watermark(_) | Entry::Idle)) {
             self.queue.pop_back();
         }
@@ -337,7 +342,7 @@ impl Operator for LookupJoinByKey {
         let mut snapshot = Snapshot::default();
         for entry in &self.queue {
             let Entry::Rows(waiting) = entry else { continue };
-            // Together, so that their order stays.
+            // A single key group keeps the rows together and in order after rescaling.
             let groups = vec![self.own_key_group; waiting.rows.num_rows()];
             snapshot.chunk(&StateChunk::new(0, waiting.rows.clone(), groups));
         }
@@ -349,7 +354,7 @@ impl Operator for LookupJoinByKey {
             let rows = check_schema(&chunk.rows, &self.input)?;
             self.wait(RecordBatch::try_new(Arc::clone(&self.input), rows.columns().to_vec())?)?;
         }
-        // They ask when the task has begun.
+        // Wake the task once it runs, so that the restored rows are looked up.
         self.asked_by.line.woken.notify_one();
         Ok(())
     }

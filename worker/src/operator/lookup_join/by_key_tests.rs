@@ -1,5 +1,5 @@
-//! A join that asks finds what a nested loop finds, whichever question is answered first, and whenever it is stopped and goes on. Who
-//! answers is the test, over the other end of the line.
+//! Checks the asynchronous lookup join against a nested-loop join, across response orders and restarts. The
+//! test plays the external system.
 
 use std::{sync::Arc, time::Duration};
 
@@ -31,13 +31,12 @@ use crate::{
 const CACHE: PartialCache =
     PartialCache { max_rows: 3, expire_after_write: None, expire_after_access: None, keeps_missing: true };
 
-/// An operator and the other end of its line.
+/// The operator under test and the far ends of its channels.
 struct Talk {
     operator: LookupJoinByKey,
     questions: mpsc::Receiver<Question>,
     answers: mpsc::Sender<Answer>,
     asked: Vec<Question>,
-    /// What came out: rows and watermarks.
     out: Vec<Element>,
 }
 
@@ -76,7 +75,7 @@ impl Talk {
         self.call(|operator, next| operator.rows(rows, next).unwrap());
     }
 
-    /// Answers one of the open questions with all rows of the table: more than was asked for.
+    /// Responds to one pending request with the whole table, including rows that were not requested.
     fn answer(&mut self, which: usize, table: &[Row]) {
         let Question { number, .. } = self.asked.remove(which);
         let rows: Vec<(Row, i64)> = table.iter().map(|row| (row.clone(), 1)).collect();
@@ -85,7 +84,7 @@ impl Talk {
         self.call(|operator, next| operator.answers(next).unwrap());
     }
 
-    /// Another one that goes on from where this one is.
+    /// Snapshots the operator and restores a new one from the snapshot.
     fn restarted(mut self, asking: &Asking, cache: Option<PartialCache>) -> Self {
         let chunks = self.operator.snapshot().unwrap().chunks;
         let mut new = Self::new(asking, cache);
@@ -133,7 +132,7 @@ enum Step {
 }
 
 fn steps() -> impl Strategy<Value = Vec<Step>> {
-    // One key is too large for the column of the table.
+    // One key overflows the table's `INT` column.
     let key = prop_oneof![1 => Just(None), 1 => Just(Some(1 << 40)), 8 => (0..6i64).prop_map(Some)];
     let step = prop_oneof![
         4 => prop::collection::vec(key, 1..5).prop_map(Step::Rows),
@@ -207,7 +206,7 @@ fn rows_that_find_nothing_ask_again_and_hold_up_no_others_than_they_must() {
         talk.answer(0, &table(&[1, 2, 3]));
         assert!(talk.joined().contains(&vec![Some(2), Some(0), Some(2), Some(20)]));
         assert_eq!(came(&talk).len(), 3);
-        // What was found is known, what is not there is asked for three times in all.
+        // Key 1 is cached. Key 5 is missing, so it is requested once and retried twice.
         talk.rows(&[rows[0].clone(), vec![Some(5), Some(0)]]);
         for left in [2, 1, 0] {
             assert_eq!(talk.asked.len(), 1, "{left}");

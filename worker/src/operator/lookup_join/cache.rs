@@ -1,4 +1,4 @@
-//! What was found for keys of late: those that were needed last.
+//! The LRU cache of a lookup join with `lookup.cache = PARTIAL`.
 
 use std::{collections::HashMap, sync::Arc};
 
@@ -6,16 +6,16 @@ use arrow::row::OwnedRow;
 use thalweg_connectors::lookup::PartialCache;
 use tokio::time::Instant;
 
-/// The rows of a key, in the form that takes the least room.
+/// The rows of one key, in Arrow's compact row format.
 pub type Found = Arc<[OwnedRow]>;
 
-/// No entry.
+/// Ends the linked list.
 const NONE: u32 = u32::MAX;
 
-/// Room that an entry takes besides its bytes.
+/// The estimated overhead of an entry, excluding its key and rows.
 const ENTRY_BYTES: usize = 2 * size_of::<Entry>();
 
-/// Keys and their rows, in a list from the newest to the oldest.
+/// Maps keys to rows. The entries form a doubly linked list from the most to the least recently used.
 pub struct KeyCache {
     limits: PartialCache,
     by_key: HashMap<Arc<[u8]>, u32>,
@@ -37,13 +37,13 @@ struct Entry {
 }
 
 impl KeyCache {
-    /// An empty one.
+    /// Creates an empty cache with the given size and expiry limits.
     pub fn new(limits: PartialCache) -> Self {
         let (by_key, entries, free) = Default::default();
         Self { limits, by_key, entries, free, newest: NONE, oldest: NONE, rows: 0, bytes: 0 }
     }
 
-    /// What is known of a key.
+    /// Returns the cached rows of `key` unless they have expired, and marks the key as recently used.
     pub fn get(&mut self, key: &[u8], now: Instant) -> Option<Found> {
         let at = *self.by_key.get(key)?;
         let entry = &self.entries[at as usize];
@@ -61,7 +61,7 @@ impl KeyCache {
         Some(Arc::clone(&entry.found))
     }
 
-    /// Keeps what was found for a key, and forgets others that were not needed for longer.
+    /// Caches the rows of `key` if the limits allow it, evicting the least recently used keys to make room.
     pub fn put(&mut self, key: &[u8], found: &Found, now: Instant) {
         if let Some(at) = self.by_key.get(key) {
             self.remove(*at);
@@ -95,7 +95,7 @@ impl KeyCache {
         while self.rows > self.limits.max_rows && self.forget_oldest() {}
     }
 
-    /// Forgets the key that was not needed for longest; says whether there was one.
+    /// Evicts the least recently used key. Returns `false` if the cache is empty.
     pub fn forget_oldest(&mut self) -> bool {
         let is_there = self.oldest != NONE;
         if is_there {
@@ -104,12 +104,12 @@ impl KeyCache {
         is_there
     }
 
-    /// Rows that are kept; a key without any counts as one.
+    /// Returns the number of cached rows. A cached miss counts as one row.
     pub fn rows(&self) -> u64 {
         self.rows
     }
 
-    /// The bytes that it holds.
+    /// Returns the estimated memory used, in bytes.
     pub fn bytes(&self) -> usize {
         self.bytes
     }
@@ -124,7 +124,7 @@ impl KeyCache {
         self.free.push(at);
     }
 
-    /// Makes an entry the newest.
+    /// Inserts an entry at the most recently used end.
     fn link(&mut self, at: u32) {
         let older = std::mem::replace(&mut self.newest, at);
         match older {
@@ -211,7 +211,7 @@ mod tests {
         fn it_keeps_those_that_were_needed_last(steps in prop::collection::vec((0..8u8, 0..3usize, any::<bool>()), 0..60)) {
             let now = Instant::now();
             let mut cache = KeyCache::new(LIMITS);
-            // Oldest first.
+            // The least recently used key is at the front.
             let mut model: VecDeque<(u8, usize)> = VecDeque::new();
             for (key, rows, is_put) in steps {
                 let known = model.iter().position(|(other, _)| *other == key).and_then(|at| model.remove(at));

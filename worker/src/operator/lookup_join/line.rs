@@ -1,4 +1,5 @@
-//! Between an operator and who asks a table's system for it.
+//! The request and response channels between a lookup join and the background task that queries the external
+//! system.
 
 use std::{sync::Arc, time::Duration};
 
@@ -9,34 +10,31 @@ use tokio::{
     time::Instant,
 };
 
-/// Asks for the rows of some keys.
+/// A request for the rows of a set of keys.
 #[derive(Debug)]
 pub struct Question {
-    /// Tells it apart from others on the same line.
+    /// The request id, unique within one [`Line`].
     pub number: u64,
-    /// A column for each of the key, of its type in the table. Each key is there once.
+    /// The distinct keys, cast to the types of the table's key columns.
     pub keys: Vec<ArrayRef>,
-    /// How long is waited before it is asked.
+    /// How long to wait before the lookup; zero except for retries.
     pub delay: Duration,
-    /// When it is too late for an answer.
+    /// When the lookup times out.
     pub deadline: Instant,
 }
 
-/// The answer to a question.
+/// The response to a [`Question`].
 #[derive(Debug)]
 pub struct Answer {
-    /// Which one.
+    /// The id of the request.
     pub number: u64,
-    /// The rows, or why there is no answer.
     pub rows: Result<Vec<RecordBatch>>,
 }
 
-/// The operator's end. Whoever is at the other one takes as many questions at once as the operator may ask.
+/// The operator's end of the channels. The request channel must have room for the join's full capacity.
 pub struct Line {
-    /// Where questions go.
     pub questions: mpsc::Sender<Question>,
-    /// Where answers come from.
     pub answers: mpsc::Receiver<Answer>,
-    /// Wakes the task, which then has its operators look for answers.
+    /// Wakes the task, which then lets its operators poll for responses.
     pub woken: Arc<Notify>,
 }

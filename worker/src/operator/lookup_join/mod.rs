@@ -1,7 +1,8 @@
-//! Joins rows with what a table holds when they come.
+//! Lookup joins: each row is joined with a table's contents at the time the row is processed.
 //!
-//! The rows of the table are loaded beside the task, which hands each new [`table::LookupTable`] over; or they are asked for by key over a
-//! [`line::Line`], and rows wait until their answers are there. Nothing here stands still meanwhile.
+//! [`LookupJoin`] probes a full copy of the table ([`table::LookupTable`]) that is reloaded in the
+//! background. [`LookupJoinByKey`] sends asynchronous requests over a [`line::Line`] and queues rows until
+//! the responses arrive. Neither blocks the task.
 
 pub mod plan;
 pub mod table;

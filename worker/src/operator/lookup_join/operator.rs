@@ -1,4 +1,4 @@
-//! Rows that look up others in memory.
+//! The lookup join for a table that is fully cached in memory.
 
 use std::sync::Arc;
 
@@ -12,7 +12,7 @@ use crate::operator::{
     link::{Next, Operator},
 };
 
-/// A lookup join with a table that is in memory as a whole.
+/// Joins each batch with the most recently loaded copy of the table.
 pub struct LookupJoin {
     plan: LookupPlan,
     table: watch::Receiver<Arc<LookupTable>>,
@@ -20,7 +20,7 @@ pub struct LookupJoin {
 }
 
 impl LookupJoin {
-    /// A join with the table that is handed over last.
+    /// Creates a join that receives reloaded copies through `table`.
     pub fn new(
         plan: LookupPlan,
         table: watch::Receiver<Arc<LookupTable>>,

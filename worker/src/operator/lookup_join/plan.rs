@@ -1,4 +1,4 @@
-//! What comes out for rows that look up others, wherever those are.
+//! Builds the output of both kinds of lookup join from input rows and their matches.
 
 use std::sync::Arc;
 
@@ -11,29 +11,30 @@ use datafusion::{error::Result, physical_expr::PhysicalExpr};
 
 use crate::operator::predicate::mask;
 
-/// Pairs of a row that looks up and a row that it finds, by the order of the former.
+/// Pairs of an input row and a matching table row, sorted by input row.
 #[derive(Debug, Default, PartialEq, Eq)]
 pub struct Pairs {
-    /// Those that look up.
+    /// Indices of the input rows.
     pub asking: Vec<u32>,
-    /// Those that they find.
+    /// Indices of the table rows.
     pub found: Vec<u32>,
 }
 
-/// What is joined how.
+/// The kind, condition and output schema of a lookup join.
 pub struct LookupPlan {
-    /// Whether a row for which nothing is found comes out with NULLs.
+    /// True for a `LEFT JOIN`, which pads unmatched rows with NULLs.
     pub keeps_all: bool,
-    /// What is looked up.
+    /// The join keys, over the input rows.
     pub keys: Vec<Arc<dyn PhysicalExpr>>,
-    /// What must hold besides, over the columns put out.
+    /// The rest of the condition, over the output columns.
     pub filter: Option<Arc<dyn PhysicalExpr>>,
-    /// The columns put out: those of the row, then those that are found.
+    /// The input columns followed by the table's columns.
     pub schema: SchemaRef,
 }
 
 impl LookupPlan {
-    /// The rows put out for `rows`, which have found some of `table`; none where nothing is.
+    /// Builds the joined rows for `pairs`, applying the filter and NULL padding. Returns `None` if there are
+    /// no rows.
     pub fn join(&self, rows: &RecordBatch, pairs: Pairs, table: &RecordBatch) -> Result<Option<RecordBatch>> {
         let Pairs { asking, found } = self.held(rows, pairs, table)?;
         let mut found: Vec<Option<u32>> = found.into_iter().map(Some).collect();
@@ -70,7 +71,7 @@ impl LookupPlan {
         Ok(RecordBatch::try_new_with_options(Arc::clone(&self.schema), columns, &options)?)
     }
 
-    /// The pairs for which the condition holds.
+    /// Returns the pairs that pass the filter.
     fn held(&self, rows: &RecordBatch, pairs: Pairs, table: &RecordBatch) -> Result<Pairs> {
         let Some(filter) = &self.filter else { return Ok(pairs) };
         let found = pairs.found.iter().copied().map(Some).collect();
@@ -82,7 +83,7 @@ impl LookupPlan {
     }
 }
 
-/// The pairs with those rows in their places that have found nothing.
+/// Adds a pair with `None` for each unmatched input row, preserving the input order.
 fn padded(rows: u32, asking: &[u32], found: &[Option<u32>]) -> (Vec<u32>, Vec<Option<u32>>) {
     let (mut all, mut partners) = (Vec::with_capacity(rows as usize), Vec::with_capacity(rows as usize));
     let mut at = 0;

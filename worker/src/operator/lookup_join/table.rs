@@ -1,4 +1,4 @@
-//! All rows of a table, by key. It never changes.
+//! An immutable in-memory copy of a lookup table, indexed by the join key.
 
 use arrow::{
     array::{Array as _, ArrayRef, RecordBatch, make_comparator},
@@ -16,23 +16,22 @@ use std::{cmp::Ordering, sync::Arc};
 use super::plan::Pairs;
 use crate::{operator::keys::evaluated, state::key_group::hashes};
 
-/// No row.
+/// Ends a bucket's chain.
 const NONE: u32 = u32::MAX;
 
-/// A hash table over rows in memory.
+/// A chained hash table over one record batch.
 pub struct LookupTable {
-    /// The rows.
     pub rows: RecordBatch,
     keys: Vec<ArrayRef>,
-    /// The first row of each bucket; a power of two of them.
+    /// The first row of each bucket. The length is a power of two.
     first: Vec<u32>,
-    /// The row behind each in the same bucket.
+    /// For each row, the next row in its bucket.
     next: Vec<u32>,
     hashes: Vec<u64>,
 }
 
 impl LookupTable {
-    /// The rows of some batches with these columns. A row whose key is NULL is never found.
+    /// Indexes `batches` by `keys`. Rows with a NULL in their key never match.
     pub fn new(schema: &SchemaRef, batches: &[RecordBatch], keys: &[Arc<dyn PhysicalExpr>]) -> Result<Self> {
         let rows = concat_batches(schema, batches)?;
         let count = rows.num_rows();
@@ -46,7 +45,7 @@ impl LookupTable {
         let hashes = hashes(&keys, count)?;
         let mut first = vec![NONE; (count * 2).next_power_of_two().max(16)];
         let mut next = vec![NONE; count];
-        // Backwards, so that a key's rows are found in their order.
+        // Insert in reverse, so that each chain lists its rows in table order.
         for row in (0..count).rev() {
             if valid.as_ref().is_none_or(|valid| valid.is_valid(row)) {
                 let bucket = hashes[row] as usize & (first.len() - 1);
@@ -56,7 +55,7 @@ impl LookupTable {
         Ok(Self { rows, keys, first, next, hashes })
     }
 
-    /// The rows with these keys.
+    /// Returns all matches for each row of `keys`.
     pub fn find(&self, keys: &[ArrayRef], rows: usize) -> Result<Pairs> {
         let mut pairs = Pairs::default();
         let valid = validity(keys);
@@ -80,14 +79,14 @@ impl LookupTable {
         Ok(pairs)
     }
 
-    /// The bytes it holds.
+    /// Returns the memory used by the rows and the index.
     pub fn bytes(&self) -> usize {
         let numbers = (self.first.len() + self.next.len()) * size_of::<u32>();
         self.rows.get_array_memory_size() + numbers + self.hashes.len() * size_of::<u64>()
     }
 }
 
-/// Which rows have no NULL in their key.
+/// Returns a mask of the rows that have no NULL in their key. `None` means all rows.
 pub fn validity(keys: &[ArrayRef]) -> Option<NullBuffer> {
     keys.iter().fold(None, |valid, key| NullBuffer::union(valid.as_ref(), key.logical_nulls().as_ref()))
 }

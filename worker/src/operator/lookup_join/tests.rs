@@ -1,4 +1,4 @@
-//! A lookup join finds what a nested loop finds, and what was handed over last.
+//! Checks the fully cached lookup join against a nested-loop join, before and after a reload.
 
 use std::sync::Arc;
 

@@ -1,4 +1,4 @@
-//! A batch of rows while what they look up is asked for.
+//! An input batch of the asynchronous lookup join while it waits for its lookup results.
 
 use std::{collections::HashMap, sync::Arc};
 
@@ -13,44 +13,41 @@ use tokio::time::Instant;
 use super::{cache::Found, plan::Pairs, table::validity};
 use crate::own_bytes::batch_bytes;
 
-/// How far it has come.
+/// The progress of a batch's lookup.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Stage {
-    /// Its keys are to be asked for.
+    /// The request has not been sent.
     New,
-    /// They are asked for, by the question of this number.
+    /// The request with this id is in flight.
     Asked(u64),
-    /// All is known.
+    /// Every key has a result.
     Answered,
 }
 
-/// Rows that wait.
+/// A queued batch with its distinct keys and their results so far.
 #[derive(Clone)]
 pub struct Waiting {
-    /// The rows.
     pub rows: RecordBatch,
-    /// Which of the keys each has; `None` where a part of it is NULL, which is equal to nothing.
+    /// For each row, the index of its key; `None` if the key contains a NULL and cannot match.
     keys_of: Vec<Option<u32>>,
-    /// The values of the keys, each once.
+    /// The distinct keys of the batch.
     pub keys: Vec<ArrayRef>,
-    /// What is known of each.
+    /// The lookup of each distinct key.
     pub wanted: Vec<Wanted>,
-    /// How far it has come.
     pub stage: Stage,
-    /// How often rows asked again for which nothing was found.
+    /// The number of retries so far.
     pub repeated: u32,
-    /// When it is too late for an answer.
+    /// When the lookup times out, including its retries.
     pub deadline: Instant,
-    /// The bytes that it holds.
     pub bytes: usize,
 }
 
-/// One key.
+/// A distinct key and its lookup result.
 #[derive(Clone)]
 pub struct Wanted {
-    /// The key as bytes.
+    /// The key in Arrow's row format.
     pub key: Arc<[u8]>,
-    /// Its rows, once they are known.
+    /// `None` until the result is known; empty for a miss.
     pub found: Option<Found>,
 }
 
@@ -61,7 +58,7 @@ impl Wanted {
 }
 
 impl Waiting {
-    /// Rows that look up these values.
+    /// Prepares `rows` for a lookup by deduplicating their `keys`.
     pub fn new(
         rows: RecordBatch,
         keys: &[ArrayRef],
@@ -90,13 +87,13 @@ impl Waiting {
         Ok(Self { rows, keys_of, keys, wanted, stage: Stage::New, repeated: 0, deadline, bytes })
     }
 
-    /// The places of the keys of which nothing is known.
+    /// Returns the indices of the keys that have no result yet.
     pub fn unknown(&self) -> UInt32Array {
         let unknown = self.wanted.iter().enumerate().filter(|(_, wanted)| wanted.found.is_none());
         unknown.map(|(place, _)| place as u32).collect()
     }
 
-    /// Which rows find which, and all that are found.
+    /// Returns the matching pairs and the table rows that they index.
     pub fn found(&self) -> (Pairs, Vec<&OwnedRow>) {
         let (mut all, mut ranges) = (Vec::new(), Vec::with_capacity(self.wanted.len()));
         for wanted in &self.wanted {
@@ -114,8 +111,8 @@ impl Waiting {
         (pairs, all)
     }
 
-    /// Parts it where rows have found nothing and are to ask again: into those that need not wait for them, and the others. `None` where
-    /// all have found something.
+    /// Splits the batch into rows that are ready and rows that wait for a retry. With `in_order`, all rows
+    /// from the first miss onwards wait. Returns `None` if there was no miss.
     pub fn parted(&self, in_order: bool) -> Result<Option<(Self, Self)>> {
         let is_missed =
             |row: &usize| self.keys_of[*row].is_some_and(|key| self.wanted[key as usize].is_missed());

@@ -1,4 +1,4 @@
-//! Which rows before a row are aggregated with it, and by what.
+//! The frames and aggregate functions that the incremental `OVER` operator supports.
 
 use std::sync::Arc;
 
@@ -17,25 +17,23 @@ use datafusion::{
     },
 };
 
-/// How far back rows are aggregated; up to the row itself.
+/// A window frame that ends at the current row. `None` means `UNBOUNDED PRECEDING`.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Frame {
-    /// So many rows before it; all of them.
+    /// `ROWS n PRECEDING`, as a number of rows.
     Rows(Option<usize>),
-    /// Those whose time is so many milliseconds before its own or less, and those of the same time behind it; all before it.
+    /// `RANGE interval PRECEDING`, in milliseconds. It includes all rows with the current row's time.
     Range(Option<i64>),
 }
 
-/// An aggregate function and the frame that it is over.
+/// An aggregate function with its window frame.
 #[derive(Debug, Clone)]
 pub struct Function {
-    /// The function.
     pub aggregate: Arc<AggregateFunctionExpr>,
-    /// Its frame.
     pub frame: Frame,
 }
 
-/// The functions of a plan that ends in a window operator.
+/// Extracts the functions from a plan whose root is a DataFusion window operator.
 pub fn functions_of(plan: &Arc<dyn ExecutionPlan>) -> Result<Vec<Function>> {
     let exprs = match (plan.downcast_ref::<BoundedWindowAggExec>(), plan.downcast_ref::<WindowAggExec>()) {
         (Some(bounded), _) => bounded.window_expr(),
@@ -73,7 +71,7 @@ impl Frame {
         })
     }
 
-    /// The first row in the frame of the row at `row`, among rows of these times.
+    /// Returns the index of the first row in the frame of `row`. `times` must be sorted.
     pub fn first(self, times: &[i64], row: usize) -> usize {
         match self {
             Frame::Rows(None) | Frame::Range(None) => 0,
@@ -85,7 +83,7 @@ impl Frame {
         }
     }
 
-    /// Behind the last row in the frame of the row at `row`.
+    /// Returns the exclusive end index of the frame of `row`.
     pub fn end(self, times: &[i64], row: usize) -> usize {
         match self {
             Frame::Rows(_) => row + 1,
@@ -93,7 +91,7 @@ impl Frame {
         }
     }
 
-    /// Whether rows leave it.
+    /// Returns whether the frame slides, so that old rows drop out of it.
     pub fn is_bounded(self) -> bool {
         !matches!(self, Frame::Rows(None) | Frame::Range(None))
     }
@@ -114,7 +112,7 @@ fn milliseconds(interval: &ScalarValue) -> Option<i64> {
 }
 
 impl Function {
-    /// The aggregate function of a window expression.
+    /// Converts a window expression. Fails unless it is an aggregate with a supported frame.
     pub fn of(expr: &Arc<dyn WindowExpr>) -> Result<Self> {
         let any = expr.as_any();
         let plain = any.downcast_ref::<PlainAggregateWindowExpr>().map(|expr| expr.get_aggregate_expr());
@@ -128,12 +126,12 @@ impl Function {
         Ok(Self { aggregate: Arc::new(aggregate.clone()), frame: Frame::of(expr.get_window_frame())? })
     }
 
-    /// What it is computed of.
+    /// Returns the argument expressions of the aggregate.
     pub fn arguments(&self) -> Vec<Arc<dyn PhysicalExpr>> {
         self.aggregate.expressions()
     }
 
-    /// An accumulator for it.
+    /// Creates an accumulator, using the sliding variant for a bounded frame.
     pub fn accumulator(&self) -> Result<Box<dyn Accumulator>> {
         match self.frame.is_bounded() {
             true => self.aggregate.create_sliding_accumulator(),

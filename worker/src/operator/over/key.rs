@@ -1,4 +1,4 @@
-//! The rows of one key that later ones are aggregated with, and its accumulators.
+//! The per-key state of `OVER` aggregates, updated incrementally as the frames slide.
 
 use arrow::array::{Array as _, ArrayRef, AsArray as _, RecordBatch};
 use arrow::compute::concat_batches;
@@ -7,13 +7,14 @@ use datafusion::{common::ScalarValue, error::Result, logical_expr::Accumulator};
 
 use super::frame::{Frame, Function};
 
-/// What is kept of a key.
+/// One partition's recent rows and accumulators.
 pub struct Key {
-    /// The rows that may be in a frame of a later row, and the last one: keys, time, arguments.
+    /// The rows that later frames may include, and always the last row. The columns are keys, time and
+    /// arguments.
     pub kept: RecordBatch,
-    /// So many of them, the first ones, are on the disk too.
+    /// The number of leading rows of `kept` that are also on disk.
     saved: usize,
-    /// For each function the rows of `kept` from which on they are in its accumulator, and that.
+    /// For each function, its accumulator and the index in `kept` at which its current frame starts.
     functions: Vec<Running>,
 }
 
@@ -22,17 +23,17 @@ struct Running {
     accumulator: Box<dyn Accumulator>,
 }
 
-/// Where the columns of rows are.
+/// The column layout of the retained rows.
 #[derive(Debug, Clone)]
 pub struct Columns {
-    /// That of the time.
+    /// Index of the time column.
     pub time: usize,
-    /// Those of each function's arguments.
+    /// The range of argument columns of each function.
     pub arguments: Vec<std::ops::Range<usize>>,
 }
 
 impl Key {
-    /// A key with rows as they were kept, of which the disk has the first `saved`.
+    /// Rebuilds the accumulators of bounded frames from `kept`, whose first `saved` rows are also on disk.
     pub fn new(functions: &[Function], columns: &Columns, kept: RecordBatch, saved: usize) -> Result<Self> {
         let mut running = Vec::with_capacity(functions.len());
         let times = times_of(&kept, columns.time);
@@ -50,21 +51,21 @@ impl Key {
         Ok(Self { kept, saved, functions: running })
     }
 
-    /// The rows that are in memory alone.
+    /// Returns the rows that have not been spilled.
     pub fn unsaved(&self) -> RecordBatch {
         self.kept.slice(self.saved, self.kept.num_rows() - self.saved)
     }
 
-    /// Gives the accumulator of a function its state back.
+    /// Restores the accumulator of a function with an unbounded frame.
     pub fn merge_state(&mut self, function: usize, state: &[ArrayRef]) -> Result<()> {
         self.functions[function].accumulator.merge_batch(state)
     }
 
-    /// The state of the accumulator of a function whose frame is unbounded.
+    /// Returns the accumulator state of a function with an unbounded frame.
     pub fn state(&mut self, functions: &[Function], function: usize) -> Result<Vec<ScalarValue>> {
         let accumulator = &mut self.functions[function].accumulator;
         let state = accumulator.state()?;
-        // Some give their state away.
+        // `state()` drains some accumulators, so rebuild this one from the state it returned.
         let mut again = functions[function].accumulator()?;
         let columns = state.iter().map(|value| value.to_array()).collect::<Result<Vec<_>>>()?;
         again.merge_batch(&columns)?;
@@ -72,7 +73,8 @@ impl Key {
         Ok(state)
     }
 
-    /// Takes the next rows of the key, in the order of their times; gives the results of each function for them.
+    /// Processes the key's next rows, which must be sorted by time. Returns one vector of results per
+    /// function.
     pub fn take(
         &mut self,
         functions: &[Function],
@@ -94,17 +96,17 @@ impl Key {
         Ok(results)
     }
 
-    /// Keeps those rows that may be in the frame of a row that follows.
+    /// Drops the rows that no later frame can include.
     fn keep(&mut self, functions: &[Function], all: RecordBatch, times: &[i64]) {
         let bounded =
             functions.iter().zip(&self.functions).filter(|(function, _)| function.frame.is_bounded());
-        // The last one stays in any case: it says which key this is.
+        // Always keep the last row, because the key's values are read from it.
         let last = times.len().saturating_sub(1);
         let first = bounded.map(|(_, running)| running.from).fold(last, usize::min);
         self.saved = self.saved.saturating_sub(first);
         self.kept = match first {
             0 => all,
-            // A slice would hold on to all of it.
+            // Copy the rows, because a slice would keep the dropped rows allocated.
             _ => copied(&all, first),
         };
         for (function, running) in functions.iter().zip(&mut self.functions) {
@@ -115,7 +117,7 @@ impl Key {
         }
     }
 
-    /// Whether no row after this time has any of its rows in a frame.
+    /// Returns whether the key's state is irrelevant to all rows from `time_ms` on.
     pub fn is_over(&self, functions: &[Function], columns: &Columns, time_ms: i64) -> bool {
         let last = times_of(&self.kept, columns.time).last();
         functions.iter().all(|function| match function.frame {
@@ -158,7 +160,7 @@ impl Running {
                 end = row_end;
                 results.push(self.accumulator.evaluate()?);
             } else if let Some(last) = results.last().cloned() {
-                // Of the same time as the row before.
+                // A row with the same time as its predecessor has the same `RANGE` frame.
                 results.push(last);
             }
         }
@@ -180,7 +182,7 @@ fn copied(rows: &RecordBatch, first: usize) -> RecordBatch {
     arrow::compute::take_record_batch(&rest, &indices).unwrap_or(rest)
 }
 
-/// The times of rows, none of which is NULL.
+/// Returns the values of a time column that has no NULLs.
 pub fn times_of(rows: &RecordBatch, column: usize) -> &[i64] {
     let times = rows.column(column).as_primitive_opt::<TimestampMillisecondType>();
     times.map_or(&[], |times| times.values())

@@ -1,7 +1,8 @@
-//! `OVER` in the order of event time: each row's aggregates over the rows of its key before it.
+//! Aggregates with `OVER (PARTITION BY ... ORDER BY event_time)` and frames that end at the current row.
 //!
-//! `frame` says which rows those are, `key` keeps them and their accumulators, [`Over`] holds rows until event time has passed them and
-//! then takes them in order.
+//! [`Over`] buffers rows until the watermark passes them and then processes them in time order. `frame`
+//! defines the frames, `key` holds each partition's rows and accumulators, and `spill` moves partitions to
+//! disk.
 
 mod frame;
 mod key;

@@ -1,4 +1,4 @@
-//! Takes rows in the order of event time.
+//! The `Over` operator: sorts rows by event time and feeds them to the state of their key.
 
 use std::{
     collections::{BTreeMap, BTreeSet},
@@ -34,55 +34,53 @@ use crate::{
     watermark::Watermark,
 };
 
-/// The tables of its state: rows that event time has not passed, rows in frames, accumulators of unbounded frames.
+/// State table ids: rows that wait for the watermark, rows in frames, and accumulators of unbounded frames.
 const HELD: u16 = 0;
 pub(super) const KEPT: u16 = 1;
 const STATES: u16 = 2;
 
-/// Adds aggregates over the rows before it to each row.
+/// Emits each row once, with the aggregates over its frames appended.
 pub struct Over {
     pub(super) shape: Shape,
     pub(super) columns: Columns,
-    /// Keys, time, arguments.
+    /// The schema of rows in frames: keys, time, arguments.
     pub(super) kept_schema: SchemaRef,
-    /// Keys, the states of each function with an unbounded frame.
+    /// The keys, then the accumulator state of each function with an unbounded frame.
     state_schema: SchemaRef,
     pub(super) held: HeldRows,
     pub(super) numbers: Keys,
-    /// By number; `None` where nothing is kept of a key any more.
+    /// Indexed by key id; `None` for a key with no state in memory.
     pub(super) keys: Vec<Option<Key>>,
-    /// What is kept of all keys.
+    /// The total size of the rows retained in `keys`.
     pub(super) kept_bytes: usize,
-    /// Rows of keys that are not in memory.
+    /// `None` if all frames stay in memory.
     pub(super) cold: Option<ColdFrames>,
-    /// So many keys are looked through for those that are needed no more.
+    /// The number of keys at which the next sweep for expired keys runs.
     forget_at: usize,
     progress: Progress,
-    /// Rows that event time has passed by this are still to come out.
+    /// The watermark being processed, while some of its output is still pending.
     completing: Option<Watermark>,
     pub(super) key_groups: u16,
     pub(super) memory: MemoryReservation,
 }
 
-/// Keys below this number are not looked through.
+/// No sweep runs with fewer keys than this.
 const KEYS_MIN: usize = 1024;
 
-/// What its description says.
+/// The configuration of an [`Over`] operator.
 pub struct Shape {
-    /// The column with a row's time.
+    /// Index of the event-time column.
     pub time: usize,
-    /// The keys.
+    /// The `PARTITION BY` expressions.
     pub keys: Vec<Arc<dyn PhysicalExpr>>,
-    /// What is computed, and of which rows.
     pub functions: Vec<Function>,
-    /// The columns of rows.
     pub input: SchemaRef,
-    /// Those of rows with their aggregates.
+    /// The input columns, then one column per function.
     pub output: SchemaRef,
 }
 
 impl Over {
-    /// An operator of this shape.
+    /// Creates the operator for a job with `groups` key groups.
     pub fn new(shape: Shape, groups: u16, memory: MemoryReservation) -> Result<Self> {
         let mut fields = Vec::new();
         for (at, key) in shape.keys.iter().enumerate() {
@@ -127,7 +125,7 @@ impl Over {
         })
     }
 
-    /// Keys, time and arguments of rows.
+    /// Evaluates the keys, time and arguments of `rows`.
     fn needed(&self, rows: &RecordBatch) -> Result<RecordBatch> {
         let count = rows.num_rows();
         let evaluate = |expr: &Arc<dyn PhysicalExpr>| expr.evaluate(rows)?.into_array(count);
@@ -141,7 +139,7 @@ impl Over {
         Ok(RecordBatch::try_new(Arc::clone(&self.kept_schema), columns)?)
     }
 
-    /// Puts out rows that event time has passed.
+    /// Sorts and emits rows that the watermark has passed. Rows with a NULL time are dropped.
     fn complete(&mut self, rows: Vec<RecordBatch>, next: &mut Next<'_>) -> Result<()> {
         let all = concat_batches(&self.shape.input, &rows)?;
         let timed = is_not_null(all.column(self.shape.time))?;
@@ -150,7 +148,7 @@ impl Over {
         self.aggregate(&take_record_batch(&all, &order)?, next)
     }
 
-    /// Puts out rows with their aggregates, in the order of their times.
+    /// Computes and emits the aggregates for rows that are sorted by time.
     fn aggregate(&mut self, sorted: &RecordBatch, next: &mut Next<'_>) -> Result<()> {
         let needed = self.needed(sorted)?;
         let numbers = self.number(&needed)?;
@@ -190,7 +188,7 @@ impl Over {
         next.rows(RecordBatch::try_new_with_options(Arc::clone(&self.shape.output), columns, &options)?)
     }
 
-    /// The numbers of the keys of rows.
+    /// Returns the key id of each row, growing `keys` as needed.
     pub(super) fn number(&mut self, rows: &RecordBatch) -> Result<Vec<usize>> {
         let keys = &rows.columns()[..self.shape.keys.len()];
         let numbers = self.numbers.number(keys, rows.num_rows())?;
@@ -198,7 +196,7 @@ impl Over {
         Ok(numbers)
     }
 
-    /// What is kept of a key, taken out.
+    /// Takes a key's state out of `keys`, or creates an empty one.
     fn key(&mut self, number: usize) -> Result<Key> {
         match self.keys.get_mut(number).and_then(Option::take) {
             Some(key) => Ok(key),
@@ -211,7 +209,8 @@ impl Over {
         }
     }
 
-    /// Forgets keys of which no row is in a frame of those to come, when there are many.
+    /// Drops state that no frame from `time_ms` on can include. Memory is swept only when the number of keys
+    /// has doubled.
     fn forget(&mut self, time_ms: i64) -> Result<()> {
         self.cold.iter_mut().for_each(|cold| cold.forget(time_ms));
         if self.numbers.count() < self.forget_at {
@@ -223,7 +222,7 @@ impl Over {
         self.forget_at = KEYS_MIN.max(2 * self.keys.len());
         self.numbers.clear()?;
         let last = self.last_rows()?;
-        // Their numbers are their places: each is new.
+        // The keys are distinct, so this is expected to assign each one its index in `self.keys`.
         self.numbers.number(&last.columns()[..self.shape.keys.len()], last.num_rows())?;
         Ok(())
     }
@@ -232,7 +231,7 @@ impl Over {
         self.kept_bytes = self.keys.iter().flatten().map(|key| batch_bytes(&key.kept)).sum();
     }
 
-    /// The last row of each key.
+    /// Returns the last row of each key.
     fn last_rows(&self) -> Result<RecordBatch> {
         let last = self.keys.iter().flatten().map(|key| key.kept.slice(key.kept.num_rows() - 1, 1));
         let last: Vec<RecordBatch> = last.collect();
@@ -241,11 +240,11 @@ impl Over {
 
     fn kept_chunk(&self) -> Result<Option<Arc<StateChunk>>> {
         let kept: Vec<RecordBatch> = self.keys.iter().flatten().map(Key::unsaved).collect();
-        // Those of one key may lie in the same buffers as those of all others.
+        // Compact the rows, because they may share buffers with rows that are not retained.
         self.chunk(KEPT, compacted(&concat_batches(&self.kept_schema, &kept)?)?)
     }
 
-    /// The accumulators of unbounded frames.
+    /// Builds the checkpoint chunk for the accumulators of unbounded frames.
     fn state_chunk(&mut self) -> Result<Option<Arc<StateChunk>>> {
         let last = self.last_rows()?;
         let mut columns = last.columns()[..self.shape.keys.len()].to_vec();
@@ -274,7 +273,8 @@ impl Over {
         Ok(Some(StateChunk::new(table, rows, groups)))
     }
 
-    /// Keeps rows behind those that are kept of their keys already; `is_saved`: the disk has them.
+    /// Appends loaded or restored rows to the state of their keys. `is_saved` means that they are also on
+    /// disk.
     pub(super) fn keep(&mut self, rows: &RecordBatch, is_saved: bool) -> Result<()> {
         for (number, of_key) in self.numbered(rows)? {
             let mut kept = take_record_batch(rows, &UInt32Array::from(of_key))?;
@@ -289,7 +289,7 @@ impl Over {
         Ok(())
     }
 
-    /// Numbers for the keys of restored rows, and the rows of each.
+    /// Groups the indices of `rows` by key id.
     fn numbered(&mut self, rows: &RecordBatch) -> Result<BTreeMap<usize, Vec<u32>>> {
         let numbers = self.number(rows)?;
         let mut of_key: BTreeMap<usize, Vec<u32>> = BTreeMap::new();
@@ -300,7 +300,7 @@ impl Over {
     }
 }
 
-/// Which rows are of the first half of the keys that have these numbers, and which of the other.
+/// Returns two row masks, each of which selects half of the distinct keys.
 fn halves(numbers: &[usize]) -> [BooleanArray; 2] {
     let distinct: BTreeSet<usize> = numbers.iter().copied().collect();
     let middle = distinct.iter().nth(distinct.len() / 2).copied().unwrap_or_default();
@@ -392,7 +392,8 @@ impl Operator for Over {
             }
         }
         if is_last && self.cold.as_ref().is_some_and(|cold| !cold.rows.is_empty()) {
-            // A key in memory has all of its rows there.
+            // A key in memory must have all its rows there. The restore may have spilled some of them, so
+            // spill the rest.
             self.leave_keys()?;
         }
         self.fit()

@@ -1,4 +1,4 @@
-//! Which keys are in memory: the rows in frames of the others are on the disk, until event time has passed those frames.
+//! Spills the rows in `RANGE` frames to disk and loads them by key, until the watermark passes those frames.
 
 use std::{collections::HashSet, sync::Arc};
 
@@ -17,27 +17,26 @@ use crate::{
     state::{local_disk::LocalDisk, state_disk::StateDisk},
 };
 
-/// Rows that come into memory at once may take one part in so many of what may be there.
+/// One batch may load at most the operator's memory share divided by this.
 const LOAD_PARTS: usize = 4;
 
-/// Rows in frames that are not in memory.
+/// Spilled rows that later frames may still include.
 pub struct ColdFrames {
-    /// The rows.
     pub rows: KeyedRuns,
-    /// The longest frame.
+    /// The length of the longest frame.
     length_ms: i64,
 }
 
 impl ColdFrames {
-    /// Forgets what is in no frame of rows that come at this time or later.
+    /// Drops the runs that no frame of a row at or after `time_ms` can reach.
     pub fn forget(&mut self, time_ms: i64) {
         self.rows.forget_until(time_ms.saturating_sub(self.length_ms).saturating_sub(1));
     }
 }
 
 impl Over {
-    /// Leaves rows to this disk when there is no room for them: those that wait for event time, and those in frames, where all frames have a
-    /// length in time. Of other frames the last rows of each key stay in memory, or accumulators.
+    /// Enables spilling of the rows that wait for the watermark. Rows in frames are spilled too, but only if
+    /// the input is partitioned and every frame is a bounded `RANGE`.
     pub fn keep_on_disk(&mut self, disk: &LocalDisk) -> Result<()> {
         self.held.keep_on_disk(disk);
         let lengths = self.shape.functions.iter().map(|function| match function.frame {
@@ -55,8 +54,8 @@ impl Over {
         Ok(())
     }
 
-    /// Brings the rows into memory that are in frames of these, which are in the order of their times and whose keys have these numbers; `false`
-    /// where that is too much at once.
+    /// Loads the spilled rows in the frames of `rows`, which must be sorted by time. `numbers` are their key
+    /// ids. Returns `false` if that is too much to load at once.
     pub(super) fn load(&mut self, rows: &RecordBatch, numbers: &[usize]) -> Result<bool> {
         let Some(cold) = &self.cold else { return Ok(true) };
         let mut known = HashSet::new();
@@ -80,7 +79,7 @@ impl Over {
         Ok(true)
     }
 
-    /// Takes the memory that it needs, or leaves rows to the disk.
+    /// Resizes the memory reservation to fit the state, spilling first if necessary.
     pub(super) fn fit(&mut self) -> Result<()> {
         let of_keys = self.numbers.bytes() + self.kept_bytes;
         if self.cold.as_ref().is_some_and(|cold| !cold.rows.disk().takes(&self.memory, of_keys, 0)) {
@@ -89,7 +88,7 @@ impl Over {
         self.held.fit(&self.memory, self.numbers.bytes() + self.kept_bytes)
     }
 
-    /// Leaves all keys to the disk.
+    /// Spills and evicts all keys.
     pub(super) fn leave_keys(&mut self) -> Result<()> {
         let Some(cold) = &mut self.cold else { return Ok(()) };
         let unsaved: Vec<RecordBatch> = self.keys.drain(..).flatten().map(|key| key.unsaved()).collect();

@@ -1,4 +1,4 @@
-//! Frames by their definition, and that a barrier changes nothing.
+//! Checks `OVER` aggregates against a reference model, across batch sizes, watermarks and restores.
 
 use std::sync::Arc;
 
@@ -22,10 +22,10 @@ use crate::{
     state::{key_group::key_groups, local_disk::LocalDisk},
 };
 
-/// Key, value, time. Values are all different, so that the order of rows of one time can be found out.
+/// A key, a value and an event time.
 type Row = [i64; 3];
 
-/// The largest value, their sum and their number, each over another frame.
+/// Creates `MAX(v)`, `SUM(v)` and `COUNT(v)`, each over its own frame.
 fn over(frames: [Frame; 3], disk: Option<&LocalDisk>) -> Any {
     let rows = schema(&["k", "v"], "t");
     let function = |udaf: Arc<AggregateUDF>, frame| {
@@ -52,7 +52,7 @@ fn group_of(_: Side, rows: &RecordBatch, row: usize) -> u16 {
     key_groups(&[rows.column(0).slice(row, 1)], 1, KEY_GROUPS).unwrap()[0]
 }
 
-/// By definition, of rows with different times.
+/// Computes the expected output. The rows must have distinct times.
 fn by_definition(rows: &[Row], frames: [Frame; 3]) -> Vec<Vec<Option<i64>>> {
     let mut results = Vec::new();
     for row in rows {

@@ -1,8 +1,10 @@
-//! Functions over whole partitions of rows in any order: those in which rows come or go are computed again.
+//! General `OVER` functions, evaluated by running a DataFusion window plan on the affected partitions.
 //!
-//! Where all that is computed looks at the rows before a row in the order of event time, a row waits until that has passed it and comes
-//! out once ([`SettledOver`]). Else rows come out at once and are changed ([`OverPartitions`]): what is kept are the rows as they were put out, with what was computed for them: they are taken back as they are, so that rows
-//! whose order is open may be in another one the next time.
+//! [`SettledOver`] handles functions that only look backwards in event time, such as `LAG`. It emits each row
+//! once, after the watermark has passed it.
+//!
+//! [`OverPartitions`] handles all others. It emits rows immediately and updates them later. It stores the
+//! rows exactly as emitted in order to retract them, because a recomputation may order ties differently.
 
 mod partitions;
 mod operator;

@@ -1,4 +1,4 @@
-//! What changes in the partitions in which rows come or go.
+//! The `OverPartitions` operator, for `OVER` functions whose results can change.
 
 use std::{collections::HashMap, sync::Arc};
 
@@ -22,22 +22,21 @@ use crate::{
     state::{Restored, Snapshot, check_schema, key_group::hashes},
 };
 
-/// What is computed of which rows.
+/// The configuration of an [`OverPartitions`] operator.
 pub struct Shape {
-    /// The functions: a plan over all rows of some partitions.
+    /// The window plan, which is run on whole partitions.
     pub functions: SubPlan,
-    /// What divides the rows.
+    /// The `PARTITION BY` expressions.
     pub keys: Vec<Arc<dyn PhysicalExpr>>,
-    /// The columns of rows.
     pub input: SchemaRef,
-    /// The columns put out: those of rows, what is computed, and their weight.
+    /// The input's data columns, the function results, and the weight.
     pub output: SchemaRef,
 }
 
-/// Computes functions over partitions.
+/// Recomputes every partition that a batch touches and emits the difference as a changelog.
 pub struct OverPartitions {
     functions: SubPlan,
-    /// The columns of rows, without their weight.
+    /// The input schema without the weight column.
     input: SchemaRef,
     output: SchemaRef,
     partitions: Partitions,
@@ -48,7 +47,7 @@ pub struct OverPartitions {
 }
 
 impl OverPartitions {
-    /// An operator of this shape.
+    /// Creates the operator with empty state.
     pub fn new(shape: Shape, key_groups: u16, memory: MemoryReservation) -> Result<Self> {
         let input = without_weight(&shape.input);
         let columns = without_weight(&shape.output);
@@ -64,7 +63,8 @@ impl OverPartitions {
         })
     }
 
-    /// The rows of the touched partitions as they were put out, and those that are there now as they have come.
+    /// For the partitions that `batch` touches, returns the ids of the rows emitted so far, and the input
+    /// rows after applying the batch.
     fn before_and_now(&mut self, batch: &RecordBatch) -> Result<(Vec<u32>, RecordBatch)> {
         let (rows, weights) = changelog::split(batch)?;
         let partitions = self.partitions.of_rows(&rows)?;
@@ -75,7 +75,7 @@ impl OverPartitions {
         let touched = self.touched.take();
         let before: Vec<u32> =
             touched.iter().flat_map(|partition| self.partitions.list(*partition as usize)).copied().collect();
-        // How often each row goes, of those of the batch and of those that are there.
+        // Count the retractions of each row. They can cancel stored rows or insertions in this batch.
         let mut going: HashMap<(usize, u64), i64> = HashMap::new();
         for (row, partition) in partitions.iter().enumerate() {
             let weight = changelog::weight(&weights, row);
@@ -111,7 +111,7 @@ impl OverPartitions {
         Ok((before, concat_batches(&self.input, [&kept, &added])?))
     }
 
-    /// What was put out and is not there any more, and what is there and was not put out.
+    /// Diffs the rows emitted so far against the recomputed rows. Returns `None` if nothing changed.
     fn changes(&self, before: &[u32], now: Vec<RecordBatch>) -> Result<Option<RecordBatch>> {
         let columns = without_weight(&self.output);
         let now = concat_batches(&columns, &now)?;

@@ -1,4 +1,4 @@
-//! The rows of each partition.
+//! The in-memory state of the general `OVER` operators: a list of rows per partition.
 
 use std::{collections::HashMap, sync::Arc};
 
@@ -15,10 +15,10 @@ use crate::{
     state::key_group::hashes,
 };
 
-/// Rows that are gone are thrown out when they are more than this and than twice the others.
+/// The row store is compacted when dead rows outnumber live rows by more than this.
 const DEAD_MAX: usize = 16 << 10;
 
-/// Rows with what was computed for them, by partition.
+/// Rows grouped by partition key, possibly with function results after their input columns.
 pub struct Partitions {
     keys: Vec<Arc<dyn PhysicalExpr>>,
     converter: Option<RowConverter>,
@@ -26,24 +26,24 @@ pub struct Partitions {
     lists: Vec<Vec<u32>>,
     key_bytes: usize,
     rows: RowStore,
-    /// Of each row: what tells it from others, and the same of the columns that it came with.
+    /// Indexed by row id.
     hashes: Vec<Hashes>,
-    /// So many columns a row came with.
+    /// The number of input columns.
     width: usize,
     live: usize,
 }
 
-/// What tells rows apart.
+/// The two hashes by which a stored row is identified.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct Hashes {
-    /// Over all columns.
+    /// Covers all columns, to detect a changed result.
     pub whole: u64,
-    /// Over the columns without what was computed.
+    /// Covers only the input columns, to find the row that a retraction refers to.
     pub own: u64,
 }
 
 impl Partitions {
-    /// No rows yet, of these columns, the first `width` of which are those that rows come with.
+    /// Creates an empty store for rows of `schema`, whose first `width` columns are the input columns.
     pub fn new(keys: Vec<Arc<dyn PhysicalExpr>>, schema: &SchemaRef, width: usize) -> Result<Self> {
         let fields = keys.iter().map(|key| Ok(SortField::new(key.data_type(schema)?)));
         let fields = fields.collect::<Result<Vec<_>>>()?;
@@ -60,7 +60,7 @@ impl Partitions {
         })
     }
 
-    /// The numbers of the partitions of rows.
+    /// Returns the partition id of each row, creating partitions as needed.
     pub fn of_rows(&mut self, rows: &RecordBatch) -> Result<Vec<usize>> {
         let Some(converter) = &self.converter else {
             self.lists.resize(1, Vec::new());
@@ -83,31 +83,31 @@ impl Partitions {
         Ok(numbers)
     }
 
-    /// What tells rows apart.
+    /// Computes both hashes for each of `rows`.
     pub fn hashes_of(&self, rows: &RecordBatch) -> Result<Vec<Hashes>> {
         let whole = hashes(rows.columns(), rows.num_rows())?;
         let own = hashes(&rows.columns()[..self.width], rows.num_rows())?;
         Ok(whole.into_iter().zip(own).map(|(whole, own)| Hashes { whole, own }).collect())
     }
 
-    /// The rows of a partition.
+    /// Returns the row ids of a partition, in insertion order.
     pub fn list(&self, partition: usize) -> &[u32] {
         &self.lists[partition]
     }
 
-    /// What tells a row apart.
+    /// Returns the hashes of a stored row.
     pub fn hashes(&self, row: u32) -> Hashes {
         self.hashes[row as usize]
     }
 
-    /// These rows.
+    /// Gathers the rows that have the given ids.
     pub fn take(&self, rows: &[u32]) -> Result<RecordBatch> {
         let options = RecordBatchOptions::new().with_row_count(Some(rows.len()));
         let schema = Arc::clone(self.rows.schema());
         Ok(RecordBatch::try_new_with_options(schema, self.rows.take(rows)?, &options)?)
     }
 
-    /// Adds rows to their partitions, or takes those away that are equal. Of each partition no more than the last `keep` rows are kept.
+    /// Applies insertions and retractions, then trims each affected partition to its last `keep` rows.
     pub fn change(&mut self, changes: &RecordBatch, keep: usize) -> Result<()> {
         let (rows, weights) = changelog::split(changes)?;
         let (partitions, hashes) = (self.of_rows(&rows)?, self.hashes_of(&rows)?);
@@ -151,7 +151,7 @@ impl Partitions {
         for row in self.lists.iter_mut().flatten() {
             *row = live.binary_search(row).unwrap_or_default() as u32;
         }
-        // Partitions without rows go, and the others get new numbers.
+        // Remove empty partitions and renumber the others.
         let mut lists = Vec::new();
         let mut gone = 0;
         self.numbers.retain(|key, number| {
@@ -171,19 +171,19 @@ impl Partitions {
         Ok(())
     }
 
-    /// How many rows there are.
+    /// Returns the number of live rows.
     pub fn len(&self) -> usize {
         self.live
     }
 
-    /// All rows in the order in which they came, some at a time.
+    /// Returns all live rows in insertion order, in batches.
     pub fn all_rows(&self) -> Result<Vec<RecordBatch>> {
         let mut live: Vec<u32> = self.lists.iter().flatten().copied().collect();
         live.sort_unstable();
         live.chunks(64 << 10).map(|part| self.take(part)).collect()
     }
 
-    /// The same with their weights.
+    /// Returns all live rows as a changelog with weight 1.
     pub fn all(&self) -> Result<Vec<RecordBatch>> {
         let schema = with_weight(self.rows.schema());
         let weighted = |rows: RecordBatch| -> Result<RecordBatch> {
@@ -194,12 +194,12 @@ impl Partitions {
         self.all_rows()?.into_iter().map(weighted).collect()
     }
 
-    /// The keys of rows.
+    /// Evaluates the partition keys on `rows`.
     pub fn keys_of(&self, rows: &RecordBatch) -> Result<Vec<ArrayRef>> {
         evaluated(&self.keys, rows)
     }
 
-    /// The bytes it holds.
+    /// Returns the memory used, in bytes.
     pub fn bytes(&self) -> usize {
         let keys = self.key_bytes + self.numbers.len() * size_of::<(Box<[u8]>, usize)>();
         let lists = self.lists.len() * size_of::<Vec<u32>>() + self.live * size_of::<u32>();

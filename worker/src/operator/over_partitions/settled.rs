@@ -1,4 +1,5 @@
-//! Functions that look at the rows before each row, in the order of event time: what they give is known when event time has passed it.
+//! `OVER` functions that only look backwards in event time, such as `LAG` and `ROW_NUMBER`. A row's result is
+//! final ("settled") once the watermark has passed it.
 
 use std::{collections::BTreeSet, sync::Arc};
 
@@ -24,25 +25,24 @@ use crate::{
     watermark::Watermark,
 };
 
-/// The tables of its state: rows that event time has not passed, and rows that others are computed from.
+/// State table ids: rows that wait for the watermark, and emitted rows that later results depend on.
 const HELD: u16 = 0;
 const KEPT: u16 = 1;
 
-/// What is computed of which rows.
+/// The configuration of a [`SettledOver`] operator.
 pub struct SettledShape {
-    /// The functions: a plan over rows of some partitions.
+    /// The window plan, which is run on the new rows together with their history.
     pub functions: SubPlan,
-    /// What divides the rows.
+    /// The `PARTITION BY` expressions.
     pub keys: Vec<Arc<dyn PhysicalExpr>>,
-    /// The column with a row's time.
+    /// Index of the event-time column.
     pub time: usize,
-    /// So many rows before a row are looked at; all of them where not given.
+    /// How many preceding rows the functions can see; `None` means all.
     pub history: Option<usize>,
-    /// The columns of rows.
     pub input: SchemaRef,
 }
 
-/// Holds rows until event time has passed them, and puts each out once.
+/// Buffers rows until the watermark passes them, then emits each once with its function results.
 pub struct SettledOver {
     functions: SubPlan,
     time: usize,
@@ -52,16 +52,16 @@ pub struct SettledOver {
     kept: Partitions,
     log: StateLog,
     progress: Progress,
-    /// Rows up to here are out.
+    /// Rows up to this position have been emitted.
     settled: Place,
-    /// Rows that event time has passed by this are still to come out.
+    /// The watermark being processed, while some of its output is still pending.
     completing: Option<Watermark>,
     key_groups: u16,
     memory: MemoryReservation,
 }
 
 impl SettledOver {
-    /// An operator of this shape.
+    /// Creates the operator with empty state.
     pub fn new(shape: SettledShape, key_groups: u16, memory: MemoryReservation) -> Result<Self> {
         let SettledShape { functions, keys, time, history, input } = shape;
         Ok(Self {
@@ -80,12 +80,12 @@ impl SettledOver {
         })
     }
 
-    /// Leaves rows that wait for event time to this disk when there is no room for them; those that others are computed from stay in memory.
+    /// Enables spilling of the rows that wait for the watermark. The history stays in memory.
     pub fn keep_on_disk(&mut self, disk: &LocalDisk) {
         self.held.keep_on_disk(disk);
     }
 
-    /// Rows that have a time, in its order.
+    /// Sorts rows by time, dropping those with a NULL time.
     fn in_order(&self, batches: &[RecordBatch]) -> Result<RecordBatch> {
         let rows = concat_batches(&self.input, batches)?;
         let rows = filter_record_batch(&rows, &is_not_null(rows.column(self.time))?)?;
@@ -93,7 +93,7 @@ impl SettledOver {
         Ok(take_record_batch(&rows, &order)?)
     }
 
-    /// Rows that event time has passed, with what is computed for them.
+    /// Computes the results for `rows` and adds the rows to the history.
     fn settle(&mut self, rows: &RecordBatch) -> Result<Vec<RecordBatch>> {
         let touched: BTreeSet<usize> = self.kept.of_rows(rows)?.into_iter().collect();
         let before: Vec<u32> =

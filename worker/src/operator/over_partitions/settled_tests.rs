@@ -1,4 +1,4 @@
-//! What the rows before a row give, once event time has passed it, whatever comes in which batches and whatever barriers do.
+//! Checks `SettledOver` against a reference model, across batch sizes, watermarks and restores.
 
 use std::sync::Arc;
 
@@ -32,7 +32,7 @@ use crate::{
     state::{key_group::key_groups, local_disk::LocalDisk},
 };
 
-/// Key, value, time.
+/// A key, a value and an event time.
 type Row = [i64; 3];
 
 /// `SUM(v) OVER (PARTITION BY k ORDER BY t ROWS BETWEEN before PRECEDING AND CURRENT ROW)`
@@ -93,7 +93,7 @@ proptest! {
 
     #[test]
     fn each_row_comes_out_once_with_what_the_rows_before_it_give(
-        // Different times: the order of equal ones is open.
+        // Use distinct times, because the order of ties is undefined.
         rows in Just((0i64..25).collect::<Vec<_>>()).prop_shuffle(),
         values in prop::collection::vec((0i64..3, 0i64..9), 25), size in 1usize..8, before in prop::option::of(0u64..4)
     ) {

@@ -1,4 +1,4 @@
-//! What is there is what the functions give over the rows that are there, whatever comes and goes.
+//! Checks `OverPartitions` against a reference model, across retractions and restarts.
 
 use std::{collections::BTreeMap, sync::Arc};
 

@@ -1,8 +1,8 @@
-//! Aggregates sessions.
+//! Incremental aggregation over session windows.
 //!
-//! Rows go to accumulators in which a session has one group at most. From time to time these are drained to a block of states, which
-//! never changes; a session knows its rows in the blocks, and when it is over they are merged. So two sessions become one by putting
-//! two lists together, and a block is a checkpoint's chunk.
+//! Rows update a set of live accumulators. These are periodically drained into an immutable block of partial
+//! aggregates, which also serves as a checkpoint chunk. Each session lists its rows in those blocks, and they
+//! are combined when it closes. Merging two sessions therefore only concatenates two lists.
 
 use std::{collections::BTreeMap, sync::Arc};
 
@@ -38,41 +38,41 @@ use crate::{
     watermark::Watermark,
 };
 
-/// Rows that go on at once.
+/// Maximum rows per output batch.
 const BATCH_ROWS: usize = 8192;
 
-/// Blocks in more number than this are put together.
+/// The blocks are compacted into one when there are more than this.
 const BLOCKS_MAX: usize = 6;
 
-/// The table of open sessions in its state, and that of their parts.
+/// State table ids: open sessions, and blocks of partial aggregates.
 const SESSIONS: u16 = 0;
 const PARTS: u16 = 1;
 
-/// An aggregation by sessions.
+/// Emits one row of aggregates per session when the session closes.
 pub struct SessionAggregate {
     kernel: Kernel,
     gap_ms: i64,
     time: usize,
     output: Vec<OutputColumn>,
     schema: SchemaRef,
-    /// Keys, first and last time of a session.
+    /// The checkpoint schema of a session: keys, first time, last time.
     session_schema: SchemaRef,
     keys: Keys,
     sessions: Sessions<Parts>,
     live: Live,
     blocks: BTreeMap<u64, Arc<StateChunk>>,
-    /// Event time when the accumulators were drained last.
+    /// The watermark at the last periodic drain.
     drained_ms: i64,
     progress: Progress,
     key_groups: u16,
     memory: MemoryReservation,
 }
 
-/// Where the aggregates of a session are.
+/// The locations of a session's partial aggregates.
 #[derive(Debug, Default)]
 struct Parts(Vec<Part>);
 
-/// A row of a block; of the one that is to come, its group in the accumulators.
+/// One partial aggregate. In the live block, `row` is a group index in the accumulators.
 #[derive(Debug, Clone, Copy)]
 struct Part {
     block: u64,
@@ -91,13 +91,13 @@ impl Kept for Parts {
     }
 }
 
-/// The accumulators of the next block.
+/// The accumulators that will become the next block.
 struct Live {
     block: u64,
     accumulators: Vec<Box<dyn GroupsAccumulator>>,
-    /// The keys of its groups, batch by batch.
+    /// The key columns of the groups, one entry per input batch that added groups.
     keys: Vec<Vec<ArrayRef>>,
-    /// A time within the session of each group.
+    /// For each group, a time within its session. A restore uses it to find the session.
     times: Vec<i64>,
 }
 
@@ -108,7 +108,8 @@ impl Live {
 }
 
 impl SessionAggregate {
-    /// An aggregation of rows whose time is in the column `time`. Its columns are those of `schema`.
+    /// Creates the operator. `time` is the index of the event-time column, and `output` says how to fill each
+    /// column of `schema`.
     pub fn new(
         kernel: Kernel,
         gap_ms: i64,
@@ -194,7 +195,7 @@ impl SessionAggregate {
         Ok(())
     }
 
-    /// Makes a block of what the accumulators have.
+    /// Turns the live accumulators into an immutable block.
     fn drain(&mut self) -> Result<()> {
         if self.live.times.is_empty() {
             return Ok(());
@@ -227,7 +228,7 @@ impl SessionAggregate {
         Ok(())
     }
 
-    /// The aggregates of sessions, merged of their parts, a group for each.
+    /// Combines the partial aggregates of `sessions` into accumulators with one group per session.
     fn merged<'s>(
         &self,
         sessions: impl Iterator<Item = &'s Session<Parts>>,
@@ -258,7 +259,7 @@ impl SessionAggregate {
         found.ok_or_else(|| DataFusionError::Internal("a session's part is lost".to_owned()))
     }
 
-    /// The keys of sessions, each out of one of its parts.
+    /// Reads each session's key from its first partial aggregate.
     fn keys_of<'s>(&self, sessions: impl Iterator<Item = &'s Session<Parts>>) -> Result<Vec<ArrayRef>> {
         let blocks: Vec<(&u64, &Arc<StateChunk>)> = self.blocks.iter().collect();
         let mut places = Vec::new();
@@ -281,7 +282,7 @@ impl SessionAggregate {
         (0..self.kernel.pane_column()).map(column).collect()
     }
 
-    /// Puts out the sessions that are over.
+    /// Closes and emits the sessions that end at or before `until_ms`.
     fn fire(&mut self, until_ms: i64, next: &mut Next<'_>) -> Result<()> {
         let over = self.sessions.complete(until_ms);
         self.progress.fired_ms = self.sessions.complete_ms();
@@ -319,7 +320,7 @@ impl SessionAggregate {
         Ok(())
     }
 
-    /// Drains the accumulators twice in a gap, so that those of a session that is over are in blocks already.
+    /// Drains the accumulators twice per gap, so that a closing session is usually in blocks already.
     fn age(&mut self, watermark_ms: i64) -> Result<()> {
         if watermark_ms.saturating_sub(self.drained_ms) < self.gap_ms / 2 {
             return Ok(());
@@ -329,7 +330,7 @@ impl SessionAggregate {
         if self.blocks.len() > BLOCKS_MAX { self.compact() } else { Ok(()) }
     }
 
-    /// One block of what is open, in place of all; the keys of no open session are forgotten.
+    /// Rewrites all blocks as one with a row per open session, and drops unused keys.
     fn compact(&mut self) -> Result<()> {
         self.drain()?;
         let keys = self.keys_of(self.sessions.iter())?;
@@ -359,7 +360,7 @@ impl SessionAggregate {
     }
 }
 
-/// A border of a session.
+/// Returns a session's `window_start`, `window_end` or `window_time`.
 pub(super) fn border<P>(session: &Session<P>, bound: WindowBound, gap_ms: i64) -> i64 {
     match bound {
         WindowBound::Start => session.first_ms,
@@ -368,7 +369,7 @@ pub(super) fn border<P>(session: &Session<P>, bound: WindowBound, gap_ms: i64) -
     }
 }
 
-/// The input without some of its rows, of which there are few.
+/// Removes `rows` from the input. The indices must be sorted.
 fn without(input: &Input, rows: &[usize]) -> Result<Input> {
     let kept: BooleanArray = (0..input.rows).map(|row| Some(rows.binary_search(&row).is_err())).collect();
     let keep = |column: &ArrayRef| -> Result<ArrayRef> { Ok(filter(column, &kept)?) };
@@ -444,7 +445,7 @@ impl Operator for SessionAggregate {
             let times = rows.column(key_columns).as_primitive::<Int64Type>();
             let block = self.live.block;
             for (row, (key, time)) in keys.into_iter().zip(times.values()).enumerate() {
-                // Those of sessions that were over are still in blocks of others.
+                // Blocks can still contain partial aggregates of closed sessions. Skip those.
                 if let Some(session) = self.sessions.at(key, *time) {
                     session.kept.0.push(Part { block, row: row as u32 });
                 }

@@ -1,4 +1,4 @@
-//! Holds rows until their session is over, and puts them out with its borders.
+//! The `SESSION` table function, for queries that need the individual rows of each session.
 
 use std::{collections::BTreeMap, sync::Arc};
 
@@ -30,37 +30,36 @@ use crate::{
     watermark::Watermark,
 };
 
-/// Rows that go on at once.
+/// Maximum rows per output batch.
 const BATCH_ROWS: usize = 8192;
 
-/// The table of open sessions in its state, and that of rows.
+/// State table ids: open sessions, and buffered rows.
 const SESSIONS: u16 = 0;
 const ROWS: u16 = 1;
 
-/// Adds the borders of a row's session to it.
+/// Buffers rows until their session closes, then emits them with its window bounds appended.
 pub struct AssignSessions {
     gap_ms: i64,
     time: usize,
     key_columns: Vec<usize>,
     bounds: Vec<WindowBound>,
-    /// All columns.
+    /// The output schema: the input columns, then `bounds`.
     schema: SchemaRef,
-    /// Keys, first and last time of a session.
+    /// The checkpoint schema of a session: keys, first time, last time.
     session_schema: SchemaRef,
-    /// The columns of rows.
     input: SchemaRef,
     keys: Keys,
     sessions: Sessions<Rows>,
     batches: BTreeMap<u32, Held>,
     next_batch: u32,
-    /// What the batches hold.
+    /// The total size of `batches`.
     bytes: usize,
     progress: Progress,
     key_groups: u16,
     memory: MemoryReservation,
 }
 
-/// The rows of a session: batch and row in it.
+/// The rows of a session, as pairs of a batch id and a row index.
 #[derive(Debug, Default)]
 struct Rows(Vec<(u32, u32)>);
 
@@ -70,7 +69,7 @@ impl Kept for Rows {
     }
 }
 
-/// A batch, of which some rows are in open sessions.
+/// A buffered batch. It is released when `open`, its number of rows in open sessions, reaches zero.
 struct Held {
     rows: RecordBatch,
     bytes: usize,
@@ -78,20 +77,20 @@ struct Held {
     chunk: Option<Arc<StateChunk>>,
 }
 
-/// What its description says.
+/// The configuration of an [`AssignSessions`] operator.
 pub struct Shape {
-    /// The pause that ends a session.
+    /// The longest pause between two rows of a session.
     pub gap_ms: i64,
-    /// The column with a row's time.
+    /// Index of the event-time column.
     pub time: usize,
-    /// The columns with the keys of sessions.
+    /// Indices of the `PARTITION BY` columns.
     pub keys: Vec<usize>,
-    /// The columns added.
+    /// The window columns to append.
     pub bounds: Vec<WindowBound>,
 }
 
 impl AssignSessions {
-    /// Sessions of rows with the columns of `input`; what comes out has those of `schema`.
+    /// Creates an operator that reads rows of `input` and emits rows of `schema`.
     pub fn new(
         shape: Shape,
         input: SchemaRef,
@@ -178,7 +177,7 @@ impl AssignSessions {
         Ok(())
     }
 
-    /// Rows of sessions with the borders of these.
+    /// Gathers rows and appends the bounds of their sessions.
     fn with_borders(&self, rows: &[(&Session<Rows>, (u32, u32))]) -> Result<RecordBatch> {
         let gathered = self.gathered(rows.iter().map(|(_, row)| *row))?;
         let mut columns = gathered.columns().to_vec();
@@ -208,7 +207,7 @@ impl AssignSessions {
         Ok(interleave_record_batch(&batches, &indices)?)
     }
 
-    /// The keys of open sessions, in their order.
+    /// Returns the key of each open session, in iteration order.
     fn open_keys(&self) -> Result<Vec<ArrayRef>> {
         let first = self.sessions.iter().filter_map(|session| session.kept.0.first().copied());
         Ok(self.keys_of(&self.gathered(first)?))
@@ -297,7 +296,7 @@ impl Operator for AssignSessions {
             let keys = self.keys.number(&self.keys_of(&rows), rows.num_rows())?;
             let mut open = 0;
             for (row, key) in keys.into_iter().enumerate().filter(|(row, _)| times.is_valid(*row)) {
-                // Those of sessions that were over are still in batches with others.
+                // Batches can still contain rows of closed sessions. Skip those.
                 if let Some(session) = self.sessions.at(key, times.value(row)) {
                     session.kept.0.push((self.next_batch, row as u32));
                     open += 1;

@@ -1,4 +1,4 @@
-//! Numbers for keys.
+//! A one-way key interner over DataFusion's `GroupValues`, used by sessions and `OVER` aggregates.
 
 use arrow::{array::ArrayRef, datatypes::SchemaRef};
 use datafusion::{
@@ -9,14 +9,14 @@ use datafusion::{
     },
 };
 
-/// The numbers of keys, from 0; without key columns there is one key.
+/// Maps keys to dense ids that start at zero. Without key columns, all rows have id 0.
 pub struct Keys {
     schema: SchemaRef,
     values: Option<Box<dyn GroupValues>>,
 }
 
 impl Keys {
-    /// No keys yet, of these types.
+    /// Creates an empty table for keys of `schema`.
     pub fn new(schema: SchemaRef) -> Result<Self> {
         let values = match schema.fields().is_empty() {
             true => None,
@@ -25,7 +25,7 @@ impl Keys {
         Ok(Self { schema, values })
     }
 
-    /// The number of each row's key. New keys get the next numbers.
+    /// Returns the id of each row's key. Unseen keys get the next free ids.
     pub fn number(&mut self, keys: &[ArrayRef], rows: usize) -> Result<Vec<usize>> {
         let mut numbers = Vec::with_capacity(rows);
         match &mut self.values {
@@ -35,17 +35,17 @@ impl Keys {
         Ok(numbers)
     }
 
-    /// How many keys there are.
+    /// Returns the number of distinct keys.
     pub fn count(&self) -> usize {
         self.values.as_ref().map_or(1, |values| values.len())
     }
 
-    /// The bytes it holds.
+    /// Returns the memory used, in bytes.
     pub fn bytes(&self) -> usize {
         self.values.as_ref().map_or(0, |values| values.size())
     }
 
-    /// Forgets all keys.
+    /// Removes all keys, so that ids start at zero again.
     pub fn clear(&mut self) -> Result<()> {
         *self = Self::new(self.schema.clone())?;
         Ok(())

@@ -1,8 +1,11 @@
-//! Sessions: rows of the same keys without a pause.
+//! Session windows: runs of rows with the same key that are at most a gap apart.
 //!
-//! `sessions` knows which are open and merges two when a row joins them; `keys` numbers keys. [`SessionAggregate`] keeps aggregates
-//! of sessions, [`AssignSessions`] their rows. A session comes out when no row can join it any more, a gap after its last row. A row
-//! exactly a gap after the last one still does: so event time behind these operators is one millisecond behind that before them.
+//! `sessions` tracks the open sessions and merges two when a row bridges them. [`SessionAggregate`] keeps
+//! aggregates per session, and [`AssignSessions`] keeps the rows.
+//!
+//! A row exactly one gap after the last row still extends the session. A session therefore closes only when
+//! the watermark reaches `window_end`, 1 ms after its `window_time`. Both operators delay the watermark by 1
+//! ms so that their output is not late.
 
 mod keys;
 mod sessions;
@@ -17,7 +20,7 @@ pub use keys::Keys;
 
 use crate::watermark::Watermark;
 
-/// How far event time is behind an operator of sessions.
+/// Returns the output watermark of a session operator.
 fn held_back(watermark: Watermark) -> Watermark {
     if watermark == Watermark::END { watermark } else { Watermark(watermark.0.saturating_sub(1)) }
 }

@@ -1,42 +1,42 @@
-//! Which sessions are open.
+//! Opens, extends, merges and closes session windows, independently of what they contain.
 
 use std::{cmp::Reverse, collections::BinaryHeap};
 
-/// The open sessions of all keys, each with what its operator keeps for it.
+/// The open sessions of all keys, each with an operator-specific payload `P`.
 pub struct Sessions<P> {
     gap_ms: i64,
-    /// By number. `None` where a session is over and its number free.
+    /// Indexed by session id. The ids of `None` slots are in `free`.
     all: Vec<Option<Session<P>>>,
     free: Vec<usize>,
-    /// The numbers of each key's sessions.
+    /// The ids of each key's open sessions.
     of_key: Vec<Vec<usize>>,
-    /// When sessions end, as far as known when they were put here: a session that has grown since is put back.
+    /// A min-heap of end times and session ids. It is updated lazily: a session that has grown is pushed
+    /// again when its stale entry is popped.
     ends: BinaryHeap<Reverse<(i64, usize)>>,
-    /// Sessions that end here or before are over.
+    /// Sessions that end at or before this time have been closed.
     complete_ms: i64,
 }
 
-/// A session.
+/// One session window. It ends one gap after its last row.
 #[derive(Debug)]
 pub struct Session<P> {
-    /// The number of its key.
+    /// The id of the session's key.
     pub key: usize,
-    /// The time of its first row.
+    /// The event time of the earliest row.
     pub first_ms: i64,
-    /// The time of its last row.
+    /// The event time of the latest row.
     pub last_ms: i64,
-    /// What its operator keeps for it.
     pub kept: P,
 }
 
-/// What an operator keeps for a session.
+/// The data that an operator stores per session.
 pub trait Kept: Default {
-    /// Takes over that of another session, which has become part of this one.
+    /// Absorbs the payload of a session that was merged into this one.
     fn merge(&mut self, other: Self);
 }
 
 impl<P: Kept> Sessions<P> {
-    /// None are open.
+    /// Creates a tracker with no open sessions.
     pub fn new(gap_ms: i64) -> Self {
         Self {
             gap_ms,
@@ -48,19 +48,20 @@ impl<P: Kept> Sessions<P> {
         }
     }
 
-    /// The number of sessions.
+    /// Returns the number of open sessions.
     pub fn len(&self) -> usize {
         self.all.len() - self.free.len()
     }
 
-    /// The bytes it holds, about.
+    /// Estimates the memory used, excluding the payloads' heap data.
     pub fn bytes(&self) -> usize {
         self.all.capacity() * size_of::<Option<Session<P>>>()
             + self.ends.len() * size_of::<(i64, usize)>()
             + self.of_key.capacity() * (size_of::<Vec<usize>>() + size_of::<usize>())
     }
 
-    /// The session of a row, which makes it longer; none where it would be over already.
+    /// Returns the session for a row, opening, extending or merging sessions as needed. Returns `None` if the
+    /// row is late: it joins no open session, and its own would already be closed.
     pub fn of_row(&mut self, key: usize, time_ms: i64) -> Option<&mut Session<P>> {
         if self.of_key.len() <= key {
             self.of_key.resize_with(key + 1, Vec::new);
@@ -88,7 +89,7 @@ impl<P: Kept> Sessions<P> {
         Some(session)
     }
 
-    /// A row can be between two sessions, and no more.
+    /// Merges session `other` into `into`. A row can bridge at most two sessions.
     fn merge(&mut self, into: usize, other: usize, key: usize) {
         self.of_key[key].retain(|at| *at != other);
         self.free.push(other);
@@ -99,7 +100,7 @@ impl<P: Kept> Sessions<P> {
         }
     }
 
-    /// Adds a session.
+    /// Inserts a session without checking for overlaps.
     pub fn open(&mut self, session: Session<P>) -> Option<&mut Session<P>> {
         let at = self.free.pop().unwrap_or(self.all.len());
         if at == self.all.len() {
@@ -114,7 +115,7 @@ impl<P: Kept> Sessions<P> {
         self.all[at].as_mut()
     }
 
-    /// The open session of a key at a time.
+    /// Finds the open session of `key` whose first and last rows enclose `time_ms`.
     pub fn at(&mut self, key: usize, time_ms: i64) -> Option<&mut Session<P>> {
         let open = self.of_key.get(key)?;
         let has = |session: &Session<P>| session.first_ms <= time_ms && time_ms <= session.last_ms;
@@ -122,7 +123,7 @@ impl<P: Kept> Sessions<P> {
         self.all[at].as_mut()
     }
 
-    /// Closes the sessions that end at this time or before, the first one first.
+    /// Closes and returns the sessions that end at or before `until_ms`, earliest first.
     pub fn complete(&mut self, until_ms: i64) -> Vec<Session<P>> {
         let mut over = Vec::new();
         self.complete_ms = self.complete_ms.max(until_ms);
@@ -143,17 +144,17 @@ impl<P: Kept> Sessions<P> {
         over
     }
 
-    /// The open sessions, in an order that stays as long as none is opened or closed.
+    /// Iterates over the open sessions. The order is stable until a session is opened or closed.
     pub fn iter(&self) -> impl Iterator<Item = &Session<P>> {
         self.all.iter().flatten()
     }
 
-    /// The same, to be changed.
+    /// Iterates mutably, in the order of [`Self::iter`].
     pub fn iter_mut(&mut self) -> impl Iterator<Item = &mut Session<P>> {
         self.all.iter_mut().flatten()
     }
 
-    /// Gives all sessions, in the order of [`Self::iter`], the keys of these numbers.
+    /// Assigns new key ids to the sessions, in the order of [`Self::iter`].
     pub fn number_keys(&mut self, keys: &[usize]) {
         self.of_key.clear();
         self.of_key.resize_with(keys.iter().max().map_or(0, |max| max + 1), Vec::new);
@@ -164,12 +165,12 @@ impl<P: Kept> Sessions<P> {
         }
     }
 
-    /// The time up to which sessions are over.
+    /// Returns the time up to which sessions have been closed.
     pub fn complete_ms(&self) -> i64 {
         self.complete_ms
     }
 
-    /// Sessions that end here or before were over in a job that goes on.
+    /// Restores the time up to which sessions have been closed.
     pub fn set_complete(&mut self, complete_ms: i64) {
         self.complete_ms = self.complete_ms.max(complete_ms);
     }

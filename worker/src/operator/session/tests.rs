@@ -1,4 +1,4 @@
-//! Which rows are of one session, when sessions come out, and that a barrier changes nothing.
+//! Tests how sessions merge, when they fire, and that restores do not change the result.
 
 use std::{collections::BTreeMap, sync::Arc};
 
@@ -31,10 +31,10 @@ use crate::{
 
 const GAP_MS: i64 = 10;
 
-/// Key, value, time.
+/// A key, a value and an event time.
 type Row = [i64; 3];
 
-/// Key, start, end, `SUM(v)` and `COUNT(v)`.
+/// Creates an operator that emits key, start, end, `SUM(v)` and `COUNT(v)`.
 fn aggregate() -> Any {
     let rows = schema(&["k", "v"], "t");
     let argument = || vec![col("v", &rows).unwrap()];
@@ -60,7 +60,7 @@ fn aggregate() -> Any {
     Any::One(Box::new(made.unwrap()))
 }
 
-/// The row, start and end.
+/// Creates an operator that emits each row with its session's start and end.
 fn assign() -> Any {
     let rows = schema(&["k", "v"], "t");
     let mut fields: Vec<_> = rows.fields().iter().map(|field| field.as_ref().clone()).collect();
@@ -91,7 +91,7 @@ fn a_row_between_two_sessions_makes_them_one() {
     let mut sessions = aggregate();
     let rows = schema(&["k", "v"], "t");
     sessions.rows(Side::Left, batch(&rows, &[[1, 1, 0], [1, 2, 20], [2, 4, 5]]));
-    // Exactly the gap away from both.
+    // This row is exactly one gap from both sessions of key 1.
     sessions.rows(Side::Left, batch(&rows, &[[1, 8, 10]]));
     assert!(rows_of(&sessions.watermark(Watermark(14))).is_empty());
     assert_eq!(rows_of(&sessions.watermark(Watermark(15))), some(&[&[2, 5, 15, 4, 1]]));
@@ -116,7 +116,8 @@ fn event_time_behind_sessions_is_a_millisecond_late() {
     }
 }
 
-/// The sessions of rows by their definition: rows of a key by time, cut where the pause is longer than the gap.
+/// Computes the expected sessions: sorts each key's rows by time and splits them at pauses longer than the
+/// gap.
 fn by_definition(rows: &[Row]) -> Vec<(i64, Vec<Row>)> {
     let mut of_key: BTreeMap<i64, Vec<Row>> = BTreeMap::new();
     rows.iter().for_each(|row| of_key.entry(row[0]).or_default().push(*row));
@@ -132,7 +133,7 @@ fn inputs(rows: &[Row], size: usize) -> Vec<Input> {
     let mut inputs = Vec::new();
     for at in (0..rows.len()).step_by(size) {
         inputs.push(input(&rows[at..rows.len().min(at + size)]));
-        // As far as event time may be without making a row that follows late.
+        // Send the highest watermark that makes no remaining row late.
         if let Some(next) = rows[rows.len().min(at + size)..].iter().map(|row| row[2]).min() {
             inputs.push(Input::Watermark(next - 1));
         }

@@ -1,7 +1,8 @@
-//! Joins each row with the version of another row that was valid at its time.
+//! The event-time temporal join (`FOR SYSTEM_TIME AS OF`): joins each left row with the version of the right
+//! row that was valid at the left row's time.
 //!
-//! Rows of the left side wait until event time has passed them; of the right side the versions are kept by key, in the order of the
-//! times at which they begin, and thrown out when none that comes can ask for them any more.
+//! Left rows are buffered until the watermark passes them. `versions` keeps the right rows by key, sorted by
+//! start time, until no future left row can need them. `spill` moves versions to disk.
 
 mod versions;
 mod operator;

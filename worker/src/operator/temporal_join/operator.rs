@@ -1,4 +1,4 @@
-//! What comes out when event time has passed rows of the left side.
+//! The `TemporalJoin` operator: looks up the versions for left rows once the watermark has passed them.
 
 use std::sync::Arc;
 
@@ -27,51 +27,52 @@ use crate::{
     watermark::Watermark,
 };
 
-/// What is joined how.
+/// The kind, condition and schemas of a temporal join.
 pub struct TemporalPlan {
-    /// Whether a row without a version comes out with NULLs.
+    /// True for a `LEFT JOIN`, which pads unmatched rows with NULLs.
     pub keeps_all: bool,
-    /// What is looked up: of the left side.
+    /// The join keys, over the left rows.
     pub keys: Vec<Arc<dyn PhysicalExpr>>,
-    /// The left side's column with the time.
+    /// Index of the left side's event-time column.
     pub time: usize,
-    /// What must hold for a version, over all of its columns.
+    /// A filter on the right table. It is applied after the version is chosen, so that an older version
+    /// cannot match instead.
     pub predicate: Option<Arc<dyn PhysicalExpr>>,
-    /// The columns of a version that are put out.
+    /// Indices of the right columns to emit.
     pub picks: Vec<usize>,
-    /// What must hold besides, over the columns put out.
+    /// The rest of the condition, over the output columns.
     pub filter: Option<Arc<dyn PhysicalExpr>>,
-    /// The left side's columns.
+    /// The schema of the left input.
     pub input: SchemaRef,
-    /// The columns put out: the left side's, those of the version, and the left row's weight where it has one.
+    /// The left data columns, the picked right columns, and the left row's weight if it has one.
     pub schema: SchemaRef,
 }
 
-/// A join as of event time.
+/// Joins a stream with a versioned table as of each row's event time.
 pub struct TemporalJoin {
     plan: TemporalPlan,
     left: HeldRows,
     versions: Versions,
     progress: Progress,
-    /// Rows that event time has passed by this are still to come out.
+    /// The watermark being processed, while some of its output is still pending.
     completing: Option<Watermark>,
     memory: MemoryReservation,
 }
 
 impl TemporalJoin {
-    /// The join of rows that are held and versions.
+    /// Creates the operator from the state of its two sides.
     pub fn new(plan: TemporalPlan, left: HeldRows, versions: Versions, memory: MemoryReservation) -> Self {
         Self { plan, left, versions, progress: Progress::default(), completing: None, memory }
     }
 
-    /// Leaves rows that wait for event time, and versions, to this disk when there is no room for them. Where it cannot keep such versions they stay
-    /// in memory, which is said by `false`.
+    /// Enables spilling of both sides. Returns `false` if the versions cannot be stored on disk; the left
+    /// rows still spill.
     pub fn keep_on_disk(&mut self, disk: &LocalDisk) -> Result<bool> {
         self.left.keep_on_disk(disk);
         self.versions.keep_on_disk(disk)
     }
 
-    /// Rows with their versions.
+    /// Joins left rows with their versions, which must be in memory.
     fn joined(&self, rows: &RecordBatch) -> Result<RecordBatch> {
         let keys = evaluated(&self.plan.keys, rows)?;
         let found = self.versions.valid_at(&keys, times(rows.column(self.plan.time))?.iter())?;
@@ -101,7 +102,7 @@ impl TemporalJoin {
         self.beside(rows, picked.collect::<Result<_>>()?)
     }
 
-    /// Rows of the left side and columns of their versions, as they are put out.
+    /// Combines left rows with the picked right columns, keeping the weight column last.
     fn beside(&self, rows: &RecordBatch, picked: Vec<ArrayRef>) -> Result<RecordBatch> {
         let mut columns = rows.columns().to_vec();
         let weight = is_updating(&self.plan.input).then(|| columns.pop()).flatten();

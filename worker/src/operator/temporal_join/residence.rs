@@ -1,4 +1,5 @@
-//! Which versions are in memory: those of keys that came or were asked for lately; those of the others are on the disk.
+//! Spills the versions of a temporal join when they exceed the memory budget, and loads them by key on
+//! demand.
 
 use std::{
     collections::{HashMap, HashSet},
@@ -26,19 +27,19 @@ use crate::{
     state::{Snapshot, key_group::hashes, local_disk::LocalDisk},
 };
 
-/// Versions of keys that are not in memory.
+/// The spilled versions. On disk, a version is identified by its key and its position in the key's list.
 pub struct ColdVersions {
     rows: ColdRows,
     share: HotKeys,
-    /// How many versions the disk has of each key in memory.
+    /// For each key that was loaded, the number of its versions on disk.
     saved: HashMap<Box<[u8]>, usize>,
-    /// How many it has of the others.
+    /// The number of versions that are only on disk.
     away: usize,
 }
 
 impl Versions {
-    /// Leaves versions to this disk when there is no room for them. Not where it cannot keep such rows: then all stay in memory, which is said by
-    /// `false`.
+    /// Enables spilling to `disk`. Returns `false`, and keeps all versions in memory, if there are no keys or
+    /// a column type cannot be stored.
     pub fn keep_on_disk(&mut self, disk: &LocalDisk) -> Result<bool> {
         let columns = Arc::clone(self.rows.schema());
         let mut keys = Vec::new();
@@ -56,7 +57,7 @@ impl Versions {
         Ok(true)
     }
 
-    /// Brings the versions of the keys of rows into memory.
+    /// Loads the spilled versions of `keys`, which are the key columns of `rows`.
     pub fn load(&mut self, rows: &RecordBatch, keys: &[ArrayRef]) -> Result<()> {
         let Some(cold) = self.cold.as_mut().filter(|cold| !cold.rows.is_empty) else { return Ok(()) };
         let converted = self.converter.convert_columns(keys)?;
@@ -100,7 +101,8 @@ impl Versions {
         Ok(())
     }
 
-    /// Takes the memory that they need beside `others`, or leaves them to the disk.
+    /// If spilling is enabled, tries to reserve memory for the versions plus `others` bytes, and spills if
+    /// that fails.
     pub fn fit(&mut self, memory: &MemoryReservation, others: usize) -> Result<()> {
         let Some(cold) = &self.cold else { return Ok(()) };
         if cold.share.disk.disk().takes(memory, self.bytes(), others) {
@@ -111,7 +113,8 @@ impl Versions {
         self.leave()
     }
 
-    /// Leaves the versions of all keys to the disk, but of those of which one has ended lately: the disk knows no end.
+    /// Spills all keys except those with a retracted version. The disk cannot represent one, because weight
+    /// zero deletes a row.
     fn leave(&mut self) -> Result<()> {
         let Some(cold) = &mut self.cold else { return Ok(()) };
         let (ended, left): (HashMap<_, _>, HashMap<_, _>) = self
@@ -119,7 +122,7 @@ impl Versions {
             .drain()
             .partition(|(_, versions): &(_, Vec<Version>)| versions.iter().any(Version::has_ended));
         self.of_key = ended;
-        // Those that the disk has of keys that are forgotten, or stay in memory, are taken out.
+        // Delete the disk copies of loaded keys that have since been dropped or that stay in memory.
         let mut saved = std::mem::take(&mut cold.saved);
         let left =
             left.into_iter().map(|(key, versions)| (saved.remove(&key).unwrap_or_default(), key, versions));
@@ -136,12 +139,12 @@ impl Versions {
         self.keep_live_rows()
     }
 
-    /// Whether the next snapshot stores all versions: there are many more changes.
+    /// Returns whether the state log is too long for an incremental snapshot.
     pub(super) fn is_all_wanted(&self) -> bool {
         self.cold.as_ref().is_some_and(|cold| self.log.is_long(self.live + cold.away))
     }
 
-    /// Adds all versions to a snapshot.
+    /// Adds the spilled versions to `snapshot` and restarts the state log with those that stay in memory.
     pub(super) fn snapshot_all(&mut self, snapshot: &mut Snapshot) -> Result<()> {
         self.leave()?;
         if let Some(cold) = &self.cold {
@@ -155,10 +158,10 @@ impl Versions {
     }
 }
 
-/// How many versions of a key the disk has, the key, and those that go there now.
+/// The number of a key's versions already on disk, the key, and the versions that replace them.
 type Leaving = (usize, Box<[u8]>, Vec<Version>);
 
-/// Writes the versions of keys, each with the number of those that the disk had.
+/// Overwrites the versions of each key, deleting any surplus ones on disk.
 fn put(cold: &mut ColdRows, rows: &RowStore, keys: &[ArrayRef], left: &[Leaving]) -> Result<()> {
     let (mut of_keys, mut numbers, mut weights, mut there) = (Vec::new(), Vec::new(), Vec::new(), Vec::new());
     for (key, (.., versions)) in left.iter().enumerate() {

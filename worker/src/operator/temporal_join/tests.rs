@@ -1,4 +1,5 @@
-//! A temporal join finds the last version that began at or before a row's time, whatever comes when and whatever barriers do.
+//! Checks that a temporal join finds the latest version at or before each row's time, across arrival orders
+//! and restores.
 
 use std::sync::Arc;
 
@@ -25,7 +26,7 @@ use crate::{
     state::{key_group::key_groups, local_disk::LocalDisk},
 };
 
-/// Key, value, time.
+/// A key, a value and an event time.
 type Row = [i64; 3];
 
 fn columns() -> arrow::datatypes::SchemaRef {
@@ -66,7 +67,7 @@ fn group_of(_: Side, rows: &RecordBatch, row: usize) -> u16 {
 fn by_definition(left: &[Row], right: &[Row], keeps_all: bool, filtered: bool) -> Vec<Vec<Option<i64>>> {
     let mut joined = Vec::new();
     for row in left {
-        // Of versions that begin at the same time the last one counts.
+        // If two versions start at the same time, the last to arrive wins.
         let known = right.iter().filter(|version| version[0] == row[0] && version[2] <= row[2]);
         let version = known.max_by_key(|version| version[2]);
         let version = version.filter(|version| !filtered || row[1] < version[1]);
@@ -116,7 +117,7 @@ proptest! {
     }
 }
 
-/// Versions with weights.
+/// Builds a changelog batch for the versioned side.
 fn changes(rows: &[(Row, i64)]) -> RecordBatch {
     let (rows, weights): (Vec<Row>, Vec<i64>) = rows.iter().copied().unzip();
     let plain = batch(&columns(), &rows);
@@ -128,7 +129,8 @@ fn a_version_is_valid_until_the_next_one_and_not_after_it_was_deleted() {
     let row = |key, time| [key, 0, time];
     let inputs = [
         Input::Rows(Side::Right, changes(&[([1, 10, 0], 1), ([2, 20, 0], 1), ([3, 30, 0], 1)])),
-        // Replaced, with the old row before or behind the new one; replaced in place; deleted.
+        // Keys 1 and 2 are updated, with the retraction first and last. Key 3 is replaced at the same time.
+        // Key 1 is later deleted.
         Input::Rows(
             Side::Right,
             changes(&[([1, 10, 0], -1), ([1, 11, 5], 1), ([2, 21, 5], 1), ([2, 20, 0], -1)]),

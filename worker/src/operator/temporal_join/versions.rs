@@ -1,4 +1,4 @@
-//! The versions of each key.
+//! The versioned (right) side of a temporal join.
 
 use std::{collections::HashMap, sync::Arc};
 
@@ -16,17 +16,18 @@ use crate::{
     state::{Snapshot, StateChunk, check_schema, key_group::hashes},
 };
 
-/// Rows that no key has any more are thrown out when they are more than this and than twice the others.
+/// The row store is compacted when dead rows outnumber live rows by more than this.
 const DEAD_MAX: usize = 16 << 10;
 
-/// A row, valid from a time to that of the next one with its key.
+/// A row that is valid from `begin_ms` until the next version of its key.
 #[derive(Debug, Clone, Copy)]
 pub(super) struct Version {
     pub begin_ms: i64,
     pub row: u32,
-    /// Tells the row from another one that begins at the same time; not used where no row is taken back.
+    /// Distinguishes rows with the same start time. Zero for insert-only input.
     pub hash: u64,
-    /// How often it is there. One that was taken back is valid until another one follows; where none does, its key has none.
+    /// The row's multiplicity. A retracted version with a successor was updated, and stays valid until the
+    /// successor starts. One without a successor was deleted, and matches nothing.
     pub weight: i64,
 }
 
@@ -36,27 +37,27 @@ impl Version {
     }
 }
 
-/// Versions by key.
+/// The versions of each key, sorted by start time.
 pub struct Versions {
     pub(super) keys: Vec<Arc<dyn PhysicalExpr>>,
-    /// The column with the time at which a version begins.
+    /// Index of the column with a version's start time.
     pub(super) time: usize,
     pub(super) converter: RowConverter,
     pub(super) of_key: HashMap<Box<[u8]>, Vec<Version>>,
-    /// Keys of which something may be thrown out.
+    /// Keys with several versions or a retracted one, which a watermark may allow to be pruned.
     pub(super) untidy: Vec<Box<[u8]>>,
     pub(super) rows: RowStore,
     pub(super) live: usize,
     pub(super) key_bytes: usize,
     pub(super) updating: bool,
     pub(super) log: StateLog,
-    /// Versions of keys that are not in memory.
+    /// `None` if all versions stay in memory.
     pub(super) cold: Option<ColdVersions>,
     pub(super) key_groups: u16,
 }
 
 impl Versions {
-    /// No versions yet, of rows with the columns of `input`.
+    /// Creates an empty store for rows of `input`, checkpointed as state table `table`.
     pub fn new(
         keys: Vec<Arc<dyn PhysicalExpr>>,
         time: usize,
@@ -81,7 +82,7 @@ impl Versions {
         })
     }
 
-    /// Takes versions, and the ends of some.
+    /// Applies a batch of new versions and retractions.
     pub fn add(&mut self, batch: &RecordBatch) -> Result<()> {
         self.take_in(batch)?;
         self.log.push(batch.clone());
@@ -138,7 +139,7 @@ impl Versions {
         }
     }
 
-    /// Takes a version back, if it was not replaced before.
+    /// Retracts a version, unless it has already been overwritten.
     fn end(&mut self, key: &[u8], taken: Version) {
         let Some(versions) = self.of_key.get_mut(key) else { return };
         let is_it = |known: &Version| known.begin_ms == taken.begin_ms && known.hash == taken.hash;
@@ -150,7 +151,7 @@ impl Versions {
         }
     }
 
-    /// For each row with these keys and times the number of the version that was valid then.
+    /// Returns, for each key and time, the row id of the version that was valid then.
     pub fn valid_at(
         &self,
         keys: &[ArrayRef],
@@ -158,7 +159,7 @@ impl Versions {
     ) -> Result<Vec<Option<u32>>> {
         let converted = self.converter.convert_columns(keys)?;
         let found = times.enumerate().map(|(row, time)| {
-            // A key with NULL is never begun.
+            // Keys that contain a NULL are never stored, so they find nothing.
             let versions = self.of_key.get(converted.row(row).data())?;
             let time = time?;
             let at = versions.partition_point(|version| version.begin_ms <= time).checked_sub(1)?;
@@ -168,14 +169,14 @@ impl Versions {
         Ok(found.collect())
     }
 
-    /// The versions with these numbers.
+    /// Gathers the versions that have the given row ids.
     pub fn take(&self, numbers: &[u32]) -> Result<RecordBatch> {
         let options = RecordBatchOptions::new().with_row_count(Some(numbers.len()));
         let schema = Arc::clone(self.rows.schema());
         Ok(RecordBatch::try_new_with_options(schema, self.rows.take(numbers)?, &options)?)
     }
 
-    /// Throws out what is valid only at or before a time.
+    /// Drops the in-memory versions that no row later than `time_ms` can match.
     pub fn forget_until(&mut self, time_ms: i64) {
         for key in std::mem::take(&mut self.untidy) {
             let Some(versions) = self.of_key.get_mut(&key) else { continue };
@@ -205,7 +206,7 @@ impl Versions {
         Ok(())
     }
 
-    /// Throws out the rows that no key has any more.
+    /// Removes the rows that no version refers to.
     pub(super) fn keep_live_rows(&mut self) -> Result<()> {
         let mut live: Vec<u32> = self.of_key.values().flatten().map(|version| version.row).collect();
         live.sort_unstable();
@@ -216,7 +217,8 @@ impl Versions {
         Ok(())
     }
 
-    /// Adds what is in memory to the log.
+    /// Appends all in-memory versions to the state log. A retracted one becomes an insertion and a
+    /// retraction.
     pub(super) fn push_all(&mut self) -> Result<()> {
         let all = self.of_key.values().flatten();
         let begun = all.clone().map(|version| (version.row, 1));
@@ -235,14 +237,14 @@ impl Versions {
         Ok(())
     }
 
-    /// The bytes it holds.
+    /// Returns the memory used, including the state log.
     pub fn bytes(&self) -> usize {
         let lists =
             self.of_key.len() * size_of::<(Box<[u8]>, Vec<Version>)>() + self.live * size_of::<Version>();
         self.rows.bytes() + self.key_bytes + lists + self.log.bytes()
     }
 
-    /// Adds all versions to a snapshot.
+    /// Adds the versions to a snapshot, incrementally if possible.
     pub fn snapshot(&mut self, snapshot: &mut Snapshot) -> Result<()> {
         if self.is_all_wanted() {
             self.snapshot_all(snapshot)?;
@@ -251,7 +253,7 @@ impl Versions {
         self.log.snapshot(snapshot, self.key_groups, |batch| evaluated(keys, batch))
     }
 
-    /// Takes back a chunk.
+    /// Replays a chunk of a checkpoint.
     pub fn restore(&mut self, chunk: Arc<StateChunk>) -> Result<()> {
         let schema = match self.updating {
             true => with_weight(self.rows.schema()),

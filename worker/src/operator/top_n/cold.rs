@@ -1,30 +1,29 @@
-//! What a Top-N knows of its rows on the disk: which of those in memory are there, and which partitions have rows that are not in memory.
+//! The on-disk state of Top-N, and how it relates to the rows in memory.
 
 use crate::operator::{cold_rows::ColdRows, hot_keys::HotKeys, marks::Marks};
 
-/// Where the rows of partitions are that are not in memory.
+/// The spilled partitions, with the load and flush status of the partitions and rows in memory.
 pub struct ColdPartitions {
-    /// The rows on the disk.
     pub rows: ColdRows,
-    /// Which partitions are in memory.
     pub hot: HotKeys,
-    /// How many rows each partition in memory has on the disk only; it has all of them in memory, or none.
+    /// For each interned partition, the number of rows still to load. A partition is loaded completely or not
+    /// at all.
     pub missing: Vec<i64>,
-    /// What each row in memory is known by on the disk, and its partition.
+    /// The on-disk id of each row in memory. Ids increase in arrival order, which breaks ties after a load.
     pub numbers: Vec<u64>,
     pub partition_of: Vec<u32>,
-    /// Whether the disk has each row in memory.
+    /// For each row in memory, whether the disk has a copy.
     pub on_disk: Vec<bool>,
-    /// Rows in memory that have come or gone since the disk was last written, and partitions of which some have.
+    /// Rows added or removed since the last flush.
     pub unsaved: Marks,
     pub unsaved_partitions: Marks,
-    /// How many rows are on the disk only.
+    /// The number of rows that are only on disk.
     pub away: usize,
     next_number: u64,
 }
 
 impl ColdPartitions {
-    /// None yet, whose rows go there.
+    /// Creates the state for an operator that spills to `rows`.
     pub fn new(rows: ColdRows, hot: HotKeys) -> Self {
         Self {
             rows,
@@ -40,7 +39,7 @@ impl ColdPartitions {
         }
     }
 
-    /// A row of this partition is kept in memory, which the disk does not have.
+    /// Records that a new row of `partition` was stored in memory.
     pub fn added(&mut self, partition: usize) {
         self.unsaved.mark(self.numbers.len());
         self.numbers.push(self.next_number);
@@ -49,14 +48,14 @@ impl ColdPartitions {
         self.on_disk.push(false);
     }
 
-    /// A row is not in its list any more, or not as often.
+    /// Records that one occurrence of a row was removed from its partition.
     pub fn left(&mut self, row: u32) {
         if (row as usize) < self.numbers.len() {
             self.unsaved.mark(row as usize);
         }
     }
 
-    /// Only these rows are left in memory, all of which the disk has; they have new numbers, and so have their partitions.
+    /// Keeps only `rows`, renumbered by their position in the slice. Requires a preceding flush.
     pub fn keep_rows(&mut self, rows: &[u32]) {
         self.numbers = rows.iter().map(|row| self.numbers[*row as usize]).collect();
         self.partition_of = rows.iter().map(|row| self.partition_of[*row as usize]).collect();
@@ -64,7 +63,7 @@ impl ColdPartitions {
         self.unsaved.reset();
     }
 
-    /// The bytes it holds, besides the cache.
+    /// Returns the memory used, excluding the LSM block cache.
     pub fn bytes(&self) -> usize {
         (self.missing.capacity() + self.numbers.capacity()) * size_of::<u64>()
             + self.partition_of.capacity() * size_of::<u32>()

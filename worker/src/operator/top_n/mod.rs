@@ -1,7 +1,9 @@
-//! The first rows in an order, of each partition: `ROW_NUMBER() <= n`, deduplication, `LIMIT`.
+//! Top-N per partition, which implements `ROW_NUMBER() <= n`, deduplication and `LIMIT`. `EXPLAIN` calls it
+//! `Rank`.
 //!
-//! Of rows that are only added no more are kept than can come out; of rows that are taken back too, all are, since any may move up.
-//! Where not all fit into memory, those of partitions that were not asked for lately are on the disk (`cold`, `residence`).
+//! With insert-only input, each partition keeps only its first `OFFSET + LIMIT` rows. With updating input it
+//! keeps all rows, because a retraction can move any of them up. With the `lsm` backend, `spill` moves the
+//! least recently used partitions to `disk_state`.
 
 mod rows;
 mod cold;

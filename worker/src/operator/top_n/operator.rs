@@ -1,4 +1,4 @@
-//! Which rows are among the first, and which were.
+//! The `TopN` operator: keeps a sorted list of rows per partition and emits the changes to its top rows.
 
 use std::{cmp::Ordering, sync::Arc};
 
@@ -28,63 +28,61 @@ use crate::{
     state::{Restored, Snapshot, check_schema, key_group::hashes},
 };
 
-/// Rows in no list are thrown out when they are more than this and than twice those that are.
+/// The row store is compacted when dead rows outnumber live rows by more than this.
 const DEAD_MAX: usize = 16 << 10;
 
-/// Rows that are read at once.
+/// Maximum rows to materialize in one batch.
 const PART_ROWS: usize = 64 << 10;
 
-/// Which rows are kept.
+/// The partitioning, order and rank range of a Top-N.
 pub struct TopNPlan {
-    /// Rows that are equal in these are of one partition.
     pub partition_by: Vec<Arc<dyn PhysicalExpr>>,
-    /// The order within it.
     pub order_by: SortOrder,
-    /// So many are left out at the front.
+    /// `OFFSET`: the number of leading rows of each partition that are not emitted.
     pub skip: usize,
-    /// So many come out behind them.
+    /// `LIMIT`: the number of rows emitted after the skipped ones.
     pub fetch: usize,
-    /// Whether the place of each is a column behind its own.
+    /// Whether to append each row's rank as a column.
     pub with_rank: bool,
-    /// The columns put out.
+    /// The schema of the output.
     pub schema: SchemaRef,
 }
 
-/// The first rows of each partition.
+/// Maintains the top rows of each partition.
 pub struct TopN {
     pub(super) plan: TopNPlan,
-    /// The columns of rows, without their weight.
+    /// The input schema without the weight column.
     pub(super) columns: SchemaRef,
     pub(super) updating: bool,
     pub(super) converter: Option<RowConverter>,
     pub(super) partitions: KeyTable,
-    /// The rows of each partition, in order.
+    /// The row ids of each partition in sort order. A row with weight `n` appears `n` times.
     pub(super) lists: Vec<Vec<u32>>,
     pub(super) rows: KeptRows,
-    /// How many rows are in lists.
+    /// The total length of `lists`.
     pub(super) live: usize,
     pub(super) touched: Marks,
-    /// When partitions that do not change are forgotten, and when each has changed last.
+    /// The state TTL. If it is set, `changed_ms` has the last update time of each partition.
     pub(super) expiry: Option<Expiry>,
     pub(super) changed_ms: Vec<i64>,
-    /// Where the rows of partitions are that are not in memory; all are where there is no such place.
+    /// `None` if all state stays in memory.
     pub(super) cold: Option<ColdPartitions>,
     pub(super) log: StateLog,
     pub(super) key_groups: u16,
     pub(super) memory: MemoryReservation,
 }
 
-/// What partitions had come out with before a batch.
+/// The top rows of the touched partitions before the current batch.
 #[derive(Default)]
 struct Before {
-    /// All their rows.
+    /// The row ids, concatenated in the order in which the partitions were touched.
     rows: Vec<u32>,
-    /// Where those of each touched partition begin.
+    /// Each partition's offset in `rows`.
     starts: Vec<usize>,
 }
 
 impl TopN {
-    /// The first rows of `input`.
+    /// Creates the operator for rows of `input`, which may be insert-only or updating.
     pub fn new(
         plan: TopNPlan,
         input: &SchemaRef,
@@ -117,12 +115,12 @@ impl TopN {
         })
     }
 
-    /// Forgets partitions that do not change for long.
+    /// Sets the state TTL, which applies to whole partitions.
     pub fn forget_after(&mut self, expiry: Expiry) {
         self.expiry = Some(expiry);
     }
 
-    /// Forgets the partitions that have not changed for long, when it is time to look for them. What is out of them stays as it is.
+    /// Drops expired partitions if a sweep is due. Their results are not retracted.
     fn forget_old(&mut self) -> Result<()> {
         let Some(oldest_ms) = self.expiry.as_mut().and_then(Expiry::look) else { return Ok(()) };
         if self.cold.is_some() {
@@ -140,7 +138,7 @@ impl TopN {
         let mut lists = vec![Vec::new(); young.len()];
         let mut changed_ms = vec![0; young.len()];
         for part in young.chunks(PART_ROWS) {
-            // Any row of a partition has its key.
+            // The key table is one-way, so recompute each key from the partition's first row.
             let rows: Vec<u32> = part.iter().map(|partition| self.lists[*partition][0]).collect();
             let rows = RecordBatch::try_new(Arc::clone(&self.columns), self.rows.take(&rows)?)?;
             let keys = partition_keys(&self.plan.partition_by, &rows)?;
@@ -160,7 +158,7 @@ impl TopN {
         self.plan.skip.saturating_add(self.plan.fetch)
     }
 
-    /// The rows of a partition that come out.
+    /// Returns the part of a partition's list that is in the output.
     fn window<'a>(&self, list: &'a [u32]) -> &'a [u32] {
         let end = self.upto().min(list.len());
         &list[self.plan.skip.min(end)..end]
@@ -177,7 +175,8 @@ impl TopN {
             self.changed_ms.resize(self.lists.len(), expiry.now_ms());
         }
         if let Some(first) = self.load(&partitions, known)? {
-            // Rows of one partition stay together: one that is taken back may come before it is added.
+            // There is too much to load at once. Split the batch by partition, because a retraction may
+            // precede its insertion within a batch.
             let is_first = |row: &u32| first.binary_search(&(partitions[*row as usize] as u32)).is_ok();
             let (first, rest): (Vec<u32>, Vec<u32>) = (0..count as u32).partition(is_first);
             for part in [first, rest] {
@@ -205,7 +204,7 @@ impl TopN {
                 self.insert(row, *partition, &new, &mut before);
             }
         }
-        // After those that are added, so that what comes and goes in one batch is found.
+        // Apply retractions last, so that they find rows inserted by the same batch.
         for (row, partition) in partitions.iter().enumerate() {
             for _ in changelog::weight(&weights, row)..0 {
                 self.remove(row, *partition, &new, &mut before);
@@ -222,7 +221,7 @@ impl TopN {
         self.compact()
     }
 
-    /// Puts a row of the batch in its place. Of equal ones the last to come is the last.
+    /// Inserts a row of the batch into its partition's list. Ties are ordered by arrival.
     fn insert(&mut self, row: usize, partition: usize, new: &NewRows<'_>, before: &mut Before) {
         let (key, upto) = (new.sort_key(row), self.upto());
         let list = &self.lists[partition];
@@ -275,7 +274,7 @@ impl TopN {
         }
     }
 
-    /// Keeps the rows of a batch that are in lists.
+    /// Stores the batch's rows that the lists may refer to, and appends them to the state log if `noted`.
     fn store(
         &mut self,
         new: &NewRows<'_>,
@@ -287,7 +286,7 @@ impl TopN {
         let first = self.rows.len();
         let noted = noted && !self.cold.as_ref().is_some_and(|cold| cold.rows.all_wanted);
         if self.updating {
-            // Their numbers stay as they are.
+            // All rows are stored, so their provisional ids stay valid.
             let all: Vec<u32> = (0..new.batch.num_rows() as u32).collect();
             self.rows.push(new, &all, new.batch.columns().to_vec())?;
             if let Some(cold) = &mut self.cold {
@@ -331,7 +330,7 @@ impl TopN {
         Ok(())
     }
 
-    /// Puts out the difference between what came out before and what comes out now.
+    /// Emits the difference between the previous and the current top rows.
     fn emit(&self, touched: &[u32], before: Before, next: &mut Next<'_>) -> Result<()> {
         let mut changes = Vec::new();
         for (at, partition) in touched.iter().enumerate() {
@@ -368,7 +367,7 @@ impl TopN {
         if self.log.is_long(self.live) { self.rewrite_log() } else { Ok(()) }
     }
 
-    /// Throws out rows in no list. The disk has to have the others already.
+    /// Removes the rows that are in no list. With spilling, this requires a preceding flush.
     pub(super) fn drop_rows(&mut self) -> Result<()> {
         let live = self.live_rows();
         let mut place = vec![0; self.rows.len()];
@@ -381,7 +380,7 @@ impl TopN {
         Ok(())
     }
 
-    /// Replaces the log by what is there.
+    /// Replaces the state log with the live rows.
     fn rewrite_log(&mut self) -> Result<()> {
         self.log.clear();
         for part in self.live_rows_repeated().chunks(PART_ROWS) {
@@ -397,7 +396,7 @@ impl TopN {
         Ok(())
     }
 
-    /// The rows in lists, in the order in which they came; as often as they are there.
+    /// Returns the live row ids in arrival order, each repeated by its multiplicity.
     fn live_rows_repeated(&self) -> Vec<u32> {
         let mut live: Vec<u32> = self.lists.iter().flatten().copied().collect();
         live.sort_unstable();
@@ -426,7 +425,7 @@ impl Operator for TopN {
         self.fit()
     }
 
-    /// Of rows without an order the first that come are kept for good.
+    /// A plain `LIMIT` over insert-only input is final once it has enough rows.
     fn is_over(&self) -> bool {
         let plan = &self.plan;
         let keeps_first = !self.updating && plan.order_by.is_empty() && plan.partition_by.is_empty();
@@ -463,7 +462,7 @@ impl Operator for TopN {
     }
 }
 
-/// What is equal for all rows of a partition.
+/// Evaluates the partition keys on `rows`.
 pub(super) fn partition_keys(
     partition_by: &[Arc<dyn PhysicalExpr>],
     rows: &RecordBatch,
@@ -471,13 +470,14 @@ pub(super) fn partition_keys(
     partition_by.iter().map(|key| key.evaluate(rows)?.into_array(rows.num_rows())).collect()
 }
 
-/// A row that comes out, or comes out no more.
+/// The insertion or retraction of one output row.
 struct Change {
     row: u32,
     rank: i64,
     weight: i64,
 }
 
+/// Diffs two lists rank by rank. From `[a, b]` to `[c, a]`, both ranks are updated.
 fn changes_by_rank(old: &[u32], new: &[u32], skip: usize, changes: &mut Vec<Change>) {
     for at in 0..old.len().max(new.len()) {
         let (before, after) = (old.get(at), new.get(at));
@@ -490,6 +490,7 @@ fn changes_by_rank(old: &[u32], new: &[u32], skip: usize, changes: &mut Vec<Chan
     }
 }
 
+/// Diffs two lists as multisets. From `[a, b]` to `[c, a]`, only `b` is retracted and `c` inserted.
 fn changes_of_set(old: &[u32], new: &[u32], changes: &mut Vec<Change>) {
     if let ([before], [after]) = (old, new)
         && before != after

@@ -1,4 +1,4 @@
-//! Which partitions are in memory: those that were asked for lately, each with all its rows; those of the others are on the disk.
+//! Spills the least recently used Top-N partitions to disk, and loads whole partitions on demand.
 
 use std::sync::Arc;
 
@@ -23,8 +23,8 @@ use crate::{
 };
 
 impl TopN {
-    /// Keeps in memory only as many rows as there is room for, the others on this disk. Not without partitions, and not where the disk
-    /// cannot keep such rows: then all stay in memory, which is said by `false`. After [`Self::forget_after`].
+    /// Enables spilling to `disk`. Returns `false`, and keeps all rows in memory, if there is no
+    /// `PARTITION BY` or a column type cannot be stored. Call it after [`Self::forget_after`].
     pub fn keep_on_disk(&mut self, disk: &LocalDisk) -> Result<bool> {
         let keys = Arc::clone(self.partitions.schema());
         if keys.fields().is_empty() || !ColdRows::supports(&keys, &self.columns) {
@@ -38,8 +38,8 @@ impl TopN {
         Ok(true)
     }
 
-    /// Brings these partitions into memory, of which the first `known` were there. Where that is too much at once, says which of those
-    /// that are missing are to come first.
+    /// Loads the spilled rows of `partitions`. Ids from `known` upwards are new in memory. If there is too
+    /// much to load at once, returns half of the missing partitions for the caller to process first.
     pub(super) fn load(&mut self, partitions: &[usize], known: usize) -> Result<Option<Vec<u32>>> {
         let Some(cold) = &mut self.cold else { return Ok(None) };
         cold.hot.begin(self.partitions.count());
@@ -72,7 +72,7 @@ impl TopN {
         Ok(None)
     }
 
-    /// All rows of partitions have come into memory. Those of partitions that have not changed for long are gone.
+    /// Rebuilds the lists of partitions read from disk, and drops the expired ones.
     fn loaded(&mut self, missing: &[u32], Found { places, rows }: Found) -> Result<()> {
         let Some(cold) = &mut self.cold else { return Ok(()) };
         let Kept { numbers, columns, weights, changed_ms, .. } = rows;
@@ -109,7 +109,7 @@ impl TopN {
         Ok(())
     }
 
-    /// Forgets those of these partitions that have not changed for long; says whether there are any.
+    /// Drops the expired ones among `partitions`, and returns whether there were any.
     pub(super) fn forget_in_memory(&mut self, partitions: Vec<u32>, oldest_ms: i64) -> bool {
         let Some(cold) = &mut self.cold else { return false };
         let mut any = false;
@@ -126,8 +126,8 @@ impl TopN {
         any
     }
 
-    /// Forgets the partitions in memory that have not changed for long. Those on the disk are forgotten when they are read, and are left out
-    /// when the next snapshot stores all that is there.
+    /// Drops the expired partitions in memory and requests a full snapshot, which skips the expired ones on
+    /// disk. Those are deleted when they are next loaded.
     pub(super) fn forget_cold(&mut self, oldest_ms: i64) {
         let any = self.forget_in_memory((0..self.lists.len() as u32).collect(), oldest_ms);
         if let Some(cold) = self.cold.as_mut().filter(|cold| any || !cold.rows.is_empty) {
@@ -136,7 +136,7 @@ impl TopN {
         }
     }
 
-    /// Takes the memory that it needs, or makes do with less.
+    /// Resizes the memory reservation to fit the state, spilling first if necessary.
     pub(super) fn fit(&mut self) -> Result<()> {
         let bytes = self.bytes();
         let Some(cold) = &self.cold else { return self.memory.try_resize(bytes) };
@@ -147,7 +147,7 @@ impl TopN {
         Ok(())
     }
 
-    /// Leaves partitions that were not asked for lately to the disk; all of them, where that is not enough.
+    /// Flushes, then evicts the least recently used partitions, or all of them if that frees too little.
     fn make_room(&mut self) -> Result<()> {
         self.save()?;
         let Some(cold) = &mut self.cold else { return Ok(()) };
@@ -164,7 +164,7 @@ impl TopN {
         Ok(())
     }
 
-    /// Leaves to the disk, which has everything, all partitions but these.
+    /// Evicts all partitions except `kept`. Requires a preceding flush.
     fn keep_partitions(&mut self, kept: &[u32]) -> Result<()> {
         let Some(cold) = &mut self.cold else { return Ok(()) };
         let mut new_number = vec![u32::MAX; self.partitions.count()];
@@ -184,7 +184,7 @@ impl TopN {
         self.drop_rows()
     }
 
-    /// Writes what has changed in memory to the disk.
+    /// Writes changed rows and partition headers to the LSM table.
     pub(super) fn save(&mut self) -> Result<()> {
         let Some(cold) = &mut self.cold else { return Ok(()) };
         let partitions = cold.unsaved_partitions.take();
@@ -192,7 +192,7 @@ impl TopN {
         for row in partitions.iter().flat_map(|partition| &self.lists[*partition as usize]) {
             weights[*row as usize] += 1;
             if self.expiry.is_some() {
-                // All rows of a partition are as old as its last change.
+                // Each row stores its partition's update time, so all of them must be rewritten.
                 cold.unsaved.mark(*row as usize);
             }
         }
@@ -222,12 +222,12 @@ impl TopN {
         Ok(())
     }
 
-    /// Whether the next snapshot stores all rows.
+    /// Returns whether the state log is incomplete or too long for an incremental snapshot.
     pub(super) fn is_all_wanted(&self) -> bool {
         self.cold.as_ref().is_some_and(|cold| cold.rows.all_wanted || self.log.is_long(self.live + cold.away))
     }
 
-    /// Adds all rows to a snapshot.
+    /// Adds a full copy of the state to `snapshot`, replacing the state log.
     pub(super) fn snapshot_all(&mut self, snapshot: &mut Snapshot) -> Result<()> {
         self.save()?;
         if let Some(cold) = &mut self.cold {

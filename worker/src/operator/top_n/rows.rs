@@ -1,4 +1,5 @@
-//! The rows that are kept, and those of the batch at hand, by one numbering.
+//! The row storage of Top-N. Stored rows and rows of the current batch share one id space, so a new row can
+//! be ranked before it is copied.
 
 use arrow::{
     array::{ArrayRef, RecordBatch},
@@ -9,44 +10,43 @@ use datafusion::error::Result;
 
 use crate::operator::row_store::RowStore;
 
-/// Rows with what they are ordered and found by.
+/// Stored rows with their encoded sort keys.
 pub struct KeptRows {
     rows: RowStore,
     sort_keys: Vec<Box<[u8]>>,
-    /// Empty where no row is taken back.
+    /// Row hashes for matching retractions; empty for insert-only input.
     hashes: Vec<u64>,
     key_bytes: usize,
 }
 
-/// The rows of a batch. Their numbers follow those that are kept.
+/// The current batch. Its rows have provisional ids that follow those of the stored rows.
 pub struct NewRows<'a> {
-    /// The rows.
     pub batch: &'a RecordBatch,
-    /// What they are ordered by; `None` where all are equal.
+    /// `None` if there is no `ORDER BY`.
     pub sort_keys: Option<Rows>,
-    /// What they are found by; empty where no row is taken back.
+    /// Row hashes for matching retractions; empty for insert-only input.
     pub hashes: Vec<u64>,
 }
 
 impl NewRows<'_> {
-    /// What a row is ordered by.
+    /// Returns the encoded sort key of the row at index `row`.
     pub fn sort_key(&self, row: usize) -> &[u8] {
         self.sort_keys.as_ref().map_or(&[], |keys| keys.row(row).data())
     }
 }
 
 impl KeptRows {
-    /// No rows yet, of these columns.
+    /// Creates an empty store for rows of `schema`.
     pub fn new(schema: SchemaRef) -> Self {
         Self { rows: RowStore::new(schema), sort_keys: Vec::new(), hashes: Vec::new(), key_bytes: 0 }
     }
 
-    /// How many are kept, those included that are in no list any more.
+    /// Returns the number of stored rows, including dead ones.
     pub fn len(&self) -> usize {
         self.rows.count()
     }
 
-    /// What a row is ordered by, of those kept or of the batch.
+    /// Returns the sort key of a stored or new row.
     pub fn sort_key<'a>(&'a self, number: u32, new: &'a NewRows<'_>) -> &'a [u8] {
         match self.sort_keys.get(number as usize) {
             Some(key) => key,
@@ -54,13 +54,13 @@ impl KeptRows {
         }
     }
 
-    /// What a row is found by.
+    /// Returns the hash of a stored or new row.
     pub fn hash(&self, number: u32, new: &NewRows<'_>) -> u64 {
         let number = number as usize;
         self.hashes.get(number).copied().unwrap_or_else(|| new.hashes[number - self.hashes.len()])
     }
 
-    /// Keeps these rows of the batch: `columns` are theirs.
+    /// Stores the given `rows` of the batch. `columns` must contain exactly those rows.
     pub fn push(&mut self, new: &NewRows<'_>, rows: &[u32], columns: Vec<ArrayRef>) -> Result<()> {
         self.rows.push(columns, rows.len())?;
         for row in rows {
@@ -74,12 +74,12 @@ impl KeptRows {
         Ok(())
     }
 
-    /// These rows.
+    /// Gathers the stored rows that have the given ids.
     pub fn take(&self, numbers: &[u32]) -> Result<Vec<ArrayRef>> {
         self.rows.take(numbers)
     }
 
-    /// Keeps only these, which gives them new numbers.
+    /// Keeps only the given rows, renumbered by their position in the slice.
     pub fn keep(&mut self, numbers: &[u32]) -> Result<()> {
         self.rows.keep(numbers)?;
         let keys = numbers.iter().map(|number| std::mem::take(&mut self.sort_keys[*number as usize]));
@@ -91,7 +91,7 @@ impl KeptRows {
         Ok(())
     }
 
-    /// The bytes they take.
+    /// Returns the memory used, in bytes.
     pub fn bytes(&self) -> usize {
         self.rows.bytes() + self.key_bytes + self.hashes.capacity() * size_of::<u64>()
     }

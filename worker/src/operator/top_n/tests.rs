@@ -1,4 +1,4 @@
-//! What comes out is the first rows of those that are there.
+//! Checks Top-N against a reference model, across retractions, spilling and restarts.
 
 use std::{cell::Cell, collections::BTreeMap, path::Path, sync::Arc, time::Duration};
 
@@ -35,7 +35,7 @@ impl Case {
         Any::One(Box::new(self.operator()))
     }
 
-    /// The same, with no more rows in memory than there is room for in so many bytes.
+    /// Creates an operator that spills when it exceeds its share of `pool`.
     fn on_disk(&self, folder: &Path, pool: &Arc<dyn MemoryPool>) -> Any {
         let mut top_n = self.with_memory(memory_of(pool));
         assert!(top_n.keep_on_disk(&disk(folder, pool)).unwrap());
@@ -49,7 +49,7 @@ impl Case {
     fn with_memory(&self, memory: MemoryReservation) -> TopN {
         let column = |name: &str, at| Arc::new(Column::new(name, at)) as Arc<dyn PhysicalExpr>;
         let options = SortOptions { descending: self.descending, nulls_first: false };
-        // Rows that are equal in the order are equal altogether, so that one answer is right.
+        // Rows that tie are identical, so there is only one correct result.
         let order_by = SortOrder::new(vec![(column("v", 1), options)]);
         let names: &[&str] = if self.with_rank { &["k", "v", "place"] } else { &["k", "v"] };
         let plan = TopNPlan {
@@ -64,7 +64,7 @@ impl Case {
         TopN::new(plan, &input, KEY_GROUPS, memory).unwrap()
     }
 
-    /// The first rows by their definition.
+    /// Computes the expected result by sorting each partition.
     fn expected(&self, rows: &ZSet) -> ZSet {
         let mut partitions: BTreeMap<Option<i64>, Vec<&Row>> = BTreeMap::new();
         for (row, count) in rows {
@@ -95,7 +95,7 @@ fn case() -> impl Strategy<Value = Case> {
     )
 }
 
-/// Rows of a key and a value, or wishes that such a row goes, and what happens behind each batch of them.
+/// Batches of key, value and whether to try to retract the row. The `u8` selects the event after the batch.
 type Batches = Vec<(Vec<(i64, Option<i64>, bool)>, u8)>;
 
 fn batches() -> impl Strategy<Value = Batches> {
@@ -104,7 +104,7 @@ fn batches() -> impl Strategy<Value = Batches> {
 }
 
 impl Case {
-    /// Lets batches come to an operator, which gives what is the first of the rows that are there.
+    /// Feeds `batches` to an operator and checks the accumulated output after each one.
     fn check(&self, batches: Batches, make: impl Fn() -> Any) -> Result<(), TestCaseError> {
         let input = schema(&["k", "v"], self.updating);
         let mut run = Run::new([Some(0), None], make);
@@ -173,7 +173,7 @@ fn many_more_rows_than_fit_give_what_they_give_in_memory() {
     }
 }
 
-/// The last row of each key replaces the one before, for much longer than rows are kept.
+/// Every row displaces the previous top row of its key.
 #[test]
 fn rows_that_are_replaced_leave_nothing_behind() {
     let case = Case { skip: 0, fetch: 1, descending: true, with_rank: false, updating: false };
@@ -241,7 +241,7 @@ fn partitions_that_do_not_change_are_forgotten() {
         add(50, &[(3, 4)], false);
         add(120, &[(2, 3)], true);
         add(121, &[(2, 4), (3, 2)], false);
-        // The second begins anew, beside what is out of it; the third has not been forgotten.
+        // Key 2 expired and started again without retracting its old result. Key 3 did not expire.
         let out = |k: i64, v: i64| (vec![Some(k), Some(v)], 1);
         assert_eq!(
             run.total,

@@ -1,4 +1,5 @@
-//! Puts windows out when event time has passed their end.
+//! The `WindowAggregate` operator: aggregates by pane, and fires a window when the watermark reaches its last
+//! millisecond.
 
 use std::{
     collections::{BTreeMap, BTreeSet},
@@ -36,42 +37,41 @@ use crate::{
     watermark::Watermark,
 };
 
-/// Rows that go on at once.
+/// Maximum rows per output batch.
 const BATCH_ROWS: usize = 8192;
 
-/// The whole of an aggregation by windows, or its second phase.
+/// A single-phase window aggregation, or the global phase of a two-phase one.
 pub struct WindowAggregate {
     pub(super) kernel: Kernel,
     windows: Panes,
-    /// The column with a row's time; `None` where states come.
+    /// Index of the event-time column; `None` if the input consists of partial aggregates.
     time: Option<usize>,
     output: Vec<OutputColumn>,
     schema: SchemaRef,
     pub(super) panes: BTreeMap<i64, Pane>,
-    /// The first end of a window that is not out and has rows.
+    /// The earliest end of a non-empty window that has not fired.
     next_end_ms: i64,
     progress: Progress,
     key_groups: u16,
     memory: MemoryReservation,
-    /// States of panes for which there was no room. Their panes are in `panes` too, if only by name.
+    /// Spilled partial aggregates. A spilled pane keeps an entry in `panes`, which may be empty.
     pub(super) cold: Option<ColdRuns>,
     pub(super) merging: Merging,
-    /// What is still to come out.
     due: Option<Due>,
 }
 
-/// Windows that are complete.
+/// The windows that a watermark has completed but that have not been emitted yet.
 struct Due {
-    /// By this.
+    /// Forwarded after the last window.
     watermark: Watermark,
-    /// Where they end.
     ends: BTreeSet<i64>,
-    /// Of the first of them: the hashes of keys that are still to come out, where not all fit into memory at a time.
+    /// If the first window was spilled, the key hash ranges that remain to be emitted.
     hashes: Vec<RangeInclusive<u64>>,
 }
 
 impl WindowAggregate {
-    /// An aggregation of rows whose time is in the column `time`, or of states. Its columns are those of `schema`.
+    /// Creates the operator. `time` is the index of the event-time column, or `None` for the global phase.
+    /// `output` says how to fill each column of `schema`.
     pub fn new(
         kernel: Kernel,
         windows: Panes,
@@ -98,7 +98,7 @@ impl WindowAggregate {
         }
     }
 
-    /// Leaves states to this disk when there is no room for them.
+    /// Enables spilling of partial aggregates to `disk`.
     pub fn keep_on_disk(&mut self, disk: &LocalDisk) {
         let keys = self.kernel.key_schema().fields().iter().enumerate();
         let keys = keys.map(|(at, key)| Arc::new(Column::new(key.name(), at)) as Arc<dyn PhysicalExpr>);
@@ -134,7 +134,7 @@ impl WindowAggregate {
         self.panes.values().map(Pane::bytes).sum()
     }
 
-    /// Takes the memory that panes need, or leaves them to the disk.
+    /// Resizes the memory reservation to fit the panes, spilling first if necessary.
     fn fit(&mut self) -> Result<()> {
         let bytes = self.bytes();
         match &self.cold {
@@ -146,7 +146,7 @@ impl WindowAggregate {
         }
     }
 
-    /// Leaves the panes that begin in this time to the disk.
+    /// Spills the panes that start within `times`.
     fn leave(&mut self, times: Range<i64>) -> Result<()> {
         let Some(cold) = &mut self.cold else { return Ok(()) };
         let panes = self.panes.range_mut(times).filter(|(_, pane)| pane.bytes() > 0);
@@ -180,7 +180,7 @@ impl WindowAggregate {
         self.panes.entry(start).or_default().add(&self.kernel, &input, of)
     }
 
-    /// The ends of all windows that are complete and not out.
+    /// Returns the ends, up to `until_ms`, of the non-empty windows that have not fired.
     fn ends_until(&self, until_ms: i64) -> BTreeSet<i64> {
         if self.next_end_ms > until_ms {
             return BTreeSet::new();
@@ -189,7 +189,7 @@ impl WindowAggregate {
         ends.filter(|end| *end > self.progress.fired_ms && *end <= until_ms).collect()
     }
 
-    /// All windows that end at `until_ms` or before are out.
+    /// Records that all windows up to `until_ms` have fired, and drops the panes that no later window needs.
     fn fired(&mut self, until_ms: i64) {
         self.progress.fired_ms = self.progress.fired_ms.max(until_ms);
         let (windows, fired) = (self.windows, self.progress.fired_ms);
@@ -205,7 +205,8 @@ impl WindowAggregate {
         self.next_end_ms = self.panes.keys().filter_map(open).min().unwrap_or(i64::MAX);
     }
 
-    /// The aggregates of the window that ends here. Panes that no later window needs are used up.
+    /// Merges the panes of the window that ends at `end`. A sole pane that no later window needs is moved
+    /// instead of copied.
     fn window(&mut self, end: i64) -> Result<Table> {
         let start = self.windows.window_start(end);
         let mut panes = self.panes.range_mut(start..end);
@@ -224,7 +225,8 @@ impl WindowAggregate {
         Ok(table)
     }
 
-    /// The hashes of the keys of a window of which the disk has a part, in ranges that fit into memory one by one.
+    /// If part of a window is on disk, spills the rest and returns key hash ranges that each fit into memory.
+    /// Otherwise returns no ranges.
     fn hashes_on_disk(&mut self, end: i64) -> Result<Vec<RangeInclusive<u64>>> {
         let times = self.windows.window_start(end)..end;
         if self.cold.as_ref().is_none_or(|cold| cold.hash_ranges(&times).is_empty()) {
@@ -234,7 +236,7 @@ impl WindowAggregate {
         Ok(self.cold.as_ref().map_or_else(Vec::new, |cold| cold.hash_ranges(&times)))
     }
 
-    /// The aggregates of some keys of a window that the disk has.
+    /// Reads and merges one hash range of a spilled window.
     fn part_on_disk(&mut self, end: i64, hashes: RangeInclusive<u64>) -> Result<Table> {
         let mut table = Table::new(&self.kernel)?;
         if let Some(cold) = &self.cold {

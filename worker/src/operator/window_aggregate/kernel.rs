@@ -1,4 +1,4 @@
-//! The keys and aggregates of an aggregation, and how they read rows or states.
+//! The expressions of an aggregation, shared by the window, session and group aggregation operators.
 
 use std::sync::Arc;
 
@@ -17,7 +17,7 @@ use datafusion::{
     },
 };
 
-/// What is computed for each key.
+/// The grouping keys, aggregate functions and `FILTER` clauses of an aggregation. It holds no state.
 pub struct Kernel {
     row_schema: SchemaRef,
     keys: Vec<Arc<dyn PhysicalExpr>>,
@@ -25,26 +25,24 @@ pub struct Kernel {
     functions: Vec<Arc<AggregateFunctionExpr>>,
     arguments: Vec<Vec<Arc<dyn PhysicalExpr>>>,
     filters: Vec<Option<Arc<dyn PhysicalExpr>>>,
-    /// The number of columns that each aggregate's state takes.
+    /// The number of state columns of each aggregate.
     state_widths: Vec<usize>,
-    /// The columns of states: keys, the start of the pane, the states of each aggregate.
+    /// The schema of partial aggregates: keys, pane start, then each aggregate's state.
     state_schema: SchemaRef,
 }
 
-/// A batch as a table takes it: evaluated over rows, or taken out of states.
+/// A batch of rows or partial aggregates, in the form that accumulators take.
 pub struct Input {
-    /// The keys.
     pub keys: Vec<ArrayRef>,
-    /// The columns of each aggregate.
+    /// For each aggregate, its arguments or its state columns.
     pub values: Vec<Vec<ArrayRef>>,
-    /// Which rows each aggregate takes; of states all.
+    /// For each aggregate, the result of its `FILTER` clause. Always `None` for partial aggregates.
     pub filters: Vec<Option<BooleanArray>>,
-    /// The number of rows.
     pub rows: usize,
 }
 
 impl Kernel {
-    /// The kernel that a plan describes.
+    /// Extracts the kernel from a DataFusion `AggregateExec`.
     pub fn of(plan: &Arc<dyn ExecutionPlan>) -> Result<Self> {
         let aggregate = plan
             .downcast_ref::<AggregateExec>()
@@ -76,37 +74,37 @@ impl Kernel {
         })
     }
 
-    /// The aggregates.
+    /// Returns the aggregate functions, in plan order.
     pub fn functions(&self) -> &[Arc<AggregateFunctionExpr>] {
         &self.functions
     }
 
-    /// The types of an aggregate's arguments.
+    /// Returns the argument types of the aggregate at index `at`.
     pub fn argument_types(&self, at: usize) -> Result<Vec<DataType>> {
         self.arguments[at].iter().map(|argument| argument.data_type(&self.row_schema)).collect()
     }
 
-    /// The types of the keys.
+    /// Returns the schema of the grouping keys.
     pub fn key_schema(&self) -> &SchemaRef {
         &self.key_schema
     }
 
-    /// The columns of a batch of states.
+    /// Returns the schema of partial aggregates: keys, pane start, then each aggregate's state.
     pub fn state_schema(&self) -> &SchemaRef {
         &self.state_schema
     }
 
-    /// Where the start of the pane stands in a batch of states: behind the keys.
+    /// Returns the index of the pane start in partial aggregates, which equals the number of keys.
     pub fn pane_column(&self) -> usize {
         self.keys.len()
     }
 
-    /// Accumulators without any groups.
+    /// Creates an empty accumulator for each aggregate.
     pub fn accumulators(&self) -> Result<Vec<Box<dyn GroupsAccumulator>>> {
         self.functions.iter().map(accumulator).collect()
     }
 
-    /// Reads rows.
+    /// Evaluates the keys, arguments and filters on a batch of input rows.
     pub fn rows(&self, batch: &RecordBatch) -> Result<Input> {
         let rows = batch.num_rows();
         let evaluate = |expr: &Arc<dyn PhysicalExpr>| expr.evaluate(batch)?.into_array(rows);
@@ -123,7 +121,7 @@ impl Kernel {
         })
     }
 
-    /// Reads states: keys, the start of the pane, the states of each aggregate.
+    /// Splits a batch of partial aggregates into its keys and each aggregate's state columns.
     pub fn states(&self, batch: &RecordBatch) -> Input {
         let mut at = self.keys.len() + 1;
         let values = self.state_widths.iter().map(|width| {
@@ -154,7 +152,7 @@ fn accumulator(function: &Arc<AggregateFunctionExpr>) -> Result<Box<dyn GroupsAc
     Ok(Box::new(GroupsAccumulatorAdapter::new(move || function.create_accumulator())))
 }
 
-/// The rows of a batch in runs of the same pane: each run's pane and its rows. Rows for which `pane_of` knows none are left out.
+/// Splits a batch by pane, in ascending order of pane start. Skips rows for which `pane_of` returns `None`.
 pub fn by_pane(
     batch: RecordBatch,
     pane_of: impl Fn(usize) -> Option<i64>,
@@ -162,7 +160,7 @@ pub fn by_pane(
     let panes: Vec<Option<i64>> = (0..batch.num_rows()).map(pane_of).collect();
     let mut distinct: Vec<i64> = Vec::new();
     for pane in panes.iter().flatten() {
-        // Neighbours are mostly in the same pane.
+        // Consecutive rows are usually in the same pane, so check the last one first.
         if distinct.last() != Some(pane) && !distinct.contains(pane) {
             distinct.push(*pane);
         }

@@ -1,4 +1,4 @@
-//! Aggregates rows by pane before they are sent to where windows are put together.
+//! Pre-aggregates rows by key and pane before the exchange, to reduce the data sent to the global phase.
 
 use std::collections::BTreeMap;
 
@@ -22,10 +22,12 @@ use crate::{
     watermark::Watermark,
 };
 
-/// Keys of all panes together above which they are sent before their time: a table that falls out of the caches saves nothing.
+/// All panes are flushed early above this total number of keys. Pre-aggregation stops paying off once its
+/// tables outgrow the CPU caches.
 const KEYS_MAX: usize = 256 << 10;
 
-/// The first phase of an aggregation by windows. It knows no late rows: whether one is, is decided where all inputs meet.
+/// The local phase of a window aggregation. It drops no late rows, because only the global phase sees the
+/// combined watermark.
 pub struct LocalWindowAggregate {
     kernel: Kernel,
     windows: Panes,
@@ -36,7 +38,8 @@ pub struct LocalWindowAggregate {
 }
 
 impl LocalWindowAggregate {
-    /// An aggregation of rows whose time is in the column `time`, to states with the columns of `schema`.
+    /// Creates an operator that emits partial aggregates of `schema`. `time` is the index of the event-time
+    /// column.
     pub fn new(
         kernel: Kernel,
         windows: Panes,
@@ -92,7 +95,7 @@ impl Operator for LocalWindowAggregate {
         next.watermark(watermark)
     }
 
-    /// What is sent before the barrier is kept where it arrives.
+    /// Flushes all panes, so that only the global phase has state to checkpoint.
     fn before_barrier(&mut self, next: &mut Next<'_>) -> Result<()> {
         self.send_all(next)?;
         self.memory.free();

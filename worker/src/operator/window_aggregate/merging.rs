@@ -1,7 +1,7 @@
-//! Puts partial results on the disk together: a key that comes again and again has one for each time that memory was used up.
+//! Compacts spilled partial aggregates. Without this, a recurring key would have one on disk for every spill.
 //!
-//! That is done a little each time that more is left to the disk, from one end of the hashes of keys to the other, so that the task never
-//! stands still for long.
+//! Each spill merges a few key hash ranges and the next one continues from there, so the task never pauses
+//! for a full compaction.
 
 use std::{cell::Cell, collections::BTreeMap};
 
@@ -14,31 +14,31 @@ use super::{
     table::{Of, Table},
 };
 
-/// Fewer partial results of the same keys are not worth the work.
+/// A pane is compacted only if at least this many blocks overlap.
 const DEPTH_MIN: usize = 6;
-/// For each byte that is left to the disk, so many are put together: then there is at most twice as much as without repetition.
+/// Bytes to compact per byte spilled. This keeps the disk usage at about twice the fully merged size.
 const MERGED_PER_LEFT: usize = 2;
 
-/// How far that has come.
+/// The progress of incremental compaction.
 #[derive(Default)]
 pub struct Merging {
-    /// Of each pane the hash from which on it goes on.
+    /// For each pane, the key hash at which compaction continues.
     next: BTreeMap<i64, u64>,
-    /// How often something was left to the disk.
+    /// The number of spills so far.
     times: usize,
-    /// Nothing is put together until it was so often: the last time it did not make much less of it.
+    /// Compaction pauses until this spill count if its last round removed less than a quarter of the rows.
     pause_until: usize,
 }
 
 impl Merging {
-    /// Forgets panes that no window needs any more.
+    /// Drops the progress of panes whose start fails `is_needed`.
     pub fn retain(&mut self, is_needed: impl Fn(i64) -> bool) {
         self.next.retain(|start, _| is_needed(*start));
     }
 }
 
 impl WindowAggregate {
-    /// Puts some partial results together, now that so many bytes were left to the disk: of the pane of which there are most.
+    /// Compacts part of the pane with the most overlapping blocks, after a spill of `left_bytes`.
     pub(super) fn merge_some(&mut self, left_bytes: usize) -> Result<()> {
         self.merging.times += 1;
         let Some(cold) = self.cold.as_ref().filter(|_| self.merging.times >= self.merging.pause_until) else {

@@ -1,8 +1,9 @@
-//! Aggregation by windows: rows or states into panes, complete windows out.
+//! Aggregation over tumbling, hopping and cumulating windows. Rows are aggregated once per pane (Flink's
+//! slice), and a window merges its panes when it fires.
 //!
-//! `kernel` knows keys and aggregates, `table` holds those of one pane, `pane` is a table with the states drained from it before;
-//! [`WindowAggregate`] decides by the watermark which windows go out, and [`LocalWindowAggregate`] which panes are sent to where
-//! windows are put together.
+//! [`WindowAggregate`] fires the windows, and [`LocalWindowAggregate`] optionally pre-aggregates before the
+//! exchange. `kernel` evaluates the expressions, `table` holds accumulators by key, `pane` adds checkpointing
+//! to a table, and `merging` compacts spilled panes.
 
 mod global;
 mod kernel;

@@ -1,4 +1,5 @@
-//! One pane: a table that takes what comes, and the states that were drained from it.
+//! The state of one pane. Reading a DataFusion accumulator's state consumes it, so a pane drains its table
+//! into an immutable chunk whenever a checkpoint or a window needs the state.
 
 use std::sync::Arc;
 
@@ -14,19 +15,19 @@ use super::{
 };
 use crate::state::{StateChunk, key_group::key_groups};
 
-/// States of one pane in more parts than this are put together.
+/// A pane's chunks are merged into one when there would be more than this.
 const PARTS_MAX: usize = 8;
 
-/// The aggregates of one pane.
+/// A live hash table for new input, plus the partial aggregates drained from earlier tables.
 #[derive(Default)]
 pub struct Pane {
     live: Option<Table>,
-    /// Its states so far, in parts: drained when a checkpoint or one of several windows needed them.
+    /// A key can appear in several chunks.
     frozen: Vec<Arc<StateChunk>>,
 }
 
 impl Pane {
-    /// Takes rows or states.
+    /// Adds rows or partial aggregates to the live table.
     pub fn add(&mut self, kernel: &Kernel, input: &Input, of: Of) -> Result<()> {
         let live = match &mut self.live {
             Some(live) => live,
@@ -35,12 +36,12 @@ impl Pane {
         live.add(input, of)
     }
 
-    /// Takes back states that were drained.
+    /// Adds a restored chunk of partial aggregates.
     pub fn restore(&mut self, chunk: Arc<StateChunk>) {
         self.frozen.push(chunk);
     }
 
-    /// Drains its table. Afterwards its states are chunks and do not change.
+    /// Drains the live table and returns the pane's whole state as immutable chunks.
     pub fn freeze(&mut self, kernel: &Kernel, start: i64, groups: u16) -> Result<&[Arc<StateChunk>]> {
         if self.frozen.len() >= PARTS_MAX {
             let mut whole = Table::new(kernel)?;
@@ -61,7 +62,7 @@ impl Pane {
         Ok(&self.frozen)
     }
 
-    /// The table, where nothing was drained from it before: of a pane that is a window.
+    /// Consumes the pane and merges its state into one table.
     pub fn into_table(mut self, kernel: &Kernel) -> Result<Table> {
         let mut table = match self.live.take() {
             Some(live) => live,
@@ -71,26 +72,26 @@ impl Pane {
         Ok(table)
     }
 
-    /// Adds what it has to the table of a window; it stays for the next window.
+    /// Merges the pane into `window`, keeping its state for later windows.
     pub fn merge_into(&mut self, window: &mut Table, kernel: &Kernel, start: i64, groups: u16) -> Result<()> {
         let parts = self.freeze(kernel, start, groups)?;
         parts.iter().try_for_each(|part| window.add(&kernel.states(&part.rows), Of::States))
     }
 
-    /// The bytes it holds.
+    /// Returns the memory used, in bytes.
     pub fn bytes(&self) -> usize {
         let frozen: usize = self.frozen.iter().map(|part| part.bytes()).sum();
         self.live.as_ref().map_or(0, Table::bytes) + frozen
     }
 }
 
-/// A table's keys, the start of their pane, and states.
+/// Converts a table to a batch of partial aggregates for the pane that starts at `start`.
 pub fn states_of(table: Table, start: i64, schema: &SchemaRef) -> Result<RecordBatch> {
     let rows = table.len();
     let (mut columns, states) = table.into_states()?;
     columns.push(Arc::new(Int64Array::from(vec![start; rows])));
     columns.extend(states.into_iter().flatten());
     let options = RecordBatchOptions::new().with_row_count(Some(rows));
-    // The names differ from edge to edge and the types do not.
+    // Callers pass schemas with different column names but the same types.
     Ok(RecordBatch::try_new_with_options(Arc::clone(schema), columns, &options)?)
 }

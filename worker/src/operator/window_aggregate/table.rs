@@ -1,4 +1,4 @@
-//! The keys of one pane or window with their accumulators.
+//! Hash aggregation for one pane or window, built on DataFusion's group accumulators.
 
 use arrow::array::ArrayRef;
 use datafusion::{
@@ -14,26 +14,26 @@ use super::kernel::{Input, Kernel};
 
 /// A hash table from keys to accumulators.
 pub struct Table {
-    /// `None` where there are no keys: then there is one group.
+    /// `None` if there are no keys, in which case all rows form one group.
     values: Option<Box<dyn GroupValues>>,
     accumulators: Vec<Box<dyn GroupsAccumulator>>,
-    /// The group of each row of the batch at hand.
+    /// A reused buffer for the group id of each input row.
     groups: Vec<usize>,
-    /// Groups so far where there are no keys: one after the first row.
+    /// The number of groups if there are no keys: 0 before the first row, then 1.
     keyless_groups: usize,
 }
 
-/// Whether a batch has rows or states.
+/// The kind of data in an input batch.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Of {
-    /// Rows, to be aggregated.
+    /// Input rows, which update the accumulators.
     Rows,
-    /// States, to be merged.
+    /// Partial aggregates, which are merged into the accumulators.
     States,
 }
 
 impl Table {
-    /// An empty table.
+    /// Creates an empty table for the keys and aggregates of `kernel`.
     pub fn new(kernel: &Kernel) -> Result<Self> {
         let keys = kernel.key_schema();
         let values = match keys.fields().is_empty() {
@@ -43,7 +43,7 @@ impl Table {
         Ok(Self { values, accumulators: kernel.accumulators()?, groups: Vec::new(), keyless_groups: 0 })
     }
 
-    /// Takes rows or states.
+    /// Accumulates rows or merges partial aggregates.
     pub fn add(&mut self, input: &Input, of: Of) -> Result<()> {
         if input.rows == 0 {
             return Ok(());
@@ -68,25 +68,25 @@ impl Table {
         Ok(())
     }
 
-    /// The number of keys.
+    /// Returns the number of groups.
     pub fn len(&self) -> usize {
         self.values.as_ref().map_or(self.keyless_groups, |values| values.len())
     }
 
-    /// The bytes it holds.
+    /// Returns the memory used, in bytes.
     pub fn bytes(&self) -> usize {
         let values = self.values.as_ref().map_or(0, |values| values.size());
         values + self.accumulators.iter().map(|accumulator| accumulator.size()).sum::<usize>()
     }
 
-    /// Its keys and their states, a list of columns for each aggregate.
+    /// Returns the key columns and the state columns of each aggregate.
     pub fn into_states(mut self) -> Result<(Vec<ArrayRef>, Vec<Vec<ArrayRef>>)> {
         let states = self.accumulators.iter_mut().map(|accumulator| accumulator.state(EmitTo::All));
         let states = states.collect::<Result<_>>()?;
         Ok((self.keys()?, states))
     }
 
-    /// Its keys and their results, a column for each aggregate.
+    /// Returns the key columns and one result column per aggregate.
     pub fn into_results(mut self) -> Result<(Vec<ArrayRef>, Vec<ArrayRef>)> {
         let results = self.accumulators.iter_mut().map(|accumulator| accumulator.evaluate(EmitTo::All));
         let results = results.collect::<Result<_>>()?;

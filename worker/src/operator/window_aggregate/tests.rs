@@ -1,4 +1,4 @@
-//! Which rows count for which window, when windows come out, and what becomes of late rows.
+//! Tests window assignment, firing and late rows, in one and two phases and across spilling and restores.
 
 use std::{collections::BTreeMap, sync::Arc};
 
@@ -40,7 +40,7 @@ fn rows_schema() -> SchemaRef {
     Arc::new(Schema::new(vec![long("k"), long("v"), Field::new("t", TIME, true)]))
 }
 
-/// `SUM(v)` for each `k`.
+/// Builds the kernel for `SUM(v) GROUP BY k`.
 fn kernel() -> Kernel {
     let rows = rows_schema();
     let sum = AggregateExprBuilder::new(sum_udaf(), vec![col("v", &rows).unwrap()]).schema(rows.clone());
@@ -82,7 +82,7 @@ fn local(panes: Panes) -> Box<dyn Operator> {
     Box::new(LocalWindowAggregate::new(kernel(), panes, 2, Arc::new(Schema::new(columns)), memory()))
 }
 
-/// Key, value, time.
+/// A key, a value and an event time.
 type Row = (i64, i64, i64);
 
 fn batch(rows: &[Row]) -> RecordBatch {
@@ -95,7 +95,7 @@ fn batch(rows: &[Row]) -> RecordBatch {
 struct Run(Vec<Box<dyn Operator>>);
 
 impl Run {
-    /// The sums that come out, by window end and key.
+    /// Processes rows and returns the emitted sums by window end and key.
     fn rows(&mut self, rows: &[Row]) -> BTreeMap<(i64, i64), i64> {
         let mut out = Vec::new();
         Next::new(&mut self.0, &mut out).rows(batch(rows)).unwrap();
@@ -152,7 +152,7 @@ fn a_late_row_counts_for_the_windows_that_are_not_out() {
     assert_eq!(run.watermark(Watermark::END), BTreeMap::from([((15, 1), 3)]), "3 ms is in no open window");
 }
 
-/// The sums by the definition of windows, of rows that are never late.
+/// Computes the expected sums, assuming that no row is late.
 fn by_definition(panes: &Panes, rows: &[Row]) -> BTreeMap<(i64, i64), i64> {
     let mut expected = BTreeMap::new();
     for (key, value, time) in rows {
@@ -177,7 +177,7 @@ proptest! {
         let mut found = BTreeMap::new();
         for at in (0..rows.len()).step_by(size) {
             found.extend(run.rows(&rows[at..rows.len().min(at + size)]));
-            // As far as event time may be without making a row that follows late.
+            // Send the highest watermark that makes no remaining row late.
             let next = rows[rows.len().min(at + size)..].iter().map(|row| row.2).min();
             let watermark = next.map_or(Watermark::END, |next| Watermark(next - 1));
             for (window, sum) in run.watermark(watermark) {
