@@ -1,53 +1,43 @@
-//! What the JobManager asks of the place it runs in.
+//! The `Deployment` trait, through which the JobManager starts and stops workers.
 
 use std::{fmt, io};
 
 use async_trait::async_trait;
 use serde::{Deserialize, Serialize};
 
-/// Gives workers. They make themselves known by registering with the JobManager, however they came.
+/// Starts and stops workers. A started worker joins the cluster like any other, by registering with the
+/// JobManager.
 #[async_trait]
 pub trait Deployment: fmt::Debug + Send + Sync {
-    /// Its name, for people: `process`.
+    /// Returns the name to show to users, such as `process`.
     fn name(&self) -> &'static str;
 
-    /// Starts workers that register at `leader` (`host:port`). Returns what was started. If one of them cannot be started those before it are ended again.
+    /// Starts `count` workers that will register at `leader` (`host:port`). If one fails to start, those that
+    /// this call has already started are stopped.
     async fn start_workers(&self, leader: &str, count: u32) -> Result<Vec<Container>, Error>;
 
-    /// Ends a worker that was started here, and waits for its end. One that has ended already is no error.
+    /// Stops a worker that this deployment started and waits for it to exit. Succeeds if it has already
+    /// exited.
     async fn stop_worker(&self, container: &Container) -> Result<(), Error>;
 
-    /// Ends every worker that was started here.
+    /// Stops every worker that this deployment started.
     async fn stop_all(&self) -> Result<(), Error>;
 }
 
-/// A place in which a worker was started.
+/// Identifies the process or container in which a worker was started.
 #[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
 pub struct Container {
-    /// Its id in the system that gave it: for `process` the process id.
+    /// The id in the underlying system. The `process` deployment uses the process id.
     pub id: String,
 }
 
-/// A worker that could not be started or ended.
+/// A failure to start or stop a worker.
 #[derive(Debug, thiserror::Error)]
 pub enum Error {
-    /// The worker's program could not be started.
     #[error("cannot start a worker from `{program}`")]
-    Start {
-        /// The program.
-        program: String,
-        /// Why.
-        source: io::Error,
-    },
-    /// A worker could not be ended.
+    Start { program: String, source: io::Error },
     #[error("cannot end the worker of container `{container}`")]
-    Stop {
-        /// Which.
-        container: String,
-        /// Why.
-        source: io::Error,
-    },
-    /// The container was not started here.
+    Stop { container: String, source: io::Error },
     #[error("container `{0}` was not started by this deployment")]
     UnknownContainer(String),
 }

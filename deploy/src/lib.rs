@@ -1,5 +1,6 @@
-//! Where the JobManager has workers started, through one trait. Workers that somebody else starts need none of it: they come by
-//! themselves and register.
+//! Lets the JobManager start its own workers, through the [`Deployment`] trait.
+//!
+//! Workers that are started externally do not need this crate: they simply register with the JobManager.
 
 pub mod deployment;
 pub mod process;

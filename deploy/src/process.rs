@@ -1,4 +1,6 @@
-//! Workers as processes of the same binary on this host. They are ended by their ids, and with the process that started them.
+//! Runs workers as child processes of the same binary on this host.
+//!
+//! A worker is stopped by its process id. Workers that still run when the deployment is dropped are killed.
 
 use std::{collections::BTreeMap, ffi::OsString, io, path::PathBuf, process::Stdio, time::Duration};
 
@@ -12,22 +14,24 @@ use tokio::{
 
 use crate::deployment::{Container, Deployment, Error};
 
-/// How workers are started.
+/// The command line and environment of a worker process.
 #[derive(Debug, Clone)]
 pub struct ProcessConfig {
-    /// The program; in production this very binary.
+    /// The executable, which outside tests is the current binary.
     pub program: PathBuf,
-    /// Its arguments before `--jobmanager <leader>`.
+    /// The arguments that precede `--jobmanager <leader>`.
     pub arguments: Vec<OsString>,
-    /// What it finds in its environment, which only its user can see.
+    /// Extra environment variables. Unlike arguments, they are hidden from other users of the host.
     pub environment: Vec<(OsString, OsString)>,
-    /// Time for an orderly end before it is enforced.
+    /// How long to wait after `SIGTERM` before killing the process.
     pub stop_timeout: Duration,
 }
 
 impl ProcessConfig {
-    /// Workers of this binary with these options, `insecure` as their JobManager is. Secrets go by the environment: arguments are shown to
-    /// every user of the host.
+    /// Configures workers that run the current binary with `options`. `insecure` passes on the JobManager's
+    /// `--insecure` flag.
+    ///
+    /// Secret options are passed in the environment, because every user of the host can see the arguments.
     pub fn this_binary(options: &Options, insecure: bool) -> io::Result<Self> {
         let (secret, open): (Vec<_>, Vec<_>) = options.0.iter().partition(|(name, _)| is_secret(name));
         let define =
@@ -42,7 +46,7 @@ impl ProcessConfig {
     }
 }
 
-/// Starts workers as processes.
+/// A [`Deployment`] that runs each worker as a child process.
 #[derive(Debug)]
 pub struct Process {
     config: ProcessConfig,
@@ -50,7 +54,7 @@ pub struct Process {
 }
 
 impl Process {
-    /// No process yet.
+    /// Creates the deployment without starting any worker.
     pub fn new(config: ProcessConfig) -> Self {
         Self { config, children: Mutex::default() }
     }
@@ -72,7 +76,8 @@ impl Process {
         let stop_error = |source| Error::Stop { container: container.id.clone(), source };
         let Some(pid) = child.id() else { return Ok(()) };
         let pid = libc::pid_t::try_from(pid).map_err(|error| stop_error(io::Error::other(error)))?;
-        // SAFETY: a plain system call; the process is our child and was not waited for, so the id is still its own.
+        // SAFETY: `kill` takes no pointers. The child has not been reaped, so its pid cannot have been
+        // reused.
         if unsafe { libc::kill(pid, libc::SIGTERM) } != 0 {
             return Err(stop_error(io::Error::last_os_error()));
         }
@@ -94,7 +99,7 @@ impl Deployment for Process {
     }
 
     async fn start_workers(&self, leader: &str, count: u32) -> Result<Vec<Container>, Error> {
-        // If one fails those before it end when they are dropped.
+        // If one fails to start, the earlier children are dropped, which kills them.
         let started = (0..count).map(|_| self.start(leader)).collect::<Result<Vec<_>, _>>()?;
         let containers = started.iter().map(|(container, _)| container.clone()).collect();
         self.children.lock().await.extend(started);

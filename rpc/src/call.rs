@@ -1,4 +1,4 @@
-//! Single calls to a control port, each over a connection that is opened for it and proven.
+//! One-off HTTP requests to a JobManager's control port, each on a new authenticated connection.
 
 use std::time::Duration;
 
@@ -13,31 +13,27 @@ use crate::{
     upgrade::{Error, authority},
 };
 
-/// Time for a call.
 const CALL_TIMEOUT: Duration = Duration::from_secs(30);
-/// Largest answer.
 const ANSWER_BYTES_MAX: usize = 1 << 20;
 
-/// What was answered.
+/// An HTTP response whose body has been read completely.
 #[derive(Debug, Clone)]
 pub struct Answer {
-    /// Its status.
     pub status: StatusCode,
-    /// Its head.
     pub headers: HeaderMap,
-    /// Its body.
     pub body: Bytes,
 }
 
 impl Answer {
-    /// The `host:port` that the answer sends its caller to.
+    /// Returns the target `host:port` if the response is a 307 redirect.
     pub fn elsewhere(&self) -> Option<String> {
         let sends = self.status == StatusCode::TEMPORARY_REDIRECT;
         sends.then(|| authority(self.headers.get(header::LOCATION))).flatten()
     }
 }
 
-/// Calls the JobManager at `address` (`host:port`) as a process of the cluster. Must be called inside a tokio runtime.
+/// Sends a request to the JobManager at `address` (`host:port`), authenticated as a cluster process. Must be
+/// called inside a tokio runtime.
 pub async fn call(
     address: &str,
     trust: &Trust,
@@ -64,8 +60,8 @@ pub async fn call(
     answer.unwrap_or_else(|_| Err(Error::Timeout { address: address.to_owned() }))
 }
 
-/// Asks a JobManager who leads: the newest term that it knows of, and where that term's leader is found, if it knows. `None` where it
-/// belongs to no quorum.
+/// Asks a JobManager for the newest term that it knows and the address of that term's leader. Returns `None`
+/// if it knows no leader or is not part of a quorum.
 pub async fn leader(address: &str, trust: &Trust) -> Result<Option<(u64, String)>, Error> {
     let answer = call(address, trust, Method::GET, LEADER_PATH, Bytes::new()).await?;
     if answer.status != StatusCode::OK {

@@ -1,4 +1,6 @@
-//! The end of a connection whose other side is to hear why: closed at once, with something of it unread, it would break before that.
+//! Lingering close, for rejecting a peer with an explanation.
+//!
+//! Closing a socket that has unread data resets the connection, and the peer might never see the explanation.
 
 use std::{io, time::Duration};
 
@@ -7,17 +9,17 @@ use tokio::{
     time::timeout,
 };
 
-/// What the other side still says is read for so long, and so much of it.
+/// Incoming data is discarded for at most this long, and up to `LINGER_BYTES`.
 const LINGER: Duration = Duration::from_secs(1);
 const LINGER_BYTES: u64 = 64 << 10;
 
-/// Ends a connection behind what was written to it.
+/// Shuts down the write side, then briefly discards whatever the peer still sends.
 pub async fn end<S>(stream: &mut S) -> io::Result<()>
 where
     S: AsyncRead + AsyncWrite + Unpin,
 {
     stream.shutdown().await?;
-    // Whatever comes of it, the last words are out.
+    // Errors do not matter here, because our last message has been sent.
     let rest = &mut stream.take(LINGER_BYTES);
     let _ = timeout(LINGER, tokio::io::copy(rest, &mut tokio::io::sink())).await;
     Ok(())

@@ -1,15 +1,19 @@
-//! How two processes of a cluster prove to each other that they know its secret, at the opening of a connection: each side gives a random
-//! number, and answers that of the other by a keyed digest of both. The secret stays where it is, and what was heard once is of no use in
-//! another opening. Whoever dials proves itself first, and says nothing else before the other side has. Within TLS the digests are also of
-//! what only both ends of that connection know ([`Binding`]): whoever stands between two connections cannot hand proofs on.
+//! The challenge-response handshake in which two processes prove that they know the cluster secret.
+//!
+//! Each side sends a random nonce, and then a proof: an HMAC over both nonces. The secret never crosses the
+//! network, and a recorded proof is useless in another handshake. The client proves itself first, and sends
+//! nothing else until the server has done so too. Under TLS the proofs also cover a channel [`Binding`], so a
+//! man in the middle cannot relay them from one connection to another.
 //!
 //! ```text
-//! dials                                   is dialled
-//! OPENING, purpose, knows?, 32 random  ->
-//!                                      <- CHALLENGE, 32 random   or REFUSED and why, or OPEN: neither has a secret
+//! client                                   server
+//! OPENING, purpose, has secret?, nonce ->
+//!                                       <- CHALLENGE, nonce | REFUSED, reason | OPEN (neither has a secret)
 //! proof                                ->
-//!                                      <- PROVEN, proof          or REFUSED and why
+//!                                       <- PROVEN, proof    | REFUSED, reason
 //! ```
+//!
+//! Nonces and proofs are 32 bytes long.
 
 use std::{io, time::Duration};
 
@@ -21,11 +25,11 @@ use tokio::{
 
 use crate::secret::{ClusterSecret, PROOF_BYTES};
 
-/// What an opening begins with. No method of HTTP does.
+/// The magic bytes that start a handshake. No HTTP request starts with them.
 pub const OPENING: [u8; 8] = *b"THALWEG\x02";
-/// What TLS begins with.
+/// The first byte of a TLS handshake.
 const BEGINS_TLS: u8 = 0x16;
-/// Time for each side to prove itself.
+/// The time allowed for the whole handshake.
 pub const HANDSHAKE_TIMEOUT: Duration = Duration::from_secs(5);
 
 const NONCE_BYTES: usize = 32;
@@ -43,69 +47,62 @@ const OTHER_PURPOSE: u8 = 4;
 const NO_TLS_THERE: u8 = 5;
 const NO_CERTIFICATE_THERE: u8 = 6;
 
-/// What both ends of a TLS connection know and nobody else does; `None` in the clear.
+/// The channel binding: keying material known only to the two ends of a TLS connection. `None` without TLS.
 pub type Binding = Option<[u8; 32]>;
 
-/// What a connection is for: a proof for one is none for another.
+/// The kind of connection. A proof for one kind is invalid for the other.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Purpose {
-    /// Calls and sessions on the control port.
+    /// Requests and sessions on the control port.
     Control = 1,
-    /// Rows, on a data port.
+    /// Exchanges on a worker's data port.
     Data = 2,
 }
 
-/// Why two processes do not go on.
+/// The reason for a failed handshake. `Here` refers to this process and `There` to the peer.
 #[derive(Debug, thiserror::Error)]
 pub enum Error {
-    /// They know different secrets.
     #[error(
         "the cluster's secret here is another than there: give both processes the same `security.cluster.secret-file`"
     )]
     WrongSecret,
-    /// Only the other side has one.
     #[error(
         "the other side asks for the cluster's secret and there is none here: set `security.cluster.secret-file`"
     )]
     NoSecretHere,
-    /// Only this side has one.
     #[error(
         "this side asks for the cluster's secret and the other side has none: set `security.cluster.secret-file` there"
     )]
     NoSecretThere,
-    /// Only the other side speaks TLS.
     #[error("the other side speaks TLS and this one does not: set `security.ssl.enabled`")]
     NoTlsHere,
-    /// Only the other side has a certificate, and asks for this one's.
     #[error(
         "the other side asks the cluster's processes for certificates and there is none here: set `security.ssl.certificate`"
     )]
     NoCertificateHere,
-    /// The other side has shown no certificate.
     #[error(
         "this side asks the cluster's processes for certificates and the other side has shown none: set \
          `security.ssl.certificate` there"
     )]
     NoCertificateThere,
-    /// It is for something else, or of another version.
+    /// The peer uses another protocol, version or [`Purpose`].
     #[error("the other side is not a process of a cluster of this version")]
     Strange,
-    /// It says nothing.
+    /// The handshake timed out.
     #[error("the other side did not prove itself within {} s", HANDSHAKE_TIMEOUT.as_secs())]
     Silent,
-    /// The connection broke.
     #[error("the connection broke before the other side had proven itself")]
     Broken(#[from] io::Error),
 }
 
 impl Error {
-    /// Whether it is about who may come in, and not about the connection.
+    /// Returns whether one side rejected the other, as opposed to a timeout or an I/O error.
     pub fn is_refusal(&self) -> bool {
         !matches!(self, Error::Silent | Error::Broken(_))
     }
 }
 
-/// Opens a connection that this side has dialled.
+/// Performs the client side of the handshake.
 pub async fn dial<S>(
     stream: &mut S,
     purpose: Purpose,
@@ -142,7 +139,7 @@ where
     .await
 }
 
-/// Opens a connection that the other side has dialled.
+/// Performs the server side of the handshake.
 pub async fn accept<S>(
     stream: &mut S,
     purpose: Purpose,
@@ -164,7 +161,7 @@ where
     .await
 }
 
-/// The same where [`OPENING`] was read already.
+/// Like [`accept`], for a caller that has already read [`OPENING`].
 pub async fn accept_opened<S>(
     stream: &mut S,
     purpose: Purpose,
@@ -177,7 +174,7 @@ where
     in_time(HANDSHAKE_TIMEOUT, answer(stream, purpose, secret, binding)).await
 }
 
-/// Refuses who dials without TLS, where [`OPENING`] was read already.
+/// Rejects a client that connected without TLS. The caller has already read [`OPENING`].
 pub async fn refuse_plain<S>(stream: &mut S) -> io::Result<()>
 where
     S: AsyncRead + AsyncWrite + Unpin,
@@ -185,7 +182,8 @@ where
     refuse_opened(stream, NO_TLS_THERE).await
 }
 
-/// Refuses who dials without a certificate, where [`OPENING`] was read already.
+/// Rejects a client that presented no certificate, and always returns an error. The caller has already read
+/// [`OPENING`].
 pub async fn refuse_uncertified<S>(stream: &mut S) -> Result<(), Error>
 where
     S: AsyncRead + AsyncWrite + Unpin,
@@ -201,13 +199,14 @@ async fn refuse_opened<S>(stream: &mut S, why: u8) -> io::Result<()>
 where
     S: AsyncRead + AsyncWrite + Unpin,
 {
-    // Closed before all was read, the connection might break before the other side has heard why.
+    // Read the rest first: closing with unread data could reset the connection before the peer sees the
+    // reason.
     read_opening(stream).await?;
     tell(stream, &[REFUSED, why]).await?;
     stream.shutdown().await
 }
 
-/// What comes behind [`OPENING`]: what for, whether there is a secret, and the number.
+/// Reads the fields after [`OPENING`]: the purpose, whether the client has a secret, and its nonce.
 async fn read_opening(stream: &mut (impl AsyncRead + Unpin)) -> io::Result<(u8, bool, Nonce)> {
     Ok((stream.read_u8().await?, stream.read_u8().await? == 1, read_nonce(stream).await?))
 }
@@ -245,7 +244,8 @@ where
 const DIALS: &[u8] = b"thalweg handshake: dials";
 const IS_DIALLED: &[u8] = b"thalweg handshake: is dialled";
 
-/// What a side proves: its part, what for, both numbers, and on which connection, so that no proof can be sent back or elsewhere.
+/// Returns the data that a proof covers: the sender's role, the purpose, both nonces and the channel binding.
+/// A proof therefore cannot be reflected to its sender or used on another connection.
 fn said<'a>(
     part: &'a [u8],
     purpose: Purpose,
@@ -266,7 +266,8 @@ async fn in_time(time: Duration, opening: impl Future<Output = Result<(), Error>
     timeout(time, opening).await.unwrap_or(Err(Error::Silent))
 }
 
-/// Says why it goes no further; the other side may be gone.
+/// Sends the reason code, shuts the stream down and returns `error`. Returns an I/O error instead if the peer
+/// is gone.
 async fn refuse(stream: &mut (impl AsyncWrite + Unpin), why: u8, error: Error) -> Result<(), Error> {
     tell(stream, &[REFUSED, why]).await?;
     stream.shutdown().await?;
@@ -290,7 +291,7 @@ async fn tell(stream: &mut (impl AsyncWrite + Unpin), bytes: &[u8]) -> io::Resul
 }
 
 async fn read_nonce(stream: &mut (impl AsyncRead + Unpin)) -> io::Result<Nonce> {
-    // A proof has the same length.
+    // This function also reads proofs.
     const { assert!(NONCE_BYTES == PROOF_BYTES) };
     let mut nonce = [0; NONCE_BYTES];
     stream.read_exact(&mut nonce).await?;
@@ -374,7 +375,7 @@ mod tests {
         ));
     }
 
-    /// Carries bytes from one side to the other and notes them.
+    /// Forwards `count` bytes and returns a copy, like an eavesdropper.
     async fn overhear(from: &mut DuplexStream, to: &mut DuplexStream, count: usize) -> Vec<u8> {
         let mut bytes = vec![0; count];
         from.read_exact(&mut bytes).await.unwrap();
@@ -414,7 +415,7 @@ mod tests {
         assert!(matches!(accepted, Err(Error::WrongSecret)));
         assert_eq!(answer, [REFUSED, WRONG_SECRET]);
 
-        // A proof that is sent back to whom it came from.
+        // A proof that is reflected to its sender is rejected too.
         let (mut left, mut mirrors) = duplex(1024);
         let mirroring = async {
             let mut opening = [0; 42];

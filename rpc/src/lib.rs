@@ -1,8 +1,11 @@
-//! The words between the JobManager and its workers, and the one connection that carries them. Nothing else.
+//! The messages between the JobManager and its workers, and the connection that carries them.
 //!
-//! A worker opens a session to the JobManager's control port (an HTTP/1.1 upgrade at [`WORKER_SESSION_PATH`]); both sides then
-//! send length-prefixed `postcard` messages. In embedded mode the same session is a pair of channels. Processes that share a secret prove
-//! so to each other before they say anything else, within TLS where that is on ([`trust`]).
+//! A worker opens a session to the JobManager's control port with an HTTP/1.1 upgrade at
+//! [`WORKER_SESSION_PATH`]. Both sides then send length-prefixed `postcard` messages. In embedded mode a
+//! session is a pair of channels.
+//!
+//! If the cluster has a secret, every connection starts with mutual authentication, inside TLS if that is
+//! enabled. See [`trust`].
 
 pub mod message;
 pub mod session;
@@ -23,9 +26,9 @@ pub use session::Session;
 pub use tls::Tls;
 pub use trust::Trust;
 
-/// The path at which a worker asks for its session.
+/// The HTTP path at which a worker opens its session.
 pub const WORKER_SESSION_PATH: &str = "/internal/v1/workers/session";
 /// The protocol named in the HTTP upgrade.
 pub const WORKER_SESSION_PROTOCOL: &str = "thalweg-worker/1";
-/// The path at which a JobManager of a quorum says who leads.
+/// The HTTP path at which a quorum member reports the current leader.
 pub const LEADER_PATH: &str = "/internal/v1/leader";

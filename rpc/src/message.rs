@@ -1,4 +1,4 @@
-//! What JobManager and worker say to each other.
+//! The messages of a worker session: [`ToLeader`] from the worker, and [`ToWorker`] from the JobManager.
 
 use std::{sync::Arc, time::Duration};
 
@@ -12,220 +12,181 @@ use thalweg_graph::{
     table::Committable,
 };
 
-/// A worker says who it is: the first message of a session. After a lost connection it registers again with what it still runs
-/// and holds.
+/// The first message of a session, in which a worker describes itself. After a reconnect it also lists the
+/// tasks and partitions that the worker still has.
 #[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
 pub struct Registration {
-    /// Its name for life.
+    /// Stays the same for the lifetime of the worker process.
     pub worker: WorkerId,
-    /// Its host, as block locations name it.
+    /// The host name, as it appears in the block locations of files.
     pub host: String,
-    /// Where other workers reach its data port: `host:port`.
+    /// The `host:port` at which other workers reach this worker's data port.
     pub data_address: String,
-    /// How many slots it offers.
     pub slots: u32,
-    /// Its memory budget.
+    /// The worker's memory budget.
     pub memory_bytes: u64,
-    /// Its build (see [`thalweg_graph::BUILD_ID`]).
+    /// The worker's [`thalweg_graph::BUILD_ID`]. The leader rejects a worker of another build.
     pub build_id: String,
-    /// Its process id, for people.
+    /// The process id, for display only.
     pub pid: u32,
-    /// Tasks that it runs.
     pub running: Vec<RunningTask>,
-    /// Tasks that have ended here, of jobs that are not forgotten, with how.
+    /// The final states of ended tasks. They are reported until the leader sends [`ToWorker::ForgetJob`].
     pub ended: Vec<(Attempt, TaskUpdate)>,
-    /// Finished blocking partitions that it holds.
+    /// The finished blocking partitions that the worker holds.
     pub partitions: Vec<ResultPartitionId>,
 }
 
-/// A task that a worker runs while it registers.
+/// A task that is running when its worker registers.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct RunningTask {
-    /// Which attempt.
     pub attempt: Attempt,
-    /// The epoch it was deployed with.
+    /// The job epoch with which the task was deployed.
     pub epoch: JobEpoch,
-    /// Its state.
     pub state: TaskState,
-    /// The slot it was given.
     pub slot: u64,
-    /// The newest checkpoint whose barrier it has met.
+    /// The newest checkpoint whose barrier has reached the task.
     pub barrier: Option<CheckpointId>,
 }
 
-/// From a worker to the leading JobManager.
+/// A message from a worker to the leading JobManager.
 #[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
 pub enum ToLeader {
-    /// First message of a session.
+    /// The first message of a session.
     Register(Registration),
-    /// Sign of life, with what every running task says of itself.
+    /// A periodic heartbeat, with a report on every running task.
     Heartbeat {
-        /// What they say.
         tasks: Vec<TaskReport>,
-        /// Bytes of the memory pool in use.
+        /// Bytes currently reserved from the memory pool.
         memory_used_bytes: u64,
     },
-    /// A task changed.
-    Task {
-        /// Which attempt.
-        attempt: Attempt,
-        /// How.
-        update: TaskUpdate,
-    },
-    /// What a task has kept at a barrier is stored, or could not be.
-    Snapshot {
-        /// Which attempt.
-        attempt: Attempt,
-        /// Which checkpoint.
-        checkpoint: CheckpointId,
-        /// What was kept.
-        snapshot: Result<Box<SubtaskSnapshot>, Failure>,
-    },
-    /// A source that keeps pace with others says how far it has come; answered by [`ToWorker::AlignSource`].
+    /// A task changed its state.
+    Task { attempt: Attempt, update: TaskUpdate },
+    /// Acknowledges a checkpoint once the task's snapshot is stored, or reports that storing it failed.
+    Snapshot { attempt: Attempt, checkpoint: CheckpointId, snapshot: Result<Box<SubtaskSnapshot>, Failure> },
+    /// Reports a source's watermark for watermark alignment. The leader replies with
+    /// [`ToWorker::AlignSource`].
     SourceTime {
-        /// Which attempt.
         attempt: Attempt,
-        /// The group of its table.
+        /// The alignment group of the source's table.
         group: String,
-        /// How far event time has come, in milliseconds; `None` where nobody is to wait for it.
+        /// `None` if the source should not hold back the rest of the group.
         watermark_ms: Option<i64>,
-        /// How far it may be ahead of the slowest of the group.
+        /// How far the source may run ahead of the group's lowest watermark.
         max_drift_ms: i64,
     },
-    /// The next bytes of the Arrow IPC stream that a task with [`thalweg_graph::VertexOutput::Result`] makes. Complete when the
-    /// task's `Finished` follows.
+    /// The next bytes of the Arrow IPC stream of a task with [`thalweg_graph::VertexOutput::Result`]. The
+    /// stream is complete when the task reports `Finished`.
     ResultChunk {
-        /// Which attempt.
         attempt: Attempt,
-        /// At most 256 KiB; of a live result what there was when its buffer was full or its time was over.
+        /// At most 256 KiB. A live result sends its buffer when it is full or the buffer timeout expires.
         bytes: Bytes,
     },
-    /// The worker stops by itself; its tasks are over.
-    Goodbye {
-        /// Why.
-        reason: String,
-    },
+    /// The worker is shutting down, and its tasks end with it.
+    Goodbye { reason: String },
 }
 
-/// How a task changed.
+/// The new state of a task.
 #[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
 pub enum TaskUpdate {
-    /// Its operators stand and it reads.
+    /// The task has built its operators and is reading input.
     Running,
-    /// It ended well.
+    /// The task completed successfully.
     Finished {
-        /// Final counters.
         metrics: TaskMetrics,
-        /// What its sink wants made visible: one for each partition that wrote something.
+        /// The sink's output to commit: one committable for each partition that wrote anything.
         committables: Vec<Committable>,
-        /// Of a stream: where its source ended, for checkpoints that others still take part in.
+        /// A streaming task's final snapshot, with its last source positions. It stands in for the task in
+        /// later checkpoints.
         last: Option<Box<SubtaskSnapshot>>,
     },
-    /// It failed; whatever its sink had staged is gone or will be by the abort of the job.
+    /// The task failed. Its sink's staged output is already removed, or will be when the job is aborted.
     Failed {
-        /// Why.
         failure: Failure,
-        /// Final counters.
         metrics: TaskMetrics,
     },
-    /// It was cancelled as asked.
     Canceled,
 }
 
-/// Chunks of a live result that a worker may send before it hears that any was taken: what waits at the JobManager is bounded.
+/// How many chunks of a live result may be sent but not yet acknowledged by [`ToWorker::ResultTaken`]. This
+/// bounds what the JobManager buffers.
 pub const LIVE_CHUNKS_MAX: usize = 16;
 
-/// From the leading JobManager to a worker.
+/// A message from the leading JobManager to a worker.
+///
+/// `term` is always the sender's term. A worker rejects commands from a lower term than the highest it has
+/// seen.
 #[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
 pub enum ToWorker {
-    /// The registration was taken.
+    /// The registration was accepted.
     Welcome {
-        /// The leader's term; orders of a lower one are to be refused.
         term: Term,
-        /// How often the worker is to give a sign of life.
         heartbeat_interval: Duration,
-        /// Silence after which each side gives the other up.
+        /// Each side considers the other lost after this long without a message.
         heartbeat_timeout: Duration,
-        /// Where the JobManagers of the quorum are, `host:port` each; none where there is only this one.
+        /// The `host:port` of every quorum member. Empty for a JobManager without a quorum.
         job_managers: Vec<String>,
     },
-    /// The quorum has other JobManagers than before.
+    /// The quorum's membership has changed.
     JobManagers {
-        /// Where they are, `host:port` each.
+        /// The `host:port` of every member.
         addresses: Vec<String>,
     },
-    /// The registration was refused; the worker stops with this text.
+    /// The registration was rejected. The worker exits with this reason.
     Refused {
-        /// Why.
         reason: String,
     },
-    /// Sign of life.
     Heartbeat,
-    /// Start these tasks.
+    /// Starts the given tasks.
     Deploy {
-        /// The leader's term.
         term: Term,
-        /// The tasks.
         tasks: Vec<Arc<TaskDescriptor>>,
     },
-    /// Stop a task; answered by `Canceled`, `Finished` or `Failed`, whichever came first. Unknown attempts are answered by `Canceled`.
+    /// Cancels a task. The worker replies with `Canceled`, or with `Finished` or `Failed` if that happened
+    /// first. For an unknown attempt it replies with `Canceled`.
     Cancel {
-        /// The leader's term.
         term: Term,
-        /// Which attempt.
         attempt: Attempt,
     },
-    /// Let a barrier pass from these sources.
+    /// Triggers a checkpoint by injecting the barrier into the given source tasks.
     Checkpoint {
-        /// The leader's term.
         term: Term,
-        /// The sources' tasks.
         attempts: Vec<Attempt>,
-        /// The barrier.
         barrier: Barrier,
     },
-    /// A source that keeps pace with others may go so far.
+    /// Lets an aligned source read until its watermark passes `allowed_ms`.
     AlignSource {
-        /// Which attempt.
         attempt: Attempt,
-        /// In milliseconds of event time.
         allowed_ms: i64,
     },
-    /// The reader of a live result has taken chunks: as many more may be sent.
+    /// The client has consumed chunks of a live result, so the task may send as many more.
     ResultTaken {
-        /// Which attempt sends it.
         attempt: Attempt,
-        /// How many.
         chunks: u32,
     },
-    /// A checkpoint is complete: what comes before it will never be asked for again, and what sinks had prepared is visible.
+    /// A checkpoint is complete. The input before its barrier will not be read again, and the sinks' output
+    /// is committed.
     CheckpointCompleted {
-        /// The leader's term.
         term: Term,
-        /// The tasks that are to know: those of sinks, and of sources unless it is a savepoint.
+        /// The tasks to notify: sinks, and also sources unless this is a savepoint.
         attempts: Vec<Attempt>,
-        /// Which.
         checkpoint: CheckpointId,
     },
-    /// These partitions are not needed any more.
+    /// Drops result partitions that no task needs any more.
     ReleasePartitions {
-        /// The leader's term.
         term: Term,
-        /// Which.
         partitions: Vec<ResultPartitionId>,
     },
-    /// The job ended: cancel what still runs of it, drop all that is kept of it.
+    /// The job has ended. The worker cancels its remaining tasks and drops everything that it holds for the
+    /// job.
     ForgetJob {
-        /// The leader's term.
         term: Term,
-        /// Which.
         job: JobId,
-        /// Whether it ended without this worker, or nobody knows how: then the worker removes what its tasks have left in storage.
+        /// Set if the job ended while this worker was away, or its outcome is unknown. The worker then also
+        /// removes the files that its tasks left in storage.
         abandoned: bool,
     },
-    /// Stop the worker process in an orderly way.
+    /// Shuts the worker process down gracefully.
     Stop {
-        /// Why.
         reason: String,
     },
 }
@@ -275,7 +236,8 @@ mod tests {
         })
     }
 
-    /// The encoding does not describe itself: a type whose decoding must look ahead would only fail on the other side.
+    /// `postcard` is not self-describing. A type that needs lookahead, such as an untagged enum, encodes
+    /// without error and fails only at the receiver.
     #[test]
     fn every_shape_of_a_task_and_a_failure_survives_the_encoding() {
         let path = TablePath { catalog: "c".to_owned(), database: "d".to_owned(), table: "t".to_owned() };

@@ -1,4 +1,5 @@
-//! How the processes of a cluster reach each other's control ports: by TCP, or by what a simulation has in its place.
+//! The `Network` trait through which processes connect to control ports. The simulation substitutes its own
+//! network for TCP.
 
 use std::{fmt::Debug, io};
 
@@ -9,7 +10,7 @@ use tokio::{
     net::TcpStream,
 };
 
-/// A connection.
+/// A bidirectional byte stream, such as a TCP or TLS connection.
 pub trait Stream: AsyncRead + AsyncWrite + Send + Unpin {}
 
 impl<S: AsyncRead + AsyncWrite + Send + Unpin> Stream for S {}
@@ -20,13 +21,13 @@ impl Connection for Box<dyn Stream> {
     }
 }
 
-/// Opens connections.
+/// Opens connections to other processes.
 pub trait Network: Debug + Send + Sync {
-    /// To `address` (`host:port`).
+    /// Connects to `address`, given as `host:port`.
     fn connect<'a>(&'a self, address: &'a str) -> BoxFuture<'a, io::Result<Box<dyn Stream>>>;
 }
 
-/// The network of the operating system.
+/// The real network: the operating system's TCP.
 #[derive(Debug, Clone, Copy, Default)]
 pub struct Tcp;
 
@@ -34,7 +35,7 @@ impl Network for Tcp {
     fn connect<'a>(&'a self, address: &'a str) -> BoxFuture<'a, io::Result<Box<dyn Stream>>> {
         Box::pin(async move {
             let stream = TcpStream::connect(address).await?;
-            // Messages are small and must not wait for an acknowledgement of those before.
+            // Disable Nagle's algorithm, which would delay small messages.
             stream.set_nodelay(true)?;
             Ok(Box::new(stream) as Box<dyn Stream>)
         })

@@ -1,4 +1,5 @@
-//! Callers that speak no TLS to a port where only TLS is spoken: they are told so, as they would be told other things.
+//! Rejects plaintext clients on a TLS port, with an error in the protocol that they used: HTTP or the cluster
+//! handshake.
 
 use std::io;
 
@@ -9,11 +10,12 @@ use crate::{
     handshake::{self, OPENING},
 };
 
-/// What an HTTP client is told.
+/// The response body for an HTTP client.
 const BODY: &str =
     r#"{"errors":["this port speaks HTTPS: call it by `https://`, with `security.ssl.ca`"],"code":"https"}"#;
 
-/// Tells a caller, whose first byte is known, that it must speak TLS; ends the connection.
+/// Tells the client that it must use TLS, and closes the connection. `first` is the byte that the caller has
+/// already read.
 pub async fn turn_away<S>(stream: &mut S, first: u8) -> io::Result<()>
 where
     S: AsyncRead + AsyncWrite + Unpin,

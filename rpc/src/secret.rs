@@ -1,4 +1,5 @@
-//! The cluster's secret: a text that all its processes know. It never crosses the network: whoever knows it proves so by a keyed digest.
+//! The cluster secret: a string that all processes of a cluster share. It never crosses the network. A
+//! process proves that it knows the secret with an HMAC.
 
 use std::{fmt, fs, io, path::PathBuf, sync::Arc};
 
@@ -8,53 +9,41 @@ use thalweg_graph::{
     options::{self, InvalidValue},
 };
 
-/// Fewest characters: what is shorter can be guessed by whoever has heard a proof.
+/// A shorter secret could be brute-forced from a recorded proof.
 const SECRET_LENGTH_MIN: usize = 16;
-/// A longer file is not a secret.
+/// At most this much of a secret file is read.
 const SECRET_FILE_BYTES_MAX: u64 = 64 << 10;
-/// Bytes of a proof.
+/// The length of a proof, which is an HMAC-SHA256 tag.
 pub const PROOF_BYTES: usize = 32;
 
-/// What the cluster's processes prove themselves by.
+/// The key with which the cluster's processes authenticate each other.
 #[derive(Clone)]
 pub struct ClusterSecret(Arc<hmac::Key>);
 
-/// A secret that cannot be taken.
+/// A failure to load the cluster secret.
 #[derive(Debug, thiserror::Error)]
 pub enum Error {
-    /// Too easy to guess.
     #[error(
         "the cluster's secret has fewer than {SECRET_LENGTH_MIN} characters; make one with `openssl rand -hex 32`"
     )]
     TooShort,
-    /// Its file cannot be read.
     #[error("cannot read the cluster's secret from `{}`", path.display())]
-    File {
-        /// Which.
-        path: PathBuf,
-        /// Why.
-        source: io::Error,
-    },
-    /// Others may read its file.
+    File { path: PathBuf, source: io::Error },
+    /// The file is world-readable.
     #[error("`{}` may be read by others than its owner; run `chmod 600` on it", path.display())]
-    Open {
-        /// Which.
-        path: PathBuf,
-    },
-    /// Two places.
+    Open { path: PathBuf },
     #[error(
         "the cluster's secret is given twice: set either `{}` or `{}`",
         options::CLUSTER_SECRET.name,
         options::CLUSTER_SECRET_FILE.name
     )]
     Twice,
-    /// An option.
     #[error(transparent)]
     Option(#[from] InvalidValue),
 }
 
 impl ClusterSecret {
-    /// Takes a secret; white space around it does not count.
+    /// Creates the secret from `text`, ignoring surrounding whitespace. Fails if it is too short.
     pub fn new(text: &str) -> Result<Self, Error> {
         let text = text.trim();
         if text.len() < SECRET_LENGTH_MIN {
@@ -63,7 +52,7 @@ impl ClusterSecret {
         Ok(Self(Arc::new(hmac::Key::new(HMAC_SHA256, text.as_bytes()))))
     }
 
-    /// The one that the options give, themselves or by a file; `None` where they give none.
+    /// Loads the secret that the options give inline or as a file. Returns `None` if neither is set.
     pub fn from_options(options: &Options) -> Result<Option<Self>, Error> {
         let inline = options.get(&options::CLUSTER_SECRET)?;
         let path = options.get(&options::CLUSTER_SECRET_FILE)?;
@@ -75,14 +64,14 @@ impl ClusterSecret {
         }
     }
 
-    /// What only somebody who knows the secret can say of `parts`.
+    /// Returns the HMAC of `parts` under this secret.
     pub fn proof(&self, parts: &[&[u8]]) -> [u8; PROOF_BYTES] {
         let mut proof = [0; PROOF_BYTES];
         proof.copy_from_slice(self.tag(parts).as_ref());
         proof
     }
 
-    /// Whether `proof` is that of `parts`; takes the same time wherever they differ.
+    /// Checks in constant time whether `proof` is the HMAC of `parts`.
     pub fn proves(&self, parts: &[&[u8]], proof: &[u8]) -> bool {
         hmac::verify(&self.0, &joined(parts), proof).is_ok()
     }
@@ -92,7 +81,7 @@ impl ClusterSecret {
     }
 }
 
-/// Each part behind its length, so that none can pass for another.
+/// Concatenates the parts with length prefixes, so that `["ab", "c"]` differs from `["a", "bc"]`.
 fn joined(parts: &[&[u8]]) -> Vec<u8> {
     let mut all = Vec::new();
     for part in parts {
@@ -102,7 +91,7 @@ fn joined(parts: &[&[u8]]) -> Vec<u8> {
     all
 }
 
-/// Reads a secret's file, which must be its owner's alone.
+/// Reads a secret file, which must not be world-readable.
 fn read(path: PathBuf) -> Result<String, Error> {
     use std::{io::Read as _, os::unix::fs::PermissionsExt as _};
     let read = || -> io::Result<(u32, String)> {
@@ -119,7 +108,7 @@ fn read(path: PathBuf) -> Result<String, Error> {
     }
 }
 
-/// Says nothing of it.
+/// Keeps the key out of debug output.
 impl fmt::Debug for ClusterSecret {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         f.write_str("ClusterSecret")

@@ -1,4 +1,7 @@
-//! A two-way, ordered, bounded stream of messages: over a byte stream between processes, over channels inside one.
+//! A session: an ordered, bounded, bidirectional stream of messages.
+//!
+//! Between processes, each message is a big-endian `u32` length followed by its `postcard` encoding. Within
+//! one process, a session is a pair of channels.
 
 use std::io;
 
@@ -11,19 +14,18 @@ use tokio::{
 };
 use tokio_util::codec::{FramedWrite, LengthDelimitedCodec};
 
-/// Messages that wait in each direction before the sender waits.
+/// How many messages may be queued in each direction before the sender has to wait.
 const QUEUE_MESSAGES: usize = 64;
-/// Largest message. A deploy order carries fragments and splits; results come in chunks of 256 KiB.
+/// The limit is high because a `Deploy` carries fragments and splits. Results arrive in chunks of 256 KiB.
 const MESSAGE_BYTES_MAX: usize = 256 << 20;
-/// Room for a message before any of it has come. From there it grows with what comes: a length is only a claim.
+/// The largest initial buffer for a message. The length prefix is untrusted, so the buffer grows only as
+/// bytes arrive.
 const ROOM_BYTES: usize = 64 << 10;
 
-/// One end of a session: what is put into `sender` comes out of the other end's `receiver`. The session is over when `receiver`
-/// yields `None` or `sender` is closed.
+/// One end of a session. Messages put into `sender` arrive at the other end's `receiver`. The session has
+/// ended when `receiver` yields `None` or `sender` is closed.
 pub struct Session<Out, In> {
-    /// To the other end.
     pub sender: mpsc::Sender<Out>,
-    /// From the other end.
     pub receiver: mpsc::Receiver<In>,
 }
 
@@ -32,7 +34,7 @@ where
     Out: Send + 'static,
     In: Send + 'static,
 {
-    /// Both ends of a session inside one process.
+    /// Creates both ends of an in-process session.
     pub fn pair() -> (Session<Out, In>, Session<In, Out>) {
         let (out_sender, out_receiver) = mpsc::channel(QUEUE_MESSAGES);
         let (in_sender, in_receiver) = mpsc::channel(QUEUE_MESSAGES);
@@ -46,8 +48,11 @@ where
     Out: Serialize + Send + Sync + 'static,
     In: DeserializeOwned + Send + 'static,
 {
-    /// A session over a byte stream. Must be called inside a tokio runtime, which then carries the messages. A message that cannot be
-    /// decoded ends the session: the other side is of another version or is not ours.
+    /// Creates a session over a byte stream. Spawns a reader and a writer task, so it must be called inside a
+    /// tokio runtime.
+    ///
+    /// A message that cannot be decoded ends the session, because the peer is another version or another
+    /// program.
     pub fn over<S: AsyncRead + AsyncWrite + Send + 'static>(stream: S) -> Self {
         let (read, write) = tokio::io::split(stream);
         let (sender, outgoing) = mpsc::channel(QUEUE_MESSAGES);
@@ -55,7 +60,7 @@ where
         let writer = tokio::spawn(write_messages(write, outgoing));
         tokio::spawn(async move {
             if read_messages(read, incoming).await == ReadEnd::OtherSideGone {
-                // Whoever still sends learns it from the closed channel.
+                // This closes the outgoing channel, so that senders notice too.
                 writer.abort();
             }
         });
@@ -74,7 +79,7 @@ async fn write_messages<Out: Serialize>(write: impl AsyncWrite + Unpin, mut outg
             Ok(encoded) => encoded,
             Err(error) => return tracing::error!(%error, "cannot encode a message; closing the session"),
         };
-        // Messages that are already waiting go out in the same write.
+        // Flush only when the queue is empty, so that queued messages share one write.
         let written = match outgoing.is_empty() {
             true => frames.send(Bytes::from(encoded)).await,
             false => frames.feed(Bytes::from(encoded)).await,
@@ -83,14 +88,14 @@ async fn write_messages<Out: Serialize>(write: impl AsyncWrite + Unpin, mut outg
             return tracing::debug!(%error, "the session's connection broke while writing");
         }
     }
-    // All senders are gone: say so to the other side after what is still buffered.
+    // All senders have been dropped: flush, then signal the end to the peer.
     let _ = SinkExt::<Bytes>::close(&mut frames).await;
 }
 
 #[derive(PartialEq, Eq)]
 enum ReadEnd {
     OtherSideGone,
-    /// Nobody here reads any more; what was sent before still goes out.
+    /// The local receiver was dropped. Queued outgoing messages are still sent.
     ReceiverDropped,
 }
 
@@ -126,7 +131,7 @@ async fn read_messages<In: DeserializeOwned>(
     }
 }
 
-/// Reads the bytes of the next message; `None` where the connection ended between two.
+/// Reads the bytes of the next message. Returns `None` if the connection was closed between two messages.
 async fn read_frame(read: &mut (impl AsyncRead + Unpin)) -> io::Result<Option<Vec<u8>>> {
     let mut length = [0; 4];
     match read.read(&mut length).await? {
@@ -154,7 +159,8 @@ mod tests {
 
     use super::*;
 
-    /// Gives bytes, then none for ever; notes how much room it was offered at most beyond what it has given.
+    /// A reader that yields `bytes` and then stalls. It records by how much the offered buffer ever exceeded
+    /// the bytes delivered so far.
     struct Stalls<'a> {
         bytes: &'a [u8],
         given: usize,

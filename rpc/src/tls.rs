@@ -1,6 +1,8 @@
-//! TLS of the cluster's ports: what the options name is read, made into what opens and takes connections, and read again when the files
-//! change. Each connection is a handshake of its own: nothing is resumed, so what has expired or was exchanged does not come in by an old
-//! session.
+//! TLS for the control and data ports: loads the files named in `security.ssl.*` and reloads them when they
+//! change.
+//!
+//! Every connection does a full handshake. Sessions are not resumed, so an expired or replaced certificate
+//! cannot get in through an old session.
 
 use std::{
     fmt, io,
@@ -29,16 +31,16 @@ use material::{Settings, Versions};
 
 use crate::{farewell, handshake::Binding};
 
-/// Time for the other side's part of the handshake.
+/// The time allowed for a TLS handshake.
 pub const TLS_TIMEOUT: Duration = Duration::from_secs(10);
-/// What the first record of whoever speaks TLS begins with.
+/// The first byte that a TLS client sends: the content type of a handshake record.
 pub const FIRST_BYTE: u8 = 0x16;
-/// How long files may have changed before that is seen, at the next connection.
+/// The minimum time between two checks for changed files. A check happens only when a connection is opened.
 const LOOK_INTERVAL: Duration = Duration::from_secs(5);
-/// Says what the bytes are for that bind the secret's proofs to their connection.
+/// The TLS exporter label for the channel binding of the cluster handshake.
 const BINDING_LABEL: &[u8] = b"EXPORTER-thalweg-cluster-secret";
 
-/// What opens and takes connections.
+/// Opens and accepts TLS connections with the process's current certificates.
 #[derive(Clone)]
 pub struct Tls(Arc<Shared>);
 
@@ -47,7 +49,7 @@ struct Shared {
     current: Mutex<Current>,
 }
 
-/// What was made of the files, and which ones those were.
+/// The configurations in use, and the versions of the files from which they were built.
 struct Current {
     configs: Configs,
     versions: Versions,
@@ -61,27 +63,27 @@ impl fmt::Debug for Tls {
 }
 
 impl Tls {
-    /// As the options say; `None` where it is off.
+    /// Loads the files that the options name. Returns `None` if TLS is disabled.
     pub fn from_options(options: &Options) -> Result<Option<Self>, Error> {
         let Some(settings) = Settings::from_options(options)? else { return Ok(None) };
-        // What changes while it is read is seen at the next look.
+        // Take the versions first, so that the next check notices a file that changes while it is being read.
         let versions = settings.versions();
         let configs = Configs::new(&settings)?;
         let current = Mutex::new(Current { configs, versions, looked: Instant::now() });
         Ok(Some(Self(Arc::new(Shared { settings, current }))))
     }
 
-    /// Makes sure that this process can be called, and not only call.
+    /// Checks that this process has a certificate, which it needs to accept connections.
     pub fn check_serves(&self) -> Result<(), Error> {
         self.0.settings.check_serves()
     }
 
-    /// Whether the cluster's processes must show certificates to each other.
+    /// Returns whether cluster processes must present client certificates.
     pub fn asks_certificates(&self) -> bool {
         self.0.settings.authentication != ClientAuthentication::None
     }
 
-    /// Opens TLS to `address`, `host:port`, over a connection that is there.
+    /// Performs the client handshake on `stream`, which is already connected to `address` (`host:port`).
     pub async fn connect<S>(&self, address: &str, stream: S) -> Result<TlsStream<S>, Failed>
     where
         S: AsyncRead + AsyncWrite + Unpin,
@@ -93,7 +95,7 @@ impl Tls {
         in_time(async { Ok(TlsStream::Client(connector.connect(name, stream).await?)) }).await
     }
 
-    /// Takes a connection at the control port.
+    /// Performs the server handshake for the control port.
     pub async fn accept_control<S>(&self, stream: S) -> Result<TlsStream<S>, Failed>
     where
         S: AsyncRead + AsyncWrite + Unpin,
@@ -101,7 +103,7 @@ impl Tls {
         accept(self.configs().control, stream).await
     }
 
-    /// Takes a connection at a data port.
+    /// Performs the server handshake for a data port.
     pub async fn accept_data<S>(&self, stream: S) -> Result<TlsStream<S>, Failed>
     where
         S: AsyncRead + AsyncWrite + Unpin,
@@ -109,7 +111,7 @@ impl Tls {
         accept(self.configs().data, stream).await
     }
 
-    /// What is made of the files as they are now, or were a moment ago.
+    /// Returns the current configurations, after checking for changed files if that is due.
     fn configs(&self) -> Configs {
         let mut current = self.0.current.lock().unwrap_or_else(PoisonError::into_inner);
         if current.looked.elapsed() >= LOOK_INTERVAL {
@@ -121,7 +123,8 @@ impl Tls {
 }
 
 impl Current {
-    /// Reads the files again if they have changed. They are few, small and local: whoever opens a connection may do that.
+    /// Reloads the files if they have changed. Blocking I/O is acceptable, because they are few, small and
+    /// local.
     fn look(&mut self, settings: &Settings) {
         let versions = settings.versions();
         if versions == self.versions {
@@ -132,7 +135,7 @@ impl Current {
                 tracing::info!("the files of `security.ssl.*` have changed and were read again");
                 (self.configs, self.versions) = (configs, versions);
             }
-            // Perhaps only one of two files is there yet.
+            // For example, the certificate has been replaced but the key not yet.
             Err(error) => tracing::warn!(
                 error = chain(&error),
                 "the files of `security.ssl.*` have changed and cannot be used: those from before still hold"
@@ -150,7 +153,7 @@ where
         match acceptor.accept(stream).into_fallible().await {
             Ok(accepted) => Ok(TlsStream::Server(accepted)),
             Err((error, mut stream)) => {
-                // It has been told why, and may be sending its first words already.
+                // The peer may already be sending data. Linger, so that it still receives the TLS alert.
                 let _ = farewell::end(&mut stream).await;
                 Err(error)
             }
@@ -166,7 +169,7 @@ async fn in_time<T>(opening: impl Future<Output = io::Result<T>>) -> Result<T, F
     }
 }
 
-/// What both ends of a TLS connection know of it and nobody else does.
+/// Returns the channel binding: keying material known only to the two ends of this connection.
 pub fn binding<S>(stream: &TlsStream<S>) -> Result<Binding, Failed> {
     let bytes = match stream {
         TlsStream::Client(stream) => stream.get_ref().1.export_keying_material([0; 32], BINDING_LABEL, None),
@@ -175,7 +178,7 @@ pub fn binding<S>(stream: &TlsStream<S>) -> Result<Binding, Failed> {
     Ok(Some(bytes.map_err(Failed::Tls)?))
 }
 
-/// Whether the other side has shown a certificate; then it is a good one.
+/// Returns whether the peer presented a certificate. If it did, the handshake has verified it.
 pub fn is_certified<S>(stream: &TlsStream<S>) -> bool {
     stream.get_ref().1.peer_certificates().is_some_and(|chain| !chain.is_empty())
 }

@@ -1,5 +1,7 @@
-//! What a process proves itself by to the others of its cluster, and whom it believes; and the connections that are opened and taken so:
-//! first TLS, if it is on, then the proofs of the secret, if there is one.
+//! A process's credentials, and the authenticated connections that it opens and accepts with them.
+//!
+//! A connection first sets up TLS, if that is enabled. Then both sides prove that they know the cluster
+//! secret, if there is one.
 
 use std::{
     io,
@@ -26,51 +28,47 @@ use crate::{
     unread::Unread,
 };
 
-/// What a process proves itself by, and whom it believes. Without anything it believes everybody.
+/// How a process authenticates itself and its peers. With neither a secret nor TLS, it trusts every peer.
 #[derive(Debug, Clone)]
 pub struct Trust {
-    /// What all processes of the cluster know.
     pub secret: Option<ClusterSecret>,
-    /// What hides and signs all that they say, and by which certificates.
+    /// `None` if TLS is disabled.
     pub tls: Option<Tls>,
-    /// The way to their control ports.
+    /// Used to connect to control ports. Data connections always use TCP.
     pub network: Arc<dyn Network>,
 }
 
 impl Default for Trust {
-    /// Whoever is reached by TCP.
+    /// Returns plain TCP without authentication.
     fn default() -> Self {
         Self { secret: None, tls: None, network: Arc::new(Tcp) }
     }
 }
 
-/// Options that do not say what is to be believed.
+/// A failure to load the cluster secret or the TLS files.
 #[derive(Debug, thiserror::Error)]
 pub enum OptionsError {
-    /// The cluster's secret.
     #[error(transparent)]
     Secret(#[from] secret::Error),
-    /// TLS.
     #[error(transparent)]
     Tls(#[from] tls::Error),
 }
 
-/// A connection that was not opened.
+/// A failure to establish an authenticated connection.
 #[derive(Debug, thiserror::Error)]
 pub enum Error {
-    /// Nobody is there.
     #[error("cannot connect")]
     Connect(#[source] io::Error),
-    /// The other side's certificate or this one's is refused, or it speaks no TLS.
+    /// The TLS handshake failed, for example because a certificate was rejected.
     #[error(transparent)]
     Tls(#[from] tls::Failed),
-    /// The other side is not believed, or does not believe this one.
+    /// The cluster secret handshake failed.
     #[error(transparent)]
     Handshake(handshake::Error),
 }
 
 impl Error {
-    /// Whether it is about who may come in: it will be the same the next time.
+    /// Returns whether authentication failed, in which case a retry will fail too.
     pub fn is_refusal(&self) -> bool {
         match self {
             Error::Connect(_) => false,
@@ -82,58 +80,56 @@ impl Error {
 
 impl From<handshake::Error> for Error {
     fn from(error: handshake::Error) -> Self {
-        // Whoever dials hears only now that its certificate is refused.
+        // With TLS 1.3, a rejected client certificate shows up only here, as an I/O error.
         let failed = matches!(error, handshake::Error::Broken(_)).then(|| tls::Failed::in_chain(&error));
         failed.flatten().map_or(Error::Handshake(error), Error::Tls)
     }
 }
 
-/// A connection that came to a control port.
+/// A connection accepted on a control port.
 pub struct Accepted {
-    /// What is said on it, TLS taken off.
+    /// The decrypted stream, if TLS is enabled, or else the original one.
     pub stream: Box<dyn Stream>,
-    /// Whether it comes from somebody with a certificate of the authorities.
+    /// Whether the client presented a certificate from a trusted CA.
     pub is_certified: bool,
-    /// What the secret's proofs are bound to.
+    /// The channel binding to use in the cluster secret handshake.
     pub binding: Binding,
 }
 
-/// A connection between two workers.
+/// An authenticated data connection between two workers.
 pub enum DataStream {
-    /// In the clear.
     Plain(TcpStream),
-    /// By TLS.
     Tls(Box<TlsStream<TcpStream>>),
 }
 
 impl Trust {
-    /// As the options say.
+    /// Loads the cluster secret and the TLS files that the options name.
     pub fn from_options(options: &Options) -> Result<Self, OptionsError> {
         let (secret, tls) = (ClusterSecret::from_options(options)?, Tls::from_options(options)?);
         Ok(Self { secret, tls, ..Self::default() })
     }
 
-    /// The same without the secret, for calls like those of everybody.
+    /// Drops the secret, in order to connect as an ordinary REST client.
     pub fn without_secret(self) -> Self {
         Self { secret: None, ..self }
     }
 
-    /// Makes sure that this process can be called as the options say, and not only call.
+    /// Checks that this process can accept connections: with TLS enabled, it needs a certificate.
     pub fn check_serves(&self) -> Result<(), tls::Error> {
         self.tls.as_ref().map_or(Ok(()), Tls::check_serves)
     }
 
-    /// How URLs of control ports begin.
+    /// Returns the URL scheme of control ports, `http` or `https`.
     pub fn scheme(&self) -> &'static str {
         if self.tls.is_some() { "https" } else { "http" }
     }
 
-    /// Whether the cluster's processes must show certificates to each other.
+    /// Returns whether cluster processes must present client certificates.
     pub fn asks_certificates(&self) -> bool {
         self.tls.as_ref().is_some_and(Tls::asks_certificates)
     }
 
-    /// Opens a connection to a control port, `host:port`, for calls inside the cluster.
+    /// Connects to the control port at `address` (`host:port`) and authenticates as a cluster process.
     pub async fn connect(&self, address: &str) -> Result<Box<dyn Stream>, Error> {
         let stream = self.network.connect(address).await.map_err(Error::Connect)?;
         let (mut stream, binding): (Box<dyn Stream>, Binding) = match &self.tls {
@@ -144,14 +140,15 @@ impl Trust {
                 (Box::new(stream), binding)
             }
         };
-        // Without a secret, such calls are like all others.
+        // Without a secret, internal requests are ordinary HTTP.
         if self.secret.is_some() {
             handshake::dial(&mut stream, Purpose::Control, self.secret.as_ref(), binding).await?;
         }
         Ok(stream)
     }
 
-    /// Takes a connection that came to a control port, as far as TLS goes.
+    /// Sets up TLS, if it is enabled, on an incoming control connection. The secret handshake is left to the
+    /// caller.
     pub async fn accept(&self, mut stream: Box<dyn Stream>) -> Result<Accepted, tls::Failed> {
         let Some(tls) = &self.tls else { return Ok(Accepted { stream, is_certified: false, binding: None }) };
         let first = in_time(stream.read_u8()).await?;
@@ -164,7 +161,7 @@ impl Trust {
         Ok(Accepted { stream: Box::new(stream), is_certified, binding })
     }
 
-    /// Opens a connection to a data port, `host:port`.
+    /// Connects to the data port at `address` (`host:port`) and authenticates both sides.
     pub async fn connect_data(&self, address: &str) -> Result<DataStream, Error> {
         let mut stream = TcpStream::connect(address).await.map_err(Error::Connect)?;
         stream.set_nodelay(true).map_err(Error::Connect)?;
@@ -178,7 +175,7 @@ impl Trust {
         Ok(DataStream::Tls(Box::new(stream)))
     }
 
-    /// Takes a connection that came to a data port.
+    /// Authenticates an incoming connection on a data port.
     pub async fn accept_data(&self, mut stream: TcpStream) -> Result<DataStream, Error> {
         stream.set_nodelay(true).map_err(Error::Connect)?;
         let Some(tls) = &self.tls else {
@@ -208,12 +205,11 @@ async fn in_time<T>(saying: impl Future<Output = io::Result<T>>) -> Result<T, tl
     }
 }
 
-/// Opens connections to control ports for a client that keeps several.
+/// A connector that lets a pooling HTTP client open authenticated connections to control ports.
 #[derive(Debug, Clone)]
 pub struct Connector {
-    /// What it proves itself by.
     pub trust: Trust,
-    /// Time for a connection.
+    /// The timeout for connecting, including the handshakes.
     pub timeout: Duration,
 }
 

@@ -1,4 +1,4 @@
-//! A connection whose first bytes were looked at, and are read once more by whoever takes it on.
+//! Pushes bytes back onto a connection after they were read to detect its protocol.
 
 use std::{
     io,
@@ -9,12 +9,10 @@ use std::{
 use bytes::{Buf as _, Bytes};
 use tokio::io::{AsyncRead, AsyncWrite, ReadBuf};
 
-/// A connection whose first bytes are read once more.
+/// A stream that yields `first` and then continues with `stream`. Writes go straight to `stream`.
 #[derive(Debug)]
 pub struct Unread<S> {
-    /// Those bytes.
     pub first: Bytes,
-    /// What comes behind them.
     pub stream: S,
 }
 

@@ -1,4 +1,4 @@
-//! Opens a worker session on a JobManager's control port by an HTTP/1.1 upgrade.
+//! Opens a worker session on a JobManager's control port with an HTTP/1.1 upgrade.
 
 use std::time::Duration;
 
@@ -11,70 +11,35 @@ use crate::{
     trust::{self, Trust},
 };
 
-/// Largest refusal.
+/// The largest error response body that is read.
 const REFUSAL_BYTES_MAX: usize = 4096;
-/// Time for connecting and for the upgrade.
+/// Covers both connecting and the upgrade.
 const OPEN_TIMEOUT: Duration = Duration::from_secs(10);
 
-/// Why a session could not be opened.
+/// A failure to open a session or to complete a request. Addresses are `host:port`.
 #[derive(Debug, thiserror::Error)]
 pub enum Error {
-    /// No connection.
     #[error("cannot connect to the JobManager at `{address}`")]
-    Connect {
-        /// `host:port`.
-        address: String,
-        /// Why.
-        source: trust::Error,
-    },
-    /// No answer in time.
+    Connect { address: String, source: trust::Error },
     #[error("the JobManager at `{address}` did not answer within {} s", OPEN_TIMEOUT.as_secs())]
-    Timeout {
-        /// `host:port`.
-        address: String,
-    },
-    /// HTTP broke.
+    Timeout { address: String },
     #[error("the connection to the JobManager at `{address}` broke")]
-    Http {
-        /// `host:port`.
-        address: String,
-        /// Why.
-        source: hyper::Error,
-    },
-    /// Another JobManager leads.
+    Http { address: String, source: hyper::Error },
+    /// The JobManager redirected to the leader.
     #[error("the JobManager at `{address}` does not lead; the one at `{leader}` does")]
-    Elsewhere {
-        /// `host:port`.
-        address: String,
-        /// `host:port` of the leader.
-        leader: String,
-    },
-    /// An answer that is too long, or broken off.
+    Elsewhere { address: String, leader: String },
+    /// The response body was too long or truncated.
     #[error("the answer of the JobManager at `{address}` cannot be read")]
-    Answer {
-        /// `host:port`.
-        address: String,
-    },
-    /// Not the path of a URL.
+    Answer { address: String },
     #[error("`{path}` cannot be asked for")]
-    Path {
-        /// What was given.
-        path: String,
-    },
-    /// Another answer than the upgrade.
+    Path { path: String },
+    /// The server responded with something other than an upgrade or a redirect.
     #[error("the server at `{address}` refused the worker session with status {status}: {body}")]
-    Refused {
-        /// `host:port`.
-        address: String,
-        /// The HTTP status.
-        status: StatusCode,
-        /// What it said.
-        body: String,
-    },
+    Refused { address: String, status: StatusCode, body: String },
 }
 
 impl Error {
-    /// HTTP broke, or TLS did below it.
+    /// Wraps a hyper error, and reports it as a TLS failure if that is the underlying cause.
     pub(crate) fn http(address: &str, source: hyper::Error) -> Self {
         let address = address.to_owned();
         match tls::Failed::in_chain(&source) {
@@ -83,7 +48,7 @@ impl Error {
         }
     }
 
-    /// Whether the JobManager does not believe this worker, or this worker not the JobManager: it will be the same the next time.
+    /// Returns whether authentication failed in either direction, in which case a retry will fail too.
     pub fn is_refusal(&self) -> bool {
         match self {
             Error::Connect { source, .. } => source.is_refusal(),
@@ -93,7 +58,7 @@ impl Error {
     }
 }
 
-/// Connects to `address` (`host:port`) and opens a worker session there. Must be called inside a tokio runtime.
+/// Connects to `address` (`host:port`) and opens a worker session. Must be called inside a tokio runtime.
 pub async fn connect(address: &str, trust: &Trust) -> Result<Session<ToLeader, ToWorker>, Error> {
     match tokio::time::timeout(OPEN_TIMEOUT, open(address, trust)).await {
         Ok(result) => result,
@@ -133,7 +98,7 @@ async fn open(address: &str, trust: &Trust) -> Result<Session<ToLeader, ToWorker
     Ok(Session::over(TokioIo::new(upgraded)))
 }
 
-/// `host:port` of a URL.
+/// Extracts `host:port` from a `Location` header.
 pub(crate) fn authority(location: Option<&http::HeaderValue>) -> Option<String> {
     let uri: http::Uri = location?.to_str().ok()?.parse().ok()?;
     uri.authority().map(ToString::to_string)

@@ -1,7 +1,8 @@
-//! What moving rows between tasks costs: bytes for each second of CPU time, sender and receiver together.
+//! Measures exchange throughput in bytes per second of CPU time, sender and receiver together.
 //!
-//! `cargo bench --workspace --bench exchange` prints a line for each way: queues inside a worker, one connection between two, in the clear
-//! and by TLS, and shuffle files. CPU time is the process's, so what other threads do for the exchange is in it.
+//! `cargo bench --workspace --bench exchange` prints one line per path: local queues, a connection between
+//! two workers with and without TLS, and shuffle files. CPU time is measured for the whole process, so it
+//! includes I/O threads.
 
 use std::{
     fs::Permissions,
@@ -50,7 +51,7 @@ const CONSUMERS: u32 = 4;
 const EDGE: EdgeId = EdgeId(0);
 const JOB: JobId = JobId(1);
 
-/// Columns as a fact table has them: three numbers, a decimal, a short text.
+/// Returns batches shaped like a fact table: three integers, a decimal and a short string.
 fn batches() -> Vec<RecordBatch> {
     let numbers = |step: i64, from: i64| -> ArrayRef {
         Arc::new(Int64Array::from_iter_values((0..ROWS as i64).map(|row| (from + row) * step)))
@@ -71,7 +72,7 @@ fn batches() -> Vec<RecordBatch> {
     (0..BATCHES).map(batch).collect()
 }
 
-/// By a certificate that vouches for itself.
+/// Sets up TLS with a self-signed certificate.
 fn by_tls(folder: &Path) -> Trust {
     let generated = rcgen::generate_simple_self_signed(["127.0.0.1".to_owned()]).expect("a name");
     let file = |name: &str, text: String| {
@@ -91,7 +92,7 @@ fn by_tls(folder: &Path) -> Trust {
     Trust::from_options(&options.into_iter().collect()).expect("a certificate and its key")
 }
 
-/// Serves what a worker's tasks write; where.
+/// Starts a data server for the exchange and returns it with its address.
 async fn served(exchange: &Exchange, trust: Trust) -> (DataServer, String) {
     let listener = TcpListener::bind("127.0.0.1:0").await.expect("a free port");
     let address = listener.local_addr().expect("it is bound").to_string();
@@ -196,7 +197,7 @@ impl Run {
     }
 }
 
-/// CPU time of the process so far.
+/// Returns the user and system CPU time that the process has used.
 fn cpu_time() -> Duration {
     let stat = std::fs::read_to_string("/proc/self/stat").expect("Linux");
     let fields = stat.rsplit(')').next().expect("a command in parentheses").split_whitespace();

@@ -1,8 +1,11 @@
-//! What a worker knows of the attempts that it was given: which leader it obeys, what runs, how the rest has ended. Pure: what tasks do and
-//! who is told is not here, so that the simulation (`integration/sim`) runs its own tasks by the same rules.
+//! A worker's bookkeeping of task attempts: the highest term seen, the running tasks and the final states of
+//! the others.
 //!
-//! An attempt is remembered until its job is forgotten, so that an order given twice is carried out once, and so that how it ended
-//! can be told again to a leader that may not have heard it.
+//! It does no I/O and is generic over the task, so the simulation (`integration/sim`) applies the same rules
+//! to its own tasks.
+//!
+//! An attempt is remembered until its job is forgotten. This makes a repeated `Deploy` harmless, and lets the
+//! worker resend a final state that the leader may have missed.
 
 use std::{
     collections::{BTreeMap, btree_map::Entry},
@@ -14,19 +17,19 @@ use thalweg_graph::{
 };
 use thalweg_rpc::{RunningTask, TaskUpdate, ToLeader};
 
-/// A task that runs.
+/// A running task, as the bookkeeping sees it.
 pub trait Task {
-    /// What it was ordered to do.
+    /// Returns the descriptor with which the task was deployed.
     fn descriptor(&self) -> &TaskDescriptor;
 
-    /// The newest checkpoint whose barrier it has met.
+    /// Returns the newest checkpoint whose barrier has reached the task.
     fn newest_barrier(&self) -> Option<CheckpointId>;
 
-    /// Asks it to stop.
+    /// Requests cancellation without waiting for it.
     fn cancel(&self);
 }
 
-/// All attempts of one worker.
+/// The attempts on one worker, grouped by job.
 pub struct Attempts<T> {
     /// The highest term seen.
     term: Option<Term>,
@@ -50,7 +53,8 @@ impl<T> Default for Attempts<T> {
 }
 
 impl<T: Task> Attempts<T> {
-    /// Takes note of the leader's term. `false` if a later leader was seen: the order is to be refused.
+    /// Records the term of a command. Returns `false` if a higher term has been seen, in which case the
+    /// command must be ignored.
     pub fn admits(&mut self, term: Term) -> bool {
         if self.term.is_some_and(|seen| term < seen) {
             tracing::warn!(term = term.0, "refused the order of a leader that was replaced");
@@ -60,7 +64,8 @@ impl<T: Task> Attempts<T> {
         true
     }
 
-    /// Takes a task up, unless it was taken before or belongs to a restart that was overtaken.
+    /// Registers a new attempt, built by `make`. Returns `None` if the attempt is already known or its job
+    /// epoch is stale.
     pub fn take(
         &mut self,
         descriptor: Arc<TaskDescriptor>,
@@ -80,7 +85,7 @@ impl<T: Task> Attempts<T> {
         Some(task)
     }
 
-    /// Its operators stand and it reads.
+    /// Marks an attempt as running, once its operators are built.
     pub fn begun(&mut self, attempt: Attempt) {
         if let Some(Known::Running { state, .. }) =
             self.jobs.get_mut(&attempt.job).and_then(|job| job.attempts.get_mut(&attempt))
@@ -89,7 +94,8 @@ impl<T: Task> Attempts<T> {
         }
     }
 
-    /// It has ended so. `false` if its job was forgotten: nobody asks.
+    /// Records an attempt's final state. Returns `false` if its job has been forgotten, so that there is
+    /// nothing to report.
     pub fn ended(&mut self, task: &TaskDescriptor, update: &TaskUpdate) -> bool {
         let Some(job) = self.jobs.get_mut(&task.attempt.job) else { return false };
         let ended = Known::Ended { update: update.clone(), sent_rows: task.output.is_result() };
@@ -97,7 +103,8 @@ impl<T: Task> Attempts<T> {
         true
     }
 
-    /// Asks a task to stop; returns the answer where nobody else will give it.
+    /// Cancels a running attempt, which then reports its own end. For an unknown attempt, returns the
+    /// `Canceled` reply to send.
     pub fn cancel(&self, attempt: Attempt) -> Option<ToLeader> {
         match self.known(attempt) {
             None => Some(ToLeader::Task { attempt, update: TaskUpdate::Canceled }),
@@ -109,7 +116,7 @@ impl<T: Task> Attempts<T> {
         }
     }
 
-    /// Asks what runs of a job to stop, and drops all that is kept of it.
+    /// Cancels the job's running tasks and drops all its records.
     pub fn forget(&mut self, job: JobId) {
         let forgotten = self.jobs.remove(&job);
         forgotten
@@ -119,29 +126,29 @@ impl<T: Task> Attempts<T> {
             .for_each(|t| t.cancel());
     }
 
-    /// The jobs that are not forgotten.
+    /// Returns the jobs that have not been forgotten.
     pub fn jobs(&self) -> Vec<JobId> {
         self.jobs.keys().copied().collect()
     }
 
-    /// Those of these attempts that run.
+    /// Returns the tasks of those `attempts` that are still running.
     pub fn running(&self, attempts: &[Attempt]) -> Vec<Arc<T>> {
         let known = attempts.iter().filter_map(|attempt| self.known(*attempt)?.task());
         known.cloned().collect()
     }
 
-    /// All that runs.
+    /// Returns the running tasks of all jobs.
     pub fn all_running(&self) -> Vec<Arc<T>> {
         let known = self.jobs.values().flat_map(|job| job.attempts.values());
         known.filter_map(Known::task).cloned().collect()
     }
 
-    /// What runs of a job.
+    /// Returns the running tasks of one job.
     pub fn running_of(&self, job: JobId) -> impl Iterator<Item = &Arc<T>> {
         self.jobs.get(&job).into_iter().flat_map(|job| job.attempts.values()).filter_map(Known::task)
     }
 
-    /// What runs, for a leader that does not know.
+    /// Describes the running tasks for a registration.
     pub fn running_tasks(&self) -> Vec<RunningTask> {
         let known = self.jobs.values().flat_map(|job| &job.attempts);
         let running = known.filter_map(|(attempt, known)| {
@@ -153,13 +160,13 @@ impl<T: Task> Attempts<T> {
         running.collect()
     }
 
-    /// How tasks have ended that the last leader may not know of.
+    /// Returns the final states of all ended attempts, for a registration.
     pub fn ended_tasks(&self) -> Vec<(Attempt, TaskUpdate)> {
         let attempts = self.jobs.values().flat_map(|job| &job.attempts);
         attempts.filter_map(|(attempt, known)| Some((*attempt, known.end()?))).collect()
     }
 
-    /// How those have ended that a registration called running.
+    /// Returns updates for the tasks that a registration listed as running and that have ended since.
     pub fn ended_since(&self, registered: &[RunningTask]) -> Vec<ToLeader> {
         let ended = registered.iter().filter_map(|task| {
             Some(ToLeader::Task { attempt: task.attempt, update: self.known(task.attempt)?.end()? })
@@ -180,7 +187,7 @@ impl<T> Known<T> {
         }
     }
 
-    /// How it has ended, as a new session is told.
+    /// Returns the final state to report on a new session, or `None` while the task runs.
     fn end(&self) -> Option<TaskUpdate> {
         match self {
             Known::Running { .. } => None,
@@ -191,7 +198,8 @@ impl<T> Known<T> {
     }
 }
 
-/// A task that sent rows through a session that broke cannot say whether all of them arrived.
+/// Turns `Finished` into `Failed` for a task that sent result rows over a session that then broke, because
+/// some of the rows may have been lost.
 fn unsure(update: &TaskUpdate) -> TaskUpdate {
     let TaskUpdate::Finished { metrics, .. } = update else { return update.clone() };
     let message = "the connection to the JobManager broke before it was known whether all rows had arrived";

@@ -1,4 +1,4 @@
-//! What a worker is told at its start: its name, its ports, its slots, its memory and its folders.
+//! A worker's startup configuration: its id, ports, slots, memory and temporary directories.
 
 use std::{net::IpAddr, path::PathBuf};
 
@@ -8,55 +8,45 @@ use thalweg_graph::{
 };
 use thalweg_rpc::{Trust, trust};
 
-/// What a worker is told at its start.
+/// The settings with which a worker is started.
 #[derive(Debug, Clone)]
 pub struct WorkerConfig {
-    /// Its name for life, never used by another worker before; by default made of its host and data port.
+    /// An id that no other worker has ever used. By default [`new_id`] generates one.
     pub id: Option<WorkerId>,
-    /// The host name that it gives to others, and by which block locations are matched.
+    /// The host name that is advertised to other processes and matched against block locations.
     pub host: String,
-    /// The address that its data port binds; `None` for a worker alone in its process, which opens no port.
+    /// The bind address of the data port. `None` opens no port, for an embedded worker that has no peers.
     pub bind: Option<IpAddr>,
-    /// Its data port; 0 picks a free one.
+    /// Port 0 picks a free port.
     pub data_port: u16,
-    /// How many slots it offers: the number of its compute threads.
+    /// The number of slots, which is also the number of compute threads.
     pub slots: u32,
-    /// All the memory that it may use.
+    /// The memory budget of the whole process.
     pub memory_bytes: u64,
-    /// Folders for spilled data and shuffle files; one below the system's temporary folder where empty.
+    /// Directories for spilled data and shuffle files. If empty, the system's temporary directory is used.
     pub tmp_dirs: Vec<PathBuf>,
-    /// What it proves itself by to JobManagers and other workers, and whom it believes.
+    /// The credentials for connections to JobManagers and other workers.
     pub trust: Trust,
 }
 
-/// Why options do not make a worker.
+/// An invalid worker option.
 #[derive(Debug, thiserror::Error)]
 pub enum Error {
-    /// A value that its option cannot take.
     #[error(transparent)]
     Value(#[from] InvalidValue),
-    /// A bind address that is not an IP address.
     #[error("option `{}` cannot be `{value}`: expected an IP address", options::WORKER_BIND_HOST.name)]
-    BindHost {
-        /// What was given.
-        value: String,
-    },
-    /// A port above 65535.
+    BindHost { value: String },
     #[error("option `{}` cannot be `{value}`: expected a port from 0 to 65535", options::WORKER_DATA_PORT.name)]
-    DataPort {
-        /// What was given.
-        value: u32,
-    },
-    /// The cluster's secret, or what TLS needs.
+    DataPort { value: u32 },
     #[error(transparent)]
     Trust(#[from] trust::OptionsError),
-    /// No slots.
     #[error("option `{}` cannot be 0: a worker without slots runs nothing", options::TASK_SLOTS.name)]
     NoSlots,
 }
 
 impl WorkerConfig {
-    /// Reads the `taskmanager.*` and `io.tmp.dirs` options. `host` is used where `taskmanager.host` is not given.
+    /// Reads the `taskmanager.*`, `io.tmp.dirs` and `security.*` options. `host` is the default for
+    /// `taskmanager.host`.
     pub fn from_options(options: &Options, host: &str) -> Result<Self, Error> {
         let bind: String = options.get(&options::WORKER_BIND_HOST)?;
         let bind = bind.parse().map_err(|_| Error::BindHost { value: bind })?;
@@ -83,7 +73,8 @@ impl WorkerConfig {
     }
 }
 
-/// A name as Flink's TaskManagers have it, `host:port-random`. Unique without a shared counter.
+/// Generates an id in the format of Flink's TaskManagers, `host:port-random`. The random suffix makes it
+/// unique without coordination.
 pub fn new_id(host: &str, port: u16) -> WorkerId {
     use std::hash::{BuildHasher as _, Hasher as _, RandomState};
     let mut hasher = RandomState::new().build_hasher();

@@ -1,4 +1,4 @@
-//! What a task counts while it runs. Written by its streams and channels, read by heartbeats.
+//! The live counters of a task. Its operators and channels update them, and heartbeats sample them.
 
 use std::{
     collections::BTreeMap,
@@ -11,52 +11,53 @@ use thalweg_graph::task::{LookupCacheMetrics, SplitProgress};
 
 use crate::watermark::Watermark;
 
-/// A number that only grows.
+/// An atomic counter that never decreases.
 #[derive(Debug, Default)]
 pub struct Counter(AtomicU64);
 
 impl Counter {
-    /// Adds to it.
+    /// Increases the counter by `amount`.
     pub fn add(&self, amount: u64) {
         self.0.fetch_add(amount, Relaxed);
     }
 
-    /// Adds nanoseconds to it.
+    /// Adds a duration, in nanoseconds.
     pub fn add_time(&self, time: Duration) {
         self.add(u64::try_from(time.as_nanos()).unwrap_or(u64::MAX));
     }
 
-    /// Raises it to this value.
+    /// Sets the counter to `value` if that is higher.
     pub fn raise_to(&self, value: u64) {
         self.0.fetch_max(value, Relaxed);
     }
 
-    /// Its value.
+    /// Returns the current value.
     pub fn get(&self) -> u64 {
         self.0.load(Relaxed)
     }
 }
 
-/// Time that is counted while it passes, of several waits side by side.
+/// Sums the lengths of time intervals, including those still in progress. Overlapping intervals each count in
+/// full.
 #[derive(Debug, Default)]
 pub struct Stopwatch(Mutex<Passed>);
 
 #[derive(Debug, Default)]
 struct Passed {
     total: Duration,
-    /// How many run, and since when that is counted.
+    /// The number of intervals in progress. `total` includes them up to `since`.
     running: u32,
     since: Option<Instant>,
 }
 
 impl Stopwatch {
-    /// Runs until what is returned is dropped.
+    /// Starts an interval that ends when the returned guard is dropped.
     pub fn start(&self) -> Running<'_> {
         self.0.lock().change(1);
         Running(self)
     }
 
-    /// What has passed so far.
+    /// Returns the total time so far.
     pub fn get(&self) -> Duration {
         let mut passed = self.0.lock();
         passed.change(0);
@@ -75,7 +76,7 @@ impl Passed {
     }
 }
 
-/// One wait that a [`Stopwatch`] counts.
+/// A guard that ends a [`Stopwatch`] interval when dropped.
 pub struct Running<'a>(&'a Stopwatch);
 
 impl Drop for Running<'_> {
@@ -84,38 +85,34 @@ impl Drop for Running<'_> {
     }
 }
 
-/// The counters of one task.
+/// All counters of one task attempt.
 #[derive(Debug, Default)]
 pub struct TaskCounters {
     /// Rows read from other tasks.
     pub records_in: Counter,
     /// Bytes read from other tasks.
     pub bytes_in: Counter,
-    /// Rows written.
     pub records_out: Counter,
-    /// Bytes written.
     pub bytes_out: Counter,
-    /// Nanoseconds of computing.
+    /// Time spent computing rather than waiting.
     pub busy_ns: Counter,
-    /// Waiting for consumers.
+    /// Time spent waiting for consumers.
     pub backpressured: Stopwatch,
-    /// All the time that its streams run.
+    /// The running time of the task's streams, summed.
     pub alive: Stopwatch,
-    /// Rows that came too late for their windows.
+    /// Rows that arrived too late for their windows.
     pub records_late: Counter,
-    /// Bytes of state written to the local disk for lack of memory.
+    /// Bytes of state spilled to the local disk.
     pub bytes_spilled: Counter,
-    /// The newest checkpoint whose barrier it has met.
+    /// The id of the newest checkpoint whose barrier has reached the task.
     pub barrier: Counter,
-    /// How many barriers it has met behind which the job ends.
+    /// The number of stop-with-savepoint barriers that have reached the task.
     pub last_barriers: Counter,
-    /// How far event time has come.
     pub event_time: EventTime,
-    /// What is kept of tables that are looked up by key.
     pub lookup_cache: LookupCache,
 }
 
-/// What is kept of tables that are looked up by key, of all such joins of a task.
+/// Cache statistics, summed over all lookup joins of a task.
 #[derive(Debug, Default)]
 pub struct LookupCache {
     hits: Counter,
@@ -124,17 +121,17 @@ pub struct LookupCache {
 }
 
 impl LookupCache {
-    /// A key was looked for, and known or not.
+    /// Counts one cache hit or miss.
     pub fn note(&self, is_hit: bool) {
         if is_hit { &self.hits } else { &self.misses }.add(1);
     }
 
-    /// A join that has kept so many rows now keeps others.
+    /// Records that one join's cache went from `before` to `now` rows.
     pub fn note_rows(&self, before: u64, now: u64) {
         self.rows.fetch_add(now.wrapping_sub(before), Relaxed);
     }
 
-    /// What there is to tell, once anything was looked for.
+    /// Returns the metrics, or `None` before the first lookup.
     pub fn get(&self) -> Option<LookupCacheMetrics> {
         let (hits, misses) = (self.hits.get(), self.misses.get());
         let metrics = LookupCacheMetrics { hits, misses, rows: self.rows.load(Relaxed) };
@@ -142,18 +139,18 @@ impl LookupCache {
     }
 }
 
-/// How far event time has come in a task.
+/// The watermarks of a task and of its splits.
 #[derive(Debug)]
 pub struct EventTime {
     input_ms: AtomicI64,
     output_ms: AtomicI64,
     is_idle: AtomicBool,
-    /// Rows whose time was too far ahead to count.
+    /// Rows whose timestamp was too far in the future to advance the watermark.
     pub records_ahead: Counter,
     splits: Mutex<BTreeMap<u32, SplitProgress>>,
 }
 
-/// Event time that nobody has told.
+/// Means that there has been no watermark yet.
 const UNKNOWN: i64 = i64::MIN;
 
 impl Default for EventTime {
@@ -169,47 +166,47 @@ impl Default for EventTime {
 }
 
 impl EventTime {
-    /// It has come so far in what the task reads.
+    /// Records the task's input watermark.
     pub fn note_input(&self, watermark: Watermark) {
         self.input_ms.store(watermark.0, Relaxed);
     }
 
-    /// It has come so far in what the task puts out.
+    /// Records the task's output watermark and clears the idle flag.
     pub fn note_output(&self, watermark: Watermark) {
         self.output_ms.store(watermark.0, Relaxed);
         self.is_idle.store(false, Relaxed);
     }
 
-    /// Nothing is said about it for the time being.
+    /// Marks the task's output as idle.
     pub fn note_idle(&self) {
         self.is_idle.store(true, Relaxed);
     }
 
-    /// A split begins.
+    /// Starts tracking a split's progress.
     pub fn begin_split(&self, number: u32, name: String) {
         let progress = SplitProgress { split: name, watermark_ms: None, is_idle: false };
         self.splits.lock().insert(number, progress);
     }
 
-    /// Something about a split has changed.
+    /// Updates the progress of a split, if it is tracked.
     pub fn change_split(&self, number: u32, change: impl FnOnce(&mut SplitProgress)) {
         if let Some(split) = self.splits.lock().get_mut(&number) {
             change(split);
         }
     }
 
-    /// A split has ended.
+    /// Stops tracking a finished split.
     pub fn end_split(&self, number: u32) {
         self.splits.lock().remove(&number);
     }
 
-    /// In what the task reads, in what it puts out, and whether nothing is said for the time being.
+    /// Returns the input watermark, the output watermark and the idle flag.
     pub fn get(&self) -> (Option<i64>, Option<i64>, bool) {
         let known = |time: &AtomicI64| Some(time.load(Relaxed)).filter(|time| *time != UNKNOWN);
         (known(&self.input_ms), known(&self.output_ms), self.is_idle.load(Relaxed))
     }
 
-    /// The splits that are furthest behind; those that nobody waits for last.
+    /// Returns a limited number of splits, lowest watermark first and idle splits last.
     pub fn slowest_splits(&self, most: usize) -> Vec<SplitProgress> {
         let splits = self.splits.lock();
         let mut order: Vec<&SplitProgress> = splits.values().collect();

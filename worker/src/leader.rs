@@ -1,4 +1,4 @@
-//! Whom a worker tells what its tasks do: the leader, through the session that there is at the moment.
+//! A shared handle through which tasks send messages to the current leader, across reconnects.
 
 use std::time::Duration;
 
@@ -6,30 +6,30 @@ use parking_lot::Mutex;
 use thalweg_rpc::ToLeader;
 use tokio::sync::mpsc;
 
-/// A leader that does not take a message in this time will be told when it is back.
+/// A message that cannot be queued in this time is dropped. Task states are resent at the next registration.
 const TELL_TIMEOUT: Duration = Duration::from_secs(10);
 
-/// The session with the leader, while there is one.
+/// The sender of the current session with the leader, if there is one.
 #[derive(Debug, Default)]
 pub struct Leader(Mutex<Option<mpsc::Sender<ToLeader>>>);
 
 impl Leader {
-    /// A session begins.
+    /// Routes messages through a new session.
     pub fn connect(&self, session: mpsc::Sender<ToLeader>) {
         *self.0.lock() = Some(session);
     }
 
-    /// The session is over.
+    /// Clears the session, so that messages are dropped until the next one.
     pub fn disconnect(&self) {
         *self.0.lock() = None;
     }
 
-    /// The session of the moment.
+    /// Returns the current session's sender.
     pub fn session(&self) -> Option<mpsc::Sender<ToLeader>> {
         self.0.lock().clone()
     }
 
-    /// Tells the leader something, if it listens.
+    /// Sends a message on a best-effort basis. It is dropped if there is no session or the queue stays full.
     pub async fn tell(&self, message: ToLeader) {
         let Some(session) = self.session() else { return };
         if session.send_timeout(message, TELL_TIMEOUT).await.is_err() {

@@ -1,5 +1,6 @@
-//! The worker's side of its session with the leader: registers, gives signs of life, takes orders, and finds the leader again when the
-//! session breaks. Tasks keep running meanwhile: a leader change restarts nothing.
+//! The worker's side of the session with the leader: registration, heartbeats, commands and reconnection.
+//!
+//! Tasks keep running while the worker looks for the leader, so a leader change restarts nothing.
 
 use std::{sync::Arc, time::Duration};
 
@@ -10,30 +11,28 @@ use tokio_util::sync::CancellationToken;
 
 use crate::task_table::TaskTable;
 
-/// Time for the answer to a registration.
 const WELCOME_TIMEOUT: Duration = Duration::from_secs(10);
-/// Time for the last words.
 const GOODBYE_TIMEOUT: Duration = Duration::from_secs(1);
 const BACKOFF_MIN: Duration = Duration::from_millis(50);
 const BACKOFF_MAX: Duration = Duration::from_secs(3);
-/// The same soon after a leader was lost, and how long that is.
+/// The maximum backoff during the first `SEARCH_EAGERLY` after losing the leader.
 const BACKOFF_EAGER_MAX: Duration = Duration::from_millis(200);
 const SEARCH_EAGERLY: Duration = Duration::from_secs(15);
-/// Time for a JobManager to take the connection and open the session.
+/// The timeout for connecting to a JobManager and opening the session.
 const OPEN_TIMEOUT: Duration = Duration::from_secs(2);
-/// Silence of the leader, beyond its heartbeat interval, after which other JobManagers are asked; how often, and for how long.
+/// Once the leader's heartbeat is this overdue, the worker asks the other JobManagers whether there is a new
+/// leader.
 const ASK_AFTER: Duration = Duration::from_millis(500);
 const ASK_INTERVAL: Duration = Duration::from_millis(500);
 const ASK_TIMEOUT: Duration = Duration::from_millis(500);
 
 /// How a worker reaches its leader.
 pub enum LeaderLink {
-    /// In the same process. The worker stops when the session ends.
+    /// The JobManager runs in the same process. The worker stops when the session ends.
     InProcess(Session<ToLeader, ToWorker>),
-    /// At the control port of one of these JobManagers, `host:port` each. The worker looks for the leader again whenever the session
-    /// breaks.
+    /// The leader is one of these JobManagers. The worker searches for it again whenever the session breaks.
     Remote {
-        /// Where; at least one.
+        /// The control ports as `host:port`. Must not be empty.
         addresses: Vec<String>,
     },
 }
@@ -41,9 +40,9 @@ pub enum LeaderLink {
 /// Why a worker stopped.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub enum Stopped {
-    /// It was told to: by whom and why.
+    /// A graceful shutdown, with its reason.
     InOrder(String),
-    /// The leader does not want it.
+    /// The leader rejected the worker, with its reason.
     Refused(String),
 }
 
@@ -52,7 +51,8 @@ enum SessionEnd {
     Broken(String),
 }
 
-/// Keeps in touch with the leader until the worker is to stop.
+/// Maintains the session with the leader until `stop` is cancelled, or the leader stops or rejects the
+/// worker.
 pub async fn run(
     link: LeaderLink,
     trust: Trust,
@@ -105,7 +105,7 @@ async fn stay_connected(
             }
         };
         if refused {
-            // It will be the same the next time, until somebody changes a configuration.
+            // Authentication will keep failing until the configuration is fixed.
             backoff = BACKOFF_MAX;
         }
         tracing::warn!(%why, retry_ms = backoff.as_millis() as u64, "no session with the JobManager");
@@ -113,23 +113,22 @@ async fn stay_connected(
             () = sleep(backoff) => {}
             () = stop.cancelled() => return stopped_here(),
         }
-        // A quorum has another leader within a second or two.
+        // Retry quickly at first, because a quorum elects a new leader within a second or two.
         let max = if lost.elapsed() < SEARCH_EAGERLY && !refused { BACKOFF_EAGER_MAX } else { BACKOFF_MAX };
         backoff = (backoff * 2).min(max);
     }
 }
 
-/// The JobManagers that a worker knows, and which of them it asks next.
+/// The JobManagers that the worker knows. It tries them in turn and follows redirects.
 struct Members {
     known: Vec<String>,
     turn: usize,
-    /// Whom one of them has named as the leader.
+    /// The target of a redirect, to be tried next.
     named: Option<String>,
-    /// How often in a row it was sent elsewhere.
+    /// The number of consecutive redirects.
     hops: usize,
-    /// Whom it has spoken with last.
+    /// The address of the latest session.
     leader: String,
-    /// What the worker proves itself by.
     trust: Trust,
 }
 
@@ -138,12 +137,11 @@ impl Members {
         Self { known, turn: 0, named: None, hops: 0, leader: String::new(), trust }
     }
 
-    /// This one leads.
     fn leader(&mut self, address: &str) {
         address.clone_into(&mut self.leader);
     }
 
-    /// The quorum has these members.
+    /// Adopts the member list from the leader. The list is empty if there is no quorum, and is then ignored.
     fn replace(&mut self, addresses: Vec<String>) {
         if !addresses.is_empty() {
             self.known = addresses;
@@ -159,14 +157,15 @@ impl Members {
         self.known.get((self.turn - 1) % self.known.len().max(1)).cloned().unwrap_or_default()
     }
 
-    /// Asks the one next that was named; not for ever, where two name each other.
+    /// Makes `leader` the next address to try. Returns `false` after too many redirects, so that a redirect
+    /// loop backs off.
     fn follow(&mut self, leader: &str) -> bool {
         self.hops += 1;
         self.named = Some(leader.to_owned());
         self.hops <= self.known.len() + 1
     }
 
-    /// All but the leader.
+    /// Returns all members except the leader.
     fn others(&self) -> impl Iterator<Item = &String> {
         self.known.iter().filter(|known| **known != self.leader)
     }
@@ -176,7 +175,7 @@ fn stopped_here() -> Stopped {
     Stopped::InOrder("the worker was asked to stop".to_owned())
 }
 
-/// One session, from the registration to its end.
+/// Runs one session, from the registration to its end.
 async fn converse(
     mut session: Session<ToLeader, ToWorker>,
     registration: &Registration,
@@ -226,37 +225,34 @@ async fn converse(
     tasks.disconnect();
     if let SessionEnd::Stopped(Stopped::InOrder(reason)) = &end {
         let goodbye = ToLeader::Goodbye { reason: reason.clone() };
-        // Whether it is heard or not, the worker goes.
+        // The worker stops whether or not this is delivered.
         let _ = session.sender.send_timeout(goodbye, GOODBYE_TIMEOUT).await;
     }
     end
 }
 
-/// What a worker does about a leader that says nothing.
+/// Detects that the leader has failed or has been replaced.
 struct LeaderWatch<'a> {
-    /// Silence after which it is given up.
+    /// The session is abandoned after this long without a message.
     max: Duration,
-    /// Silence after which others are asked whether one of them leads now.
+    /// After this long without a message, the other members are asked for a new leader.
     ask_after: Duration,
-    /// All JobManagers; `None` for the one in this process, which is never given up.
+    /// `None` for an in-process JobManager, which never times out.
     members: Option<&'a mut Members>,
-    /// The term of the leader.
     term: Term,
 }
 
 impl LeaderWatch<'_> {
-    /// Whether it was silent for too long.
     fn gives_up_after(&self, silent: Duration) -> bool {
         self.members.is_some() && silent > self.max
     }
 
-    /// Whether others are to be asked.
     fn asks_after(&self, silent: Duration) -> bool {
         silent > self.ask_after
             && self.members.as_ref().is_some_and(|members| members.others().next().is_some())
     }
 
-    /// Whether another JobManager leads in a later term.
+    /// Asks the other members, and returns whether any knows a leader with a higher term.
     async fn is_replaced(&self) -> bool {
         let Some(members) = &self.members else { return false };
         let asking = members.others().map(|other| timeout(ASK_TIMEOUT, call::leader(other, &members.trust)));
@@ -265,6 +261,7 @@ impl LeaderWatch<'_> {
     }
 }
 
+/// Sends heartbeats and handles the leader's commands until the session ends.
 async fn obey(
     session: &mut Session<ToLeader, ToWorker>,
     tasks: &Arc<TaskTable>,
@@ -285,7 +282,8 @@ async fn obey(
                     return SessionEnd::Broken(format!("silent for {} ms", watch.max.as_millis()));
                 }
                 let (sample, memory_used_bytes) = (tasks.reports(), tasks.memory_used_bytes());
-                // A full queue means that the leader is busy with what came before; the next one will do.
+                // If the queue is full, the leader is still busy with earlier messages, so this heartbeat can
+                // be skipped.
                 let _ = session.sender.try_send(ToLeader::Heartbeat { tasks: sample, memory_used_bytes });
             }
             _ = ask.tick(), if watch.asks_after(heard.elapsed()) => {
@@ -325,7 +323,7 @@ async fn carry_out(
             if tasks.admits(term)
                 && let Some(answer) = tasks.cancel(attempt)
             {
-                // A session that is over is noticed at the next order.
+                // A closed session is noticed at the next receive.
                 let _ = session.sender.send(answer).await;
             }
         }
@@ -358,7 +356,7 @@ async fn carry_out(
     None
 }
 
-/// What a worker says of itself, without what changes.
+/// Builds the constant part of a registration. The tasks and partitions are filled in for each session.
 pub fn introduction(
     worker: WorkerId,
     host: String,

@@ -1,5 +1,8 @@
-//! What the tasks of a job have left in storage. Whoever ends the job removes it, but for what comes later: of a worker that was stopped or cut
-//! off meanwhile, or whose lone JobManager has died and with it all that was known of the job.
+//! Removes the state files and staged sink output that the tasks of an abandoned job left in storage.
+//!
+//! Normally the JobManager cleans up when a job ends. It misses files that a paused or partitioned worker
+//! writes afterwards. A JobManager without a quorum also forgets all its jobs when it dies. In these cases
+//! the worker cleans up.
 
 use std::{sync::Arc, time::Duration};
 
@@ -8,20 +11,21 @@ use thalweg_graph::{Attempt, JobId, VertexOutput};
 
 use crate::task::attempt::TaskAttempt;
 
-/// Nobody waits for it for longer, but whoever looks into the folders.
+/// The cleanup runs in the background, so its timeout can be generous.
 const PATIENCE: Duration = Duration::from_secs(300);
 
-/// What this worker's tasks of one job may have left.
+/// The locations in which this worker's tasks of one job may have left files.
 #[derive(Default)]
 pub struct Leftovers {
-    /// The folder of the job's checkpoints.
+    /// The job's checkpoint directory.
     checkpoints: Option<String>,
-    /// Who has written into a table.
+    /// The attempts that wrote to a sink.
     writers: Vec<(Attempt, Arc<VertexOutput>)>,
 }
 
 impl Leftovers {
-    /// A task has ended.
+    /// Records the locations of a task that has ended. Staged output that a stop savepoint may refer to is
+    /// excluded.
     pub fn note(&mut self, task: &TaskAttempt) {
         let descriptor = &task.descriptor;
         if let Some(checkpoints) = &descriptor.checkpoints {
@@ -32,7 +36,7 @@ impl Leftovers {
         }
     }
 
-    /// Removes it, as far as nobody can go on from it.
+    /// Removes the files, unless the job could still be restored from them. Failures are only logged.
     pub async fn remove(self, job: JobId, connectors: &BuiltinConnectors) {
         match tokio::time::timeout(PATIENCE, self.try_remove(connectors)).await {
             Ok(Ok(())) => {}

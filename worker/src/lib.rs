@@ -1,7 +1,9 @@
-//! The way of data: a worker takes tasks from the leader, runs their fragments on its compute threads, and moves rows between them.
+//! The data plane. A worker, the equivalent of Flink's TaskManager, receives tasks from the leader, runs
+//! their fragments on its compute threads, and moves rows between them.
 //!
-//! Orders come in over the [`leader_link`]; the [`task_table`] turns them into [`task`]s; tasks read and write through the
-//! [`exchange`] and the connectors. Batches never run on the runtime that answers heartbeats.
+//! Commands arrive over the [`leader_link`], and the [`task_table`] turns them into [`task`]s. Tasks read and
+//! write through the [`exchange`] and the connectors. Batches are never processed on the runtime that sends
+//! heartbeats.
 
 pub mod config;
 pub mod tmp_dir;

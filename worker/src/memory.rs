@@ -1,5 +1,7 @@
-//! The worker's one memory number, dealt out: a fixed base for what nobody counts, the rest one pool that operators, exchange and
-//! shuffle draw from. Operators that can spill share what the others leave.
+//! Sets up the worker's memory pool.
+//!
+//! A fixed part of the process's memory budget is set aside for untracked allocations. The rest is one pool
+//! for operators and exchanges. Operators that can spill share whatever the other consumers leave.
 
 use std::{num::NonZeroUsize, path::PathBuf, sync::Arc};
 
@@ -15,23 +17,23 @@ use thalweg_plan::memory::pool_bytes;
 
 use crate::spill_pool::SpillPool;
 
-/// Consumers named in the error of a pool that is used up.
+/// How many of the largest consumers an out-of-memory error lists.
 const CONSUMERS_NAMED: NonZeroUsize = NonZeroUsize::new(3).expect("3 is not zero");
 
-/// A sort that has spilled merges one run more for each of these in the pool. Unbounded it would take all that is free, and a sort
-/// beside it, as that of a join's other side, would find nothing.
+/// A spilled sort may merge one run at a time per this many bytes of pool. With unlimited fan-in it would
+/// reserve all free memory and starve a concurrent sort, such as the other side of a join.
 const MERGE_SHARE_BYTES: usize = 16 << 20;
-/// Fewer cannot be merged.
 const MERGED_RUNS_MIN: usize = 2;
 
-/// The pool of a worker that may use `memory_bytes` in all. To be handed to its process's connectors.
+/// Creates the pool for a worker whose total budget is `memory_bytes`. Pass it to the process's connectors
+/// too.
 pub fn pool(memory_bytes: u64) -> Arc<dyn MemoryPool> {
     let bytes = usize::try_from(pool_bytes(memory_bytes)).unwrap_or(usize::MAX);
     Arc::new(TrackConsumersPool::new(SpillPool::new(bytes), CONSUMERS_NAMED))
 }
 
-/// The pool that the connectors were given, so that sinks draw from the same one; a pool of its own for a worker whose connectors
-/// have no bound.
+/// Returns the connectors' pool, so that sinks and operators share one budget. Creates a new pool if that one
+/// is unbounded.
 pub fn shared_pool(connectors: &RuntimeEnv, memory_bytes: u64) -> Arc<dyn MemoryPool> {
     match connectors.memory_pool.memory_limit() {
         MemoryLimit::Finite(_) => Arc::clone(&connectors.memory_pool),
@@ -39,7 +41,8 @@ pub fn shared_pool(connectors: &RuntimeEnv, memory_bytes: u64) -> Arc<dyn Memory
     }
 }
 
-/// `base`'s object stores and caches with the worker's own pool and spill folders.
+/// Builds a `RuntimeEnv` with the object stores and caches of `base`, and the worker's pool and spill
+/// directories.
 pub fn runtime_env(
     base: &RuntimeEnv,
     pool: Arc<dyn MemoryPool>,

@@ -1,4 +1,5 @@
-//! What rows take by themselves: their columns may share buffers with many others.
+//! Measures and compacts batches whose columns share buffers with other batches, as slices and string views
+//! do.
 
 use std::sync::Arc;
 
@@ -9,7 +10,7 @@ use arrow::{
     error::ArrowError,
 };
 
-/// The bytes that a batch's rows take, without what its buffers hold of other rows.
+/// Returns the size of the batch's own rows, excluding other data in shared buffers.
 pub fn batch_bytes(batch: &RecordBatch) -> usize {
     batch.columns().iter().map(column_bytes).sum()
 }
@@ -24,7 +25,7 @@ fn column_bytes(column: &ArrayRef) -> usize {
         }
 }
 
-/// The batch without the parts of string buffers that no view points to: IPC writes the buffers whole.
+/// Drops unreferenced data from string and binary view columns, because IPC writes their buffers in full.
 pub fn compacted(batch: &RecordBatch) -> Result<RecordBatch, ArrowError> {
     if batch.columns().iter().all(|column| view_waste_bytes(column) == 0) {
         return Ok(batch.clone());
@@ -41,7 +42,7 @@ pub fn compacted(batch: &RecordBatch) -> Result<RecordBatch, ArrowError> {
     RecordBatch::try_new_with_options(batch.schema(), columns, &options)
 }
 
-/// Bytes that writing a view array as it is would waste; 0 where copying it costs more than the waste.
+/// Returns the unreferenced bytes in a view column's buffers, or 0 if they are too few to justify a copy.
 fn view_waste_bytes(column: &ArrayRef) -> usize {
     let (buffers, used) = match column.data_type() {
         DataType::Utf8View => {

@@ -1,13 +1,15 @@
-//! The compute runtime: threads of their own for batches, so that no batch keeps a heartbeat or a socket waiting.
+//! The compute runtime. Tasks run on their own threads, so that processing a batch never delays heartbeats or
+//! network I/O.
 
 use std::io;
 
 use tokio::runtime::{Builder, Handle, Runtime};
 
-/// Deep plans recurse when they are decoded and executed.
+/// Stacks are large because decoding and executing a deep plan is recursive.
 const STACK_BYTES: usize = 16 << 20;
 
-/// A tokio runtime with one thread for each slot. May be dropped anywhere: tasks still on it end at their next pause.
+/// A tokio runtime with one thread per slot. It may be dropped from async code, and its remaining tasks then
+/// stop at their next await.
 #[derive(Debug)]
 pub struct ComputeRuntime {
     runtime: Option<Runtime>,
@@ -15,7 +17,7 @@ pub struct ComputeRuntime {
 }
 
 impl ComputeRuntime {
-    /// Starts the threads.
+    /// Starts one compute thread per slot.
     pub fn start(slots: u32) -> io::Result<Self> {
         let runtime = Builder::new_multi_thread()
             .worker_threads(slots as usize)
@@ -26,7 +28,7 @@ impl ComputeRuntime {
         Ok(Self { handle: runtime.handle().clone(), runtime: Some(runtime) })
     }
 
-    /// Where to spawn batches.
+    /// Returns the handle for spawning CPU-heavy work.
     pub fn handle(&self) -> &Handle {
         &self.handle
     }

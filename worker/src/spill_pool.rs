@@ -1,7 +1,9 @@
-//! The pool that all operators of a worker draw from: those that can spill share what the others leave, and leave a part of it
-//! themselves. To spill takes memory too: a sort merges what it holds before it writes it.
+//! The worker's memory pool. Consumers that can spill get equal shares of the memory that the others do not
+//! use, minus some headroom.
 //!
-//! DataFusion's `FairSpillPool` gives them all; then a sort that has filled the pool fails where it was about to spill.
+//! The headroom exists because spilling needs memory too: a sort merges its buffered batches before it writes
+//! them. DataFusion's `FairSpillPool` has none, so a sort that fills the pool fails just as it starts to
+//! spill.
 
 use std::fmt;
 
@@ -13,13 +15,13 @@ use datafusion::{
 };
 use parking_lot::Mutex;
 
-/// One part in so many is left to those that cannot spill.
+/// A third of the pool is available only to consumers that cannot spill.
 const HEADROOM_PARTS: usize = 3;
 
-/// How DataFusion calls the consumers of its exchange between threads.
+/// The name prefix of the consumers in DataFusion's exchange between threads.
 const EXCHANGE: &str = "RepartitionExec";
 
-/// The pool.
+/// A `MemoryPool` with fair shares for spilling consumers and headroom for the rest.
 #[derive(Debug)]
 pub struct SpillPool {
     bytes: usize,
@@ -43,7 +45,7 @@ impl State {
 }
 
 impl SpillPool {
-    /// A pool of so many bytes.
+    /// Creates a pool with a limit of `bytes`.
     pub fn new(bytes: usize) -> Self {
         Self { bytes, state: Mutex::default() }
     }
@@ -71,8 +73,9 @@ impl MemoryPool for SpillPool {
     }
 
     fn try_grow(&self, reservation: &MemoryReservation, additional: usize) -> Result<()> {
-        // Refused, it writes its rows to a file whose reader sometimes waits for ever (DataFusion 55.2, seen in one of three runs
-        // of a join that uses up the pool). What it holds is counted, and bounded by its channels.
+        // Never refuse `RepartitionExec`. It would spill to a file whose reader sometimes hangs (DataFusion
+        // 55.2, in one of three runs of a join that exhausts the pool). Its memory is still counted, and its
+        // channels bound it.
         if reservation.consumer().name().starts_with(EXCHANGE) {
             self.grow(reservation, additional);
             return Ok(());

@@ -1,5 +1,6 @@
-//! The tasks of this worker by job: orders of the leader come in, how tasks change goes out. What is known of each attempt is in
-//! [`attempts`](crate::attempts).
+//! The tasks of this worker, by job. Executes the leader's commands and reports task state changes back.
+//!
+//! The bookkeeping of attempts is in [`attempts`](crate::attempts).
 
 use std::{
     collections::{HashMap, hash_map::Entry},
@@ -33,19 +34,15 @@ use crate::{
     },
 };
 
-/// All tasks of one worker.
+/// Starts, tracks and cancels the tasks of one worker.
 pub struct TaskTable {
-    /// To and from other workers.
     pub exchange: Arc<Exchange>,
-    /// To and from tables.
     pub connectors: Arc<BuiltinConnectors>,
-    /// Memory, disks, object stores.
+    /// The memory pool, spill directories and object stores.
     pub runtime_env: Arc<RuntimeEnv>,
-    /// Where batches are computed.
+    /// The runtime on which tasks run.
     pub compute: Handle,
-    /// The worker's slots.
     pub slots: u32,
-    /// Whom it tells how tasks change.
     leader: Arc<Leader>,
     state: Mutex<State>,
     tracker: TaskTracker,
@@ -54,17 +51,17 @@ pub struct TaskTable {
 #[derive(Default)]
 struct State {
     attempts: Attempts<TaskAttempt>,
-    /// Those that are not forgotten.
+    /// The jobs that have not been forgotten.
     jobs: HashMap<JobId, Job>,
-    /// The newest job's functions and settings: the next one's are the same, as a rule.
+    /// The context of the most recent job. It is cached because the next job usually has the same options.
     newest: Option<(Arc<Options>, Arc<TaskContext>)>,
 }
 
-/// A job of which there are tasks, or have been.
+/// A job that has or had tasks on this worker.
 struct Job {
-    /// What its tasks share.
+    /// The functions and settings that the job's tasks share.
     context: Arc<TaskContext>,
-    /// What those that have ended may have left.
+    /// The locations in which ended tasks may have left files.
     leftovers: Leftovers,
 }
 
@@ -83,7 +80,7 @@ impl Task for TaskAttempt {
 }
 
 impl TaskTable {
-    /// A table without tasks.
+    /// Creates an empty task table.
     pub fn new(
         exchange: Arc<Exchange>,
         connectors: Arc<BuiltinConnectors>,
@@ -95,29 +92,31 @@ impl TaskTable {
         Self { exchange, connectors, runtime_env, compute, slots, leader, state, tracker }
     }
 
-    /// Takes note of the leader's term. `false` if a later leader was seen: the order is to be refused.
+    /// Records the term of a command. Returns `false` if a higher term has been seen, in which case the
+    /// command must be ignored.
     pub fn admits(&self, term: Term) -> bool {
         self.state.lock().attempts.admits(term)
     }
 
-    /// Speaks to this leader from now on; returns what it must be told at once: how tasks ended that its registration called running.
+    /// Attaches a new session. Returns the updates to send at once, for `registered` tasks that have ended
+    /// since the registration.
     pub fn connect(&self, leader: mpsc::Sender<ToLeader>, registered: &[RunningTask]) -> Vec<ToLeader> {
         let state = self.state.lock();
         self.leader.connect(leader);
         state.attempts.ended_since(registered)
     }
 
-    /// How tasks have ended that the last leader may not know of.
+    /// Returns the final states of all ended attempts, for a registration.
     pub fn ended_tasks(&self) -> Vec<(Attempt, TaskUpdate)> {
         self.state.lock().attempts.ended_tasks()
     }
 
-    /// The session is over.
+    /// Detaches the session. Tasks keep running.
     pub fn disconnect(&self) {
         self.leader.disconnect();
     }
 
-    /// Starts a task, unless it was started before or belongs to a restart that was overtaken.
+    /// Starts a task, unless the attempt is already known or its job epoch is stale.
     pub fn deploy(self: &Arc<Self>, descriptor: Arc<TaskDescriptor>) {
         let job = descriptor.attempt.job;
         let mut state = self.state.lock();
@@ -143,7 +142,7 @@ impl TaskTable {
         self.tracker.spawn_on(Arc::clone(self).run(task, environment), &self.compute);
     }
 
-    /// What all tasks with the same options share: made once.
+    /// Returns the context for a job's tasks, reusing the previous job's if the options are equal.
     fn context(
         &self,
         options: &Arc<Options>,
@@ -191,7 +190,8 @@ impl TaskTable {
         given_up.iter().for_each(|output| output.fail(&why));
     }
 
-    /// Whether tasks of a job that run here would need less memory with joins that spill.
+    /// Returns whether any of the job's tasks here would need less memory with sort-merge joins. Only then is
+    /// an out-of-memory failure worth a retry with those.
     fn holds_build_sides(&self, job: JobId) -> bool {
         let state = self.state.lock();
         state.attempts.running_of(job).any(|task| task.holds_build_sides())
@@ -219,22 +219,22 @@ impl TaskTable {
         self.leader.tell(ToLeader::Task { attempt, update }).await;
     }
 
-    /// Lets a barrier pass from these sources, as far as they run.
+    /// Injects a barrier into those of the given source tasks that are still running.
     pub fn checkpoint(&self, attempts: &[Attempt], barrier: &Barrier) {
         self.running(attempts).for_each(|task| task.checkpoint(barrier.clone()));
     }
 
-    /// Tells a source how far it may go.
+    /// Sets the highest watermark up to which a source may read.
     pub fn align_source(&self, attempt: Attempt, allowed_ms: i64) {
         self.running(&[attempt]).for_each(|task| task.align(allowed_ms));
     }
 
-    /// Lets a task send more of its live result.
+    /// Grants a task credit for more chunks of its live result.
     pub fn result_taken(&self, attempt: Attempt, chunks: u32) {
         self.running(&[attempt]).for_each(|task| task.result_taken(chunks));
     }
 
-    /// Tells these sources that a checkpoint is complete.
+    /// Notifies the given tasks that a checkpoint is complete.
     pub fn checkpoint_completed(&self, attempts: &[Attempt], checkpoint: CheckpointId) {
         self.running(attempts).for_each(|task| task.checkpoint_completed(checkpoint));
     }
@@ -243,17 +243,18 @@ impl TaskTable {
         self.state.lock().attempts.running(attempts).into_iter()
     }
 
-    /// Asks a task to stop; returns the answer where nobody else will give it.
+    /// Cancels a running attempt, which then reports its own end. For an unknown attempt, returns the
+    /// `Canceled` reply to send.
     pub fn cancel(&self, attempt: Attempt) -> Option<ToLeader> {
         self.state.lock().attempts.cancel(attempt)
     }
 
-    /// Drops outputs that nobody needs any more.
+    /// Drops result partitions that no task needs any more.
     pub fn release(&self, partitions: &[ResultPartitionId]) {
         partitions.iter().for_each(|id| self.exchange.store.release(*id));
     }
 
-    /// Removes what the tasks of a job have left in storage: it is over, and nobody has seen to that.
+    /// Starts removing the files that an abandoned job's tasks left in storage.
     pub fn remove_leftovers(&self, job: JobId) {
         let known = self.state.lock().jobs.get_mut(&job).map(|job| std::mem::take(&mut job.leftovers));
         if let Some(leftovers) = known {
@@ -262,7 +263,7 @@ impl TaskTable {
         }
     }
 
-    /// Stops what runs of a job and drops all that is kept of it.
+    /// Cancels the job's running tasks and drops its records and partitions.
     pub fn forget(&self, job: JobId) {
         let mut state = self.state.lock();
         state.attempts.forget(job);
@@ -271,7 +272,7 @@ impl TaskTable {
         self.exchange.store.forget_job(job);
     }
 
-    /// Stops everything and waits until it has, for at most `patience`.
+    /// Cancels all tasks and waits up to `patience` for them to end.
     pub async fn stop(&self, patience: Duration) {
         let jobs = self.state.lock().attempts.jobs();
         jobs.into_iter().for_each(|job| self.forget(job));
@@ -281,23 +282,23 @@ impl TaskTable {
         }
     }
 
-    /// What runs, for a leader that does not know.
+    /// Describes the running tasks for a registration.
     pub fn running_tasks(&self) -> Vec<RunningTask> {
         self.state.lock().attempts.running_tasks()
     }
 
-    /// What all that runs says of itself.
+    /// Returns a heartbeat report for each running task.
     pub fn reports(&self) -> Vec<TaskReport> {
         let running = self.state.lock().attempts.all_running();
         running.iter().map(|task| task.report()).collect()
     }
 
-    /// The finished outputs that it holds for other tasks.
+    /// Returns the finished blocking partitions on this worker.
     pub fn partitions(&self) -> Vec<ResultPartitionId> {
         self.exchange.store.files()
     }
 
-    /// Bytes of the memory pool in use.
+    /// Returns the bytes currently reserved from the memory pool.
     pub fn memory_used_bytes(&self) -> u64 {
         self.runtime_env.memory_pool.reserved() as u64
     }

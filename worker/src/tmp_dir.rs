@@ -1,7 +1,8 @@
-//! The worker's own folder for spilled data and shuffle files, one below each configured temporary folder.
+//! The worker's private directories for spilled data and shuffle files, one in each configured temporary
+//! directory.
 //!
-//! A folder holds a locked file as long as its worker lives, however that ends. A worker that starts removes the folders whose
-//! lock nobody holds any more.
+//! Each contains a file that stays locked until the worker exits or crashes. A starting worker removes the
+//! directories whose lock is free.
 
 use std::{
     fs::{self, File, TryLockError},
@@ -11,10 +12,11 @@ use std::{
 
 const PREFIX: &str = "thalweg-worker-";
 const LOCK: &str = "lock";
-/// Names tried before giving up; another worker that cleans at the same moment may take a fresh folder for a dead one.
+/// How many names to try. A name may be in use, or another starting worker may mistake the new directory for
+/// an abandoned one.
 const TRIES: usize = 8;
 
-/// Folders that live as long as this value.
+/// The worker's temporary directories, removed on drop.
 #[derive(Debug)]
 pub struct TmpDirs {
     folders: Vec<Folder>,
@@ -23,11 +25,11 @@ pub struct TmpDirs {
 #[derive(Debug)]
 struct Folder {
     path: PathBuf,
-    /// Held, not read.
+    /// Kept open to hold the lock.
     _lock: File,
 }
 
-/// A temporary folder cannot be used.
+/// A failure to create a temporary directory.
 #[derive(Debug, thiserror::Error)]
 #[error("cannot use `{}` for temporary files; set `io.tmp.dirs` to a folder that can be written", path.display())]
 pub struct Error {
@@ -36,7 +38,8 @@ pub struct Error {
 }
 
 impl TmpDirs {
-    /// Makes one folder below each of `parents` (the system's temporary folder where empty) and removes those of dead workers.
+    /// Creates one directory in each of `parents`, or in the system's temporary directory if `parents` is
+    /// empty. Also removes the directories of dead workers.
     pub fn create(parents: &[PathBuf]) -> Result<Self, Error> {
         let system = [std::env::temp_dir()];
         let parents = if parents.is_empty() { &system } else { parents };
@@ -50,7 +53,7 @@ impl TmpDirs {
         Ok(Self { folders })
     }
 
-    /// The folders, never none.
+    /// Returns the directories. There is always at least one.
     pub fn paths(&self) -> Vec<PathBuf> {
         self.folders.iter().map(|folder| folder.path.clone()).collect()
     }
@@ -97,7 +100,8 @@ fn remove_leftovers(parent: &Path) {
     }
 }
 
-/// Whether no process holds the folder's lock. A folder without a lock file is just being made by another worker.
+/// Returns whether the directory's lock is free. A directory without a lock file is still being created by
+/// another worker.
 fn is_abandoned(folder: &Path) -> bool {
     match File::open(folder.join(LOCK)) {
         Ok(lock) => !matches!(lock.try_lock(), Err(TryLockError::WouldBlock | TryLockError::Error(_))),

@@ -1,8 +1,8 @@
-//! The time by the clock of this machine.
+//! The system clock, which provides processing time.
 
 use std::time::{SystemTime, UNIX_EPOCH};
 
-/// Milliseconds since 1970; 0 where the clock shows an earlier time.
+/// Returns the milliseconds since the Unix epoch, or 0 if the clock is set to an earlier time.
 pub fn now_ms() -> i64 {
     SystemTime::now().duration_since(UNIX_EPOCH).map_or(0, |since| since.as_millis() as i64)
 }

@@ -1,31 +1,31 @@
-//! Event time: how far it has come on one input, and on several together.
+//! Watermarks, and how the watermarks of several inputs combine into one.
 
 use serde::{Deserialize, Serialize};
 
-/// No row that follows has this time or an earlier one (milliseconds).
+/// Asserts that no later row has an event time at or before this one, in milliseconds.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
 pub struct Watermark(pub i64);
 
 impl Watermark {
-    /// After it comes nothing.
+    /// The final watermark, which marks the end of the input.
     pub const END: Watermark = Watermark(i64::MAX);
 
-    /// The first time that a row may still have.
+    /// Returns the earliest event time that is not late.
     pub fn open_from_ms(self) -> i64 {
         self.0.saturating_add(1)
     }
 }
 
-/// How event time moves on.
+/// A change in a stream's watermark status.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum TimeChange {
-    /// It has come so far.
     Advanced(Watermark),
-    /// Nobody says anything about it for the time being: whoever waits for several inputs does not wait for this one.
+    /// The stream became idle, so it does not hold back downstream watermarks.
     Idle,
 }
 
-/// The watermark of several inputs read as one: the lowest of those that are not idle.
+/// Combines the watermarks of several inputs: the minimum over those that are not idle. The result never
+/// decreases.
 #[derive(Debug)]
 pub struct AlignedWatermark {
     inputs: Vec<Input>,
@@ -40,18 +40,18 @@ struct Input {
 }
 
 impl AlignedWatermark {
-    /// For so many inputs, none of which has said anything.
+    /// Creates the state for `inputs` active inputs without a watermark.
     pub fn new(inputs: usize) -> Self {
         Self { inputs: vec![Input::default(); inputs], last: None, idle: false }
     }
 
-    /// Adds an input that has said nothing; returns its number.
+    /// Adds an active input without a watermark and returns its index.
     pub fn add(&mut self) -> usize {
         self.inputs.push(Input::default());
         self.inputs.len() - 1
     }
 
-    /// Takes the watermark of one input; returns what follows for all.
+    /// Records an input's watermark and marks the input active. Returns the combined change, if any.
     pub fn advance(&mut self, input: usize, watermark: Watermark) -> Option<TimeChange> {
         let known = self.inputs.get_mut(input)?;
         known.watermark = known.watermark.max(Some(watermark));
@@ -59,7 +59,7 @@ impl AlignedWatermark {
         self.changed()
     }
 
-    /// An input has something to say again.
+    /// Marks an idle input as active again.
     pub fn active(&mut self, input: usize) {
         if let Some(known) = self.inputs.get_mut(input) {
             known.idle = false;
@@ -67,14 +67,14 @@ impl AlignedWatermark {
         }
     }
 
-    /// An input says nothing for the time being; returns what follows for all.
+    /// Marks an input as idle. Returns the combined change, if any.
     pub fn idle(&mut self, input: usize) -> Option<TimeChange> {
         self.inputs.get_mut(input)?.idle = true;
         self.changed()
     }
 
     fn changed(&mut self) -> Option<TimeChange> {
-        // An input that has ended does not keep the others from being idle.
+        // Ignore finished inputs, so that the result is idle when all remaining inputs are.
         let open = |input: &&Input| input.watermark != Some(Watermark::END);
         let mut waiting = self.inputs.iter().filter(open).peekable();
         let ended = waiting.peek().is_none();

@@ -1,4 +1,4 @@
-//! The same columns under another schema.
+//! Replaces a batch's schema without copying its columns.
 
 use std::sync::Arc;
 
@@ -8,7 +8,7 @@ use arrow::{
     error::ArrowError,
 };
 
-/// The same columns under a schema that may know more of them (names, metadata, that they can be NULL) but not other types.
+/// Returns the batch with `schema`, which may differ in names, metadata and nullability but not in types.
 pub fn with_schema(batch: &RecordBatch, schema: &SchemaRef) -> Result<RecordBatch, ArrowError> {
     if Arc::ptr_eq(batch.schema_ref(), schema) {
         return Ok(batch.clone());

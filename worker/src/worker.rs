@@ -1,4 +1,5 @@
-//! A worker as its process sees it: started with a configuration and a link to its leader, ended by a reason.
+//! The crate's entry point: starts a worker from its configuration and a link to the leader, and shuts it
+//! down.
 
 use std::{
     io,
@@ -27,10 +28,10 @@ use crate::{
     tmp_dir::{self, TmpDirs},
 };
 
-/// Tasks that are stopped have this long to withdraw what they staged.
+/// How long cancelled tasks get at shutdown to discard their staged output.
 const STOP_PATIENCE: Duration = Duration::from_secs(5);
 
-/// A running worker. It stops when it is told to, when its leader refuses it, or when this value is dropped.
+/// A running worker. It stops on request, when the leader rejects it, or when this handle is dropped.
 pub struct Worker {
     id: WorkerId,
     stop: CancellationToken,
@@ -39,45 +40,27 @@ pub struct Worker {
     running: JoinHandle<Stopped>,
 }
 
-/// Why a worker cannot run.
+/// The reason why a worker failed to start or stopped abnormally.
 #[derive(Debug, thiserror::Error)]
 pub enum Error {
-    /// No folder for temporary files.
     #[error(transparent)]
     TmpDir(#[from] tmp_dir::Error),
-    /// The data port is taken, or the address is not this host's.
+    /// The port is in use, or the address does not belong to this host.
     #[error("cannot bind the data port {address}")]
-    Bind {
-        /// What was tried.
-        address: SocketAddr,
-        /// Why.
-        source: io::Error,
-    },
-    /// No threads.
+    Bind { address: SocketAddr, source: io::Error },
     #[error("cannot start {slots} compute threads")]
-    Threads {
-        /// How many.
-        slots: u32,
-        /// Why.
-        source: io::Error,
-    },
-    /// The environment of DataFusion's operators.
+    Threads { slots: u32, source: io::Error },
     #[error("cannot set up the memory pool and spill folders")]
     Environment(#[source] DataFusionError),
-    /// The leader does not take this worker.
     #[error("the JobManager refused this worker: {reason}")]
-    Refused {
-        /// Its words.
-        reason: String,
-    },
-    /// A bug of ours.
+    Refused { reason: String },
     #[error("the worker panicked: {0}")]
     Panicked(String),
 }
 
 impl Worker {
-    /// Opens the data port, starts the compute threads and begins to register. Must be called inside a tokio runtime, which carries
-    /// heartbeats and sockets from then on.
+    /// Opens the data port, starts the compute threads and registers in the background. Must be called inside
+    /// a tokio runtime, which then handles heartbeats and sockets.
     pub async fn start(
         config: WorkerConfig,
         connectors: Arc<BuiltinConnectors>,
@@ -134,7 +117,7 @@ impl Worker {
                 let stopped =
                     leader_link::run(link, config.trust, registration, Arc::clone(&tasks), stop).await;
                 tasks.stop(STOP_PATIENCE).await;
-                // Files and threads go last.
+                // Drop the data server, threads and directories only after the tasks have stopped.
                 drop(living);
                 stopped
             }
@@ -142,12 +125,12 @@ impl Worker {
         Ok(Worker { id, stop, tasks, data_address, running })
     }
 
-    /// Asks the worker to stop: it cancels its tasks and says goodbye.
+    /// Starts a graceful shutdown: the worker notifies the leader and cancels its tasks.
     pub fn stop(&self) {
         self.stop.cancel();
     }
 
-    /// Waits until the worker has stopped; says why it did. A wait that was given up may be taken up again.
+    /// Waits until the worker has stopped and returns the reason. This method is cancel safe.
     pub async fn stopped(&mut self) -> Result<String, Error> {
         match (&mut self.running).await {
             Ok(Stopped::InOrder(reason)) => Ok(reason),
@@ -156,22 +139,22 @@ impl Worker {
         }
     }
 
-    /// Its name.
+    /// Returns the id under which the worker registers.
     pub fn id(&self) -> &WorkerId {
         &self.id
     }
 
-    /// Where its data port listens; `None` for a worker without one.
+    /// Returns the bound address of the data port, if the worker has one.
     pub fn data_address(&self) -> Option<SocketAddr> {
         self.data_address
     }
 
-    /// Bytes of its memory pool in use.
+    /// Returns the bytes currently reserved from the memory pool.
     pub fn memory_used_bytes(&self) -> u64 {
         self.tasks.memory_used_bytes()
     }
 
-    /// Outputs of tasks that it holds for other tasks.
+    /// Returns the number of result partitions that the worker holds.
     pub fn partitions_held(&self) -> usize {
         self.tasks.exchange.store.held()
     }
@@ -183,7 +166,8 @@ impl Drop for Worker {
     }
 }
 
-/// How others reach the data port: by the host's name, except that a port bound to the loopback is only found there.
+/// Returns the data address to advertise. It uses the host name, unless the port is bound to loopback and
+/// reachable only there.
 fn announce(host: &str, bound: SocketAddr) -> String {
     if bound.ip().is_loopback() { bound.to_string() } else { format!("{host}:{}", bound.port()) }
 }

@@ -1,4 +1,5 @@
-//! For `security.ssl.verify-hostname: false`: whoever has a certificate of the authorities is believed to be any host.
+//! The certificate verifier for `security.ssl.verify-hostname: false`. It accepts a certificate from a
+//! trusted CA for any host.
 
 use std::sync::Arc;
 
@@ -13,7 +14,7 @@ use rustls::{
     server::ParsedCertificate,
 };
 
-/// Verifies all but the name.
+/// Verifies everything about a server certificate except the host name.
 #[derive(Debug)]
 pub(super) struct AnyName {
     roots: Arc<RootCertStore>,

@@ -1,4 +1,4 @@
-//! What rustls needs to know, made of the files and the options.
+//! Builds the rustls client and server configurations from the TLS settings.
 
 use std::sync::Arc;
 
@@ -16,32 +16,33 @@ use super::{
     material::{Error, Identity, Settings},
 };
 
-/// Both ends are ours.
+/// Connections between Thalweg processes always use TLS 1.3.
 const OURS: &[&SupportedProtocolVersion] = &[&TLS13];
-/// For REST clients that are older than TLS 1.3.
+/// The control port also accepts TLS 1.2, for older REST clients.
 const OF_REST: &[&SupportedProtocolVersion] = &[&TLS13, &TLS12];
 
-/// How connections are opened and taken.
+/// The rustls configurations of one process.
 #[derive(Clone)]
 pub(super) struct Configs {
     pub client: Arc<ClientConfig>,
-    /// Of the control port, where there is a certificate.
+    /// For the control port. `None` if the process has no certificate.
     pub control: Option<Arc<ServerConfig>>,
-    /// Of a data port, where there is a certificate.
+    /// For the data port. `None` if the process has no certificate.
     pub data: Option<Arc<ServerConfig>>,
 }
 
-/// Who must show a certificate at a port.
+/// Whether a port requires client certificates.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 enum Asks {
     Nobody,
-    /// Whoever has one; who must is decided when it is known who is there.
+    /// A certificate is verified if presented. It is demanded later if the peer turns out to be a cluster
+    /// process.
     WhoeverCan,
     Everybody,
 }
 
 impl Configs {
-    /// Reads the files.
+    /// Reads the certificate, key and CA files and builds the configurations.
     pub fn new(settings: &Settings) -> Result<Self, Error> {
         let provider = Arc::new(ring::default_provider());
         let roots = Arc::new(settings.roots()?);

@@ -1,4 +1,4 @@
-//! Why there is no TLS with somebody, and what to do about it.
+//! TLS handshake errors, with hints on how to fix the configuration.
 
 use std::io;
 
@@ -7,39 +7,35 @@ use thalweg_graph::options;
 
 use super::TLS_TIMEOUT;
 
-/// A TLS connection that was not opened.
+/// A failure to establish a TLS connection.
 #[derive(Debug, thiserror::Error)]
 pub enum Failed {
-    /// The two do not agree.
+    /// One side rejected the other's certificate or protocol.
     #[error("no TLS with the other side: {}", hint(.0))]
     Tls(#[source] rustls::Error),
-    /// The other side speaks something else.
     #[error("the other side does not speak TLS: set `{}` there, or call by `https://`", options::SSL_ENABLED.name)]
     Plain,
-    /// It says nothing.
+    /// The handshake timed out.
     #[error("the other side did not open TLS within {} s", TLS_TIMEOUT.as_secs())]
     Silent,
-    /// The connection broke.
     #[error("the connection broke before TLS was open")]
     Broken(#[source] io::Error),
-    /// What was dialled is nothing that a certificate could name.
     #[error("`{host}` is neither the name of a host nor an IP address")]
-    Name {
-        /// What was given.
-        host: String,
-    },
-    /// This process only calls.
+    Name { host: String },
+    /// This process can only act as a client.
     #[error("this process has no certificate: set `{}`", options::SSL_CERTIFICATE.name)]
     NoCertificate,
 }
 
 impl Failed {
-    /// Whether it is about who may come in, and not about the connection.
+    /// Returns whether the cause is a rejection or a misconfiguration, as opposed to a timeout or an I/O
+    /// error.
     pub fn is_refusal(&self) -> bool {
         matches!(self, Failed::Tls(_) | Failed::Plain | Failed::Name { .. } | Failed::NoCertificate)
     }
 
-    /// That of an error of a connection, if it is about TLS. Of TLS 1.3 whoever dials hears only then that its certificate is refused.
+    /// Finds a TLS error in the source chain of `error`. With TLS 1.3, a client learns that its certificate
+    /// was rejected only after the handshake, as an error on a later read.
     pub fn in_chain(error: &(dyn std::error::Error + 'static)) -> Option<Self> {
         std::iter::successors(Some(error), |error| error.source()).find_map(|error| {
             let inner = error.downcast_ref::<io::Error>().and_then(io::Error::get_ref);
@@ -55,7 +51,7 @@ impl From<io::Error> for Failed {
     }
 }
 
-/// What it means to whoever runs the cluster.
+/// Explains a rustls error to the cluster's administrator.
 fn hint(error: &rustls::Error) -> &'static str {
     match error {
         rustls::Error::InvalidMessage(InvalidMessage::InvalidContentType) => {

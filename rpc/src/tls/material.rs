@@ -1,4 +1,4 @@
-//! The PEM files that the options name.
+//! Reads the `security.ssl.*` options and the PEM files that they name.
 
 use std::{
     fs::{self, File},
@@ -19,71 +19,49 @@ use thalweg_graph::{
     options::{self, ClientAuthentication, InvalidValue, Key},
 };
 
-/// A larger file is none of certificates; those of all authorities of a system are about 200 KiB.
+/// At most this much of a PEM file is read. A system's whole CA bundle is about 200 KiB.
 const FILE_BYTES_MAX: u64 = 4 << 20;
 
-/// TLS that cannot be set up.
+/// A failure to set up TLS from the options and files.
 #[derive(Debug, thiserror::Error)]
 pub enum Error {
-    /// An option.
     #[error(transparent)]
     Option(#[from] InvalidValue),
-    /// An option that is needed.
     #[error("`{}` is on: set `{needed}` to a PEM file, too", options::SSL_ENABLED.name)]
-    Missing {
-        /// Which.
-        needed: &'static str,
-    },
-    /// A file that cannot be read.
+    Missing { needed: &'static str },
     #[error("cannot read `{}` of `{option}`", path.display())]
-    File {
-        /// Which.
-        path: PathBuf,
-        /// Named by what.
-        option: &'static str,
-        /// Why.
-        source: io::Error,
-    },
-    /// Others may read the key.
+    File { path: PathBuf, option: &'static str, source: io::Error },
+    /// The private key file is world-readable.
     #[error("`{}` may be read by others than its owner; run `chmod 600` on it", path.display())]
-    Open {
-        /// Which.
-        path: PathBuf,
-    },
-    /// A file that has not what it is for.
+    Open { path: PathBuf },
     #[error("`{}` of `{option}` has no {expected} in PEM", path.display())]
     Pem {
-        /// Which.
         path: PathBuf,
-        /// Named by what.
         option: &'static str,
-        /// What it is for.
         expected: &'static str,
-        /// Why, if it has something else.
+        /// The parse error, if the file is malformed.
         source: Option<pem::Error>,
     },
-    /// What is in the files does not do.
     #[error("the certificate of `{}` cannot be used with the key of `{}`", options::SSL_CERTIFICATE.name, options::SSL_KEY.name)]
     Identity(#[source] rustls::Error),
-    /// Authorities that cannot be used.
     #[error("the certificates of `{}` cannot be those of authorities", options::SSL_CA.name)]
     Authorities(#[source] Box<dyn std::error::Error + Send + Sync>),
 }
 
-/// What the options say.
+/// The parsed `security.ssl.*` options.
 pub(super) struct Settings {
     ca: PathBuf,
-    /// The certificate and its key.
+    /// The paths of the certificate and of its key.
     identity: Option<(PathBuf, PathBuf)>,
     pub verifies_names: bool,
     pub authentication: ClientAuthentication,
 }
 
-/// Which files those are at a moment: a file that was replaced or written to is another.
+/// The inode, length and modification time of each file, to detect that it was replaced or modified.
 pub(super) type Versions = Vec<Option<(u64, u64, i64, i64)>>;
 
 impl Settings {
-    /// `None` where TLS is off.
+    /// Parses the options. Returns `None` if TLS is disabled.
     pub fn from_options(options: &Options) -> Result<Option<Self>, Error> {
         if !options.get(&options::SSL_ENABLED)? {
             return Ok(None);
@@ -122,7 +100,7 @@ impl Settings {
         std::iter::once(&self.ca).chain(identity).map(version).collect()
     }
 
-    /// The authorities.
+    /// Reads the trusted CA certificates.
     pub fn roots(&self) -> Result<RootCertStore, Error> {
         let mut roots = RootCertStore::empty();
         for certificate in certificates(&self.ca, options::SSL_CA.name)? {
@@ -131,7 +109,7 @@ impl Settings {
         Ok(roots)
     }
 
-    /// The certificate, behind it those that vouch for it, and the key.
+    /// Reads the certificate chain and the private key, if they are configured.
     pub fn identity(&self) -> Result<Option<Identity>, Error> {
         let Some((certificate, key)) = &self.identity else { return Ok(None) };
         let chain = certificates(certificate, options::SSL_CERTIFICATE.name)?;
@@ -139,7 +117,7 @@ impl Settings {
     }
 }
 
-/// What a process shows of itself.
+/// A process's certificate chain, leaf first, and its private key.
 pub(super) struct Identity {
     pub chain: Vec<CertificateDer<'static>>,
     pub key: PrivateKeyDer<'static>,

@@ -27,7 +27,7 @@ impl Authority {
         Self { issuer: CertifiedIssuer::self_signed(params, KeyPair::generate().unwrap()).unwrap() }
     }
 
-    /// Writes a certificate for `names` and its key.
+    /// Writes a certificate for `names`, its key and the CA certificate.
     fn issue(&self, folder: &Path, names: &[&str]) {
         let names: Vec<String> = names.iter().copied().map(str::to_owned).collect();
         let key = KeyPair::generate().unwrap();
@@ -40,7 +40,7 @@ impl Authority {
     }
 }
 
-/// The options of a process with the files of a folder.
+/// Returns options that enable TLS with the files in the given directory.
 fn options(folder: &Path, more: &[(&str, &str)]) -> Options {
     let file = |name: &str| folder.join(name).display().to_string();
     let (ca, certificate, key) = (file("ca.pem"), file("certificate.pem"), file("key.pem"));
@@ -64,13 +64,13 @@ fn trust(folder: &Path, more: &[(&str, &str)]) -> Trust {
     Trust::from_options(&options(folder, more)).unwrap()
 }
 
-/// A call to a control port and how it is taken there.
+/// Connects to a control port. Returns the client's outcome and the server's.
 async fn meet(dials: &Trust, is_dialled: &Trust, host: &str) -> [Result<Accepted, String>; 2] {
     let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
     let port = listener.local_addr().unwrap().port();
     let dialling = async {
         let mut stream = dials.connect(&format!("{host}:{port}")).await?;
-        // A certificate that is refused is heard of at the first answer.
+        // The client learns that its certificate was rejected only on its first read.
         stream.write_all(b"GET").await.map_err(trust::Error::Connect)?;
         let read = stream.read_u8().await.map_err(|error| {
             Failed::in_chain(&error).map_or(trust::Error::Connect(error), trust::Error::Tls)
@@ -129,7 +129,7 @@ async fn callers_show_certificates_where_they_are_asked() {
     let [dialled, accepted] = meet(&anonymous, &asks_all, "127.0.0.1").await;
     assert!(told(&dialled).contains("it asks for a certificate"), "{}", told(&dialled));
     assert!(told(&accepted).contains("it has shown no certificate"), "{}", told(&accepted));
-    // A certificate of others, by somebody who believes ours.
+    // A client that trusts our CA but has a certificate from another.
     let other = tempfile::tempdir().unwrap();
     theirs.issue(other.path(), &["127.0.0.1"]);
     fs::write(other.path().join("ca.pem"), ours.issuer.pem()).unwrap();
@@ -202,7 +202,7 @@ async fn proofs_of_the_secret_cannot_be_carried_from_one_connection_to_another()
     );
     let (outer_address, inner_address) =
         (outer.local_addr().unwrap().to_string(), inner.local_addr().unwrap().to_string());
-    // Somebody in the middle who has a good certificate, but not the secret.
+    // A man in the middle with a valid certificate but without the secret.
     let carrying = async {
         let mut from: Box<dyn Stream> =
             tls.accept(Box::new(outer.accept().await.unwrap().0)).await.unwrap().stream;
@@ -231,7 +231,7 @@ async fn files_that_have_changed_are_read_again_and_broken_ones_change_nothing()
     };
     let before = look();
     authority.issue(folder.path(), &["127.0.0.1"]);
-    // Of a certificate and its key only one is there yet.
+    // The certificate has been replaced, but the key is not written yet.
     let path = folder.path().join("key.pem");
     let key = fs::read(&path).unwrap();
     fs::write(&path, "not yet").unwrap();

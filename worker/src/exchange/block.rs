@@ -1,7 +1,8 @@
-//! Batches as bytes and back: one Arrow IPC stream for each channel, cut into blocks at the borders of batches.
+//! Encodes and decodes batches for exchanges. Each channel carries one Arrow IPC stream, divided into blocks
+//! at batch boundaries.
 //!
-//! Encoding copies nothing: a block is a list of buffers, most of them the arrays' own, for a vectored write. Decoding copies
-//! nothing either where the block lies in one aligned buffer and is not compressed.
+//! Uncompressed encoding is zero-copy: a block is a list of buffers for a vectored write, most of them the
+//! arrays' own. Decoding is zero-copy too if the block is uncompressed and in one aligned buffer.
 
 use std::{
     panic::{self, AssertUnwindSafe},
@@ -26,40 +27,40 @@ use crate::{
     with_schema::with_schema,
 };
 
-/// Batches above this are cut before they are encoded, so that no block comes near its limit and credit stays fine-grained.
+/// Larger batches are split before encoding. This keeps blocks far below the frame size limit and credit
+/// fine-grained.
 const BATCH_BYTES_MAX: usize = 16 << 20;
 
-/// One channel's encoder.
+/// Encodes the batches of one channel into blocks.
 pub struct BlockEncoder {
     encoder: StreamEncoder,
 }
 
-/// Some consecutive bytes of a channel's stream, as the buffers that they lie in.
+/// A consecutive part of a channel's IPC stream, as a list of buffers.
 pub struct EncodedBlock {
-    /// The bytes, in order.
     pub buffers: Vec<Buffer>,
-    /// Their number.
+    /// The total length of `buffers`.
     pub bytes: usize,
 }
 
 impl BlockEncoder {
-    /// An encoder for processes near each other.
+    /// Creates an encoder without compression, for the network.
     pub fn plain(schema: &Schema) -> Result<Self, ArrowError> {
         Ok(Self { encoder: StreamEncoder::try_new(encoded_schema(schema))? })
     }
 
-    /// An encoder for disks: smaller by LZ4.
+    /// Creates an encoder with LZ4 compression, for shuffle files.
     pub fn compressed(schema: &Schema) -> Result<Self, ArrowError> {
         let options = IpcWriteOptions::default().try_with_compression(Some(CompressionType::LZ4_FRAME))?;
         Ok(Self { encoder: StreamEncoder::try_new_with_options(encoded_schema(schema), options)? })
     }
 
-    /// What tells the columns, ahead of all rows.
+    /// Encodes an empty batch, so that the reader gets the schema before any rows exist.
     pub fn begin(&mut self, schema: &SchemaRef) -> Result<Vec<Buffer>, ArrowError> {
         self.encoder.encode(&RecordBatch::new_empty(Arc::new(encoded_schema(schema).clone())))
     }
 
-    /// The blocks of a batch: one, unless it is huge.
+    /// Encodes a batch as one block, or as several if it is very large. An empty batch yields none.
     pub fn encode(&mut self, batch: &RecordBatch) -> Result<Vec<EncodedBlock>, ArrowError> {
         let batch = &counted(batch)?;
         let parts = (batch_bytes(batch) / BATCH_BYTES_MAX + 1).min(batch.num_rows().max(1));
@@ -74,28 +75,29 @@ impl BlockEncoder {
         Ok(blocks)
     }
 
-    /// The end of the stream, behind its schema where there were no batches.
+    /// Returns the end-of-stream marker, preceded by the schema if no batch was encoded.
     pub fn finish(self) -> Result<Vec<Buffer>, ArrowError> {
         self.encoder.finish()
     }
 }
 
-/// One channel's decoder.
+/// Decodes the blocks of one channel, which must be passed in order.
 pub struct BlockDecoder {
     decoder: StreamDecoder,
     schema: SchemaRef,
 }
 
 impl BlockDecoder {
-    /// A decoder of batches that must have `schema`.
+    /// Creates a decoder that rejects batches that do not match `schema`.
     pub fn new(schema: SchemaRef) -> Self {
         Self { decoder: StreamDecoder::new(), schema }
     }
 
-    /// The batches of the next block.
+    /// Validates the next block and returns its batches.
     pub fn decode(&mut self, block: Buffer) -> Result<Vec<RecordBatch>, ArrowError> {
         block_check::check(&block)?;
-        // Arrow's reader panics where a buffer is not as long as its type wants it. After an error nobody decodes on.
+        // Arrow's reader panics if a buffer is too short for its type. Catching that is safe, because a
+        // decoder is not used after an error.
         let decoding = panic::catch_unwind(AssertUnwindSafe(|| self.decode_checked(block)));
         decoding.unwrap_or_else(|_| Err(ArrowError::IpcError("the block is damaged".to_owned())))
     }
@@ -112,7 +114,8 @@ impl BlockDecoder {
     }
 }
 
-/// Rows without columns are sent as their number: a message without a body is not known to be complete before the next one comes.
+/// A batch without columns is sent as a row count with this schema. Its own IPC message would have no body,
+/// and Arrow's decoder emits such a message only when the next one arrives.
 static COUNT: LazyLock<SchemaRef> =
     LazyLock::new(|| Arc::new(Schema::new(vec![Field::new("rows", DataType::UInt64, false)])));
 

@@ -1,18 +1,20 @@
-//! Whether a block's buffers lie in it, and are not longer than they can be: Arrow's reader takes the memory that a compressed one announces.
+//! Validates buffer offsets and lengths in an untrusted block before Arrow decodes it.
+//!
+//! Arrow's reader would allocate whatever uncompressed length a buffer claims.
 
 use arrow::{
     error::ArrowError,
     ipc::{Message, MessageHeader, RecordBatch, root_as_message},
 };
 
-/// Stands before the length of a message.
+/// The IPC marker that precedes a message's length.
 const CONTINUATION: u32 = u32::MAX;
-/// LZ4 makes no more of a byte.
+/// An upper bound on LZ4's compression ratio.
 const EXPANSION_MAX: i64 = 256;
-/// What a compressed buffer begins with: its length when it is none any more, or -1 where it is not compressed.
+/// A compressed buffer starts with its uncompressed length as an `i64`, or -1 if it is stored uncompressed.
 const LENGTH_BYTES: usize = 8;
 
-/// Looks at all messages of a block. One that is cut off is the reader's to refuse.
+/// Checks every message in a block. A truncated message passes, because the decoder rejects it anyway.
 pub fn check(block: &[u8]) -> Result<(), ArrowError> {
     let mut rest = block;
     while let Some(length) = take_u32(&mut rest) {

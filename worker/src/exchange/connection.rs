@@ -1,4 +1,4 @@
-//! Both ends of a data connection write and watch it alike: whole frames in one system call, signs of life, timeouts.
+//! The I/O that both ends of a data connection share: the preface, vectored frame writes, pings and timeouts.
 
 use std::{
     io::{self, IoSlice},
@@ -19,25 +19,25 @@ use super::{
     subpartition_queue::Held,
 };
 
-/// Time for connecting, and for the first bytes of the other side.
+/// The timeout for connecting, and separately for receiving the peer's preface.
 pub const CONNECT_TIMEOUT: Duration = Duration::from_secs(10);
-/// A side with nothing to say gives a sign of life this often.
+/// A ping is sent after this long without an outgoing frame.
 const PING_INTERVAL: Duration = Duration::from_secs(10);
-/// A side that neither says anything nor takes anything for so long is gone.
+/// The peer is considered dead if reading or writing a frame takes this long.
 const SILENCE_MAX: Duration = Duration::from_secs(40);
-/// Frames that go into one system call at most.
+/// The maximum number of frames in one vectored write.
 const FRAMES_PER_WRITE: usize = 16;
 
-/// A frame to be written, its body where it lies.
+/// A frame waiting to be written. A block's buffers are referenced, not copied.
 pub struct Outgoing {
     head: Vec<u8>,
     body: Vec<Buffer>,
-    /// Given back when the frame is written.
+    /// Queue space and memory, released once the frame has been written.
     _held: Option<Held>,
 }
 
 impl Outgoing {
-    /// A block. What its batch held is given back when it is written.
+    /// Wraps a block. `held` is released once the frame has been written.
     pub fn block(channel: ChannelId, block: EncodedBlock, held: Option<Held>) -> Self {
         Self { head: frame::block_header(channel, block.bytes).to_vec(), body: block.buffers, _held: held }
     }
@@ -49,7 +49,7 @@ impl From<Frame> for Outgoing {
     }
 }
 
-/// Makes sure that the other side speaks the same protocol.
+/// Exchanges prefaces to check that the peer uses the same protocol version.
 pub async fn greet(
     read: &mut (impl AsyncRead + Unpin),
     write: &mut (impl AsyncWrite + Unpin),
@@ -67,7 +67,7 @@ pub async fn greet(
     timeout(CONNECT_TIMEOUT, exchange).await.unwrap_or_else(|_| Err(silent(CONNECT_TIMEOUT)))
 }
 
-/// Reads the next frame that means something; `None` where the connection ended in good order.
+/// Reads the next frame, skipping pings. Returns `None` if the connection was closed cleanly.
 pub async fn read_frame<R: AsyncRead + Unpin>(reader: &mut R, role: Role) -> io::Result<Option<Frame>> {
     loop {
         match timeout(SILENCE_MAX, frame::read(reader, role)).await {
@@ -78,7 +78,7 @@ pub async fn read_frame<R: AsyncRead + Unpin>(reader: &mut R, role: Role) -> io:
     }
 }
 
-/// Writes frames until there are no more.
+/// Writes `frames` until the stream ends, and sends pings while it is idle.
 pub async fn write_frames(
     mut writer: impl AsyncWrite + Unpin,
     frames: impl Stream<Item = Outgoing>,
@@ -111,7 +111,7 @@ async fn write_all(writer: &mut (impl AsyncWrite + Unpin), frames: &[Outgoing]) 
         }
         IoSlice::advance_slices(&mut rest, written);
     }
-    // TLS may still hold the last record; a socket holds nothing.
+    // TLS may have buffered the last record. On a plain socket this does nothing.
     writer.flush().await
 }
 

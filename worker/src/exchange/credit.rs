@@ -1,43 +1,51 @@
-//! How much credit a consumer gives back: what it has taken, as far as what is under way then is not too much for its speed.
+//! The consumer's side of credit-based flow control for a remote channel.
+//!
+//! The producer starts with a full window of credit, in bytes, and the consumer returns credit as it takes
+//! blocks. A slow consumer withholds part of it, so that only about half a second of work is in flight. For
+//! example, with a 1 MiB window and a consumer that processes 200 KiB/s, about 100 KiB circulate and the rest
+//! is withheld.
 
 use std::time::Instant;
 
 use super::pace::Pace;
 
-/// However slow the consumer is, so many bytes may be under way to it.
+/// The effective window never shrinks below this, however slow the consumer is.
 const WINDOW_BYTES_MIN: usize = 16 << 10;
 
-/// One channel's credit, as its consumer sees it.
+/// Decides when a consumer returns credit to one channel's producer, and how much.
 #[derive(Debug)]
 pub struct Credit {
-    /// The most that may be under way.
+    /// The full window: the most bytes that may be in flight.
     window_bytes: usize,
-    /// Consumed and not given back.
+    /// Bytes consumed for which no credit has been returned yet.
     owed_bytes: usize,
-    /// The largest block so far.
+    /// The size of the largest block so far.
     largest_bytes: usize,
     pace: Pace,
 }
 
 impl Credit {
-    /// A channel that began with credit for this window.
+    /// Creates the state for a channel whose producer starts with `window_bytes` of credit.
     pub fn new(window_bytes: u32) -> Self {
         let pace = Pace::default();
         Self { window_bytes: window_bytes as usize, owed_bytes: 0, largest_bytes: 0, pace }
     }
 
-    /// The consumer comes for more: it is done with what it took last.
+    /// Records that the consumer has finished the previous block and wants the next.
     pub fn asked(&mut self, now: Instant) {
         self.pace.asked(now);
     }
 
-    /// The consumer takes a block; `is_last`: nothing else has come yet. How many bytes of credit are given back, in larger parts.
+    /// Records that the consumer took a block, and returns the credit to send, which may be 0.
+    ///
+    /// Credit accumulates to a quarter of the effective window before it is sent, unless `is_last` says that
+    /// no further block has arrived.
     pub fn taken(&mut self, block_bytes: usize, is_last: bool, now: Instant) -> u32 {
         self.pace.handed_out(block_bytes, now);
         let block_bytes = block_bytes.min(self.window_bytes);
         self.owed_bytes += block_bytes;
         self.largest_bytes = self.largest_bytes.max(block_bytes);
-        // One block is on its way while the consumer works on another.
+        // Allow two blocks, so that one can be in flight while the consumer works on the other.
         let least = WINDOW_BYTES_MIN.max(2 * self.largest_bytes).min(self.window_bytes);
         let window_bytes = self.pace.limit(least..=self.window_bytes);
         let due_bytes = self.owed_bytes.saturating_sub(self.window_bytes - window_bytes);
@@ -45,19 +53,20 @@ impl Credit {
         self.give(if is_due { due_bytes } else { 0 })
     }
 
-    /// Whether credit is held back.
+    /// Returns whether any credit is being withheld.
     pub fn is_held_back(&self) -> bool {
         self.owed_bytes > 0
     }
 
-    /// Nothing has come for a while: the next block may need all of it.
+    /// Returns all withheld credit. Called when nothing has arrived for a while, because the next block may
+    /// need the full window.
     pub fn all(&mut self) -> u32 {
         self.give(self.owed_bytes)
     }
 
     fn give(&mut self, bytes: usize) -> u32 {
         self.owed_bytes -= bytes;
-        // No more than the window, which came as 32 bits.
+        // `bytes` is at most the window, which fits in a `u32`.
         bytes as u32
     }
 }
@@ -71,7 +80,8 @@ mod tests {
     const WINDOW: u32 = 1 << 20;
     const BLOCK: usize = 20 << 10;
 
-    /// Takes blocks and works on each for so long; how much is under way in the end, where a producer sends what it may.
+    /// Consumes 100 blocks, spending `work` on each. Returns the bytes then in flight if the producer uses
+    /// all its credit.
     fn under_way(credit: &mut Credit, work: Duration, is_last: bool) -> usize {
         let mut now = Instant::now();
         let mut under_way = WINDOW as usize;
@@ -88,7 +98,7 @@ mod tests {
     fn as_much_is_under_way_as_is_taken_in_the_target_time() {
         let mut fast = Credit::new(WINDOW);
         assert!(under_way(&mut fast, Duration::from_micros(10), false) > WINDOW as usize / 2);
-        // 200 KiB a second, of which half a second's are 100; a quarter of that is given back at once.
+        // At 200 KiB/s, half a second is 100 KiB. Credit is returned in steps of a quarter of that.
         let mut slow = Credit::new(WINDOW);
         let bytes = under_way(&mut slow, Duration::from_millis(100), false);
         assert!((60 << 10..=110 << 10).contains(&bytes), "{bytes}");
@@ -102,7 +112,7 @@ mod tests {
         assert!(!fast.is_held_back());
         let mut slow = Credit::new(WINDOW);
         let bytes = under_way(&mut slow, Duration::from_secs(1), false);
-        // A block larger than what is under way could not come otherwise.
+        // Without this, a block larger than the effective window could never be sent.
         assert_eq!(bytes + slow.all() as usize, WINDOW as usize);
         assert!(!slow.is_held_back());
     }

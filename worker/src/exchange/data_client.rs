@@ -1,4 +1,5 @@
-//! One connection to each worker that this worker's tasks read from, shared by all their channels.
+//! The consumer's side of data connections. A worker keeps one connection to each worker that it reads from,
+//! and multiplexes all channels over it.
 
 use std::{
     collections::{HashMap, VecDeque},
@@ -31,25 +32,27 @@ use super::{
     partition_store::chain,
 };
 
-/// When nothing has come for so long, the next block may need credit that is held back.
+/// Withheld credit is released after waiting this long for a block, because the producer may need it to send
+/// a large one.
 const HOLD_BACK_MAX: Duration = Duration::from_millis(50);
 
-/// Opens channels to other workers.
+/// Opens channels to other workers, connecting on demand.
 pub struct DataClient {
-    /// A slot for each address; locked while it is dialled, so that it is dialled once.
+    /// One entry per address. An entry is locked while connecting, so that concurrent callers share one
+    /// connection.
     connections: Mutex<HashMap<String, Arc<Slot>>>,
     /// The runtime that serves the sockets.
     io: Handle,
-    /// Where received bytes are counted until they are decoded.
+    /// Accounts for received blocks until they are decoded.
     memory: MemoryReservation,
-    /// What this worker proves itself by.
     trust: Trust,
 }
 
 type Slot = tokio::sync::Mutex<Option<Arc<Connection>>>;
 
 struct Connection {
-    /// Unbounded, but all that goes this way are requests and credits, one for each block received at most.
+    /// Unbounded, but carries only one `Open` and `Close` per channel and at most one `Credit` per received
+    /// block.
     outgoing: mpsc::UnboundedSender<Outgoing>,
     channels: Arc<Mutex<Channels>>,
     next_id: AtomicU32,
@@ -58,7 +61,7 @@ struct Connection {
 #[derive(Default)]
 struct Channels {
     open: HashMap<ChannelId, mpsc::UnboundedSender<Incoming>>,
-    /// Why the connection can be used no more.
+    /// The error message, once the connection has failed or closed.
     broken: Option<String>,
 }
 
@@ -70,7 +73,7 @@ enum Incoming {
 }
 
 impl DataClient {
-    /// A client whose sockets live on the runtime `io`.
+    /// Creates a client whose sockets are served by the runtime `io`.
     pub fn new(io: Handle, memory: MemoryReservation, trust: Trust) -> Self {
         Self { connections: Mutex::default(), io, memory, trust }
     }
@@ -143,7 +146,8 @@ async fn open(
     let (outgoing, mut receiver) = mpsc::unbounded_channel();
     let channels = Arc::new(Mutex::new(Channels::default()));
     let frames = stream::poll_fn(move |context| receiver.poll_recv(context));
-    // Ends when the connection's last user drops it; the other side then ends the reading side.
+    // The writer ends when the last user drops the connection. The peer then closes its side, which ends the
+    // reader.
     let writing = tokio::spawn(connection::write_frames(write, frames));
     let reading_channels = Arc::clone(&channels);
     tokio::spawn(async move {
@@ -183,7 +187,7 @@ async fn read_frames(
                 return Err(io::Error::new(io::ErrorKind::InvalidData, why));
             }
         };
-        // What was under way when a consumer left finds nobody.
+        // Frames that were in flight when their channel was closed are dropped.
         if let Some(channel) = channels.lock().open.get(&id) {
             let _ = channel.send(incoming);
         }
@@ -196,13 +200,13 @@ impl Connection {
         self.channels.lock().broken.is_none()
     }
 
-    /// A connection that broke tells its channels so by itself.
+    /// Ignores failures, because the reader task notifies every channel of a broken connection.
     fn send(&self, frame: Frame) {
         let _ = self.outgoing.send(frame.into());
     }
 }
 
-/// One subpartition of another worker's task.
+/// Reads one subpartition from another worker. Dropping it closes the channel.
 pub struct RemoteChannel {
     id: ChannelId,
     connection: Arc<Connection>,
@@ -213,7 +217,7 @@ pub struct RemoteChannel {
 }
 
 impl RemoteChannel {
-    /// What comes next and its bytes; `None` at the end.
+    /// Returns the next event with its size on the wire, or `None` at the end of the subpartition.
     pub async fn next(&mut self) -> Result<Option<(Event, usize)>, String> {
         let mut bytes = 0;
         loop {

@@ -1,8 +1,8 @@
-//! The data port: other workers ask here for what this worker's tasks wrote.
+//! The data port, which serves this worker's result partitions to other workers.
 //!
-//! Each channel has a pump of its own, which sends only as much as its consumer gave credit for, so a slow consumer holds up
-//! neither the connection nor its neighbours. Sockets are served on the runtime that starts the server, batches encoded on the
-//! compute runtime.
+//! Each channel has its own `Pump` task, which sends only as much as the consumer has granted credit for. A
+//! slow consumer therefore does not block other channels on the same connection. Sockets are served on the
+//! runtime that starts the server, and batches are encoded on the compute runtime.
 
 use std::{
     collections::{HashMap, hash_map::Entry},
@@ -32,12 +32,12 @@ use super::{
     subpartition_queue::{Item, QueueReader},
 };
 
-/// Frames of all channels that wait for the socket.
+/// The capacity of a connection's outgoing frame queue, which all its channels share.
 const WAITING_FRAMES: usize = 8;
-/// Connections that may be opening at a time; each has a few seconds for it, and others wait. Far fewer than a process may have files open
-/// (1,024 by default): tasks open theirs meanwhile.
+/// The maximum number of concurrent handshakes. Each times out after a few seconds, and further connections
+/// wait. This is far below the usual limit of 1,024 file descriptors, so that tasks can still open files.
 const OPENING_MAX: usize = 256;
-/// Channels that one connection may have open.
+/// The maximum number of open channels per connection.
 const CHANNELS_MAX: usize = 1 << 16;
 
 /// Serves a data port until it is dropped.
@@ -46,7 +46,7 @@ pub struct DataServer {
 }
 
 impl DataServer {
-    /// Starts to accept. Must be called on the runtime that is to serve the sockets.
+    /// Starts accepting connections. Must be called on the runtime that should serve the sockets.
     pub fn start(listener: TcpListener, store: Arc<PartitionStore>, compute: Handle, trust: Trust) -> Self {
         Self { _accept: AbortOnDropHandle::new(tokio::spawn(accept(listener, store, compute, trust))) }
     }
@@ -56,7 +56,7 @@ async fn accept(listener: TcpListener, store: Arc<PartitionStore>, compute: Hand
     let openings = Arc::new(Semaphore::new(OPENING_MAX));
     let mut connections = JoinSet::new();
     loop {
-        // Never closed.
+        // The semaphore is never closed.
         let opening = Arc::clone(&openings).acquire_owned().await;
         tokio::select! {
             accepted = listener.accept() => match accepted {
@@ -74,7 +74,7 @@ async fn accept(listener: TcpListener, store: Arc<PartitionStore>, compute: Hand
                     });
                 }
                 Err(error) => {
-                    // Out of file descriptors, as a rule: connections that end give some back.
+                    // Usually the process is out of file descriptors. Wait for some connections to close.
                     tracing::warn!(%error, "cannot accept a data connection");
                     tokio::time::sleep(connection::CONNECT_TIMEOUT / 100).await;
                 }
@@ -100,7 +100,7 @@ async fn serve_opened(stream: DataStream, peer: SocketAddr, store: Arc<Partition
     }
 }
 
-/// A channel as the connection knows it. Dropping it stops its pump.
+/// An open channel. Dropping it aborts its pump.
 struct Channel {
     credit: Arc<Semaphore>,
     _pump: AbortOnDropHandle<()>,
@@ -158,7 +158,7 @@ fn refused(why: &str) -> io::Error {
     io::Error::new(io::ErrorKind::InvalidData, why)
 }
 
-/// Moves one subpartition into frames, as fast as its consumer gives credit.
+/// Sends one subpartition as frames, as fast as the consumer grants credit.
 struct Pump {
     channel: ChannelId,
     request: OpenRequest,
@@ -222,19 +222,19 @@ impl Pump {
 
     async fn take_credit(&self, bytes: usize) {
         let bytes = bytes.min(self.request.window_bytes as usize) as u32;
-        // Never closed: the connection drops the pump instead.
+        // The semaphore is never closed: the connection aborts the pump instead.
         if let Ok(credit) = self.credit.acquire_many(bytes).await {
             credit.forget();
         }
     }
 
     async fn send(&self, frame: Outgoing) {
-        // A connection that is gone drops the pump at its next step.
+        // If the connection is gone, this pump is about to be aborted.
         let _ = self.frames.send(frame).await;
     }
 }
 
-/// Reads the next block off the compute threads, which a slow disk must not hold up.
+/// Reads the next block on a blocking thread, so that a slow disk does not stall the compute threads.
 pub async fn read_block(mut file: ShuffleReader) -> Result<(ShuffleReader, Option<Buffer>), String> {
     let reading = tokio::task::spawn_blocking(move || {
         let block = file.next_block();

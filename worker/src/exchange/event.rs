@@ -1,4 +1,4 @@
-//! What moves from task to task in order.
+//! The elements that flow in order from task to task: batches of rows and control signals.
 
 use arrow::array::RecordBatch;
 use serde::{Deserialize, Serialize};
@@ -6,22 +6,20 @@ use thalweg_graph::checkpoint::Barrier;
 
 use crate::watermark::Watermark;
 
-/// Rows, or what is said between them.
+/// One element of a stream between two tasks.
 #[derive(Debug, Clone)]
 pub enum Event {
-    /// Rows.
     Rows(RecordBatch),
-    /// What is said between them.
     Signal(Signal),
 }
 
-/// What a stream says between rows.
+/// A control element that travels in order with the rows.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub enum Signal {
-    /// How far event time has come at the producer.
+    /// The producer's watermark has advanced.
     Watermark(Watermark),
-    /// The producer says nothing about event time for the time being.
+    /// The producer is idle, so consumers should not wait for its watermark.
     Idle,
-    /// What came before belongs to a checkpoint.
+    /// A checkpoint barrier. Everything before it belongs to the checkpoint.
     Barrier(Barrier),
 }

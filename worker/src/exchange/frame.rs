@@ -1,8 +1,9 @@
-//! The words on a data connection: a header of 12 bytes, then as many bytes as it says.
+//! The wire format of data connections. A frame is a 12-byte header followed by a body.
 //!
-//! The worker that consumes dials and asks (`Open`, `Credit`, `Close`); the worker that produces answers (`Block`, `Signal`,
-//! `End`, `Failed`). A block is the next part of one channel's Arrow IPC stream. Nothing that the other side says is trusted: lengths have limits, and what is not understood ends the
-//! connection.
+//! The consuming worker connects and sends `Open`, `Credit` and `Close`. The producing worker sends `Block`,
+//! `Signal`, `End` and `Failed`. A block is the next part of one channel's Arrow IPC stream.
+//!
+//! The peer is not trusted: every length has a limit, and an invalid frame closes the connection.
 
 use std::io;
 
@@ -13,61 +14,58 @@ use tokio::io::{AsyncRead, AsyncReadExt as _};
 
 use super::event::Signal;
 
-/// What each side sends before its first frame, once both have proven themselves: a name and the protocol's version.
+/// Magic bytes and the protocol version. Each side sends them after authentication, before its first frame.
 pub const PREFACE: [u8; 8] = *b"THALWEG\x01";
-/// Bytes of a header.
+/// The length of a frame header.
 pub const HEADER_BYTES: usize = 12;
-/// Largest body of a frame that is not a block.
+/// The maximum body size of frames other than blocks.
 const CONTROL_BYTES_MAX: usize = 64 << 10;
-/// Largest block.
+/// The maximum body size of a block.
 pub const BLOCK_BYTES_MAX: usize = 1 << 30;
 
-/// Room for a body before any of it has come: more than most blocks have.
+/// The largest initial buffer for a body. Most blocks fit into it.
 const ROOM_BYTES: usize = 8 << 20;
 
-/// Which kinds of frames may be received.
+/// The local side of a connection, which determines the frames that it may receive.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Role {
-    /// This side asked for data.
     Consumer,
-    /// This side is asked for data.
     Producer,
 }
 
-/// One channel's number on its connection; chosen by the consumer, never used twice.
+/// Identifies a channel within its connection. The consumer chooses the ids and never reuses one.
 pub type ChannelId = u32;
 
-/// What a consumer asks for.
+/// A consumer's request for one subpartition.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
 pub struct OpenRequest {
-    /// The producer's output.
     pub partition: ResultPartitionId,
-    /// The part of it.
     pub subpartition: u32,
-    /// A pipelined partition may still be to come, a blocking one must be there.
+    /// A request for a pipelined partition waits for the producer to start. A blocking partition must already
+    /// exist.
     pub kind: ExchangeKind,
-    /// Bytes that may be under way on this channel; a larger block counts as this many.
+    /// The initial credit: how many bytes may be in flight. A larger block costs the whole window.
     pub window_bytes: u32,
 }
 
-/// One frame.
+/// One message on a data connection.
 #[derive(Debug, Clone, PartialEq)]
 pub enum Frame {
-    /// Starts a channel.
+    /// Opens a channel that reads a subpartition.
     Open(ChannelId, OpenRequest),
-    /// Gives a channel's producer leave to send that many more bytes.
+    /// Allows the producer to send this many more bytes.
     Credit(ChannelId, u32),
-    /// The consumer wants no more of a channel.
+    /// The consumer has stopped reading the channel.
     Close(ChannelId),
     /// The next part of a channel's Arrow IPC stream.
     Block(ChannelId, Buffer),
-    /// What a stream says between rows.
+    /// A watermark, idle marker or barrier. It costs no credit.
     Signal(ChannelId, Signal),
-    /// The channel's input is complete.
+    /// The whole subpartition has been sent.
     End(ChannelId),
-    /// The channel's input cannot be had: why.
+    /// The subpartition cannot be read, for the given reason.
     Failed(ChannelId, String),
-    /// Sign of life.
+    /// Keeps an idle connection alive.
     Ping,
 }
 
@@ -80,7 +78,8 @@ const FAILED: u8 = 6;
 const PING: u8 = 7;
 const SIGNAL: u8 = 16;
 
-/// A header, as it stands on the wire: kind, three zero bytes, channel, length of the body.
+/// Encodes a header: the kind, three zero bytes, then the channel id and the body length as little-endian
+/// `u32`s.
 fn header(kind: u8, channel: ChannelId, body_bytes: usize) -> [u8; HEADER_BYTES] {
     let body_bytes = u32::try_from(body_bytes).expect("bodies are cut below their limit");
     let mut header = [0; HEADER_BYTES];
@@ -90,13 +89,13 @@ fn header(kind: u8, channel: ChannelId, body_bytes: usize) -> [u8; HEADER_BYTES]
     header
 }
 
-/// The header of a block whose bytes are written from where they lie.
+/// Returns only the header of a block, so that the body can be written without copying.
 pub fn block_header(channel: ChannelId, body_bytes: usize) -> [u8; HEADER_BYTES] {
     header(BLOCK, channel, body_bytes)
 }
 
 impl Frame {
-    /// The frame as bytes.
+    /// Encodes the frame's header and body.
     pub fn encode(&self) -> Vec<u8> {
         let (kind, channel, body) = match self {
             Frame::Open(channel, request) => {
@@ -125,10 +124,10 @@ fn shortened(text: &str) -> &str {
     &text[..text.floor_char_boundary(CONTROL_BYTES_MAX)]
 }
 
-/// Reads the next frame; `None` where the connection ended between two frames.
+/// Reads the next frame. Returns `None` if the connection was closed between two frames.
 pub async fn read<R: AsyncRead + Unpin>(reader: &mut R, role: Role) -> io::Result<Option<Frame>> {
     let mut header = [0; HEADER_BYTES];
-    // A single read tells a clean end from a torn frame.
+    // Unlike `read_exact`, a plain read distinguishes a clean close from a truncated frame.
     match reader.read(&mut header).await? {
         0 => return Ok(None),
         read => reader.read_exact(&mut header[read..]).await?,
@@ -139,8 +138,8 @@ pub async fn read<R: AsyncRead + Unpin>(reader: &mut R, role: Role) -> io::Resul
     if header[1..4] != [0; 3] {
         return Err(invalid("a frame's header has bits that mean nothing here"));
     }
-    // One allocation, aligned as Arrow wants it, so that the batch is decoded where it lies. That of a giant grows with what comes: its
-    // length is only a claim.
+    // Use one Arrow-aligned buffer, so that the batch can be decoded in place. The length is untrusted, so
+    // the buffer for a very large body grows only as bytes arrive.
     let mut body = MutableBuffer::from_len_zeroed(body_bytes.min(ROOM_BYTES));
     reader.read_exact(body.as_slice_mut()).await?;
     while body.len() < body_bytes {
@@ -261,7 +260,8 @@ mod tests {
             prop_assert!(block_on(read(&mut &bytes[..bytes.len() - cut.min(bytes.len() - 1)], role)).is_err());
         }
 
-        /// Random bytes behind a header that is often plausible: no panic, no allocation beyond the limits of small frames.
+        /// Random bytes after an often plausible header must not cause a panic or an allocation above the
+        /// control frame limit.
         #[test]
         fn garbage_is_refused_or_read_to_its_end(
             kind in 0u8..20, rest in prop::collection::vec(any::<u8>(), 0..400), small in any::<bool>()

@@ -1,4 +1,7 @@
-//! What a task reads over its edges: the leaf [`thalweg_plan::exec::ExchangeSourceExec`] of its fragment is given life here.
+//! Reads a task's input edges from local queues, local shuffle files or other workers.
+//!
+//! Batch fragments read through their [`thalweg_plan::exec::ExchangeSourceExec`] leaves, which get only rows.
+//! Streaming tasks get watermarks and barriers too.
 
 use std::{collections::VecDeque, sync::Arc};
 
@@ -32,20 +35,18 @@ use super::{
 };
 use crate::{counters::TaskCounters, with_schema::with_schema};
 
-/// Bytes under way to one gate from other workers, all channels together, as far as each has its minimum.
+/// The bytes that may be in flight to one gate. They are divided among its channels, within the limits below.
 const WINDOWS_BYTES: usize = 16 << 20;
 const WINDOW_BYTES_MIN: usize = 64 << 10;
 const WINDOW_BYTES_MAX: usize = 1 << 20;
-/// Finished producers that are read at the same time. Running ones are all read at once, or they would wait for each other.
+/// How many blocking partitions are read concurrently. Pipelined partitions must all be read at once, or
+/// their producers could deadlock.
 const FILES_AT_ONCE: usize = 8;
 
-/// The gates of one task.
+/// The input gates of one task, one per input edge.
 pub struct InputGates {
-    /// What the task was told to read.
     pub gates: Vec<InputGate>,
-    /// The worker's exchange.
     pub exchange: Arc<Exchange>,
-    /// The task's counters.
     pub counters: Arc<TaskCounters>,
 }
 
@@ -78,7 +79,7 @@ async fn only_rows(event: Event) -> Result<Option<RecordBatch>> {
 }
 
 impl InputGates {
-    /// All that an edge brings to this subtask, of each producer by itself.
+    /// Returns one stream of events per producer of `edge`.
     pub fn events(&self, edge: EdgeId, schema: &SchemaRef) -> Result<Vec<BoxStream<'static, Result<Event>>>> {
         let gate = self.gate(edge)?;
         Ok(self.producers(gate, &gate.producers, schema).collect())
@@ -95,7 +96,8 @@ impl InputGates {
         producers: &'a [ResultPartitionLocation],
         schema: &'a SchemaRef,
     ) -> impl Iterator<Item = BoxStream<'static, Result<Event>>> + 'a {
-        // Sorted inputs are opened one by one but share the gate's window.
+        // Divide by all of the gate's producers: a sorted merge opens them separately, but they share the
+        // budget.
         let window = (WINDOWS_BYTES / gate.producers.len().max(1)).clamp(WINDOW_BYTES_MIN, WINDOW_BYTES_MAX);
         producers.iter().map(move |location| {
             let request = OpenRequest {
@@ -108,7 +110,7 @@ impl InputGates {
         })
     }
 
-    /// What one producer sends.
+    /// Returns the events of one producer. The subpartition is opened on the first poll.
     fn read(
         &self,
         location: ResultPartitionLocation,
@@ -175,7 +177,7 @@ impl Source {
         })
     }
 
-    /// What comes next and its bytes; `None` at the end.
+    /// Returns the next event with its size in bytes, or `None` at the end.
     async fn next(&mut self) -> Result<Option<(Event, usize)>, String> {
         match self {
             Source::Closed { .. } => Err("it was not opened".to_owned()),
@@ -195,7 +197,7 @@ impl Source {
     }
 }
 
-/// A file of this worker.
+/// Reads a subpartition from a local shuffle file.
 struct FileSource {
     /// `None` after the last block.
     reader: Option<ShuffleReader>,

@@ -1,9 +1,13 @@
-//! Moving rows between tasks: each edge of a job graph, from the producer's rows to the consumer's stream.
+//! Moves rows between tasks, along the edges of the job graph.
 //!
-//! A producer deals its rows to subpartitions ([`partitioner`], [`result_partition`]). While both ends run, a subpartition is a bounded
-//! queue, in which there is as much [`space`] as the consumer's [`pace`] allows; where the consumer runs later, it is a part of a
-//! shuffle file. The [`partition_store`] keeps both. A consumer's [`input_gate`] takes them directly from its own worker's store, or
-//! over one connection for each other worker ([`data_client`], [`data_server`]).
+//! A producer divides its rows into subpartitions, one per consumer ([`partitioner`], [`result_partition`]).
+//!
+//! - On a pipelined edge, a subpartition is a queue. Its capacity ([`space`]) follows the consumer's
+//!   throughput ([`pace`]).
+//! - On a blocking edge, a subpartition is part of a shuffle file.
+//!
+//! The [`partition_store`] holds both kinds. A consumer's [`input_gate`] reads them directly from the local
+//! store, or over one connection per remote worker ([`data_client`], [`data_server`]).
 
 pub mod event;
 pub mod fetch_failed;
@@ -30,28 +34,30 @@ use thalweg_graph::WorkerId;
 
 use self::{data_client::DataClient, partition_store::PartitionStore};
 
-/// One worker's part of all exchanges.
+/// The exchange services that all tasks of a worker share.
 pub struct Exchange {
-    /// Whose.
+    /// This worker's id, to tell local producers from remote ones.
     pub worker: WorkerId,
-    /// What its tasks wrote.
+    /// The result partitions of this worker's tasks.
     pub store: Arc<PartitionStore>,
-    /// Its way to other workers.
+    /// Reads partitions from other workers.
     pub client: DataClient,
-    /// Folders for shuffle files, used in turn.
+    /// Directories for shuffle files, chosen by subtask index.
     pub shuffle_dirs: Vec<PathBuf>,
-    /// Where queued bytes are counted.
+    /// Accounts for queued bytes in the memory pool.
     pub memory: MemoryReservation,
-    /// So many of them one task may have over one edge, as far as each of its queues has the least that it needs.
+    /// The bytes that one task may queue on one edge. Each queue has a minimum capacity, so an edge with many
+    /// consumers can exceed this.
     pub queued_bytes: usize,
 }
 
-/// Enough for a fast consumer; more only makes a barrier wait.
+/// Enough for a fast consumer. More would only delay barriers.
 const QUEUED_BYTES_MAX: usize = 16 << 20;
-/// A worker runs some tasks with some edges each, beside operators that need its memory for themselves.
+/// One output gets 1/32 of the pool, because a worker has several tasks with several edges, and operators
+/// need memory too.
 const QUEUED_SHARE_PARTS: usize = 32;
 
-/// See [`Exchange::queued_bytes`].
+/// Computes [`Exchange::queued_bytes`] from the size of the pool.
 pub fn queued_bytes(pool: &Arc<dyn MemoryPool>) -> usize {
     match pool.memory_limit() {
         MemoryLimit::Finite(bytes) => (bytes / QUEUED_SHARE_PARTS).min(QUEUED_BYTES_MAX),
@@ -59,7 +65,7 @@ pub fn queued_bytes(pool: &Arc<dyn MemoryPool>) -> usize {
     }
 }
 
-/// The name under which the memory pool lists what the exchange holds.
+/// Registers the exchange as a consumer of the memory pool.
 pub fn reservation(pool: &Arc<dyn MemoryPool>) -> MemoryReservation {
     MemoryConsumer::new("exchange").register(pool)
 }

@@ -1,32 +1,33 @@
-//! How much may wait for a consumer, by how fast it takes: what waits is what a checkpoint's barrier waits behind.
+//! Sizes a consumer's buffer by its throughput, so that a checkpoint barrier never queues behind much work.
 //!
-//! The idea is Flink's buffer debloating (FLIP-183). Here the speed is that of the consumer while it has something to do, so that a slow
-//! producer does not look like a slow consumer, and the bound holds from one batch to the next.
+//! This is the idea of Flink's buffer debloating (FLIP-183). Here throughput is measured only while the
+//! consumer is busy, so a slow producer does not look like a slow consumer. The limit is updated with every
+//! batch.
 
 use std::{
     ops::RangeInclusive,
     time::{Duration, Instant},
 };
 
-/// What waits is taken in about this time.
+/// The consumer should be able to drain a full buffer in about this time.
 const TARGET: Duration = Duration::from_millis(500);
-/// The speed is that of about the last so much time of work.
+/// Throughput is averaged over roughly this much busy time. Older samples decay by halving.
 const MEMORY: Duration = Duration::from_secs(1);
 
-/// A consumer's speed as its queue sees it.
+/// Estimates a consumer's throughput from the time between receiving an item and asking for the next.
 #[derive(Debug, Default)]
 pub struct Pace {
-    /// When what it took last was handed out.
+    /// When the consumer received the item that it is working on.
     handed_out: Option<Instant>,
-    /// Of that.
+    /// The size of that item.
     last_bytes: usize,
-    /// Bytes it took lately, and how long it worked on them.
+    /// Recently consumed bytes. `worked` is the time that they took.
     bytes: f64,
     worked: Duration,
 }
 
 impl Pace {
-    /// The consumer comes for more: it is done with what it took last.
+    /// Records that the consumer has finished the previous item and wants the next.
     pub fn asked(&mut self, now: Instant) {
         let Some(handed_out) = self.handed_out.take() else { return };
         self.bytes += self.last_bytes as f64;
@@ -37,18 +38,19 @@ impl Pace {
         }
     }
 
-    /// The consumer was given this.
+    /// Records that the consumer received an item of `bytes`.
     pub fn handed_out(&mut self, bytes: usize, now: Instant) {
         (self.handed_out, self.last_bytes) = (Some(now), bytes);
     }
 
-    /// How many bytes may wait for it.
+    /// Returns how many bytes may be buffered, clamped to `within`. Returns the maximum until there is a
+    /// measurement.
     pub fn limit(&self, within: RangeInclusive<usize>) -> usize {
         if self.worked.is_zero() {
             return *within.end();
         }
         let taken = self.bytes / self.worked.as_secs_f64() * TARGET.as_secs_f64();
-        // As a float is turned into an integer, what is too large becomes the largest.
+        // The cast saturates.
         (taken as usize).clamp(*within.start(), *within.end())
     }
 }
@@ -59,7 +61,7 @@ mod tests {
 
     const WITHIN: RangeInclusive<usize> = 1_000..=1_000_000;
 
-    /// Takes batches of so many bytes, works on each for so long, and waits that long for the next.
+    /// Simulates a consumer that waits `wait` for each batch and then spends `work` on it.
     fn take(pace: &mut Pace, now: &mut Instant, bytes: usize, work: Duration, wait: Duration, times: usize) {
         for _ in 0..times {
             pace.asked(*now);
@@ -77,7 +79,7 @@ mod tests {
         // 100,000 bytes a second.
         take(&mut pace, &mut now, 10_000, Duration::from_millis(100), Duration::ZERO, 100);
         assert!((49_000..=51_000).contains(&pace.limit(WITHIN)), "{pace:?}");
-        // Ten times as fast, after no more than some seconds of it.
+        // The limit follows a tenfold speedup within seconds.
         take(&mut pace, &mut now, 10_000, Duration::from_millis(10), Duration::ZERO, 1_000);
         assert!((490_000..=510_000).contains(&pace.limit(WITHIN)), "{pace:?}");
     }

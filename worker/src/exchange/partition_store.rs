@@ -1,7 +1,9 @@
-//! What this worker's tasks have written for other tasks: queues of running producers, files of finished ones.
+//! The registry of a worker's result partitions: queues of running producers and shuffle files of finished
+//! ones.
 //!
-//! Producers register, consumers take. A consumer of a pipelined partition may come first: it waits for its producer for a
-//! bounded time. A job's partitions live until they are taken, released, or the job is forgotten.
+//! The consumer of a pipelined partition may arrive before its producer, and then waits with a timeout. A
+//! partition is removed when all its queues have been taken, when it is released, or when its job is
+//! forgotten.
 
 use std::{
     collections::{HashMap, HashSet},
@@ -27,7 +29,7 @@ use super::{
 /// How long a consumer waits for a producer that is being deployed.
 const PRODUCER_WAIT: Duration = Duration::from_secs(30);
 
-/// The partitions of one worker.
+/// The result partitions that one worker holds.
 pub struct PartitionStore {
     state: Mutex<State>,
     registered: Notify,
@@ -47,7 +49,7 @@ struct State {
 }
 
 enum Stored {
-    /// Each queue until it is taken.
+    /// One queue per subpartition, set to `None` once a consumer has taken it.
     Pipelined {
         queues: Vec<Option<QueueReader>>,
         same: bool,
@@ -56,35 +58,35 @@ enum Stored {
         file: Arc<ShuffleFile>,
         same: bool,
     },
-    /// Nothing, and why: a consumer that comes late need not wait to learn it.
+    /// The producer failed with this message. A late consumer gets the error at once instead of timing out.
     GivenUp(String),
 }
 
-/// What a consumer gets.
+/// A reader for the requested subpartition.
 pub enum Taken {
-    /// The queue of a producer that runs, or has run with its last rows still queued.
+    /// A pipelined subpartition. Its producer may have finished with rows still queued.
     Queue(QueueReader),
-    /// A file.
+    /// A subpartition of a shuffle file.
     File(ShuffleReader),
 }
 
-/// The job was forgotten meanwhile.
+/// The error for registering a partition after its job was forgotten.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, thiserror::Error)]
 #[error("job `{0}` has ended on this worker")]
 pub struct JobOver(pub JobId);
 
 impl PartitionStore {
-    /// A store whose consumers wait so long for a producer that is not there yet.
+    /// Creates a store in which consumers wait up to `producer_wait` for their producer to register.
     pub fn with_producer_wait(producer_wait: Duration) -> Self {
         Self { state: Mutex::default(), registered: Notify::new(), producer_wait }
     }
 
-    /// Lets partitions of a job in.
+    /// Allows the job's tasks to register partitions.
     pub fn open_job(&self, job: JobId) {
         self.state.lock().jobs.insert(job);
     }
 
-    /// Drops a job's partitions and lets no more in.
+    /// Drops the job's partitions and rejects new ones.
     pub fn forget_job(&self, job: JobId) {
         self.drop_where(|state| {
             state.jobs.remove(&job);
@@ -92,7 +94,8 @@ impl PartitionStore {
         });
     }
 
-    /// Offers the queues of a producer that starts. Where all carry the `same` rows, a consumer gets any that is free.
+    /// Registers the queues of a starting producer. With `same` set, all carry the same rows, so a consumer
+    /// may take any free queue.
     pub fn register_queues(
         &self,
         id: ResultPartitionId,
@@ -102,12 +105,14 @@ impl PartitionStore {
         self.register(id, Stored::Pipelined { queues: queues.into_iter().map(Some).collect(), same })
     }
 
-    /// Offers the file of a producer that finished. Where all consumers read the `same` rows, the file holds them once.
+    /// Registers the file of a finished producer. With `same` set, all consumers read its single
+    /// subpartition.
     pub fn register_file(&self, id: ResultPartitionId, file: ShuffleFile, same: bool) -> Result<(), JobOver> {
         self.register(id, Stored::Blocking { file: Arc::new(file), same })
     }
 
-    /// Says that a partition will not be completed. Queues that are taken already must be told by their writers.
+    /// Marks a partition as failed. Consumers that have already taken a queue must be notified through its
+    /// writer.
     pub fn give_up(&self, id: ResultPartitionId, why: String) -> Result<(), JobOver> {
         self.register(id, Stored::GivenUp(why))
     }
@@ -124,35 +129,36 @@ impl PartitionStore {
         Ok(())
     }
 
-    /// Drops a partition that is not needed any more.
+    /// Drops a partition that no task needs any more.
     pub fn release(&self, id: ResultPartitionId) {
         self.drop_where(|state| state.partitions.remove(&id).into_iter().collect());
     }
 
-    /// Drops what an attempt that did not finish had offered.
+    /// Drops all partitions of an attempt that did not finish.
     pub fn release_attempt(&self, producer: Attempt) {
         self.drop_where(|state| state.take_where(|id| id.producer == producer));
     }
 
-    /// Removing files may take time, so it is done outside of the lock.
+    /// Drops the removed partitions after releasing the lock, because deleting files can be slow.
     fn drop_where(&self, take: impl FnOnce(&mut State) -> Vec<Stored>) {
         let taken = take(&mut self.state.lock());
         drop(taken);
     }
 
-    /// The finished files held: what a worker tells a new leader.
+    /// Returns the finished blocking partitions, for a registration with the leader.
     pub fn files(&self) -> Vec<ResultPartitionId> {
         let state = self.state.lock();
         let is_file = |stored: &Stored| matches!(stored, Stored::Blocking { .. });
         state.partitions.iter().filter(|(_, stored)| is_file(stored)).map(|(id, _)| *id).collect()
     }
 
-    /// How many partitions are held.
+    /// Returns the number of partitions in the store.
     pub fn held(&self) -> usize {
         self.state.lock().partitions.len()
     }
 
-    /// Gives a consumer what it asks for, after waiting for its producer where that is still to come.
+    /// Returns a reader for the requested subpartition. Waits for a pipelined partition that is not
+    /// registered yet.
     pub async fn take(&self, request: &OpenRequest) -> Result<Taken, FetchFailed> {
         let failed = |why: String| FetchFailed { partition: request.partition, why };
         let wait = async {

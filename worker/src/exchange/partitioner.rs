@@ -1,4 +1,4 @@
-//! Decides which subpartition gets which row of a batch.
+//! Assigns the rows of a batch to subpartitions, according to the edge's partitioning.
 
 use std::sync::Arc;
 
@@ -19,33 +19,32 @@ use thalweg_plan::exec::codec;
 
 use crate::state::key_group;
 
-/// Deals batches to lanes. A lane is a subpartition, except that a broadcast has one lane for all of them.
+/// Splits batches into lanes. A lane is a subpartition, except that a broadcast has a single lane that feeds
+/// all subpartitions.
 pub enum Partitioner {
-    /// By DataFusion's own repartitioning: seeded alike in all processes, one grouped `take` for each batch.
+    /// DataFusion's hash repartitioning. It has the same seed in every process and does one grouped `take`
+    /// per batch.
     Hash(BatchPartitioner),
-    /// By the key groups that each consumer has.
+    /// Sends each row to the subtask that owns its key group.
     KeyGroups {
-        /// The keys.
         keys: Vec<Arc<dyn PhysicalExpr>>,
-        /// How many key groups there are.
+        /// The number of key groups.
         groups: u16,
-        /// The number of lanes.
         lanes: usize,
     },
-    /// Whole batches in turn.
+    /// Sends whole batches to the lanes in turn.
     RoundRobin {
         /// The lane of the next batch.
         next: usize,
-        /// The number of lanes.
         lanes: usize,
     },
-    /// Everything to one lane.
+    /// Sends everything to this lane.
     One(usize),
 }
 
 impl Partitioner {
-    /// The partitioner of an edge for rows of `schema`, in the producer's `subtask`. `start` shifts the turn of a round robin, so that
-    /// not every producer begins with the same consumer.
+    /// Creates the partitioner for the producer with index `subtask`. `start` offsets a round robin, so that
+    /// producers do not all start with the same consumer.
     pub fn new(
         partitioning: &Partitioning,
         subpartitions: usize,
@@ -74,7 +73,7 @@ impl Partitioner {
         })
     }
 
-    /// The parts of a batch with their lanes.
+    /// Splits a batch into `(lane, rows)` pairs.
     pub fn deal(&mut self, batch: RecordBatch) -> Result<Vec<(usize, RecordBatch)>> {
         match self {
             Partitioner::One(lane) => Ok(vec![(*lane, batch)]),
@@ -106,7 +105,7 @@ fn decode(
     expressions.iter().map(|expression| codec::decode_expr(expression, schema, context)).collect()
 }
 
-/// The rows of each lane: one `take` that puts those of a lane next to each other, and slices of what it gives.
+/// Groups rows by lane with a counting sort and a single `take`, then returns one slice per non-empty lane.
 fn grouped(
     batch: &RecordBatch,
     lane_of_row: impl Iterator<Item = usize>,
@@ -163,7 +162,7 @@ mod tests {
     }
 
     proptest! {
-        /// Two partitioners stand for two producers: a key must go to the same lane from both.
+        /// The two partitioners represent two producers, which must send a key to the same lane.
         #[test]
         fn rows_are_neither_lost_nor_doubled_and_equal_keys_meet(
             keys in prop::collection::vec(prop::option::of(-5i64..5), 1..200), lanes in 1usize..9, by_groups in any::<bool>()

@@ -1,4 +1,5 @@
-//! What a task writes over one edge: rows are dealt to lanes, gathered to full batches, and put into queues or a file.
+//! A task's output on one edge. Rows are partitioned into lanes, coalesced into full batches, and written to
+//! queues or a shuffle file.
 
 use std::{
     path::PathBuf,
@@ -28,17 +29,17 @@ use super::{
 };
 use crate::{counters::TaskCounters, own_bytes::batch_bytes};
 
-/// Fewer rows than this are never sent for lack of room to gather more.
+/// The smallest target batch size, even if the buffers then exceed `GATHERED_BYTES_MAX`.
 const BATCH_ROWS_MIN: usize = 256;
-/// A batch for a slow consumer is not cut into pieces of fewer rows than this.
+/// The smallest slice into which a batch is split for a slow consumer.
 const PIECE_ROWS_MIN: usize = 1024;
-/// Bytes that one stream gathers over one edge, all lanes together.
+/// The bytes that one writer may buffer for coalescing, across all lanes.
 const GATHERED_BYTES_MAX: usize = 16 << 20;
-/// Bytes that one subpartition may queue, whatever there is for all of them together.
+/// The limits on one queue's capacity, whatever the edge's total budget is.
 const QUEUE_BYTES_MIN: usize = 256 << 10;
 const QUEUE_BYTES_MAX: usize = 4 << 20;
 
-/// The output of one attempt over one edge, shared by the streams that the attempt runs.
+/// The output of one attempt on one edge, shared by all streams that the attempt runs.
 pub struct ResultPartition {
     descriptor: ResultPartitionDescriptor,
     schema: SchemaRef,
@@ -54,7 +55,8 @@ enum Target {
 }
 
 impl ResultPartition {
-    /// Makes the queues, which consumers then find, or the file, which they find when it is complete.
+    /// Creates the partition. Queues are registered for consumers at once, and a shuffle file only when it is
+    /// finished.
     pub fn create(
         descriptor: &ResultPartitionDescriptor,
         schema: &SchemaRef,
@@ -89,12 +91,12 @@ impl ResultPartition {
         })
     }
 
-    /// The edge that it goes over.
+    /// Returns the edge that this partition feeds.
     pub fn edge(&self) -> EdgeId {
         self.descriptor.id.edge
     }
 
-    /// A writer for one of the task's streams.
+    /// Creates a writer for one of the task's streams.
     pub fn writer(self: &Arc<Self>, context: &TaskContext) -> Result<PartitionWriter> {
         let ResultPartitionDescriptor { id, partitioning, subpartitions, .. } = &self.descriptor;
         let subpartitions = (*subpartitions).max(1) as usize;
@@ -118,7 +120,7 @@ impl ResultPartition {
         })
     }
 
-    /// Completes the output: all writers have flushed.
+    /// Completes the partition. All writers must have been flushed.
     pub fn finish(self) -> Result<()> {
         match self.target {
             Target::Queues(queues) => {
@@ -133,16 +135,16 @@ impl ResultPartition {
         }
     }
 
-    /// Whether consumers read it while it is being written: they notice when it is given up.
+    /// Returns whether the partition is pipelined, so that running consumers notice if it fails.
     pub fn is_read_meanwhile(&self) -> bool {
         matches!(self.target, Target::Queues(_))
     }
 
-    /// Gives the output up. Consumers are told why.
+    /// Fails a pipelined partition and passes the reason on to its consumers.
     pub fn fail(&self, why: &str) {
         if let Target::Queues(queues) = &self.target {
             queues.iter().for_each(|queue| queue.fail(why.to_owned()));
-            // A job that is over has no consumers.
+            // This fails only if the job has ended, and then there are no consumers.
             let _ = self.exchange.store.give_up(self.descriptor.id, why.to_owned());
         }
     }
@@ -171,7 +173,7 @@ impl ResultPartition {
         Ok(())
     }
 
-    /// Tells all consumers something between rows.
+    /// Broadcasts a signal to all consumers. Shuffle files carry no signals.
     async fn signal(&self, signal: Signal) {
         let Target::Queues(queues) = &self.target else { return };
         for queue in queues {
@@ -189,8 +191,8 @@ impl ResultPartition {
     }
 }
 
-/// A batch in pieces of what may wait for its consumer, each with its bytes: a slow one then has a barrier sooner. Not in smaller ones than it
-/// may need to be as fast as it is.
+/// Splits a batch into slices of about `limit_bytes`, each with its size, so that a barrier reaches a slow
+/// consumer sooner. Slices have a minimum row count, because tiny batches could slow the consumer further.
 fn pieces(
     batch: &RecordBatch,
     bytes: usize,
@@ -205,7 +207,7 @@ fn pieces(
     })
 }
 
-/// A name that no other attempt, and no other worker below the same folder, uses.
+/// Returns a path that is unique to the attempt and edge, even if workers share a directory.
 fn shuffle_path(exchange: &Exchange, descriptor: &ResultPartitionDescriptor) -> PathBuf {
     let id = descriptor.id;
     let folders = &exchange.shuffle_dirs;
@@ -217,19 +219,19 @@ fn external(error: impl std::error::Error + Send + Sync + 'static) -> DataFusion
     DataFusionError::External(Box::new(error))
 }
 
-/// One stream's way into a result partition.
+/// Writes one stream's rows to a result partition.
 pub struct PartitionWriter {
     partition: Arc<ResultPartition>,
     partitioner: Partitioner,
     lanes: Lanes,
-    /// Rows of a full batch.
+    /// The number of rows in a full batch.
     batch_rows: usize,
-    /// What the lanes hold, as the pool is told.
+    /// Accounts for the rows buffered in the lanes.
     gathered: MemoryReservation,
 }
 
 enum Lanes {
-    /// How many there will be: how many rows each gathers is decided by the first batch.
+    /// Holds only the number of lanes. Their batch size is derived from the row size of the first batch.
     Unsized(usize),
     Sized {
         lanes: Vec<BatchCoalescer>,
@@ -238,7 +240,8 @@ enum Lanes {
 }
 
 impl PartitionWriter {
-    /// Deals a batch, and sends what is full then.
+    /// Partitions and buffers a batch, and sends any batches that are then full. Returns whether a consumer
+    /// is still reading.
     pub async fn write(&mut self, batch: RecordBatch) -> Result<Demand> {
         if batch.num_rows() == 0 {
             return Ok(self.partition.demand());
@@ -255,7 +258,7 @@ impl PartitionWriter {
         Ok(self.partition.demand())
     }
 
-    /// Sends what is gathered, full or not.
+    /// Sends all buffered rows, including partial batches.
     pub async fn flush(&mut self) -> Result<()> {
         let Lanes::Sized { lanes, .. } = &mut self.lanes else { return Ok(()) };
         for (lane, coalescer) in lanes.iter_mut().enumerate() {
@@ -268,14 +271,14 @@ impl PartitionWriter {
         Ok(())
     }
 
-    /// Sends what is gathered, and behind it what is said between rows.
+    /// Flushes, then sends the signal to all consumers.
     pub async fn signal(&mut self, signal: Signal) -> Result<()> {
         self.flush().await?;
         self.partition.signal(signal).await;
         Ok(())
     }
 
-    /// Whether rows wait here for more to come while a consumer may wait for them.
+    /// Returns whether rows are buffered that a pipelined consumer may be waiting for.
     pub fn holds_back(&self) -> bool {
         self.gathered.size() > 0 && matches!(self.partition.target, Target::Queues(_))
     }
@@ -287,7 +290,7 @@ impl Lanes {
             let row_bytes = (batch_bytes(first) / first.num_rows()).max(1);
             let rows = (GATHERED_BYTES_MAX / (count * row_bytes)).clamp(BATCH_ROWS_MIN, batch_rows);
             let lane = || {
-                // A part that is large already goes on as it is.
+                // Parts that are already large pass through without copying.
                 BatchCoalescer::new(first.schema(), rows).with_biggest_coalesce_batch_size(Some(rows / 4))
             };
             *self = Lanes::Sized { lanes: (0..count).map(|_| lane()).collect(), row_bytes };

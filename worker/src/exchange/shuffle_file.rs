@@ -1,9 +1,11 @@
-//! The output of one producer for consumers that run later: blocks in one file, each with its checksum, and an index that lists
-//! the blocks of every subpartition.
+//! Shuffle files, which hold the output of a blocking edge. A producer writes one file, and keeps an index
+//! with the position and checksum of each subpartition's blocks.
 //!
-//! Blocks are appended when they are full, so that a producer's memory does not grow with its output, and are large enough that
-//! reading one subpartition's blocks is a few long reads. The index stays in memory: the file means nothing to anybody after
-//! its worker's end. The file is removed with the last value that refers to it, so a reader never loses it.
+//! Blocks are appended as they fill up, so a producer's memory does not grow with its output. They are large
+//! enough that a subpartition can be read in a few long reads.
+//!
+//! The index exists only in memory, so the file is useless once the worker exits. The file is deleted when
+//! the last reference is dropped, so it never disappears under a reader.
 
 use std::{
     fs::{self, File},
@@ -23,41 +25,22 @@ use xxhash_rust::xxh3::{Xxh3, xxh3_64};
 
 use super::block::BlockEncoder;
 
-/// Bytes that are gathered before a system call.
 const WRITE_BUFFER_BYTES: usize = 256 << 10;
 
-/// Why a shuffle file could not be written or read.
+/// A failure to write or read a shuffle file.
 #[derive(Debug, thiserror::Error)]
 pub enum Error {
-    /// The disk did not do it.
     #[error("cannot {verb} the shuffle file `{}`", path.display())]
     Io {
-        /// `write` or `read`.
+        /// Either `write` or `read`.
         verb: &'static str,
-        /// The file.
         path: PathBuf,
-        /// Why.
         source: io::Error,
     },
-    /// No room left.
     #[error("no space is left in `{}` for shuffle files; free some or set `io.tmp.dirs` to a larger disk", folder.display())]
-    DiskFull {
-        /// The folder.
-        folder: PathBuf,
-        /// What the system said.
-        source: io::Error,
-    },
-    /// The bytes are not those that were written.
+    DiskFull { folder: PathBuf, source: io::Error },
     #[error("the shuffle file `{}` is corrupt: the checksum of {length} bytes at {offset} does not match", path.display())]
-    Corrupt {
-        /// The file.
-        path: PathBuf,
-        /// Where.
-        offset: u64,
-        /// How many.
-        length: u32,
-    },
-    /// A batch that cannot be encoded.
+    Corrupt { path: PathBuf, offset: u64, length: u32 },
     #[error("cannot encode a batch for a shuffle file")]
     Encode(#[from] ArrowError),
 }
@@ -80,12 +63,12 @@ struct BlockEntry {
     checksum: u64,
 }
 
-/// A finished file and its index.
+/// A finished shuffle file and its index.
 #[derive(Debug)]
 pub struct ShuffleFile {
     path: RemovedOnDrop,
     subpartitions: Vec<Vec<BlockEntry>>,
-    /// All its bytes.
+    /// The size of the file.
     pub bytes: u64,
 }
 
@@ -100,7 +83,7 @@ impl Drop for RemovedOnDrop {
     }
 }
 
-/// A file that is being written. Dropped before its end, it leaves nothing.
+/// Writes a shuffle file. Dropping an unfinished writer deletes the file.
 pub struct ShuffleWriter {
     file: BufWriter<File>,
     path: RemovedOnDrop,
@@ -110,7 +93,7 @@ pub struct ShuffleWriter {
 }
 
 impl ShuffleWriter {
-    /// Creates the file.
+    /// Creates the file, which must not exist yet.
     pub fn create(path: PathBuf, schema: &SchemaRef, subpartitions: usize) -> Result<Self, Error> {
         let file = File::create_new(&path).map_err(|source| Error::write(&path, source))?;
         let path = RemovedOnDrop(path);
@@ -125,7 +108,7 @@ impl ShuffleWriter {
         })
     }
 
-    /// Appends a batch to a subpartition; says how many bytes it became.
+    /// Appends a batch to a subpartition and returns its encoded size.
     pub fn write(&mut self, subpartition: usize, batch: &RecordBatch) -> Result<u64, Error> {
         let start = self.offset;
         for block in self.encoders[subpartition].encode(batch)? {
@@ -142,14 +125,14 @@ impl ShuffleWriter {
         Ok(self.offset - start)
     }
 
-    /// Completes the file.
+    /// Flushes the file and returns it with its index.
     pub fn finish(mut self) -> Result<ShuffleFile, Error> {
         self.file.flush().map_err(|source| Error::write(&self.path.0, source))?;
         Ok(ShuffleFile { path: self.path, subpartitions: self.subpartitions, bytes: self.offset })
     }
 }
 
-/// Reads one subpartition, block after block. Blocks its thread while it reads.
+/// Reads the blocks of one subpartition in order, with blocking I/O.
 #[derive(Debug)]
 pub struct ShuffleReader {
     file: Arc<ShuffleFile>,
@@ -159,7 +142,7 @@ pub struct ShuffleReader {
 }
 
 impl ShuffleReader {
-    /// Opens the file. `None` where it has no such subpartition.
+    /// Opens a subpartition, or returns `None` if the file has no such subpartition.
     pub fn open(file: Arc<ShuffleFile>, subpartition: usize) -> Result<Option<Self>, Error> {
         if subpartition >= file.subpartitions.len() {
             return Ok(None);
@@ -168,12 +151,12 @@ impl ShuffleReader {
         Ok(Some(Self { file, handle, subpartition, next: 0 }))
     }
 
-    /// The length of the next block; `None` after the last.
+    /// Returns the length of the next block, or `None` after the last.
     pub fn next_length(&self) -> Option<u32> {
         self.file.subpartitions[self.subpartition].get(self.next).map(|entry| entry.length)
     }
 
-    /// The next block, its checksum verified; `None` after the last.
+    /// Reads the next block and verifies its checksum. Returns `None` after the last.
     pub fn next_block(&mut self) -> Result<Option<Buffer>, Error> {
         let Some(entry) = self.file.subpartitions[self.subpartition].get(self.next) else { return Ok(None) };
         let mut block = MutableBuffer::from_len_zeroed(entry.length as usize);
@@ -194,7 +177,7 @@ impl ShuffleFile {
         Error::Io { verb: "read", path: self.path.0.clone(), source }
     }
 
-    /// Where it lies.
+    /// Returns the file's location on the local disk.
     pub fn path(&self) -> &Path {
         &self.path.0
     }

@@ -1,14 +1,14 @@
-//! The room in a queue: taken by what is put in, given back by what has left, within a bound that may change meanwhile.
+//! The capacity of a subpartition queue: a byte semaphore whose limit can change while it is in use.
 
 use std::sync::Arc;
 
 use parking_lot::Mutex;
 use tokio::sync::Notify;
 
-/// Room for bytes.
+/// A budget of bytes from which queued items reserve shares.
 pub struct Space {
     room: Mutex<Room>,
-    /// Room was given back, the bound was changed, or nobody wants more.
+    /// Notified when bytes are released, the limit is raised, or the space is closed.
     changed: Notify,
 }
 
@@ -19,23 +19,24 @@ struct Room {
     closed: bool,
 }
 
-/// Bytes that are taken until this is dropped.
+/// A reservation that releases its bytes when dropped.
 pub struct Share {
     space: Arc<Space>,
     bytes: usize,
 }
 
-/// Nobody wants more.
+/// The error returned after the consumer has closed the queue.
 #[derive(Debug)]
 pub struct Closed;
 
 impl Space {
-    /// Room for so many bytes.
+    /// Creates an empty space with a limit in bytes.
     pub fn new(limit: usize) -> Arc<Self> {
         Arc::new(Self { room: Mutex::new(Room { taken: 0, limit, closed: false }), changed: Notify::new() })
     }
 
-    /// Takes room at once: all that is asked for where nothing else is in it, however much that is. `None` if there is not enough.
+    /// Reserves `bytes` without waiting, or returns `None` if they do not fit. An empty space grants any
+    /// request, so that an oversized batch can pass.
     pub fn try_take(self: &Arc<Self>, bytes: usize) -> Result<Option<Share>, Closed> {
         let mut room = self.room.lock();
         if room.closed {
@@ -48,10 +49,10 @@ impl Space {
         Ok(Some(Share { space: Arc::clone(self), bytes }))
     }
 
-    /// Takes room, after waiting for it.
+    /// Reserves `bytes`, waiting until they fit.
     pub async fn take(self: &Arc<Self>, bytes: usize) -> Result<Share, Closed> {
         loop {
-            // Made before looking: what changes after the look wakes it.
+            // Register before checking, so that no notification is missed.
             let changed = self.changed.notified();
             if let Some(share) = self.try_take(bytes)? {
                 return Ok(share);
@@ -60,12 +61,12 @@ impl Space {
         }
     }
 
-    /// The bound.
+    /// Returns the current limit in bytes.
     pub fn limit(&self) -> usize {
         self.room.lock().limit
     }
 
-    /// Changes the bound. What is taken stays so.
+    /// Changes the limit. Existing shares stay valid even if they exceed it.
     pub fn set_limit(&self, limit: usize) {
         let before = std::mem::replace(&mut self.room.lock().limit, limit);
         if limit > before {
@@ -73,7 +74,7 @@ impl Space {
         }
     }
 
-    /// Says that nobody wants more: who waits for room is told.
+    /// Makes all pending and future reservations fail.
     pub fn close(&self) {
         self.room.lock().closed = true;
         self.changed.notify_waiters();
@@ -103,7 +104,8 @@ mod tests {
         assert!(poll!(second.as_mut()).is_pending());
         space.set_limit(160);
         let second = second.await.unwrap();
-        // Less than is taken: nobody else comes in until all have left, and then one, however large.
+        // The limit drops below the reserved bytes. Nothing is granted until the space is empty, and then one
+        // request of any size.
         space.set_limit(10);
         let mut third = Box::pin(space.take(20));
         drop(first);

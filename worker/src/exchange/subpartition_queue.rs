@@ -1,8 +1,8 @@
-//! The rows on their way from one producer to one consumer while both run: a queue bounded in bytes, and in the time that its consumer
-//! needs for them.
+//! The queue between one producer and one consumer on a pipelined edge. It is bounded in bytes, and the bound
+//! shrinks for a slow consumer.
 //!
-//! Every batch in the queue holds its share of the bound and of the worker's memory pool, and gives both back when it is dropped,
-//! wherever that happens.
+//! The underlying channel is unbounded. Instead, each item holds a share of the queue's `Space` and of the
+//! worker's memory pool, and releases both wherever it is dropped.
 
 use std::{sync::Arc, time::Instant};
 
@@ -17,56 +17,52 @@ use super::{
 };
 use crate::counters::Stopwatch;
 
-/// What a signal counts for in a queue.
+/// The queue space that a signal is charged.
 const SIGNAL_BYTES: usize = 64;
-/// However slow the consumer is, so many bytes may wait for it.
+/// The capacity never shrinks below this, however slow the consumer is.
 const CAPACITY_BYTES_MIN: usize = 4 << 10;
 
-/// One batch and what it occupies.
+/// A queued batch with its size and its reservation.
 pub struct QueuedBatch {
-    /// The rows.
     pub batch: RecordBatch,
-    /// Their bytes.
     pub bytes: usize,
-    /// Given back when the batch has left the queue for good: taken by a local consumer, or written to a connection.
+    /// Released when a local consumer takes the batch or it has been written to a connection.
     pub held: Held,
 }
 
-/// A share of a queue's bound and of the memory pool.
+/// A reservation of queue space and pool memory, released on drop.
 pub struct Held {
     _space: Share,
     _memory: MemoryReservation,
 }
 
-/// What comes out of a queue. After `End` or `Failed` nothing comes. A queue that yields `None` without them lost its producer.
+/// An entry in a queue. Nothing follows `End` or `Failed`. If a queue closes without either, its producer was
+/// lost.
 pub enum Item {
-    /// Rows.
     Batch(QueuedBatch),
-    /// What is said between rows, and its share of the bound.
     Signal(Signal, Held),
-    /// The producer is done.
+    /// The producer has finished.
     End,
-    /// The producer failed: why.
+    /// The producer failed with this message.
     Failed(String),
 }
 
-/// Whether somebody still reads what is written.
+/// Whether the consumer is still reading.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Demand {
-    /// Go on.
     Wanted,
-    /// The consumer is gone or has enough.
+    /// The consumer has failed or needs no more rows, as after a `LIMIT`.
     Over,
 }
 
-/// The producer's end.
+/// The producer's end of a queue.
 pub struct QueueWriter {
     items: mpsc::UnboundedSender<Item>,
     space: Arc<Space>,
     memory: MemoryReservation,
 }
 
-/// The consumer's end.
+/// The consumer's end of a queue.
 pub struct QueueReader {
     items: mpsc::UnboundedReceiver<Item>,
     space: Arc<Space>,
@@ -74,7 +70,8 @@ pub struct QueueReader {
     pace: Pace,
 }
 
-/// A queue of at most `capacity_bytes`, or one batch where that is larger. `memory` says which pool the bytes count against.
+/// Creates a queue that holds up to `capacity_bytes`, or a single larger batch. Queued bytes are charged to
+/// the pool of `memory`.
 pub fn queue(capacity_bytes: usize, memory: &MemoryReservation) -> (QueueWriter, QueueReader) {
     let (sender, receiver) = mpsc::unbounded_channel();
     let space = Space::new(capacity_bytes);
@@ -83,12 +80,13 @@ pub fn queue(capacity_bytes: usize, memory: &MemoryReservation) -> (QueueWriter,
 }
 
 impl QueueWriter {
-    /// Puts a batch of `bytes` into the queue, after waiting for space, for as long as `waits` counts.
+    /// Enqueues a batch of size `bytes`, waiting for space if necessary. The waiting time is added to
+    /// `waits`.
     pub async fn push(&self, batch: RecordBatch, bytes: usize, waits: &Stopwatch) -> Demand {
         self.put(bytes, waits, |held| Item::Batch(QueuedBatch { batch, bytes, held })).await
     }
 
-    /// Puts what is said between rows into the queue; it waits and counts like a small batch.
+    /// Enqueues a signal, which takes up space and waits like a small batch.
     pub async fn signal(&self, signal: Signal, waits: &Stopwatch) -> Demand {
         self.put(SIGNAL_BYTES, waits, |held| Item::Signal(signal, held)).await
     }
@@ -104,7 +102,8 @@ impl QueueWriter {
         };
         let Ok(space) = space else { return Demand::Over };
         let memory = self.memory.new_empty();
-        // The bound is what keeps this small; the pool is told so that operators leave room.
+        // Grow unconditionally: the queue's capacity is the limit. The pool is charged only so that operators
+        // leave room.
         memory.grow(bytes);
         match self.items.send(item(Held { _space: space, _memory: memory })) {
             Ok(()) => Demand::Wanted,
@@ -112,30 +111,31 @@ impl QueueWriter {
         }
     }
 
-    /// How many bytes may wait for the consumer.
+    /// Returns the queue's current capacity.
     pub fn limit_bytes(&self) -> usize {
         self.space.limit()
     }
 
-    /// Whether the consumer's end still exists.
+    /// Returns whether the consumer's end still exists.
     pub fn demand(&self) -> Demand {
         if self.items.is_closed() { Demand::Over } else { Demand::Wanted }
     }
 
-    /// Says that all rows were written.
+    /// Signals that all rows have been written.
     pub fn end(&self) {
-        // A consumer that left does not want to know.
+        // The consumer may already be gone.
         let _ = self.items.send(Item::End);
     }
 
-    /// Says that the rest will not come.
+    /// Signals that the producer has failed.
     pub fn fail(&self, why: String) {
         let _ = self.items.send(Item::Failed(why));
     }
 }
 
 impl QueueReader {
-    /// The next item; `None` if the producer vanished.
+    /// Returns the next item, or `None` if the writer was dropped. Also adapts the capacity to the consumer's
+    /// throughput.
     pub async fn next(&mut self) -> Option<Item> {
         self.pace.asked(Instant::now());
         let item = self.items.recv().await?;
@@ -199,7 +199,7 @@ mod tests {
         let (writer, mut reader) = queue(1 << 20, &reservation);
         writer.push(batch(), 100, &waits).await;
         assert!(matches!(reader.next().await, Some(Item::Batch(_))));
-        // It has worked for a second on 100 bytes.
+        // Pretend that the consumer spent a second on 100 bytes.
         let second_ago = Instant::now().checked_sub(Duration::from_secs(1)).unwrap();
         reader.pace.handed_out(100, second_ago);
         writer.push(batch(), 100, &waits).await;

@@ -1,4 +1,4 @@
-//! A part of an operator's state that never changes.
+//! State chunks: the immutable pieces of an operator's state, and the unit of incremental checkpoints.
 
 use std::{
     ops::Range,
@@ -16,48 +16,48 @@ use datafusion::error::Result;
 
 use super::key_group::KeyGroup;
 
-/// Tells chunks of one process apart.
+/// Identifies a chunk within this process.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub struct ChunkId(u64);
 
 impl ChunkId {
-    /// One that no other chunk has.
+    /// Returns a new, unique id.
     pub fn next() -> Self {
         static NEXT: AtomicU64 = AtomicU64::new(0);
         Self(NEXT.fetch_add(1, Relaxed))
     }
 }
 
-/// Rows of one of an operator's tables, each in a key group.
+/// An immutable batch of rows from one of an operator's state tables.
 #[derive(Debug)]
 pub struct StateChunk {
     id: ChunkId,
-    /// Which of the operator's tables, as the operator numbers them. Part of the format of its state.
+    /// The operator's own id for the state table. It is part of the operator's stored format.
     pub table: u16,
-    /// The rows.
     pub rows: RecordBatch,
-    /// The key group of each.
+    /// The key group of each row.
     pub key_groups: Vec<KeyGroup>,
 }
 
 impl StateChunk {
-    /// A new chunk.
+    /// Creates a chunk with a new id.
     pub fn new(table: u16, rows: RecordBatch, key_groups: Vec<KeyGroup>) -> Arc<Self> {
         debug_assert_eq!(rows.num_rows(), key_groups.len());
         Arc::new(Self { id: ChunkId::next(), table, rows, key_groups })
     }
 
-    /// Tells it apart from every other one.
+    /// Returns the id by which checkpoints recognise a chunk that is already stored.
     pub fn id(&self) -> ChunkId {
         self.id
     }
 
-    /// The bytes it holds.
+    /// Returns the chunk's size in memory.
     pub fn bytes(&self) -> usize {
         self.rows.get_array_memory_size() + self.key_groups.len() * size_of::<KeyGroup>()
     }
 
-    /// Those of its rows whose key group is among these; itself where that is all of them.
+    /// Returns a chunk with only the rows in `groups`. If all rows qualify, this is the same chunk with the
+    /// same id.
     pub fn restricted(self: &Arc<Self>, groups: &Range<KeyGroup>) -> Result<Arc<Self>> {
         if self.key_groups.iter().all(|group| groups.contains(group)) {
             return Ok(Arc::clone(self));
@@ -66,7 +66,7 @@ impl StateChunk {
         let kept: Vec<u32> = kept.map(|row| row as u32).collect();
         let key_groups = kept.iter().map(|row| self.key_groups[*row as usize]).collect();
         let rows = match self.rows.num_columns() {
-            // Arrow takes no rows of what has no columns.
+            // Arrow's `take` does not support batches without columns.
             0 => self.rows.slice(0, kept.len()),
             _ => take_record_batch(&self.rows, &UInt32Array::from(kept))?,
         };

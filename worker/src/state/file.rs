@@ -1,7 +1,8 @@
-//! Chunks of state in files: each an Arrow IPC stream behind its checksum, so that damage is seen before it is believed.
+//! The stored format of a state chunk.
 //!
-//! A block is the XXH3 hash (64 bits, little endian) of what follows, then the stream. The last column of its rows is their key group.
-//! Whether it is compressed, the stream says itself.
+//! A block is a 64-bit little-endian XXH3 checksum, followed by the Arrow IPC stream that it covers. The
+//! checksum is verified before decoding. The last column holds each row's key group, and the IPC stream
+//! itself records whether it is compressed.
 
 use std::{io::Cursor, sync::Arc};
 
@@ -29,30 +30,19 @@ use crate::own_bytes::{batch_bytes, compacted};
 
 const CHECKSUM_BYTES: usize = 8;
 
-/// A block that is not what was written.
+/// A failure to read the block at `offset` in `file`.
 #[derive(Debug, thiserror::Error)]
 pub enum Error {
-    /// Its bytes have changed, or some are missing.
+    /// The block is corrupt or truncated.
     #[error("`{file}` is damaged: the state at byte {offset} does not have its checksum")]
-    Checksum {
-        /// The file.
-        file: String,
-        /// Where the block begins.
-        offset: u64,
-    },
-    /// Its bytes are right and do not decode.
+    Checksum { file: String, offset: u64 },
+    /// The checksum matches, but the contents cannot be decoded.
     #[error("the state in `{file}` at byte {offset} cannot be decoded")]
-    Decode {
-        /// The file.
-        file: String,
-        /// Where the block begins.
-        offset: u64,
-        /// Why.
-        source: ArrowError,
-    },
+    Decode { file: String, offset: u64, source: ArrowError },
 }
 
-/// The block of a chunk. Compression costs more time than a local disk takes for what it saves, in both directions.
+/// Encodes a chunk as a block. On a local disk, compression costs more time than it saves, for both writing
+/// and reading.
 pub fn encode(chunk: &StateChunk, compression: Option<CompressionType>) -> Result<Bytes, ArrowError> {
     let mut fields: Vec<_> = chunk.rows.schema().fields().iter().cloned().collect();
     fields.push(Arc::new(Field::new("key_group", DataType::UInt16, false)));
@@ -72,7 +62,7 @@ pub fn encode(chunk: &StateChunk, compression: Option<CompressionType>) -> Resul
     Ok(block.into())
 }
 
-/// The chunk of a block that was stored as `stored`.
+/// Verifies and decodes the block that `stored` describes.
 pub fn decode(stored: &StoredChunk, block: Bytes) -> Result<Arc<StateChunk>, Error> {
     let damaged = || Error::Checksum { file: stored.file.clone(), offset: stored.offset };
     let (checksum, stream) = block.split_at_checked(CHECKSUM_BYTES).ok_or_else(damaged)?;
@@ -96,7 +86,8 @@ pub fn decode(stored: &StoredChunk, block: Bytes) -> Result<Arc<StateChunk>, Err
     Ok(StateChunk::new(stored.table, rows, key_groups))
 }
 
-/// The rows in buffers of their own: what was not compressed is a part of its block, all of which each column would hold and count.
+/// Copies columns out of the block. An uncompressed column points into the block, so each would keep the
+/// whole block alive and count it as its own memory.
 fn owned(rows: &RecordBatch) -> Result<RecordBatch, ArrowError> {
     let columns = rows.columns().iter().map(|column| {
         let data = column.to_data();
@@ -108,7 +99,7 @@ fn owned(rows: &RecordBatch) -> Result<RecordBatch, ArrowError> {
         own.try_extend(0, 0, data.len())?;
         Ok(make_array(own.freeze()))
     });
-    // Rows without columns are rows too: what is below a COUNT(*) needs none.
+    // Keep the row count of a batch without columns, such as the input of `COUNT(*)`.
     let options = RecordBatchOptions::new().with_row_count(Some(rows.num_rows()));
     RecordBatch::try_new_with_options(rows.schema(), columns.collect::<Result<_, ArrowError>>()?, &options)
 }

@@ -1,59 +1,59 @@
-//! Which keys a table on the disk may have: a new key is told without a look-up.
+//! A Bloom filter over the keys of an on-disk table, so that most new keys need no disk lookup.
 //!
-//! Blocks of 512 bits of which each key sets eight, one in each word (Putze, Sanders, Singler: Cache-, hash- and space-efficient Bloom
-//! filters, 2007). Keys only come: when a layer is full another one as large as all before it is begun.
+//! Each key sets eight bits in one 512-bit block, one per word (Putze, Sanders, Singler: Cache-, hash- and
+//! space-efficient Bloom filters, 2007). Keys are never removed. When a layer is full, a new one is added
+//! that is as large as all previous layers together.
 
 use datafusion::execution::memory_pool::{MemoryConsumer, MemoryReservation};
 use xxhash_rust::xxh3::xxh3_64;
 
 use super::local_disk::LocalDisk;
 
-/// Bits of a layer for each key: of keys that are not there one in 250 seems to be.
+/// Gives a false positive rate of about 1 in 250 per layer.
 const BITS_PER_KEY: usize = 12;
-/// The bits of a block: a line of the processor's cache.
+/// A block is one CPU cache line.
 const BLOCK_BITS: usize = 512;
-/// A layer has room for no fewer keys.
 const LAYER_KEYS_MIN: usize = 64;
-/// All layers may take one part in so many of what an operator may have in memory.
+/// The filter may use up to half of an operator's memory share.
 const SHARE_PARTS: usize = 2;
-/// Spread one hash over the words of a block: odd, and without a pattern.
+/// Random odd multipliers that derive one bit position per word from a single hash.
 const SALTS: [u32; 8] =
     [0x96fc_4d0b, 0x5852_94f5, 0xdc6a_2bc3, 0x9805_366d, 0xb5ee_0fc7, 0x86ff_7d3f, 0x82da_a89b, 0x514c_3cf5];
 
-/// A filter of keys.
+/// A Bloom filter that grows in layers.
 pub struct KeyFilter {
     layers: Vec<Layer>,
-    /// How many different keys there are.
+    /// The number of distinct keys added, not counting false positives.
     keys: usize,
-    /// So many more fit into the last layer.
+    /// How many more keys fit into the last layer.
     room: usize,
-    /// The bytes that they may take.
+    /// The memory limit for all layers.
     bytes_max: usize,
-    /// None when there was no memory: then every key may be there.
+    /// `None` once the filter has run out of memory. It then reports every key as possibly present.
     memory: Option<MemoryReservation>,
 }
 
 struct Layer(Vec<[u64; 8]>);
 
 impl KeyFilter {
-    /// No keys yet, of a table on this disk.
+    /// Creates an empty filter that reserves memory from the pool of `disk`.
     pub fn new(disk: &LocalDisk) -> Self {
         let memory = MemoryConsumer::new("filter of keys on disk").register(disk.pool());
         let bytes_max = disk.share_bytes() / SHARE_PARTS;
         Self { layers: Vec::new(), keys: 0, room: 0, bytes_max, memory: Some(memory) }
     }
 
-    /// Whether a key may be there. One that was added is.
+    /// Returns `false` only if the key was never added.
     pub fn may_have(&self, key: &[u8]) -> bool {
         self.memory.is_none() || self.has(xxh3_64(key))
     }
 
     fn has(&self, hash: u64) -> bool {
-        // The last layers have most keys.
+        // The newest layers hold the most keys.
         self.layers.iter().rev().any(|layer| layer.has(hash))
     }
 
-    /// Adds a key, of `more` that come together.
+    /// Adds a key. `more` is the number of keys being added together, which is used to size a new layer.
     pub fn add(&mut self, key: &[u8], more: usize) {
         let hash = xxh3_64(key);
         if self.memory.is_none() || self.has(hash) {
@@ -69,7 +69,8 @@ impl KeyFilter {
         }
     }
 
-    /// Begins a layer; says whether there was memory for it. Without it the others are of no use.
+    /// Adds a layer and returns `true` if there is memory for it. Otherwise disables the filter, because an
+    /// incomplete filter is useless.
     fn begin_layer(&mut self, keys: usize) -> bool {
         let keys = keys.max(self.keys).max(LAYER_KEYS_MIN);
         let blocks = (keys * BITS_PER_KEY).div_ceil(BLOCK_BITS);
@@ -105,7 +106,7 @@ impl Layer {
     }
 }
 
-/// The bit of each word that a key sets.
+/// Returns the bit that a key sets in each word of its block.
 fn bits(hash: u64) -> [u64; 8] {
     SALTS.map(|salt| 1 << ((hash as u32).wrapping_mul(salt) >> 26))
 }
@@ -127,12 +128,12 @@ mod tests {
     fn keys_that_are_there_are_found_and_few_others() {
         let (mut filter, pool) = filter(16 << 20);
         let key = |number: u64| number.to_be_bytes();
-        // Twice, and in parts of different sizes: a key counts once.
+        // Add every key twice. It must count only once.
         for _ in 0..2 {
             (0..100_000).for_each(|number| filter.add(&key(number), 1000));
         }
         assert!((0..100_000).all(|number| filter.may_have(&key(number))));
-        // Each of eight layers takes some for its own.
+        // False positives in the eight layers make the count a little low.
         assert!((96_000..=100_000).contains(&filter.keys), "{} keys", filter.keys);
         let wrong = (100_000..200_000).filter(|number| filter.may_have(&key(*number))).count();
         assert!(wrong < 4000, "{wrong} of 100,000 in {} layers", filter.layers.len());

@@ -1,8 +1,11 @@
-//! Which key group a key is in, and which subtask has a key group.
+//! Maps keys to key groups, and key groups to subtasks.
 //!
-//! The hash of a key is ours and never changes: savepoints rely on it. A value's hash depends on what it says, not on how it is laid
-//! out: numbers of every width, and texts in every layout, hash alike. The mixing steps are those of SplitMix64 (Steele, Lea,
-//! Flood: Fast splittable pseudorandom number generators, 2014); bytes are hashed by XXH3 with 64 bits.
+//! The hash function is defined here and must never change, because savepoints depend on it. It hashes
+//! logical values, not their layout: integers of every width hash alike, and so do strings in every Arrow
+//! encoding.
+//!
+//! The mixing function is that of SplitMix64 (Steele, Lea, Flood: Fast splittable pseudorandom number
+//! generators, 2014). Strings and binaries are hashed with 64-bit XXH3.
 
 use std::ops::Range;
 
@@ -21,36 +24,36 @@ use arrow::{
 use datafusion::error::{DataFusionError, Result};
 use xxhash_rust::xxh3::xxh3_64;
 
-/// A part of all keys: below the number of key groups of the job (`pipeline.max-parallelism`).
+/// The index of a key group, less than the job's `pipeline.max-parallelism`.
 pub type KeyGroup = u16;
 
 const SEED: u64 = 0x9e37_79b9_7f4a_7c15;
 const NULL: u64 = 0x6a09_e667_f3bc_c909;
 
-/// The key group of each row with these keys, among `groups`.
+/// Returns the key group of each row, given the key columns and the number of key groups.
 pub fn key_groups(keys: &[ArrayRef], rows: usize, groups: u16) -> Result<Vec<KeyGroup>> {
     let hashes = hashes(keys, rows)?;
     Ok(hashes.into_iter().map(|hash| of_hash(hash, groups)).collect())
 }
 
-/// The key group of a key with this hash.
+/// Maps a key's hash to a key group in `0..groups`.
 pub fn of_hash(hash: u64, groups: u16) -> KeyGroup {
     (((hash >> 32) * u64::from(groups.max(1))) >> 32) as KeyGroup
 }
 
-/// The subtask that has a key group.
+/// Returns the index of the subtask that owns a key group.
 pub fn subtask_of(group: KeyGroup, groups: u16, parallelism: u32) -> u32 {
     (u64::from(group) * u64::from(parallelism) / u64::from(groups.max(1))) as u32
 }
 
-/// The key groups that a subtask has.
+/// Returns the contiguous range of key groups that a subtask owns.
 pub fn of_subtask(subtask: u32, groups: u16, parallelism: u32) -> Range<KeyGroup> {
     let parallelism = u64::from(parallelism.max(1));
     let first = |subtask: u32| (u64::from(subtask) * u64::from(groups)).div_ceil(parallelism) as KeyGroup;
     first(subtask)..first(subtask + 1)
 }
 
-/// The hash of each row with these keys.
+/// Returns the hash of each row's key columns.
 pub fn hashes(keys: &[ArrayRef], rows: usize) -> Result<Vec<u64>> {
     let mut hashes = vec![SEED; rows];
     keys.iter().try_for_each(|column| add(column.as_ref(), &mut hashes))?;
@@ -63,7 +66,7 @@ fn mix(value: u64) -> u64 {
     value ^ (value >> 31)
 }
 
-/// Adds a column to the hashes of its rows.
+/// Mixes one column into the hash of each row.
 fn add(column: &dyn Array, hashes: &mut [u64]) -> Result<()> {
     match column.data_type() {
         DataType::Null => hashes.iter_mut().for_each(|hash| *hash = mix(*hash ^ NULL)),
@@ -79,7 +82,7 @@ fn add(column: &dyn Array, hashes: &mut [u64]) -> Result<()> {
         DataType::UInt16 => whole::<UInt16Type>(column, hashes, u64::from),
         DataType::UInt32 => whole::<UInt32Type>(column, hashes, u64::from),
         DataType::UInt64 => whole::<UInt64Type>(column, hashes, |value| value),
-        // Positive and negative zero are equal, and so are all that are not numbers.
+        // Positive and negative zero hash alike, and so do all NaNs.
         DataType::Float32 => whole::<Float32Type>(column, hashes, |value| float(f64::from(value))),
         DataType::Float64 => whole::<Float64Type>(column, hashes, float),
         DataType::Decimal128(..) => {
@@ -162,7 +165,7 @@ fn add(column: &dyn Array, hashes: &mut [u64]) -> Result<()> {
             let inner = self::hashes(entries.entries().columns(), entries.entries().len())?;
             let offsets = entries.value_offsets();
             each(column.nulls(), hashes, |row| {
-                // A map has no order.
+                // Sum the hashes, so that the order of entries does not matter.
                 let range = offsets[row] as usize..offsets[row + 1] as usize;
                 inner[range].iter().fold(0, |sum: u64, hash| sum.wrapping_add(*hash))
             });
@@ -224,7 +227,7 @@ mod tests {
         assert_eq!(groups, EXPECTED, "a savepoint of an older build could not be read any more");
     }
 
-    /// What the first build has computed.
+    /// Stored savepoints depend on these values.
     const EXPECTED: [KeyGroup; 4] = [90, 125, 10, 85];
 
     #[test]

@@ -1,4 +1,4 @@
-//! What an operator needs to leave state to the local disk: a folder, its share of memory, and who counts what it writes.
+//! The resources that an operator needs to spill state: a directory, a memory budget and the task's counters.
 
 use std::{
     path::{Path, PathBuf},
@@ -9,12 +9,12 @@ use datafusion::execution::memory_pool::{MemoryLimit, MemoryPool, MemoryReservat
 
 use crate::counters::TaskCounters;
 
-/// What an operator has in memory may take one part in so many of the worker's memory.
+/// An operator may use an eighth of the memory pool before it spills.
 const SHARE_PARTS: usize = 8;
-/// Memory of a worker that has no bound is taken to be this.
+/// The assumed size of an unbounded pool.
 const MEMORY_BYTES_DEFAULT: usize = 1 << 30;
 
-/// The local disk, as an operator of one task sees it.
+/// An operator's handle for spilling state to the worker's local disk.
 #[derive(Clone)]
 pub struct LocalDisk {
     folder: PathBuf,
@@ -23,22 +23,22 @@ pub struct LocalDisk {
 }
 
 impl LocalDisk {
-    /// A folder for state that does not fit into this memory.
+    /// Creates a handle that spills into the given directory when state outgrows its share of `pool`.
     pub fn new(folder: &Path, pool: &Arc<dyn MemoryPool>, counters: &Arc<TaskCounters>) -> Self {
         Self { folder: folder.to_owned(), pool: Arc::clone(pool), counters: Arc::clone(counters) }
     }
 
-    /// The folder: the worker's, which goes with it.
+    /// Returns the spill directory, which is removed when the worker stops.
     pub fn folder(&self) -> &Path {
         &self.folder
     }
 
-    /// The memory of the worker.
+    /// Returns the worker's memory pool.
     pub fn pool(&self) -> &Arc<dyn MemoryPool> {
         &self.pool
     }
 
-    /// The size of that.
+    /// Returns the size of the memory pool.
     pub fn memory_bytes(&self) -> usize {
         match self.pool.memory_limit() {
             MemoryLimit::Finite(bytes) => bytes,
@@ -46,17 +46,18 @@ impl LocalDisk {
         }
     }
 
-    /// As much of it as an operator may take before it leaves state to the disk.
+    /// Returns the bytes that one operator may keep in memory before it spills.
     pub fn share_bytes(&self) -> usize {
         self.memory_bytes() / SHARE_PARTS
     }
 
-    /// Takes so much memory for state, where that is within an operator's share and there is as much beside `others`; says whether it has.
+    /// Tries to resize `memory` to `bytes` of state plus `others`. Returns `false` if `bytes` exceeds the
+    /// operator's share or the pool is exhausted.
     pub fn takes(&self, memory: &MemoryReservation, bytes: usize, others: usize) -> bool {
         bytes <= self.share_bytes() && memory.try_resize(bytes + others).is_ok()
     }
 
-    /// So many bytes more were written.
+    /// Adds `bytes` to the task's spill metric.
     pub fn wrote(&self, bytes: u64) {
         self.counters.bytes_spilled.add(bytes);
     }

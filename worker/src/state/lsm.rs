@@ -1,8 +1,10 @@
-//! Rows by key on a local disk: an LSM tree (fjall) for state that is larger than memory.
+//! A keyed table in an LSM tree (fjall) on the local disk, for state that is larger than memory.
 //!
-//! Its files live in the worker's temporary folder for as long as the operator does: what must outlive that is in checkpoints. Keys and
-//! values are arrow-row bytes, so they mean nothing to another build. Whole batches are looked up and written, in the order of their
-//! keys, and what is written goes straight into sorted tables, without a journal.
+//! The files are temporary and live only as long as the operator. Durability comes from checkpoints. Keys and
+//! values use Arrow's row format, which is not stable across builds.
+//!
+//! Reads and writes handle whole batches in key order. Writes are ingested directly as sorted tables, without
+//! a journal.
 
 use std::sync::Arc;
 
@@ -23,13 +25,13 @@ use super::{
     state_disk::{StateDisk, failed},
 };
 
-/// Rows of a chunk that is read from it.
+/// The number of rows per chunk when a snapshot is read.
 const CHUNK_ROWS: usize = 64 << 10;
 
-/// Rows whose values are asked for at once when they are written.
+/// How many rows' values `put` requests at a time.
 const PUT_ROWS: usize = 64 << 10;
 
-/// Rows by key.
+/// An on-disk map from key columns to value columns.
 pub struct LsmTable {
     tree: Keyspace,
     disk: Arc<StateDisk>,
@@ -39,13 +41,14 @@ pub struct LsmTable {
     filter: KeyFilter,
 }
 
-/// The columns of a table.
+/// How a table's columns divide into key and value.
 #[derive(Clone)]
 struct Layout {
     schema: SchemaRef,
-    /// So many of them, the first ones, are the key.
+    /// The number of leading columns that form the key.
     keys: usize,
-    /// Whether the time of the last change stands behind the values, in milliseconds.
+    /// Whether the values end with an extra column: the time of the last update in milliseconds, for state
+    /// TTL.
     is_timed: bool,
 }
 
@@ -59,34 +62,33 @@ impl Layout {
     }
 }
 
-/// What is to be known of some keys.
+/// The values that [`LsmTable::put`] should write for a set of keys.
 pub struct Known {
-    /// The value columns.
+    /// The value columns, with one row per key.
     pub values: Vec<ArrayRef>,
-    /// Which of them are taken out instead.
+    /// For each key, whether to delete it instead.
     pub gone: Vec<bool>,
 }
 
-/// What was found of some keys.
+/// The result of [`LsmTable::get`], with one row per key that exists.
 pub struct Found {
-    /// The places of those that are there.
+    /// Each found key's row index in the request.
     pub places: Vec<u32>,
-    /// The value columns of those.
     pub values: Vec<ArrayRef>,
 }
 
-/// What was found of keys by their first columns.
+/// The result of [`LsmTable::scan`], with one row per matching entry.
 pub struct Scanned {
-    /// The place of what each one's key begins with.
+    /// For each entry, the row index of the prefix that it matched.
     pub places: Vec<u32>,
-    /// The other columns of their keys.
+    /// The key columns after the prefix.
     pub rest: Vec<ArrayRef>,
-    /// Their value columns.
     pub values: Vec<ArrayRef>,
 }
 
 impl LsmTable {
-    /// An empty table. The first columns are the key; `is_timed`: the time of the last change, in milliseconds, is one more value.
+    /// Creates an empty table whose first `keys` columns are the key. If `is_timed`, the values have an extra
+    /// last column with the update time in milliseconds.
     pub fn create(disk: &Arc<StateDisk>, schema: SchemaRef, keys: usize, is_timed: bool) -> Result<Self> {
         let layout = Layout { schema, keys, is_timed };
         let (keys, values) = layout.converters()?;
@@ -94,7 +96,7 @@ impl LsmTable {
         Ok(Self { tree: disk.new_table()?, disk: Arc::clone(disk), keys, values, layout, filter })
     }
 
-    /// What is there of these keys.
+    /// Looks up a batch of keys. The results are in key order.
     pub fn get(&self, keys: &[ArrayRef]) -> Result<Found> {
         let rows = self.keys.convert_columns(keys)?;
         let (mut places, mut found) = (Vec::new(), Vec::new());
@@ -110,7 +112,7 @@ impl LsmTable {
         Ok(Found { places, values })
     }
 
-    /// What is there of all keys that begin with these columns.
+    /// Returns all entries whose leading key columns match one of the given prefixes.
     pub fn scan(&self, first: &[ArrayRef]) -> Result<Scanned> {
         let types = self.layout.schema.fields()[..self.layout.keys].iter();
         let mut begins: Vec<_> = types.map(|field| SortField::new(field.data_type().clone())).collect();
@@ -132,8 +134,8 @@ impl LsmTable {
         Ok(Scanned { places, rest, values })
     }
 
-    /// Writes keys, of which each comes once. What is to be known of them is asked for a part at a time, in their order: `of` is given their
-    /// places.
+    /// Writes or deletes a batch of distinct keys. The callback supplies the values: it is called repeatedly
+    /// with row indices into `keys`, in key order.
     pub fn put(&mut self, keys: &[ArrayRef], mut of: impl FnMut(&[u32]) -> Result<Known>) -> Result<()> {
         let keys = self.keys.convert_columns(keys)?;
         let order = in_order(&keys, 0..keys.num_rows() as u32);
@@ -160,7 +162,8 @@ impl LsmTable {
         writing.finish().map_err(failed)
     }
 
-    /// Everything as it is now, without what has changed last at `oldest_ms` or before; to be read while the table changes.
+    /// Returns a snapshot that can be read while the table changes. It skips rows last updated at or before
+    /// `oldest_ms`.
     pub fn all(&self, table: u16, groups: u16, oldest_ms: Option<i64>) -> Result<Arc<dyn StoredRows>> {
         let (keys, values) = self.layout.converters()?;
         Ok(Arc::new(AllRows {
@@ -178,9 +181,9 @@ impl LsmTable {
     }
 }
 
-/// The numbers of some rows in the order of their bytes.
+/// Sorts the given row indices by the rows' bytes.
 fn in_order(rows: &Rows, some: impl Iterator<Item = u32>) -> Vec<u32> {
-    // The first bytes, side by side, tell most rows apart without another look at them.
+    // Sort on an inline 16-byte prefix, which decides most comparisons without touching the rows.
     let first = |row: usize| {
         let data = rows.row(row).data();
         let mut bytes = [0; 16];
@@ -202,11 +205,11 @@ impl Drop for LsmTable {
     }
 }
 
-/// All rows of a table as they were at one moment.
+/// A point-in-time snapshot of a table.
 struct AllRows {
     id: ChunkId,
     tree: Keyspace,
-    /// Its files stay as long as they are read.
+    /// Keeps the database's files alive while the snapshot is read.
     _disk: Arc<StateDisk>,
     at: fjall::Snapshot,
     keys: RowConverter,

@@ -1,8 +1,8 @@
-//! The state of a stream's operators: what a checkpoint keeps of it and what comes back.
+//! The state of streaming operators: how it is checkpointed, restored and spilled.
 //!
-//! State is kept in chunks that never change once made, so that a checkpoint stores only those that are new since the last one.
-//! A chunk's rows have keys, and each key belongs to a key group, which is what moves between subtasks when a job is restored at
-//! another parallelism.
+//! State consists of immutable chunks, so a checkpoint stores only the chunks that are new since the previous
+//! one. Every row of a chunk belongs to a key group. Key groups are the unit in which state moves between
+//! subtasks when a job is restored at another parallelism.
 
 pub mod key_group;
 mod chunk;

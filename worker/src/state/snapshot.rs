@@ -1,4 +1,4 @@
-//! What an operator gives at a barrier and takes back when its job goes on from there.
+//! The state that an operator hands over at a barrier, and the state that it gets back on restore.
 
 use std::sync::Arc;
 
@@ -9,31 +9,32 @@ use serde::{Serialize, de::DeserializeOwned};
 
 use super::chunk::{ChunkId, StateChunk};
 
-/// Rows that are not in memory: read a chunk at a time when they are stored.
+/// Rows on the local disk, which a checkpoint reads one chunk at a time.
 pub trait StoredRows: Send + Sync {
-    /// Tells them apart from every other rows and every chunk.
+    /// Returns an id that no other `StoredRows` or chunk has.
     fn id(&self) -> ChunkId;
 
-    /// The rows, the same whenever it is called.
+    /// Reads the rows. Every call yields the same rows.
     fn chunks(&self) -> Box<dyn Iterator<Item = Result<Arc<StateChunk>>> + Send + '_>;
 }
 
-/// An operator's state at a barrier.
+/// An operator's state at a barrier. It is restored in the order `kept`, `on_disk`, `chunks`.
 #[derive(Default)]
 pub struct Snapshot {
-    /// Chunks and rows of snapshots before this one, which the operator has not in memory any more. They come before all others.
+    /// Parts of earlier snapshots that still belong to the state, although the operator has dropped them from
+    /// memory.
     pub kept: Vec<ChunkId>,
-    /// Rows that are on the local disk. They come before the chunks.
+    /// Rows that are spilled to the local disk.
     pub on_disk: Vec<Arc<dyn StoredRows>>,
-    /// Its rows with keys, in the order in which they came about: of two that say something about the same key the later one counts,
-    /// where the operator sees it so.
+    /// Keyed rows in memory, oldest first. An operator can thus let a later row override an earlier one with
+    /// the same key.
     pub chunks: Vec<Arc<StateChunk>>,
-    /// What the subtask keeps besides: small, not divided by keys.
+    /// The subtask's small, non-keyed state.
     pub value: Option<Bytes>,
 }
 
 impl Snapshot {
-    /// Adds a chunk. One that an earlier checkpoint has stored is not stored again.
+    /// Adds a chunk unless it is empty. A chunk that an earlier checkpoint stored is not written again.
     pub fn chunk(&mut self, chunk: &Arc<StateChunk>) {
         if chunk.rows.num_rows() > 0 {
             self.chunks.push(Arc::clone(chunk));
@@ -41,30 +42,33 @@ impl Snapshot {
     }
 }
 
-/// An operator's state as it comes back.
+/// An operator's state as read from a checkpoint or savepoint.
 #[derive(Debug, Default)]
 pub struct Restored {
-    /// The rows in this subtask's key groups, of all subtasks that there were, in the order of each.
+    /// The rows in this subtask's key groups, from all previous subtasks. Each subtask's chunks keep their
+    /// order.
     pub chunks: Vec<Arc<StateChunk>>,
-    /// Whether some of the chunks are in no file of this job as they are: rows of other subtasks were cut off, or the file is another job's.
+    /// Whether the next checkpoint must write some of these chunks again, because they were filtered by key
+    /// group or their file belongs to another job or a savepoint.
     pub unstored: bool,
-    /// What each subtask kept besides of which there are key groups here: at the same parallelism the one that this one was.
+    /// The non-keyed state of each previous subtask whose key groups overlap this one's. Without rescaling,
+    /// that is only this subtask's own.
     pub values: Vec<Bytes>,
 }
 
-/// A subtask's own state as bytes.
+/// Encodes a subtask's non-keyed state.
 pub fn encode_value(value: &impl Serialize) -> Bytes {
     postcard::to_stdvec(value).expect("a state is plain data").into()
 }
 
-/// A subtask's own state back from bytes.
+/// Decodes non-keyed state written by [`encode_value`].
 pub fn decode_value<T: DeserializeOwned>(bytes: &[u8]) -> Result<T> {
     postcard::from_bytes(bytes).map_err(|error| {
         DataFusionError::Plan(format!("the state of an operator cannot be decoded: {error}"))
     })
 }
 
-/// The rows of a chunk, if they have the types of the columns that the operator keeps.
+/// Checks that restored rows have the column types that the operator expects, and returns them.
 pub fn check_schema<'a>(rows: &'a RecordBatch, expected: &SchemaRef) -> Result<&'a RecordBatch> {
     let kept = rows.schema();
     let fits = kept.fields().len() == expected.fields().len()

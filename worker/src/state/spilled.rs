@@ -1,4 +1,4 @@
-//! Chunks on the local disk, because there are too many of them for memory.
+//! Spills state chunks to temporary files on the local disk.
 
 use std::{
     fs::{self, File},
@@ -22,7 +22,7 @@ use super::{
     snapshot::StoredRows,
 };
 
-/// A file that chunks are written to, one after the other.
+/// Appends chunks to a new spill file.
 pub struct ChunkWriter<'a> {
     disk: &'a LocalDisk,
     file: Arc<ChunkFile>,
@@ -30,10 +30,11 @@ pub struct ChunkWriter<'a> {
     offset: u64,
 }
 
-/// A file of chunks: it goes with the last of them.
+/// A spill file, deleted when its last chunk is dropped.
 struct ChunkFile(PathBuf);
 
-/// A chunk in such a file. It is the same one as before it was written.
+/// A chunk in a spill file. It keeps its id, so a checkpoint that already has the chunk does not store it
+/// again.
 pub struct SpilledChunk {
     id: ChunkId,
     file: Arc<ChunkFile>,
@@ -41,7 +42,7 @@ pub struct SpilledChunk {
 }
 
 impl<'a> ChunkWriter<'a> {
-    /// An empty file on this disk.
+    /// Creates an empty file in the spill directory.
     pub fn create(disk: &'a LocalDisk) -> Result<Self> {
         static NEXT: AtomicU64 = AtomicU64::new(0);
         let path = disk.folder().join(format!("chunks-{}", NEXT.fetch_add(1, Relaxed)));
@@ -49,7 +50,7 @@ impl<'a> ChunkWriter<'a> {
         Ok(Self { disk, file: Arc::new(ChunkFile(path)), writer: BufWriter::new(file), offset: 0 })
     }
 
-    /// Writes a chunk. It can be read when the file is finished.
+    /// Appends a chunk, which becomes readable after [`Self::finish`].
     pub fn append(&mut self, chunk: &StateChunk) -> Result<SpilledChunk> {
         let path = &self.file.0;
         let block = file::encode(chunk, Some(CompressionType::LZ4_FRAME))?;
@@ -60,14 +61,14 @@ impl<'a> ChunkWriter<'a> {
             offset: self.offset,
             bytes: block.len() as u64,
             rows: chunk.key_groups.len() as u64,
-            // Of a file that only this subtask reads nobody asks.
+            // Unused, because only this subtask reads the file.
             key_groups: (0, 0),
         };
         self.offset += stored.bytes;
         Ok(SpilledChunk { id: chunk.id(), file: Arc::clone(&self.file), stored })
     }
 
-    /// All chunks are written.
+    /// Flushes the file and counts the spilled bytes.
     pub fn finish(mut self) -> Result<()> {
         self.writer.flush().map_err(|error| failed(&self.file.0, error))?;
         self.disk.wrote(self.offset);
@@ -76,7 +77,7 @@ impl<'a> ChunkWriter<'a> {
 }
 
 impl SpilledChunk {
-    /// Reads it.
+    /// Reads the chunk back into memory.
     pub fn read(&self) -> Result<Arc<StateChunk>> {
         let mut block = vec![0; self.stored.bytes as usize];
         let mut read = || {
@@ -102,19 +103,19 @@ impl StoredRows for SpilledChunk {
 
 impl Drop for ChunkFile {
     fn drop(&mut self) {
-        // The worker's folder, which it is in, is removed in the end.
+        // If this fails, the file is removed later with the worker's directory.
         let _ = fs::remove_file(&self.0);
     }
 }
 
-/// Chunks that wait for the next checkpoint together.
+/// A group of chunks that waits on disk for the next checkpoint.
 pub struct SpilledChunks {
     id: ChunkId,
     chunks: Vec<SpilledChunk>,
 }
 
 impl SpilledChunks {
-    /// Writes chunks to a file on this disk.
+    /// Spills the chunks to one new file.
     pub fn write(disk: &LocalDisk, chunks: &[Arc<StateChunk>]) -> Result<Arc<dyn StoredRows>> {
         let mut writer = ChunkWriter::create(disk)?;
         let chunks = chunks.iter().map(|chunk| writer.append(chunk)).collect::<Result<_>>()?;

@@ -1,4 +1,5 @@
-//! Where state is that is not in memory: one database for all tables of a worker, with one cache and one thread that merges.
+//! The database for spilled keyed state. All tables of a worker share one fjall database, with one block
+//! cache and one compaction thread.
 
 use std::{
     collections::BTreeMap,
@@ -18,28 +19,27 @@ use parking_lot::Mutex;
 
 use super::local_disk::LocalDisk;
 
-/// The cache may take one part in so many of the worker's memory.
+/// The cache may use an eighth of the memory pool.
 const CACHE_PARTS: usize = 8;
-/// Where there is not as much left it takes less, but not less than this.
+/// If the pool is short of memory, the cache size is halved until it fits or reaches this minimum.
 const CACHE_BYTES_MIN: usize = 1 << 10;
-/// Threads that merge tables beside the operators.
 const COMPACTION_THREADS: usize = 1;
 
-/// The worker's database, as an operator sees it.
+/// An operator's handle to the worker's database.
 pub struct StateDisk {
     shared: Arc<SharedDatabase>,
     disk: LocalDisk,
 }
 
-/// A database below a folder. Its files go with it.
+/// A temporary database, whose files are deleted when it is dropped.
 struct SharedDatabase {
     database: Database,
     _cache: MemoryReservation,
 }
 
 impl SharedDatabase {
-    /// That of a worker, which is told by its temporary folder: made for the first operator that asks for it, gone with the last. Its cache
-    /// is a part of the worker's memory.
+    /// Returns the database of the worker, which is identified by its spill directory. The first operator
+    /// opens it and the last one drops it. The cache is reserved from the memory pool.
     fn of(disk: &LocalDisk) -> Result<Arc<Self>> {
         static DATABASES: Mutex<BTreeMap<PathBuf, Weak<SharedDatabase>>> = Mutex::new(BTreeMap::new());
         let mut databases = DATABASES.lock();
@@ -73,22 +73,22 @@ impl SharedDatabase {
 }
 
 impl StateDisk {
-    /// The database of the worker whose disk this is.
+    /// Returns a handle to the worker's database, opening it if necessary.
     pub fn of(disk: &LocalDisk) -> Result<Arc<Self>> {
         Ok(Arc::new(Self { shared: SharedDatabase::of(disk)?, disk: disk.clone() }))
     }
 
-    /// The disk that it is on.
+    /// Returns the disk handle of the operator.
     pub fn disk(&self) -> &LocalDisk {
         &self.disk
     }
 
-    /// A table without rows. It is to be [dropped](Self::drop_table).
+    /// Creates an empty table. The caller must remove it with [`Self::drop_table`].
     pub fn new_table(&self) -> Result<Keyspace> {
         static NEXT: AtomicU64 = AtomicU64::new(0);
         let name = format!("rows-{}", NEXT.fetch_add(1, Relaxed));
-        // Tables that come by ingestion keep neither filter nor index in memory. Read as a whole, a filter of a large table would push
-        // everything else out of the cache at each look-up.
+        // Ingested tables do not pin their filter and index blocks in memory. Partition those blocks, or each
+        // lookup in a large table would load a whole filter and evict the rest of the cache.
         let options = || {
             KeyspaceCreateOptions::default()
                 .filter_block_partitioning_policy(PartitioningPolicy::all(true))
@@ -97,20 +97,20 @@ impl StateDisk {
         self.shared.database.keyspace(&name, options).map_err(failed)
     }
 
-    /// Removes a table's files as soon as nobody reads them.
+    /// Deletes a table. Its files are removed after the last reader is done.
     pub fn drop_table(&self, table: &Keyspace) {
         if let Err(error) = self.shared.database.delete_keyspace(table.clone()) {
             tracing::warn!(%error, "state on the local disk cannot be removed; it goes with the worker");
         }
     }
 
-    /// Everything as it is now.
+    /// Takes a point-in-time snapshot of all tables.
     pub fn snapshot(&self) -> fjall::Snapshot {
         self.shared.database.snapshot()
     }
 }
 
-/// What is said of an error of the database.
+/// Wraps a fjall error with a message for the user.
 pub fn failed(error: fjall::Error) -> DataFusionError {
     DataFusionError::Context(
         "the state on the local disk cannot be used".to_owned(),

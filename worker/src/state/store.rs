@@ -1,4 +1,7 @@
-//! Stores an attempt's snapshots, of each only what no earlier one has stored, and reads them back.
+//! Writes an attempt's snapshots to checkpoint storage and restores them.
+//!
+//! Checkpoints are incremental. Each writes at most one file per attempt, with the chunks that are new, and
+//! refers to earlier files for the rest.
 
 use std::{
     collections::{BTreeMap, BTreeSet, HashMap, HashSet},
@@ -24,62 +27,50 @@ use super::{
     snapshot::{Restored, Snapshot, StoredRows},
 };
 
-/// Chunks that are read before the operator has taken the one at hand.
+/// How many chunks a restore reads ahead.
 const CHUNKS_AHEAD: usize = 3;
 
-/// State that could not be stored or read.
+/// A failure to store or restore state.
 #[derive(Debug, thiserror::Error)]
 pub enum Error {
-    /// A file system said no.
     #[error(transparent)]
     FileSystem(#[from] thalweg_connectors::Error),
-    /// A file cannot be read.
     #[error("cannot read the state in `{file}`")]
-    Read {
-        /// The file.
-        file: String,
-        /// Why.
-        source: object_store::Error,
-    },
-    /// A block is not what was written.
+    Read { file: String, source: object_store::Error },
     #[error(transparent)]
     Block(#[from] file::Error),
-    /// A part is neither stored nor at hand.
+    /// An operator's snapshot refers to a chunk id that the store does not know.
     #[error("a part of the state of `{uid}` is neither stored nor at hand")]
-    Lost {
-        /// The operator.
-        uid: String,
-    },
-    /// Rows cannot be written.
+    Lost { uid: String },
     #[error("a state cannot be written")]
     Encode(#[from] arrow::error::ArrowError),
-    /// Rows cannot be divided.
+    /// Reading spilled rows or filtering rows by key group failed.
     #[error(transparent)]
     Rows(#[from] DataFusionError),
-    /// An operator does not take back what was read.
+    /// An operator rejected its restored state.
     #[error(transparent)]
     Refused(DataFusionError),
 }
 
-/// Where one attempt stores its state.
+/// Stores one attempt's snapshots and tracks which chunks are already in storage.
 pub struct SnapshotStore {
     file_systems: Arc<FileSystems>,
-    /// The folder of the job's checkpoints, as a URL.
+    /// The URL of the job's checkpoint directory.
     folder: String,
     attempt: Attempt,
-    /// What is stored already, each in one chunk or several.
+    /// The location of every part that is already stored. A part read from disk may span several chunks.
     stored: HashMap<ChunkId, Vec<StoredChunk>>,
-    /// What is to be stored.
+    /// Parts that no successful checkpoint has covered yet.
     unstored: HashMap<ChunkId, Part>,
 }
 
-/// A part of an operator's state.
+/// A piece of an operator's state, in memory or spilled.
 enum Part {
     Chunk(Arc<StateChunk>),
     Rows(Arc<dyn StoredRows>),
 }
 
-/// What an operator's state is made of, in order.
+/// The parts that make up one operator's state, in restore order.
 struct OperatorParts {
     uid: String,
     value: Bytes,
@@ -87,13 +78,15 @@ struct OperatorParts {
 }
 
 impl SnapshotStore {
-    /// A store below the folder of the job's checkpoints.
+    /// Creates a store that writes under the job's checkpoint directory.
     pub fn new(file_systems: Arc<FileSystems>, folder: String, attempt: Attempt) -> Self {
         Self { file_systems, folder, attempt, stored: HashMap::new(), unstored: HashMap::new() }
     }
 
-    /// Stores what is new of an attempt's state. A savepoint, which has a folder of its own, stores all of it there: nothing that it needs
-    /// may go with the job.
+    /// Stores the new parts of the operators' snapshots.
+    ///
+    /// If `savepoint` names a directory, all state is written there instead, because a savepoint must outlive
+    /// the job's checkpoints.
     pub async fn store(
         &mut self,
         checkpoint: CheckpointId,
@@ -137,7 +130,8 @@ impl SnapshotStore {
         Ok((operators, bytes))
     }
 
-    /// Takes note of what snapshots are made of. What is not stored yet is held until it is: the operator may not have it any more.
+    /// Registers the parts of the snapshots. Each part is held until a checkpoint has stored it, because the
+    /// operator may drop its own copy even if this checkpoint fails.
     fn take(&mut self, states: Vec<(String, Snapshot)>) -> Vec<OperatorParts> {
         let mut given = HashMap::new();
         let mut operators = Vec::with_capacity(states.len());
@@ -160,8 +154,11 @@ impl SnapshotStore {
         operators
     }
 
-    /// Reads the state of those operators that are wanted, of all subtasks that there were, as far as it is of these key groups. Chunks of
-    /// those `in_parts` are handed to `take` as they come.
+    /// Reads the state of the `wanted` operators for the key groups `groups`, from all subtasks in the
+    /// manifest.
+    ///
+    /// The chunks of operators listed in `in_parts` are passed to the callback one at a time instead of being
+    /// returned, so their state need not fit in memory.
     pub async fn restore(
         &mut self,
         manifest: &Manifest,
@@ -191,14 +188,15 @@ impl SnapshotStore {
             });
             wanted_chunks.extend(chunks.map(|stored| (operator.uid.clone(), stored.clone())));
         }
-        // The next ones are read and decoded while the operator takes one.
+        // Read and decode the next chunks while the operator restores the current one.
         let (file_systems, groups) = (Arc::clone(&self.file_systems), groups.clone());
         let reading = stream::iter(wanted_chunks)
             .map(|(uid, stored)| read_chunk(Arc::clone(&file_systems), uid, stored, groups.clone()));
         let mut reading = reading.buffered(CHUNKS_AHEAD);
         while let Some(read) = reading.next().await {
             let ReadChunk { uid, stored, chunk, is_whole } = read?;
-            // What is whole is stored already, for the checkpoints to come too; unless its file belongs to somebody else.
+            // Later checkpoints can reuse a stored chunk if it was not filtered and its file belongs to this
+            // job.
             let unstored = !is_whole || !owns(&self.folder, &stored.file);
             if !unstored {
                 self.stored.insert(chunk.id(), vec![stored]);
@@ -219,12 +217,12 @@ fn owns(folder: &str, file: &str) -> bool {
     file.strip_prefix(folder.trim_end_matches('/')).is_some_and(|rest| rest.starts_with('/'))
 }
 
-/// A chunk as it was read: of some key groups.
+/// A restored chunk, filtered to the subtask's key groups.
 struct ReadChunk {
     uid: String,
     stored: StoredChunk,
     chunk: Arc<StateChunk>,
-    /// Whether it has no other ones.
+    /// Whether the filter kept every row.
     is_whole: bool,
 }
 
@@ -240,11 +238,11 @@ async fn read_chunk(
         let chunk = whole.restricted(&groups)?;
         Ok(ReadChunk { uid, stored, is_whole: chunk.id() == whole.id(), chunk })
     });
-    // A panic goes on as one; nothing else stops it.
+    // The blocking task is never aborted, so an error is a panic. Propagate it.
     decoding.await.unwrap_or_else(|stopped| std::panic::resume_unwind(stopped.into_panic()))
 }
 
-/// Whether a subtask that there was had some of these key groups.
+/// Returns whether a subtask in the manifest owned any of `groups`.
 fn had_some_of(manifest: &Manifest, id: SubtaskId, groups: &Range<KeyGroup>) -> bool {
     let parallelism = manifest.subtasks.iter().filter(|(other, _)| other.vertex == id.vertex).count() as u32;
     let had = key_group::of_subtask(id.index, manifest.key_groups, parallelism);
@@ -259,12 +257,12 @@ async fn read(file_systems: &FileSystems, stored: &StoredChunk) -> Result<Bytes,
     location.file_system.object_store().get_range(&path, range).await.map_err(failed)
 }
 
-/// Bytes of a snapshot.
+/// The size of a snapshot in storage.
 #[derive(Debug, Clone, Copy, Default)]
 pub struct StoredBytes {
-    /// Of all of it.
+    /// The full size, including chunks reused from earlier checkpoints.
     pub all: u64,
-    /// Of what was stored for it.
+    /// The bytes newly written for this snapshot.
     pub stored: u64,
 }
 
@@ -274,7 +272,7 @@ fn state_file(folder: &str, checkpoint: CheckpointId, attempt: Attempt) -> Strin
     format!("{folder}/state/{checkpoint}-{vertex}-{index}-{number}.state")
 }
 
-/// A file that is written a block at a time; none where there is nothing to write.
+/// A state file being written. It is created with the first block, so an unchanged state writes no file.
 struct StateFile<'a> {
     file_systems: &'a FileSystems,
     url: String,
@@ -282,7 +280,7 @@ struct StateFile<'a> {
     bytes: u64,
 }
 
-/// How state in files of this file system is compressed: not on a disk of this machine.
+/// Chooses LZ4 for remote file systems and no compression for local files.
 fn compression(url: &str) -> Option<CompressionType> {
     (!url.starts_with("file:")).then_some(CompressionType::LZ4_FRAME)
 }
@@ -319,7 +317,7 @@ impl StateFile<'_> {
         Ok(stored)
     }
 
-    /// Blocks that are in other files.
+    /// Copies stored blocks from other files into this one.
     async fn copy(&mut self, chunks: &[StoredChunk]) -> Result<Vec<StoredChunk>, Error> {
         let mut stored = Vec::with_capacity(chunks.len());
         for chunk in chunks {

@@ -1,4 +1,5 @@
-//! What an operator has not in memory any more is stored once, comes along with every checkpoint after that, and with savepoints.
+//! Tests that state which an operator has dropped from memory is stored once, and is still part of later
+//! checkpoints and savepoints.
 
 use std::{collections::BTreeSet, ops::Range, sync::Arc};
 
@@ -27,7 +28,7 @@ fn chunk(values: &[i64]) -> Arc<StateChunk> {
     StateChunk::new(0, rows, values.iter().map(|value| *value as u16).collect())
 }
 
-/// Rows that are read when they are stored.
+/// A stand-in for spilled rows.
 struct OnDisk(ChunkId, Vec<Vec<i64>>);
 
 impl StoredRows for OnDisk {
@@ -74,7 +75,7 @@ impl Job {
         Ok(stored.await?.0)
     }
 
-    /// The values that come back, in the parts in which they do.
+    /// Restores the state and returns the values of each chunk.
     async fn restored(&self, operators: Vec<OperatorState>) -> Vec<Vec<i64>> {
         let subtask = SubtaskId { vertex: VertexId(0), index: 0 };
         let manifest = Manifest {
@@ -109,7 +110,7 @@ async fn what_is_stored_once_comes_along() {
     let operators = job.savepoint(1, snapshot).await.unwrap();
     assert_eq!(job.restored(operators).await, [[1, 2]]);
 
-    // The savepoint is the user's: the next checkpoint has a copy of its own.
+    // The savepoint belongs to the user, so the next checkpoint writes its own copy.
     let snapshot =
         Snapshot { kept: vec![first.id()], chunks: vec![Arc::clone(&second)], ..Snapshot::default() };
     let (operators, bytes) = job.checkpoint(2, snapshot).await.unwrap();

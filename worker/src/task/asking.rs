@@ -1,4 +1,4 @@
-//! Asks the system of a table for the rows of keys, beside the task whose rows wait for them.
+//! Runs the requests of a lookup join against the external table, in the background and with retries.
 
 use std::{sync::Arc, time::Duration};
 
@@ -14,21 +14,20 @@ use tokio::{
 
 use crate::operator::lookup_join::line::{Answer, Line, Question};
 
-/// How long is waited before a question that failed is asked again; twice as long each time.
+/// The delay before the first retry. It doubles with each further retry.
 const RETRY_DELAY: Duration = Duration::from_millis(200);
 
-/// Who asks.
+/// Fetches rows by key from an external table for one lookup join.
 pub struct Asker {
-    /// What is asked.
     pub source: Arc<dyn KeyedSource>,
-    /// How often a question that fails is asked again.
     pub max_retries: u64,
-    /// The table, for messages.
+    /// The table's name, for error and log messages.
     pub table: String,
 }
 
 impl Asker {
-    /// A line to it, for so many questions at once. It is there until the line is dropped; questions without an answer go with it.
+    /// Spawns the background task and returns its request and response queues, sized for `capacity`
+    /// concurrent lookups. Dropping them ends the task and cancels pending lookups.
     pub fn listen(self, capacity: u32, woken: &Arc<Notify>) -> Line {
         let (questions, asked) = mpsc::channel(capacity as usize);
         let (answered, answers) = mpsc::channel(capacity as usize);
@@ -91,7 +90,7 @@ impl Asker {
     }
 }
 
-/// Wakes the task also when nobody answers any more, for whatever reason.
+/// Wakes the streaming task on drop, so that it notices if the background task ends or panics.
 struct Wakes(Arc<Notify>);
 
 impl Drop for Wakes {

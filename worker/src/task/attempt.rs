@@ -1,4 +1,5 @@
-//! Runs one attempt of one subtask from its descriptor to its end.
+//! Runs one attempt of a subtask: builds its operators and outputs from the descriptor, drives them, and
+//! returns the outcome.
 
 use std::{
     panic::AssertUnwindSafe,
@@ -47,59 +48,54 @@ use crate::{
     leader::Leader,
 };
 
-/// One attempt.
+/// One attempt of a subtask, with the handles to control and observe it while it runs.
 pub struct TaskAttempt {
-    /// What was ordered.
     pub descriptor: Arc<TaskDescriptor>,
-    /// Asks it to stop.
     pub cancel: CancellationToken,
     counters: Arc<TaskCounters>,
     plan: OnceLock<Arc<dyn ExecutionPlan>>,
-    /// The way to its source, if it has one.
+    /// Set once a streaming task has been built.
     orders: OnceLock<SourceOrders>,
-    /// What it leaves when it is over.
+    /// The final snapshot, set when a streaming task finishes.
     last: Arc<OnceLock<SubtaskSnapshot>>,
-    /// Chunks of a live result that it may send.
+    /// One permit for each live result chunk that the task may still send.
     credit: Arc<Semaphore>,
-    /// The newest checkpoint whose barrier its source was told to let pass; 0 for none.
+    /// The newest checkpoint that the leader has triggered on this task, or 0.
     ordered: AtomicU64,
 }
 
-/// How many checkpoints a source may be behind.
+/// How many barriers, and how many completion notices, may be queued for a task.
 const ORDERS: usize = 4;
 
-/// What the leader orders of a source while it runs.
+/// The channels that carry the leader's commands to a running streaming task.
 struct SourceOrders {
     barriers: mpsc::Sender<Barrier>,
     completed: mpsc::Sender<CheckpointId>,
-    /// How far it may go in event time.
+    /// The highest watermark that watermark alignment allows.
     allowed: watch::Sender<i64>,
 }
 
-/// What an attempt uses of its worker.
+/// The worker's services that an attempt uses.
 pub struct TaskEnvironment {
-    /// To and from other tasks.
     pub exchange: Arc<Exchange>,
-    /// To and from tables.
     pub connectors: Arc<BuiltinConnectors>,
-    /// Functions, settings and memory, as the attempt's job has them.
+    /// The job's functions, settings and memory pool.
     pub job: Arc<TaskContext>,
-    /// The session that the attempt was ordered through.
+    /// The session in which the attempt was deployed. Result rows use only this session.
     pub session: mpsc::Sender<ToLeader>,
-    /// The leader, through whatever session there is.
+    /// The current leader, across reconnects.
     pub leader: Arc<Leader>,
 }
 
-/// What an attempt leaves for its end to be told: outputs that are complete or must be given up.
+/// The result of an attempt, and the outputs that the caller must still fail.
 pub struct Outcome {
-    /// How it ended.
     pub result: Result<Vec<Committable>, Ended>,
-    /// Queues of an attempt that did not finish. Their consumers fail when they are dropped, so the attempt's own failure is to be
-    /// told first. Files are gone by now: whoever is told of the end finds none.
+    /// The pipelined partitions of an attempt that did not finish. Dropping them fails their consumers, so
+    /// the caller reports the root failure first. Unfinished shuffle files are already deleted.
     pub given_up: Vec<Arc<ResultPartition>>,
 }
 
-/// All that an attempt runs.
+/// The operators of an attempt: a DataFusion plan or a streaming chain.
 enum TaskWork {
     Batch(Arc<Runnable>),
     Streaming(Box<StreamingTask>),
@@ -113,12 +109,12 @@ impl TaskWork {
         }
     }
 
-    /// The columns of what goes over an edge.
+    /// Returns the schema of the rows sent over `edge`.
     fn schema_over(&self, edge: EdgeId) -> SchemaRef {
         if self.late() == Some(edge) { late_columns() } else { self.schema() }
     }
 
-    /// The edge for rows that come too late.
+    /// Returns the side output edge for late rows, if any.
     fn late(&self) -> Option<EdgeId> {
         match self {
             TaskWork::Batch(_) => None,
@@ -126,7 +122,7 @@ impl TaskWork {
         }
     }
 
-    /// What the sink of a stream is opened with.
+    /// Returns the settings with which a streaming task opens its sink.
     fn sink(&self) -> Option<StreamSink> {
         match self {
             TaskWork::Batch(_) => None,
@@ -141,16 +137,16 @@ impl TaskWork {
         }
     }
 
-    /// What DataFusion runs of it.
+    /// Returns the DataFusion plan whose metrics are reported for the task.
     fn plan(&self) -> Option<&Arc<dyn ExecutionPlan>> {
         match self {
             TaskWork::Batch(fragment) => Some(&fragment.plan),
-            // A source counts what its reader gives.
+            // A streaming source counts its input rows itself.
             TaskWork::Streaming(_) => None,
         }
     }
 
-    /// What runs side by side, each with the number of its partition in the vertex.
+    /// Splits the work into streams that run concurrently, each with its partition index in the vertex.
     fn streams(self, subtask: u32) -> Vec<(u32, Work)> {
         match self {
             TaskWork::Batch(fragment) => {
@@ -166,7 +162,7 @@ impl TaskWork {
 }
 
 impl TaskAttempt {
-    /// An attempt that has not begun.
+    /// Creates the attempt without starting it.
     pub fn new(descriptor: Arc<TaskDescriptor>) -> Self {
         let cancel = CancellationToken::new();
         let (counters, plan, orders, last) = Default::default();
@@ -174,14 +170,15 @@ impl TaskAttempt {
         Self { descriptor, cancel, counters, plan, orders, last, credit, ordered: AtomicU64::new(0) }
     }
 
-    /// The reader of its live result has taken chunks.
+    /// Grants credit for live result chunks that the client has consumed.
     pub fn result_taken(&self, chunks: u32) {
-        // No more than were sent: a leader that says otherwise is not believed.
+        // Never grant more credit than was used, whatever the leader claims.
         let room = LIVE_CHUNKS_MAX.saturating_sub(self.credit.available_permits());
         self.credit.add_permits(room.min(chunks as usize));
     }
 
-    /// Lets a barrier pass from its source. One that is several behind misses it, and the leader gives the checkpoint up.
+    /// Injects a barrier at the task's source. If several are already queued, the barrier is dropped and the
+    /// leader abandons that checkpoint.
     pub fn checkpoint(&self, barrier: Barrier) {
         self.ordered.fetch_max(barrier.checkpoint.0, Ordering::Relaxed);
         if let Some(orders) = self.orders.get() {
@@ -189,53 +186,56 @@ impl TaskAttempt {
         }
     }
 
-    /// The newest checkpoint whose barrier it was told to let pass, or has met.
+    /// Returns the newest checkpoint that was triggered on this task or whose barrier has reached it.
     pub fn newest_barrier(&self) -> Option<CheckpointId> {
         let newest = self.ordered.load(Ordering::Relaxed).max(self.counters.barrier.get());
         (newest > 0).then_some(CheckpointId(newest))
     }
 
-    /// Tells it that a checkpoint is complete. One that is several behind hears of a later one.
+    /// Notifies the task of a completed checkpoint. If the queue is full the notice is dropped, and a later
+    /// one subsumes it.
     pub fn checkpoint_completed(&self, checkpoint: CheckpointId) {
         if let Some(orders) = self.orders.get() {
             let _ = orders.completed.try_send(checkpoint);
         }
     }
 
-    /// Tells its source how far it may go in event time.
+    /// Sets the highest watermark up to which the source may read.
     pub fn align(&self, allowed_ms: i64) {
         if let Some(orders) = self.orders.get() {
             orders.allowed.send_if_modified(|allowed| std::mem::replace(allowed, allowed_ms) != allowed_ms);
         }
     }
 
-    /// What it has left for checkpoints that others still take part in.
+    /// Returns the final snapshot, which stands in for the finished task in later checkpoints.
     pub fn last_snapshot(&self) -> Option<SubtaskSnapshot> {
         self.last.get().cloned()
     }
 
-    /// What it has done so far.
+    /// Samples the task's current metrics.
     pub fn metrics(&self) -> TaskMetrics {
         metrics::sample(&self.counters, self.plan.get())
     }
 
-    /// Whether it has met the barrier of a savepoint behind which the job ends: that may name what its sink has staged.
+    /// Returns whether the task has seen a stop-with-savepoint barrier. That savepoint may refer to the
+    /// sink's staged output.
     pub fn is_in_savepoint(&self) -> bool {
         self.counters.last_barriers.get() > 0
     }
 
-    /// What it says of itself.
+    /// Builds the task's entry for a heartbeat.
     pub fn report(&self) -> TaskReport {
         let splits = self.counters.event_time.slowest_splits(SPLITS_REPORTED_MAX);
         TaskReport { attempt: self.descriptor.attempt, metrics: self.metrics(), splits }
     }
 
-    /// Whether it holds a side of a join in memory that it could sort instead.
+    /// Returns whether the task has an in-memory hash join that a retry could run as a sort-merge join.
     pub fn holds_build_sides(&self) -> bool {
         !self.descriptor.spills_joins && self.plan.get().is_some_and(holds_build_sides)
     }
 
-    /// Runs it to its end on the compute runtime. `running` is called once its operators stand.
+    /// Runs the attempt to its end, on the compute runtime. `running` is awaited once the operators are
+    /// built.
     pub async fn run(&self, environment: TaskEnvironment, running: impl Future<Output = ()>) -> Outcome {
         let mut edges = Vec::new();
         let trying = AssertUnwindSafe(self.try_run(environment, &mut edges, running));
@@ -281,7 +281,7 @@ impl TaskAttempt {
                 () = self.cancel.cancelled() => return Err(Ended::Canceled),
             }
         }
-        // What is left here when one cannot be completed is given up.
+        // If one partition fails to finish, the rest stay in `edges` and are failed by the caller.
         while let Some(edge) = edges.pop() {
             let alone = Arc::into_inner(edge);
             alone
@@ -342,7 +342,7 @@ impl TaskAttempt {
         Ok(work)
     }
 
-    /// Drives all partitions side by side. The first that fails stops the others.
+    /// Drives all streams concurrently. The first failure cancels the others.
     async fn run_streams(
         &self,
         work: TaskWork,

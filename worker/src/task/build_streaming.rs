@@ -1,4 +1,5 @@
-//! From a streaming task's descriptor to a chain that can run: its source or edges opened, its state taken back.
+//! Builds a streaming task from its descriptor: creates the operator chain, restores its state, and opens its
+//! source or input edges.
 
 use std::{
     collections::BTreeSet,
@@ -53,33 +54,31 @@ use crate::{
 };
 
 type Plan = Arc<dyn ExecutionPlan>;
-/// The events of each producer, with the side that they are of.
+/// Each producer's event stream, with the input side that it feeds.
 type Producers = Vec<(Side, BoxStream<'static, Result<Event, DataFusionError>>)>;
 
-/// What a streaming task is built of.
+/// Everything needed to build a [`StreamingTask`].
 pub struct StreamingParts<'a> {
-    /// What was ordered.
     pub descriptor: &'a TaskDescriptor,
-    /// Functions, settings and memory; what its source finds the worker through.
+    /// The job's functions, settings and memory pool, plus the extensions through which scans reach the
+    /// connectors.
     pub context: Arc<TaskContext>,
-    /// Its edges.
     pub gates: Arc<InputGates>,
-    /// Its tables, and where its state is stored.
     pub connectors: &'a Arc<BuiltinConnectors>,
-    /// Who is told of its snapshots.
+    /// Receives the checkpoint acknowledgements.
     pub leader: Arc<Leader>,
-    /// Barriers that its source is to let pass.
+    /// Barriers to inject at the source.
     pub barriers: mpsc::Receiver<Barrier>,
-    /// Checkpoints that are complete.
+    /// Notices of completed checkpoints.
     pub completed: mpsc::Receiver<CheckpointId>,
-    /// How far its source may go in event time.
+    /// The highest watermark that watermark alignment allows.
     pub allowed: watch::Receiver<i64>,
-    /// Where it leaves how far its source has come.
+    /// Receives the task's final snapshot.
     pub last: Arc<OnceLock<SubtaskSnapshot>>,
 }
 
 impl StreamingParts<'_> {
-    /// Opens everything and takes the state back.
+    /// Builds the task, and restores its state if the descriptor names a checkpoint.
     pub async fn build(self) -> Result<StreamingTask, Ended> {
         let fragment = StreamFragment::decode(&self.descriptor.fragment.plan).map_err(|error| {
             Ended::failed(FailureKind::PlanRejected, format!("cannot decode the task's operators: {error}"))
@@ -170,7 +169,8 @@ impl StreamingParts<'_> {
         SnapshotStore::new(Arc::clone(self.connectors.file_systems()), folder, self.descriptor.attempt)
     }
 
-    /// What a sink is opened with. What one kept goes to one subtask, at every parallelism.
+    /// Builds the sink's settings. Each previous subtask's sink state goes to exactly one new subtask: its
+    /// old index modulo the new parallelism.
     fn sink(&self, uid: &str, manifest: Option<&Manifest>) -> Result<StreamSink, Ended> {
         let interval: Duration = self.option(&options::CHECKPOINT_INTERVAL)?;
         let folder = self.descriptor.checkpoints.as_ref().map(|folder| folder.folder.clone());
@@ -244,7 +244,7 @@ fn cannot_restore(error: store::Error) -> Ended {
     Ended::failed(FailureKind::StateLost, format!("the state of the checkpoint cannot be read: {why}"))
 }
 
-/// How a source keeps pace with others, where its table says so.
+/// Returns the source table's watermark alignment settings, if it has any.
 fn alignment_of(chain: &[OperatorSpec]) -> Option<WatermarkAlignment> {
     chain.iter().find_map(|operator| match &operator.kind {
         OperatorKind::Watermarks { options, .. } => options.alignment.clone(),
@@ -252,14 +252,14 @@ fn alignment_of(chain: &[OperatorSpec]) -> Option<WatermarkAlignment> {
     })
 }
 
-/// Where a source was, in all of its subtasks.
+/// Collects the split positions of source `uid` from all subtasks in the manifest.
 fn positions(manifest: &Manifest, uid: &str) -> Vec<SplitPosition> {
     let sources = manifest.subtasks.iter().filter_map(|(_, subtask)| subtask.source.as_ref());
     let positions = sources.filter(|source| source.uid == uid).flat_map(|source| &source.positions);
     positions.map(|at| SplitPosition { split: at.split.clone(), position: at.position.clone() }).collect()
 }
 
-/// Opens what a task reads.
+/// Opens a streaming task's source or input edges.
 struct Opening<'a> {
     descriptor: &'a TaskDescriptor,
     context: Arc<TaskContext>,
@@ -294,7 +294,7 @@ impl Opening<'_> {
         Ok(SourceInput::new(uid.to_owned(), Box::new(reader), barriers, timing, plan, counters))
     }
 
-    /// A connector's own reader, where it has one and the plan is nothing but its scan.
+    /// Opens the connector's own streaming reader, if it has one and the plan is just a scan.
     async fn connector_reader(
         &self,
         plan: &Plan,
@@ -319,7 +319,8 @@ impl Opening<'_> {
         Ok(self.connectors.open_reader(request).await?)
     }
 
-    /// The plan of each split that was dealt to this subtask; of a source without splits, its own partition.
+    /// Returns one plan per split assigned to this subtask. If the source has no splits, the subtask's
+    /// partition counts as one.
     fn planned_splits(&self, plan: &Plan) -> Result<Vec<PlannedSplit>, DataFusionError> {
         let own = self.descriptor.attempt.subtask.index;
         let count = plan.output_partitioning().partition_count();

@@ -1,4 +1,5 @@
-//! A task's part in checkpoints: what it keeps at a barrier is stored beside the rows that go on, then the leader is told.
+//! A task's side of checkpointing. The snapshot taken at a barrier is stored in the background while
+//! processing continues, and then acknowledged to the leader.
 
 use std::{
     collections::{BTreeMap, BTreeSet},
@@ -23,40 +24,40 @@ use crate::{
     state::{Snapshot, store::SnapshotStore},
 };
 
-/// What a task gives at a barrier, while it stands still.
+/// The result of a checkpoint's synchronous phase, during which the task processes no rows.
 pub struct SyncPart {
-    /// The barrier.
     pub barrier: Barrier,
-    /// Where its source is.
+    /// The source's split positions, if the task has a source.
     pub source: Option<SourceState>,
-    /// Its operators' state, by their names.
+    /// Each operator's snapshot, by uid.
     pub states: Vec<(String, Snapshot)>,
-    /// What its sink leaves.
+    /// The sink's committable and state.
     pub prepared: Prepared,
-    /// How long it has waited for the last barrier.
+    /// The time spent waiting for the barrier on the slowest input.
     pub alignment: Duration,
-    /// How long it stood still.
+    /// The duration of the synchronous phase.
     pub sync_time: Duration,
 }
 
-/// How one task takes part in checkpoints.
+/// Runs the asynchronous phase of a task's checkpoints and tracks those that are not yet complete.
 pub struct Checkpointing {
     attempt: Attempt,
     leader: Arc<Leader>,
     store: Arc<Mutex<SnapshotStore>>,
     storing: Option<JoinHandle<()>>,
-    /// Where the source was at checkpoints that the leader has not called complete yet.
+    /// The source positions of each pending checkpoint.
     sources: BTreeMap<CheckpointId, SourceState>,
-    /// What the sink has prepared for such checkpoints: told again with every later one.
+    /// The committables of pending checkpoints. Every later snapshot repeats them, so that an aborted
+    /// checkpoint loses no output.
     prepared: BTreeMap<CheckpointId, Vec<Committable>>,
-    /// Checkpoints that the leader calls complete.
+    /// Completion notices from the leader.
     completed: mpsc::Receiver<CheckpointId>,
-    /// What the task leaves when it is over.
+    /// Receives the task's final snapshot.
     last: Arc<OnceLock<SubtaskSnapshot>>,
 }
 
 impl Checkpointing {
-    /// The part of one attempt; `last` is set when it is over.
+    /// Creates the state for one attempt. `last` is set when the task finishes.
     pub fn new(
         attempt: Attempt,
         leader: Arc<Leader>,
@@ -68,12 +69,13 @@ impl Checkpointing {
         Self { attempt, leader, store, storing: None, sources, prepared, completed, last }
     }
 
-    /// Whose part it is.
+    /// Returns the attempt that is being checkpointed.
     pub fn attempt(&self) -> Attempt {
         self.attempt
     }
 
-    /// Stores what was kept and tells the leader, while the task goes on. Waits only for an older checkpoint that is still being stored.
+    /// Starts storing and acknowledging a snapshot in the background. Waits only if the previous snapshot is
+    /// still being stored.
     pub async fn store(&mut self, part: SyncPart) {
         self.stored().await;
         if let Some(source) = &part.source {
@@ -95,15 +97,18 @@ impl Checkpointing {
         self.prepared.iter().map(|(checkpoint, prepared)| (*checkpoint, prepared.clone())).collect()
     }
 
-    /// Waits until what was kept last is stored.
+    /// Waits until the latest snapshot has been stored and acknowledged.
     pub async fn stored(&mut self) {
         if let Some(storing) = self.storing.take() {
-            // If it panicked, the leader waits for the answer in vain and gives the checkpoint up.
+            // After a panic no acknowledgement is sent, so the checkpoint times out at the leader.
             let _ = storing.await;
         }
     }
 
-    /// The next checkpoint that is complete, as where the source was at it. What the sink had prepared up to it is visible.
+    /// Waits for a checkpoint to complete and returns its source positions.
+    ///
+    /// Also drops the committables of completed checkpoints. A task without a source must poll this too,
+    /// although it never returns there.
     pub async fn completed(&mut self) -> SourceState {
         loop {
             let Some(checkpoint) = self.completed.recv().await else { return std::future::pending().await };
@@ -116,7 +121,8 @@ impl Checkpointing {
         }
     }
 
-    /// The task is over: its source has come this far, and these of its operators have said all that they had to say.
+    /// Records the final snapshot: the source's last positions and the uids of the operators that have
+    /// emitted all their output.
     pub fn finish(&self, source: Option<SourceState>, finished: BTreeSet<String>) {
         let earlier = self.earlier();
         let _ = self.last.set(SubtaskSnapshot { source, finished, earlier, ..SubtaskSnapshot::default() });
@@ -125,7 +131,7 @@ impl Checkpointing {
 
 impl Drop for Checkpointing {
     fn drop(&mut self) {
-        // A task that is stopped has no more checkpoints: what takes its place is not to wait for the processor.
+        // A stopped task's snapshot is useless, and storing it would take CPU time from the next attempt.
         if let Some(storing) = self.storing.take() {
             storing.abort();
         }

@@ -1,4 +1,5 @@
-//! Why a task ended before its time, as a kind for the scheduler and one clear line for people.
+//! Turns errors into task failures: a `FailureKind` for the scheduler's restart decision, and a one-line
+//! message for the user.
 
 use std::{error::Error, io, path::PathBuf};
 
@@ -8,27 +9,20 @@ use thalweg_graph::{FailureKind, options};
 
 use crate::exchange::{fetch_failed::FetchFailed, partition_store, shuffle_file};
 
-/// A task that did not finish.
+/// The error type of tasks: the task was cancelled or failed before it finished.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub enum Ended {
-    /// It was asked to stop.
     Canceled,
-    /// It failed.
-    Failed {
-        /// What kind of failure it is.
-        kind: FailureKind,
-        /// What happened.
-        message: String,
-    },
+    Failed { kind: FailureKind, message: String },
 }
 
 impl Ended {
-    /// A failure.
+    /// Creates a failure of the given kind.
     pub fn failed(kind: FailureKind, message: impl Into<String>) -> Self {
         Ended::Failed { kind, message: message.into() }
     }
 
-    /// A fragment that this worker cannot build.
+    /// Creates the failure for a fragment that this worker cannot build.
     pub fn rejected(error: &DataFusionError) -> Self {
         Ended::failed(
             FailureKind::PlanRejected,
@@ -36,7 +30,8 @@ impl Ended {
         )
     }
 
-    /// The failure of operators that spill into `folders`: the error of a full disk names none.
+    /// Converts an operator error. If the disk is full, the message names the spill directories, which the
+    /// operating system's error does not.
     pub fn of_operators(error: DataFusionError, folders: &[PathBuf]) -> Self {
         if !is_disk_full(&error) {
             return Ended::from(error);
@@ -78,8 +73,8 @@ fn kind(error: &DataFusionError) -> FailureKind {
     }
 }
 
-/// Whether the system's own word below all that wraps it is that there is no space. Errors of connectors and of the exchange name
-/// their places themselves.
+/// Returns whether the root cause is a full disk. Ignores connector and shuffle errors, which already name
+/// their paths.
 fn is_disk_full(error: &DataFusionError) -> bool {
     let mut next = Some(error as &(dyn Error + 'static));
     while let Some(error) = next {
@@ -95,7 +90,7 @@ fn is_disk_full(error: &DataFusionError) -> bool {
     false
 }
 
-/// The kind of an error whose type is one of those that pass through DataFusion, or of its first cause that is.
+/// Classifies an error by the first known error type in its source chain.
 fn kind_of_any(error: &(dyn Error + 'static)) -> FailureKind {
     let mut next = Some(error);
     while let Some(error) = next {
@@ -173,7 +168,7 @@ fn kind_of_io(error: &io::Error) -> FailureKind {
     }
 }
 
-/// The error and its causes in one line, without the names of the types that it passed through.
+/// Formats an error and its causes as one line, without the prefixes that wrapping error types add.
 pub fn message(error: &DataFusionError) -> String {
     let text = match error {
         DataFusionError::Context(_, inner) | DataFusionError::Diagnostic(_, inner) => message(inner),
@@ -245,7 +240,7 @@ mod tests {
     #[test]
     fn a_full_disk_names_the_folders_that_operators_spill_into() {
         let full = io::Error::from(io::ErrorKind::StorageFull);
-        // As the writer of spilled batches passes it on.
+        // This is how DataFusion's spill writer wraps it.
         let full = io::Error::other(DataFusionError::from(full));
         let error = DataFusionError::from(ArrowError::from(full)).context("in a sort");
         let folders = [PathBuf::from("/a"), PathBuf::from("/b")];

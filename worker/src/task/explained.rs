@@ -1,4 +1,4 @@
-//! The failure that operators ended with; where a Parquet file or a full disk is to blame, which one.
+//! Adds context to an operator error: which Parquet file is corrupt, or which disk is full.
 
 use std::sync::Arc;
 
@@ -7,7 +7,7 @@ use thalweg_connectors::format::parquet_damage;
 
 use super::ended::Ended;
 
-/// Explains an error of a task in which DataFusion runs `plan`.
+/// Converts an error into a task failure. `plan` is searched for the Parquet file that caused it.
 pub async fn explained(
     plan: Option<&Arc<dyn ExecutionPlan>>,
     context: &TaskContext,

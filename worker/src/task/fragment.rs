@@ -1,4 +1,4 @@
-//! From a task's descriptor to operators that can run.
+//! Builds the executable DataFusion plan of a batch task from its descriptor.
 
 use std::sync::Arc;
 
@@ -11,26 +11,25 @@ use thalweg_plan::{
 
 use super::ended::Ended;
 
-/// A fragment ready to run.
+/// A decoded batch fragment that is ready to execute.
 pub struct Runnable {
-    /// Its root.
     pub plan: Arc<dyn ExecutionPlan>,
-    /// What its operators find their worker through.
+    /// The context built by [`with_extensions`].
     pub context: Arc<TaskContext>,
     /// The partitions that this subtask runs.
     pub partitions: Vec<RunPartition>,
 }
 
-/// A partition of a fragment that a subtask runs.
+/// One partition of a fragment, assigned to this subtask.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct RunPartition {
-    /// Its number in the vertex: names what a sink writes.
+    /// The partition's index in the vertex. Sinks use it to name their output.
     pub number: u32,
-    /// Its number in the plan that runs.
+    /// The partition's index in `Runnable::plan`. It is 0 if the plan was reduced to this partition.
     pub index: usize,
 }
 
-/// Refuses a fragment that another build has made.
+/// Rejects a fragment that was planned with a different `BUILD_ID`.
 pub fn check_build(descriptor: &TaskDescriptor) -> Result<(), Ended> {
     if descriptor.build_id != BUILD_ID {
         let message = format!(
@@ -42,7 +41,7 @@ pub fn check_build(descriptor: &TaskDescriptor) -> Result<(), Ended> {
     Ok(())
 }
 
-/// Decodes a batch task's fragment, gives its scans their splits and its leaves their life.
+/// Decodes a batch task's fragment, assigns the splits to its scans, and selects this subtask's partitions.
 pub fn build(descriptor: &TaskDescriptor, context: Arc<TaskContext>) -> Result<Runnable, Ended> {
     let rejected = |error: DataFusionError| Ended::rejected(&error);
     let plan = codec::decode(&descriptor.fragment.plan, &context).map_err(rejected)?;
@@ -55,7 +54,7 @@ pub fn build(descriptor: &TaskDescriptor, context: Arc<TaskContext>) -> Result<R
     };
     let (count, expected) =
         (plan.properties().partitioning.partition_count(), descriptor.fragment.partitions);
-    // Joins that spill may deal the rows of a whole plan to more partitions.
+    // Switching to sort-merge joins may add partitions if a single subtask runs the whole plan.
     if (count != expected as usize && !(is_whole && descriptor.spills_joins)) || descriptor.parallelism == 0 {
         let message = format!(
             "the fragment has {count} partitions where {expected} are announced for {} subtasks",
@@ -81,7 +80,7 @@ pub fn build(descriptor: &TaskDescriptor, context: Arc<TaskContext>) -> Result<R
     Ok(Runnable { plan, context, partitions })
 }
 
-/// The context through which a task's operators find their worker.
+/// Extends the job's context, so that the plan's leaves can open this task's input gates and the connectors.
 pub fn with_extensions(
     descriptor: &TaskDescriptor,
     job: &TaskContext,

@@ -1,5 +1,7 @@
-//! The tables that a task's rows look up: read before the first row comes, and again as often as they ask for it; or asked for the rows of
-//! some keys.
+//! Opens the tables of a task's lookup joins.
+//!
+//! A fully cached table is loaded before the first row and may be reloaded periodically. Other tables are
+//! queried by key as rows arrive.
 
 use std::{sync::Arc, time::Duration};
 
@@ -29,10 +31,10 @@ use crate::operator::{
     lookup_join::{line::Line, table::LookupTable},
 };
 
-/// How long is waited before a reading that failed is tried again; twice as long each time.
+/// The delay before the first retry of a failed load. It doubles with each further retry.
 const RETRY_DELAY: Duration = Duration::from_millis(200);
 
-/// Opens the tables of a chain, and begins to read them again and again where they ask for it.
+/// Opens the lookup tables of a chain and starts any periodic reloads.
 pub async fn open(
     chain: &[OperatorSpec],
     connectors: &Arc<BuiltinConnectors>,
@@ -56,7 +58,7 @@ pub async fn open(
     Ok(lookups)
 }
 
-/// The way to a table that is asked for rows by their key, and which answers are kept.
+/// Opens a table for lookups by key. Returns its request queues and its cache settings.
 fn line(
     spec: &LookupJoinSpec,
     by_key: &LookupByKey,
@@ -71,12 +73,13 @@ fn line(
     Ok((asker.listen(by_key.asking.capacity, answers), cache))
 }
 
+/// Loads a whole table into memory for a lookup join.
 struct Loader {
     source: Box<dyn LookupSource>,
     cache: FullCache,
     calc: Calc,
     keys: Vec<Arc<dyn PhysicalExpr>>,
-    /// The columns of the rows that are found.
+    /// The schema of the cached rows.
     schema: SchemaRef,
     table: String,
 }
@@ -96,7 +99,7 @@ impl Loader {
         Ok(Self { source, cache, calc: Calc::of(&plan)?, keys, schema, table: spec.table.path.to_string() })
     }
 
-    /// Reads the table, several times if need be.
+    /// Reads the whole table, with retries.
     async fn load(&self) -> Result<LookupTable> {
         let mut delay = RETRY_DELAY;
         for retries_left in (0..=self.cache.max_retries).rev() {
@@ -121,8 +124,8 @@ impl Loader {
         LookupTable::new(&self.schema, &rows, &self.keys)
     }
 
-    /// Hands over what is there after each interval, until nobody looks it up any more. What was there is looked up as long as
-    /// nothing new can be read.
+    /// Publishes a fresh copy after each interval, until the join drops its receiver. If a reload fails, the
+    /// previous copy stays in use.
     async fn reload(self, interval: Duration, hand_over: watch::Sender<Arc<LookupTable>>) {
         let mut begun = Instant::now();
         loop {

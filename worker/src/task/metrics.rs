@@ -1,4 +1,5 @@
-//! A task's counters as the leader sees them: our own, and what DataFusion's operators count.
+//! Builds the metrics that a task reports to the leader, from its own counters and DataFusion's operator
+//! metrics.
 
 use std::sync::Arc;
 
@@ -8,7 +9,7 @@ use thalweg_plan::exec::{ExchangeSourceExec, SKIPPED_ROWS};
 
 use crate::counters::TaskCounters;
 
-/// What a task has done so far.
+/// Returns the task's current totals.
 pub fn sample(counters: &TaskCounters, plan: Option<&Arc<dyn ExecutionPlan>>) -> TaskMetrics {
     let (input_watermark_ms, watermark_ms, is_idle) = counters.event_time.get();
     let mut metrics = TaskMetrics {
@@ -32,7 +33,8 @@ pub fn sample(counters: &TaskCounters, plan: Option<&Arc<dyn ExecutionPlan>>) ->
     if let Some(plan) = plan {
         add_operators(plan, &mut metrics, &mut operators_ns);
     }
-    // Operators that run tasks of their own are not seen by whoever polls the root; those without counters are not seen by DataFusion.
+    // Both measures undercount. Timing the root's polls misses operators that spawn tasks, and DataFusion
+    // misses operators without metrics.
     metrics.busy_ms = counters.busy_ns.get().max(operators_ns) / 1_000_000;
     let alive_ms = counters.alive.get().as_millis() as u64;
     metrics.idle_ms = alive_ms.saturating_sub(metrics.busy_ms + metrics.backpressured_ms);

@@ -1,5 +1,8 @@
-//! One attempt of one subtask: its fragment is decoded, its partitions are driven to their ends, its rows go to other tasks, into
-//! a sink or to the client, and how it ended is told once.
+//! Task execution. An attempt decodes its fragment, drives it to the end, and reports its outcome once. Its
+//! rows go to other tasks, to a sink or to the client.
+//!
+//! [`attempt`] is the entry point. Batch tasks are built in [`fragment`]. Streaming tasks are built in
+//! [`build_streaming`] and run in [`streaming`].
 
 pub mod ended;
 pub mod panic;

@@ -1,4 +1,5 @@
-//! Panics of tasks as messages. The payload of a panic does not say where it happened, so a hook notes it when it does.
+//! Turns a task's panic into a message with its source location. A panic payload has no location, so a panic
+//! hook records it.
 
 use std::{
     any::Any,
@@ -9,12 +10,12 @@ use std::{
 
 use parking_lot::Mutex;
 
-/// Panics that are remembered; only one that is being caught just now is looked up.
+/// How many recent panics are kept. A few suffice, because a panic is looked up as soon as it is caught.
 const REMEMBERED: usize = 32;
 
 static RECENT: Mutex<VecDeque<(String, String)>> = Mutex::new(VecDeque::new());
 
-/// Starts to note where panics happen. The hook that was there before still runs.
+/// Installs the hook that records panic locations, once per process. The previous hook still runs.
 pub fn note_locations() {
     static INSTALLED: Once = Once::new();
     INSTALLED.call_once(|| {
@@ -33,7 +34,7 @@ fn note(info: &PanicHookInfo<'_>) {
     recent.push_front((text(info.payload()).to_owned(), format!("{}:{}", location.file(), location.line())));
 }
 
-/// What a caught panic says, with its place.
+/// Formats a caught panic, with its location if that was recorded.
 pub fn message(payload: &(dyn Any + Send)) -> String {
     let text = text(payload);
     let recent = RECENT.lock();

@@ -1,7 +1,7 @@
-//! The rows of a query on their way to the client: one Arrow IPC stream, sent to the leader in chunks.
+//! Sends a query's rows towards the client, as one Arrow IPC stream that goes to the leader in chunks.
 //!
-//! A live result is read while it is made. Its chunks go out no faster than the reader takes them: each needs a credit, which
-//! comes back when it was taken.
+//! A live result is read while the query runs, and has flow control. Each chunk costs one credit, which is
+//! returned when the client has consumed the chunk.
 
 use std::sync::Arc;
 
@@ -20,30 +20,31 @@ use tokio::sync::{Mutex, Semaphore, mpsc};
 use super::ended::Ended;
 use crate::{counters::TaskCounters, exchange::block::BlockEncoder};
 
-/// Largest chunk.
+/// The maximum size of a chunk.
 const CHUNK_BYTES: usize = 256 << 10;
 
-/// Shared by the streams of a task; batches go out whole and in the order in which they come.
+/// The result stream of one task. The task's partitions share it, and their batches are sent whole, in
+/// arrival order.
 pub struct ResultOutput {
     state: Mutex<(BlockEncoder, Chunks)>,
 }
 
-/// What limits a live result.
+/// The flow control of a live result.
 pub struct Credit {
-    /// Chunks that may be sent.
+    /// One permit per chunk that may be sent.
     pub chunks: Arc<Semaphore>,
-    /// Where the time is counted that is spent waiting for them.
+    /// Time spent waiting for a permit is counted here as backpressure.
     pub counters: Arc<TaskCounters>,
 }
 
 impl ResultOutput {
-    /// An output for rows of `schema`. `leader` is the session that the task was ordered through: a chunk through another would leave
-    /// a gap.
+    /// Creates an output for rows of `schema`. `leader` must be the session in which the task was deployed,
+    /// because switching sessions could leave a gap in the stream.
     pub fn new(attempt: Attempt, leader: mpsc::Sender<ToLeader>, schema: &SchemaRef) -> Result<Self, Ended> {
         Self::over(Chunks { attempt, leader, unsent: Vec::new(), credit: None }, schema)
     }
 
-    /// The same for a reader who reads meanwhile; its columns go out at once.
+    /// Creates the output for a live result and sends the schema immediately.
     pub async fn live(
         attempt: Attempt,
         leader: mpsc::Sender<ToLeader>,
@@ -68,7 +69,7 @@ impl ResultOutput {
         chunks.flush().await
     }
 
-    /// Sends rows; says how many bytes they became.
+    /// Writes a batch and returns its encoded size.
     pub async fn write(&self, batch: &RecordBatch) -> Result<u64, Ended> {
         let mut state = self.state.lock().await;
         let (encoder, chunks) = &mut *state;
@@ -80,18 +81,18 @@ impl ResultOutput {
         Ok(bytes)
     }
 
-    /// Whether rows wait here that a reader could already have.
+    /// Returns whether a live result has buffered rows that are not sent yet.
     pub fn holds_back(&self) -> bool {
         let state = self.state.try_lock();
         state.is_ok_and(|state| state.1.credit.is_some() && !state.1.unsent.is_empty())
     }
 
-    /// Sends what waits.
+    /// Sends the buffered bytes as a chunk.
     pub async fn flush(&self) -> Result<(), Ended> {
         self.state.lock().await.1.flush().await
     }
 
-    /// Ends the stream. Without any rows it still tells their columns.
+    /// Ends the stream. An empty result still carries its schema.
     pub async fn finish(self) -> Result<(), Ended> {
         let (encoder, mut chunks) = self.state.into_inner();
         chunks.write(&encoder.finish().map_err(unencodable)?).await?;
@@ -103,12 +104,12 @@ fn unencodable(error: ArrowError) -> Ended {
     DataFusionError::from(error).into()
 }
 
-/// Bytes gathered to chunks.
+/// Buffers bytes and sends them as chunks.
 struct Chunks {
     attempt: Attempt,
     leader: mpsc::Sender<ToLeader>,
     unsent: Vec<u8>,
-    /// Of a live result.
+    /// Set only for a live result.
     credit: Option<Credit>,
 }
 

@@ -1,4 +1,5 @@
-//! Drives one partition of a fragment to its end.
+//! Drives one stream of a task to its end. A batch task has one stream per partition that it runs, and a
+//! streaming task has exactly one.
 
 use std::{
     panic::AssertUnwindSafe,
@@ -22,16 +23,16 @@ use super::{
 };
 use crate::{counters::TaskCounters, exchange::subpartition_queue::Demand};
 
-/// What one stream of a task runs.
+/// The operators that one stream runs.
 pub enum Work {
-    /// One partition of a batch's fragment.
+    /// One partition of a batch fragment.
     Partition(Arc<Runnable>, usize),
-    /// The chain of a streaming vertex.
+    /// The operator chain of a streaming task.
     Chain(Box<StreamingTask>),
 }
 
-/// Moves all rows into an output. However it ends, its operators are dropped, and a sink is withdrawn
-/// unless it ends well.
+/// Writes all rows of `work` to `output` and returns the sink's committable. If the work fails, panics or is
+/// cancelled, the sink is aborted. The operators are dropped in every case.
 pub async fn drive(
     mut work: Work,
     mut output: StreamOutput,
@@ -101,7 +102,7 @@ async fn move_rows(
     Ok(())
 }
 
-/// Counts the time that is spent computing, not waiting.
+/// Adds the time spent polling a future to the task's busy time.
 struct Timed<'a, F> {
     future: Pin<Box<F>>,
     counters: &'a TaskCounters,

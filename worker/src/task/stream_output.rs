@@ -1,4 +1,4 @@
-//! Where the rows of one of a task's streams go: over its edges, and into its sink or to the client.
+//! Fans out one stream's rows and signals to the task's output edges, and to its sink or the client.
 
 use std::{sync::Arc, time::Duration};
 
@@ -20,31 +20,31 @@ use crate::{
     watermark::Watermark,
 };
 
-/// A sink that cannot be withdrawn in this time is left to the abort of the job.
+/// If aborting a sink takes longer, the cleanup is left to the abort of the whole job.
 const ABORT_TIMEOUT: Duration = Duration::from_secs(10);
 
-/// The outputs of one stream.
+/// All destinations of one stream's rows.
 pub struct StreamOutput {
     edges: Vec<PartitionWriter>,
-    /// The edge that has late rows only.
+    /// The side output for late rows.
     late: Option<PartitionWriter>,
     last: LastOutput,
     counters: Arc<TaskCounters>,
 }
 
-/// Waits for what comes next, but not while rows wait in an output that a consumer could already have.
+/// Flushes an output whose rows have been buffered for too long while the stream waits for input.
 pub struct BufferTimeout {
     timeout: Duration,
     held_since: Option<Instant>,
 }
 
 impl BufferTimeout {
-    /// Rows are held back for at most this long.
+    /// Creates a timer that lets rows stay buffered for `timeout`.
     pub fn new(timeout: Duration) -> Self {
         Self { timeout, held_since: None }
     }
 
-    /// The next item. What `output` has held back for too long is sent meanwhile.
+    /// Waits for the next item, and flushes `output` if the timeout expires first.
     pub async fn next<S: Stream + Unpin>(
         &mut self,
         items: &mut S,
@@ -62,18 +62,17 @@ impl BufferTimeout {
     }
 }
 
-/// Where rows leave the job.
+/// The destination of rows that leave the job at this task.
 pub enum LastOutput {
-    /// Not here.
+    /// The task writes only to edges.
     None,
-    /// Into a table.
     Sink(Box<dyn SinkWriter>),
-    /// To the client.
+    /// The rows go to the client.
     Result(Arc<ResultOutput>),
 }
 
 impl StreamOutput {
-    /// An output over all of a task's edges, of which one may be for late rows, and one more.
+    /// Creates a writer for each of `edges`. The edge named by `late` receives only late rows.
     pub fn new(
         edges: &[Arc<ResultPartition>],
         late: Option<EdgeId>,
@@ -87,7 +86,7 @@ impl StreamOutput {
         Ok(Self { edges, late, last, counters })
     }
 
-    /// Writes rows; `Over` if nobody wants any more.
+    /// Writes a batch to every destination. Returns `Demand::Over` if no destination wants more.
     pub async fn write(&mut self, batch: RecordBatch) -> Result<Demand, Ended> {
         let mut demand = if self.edges.is_empty() { Demand::Wanted } else { Demand::Over };
         for edge in &mut self.edges {
@@ -110,7 +109,7 @@ impl StreamOutput {
         Ok(Demand::Wanted)
     }
 
-    /// Writes rows that came too late to where they are wanted.
+    /// Writes late rows to the side output, if there is one.
     pub async fn write_late(&mut self, batch: RecordBatch) -> Result<(), Ended> {
         if let Some(late) = &mut self.late {
             let _demand = late.write(batch).await?;
@@ -118,7 +117,7 @@ impl StreamOutput {
         Ok(())
     }
 
-    /// Tells the tasks behind something, after all rows before it.
+    /// Sends a signal downstream after all earlier rows. A sink is informed of watermarks and idleness.
     pub async fn signal(&mut self, signal: Signal) -> Result<(), Ended> {
         if let LastOutput::Sink(writer) = &mut self.last {
             match &signal {
@@ -133,7 +132,7 @@ impl StreamOutput {
         Ok(())
     }
 
-    /// Hands a barrier on, after all rows before it; returns what a sink leaves at it.
+    /// Forwards a barrier after all earlier rows, and returns the sink's prepared commit.
     pub async fn barrier(&mut self, barrier: &Barrier) -> Result<Prepared, Ended> {
         self.signal(Signal::Barrier(barrier.clone())).await?;
         match &mut self.last {
@@ -142,13 +141,13 @@ impl StreamOutput {
         }
     }
 
-    /// Whether rows wait here that a consumer could already have.
+    /// Returns whether rows are buffered that a consumer may be waiting for.
     pub fn holds_back(&self) -> bool {
         let result = matches!(&self.last, LastOutput::Result(result) if result.holds_back());
         result || self.edges.iter().chain(&self.late).any(PartitionWriter::holds_back)
     }
 
-    /// Sends what waits.
+    /// Sends the rows buffered for edges and for a live result.
     pub async fn flush(&mut self) -> Result<(), Ended> {
         for edge in self.edges.iter_mut().chain(&mut self.late) {
             edge.flush().await?;
@@ -159,7 +158,7 @@ impl StreamOutput {
         }
     }
 
-    /// Completes this stream's part of the outputs.
+    /// Flushes the outputs, finishes the sink and returns its committable.
     pub async fn finish(mut self) -> Result<Option<Committable>, Ended> {
         self.flush().await?;
         let LastOutput::Sink(writer) = self.last else { return Ok(None) };
@@ -168,7 +167,7 @@ impl StreamOutput {
         Ok(outcome.committable)
     }
 
-    /// Withdraws what the sink has staged.
+    /// Discards the sink's staged output.
     pub async fn abort(self) {
         let LastOutput::Sink(writer) = self.last else { return };
         if tokio::time::timeout(ABORT_TIMEOUT, writer.abort()).await.is_err() {

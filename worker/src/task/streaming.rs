@@ -1,4 +1,5 @@
-//! A subtask of a streaming vertex: what arrives passes its chain, in order, into its outputs.
+//! The event loop of a streaming task. It feeds input through the operator chain to the outputs, and handles
+//! barriers, processing-time timers, buffer timeouts and lookup results in between.
 
 use std::{
     collections::BTreeSet,
@@ -32,34 +33,32 @@ use crate::{
     watermark::{TimeChange, Watermark},
 };
 
-/// A chain ready to run.
+/// An operator chain with its input and checkpointing, ready to run.
 pub struct StreamingTask {
-    /// Where its rows come from.
     pub input: TaskInput,
-    /// Its operators.
     pub chain: Chain,
-    /// Tells when answers may have come that its operators wait for.
+    /// Notified when results of asynchronous lookups may be ready.
     pub answers: Arc<Notify>,
-    /// What its source finds the worker through.
+    /// Used to add context to errors.
     pub context: Arc<TaskContext>,
-    /// How it takes part in checkpoints.
     pub checkpointing: Checkpointing,
-    /// Operators that stood before its chain and had said all they had to say before a restore: nothing more comes.
+    /// The uids of leading operators that had finished in the restored checkpoint and were removed from the
+    /// chain. If there are any, the task reads no input.
     pub over: BTreeSet<String>,
-    /// Whether its operators know that event time has come to its end.
+    /// Whether the chain has received the final watermark.
     pub at_end: bool,
-    /// When it said last that rows come too late.
+    /// When the last warning about late rows was logged.
     pub late_told: Option<Instant>,
-    /// The edge over which rows go that come too late, if anybody wants them.
+    /// The side output edge for late rows, if any.
     pub late: Option<EdgeId>,
-    /// What its sink is opened with, if it has one.
+    /// The settings for opening the sink, if the task has one.
     pub sink: Option<StreamSink>,
 }
 
-/// How often it is said at most that rows come too late.
+/// The minimum time between two warnings about late rows.
 const LATE_TOLD_INTERVAL: Duration = Duration::from_secs(60);
 
-/// Whether a task goes on.
+/// Whether the event loop continues.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 enum Flow {
     GoesOn,
@@ -67,7 +66,7 @@ enum Flow {
 }
 
 impl StreamingTask {
-    /// The plan of its source, to tell more about errors.
+    /// Returns the source's scan plan, for adding context to errors.
     pub fn source(&self) -> Option<&Arc<dyn ExecutionPlan>> {
         match &self.input {
             TaskInput::Source(source) => source.plan(),
@@ -75,7 +74,7 @@ impl StreamingTask {
         }
     }
 
-    /// Moves everything from the inputs through the chain into the outputs, until all inputs have ended or a barrier ends the job.
+    /// Runs the event loop until the input ends, no more rows are wanted, or a barrier stops the job.
     pub async fn run(
         &mut self,
         output: &mut StreamOutput,
@@ -83,13 +82,13 @@ impl StreamingTask {
         counters: &TaskCounters,
     ) -> Result<(), Ended> {
         let mut out = Vec::new();
-        // What was over before a restore stays over, whatever is still to be read.
+        // Operators that had finished in the checkpoint stay finished, even if the source has more data.
         if !self.over.is_empty() {
             return self.finish(&mut out, output, counters).await;
         }
         let mut held_since = None;
         loop {
-            // A source that never waits must let others run.
+            // Yield regularly, even if the source is always ready.
             tokio::task::consume_budget().await;
             if self.chain.is_over() {
                 return self.finish(&mut out, output, counters).await;
@@ -147,7 +146,8 @@ impl StreamingTask {
         }
     }
 
-    /// Nobody wants more: what was read stays read.
+    /// Waits for a pending snapshot, then records the final one, so that a restore does not read the input
+    /// again.
     async fn leave(&mut self) -> Result<(), Ended> {
         self.checkpointing.stored().await;
         let mut finished = std::mem::take(&mut self.over);
@@ -156,7 +156,7 @@ impl StreamingTask {
         Ok(())
     }
 
-    /// Moves what arrived through the chain.
+    /// Feeds one input element to the chain.
     fn take(&mut self, arrival: Arrival, out: &mut Vec<Element>) -> Result<(), DataFusionError> {
         match arrival {
             Arrival::Rows(side, batch) => {
@@ -177,7 +177,8 @@ impl StreamingTask {
         self.chain.watermark(watermark, out)
     }
 
-    /// All of the input has come.
+    /// Handles the end of the input. Emits the final watermark, unless the source was stopped for a
+    /// savepoint.
     async fn finish(
         &mut self,
         out: &mut Vec<Element>,
@@ -194,7 +195,8 @@ impl StreamingTask {
         self.leave().await
     }
 
-    /// Nothing more comes: waits until no operator waits any more. Each of their questions has its time.
+    /// Waits for all pending lookups and emits their results. This terminates because each lookup has a
+    /// deadline.
     async fn settle(
         &mut self,
         out: &mut Vec<Element>,
@@ -220,7 +222,7 @@ impl StreamingTask {
         self.emit(out, output, counters).await
     }
 
-    /// Counts rows that came too late, and says so now and then.
+    /// Updates the count of late rows and logs a rate-limited warning.
     fn note_late(&mut self, counters: &TaskCounters) {
         let late = self.chain.late_rows();
         let new = late.saturating_sub(counters.records_late.get());
@@ -235,7 +237,8 @@ impl StreamingTask {
         }
     }
 
-    /// Keeps what there is at a barrier and hands the barrier on.
+    /// Runs the synchronous phase of a checkpoint: snapshots the source and the operators, and forwards the
+    /// barrier.
     async fn barrier(
         &mut self,
         barrier: Barrier,
@@ -256,7 +259,8 @@ impl StreamingTask {
         self.explain(handed_on).await?;
         self.emit(out, output, counters).await?;
         if barrier.then != AfterBarrier::GoOn && self.at_end {
-            // This is all there will be of it: who goes on from here takes its operators for finished.
+            // A job restored from this savepoint treats the operators as finished, so pending lookups must
+            // complete first.
             self.settle(out, output, counters).await?;
         }
         let source = self.source_state()?;
@@ -269,12 +273,12 @@ impl StreamingTask {
         if then == AfterBarrier::GoOn {
             return Ok(Flow::GoesOn);
         }
-        // The leader must know what was kept before it learns that the task is over.
+        // The leader must receive the acknowledgement before the task's final state.
         self.leave().await?;
         Ok(Flow::Over)
     }
 
-    /// Sends what has come out of a chain, and all that still follows from what it took.
+    /// Sends the chain's output, and resumes the chain until it has nothing more to emit.
     async fn emit(
         &mut self,
         out: &mut Vec<Element>,
@@ -336,7 +340,8 @@ impl StreamingTask {
         }
     }
 
-    /// The outcome of operators, its error with what is known of it. The operators themselves are not waited beside.
+    /// Converts an operator error into a task failure. This is not an `async fn`, so that `&self` and the
+    /// operators are not held across the await.
     fn explain<T: Send>(
         &self,
         outcome: Result<T, DataFusionError>,

@@ -1,4 +1,4 @@
-//! Two vertices on two workers, joined by an edge.
+//! Tests exchanges between two vertices on two workers.
 
 use std::sync::Arc;
 
@@ -18,7 +18,7 @@ use crate::{
 const ROWS: i64 = 200_000;
 const KEYS: i64 = 1000;
 
-/// Two partitions of rows with a number, a key and a text.
+/// Returns a plan with two partitions, whose rows have a number, a key and a string.
 async fn producer() -> Arc<dyn ExecutionPlan> {
     let half = |from: i64, to: i64| {
         format!(
@@ -32,7 +32,8 @@ async fn producer() -> Arc<dyn ExecutionPlan> {
     plan
 }
 
-/// Runs two producers and two consumers, one of each on each worker; returns the consumers' rows as (key, count, sum).
+/// Runs one producer and one consumer on each of two workers. Returns the consumers' rows as (key, count,
+/// sum).
 async fn two_stages(kind: ExchangeKind, partitioning: &Partitioning, consumer: &str) -> Vec<(i64, i64, i64)> {
     let mut workers = [TestWorker::start("left").await, TestWorker::start("right").await];
     let producer = producer().await;
@@ -47,7 +48,7 @@ async fn two_stages(kind: ExchangeKind, partitioning: &Partitioning, consumer: &
         workers.iter().zip(0..).map(|(worker, index)| worker.location(attempt(0, index), EDGE)).collect();
     let consume = |index| task(attempt(1, index), &consumer, 2).reading(EDGE, kind, &producers);
     if kind == ExchangeKind::Pipelined {
-        // Consumers may come first.
+        // A consumer may be deployed before its producers.
         workers[0].deploy([consume(0)]).await;
     }
     for (worker, index) in workers.iter().zip(0..) {
@@ -89,7 +90,7 @@ async fn by_hash(kind: ExchangeKind) {
     assert_eq!(found.len(), KEYS as usize, "each key must meet in one place");
     let count = ROWS / KEYS;
     for (key, (found_key, found_count, sum)) in (0..KEYS).zip(found) {
-        // key + KEYS * (0..count), where the first of key 0 is KEYS itself.
+        // The values are `first + KEYS * i`. They start at 1, so the first value of key 0 is `KEYS`.
         let first = if key == 0 { KEYS } else { key };
         assert_eq!(
             (found_key, found_count, sum),
@@ -108,7 +109,7 @@ async fn equal_keys_meet_after_the_producers_finished() {
     by_hash(ExchangeKind::Blocking).await;
 }
 
-/// All rows of a partition as one row, without any exchange inside.
+/// Keeps every thousandth row, and needs no exchange of its own.
 const PASS: &str = "SELECT v AS k, v AS c, v AS s FROM input WHERE v % 1000 = 0";
 
 #[tokio::test]
@@ -155,7 +156,7 @@ async fn a_slow_consumer_stops_its_producer() {
     let endless = plan("SELECT value AS v FROM generate_series(1, 1000000000000)", 1, None).await;
     let producer: Attempt = attempt(0, 0);
     let task = task(producer, &fragment(&endless), 1);
-    // Nobody reads.
+    // No consumer is deployed.
     worker.deploy([task.writing(EDGE, ExchangeKind::Pipelined, &Partitioning::Single, 1)]).await;
     let mut before = 0;
     let mut unchanged = 0;

@@ -1,4 +1,4 @@
-//! What goes wrong, and what the leader is told.
+//! Tests how task failures and cancellations are reported to the leader.
 
 use std::{fs, path::PathBuf};
 
@@ -55,13 +55,13 @@ async fn a_cancelled_task_stops_and_says_so_once() {
         worker.order(ToWorker::Cancel { term: TERM, attempt: attempt(0, 0) }).await;
     }
     assert_eq!(worker.end_of(attempt(0, 0)).await, TaskUpdate::Canceled);
-    // An attempt that the worker never saw is as good as cancelled.
+    // An unknown attempt is reported as cancelled.
     worker.order(ToWorker::Cancel { term: TERM, attempt: attempt(5, 5) }).await;
     assert_eq!(worker.end_of(attempt(5, 5)).await, TaskUpdate::Canceled);
     worker.forget().await;
 }
 
-/// Deploys a consumer of what `producer` announces, on `worker`; returns its failure.
+/// Deploys a consumer of the partition at `location` and returns its failure.
 async fn consumer_failure(
     worker: &mut TestWorker,
     kind: ExchangeKind,
@@ -87,7 +87,7 @@ async fn output_that_is_not_there_names_its_producer() {
         assert_eq!(kind, lost());
         assert!(message.contains("does not hold it"), "{message}");
         workers[1].forget().await;
-        // The attempt is free again once its job is forgotten.
+        // Use a fresh worker, so that the same attempt can be deployed again.
         workers[1] = TestWorker::start("asking again").await;
     }
 }
@@ -97,7 +97,7 @@ async fn a_worker_that_cannot_be_reached_is_a_lost_producer() {
     let mut worker = TestWorker::start("asking").await;
     let mut location = worker.location(attempt(0, 0), EDGE);
     location.worker.0 = "gone".to_owned();
-    // A port that was just free.
+    // Find a port on which nothing listens.
     let listener = std::net::TcpListener::bind("127.0.0.1:0").unwrap();
     location.data_address = listener.local_addr().unwrap().to_string();
     drop(listener);

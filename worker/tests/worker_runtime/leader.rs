@@ -1,4 +1,4 @@
-//! A leader that does what the test says: starts workers, gives orders, collects what they report.
+//! A fake leader for tests. It starts workers, sends them commands and collects their reports.
 
 use std::{
     collections::HashMap,
@@ -24,7 +24,7 @@ use tokio::time::timeout;
 
 pub const JOB: JobId = JobId(7);
 pub const TERM: Term = Term(1);
-/// Nothing in these tests takes nearly so long.
+/// Far longer than any of these tests should take.
 const PATIENCE: Duration = Duration::from_secs(60);
 
 /// One worker and the leader's end of its session.
@@ -51,7 +51,7 @@ pub fn config(name: &str, tmp: &Path) -> WorkerConfig {
     }
 }
 
-/// What a worker with a secret proves itself by.
+/// Returns credentials with the given cluster secret.
 pub fn knowing(secret: &str) -> Trust {
     Trust { secret: Some(ClusterSecret::new(secret).unwrap()), ..Trust::default() }
 }
@@ -98,7 +98,7 @@ impl TestWorker {
         self.order(ToWorker::Deploy { term: TERM, tasks: tasks.into_iter().map(Arc::new).collect() }).await;
     }
 
-    /// Takes in the next message.
+    /// Receives and records the next message.
     pub async fn step(&mut self) {
         match timeout(PATIENCE, self.session.receiver.recv()).await.expect("the worker went silent") {
             Some(ToLeader::Heartbeat { .. }) => self.heartbeats += 1,
@@ -115,7 +115,7 @@ impl TestWorker {
         }
     }
 
-    /// How a task ended.
+    /// Waits for a task's final state.
     pub async fn end_of(&mut self, attempt: Attempt) -> TaskUpdate {
         let waiting = async {
             loop {
@@ -146,14 +146,14 @@ impl TestWorker {
         }
     }
 
-    /// The rows of a task that finished.
+    /// Waits for a task to finish and returns its result rows.
     pub async fn rows(&mut self, attempt: Attempt) -> Vec<RecordBatch> {
         self.finished(attempt).await;
         let bytes = self.results.remove(&attempt).expect("at least the schema");
         StreamReader::try_new(bytes.as_slice(), None).unwrap().map(Result::unwrap).collect()
     }
 
-    /// Lets heartbeats pass until a condition holds.
+    /// Processes messages until the condition holds. Heartbeats ensure that it is checked regularly.
     pub async fn until(&mut self, what: &str, mut holds: impl FnMut(&Worker) -> bool) {
         let waiting = async {
             while !holds(&self.worker) {
@@ -163,12 +163,12 @@ impl TestWorker {
         timeout(PATIENCE, waiting).await.unwrap_or_else(|_| panic!("never came true: {what}"));
     }
 
-    /// Ends the job and sees that nothing of it is left.
+    /// Ends the job and checks that it leaves no memory, partitions or files.
     pub async fn forget(&mut self) {
         self.end_job(false).await;
     }
 
-    /// The same of a job that has ended without this worker.
+    /// Like `forget`, for a job that ended while this worker was away.
     pub async fn abandon(&mut self) {
         self.end_job(true).await;
     }
@@ -178,7 +178,7 @@ impl TestWorker {
         self.until("all memory is given back", |worker| worker.memory_used_bytes() == 0).await;
         self.until("no partition is held", |worker| worker.partitions_held() == 0).await;
         let tmp = self.tmp.path().to_owned();
-        // A partition is let go of first, its file removed next.
+        // A file is deleted shortly after its partition leaves the store.
         self.until("no file is left", |_| shuffle_files(&tmp).is_empty()).await;
     }
 
@@ -191,7 +191,7 @@ impl TestWorker {
     }
 }
 
-/// The shuffle files of the one worker below a temporary folder.
+/// Lists the shuffle files of the only worker that uses `tmp`.
 pub fn shuffle_files(tmp: &Path) -> Vec<PathBuf> {
     let folder = std::fs::read_dir(tmp).unwrap().next().unwrap().unwrap().path();
     let paths = std::fs::read_dir(folder).unwrap().map(|entry| entry.unwrap().path());
@@ -202,7 +202,7 @@ pub fn attempt(vertex: u32, index: u32) -> Attempt {
     Attempt { job: JOB, subtask: SubtaskId { vertex: VertexId(vertex), index }, number: 0 }
 }
 
-/// A task that sends its rows to the client.
+/// Describes a task that sends its rows to the client.
 pub fn task(attempt: Attempt, fragment: &Fragment, parallelism: u32) -> TaskDescriptor {
     TaskDescriptor {
         attempt,
@@ -223,7 +223,7 @@ pub fn task(attempt: Attempt, fragment: &Fragment, parallelism: u32) -> TaskDesc
 }
 
 pub trait Wired {
-    /// The same task, writing over an edge instead of to the client.
+    /// Makes the task write to an edge instead of to the client.
     fn writing(
         self,
         edge: EdgeId,
@@ -231,7 +231,7 @@ pub trait Wired {
         partitioning: &Partitioning,
         subpartitions: u32,
     ) -> Self;
-    /// The same task, reading over an edge.
+    /// Adds an input edge to the task.
     fn reading(self, edge: EdgeId, kind: ExchangeKind, producers: &[ResultPartitionLocation]) -> Self;
 }
 
@@ -258,7 +258,7 @@ impl Wired for TaskDescriptor {
 }
 
 impl TestWorker {
-    /// Whether a task's end was reported so far.
+    /// Returns whether the task's final state has been received.
     pub fn has_ended(&self, attempt: Attempt) -> bool {
         self.ended.contains_key(&attempt)
     }

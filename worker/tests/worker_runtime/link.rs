@@ -1,4 +1,4 @@
-//! The session with the leader: what a worker does when it is refused, told to stop, or left alone.
+//! Tests the session with the leader: rejection, shutdown, fencing and reconnection.
 
 use std::{
     sync::Arc,
@@ -56,7 +56,7 @@ async fn orders_of_a_replaced_leader_are_refused() {
     worker.order(ToWorker::Deploy { term: TERM, tasks: tasks(0) }).await;
     worker.order(ToWorker::Cancel { term: TERM, attempt: attempt(9, 9) }).await;
     worker.order(ToWorker::Cancel { term: Term(TERM.0 + 1), attempt: attempt(8, 8) }).await;
-    // Orders are carried out in turn, so the answer to the old leader's cancel would have come first.
+    // Commands are handled in order, so a reply to the old leader's `Cancel` would have arrived first.
     assert_eq!(worker.end_of(attempt(8, 8)).await, TaskUpdate::Canceled);
     assert!(!worker.has_ended(attempt(9, 9)));
     worker.finished(attempt(0, 0)).await;
@@ -73,7 +73,7 @@ async fn a_worker_that_cannot_bind_says_which_port() {
     assert!(error.to_string().contains(&taken.local_addr().unwrap().to_string()), "{error}");
 }
 
-/// Takes the next worker session at a control port, as far as its registration.
+/// Accepts the next worker session and reads its registration.
 async fn accept(control: &TcpListener) -> (Session<ToWorker, ToLeader>, Registration) {
     let (mut stream, _) = control.accept().await.unwrap();
     let mut request = Vec::new();
@@ -90,7 +90,7 @@ async fn accept(control: &TcpListener) -> (Session<ToWorker, ToLeader>, Registra
     }
 }
 
-/// The next reports of tasks' ends, by vertex.
+/// Waits for `count` final task states and returns them sorted by vertex.
 async fn ends(session: &mut Session<ToWorker, ToLeader>, count: usize) -> Vec<(u32, TaskUpdate)> {
     let mut ends = Vec::new();
     while ends.len() < count {
@@ -140,7 +140,7 @@ async fn a_worker_finds_its_leader_again_and_tells_what_it_runs_and_holds() {
     told.sort_by_key(|(attempt, _)| attempt.subtask);
     assert_eq!(told.iter().map(|(attempt, _)| *attempt).collect::<Vec<_>>(), [attempt(0, 0), attempt(1, 0)]);
     assert!(matches!(&told[0].1, TaskUpdate::Finished { .. }), "{told:?}");
-    // Rows that went through the first session may not have arrived.
+    // Result rows sent in the first session may have been lost.
     let TaskUpdate::Failed { failure, .. } = &told[1].1 else { panic!("{told:?}") };
     assert_eq!(failure.kind, FailureKind::Io);
     second.sender.send(welcome()).await.unwrap();

@@ -1,4 +1,5 @@
-//! Real workers driven by a hand-made leader: plans made by DataFusion in, rows and reports out.
+//! Tests real workers against a fake leader, which deploys DataFusion plans and checks the rows and reports
+//! that come back.
 
 #![allow(clippy::unwrap_used, reason = "a test that cannot go on has failed")]
 

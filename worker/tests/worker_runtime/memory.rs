@@ -1,4 +1,4 @@
-//! Operators that need more memory than the worker has.
+//! Tests operators that need more memory than the worker has.
 
 use std::sync::Arc;
 
@@ -14,7 +14,7 @@ use crate::{
     plans::{fragment, plan, plan_for},
 };
 
-/// Leaves the pool its minimum of 32 MiB.
+/// A process budget that results in the minimum pool size, 32 MiB.
 const LITTLE: u64 = 160 << 20;
 
 async fn spilling(sql: &str) -> (Vec<i64>, u64) {
@@ -49,7 +49,7 @@ async fn an_aggregate_spills_and_stays_right() {
     assert_eq!(numbers, [700_000]);
 }
 
-/// Rows of a kilobyte.
+/// Each row is about a kilobyte.
 #[tokio::test]
 async fn a_sort_of_wide_rows_spills_in_the_smallest_pool() {
     let sql = "SELECT value AS v, repeat('0123456789', 100) || CAST(value AS STRING) AS t \
@@ -59,7 +59,7 @@ async fn a_sort_of_wide_rows_spills_in_the_smallest_pool() {
     assert!(numbers.iter().copied().eq((1..=60_000).rev()));
 }
 
-/// A join whose build side is larger than the pool, planned where memory is plenty.
+/// A join whose build side exceeds the pool. It is planned with unlimited memory, so it becomes a hash join.
 const JOIN: &str = "SELECT count(a.v) AS n FROM (SELECT value * 7919 AS v FROM generate_series(1, 3000000)) a \
                     JOIN (SELECT value * 7919 AS w FROM generate_series(1, 3000000)) b ON a.v = b.w";
 

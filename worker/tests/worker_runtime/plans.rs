@@ -1,4 +1,4 @@
-//! Fragments made by DataFusion's own planner. Where a query names the table `input`, it reads an edge.
+//! Builds test fragments with DataFusion's planner. In a query, the table `input` stands for an input edge.
 
 use std::sync::Arc;
 
@@ -21,11 +21,11 @@ use thalweg_plan::{
 
 pub const EDGE: EdgeId = EdgeId(0);
 
-/// What a fragment reads over [`EDGE`].
+/// A table that reads from [`EDGE`].
 #[derive(Debug)]
 pub struct Input {
     pub schema: SchemaRef,
-    /// The column that its rows are hashed by.
+    /// The column by which the rows are hash-partitioned.
     pub key: Option<&'static str>,
     pub partitions: usize,
 }
@@ -63,12 +63,12 @@ impl TableProvider for Input {
     }
 }
 
-/// The physical plan of a query, for plenty of memory.
+/// Plans a query for unlimited memory.
 pub async fn plan(sql: &str, threads: u32, input: Option<Input>) -> Arc<dyn ExecutionPlan> {
     plan_for(RuntimeEnv::default(), sql, threads, input).await
 }
 
-/// The physical plan of a query that will run in such an environment.
+/// Plans a query for the given runtime environment.
 pub async fn plan_for(
     environment: RuntimeEnv,
     sql: &str,
@@ -83,7 +83,7 @@ pub async fn plan_for(
     context.sql(sql).await.unwrap().create_physical_plan().await.unwrap()
 }
 
-/// The plan as a task receives it.
+/// Encodes a plan as a batch fragment.
 pub fn fragment(plan: &Arc<dyn ExecutionPlan>) -> Fragment {
     Fragment {
         mode: RuntimeMode::Batch,
@@ -93,7 +93,7 @@ pub fn fragment(plan: &Arc<dyn ExecutionPlan>) -> Fragment {
     }
 }
 
-/// Hash partitioning by one column of a producer's rows.
+/// Returns a hash partitioning on one of the producer's columns.
 pub fn hash(column: &str, producer: &Arc<dyn ExecutionPlan>) -> Partitioning {
     let expression = col(column, &producer.schema()).unwrap();
     Partitioning::Hash {

@@ -1,4 +1,4 @@
-//! Rows for the client.
+//! Tests tasks that send their rows to the client.
 
 use arrow::{array::AsArray as _, datatypes::Int64Type};
 use thalweg_graph::FailureKind;

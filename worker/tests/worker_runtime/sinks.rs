@@ -1,4 +1,4 @@
-//! Rows into tables.
+//! Tests tasks that write to sinks.
 
 use std::{collections::BTreeMap, sync::Arc};
 

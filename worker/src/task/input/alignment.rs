@@ -1,5 +1,7 @@
-//! A source keeps pace with the others of its group: it tells the leader how far it has come, hears how far the slowest allows it to go, and
-//! reads no further before that.
+//! Watermark alignment for one source subtask.
+//!
+//! The source periodically reports its watermark. The leader replies with the highest watermark that the
+//! slowest source of the group allows, and the source pauses while it is beyond that.
 
 use std::{sync::Arc, time::Duration};
 
@@ -13,18 +15,18 @@ use tokio::{
 
 use crate::{counters::EventTime, leader::Leader};
 
-/// One source's part in its group.
+/// One source subtask's membership in an alignment group.
 pub struct Alignment {
     spec: WatermarkAlignment,
     attempt: Attempt,
     leader: Arc<Leader>,
-    /// What the leader allows.
+    /// The highest allowed watermark, in milliseconds.
     allowed: watch::Receiver<i64>,
     next_report: Instant,
 }
 
 impl Alignment {
-    /// A source that has read nothing.
+    /// Creates the state, with the first report due immediately.
     pub fn new(
         spec: WatermarkAlignment,
         attempt: Attempt,
@@ -34,12 +36,12 @@ impl Alignment {
         Self { spec, attempt, leader, allowed, next_report: Instant::now() }
     }
 
-    /// Whether it must wait for the others.
+    /// Returns whether the source must pause until the rest of its group catches up.
     pub fn is_ahead(&self, watermark_ms: Option<i64>) -> bool {
         watermark_ms.is_some_and(|watermark| watermark > *self.allowed.borrow())
     }
 
-    /// Tells the leader how far it has come when it is time, or waits for what the leader says.
+    /// Waits until a report is due and sends it, or until the leader changes the allowed watermark.
     pub async fn keep_pace(&mut self, event_time: &EventTime) {
         tokio::select! {
             () = sleep_until(self.next_report) => {
@@ -47,7 +49,7 @@ impl Alignment {
                 self.next_report = Instant::now() + Duration::from_millis(self.spec.update_interval_ms);
             }
             changed = self.allowed.changed() => if changed.is_err() {
-                // The attempt is over.
+                // The sender was dropped because the attempt has ended.
                 std::future::pending::<()>().await;
             },
         }
@@ -61,7 +63,7 @@ impl Alignment {
             watermark_ms: watermark_ms.filter(|_| !is_idle),
             max_drift_ms: self.spec.max_drift_ms,
         };
-        // What is not heard now, is said again.
+        // A dropped report does no harm, because another follows.
         if let Some(session) = self.leader.session() {
             let _ = session.try_send(message);
         }

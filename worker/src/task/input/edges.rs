@@ -1,7 +1,9 @@
-//! Everything that the edges into a vertex bring: rows as they come, event time and barriers aligned over all producers.
+//! Merges the input edges of a streaming task. Rows pass through as they arrive, while watermarks and
+//! barriers are aligned across all producers.
 //!
-//! A producer whose barrier has come is not read until the barriers of all others have come too (aligned checkpoints: Carbone et al.,
-//! Lightweight asynchronous snapshots for distributed dataflows, 2015). What it sends meanwhile waits in the bounded queues of the exchange.
+//! Once a producer's barrier has arrived, that producer is not read until all other barriers have arrived
+//! too. Its data waits in the exchange's bounded queues meanwhile. (Aligned checkpoints: Carbone et al.,
+//! Lightweight asynchronous snapshots for distributed dataflows, 2015.)
 
 use std::{
     collections::BTreeSet,
@@ -23,7 +25,7 @@ use crate::{
     watermark::{AlignedWatermark, Watermark},
 };
 
-/// One producer's events, with the number of the input that it is.
+/// One producer's event stream and its input index.
 struct Producer {
     input: usize,
     events: BoxStream<'static, Result<Event>>,
@@ -40,23 +42,23 @@ impl futures::Stream for Producer {
     }
 }
 
-/// All producers over the edges into a vertex.
+/// The combined input from all producers on a task's input edges.
 pub struct EdgeInput {
     sides: Vec<Side>,
-    /// Those that are read.
+    /// The producers that are being polled.
     reading: FuturesUnordered<StreamFuture<Producer>>,
-    /// Those whose barrier has come.
+    /// The producers that are blocked for barrier alignment.
     waiting: Vec<Producer>,
     ended: usize,
     time: AlignedWatermark,
     alignment: Option<Alignment>,
-    /// The newest barrier that is through: older ones mean nothing any more.
+    /// The newest fully aligned checkpoint. Older barriers are ignored.
     passed: Option<CheckpointId>,
-    /// What follows from what was returned last.
+    /// A time change to return after the barrier, if the end of an input caused both.
     next: Option<Arrival>,
 }
 
-/// A barrier that has come on some inputs.
+/// A barrier that has arrived on some inputs but not yet on all.
 struct Alignment {
     barrier: Barrier,
     since: Instant,
@@ -64,7 +66,7 @@ struct Alignment {
 }
 
 impl EdgeInput {
-    /// Reads these producers, each of one side.
+    /// Creates the input from each producer's side and event stream.
     pub fn new(producers: Vec<(Side, BoxStream<'static, Result<Event>>)>) -> Self {
         let time = AlignedWatermark::new(producers.len());
         let (sides, streams): (Vec<Side>, Vec<_>) = producers.into_iter().unzip();
@@ -82,7 +84,7 @@ impl EdgeInput {
         }
     }
 
-    /// Waits for what comes next.
+    /// Returns the next element, or `None` once all producers have finished.
     pub async fn next(&mut self) -> Result<Option<Arrival>, Ended> {
         if let Some(next) = self.next.take() {
             return Ok(Some(next));
@@ -115,7 +117,8 @@ impl EdgeInput {
         }
     }
 
-    /// Nobody waits for an input that has ended. That all have, the task sees by itself.
+    /// Stops waiting for a finished input's watermarks and barriers. After the last input, the task emits the
+    /// final watermark itself.
     fn end(&mut self, input: usize) -> Option<Arrival> {
         self.ended += 1;
         let time = self.time.advance(input, Watermark::END).filter(|_| self.ended < self.sides.len());
@@ -137,7 +140,7 @@ impl EdgeInput {
             return None;
         }
         if begun != Some(barrier.checkpoint) {
-            // The older checkpoint was given up.
+            // A newer barrier means that the checkpoint being aligned, if any, was aborted.
             self.read_on();
             self.alignment = Some(Alignment { barrier, since: Instant::now(), arrived: BTreeSet::new() });
         }
@@ -198,7 +201,7 @@ mod tests {
         Ok(Event::Signal(Signal::Watermark(Watermark(ms))))
     }
 
-    /// What has come by now, in short.
+    /// Drains the elements that are ready and describes each in a few words.
     fn arrived(input: &mut EdgeInput) -> Vec<String> {
         let mut seen = Vec::new();
         while let Some(next) = input.next().now_or_never() {

@@ -1,4 +1,4 @@
-//! What comes into a streaming vertex's chain, in order: from a source, or over edges.
+//! The input of a streaming task: either a source or the edges from upstream tasks.
 
 mod alignment;
 mod edges;
@@ -22,34 +22,30 @@ use crate::{
     watermark::TimeChange,
 };
 
-/// Something that came.
+/// One element of a streaming task's input.
 #[derive(Debug)]
 pub enum Arrival {
-    /// Rows.
     Rows(Side, RecordBatch),
-    /// How event time moved on, over all inputs.
+    /// The combined watermark advanced, or all inputs became idle.
     Time(TimeChange),
-    /// A change of a source's splits.
+    /// A source split started, produced rows, became idle or finished.
     Split(SplitChange),
-    /// All that comes before a barrier has come, on every input.
+    /// A barrier has arrived on every input.
     Barrier {
-        /// The barrier.
         barrier: Barrier,
-        /// How long the first inputs to reach it have waited for the others.
+        /// The time between its arrival on the first and on the last input.
         alignment: Duration,
     },
 }
 
-/// A chain's input.
+/// The input that feeds an operator chain.
 pub enum TaskInput {
-    /// A source.
     Source(SourceInput),
-    /// Edges.
     Edges(EdgeInput),
 }
 
 impl TaskInput {
-    /// Waits for what comes next; `None` when all has come. A call that is dropped while it waits loses nothing.
+    /// Returns the next element, or `None` at the end of the input. This method is cancel safe.
     pub async fn next(&mut self) -> Result<Option<Arrival>, Ended> {
         match self {
             TaskInput::Source(source) => source.next().await,

@@ -1,7 +1,9 @@
-//! Reads a table that ends through its plan, split after split: the same rows in the same order whenever it is asked.
+//! Reads a bounded table in a streaming job by executing its scan plan, one split at a time. A split always
+//! yields the same rows in the same order.
 //!
-//! The position of a split is the number of rows that it has given. A split that is gone on with is read from its beginning and the
-//! rows that were given are left out: files are read fast, and a scan that ends is seldom restored.
+//! A split's position is the number of rows emitted. After a restore the split is read from the start and
+//! those rows are skipped. This is acceptable because files are fast to read and bounded scans are rarely
+//! restored.
 
 use std::{collections::BTreeMap, sync::Arc};
 
@@ -19,28 +21,28 @@ use thalweg_connectors::{
     source::{SourceEvent, SourceReader, SplitPosition},
 };
 
-/// One split, as a plan that gives its rows.
+/// A split and the plan that scans it.
 pub struct PlannedSplit {
-    /// Its name.
+    /// Identifies the split in checkpoints.
     pub name: String,
-    /// The plan.
     pub plan: Arc<dyn ExecutionPlan>,
-    /// The partition of it that has the split's rows.
+    /// The partition of `plan` that yields the split's rows.
     pub partition: usize,
 }
 
-/// The reader.
+/// A `SourceReader` that executes one DataFusion plan per split.
 pub struct PlanReader {
     splits: Vec<PlannedSplit>,
     context: Arc<TaskContext>,
-    /// Rows given of each split that was begun.
+    /// The progress of each started split, by name.
     given: BTreeMap<String, Progress>,
-    /// So many splits were said to begin.
+    /// How many splits have been announced with `SourceEvent::Begin`.
     begun: usize,
-    /// The split that is read, and its rows.
+    /// The index of the split being read.
     current: usize,
+    /// The current split's stream, and how many of its rows must still be skipped.
     rows: Option<(SendableRecordBatchStream, u64)>,
-    /// The most rows given at once, and what is left of those that came.
+    /// The maximum size of an emitted batch. The remainder of a larger batch waits in `rest`.
     batch_rows: usize,
     rest: Option<RecordBatch>,
 }
@@ -52,7 +54,8 @@ struct Progress {
 }
 
 impl PlanReader {
-    /// Reads these splits, so many rows at once at most; goes on behind `restored`, of which some may belong to other subtasks.
+    /// Creates a reader that resumes from the `restored` positions. Positions of other subtasks' splits are
+    /// ignored.
     pub fn new(
         splits: Vec<PlannedSplit>,
         batch_rows: usize,
@@ -68,7 +71,7 @@ impl PlanReader {
         Ok(Self { splits, context, given, begun: 0, current: 0, rows: None, batch_rows, rest: None })
     }
 
-    /// The first of these rows; the rest is for later.
+    /// Emits up to `batch_rows` rows and keeps the rest for the next call.
     fn give(&mut self, batch: RecordBatch) -> SourceEvent {
         let rows = batch.num_rows().min(self.batch_rows);
         self.rest = (rows < batch.num_rows()).then(|| batch.slice(rows, batch.num_rows() - rows));
@@ -88,7 +91,8 @@ impl SourceReader for PlanReader {
             if let Some(rest) = self.rest.take() {
                 return Ok(Some(self.give(rest)));
             }
-            // All of them at once: while one is read, event time does not pass by rows of those that are still to be read.
+            // Announce all splits first, so that the watermark cannot pass the rows of splits that are still
+            // unread.
             if let Some(split) = self.splits.get(self.begun) {
                 let event = SourceEvent::Begin { split: self.begun as u32, name: split.name.clone() };
                 self.begun += 1;

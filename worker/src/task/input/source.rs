@@ -1,4 +1,5 @@
-//! A source's rows, the barriers that the leader orders between them, and which splits are idle.
+//! The input of a source task. It polls the connector's reader, injects the leader's barriers between
+//! batches, detects idle splits, and applies rate limiting and watermark alignment.
 
 use std::{
     collections::{BTreeMap, VecDeque},
@@ -22,28 +23,27 @@ use crate::{
     watermark::TimeChange,
 };
 
-/// A subtask that has had no split for so long is not waited for: there are fewer splits than subtasks.
+/// A subtask that has no split after this long is marked idle. That happens if there are fewer splits than
+/// subtasks.
 const NO_SPLIT_TIMEOUT: Duration = Duration::from_secs(1);
 
-/// One subtask's share of a source.
+/// Reads one subtask's splits of a source.
 pub struct SourceInput {
-    /// Names its positions in a checkpoint.
+    /// Identifies the source's positions in a checkpoint.
     uid: String,
     reader: Box<dyn SourceReader>,
-    /// What the leader orders.
+    /// Barriers triggered by the leader.
     barriers: mpsc::Receiver<Barrier>,
-    /// After how much silence a split is idle; never where not given.
     idle_timeout: Option<Duration>,
     opened: Instant,
     pace: Option<Pace>,
     splits: BTreeMap<u32, Activity>,
     queued: VecDeque<Arrival>,
-    /// The plan that the reader runs, if it does, to tell more about its errors.
+    /// The reader's scan plan, if it has one. Used to add context to errors.
     plan: Option<(Arc<dyn ExecutionPlan>, Arc<TaskContext>)>,
     counters: Arc<TaskCounters>,
-    /// How it keeps pace with others, if it does.
     alignment: Option<Alignment>,
-    /// A barrier behind which nothing follows is through.
+    /// Set once a stop-with-savepoint barrier has been emitted.
     stopped: bool,
 }
 
@@ -52,17 +52,17 @@ struct Activity {
     idle: bool,
 }
 
-/// What the job's options say of a source's time.
+/// The job's idleness and rate limit settings for sources.
 #[derive(Debug, Clone, Copy, Default)]
 pub struct Timing {
-    /// After how much silence a split is idle; never where not given.
+    /// A split without rows for this long is marked idle. With `None`, only the reader can mark it idle.
     pub idle_timeout: Option<Duration>,
-    /// The most rows that are taken in a second; all where not given.
+    /// The rate limit per subtask, if any.
     pub rows_per_second: Option<u64>,
 }
 
 impl Timing {
-    /// The most rows that are taken at once, of a reader that would give so many: not more than a hundredth of a second's.
+    /// Caps a batch size at 10 ms worth of rows under the rate limit.
     pub fn batch_rows(&self, rows: usize) -> usize {
         match self.rows_per_second {
             Some(rate) => rows.min(usize::try_from(rate / 100).unwrap_or(usize::MAX).max(1)),
@@ -71,7 +71,7 @@ impl Timing {
     }
 }
 
-/// When the next rows are due.
+/// Enforces the rate limit by computing when the next read is due.
 #[derive(Debug, Clone, Copy)]
 struct Pace {
     each: Duration,
@@ -86,7 +86,7 @@ impl Pace {
         }
     }
 
-    /// Time that was waited longer than for rows is not caught up with.
+    /// Delays the next read by the time budget of `rows`. Unused time is not saved up for a burst.
     fn took(&mut self, rows: usize) {
         let rows = u32::try_from(rows).unwrap_or(u32::MAX);
         self.due = self.due.max(Instant::now()) + self.each.saturating_mul(rows);
@@ -94,7 +94,7 @@ impl Pace {
 }
 
 impl SourceInput {
-    /// Reads what `reader` gives.
+    /// Wraps an open source reader.
     pub fn new(
         uid: String,
         reader: Box<dyn SourceReader>,
@@ -123,22 +123,22 @@ impl SourceInput {
         }
     }
 
-    /// The same, keeping pace with others.
+    /// Sets the source's watermark alignment.
     pub fn aligned(self, alignment: Option<Alignment>) -> Self {
         Self { alignment, ..self }
     }
 
-    /// Whether a barrier is through behind which nothing follows.
+    /// Returns whether a stop-with-savepoint barrier has been emitted.
     pub fn is_stopped(&self) -> bool {
         self.stopped
     }
 
-    /// The plan that the reader runs, to tell more about errors.
+    /// Returns the reader's scan plan, for adding context to errors.
     pub fn plan(&self) -> Option<&Arc<dyn ExecutionPlan>> {
         self.plan.as_ref().map(|(plan, _)| plan)
     }
 
-    /// A checkpoint with these positions is complete.
+    /// Notifies the reader that the checkpoint with these positions is complete.
     pub async fn checkpoint_completed(&mut self, state: &SourceState) -> Result<(), Ended> {
         let positions = state.positions.iter();
         let positions =
@@ -146,7 +146,7 @@ impl SourceInput {
         Ok(self.reader.checkpoint_completed(&positions.collect::<Vec<_>>()).await?)
     }
 
-    /// Where to go on after all that has come.
+    /// Returns the positions from which to resume after the rows emitted so far.
     pub fn state(&self) -> Result<SourceState, Ended> {
         let positions = self.reader.positions()?.into_iter();
         let positions =
@@ -154,7 +154,7 @@ impl SourceInput {
         Ok(SourceState { uid: self.uid.clone(), positions })
     }
 
-    /// Waits for what comes next.
+    /// Returns the next element, or `None` once the source has finished or was stopped.
     pub async fn next(&mut self) -> Result<Option<Arrival>, Ended> {
         loop {
             if let Some(arrival) = self.queued.pop_front() {
@@ -215,7 +215,7 @@ impl SourceInput {
                 self.queued.push_back(Arrival::Split(SplitChange::Rows(split)));
                 self.queued.push_back(Arrival::Rows(Side::Left, batch));
             }
-            // The user's own timeout goes before what the source says.
+            // A configured idle timeout overrides the reader's own idleness detection.
             SourceEvent::Idle { split } if self.idle_timeout.is_none() => {
                 self.queued.push_back(Arrival::Split(SplitChange::Idle(split)));
             }
@@ -228,7 +228,7 @@ impl SourceInput {
         }
     }
 
-    /// When the next split has been silent for too long.
+    /// Returns the next time at which a split, or a subtask without splits, would become idle.
     fn next_silence(&self) -> Option<Instant> {
         if self.splits.is_empty() {
             return (!self.stopped && self.opened.elapsed() < NO_SPLIT_TIMEOUT)
