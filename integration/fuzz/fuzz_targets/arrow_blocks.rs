@@ -1,4 +1,4 @@
-//! Blocks of rows from another worker or from a shuffle file, in Arrow's IPC format.
+//! Fuzzes the decoder of Arrow IPC blocks, which come from another worker or from a shuffle file.
 
 #![no_main]
 
@@ -11,7 +11,8 @@ use thalweg_fuzz::{
     seeds::blocks::{SCHEMA, encode},
 };
 
-// A panic that the decoder catches is not the end, as it would be by libFuzzer's hook; any other is.
+// libFuzzer's panic hook aborts even on a panic that the decoder catches, so it is replaced. An uncaught
+// panic still counts as a crash.
 fuzz_target!(init: panic::set_hook(Box::new(|_| {})), |input: &[u8]| {
     let decode = |block: &[u8]| BlockDecoder::new(Arc::clone(&SCHEMA)).decode(Buffer::from(block));
     for batch in decode(input).into_iter().flatten().filter(|batch| batch.num_rows() > 0) {

@@ -1,4 +1,4 @@
-//! What comes over a data connection, to the worker that asks for rows and to the one that is asked.
+//! Fuzzes the frame decoder of data connections, on both the consumer's and the producer's side.
 
 #![no_main]
 

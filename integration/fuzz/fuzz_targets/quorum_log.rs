@@ -1,4 +1,6 @@
-//! What members of a quorum keep and send each other, behind a right checksum: the first byte says which of it.
+//! Fuzzes the commands, snapshots and Raft requests that quorum members store and exchange.
+//!
+//! The first input byte selects the type. The rest is given a valid checksum, so that it reaches the decoder.
 
 #![no_main]
 
@@ -16,7 +18,8 @@ fn check<T: Serialize + DeserializeOwned>(content: &[u8]) -> Option<T> {
     decoding::check(&sealed(content), |bytes| encoding::decode(bytes), |value| encoding::encode(value))
 }
 
-/// Applies commands in their order, and once more as a member does that goes on from a snapshot before each of them: it must decide the same.
+/// Applies the commands in order. Checks that a member restored from a snapshot taken just before each
+/// command gets the same result and the same state.
 fn apply(commands: Vec<Command>) {
     let mut state = State::default();
     for command in commands {

@@ -1,4 +1,4 @@
-//! SQL scripts: split, tokenised with their hints, parsed, and queries rewritten as they are before they are planned.
+//! Fuzzes SQL scripts up to planning: statement splitting, tokenising with hints, parsing and query rewrites.
 
 #![no_main]
 
@@ -10,7 +10,7 @@ use thalweg_fuzz::{
 };
 use thalweg_graph::{SqlError, options};
 
-/// A refusal has a text, and its place is in the script.
+/// Checks that the error has a message and points to a line within the script.
 fn check_refusal(script: &str, refused: &SqlError) {
     assert!(!refused.message.is_empty());
     let lines = script.split('\n').count() as u64;
@@ -18,7 +18,8 @@ fn check_refusal(script: &str, refused: &SqlError) {
     assert!((1..=lines).contains(&line), "line {line} of {lines}: {}", refused.message);
 }
 
-/// A statement's text is a script of this one statement, and can be read again when its turn comes.
+/// Checks that the statement's text parses on its own to the same single statement, then runs the rewrites
+/// and option checks on it.
 fn check_statement(statement: &Statement) {
     let alone = parse_script(statement.text()).expect("the statement was read before");
     assert_eq!(alone.iter().map(Statement::text).collect::<Vec<_>>(), [statement.text()]);

@@ -1,4 +1,6 @@
-//! `CREATE TABLE`, of which the input is all behind these words. `SHOW CREATE TABLE` prints a statement that makes the same table.
+//! Fuzzes `CREATE TABLE`. The input is the text after these two words.
+//!
+//! `SHOW CREATE TABLE` must print a statement that creates the same table.
 
 #![no_main]
 
@@ -9,7 +11,7 @@ use thalweg_fuzz::{
     sql::{Command, Source, command::CreateTable, parse},
 };
 
-/// The table that a statement declares all by itself.
+/// Parses a self-contained `CREATE TABLE`, that is, one without `LIKE` or `AS`.
 fn declared(statement: &str) -> Option<CreateTable> {
     match parse(Source::new(statement)) {
         Ok(Command::CreateTable(create)) if create.like.is_none() && create.query.is_none() => Some(*create),
@@ -22,7 +24,7 @@ fn check(statement: &str) {
     let Ok(path) = Catalogs::default().resolve(&create.name) else { return };
     let printed = show_create_table(&path, &create.table, create.temporary);
     let again = declared(&printed).unwrap_or_else(|| panic!("this cannot be read:\n{printed}"));
-    // What a key says of its columns is printed with them.
+    // Compare the printed forms, which spell out what a primary key implies for its columns.
     assert_eq!(show_create_table(&path, &again.table, create.temporary), printed);
     assert_eq!(again.name.parts, [path.catalog, path.database, path.table]);
 }

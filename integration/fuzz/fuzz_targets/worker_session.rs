@@ -1,4 +1,6 @@
-//! Messages between the JobManager and a worker, alone and over a connection: the first byte says which, and which way.
+//! Fuzzes the messages between the JobManager and a worker.
+//!
+//! The first input byte selects the direction, and whether the rest is one message or a whole connection.
 
 #![no_main]
 
@@ -23,14 +25,15 @@ fn check<M: Serialize + DeserializeOwned>(message: &[u8]) {
     );
 }
 
-/// Gives a session bytes and their end: it must end, too, and not have more messages than there were lengths.
+/// Feeds `bytes` to a session and closes the stream. The session must end too, with at most one message per
+/// five bytes (a length prefix and a tag).
 fn drain<In: DeserializeOwned + Send + 'static>(bytes: &[u8]) {
     let runtime = Builder::new_current_thread().build().expect("a runtime of one thread");
     let messages = runtime.block_on(async {
         let (mut other, here) = duplex(256);
         let mut session = Session::<(), In>::over(here);
         let writing = async move {
-            // The session may have heard enough before all is written.
+            // The session may close before it has read everything.
             let _ = other.write_all(bytes).await;
         };
         let reading = async {

@@ -1,12 +1,14 @@
-//! The system's allocator, with a limit for each allocation: inputs are a few kilobytes long, so whoever asks for much has believed a length
-//! that was only claimed. libFuzzer has a flag for this, which works only below a sanitizer.
+//! A global allocator that aborts on any single large allocation.
+//!
+//! Inputs are a few kilobytes long, so a large allocation means that a decoder trusted a length field.
+//! libFuzzer has a flag for this, but it works only with a sanitizer.
 
 use std::{
     alloc::{GlobalAlloc, Layout, System},
     process,
 };
 
-/// More than any decoder makes room for at first, far less than any length that it takes.
+/// Above any decoder's initial capacity, and far below the maximum lengths that the decoders accept.
 const ALLOCATION_BYTES_MAX: usize = 32 << 20;
 
 struct Limited;
@@ -14,7 +16,7 @@ struct Limited;
 #[global_allocator]
 static ALLOCATOR: Limited = Limited;
 
-/// Ends the process, upon which libFuzzer keeps the input: an allocator may not panic.
+/// Aborts if `bytes` is over the limit, because an allocator must not panic. libFuzzer then saves the input.
 fn check(bytes: usize) {
     if bytes > ALLOCATION_BYTES_MAX {
         eprintln!("one allocation of {bytes} bytes, at most {ALLOCATION_BYTES_MAX} are expected");
@@ -22,11 +24,11 @@ fn check(bytes: usize) {
     }
 }
 
-// SAFETY: every call goes on to the system's allocator as it came.
+// SAFETY: every call is forwarded unchanged to the system allocator.
 unsafe impl GlobalAlloc for Limited {
     unsafe fn alloc(&self, layout: Layout) -> *mut u8 {
         check(layout.size());
-        // SAFETY: the caller has promised to us what is promised here.
+        // SAFETY: the caller upholds the `GlobalAlloc` contract, which is all that `System` requires.
         unsafe { System.alloc(layout) }
     }
 

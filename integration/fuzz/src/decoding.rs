@@ -1,10 +1,11 @@
-//! What holds for every encoding: what is decoded from anything is a value like any other.
+//! The round-trip check that fuzz targets share: any value that decodes must survive encoding and decoding.
 
 use std::fmt::Debug;
 
-/// Decodes bytes; what comes of them must be the same once more when it is encoded and decoded again.
+/// Decodes `bytes` and checks that the value round-trips. Returns `None` if the bytes do not decode.
 ///
-/// Encodings are compared, not values, most of which cannot be compared. The bytes themselves may be another way to write the same.
+/// Two encodings of the value are compared, because most of the types lack `PartialEq`. `bytes` is not one of
+/// the two, because it may be a non-canonical encoding.
 pub fn check<T, E: Debug>(
     bytes: &[u8],
     decode: impl Fn(&[u8]) -> Result<T, E>,

@@ -1,12 +1,12 @@
-//! What the fuzz targets (`fuzz_targets`, one file each) give their bytes to: the files that decode what others send, and need neither DataFusion
-//! nor a server for it, compiled by their path; what every target holds them to; and real inputs to begin with (`seeds`).
+//! The code under test, the shared checks and the seed corpus for the targets in `fuzz_targets`.
 //!
-//! How it is run: `docs/testing.md`.
+//! The product's decoders of untrusted input are included by `#[path]`, so that the build needs neither
+//! DataFusion nor a server. See `docs/testing/fuzzing.md`.
 
 pub mod allocation;
 pub mod decoding;
 
-// The way from text to a statement.
+// SQL parsing.
 #[path = "../../../plan/src/words.rs"]
 pub mod words;
 #[path = "../../../plan/src/deep_stack.rs"]
@@ -17,12 +17,12 @@ pub mod sql_type;
 pub mod error;
 #[path = "../../../plan/src/functions"]
 pub mod functions {
-    //! Of the functions only their syntax.
+    //! Only the syntax rewrites of SQL functions.
     pub mod syntax;
 }
 #[path = "../../../plan/src/versions"]
 pub mod versions {
-    //! Of tables as they were at a time only what a hint says of them.
+    //! Only the lookup hints of temporal joins.
     mod asking;
     pub use self::asking::{AskAgain, Asking, AskingHint};
 }
@@ -31,7 +31,7 @@ pub mod catalog;
 #[path = "../../../plan/src/sql/mod.rs"]
 pub mod sql;
 
-// The way of rows between workers.
+// The data exchange between workers.
 #[path = "../../../worker/src/watermark.rs"]
 pub mod watermark;
 #[path = "../../../worker/src/own_bytes.rs"]
@@ -40,7 +40,7 @@ pub mod own_bytes;
 pub mod with_schema;
 #[path = "../../../worker/src/exchange"]
 pub mod exchange {
-    //! Of the exchange only what is on the wire.
+    //! Only the wire formats of the exchange.
     pub mod event;
     pub mod frame;
     pub mod block;
@@ -53,7 +53,7 @@ pub mod message;
 #[path = "../../../rpc/src/session.rs"]
 pub mod session;
 
-// What a quorum keeps, and how a command changes it.
+// The quorum's replicated state and the commands that change it.
 #[path = "../../../scheduler/src/clock.rs"]
 pub mod clock;
 #[path = "../../../scheduler/src/digest.rs"]
@@ -64,13 +64,13 @@ pub mod access;
 pub mod view;
 #[path = "../../../scheduler/src/graph_store"]
 pub mod graph_store {
-    //! Of the store only what opens a graph of it.
+    //! Only the code that opens a stored job graph.
     pub mod sealed;
     pub use self::sealed::StoredGraph;
 }
 #[path = "../../../scheduler/src/job_master"]
 pub mod job_master {
-    //! Of a job's master only what it knows of checkpoints.
+    //! Only the job master's checkpoint bookkeeping.
     pub mod checkpoints;
     pub use self::checkpoints::{SavepointOrder, removable_checkpoints};
 }
@@ -78,7 +78,7 @@ pub mod job_master {
 pub mod schedules;
 #[path = "../../../scheduler/src/quorum"]
 pub mod quorum {
-    //! Of the quorum only what is in its log and its snapshots.
+    //! Only the types in the quorum's log and snapshots.
     pub mod command;
     pub mod state;
     pub mod runtime;

@@ -1,4 +1,5 @@
-//! The client: submits scripts by keys, over REST, as often as it takes; when the cluster has healed, it asks what became of them.
+//! The simulated REST client. It submits scripts with idempotency keys and retries until they are accepted.
+//! After the faults have stopped, it fetches the final status of each job.
 
 use std::time::Duration;
 
@@ -19,31 +20,28 @@ use crate::{
     world::World,
 };
 
-/// Time for one call.
 const CALL_TIMEOUT: Duration = Duration::from_secs(3);
-/// Time in which what a job leaves must be gone behind its end.
+/// How long checkpoints may remain after all jobs have ended.
 const REMOVAL_MAX: Duration = Duration::from_secs(15);
-/// Longest pause between two tries.
 const PAUSE_MS_MAX: u64 = 300;
-/// How often something is asked of a job that does not run.
+/// Attempts to cancel, stop or rescale a job before giving up.
 const TRIES: usize = 20;
 
-/// What is submitted, and when.
+/// A script that the client submits during a run.
 #[derive(Debug, Clone)]
 pub struct Submission {
-    /// The client's key.
+    /// The idempotency key of the request.
     pub key: String,
-    /// The script.
     pub script: String,
-    /// After how long.
+    /// Delay from the start of the run.
     pub after: Duration,
-    /// Whether it is sent twice, as if the first answer were not believed.
+    /// Whether two clients send it concurrently, with the same key.
     pub twice: bool,
-    /// What is asked of its first job, and how long after what came before.
+    /// Operations on the script's first job, each with its delay after the previous step.
     pub meddling: Vec<(Duration, Meddling)>,
 }
 
-/// Submits all of this; ends when it has seen the end of every job, and that nothing is left of their checkpoints.
+/// Makes the submissions, waits for every job to end, and checks that their checkpoints are removed.
 pub async fn run(world: World, submissions: Vec<Submission>) -> turmoil::Result {
     let following = submissions.into_iter().map(|submission| follow(world.clone(), submission));
     futures::future::join_all(following).await;
@@ -92,23 +90,23 @@ async fn follow(world: World, submission: Submission) {
 
 pub(crate) struct Client {
     random: StdRng,
-    /// Whom it asks next.
+    /// The JobManager that gets the next request.
     member: u64,
 }
 
 impl Client {
-    /// One that asks the first member first.
+    /// Creates a client that starts with member 1.
     pub(crate) fn new(random: StdRng) -> Self {
         Self { random, member: 1 }
     }
 
-    /// Waits a little, for something to have changed.
+    /// Sleeps for a short random time before a retry.
     pub(crate) async fn pause(&mut self) {
         let pause = self.random.random_range(20..PAUSE_MS_MAX);
         tokio::time::sleep(Duration::from_millis(pause)).await;
     }
 
-    /// Submits a script until somebody takes it.
+    /// Submits a script, retrying until it is accepted.
     async fn submit(&mut self, world: &World, key: &str, script: &str) -> Vec<JobId> {
         let body = json!({ "script": script, "idempotencyKey": key }).to_string();
         loop {
@@ -121,7 +119,7 @@ impl Client {
         }
     }
 
-    /// Asks for something of a job until it is granted or refused; tells whether it is granted.
+    /// Requests an operation on a job, with retries. Returns whether it was accepted.
     async fn meddle(&mut self, job: JobId, meddling: Meddling) -> bool {
         for _ in 0..TRIES {
             let answer = match meddling {
@@ -136,7 +134,7 @@ impl Client {
             };
             match answer {
                 Ok((200..300, _)) => return true,
-                // It does not run yet, or not any more.
+                // 409 means that the job is not running yet, or has ended.
                 Ok((409 | 500.., _)) | Err(_) => self.pause().await,
                 Ok(_) => return false,
             }
@@ -156,7 +154,7 @@ impl Client {
         self.call(Method::PUT, &path, &wanted.to_string()).await
     }
 
-    /// Waits for a job's end: its state, or none if nobody knows the job.
+    /// Waits for a job to end and returns its final status, or `None` if the cluster does not know the job.
     pub(crate) async fn end_of(&mut self, job: JobId) -> Option<String> {
         loop {
             match self.call(Method::GET, &format!("/v1/jobs/{job}/status"), "").await {
@@ -173,7 +171,8 @@ impl Client {
         }
     }
 
-    /// One call of a JobManager; of another the next time, if it did not answer well.
+    /// Sends one request. After a redirect the next request goes to the leader, and after a failure to a
+    /// random member.
     pub(crate) async fn call(
         &mut self,
         method: Method,

@@ -1,4 +1,7 @@
-//! A disk in memory. What was written and not synced may be lost in a crash, each write by itself; a sync may fail; there may be no room.
+//! An in-memory disk for the quorum's storage, with injectable faults.
+//!
+//! A crash may lose any unsynced write, independently of the others. Syncs can fail, and the disk can be full
+//! or slow.
 
 use std::{
     collections::BTreeMap,
@@ -19,27 +22,26 @@ use redb::{Builder, Database, DatabaseError, StorageBackend};
 use thalweg_scheduler::Disk;
 use tokio::time::Sleep;
 
-/// The disk of one host.
+/// A shared handle to one host's disk. Its contents outlive the host's process.
 #[derive(Clone)]
 pub struct SimDisk(Arc<Mutex<Platter>>);
 
 struct Platter {
     files: BTreeMap<PathBuf, File>,
-    /// Counts crashes: a process of before one writes no more.
+    /// The number of crashes so far. Files opened before the latest crash reject all I/O.
     crashes: u32,
-    /// Syncs that fail next.
+    /// How many of the next syncs will fail.
     failing_syncs: u32,
     full: bool,
-    /// How long a write takes at most.
     latency_max: Duration,
     random: StdRng,
 }
 
 #[derive(Default)]
 struct File {
-    /// What is read.
+    /// The contents that reads see.
     current: Vec<u8>,
-    /// What is there after a crash, but for what of `unsynced` came as far.
+    /// The durable contents. A crash keeps these plus a random subset of `unsynced`.
     synced: Vec<u8>,
     unsynced: Vec<Write>,
 }
@@ -65,7 +67,7 @@ impl Write {
 }
 
 impl SimDisk {
-    /// An empty disk.
+    /// Creates an empty disk without faults.
     pub fn new(random: StdRng) -> Self {
         Self(Arc::new(Mutex::new(Platter {
             files: BTreeMap::new(),
@@ -77,11 +79,11 @@ impl SimDisk {
         })))
     }
 
-    /// The host loses its power: of what was not synced, some is there afterwards and some is not.
+    /// Simulates a power loss: each unsynced write may or may not survive.
     pub fn crash(&self) {
         let platter = &mut *self.0.lock();
         platter.crashes += 1;
-        // All, none or some of it.
+        // The probability that a write survives.
         let share = *[0.0, 0.5, 1.0].get(platter.random.random_range(0..3)).unwrap_or(&0.5);
         for file in platter.files.values_mut() {
             for write in std::mem::take(&mut file.unsynced) {
@@ -93,22 +95,22 @@ impl SimDisk {
         }
     }
 
-    /// The next syncs fail.
+    /// Makes the next `count` syncs fail.
     pub fn fail_syncs(&self, count: u32) {
         self.0.lock().failing_syncs = count;
     }
 
-    /// Whether there is no room left.
+    /// Sets whether writes fail for lack of space.
     pub fn set_full(&self, full: bool) {
         self.0.lock().full = full;
     }
 
-    /// How long a write takes at most.
+    /// Sets the upper bound of the random write latency.
     pub fn set_latency(&self, latency_max: Duration) {
         self.0.lock().latency_max = latency_max;
     }
 
-    /// Nothing is wrong with it any more.
+    /// Clears all injected faults.
     pub fn mend(&self) {
         self.fail_syncs(0);
         self.set_full(false);
@@ -160,7 +162,7 @@ impl Disk for SimDisk {
     }
 }
 
-/// A writer that waits for its disk before it goes on.
+/// Simulates disk latency by delaying every poll of the writer.
 struct Slow {
     disk: SimDisk,
     writer: BoxFuture<'static, ()>,
@@ -183,7 +185,7 @@ impl Future for Slow {
     }
 }
 
-/// One file, as one process has it open.
+/// An open file. It becomes invalid when the disk's crash count moves past `crashes`.
 #[derive(Debug)]
 struct Backend {
     disk: SimDisk,

@@ -1,4 +1,4 @@
-//! What is seen of a life: the trace lists it, invariants judge it.
+//! The events observed during a simulation run. The trace lists them and the invariants check them.
 
 use std::fmt;
 
@@ -6,64 +6,126 @@ use thalweg_graph::{Attempt, CheckpointId, JobEpoch, JobId, Term, WorkerId};
 
 use crate::rows::Rows;
 
-/// What a client asks for of a job that was accepted.
+/// An operation that the client requests on an accepted job.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Meddling {
-    /// To end without output.
     Cancel,
-    /// To end behind a savepoint.
+    /// Stop with a savepoint.
     Stop,
-    /// To go on at this parallelism.
+    /// Rescale to this parallelism.
     Rescale(u32),
 }
 
-/// One thing that was seen.
+/// One observation, printed as one line of the trace.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub enum Event {
-    /// Something is broken on purpose, or mended.
+    /// A fault was injected or repaired.
     Fault(String),
-    /// From here on nothing is broken any more, and the cluster must heal.
+    /// All faults have been repaired and no more follow, so the cluster must recover.
     Healed,
-    /// A process begins.
-    Started { host: String },
-    /// A process ends by itself.
-    Stopped { host: String, why: String },
-    /// A JobManager says that it leads.
-    Leads { member: u64, term: Term },
-    /// A worker obeys a leader.
-    Obeys { worker: WorkerId, member: u64, term: Term },
-    /// A worker says how many slots it has.
-    Offers { worker: WorkerId, slots: u32 },
-    /// A worker registers with a leader, with what it runs.
-    Registers { worker: WorkerId, running: Vec<Attempt> },
-    /// A task begins to run.
-    TaskBegan { worker: WorkerId, attempt: Attempt, epoch: JobEpoch, slot: u64 },
-    /// It runs no more.
-    TaskEnded { worker: WorkerId, attempt: Attempt, how: &'static str },
-    /// A worker's process is gone, with all its tasks.
-    WorkerGone { worker: WorkerId },
-    /// A worker is told that a checkpoint is complete.
-    Completed { worker: WorkerId, job: JobId, checkpoint: CheckpointId },
+    Started {
+        host: String,
+    },
+    /// A process exited on its own, not through an injected crash.
+    Stopped {
+        host: String,
+        why: String,
+    },
+    /// A JobManager reported that it is the leader.
+    Leads {
+        member: u64,
+        term: Term,
+    },
+    /// A worker accepted its first message from this leader in this term.
+    Obeys {
+        worker: WorkerId,
+        member: u64,
+        term: Term,
+    },
+    Offers {
+        worker: WorkerId,
+        slots: u32,
+    },
+    /// A worker registered with a leader and reported its running tasks.
+    Registers {
+        worker: WorkerId,
+        running: Vec<Attempt>,
+    },
+    TaskBegan {
+        worker: WorkerId,
+        attempt: Attempt,
+        epoch: JobEpoch,
+        slot: u64,
+    },
+    TaskEnded {
+        worker: WorkerId,
+        attempt: Attempt,
+        how: &'static str,
+    },
+    /// A worker's process exited or crashed, taking all its tasks with it.
+    WorkerGone {
+        worker: WorkerId,
+    },
+    /// A worker was notified that a checkpoint is complete.
+    Completed {
+        worker: WorkerId,
+        job: JobId,
+        checkpoint: CheckpointId,
+    },
     /// The client's submission was acknowledged.
-    Accepted { key: String, jobs: Vec<JobId> },
-    /// The client asks for a change of a job. Whether it comes to that, only the answer says, if there is one.
-    Meddled { job: JobId, meddling: Meddling },
-    /// The client is told that it will be so.
-    Granted { job: JobId, meddling: Meddling },
-    /// A manifest was written.
-    Stored { member: u64, job: JobId, checkpoint: CheckpointId, manifest: u64 },
-    /// Rows were made visible.
-    Committed { member: u64, job: JobId, rows: Vec<Rows> },
-    /// Rows that a damaged checkpoint had made visible were taken back.
-    TakenBack { member: u64, rows: Vec<Rows> },
-    /// What a job has staged was withdrawn.
-    Withdrawn { member: u64, job: JobId },
-    /// A job is planned for a time of a schedule, by whichever leader comes to it.
-    Planned { job: JobId, schedule: String, time: u64 },
-    /// The client finds that a schedule is over, which had these times.
-    ScheduleOver { schedule: String, times: Vec<u64> },
-    /// What the client finds of a job at the end; `None` where it is not known.
-    Found { job: JobId, status: Option<String> },
+    Accepted {
+        key: String,
+        jobs: Vec<JobId>,
+    },
+    /// The client requested an operation. It may take effect even if no response arrives.
+    Meddled {
+        job: JobId,
+        meddling: Meddling,
+    },
+    /// The cluster acknowledged the operation.
+    Granted {
+        job: JobId,
+        meddling: Meddling,
+    },
+    /// A checkpoint manifest was written. `manifest` is its fingerprint.
+    Stored {
+        member: u64,
+        job: JobId,
+        checkpoint: CheckpointId,
+        manifest: u64,
+    },
+    /// Rows were committed to the sink.
+    Committed {
+        member: u64,
+        job: JobId,
+        rows: Vec<Rows>,
+    },
+    /// Rows committed by a corrupt checkpoint were rolled back.
+    TakenBack {
+        member: u64,
+        rows: Vec<Rows>,
+    },
+    /// A job's staged output was discarded.
+    Withdrawn {
+        member: u64,
+        job: JobId,
+    },
+    /// A job was planned for one fire time of a schedule. Successive leaders may each plan it.
+    Planned {
+        job: JobId,
+        schedule: String,
+        time: u64,
+    },
+    /// The client saw that a schedule has ended. It should have fired at `times`.
+    ScheduleOver {
+        schedule: String,
+        times: Vec<u64>,
+    },
+    /// The client fetched a job's final status. `None` means that the cluster does not know the job.
+    Found {
+        job: JobId,
+        status: Option<String>,
+    },
 }
 
 impl fmt::Display for Event {

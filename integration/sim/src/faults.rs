@@ -1,5 +1,7 @@
-//! What is broken on purpose, and mended again: crashes, partitions in one or both directions, slow links, messages held back and let go at
-//! once, failed syncs, full and slow disks; and the state of checkpoints, which nobody mends.
+//! Fault injection: crashes, one-way and two-way partitions, slow links, messages that are held and then
+//! released at once, failed syncs, full and slow disks, and corrupt checkpoints.
+//!
+//! Every fault is repaired after a random time, except that a corrupt checkpoint stays corrupt.
 
 use std::time::Duration;
 
@@ -13,16 +15,16 @@ use crate::{
     world::World,
 };
 
-/// How long a message takes at most where nothing is wrong.
+/// The maximum message latency of a healthy link.
 const LATENCY_MAX: Duration = Duration::from_millis(10);
-/// Pauses between two faults.
+/// The time between two faults.
 const PAUSE_MS: std::ops::Range<u64> = 100..1500;
-/// How long one lasts.
+/// The duration of a fault.
 const LASTS_MS: std::ops::Range<u64> = 50..3000;
-/// Time in which whoever looks after a process that has ended starts it again.
+/// The delay before a process that exited on its own is restarted, as a supervisor would do.
 const RESTART: Duration = Duration::from_millis(300);
 
-/// Something that is broken.
+/// A fault in a host, in the link between two hosts, or in a JobManager's disk.
 #[derive(Debug, Clone, PartialEq, Eq)]
 enum Fault {
     Crashed(String),
@@ -33,12 +35,12 @@ enum Fault {
     Disk(usize),
 }
 
-/// Breaks and mends.
+/// Injects and repairs the faults of one run.
 pub struct Faults {
     world: World,
     random: StdRng,
     disks: Vec<SimDisk>,
-    /// What is broken, and until when.
+    /// The active faults, each with the time at which it is repaired.
     broken: Vec<(Duration, Fault)>,
     next: Duration,
     heal: Duration,
@@ -46,10 +48,10 @@ pub struct Faults {
 }
 
 impl Faults {
-    /// Those of one life, until it heals. `disks` are those of the JobManagers.
+    /// Creates an injector that stops at time `heal`. `disks` are the JobManagers' disks, in member order.
     pub fn new(world: World, disks: Vec<SimDisk>, heal: Duration) -> Self {
         let random = world.generator("faults");
-        // A quorum takes a second to begin; some lives are disturbed before.
+        // A quorum takes about a second to form, so some runs get their first fault during startup.
         Self {
             world,
             random,
@@ -61,7 +63,7 @@ impl Faults {
         }
     }
 
-    /// What happens at this time.
+    /// Repairs the faults that have expired and injects a new one if it is due. Called before each tick.
     pub fn step(&mut self, sim: &mut Sim<'_>) {
         let now = sim.elapsed();
         for host in self.world.take_stopped() {
@@ -96,7 +98,7 @@ impl Faults {
         let until = now + Duration::from_millis(self.random.random_range(LASTS_MS));
         let hosts = Self::hosts();
         let one = hosts[self.random.random_range(0..hosts.len())].clone();
-        // Most of what can go wrong between two hosts concerns a JobManager.
+        // One end is always a JobManager, because workers use the simulated network only to reach those.
         let other = hosts[self.random.random_range(0..MEMBERS as usize)].clone();
         let fault = match self.random.random_range(0..110) {
             0..25 => Fault::Crashed(one),
@@ -106,7 +108,7 @@ impl Faults {
             72..84 if one != other => Fault::Slow(one, other),
             84..100 => Fault::Disk(self.random.random_range(0..self.disks.len())),
             100..110 => {
-                // Nobody mends it.
+                // This fault is never repaired.
                 if let Some((job, checkpoint)) = self.world.damage_checkpoint(&mut self.random) {
                     self.world.tell(Event::Fault(format!("Damaged checkpoint {checkpoint} of {job}")));
                 }
@@ -114,7 +116,7 @@ impl Faults {
             }
             _ => return,
         };
-        // Two at once between the same hosts would be mended together.
+        // Skip a second fault on the same target, because repairing one would repair both.
         if self.broken.iter().any(|(_, known)| known.touches(&fault)) {
             return;
         }
@@ -142,7 +144,7 @@ impl Faults {
 
     fn crash(&mut self, sim: &mut Sim<'_>, host: &str) {
         if let Some(member) = (1..=MEMBERS).find(|member| hosts::job_manager_host(*member) == host) {
-            // First the disk: what the process still writes while it is taken down is not written.
+            // Crash the disk first, so that anything the process writes while it is dropped is lost.
             self.disks[member as usize - 1].crash();
         }
         sim.crash(host);

@@ -1,4 +1,5 @@
-//! The processes: real JobManagers, and workers whose way to the leader is real.
+//! The simulated processes: real JobManagers, and workers that use the real `leader_link` with simulated
+//! tasks.
 
 use std::{net::Ipv4Addr, path::PathBuf, sync::Arc, time::Duration};
 
@@ -22,23 +23,21 @@ use crate::{
     world::World,
 };
 
-/// JobManagers.
+/// The number of JobManagers.
 pub const MEMBERS: u64 = 3;
-/// Workers.
+/// The number of workers.
 pub const WORKERS: u32 = 3;
-/// Slots of each.
+/// The number of slots per worker.
 const SLOTS: u32 = 2;
-/// The control port.
 const PORT: u16 = 8081;
-/// Silence of the leader behind which another is elected.
 const ELECTION_TIMEOUT: Duration = Duration::from_millis(500);
 
-/// A life has several snapshots, and those who were away longer than a moment get one.
+/// Small limits, so that a run takes several snapshots and a member needs one after even a short absence.
 const LOG: LogLimits = LogLimits { snapshot_every: 40, kept: 10 };
 
-/// The folder of all checkpoints.
+/// The checkpoint directory of all jobs.
 pub const CHECKPOINTS: &str = "sim:///checkpoints";
-/// Times are short, so that a life is.
+/// Short intervals and timeouts keep a run short.
 const OPTIONS: &[(&str, &str)] = &[
     ("heartbeat.interval", "300 ms"),
     ("heartbeat.timeout", "1500 ms"),
@@ -52,22 +51,22 @@ const OPTIONS: &[(&str, &str)] = &[
     ("restart-strategy.exponential-delay.attempts-before-reset-backoff", "1000000"),
 ];
 
-/// The host of a JobManager.
+/// Returns a JobManager's host name.
 pub fn job_manager_host(member: u64) -> String {
     format!("jm-{member}")
 }
 
-/// The host of a worker.
+/// Returns a worker's host name.
 pub fn worker_host(number: u32) -> String {
     format!("worker-{number}")
 }
 
-/// The address of a JobManager.
+/// Returns the `host:port` of a JobManager's control port.
 pub fn address(member: u64) -> String {
     format!("{}:{PORT}", job_manager_host(member))
 }
 
-/// The member at an address; none has the number 0.
+/// Returns the id of the member at `address`, or 0 if there is none.
 pub fn member_at(address: &str) -> u64 {
     (1..=MEMBERS).find(|member| self::address(*member) == address).unwrap_or(0)
 }
@@ -80,7 +79,7 @@ fn members() -> Vec<MemberAddress> {
     (1..=MEMBERS).map(|member| MemberAddress { member, address: address(member) }).collect()
 }
 
-/// A JobManager's process, until it fails.
+/// Runs a JobManager process until it fails or is shut down.
 pub async fn job_manager(world: World, member: u64, disk: SimDisk) -> turmoil::Result {
     let host = job_manager_host(member);
     let incarnation = world.next_incarnation(&host);
@@ -133,7 +132,7 @@ async fn serve(world: &World, member: u64, incarnation: u32, disk: SimDisk) -> a
     Ok(())
 }
 
-/// A worker's process, until it is told to stop.
+/// Runs a worker process until its leader stops or rejects it.
 pub async fn worker(world: World, number: u32) -> turmoil::Result {
     let host = worker_host(number);
     let incarnation = world.next_incarnation(&host);
@@ -144,9 +143,9 @@ pub async fn worker(world: World, number: u32) -> turmoil::Result {
     let tasks = Arc::new(TaskTable::new(world.clone(), worker.clone(), network.clone()));
     let registration =
         leader_link::introduction(worker.clone(), host.clone(), format!("{host}:1"), SLOTS, 1 << 30);
-    // Its process's number is shown to people only, and is the system's.
+    // The real process id would differ between runs. It is only displayed, so any value will do.
     let registration = thalweg_rpc::Registration { pid: incarnation, ..registration };
-    // Not all workers of a cluster are told its JobManagers in the same order.
+    // Workers of one cluster may list the JobManagers in different orders.
     let turn = world.generator(&format!("addresses of {worker}")).random_range(0..MEMBERS);
     let addresses = (0..MEMBERS).map(|next| address((turn + next) % MEMBERS + 1)).collect();
     let link = LeaderLink::Remote { addresses };
@@ -163,7 +162,7 @@ pub async fn worker(world: World, number: u32) -> turmoil::Result {
     Ok(())
 }
 
-/// The worker of a process.
+/// Returns the id of a worker process, which changes with each restart.
 pub fn worker_id(number: u32, incarnation: u32) -> WorkerId {
     WorkerId(format!("w{number}.{incarnation}"))
 }

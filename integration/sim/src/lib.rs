@@ -1,7 +1,8 @@
-//! A cluster that lives on one thread and from one seed: the JobManagers of a quorum, their workers and a client, on a simulated network,
-//! simulated disks and a simulated clock. The same seed gives the same life, byte for byte; a life that breaks an invariant names its seed.
+//! Deterministic simulation of a cluster: a quorum of JobManagers, their workers and clients run on one
+//! thread, with a simulated network, disks and clock.
 //!
-//! What is real and what is not: `docs/testing.md`.
+//! The same seed produces the same trace, byte for byte, and a run that violates an invariant prints its
+//! seed. `docs/testing/simulation.md` lists which parts are real and which are simulated.
 
 #[cfg(not(tokio_unstable))]
 compile_error!(
@@ -17,7 +18,7 @@ pub mod disk;
 pub mod network;
 pub mod plan;
 pub mod storage;
-// The worker's own code; its crate would bring DataFusion with it.
+// Real worker code, included by path because the worker crate would pull in DataFusion.
 #[path = "../../../worker/src/leader.rs"]
 pub mod leader;
 #[path = "../../../worker/src/attempts.rs"]

@@ -1,4 +1,4 @@
-//! Lives the lives of some seeds and says which of them break an invariant.
+//! Runs the simulation for a range of seeds and reports the seeds that violate an invariant.
 
 use std::{
     ops::Range,
@@ -13,22 +13,22 @@ use std::{
 
 use clap::Parser;
 
-/// Real control plane on a simulated network, disks and clock.
+/// Runs the real control plane on a simulated network, disks and clock.
 #[derive(Parser)]
 struct Args {
-    /// Seeds: `FROM..TO`, or how many from 0.
+    /// The seeds to run: `FROM..TO`, or `N` for `0..N`.
     #[arg(default_value = "200", value_parser = seeds)]
     seeds: Range<u64>,
 
-    /// Prints the trace of every life, not only of broken ones.
+    /// Print the trace of every run, not only of failed runs.
     #[arg(long)]
     trace: bool,
 
-    /// Lives at once.
+    /// How many seeds to run in parallel.
     #[arg(long, default_value_t = 2)]
     threads: usize,
 
-    /// Lives this one life in this process and prints it: what `make sim` starts for each seed.
+    /// Run a single seed in this process and print its trace. `make sim` starts one such process per seed.
     #[arg(long, value_name = "SEED", conflicts_with = "seeds")]
     alone: Option<u64>,
 }
@@ -43,7 +43,8 @@ fn seeds(text: &str) -> Result<Range<u64>, String> {
 
 fn main() -> ExitCode {
     tracing_subscriber::fmt()
-        // `RUST_LOG` shows what the processes say, at the machine's time.
+        // `RUST_LOG` enables the simulated processes' logs. Their timestamps are real time, not simulated
+        // time.
         .with_env_filter(std::env::var("RUST_LOG").unwrap_or_else(|_| "off".to_owned()))
         .with_writer(std::io::stderr)
         .init();
@@ -54,8 +55,10 @@ fn main() -> ExitCode {
     }
 }
 
-/// Lives one life. Each has a process of its own: tokio numbers the tasks of a process, and in which order those of a crashed host end depends
-/// on their numbers.
+/// Runs one seed in this process.
+///
+/// Each seed needs its own process: tokio's task ids are process-wide, and they determine the order in which
+/// a crashed host's tasks are dropped.
 #[allow(clippy::print_stdout, reason = "it is a command")]
 fn live(seed: u64) -> ExitCode {
     let life = thalweg_sim::run(seed);
@@ -89,7 +92,7 @@ fn live_all(args: &Args) -> ExitCode {
     let mut broken = broken.into_inner().unwrap_or_default();
     broken.sort();
     for (_, text) in &broken {
-        // The verdict is behind the trace.
+        // The verdict follows the trace.
         let verdict: Vec<&str> = text.lines().skip_while(|line| !line.starts_with("seed ")).collect();
         println!("{}", verdict.join("\n"));
     }
@@ -98,7 +101,7 @@ fn live_all(args: &Args) -> ExitCode {
     if broken.is_empty() { ExitCode::SUCCESS } else { ExitCode::FAILURE }
 }
 
-/// Lives a life in a process of its own: whether it went well, and what there is to say.
+/// Runs one seed in a child process. Returns whether it passed, and its output.
 fn live_elsewhere(seed: u64) -> (bool, String) {
     let process = std::env::current_exe().and_then(|own| {
         Command::new(own).arg("--alone").arg(seed.to_string()).stderr(Stdio::inherit()).output()

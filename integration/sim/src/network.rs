@@ -1,4 +1,4 @@
-//! The simulated network under the real control ports.
+//! Connects the real control ports to turmoil's simulated network.
 
 use std::{io, net::SocketAddr};
 
@@ -8,15 +8,14 @@ use thalweg_rpc::{Network, network::Stream};
 use thalweg_scheduler::rest::serve::Listener;
 use turmoil::net::{TcpListener, TcpStream};
 
-/// Opens simulated connections.
+/// A `Network` that opens turmoil connections.
 #[derive(Debug, Default)]
 pub struct SimNetwork {
-    /// Whom it was asked for last.
     dialled: Mutex<String>,
 }
 
 impl SimNetwork {
-    /// Whom it was asked for last, `host:port`.
+    /// Returns the `host:port` of the latest connection attempt.
     pub fn dialled(&self) -> String {
         self.dialled.lock().clone()
     }
@@ -32,7 +31,7 @@ impl Network for SimNetwork {
     }
 }
 
-/// Takes simulated connections.
+/// A `Listener` that accepts turmoil connections.
 pub struct SimListener(pub TcpListener);
 
 impl Listener for SimListener {

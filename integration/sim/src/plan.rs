@@ -1,4 +1,6 @@
-//! Jobs of the simulation: scripts of a line or more, each a job whose tasks are told what to do by what their fragments show.
+//! A stand-in for the SQL planner. Each line of a script, such as `batch 2 3 100`, becomes one job.
+//!
+//! Fragments have no plan. A task reads how much work to simulate from its fragment's `display` string.
 
 use async_trait::async_trait;
 use bytes::Bytes;
@@ -14,27 +16,15 @@ use thalweg_scheduler::{Planner, Script, ScriptStatement, StatementOutcome};
 
 use crate::{event::Event, world::World};
 
-/// What a job does.
+/// One parsed statement of a simulated script.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Work {
-    /// `batch P C MS`: P producers, then C consumers of their files, each of which works for so long.
-    Batch {
-        /// Tasks that write files.
-        producers: u32,
-        /// Tasks that read them.
-        consumers: u32,
-        /// How long each works, about.
-        work_ms: u64,
-    },
-    /// `stream P C ROWS`: P sources, and beside them C sinks if any, else each source is a sink too; of each shard so many rows are made.
-    Stream {
-        /// Tasks that read.
-        sources: u32,
-        /// Tasks beside them that write.
-        sinks: u32,
-        /// Rows of each shard.
-        rows: u64,
-    },
+    /// `batch P C MS`: P producers feed C consumers through a blocking exchange. Each task takes about MS
+    /// milliseconds.
+    Batch { producers: u32, consumers: u32, work_ms: u64 },
+    /// `stream P C ROWS`: P sources feed C sinks through a pipelined exchange. If C is 0, each source is also
+    /// a sink. Each shard has ROWS rows.
+    Stream { sources: u32, sinks: u32, rows: u64 },
 }
 
 impl Work {
@@ -125,7 +115,8 @@ fn sink() -> SinkDescriptor {
     }
 }
 
-/// Plans them. What follows the numbers of a statement says for which time of which schedule it is.
+/// Plans simulated scripts. In a scheduled script, the schedule's name and fire time follow the three
+/// numbers.
 pub struct SimPlanner(pub World);
 
 impl Planner for SimPlanner {

@@ -1,4 +1,5 @@
-//! Where random numbers come from: the seed of the thread, or the system on a thread without one.
+//! Makes randomness deterministic. A seeded thread gets all its random bytes from the seed, and other threads
+//! use the operating system.
 
 use std::{cell::RefCell, fs::File, io::Read as _};
 
@@ -8,15 +9,16 @@ thread_local! {
     static OF_THREAD: RefCell<Option<StdRng>> = const { RefCell::new(None) };
 }
 
-/// Has all randomness of this thread come from a seed, also that of hash maps and of generators that are not made yet: so a thread lives one
-/// life only.
+/// Derives all of this thread's randomness from `seed`, including hash map keys and generators created later.
+/// Those are initialised once per thread, so every run needs a new thread.
 pub fn seed_thread(seed: u64) {
     OF_THREAD.set(Some(StdRng::seed_from_u64(seed)));
 }
 
-/// A generator for a part of the simulation, which no other part's use of its own changes.
+/// Returns an independent generator for a named component, so that one component's draws do not affect
+/// another's.
 pub fn generator(seed: u64, of: &str) -> StdRng {
-    // FNV-1a: the same on every machine.
+    // FNV-1a, because it is the same on every machine.
     let hash = of.bytes().fold(0xcbf2_9ce4_8422_2325, |hash: u64, byte| {
         (hash ^ u64::from(byte)).wrapping_mul(0x0100_0000_01b3)
     });
@@ -33,10 +35,10 @@ fn fill(bytes: &mut [u8]) -> bool {
         || File::open("/dev/urandom").and_then(|mut system| system.read_exact(bytes)).is_ok()
 }
 
-/// Takes the place of the C library's, which the standard library and `getrandom` call.
+/// Overrides libc's `getrandom`, which the standard library and the `getrandom` crate call.
 ///
 /// # Safety
-/// As `getrandom(2)`: `buffer` has room for `length` bytes.
+/// As for `getrandom(2)`, `buffer` must be valid for writing `length` bytes.
 #[unsafe(no_mangle)]
 unsafe extern "C" fn getrandom(buffer: *mut u8, length: usize, _flags: u32) -> isize {
     if length == 0 {
@@ -45,7 +47,7 @@ unsafe extern "C" fn getrandom(buffer: *mut u8, length: usize, _flags: u32) -> i
     if buffer.is_null() {
         return -1;
     }
-    // SAFETY: the caller gives room for so many bytes.
+    // SAFETY: the caller guarantees that `buffer` is valid for `length` bytes.
     let bytes = unsafe { std::slice::from_raw_parts_mut(buffer, length) };
     if fill(bytes) { length as isize } else { -1 }
 }

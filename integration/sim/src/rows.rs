@@ -1,33 +1,30 @@
-//! What a simulated sink stages: some rows of one shard, counted, by one attempt. Shards are to a simulated job what key groups are to a
-//! real one: they are dealt to subtasks, and go to others when there are more or fewer of those.
+//! The committable of a simulated sink: a range of row numbers in one shard, written by one attempt.
+//!
+//! Shards play the role of key groups. They are assigned to subtasks and redistributed on rescaling.
 
 use std::{fmt, str::FromStr};
 
 use bytes::Bytes;
 use thalweg_graph::{Attempt, JobId, SubtaskId, VertexId, table::Committable};
 
-/// Shards of a stream.
+/// The number of shards in a streaming job.
 pub const SHARDS: u32 = 6;
 
-/// Rows `from..to` of the `total` of a shard.
+/// The rows `from..to` of a shard that has `total` rows.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 pub struct Rows {
-    /// Who made them.
+    /// The attempt that wrote the rows.
     pub attempt: Attempt,
-    /// Of which shard.
     pub shard: u32,
-    /// How many shards the job has.
+    /// The number of shards in the job.
     pub shards: u32,
-    /// The first.
     pub from: u64,
-    /// The one behind the last.
     pub to: u64,
-    /// How many the shard has in all.
     pub total: u64,
 }
 
 impl Rows {
-    /// As a sink's committer gets them.
+    /// Encodes the range as a committable.
     pub fn committable(&self) -> Committable {
         let Attempt { job, subtask, number } = self.attempt;
         let SubtaskId { vertex, index } = subtask;
@@ -36,7 +33,7 @@ impl Rows {
         Committable(Bytes::from(text))
     }
 
-    /// What a committer was given.
+    /// Decodes a committable, or returns `None` if it is malformed.
     pub fn of(committable: &Committable) -> Option<Self> {
         let text = std::str::from_utf8(&committable.0).ok()?;
         let mut parts = text.split(' ');

@@ -1,4 +1,5 @@
-//! One life, from its seed.
+//! One simulation run: derives the workload and the faults from a seed, and steps the cluster until the
+//! clients finish or an invariant is violated.
 
 use std::{
     fmt, thread,
@@ -18,25 +19,24 @@ use crate::{
     world::{Broken, World},
 };
 
-/// One step of the simulation.
+/// The simulated time per step.
 const TICK: Duration = Duration::from_millis(5);
-/// How long faults go on.
+/// The length of the phase in which faults are injected.
 const FAULTS_MS: std::ops::Range<u64> = 4_000..9_000;
-/// Time for the cluster to heal and to end all jobs.
+/// The time allowed after that phase for the cluster to recover and finish all jobs.
 const HEAL_MAX: Duration = Duration::from_secs(60);
-/// When a life begins: in September 2020.
+/// The simulated wall-clock time at the start of a run (September 2020).
 const EPOCH: Duration = Duration::from_secs(1_600_000_000);
 
-/// What was seen of a life.
+/// The outcome of one run.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Life {
-    /// Its seed.
     pub seed: u64,
-    /// All that was seen, a line each.
+    /// All events, one per line.
     pub trace: String,
-    /// What was wrong first, if anything was.
+    /// The first violated invariant, if any.
     pub broken: Option<Broken>,
-    /// How long it was, in its own time.
+    /// The duration in simulated time.
     pub elapsed: Duration,
 }
 
@@ -52,7 +52,7 @@ impl fmt::Display for Life {
     }
 }
 
-/// Lives the life of a seed, on a thread of its own.
+/// Runs the simulation for `seed` on a new thread. A panic is reported as a violation.
 pub fn run(seed: u64) -> Life {
     let living = thread::spawn(move || {
         randomness::seed_thread(seed);
@@ -118,7 +118,7 @@ fn live(seed: u64) -> Life {
     Life { seed, trace: world.trace(), broken: world.broken(), elapsed: sim.elapsed() }
 }
 
-/// What the client submits in a life.
+/// Generates the scripts that the client submits.
 fn submissions(random: &mut rand::rngs::StdRng, heal: Duration) -> Vec<Submission> {
     let statement = |random: &mut rand::rngs::StdRng| match random.random_range(0..3) {
         0 => {
@@ -145,7 +145,8 @@ fn submissions(random: &mut rand::rngs::StdRng, heal: Duration) -> Vec<Submissio
     each.collect()
 }
 
-/// What the client asks of a job: mostly nothing, or to be rescaled once or more; some are ended before their time.
+/// Generates the operations on a job. Half of the jobs are rescaled one to three times, one in ten is
+/// cancelled, and one in ten is stopped.
 fn meddling(random: &mut rand::rngs::StdRng) -> Vec<(Duration, Meddling)> {
     let mut all = Vec::new();
     let after = |random: &mut rand::rngs::StdRng| Duration::from_millis(random.random_range(0..2_000));

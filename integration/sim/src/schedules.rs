@@ -1,5 +1,7 @@
-//! A client with schedules: makes them, pauses some of them for a while, and sees their ends. Whatever happens, each of their times is
-//! to have one job: those of a pause are caught up.
+//! A simulated client that creates schedules, pauses some of them for a while, and waits for them to end.
+//!
+//! The schedules catch up on missed fire times, so each fire time must get exactly one job despite pauses and
+//! faults.
 
 use std::time::Duration;
 
@@ -10,22 +12,22 @@ use thalweg_graph::JobId;
 
 use crate::{client::Client, event::Event, world::World};
 
-/// A schedule of a life.
+/// A schedule that the client creates during a run.
 #[derive(Debug, Clone)]
 pub struct Scheduled {
     name: String,
     every_ms: u64,
     overlap: &'static str,
-    /// After how long it is made.
+    /// Delay from the start of the run until the schedule is created.
     after: Duration,
-    /// How long it has times.
+    /// Time from the schedule's creation to its end.
     lasts_ms: u64,
-    /// After how long it is paused, and for how long.
+    /// The delay before the schedule is paused, and the length of the pause.
     pause: Option<(Duration, Duration)>,
 }
 
 impl Scheduled {
-    /// One of a life whose faults last so long.
+    /// Generates a schedule for a run whose faults stop at time `heal`.
     pub fn random(random: &mut StdRng, number: u32, heal: Duration) -> Self {
         let between = |random: &mut StdRng, from, to| Duration::from_millis(random.random_range(from..to));
         Self {
@@ -39,7 +41,7 @@ impl Scheduled {
     }
 }
 
-/// Makes these; ends when it has seen the end of every job of theirs.
+/// Creates the schedules and waits for all their jobs to end.
 pub async fn run(world: World, schedules: Vec<Scheduled>) -> turmoil::Result {
     let following = schedules.into_iter().map(|scheduled| follow(world.clone(), scheduled));
     futures::future::join_all(following).await;
@@ -77,7 +79,8 @@ async fn follow(world: World, scheduled: Scheduled) {
     world.tell(Event::ScheduleOver { schedule: scheduled.name, times });
 }
 
-/// Sends it until somebody has it: it may be there though the answer was lost.
+/// Creates the schedule, with retries. A 409 counts as success, because an earlier response may have been
+/// lost.
 async fn make(client: &mut Client, scheduled: &Scheduled) {
     loop {
         let now_ms = turmoil::since_epoch().unwrap_or_default().as_millis() as u64;
@@ -96,7 +99,7 @@ async fn make(client: &mut Client, scheduled: &Scheduled) {
     }
 }
 
-/// Asks until the answer is good.
+/// Repeats a request until it returns 200 with a body that satisfies `is_good`.
 async fn until(client: &mut Client, method: Method, path: &str, is_good: impl Fn(&Value) -> bool) -> Value {
     loop {
         match client.call(method.clone(), path, "").await {

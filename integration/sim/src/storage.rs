@@ -1,5 +1,7 @@
-//! Sinks and the storage of checkpoints as one JobManager reaches them: they answer late, sometimes they refuse, and sometimes they do what
-//! they were asked and the answer is lost.
+//! Simulated sinks and checkpoint storage, as one JobManager sees them.
+//!
+//! Every call is delayed. While faults are being injected, some calls fail, and some take effect but lose
+//! their response.
 
 use std::time::Duration;
 
@@ -15,14 +17,14 @@ use thalweg_scheduler::{CheckpointStorage, Committer};
 
 use crate::{event::Event, rows::Rows, world::World};
 
-/// How one call goes.
+/// The randomly chosen outcome of one call.
 enum Fate {
     Done,
     Refused,
     AnswerLost,
 }
 
-/// What one process of a JobManager sees of them.
+/// The committer and checkpoint storage of one JobManager process.
 pub struct Storage {
     world: World,
     member: u64,
@@ -30,7 +32,7 @@ pub struct Storage {
 }
 
 impl Storage {
-    /// As one process sees them.
+    /// Creates the storage for one incarnation of a member, with its own random generator.
     pub fn new(world: World, member: u64, incarnation: u32) -> Self {
         let random = Mutex::new(world.generator(&format!("storage of jm-{member}.{incarnation}")));
         Self { world, member, random }
@@ -56,7 +58,7 @@ impl Storage {
         fate
     }
 
-    /// Does something as its fate has it.
+    /// Runs `work` with a random delay and injected failures.
     async fn call<T>(&self, work: impl FnOnce() -> Result<T, Failure>) -> Result<T, Failure> {
         match self.fate().await {
             Fate::Refused => Err(Failure::new(FailureKind::Io, "the simulated storage refused")),
@@ -70,7 +72,8 @@ impl Storage {
 
     async fn make_visible(&self, job: JobId, committables: &[Committable]) -> Result<(), Failure> {
         let member = self.member;
-        // What was taken back is not staged any more: a leader of before that commits once more finds nothing to move.
+        // Rolled-back rows are not staged any more, so a deposed leader that repeats its commit finds nothing
+        // to commit.
         let taken_back = |rows: &Rows| self.world.taken_back(|known| known.contains(rows));
         let rows = committables.iter().filter_map(Rows::of).filter(|rows| !taken_back(rows)).collect();
         self.call(|| {
@@ -116,7 +119,7 @@ impl Committer for Storage {
     }
 }
 
-/// The same manifest has the same number: when it was begun does not count.
+/// Hashes a manifest's contents, ignoring its start time.
 fn fingerprint(manifest: &Manifest) -> u64 {
     let content = serde_json::to_vec(&(&manifest.subtasks, &manifest.sinks, manifest.savepoint));
     content.unwrap_or_default().iter().fold(0xcbf2_9ce4_8422_2325, |hash: u64, byte| {

@@ -1,5 +1,5 @@
-//! A task of the simulation. It computes nothing: it takes its time, counts rows, lets barriers pass and keeps where it was, as real ones do
-//! towards the leader (`worker/src/task`).
+//! A simulated task. It processes no data, but looks to the leader like a real task (`worker/src/task`): it
+//! takes time, counts rows, forwards barriers and checkpoints its positions.
 
 use std::{collections::BTreeMap, sync::Arc, time::Duration};
 
@@ -22,23 +22,23 @@ use crate::{
     world::{Output, World},
 };
 
-/// How often a task looks around.
+/// How often a streaming task advances and polls its producers.
 const STEP: Duration = Duration::from_millis(20);
 /// How long a consumer waits for a producer that is being deployed.
 const PRODUCER_WAIT: Duration = Duration::from_secs(3);
-/// The name of all operators.
+/// The uid of every simulated operator.
 const UID: &str = "all";
 
-/// Something for a running task.
+/// A command for a running task.
 #[derive(Debug, Clone)]
 pub enum Order {
-    /// Let it pass.
+    /// Take a snapshot and forward the barrier.
     Barrier(Barrier),
-    /// It is complete.
+    /// This checkpoint is complete.
     Completed(CheckpointId),
 }
 
-/// One attempt.
+/// One attempt of a simulated subtask.
 pub struct SimTask {
     descriptor: Arc<TaskDescriptor>,
     cancel: CancellationToken,
@@ -61,42 +61,36 @@ impl Task for SimTask {
     }
 }
 
-/// How an attempt ends.
+/// The outcome of an attempt.
 pub enum End {
-    /// Well, with what its sink leaves and where it stood.
+    /// Holds the sink's last committables and, for a streaming task, its final snapshot.
     Finished(Vec<Committable>, Option<Box<SubtaskSnapshot>>),
-    /// Not well.
     Failed(Failure),
-    /// As asked.
     Canceled,
 }
 
-/// What a task lives in.
+/// The environment in which a task runs.
 pub struct Surroundings {
-    /// The world.
     pub world: World,
-    /// Its worker.
     pub worker: WorkerId,
-    /// Whom it tells.
     pub leader: Arc<Leader>,
-    /// Its own random numbers.
     pub random: StdRng,
 }
 
 impl SimTask {
-    /// One that does not run yet.
+    /// Creates the task without starting it.
     pub fn new(descriptor: Arc<TaskDescriptor>) -> Self {
         let (orders, inbox) = mpsc::unbounded_channel();
         let inbox = Mutex::new(Some(inbox));
         Self { descriptor, cancel: CancellationToken::new(), orders, inbox, barrier: Mutex::new(None) }
     }
 
-    /// Tells it something. One that has ended does not hear it.
+    /// Sends a command to the task. A task that has ended ignores it.
     pub fn order(&self, order: Order) {
         let _ = self.orders.send(order);
     }
 
-    /// Runs it; `begun` is called when it reads.
+    /// Runs the task to its end. `begun` is awaited after the simulated startup delay.
     pub async fn run(&self, mut surroundings: Surroundings, begun: impl Future<Output = ()>) -> End {
         let starting = Duration::from_millis(surroundings.random.random_range(1..60));
         let (attempt, world) = (self.descriptor.attempt, surroundings.world.clone());
@@ -123,7 +117,8 @@ impl SimTask {
         end
     }
 
-    /// The number in its fragment's words.
+    /// Returns the number in the fragment's `display`: milliseconds of work for a batch task, or rows per
+    /// shard for a streaming task.
     fn number(&self) -> u64 {
         let words = self.descriptor.fragment.display.split(' ');
         words.filter_map(|word| word.parse().ok()).next().unwrap_or(1)
@@ -133,7 +128,7 @@ impl SimTask {
         matches!(*self.descriptor.output, VertexOutput::Sink(_))
     }
 
-    /// What its sink has made of each shard since the last barrier.
+    /// Returns a committable for each shard that has advanced since the last barrier, if this task is a sink.
     fn staged(&self, shards: &[Shard], total: u64) -> Vec<Committable> {
         let attempt = self.descriptor.attempt;
         let grown = shards.iter().filter(|shard| self.is_sink() && shard.staged_from < shard.position);
@@ -181,7 +176,7 @@ impl SimTask {
             Output { worker: surroundings.worker.clone(), barrier: None, ended: false, failed: false };
         surroundings.world.outputs(|outputs| outputs.insert(attempt, output));
         let Some(mut orders) = self.inbox.lock().take() else { return End::Canceled };
-        // What is kept at a barrier is stored in order, beside the rows that go on.
+        // Snapshots are stored in order in the background while processing continues.
         let (storing, to_store) = mpsc::unbounded_channel();
         let storer = tokio::spawn(store(
             to_store,
@@ -227,7 +222,7 @@ impl SimTask {
         if let Err(failure) = end {
             return End::Failed(failure);
         }
-        // A barrier's answer goes before the end.
+        // Pending checkpoint acknowledgements must reach the leader before the task's final state.
         let _ = storer.await;
         let committables = self.staged(&part.shards, total);
         let last = SubtaskSnapshot {
@@ -238,7 +233,8 @@ impl SimTask {
         End::Finished(committables, Some(Box::new(last)))
     }
 
-    /// Its shards, where the checkpoint left them from which it goes on, whoever had them then.
+    /// Returns this subtask's shards at their restored positions, whichever subtasks owned them in the
+    /// checkpoint.
     fn restored(&self, world: &World) -> Result<Vec<Shard>, Failure> {
         let TaskDescriptor { attempt, parallelism, checkpoints, .. } = &*self.descriptor;
         let own = (attempt.subtask.index..SHARDS).step_by(*parallelism as usize);
@@ -273,7 +269,7 @@ impl SimTask {
         SubtaskSnapshot { source: Some(source), ..SubtaskSnapshot::default() }
     }
 
-    /// Keeps what is before a barrier and lets it pass.
+    /// Takes a snapshot and forwards the barrier.
     fn pass(
         &self,
         barrier: Barrier,
@@ -296,11 +292,11 @@ impl SimTask {
                 output.barrier = Some(barrier);
             }
         });
-        // A task that ends has no use for it.
+        // The send fails only if the task is shutting down.
         let _ = storing.send(ToLeader::Snapshot { attempt, checkpoint, snapshot: Ok(Box::new(snapshot)) });
     }
 
-    /// What its producers have put out, together. A source has none.
+    /// Returns the combined progress of the task's producers. A source has none, so they count as ended.
     fn producers(&self, surroundings: &Surroundings, began: Instant) -> Result<Producers, Failure> {
         let mut all = Producers { barrier: None, ended: true };
         for gate in &self.descriptor.inputs {
@@ -328,28 +324,27 @@ impl SimTask {
     }
 }
 
-/// What comes from a task's producers.
+/// The combined progress of a task's producers.
 struct Producers {
-    /// The barrier that all of them have let pass that have not ended.
+    /// The barrier that all unfinished producers have forwarded, if they are aligned.
     barrier: Option<Barrier>,
-    /// Nothing follows.
+    /// Whether all producers have finished.
     ended: bool,
 }
 
-/// What a stream's task holds.
+/// The state of a streaming task.
 struct Part {
-    /// How far each shard is.
     shards: Vec<Shard>,
-    /// What was prepared for checkpoints that are not known to be complete.
+    /// Committables of checkpoints that are not yet known to be complete.
     prepared: BTreeMap<CheckpointId, Vec<Committable>>,
 }
 
-/// One shard of a stream's task.
+/// A streaming task's progress in one shard.
 struct Shard {
     number: u32,
-    /// Rows so far.
+    /// The number of rows processed.
     position: u64,
-    /// Those before are prepared.
+    /// The first row that is not yet part of a committable.
     staged_from: u64,
 }
 
@@ -360,7 +355,7 @@ impl Part {
     }
 }
 
-/// Stores what was kept, one after another, and tells the leader.
+/// Simulates storing each snapshot in turn, then acknowledges it to the leader.
 async fn store(mut kept: mpsc::UnboundedReceiver<ToLeader>, leader: Arc<Leader>, mut random: StdRng) {
     while let Some(snapshot) = kept.recv().await {
         let wait =

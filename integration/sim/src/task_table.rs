@@ -1,5 +1,6 @@
-//! The tasks of a simulated worker, as the real `leader_link` reaches them: what is known of attempts is the worker's own code
-//! (`worker/src/attempts.rs`), what they do is simulated.
+//! A stand-in for the worker's `TaskTable`, with the methods that the real `leader_link` calls.
+//!
+//! The bookkeeping of attempts is the real `worker/src/attempts.rs`. The tasks themselves are simulated.
 
 use std::sync::Arc;
 
@@ -21,7 +22,7 @@ use crate::{
     world::World,
 };
 
-/// All tasks of one worker.
+/// The tasks of one simulated worker.
 pub struct TaskTable {
     world: World,
     worker: WorkerId,
@@ -31,7 +32,7 @@ pub struct TaskTable {
     session: Mutex<Session>,
 }
 
-/// Whom it obeys.
+/// The member that the worker is connected to, and the leader and term last recorded in the trace.
 #[derive(Default)]
 struct Session {
     member: u64,
@@ -39,13 +40,13 @@ struct Session {
 }
 
 impl TaskTable {
-    /// A table without tasks.
+    /// Creates an empty task table.
     pub fn new(world: World, worker: WorkerId, network: Arc<SimNetwork>) -> Self {
         let (leader, attempts, session) = Default::default();
         Self { world, worker, network, leader, attempts, session }
     }
 
-    /// As the worker's.
+    /// Returns whether commands of `term` are accepted, and records an event if the leader or term is new.
     pub fn admits(&self, term: Term) -> bool {
         let admitted = self.attempts.lock().admits(term);
         let session = &mut *self.session.lock();
@@ -57,23 +58,24 @@ impl TaskTable {
         admitted
     }
 
-    /// As the worker's.
+    /// Attaches a new session. Returns updates for the `registered` tasks that have ended in the meantime.
     pub fn connect(&self, leader: mpsc::Sender<ToLeader>, registered: &[RunningTask]) -> Vec<ToLeader> {
         self.leader.connect(leader);
         self.attempts.lock().ended_since(registered)
     }
 
-    /// As the worker's.
+    /// Detaches the session. Tasks keep running.
     pub fn disconnect(&self) {
         self.leader.disconnect();
     }
 
-    /// As the worker's.
+    /// Returns the final states of ended tasks, for a registration.
     pub fn ended_tasks(&self) -> Vec<(Attempt, TaskUpdate)> {
         self.attempts.lock().ended_tasks()
     }
 
-    /// As the worker's. It is asked for when a session begins: with whom, the network knows.
+    /// Returns the running tasks, for a registration. A session is starting, so this also notes which member
+    /// was dialled.
     pub fn running_tasks(&self) -> Vec<RunningTask> {
         self.session.lock().member = hosts::member_at(&self.network.dialled());
         let tasks = self.attempts.lock().running_tasks();
@@ -82,13 +84,13 @@ impl TaskTable {
         tasks
     }
 
-    /// As the worker's.
+    /// Returns the finished blocking partitions on this worker.
     pub fn partitions(&self) -> Vec<ResultPartitionId> {
         let own = |(of, id): &(WorkerId, ResultPartitionId)| (*of == self.worker).then_some(*id);
         self.world.partitions(|all| all.iter().filter_map(own).collect())
     }
 
-    /// As the worker's.
+    /// Starts a task, unless it is a duplicate or stale, or there is no session.
     pub fn deploy(self: &Arc<Self>, descriptor: Arc<TaskDescriptor>) {
         if self.leader.session().is_none() {
             return;
@@ -128,18 +130,18 @@ impl TaskTable {
         }
     }
 
-    /// As the worker's.
+    /// Cancels an attempt. Returns the reply to send at once if the attempt is unknown.
     pub fn cancel(&self, attempt: Attempt) -> Option<ToLeader> {
         self.attempts.lock().cancel(attempt)
     }
 
-    /// As the worker's.
+    /// Injects a barrier into the given source tasks.
     pub fn checkpoint(&self, attempts: &[Attempt], barrier: &Barrier) {
         let running = self.attempts.lock().running(attempts);
         running.iter().for_each(|task| task.order(Order::Barrier(barrier.clone())));
     }
 
-    /// As the worker's.
+    /// Notifies the given tasks that a checkpoint is complete.
     pub fn checkpoint_completed(&self, attempts: &[Attempt], checkpoint: CheckpointId) {
         if let Some(Attempt { job, .. }) = attempts.first() {
             self.world.tell(Event::Completed { worker: self.worker.clone(), job: *job, checkpoint });
@@ -148,29 +150,29 @@ impl TaskTable {
         running.iter().for_each(|task| task.order(Order::Completed(checkpoint)));
     }
 
-    /// No simulated source keeps pace with others.
+    /// Does nothing: simulated sources do not use watermark alignment.
     pub fn align_source(&self, _: Attempt, _: i64) {}
 
-    /// No simulated task has a live result.
+    /// Does nothing: simulated tasks have no live results.
     pub fn result_taken(&self, _: Attempt, _: u32) {}
 
-    /// As the worker's.
+    /// Drops the given blocking partitions.
     pub fn release(&self, partitions: &[ResultPartitionId]) {
         self.world.partitions(|all| {
             all.retain(|(of, id)| *of != self.worker || !partitions.contains(id));
         });
     }
 
-    /// Nothing of a simulated task is in storage.
+    /// Does nothing: simulated tasks write no files.
     pub fn remove_leftovers(&self, _: JobId) {}
 
-    /// As the worker's.
+    /// Cancels a job's tasks and drops its partitions.
     pub fn forget(&self, job: JobId) {
         self.attempts.lock().forget(job);
         self.world.partitions(|all| all.retain(|(of, id)| *of != self.worker || id.producer.job != job));
     }
 
-    /// As the worker's.
+    /// Returns an empty heartbeat report for each running task.
     pub fn reports(&self) -> Vec<TaskReport> {
         let report = |task: &Arc<SimTask>| TaskReport {
             attempt: task.descriptor().attempt,
@@ -180,7 +182,7 @@ impl TaskTable {
         self.attempts.lock().all_running().iter().map(report).collect()
     }
 
-    /// Nothing is held in memory.
+    /// Returns 0: simulated tasks reserve no memory.
     pub fn memory_used_bytes(&self) -> u64 {
         0
     }

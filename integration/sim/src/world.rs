@@ -1,5 +1,5 @@
-//! What all processes of a life share: what is seen of it, and the systems that are not simulated in detail (checkpoint storage, the rows
-//! that lie on workers, barriers on their way).
+//! The state that all processes of a run share: the trace, the invariants, and simple models of the parts
+//! that are not simulated in detail (checkpoint storage, blocking partitions and barriers in flight).
 
 use std::{
     collections::{BTreeMap, BTreeSet},
@@ -22,16 +22,14 @@ use crate::{
     rows::Rows,
 };
 
-/// The first thing that was wrong.
+/// A violated invariant and the explanation.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Broken {
-    /// The invariant.
     pub invariant: &'static str,
-    /// What broke it.
     pub why: String,
 }
 
-/// A handle to it.
+/// A handle to the shared state of one run.
 #[derive(Clone)]
 pub struct World {
     seed: u64,
@@ -44,11 +42,11 @@ struct Inner {
     invariants: Vec<Box<dyn Invariant>>,
     broken: Option<Broken>,
     healed: bool,
-    /// Processes that have ended by themselves, for whoever starts them again.
+    /// Hosts whose process exited on its own and is waiting to be restarted.
     stopped: BTreeSet<String>,
     incarnations: BTreeMap<String, u32>,
     manifests: BTreeMap<String, Manifest>,
-    /// Checkpoints that are known to be complete, and those of them whose state cannot be read.
+    /// Checkpoints whose completion was announced to a worker.
     complete: BTreeSet<(JobId, CheckpointId)>,
     damaged: BTreeSet<(JobId, CheckpointId)>,
     taken_back: Vec<Rows>,
@@ -56,21 +54,18 @@ struct Inner {
     outputs: BTreeMap<Attempt, Output>,
 }
 
-/// What a stream's task has put out for others, as far as others need it: no rows, but what is between them.
+/// A streaming task's output as its consumers see it. Only barriers and the end are modelled, not rows.
 #[derive(Debug, Clone)]
 pub struct Output {
-    /// Where the task runs.
     pub worker: WorkerId,
-    /// The newest barrier that it has let pass.
+    /// The newest barrier that the task has forwarded.
     pub barrier: Option<Barrier>,
-    /// Nothing follows.
     pub ended: bool,
-    /// It broke.
     pub failed: bool,
 }
 
 impl World {
-    /// A world in which nothing has happened.
+    /// Creates the initial state for `seed`.
     pub fn new(seed: u64) -> Self {
         let inner = Inner {
             trace: String::new(),
@@ -90,17 +85,17 @@ impl World {
         Self { seed, inner: Arc::new(Mutex::new(inner)) }
     }
 
-    /// A generator for one part of it.
+    /// Returns an independent random generator for a named component.
     pub fn generator(&self, of: &str) -> StdRng {
         randomness::generator(self.seed, of)
     }
 
-    /// Something was seen.
+    /// Appends an event to the trace and checks it against every invariant.
     pub fn tell(&self, event: Event) {
         let now_ms = turmoil::sim_elapsed().map(|elapsed| elapsed.as_millis());
         let inner = &mut *self.inner.lock();
         inner.now_ms = now_ms.unwrap_or(inner.now_ms);
-        // Writing to a text does not fail.
+        // Writing to a `String` cannot fail.
         let _ = writeln!(inner.trace, "{:>7} {event}", inner.now_ms);
         match &event {
             Event::Healed => inner.healed = true,
@@ -120,22 +115,22 @@ impl World {
         }
     }
 
-    /// The time, for what is told between the steps of the simulation.
+    /// Sets the timestamp for events that are recorded between steps, outside any host.
     pub fn set_now(&self, now_ms: u128) {
         self.inner.lock().now_ms = now_ms;
     }
 
-    /// What was wrong first, if anything was.
+    /// Returns the first violation, if any.
     pub fn broken(&self) -> Option<Broken> {
         self.inner.lock().broken.clone()
     }
 
-    /// Something is wrong that no event tells.
+    /// Reports a violation that was detected outside the event-based invariants.
     pub fn breaks(&self, invariant: &'static str, why: String) {
         self.inner.lock().broken.get_or_insert(Broken { invariant, why });
     }
 
-    /// The life is over.
+    /// Runs the final check of every invariant.
     pub fn end(&self) {
         let inner = &mut *self.inner.lock();
         for invariant in &mut inner.invariants {
@@ -145,22 +140,22 @@ impl World {
         }
     }
 
-    /// All that was seen, a line each.
+    /// Returns all events so far, one per line.
     pub fn trace(&self) -> String {
         self.inner.lock().trace.clone()
     }
 
-    /// Whether nothing is broken on purpose any more.
+    /// Returns whether fault injection has stopped.
     pub fn is_healed(&self) -> bool {
         self.inner.lock().healed
     }
 
-    /// The processes that have ended by themselves since this was asked last.
+    /// Returns the hosts whose process has exited on its own since the last call.
     pub fn take_stopped(&self) -> BTreeSet<String> {
         std::mem::take(&mut self.inner.lock().stopped)
     }
 
-    /// Counts the processes of a host.
+    /// Counts a process start on `host` and returns the new count.
     pub fn next_incarnation(&self, host: &str) -> u32 {
         let mut inner = self.inner.lock();
         let count = inner.incarnations.entry(host.to_owned()).or_insert(0);
@@ -168,22 +163,23 @@ impl World {
         *count
     }
 
-    /// The number of its process of the moment.
+    /// Returns how many times the process on `host` has started.
     pub fn incarnation(&self, host: &str) -> u32 {
         self.inner.lock().incarnations.get(host).copied().unwrap_or(0)
     }
 
-    /// The storage of checkpoints.
+    /// Gives access to the stored manifests, by URL.
     pub fn manifests<T>(&self, with: impl FnOnce(&mut BTreeMap<String, Manifest>) -> T) -> T {
         with(&mut self.inner.lock().manifests)
     }
 
-    /// Rows that were visible and were taken back.
+    /// Gives access to the rows that were committed and then rolled back.
     pub fn taken_back<T>(&self, with: impl FnOnce(&mut Vec<Rows>) -> T) -> T {
         with(&mut self.inner.lock().taken_back)
     }
 
-    /// Damages the state of a job's newest checkpoint, of one that can go on from the one before. Returns which.
+    /// Corrupts the newest checkpoint of a random job and returns it. Only jobs that can fall back to an
+    /// intact previous checkpoint are eligible.
     pub fn damage_checkpoint(&self, random: &mut StdRng) -> Option<(JobId, CheckpointId)> {
         let inner = &mut *self.inner.lock();
         let checkpoints = inner.manifests.values().filter(|manifest| !manifest.savepoint);
@@ -201,17 +197,17 @@ impl World {
         Some(damaged)
     }
 
-    /// Whether the state of a checkpoint cannot be read.
+    /// Returns whether the checkpoint's state has been corrupted.
     pub fn is_damaged(&self, manifest: &Manifest) -> bool {
         self.inner.lock().damaged.contains(&(manifest.job, manifest.checkpoint))
     }
 
-    /// The finished outputs that lie on workers.
+    /// Gives access to the finished blocking partitions of all workers.
     pub fn partitions<T>(&self, with: impl FnOnce(&mut BTreeSet<(WorkerId, ResultPartitionId)>) -> T) -> T {
         with(&mut self.inner.lock().partitions)
     }
 
-    /// What streams' tasks have put out.
+    /// Gives access to the outputs of all streaming tasks.
     pub fn outputs<T>(&self, with: impl FnOnce(&mut BTreeMap<Attempt, Output>) -> T) -> T {
         with(&mut self.inner.lock().outputs)
     }

@@ -1,8 +1,8 @@
-//! Whole lives: the same seed twice is the same life, and none of the first seeds breaks anything.
+//! Tests of whole runs: a seed always produces the same trace, and the first 200 seeds violate no invariant.
 
 use std::process::{Command, Output};
 
-/// Seeds that are lived on every change.
+/// The seeds that run on every change.
 const SEEDS: &str = "0..200";
 
 fn sim(arguments: &[&str]) -> Output {
@@ -31,7 +31,7 @@ fn no_seed_breaks_an_invariant() {
     let said = String::from_utf8_lossy(&output.stdout);
     let verdict = said.lines().last().unwrap_or_default();
     assert!(output.status.success() && verdict.starts_with("200 lives"), "{said}");
-    // What holds is worth something where much has happened.
+    // Passing means little unless the runs exercised every kind of fault and operation.
     let count = |happened: &dyn Fn(&str) -> bool| said.lines().filter(|line| happened(line)).count();
     for fault in ["Crashed", "Apart", "OneWay", "Held", "Slow", "Disk"] {
         assert!(count(&|line| line.contains(&format!("FAULT {fault}"))) > 10, "{fault}");

@@ -1,8 +1,8 @@
-//! Writes what the fuzzers begin with into a folder: `seeds FOLDER`.
+//! Writes the seed corpus of every fuzz target into a directory: `seeds FOLDER`.
 
 use std::{env, io, path::Path};
 
-// Everything here is built with coverage, of which libFuzzer keeps the record.
+// The whole workspace is built with coverage instrumentation, which needs libFuzzer's symbols to link.
 use libfuzzer_sys as _;
 
 fn main() -> io::Result<()> {

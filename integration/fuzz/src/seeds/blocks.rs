@@ -1,4 +1,4 @@
-//! Rows as Arrow's IPC format has them.
+//! Seed inputs for `arrow_blocks`: batches in Arrow's IPC format.
 
 use std::sync::{Arc, LazyLock};
 
@@ -10,7 +10,7 @@ use arrow::{
 
 use crate::exchange::block::BlockEncoder;
 
-/// What the consumer expects: a column for each way in which values lie in memory.
+/// The schema that the decoder expects, with one column per memory layout.
 pub static SCHEMA: LazyLock<SchemaRef> = LazyLock::new(|| {
     let word = DataType::Dictionary(Box::new(DataType::Int32), Box::new(DataType::Utf8));
     Arc::new(Schema::new(vec![
@@ -36,14 +36,14 @@ fn rows() -> RecordBatch {
     RecordBatch::try_new(Arc::clone(&SCHEMA), columns).expect("the columns are those of the schema")
 }
 
-/// A stream of these rows, as its bytes lie one behind another.
+/// Encodes the batches as one contiguous IPC stream.
 pub fn encode(encoder: Result<BlockEncoder, ArrowError>, batches: &[RecordBatch]) -> Vec<u8> {
     let mut encoder = encoder.expect("the schema can be sent");
     let blocks = batches.iter().flat_map(|batch| encoder.encode(batch).expect("rows can be sent"));
     blocks.flat_map(|block| block.buffers).flat_map(|buffer| buffer.to_vec()).collect()
 }
 
-/// Two blocks, plain and compressed.
+/// Returns one plain and one compressed stream, of two batches each.
 pub fn seeds() -> Vec<Vec<u8>> {
     let batches = [rows(), rows().slice(1, 2)];
     let encoders = [BlockEncoder::plain(&SCHEMA), BlockEncoder::compressed(&SCHEMA)];

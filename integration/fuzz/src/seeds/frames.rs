@@ -1,4 +1,4 @@
-//! What a worker says to another over a data connection, and what it hears.
+//! Seed inputs for `data_frames`: the frames of a data connection.
 
 use arrow::buffer::Buffer;
 use thalweg_graph::{
@@ -15,7 +15,7 @@ use crate::{
     watermark::Watermark,
 };
 
-/// One connection's frames each way.
+/// Returns one input with a consumer's frames and one with a producer's.
 pub fn seeds() -> Vec<Vec<u8>> {
     let subtask = SubtaskId { vertex: VertexId(1), index: 300 };
     let producer = Attempt { job: JobId(u128::MAX), subtask, number: 70_000 };

@@ -1,4 +1,4 @@
-//! What JobManager and worker say to each other.
+//! Seed inputs for `worker_session`: messages between the JobManager and a worker.
 
 use std::{sync::Arc, time::Duration};
 
@@ -104,7 +104,8 @@ fn to_worker() -> Vec<ToWorker> {
     ]
 }
 
-/// Each message alone, and all of a session behind their lengths. The first byte is that of the target.
+/// Returns one input per message, and one with all messages framed as a session. `alone` and `connection` are
+/// the target's selector bytes for these two forms.
 fn of<M: Serialize>(alone: u8, connection: u8, messages: &[M]) -> Vec<Vec<u8>> {
     let encode = |message| postcard::to_stdvec(message).expect("a message is plain data");
     let encoded: Vec<Vec<u8>> = messages.iter().map(encode).collect();
@@ -113,7 +114,7 @@ fn of<M: Serialize>(alone: u8, connection: u8, messages: &[M]) -> Vec<Vec<u8>> {
     encoded.iter().map(|message| [&[alone], &message[..]].concat()).chain([session]).collect()
 }
 
-/// See [`of`].
+/// Returns the inputs for both directions.
 pub fn seeds() -> Vec<Vec<u8>> {
     [of(0, 2, &to_leader()), of(1, 3, &to_worker())].concat()
 }

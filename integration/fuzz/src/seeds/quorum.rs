@@ -1,4 +1,4 @@
-//! What members of a quorum keep and send each other.
+//! Seed inputs for `quorum_log`: commands, a snapshot and Raft requests.
 
 use openraft::{
     CommittedLeaderId, Entry, EntryPayload, LogId, SnapshotMeta, Vote,
@@ -9,7 +9,7 @@ use thalweg_graph::Term;
 
 use crate::quorum::{Command, State, encoding, types::TypeConfig};
 
-/// A command of each kind, as the first version wrote them: one a line, in hexadecimal digits.
+/// One command of each kind in version 1 of the log format, hex-encoded, one per line.
 const LOG: &str = include_str!("../../../../scheduler/src/quorum/old_log_v1.hex");
 
 fn commands() -> Vec<Command> {
@@ -18,18 +18,18 @@ fn commands() -> Vec<Command> {
     LOG.lines().map(|line| encoding::decode(&bytes(line)).expect("an old log is read")).collect()
 }
 
-/// Puts the version that is read before some content, and the checksum that belongs to it: no fuzzer would guess that.
+/// Prefixes `content` with the format version and a valid checksum, which a fuzzer could not guess.
 pub fn sealed(content: &[u8]) -> Vec<u8> {
     [&[1], &crc32fast::hash(content).to_le_bytes()[..], content].concat()
 }
 
-/// The content of a kept value, behind the first byte of the target.
+/// Returns the target's selector byte `kind`, followed by `value` encoded without version and checksum.
 fn seed(kind: u8, value: &impl Serialize) -> Vec<u8> {
     let encoded = encoding::encode(value).expect("it can be kept");
     [&[kind], &encoded[sealed(&[]).len()..]].concat()
 }
 
-/// The log whole and in parts, the state that it leaves, and the questions of a member that leads.
+/// Returns the log (whole and in chunks), the state that results from it, and one Raft request of each kind.
 pub fn seeds() -> Vec<Vec<u8>> {
     let commands = commands();
     let mut state = State::default();

@@ -1,4 +1,4 @@
-//! Scripts of the examples and benchmarks, and every statement of the tests.
+//! Seed inputs for the SQL targets: the example and benchmark scripts, and every statement of the SQL tests.
 
 use std::{
     fs, io,
@@ -7,7 +7,7 @@ use std::{
 
 use super::Inputs;
 
-/// Whole statements, and what is behind `CREATE TABLE` in them.
+/// Returns the inputs for `sql_scripts` and for `sql_tables` (the text after each `CREATE TABLE`).
 pub fn seeds() -> io::Result<(Inputs, Inputs)> {
     let root = Path::new(env!("CARGO_MANIFEST_DIR"));
     let mut files = Vec::new();
@@ -37,7 +37,7 @@ fn find(folder: &Path, files: &mut Vec<PathBuf>) -> io::Result<()> {
     Ok(())
 }
 
-/// A script whole; of a test the lines between what is expected and how the answer looks.
+/// Adds a `.sql` file as a whole, or the SQL of each `statement` and `query` record of an `.slt` file.
 fn read(file: &Path, statements: &mut Vec<String>) -> io::Result<()> {
     let text = fs::read_to_string(file)?;
     if file.extension().is_some_and(|extension| extension == "sql") {

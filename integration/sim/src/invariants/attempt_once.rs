@@ -1,4 +1,4 @@
-//! An attempt is one worker's: no leader gives a number again that another worker may still run.
+//! An attempt runs on only one worker: no leader reuses an attempt number that another worker may still run.
 
 use std::collections::BTreeMap;
 
@@ -7,7 +7,7 @@ use thalweg_graph::{Attempt, WorkerId};
 use super::Invariant;
 use crate::event::Event;
 
-/// See the module.
+/// Tracks the worker on which each attempt started.
 #[derive(Default)]
 pub struct AttemptOnce {
     given: BTreeMap<Attempt, WorkerId>,

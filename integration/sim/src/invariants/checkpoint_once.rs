@@ -1,5 +1,7 @@
-//! A checkpoint completes once or is dropped: its number stands for one manifest, none completes that was not stored, and a worker hears of
-//! none behind a newer one.
+//! A checkpoint completes once or is dropped.
+//!
+//! A checkpoint id always refers to the same manifest, only stored checkpoints complete, and a worker is
+//! never notified of an older checkpoint after a newer one.
 
 use std::collections::BTreeMap;
 
@@ -8,7 +10,7 @@ use thalweg_graph::{CheckpointId, JobId, WorkerId};
 use super::Invariant;
 use crate::event::Event;
 
-/// See the module.
+/// Tracks manifest fingerprints and the newest completed checkpoint per worker and job.
 #[derive(Default)]
 pub struct CheckpointOnce {
     stored: BTreeMap<(JobId, CheckpointId), u64>,

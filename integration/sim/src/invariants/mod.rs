@@ -1,4 +1,5 @@
-//! What must hold in every life, a file each. Pure: events in, a sentence out where one breaks it.
+//! The invariants that every run must satisfy, one per file. Each is a state machine that consumes events and
+//! returns a message on a violation.
 
 mod attempt_once;
 mod checkpoint_once;
@@ -14,21 +15,21 @@ mod tests;
 
 use crate::event::Event;
 
-/// Something that must hold.
+/// A property that is checked against the events of a run.
 pub trait Invariant: Send {
-    /// What it is called.
+    /// Returns the name under which a violation is reported.
     fn name(&self) -> &'static str;
 
-    /// Takes note of what was seen; says what is wrong with it.
+    /// Records an event, and returns an error if it violates the invariant.
     fn see(&mut self, event: &Event) -> Result<(), String>;
 
-    /// The life is over: every job has ended and the client has gone.
+    /// Runs the final checks, after every job has ended and the clients have exited.
     fn end(&mut self) -> Result<(), String> {
         Ok(())
     }
 }
 
-/// All of them.
+/// Returns a fresh instance of every invariant.
 pub fn all() -> Vec<Box<dyn Invariant>> {
     vec![
         Box::<one_leader_per_term::OneLeaderPerTerm>::default(),

@@ -1,5 +1,7 @@
-//! No task of an old epoch survives: a worker begins none of an epoch older than one it has seen, no older attempt of a subtask begins
-//! behind a newer one, and when all jobs have ended nothing runs.
+//! No task of an old epoch survives.
+//!
+//! A worker never starts a task from an older epoch than one it has seen, nor an older attempt of a subtask
+//! after a newer one. No task is left running once all jobs have ended.
 
 use std::collections::BTreeMap;
 
@@ -8,7 +10,7 @@ use thalweg_graph::{Attempt, JobEpoch, JobId, SubtaskId, WorkerId};
 use super::Invariant;
 use crate::event::Event;
 
-/// See the module.
+/// Tracks each worker's newest epochs, newest attempts and running tasks.
 #[derive(Default)]
 pub struct NoOldEpoch {
     epochs: BTreeMap<(WorkerId, JobId), JobEpoch>,

@@ -1,4 +1,5 @@
-//! What was acknowledged to a client is known at the end and has ended well, or as the client has asked.
+//! Every acknowledged job is still known at the end of the run, and has finished unless the client cancelled
+//! it.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -7,14 +8,14 @@ use thalweg_graph::JobId;
 use super::Invariant;
 use crate::event::{Event, Meddling};
 
-/// See the module.
+/// Tracks acknowledged jobs until the client reports their final status.
 #[derive(Default)]
 pub struct NoSubmissionLost {
-    /// Acknowledged jobs, and what the client found of them at the end.
+    /// The final status of each acknowledged job, once the client has fetched it.
     found: BTreeMap<JobId, Option<String>>,
     /// The jobs of each submission.
     together: Vec<Vec<JobId>>,
-    /// Those that the client has asked to cancel, and those behind them, which then do not run.
+    /// The jobs that the client tried to cancel, and the later jobs of their scripts, which then never run.
     may_fail: BTreeSet<JobId>,
 }
 

@@ -1,4 +1,4 @@
-//! In a term one JobManager acts, and no worker goes back to an older term.
+//! Only one JobManager acts as the leader in a term, and no worker returns to an older term.
 
 use std::collections::BTreeMap;
 
@@ -7,7 +7,7 @@ use thalweg_graph::{Term, WorkerId};
 use super::Invariant;
 use crate::event::Event;
 
-/// See the module.
+/// Tracks the leader of each term and the newest term that each worker has accepted.
 #[derive(Default)]
 pub struct OneLeaderPerTerm {
     leaders: BTreeMap<Term, u64>,

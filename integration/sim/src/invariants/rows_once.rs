@@ -1,5 +1,6 @@
-//! Every row of a job that has finished is visible once: of no attempt twice, of no two attempts, and none is missing; of one that was
-//! stopped, none that comes before another which is visible.
+//! Every row of a finished job is committed exactly once.
+//!
+//! A job that was stopped with a savepoint may lack the last rows of a shard, but must have no gaps.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -11,10 +12,11 @@ use crate::{
     rows::Rows,
 };
 
-/// See the module.
+/// Tracks the committed row ranges of every shard.
 #[derive(Default)]
 pub struct RowsOnce {
-    /// By shard: where visible rows begin, and what they are. The same commit again is the same entry.
+    /// Each shard's committed ranges, keyed by their first row. Repeating an identical commit changes
+    /// nothing.
     visible: BTreeMap<(JobId, VertexId, u32), BTreeMap<u64, Rows>>,
     stopped: BTreeSet<JobId>,
     finished: Vec<JobId>,

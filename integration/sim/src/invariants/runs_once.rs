@@ -1,4 +1,4 @@
-//! A submission runs once: the same key always means the same jobs.
+//! A submission runs once: the same idempotency key always yields the same jobs.
 
 use std::collections::BTreeMap;
 
@@ -7,7 +7,7 @@ use thalweg_graph::JobId;
 use super::Invariant;
 use crate::event::Event;
 
-/// See the module.
+/// Tracks which jobs belong to which idempotency key.
 #[derive(Default)]
 pub struct RunsOnce {
     by_key: BTreeMap<String, Vec<JobId>>,

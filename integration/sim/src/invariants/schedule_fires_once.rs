@@ -1,4 +1,4 @@
-//! Each time of a schedule has one job, whose rows are visible; no other time has any.
+//! Each fire time of a schedule has exactly one job, which commits its rows. No other time has a job.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -7,7 +7,7 @@ use thalweg_graph::JobId;
 use super::Invariant;
 use crate::event::Event;
 
-/// See the module.
+/// Tracks the job planned for each fire time and whether it has committed.
 #[derive(Default)]
 pub struct ScheduleFiresOnce {
     planned: BTreeMap<String, BTreeMap<u64, JobId>>,

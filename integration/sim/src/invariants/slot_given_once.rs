@@ -1,5 +1,6 @@
-//! A slot is one job's at a time, and a worker never runs tasks in more of them than it has, also not when it was given up and comes back with
-//! what it still runs.
+//! A slot belongs to one job at a time, and a worker never uses more slots than it offered.
+//!
+//! This also holds for a worker that was declared lost and registers again with tasks still running.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -8,7 +9,7 @@ use thalweg_graph::{Attempt, JobId, WorkerId};
 use super::Invariant;
 use crate::event::Event;
 
-/// See the module.
+/// Tracks each worker's slot count and the slots of its running tasks.
 #[derive(Default)]
 pub struct SlotGivenOnce {
     offered: BTreeMap<WorkerId, u32>,

@@ -1,4 +1,4 @@
-//! Each invariant sees a life that breaks it.
+//! Tests that each invariant detects a sequence of events that violates it.
 
 use thalweg_graph::{Attempt, CheckpointId, JobEpoch, JobId, SubtaskId, Term, VertexId, WorkerId};
 
@@ -48,7 +48,7 @@ fn completed(checkpoint: u64) -> Event {
     Event::Completed { worker: worker(), job: JOB, checkpoint: CheckpointId(checkpoint) }
 }
 
-/// The invariants that a whole life breaks.
+/// Returns the names of the invariants that a complete run with these events violates.
 fn broken(events: &[Event]) -> Vec<&'static str> {
     let mut invariants = all();
     let mut broken = Vec::new();
