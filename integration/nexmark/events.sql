@@ -1,3 +1,3 @@
--- Every event with all of its columns, as it is made.
+-- Every generated event, with all of its columns.
 SELECT event_type, person, auction, bid
 FROM events

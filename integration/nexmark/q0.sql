@@ -1,3 +1,3 @@
--- Every bid, unchanged: what reading and writing cost.
+-- Every bid, unchanged. Measures the cost of the source and the sink.
 SELECT auction, bidder, price, `dateTime`, extra
 FROM bid

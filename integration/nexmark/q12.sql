@@ -1,4 +1,4 @@
--- How many bids of each bidder are handled every 10 seconds of the machine's time.
+-- The number of bids per bidder in 10-second processing-time windows.
 CREATE TEMPORARY VIEW bid_now AS
 SELECT *, PROCTIME() AS p_time
 FROM bid;

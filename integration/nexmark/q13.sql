@@ -1,4 +1,4 @@
--- Every bid with what a side table says of its auction.
+-- Every bid, joined with a side table on its auction.
 CREATE TEMPORARY TABLE side_input (key BIGINT, `value` STRING)
 WITH ('connector' = 'filesystem', 'format' = 'csv', 'path' = '${SIDE_INPUT}');
 

@@ -1,4 +1,4 @@
--- Bids of a middling price in euros, with the time of day and the number of `c` in their text.
+-- Bids within a price range in euros, with the time of day and a count of the letter `c` in their text.
 SELECT auction, bidder, 0.908 * price AS price,
     CASE
         WHEN HOUR(`dateTime`) BETWEEN 8 AND 18 THEN 'dayTime'

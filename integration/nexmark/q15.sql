@@ -1,4 +1,4 @@
--- Bids, bidders and auctions of each day, by three ranks of price.
+-- Daily counts of bids, bidders and auctions, in three price ranges.
 SELECT DATE_FORMAT(`dateTime`, 'yyyy-MM-dd') AS `day`,
     COUNT(*) AS total_bids,
     COUNT(*) FILTER (WHERE price < 10000) AS rank1_bids,

@@ -1,4 +1,4 @@
--- The same for each channel, with the last minute in which it was used.
+-- The counts of query 15 per channel, with the minute of the latest bid.
 SELECT channel, DATE_FORMAT(`dateTime`, 'yyyy-MM-dd') AS `day`, MAX(DATE_FORMAT(`dateTime`, 'HH:mm')) AS `minute`,
     COUNT(*) AS total_bids,
     COUNT(*) FILTER (WHERE price < 10000) AS rank1_bids,

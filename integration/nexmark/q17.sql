@@ -1,4 +1,4 @@
--- Bids of each auction and day, by three ranks of price, and what the prices were.
+-- Bid counts in three price ranges, and price statistics, per auction and day.
 SELECT auction, DATE_FORMAT(`dateTime`, 'yyyy-MM-dd') AS `day`,
     COUNT(*) AS total_bids,
     COUNT(*) FILTER (WHERE price < 10000) AS rank1_bids,

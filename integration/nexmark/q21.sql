@@ -1,4 +1,4 @@
--- The number of each bid's channel: of the big ones by name, of the others out of the address.
+-- The channel id of each bid, derived from the name of a major channel or extracted from the URL.
 SELECT auction, bidder, price, channel,
     CASE LOWER(channel)
         WHEN 'apple' THEN '0'

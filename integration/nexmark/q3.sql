@@ -1,4 +1,4 @@
--- Who sells in category 10 from Oregon, Idaho or California, and what.
+-- The sellers from Oregon, Idaho or California, with their auctions in category 10.
 SELECT P.name, P.city, P.state, A.id
 FROM auction AS A
 JOIN person AS P ON A.seller = P.id

@@ -1,4 +1,4 @@
--- The highest bids of every 10 seconds.
+-- The highest bids in each 10-second window.
 SELECT B.auction, B.price, B.bidder, B.`dateTime`, B.extra
 FROM bid AS B
 JOIN (

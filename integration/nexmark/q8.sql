@@ -1,4 +1,4 @@
--- Who came and offered an auction within the same 10 seconds.
+-- The people who registered and opened an auction in the same 10-second window.
 SELECT P.id, P.name, P.window_start
 FROM (
     SELECT id, name, window_start, window_end

@@ -1,4 +1,4 @@
--- The winning bid of each auction: the highest, of several the first.
+-- The winning bid of each auction: the highest, or the earliest in a tie.
 SELECT id, itemName, description, initialBid, reserve, `dateTime`, expires, seller, category, extra,
     auction, bidder, price, bid_dateTime, bid_extra
 FROM (

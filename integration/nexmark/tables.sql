@@ -1,4 +1,4 @@
--- The events of an online auction in one table, as the public Nexmark generator gives them, and a view for each kind.
+-- The online auction events of the public Nexmark generator in one table, and a view for each event type.
 CREATE TABLE events (
     event_type INT,
     person ROW<id BIGINT, name STRING, emailAddress STRING, creditCard STRING, city STRING, state STRING,
