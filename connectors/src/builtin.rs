@@ -1,4 +1,6 @@
-//! All built-in connectors behind the two traits that planning and tasks know them by.
+//! The entry point of this crate: dispatches on a table's `connector` option.
+//!
+//! The planner calls it through the `Connectors` trait, and tasks call it through `OpenSource`.
 
 use std::{
     collections::{BTreeMap, BTreeSet},
@@ -48,27 +50,27 @@ use crate::{
     source::{OpenReader, SourceReader},
 };
 
-/// Files whose block locations are asked for at once.
+/// The maximum number of concurrent block location requests.
 const LOCATIONS_AT_ONCE: usize = 8;
-/// All block locations of a plan must be known in this time; the others are not waited for.
+/// The time allowed for fetching a plan's block locations. On timeout the plan gets no locality hints.
 const LOCATE_TIMEOUT: Duration = Duration::from_secs(10);
 
-/// What the connectors of a process share with it.
+/// Resources and settings that a process passes to its connectors.
 #[derive(Debug, Default)]
 pub struct ConnectorsConfig {
-    /// Where operators and writers draw their memory from; unbounded where not given.
+    /// The pool that operators and writers reserve memory from. `None` means unbounded.
     pub memory_pool: Option<Arc<dyn MemoryPool>>,
-    /// Folders for spilled data; the system's where empty.
+    /// Directories for spill files. If empty, the system's temporary directory is used.
     pub tmp_dirs: Vec<PathBuf>,
-    /// Hadoop's configuration; `HADOOP_CONF_DIR` where not given.
+    /// The Hadoop configuration directory. Defaults to `HADOOP_CONF_DIR`.
     pub hadoop_conf_dir: Option<PathBuf>,
-    /// How long a NameNode that does not answer is waited for.
+    /// How long to retry an unavailable NameNode.
     pub patience: Patience,
-    /// Where sockets to HDFS are driven; the caller's runtime where not given.
+    /// The runtime that drives HDFS sockets. Defaults to the caller's runtime.
     pub io_runtime: Option<Handle>,
-    /// Below what jobs may name paths; anywhere where empty.
+    /// The path prefixes that jobs may access. If empty, every path is allowed.
     pub allowed_paths: Vec<String>,
-    /// Where checkpoints and savepoints may be beside those.
+    /// Additional prefixes that are allowed for checkpoints and savepoints only.
     pub state_paths: Vec<String>,
 }
 
@@ -83,7 +85,7 @@ const CONNECTORS: &[&str] =
     &["filesystem", "kafka", "upsert-kafka", "jdbc", "datagen", "nexmark", "print", "blackhole"];
 
 impl BuiltinConnectors {
-    /// Opens nothing yet: file systems are reached when a table first names them.
+    /// Creates the connectors. File systems are connected lazily, when a table first uses them.
     pub fn new(config: ConnectorsConfig) -> Result<Arc<Self>> {
         let (conf_dir, patience, io_runtime) = (config.hadoop_conf_dir, config.patience, config.io_runtime);
         let file_systems = match config.allowed_paths.as_slice() {
@@ -104,12 +106,14 @@ impl BuiltinConnectors {
         Ok(Arc::new(Self { file_systems, runtime_env }))
     }
 
-    /// The file systems that tables may name.
+    /// Returns the registry that resolves table paths to file systems.
     pub fn file_systems(&self) -> &Arc<FileSystems> {
         &self.file_systems
     }
 
-    /// A stream's reader of a table, where its connector has one. Any other is read through its plan.
+    /// Opens a table's reader for a streaming job.
+    ///
+    /// Returns `None` if the connector has no streaming reader. The caller then runs the table's scan plan.
     pub async fn open_reader(&self, request: OpenReader<'_>) -> Result<Option<Box<dyn SourceReader>>> {
         match request.scan.table.connector() {
             "datagen" => datagen::open_reader(request).map(Some),
@@ -124,7 +128,7 @@ impl BuiltinConnectors {
         }
     }
 
-    /// What gives all rows of a table that a stream's rows look up, and how they are kept.
+    /// Opens a table for a lookup join that caches all of it. Returns the source and its cache settings.
     pub async fn open_lookup(
         &self,
         table: &TableDescriptor,
@@ -141,8 +145,9 @@ impl BuiltinConnectors {
         Ok((Box::new(WholeTable { provider, projection, session, context }), cache))
     }
 
-    /// What is asked for the rows of some keys of a table, and how: the columns that are wanted and those of the key are places among those
-    /// that can be read.
+    /// Opens a table for a lookup join that queries by key. Returns the source and its lookup settings.
+    ///
+    /// `projection` and `key` are indices into the table's readable columns.
     pub fn open_keyed_lookup(
         &self,
         table: &TableDescriptor,

@@ -1,4 +1,4 @@
-//! Manifests of checkpoints, and the files that they list, on the file systems that tables may name.
+//! Reads, writes and deletes checkpoint manifests and the state files they list, on local disk or HDFS.
 
 use std::collections::BTreeSet;
 
@@ -10,10 +10,11 @@ use crate::{
     file_system::{parent, registry::FileSystems},
 };
 
-/// The name of a manifest in its folder, as Flink calls it.
+/// The manifest's file name within a checkpoint directory, the same as in Flink.
 pub const MANIFEST: &str = "_metadata";
 
-/// Writes a manifest at a URL: it appears whole or not at all. One that is there already is of a try whose answer was lost.
+/// Writes a manifest atomically. An existing manifest counts as success, because it comes from an earlier try
+/// whose response was lost.
 pub async fn write(file_systems: &FileSystems, url: &str, manifest: &Manifest) -> Result<()> {
     let location = file_systems.locate_state(url)?;
     let text = serde_json::to_vec(manifest).map_err(|error| Error::Internal(error.to_string()))?;
@@ -24,7 +25,7 @@ pub async fn write(file_systems: &FileSystems, url: &str, manifest: &Manifest) -
     }
 }
 
-/// Reads the manifest at a URL: that of the file or of the folder that it names.
+/// Reads a manifest. `url` may name the manifest file or its directory.
 pub async fn read(file_systems: &FileSystems, url: &str) -> Result<Manifest> {
     let location = file_systems.locate_state(url)?;
     let path = match location.file_system.status(&location.path).await? {
@@ -50,7 +51,7 @@ pub async fn read(file_systems: &FileSystems, url: &str) -> Result<Manifest> {
     Ok(manifest)
 }
 
-/// Checks that every file which a manifest lists is there and long enough.
+/// Checks that every file listed in the manifest exists and is not truncated.
 pub async fn check(file_systems: &FileSystems, manifest: &Manifest) -> Result<()> {
     let chunks = manifest.subtasks.iter().flat_map(|(_, subtask)| &subtask.operators);
     let mut needed = std::collections::BTreeMap::<&str, u64>::new();
@@ -78,7 +79,7 @@ pub async fn check(file_systems: &FileSystems, manifest: &Manifest) -> Result<()
     Ok(())
 }
 
-/// Removes a manifest, and the files that it lists and none of `kept` does.
+/// Deletes a checkpoint and its files, except for files that the checkpoints in `kept` still reference.
 pub async fn remove(file_systems: &FileSystems, url: &str, kept: &[String]) -> Result<()> {
     let old = match read(file_systems, url).await {
         Err(Error::NotFound { .. }) => return Ok(()),
@@ -98,7 +99,9 @@ pub async fn remove(file_systems: &FileSystems, url: &str, kept: &[String]) -> R
     Ok(())
 }
 
-/// Removes the savepoint at a URL, of its folder or its manifest, with all its files. A checkpoint is refused: it goes with its job.
+/// Deletes a savepoint and its files. `url` may name the manifest file or its directory.
+///
+/// Fails for a checkpoint, because its job owns it.
 pub async fn dispose(file_systems: &FileSystems, url: &str) -> Result<()> {
     let manifest = read(file_systems, url).await?;
     if !manifest.savepoint {
@@ -111,7 +114,7 @@ pub async fn dispose(file_systems: &FileSystems, url: &str) -> Result<()> {
     remove(file_systems, &format!("{folder}/{MANIFEST}"), &[]).await
 }
 
-/// Whether there is a checkpoint below the folder of a job.
+/// Returns whether a job's checkpoint directory holds at least one completed checkpoint.
 pub async fn has_checkpoints(file_systems: &FileSystems, url: &str) -> Result<bool> {
     let location = file_systems.locate_state(url)?;
     let entries = match location.file_system.list(&location.path).await {
@@ -126,8 +129,10 @@ pub async fn has_checkpoints(file_systems: &FileSystems, url: &str) -> Result<bo
     Ok(false)
 }
 
-/// Removes the folder of a job's checkpoints with all that is in it. The manifests of older ones go first: whoever dies half way leaves the
-/// newest or none, and nobody goes on from one behind which rows are visible already.
+/// Deletes a job's checkpoint directory recursively.
+///
+/// Manifests are deleted oldest first, so a crash halfway leaves either the newest checkpoint or none.
+/// Restoring from an older one would duplicate rows that are already committed.
 pub async fn remove_folder(file_systems: &FileSystems, url: &str) -> Result<()> {
     let location = file_systems.locate_state(url)?;
     let file_system = &location.file_system;
@@ -141,7 +146,7 @@ pub async fn remove_folder(file_systems: &FileSystems, url: &str) -> Result<()> 
     file_system.delete(&location.path).await
 }
 
-/// Those folders that are of checkpoints, by their numbers.
+/// Returns the `chk-<id>` directories, sorted by checkpoint id.
 fn oldest_first<'a>(folders: impl Iterator<Item = &'a str>) -> Vec<&'a str> {
     let number = |folder: &str| folder.rsplit('/').next()?.strip_prefix("chk-")?.parse::<u64>().ok();
     let mut numbered: Vec<(u64, &str)> =

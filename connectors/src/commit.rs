@@ -1,4 +1,6 @@
-//! Making a job's output visible, or withdrawing it. Both are idempotent: whoever leads the job after a crash calls again.
+//! Commits, rolls back or aborts a job's output: the JobManager's half of the two-phase commit.
+//!
+//! Every operation is idempotent, because a new leader repeats it after a failover.
 
 use thalweg_graph::{
     JobId,
@@ -8,7 +10,7 @@ use thalweg_graph::{
 pub use crate::writer::CommitOutcome;
 use crate::{builtin::BuiltinConnectors, error::Result, filesystem, kafka};
 
-/// Makes visible what the attempts that finished have written, all of it.
+/// Commits the output of the finished attempts at the end of a job.
 pub async fn commit(
     connectors: &BuiltinConnectors,
     job: JobId,
@@ -24,7 +26,8 @@ pub async fn commit(
     }
 }
 
-/// Makes visible what writers have prepared for a checkpoint. They go on, and what else they have staged stays.
+/// Commits the output that writers prepared for a checkpoint. The writers keep running, so their other staged
+/// output is left alone.
 pub async fn commit_checkpoint(
     connectors: &BuiltinConnectors,
     sink: &SinkDescriptor,
@@ -39,7 +42,7 @@ pub async fn commit_checkpoint(
     }
 }
 
-/// Takes back what [`commit_checkpoint`] has made visible. Returns whether that can be done: a record of Kafka stays.
+/// Rolls back a [`commit_checkpoint`]. Returns `false` if the sink cannot do that, as with Kafka.
 pub async fn withdraw(
     connectors: &BuiltinConnectors,
     sink: &SinkDescriptor,
@@ -52,7 +55,7 @@ pub async fn withdraw(
     Ok(true)
 }
 
-/// Removes all that the job's attempts have written to the sink and that is not visible.
+/// Discards all uncommitted output that the job's attempts wrote to the sink.
 pub async fn abort(connectors: &BuiltinConnectors, job: JobId, sink: &SinkDescriptor) -> Result<()> {
     match sink.table.connector() {
         "filesystem" => filesystem::sink::commit::abort(connectors.file_systems(), job, sink).await,

@@ -1,234 +1,163 @@
-//! What can go wrong where data enters or leaves, one variant for each case that a caller or a user treats differently.
+//! The error type of all connectors, with one variant for each case that a caller or user handles
+//! differently.
 
 use std::{error::Error as StdError, io};
 
 use datafusion::error::DataFusionError;
 use thalweg_graph::{FailureKind, SqlError, sql_error::SqlErrorCode};
 
-/// A cause that is only shown.
+/// A type-erased underlying error, kept for display.
 pub type Cause = Box<dyn StdError + Send + Sync>;
 
-/// Shorthand of this crate.
+/// A result whose error defaults to this crate's error type.
 pub type Result<T, E = Error> = std::result::Result<T, E>;
 
-/// A failed access to a table's data.
+/// A failure to read or write a table's data. Paths are given as URLs.
 #[derive(Debug, thiserror::Error)]
 pub enum Error {
-    /// There is nothing at the path.
     #[error("`{path}` does not exist")]
-    NotFound {
-        /// The file or folder, as a URL.
-        path: String,
-    },
-    /// A file was there when the plan was made and is not now.
+    NotFound { path: String },
+    /// A file was deleted between planning and reading.
     #[error(
         "`{path}` was there when the query was planned and is gone; was the table rewritten meanwhile? Run the query again"
     )]
-    Vanished {
-        /// The file.
-        path: String,
-    },
-    /// Something is there that must not be.
+    Vanished { path: String },
     #[error("`{path}` exists already")]
-    AlreadyExists {
-        /// The file or folder.
-        path: String,
-    },
-    /// The file system refuses this user.
+    AlreadyExists { path: String },
+    /// The file system denied access.
     #[error("{user} may not {action} `{path}`; {advice}")]
     PermissionDenied {
-        /// Who asked, as the text says it: "user `name`".
+        /// The user as a phrase for the message, such as "user `alice`".
         user: String,
-        /// What was asked: `read`, `write`, `list`.
+        /// A verb such as `read`, `write` or `list`.
         action: &'static str,
-        /// Of what.
         path: String,
-        /// What to do.
         advice: &'static str,
-        /// What the file system said.
         source: Cause,
     },
-    /// The operator does not let jobs name this.
+    /// The path is outside `security.paths.allow`.
     #[error(
         "jobs may not name `{path}` here: the operator allows what is below `{allowed}` (`security.paths.allow`)"
     )]
     NotAllowed {
-        /// The file or folder, as a URL.
         path: String,
-        /// What may be named.
+        /// The allowed prefixes, joined for display.
         allowed: String,
     },
-    /// No space, no quota.
     #[error("cannot write `{path}`: the disk or the quota is full; free space or write elsewhere")]
-    DiskFull {
-        /// The file.
-        path: String,
-        /// What the file system said.
-        source: Cause,
-    },
-    /// A service did not answer within the retry time.
+    DiskFull { path: String, source: Cause },
+    /// A file system stayed unavailable for the whole retry timeout.
     #[error(
         "cannot reach `{service}` to {action} `{path}`: gave up after {seconds} s; is it running? `fs.hdfs.retry-timeout` sets \
          how long it is waited for"
     )]
     Unreachable {
-        /// The service: `hdfs://nn:8020`.
+        /// The file system's root, such as `hdfs://nn:8020`.
         service: String,
-        /// What was wanted.
         action: &'static str,
-        /// Of what.
         path: String,
-        /// How long it was tried.
         seconds: u64,
-        /// The last failure.
         source: Cause,
     },
     /// Any other failure of a file system.
     #[error("cannot {action} `{path}`")]
-    Io {
-        /// What was wanted.
-        action: &'static str,
-        /// Of what.
-        path: String,
-        /// What happened.
-        source: Cause,
-    },
-    /// A file whose content is not what its format says.
+    Io { action: &'static str, path: String, source: Cause },
+    /// A file cannot be decoded in the table's format.
     #[error(
         "cannot read `{path}`: not a valid {format} file; it may be truncated, corrupt or of another format"
     )]
-    Corrupt {
-        /// The file.
-        path: String,
-        /// The format it was read as.
-        format: &'static str,
-        /// What the reader said.
-        source: Cause,
-    },
-    /// A row that does not fit the table.
+    Corrupt { path: String, format: &'static str, source: Cause },
+    /// A CSV or JSON row cannot be parsed with the table's schema.
     #[error(
         "`{path}`, {place}: {reason}; correct the file, or set `{format}.ignore-parse-errors` to skip such rows"
     )]
     MalformedRow {
-        /// The file.
         path: String,
-        /// Where in the file: `line 7`.
+        /// The position in the file, such as `line 7`.
         place: String,
-        /// The format: `csv`, `json`.
         format: &'static str,
-        /// What was expected and found.
         reason: String,
     },
-    /// A record of a topic that does not fit the table.
+    /// A Kafka record cannot be parsed with the table's schema.
     #[error(
         "topic `{topic}`, partition {partition}, offset {offset}: not a valid {format} record: {reason}; correct what writes \
          the topic, or set `scan.malformed-records` to `skip` or `dead-letter`"
     )]
-    MalformedRecord {
-        /// The topic.
-        topic: String,
-        /// The partition in it.
-        partition: i32,
-        /// The offset in that.
-        offset: i64,
-        /// The format: `json`, `avro`.
-        format: &'static str,
-        /// What was expected and found.
-        reason: String,
-    },
-    /// No broker of a Kafka cluster answered within the time that they are waited for.
+    MalformedRecord { topic: String, partition: i32, offset: i64, format: &'static str, reason: String },
+    /// No Kafka broker responded before the timeout.
     #[error(
         "cannot reach Kafka at `{servers}`: gave up after {seconds} s; is it running, and can this machine reach the addresses \
          that its brokers advertise?"
     )]
     NoBroker {
-        /// The bootstrap servers.
+        /// The value of `properties.bootstrap.servers`.
         servers: String,
-        /// How long it was tried.
         seconds: u64,
-        /// The last failure.
         source: Cause,
     },
-    /// Kafka did not do what it was asked.
+    /// A Kafka request failed.
     #[error("cannot {action} `{subject}`")]
     Kafka {
-        /// What was wanted.
         action: &'static str,
-        /// Of what: a topic, a transactional id.
+        /// The target of the request, such as a topic or a transactional id.
         subject: String,
-        /// What the client said.
         source: Cause,
     },
-    /// A database server did not answer within the time that it is waited for.
+    /// The database stayed unreachable for the whole retry timeout.
     #[error(
         "cannot reach PostgreSQL at `{server}`: gave up after {seconds} s; is it running? `connection.max-retry-timeout` sets how long it \
          is waited for"
     )]
     NoDatabase {
-        /// Host and port.
+        /// The address as `host:port`.
         server: String,
-        /// How long it was tried.
         seconds: u64,
-        /// The last failure.
         source: Cause,
     },
-    /// A database did not do what it was asked, and may do so later.
+    /// A database request failed, and a retry may succeed.
     #[error("cannot {action} table `{table}` in PostgreSQL at `{server}`")]
-    Database {
-        /// What was wanted.
-        action: &'static str,
-        /// Of which table.
-        table: String,
-        /// Host and port.
-        server: String,
-        /// What happened.
-        source: Cause,
-    },
-    /// Rows that a checkpoint holds to be written and that Kafka has thrown away.
+    Database { action: &'static str, table: String, server: String, source: Cause },
+    /// Kafka aborted a transaction that belongs to a completed checkpoint, so its rows are lost.
     #[error(
         "{rows} rows of transaction `{transaction}` are lost: Kafka has aborted it before it could be committed, because it was \
          open for longer than `properties.transaction.timeout.ms`, or because another job uses the same \
          `sink.transactional-id-prefix`"
     )]
     LostTransaction {
-        /// The transactional id.
+        /// The Kafka transactional id.
         transaction: String,
-        /// Its rows.
         rows: u64,
     },
-    /// A file whose column has another type than the table.
+    /// A column's type in a file is incompatible with its type in the table.
     #[error("column `{column}` of `{path}` has type {found}, which cannot be read as {expected}; {advice}")]
     SchemaMismatch {
-        /// The file.
         path: String,
-        /// The column.
         column: String,
         /// The type in the file.
         found: String,
         /// The type in the table.
         expected: String,
-        /// What to do.
         advice: &'static str,
     },
-    /// An option that does not exist or cannot have its value.
+    /// An option is unknown or has an invalid value.
     #[error("{0}")]
     InvalidOption(String),
-    /// Something we know of and do not do.
+    /// The request is understood, but the feature is not implemented.
     #[error("{0}")]
     Unsupported(String),
-    /// A value or a statement that breaks a rule of the connector.
+    /// A value or a statement violates a rule of the connector.
     #[error("{0}")]
     Invalid(String),
-    /// The planner's and the worker's words do not fit: a bug of ours.
+    /// A bug in Thalweg, such as a split that the planner encoded and the worker cannot decode.
     #[error("{0}")]
     Internal(String),
-    /// A failure of DataFusion or Arrow while rows were converted.
+    /// DataFusion or Arrow failed while converting rows.
     #[error("cannot convert rows")]
     Rows(#[source] DataFusionError),
 }
 
 impl Error {
-    /// How the scheduler has to see it.
+    /// Classifies the error, so that the scheduler can decide whether to restart the task.
     pub fn kind(&self) -> FailureKind {
         match self {
             Error::NotFound { .. }
@@ -254,7 +183,7 @@ impl Error {
         }
     }
 
-    /// The error and its causes in one line, each said once.
+    /// Formats the error and its causes on one line, skipping causes whose text is already included.
     pub fn chain(&self) -> String {
         let mut text = self.to_string();
         let mut next = self.source();
@@ -269,7 +198,7 @@ impl Error {
         text
     }
 
-    /// The failure of an operating-system call on a local path.
+    /// Converts an operating system error on a local path. `action` is a verb such as `read`.
     pub fn from_io(action: &'static str, path: &str, error: io::Error) -> Self {
         let path = path.to_owned();
         match error.kind() {
@@ -290,7 +219,7 @@ impl Error {
         }
     }
 
-    /// The failure of a read through an object store.
+    /// Converts an object store error. If it wraps an error of this crate, returns that error.
     pub fn from_store(action: &'static str, path: &str, error: object_store::Error) -> Self {
         if let object_store::Error::NotFound { .. } = error {
             return Error::NotFound { path: path.to_owned() };
@@ -305,7 +234,7 @@ impl Error {
     }
 }
 
-/// The error of this crate that `error` wraps as its whole content, if any; else `error` itself.
+/// Unwraps an error of this crate from object store wrappers. Any other error is returned as `Err`.
 fn own_cause(error: Cause) -> std::result::Result<Error, Cause> {
     let error = match error.downcast::<Error>() {
         Ok(own) => return Ok(*own),
@@ -321,7 +250,7 @@ fn own_cause(error: Cause) -> std::result::Result<Error, Cause> {
     }
 }
 
-/// The kind of the first `io::Error` among an error and its causes.
+/// Returns the kind of the first `io::Error` in the cause chain.
 fn io_kind(error: &(dyn StdError + 'static)) -> Option<io::ErrorKind> {
     let mut next = Some(error);
     while let Some(error) = next {
@@ -333,7 +262,7 @@ fn io_kind(error: &(dyn StdError + 'static)) -> Option<io::ErrorKind> {
     None
 }
 
-/// The name of the user that this process runs as, where the environment tells it.
+/// Returns the name of the process's user, if the environment has it.
 pub(crate) fn local_user() -> Option<String> {
     ["USER", "LOGNAME"].into_iter().find_map(|name| std::env::var(name).ok().filter(|user| !user.is_empty()))
 }

@@ -1,11 +1,14 @@
-//! What a batch of rows that come and go leaves of each key.
+//! Compacts a changelog batch to one change per key, for the upsert sinks.
 
 use std::{collections::HashMap, hash::Hash};
 
 use arrow::array::Int64Array;
 
-/// For each key of a batch, in the order of first appearance: the row that tells what it is now, and whether it is there. Order within
-/// the batch does not matter where rows have weights: those that come and go cancel out first. Without weights the last row counts.
+/// Returns `(row index, exists)` for each key, in order of first appearance. `exists` is `false` for a
+/// deletion.
+///
+/// With weights, equal rows cancel out first, so order within the batch does not matter: `+(k, 2), -(k, 1)`
+/// is an upsert of `(k, 2)`. A key whose changes all cancel is omitted. Without weights, the last row wins.
 pub fn last_of_each_key<K: Hash + Eq, V: PartialEq>(
     keys: &[K],
     values: &[V],

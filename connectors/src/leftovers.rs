@@ -1,11 +1,15 @@
-//! What the tasks of a job have left in storage behind its end: whoever ended it did not see it, or there was nobody to end it.
+//! Lets workers clean up the files of a job that has ended.
+//!
+//! This covers files written after the JobManager's own cleanup, and jobs that had no JobManager left to
+//! clean up.
 
 use thalweg_graph::{Attempt, table::SinkDescriptor};
 
 use crate::{builtin::BuiltinConnectors, checkpoint_storage, error::Result, filesystem};
 
-/// Removes the folder of a job's checkpoints, unless there is one that somebody may go on from. Returns whether there is: then what is staged for
-/// the job's sinks has to stay too.
+/// Deletes a job's checkpoint directory, unless it holds a completed checkpoint.
+///
+/// Returns `true` if the directory was kept. The caller must then also keep the job's staged output.
 pub async fn remove_state(connectors: &BuiltinConnectors, folder: &str) -> Result<bool> {
     let is_kept = checkpoint_storage::has_checkpoints(connectors.file_systems(), folder).await?;
     if !is_kept {
@@ -14,7 +18,7 @@ pub async fn remove_state(connectors: &BuiltinConnectors, folder: &str) -> Resul
     Ok(is_kept)
 }
 
-/// Removes what an attempt has staged for a sink.
+/// Deletes the files that an attempt staged for a sink.
 pub async fn remove_staged(
     connectors: &BuiltinConnectors,
     sink: &SinkDescriptor,
@@ -22,7 +26,7 @@ pub async fn remove_staged(
 ) -> Result<()> {
     match sink.table.connector() {
         "filesystem" => filesystem::sink::leftovers::remove(connectors.file_systems(), sink, attempt).await,
-        // A writer of Kafka aborts its transaction when it stops.
+        // A Kafka writer aborts its own transaction when it stops.
         _ => Ok(()),
     }
 }

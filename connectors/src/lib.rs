@@ -1,10 +1,12 @@
-//! Where data enters and leaves: file systems, formats, connectors.
+//! Thalweg's sources and sinks, and the file systems and formats they use.
 //!
-//! A table's `connector` option names what reads and writes it. Planning asks [`BuiltinConnectors`] through
-//! `thalweg_plan::Connectors`; a stream's task reads through a [`source::SourceReader`] and opens its sink with [`sink::open`]; whoever leads the job makes the written files visible
-//! with [`commit::commit`], or withdraws them with [`commit::abort`].
+//! A table's `connector` option selects the implementation. There are three kinds of callers:
 //!
-//! Modules are listed lowest first; a module uses only those above it.
+//! - The planner calls [`BuiltinConnectors`] through `thalweg_plan::Connectors`.
+//! - A streaming task reads from a [`source::SourceReader`], and tasks write through [`sink::open`].
+//! - The JobManager publishes the output with [`commit::commit`], or discards it with [`commit::abort`].
+//!
+//! Modules are listed in dependency order: each uses only those above it.
 
 pub mod error;
 mod random;

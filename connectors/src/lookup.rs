@@ -1,7 +1,7 @@
-//! What a stream's rows look up a table through.
+//! The connector side of lookup joins, and the `lookup.*` options.
 //!
-//! A [`LookupSource`] gives all rows of its table; who looks up keeps them by key and asks again as often as the table's options say. A
-//! [`KeyedSource`] is asked for the rows of some keys, of which the newest may be kept.
+//! A [`LookupSource`] returns the whole table, which the join caches and reloads periodically. A
+//! [`KeyedSource`] returns the rows of given keys, which the join may keep in a partial cache.
 
 use std::{sync::Arc, time::Duration};
 
@@ -19,7 +19,7 @@ use crate::{
     options::{Known, TableOptions, Takes, known},
 };
 
-/// The options of tables that are looked up whole.
+/// The lookup options of connectors that can only load the whole table.
 pub const FULL_CACHE_OPTIONS: &[Known] = &[
     known("lookup.cache", Takes::OneOf(&["NONE", "PARTIAL", "FULL"])),
     known("lookup.max-retries", Takes::Number),
@@ -34,7 +34,7 @@ pub const FULL_CACHE_OPTIONS: &[Known] = &[
     known("lookup.partial-cache.max-rows", Takes::Refused(FULL_ONLY)),
 ];
 
-/// The options of tables whose system finds rows by their key.
+/// The lookup options of connectors that can fetch rows by key.
 pub const KEYED_OPTIONS: &[Known] = &[
     known("lookup.cache", Takes::OneOf(&["NONE", "PARTIAL", "FULL"])),
     known("lookup.max-retries", Takes::Number),
@@ -42,7 +42,7 @@ pub const KEYED_OPTIONS: &[Known] = &[
     known("lookup.partial-cache.expire-after-write", Takes::Duration),
     known("lookup.partial-cache.expire-after-access", Takes::Duration),
     known("lookup.partial-cache.cache-missing-key", Takes::Bool),
-    // What they were called before Flink 1.16.
+    // The legacy names, deprecated in Flink 1.16.
     known("lookup.cache.max-rows", Takes::Number),
     known("lookup.cache.ttl", Takes::Duration),
     known("lookup.cache.caching-missing-key", Takes::Bool),
@@ -53,31 +53,30 @@ pub const KEYED_OPTIONS: &[Known] = &[
     known("lookup.full-cache.timed-reload.interval-in-days", Takes::Refused(PERIODIC_ONLY)),
 ];
 
-/// Rows that a partial cache keeps where the table does not say it. In Flink it grows until rows expire.
+/// The default `lookup.partial-cache.max-rows`. Flink has no default limit, and relies on expiry.
 const CACHED_ROWS: u64 = 100_000;
 
 const PERIODIC_ONLY: &str = "set `lookup.full-cache.periodic-reload.interval`";
 const FULL_ONLY: &str = "no row is found by its key without reading all: set `lookup.cache` to `FULL`";
 
-/// How often a load, or a question for keys, that fails is tried again.
+/// The default `lookup.max-retries`.
 const RETRIES: u64 = 3;
 
-/// A table whose rows are all kept by who looks them up.
+/// A lookup table that is loaded completely into the join's cache.
 #[async_trait]
 pub trait LookupSource: Send + Sync {
-    /// All rows of the table as it is now, with the columns that are wanted.
+    /// Loads the projected columns of the table's current rows.
     async fn rows(&self) -> Result<Vec<RecordBatch>>;
 }
 
-/// A table that is scanned, each time anew.
+/// A lookup source that plans and runs a new scan for each load.
 pub struct WholeTable {
-    /// The table.
     pub provider: Arc<dyn TableProvider>,
-    /// The columns that are wanted.
+    /// The indices of the columns to load.
     pub projection: Vec<usize>,
-    /// What its scans are planned with.
+    /// The session that plans each scan.
     pub session: SessionState,
-    /// What they run in.
+    /// The context that runs each scan.
     pub context: Arc<TaskContext>,
 }
 
@@ -89,38 +88,40 @@ impl LookupSource for WholeTable {
     }
 }
 
-/// A table whose system finds rows by their key.
+/// A lookup table that can fetch rows by key.
 #[async_trait]
 pub trait KeyedSource: Send + Sync {
-    /// The rows with one of these keys, with the columns that are wanted. There is an array for each column of the key, of its type in
-    /// the table, and each key is there once. Values that are equal for the system and not for us may bring more rows.
+    /// Fetches the projected columns of the rows that match any of the keys.
+    ///
+    /// `keys` has one array per key column, in the table's type, and no duplicate keys. The result may have
+    /// extra rows if the external system's equality is looser than the engine's.
     async fn rows_of(&self, keys: &[ArrayRef]) -> Result<Vec<RecordBatch>>;
 }
 
-/// How a table is asked for the rows of keys.
+/// The cache and retry settings for lookups by key.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct KeyedLookup {
-    /// Which answers are kept; none where not given.
+    /// `None` disables the cache.
     pub cache: Option<PartialCache>,
-    /// How often a question that fails is asked again.
+    /// How many times a failed request is retried.
     pub max_retries: u64,
 }
 
-/// Which answers are kept, and for how long.
+/// The size and expiry settings of a partial lookup cache.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct PartialCache {
-    /// So many rows at most; a key without rows counts as one.
+    /// The capacity in rows. A cached miss counts as one row.
     pub max_rows: u64,
-    /// For so long after they came.
+    /// The time to live, counted from the fetch.
     pub expire_after_write: Option<Duration>,
-    /// For so long after they were needed last.
+    /// The time to live, counted from the last use.
     pub expire_after_access: Option<Duration>,
-    /// Whether it is kept that a key has no rows.
+    /// Whether to cache keys that have no rows.
     pub keeps_missing: bool,
 }
 
 impl KeyedLookup {
-    /// What a table's options say; `None` where all of its rows are to be kept ([`FullCache`]).
+    /// Reads the table's options. Returns `None` if they select a [`FullCache`].
     pub fn of(table: &TableDescriptor) -> Option<Self> {
         let given = TableOptions(&table.options);
         let (old_rows, old_ttl) =
@@ -129,7 +130,7 @@ impl KeyedLookup {
             Some("FULL") => return None,
             Some("PARTIAL") => true,
             Some(_) => false,
-            // The older names ask for a cache by themselves, if both are there.
+            // The legacy options enable the cache if both are set.
             None => old_rows.is_some_and(|rows: u64| rows > 0) && old_ttl.is_some_and(|ttl| !ttl.is_zero()),
         };
         let keeps_missing = given
@@ -146,19 +147,19 @@ impl KeyedLookup {
     }
 }
 
-/// How a table's rows are kept where all of them are.
+/// The reload settings of a cache that holds the whole table.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct FullCache {
-    /// After how long they are read again; never where not given.
+    /// `None` loads the table only once.
     pub reload_interval: Option<Duration>,
-    /// Whether that is counted from the beginning of the last reading rather than from its end.
+    /// Whether the interval counts from the start of the last load instead of its end.
     pub at_fixed_rate: bool,
-    /// How often a reading that fails is tried again.
+    /// How many times a failed load is retried.
     pub max_retries: u64,
 }
 
 impl FullCache {
-    /// What a table's options say.
+    /// Reads the table's options. Fails if they select another cache type or timed reloads.
     pub fn of(table: &TableDescriptor) -> Result<Self> {
         let given = TableOptions(&table.options);
         let is =

@@ -1,4 +1,4 @@
-//! Holds a table to its `NOT NULL` columns: a NULL that a query brings for one ends the task before it is written.
+//! Enforces a sink table's `NOT NULL` constraints: a NULL fails the task before its batch is written.
 
 use arrow::{
     array::{Array as _, RecordBatch},
@@ -16,14 +16,14 @@ use crate::{
     writer::{Prepared, SinkOutcome, SinkWriter},
 };
 
-/// The columns of a sink's rows that must not be NULL and may be.
+/// The columns that are `NOT NULL` in the table but nullable in the query's output.
 pub struct NotNullColumns {
     table: String,
     columns: Vec<(usize, String)>,
 }
 
 impl NotNullColumns {
-    /// Those of rows with `schema` for a table.
+    /// Finds the columns of `schema` that need the check.
     pub fn of(table: &TableDescriptor, schema: &Schema) -> Self {
         let fields = schema.fields().iter().enumerate();
         let columns = fields.filter(|(_, field)| field.is_nullable() && table.is_not_null(field.name()));
@@ -31,7 +31,7 @@ impl NotNullColumns {
         Self { table: table.path.to_string(), columns }
     }
 
-    /// Whether there is nothing to check.
+    /// Returns whether the check can be skipped.
     pub fn is_empty(&self) -> bool {
         self.columns.is_empty()
     }
@@ -50,11 +50,9 @@ impl NotNullColumns {
     }
 }
 
-/// A writer behind the check.
+/// Wraps a sink writer and checks each batch before passing it on.
 pub struct NotNullWriter {
-    /// What is checked.
     pub columns: NotNullColumns,
-    /// Where the rows go.
     pub writer: Box<dyn SinkWriter>,
 }
 

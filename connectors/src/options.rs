@@ -1,4 +1,4 @@
-//! The `WITH` options of tables: which exist, what they take, and what a table says.
+//! Declares, validates and reads the `WITH` options of tables.
 
 use std::{collections::BTreeMap, ops::Deref};
 
@@ -11,45 +11,42 @@ use thalweg_plan::stream::watermark;
 
 use crate::error::{Error, Result};
 
-/// An option of a connector or format.
+/// The declaration of a connector or format option: its name and value type.
 #[derive(Debug, Clone, Copy)]
 pub struct Known {
-    /// Its name.
     pub name: &'static str,
-    /// Whether a text is a value of it, and what it takes, in words.
+    /// The values that the option accepts.
     pub takes: Takes,
 }
 
-/// The values that an option takes.
+/// The value type of an option.
 #[derive(Debug, Clone, Copy)]
 pub enum Takes {
-    /// Any text.
     Text,
-    /// `true` or `false`.
     Bool,
-    /// A whole number that is not negative.
+    /// An integer that is zero or positive.
     Number,
     /// A size such as `128MB`.
     Size,
     /// A duration such as `1 min`.
     Duration,
-    /// One character, or an escape such as `\t`.
+    /// One ASCII character, or an escape such as `\t`.
     Character,
-    /// One of some words, in any case.
+    /// One of the listed words, ignoring case.
     OneOf(&'static [&'static str]),
-    /// Known from Flink and refused, with the reason.
+    /// A Flink option that is not supported. Holds the reason shown to the user.
     Refused(&'static str),
 }
 
-/// Options that exist for a table.
+/// The list of options that a table accepts.
 pub type KnownOptions = Vec<Known>;
 
-/// Shorthand for tables of options.
+/// Declares an option. It keeps the constant option lists short.
 pub const fn known(name: &'static str, takes: Takes) -> Known {
     Known { name, takes }
 }
 
-/// Options that the tables of all connectors have.
+/// Options that every connector accepts.
 const OF_ANY_TABLE: &[Known] = &[
     known(watermark::MAX_AHEAD, Takes::Duration),
     known(watermark::ALIGNMENT_GROUP, Takes::Text),
@@ -57,7 +54,7 @@ const OF_ANY_TABLE: &[Known] = &[
     known(watermark::ALIGNMENT_UPDATE_INTERVAL, Takes::Duration),
 ];
 
-/// Checks every option of a table of connector `connector` against those that exist.
+/// Validates each option's name and value against `known`. `connector` is used in errors.
 pub fn check(connector: &str, options: &BTreeMap<String, String>, known: &[Known]) -> Result<()> {
     for (name, value) in options {
         let Some(option) = known.iter().chain(OF_ANY_TABLE).find(|option| option.name == name.as_str())
@@ -118,7 +115,7 @@ impl Takes {
     }
 }
 
-/// One ASCII character: itself, or written as `\t`, `\n`, `\r`, `\\` or `\u0001`.
+/// Parses one ASCII character, written literally or as `\t`, `\n`, `\r`, `\\` or `\u0001`.
 pub fn character(text: &str) -> Option<u8> {
     let escaped = match text.strip_prefix('\\') {
         None | Some("") => None,
@@ -140,32 +137,32 @@ pub fn character(text: &str) -> Option<u8> {
     u8::try_from(u32::from(character)).ok().filter(u8::is_ascii)
 }
 
-/// A table's options, for reading. Values were checked before; what does not parse counts as not given.
+/// Typed access to validated table options. A value that does not parse is treated as unset.
 #[derive(Debug, Clone, Copy)]
 pub struct TableOptions<'a>(pub &'a BTreeMap<String, String>);
 
 impl TableOptions<'_> {
-    /// An option's text.
+    /// Returns an option's raw value.
     pub fn text(&self, name: &str) -> Option<&str> {
         self.0.get(name).map(String::as_str)
     }
 
-    /// An option as a value.
+    /// Parses an option's value as `T`.
     pub fn value<T: Value>(&self, name: &str) -> Option<T> {
         self.text(name).and_then(T::parse)
     }
 
-    /// A switch, off where not given.
+    /// Returns whether a boolean option is `true`. It defaults to `false`.
     pub fn is_set(&self, name: &str) -> bool {
         self.value(name).unwrap_or(false)
     }
 
-    /// A character.
+    /// Parses a single-character option, which may be an escape.
     pub fn character(&self, name: &str) -> Option<u8> {
         self.text(name).and_then(character)
     }
 
-    /// An option that must be given.
+    /// Returns an option's raw value, or fails if it is missing or blank.
     pub fn required(&self, connector: &str, name: &str) -> Result<&str> {
         self.text(name)
             .filter(|text| !text.trim().is_empty())

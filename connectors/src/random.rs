@@ -1,26 +1,26 @@
-//! Random numbers that depend on a key and a position alone, so that the value of any row can be had without those before it.
+//! A counter-based random generator (SplitMix64), which computes any row's value without the rows before it.
 
-/// The step of SplitMix64's counter.
+/// The increment of SplitMix64's counter.
 const STEP: u64 = 0x9e37_79b9_7f4a_7c15;
 
-/// A sequence of random numbers, any of which can be asked for.
+/// A deterministic random sequence with constant-time access to any position.
 #[derive(Debug, Clone, Copy)]
 pub struct Sequence(u64);
 
 impl Sequence {
-    /// The sequence of a seed and a name: another for each of the two.
+    /// Derives an independent sequence for each combination of seed and name.
     pub fn named(seed: u64, name: &str) -> Self {
         Self(mix(seed ^ hash(name)))
     }
 
-    /// The number at a position.
+    /// Returns the random number at `position`.
     #[inline]
     pub fn at(self, position: u64) -> u64 {
         mix(self.0.wrapping_add(position.wrapping_mul(STEP)))
     }
 }
 
-/// The finaliser of SplitMix64.
+/// Scrambles a value with the SplitMix64 finalizer.
 #[inline]
 pub fn mix(mut value: u64) -> u64 {
     value = (value ^ (value >> 30)).wrapping_mul(0xbf58_476d_1ce4_e5b9);
@@ -28,19 +28,19 @@ pub fn mix(mut value: u64) -> u64 {
     value ^ (value >> 31)
 }
 
-/// One of `count` numbers from zero, by 32 random bits: a multiplication instead of a division.
+/// Maps 32 random bits to `0..count`, using a multiplication instead of a division.
 #[inline]
 pub fn below(random: u32, count: u32) -> u32 {
     ((u64::from(random) * u64::from(count)) >> 32) as u32
 }
 
-/// A number from zero up to one.
+/// Maps random bits to a float in `0.0..1.0`.
 #[inline]
 pub fn fraction(random: u64) -> f64 {
     (random >> 11) as f64 / (1u64 << 53) as f64
 }
 
-/// FNV-1a.
+/// Computes the 64-bit FNV-1a hash.
 fn hash(text: &str) -> u64 {
     text.bytes()
         .fold(0xcbf2_9ce4_8422_2325, |hash, byte| (hash ^ u64::from(byte)).wrapping_mul(0x0100_0000_01b3))

@@ -1,4 +1,4 @@
-//! Opening a table for writing, in a task.
+//! Opens a task's sink writer for the table's connector, adding the `NOT NULL` check if needed.
 
 use arrow::datatypes::SchemaRef;
 use thalweg_graph::{Attempt, table::SinkDescriptor};
@@ -16,7 +16,7 @@ use crate::{
     print::Print,
 };
 
-/// Opens the writer of one partition of one attempt; rows will have `schema`. A task opens one for each partition it runs.
+/// Opens a writer for rows with `schema`. A task opens one for each plan partition it runs.
 pub async fn open(
     connectors: &BuiltinConnectors,
     sink: &SinkDescriptor,
@@ -27,7 +27,7 @@ pub async fn open(
     open_in_stream(connectors, sink, schema, attempt, partition, None).await
 }
 
-/// The same in a stream.
+/// Opens a writer like [`open`], with the checkpoint directory and restored state of a streaming job.
 pub async fn open_in_stream(
     connectors: &BuiltinConnectors,
     sink: &SinkDescriptor,

@@ -1,8 +1,8 @@
-//! What a stream reads a table through: rows in order, and where to go on after them.
+//! The source interface for streaming jobs.
 //!
-//! A task opens a reader for its share of a table and asks it for one event after the other. A checkpoint keeps the positions of
-//! its splits; a job that is restored, at whatever parallelism, hands all of them to each of its readers, and each goes on with
-//! the splits that are its own.
+//! A task opens a reader for its subtask and polls it for events. Checkpoints store the position of every
+//! split. On restore, each reader receives the positions of all subtasks and picks its own splits, so the
+//! parallelism may change.
 
 use arrow::{array::RecordBatch, datatypes::SchemaRef};
 use async_trait::async_trait;
@@ -13,79 +13,66 @@ use thalweg_plan::exec::ConnectorScan;
 
 use crate::error::Result;
 
-/// One subtask among those that read a table.
+/// Identifies one source subtask, and thereby its share of the table.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct Share {
-    /// Counted from zero.
+    /// The subtask index, counted from zero.
     pub subtask: u32,
-    /// How many there are.
     pub parallelism: u32,
 }
 
-/// What a reader is opened with.
+/// The arguments for opening a source reader.
 pub struct OpenReader<'a> {
-    /// The scan: the table, and the columns of it that are wanted.
+    /// The table, with its projection and pushed-down filters.
     pub scan: &'a ConnectorScan,
-    /// The columns of the rows to come.
+    /// The schema of the emitted batches.
     pub schema: SchemaRef,
-    /// Rows of a batch, at most.
+    /// The maximum number of rows per batch.
     pub batch_rows: usize,
-    /// Which part of the table is read. A connector that finds its splits while it reads decides by it which are its own.
+    /// Connectors that discover splits at run time use this to pick their own.
     pub share: Share,
-    /// The splits that the plan has dealt to this subtask; none where the connector finds them while it reads.
+    /// The splits that the planner assigned to this subtask. Empty if they are discovered at run time.
     pub splits: &'a [Split],
-    /// Where the job was at the checkpoint from which it goes on: the splits of all subtasks. `None` in a job that begins.
+    /// The checkpointed positions of all subtasks' splits. `None` if the job is not restored.
     pub restored: Option<&'a [SplitPosition]>,
 }
 
-/// Where a split's reader is.
+/// The checkpointed read position of one split.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct SplitPosition {
-    /// The split's name, the same in every attempt and at every parallelism: `orders-3`.
+    /// A name such as `orders-3`, which is stable across attempts and parallelisms.
     pub split: String,
-    /// What the connector needs to go on with the row after the last one given. It must decode what an older build has written.
+    /// The connector's encoding of where to resume. Connectors must be able to decode what older builds
+    /// wrote.
     pub position: Bytes,
 }
 
-/// Something that a reader has found. Splits are numbered by the reader, from zero, in the order in which they begin.
+/// An event from a source reader. The reader numbers its splits from zero, in the order of their `Begin`
+/// events.
 #[derive(Debug, Clone)]
 pub enum SourceEvent {
-    /// A split begins: event time does not pass it by until it has given rows, or has been idle for long.
-    Begin {
-        /// Its number.
-        split: u32,
-        /// Its name.
-        name: String,
-    },
-    /// Rows of one split; at least one.
-    Rows {
-        /// The split's number.
-        split: u32,
-        /// The rows.
-        batch: RecordBatch,
-    },
-    /// A split has nothing to give for the time being: event time does not wait for it, unless the user has said for how long it does.
-    Idle {
-        /// Its number.
-        split: u32,
-    },
-    /// A split has given all of its rows.
-    End {
-        /// Its number.
-        split: u32,
-    },
+    /// Registers a split. It holds back the watermark until it emits rows or becomes idle.
+    Begin { split: u32, name: String },
+    /// A non-empty batch from one split.
+    Rows { split: u32, batch: RecordBatch },
+    /// The split has no data at the moment. The watermark stops waiting for it, unless an idle timeout is
+    /// configured, which then applies instead.
+    Idle { split: u32 },
+    /// The split has emitted all its rows.
+    End { split: u32 },
 }
 
-/// Reads one subtask's share of a table.
+/// Reads one subtask's splits of a table.
 #[async_trait]
 pub trait SourceReader: Send {
-    /// Waits for what comes next; `None` when there will be nothing more. A call that is dropped while it waits loses nothing.
+    /// Waits for the next event, or returns `None` at the end of the input. Must be cancel safe.
     async fn next(&mut self) -> Result<Option<SourceEvent>>;
 
-    /// Where to go on after all that `next` has given: every split of this share that was begun, ended ones too.
+    /// Returns the positions just after the events returned so far, for all started splits, including
+    /// finished ones.
     fn positions(&self) -> Result<Vec<SplitPosition>>;
 
-    /// A checkpoint with these positions is complete: what comes before them will never be asked for again.
+    /// Called when the checkpoint with these positions has completed, for example to commit offsets.
     async fn checkpoint_completed(&mut self, _positions: &[SplitPosition]) -> Result<()> {
         Ok(())
     }

@@ -1,4 +1,5 @@
-//! What every sink gives a task.
+//! The sink interface: the task's half of the two-phase commit. The `commit` module has the JobManager's
+//! half.
 
 use arrow::array::RecordBatch;
 use async_trait::async_trait;
@@ -10,62 +11,64 @@ use thalweg_graph::{
 
 use crate::error::Result;
 
-/// What a finished writer leaves behind.
+/// The result of finishing a writer.
 #[derive(Debug, Clone, PartialEq, Eq, Default)]
 pub struct SinkOutcome {
-    /// What must be committed to be seen; `None` where there is nothing to commit.
+    /// The output still to be committed, if any.
     pub committable: Option<Committable>,
-    /// Bytes that left the process.
+    /// The total number of bytes written to the external system.
     pub bytes_written: u64,
 }
 
-/// What the sink of a stream is given besides its table.
+/// The checkpointing context of a sink in a streaming job.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct StreamSink {
-    /// Names what it keeps in checkpoints.
+    /// The sink's uid, which identifies its state in checkpoints.
     pub uid: String,
-    /// The folder of the job's checkpoints, as a URL; `None` where none are taken.
+    /// The URL of the job's checkpoint directory. `None` if checkpointing is off.
     pub checkpoints: Option<String>,
-    /// What the checkpoint from which the job goes on has kept of it: this writer's share.
+    /// The restored states assigned to this writer. There may be several after scaling down.
     pub restored: Vec<SinkState>,
 }
 
-/// What a writer leaves at a barrier.
+/// A writer's contribution to a checkpoint.
 #[derive(Debug, Clone, PartialEq, Eq, Default)]
 pub struct Prepared {
-    /// What is committed once the checkpoint is complete, and not before.
+    /// The output to commit once the checkpoint completes.
     pub committable: Option<Committable>,
-    /// What the writer has taken and keeps for a later one.
+    /// State to store in the checkpoint, such as rows held back for a later commit.
     pub state: Option<SinkState>,
 }
 
-/// Writes the rows of one partition of one attempt. Nothing that it writes is visible before its committable is committed.
+/// Writes the rows of one plan partition of one attempt.
+///
+/// A transactional writer returns committables, and its output is invisible until they are committed.
 #[async_trait]
 pub trait SinkWriter: Send {
-    /// Takes rows; returns when there is room for more.
+    /// Writes or buffers a batch. Waiting here backpressures the task.
     async fn write(&mut self, batch: RecordBatch) -> Result<()>;
-    /// In a stream: no row that follows has this time or an earlier one; `None` where nothing is said about that for the time being.
+    /// Passes on the watermark in a streaming job. `None` means that the input is idle.
     fn event_time(&mut self, _reached_ms: Option<i64>) {}
-    /// At a checkpoint's barrier: makes durable what was written since the last one. What it returns is committed once the checkpoint
-    /// is complete, and not before; rows that come after belong to the next. Nothing is returned where nothing must be committed.
+    /// Pre-commits at a barrier: makes the rows written since the previous barrier durable.
+    ///
+    /// Returns the committable to commit once the checkpoint completes, if there is one. Later rows belong to
+    /// the next checkpoint.
     async fn prepare(&mut self, checkpoint: CheckpointId) -> Result<Option<Committable>>;
-    /// At a barrier: the same, for a writer that may also keep rows in the checkpoint instead of having them committed with it.
+    /// Handles a barrier by calling `prepare`. Writers that have checkpointed state override it.
     async fn barrier(&mut self, barrier: &Barrier) -> Result<Prepared> {
         Ok(Prepared { committable: self.prepare(barrier.checkpoint).await?, state: None })
     }
-    /// Ends the output. All of it is durable when this returns.
+    /// Flushes and closes the writer. All output is durable on return.
     async fn finish(self: Box<Self>) -> Result<SinkOutcome>;
-    /// Removes what was written.
+    /// Discards the output that was not handed over in a committable, as far as the sink can.
     async fn abort(self: Box<Self>);
 }
 
-/// What a commit made visible.
+/// The amount of data that a commit made visible.
 #[derive(Debug, Clone, PartialEq, Eq, Default)]
 pub struct CommitOutcome {
-    /// Files that are now visible.
+    /// The number of committed files. It is 0 for Kafka.
     pub files: u64,
-    /// Their rows.
     pub rows: u64,
-    /// Their bytes.
     pub bytes: u64,
 }

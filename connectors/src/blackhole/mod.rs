@@ -1,4 +1,4 @@
-//! The `blackhole` connector: a sink that swallows rows, as fast as they come or at a rate, to see what a slow sink does to a job.
+//! The `blackhole` connector: a sink that discards its rows. An optional rate limit simulates a slow sink.
 
 use std::time::Duration;
 
@@ -13,21 +13,21 @@ use crate::{
     writer::{SinkOutcome, SinkWriter},
 };
 
-/// Its options.
+/// The options that a `blackhole` table accepts.
 pub const OPTIONS: &[Known] =
     &[known("connector", Takes::Text), known("sink.rows-per-second", Takes::Number)];
 
-/// The sink.
+/// A sink writer that discards every row.
 #[derive(Debug)]
 pub struct Blackhole {
-    /// Rows of one subtask in a second; as many as come where not given.
+    /// Rows per second for this subtask. `None` means unlimited.
     rate: Option<u64>,
-    /// When the next rows are taken.
+    /// When the rate limit admits the next batch.
     next: Instant,
 }
 
 impl Blackhole {
-    /// As a table's options say.
+    /// Creates the writer. A `sink.rows-per-second` of 0 means unlimited.
     pub fn new(options: TableOptions<'_>) -> Self {
         Self { rate: options.value("sink.rows-per-second").filter(|rate| *rate > 0), next: Instant::now() }
     }

@@ -1,5 +1,7 @@
-//! One column of made-up values. A value depends on the column's seed and the row's number alone, so that a table has the
-//! same rows however it is split and however often it is read.
+//! Generates the values of one `datagen` column.
+//!
+//! A value depends only on the column's name and seed and on the row number. A table therefore has the same
+//! rows in every run and at every parallelism.
 
 use std::{ops::Range, sync::Arc};
 
@@ -16,7 +18,7 @@ use crate::{
     random::{Sequence, fraction, mix},
 };
 
-/// What can be said of a column: `fields.<column>.<name>`.
+/// The per-column options, written as `fields.<column>.<name>`.
 pub(super) const OPTIONS: &[Known] = &[
     known("kind", Takes::OneOf(&["random", "sequence"])),
     known("min", Takes::Text),
@@ -30,9 +32,9 @@ pub(super) const OPTIONS: &[Known] = &[
     known("seed", Takes::Number),
 ];
 
-/// The length of texts where none is said, as in Flink.
+/// The default string length, the same as in Flink.
 const LENGTH: u64 = 100;
-/// Times lie this long before 2024-01-01 at most, where nothing is said.
+/// The default `max-past`: how far before 2024-01-01 (`BASE_MS`) a timestamp may be.
 const PAST_MS: u64 = 365 * 86_400_000;
 const BASE_MS: i64 = 1_704_067_200_000;
 
@@ -57,7 +59,7 @@ enum Values {
         min: f64,
         max: f64,
     },
-    /// `unscaled / 10^scale`
+    /// Values between `min` and `max`, rounded down to `scale` digits.
     Decimals {
         min: f64,
         max: f64,
@@ -89,7 +91,7 @@ impl Generator {
         Ok(Self { random: Sequence::named(seed, field.name()), null_rate, values })
     }
 
-    /// The rows after which a sequence is at its end.
+    /// Returns the length of the sequence, or `None` for a random column.
     pub(super) fn rows(&self) -> Option<u64> {
         match self.values {
             Values::Sequence { start, end } => {
@@ -99,7 +101,7 @@ impl Generator {
         }
     }
 
-    /// The values of the rows with these numbers.
+    /// Generates the values for the given ranges of row numbers.
     pub(super) fn column(&self, field: &Field, numbers: &[Range<u64>]) -> Result<ArrayRef> {
         let random = |row: u64| self.random.at(row);
         let fraction = |row: u64| fraction(random(row));
@@ -172,7 +174,7 @@ fn text(mut random: u64, length: u64, varies: bool) -> String {
     (0..length).map(letter).collect()
 }
 
-/// The options of one column.
+/// Reads the `fields.<name>.*` options of one column.
 struct Column<'a> {
     name: &'a str,
     options: TableOptions<'a>,

@@ -1,4 +1,6 @@
-//! The `datagen` connector: a source of made-up rows, which ends with `number-of-rows` or with a sequence.
+//! The `datagen` connector: a source of generated rows.
+//!
+//! The table is bounded if it sets `number-of-rows` or has a sequence column.
 
 mod generator;
 
@@ -33,20 +35,20 @@ use crate::{
 
 const CONNECTOR: &str = "datagen";
 
-/// Rows a second of a stream that does not end, where nothing is said.
+/// The default rate of an unbounded table, the same as in Flink.
 const ROWS_PER_SECOND: u64 = 10_000;
 
-/// A table of made-up rows.
+/// The parsed options of a `datagen` table.
 #[derive(Debug, Clone)]
 pub struct Datagen {
-    /// How many rows, and how fast they come in a stream.
+    /// The row count, and the rate limit for streaming jobs.
     pub numbering: Numbering,
-    /// One for each column.
+    /// One generator per column.
     generators: Vec<Generator>,
 }
 
 impl Datagen {
-    /// Checks and reads the options of a table.
+    /// Validates and parses the table's options.
     pub fn of(table: &TableDescriptor) -> Result<Self> {
         let options = TableOptions(&table.options);
         check_names(table)?;
@@ -63,7 +65,7 @@ impl Datagen {
     }
 }
 
-/// The options that exist depend on the columns.
+/// Rejects unknown options, including `fields.<column>.*` for a column that the table does not have.
 fn check_names(table: &TableDescriptor) -> Result<()> {
     let columns: Vec<String> = table.columns.iter().map(|column| column.name.clone()).collect();
     let mut general = table.options.clone();
@@ -92,7 +94,7 @@ fn check_names(table: &TableDescriptor) -> Result<()> {
     options::check(CONNECTOR, &general, GENERAL)
 }
 
-/// The table for reading.
+/// The DataFusion table provider for `datagen`.
 #[derive(Debug)]
 pub struct DatagenTable {
     descriptor: TableDescriptor,
@@ -101,7 +103,7 @@ pub struct DatagenTable {
 }
 
 impl DatagenTable {
-    /// Of a table with its physical columns.
+    /// Creates the provider. `schema` holds the table's physical columns.
     pub fn new(descriptor: TableDescriptor, schema: SchemaRef) -> Result<Self> {
         let numbering = Datagen::of(&descriptor)?.numbering;
         Ok(Self { descriptor, schema, numbering })
@@ -137,7 +139,7 @@ impl TableProvider for DatagenTable {
     }
 }
 
-/// Opens the rows of some splits of a scan for a batch; they will have `schema`.
+/// Opens the given splits for a batch job. `schema` is the projected output schema.
 pub fn open(
     scan: &ConnectorScan,
     splits: &[Split],
@@ -148,13 +150,13 @@ pub fn open(
     numbered::batches(scan, splits, schema, context, numbering, rows)
 }
 
-/// Opens a subtask's share of the rows of a stream.
+/// Opens one subtask's reader for a streaming job.
 pub fn open_reader(request: OpenReader<'_>) -> Result<Box<dyn SourceReader>> {
     let (numbering, rows) = rows(request.scan, &request.schema)?;
     Ok(Box::new(NumberedReader::open(&request, numbering, rows)?))
 }
 
-/// What makes the rows of a scan.
+/// Builds the row generator for the columns that the scan projects.
 fn rows(scan: &ConnectorScan, schema: &SchemaRef) -> Result<(Numbering, DatagenRows)> {
     let Datagen { numbering, generators } = Datagen::of(&scan.table)?;
     let generators = match &scan.projection {
@@ -166,7 +168,6 @@ fn rows(scan: &ConnectorScan, schema: &SchemaRef) -> Result<(Numbering, DatagenR
     Ok((numbering, DatagenRows { generators, schema: Arc::clone(schema) }))
 }
 
-/// Makes rows, one generator for each column.
 struct DatagenRows {
     generators: Vec<Generator>,
     schema: SchemaRef,

@@ -1,5 +1,7 @@
-//! Which paths jobs may name: those below the operator's prefixes, whatever way they are written. A local path must be there really, too,
-//! once symbolic links are followed.
+//! The path allowlist (`security.paths.allow`).
+//!
+//! A job may access only paths under the configured prefixes, however the path is spelled. A local path must
+//! also stay under a prefix after its symbolic links are resolved.
 
 use std::{
     io,
@@ -9,16 +11,16 @@ use std::{
 use super::Location;
 use crate::error::{Error, Result};
 
-/// A place below which everything may be named.
+/// One entry of the allowlist.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub enum Prefix {
-    /// Every path of every HDFS.
+    /// Every path on every HDFS cluster.
     Hdfs,
-    /// What is below a path of a file system.
+    /// Everything under `path` on one file system.
     Below {
-        /// The file system's root.
+        /// The scheme and authority, such as `hdfs://nn:8020`.
         root: String,
-        /// The path, without `..` and a slash at the end.
+        /// A normalized path, with no `..` and no trailing slash.
         path: String,
     },
 }
@@ -32,21 +34,21 @@ impl Prefix {
     }
 }
 
-/// What for a path is named.
+/// The purpose of an access, which decides the prefixes that apply.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Use {
-    /// Rows, or a file of settings.
+    /// Table data, or a file that a table option names, such as a certificate.
     Table,
-    /// Checkpoints and savepoints, which may also be where the operator has put them.
+    /// Checkpoints and savepoints, which may also be in the cluster's state directories.
     State,
 }
 
-/// The paths that jobs may name.
+/// The path prefixes that jobs may access.
 #[derive(Debug, Default)]
 pub struct Allowed {
-    /// For whatever they like.
+    /// Prefixes allowed for any purpose.
     pub tables: Vec<Prefix>,
-    /// For checkpoints and savepoints.
+    /// Prefixes allowed for checkpoints and savepoints only.
     pub state: Vec<Prefix>,
 }
 
@@ -54,7 +56,7 @@ pub struct Allowed {
 const LOCAL: &str = "file://";
 
 impl Allowed {
-    /// Refuses a location that may not be named so.
+    /// Fails with `NotAllowed` unless the location is allowed for this purpose.
     pub fn check(&self, location: &Location, used: Use) -> Result<()> {
         let root = location.file_system.root();
         let really = || root != LOCAL || self.is_really_below(&location.path, used);
@@ -64,12 +66,12 @@ impl Allowed {
         Ok(())
     }
 
-    /// Whether what a symbolic link in a local folder leads to may be read with that folder.
+    /// Returns whether a symbolic link found in a local listing resolves to an allowed path.
     pub fn admits_link(&self, path: &str) -> bool {
         self.is_really_below(path, Use::State)
     }
 
-    /// What may be named for tables, for people.
+    /// Formats the table prefixes for an error message.
     pub fn shown(&self) -> String {
         let allowed: Vec<String> = self.tables.iter().map(Prefix::shown).collect();
         allowed.join("`, `")
@@ -88,7 +90,7 @@ impl Allowed {
     }
 
     fn is_really_below(&self, path: &str, used: Use) -> bool {
-        // A path that cannot be followed is not known to be anywhere.
+        // Fail closed: a path that cannot be resolved could point anywhere.
         let Ok(real) = followed(path.as_ref()) else { return false };
         self.prefixes(used).any(|prefix| match prefix {
             Prefix::Below { root, path } if root == LOCAL => {
@@ -99,17 +101,17 @@ impl Allowed {
     }
 }
 
-/// By whole parts: `/ab` is not below `/a`.
+/// Compares whole components, so `/ab` is not below `/a`.
 fn is_below(path: &Path, above: &Path) -> bool {
     path.starts_with(above)
 }
 
-/// Whether a part is `.` or `..` to whoever decodes it as a part of a URL.
+/// Returns whether a component becomes `.` or `..` when percent-decoded, as `%2e%2e` does.
 fn has_hidden_dots(path: &str) -> bool {
     path.split('/').any(|part| matches!(part.to_ascii_lowercase().replace("%2e", ".").as_str(), "." | ".."))
 }
 
-/// Where a path leads: its symbolic links are followed, as far as it exists.
+/// Resolves symbolic links in the part of the path that exists, then appends the rest.
 fn followed(path: &Path) -> io::Result<PathBuf> {
     let mut missing = Vec::new();
     let mut there = path;
@@ -119,7 +121,7 @@ fn followed(path: &Path) -> io::Result<PathBuf> {
                 real.extend(missing.into_iter().rev());
                 return Ok(real);
             }
-            // A link that leads nowhere yet is there, and a file made through it would be made elsewhere.
+            // Reject a dangling link: a file created through it would end up somewhere else.
             Err(error) if error.kind() != io::ErrorKind::NotFound || there.is_symlink() => return Err(error),
             Err(error) => match (there.parent(), there.file_name()) {
                 (Some(parent), Some(name)) => {
@@ -199,7 +201,7 @@ mod tests {
         assert!(all.locate("/var/checkpoints/job/_metadata").is_err());
         assert!(all.locate_state("/var/checkpoints/job/_metadata").is_ok());
         assert!(all.locate_state("/var/checkpoints-of-others/x").is_err());
-        // A prefix that is none would allow nothing, or all.
+        // An invalid prefix must be rejected, or it would silently allow nothing or everything.
         for wrong in ["s3://bucket", ""] {
             let wrong = FileSystems::restricted(None, Patience::default(), None, &[wrong.to_owned()], &[]);
             assert!(wrong.is_err());

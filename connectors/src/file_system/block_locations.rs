@@ -1,4 +1,6 @@
-//! Which hosts hold which block of an HDFS file, asked of the NameNode by WebHDFS: hdfs-native keeps what it knows to itself.
+//! Finds the hosts that store each block of an HDFS file, so that tasks can be placed near their data.
+//!
+//! The locations come from the NameNode over WebHDFS, because `hdfs-native` does not expose them.
 
 use std::{
     sync::atomic::{AtomicBool, Ordering},
@@ -15,7 +17,7 @@ use crate::error::{Cause, Error, Result};
 
 const TIMEOUT: Duration = Duration::from_secs(5);
 
-/// The WebHDFS side of one name service.
+/// A WebHDFS client for one name service.
 #[derive(Debug)]
 pub struct BlockLocations {
     addresses: Vec<String>,
@@ -24,7 +26,7 @@ pub struct BlockLocations {
 }
 
 impl BlockLocations {
-    /// Of a name service; nothing is asked yet.
+    /// Creates the client without connecting to a NameNode.
     pub fn new(authority: &str, conf: &HadoopConf) -> Self {
         let client = reqwest::Client::builder().timeout(TIMEOUT).connect_timeout(TIMEOUT).build();
         Self {
@@ -34,7 +36,9 @@ impl BlockLocations {
         }
     }
 
-    /// The blocks of a file. The first failure is logged; locality is a wish, so callers go on without it.
+    /// Fetches the block locations of a file, trying each NameNode in turn.
+    ///
+    /// Only the first failure is logged. Locality is a hint, so callers continue without it.
     pub async fn of(&self, path: &str) -> Result<Vec<BlockHosts>> {
         let mut last: Cause = "no NameNode HTTP address is configured".into();
         for address in &self.addresses {
@@ -56,7 +60,7 @@ impl BlockLocations {
     }
 
     async fn ask(&self, address: &str, path: &str) -> Result<Vec<BlockHosts>, Cause> {
-        // Since Hadoop 3.3; before it, only the older, private call.
+        // The public operation needs Hadoop 3.3. Older versions have only the private one.
         let public = self.get(address, path, "GETFILEBLOCKLOCATIONS").await?;
         if let Some(blocks) = public_blocks(&public) {
             return Ok(blocks);
@@ -107,7 +111,7 @@ fn text(value: &Value) -> Option<String> {
     value.as_str().map(str::to_owned)
 }
 
-/// The hosts that hold the most of a byte range, best first, three at most.
+/// Returns up to three hosts that store part of a byte range, those with the most bytes first.
 pub fn hosts_of_range(blocks: &[BlockHosts], start: u64, end: u64) -> Vec<String> {
     let mut bytes_by_host = std::collections::BTreeMap::<&str, u64>::new();
     for block in blocks {

@@ -1,20 +1,23 @@
-//! Patterns of paths: `*` and `?` within one part, `**` over parts, `[abc]`, and `{a,b}` with any of these inside.
+//! Glob patterns for table paths.
+//!
+//! `*`, `?` and `[abc]` match within one path component, `**` matches any number of components, and `{a,b}`
+//! lists alternatives, which may contain wildcards.
 
-/// A pattern that paths match or do not match.
+/// A parsed glob pattern over absolute paths.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Glob {
-    /// The longest folder that the pattern names without a wildcard.
+    /// The longest prefix without a wildcard. Listing starts in this directory.
     pub base: String,
     alternatives: Vec<Vec<String>>,
 }
 
-/// Whether a path is a pattern.
+/// Returns whether the path contains a glob character.
 pub fn is_glob(path: &str) -> bool {
     path.contains(['*', '?', '{', '['])
 }
 
 impl Glob {
-    /// Reads a pattern of absolute paths; braces that do not close stand for themselves.
+    /// Parses a pattern. An unclosed brace is treated as a literal character.
     pub fn new(pattern: &str) -> Self {
         let fixed: Vec<&str> = pattern.split('/').take_while(|part| !is_glob(part)).collect();
         let base = fixed.join("/");
@@ -26,12 +29,14 @@ impl Glob {
         }
     }
 
-    /// Whether a file is meant: its path matches, or it is below a folder whose path matches.
+    /// Returns whether the path, or one of its parent directories, matches.
     pub fn matches(&self, path: &str) -> bool {
         self.matched_parts(path).is_some()
     }
 
-    /// How many parts of the path the pattern covers, counted from the root; the rest is below the matched folder.
+    /// Returns the number of components in the shortest matching prefix of the path.
+    ///
+    /// For example, `/d/y=*` matches 2 components of `/d/y=1/m=2/f.csv`.
     pub fn matched_parts(&self, path: &str) -> Option<usize> {
         let parts: Vec<&str> = path.split('/').filter(|part| !part.is_empty()).collect();
         let covers =
@@ -57,7 +62,7 @@ fn part_matches(pattern: &str, part: &str) -> bool {
     characters_match(&pattern, &part)
 }
 
-/// Matches with one place to go back to, so the time is the product of both lengths at most.
+/// Backtracks only to the last `*`, so it runs in `O(pattern.len() * text.len())`.
 fn characters_match(pattern: &[char], text: &[char]) -> bool {
     let (mut at, mut read) = (0, 0);
     let mut retry: Option<(usize, usize)> = None;
@@ -83,7 +88,7 @@ fn characters_match(pattern: &[char], text: &[char]) -> bool {
     pattern[at..].iter().all(|&c| c == '*')
 }
 
-/// The characters of the pattern that stand for this one character of text.
+/// Matches `c` against the first element of the pattern, and returns that element's length.
 fn one_matches(pattern: &[char], c: char) -> Option<usize> {
     match pattern.first()? {
         '?' => Some(1),
@@ -106,7 +111,7 @@ fn in_set(set: &[char], c: char) -> bool {
     ranges || set.contains(&c)
 }
 
-/// Writes out `{a,b}`; at most this many patterns come of it.
+/// The maximum number of patterns that brace expansion produces. Further braces stay literal.
 const ALTERNATIVES_MAX: usize = 1000;
 
 fn expand_braces(pattern: &str) -> Vec<String> {

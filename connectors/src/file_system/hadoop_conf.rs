@@ -1,4 +1,4 @@
-//! Hadoop's client configuration: `core-site.xml` and `hdfs-site.xml` of `HADOOP_CONF_DIR`.
+//! Reads the Hadoop client configuration from `core-site.xml` and `hdfs-site.xml`.
 
 use std::{
     collections::BTreeMap,
@@ -12,12 +12,13 @@ use crate::error::{Error, Result};
 
 const FILES: [&str; 2] = ["core-site.xml", "hdfs-site.xml"];
 
-/// The properties, by name.
+/// Hadoop configuration properties by name.
 #[derive(Debug, Clone, Default)]
 pub struct HadoopConf(pub BTreeMap<String, String>);
 
 impl HadoopConf {
-    /// Reads the folder; without one, `HADOOP_CONF_DIR`, else `HADOOP_HOME/etc/hadoop`, else nothing.
+    /// Loads the configuration from the given directory, `HADOOP_CONF_DIR` or `HADOOP_HOME/etc/hadoop`,
+    /// whichever is set first. If none is set, the configuration is empty.
     pub fn load(folder: Option<&Path>) -> Result<Self> {
         let Some(folder) = folder.map(Path::to_owned).or_else(folder_from_environment) else {
             return Ok(Self::default());
@@ -34,19 +35,19 @@ impl HadoopConf {
         Ok(Self(properties))
     }
 
-    /// A property's value.
+    /// Returns a property's value, without expanding `${...}` variables.
     pub fn get(&self, name: &str) -> Option<&str> {
         self.0.get(name).map(String::as_str)
     }
 
-    /// `host:port` of `fs.defaultFS`, or the name of its name service.
+    /// Returns the `host:port` or the name service in `fs.defaultFS`.
     pub fn default_authority(&self) -> Option<&str> {
         let url = self.get("fs.defaultFS").or_else(|| self.get("fs.default.name"))?;
         let authority = url.strip_prefix("hdfs://")?.split('/').next()?;
         (!authority.is_empty()).then_some(authority)
     }
 
-    /// The NameNodes' HTTP addresses of an authority: those of a name service, or of the one host.
+    /// Returns the NameNode HTTP addresses for a name service or for a single `host:port`.
     pub fn http_addresses(&self, authority: &str) -> Vec<String> {
         if let Some(namenodes) = self.get(&format!("dfs.ha.namenodes.{authority}")) {
             let address =
@@ -72,7 +73,7 @@ fn folder_from_environment() -> Option<PathBuf> {
     set("HADOOP_CONF_DIR").or_else(|| set("HADOOP_HOME").map(|home| home.join("etc/hadoop")))
 }
 
-/// The name of the user that HDFS is told, where Kerberos does not say it.
+/// Returns the user name that is sent to HDFS when Kerberos is not in use.
 pub fn user_name() -> String {
     let given = env::var("HADOOP_USER_NAME").ok().filter(|name| !name.is_empty());
     given.or_else(crate::error::local_user).unwrap_or_else(|| "root".to_owned())

@@ -1,5 +1,6 @@
-//! HDFS by its own protocol (hdfs-native). One value per name service; it connects on first use and outlives the NameNode's
-//! restarts.
+//! HDFS access over Hadoop's RPC protocol, using `hdfs-native`.
+//!
+//! There is one `Hdfs` per name service. It connects on first use and survives NameNode restarts.
 
 use std::sync::{Arc, PoisonError, RwLock};
 
@@ -20,7 +21,7 @@ use crate::error::{Error, Result};
 
 const FOLDER_PERMISSION: u32 = 0o755;
 
-/// One HDFS name service.
+/// The file system of one HDFS name service.
 #[derive(Debug, Clone)]
 pub struct Hdfs {
     connection: Arc<Connection>,
@@ -28,7 +29,7 @@ pub struct Hdfs {
     store: Arc<HdfsStore>,
 }
 
-/// The client of one name service, replaced when it stalls.
+/// A lazily created client, which is replaced when a call times out.
 #[derive(Debug)]
 pub(super) struct Connection {
     root: String,
@@ -39,7 +40,8 @@ pub(super) struct Connection {
 }
 
 impl Hdfs {
-    /// The name service or NameNode `authority`; nothing is connected yet. With a runtime, its sockets are driven there.
+    /// Creates the file system for a name service or `host:port`, without connecting. If `runtime` is given,
+    /// it drives the sockets.
     pub fn new(authority: &str, conf: HadoopConf, patience: Patience, runtime: Option<Handle>) -> Self {
         let locations = Arc::new(BlockLocations::new(authority, &conf));
         let root = format!("hdfs://{authority}");
@@ -83,7 +85,7 @@ impl Connection {
         Ok(client)
     }
 
-    /// Forgets connections that do not answer; the next call makes new ones.
+    /// Drops the client, so that the next call reconnects.
     pub(super) fn reset(&self) {
         *self.client.write().unwrap_or_else(PoisonError::into_inner) = None;
     }
@@ -134,7 +136,7 @@ fn file_status(status: client::FileStatus) -> FileStatus {
     }
 }
 
-/// A closure that runs one client call with its own copies of the paths.
+/// Builds a retryable closure for one client call. Each try gets its own copy of the paths.
 macro_rules! on_client {
     ($client:ident, [$($name:ident),+], $call:expr) => {{
         $(let $name = $name.to_owned();)+
@@ -213,7 +215,8 @@ struct HdfsWriter {
 }
 
 impl HdfsWriter {
-    /// Writing is not repeated: how much of a failed write arrived is not known. The task is tried again instead.
+    /// Converts a write failure. Writes are never retried, because an unknown part of the data may have
+    /// arrived.
     fn failed(&self, outcome: std::result::Result<HdfsError, tokio::time::error::Elapsed>) -> Error {
         match outcome {
             Ok(error) => final_error(self.connection.call("write", &self.path), error),

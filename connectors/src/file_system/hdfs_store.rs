@@ -1,5 +1,7 @@
-//! HDFS as an object store, for reading only. An open file is kept for a moment: a Parquet scan reads many ranges of one
-//! file, and each open costs two calls to the NameNode.
+//! A read-only `ObjectStore` adapter for HDFS.
+//!
+//! Open files are cached briefly, because a Parquet scan reads many ranges of one file and each open costs
+//! two NameNode calls.
 
 use std::{
     collections::HashMap,
@@ -31,7 +33,7 @@ const KEPT_FOR: Duration = Duration::from_secs(30);
 const FIRST_PAUSE: Duration = Duration::from_millis(200);
 const LONGEST_PAUSE: Duration = Duration::from_secs(3);
 
-/// The reading side of one name service.
+/// The read-only object store of one name service.
 pub struct HdfsStore {
     connection: Arc<Connection>,
     kept: Mutex<HashMap<String, (Instant, Arc<OpenFile>)>>,
@@ -66,13 +68,13 @@ impl HdfsStore {
             location: Path::parse(path).map_err(|error| Error::from_store("read", path, error.into()))?,
             last_modified: DateTime::from_timestamp_millis(status.modification_time as i64)
                 .unwrap_or_default(),
-            // What can be read: of a file that is still being written, the NameNode knows more than the reader.
+            // Use the readable length. The NameNode may report more for a file that is still being written.
             size: reader.file_length() as u64,
             e_tag: None,
             version: None,
         };
         let file = Arc::new(OpenFile { reader, meta });
-        // Of a file that is being closed more can be read a moment later.
+        // Do not cache a file that is still being closed: its readable length is about to grow.
         if file.meta.size >= status.length as u64 {
             self.keep(path, &file);
         }
@@ -100,7 +102,7 @@ impl HdfsStore {
         self.kept.lock().unwrap_or_else(PoisonError::into_inner).remove(path);
     }
 
-    /// Opens a range and waits for its first bytes, again and again while the failure may pass.
+    /// Opens a byte range and waits for its first chunk, retrying transient failures with backoff.
     async fn read(
         &self,
         path: &str,
@@ -146,7 +148,7 @@ impl HdfsStore {
     }
 }
 
-/// Ends a stream with an error when its next item takes too long.
+/// Fails the stream if any single chunk takes too long to arrive.
 fn with_timeouts(
     chunks: BoxStream<'static, hdfs_native::Result<Bytes>>,
     longest: Duration,

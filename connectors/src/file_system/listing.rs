@@ -1,4 +1,4 @@
-//! Finding a table's files: all below its path, or all that its pattern matches, hidden ones left out.
+//! Lists a table's files recursively, by path or glob pattern, skipping hidden files and directories.
 
 use futures::{StreamExt, TryStreamExt, stream};
 
@@ -8,20 +8,22 @@ use super::{
 };
 use crate::error::{Error, Result};
 
-/// Folders that are listed at once.
+/// The maximum number of directories listed concurrently.
 const LISTINGS_AT_ONCE: usize = 16;
 
-/// Whether a name is none of the table's: staging folders, success files, checksums.
+/// Returns whether readers skip this name. Staging directories, success files and checksums are hidden.
 pub fn is_hidden(name: &str) -> bool {
     name.starts_with(['.', '_'])
 }
 
-/// The files of a path or pattern, sorted by path. A pattern that matches nothing and a path that does not exist are errors.
+/// Lists the files under a path or pattern, sorted by path.
+///
+/// Fails with `NotFound` if the path does not exist or the pattern matches nothing.
 pub async fn list_files(location: &Location) -> Result<Vec<FileStatus>> {
     let not_found = || Error::NotFound { path: location.url() };
     let glob = is_glob(&location.path).then(|| Glob::new(&location.path));
     let base = glob.as_ref().map_or(location.path.as_str(), |glob| &glob.base);
-    // A name that only looks like a pattern wins.
+    // If the path exists literally, do not treat it as a pattern.
     let (base, glob) = match (glob.is_some(), location.file_system.status(&location.path).await?) {
         (true, Some(_)) => (location.path.as_str(), None),
         (_, None) if glob.is_none() => return Err(not_found()),
@@ -48,7 +50,7 @@ async fn list_below(location: &Location, base: &str) -> Result<Vec<FileStatus>> 
     while !folders.is_empty() {
         let listings = stream::iter(std::mem::take(&mut folders)).map(|folder| async move {
             match location.file_system.list(&folder).await {
-                // Removed since its parent was listed.
+                // The directory was deleted after its parent was listed.
                 Err(Error::NotFound { .. }) if folder != base => Ok(Vec::new()),
                 listing => listing,
             }

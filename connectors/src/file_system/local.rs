@@ -1,4 +1,4 @@
-//! The local file system.
+//! The `FileSystem` implementation for local disks. Renames and swaps use `renameat2` to be atomic.
 
 use std::{io, path::Path, sync::Arc, time::UNIX_EPOCH};
 
@@ -10,14 +10,14 @@ use tokio::{fs, io::AsyncWriteExt};
 use super::{BlockHosts, FileStatus, FileSystem, FileWriter, allowed::Allowed, parent};
 use crate::error::{Error, Result};
 
-/// Bytes that are handed to the blocking pool at once.
+/// The maximum number of bytes passed to tokio's blocking pool in one write.
 const WRITE_BUFFER_BYTES: usize = 1 << 20;
 
 /// The file system of this machine.
 #[derive(Debug)]
 pub struct Local {
     store: Arc<dyn ObjectStore>,
-    /// Where links may lead; anywhere where not given.
+    /// The allowlist for symbolic link targets. `None` allows any target.
     allowed: Option<Arc<Allowed>>,
 }
 
@@ -28,12 +28,12 @@ impl Default for Local {
 }
 
 impl Local {
-    /// One in whose folders links do not lead out of what jobs may name.
+    /// Creates a file system whose listings fail on a symbolic link that points outside `allowed`.
     pub fn within(allowed: Arc<Allowed>) -> Self {
         Self { allowed: Some(allowed), ..Self::default() }
     }
 
-    /// Refuses an entry of a folder that is a link to where jobs may not go.
+    /// Fails if the entry is a symbolic link that points outside the allowlist.
     async fn check_link(&self, entry: &fs::DirEntry, path: &str) -> Result<()> {
         let Some(allowed) = &self.allowed else { return Ok(()) };
         let is_link = entry.file_type().await.is_ok_and(|kind| kind.is_symlink());
@@ -85,7 +85,7 @@ impl FileSystem for Local {
             })?;
             let path = if folder == "/" { format!("/{name}") } else { format!("{folder}/{name}") };
             self.check_link(&entry, &path).await?;
-            // A file that vanishes while the folder is listed was not there; a symbolic link counts as what it leads to.
+            // Follow symbolic links, and skip files that are deleted during the listing.
             match fs::metadata(&path).await {
                 Ok(metadata) => statuses.push(file_status(&path, &metadata)),
                 Err(error) if error.kind() == io::ErrorKind::NotFound => {}
@@ -137,7 +137,7 @@ impl FileSystem for Local {
             tries -= 1;
             match removed {
                 Ok(()) => return Ok(()),
-                // Somebody else has removed something in it, or put something there: what is left goes next.
+                // The directory was modified concurrently. Retry to delete the rest.
                 Err(error) if tries > 0 && is_race(&error) => {}
                 Err(error) => return Err(Error::from_io("delete", path, error)),
             }
@@ -153,14 +153,15 @@ impl FileSystem for Local {
     }
 }
 
-/// How often a folder is removed in which others are at work.
+/// How many times to try deleting a directory that is being modified concurrently.
 const DELETE_TRIES: u32 = 20;
 
 fn is_race(error: &io::Error) -> bool {
     matches!(error.kind(), io::ErrorKind::NotFound | io::ErrorKind::DirectoryNotEmpty)
 }
 
-/// `renameat2`; where the file system knows no flags, a plain rename after a look at the target.
+/// Calls `renameat2`. If the file system lacks `RENAME_NOREPLACE`, falls back to a non-atomic check and
+/// rename.
 async fn rename_with(from: &str, to: &str, flags: libc::c_uint) -> io::Result<()> {
     let (from, to) = (from.to_owned(), to.to_owned());
     let job = tokio::task::spawn_blocking(move || match renameat2(&from, &to, flags) {
@@ -181,7 +182,8 @@ async fn rename_with(from: &str, to: &str, flags: libc::c_uint) -> io::Result<()
 fn renameat2(from: &str, to: &str, flags: libc::c_uint) -> io::Result<()> {
     let from = std::ffi::CString::new(from)?;
     let to = std::ffi::CString::new(to)?;
-    // SAFETY: both pointers are to NUL-terminated strings that outlive the call; AT_FDCWD needs no open folder.
+    // SAFETY: both pointers refer to NUL-terminated strings that outlive the call, and `AT_FDCWD` needs no
+    // open file descriptor.
     let status =
         unsafe { libc::renameat2(libc::AT_FDCWD, from.as_ptr(), libc::AT_FDCWD, to.as_ptr(), flags) };
     if status == 0 { Ok(()) } else { Err(io::Error::last_os_error()) }

@@ -1,5 +1,7 @@
-//! File systems: what tables are read from and written to, by absolute path. Reading rows goes through the `ObjectStore` of
-//! each; listing, writing and renaming go through [`FileSystem`], since object stores know neither folders nor renames.
+//! The storage layer: local disks and HDFS behind one trait. The connector built on it is `filesystem`.
+//!
+//! Scans read through each file system's `ObjectStore`. Listing, writing and renaming use [`FileSystem`],
+//! because object stores have neither directories nor atomic renames.
 
 pub mod allowed;
 pub mod block_locations;
@@ -20,32 +22,31 @@ use object_store::ObjectStore;
 
 use crate::error::{Error, Result};
 
-/// A file or folder.
+/// The metadata of a file or directory.
 #[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord)]
 pub struct FileStatus {
-    /// Its absolute path in the file system.
+    /// The absolute path, without scheme and authority.
     pub path: String,
-    /// Whether it is a folder.
     pub is_dir: bool,
-    /// Its length; 0 for folders.
+    /// The file size, or 0 for a directory.
     pub bytes: u64,
-    /// When it was last changed, in milliseconds since 1970.
+    /// The modification time in milliseconds since the Unix epoch.
     pub modified_ms: i64,
 }
 
 impl FileStatus {
-    /// The last part of its path.
+    /// Returns the last component of the path.
     pub fn name(&self) -> &str {
         file_name(&self.path)
     }
 }
 
-/// The last part of a path.
+/// Returns the last component of a path.
 pub fn file_name(path: &str) -> &str {
     path.rsplit('/').next().unwrap_or(path)
 }
 
-/// The folder that a path is in.
+/// Returns the parent directory. The parent of the root is the root.
 pub fn parent(path: &str) -> &str {
     match path.rfind('/') {
         Some(0) | None => "/",
@@ -53,60 +54,61 @@ pub fn parent(path: &str) -> &str {
     }
 }
 
-/// A file being written. Dropped without `close`, its content is undefined.
+/// A file open for writing. If it is dropped without `close`, its content is undefined.
 #[async_trait]
 pub trait FileWriter: Send {
-    /// Appends bytes.
+    /// Appends bytes, which may stay buffered until `close`.
     async fn write(&mut self, bytes: Bytes) -> Result<()>;
     /// Makes the content durable and visible.
     async fn close(&mut self) -> Result<()>;
 }
 
-/// One file system: the local one, or one HDFS name service. Paths are absolute, with `/` between parts and none at the end.
+/// The local file system or one HDFS name service. Paths are absolute and have no trailing slash.
 #[async_trait]
 pub trait FileSystem: Debug + Send + Sync {
-    /// Scheme and authority, without a slash at the end: `file://`, `hdfs://nn:8020`.
+    /// Returns the scheme and authority, such as `file://` or `hdfs://nn:8020`.
     fn root(&self) -> &str;
-    /// The same files for readers.
+    /// Returns the object store through which scans read this file system.
     fn object_store(&self) -> Arc<dyn ObjectStore>;
-    /// What is at a path; `None` where nothing is.
+    /// Returns the metadata of a path, or `None` if it does not exist.
     async fn status(&self, path: &str) -> Result<Option<FileStatus>>;
-    /// What is in a folder, sorted by path.
+    /// Lists a directory's direct entries, sorted by path.
     async fn list(&self, folder: &str) -> Result<Vec<FileStatus>>;
-    /// Creates a file and the folders above it; replaces a file that is there.
+    /// Creates a file and its parent directories, replacing any existing file.
     async fn create(&self, path: &str) -> Result<Box<dyn FileWriter>>;
-    /// Creates a folder and the folders above it; fine where it exists.
+    /// Creates a directory and its parents. Succeeds if it already exists.
     async fn create_dirs(&self, path: &str) -> Result<()>;
-    /// Moves a file or folder in one step. The folder of `to` must exist. Fails with `AlreadyExists` where `to` exists.
+    /// Renames a file or directory atomically. The parent of `to` must exist. Fails with `AlreadyExists` if
+    /// `to` exists.
     async fn rename(&self, from: &str, to: &str) -> Result<()>;
-    /// Swaps two folders in one step, where the file system can: `Ok(false)` where it cannot and nothing was done.
+    /// Swaps two directories atomically. Returns `false` and does nothing if the file system cannot.
     async fn exchange(&self, one: &str, other: &str) -> Result<bool>;
-    /// Removes a file or folder with all that is in it; fine where nothing is.
+    /// Deletes a file, or a directory recursively. Succeeds if the path does not exist.
     async fn delete(&self, path: &str) -> Result<()>;
-    /// Reads a small file whole.
+    /// Reads a whole file into memory. Use it only for small files.
     async fn read(&self, path: &str) -> Result<Bytes>;
-    /// The hosts of each block of a file; empty where that means nothing.
+    /// Returns the hosts that store each block of a file. The result is empty for local files.
     async fn block_hosts(&self, path: &str) -> Result<Vec<BlockHosts>>;
 }
 
-/// A block of a file and the machines that have it on their own disks.
+/// A block of a file, and the hosts that store a replica of it.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct BlockHosts {
-    /// Where the block starts in the file.
+    /// The byte offset of the block in the file.
     pub start: u64,
-    /// Where it ends.
+    /// The end offset, exclusive.
     pub end: u64,
-    /// Host names, as the file system gives them.
+    /// Host names as the file system reports them.
     pub hosts: Vec<String>,
 }
 
 impl dyn FileSystem + '_ {
-    /// A path with scheme and authority, for people and for splits.
+    /// Prefixes a path with the scheme and authority, for messages and split descriptors.
     pub fn url(&self, path: &str) -> String {
         format!("{}{path}", self.root())
     }
 
-    /// Writes a small file so that it appears whole or not at all; `AlreadyExists` where it exists.
+    /// Writes a small file atomically, through a temporary file. Fails with `AlreadyExists` if it exists.
     pub async fn create_atomically(&self, path: &str, content: Bytes) -> Result<()> {
         if self.status(path).await?.is_some() {
             return Err(Error::AlreadyExists { path: self.url(path) });
@@ -124,17 +126,16 @@ impl dyn FileSystem + '_ {
     }
 }
 
-/// A path in a file system.
+/// A resolved URL: a file system and a path within it.
 #[derive(Debug, Clone)]
 pub struct Location {
-    /// Where the path is.
     pub file_system: Arc<dyn FileSystem>,
-    /// The absolute path.
+    /// The absolute path, without scheme and authority.
     pub path: String,
 }
 
 impl Location {
-    /// The whole URL.
+    /// Returns the path with its scheme and authority.
     pub fn url(&self) -> String {
         self.file_system.url(&self.path)
     }

@@ -1,5 +1,6 @@
-//! All file systems that a process uses, opened when first named. Planner and workers share it, DataFusion sees it as its
-//! registry of object stores.
+//! Resolves URLs to file systems, opening each on first use, and enforces the path allowlist.
+//!
+//! The planner and the tasks of a process share one registry. It is also DataFusion's object store registry.
 
 use std::{
     collections::HashMap,
@@ -22,11 +23,11 @@ use super::{
 };
 use crate::error::{Error, Result};
 
-/// The file systems by name.
+/// The registry of the file systems that a process uses.
 #[derive(Debug)]
 pub struct FileSystems {
     local: Arc<dyn FileSystem>,
-    /// What jobs may name; everything where not given.
+    /// The path allowlist. `None` allows every path.
     allowed: Option<Arc<Allowed>>,
     hdfs_by_authority: Mutex<HashMap<String, Arc<dyn FileSystem>>>,
     others: Mutex<HashMap<String, Arc<dyn ObjectStore>>>,
@@ -36,7 +37,8 @@ pub struct FileSystems {
 }
 
 impl FileSystems {
-    /// Opens nothing; reads Hadoop's configuration (see [`HadoopConf::load`]).
+    /// Creates an unrestricted registry. Reads the Hadoop configuration with [`HadoopConf::load`], but does
+    /// not connect.
     pub fn new(
         conf_dir: Option<PathBuf>,
         patience: Patience,
@@ -45,7 +47,8 @@ impl FileSystems {
         Ok(Arc::new(Self::open(conf_dir, patience, io_runtime)?))
     }
 
-    /// The same, where jobs may name only what is below these prefixes: tables below the first, checkpoints and savepoints below all.
+    /// Creates a registry with an allowlist. Tables must be under a prefix in `tables`. Checkpoints and
+    /// savepoints may also be under a prefix in `state`.
     pub fn restricted(
         conf_dir: Option<PathBuf>,
         patience: Patience,
@@ -85,28 +88,29 @@ impl FileSystems {
         }
     }
 
-    /// The file system and path of a table's `path` option: `file://`, `hdfs://`, or a path of this machine. Refuses what jobs may not
-    /// name.
+    /// Resolves a table's path and checks it against the allowlist. Accepts `file://` and `hdfs://` URLs and
+    /// plain local paths.
     pub fn locate(&self, text: &str) -> Result<Location> {
         self.locate_for(text, Use::Table)
     }
 
-    /// The same for checkpoints and savepoints.
+    /// Resolves a checkpoint or savepoint path and checks it against the allowlist.
     pub fn locate_state(&self, text: &str) -> Result<Location> {
         self.locate_for(text, Use::State)
     }
 
-    /// The same for a folder that the operator has named, and no job.
+    /// Resolves a path that the cluster's administrator configured. This skips the allowlist, so never pass a
+    /// path that comes from a job.
     pub fn locate_operators(&self, text: &str) -> Result<Location> {
         self.find(text)
     }
 
-    /// Refuses a file on this machine that jobs may not name, where not all may be.
+    /// Checks a path from a table option against the allowlist, if there is one.
     pub fn check_file(&self, path: &str) -> Result<()> {
         if self.allowed.is_some() { self.locate(path).map(drop) } else { Ok(()) }
     }
 
-    /// Refuses a place for checkpoints that jobs may not name, where not all may be.
+    /// Checks a checkpoint or savepoint path against the allowlist, if there is one.
     pub fn check_state(&self, path: &str) -> Result<()> {
         if self.allowed.is_some() { self.locate_state(path).map(drop) } else { Ok(()) }
     }
@@ -158,7 +162,7 @@ impl FileSystems {
     }
 }
 
-/// A path of this machine without `.` and `..` before it.
+/// Resolves a relative local path against the working directory.
 fn absolute(path: &str) -> Result<String> {
     let absolute = std::path::absolute(path).map_err(|error| Error::from_io("resolve", path, error))?;
     absolute
@@ -167,7 +171,7 @@ fn absolute(path: &str) -> Result<String> {
         .map_err(|path| Error::Invalid(format!("the path {path:?} is not UTF-8")))
 }
 
-/// Without empty parts, `.`, `..` and a slash at the end.
+/// Resolves `.` and `..` lexically, and removes repeated and trailing slashes.
 fn normalise(path: &str) -> String {
     let mut parts = Vec::new();
     for part in path.split('/') {

@@ -1,4 +1,4 @@
-//! How long a service that does not answer is waited for, and which of HDFS's failures are worth another try.
+//! Retries HDFS calls with exponential backoff, and classifies HDFS errors as transient or permanent.
 
 use std::{future::Future, time::Duration};
 
@@ -8,43 +8,42 @@ use tokio::time::{Instant, sleep, timeout};
 use super::hadoop_conf::user_name;
 use crate::error::{Error, Result};
 
-/// Patience with one service.
+/// The timeouts for calling a service that may be unavailable.
 #[derive(Debug, Clone, Copy)]
 pub struct Patience {
-    /// One call may take this long.
+    /// The timeout of a single call.
     pub call: Duration,
-    /// Calls are repeated until this much time has passed since the first.
+    /// The total time to keep retrying, counted from the first call.
     pub total: Duration,
 }
 
 impl Default for Patience {
-    /// A NameNode restart or failover takes 10 to 30 s on a small cluster.
+    /// Retries for one minute. A NameNode restart or failover takes 10 to 30 s on a small cluster.
     fn default() -> Self {
         Self::of(Duration::from_secs(60))
     }
 }
 
 impl Patience {
-    /// Repeats calls for so long.
+    /// Retries for `total`, with a per-call timeout of at most 20 s.
     pub fn of(total: Duration) -> Self {
         Self { call: LONGEST_CALL.min(total), total }
     }
 }
 
-/// One call may take this long: a NameNode that is alive answers sooner, even one that collects garbage.
+/// A live NameNode responds within this time, even during garbage collection.
 const LONGEST_CALL: Duration = Duration::from_secs(20);
 
 const FIRST_PAUSE: Duration = Duration::from_millis(100);
 const LONGEST_PAUSE: Duration = Duration::from_secs(3);
 
-/// What is called, for messages.
+/// Describes an HDFS call for error messages.
 #[derive(Debug, Clone, Copy)]
 pub struct Call<'a> {
-    /// The service: `hdfs://nn:8020`.
+    /// The file system's root, such as `hdfs://nn:8020`.
     pub service: &'a str,
-    /// `read`, `write`, `list`...
+    /// A verb such as `read`, `write` or `list`.
     pub action: &'static str,
-    /// The path in the service.
     pub path: &'a str,
 }
 
@@ -54,7 +53,8 @@ impl Call<'_> {
     }
 }
 
-/// Calls until it works, fails for good, or patience ends. `stalled` is told when a call took too long.
+/// Runs `attempt` until it succeeds, fails permanently or exceeds the total timeout. Calls `stalled` each
+/// time a single call times out.
 pub async fn retry<T, F>(
     patience: Patience,
     call: Call<'_>,
@@ -92,7 +92,8 @@ where
     }
 }
 
-/// Whether the same call may work a moment later: the NameNode is down, starting, standby, or the connection broke.
+/// Returns whether a retry may succeed: the NameNode is down, starting or on standby, or the connection
+/// broke.
 pub fn is_transient(error: &HdfsError) -> bool {
     match error {
         HdfsError::IOError(_) | HdfsError::DataTransferError(_) => true,
@@ -105,7 +106,7 @@ pub fn is_transient(error: &HdfsError) -> bool {
     }
 }
 
-/// What a failure that will not go away means.
+/// Converts an HDFS error that will not be retried, based on its Java exception class.
 pub fn final_error(call: Call<'_>, error: HdfsError) -> Error {
     let path = call.url();
     let exception = match &error {
@@ -133,7 +134,7 @@ pub fn final_error(call: Call<'_>, error: HdfsError) -> Error {
     }
 }
 
-/// The message without Java's stack trace.
+/// Returns the message without the Java stack trace.
 fn first_line(error: HdfsError) -> String {
     let text = match error {
         HdfsError::RPCError(_, message) | HdfsError::FatalRPCError(_, message) => message,

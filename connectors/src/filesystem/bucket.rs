@@ -1,7 +1,8 @@
-//! Which files of a watched folder are done, as checkpoints keep it.
+//! The checkpointed state of a watched directory: which files have been read.
 //!
-//! Each file belongs to one of a fixed number of buckets by its path, so that positions mean the same at every parallelism. A bucket
-//! knows its files by hashes, and only those that are still in the folder: what is kept is bounded by the folder.
+//! Each file is hashed by its path into one of a fixed number of buckets. Like key groups, buckets let the
+//! state be restored at any parallelism. A bucket stores only the hashes of files that still exist, so the
+//! size of the directory bounds the size of the state.
 
 use std::{
     collections::{BTreeSet, HashSet},
@@ -17,77 +18,76 @@ use crate::{
     source::{Share, SplitPosition},
 };
 
-/// How many buckets there are, and so how many subtasks can have files to read.
+/// The number of buckets, which is also the maximum number of subtasks that get files to read.
 pub const BUCKETS: u8 = 128;
-/// The version of a position's bytes.
+/// The format version of an encoded bucket.
 const VERSION: u8 = 1;
 
-/// A file as a bucket knows it. The hash is in checkpoints, so it must never be another one.
+/// The XXH3 hash of a file's path. Checkpoints store it, so the hash function must never change.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub struct FileId(u64);
 
 impl FileId {
-    /// Of the file at a path.
+    /// Hashes a path, given without scheme and authority.
     pub fn of(path: &str) -> Self {
         Self(xxh3_64(path.as_bytes()))
     }
 
-    /// The bucket that the file belongs to.
+    /// Returns the index of the file's bucket.
     pub fn bucket(self) -> u8 {
         (self.0 % u64::from(BUCKETS)) as u8
     }
 }
 
-/// Whether a bucket is a subtask's own.
+/// Returns whether a bucket is assigned to the subtask.
 pub fn is_own(bucket: u8, share: Share) -> bool {
     u32::from(bucket) % share.parallelism.max(1) == share.subtask
 }
 
-/// A file of which some rows were given.
+/// A partly read file, and how many of its rows were emitted.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct UnderWay {
-    /// Its path.
     pub path: String,
-    /// Its length.
+    /// The file size, used on restore to detect that the file was replaced.
     pub bytes: u64,
-    /// How many of its rows were given.
+    /// The number of rows emitted so far.
     pub rows: u64,
 }
 
-/// The files of one bucket.
+/// The read progress of the files in one bucket.
 #[derive(Debug, Default)]
 pub struct Bucket {
     done: BTreeSet<FileId>,
     under_way: Option<UnderWay>,
-    /// The position, until something changes: there may be many files and many checkpoints.
+    /// Caches the encoding until the bucket changes, since it can be large and every checkpoint needs it.
     encoded: OnceLock<Bytes>,
 }
 
 impl Bucket {
-    /// Whether all rows of a file were given.
+    /// Returns whether all rows of the file were emitted.
     pub fn is_done(&self, file: FileId) -> bool {
         self.done.contains(&file)
     }
 
-    /// The file that was begun and is not done.
+    /// Returns the partly read file, if there is one.
     pub fn under_way(&self) -> Option<&UnderWay> {
         self.under_way.as_ref()
     }
 
-    /// So many rows of a file were given by now.
+    /// Records how many rows of the current file have been emitted.
     pub fn given(&mut self, file: UnderWay) {
         self.encoded.take();
         self.under_way = Some(file);
     }
 
-    /// All rows of a file were given.
+    /// Marks a file as completely read.
     pub fn finish(&mut self, file: FileId) {
         self.encoded.take();
         self.under_way = None;
         self.done.insert(file);
     }
 
-    /// Forgets the files that are not there any more.
+    /// Forgets the files that are missing from the latest listing.
     pub fn retain(&mut self, there: &HashSet<FileId>) {
         let known = self.done.len();
         self.done.retain(|file| there.contains(file));
@@ -96,7 +96,7 @@ impl Bucket {
         }
     }
 
-    /// The bucket's position, unless there is nothing to keep.
+    /// Returns the bucket's state for a checkpoint, or `None` if the bucket is empty.
     pub fn position(&self, table: &str, number: u8) -> Result<Option<SplitPosition>> {
         if self.done.is_empty() && self.under_way.is_none() {
             return Ok(None);
@@ -111,6 +111,8 @@ impl Bucket {
         Ok(Some(SplitPosition { split: format!("{table}-{number}"), position }))
     }
 
+    /// Layout: version (`u8`), bucket index (`u8`), file count (`u32`), one `u64` per finished file, then the
+    /// partly read file as JSON, if any. Integers are little-endian.
     fn encode(&self, number: u8) -> Result<Bytes> {
         let mut bytes = BytesMut::with_capacity(6 + 8 * self.done.len());
         bytes.put_u8(VERSION);
@@ -124,7 +126,7 @@ impl Bucket {
         Ok(bytes.freeze())
     }
 
-    /// Back from a position, with the bucket's number.
+    /// Restores a bucket from a checkpoint, and returns it with its index.
     pub fn decode(position: &SplitPosition) -> Result<(u8, Self)> {
         let unreadable = |why: String| {
             Error::Internal(format!("the position of split `{}` cannot be read: {why}", position.split))
@@ -180,7 +182,7 @@ mod tests {
         }
     }
 
-    /// The values are in checkpoints. They are those that the reference implementation of XXH3 gives for these bytes.
+    /// Checkpoints store these hashes. The expected value comes from the reference implementation of XXH3.
     #[test]
     fn files_keep_their_bucket() {
         assert_eq!(FileId::of(""), FileId(0x2d06_8005_38d3_94c2));

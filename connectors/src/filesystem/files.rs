@@ -1,4 +1,4 @@
-//! The files of a table, with what their folders and their file system say of all their rows.
+//! Lists a table's files together with their partition values and metadata column values.
 
 use chrono::DateTime;
 use object_store::{ObjectMeta, path::Path};
@@ -10,17 +10,16 @@ use crate::{
     file_system::{FileStatus, Location, listing},
 };
 
-/// A file of a table.
+/// A data file, with the values that all its rows share.
 #[derive(Debug, Clone)]
 pub struct TableFile {
-    /// The file.
     pub status: FileStatus,
-    /// Its values of the columns that are constant in a file: partition columns, then metadata; `None` is NULL.
+    /// The partition values followed by the metadata values, as strings. `None` is NULL.
     pub constants: Vec<Option<String>>,
 }
 
 impl TableFile {
-    /// The file as object stores know it.
+    /// Converts the file's metadata to the form that object stores use.
     pub fn object_meta(&self) -> Result<ObjectMeta> {
         let location = Path::parse(&self.status.path)
             .map_err(|error| Error::from_store("read", &self.status.path, error.into()))?;
@@ -34,7 +33,7 @@ impl TableFile {
     }
 }
 
-/// Lists the files that hold the table's rows. Empty files hold none.
+/// Lists the table's data files, skipping empty ones.
 pub async fn list(
     location: &Location,
     options: &FilesystemOptions,

@@ -1,5 +1,6 @@
-//! Metadata columns: what is known of the file that a row stands in, by Flink's keys. Like partition columns they hold
-//! one value for the whole file.
+//! The metadata columns of `filesystem` tables, with Flink's keys such as `file.path`.
+//!
+//! Like a partition column, a metadata column is constant within a file.
 
 use chrono::{DateTime, SecondsFormat};
 use thalweg_graph::table::{Column, MetadataColumn, TableDescriptor, nearest};
@@ -15,10 +16,10 @@ const NAME: &str = "file.name";
 const SIZE: &str = "file.size";
 const MODIFICATION_TIME: &str = "file.modification-time";
 
-/// The keys that a column can be declared `METADATA FROM`.
+/// The keys that `METADATA FROM` accepts.
 const KEYS: [&str; 4] = [PATH, NAME, SIZE, MODIFICATION_TIME];
 
-/// The type that a column of this key has; none where there is no such key.
+/// Returns the required column type, or `None` for an unknown key.
 fn sql_type_of(key: &str) -> Option<SqlType> {
     match key {
         PATH | NAME => Some(SqlType::String),
@@ -28,7 +29,7 @@ fn sql_type_of(key: &str) -> Option<SqlType> {
     }
 }
 
-/// Checks keys and types of the table's metadata columns.
+/// Validates the keys and types of the table's metadata columns.
 pub fn check(table: &TableDescriptor) -> Result<()> {
     for MetadataColumn { column, key } in &table.metadata {
         let expected = sql_type_of(key).ok_or_else(|| unknown_key(&column.name, key))?;
@@ -50,7 +51,7 @@ fn unknown_key(column: &str, key: &str) -> Error {
     Error::Invalid(format!("a file has no metadata `{key}` for the column `{column}`; {advice}"))
 }
 
-/// The value of each metadata column for a file, as text that its type reads.
+/// Returns a file's value for each metadata column, as a string that casts to the column's type.
 pub fn values(columns: &[MetadataColumn], file: &FileStatus) -> Result<Vec<Option<String>>> {
     let value = |MetadataColumn { column, key }: &MetadataColumn| match key.as_str() {
         PATH => Ok(Some(file.path.clone())),
@@ -63,13 +64,14 @@ pub fn values(columns: &[MetadataColumn], file: &FileStatus) -> Result<Vec<Optio
     columns.iter().map(value).collect()
 }
 
-/// The columns that a scan of the table can read, as a schema: those of the table's data, then those of metadata.
+/// Returns the schema that a scan projects from: the physical columns, then the metadata columns.
 pub fn scan_schema(table: &TableDescriptor) -> Result<arrow::datatypes::Schema> {
     let columns: Vec<Column> = table.readable_columns().cloned().collect();
     sql_type::schema(&columns).map_err(|error| Error::Invalid(error.message))
 }
 
-/// The columns with one value for a whole file: partition columns, then metadata columns.
+/// Returns the names of the columns that are constant within a file: partition columns, then metadata
+/// columns.
 pub fn constant_columns(table: &TableDescriptor) -> Vec<String> {
     let metadata = table.metadata.iter().map(|metadata| &metadata.column.name);
     table.partition_keys.iter().chain(metadata).cloned().collect()

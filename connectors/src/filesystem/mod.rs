@@ -1,4 +1,7 @@
-//! The `filesystem` connector: tables that are folders of files.
+//! The `filesystem` connector: tables stored as directories of files.
+//!
+//! `table` plans scans, `reader` runs them, `watched` reads a directory continuously and `sink` writes. All
+//! of them access storage through the `file_system` module.
 
 pub mod partition;
 pub mod partition_time;

@@ -1,4 +1,4 @@
-//! The options of `filesystem` tables.
+//! Validates and parses the options of `filesystem` tables.
 
 use std::time::Duration;
 
@@ -14,8 +14,8 @@ use crate::{
 
 const CONNECTOR: &str = "filesystem";
 
-/// How long rows of a stream wait where the table does not say it. Flink's half an hour makes fewer files, and people wonder where their
-/// rows are.
+/// The default rollover interval. Flink's default of 30 minutes produces fewer files, but leaves users
+/// wondering where their rows are.
 const ROLLOVER_INTERVAL: Duration = Duration::from_secs(60);
 
 const OPTIONS: &[Known] = &[
@@ -42,38 +42,37 @@ const OPTIONS: &[Known] = &[
     known("partition.time-extractor.timestamp-formatter", Takes::Text),
 ];
 
-/// What a `filesystem` table says about itself.
+/// The parsed options of a `filesystem` table.
 #[derive(Debug, Clone)]
 pub struct FilesystemOptions {
-    /// Where its files are, as written.
+    /// The `path` option as written, not yet resolved.
     pub path: String,
-    /// Their format.
     pub format: FileFormat,
-    /// How NULL is written in the name of a partition's folder.
+    /// The value that represents NULL in a partition directory's name.
     pub default_partition_name: String,
-    /// The size at which an output file is ended.
+    /// The size at which the sink rolls to a new file.
     pub target_file_bytes: u64,
-    /// How long rows of a stream wait at most for a file of that size.
+    /// The age at which a streaming job commits rows even if they do not fill a file.
     pub rollover_interval: Duration,
-    /// How often a folder that is watched is listed; `None` where its files are read once.
+    /// How often to list the directory for new files. `None` makes the table bounded.
     pub monitor_interval: Option<Duration>,
-    /// The file that marks a committed folder, where one is wanted.
+    /// The name of the success file, if the `success-file` policy is enabled.
     pub success_file: Option<String>,
-    /// When a partition of a stream is complete.
     pub partition_commit: PartitionCommit,
 }
 
-/// When a partition of a stream is complete.
+/// The partition commit trigger, which decides when a streaming job has completed a partition.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct PartitionCommit {
-    /// The time of a partition, with which event time is compared; `None` where the clock is, with when its first row came.
+    /// For the `partition-time` trigger, extracts the time that the watermark is compared with. `None`
+    /// selects `process-time`, which counts from the arrival of the partition's first row.
     pub time: Option<PartitionTime>,
-    /// How long after that.
+    /// How long after that time the partition is complete.
     pub delay: Duration,
 }
 
 impl FilesystemOptions {
-    /// Checks and reads the options of a table.
+    /// Validates and parses the table's options, including those of its format.
     pub fn of(table: &TableDescriptor) -> Result<Self> {
         let given = TableOptions(&table.options);
         let path = given.required(CONNECTOR, "path")?.to_owned();

@@ -1,4 +1,5 @@
-//! Partitions: folders named `k=v`, one level for each partition column, escaped as Hive and Flink do.
+//! Hive-style partition directories: one `key=value` level per partition column, escaped as in Hive and
+//! Flink.
 
 use arrow::{
     array::ArrayRef,
@@ -9,12 +10,12 @@ use datafusion::common::ScalarValue;
 
 use crate::error::{Error, Result};
 
-/// What is written as `%XX` in the name of a folder.
+/// Returns whether the character is written as `%XX` in a directory name.
 fn needs_escape(c: char) -> bool {
     c.is_ascii_control() || c == '\u{7f}' || "\"#%'*/:=?\\{[]^".contains(c)
 }
 
-/// A name or value as part of a folder's name.
+/// Percent-escapes a key or value for use in a directory name.
 pub fn escape(text: &str) -> String {
     let mut escaped = String::with_capacity(text.len());
     for c in text.chars() {
@@ -26,7 +27,7 @@ pub fn escape(text: &str) -> String {
     escaped
 }
 
-/// The text that was escaped; what is no escape stays.
+/// Reverses [`escape`]. Invalid escape sequences are left unchanged.
 pub fn unescape(text: &str) -> String {
     let bytes = text.as_bytes();
     let mut out = Vec::with_capacity(bytes.len());
@@ -47,7 +48,8 @@ pub fn unescape(text: &str) -> String {
     String::from_utf8_lossy(&out).into_owned()
 }
 
-/// The folder of one partition, below the table: `k=v/l=w`.
+/// Returns a partition's directory relative to the table, such as `day=1/hour=2`. NULL and the empty string
+/// become `default_name`.
 pub fn folder(keys: &[String], values: &[Option<String>], default_name: &str) -> String {
     let part = |(key, value): (&String, &Option<String>)| {
         let value = value.as_deref().filter(|value| !value.is_empty()).unwrap_or(default_name);
@@ -56,7 +58,7 @@ pub fn folder(keys: &[String], values: &[Option<String>], default_name: &str) ->
     keys.iter().zip(values).map(part).collect::<Vec<_>>().join("/")
 }
 
-/// The values of the partition columns in a file's path, in the keys' order; NULL for the default name.
+/// Extracts the partition values from a file's path, in the order of `keys`. `default_name` becomes `None`.
 pub fn values_in_path(path: &str, keys: &[String], default_name: &str) -> Result<Vec<Option<String>>> {
     let folders: Vec<(String, &str)> = path
         .split('/')
@@ -78,7 +80,7 @@ pub fn values_in_path(path: &str, keys: &[String], default_name: &str) -> Result
     keys.iter().map(value).collect()
 }
 
-/// A partition value in its column's type.
+/// Casts a partition value to its column's type. `path` and `column` are used in the error.
 pub fn typed(path: &str, column: &str, value: Option<&str>, data_type: &DataType) -> Result<ScalarValue> {
     let Some(value) = value else {
         return ScalarValue::try_from(data_type).map_err(Error::Rows);
@@ -92,7 +94,7 @@ pub fn typed(path: &str, column: &str, value: Option<&str>, data_type: &DataType
     })
 }
 
-/// The values of the partition columns of each row, as text.
+/// Formats the partition values of a batch's rows as strings.
 pub struct PartitionText<'a> {
     columns: Vec<(ArrayFormatter<'a>, &'a ArrayRef)>,
 }
@@ -102,7 +104,7 @@ const TEXT_FORMAT: FormatOptions<'static> = FormatOptions::new()
     .with_timestamp_tz_format(Some("%Y-%m-%d %H:%M:%S%.f"));
 
 impl<'a> PartitionText<'a> {
-    /// Over the partition columns of a batch.
+    /// Creates a formatter over the partition columns of a batch.
     pub fn new(columns: &'a [ArrayRef]) -> Result<Self> {
         let formatter = |column: &'a ArrayRef| {
             let formatter = ArrayFormatter::try_new(column.as_ref(), &TEXT_FORMAT);
@@ -111,7 +113,7 @@ impl<'a> PartitionText<'a> {
         Ok(Self { columns: columns.iter().map(formatter).collect::<Result<_>>()? })
     }
 
-    /// Of one row.
+    /// Returns the partition values of one row, with `None` for NULL.
     pub fn of_row(&self, row: usize) -> Vec<Option<String>> {
         let value = |(formatter, column): &(ArrayFormatter<'_>, &ArrayRef)| {
             column.is_valid(row).then(|| formatter.value(row).to_string())
@@ -120,7 +122,7 @@ impl<'a> PartitionText<'a> {
     }
 }
 
-/// The positions of the partition columns in a schema, and of the others.
+/// Returns the indices of the `keys` columns in the schema, and the indices of all other columns.
 pub fn positions(schema: &SchemaRef, keys: &[String]) -> Result<(Vec<usize>, Vec<usize>)> {
     let position = |key: &String| {
         schema

@@ -1,4 +1,4 @@
-//! The time that a partition stands for, by the values of its columns: `day=2026-01-31/hour=07`.
+//! Extracts a timestamp from a partition such as `day=2026-01-31/hour=07`, for the `partition-time` trigger.
 
 use chrono::{
     NaiveDateTime,
@@ -15,19 +15,19 @@ use crate::{
 const PATTERN: &str = "partition.time-extractor.timestamp-pattern";
 const FORMATTER: &str = "partition.time-extractor.timestamp-formatter";
 
-/// How the time of a partition is taken from its name.
+/// A partition time extractor, configured by `partition.time-extractor.*`.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct PartitionTime {
-    /// Such as `$day $hour:00:00`; `None` for the first column's value.
+    /// A template such as `$day $hour:00:00`. `None` uses the first partition column.
     pattern: Option<String>,
-    /// In chrono's words; `None` for a date, or a date and a time.
+    /// A chrono format string. `None` accepts a SQL date or timestamp.
     format: Option<String>,
     keys: Vec<String>,
     default_name: String,
 }
 
 impl PartitionTime {
-    /// Of a table whose partitions are committed by their time.
+    /// Parses the extractor's options. Fails if the table is not partitioned.
     pub fn of(table: &TableDescriptor, given: TableOptions<'_>, default_name: &str) -> Result<Self> {
         let keys = table.partition_keys.clone();
         if keys.is_empty() {
@@ -47,7 +47,8 @@ impl PartitionTime {
         Ok(Self { pattern, format, keys, default_name: default_name.to_owned() })
     }
 
-    /// In milliseconds since 1970, as the timestamps of rows count them; none where a column is NULL.
+    /// Returns a partition's time in epoch milliseconds, read as UTC like row timestamps. Returns `None` if
+    /// any partition value is NULL.
     pub fn of_folder(&self, folder: &str) -> Result<Option<i64>> {
         let file = format!("{folder}/file");
         let values = partition::values_in_path(&file, &self.keys, &self.default_name)?;
@@ -55,7 +56,7 @@ impl PartitionTime {
         let text = match &self.pattern {
             None => values.first().cloned().unwrap_or_default(),
             Some(pattern) => {
-                // The longest name first: `$day_of_year` is not `$day`.
+                // Substitute the longest name first, so that `$day` does not match inside `$day_of_year`.
                 let mut named: Vec<_> = self.keys.iter().zip(&values).collect();
                 named.sort_by_key(|(key, _)| std::cmp::Reverse(key.len()));
                 named
@@ -80,12 +81,12 @@ impl PartitionTime {
     }
 }
 
-/// A time by a format in chrono's words; hour, minute and second that it does not have are zero.
+/// Parses with a chrono format. A missing hour, minute or second defaults to zero.
 fn parse_with(text: &str, format: &str) -> Option<NaiveDateTime> {
     let mut parsed = Parsed::new();
     parse(&mut parsed, text, StrftimeItems::new(format)).ok()?;
     let date = parsed.to_naive_date().ok()?;
-    // Fails, and changes nothing, where there is another one.
+    // If a different minute was parsed, this fails and leaves it unchanged.
     let _ = parsed.set_minute(0);
     if parsed.hour_mod_12().is_none() {
         parsed.set_hour(0).ok()?;
@@ -93,14 +94,14 @@ fn parse_with(text: &str, format: &str) -> Option<NaiveDateTime> {
     Some(date.and_time(parsed.to_naive_time().ok()?))
 }
 
-/// The first name behind a `$` that begins with no partition column.
+/// Returns the first `$name` in the pattern that does not start with a partition column's name.
 fn unknown_column(pattern: &str, keys: &[String]) -> Option<String> {
     let unknown = |rest: &&str| !keys.iter().any(|key| rest.starts_with(key.as_str()));
     let rest = pattern.split('$').skip(1).find(unknown)?;
     Some(rest.chars().take_while(|c| c.is_alphanumeric() || *c == '_').collect())
 }
 
-/// A pattern of Java's `DateTimeFormatter` in chrono's words.
+/// Translates a Java `DateTimeFormatter` pattern into a chrono format string.
 fn chrono_format(java: &str) -> Result<String> {
     let mut format = String::new();
     let mut rest = java;
@@ -159,7 +160,7 @@ mod tests {
         PartitionTime::of(&table, TableOptions(&options), "none")?.of_folder(folder)
     }
 
-    /// 2026-01-31 00:00:00 UTC, by `date -d`.
+    /// 2026-01-31 00:00:00 UTC, computed with `date -d`.
     const DAY: i64 = 1_769_817_600_000;
     const HOUR: i64 = 3_600_000;
 

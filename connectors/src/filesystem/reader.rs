@@ -1,4 +1,4 @@
-//! Runs the scans of CSV, JSON and ORC files in a task.
+//! Reads splits of CSV, JSON and ORC files in a task. Parquet and Avro use DataFusion's file scan instead.
 
 use std::sync::Arc;
 
@@ -30,26 +30,27 @@ use crate::{
     options::TableOptions,
 };
 
-/// One scan, as all its splits share it.
+/// The settings shared by all splits of a scan.
 struct Scan {
     file_systems: Arc<FileSystems>,
     format: FileFormat,
     options: std::collections::BTreeMap<String, String>,
-    /// The columns that stand in the files, in the table's order.
+    /// The columns stored in the files, in table order.
     file_schema: SchemaRef,
-    /// Those of them that are wanted, as positions, ascending; and as a schema.
+    /// The indices in `file_schema` of the columns to read, in ascending order.
     wanted: Vec<usize>,
     wanted_schema: SchemaRef,
-    /// The columns with one value for a whole file.
+    /// The names of the partition and metadata columns.
     constant_columns: Vec<String>,
-    /// What goes out.
+    /// The schema of the emitted batches.
     schema: SchemaRef,
     batch_size: usize,
-    /// Rows that were left out.
+    /// Counts the malformed rows that were skipped.
     skipped: Count,
 }
 
-/// Opens the rows of some splits of a scan; they will have `schema`. Those that are left out are counted.
+/// Reads the splits one after another as batches of `schema`. Skipped malformed rows are counted in
+/// `skipped`.
 pub fn open(
     file_systems: &Arc<FileSystems>,
     scan: &ConnectorScan,
@@ -85,7 +86,7 @@ pub fn open(
     Ok(Box::pin(RecordBatchStreamAdapter::new(schema, rows)))
 }
 
-/// Ends a stream after so many rows.
+/// Truncates the stream to `limit` rows.
 fn limited(
     rows: BoxStream<'static, Result<RecordBatch>>,
     limit: Option<usize>,
@@ -106,7 +107,8 @@ fn limited(
     .boxed()
 }
 
-/// Some rows of a batch with their own texts only: whoever counts memory would count those of the whole batch for each part.
+/// Slices a batch and compacts its string views. Otherwise memory accounting would charge each slice for the
+/// string buffers of the whole batch.
 fn part(batch: &RecordBatch, start: usize, rows: usize) -> RecordBatch {
     let slice = batch.slice(start, rows);
     let own = |column: &ArrayRef| match column.as_string_view_opt() {
@@ -155,7 +157,7 @@ impl Scan {
         Ok(text::read(TextRange { store, location, url, range, file_bytes }, decoder, self.skipped.clone()))
     }
 
-    /// The wanted columns in their order, with the values that all rows of the split have.
+    /// Adds the split's partition and metadata values, and puts the columns in output order.
     fn complete(&self, split: &FileSplit, batch: &RecordBatch) -> Result<RecordBatch> {
         let mut columns = Vec::with_capacity(self.schema.fields().len());
         for field in self.schema.fields() {

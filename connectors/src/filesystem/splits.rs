@@ -1,4 +1,6 @@
-//! Splits of the files that this crate reads itself: whole files, or ranges of those that can be entered in the middle.
+//! Divides CSV, JSON and ORC files into splits and assigns them to plan partitions.
+//!
+//! A split is a byte range if the format is splittable, and a whole file otherwise.
 
 use arrow::datatypes::SchemaRef;
 use datafusion::common::{ColumnStatistics, Statistics, stats::Precision};
@@ -14,37 +16,36 @@ use crate::{
     options::TableOptions,
 };
 
-/// Bytes of a file that one split covers at most, where files can be split.
+/// The maximum split size for splittable files.
 const SPLIT_BYTES_MAX: u64 = 64 << 20;
-/// Files whose block locations are asked for at once.
+/// The maximum number of concurrent block location requests.
 const LOCATIONS_AT_ONCE: usize = 8;
-/// More files than this are not worth a question each.
+/// A scan of more files than this skips locality, which costs one request per file.
 const LOCATED_FILES_MAX: usize = 2048;
 
-/// What a reader is given of a split.
+/// A split descriptor: a byte range of one file.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct FileSplit {
-    /// The file.
     pub url: String,
-    /// The first byte of the range.
+    /// The start offset, inclusive.
     pub start: u64,
-    /// The byte after it.
+    /// The end offset, exclusive.
     pub end: u64,
-    /// The length of the whole file.
+    /// The size of the whole file.
     pub file_bytes: u64,
-    /// The values of the columns that are constant in a file, as text; `None` is NULL.
+    /// The partition values followed by the metadata values, as strings. `None` is NULL.
     pub constants: Vec<Option<String>>,
 }
 
 impl FileSplit {
-    /// Reads a split's descriptor.
+    /// Deserializes the descriptor of a split.
     pub fn decode(split: &Split) -> Result<Self> {
         serde_json::from_slice(&split.descriptor).map_err(|error| {
             Error::Internal(format!("the split `{}` cannot be decoded: {error}", split.display))
         })
     }
 
-    /// As a split.
+    /// Serializes the descriptor into a split that prefers to run on `hosts`.
     pub fn encode(&self, hosts: Vec<String>) -> Result<Split> {
         let descriptor = serde_json::to_vec(self).map_err(|error| Error::Internal(error.to_string()))?;
         let display = format!("{}[{}..{}]", self.url, self.start, self.end);
@@ -52,7 +53,7 @@ impl FileSplit {
     }
 }
 
-/// Deals the files to partitions so that each has about as many bytes.
+/// Creates the splits and assigns them to at most `partitions` plan partitions, balanced by size.
 pub async fn deal(
     location: &Location,
     options: &FilesystemOptions,
@@ -109,13 +110,13 @@ fn is_splittable(format: FileFormat, path: &str, options: TableOptions<'_>) -> b
     }
 }
 
-/// Ranges of about the same length, none longer than `longest`.
+/// Divides a file into ranges of nearly equal length, none longer than `longest`.
 fn ranges(bytes: u64, longest: u64) -> Vec<(u64, u64)> {
     let count = bytes.div_ceil(longest).max(1);
     (0..count).map(|i| (bytes * i / count, bytes * (i + 1) / count)).collect()
 }
 
-/// A guess at rows and bytes, from the sizes of the files and the widths of the columns.
+/// Estimates the row count and data size from the file sizes and column widths.
 pub fn estimate(schema: &SchemaRef, files: &[TableFile], projection: Option<&Vec<usize>>) -> Statistics {
     let bytes: u64 = files.iter().map(|file| file.status.bytes).sum();
     let row_bytes: usize =

@@ -1,5 +1,7 @@
-//! A `filesystem` table for reading: lists its files when a query is planned, leaves out the partitions that cannot match,
-//! and hands the rest to DataFusion's file scan (Parquet, Avro) or to this crate's readers (CSV, JSON, ORC).
+//! Plans scans of `filesystem` tables.
+//!
+//! Planning lists the files and prunes them by filters on partition and metadata columns. Parquet and Avro
+//! files then go to DataFusion's file scan. CSV, JSON and ORC files go to this crate's readers.
 
 use std::sync::Arc;
 
@@ -44,22 +46,22 @@ use crate::{
     options::TableOptions,
 };
 
-/// A table that is read from files.
+/// The DataFusion table provider for `filesystem`.
 #[derive(Debug)]
 pub struct FilesystemTable {
     pub(super) descriptor: TableDescriptor,
     pub(super) options: FilesystemOptions,
     pub(super) location: Location,
-    /// The physical columns in declared order, then those of metadata.
+    /// The physical columns in declared order, then the metadata columns.
     schema: SchemaRef,
-    /// The columns that stand in the files.
+    /// The columns stored in the files.
     file_schema: SchemaRef,
-    /// The columns with one value for a whole file: partition columns, then metadata.
+    /// The columns that are constant within a file: partition columns, then metadata columns.
     constant_schema: SchemaRef,
 }
 
 impl FilesystemTable {
-    /// Of a table with its physical and metadata columns; nothing is read before a scan is planned.
+    /// Creates the provider without any I/O. `schema` holds the physical and metadata columns.
     pub fn new(
         descriptor: TableDescriptor,
         options: FilesystemOptions,
@@ -89,7 +91,7 @@ impl FilesystemTable {
         if files.is_empty() {
             return Ok(Arc::new(EmptyExec::new(project_schema(&self.schema, projection)?)));
         }
-        // A limit holds for the scan alone only where every filter was answered by leaving out files.
+        // The limit can be pushed into the scan only if pruning fully evaluated every filter.
         let limit = limit.filter(|_| filters.iter().all(|filter| self.is_on_constants(filter)));
         match self.options.format {
             FileFormat::Parquet | FileFormat::Avro => self.file_scan(session, files, projection, limit).await,
@@ -105,7 +107,7 @@ impl FilesystemTable {
         !constant.is_empty() && expr_applicable_for_cols(&constant, filter)
     }
 
-    /// The files for whose constant columns the filters hold, with the typed values of those.
+    /// Keeps the files whose constant columns pass the filters, and returns each with those columns' values.
     fn prune(&self, files: Vec<TableFile>, filters: &[Expr]) -> Result<Vec<(TableFile, Vec<ScalarValue>)>> {
         let filters: Vec<Expr> =
             filters.iter().filter(|filter| self.is_on_constants(filter)).cloned().collect();
@@ -128,7 +130,7 @@ impl FilesystemTable {
         self.constant_schema.fields().iter().zip(&file.constants).map(typed).collect()
     }
 
-    /// The scan of a folder that is watched: its readers find the files by themselves.
+    /// Plans the scan of a watched directory. It has no splits, because the readers discover the files.
     fn watched_scan(
         &self,
         session: &dyn Session,
@@ -140,7 +142,8 @@ impl FilesystemTable {
         Ok(Arc::new(ConnectorSourceExec::new(scan, schema, vec![Vec::new(); partitions])))
     }
 
-    /// The rows of one whole Parquet or Avro file, in the file's order where the session has one partition.
+    /// Plans a scan of one Parquet or Avro file. Rows keep their order if the session has one target
+    /// partition.
     pub(super) async fn file_plan(
         &self,
         session: &dyn Session,
@@ -197,7 +200,8 @@ impl FilesystemTable {
         }
     }
 
-    /// Gives files the statistics of their footers. Where only some footers were read: by how much the sum falls short.
+    /// Attaches Parquet footer statistics to the files. If only a sample of the footers was read, returns the
+    /// factor that scales the sample to all files.
     async fn with_statistics(
         &self,
         session: &dyn Session,
@@ -222,7 +226,7 @@ impl FilesystemTable {
         Ok((sample.len() < files.len()).then(|| all as f64 / read.max(1) as f64))
     }
 
-    /// Columns by their position among file columns followed by constant ones, as DataFusion's scans count them.
+    /// Maps a projection to the column order of DataFusion's file scan: file columns, then constant columns.
     fn source_projection(&self, projection: Option<&Vec<usize>>) -> Result<Vec<usize>> {
         let constant = metadata::constant_columns(&self.descriptor);
         let (constant, file) = partition::positions(&self.schema, &constant)?;
@@ -252,7 +256,7 @@ impl FilesystemTable {
     }
 }
 
-/// Statistics of some files as an estimate for all.
+/// Extrapolates the statistics of a sample to all files.
 fn scaled(statistics: Statistics, factor: f64) -> Statistics {
     let mut statistics = statistics.to_inexact();
     let grow = |value: &usize| (*value as f64 * factor) as usize;
@@ -293,7 +297,7 @@ impl TableProvider for FilesystemTable {
         &self,
         filters: &[&Expr],
     ) -> datafusion::error::Result<Vec<TableProviderFilterPushDown>> {
-        // Which files there will be is not known yet.
+        // The files of a watched directory are unknown during planning, so nothing can be pruned.
         if self.options.monitor_interval.is_some() {
             return Ok(vec![TableProviderFilterPushDown::Unsupported; filters.len()]);
         }
@@ -316,7 +320,8 @@ impl TableProvider for FilesystemTable {
     }
 }
 
-/// The columns of a table that declares none: those of its files, then its partition columns as text.
+/// Infers the schema of a table declared without columns: the files' columns, then the partition columns as
+/// strings.
 pub async fn infer_schema(
     session: &dyn Session,
     location: &Location,

@@ -1,4 +1,4 @@
-//! Plain bytes of text files to compressed ones, as an encoder around that of the rows.
+//! Whole-file compression for CSV and JSON output.
 
 use std::io::{self, Write};
 
@@ -9,14 +9,14 @@ use flate2::write::{GzEncoder, ZlibEncoder};
 use super::{compression::Compression, encode::EncodeFile, hadoop_snappy};
 use crate::error::{Error, Result};
 
-/// Compresses what another encoder makes.
+/// Wraps a file encoder and compresses its output.
 pub struct Compressed {
     rows: Box<dyn EncodeFile>,
     compressor: Compressor,
 }
 
 impl Compressed {
-    /// Of the bytes of these rows; the encoder itself where nothing is to be compressed.
+    /// Wraps the encoder, or returns it unchanged for `Compression::None`.
     pub fn of(rows: Box<dyn EncodeFile>, compression: Compression) -> Result<Box<dyn EncodeFile>> {
         Ok(match Compressor::of(compression)? {
             None => rows,
@@ -25,7 +25,7 @@ impl Compressed {
     }
 }
 
-/// xz's own default takes 100 MB of memory for each open file; this takes a tenth.
+/// The default xz level needs 100 MB of memory per open file. This level needs a tenth of that.
 const XZ_LEVEL: u32 = 2;
 
 fn failed(error: io::Error) -> Error {
@@ -54,11 +54,11 @@ impl EncodeFile for Compressed {
     }
 }
 
-/// Compresses bytes, the whole of one file.
+/// A streaming compressor for one file.
 pub struct Compressor(Algorithm);
 
 impl Compressor {
-    /// Of an algorithm; none where nothing is to be compressed.
+    /// Creates a compressor, or returns `None` for `Compression::None`.
     pub fn of(compression: Compression) -> Result<Option<Self>> {
         let algorithm = match compression {
             Compression::None => return Ok(None),
@@ -79,12 +79,12 @@ impl Compressor {
         Ok(Some(Self(algorithm)))
     }
 
-    /// Takes plain bytes.
+    /// Feeds uncompressed bytes to the compressor.
     pub fn write(&mut self, plain: &[u8]) -> Result<()> {
         self.0.writer().write_all(plain).map_err(failed)
     }
 
-    /// The compressed bytes that are made since the last call.
+    /// Takes the compressed bytes produced since the last call.
     pub fn take(&mut self) -> Bytes {
         std::mem::take(self.0.made()).into()
     }
@@ -93,7 +93,7 @@ impl Compressor {
         self.0.held_bytes()
     }
 
-    /// The bytes at the end of the file.
+    /// Flushes the compressor and returns the file's remaining bytes.
     pub fn finish(self) -> Result<Bytes> {
         self.0.finish().map(Bytes::from).map_err(failed)
     }
@@ -120,7 +120,7 @@ impl Algorithm {
         }
     }
 
-    /// The compressed bytes that are there.
+    /// Returns the buffer of compressed output.
     fn made(&mut self) -> &mut Vec<u8> {
         match self {
             Algorithm::Gzip(encoder) => encoder.get_mut(),
@@ -158,7 +158,7 @@ impl Algorithm {
     }
 }
 
-/// Gathers a block and compresses it.
+/// Buffers input and compresses it in Hadoop's Snappy blocks.
 #[derive(Default)]
 struct Snappy {
     plain: Vec<u8>,

@@ -1,32 +1,28 @@
-//! How text files are compressed: by the end of their names when they are read, by an option when they are written.
+//! The compression codecs for CSV and JSON files. Readers choose one by file extension, and writers by
+//! option.
 
 use datafusion::datasource::file_format::file_compression_type::FileCompressionType;
 
-/// The values of `csv.compression` and `json.compression`.
+/// The values that `csv.compression` and `json.compression` accept.
 pub const COMPRESSIONS: &[&str] =
     &["none", "uncompressed", "gzip", "bzip2", "zstd", "xz", "deflate", "snappy"];
 
-/// How a file is compressed.
+/// A codec that compresses a whole file.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Compression {
-    /// Not at all.
     None,
-    /// `.gz`
     Gzip,
-    /// `.bz2`
     Bzip2,
-    /// `.zst`
     Zstd,
-    /// `.xz`
     Xz,
-    /// `.deflate`, as Hadoop has it: zlib's format.
+    /// The zlib format, which is what Hadoop writes to `.deflate` files.
     Deflate,
-    /// `.snappy`, in Hadoop's blocks.
+    /// Hadoop's block format, not Snappy's own framing format.
     Snappy,
 }
 
 impl Compression {
-    /// Of a file.
+    /// Detects the codec from a path's extension.
     pub fn of(path: &str) -> Self {
         match path.rsplit_once('.').map(|(_, extension)| extension) {
             Some("gz" | "gzip") => Compression::Gzip,
@@ -39,7 +35,7 @@ impl Compression {
         }
     }
 
-    /// By the value of an option, which was checked.
+    /// Parses an option value that was already validated. An unknown name means no compression.
     pub fn named(name: &str) -> Self {
         match name.to_ascii_lowercase().as_str() {
             "gzip" => Compression::Gzip,
@@ -52,7 +48,7 @@ impl Compression {
         }
     }
 
-    /// What a file's name ends with.
+    /// Returns the file extension including its dot, or an empty string for no compression.
     pub fn suffix(self) -> &'static str {
         match self {
             Compression::None => "",
@@ -65,7 +61,7 @@ impl Compression {
         }
     }
 
-    /// DataFusion's word for it; none where DataFusion cannot read it.
+    /// Returns DataFusion's equivalent, or `None` if DataFusion lacks this codec.
     pub fn file_type(self) -> Option<FileCompressionType> {
         match self {
             Compression::None => Some(FileCompressionType::UNCOMPRESSED),

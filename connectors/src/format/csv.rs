@@ -1,4 +1,4 @@
-//! CSV by RFC 4180, with Flink's options.
+//! Decodes CSV as defined by RFC 4180, with Flink's options.
 
 use std::sync::Arc;
 
@@ -15,27 +15,26 @@ use crate::{
     options::TableOptions,
 };
 
-/// The options that reading and writing share.
+/// The `csv.*` options, shared by the reader and the writer.
 #[derive(Debug, Clone)]
 pub struct CsvOptions {
-    /// Between fields.
     pub delimiter: u8,
-    /// Around fields; `None` where quotes mean nothing.
+    /// `None` disables quoting.
     pub quote: Option<u8>,
-    /// Before a byte that is to be taken literally.
+    /// Makes the next byte in a quoted field literal.
     pub escape: Option<u8>,
-    /// Whether lines that begin with `#` are left out.
+    /// Whether to skip lines that start with `#`.
     pub allow_comments: bool,
-    /// Whether malformed rows are left out.
+    /// Whether to skip malformed rows.
     pub ignore_parse_errors: bool,
-    /// How NULL is written.
+    /// The string that represents NULL.
     pub null_literal: Option<String>,
-    /// Whether the first line names the columns.
+    /// Whether the first line holds the column names.
     pub header: bool,
 }
 
 impl CsvOptions {
-    /// Of a table.
+    /// Reads the settings from a table's validated options.
     pub fn of(options: TableOptions<'_>) -> Self {
         let quote = options.character("csv.quote-character").unwrap_or(b'"');
         Self {
@@ -50,12 +49,12 @@ impl CsvOptions {
     }
 }
 
-/// Whether a quoted field may hold a newline, so that a file cannot be entered in the middle.
+/// Returns whether quoted fields may contain newlines, in which case a file cannot be split.
 pub fn rows_may_span_lines(options: TableOptions<'_>) -> bool {
     !options.is_set("csv.disable-quote-character") && options.value("csv.multi-line").unwrap_or(true)
 }
 
-/// Checks that columns can stand in a CSV file.
+/// Rejects nested column types, which CSV cannot represent.
 pub fn check_columns(schema: &Schema) -> Result<()> {
     match schema.fields().iter().find(|field| field.data_type().is_nested()) {
         None => Ok(()),
@@ -67,19 +66,19 @@ pub fn check_columns(schema: &Schema) -> Result<()> {
     }
 }
 
-/// Decodes the wanted columns of records.
+/// Decodes blocks of CSV records into batches of the projected columns.
 #[derive(Debug)]
 pub struct CsvDecoder {
     options: CsvOptions,
-    /// All columns of the files, as text: what they hold is decided column by column.
+    /// The file's columns, all typed as strings. Each is cast to its real type after parsing.
     text_schema: SchemaRef,
-    /// The positions of the wanted columns, ascending.
+    /// The indices of the columns to decode, in ascending order.
     wanted: Vec<usize>,
     schema: SchemaRef,
 }
 
 impl CsvDecoder {
-    /// For files with the columns of `file`, of which those at `wanted` (ascending) are decoded.
+    /// Creates a decoder for files with the schema `file`. `wanted` lists column indices in ascending order.
     pub fn new(options: CsvOptions, file: &Schema, wanted: Vec<usize>) -> Result<Self> {
         let text = |field: &Arc<Field>| Field::new(field.name(), DataType::Utf8, true);
         let text_schema = Arc::new(Schema::new(file.fields().iter().map(text).collect::<Vec<_>>()));
@@ -91,7 +90,7 @@ impl CsvDecoder {
         let text = column.as_string::<i32>();
         let null = self.options.null_literal.as_deref();
         let values: StringArray = if is_text(field.data_type()) {
-            // The reader gives NULL for an empty field, which is an empty string unless that is how NULL is written.
+            // Arrow reads an empty field as NULL. For strings it means `""`, unless that is the null literal.
             text.iter().map(|value| Some(value.unwrap_or("")).filter(|value| Some(*value) != null)).collect()
         } else {
             let value = |value: Option<&'_ str>| {
@@ -113,7 +112,7 @@ fn is_text(data_type: &DataType) -> bool {
     matches!(data_type, DataType::Utf8 | DataType::LargeUtf8 | DataType::Utf8View)
 }
 
-/// What a failed cast says: the value that it quotes, and the type that is wanted in SQL's words.
+/// Rewrites Arrow's cast error to show the offending value and the SQL type.
 fn not_of(message: &str, wanted: &DataType) -> String {
     let wanted = super::schema::type_text(wanted);
     match (message.find('\''), message.rfind('\'')) {
@@ -124,7 +123,7 @@ fn not_of(message: &str, wanted: &DataType) -> String {
     }
 }
 
-/// A message of Arrow without the name of its error.
+/// Strips a prefix such as `Parser error: ` from an Arrow message.
 fn plain(message: &str) -> &str {
     message.split_once(" error: ").map_or(message, |(_, reason)| reason)
 }
@@ -153,7 +152,7 @@ impl DecodeRecords for CsvDecoder {
 
     fn decode(&mut self, block: &[u8]) -> std::result::Result<RecordBatch, String> {
         let lines = block.iter().filter(|byte| **byte == b'\n').count() + 1;
-        // NUL cannot begin a field that is text: where quotes mean nothing it stands for them.
+        // Arrow cannot disable quoting, so use NUL as the quote: no text field starts with it.
         let mut builder = ReaderBuilder::new(Arc::clone(&self.text_schema))
             .with_delimiter(self.options.delimiter)
             .with_quote(self.options.quote.unwrap_or(0))
@@ -187,7 +186,8 @@ impl DecodeRecords for CsvDecoder {
     }
 }
 
-/// "incorrect number of fields for line 1, expected 2 got 3": the line is that of the block.
+/// Removes the line number from "incorrect number of fields for line 1, expected 2 got 3", because it counts
+/// from the start of the block and not of the file.
 fn without_line(message: &str) -> String {
     match (message.find(" for line "), message.find(", expected")) {
         (Some(from), Some(to)) if from < to => format!("{}{}", &message[..from], &message[to..]),

@@ -1,4 +1,4 @@
-//! Bytes of compressed text files to plain ones, while they come.
+//! Streaming decompression of CSV and JSON files.
 
 use bytes::Bytes;
 use datafusion::error::DataFusionError;
@@ -8,12 +8,12 @@ use futures::{StreamExt, TryStreamExt, stream, stream::BoxStream};
 use super::{compression::Compression, hadoop_snappy};
 use crate::error::{Cause, Error, Result};
 
-/// Plain bytes that are made at once.
+/// The output space reserved for each inflate call.
 const PLAIN_BYTES: usize = 256 << 10;
 
 type Pieces = BoxStream<'static, Result<Bytes>>;
 
-/// The plain bytes of a file, given its own.
+/// Decompresses a stream of file chunks. `url` is used in errors.
 pub fn plain(compression: Compression, url: &str, pieces: Pieces) -> Result<Pieces> {
     let Some(file_type) = compression.file_type() else {
         let decoder: Box<dyn Decode> = match compression {
@@ -39,10 +39,10 @@ fn corrupt(url: &str, source: Cause) -> Error {
     Error::Corrupt { path: url.to_owned(), format: "compressed", source }
 }
 
-/// What DataFusion does not decompress.
+/// An incremental decoder for a codec that DataFusion lacks.
 trait Decode: Send {
     fn push(&mut self, bytes: &[u8]) -> Result<Bytes, String>;
-    /// Whether the file may end here.
+    /// Returns whether the input may end here without being truncated.
     fn is_complete(&self) -> bool;
 }
 
@@ -70,10 +70,10 @@ impl Decode for hadoop_snappy::Decoder {
     }
 }
 
-/// Streams in zlib's format, one after the other.
+/// Decodes one or more concatenated zlib streams.
 struct Zlib {
     inflate: Decompress,
-    /// Whether a stream has begun and not ended.
+    /// Whether the decoder is in the middle of a zlib stream.
     in_stream: bool,
 }
 

@@ -1,4 +1,5 @@
-//! Rows to bytes, for sinks. An encoder never touches a file: its caller moves the finished bytes on.
+//! Encodes batches as Parquet, CSV or JSON for sinks. Encoders do no I/O: the caller takes the bytes and
+//! writes them.
 
 use arrow::{
     array::RecordBatch,
@@ -21,23 +22,23 @@ use crate::{
     options::TableOptions,
 };
 
-/// A row group is ended at this size where `parquet.block.size` does not say another: small enough that a worker can have
-/// several open, large enough that a scan reads columns in one go.
+/// The default `parquet.block.size`. It is small enough for a worker to buffer several row groups, and large
+/// enough for efficient column reads.
 const ROW_GROUP_BYTES: u64 = 64 << 20;
 
-/// Turns batches into the bytes of one file.
+/// Encodes batches into the bytes of one file.
 pub trait EncodeFile: Send {
-    /// Takes rows.
+    /// Encodes a batch into the internal buffer.
     fn write(&mut self, batch: &RecordBatch) -> Result<()>;
-    /// The bytes that are finished since the last call.
+    /// Takes the bytes that became ready since the last call.
     fn take(&mut self) -> Bytes;
-    /// Bytes that are held for rows that are not finished.
+    /// Returns the memory used by buffered rows and bytes.
     fn held_bytes(&self) -> usize;
-    /// The bytes at the end of the file.
+    /// Returns the file's remaining bytes, including any footer.
     fn finish(self: Box<Self>) -> Result<Bytes>;
 }
 
-/// An encoder of one file of a table, whose rows have `schema`.
+/// Creates an encoder for one file. Fails for a read-only format.
 pub fn encoder(
     format: FileFormat,
     options: TableOptions<'_>,
@@ -57,7 +58,7 @@ pub fn encoder(
     }
 }
 
-/// Why a format cannot be written.
+/// Returns the error for writing a read-only format.
 pub fn not_written(format: FileFormat) -> Error {
     Error::Unsupported(format!(
         "format `{}` can be read and not be written; write `parquet`, `csv` or `json`",
@@ -167,7 +168,7 @@ impl EncodeFile for CsvEncoder {
     }
 }
 
-/// How timestamps are written, by the option of that name.
+/// Returns the chrono format that the option `name` selects: `SQL` (the default) or `ISO-8601`.
 pub fn json_timestamp_format(options: TableOptions<'_>, name: &str) -> &'static str {
     let standard = options.text(name).unwrap_or("SQL");
     if standard.eq_ignore_ascii_case("SQL") { "%Y-%m-%d %H:%M:%S%.f" } else { "%Y-%m-%dT%H:%M:%S%.f" }

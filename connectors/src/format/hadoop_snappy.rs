@@ -1,16 +1,18 @@
-//! Snappy as Hadoop's `SnappyCodec` frames it: blocks that begin with the length of their plain bytes, each of one or more chunks
-//! that begin with the length of their compressed ones; numbers of four bytes, the highest first.
+//! The block format of Hadoop's `SnappyCodec`.
+//!
+//! A block is its uncompressed length followed by one or more chunks. A chunk is its compressed length
+//! followed by raw Snappy data. Lengths are big-endian `u32`.
 
 use bytes::{Buf, Bytes, BytesMut};
 
-/// Plain bytes of one block: Hadoop's decompressor has a buffer of 256 kB by default and takes no larger chunk.
+/// The uncompressed block size. Hadoop rejects chunks larger than its buffer, which is 256 kB by default.
 pub const BLOCK_BYTES: usize = 128 << 10;
-/// A longer chunk is taken for a file of another format.
+/// A longer chunk is taken as a sign that the file has another format.
 const CHUNK_BYTES_MAX: usize = 64 << 20;
-/// How a file in Snappy's own framing format begins.
+/// The magic bytes of Snappy's own framing format, which is not supported.
 const FRAMING_MAGIC: &[u8] = b"\xff\x06\x00\x00sNaPpY";
 
-/// One block of at most [`BLOCK_BYTES`] plain bytes.
+/// Compresses at most [`BLOCK_BYTES`] into a block with a single chunk.
 pub fn block(plain: &[u8]) -> Result<Vec<u8>, snap::Error> {
     let chunk = snap::raw::Encoder::new().compress_vec(plain)?;
     let mut block = Vec::with_capacity(chunk.len() + 8);
@@ -21,17 +23,17 @@ pub fn block(plain: &[u8]) -> Result<Vec<u8>, snap::Error> {
     Ok(block)
 }
 
-/// Takes a file's bytes as they come and gives the plain ones.
+/// An incremental decoder that accepts input split at any byte.
 #[derive(Debug, Default)]
 pub struct Decoder {
     buffer: BytesMut,
-    /// Plain bytes that are still to come of the block that is being read.
+    /// The uncompressed bytes remaining in the current block.
     block_left: usize,
     is_begun: bool,
 }
 
 impl Decoder {
-    /// The plain bytes of the chunks that are complete with these; the reason where they are none.
+    /// Adds input and returns the data of every chunk it completes. The error describes corrupt input.
     pub fn push(&mut self, bytes: &[u8]) -> Result<Bytes, String> {
         self.buffer.extend_from_slice(bytes);
         if !self.is_begun && self.buffer.len() >= FRAMING_MAGIC.len() {
@@ -79,7 +81,7 @@ impl Decoder {
         Ok(())
     }
 
-    /// Whether the file may end here.
+    /// Returns whether the input may end here without being truncated.
     pub fn is_complete(&self) -> bool {
         self.block_left == 0 && self.buffer.is_empty()
     }

@@ -1,4 +1,4 @@
-//! The columns of CSV, JSON and ORC files, for tables that declare none.
+//! Infers the schema of CSV, JSON and ORC files, for tables declared without columns.
 
 use std::{io::Cursor, sync::Arc};
 
@@ -13,12 +13,12 @@ use crate::{
     options::TableOptions,
 };
 
-/// Bytes at the start of a file that types are guessed from.
+/// The minimum number of bytes sampled from the start of a text file.
 const HEAD_BYTES: usize = 1 << 20;
-/// Files whose start is looked at.
+/// The maximum number of files sampled.
 const FILES_MAX: usize = 16;
 
-/// The columns of several files together.
+/// Infers the schemas of the first few files and merges them.
 pub async fn infer(
     format: FileFormat,
     store: &Arc<dyn ObjectStore>,
@@ -47,7 +47,7 @@ pub async fn infer(
     Ok(union.finish())
 }
 
-/// The whole lines at the start of a file.
+/// Reads the start of a file, up to the last complete line.
 async fn head(store: &Arc<dyn ObjectStore>, url: &str, meta: &ObjectMeta) -> Result<Bytes> {
     let range = TextRange {
         store: Arc::clone(store),

@@ -1,4 +1,4 @@
-//! JSON lines: one object on each line, its fields by the columns' names.
+//! Decodes JSON Lines files: one object per line, with fields matched to columns by name.
 
 use std::sync::Arc;
 
@@ -8,17 +8,17 @@ use serde_json::{Map, Value};
 use super::{records::Quoting, text::DecodeRecords};
 use crate::options::TableOptions;
 
-/// The options of reading.
+/// The `json.*` options that apply to reading.
 #[derive(Debug, Clone, Copy)]
 pub struct JsonOptions {
-    /// Whether malformed rows are left out.
+    /// Whether to skip malformed rows.
     pub ignore_parse_errors: bool,
-    /// Whether a column that an object does not have is an error rather than NULL.
+    /// Whether a missing field is an error instead of NULL.
     pub fail_on_missing_field: bool,
 }
 
 impl JsonOptions {
-    /// Of a table.
+    /// Reads the settings from a table's validated options.
     pub fn of(options: TableOptions<'_>) -> Self {
         Self {
             ignore_parse_errors: options.is_set("json.ignore-parse-errors"),
@@ -27,7 +27,7 @@ impl JsonOptions {
     }
 }
 
-/// Decodes the wanted columns of lines.
+/// Decodes blocks of JSON lines into batches.
 #[derive(Debug)]
 pub struct JsonDecoder {
     options: JsonOptions,
@@ -35,7 +35,7 @@ pub struct JsonDecoder {
 }
 
 impl JsonDecoder {
-    /// For the columns of a schema.
+    /// Creates a decoder that reads the columns of `schema` and ignores other fields.
     pub fn new(options: JsonOptions, schema: SchemaRef) -> Self {
         Self { options, schema }
     }
@@ -58,7 +58,7 @@ impl DecodeRecords for JsonDecoder {
         "json"
     }
 
-    /// A newline inside a JSON string is written `\n`, so every newline ends a record.
+    /// JSON escapes newlines inside strings, so every raw newline ends a record.
     fn quoting(&self) -> Quoting {
         Quoting::default()
     }
@@ -89,7 +89,7 @@ impl DecodeRecords for JsonDecoder {
         let mut read = 0;
         while read < block.len() {
             read += decoder.decode(&block[read..]).map_err(reason)?;
-            // Several objects on one line fill the decoder before the block ends.
+            // If a line holds several objects, the decoder fills up before the end of the block.
             if read < block.len() {
                 batches.extend(decoder.flush().map_err(reason)?);
             }

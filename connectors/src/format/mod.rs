@@ -1,4 +1,7 @@
-//! File formats. Parquet and Avro are read by DataFusion's own file scans; the others by this crate, through a connector scan.
+//! Encoders and decoders for files, and in `record` for Kafka records.
+//!
+//! DataFusion's file scans read Parquet and Avro. This crate reads CSV, JSON and ORC through a connector
+//! scan.
 
 pub mod schema;
 pub mod options;
@@ -21,18 +24,16 @@ use thalweg_graph::table::nearest;
 
 use crate::error::{Error, Result};
 
-/// A file format by its option value.
+/// The `format` option of a `filesystem` table.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum FileFormat {
-    /// Apache Parquet.
     Parquet,
-    /// Delimited text, RFC 4180.
     Csv,
-    /// One JSON object on each line.
+    /// One JSON object per line.
     Json,
-    /// Apache Avro object container files.
+    /// Avro object container files, which are read-only.
     Avro,
-    /// Apache ORC.
+    /// ORC files, which are read-only.
     Orc,
 }
 
@@ -45,7 +46,7 @@ const NAMES: &[(&str, FileFormat)] = &[
 ];
 
 impl FileFormat {
-    /// The format that a table names.
+    /// Parses the `format` option. The error suggests a similar name.
     pub fn parse(name: &str) -> Result<Self> {
         if let Some((_, format)) = NAMES.iter().find(|(known, _)| *known == name) {
             return Ok(*format);
@@ -57,7 +58,7 @@ impl FileFormat {
         }))
     }
 
-    /// Its name, which is also how its files end.
+    /// Returns the option value, which is also the file extension.
     pub fn name(self) -> &'static str {
         match self {
             FileFormat::Parquet => "parquet",

@@ -1,9 +1,9 @@
-//! The options of each format, by Flink's names where Flink has them.
+//! The options of each file format. They use Flink's names if Flink has the option.
 
 use super::{FileFormat, compression::COMPRESSIONS};
 use crate::options::{Known, Takes, known};
 
-/// How Parquet columns are compressed.
+/// The values that `parquet.compression` accepts.
 pub const PARQUET_COMPRESSIONS: &[&str] =
     &["uncompressed", "none", "snappy", "gzip", "zstd", "lz4_raw", "lz4"];
 
@@ -45,7 +45,7 @@ const PARQUET: &[Known] = &[
 
 const AVRO: &[Known] = &[known("avro.codec", Takes::Refused("Avro files are only read"))];
 
-/// The options of a format.
+/// Returns the options that a file format accepts.
 pub fn of(format: FileFormat) -> &'static [Known] {
     match format {
         FileFormat::Parquet => PARQUET,

@@ -1,4 +1,4 @@
-//! ORC files, read by stripes.
+//! Reads ORC files with `orc-rust`. Files are split at stripe boundaries.
 
 use std::{ops::Range, sync::Arc};
 
@@ -16,15 +16,12 @@ use orc_rust::{
 use super::{schema, text::vanished};
 use crate::error::{Error, Result};
 
-/// A file as the ORC reader wants it.
+/// Adapts a file in an object store to the ORC reader.
 pub struct OrcFile {
-    /// Where the file is.
     pub store: Arc<dyn ObjectStore>,
-    /// The file there.
     pub location: Path,
-    /// The file, for people.
+    /// The file's URL, for error messages.
     pub url: String,
-    /// Its length.
     pub file_bytes: u64,
 }
 
@@ -52,12 +49,12 @@ async fn open(file: OrcFile) -> Result<ArrowReaderBuilder<OrcFile>> {
     Ok(builder.with_timestamp_precision(TimestampPrecision::Microsecond))
 }
 
-/// The columns of a file.
+/// Reads the schema from the file's footer.
 pub async fn read_schema(file: OrcFile) -> Result<Schema> {
     Ok(Schema::clone(&*open(file).await?.schema()))
 }
 
-/// The rows of the stripes that begin in a range, with the columns of `wanted`.
+/// Reads the stripes that start in `range`, as batches with the schema `wanted`.
 pub fn read(
     file: OrcFile,
     range: Range<u64>,
@@ -84,7 +81,7 @@ pub fn read(
     stream::once(opened).try_flatten().boxed()
 }
 
-/// The file system's failure where one is among the causes; else the file is no ORC.
+/// Reports a file system error if the cause chain has one, and a corrupt file otherwise.
 fn corrupt(url: &str, source: crate::error::Cause) -> Error {
     let mut next: Option<&(dyn std::error::Error + 'static)> = Some(source.as_ref());
     while let Some(error) = next {

@@ -1,5 +1,7 @@
-//! Parquet files as the planner sees them: schema and statistics from their footers, which are kept in the runtime's bounded
-//! cache, so that the next query on the same files reads none.
+//! Reads schemas and statistics from Parquet footers during planning.
+//!
+//! Footers go into DataFusion's bounded metadata cache, so later queries on the same files need not fetch
+//! them.
 
 use std::sync::Arc;
 
@@ -16,34 +18,35 @@ use object_store::{ObjectMeta, ObjectStore};
 use super::schema;
 use crate::error::{Error, Result};
 
-/// Footers that are read at once.
+/// The maximum number of footers fetched concurrently.
 const FOOTERS_AT_ONCE: usize = 32;
-/// Of more files than this, only some footers are read when a query is planned, and the rest is estimated by size.
+/// For more files than this, planning samples the footers and extrapolates by file size.
 const FOOTERS_MAX: usize = 1024;
 
-/// What one footer says.
+/// The schema and statistics of one Parquet file.
 #[derive(Debug, Clone)]
 pub struct Footer {
-    /// The columns in Arrow's types.
     pub schema: Schema,
-    /// Rows, nulls, smallest and largest values of the table's columns.
+    /// The row count, and the null count and bounds of each table column.
     pub statistics: Arc<Statistics>,
 }
 
-/// The options that Parquet is read with: the session's, and dates before 1677 or after 2262 in `INT96` kept whole.
+/// Returns the session's Parquet options, with `INT96` read as microseconds. Nanoseconds would overflow
+/// before the year 1677 and after 2262.
 pub fn read_options(session: &dyn Session) -> TableParquetOptions {
     let mut options = session.default_table_options().parquet;
     options.global.coerce_int96.get_or_insert_with(|| "us".to_owned());
     options
 }
 
-/// The positions of the files whose footers are read: all, or every n-th.
+/// Returns the indices of the files whose footers are read: all of them, or every n-th if there are too many.
 pub fn sample(files: usize) -> Vec<usize> {
     let step = files.div_ceil(FOOTERS_MAX).max(1);
     (0..files).step_by(step).collect()
 }
 
-/// Reads footers, checks them against the table's columns (those that are in the files) and takes their statistics.
+/// Reads the files' footers and checks their schemas against `table`, which excludes partition and metadata
+/// columns.
 pub async fn footers(
     session: &dyn Session,
     store: &Arc<dyn ObjectStore>,
@@ -60,7 +63,7 @@ pub async fn footers(
     stream::iter(files).map(read).buffered(FOOTERS_AT_ONCE).try_collect().await
 }
 
-/// The columns of several files together.
+/// Reads the files' schemas and merges them.
 pub async fn infer(
     session: &dyn Session,
     store: &Arc<dyn ObjectStore>,
@@ -109,7 +112,7 @@ async fn footer(
     Ok(Footer { schema, statistics: Arc::new(statistics) })
 }
 
-/// Bounds are in the file's type; where the table has another, they are no bounds of its values.
+/// Drops the bounds of columns whose type differs between file and table, as they are in the file's type.
 fn forget_bounds_of_other_types(statistics: &mut Statistics, file: &Schema, table: &Schema) {
     for (column, field) in statistics.column_statistics.iter_mut().zip(table.fields()) {
         let same = file.field_with_name(field.name()).is_ok_and(|found| {
@@ -126,7 +129,7 @@ fn forget_bounds_of_other_types(statistics: &mut Statistics, file: &Schema, tabl
     }
 }
 
-/// A failure to read a footer: of the file system where its causes say so, else the file is no Parquet.
+/// Reports a file system error if that is the cause, and a corrupt file otherwise.
 fn unreadable(path: &str, error: datafusion::error::DataFusionError) -> Error {
     use datafusion::{error::DataFusionError, parquet::errors::ParquetError};
     match error {
@@ -142,7 +145,7 @@ fn unreadable(path: &str, error: datafusion::error::DataFusionError) -> Error {
     }
 }
 
-/// The file was listed, so it was there.
+/// Turns `NotFound` into `Vanished`, because the file existed when it was listed.
 fn vanished(error: Error) -> Error {
     match error {
         Error::NotFound { path } => Error::Vanished { path },

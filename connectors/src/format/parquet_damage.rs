@@ -1,5 +1,7 @@
-//! Finds what is wrong with the Parquet files of a failed scan. A decoder does not know the file that its pages come from, so
-//! the scan's error names none; the files are read once more, column by column, until the damage shows again.
+//! Finds the Parquet file that made a scan fail.
+//!
+//! The decoder does not know which file its pages come from, so its errors name none. This module reads the
+//! scan's files again, column by column, until the error recurs.
 
 use std::{error::Error as StdError, future::Future, panic::AssertUnwindSafe, sync::Arc, time::Duration};
 
@@ -31,20 +33,21 @@ use object_store::ObjectStore;
 use super::schema;
 use crate::error::{Cause, Error};
 
-/// How long the damage is looked for. The job has failed already; it is only told better.
+/// Limits the search. The task has already failed, and the search only improves the message.
 const SEARCH_TIMEOUT: Duration = Duration::from_secs(30);
 
-/// What the error of a scan hints at.
+/// The likely cause of a scan error.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 enum Suspicion {
-    /// Bytes that are no Parquet.
+    /// A file is not valid Parquet.
     Damage,
-    /// A column of another type than the table's, in a file whose footer was not read when the query was planned.
+    /// A column has an incompatible type, in a file whose footer was not sampled during planning.
     Types,
 }
 
-/// What is wrong with the files of a fragment's scans, if the error that ended them may come from that: the first file that has
-/// other types than its table, or that cannot be read to its end, and where in it.
+/// Returns a more precise error that names the first corrupt or mismatched Parquet file in `plan`.
+///
+/// Returns `None` if `error` has another cause, no such file is found, or the search times out.
 pub async fn explain(
     error: &DataFusionError,
     plan: &Arc<dyn ExecutionPlan>,
@@ -120,7 +123,7 @@ async fn search(suspicion: Suspicion, scans: &[FileScanConfig], runtime: &Runtim
     None
 }
 
-/// A reader of a file, and what its footer says.
+/// Opens a file and reads its footer.
 async fn open(
     store: &Arc<dyn ObjectStore>,
     file: &PartitionedFile,
@@ -132,7 +135,7 @@ async fn open(
     Ok((reader, metadata))
 }
 
-/// Reads a file one column of one row group at a time.
+/// Decodes a file one column chunk at a time, so that an error names the row group and column.
 async fn read_through(store: &Arc<dyn ObjectStore>, file: &PartitionedFile) -> Result<(), Cause> {
     let (_, metadata) = open(store, file).await?;
     for row_group in 0..metadata.metadata().num_row_groups() {
@@ -159,7 +162,7 @@ async fn decode(
     Ok(())
 }
 
-/// Why decoding fails, be it by a panic: damaged bytes reach corners of a decoder that nothing else does.
+/// Turns a panic into an error, because corrupt input can make the Parquet decoder panic.
 async fn decoded(decoding: impl Future<Output = Result<(), Cause>>) -> Result<(), String> {
     match AssertUnwindSafe(decoding).catch_unwind().await {
         Ok(outcome) => outcome.map_err(|error| error.to_string()),

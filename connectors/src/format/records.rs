@@ -1,15 +1,14 @@
-//! Where records of a text file end: at a newline that is not inside quotes.
+//! Finds record boundaries in text files. A record ends at a newline outside quotes.
 
-/// What keeps a newline from ending a record.
+/// The syntax that decides whether a newline ends a record. With the default, every newline does.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
 pub struct Quoting {
-    /// Opens and closes a quoted field; doubled inside one, it stands for itself.
+    /// Encloses a field. A doubled quote inside a quoted field is a literal quote.
     pub quote: Option<u8>,
-    /// Takes its meaning from the next byte.
+    /// Makes the next byte in a quoted field literal.
     pub escape: Option<u8>,
-    /// Ends a field.
     pub delimiter: u8,
-    /// Begins a line that is no record.
+    /// Starts a comment line, in which quotes have no meaning.
     pub comment: Option<u8>,
 }
 
@@ -19,13 +18,13 @@ enum State {
     FieldStart,
     Plain,
     Quoted,
-    /// After a quote in a quoted field: the field's end, or half of a doubled quote.
+    /// Just after a quote in a quoted field, which either ends the field or starts a doubled quote.
     QuoteInQuoted,
     Escaped,
     Comment,
 }
 
-/// Finds the ends of records in bytes that come in pieces.
+/// A state machine that finds record boundaries across chunks of input.
 #[derive(Debug, Clone)]
 pub struct Scanner {
     quoting: Quoting,
@@ -33,22 +32,22 @@ pub struct Scanner {
 }
 
 impl Scanner {
-    /// Begins at the start of a record.
+    /// Creates a scanner positioned at the start of a record.
     pub fn new(quoting: Quoting) -> Self {
         Self { quoting, state: State::RecordStart }
     }
 
-    /// The positions just after each record that ends in the next bytes.
+    /// Scans the next chunk and yields the offset just past each record that ends in it.
     pub fn ends<'a>(&'a mut self, bytes: &'a [u8]) -> impl Iterator<Item = usize> + 'a {
         bytes.iter().enumerate().filter_map(|(position, byte)| self.step(*byte).then_some(position + 1))
     }
 
-    /// The position just after the first record that ends in the next bytes. Bytes after it are not looked at.
+    /// Returns the offset just past the first record that ends in the chunk, and scans no further.
     pub fn first_end(&mut self, bytes: &[u8]) -> Option<usize> {
         self.ends(bytes).next()
     }
 
-    /// Whether this byte ends a record.
+    /// Advances by one byte and returns whether it ends a record.
     fn step(&mut self, byte: u8) -> bool {
         let Quoting { quote, escape, delimiter, comment } = self.quoting;
         let quote_is = quote == Some(byte);

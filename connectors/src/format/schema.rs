@@ -1,4 +1,4 @@
-//! Which types of a file can be read as which types of a table, and how batches of a file become batches of a table.
+//! Schema evolution: decides which file types can be read as which table types, and converts batches.
 
 use std::sync::Arc;
 
@@ -10,7 +10,8 @@ use arrow::{
 
 use crate::error::{Error, Result};
 
-/// Whether values of type `file` are read as `table` without loss: the same, wider, or another layout of the same.
+/// Returns whether the type `file` can be read as `table`. Numbers may widen but never narrow. Strings, times
+/// and lists may change their representation or unit.
 pub fn can_read(file: &DataType, table: &DataType) -> bool {
     use DataType::*;
     if file == table {
@@ -86,7 +87,7 @@ impl Bits {
     }
 }
 
-/// The decimal digits that any value of an integer type fits in, and its bits.
+/// Returns the maximum number of decimal digits of an integer type, and its width and signedness.
 fn integer_digits(data_type: &DataType) -> Option<(u8, Bits)> {
     let (digits, bits, signed) = match data_type {
         DataType::Int8 => (3, 8, true),
@@ -102,7 +103,7 @@ fn integer_digits(data_type: &DataType) -> Option<(u8, Bits)> {
     Some((digits, Bits { bits, signed }))
 }
 
-/// A type in SQL's words, or Arrow's where SQL has none.
+/// Returns a type's SQL name, or its Arrow name if SQL has no such type.
 pub fn type_text(data_type: &DataType) -> String {
     let schema = Schema::new(vec![Field::new("c", data_type.clone(), true)]);
     match thalweg_plan::sql_type::columns(&schema) {
@@ -111,7 +112,7 @@ pub fn type_text(data_type: &DataType) -> String {
     }
 }
 
-/// Checks that a file can be read as a table: each column of the table is there in a readable type, or may be NULL.
+/// Checks that each table column either has a compatible type in the file, or is missing and nullable.
 pub fn check(path: &str, file: &Schema, table: &Schema) -> Result<()> {
     for field in table.fields() {
         match file.field_with_name(field.name()) {
@@ -140,7 +141,8 @@ pub fn check(path: &str, file: &Schema, table: &Schema) -> Result<()> {
     Ok(())
 }
 
-/// The columns of several files, by name, in the order they are first met, each in the widest type met.
+/// Merges the schemas of several files by column name. Columns keep the order of their first appearance and
+/// get the widest type seen.
 #[derive(Debug, Default)]
 pub struct Union {
     fields: Vec<(Field, String)>,
@@ -148,7 +150,7 @@ pub struct Union {
 }
 
 impl Union {
-    /// Adds one file's columns.
+    /// Merges one file's schema. Fails if a column's type conflicts with an earlier file.
     pub fn add(&mut self, path: &str, file: &Schema) -> Result<()> {
         for field in file.fields() {
             match self.fields.iter_mut().find(|(known, _)| known.name() == field.name()) {
@@ -184,7 +186,7 @@ impl Union {
         Ok(())
     }
 
-    /// The columns.
+    /// Returns the merged schema. A column that some file lacks is nullable.
     pub fn finish(self) -> Schema {
         Schema::new(
             self.fields
@@ -195,7 +197,8 @@ impl Union {
     }
 }
 
-/// The columns of `target`, by name, from a batch of a file: cast where the types differ, NULL where missing.
+/// Converts a file's batch to `target`: matches columns by name, casts them, and fills missing ones with
+/// NULL.
 pub fn adapt(path: &str, batch: &RecordBatch, target: &SchemaRef) -> Result<RecordBatch> {
     let strict = CastOptions { safe: false, ..Default::default() };
     let column = |field: &Arc<Field>| -> Result<ArrayRef> {

@@ -1,5 +1,7 @@
-//! What CSV and JSON lines have in common: bytes are fetched in pieces, decompressed, cut into blocks of whole records and
-//! decoded a block at a time. Where a block does not decode, its records are decoded one by one, to name or skip the bad one.
+//! The file reader shared by CSV and JSON.
+//!
+//! It fetches chunks, decompresses them, cuts them into blocks of whole records and decodes one block at a
+//! time. If a block fails, its records are decoded one by one, to report or skip the malformed ones.
 
 use std::{ops::Range, sync::Arc};
 
@@ -16,43 +18,42 @@ use super::{
 };
 use crate::error::{Error, Result};
 
-/// Bytes that are fetched at once; the next piece is under way while one is decoded.
+/// The size of each fetch. The next chunk is prefetched while one is decoded.
 const PIECE_BYTES: u64 = 2 << 20;
-/// A record longer than this is taken for a file of another format.
+/// A longer record is an error: it suggests an unclosed quote or another format.
 const RECORD_BYTES_MAX: usize = 64 << 20;
 const BYTE_ORDER_MARK: &[u8] = &[0xef, 0xbb, 0xbf];
 
-/// Turns records into rows.
+/// Decodes blocks of records from a text file into batches.
 pub trait DecodeRecords: Send {
-    /// The format's name, as its options begin.
+    /// Returns the format's name, which is also the prefix of its options.
     fn format(&self) -> &'static str;
-    /// How records end.
+    /// Returns the syntax needed to find record boundaries.
     fn quoting(&self) -> Quoting;
-    /// Records at the start of each file that are no rows.
+    /// Returns the number of header records to skip at the start of each file.
     fn header_records(&self) -> usize;
-    /// Whether records that do not decode are left out.
+    /// Returns whether malformed records are skipped instead of failing the read.
     fn skips_malformed(&self) -> bool;
-    /// Decodes whole records; the reason where one of them is malformed.
+    /// Decodes a block of whole records, or fails with a reason if any is malformed.
     fn decode(&mut self, block: &[u8]) -> std::result::Result<RecordBatch, String>;
 }
 
-/// A range of a text file: the records that begin in it.
+/// A byte range of a text file. It covers the records that start within it, wherever they end.
 #[derive(Debug, Clone)]
 pub struct TextRange {
-    /// Where the file is.
     pub store: Arc<dyn ObjectStore>,
-    /// The file there.
     pub location: Path,
-    /// The file, for people.
+    /// The file's URL, used in messages and to detect compression.
     pub url: String,
-    /// The range; compressed files are only read whole.
+    /// For a compressed file, this must be the whole file.
     pub range: Range<u64>,
-    /// The length of the file.
+    /// The size of the whole file.
     pub file_bytes: u64,
 }
 
 impl TextRange {
-    /// The bytes from the byte before the range to the end of the file, decompressed.
+    /// Streams decompressed bytes up to the end of the file. It starts one byte before the range, so that the
+    /// reader can tell whether a record starts exactly at the range's start.
     pub fn bytes(&self) -> Result<BoxStream<'static, Result<Bytes>>> {
         let first = self.range.start.saturating_sub(1);
         let starts = (first..self.file_bytes).step_by(PIECE_BYTES as usize);
@@ -68,7 +69,7 @@ impl TextRange {
     }
 }
 
-/// The file was listed when the query was planned.
+/// Turns `NotFound` into `Vanished`, for a file that existed during planning.
 pub fn vanished(error: Error) -> Error {
     match error {
         Error::NotFound { path } => Error::Vanished { path },
@@ -76,7 +77,7 @@ pub fn vanished(error: Error) -> Error {
     }
 }
 
-/// The rows of the records that begin in a range. Records that are left out are counted in `skipped`.
+/// Reads the records that start in the range. Skipped malformed records are counted in `skipped`.
 pub fn read(
     range: TextRange,
     decoder: Box<dyn DecodeRecords>,
@@ -114,16 +115,16 @@ struct Reader {
     pieces: BoxStream<'static, Result<Bytes>>,
     scanner: Scanner,
     decoder: Box<dyn DecodeRecords>,
-    /// Bytes that are not decoded yet.
+    /// Bytes that were fetched but not yet decoded.
     buffer: BytesMut,
-    /// Where the buffer begins in the (decompressed) file.
+    /// The buffer's offset in the decompressed file.
     buffer_start: u64,
-    /// Whether the buffer begins in a record that belongs to the range before.
+    /// Whether the buffer starts inside a record that belongs to the previous range.
     in_first_record: bool,
     header_records: usize,
     /// The number of the next line, counted from the start of the range.
     line: u64,
-    /// Of this range; and of the whole scan.
+    /// The records skipped in this range. `skipped` counts those of the whole scan.
     skipped_here: usize,
     skipped: Count,
     done: bool,
@@ -151,7 +152,7 @@ impl Reader {
         Ok(None)
     }
 
-    /// Bytes of whole records, as many as there are.
+    /// Fetches until the buffer has at least one complete record, and returns all complete ones.
     async fn next_block(&mut self) -> Result<Option<Bytes>> {
         while !self.done {
             let Some(piece) = self.pieces.try_next().await? else {
@@ -188,7 +189,8 @@ impl Reader {
         self.done = self.buffer_start >= self.range.range.end;
     }
 
-    /// Cuts off the records that are complete and begin in the range; bytes before `scanned` were looked at before.
+    /// Splits off the complete records that start in the range. The scanner has already seen the first
+    /// `scanned` bytes.
     fn whole_records(&mut self, scanned: usize) -> Result<Option<Bytes>> {
         if self.done {
             return Ok(None);
@@ -219,7 +221,7 @@ impl Reader {
         Ok(Some(self.buffer.split_to(last).freeze()))
     }
 
-    /// The block without the records that are no rows; their lines still count.
+    /// Strips the header records from a block, and counts their lines.
     fn without_header(&mut self, mut block: Bytes) -> Bytes {
         while self.header_records > 0 && !block.is_empty() {
             let end = Scanner::new(self.decoder.quoting()).first_end(&block).unwrap_or(block.len());

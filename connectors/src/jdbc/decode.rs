@@ -1,4 +1,4 @@
-//! Rows of a database to ours, a column at a time, from the server's binary form.
+//! Decodes PostgreSQL's binary wire format into Arrow batches, one column at a time.
 
 use std::sync::Arc;
 
@@ -19,7 +19,7 @@ use tokio_postgres::{
 use super::types::{EPOCH_DAYS, EPOCH_US};
 use crate::error::{Cause, Error, Result};
 
-/// A value as it came.
+/// The undecoded bytes of a value of any type.
 struct Raw<'a>(&'a [u8]);
 
 impl<'a> FromSql<'a> for Raw<'a> {
@@ -32,7 +32,7 @@ impl<'a> FromSql<'a> for Raw<'a> {
     }
 }
 
-/// Rows with the columns of `schema`, each as [`super::types::wire_type`] says.
+/// Converts result rows to a batch. Each column must have the type given by [`super::types::wire_type`].
 pub fn batch(rows: &[Row], schema: &SchemaRef) -> Result<RecordBatch> {
     let column = |(position, field): (usize, &Arc<Field>)| {
         let values = rows.iter().map(|row| match row.try_get::<_, Option<Raw<'_>>>(position) {
@@ -55,7 +55,7 @@ pub fn batch(rows: &[Row], schema: &SchemaRef) -> Result<RecordBatch> {
         .map_err(|error| Error::Rows(error.into()))
 }
 
-/// The values of one column; an error says what is wrong with one.
+/// Decodes one column. The error describes the first invalid value.
 fn array(data_type: &DataType, values: &[Option<&[u8]>]) -> Result<ArrayRef, String> {
     Ok(match data_type {
         DataType::Boolean => Arc::new(
@@ -82,7 +82,7 @@ fn array(data_type: &DataType, values: &[Option<&[u8]>]) -> Result<ArrayRef, Str
         }
         DataType::Timestamp(_, zone) => {
             let since_1970 = |bytes| {
-                // The ends of its range stand for the ends of time.
+                // `i64::MIN` and `i64::MAX` encode `-infinity` and `infinity`.
                 let since_2000 = Some(int8(bytes)?).filter(|time| ![i64::MIN, i64::MAX].contains(time));
                 since_2000.and_then(|time| time.checked_add(EPOCH_US)).ok_or_else(infinite)
             };
@@ -118,7 +118,7 @@ fn infinite() -> String {
         .to_owned()
 }
 
-/// Microseconds as a type of another unit.
+/// Converts microsecond values to the time unit of `data_type`.
 fn in_unit(values: Vec<Option<i64>>, micros: &DataType, data_type: &DataType) -> Result<ArrayRef, String> {
     let values = converted(&Int64Array::from(values), micros)?;
     if micros == data_type { Ok(values) } else { converted(&values, data_type) }
@@ -129,7 +129,8 @@ fn converted(values: &dyn arrow::array::Array, data_type: &DataType) -> Result<A
     cast_with_options(values, data_type, &options).map_err(|error| error.to_string())
 }
 
-/// Arrays of one dimension: its number, whether there are NULLs, the type; length and first index; then each item with its length.
+/// Decodes one-dimensional arrays. The layout is: dimension count, NULL flag, element type, length, lower
+/// bound, and then each element prefixed with its length.
 fn lists(element: &Arc<Field>, values: &[Option<&[u8]>]) -> Result<ArrayRef, String> {
     let (mut items, mut lengths) = (Vec::new(), Vec::with_capacity(values.len()));
     for value in values {

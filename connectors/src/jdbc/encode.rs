@@ -1,4 +1,5 @@
-//! Our columns to a database: each as one array, so that a statement is the same for any number of rows.
+//! Encodes each Arrow column as one PostgreSQL array parameter, so that one prepared statement handles any
+//! number of rows.
 
 use arrow::{
     array::{Array, ArrayRef, ArrowPrimitiveType, AsArray as _},
@@ -14,7 +15,7 @@ use tokio_postgres::types::{IsNull, ToSql, Type, to_sql_checked};
 use super::types::{EPOCH_DAYS, EPOCH_US, in_sql};
 use crate::error::{Cause, Error, Result};
 
-/// A column on its way: a parameter of the type `x[]`, where `x` is what [`super::types::wire_type`] says.
+/// A column encoded as a parameter of type `x[]`, where `x` is given by [`super::types::wire_type`].
 #[derive(Debug)]
 pub struct Column(BytesMut);
 
@@ -32,12 +33,12 @@ impl ToSql for Column {
 }
 
 impl Column {
-    /// The bytes that travel.
+    /// Returns the encoded size in bytes.
     pub fn bytes(&self) -> usize {
         self.0.len()
     }
 
-    /// The values of an array.
+    /// Encodes an Arrow array. Fails for types that cannot be written, such as lists.
     pub fn of(values: &ArrayRef) -> Result<Self> {
         let element = match values.data_type() {
             DataType::Boolean => Type::BOOL,
@@ -54,7 +55,7 @@ impl Column {
             _ => Type::TEXT,
         };
         let mut out = BytesMut::new();
-        // One dimension, with NULLs, of this type, so long, the first item has the number 1.
+        // The array header: one dimension, NULL flag, element type, length, and a lower bound of 1.
         out.put_i32(1);
         out.put_i32(1);
         out.put_u32(element.oid());
@@ -128,7 +129,7 @@ fn numbers<T: ArrowPrimitiveType>(
     items(values, out, |row, out| put(out, values.value(row)));
 }
 
-/// Each item behind its length, which is -1 for NULL.
+/// Writes each element prefixed with its length, which is -1 for NULL.
 fn items(values: &dyn Array, out: &mut BytesMut, put: impl Fn(usize, &mut BytesMut)) {
     for row in 0..values.len() {
         let length_at = out.len();

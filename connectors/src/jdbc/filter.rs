@@ -1,8 +1,8 @@
-//! Filters that a database answers as we do, as conditions in its SQL.
+//! Filter pushdown: translates filters into PostgreSQL conditions.
 //!
-//! Rows that come through are filtered again here, so a condition may let too many through and never too few. So texts are only asked
-//! for equality, since their order is that of the database's language, and times and exact numbers, which may be finer there than what is
-//! read of them, for being there.
+//! The engine filters the rows again, so a condition may return too many rows but never too few. Strings are
+//! compared only for equality, because their order depends on the database's collation. Times and decimals
+//! are tested only for NULL, because the database may store more precision than is read.
 
 use arrow::datatypes::{DataType, Schema};
 use datafusion::{
@@ -13,15 +13,15 @@ use datafusion::{
 use super::relation::{Relation, quoted};
 use crate::error::Result;
 
-/// The values of a column as a condition compares them.
+/// Maps a column name to the SQL expression used in comparisons.
 type Compared<'a> = &'a dyn Fn(&str) -> Result<String>;
 
-/// Whether the database can be asked for it.
+/// Returns whether the filter can be pushed down.
 pub fn is_known(filter: &Expr, schema: &Schema) -> bool {
     condition(filter, schema, &|name| Ok(quoted(name))).is_ok_and(|condition| condition.is_some())
 }
 
-/// What the database is asked for; `None` where none of the filters is known.
+/// Joins the supported filters into one SQL condition. Returns `None` if there are none.
 pub fn conditions(filters: &[Expr], schema: &Schema, relation: &Relation) -> Result<Option<String>> {
     let compared = |name: &str| relation.compared(name);
     let known = filters.iter().filter_map(|filter| condition(filter, schema, &compared).transpose());
@@ -71,7 +71,7 @@ fn column<'a>(expr: &'a Expr, schema: &'a Schema) -> Option<(&'a str, &'a DataTy
     Some((column.name.as_str(), schema.field_with_name(&column.name).ok()?.data_type()))
 }
 
-/// Whether values of a type are compared alike on both sides.
+/// Returns whether PostgreSQL and the engine evaluate this comparison identically.
 fn is_same(op: Operator, data_type: &DataType) -> bool {
     use Operator::{Eq, Gt, GtEq, Lt, LtEq, NotEq};
     match data_type {
@@ -83,7 +83,7 @@ fn is_same(op: Operator, data_type: &DataType) -> bool {
     }
 }
 
-/// A value as it stands in SQL.
+/// Formats a literal as SQL. Returns `None` for NULL and for unsupported values.
 fn literal(expr: &Expr) -> Option<String> {
     let Expr::Literal(value, _) = expr else { return None };
     if value.is_null() {

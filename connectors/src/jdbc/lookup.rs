@@ -1,4 +1,5 @@
-//! The rows of some keys, asked for by one statement. Questions go out one after the other without waiting for answers.
+//! Keyed lookups in PostgreSQL. One statement fetches many keys, and concurrent requests are pipelined on one
+//! connection.
 
 use std::sync::Arc;
 
@@ -19,14 +20,13 @@ use crate::{
     lookup::KeyedSource,
 };
 
-/// A table that is looked up by key.
+/// Fetches the rows of a `jdbc` table by key, for lookup joins.
 pub struct JdbcLookup {
     options: JdbcOptions,
-    /// The columns that are wanted.
+    /// The columns to return.
     schema: SchemaRef,
-    /// The columns of the key.
     key: Schema,
-    /// The connection, while there is one.
+    /// `None` until the first lookup.
     asking: Mutex<Option<Arc<Asking>>>,
 }
 
@@ -36,12 +36,13 @@ struct Asking {
 }
 
 impl JdbcLookup {
-    /// Of a table, of which columns are wanted and others are the key. Nothing is asked before the first key.
+    /// Creates a lookup that returns the `schema` columns for values of the `key` columns. It connects on
+    /// first use.
     pub fn new(table: &TableDescriptor, schema: SchemaRef, key: Schema) -> Result<Self> {
         Ok(Self { options: JdbcOptions::of(table)?, schema, key, asking: Mutex::default() })
     }
 
-    /// The connection; a new one where there is none or it is broken.
+    /// Returns the connection, opening a new one if it is missing or closed.
     async fn asking(&self) -> Result<Arc<Asking>> {
         let mut known = self.asking.lock().await;
         if let Some(asking) = known.as_ref().filter(|asking| !asking.session.client.is_closed()) {
@@ -70,15 +71,15 @@ impl KeyedSource for JdbcLookup {
     }
 }
 
-/// With one column of the key it is compared with any of an array, for which the database takes an index whatever it knows of the table;
-/// with several the keys are rows that it joins with.
+/// Builds the lookup query. A single-column key uses `= ANY($1)`, for which PostgreSQL picks an index
+/// regardless of statistics. A composite key joins with `unnest` of the key arrays.
 fn question(relation: &Relation, schema: &SchemaRef, key: &Schema) -> Result<String> {
     let columns = schema.fields().iter().map(|field| relation.read(field)).collect::<Result<Vec<_>>>()?;
     let mut arrays = Vec::with_capacity(key.fields().len());
     for (position, field) in key.fields().iter().enumerate() {
         let wire = wire_type(field.data_type())
             .ok_or_else(|| Error::Internal(format!("column `{}` cannot be a key", field.name())))?;
-        // Its type must fit too, whether it is read or not.
+        // Check the key column's type even if the column is not selected.
         relation.read(field)?;
         arrays.push(format!("${}::{wire}[]", position + 1));
     }

@@ -1,7 +1,8 @@
-//! The `jdbc` connector: tables of PostgreSQL, with the options of Flink's connector of that name.
+//! The `jdbc` connector: PostgreSQL tables, with the options of Flink's JDBC connector but no Java.
 //!
-//! `session` (a connection) `-> relation` (what the server says of a table) `-> table` and `reader` (scans), `lookup` (rows by key), `sink`.
-//! Values travel as `types` says, in the server's binary form (`decode`, `encode`).
+//! `session` connects and `relation` fetches a table's columns. On top of them, `table` and `reader` scan,
+//! `lookup` fetches rows by key, and `sink` writes. `types`, `decode` and `encode` map values to PostgreSQL's
+//! binary wire format.
 
 mod url;
 pub mod options;
@@ -25,19 +26,19 @@ use thalweg_plan::changes::Changes;
 use self::options::JdbcOptions;
 use crate::error::Result;
 
-/// Checks a table's options and columns.
+/// Validates a table's options and column types without connecting.
 pub fn check(table: &TableDescriptor) -> Result<()> {
     JdbcOptions::of(table)?;
     types::check(table)
 }
 
-/// The file of this machine that a table names, if it does.
+/// Returns the local file that the table references (`sslrootcert`), for the path allowlist check.
 pub fn file_of(table: &TableDescriptor) -> Result<Option<String>> {
     let file = JdbcOptions::of(table)?.url.authorities;
     Ok(file.map(|file| file.display().to_string()))
 }
 
-/// Which changes a table takes when it is written: those of the rows with its primary key.
+/// Returns the changelog mode that the sink accepts: upserts with a primary key, and appends without one.
 pub fn changes(table: &TableDescriptor) -> Changes {
     if table.primary_key.is_empty() { Changes::Append } else { Changes::Upsert }
 }

@@ -1,4 +1,4 @@
-//! The options of `jdbc` tables.
+//! Validates and parses the options of `jdbc` tables.
 
 use std::time::Duration;
 
@@ -11,7 +11,7 @@ use crate::{
     options::{self, Known, TableOptions, Takes, known},
 };
 
-/// What a table names as its connector.
+/// The value of the `connector` option.
 pub const CONNECTOR: &str = "jdbc";
 
 const OPTIONS: &[Known] = &[
@@ -34,57 +34,58 @@ const OPTIONS: &[Known] = &[
     known("sink.parallelism", Takes::Number),
 ];
 
-/// How long a server that does not answer is waited for.
+/// The default `connection.max-retry-timeout`.
 const PATIENCE: Duration = Duration::from_secs(60);
 
-/// Rows that a scan asks for at once. Flink leaves it to the driver, which reads the whole table into memory.
+/// The default `scan.fetch-size`. Flink leaves it to the driver, which loads the whole table into memory.
 const FETCH_ROWS: u64 = 10_000;
 
-/// Rows that are written at once. Flink writes each by a statement of its own, and has 100.
+/// The default `sink.buffer-flush.max-rows`. Flink's is 100, but it runs one statement per row.
 const FLUSH_ROWS: u64 = 5_000;
 
-/// How long a row waits for others to be written with.
+/// The default `sink.buffer-flush.interval`.
 const FLUSH_INTERVAL: Duration = Duration::from_secs(1);
 
-/// How often rows that cannot be written are tried again.
+/// The default `sink.max-retries`.
 const SINK_RETRIES: u64 = 3;
 
-/// What a `jdbc` table says about itself.
+/// The parsed options of a `jdbc` table.
 #[derive(Debug, Clone)]
 pub struct JdbcOptions {
-    /// Where the database is.
+    /// The parsed `url`, with `username` and `password` applied.
     pub url: JdbcUrl,
-    /// The table there, as written.
+    /// The `table-name` option as written.
     pub table: String,
-    /// How long a server that does not answer is waited for.
+    /// How long to retry connecting (`connection.max-retry-timeout`).
     pub patience: Duration,
-    /// How the table is divided to be read; in one piece where not given.
+    /// `None` reads the table as a single split.
     pub partitions: Option<Partitions>,
-    /// Rows that a scan asks for at once.
+    /// The number of rows per cursor fetch.
     pub fetch_rows: i32,
-    /// Rows that are written at once, at most.
+    /// The sink flushes once it has buffered this many rows.
     pub flush_rows: usize,
-    /// How long a row waits for others to be written with; `None` where only their number counts.
+    /// The longest time a row stays buffered. `None` disables the timer.
     pub flush_interval: Option<Duration>,
-    /// How often rows that cannot be written are tried again.
+    /// How many times a failed flush is retried.
     pub sink_retries: u64,
 }
 
-/// Ranges of a column that are read side by side. Rows outside of them are not read.
+/// The `scan.partition.*` options: ranges of a column that are read in parallel. Rows outside the bounds are
+/// not read.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Partitions {
-    /// The column, of whole numbers.
+    /// The name of an integer column.
     pub column: String,
-    /// How many ranges.
+    /// The requested number of ranges.
     pub count: u64,
-    /// The first value.
+    /// The lower bound, inclusive.
     pub lower: i64,
-    /// The last one.
+    /// The upper bound, inclusive.
     pub upper: i64,
 }
 
 impl JdbcOptions {
-    /// Checks and reads the options of a table.
+    /// Validates and parses the table's options.
     pub fn of(table: &TableDescriptor) -> Result<Self> {
         let known: Vec<Known> = OPTIONS.iter().chain(KEYED_OPTIONS).copied().collect();
         options::check(CONNECTOR, &table.options, &known)?;
@@ -111,7 +112,7 @@ impl JdbcOptions {
     }
 }
 
-/// All four options, or none of them.
+/// Parses the four `scan.partition.*` options, which must be set together or not at all.
 fn partitions(given: TableOptions<'_>) -> Result<Option<Partitions>> {
     const NAMES: [&str; 4] = [
         "scan.partition.column",
@@ -146,12 +147,12 @@ fn partitions(given: TableOptions<'_>) -> Result<Option<Partitions>> {
 }
 
 impl Partitions {
-    /// The first and last value of each range; fewer than asked for where there are not so many values.
+    /// Returns the inclusive bounds of each range. There are never more ranges than values.
     pub fn ranges(&self) -> Vec<(i64, i64)> {
         let values = i128::from(self.upper) - i128::from(self.lower) + 1;
         let count = i128::from(self.count).min(values);
         let begin = |range: i128| i128::from(self.lower) + values * range / count;
-        // Both are between the bounds, which are 64 bits long.
+        // The casts are lossless, because both values lie between the `i64` bounds.
         (0..count).map(|range| (begin(range) as i64, (begin(range + 1) - 1) as i64)).collect()
     }
 }

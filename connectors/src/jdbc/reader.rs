@@ -1,4 +1,5 @@
-//! The rows of some splits, by a cursor of the database: only so many as are asked for at once are in memory.
+//! Reads splits of a `jdbc` table through a server-side cursor, so that only one fetch is in memory at a
+//! time.
 
 use arrow::{array::RecordBatch, datatypes::SchemaRef};
 use datafusion::{
@@ -13,7 +14,7 @@ use tokio_postgres::Statement;
 use super::{decode, options::JdbcOptions, relation::Relation, session::Session};
 use crate::error::{Error, Result};
 
-/// Opens some splits of a scan; their rows will have `schema`. Each is read as the table is when its reading begins.
+/// Reads the splits one after another as batches of `schema`. Each split sees its own database snapshot.
 pub fn open(scan: &ConnectorScan, splits: &[Split], schema: SchemaRef) -> Result<SendableRecordBatchStream> {
     let options = JdbcOptions::of(&scan.table)?;
     let conditions = splits.iter().map(|split| condition(&split.descriptor)).collect::<Result<Vec<_>>>()?;
@@ -60,7 +61,8 @@ impl Cursor {
         };
         let limit = limit.map(|limit| format!(" LIMIT {limit}")).unwrap_or_default();
         let query = format!("SELECT {} FROM {}{condition}{limit}", columns.join(", "), relation.name);
-        // A stream that goes on from a checkpoint reads again and leaves out as many rows as it has given: they must come in the same order.
+        // A restored streaming job rereads the split and skips the rows it already emitted. That needs a
+        // stable order, and a synchronized scan could start in the middle of the table.
         let begin = format!(
             "BEGIN READ ONLY; SET LOCAL synchronize_seqscans = off; DECLARE thalweg NO SCROLL CURSOR FOR {query}"
         );
@@ -71,7 +73,7 @@ impl Cursor {
         Ok(Self { session, fetch, schema })
     }
 
-    /// The next rows; none at the end.
+    /// Fetches the next batch, which is empty at the end.
     async fn next(&self) -> Result<RecordBatch> {
         let rows = self.session.client.query(&self.fetch, &[]).await;
         decode::batch(&rows.map_err(|error| self.session.failed("read", error))?, &self.schema)

@@ -1,4 +1,4 @@
-//! A table of a database as its server describes it: its columns, and how they stand in SQL.
+//! Fetches a table's columns from PostgreSQL, and builds the SQL expressions that read and write them.
 
 use arrow::datatypes::{DataType, Field};
 use thalweg_graph::table::nearest;
@@ -7,18 +7,18 @@ use tokio_postgres::types::Type;
 use super::{options::JdbcOptions, session::Session, types};
 use crate::error::{Error, Result};
 
-/// A table or view.
+/// A table or view, as the server describes it.
 #[derive(Debug, Clone)]
 pub struct Relation {
-    /// Its name as it stands in SQL.
+    /// The quoted name, ready for use in SQL.
     pub name: String,
-    /// The same as the table here has it, for messages.
+    /// The `table-name` option as written, for messages.
     written: String,
     columns: Vec<(String, Type)>,
 }
 
 impl Relation {
-    /// Asks the server.
+    /// Fetches the column names and types by preparing `SELECT *`.
     pub async fn of(session: &Session, options: &JdbcOptions) -> Result<Self> {
         let name = quoted_path(&options.table);
         let described = session.client.prepare(&format!("SELECT * FROM {name}")).await;
@@ -28,7 +28,7 @@ impl Relation {
         Ok(Self { name, written: options.table.clone(), columns })
     }
 
-    /// The column of this name. Where case differs, it is the one that the name means without quotes.
+    /// Finds a column by its exact name, or else in lower case, as PostgreSQL folds unquoted names.
     fn column(&self, name: &str) -> Result<(&str, &Type)> {
         let exact = self.columns.iter().find(|(known, _)| known == name);
         let folded = || self.columns.iter().find(|(known, _)| *known == name.to_lowercase());
@@ -40,12 +40,13 @@ impl Relation {
         Err(Error::Invalid(format!("table `{}` in PostgreSQL has no column `{name}`{meant}", self.written)))
     }
 
-    /// A column's name as it stands in SQL.
+    /// Resolves a column and returns its quoted name.
     pub fn quoted(&self, name: &str) -> Result<String> {
         self.column(name).map(|(name, _)| quoted(name))
     }
 
-    /// What gives a column's values as they travel; an error where its type does not fit ours.
+    /// Returns the SQL expression that selects a column in its wire type. Fails if the declared type is
+    /// incompatible.
     pub fn read(&self, field: &Field) -> Result<String> {
         let (name, column) = self.column(field.name())?;
         if !types::fits(field.data_type(), column) {
@@ -64,14 +65,14 @@ impl Relation {
         })
     }
 
-    /// A column's values as a literal can be compared with them.
+    /// Returns the SQL expression for comparing a column with a literal.
     pub fn compared(&self, name: &str) -> Result<String> {
         let (name, column) = self.column(name)?;
         let cast = if types::is_written_as_text(column) { "::text" } else { "" };
         Ok(format!("{}{cast}", quoted(name)))
     }
 
-    /// What makes of a value that has travelled one that a column takes, or can be compared with.
+    /// Returns the SQL expression that casts `value` from its wire type to the column's type.
     pub fn written(&self, field: &Field, value: &str) -> Result<String> {
         let (_, column) = self.column(field.name())?;
         Ok(match field.data_type() {
@@ -84,12 +85,12 @@ impl Relation {
     }
 }
 
-/// A name as it stands in SQL, whatever characters it has.
+/// Quotes an identifier, escaping any double quotes in it.
 pub fn quoted(name: &str) -> String {
     format!("\"{}\"", name.replace('"', "\"\""))
 }
 
-/// `schema.table`; parts without quotes mean what they mean in PostgreSQL: the same in lower case.
+/// Quotes each part of `schema.table`. Unquoted parts are folded to lower case, as in PostgreSQL.
 fn quoted_path(path: &str) -> String {
     let (mut parts, mut part, mut is_quoted, mut was_quoted) = (Vec::new(), String::new(), false, false);
     let mut finish = |part: &mut String, was_quoted: &mut bool| {

@@ -1,4 +1,4 @@
-//! A connection to a PostgreSQL server, and what its failures mean to a user.
+//! Connects to PostgreSQL with retries, and converts its errors into messages for users.
 
 use std::{
     error::Error as _,
@@ -19,25 +19,23 @@ use super::{
 };
 use crate::error::{Cause, Error, Result};
 
-/// Pause between two tries to connect.
+/// The delay between connection attempts.
 const RETRY_PAUSE: Duration = Duration::from_millis(250);
 
-/// How long one try may take where the URL does not say it.
+/// The timeout of one attempt, unless the URL sets `connectTimeout`.
 const CONNECT_TIMEOUT: Duration = Duration::from_secs(10);
 
-/// How long a connection may be silent before it is asked whether it is still there.
+/// The idle time after which TCP keepalive probes start.
 const KEEPALIVE_AFTER: Duration = Duration::from_secs(30);
 
-/// A connected client. The connection goes with it, whatever the server is doing for it.
+/// An open connection. Dropping it closes the socket, even while a query is running.
 pub struct Session {
-    /// What asks.
     pub client: Client,
-    /// Where the table is, for messages.
     place: Place,
     _connection: JoinSet<()>,
 }
 
-/// What messages say of where something went wrong.
+/// The server, user and table that error messages mention.
 #[derive(Debug, Clone)]
 pub struct Place {
     server: String,
@@ -47,7 +45,7 @@ pub struct Place {
 }
 
 impl Session {
-    /// Connects; a server that does not answer is tried again for as long as the table's options say.
+    /// Connects, retrying transient failures for up to `connection.max-retry-timeout`.
     pub async fn open(options: &JdbcOptions) -> Result<Self> {
         let place = Place::of(options);
         let (config, tls) = (config(options), Tls::of(&options.url)?);
@@ -57,7 +55,7 @@ impl Session {
                 Ok(Ok((client, connection))) => {
                     let mut driving = JoinSet::new();
                     driving.spawn(async move {
-                        // Whoever asks something learns of it by the answer.
+                        // A connection error also fails the client's requests, which report it.
                         let _ = connection.await;
                     });
                     return Ok(Self { client, place, _connection: driving });
@@ -74,14 +72,14 @@ impl Session {
         }
     }
 
-    /// The failure of something that was asked: `read`, `write to`.
+    /// Converts a request's error. `action` is a verb such as `read` or `write to`.
     pub fn failed(&self, action: &'static str, error: tokio_postgres::Error) -> Error {
         self.place.failed(action, error)
     }
 }
 
 impl Place {
-    /// Of a table.
+    /// Copies the names from a table's options.
     pub fn of(options: &JdbcOptions) -> Self {
         Self {
             server: options.url.server(),
@@ -120,11 +118,12 @@ impl Place {
     }
 }
 
-/// Whether the same may succeed a little later: the server is away, starting, stopping or short of something, or others were in the way.
+/// Returns whether a retry may succeed: the server is unreachable, starting, stopping or out of resources, or
+/// the transaction lost a conflict.
 pub fn may_pass(error: &tokio_postgres::Error) -> bool {
     match error.code() {
         Some(code) => ["08", "40", "53", "55", "57", "58"].iter().any(|class| code.code().starts_with(class)),
-        // What is wrong with a certificate stays so.
+        // Certificate errors arrive as `InvalidData` and are permanent.
         None => {
             let io = error.source().and_then(|source| source.downcast_ref::<io::Error>());
             error.is_closed() || io.is_some_and(|error| error.kind() != io::ErrorKind::InvalidData)
@@ -132,7 +131,7 @@ pub fn may_pass(error: &tokio_postgres::Error) -> bool {
     }
 }
 
-/// What the server said, without the words that the client puts around it.
+/// Returns the server's message, detail and hint, without the client library's prefix.
 fn said(error: &tokio_postgres::Error) -> String {
     let Some(told) = error.as_db_error() else { return error.to_string() };
     let more = [told.detail(), told.hint()].into_iter().flatten();

@@ -1,4 +1,5 @@
-//! The table for reading: its columns are compared with those of the database when a query is planned.
+//! Plans scans of `jdbc` tables. Planning connects to the database to check the columns and estimate the row
+//! count.
 
 use std::sync::Arc;
 
@@ -23,7 +24,7 @@ use super::{
 };
 use crate::error::{Error, Result};
 
-/// The table.
+/// The DataFusion table provider for `jdbc`.
 #[derive(Debug)]
 pub struct JdbcTable {
     descriptor: TableDescriptor,
@@ -32,7 +33,7 @@ pub struct JdbcTable {
 }
 
 impl JdbcTable {
-    /// Of a table with its physical columns; the database is asked when a scan is planned.
+    /// Creates the provider without connecting. `schema` holds the table's physical columns.
     pub fn new(descriptor: TableDescriptor, schema: SchemaRef) -> Result<Self> {
         let options = JdbcOptions::of(&descriptor)?;
         Ok(Self { descriptor, options, schema })
@@ -51,7 +52,7 @@ impl JdbcTable {
         schema.fields().iter().try_for_each(|field| relation.read(field).map(drop))?;
         let taken = filter::conditions(filters, &self.schema, &relation)?.unwrap_or_default();
         let splits = self.splits(&relation, partitions)?;
-        // Rows that are filtered here are more than those that the limit is about.
+        // Pushed filters are inexact, so a limit applied in the database could return too few rows.
         let scan = ConnectorScan::new(
             self.descriptor.clone(),
             projection.cloned(),
@@ -63,7 +64,7 @@ impl JdbcTable {
         Ok(ConnectorSourceExec::new(scan, schema, splits).with_statistics(statistics))
     }
 
-    /// A split for each range of the table's partitioning; what a split asks for is its descriptor.
+    /// Creates one split per range and assigns them round-robin. A split's descriptor is its SQL condition.
     fn splits(&self, relation: &Relation, partitions: usize) -> Result<Vec<Vec<Split>>> {
         let table = &self.options.table;
         let split = |display: String, condition: String| Split {
@@ -101,7 +102,7 @@ impl JdbcTable {
     }
 }
 
-/// What the database found when it analysed the table last.
+/// Returns the row count from PostgreSQL's last `ANALYZE`, if there was one.
 async fn estimated_rows(session: &Session, relation: &Relation) -> Result<Precision<usize>> {
     let question = "SELECT reltuples::float8 FROM pg_catalog.pg_class WHERE oid = to_regclass($1::text)";
     let found = session.client.query_opt(question, &[&relation.name]).await;

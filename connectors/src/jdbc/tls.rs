@@ -1,4 +1,4 @@
-//! TLS to a database server, by the same library as everywhere else here.
+//! Connects `tokio-postgres` to rustls, the TLS library that the rest of Thalweg uses.
 
 use std::{
     future::Future,
@@ -30,12 +30,13 @@ use tokio_rustls::{
 use super::url::{Encryption, JdbcUrl};
 use crate::error::{Error, Result};
 
-/// How connections to a server are encrypted, where they are.
+/// The TLS configuration for connections to one database.
 #[derive(Clone)]
 pub struct Tls(Arc<ClientConfig>);
 
 impl Tls {
-    /// What a URL says. Only the authorities that it names are believed; where it names none, the server may be anybody.
+    /// Builds the configuration from the URL. The server is verified only if TLS is required and
+    /// `sslrootcert` is set, and then only against those certificates.
     pub fn of(url: &JdbcUrl) -> Result<Self> {
         let provider = Arc::new(ring::default_provider());
         let failed = |error: TlsError| Error::Internal(format!("TLS cannot be set up: {error}"));
@@ -72,7 +73,8 @@ fn certificates(file: &str) -> Result<Vec<CertificateDer<'static>>> {
     Ok(found)
 }
 
-/// Believes every certificate, as `sslmode=require` does without authorities: nobody can listen, but the server may be another.
+/// Accepts any certificate, like `sslmode=require` without a root certificate. This prevents passive
+/// eavesdropping but not impersonation.
 #[derive(Debug)]
 struct Anybody(WebPkiSupportedAlgorithms);
 
@@ -122,7 +124,7 @@ impl MakeTlsConnect<Socket> for Tls {
     }
 }
 
-/// A connection that is about to be encrypted.
+/// Performs the TLS handshake with one host.
 pub struct Handshake {
     connector: TlsConnector,
     name: ServerName<'static>,
@@ -138,7 +140,7 @@ impl TlsConnect<Socket> for Handshake {
     }
 }
 
-/// An encrypted connection.
+/// A rustls stream that implements the `TlsStream` trait of `tokio-postgres`.
 pub struct Encrypted(RustlsStream<Socket>);
 
 impl TlsStream for Encrypted {

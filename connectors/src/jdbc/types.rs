@@ -1,4 +1,4 @@
-//! Which of PostgreSQL's types holds the values of which of ours, and how they travel.
+//! The type mapping between Thalweg and PostgreSQL.
 
 use arrow::datatypes::{DataType, TimeUnit};
 use thalweg_graph::table::TableDescriptor;
@@ -7,12 +7,13 @@ use tokio_postgres::types::{Kind, Type};
 
 use crate::error::{Error, Result};
 
-/// Days from 1970 to 2000, where PostgreSQL begins to count.
+/// Days from the Unix epoch to PostgreSQL's epoch, 2000-01-01.
 pub const EPOCH_DAYS: i32 = 10_957;
-/// The same in microseconds.
+/// Microseconds from the Unix epoch to PostgreSQL's epoch.
 pub const EPOCH_US: i64 = EPOCH_DAYS as i64 * 86_400_000_000;
 
-/// The type as which values travel: the server makes it of what a column has, and takes it back. `None` for what has no counterpart.
+/// Returns the PostgreSQL type in which values are transferred, or `None` if there is no equivalent. The
+/// server casts between it and the column's actual type.
 pub fn wire_type(data_type: &DataType) -> Option<String> {
     let name = match data_type {
         DataType::Boolean => "bool",
@@ -21,7 +22,7 @@ pub fn wire_type(data_type: &DataType) -> Option<String> {
         DataType::Int64 => "int8",
         DataType::Float32 => "float4",
         DataType::Float64 => "float8",
-        // The server's own form of exact numbers is in groups of four digits; nothing is gained by taking those apart here.
+        // Binary `numeric` uses base-10000 digits, and decoding those would gain nothing over text.
         DataType::Decimal128(..) => "text",
         DataType::Utf8 | DataType::Utf8View => "text",
         DataType::Binary => "bytea",
@@ -35,7 +36,7 @@ pub fn wire_type(data_type: &DataType) -> Option<String> {
     Some(name.to_owned())
 }
 
-/// Checks that each column of a table has a type that a database has too.
+/// Checks that each column's type has a PostgreSQL equivalent.
 pub fn check(table: &TableDescriptor) -> Result<()> {
     for column in &table.columns {
         let schema = sql_type::schema(std::slice::from_ref(column));
@@ -55,7 +56,7 @@ pub fn check(table: &TableDescriptor) -> Result<()> {
     Ok(())
 }
 
-/// Whether every value that a column of the database may have is one of ours.
+/// Returns whether a PostgreSQL column can be read as `data_type`.
 pub fn fits(data_type: &DataType, column: &Type) -> bool {
     match data_type {
         DataType::Boolean => *column == Type::BOOL,
@@ -79,12 +80,12 @@ pub fn fits(data_type: &DataType, column: &Type) -> bool {
     }
 }
 
-/// Texts, whose bytes travel as they are.
+/// Returns whether the type is a string type, which needs no cast.
 pub fn is_text(column: &Type) -> bool {
     [Type::TEXT, Type::VARCHAR, Type::BPCHAR, Type::NAME].contains(column)
 }
 
-/// Types of the database alone, which its users read and write as text.
+/// Returns whether the type is specific to PostgreSQL and maps to STRING through a cast to `text`.
 pub fn is_written_as_text(column: &Type) -> bool {
     let known = [
         Type::UUID,
@@ -100,7 +101,7 @@ pub fn is_written_as_text(column: &Type) -> bool {
     known.contains(column) || matches!(column.kind(), Kind::Enum(_))
 }
 
-/// A type of the database as a table here would declare it, for messages.
+/// Returns the SQL type that a user should declare for a PostgreSQL column, for messages.
 pub fn declared_as(column: &Type) -> String {
     let name = match column {
         &Type::BOOL => "BOOLEAN",
@@ -123,7 +124,7 @@ pub fn declared_as(column: &Type) -> String {
     name.to_owned()
 }
 
-/// One of our types in SQL's words.
+/// Returns the SQL name of an Arrow type, for messages.
 pub fn in_sql(data_type: &DataType) -> String {
     SqlType::from_arrow(data_type).map_or_else(|_| data_type.to_string(), |sql_type| sql_type.to_string())
 }

@@ -1,4 +1,4 @@
-//! `jdbc:postgresql://host:port/database?parameter=value`, as Java's driver of PostgreSQL reads it.
+//! Parses `jdbc:postgresql://host:port/database?parameter=value`, the URL syntax of PostgreSQL's Java driver.
 
 use std::{path::PathBuf, str::FromStr, time::Duration};
 
@@ -10,47 +10,42 @@ const PORT: u16 = 5432;
 
 const FORM: &str = "`jdbc:postgresql://host:port/database`";
 
-/// Where a database is, and how it is talked to.
+/// The address and connection settings from a JDBC URL.
 #[derive(Debug, Clone, PartialEq, Eq, Default)]
 pub struct JdbcUrl {
-    /// Its servers, of which the first one that answers is taken.
+    /// The hosts and ports, which are tried in order.
     pub hosts: Vec<(String, u16)>,
-    /// The database.
     pub database: String,
-    /// Who logs in, where the URL says so.
     pub user: Option<String>,
-    /// With which password.
     pub password: Option<String>,
-    /// Whether the connection is encrypted.
     pub encryption: Encryption,
-    /// Whose certificates are believed: a PEM file.
+    /// `sslrootcert`: a PEM file of trusted CA certificates.
     pub authorities: Option<PathBuf>,
-    /// How long is waited for a connection.
     pub connect_timeout: Option<Duration>,
-    /// The schemas in which names without one are looked for.
+    /// `currentSchema`: the session's search path.
     pub schema: Option<String>,
-    /// How the server calls the connection.
+    /// The name shown in `pg_stat_activity`.
     pub application_name: Option<String>,
-    /// More settings of the session, as the server's command line takes them.
+    /// Extra session settings in command-line form, such as `-c name=value`.
     pub options: Option<String>,
 }
 
-/// Whether a connection is encrypted: `sslmode`.
+/// The `sslmode` of a connection.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Default)]
 pub enum Encryption {
-    /// Never.
+    /// `disable`: never use TLS.
     Disabled,
-    /// Where the server can.
+    /// `prefer`: use TLS if the server supports it.
     #[default]
     Preferred,
-    /// Always, whoever the server is.
+    /// `require`: always use TLS, and verify the server only if `sslrootcert` is set.
     Required,
-    /// Always, and the server has a certificate for its name.
+    /// `verify-full`: always use TLS, and verify the certificate and host name.
     Verified,
 }
 
 impl JdbcUrl {
-    /// The servers, for messages. Never the login.
+    /// Formats the hosts for messages, without credentials.
     pub fn server(&self) -> String {
         let hosts: Vec<String> = self.hosts.iter().map(|(host, port)| format!("{host}:{port}")).collect();
         hosts.join(",")
@@ -137,7 +132,7 @@ impl FromStr for JdbcUrl {
 }
 
 fn host_and_port(text: &str) -> Result<(String, u16)> {
-    // An address of IPv6 stands in brackets, since it has colons itself.
+    // An IPv6 address contains colons, so it is written in brackets.
     let (host, port) = match text.rsplit_once(':') {
         Some((host, port)) if !port.ends_with(']') => (host, Some(port)),
         _ => (text, None),
@@ -151,7 +146,7 @@ fn host_and_port(text: &str) -> Result<(String, u16)> {
     Ok((host.to_owned(), port))
 }
 
-/// Without its percent signs; a plus stays one.
+/// Percent-decodes a string, leaving `+` unchanged.
 fn decoded(text: &str) -> String {
     let pair = text.replace('+', "%2B");
     form_urlencoded::parse(pair.as_bytes()).next().map(|(name, _)| name.into_owned()).unwrap_or_default()

@@ -1,4 +1,4 @@
-//! The connection to a Kafka cluster, and what its failures mean to a user.
+//! Connects to a Kafka cluster with retries, and converts client errors into messages for users.
 
 use std::time::{Duration, Instant};
 
@@ -8,30 +8,28 @@ use tokio::time::sleep;
 use super::{options::KafkaOptions, properties::Properties};
 use crate::error::{Error, Result};
 
-/// Pause between two tries of a call that may succeed later.
+/// The delay between retries of a failed request.
 pub const RETRY_PAUSE: Duration = Duration::from_millis(250);
 
-/// How long a question beside the way of the rows may take.
+/// The timeout of auxiliary requests, which neither fetch nor produce the table's rows.
 pub const QUESTION_TIMEOUT: Duration = Duration::from_secs(30);
 
-/// A connected client.
+/// A connected Kafka client and its settings.
 #[derive(Debug, Clone)]
 pub struct Client {
-    /// The client.
     pub kafka: Kafka,
-    /// The settings it was made with.
     pub properties: Properties,
-    /// The bootstrap servers, as the table names them.
+    /// The value of `properties.bootstrap.servers`.
     pub servers: String,
 }
 
 impl Client {
-    /// Connects; brokers that do not answer are tried again for as long as the table's settings say.
+    /// Connects, retrying for up to `properties.default.api.timeout.ms`.
     pub async fn connect(options: &KafkaOptions) -> Result<Self> {
         Self::connect_to(&options.servers, &options.properties).await
     }
 
-    /// The same for those who have no table.
+    /// Connects like `connect`, for callers that have no table options.
     pub async fn connect_to(servers: &str, properties: &Properties) -> Result<Self> {
         let patience = properties.patience();
         let started = Instant::now();
@@ -59,13 +57,13 @@ impl Client {
         }
     }
 
-    /// Asks for what is known of topics, groups and transactions. Its calls repeat themselves until their time is up.
+    /// Returns an admin client. Its calls retry by themselves until they time out.
     pub fn admin(&self) -> AdminClient {
         self.kafka.admin()
     }
 }
 
-/// The failure of a call.
+/// Converts a client error, distinguishing authorization and configuration errors from other failures.
 pub fn failed(action: &'static str, subject: &str, error: KrafkaError) -> Error {
     let subject = subject.to_owned();
     let is_refused = match &error {
@@ -95,7 +93,7 @@ pub fn failed(action: &'static str, subject: &str, error: KrafkaError) -> Error 
     }
 }
 
-/// Whether a call failed because its topic or partition is not there.
+/// Returns whether the error means that the topic or partition does not exist.
 pub fn is_missing(error: &KrafkaError) -> bool {
     match error {
         KrafkaError::UnknownTopic { .. } => true,

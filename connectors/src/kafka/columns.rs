@@ -1,4 +1,4 @@
-//! Where each column of a Kafka table comes from: the record's key, its value, or what Kafka knows of it.
+//! Maps each column of a Kafka table to the record's key, value or metadata.
 
 use std::sync::Arc;
 
@@ -13,30 +13,28 @@ use crate::{
     options::TableOptions,
 };
 
-/// The columns on each side of a table's records.
+/// The key and value schemas of a table's records.
 #[derive(Debug, Clone)]
 pub struct Sides {
-    /// The key's fields.
+    /// The key's fields, with `key.fields-prefix` removed from their names.
     pub key: SchemaRef,
-    /// The value's fields.
     pub value: SchemaRef,
-    /// Where each physical column of the table stands.
+    /// The source of each physical column, in table order.
     pub physical: Vec<Place>,
 }
 
-/// Where a column stands.
+/// The part of a record that a column is read from.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Place {
-    /// A field of the key.
+    /// An index into the key schema.
     Key(usize),
-    /// A field of the value.
+    /// An index into the value schema.
     Value(usize),
-    /// Known of the record.
     Metadata(Metadata),
 }
 
 impl Sides {
-    /// Of a table.
+    /// Derives the key and value schemas, and checks that the formats support them.
     pub fn of(table: &TableDescriptor, options: &KafkaOptions) -> Result<Self> {
         let schema = schema(&table.columns)?;
         let mut key = Vec::new();
@@ -64,7 +62,7 @@ impl Sides {
                 }
             }
         }
-        // A column in both is read from the value, where it keeps its name; of a deleted row only the key is there.
+        // A column that is in both is read from the value, under its full name. A tombstone has only the key.
         let sides = Self { key: Arc::new(Schema::new(key)), value: Arc::new(Schema::new(value)), physical };
         sides.check(options)?;
         Ok(sides)
@@ -77,7 +75,7 @@ impl Sides {
         record::check(options.value.format, TableOptions(&options.value.options), &self.value)
     }
 
-    /// Where the columns that can be read stand: physical ones, then those of metadata.
+    /// Returns the source of each readable column: physical columns first, then metadata columns.
     pub fn readable(&self, table: &TableDescriptor) -> Result<Vec<Place>> {
         let mut places = self.physical.clone();
         for column in &table.metadata {
@@ -87,7 +85,7 @@ impl Sides {
     }
 }
 
-/// Columns as a schema.
+/// Converts declared columns to an Arrow schema.
 pub fn schema(columns: &[Column]) -> Result<Schema> {
     sql_type::schema(columns).map_err(|error| Error::Invalid(error.message))
 }

@@ -1,4 +1,4 @@
-//! Malformed records on their way to another topic: as they are, with where they came from and what is wrong in their headers.
+//! Forwards malformed records to a dead-letter topic, adding their origin and the parse error as headers.
 
 use krafka::{Record, producer::Producer};
 
@@ -8,7 +8,7 @@ use super::{
 };
 use crate::error::Result;
 
-/// Writes malformed records to a topic.
+/// A producer for the dead-letter topic, with the records it has yet to send.
 pub struct DeadLetters {
     producer: Producer,
     topic: String,
@@ -16,7 +16,7 @@ pub struct DeadLetters {
 }
 
 impl DeadLetters {
-    /// Writes to a topic, which must be there.
+    /// Creates the producer. Fails if the topic does not exist.
     pub async fn open(client: &Client, topic: &str) -> Result<Self> {
         let producer = client.properties.producer(&client.kafka).build().await;
         let producer = producer.map_err(|error| failed("write dead letters to", topic, error))?;
@@ -25,12 +25,13 @@ impl DeadLetters {
         Ok(Self { producer, topic: topic.to_owned(), waiting: Vec::new() })
     }
 
-    /// Takes records; none is written yet.
+    /// Queues records for the next `deliver`.
     pub fn push(&mut self, records: Vec<MalformedRecord>) {
         self.waiting.extend(records);
     }
 
-    /// Writes what was taken. A call that is dropped while it waits may write records twice and loses none.
+    /// Sends the queued records and waits for acknowledgement. Cancelling it may duplicate records, but loses
+    /// none.
     pub async fn deliver(&mut self) -> Result<()> {
         let unsent = |error| failed("write dead letters to", &self.topic, error);
         let mut deliveries = Vec::with_capacity(self.waiting.len());

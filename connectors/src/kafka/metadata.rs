@@ -1,4 +1,4 @@
-//! Metadata columns: what Kafka knows of a record beside its key and value, by Flink's keys.
+//! The metadata columns of Kafka tables, with Flink's keys such as `offset` and `timestamp`.
 
 use std::sync::Arc;
 
@@ -16,22 +16,18 @@ use thalweg_plan::sql_type::{self, SqlType};
 
 use crate::error::{Error, Result};
 
-/// What can be asked of a record.
+/// A record attribute that `METADATA FROM` can read.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Metadata {
-    /// Its topic.
     Topic,
-    /// Its partition.
     Partition,
-    /// Its headers; of several with one name, the last.
+    /// If a header name is repeated, the last value wins.
     Headers,
-    /// The epoch of the leader that wrote it.
+    /// The epoch of the partition leader that appended the record.
     LeaderEpoch,
-    /// Its offset.
     Offset,
-    /// Its time.
     Timestamp,
-    /// Who set that: `CreateTime` or `LogAppendTime`.
+    /// Either `CreateTime` or `LogAppendTime`.
     TimestampType,
 }
 
@@ -46,7 +42,7 @@ const KEYS: &[(&str, Metadata)] = &[
 ];
 
 impl Metadata {
-    /// What a key stands for.
+    /// Resolves a column's metadata key. The error suggests a similar key.
     pub fn parse(column: &MetadataColumn) -> Result<Self> {
         if let Some((_, metadata)) = KEYS.iter().find(|(known, _)| *known == column.key) {
             return Ok(*metadata);
@@ -60,7 +56,6 @@ impl Metadata {
         Err(Error::Invalid(format!("a record has no metadata `{key}` for the column `{name}`; {advice}")))
     }
 
-    /// Its SQL type.
     fn sql_type(self) -> &'static str {
         match self {
             Metadata::Topic | Metadata::TimestampType => "STRING",
@@ -110,7 +105,7 @@ impl Metadata {
         }
     }
 
-    /// The values of some records, in a column's type.
+    /// Builds the column for a slice of records, cast to its declared type.
     pub fn column(self, records: &[ConsumerRecord], data_type: &DataType) -> Result<ArrayRef> {
         let values = self.values(records);
         let strict = CastOptions { safe: false, ..Default::default() };
@@ -135,7 +130,7 @@ fn headers(records: &[ConsumerRecord]) -> ArrayRef {
     Arc::new(maps.finish())
 }
 
-/// Checks keys and types of the table's metadata columns.
+/// Validates the keys and types of the table's metadata columns.
 pub fn check(table: &TableDescriptor) -> Result<()> {
     for column in &table.metadata {
         let metadata = Metadata::parse(column)?;

@@ -1,6 +1,6 @@
-//! The `kafka` and `upsert-kafka` connectors: topics as tables.
+//! The `kafka` and `upsert-kafka` connectors, which read and write topics as tables.
 //!
-//! Everything that is said to a cluster goes through the client in `client`; docs/decisions/0006 tells why it is that one.
+//! They use the `krafka` client. See `docs/decisions/0006-kafka-client.md` for the reasons.
 
 mod properties;
 mod client;
@@ -27,7 +27,7 @@ use thalweg_plan::changes::Changes;
 use self::{columns::Sides, options::KafkaOptions};
 use crate::error::Result;
 
-/// The files of this machine that a table names.
+/// Returns the local TLS files that the table references, for the path allowlist check.
 pub fn files_of(table: &TableDescriptor) -> impl Iterator<Item = &str> {
     FILES.iter().filter_map(|name| table.options.get(*name)).map(String::as_str)
 }
@@ -35,14 +35,14 @@ pub fn files_of(table: &TableDescriptor) -> impl Iterator<Item = &str> {
 const FILES: [&str; 3] =
     ["properties.ssl.ca.location", "properties.ssl.certificate.location", "properties.ssl.key.location"];
 
-/// Checks a table's options, columns and metadata.
+/// Validates a table's options and columns without connecting.
 pub fn check(table: &TableDescriptor) -> Result<()> {
     let options = KafkaOptions::of(table)?;
     metadata::check(table)?;
     Sides::of(table, &options).map(|_| ())
 }
 
-/// What becomes of the rows of a table, read or written.
+/// Returns the table's changelog mode, which is the same for reading and writing.
 pub fn changes(table: &TableDescriptor) -> Result<Changes> {
     let options = KafkaOptions::of(table)?;
     Ok(match options.value.format.is_changelog() {
@@ -52,7 +52,7 @@ pub fn changes(table: &TableDescriptor) -> Result<Changes> {
     })
 }
 
-/// Whether a table's rows come to an end.
+/// Returns whether `scan.bounded.mode` gives the table a stop offset.
 pub fn is_bounded(table: &TableDescriptor) -> Result<bool> {
     Ok(KafkaOptions::of(table)?.bounded.is_some())
 }

@@ -1,4 +1,4 @@
-//! Where in each partition reading begins and ends.
+//! Resolves `scan.startup.mode` and `scan.bounded.mode` into start and stop offsets for each partition.
 
 use std::collections::HashMap;
 
@@ -14,19 +14,19 @@ use super::{
 };
 use crate::error::{Error, Result};
 
-/// A part of a partition that is to be read.
+/// The range of offsets to read from one partition.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Range {
-    /// The partition.
     pub partition: TopicPartition,
-    /// The offset to begin with.
+    /// The start offset, inclusive.
     pub start: i64,
-    /// The offset to end before; `None` for never.
+    /// The stop offset, exclusive. `None` means unbounded.
     pub stop: Option<i64>,
 }
 
-/// Holds ranges to what there is of their partitions: a beginning that is not there is moved as `auto.offset.reset` says, or an error.
-/// The client would move one that lies behind the end without a word.
+/// Checks that each start offset exists. If one does not, applies `auto.offset.reset` or fails.
+///
+/// Without this check, the client would silently reset an offset that is past the end of the log.
 pub async fn within_bounds(client: &Client, mut ranges: Vec<Range>) -> Result<Vec<Range>> {
     let partitions: Vec<_> = ranges.iter().map(|range| range.partition.clone()).collect();
     let earliest = listed_up_to(client, &partitions, OffsetSpec::Earliest, false).await?;
@@ -55,7 +55,7 @@ pub async fn within_bounds(client: &Client, mut ranges: Vec<Range>) -> Result<Ve
     Ok(ranges)
 }
 
-/// A partition does not have the record that is to be read next.
+/// Returns the error for an offset that the partition does not have.
 pub fn out_of_range(topic: &str, partition: i32, offset: i64) -> Error {
     Error::Invalid(format!(
         "partition {partition} of topic `{topic}` does not have offset {offset}: its records were deleted, or the topic was made \
@@ -65,7 +65,7 @@ pub fn out_of_range(topic: &str, partition: i32, offset: i64) -> Error {
 
 type Offsets = HashMap<TopicPartition, i64>;
 
-/// What is to be read of partitions, as the table's options say.
+/// Resolves the table's startup and bounded modes for the given partitions.
 pub async fn ranges(
     client: &Client,
     options: &KafkaOptions,
@@ -88,7 +88,7 @@ pub async fn ranges(
     partitions.into_iter().map(range).collect()
 }
 
-/// All of partitions that were found later, from their beginning.
+/// Returns unbounded ranges from the earliest offset, for newly discovered partitions.
 pub async fn from_the_beginning(client: &Client, partitions: Vec<TopicPartition>) -> Result<Vec<Range>> {
     let starts = listed(client, &partitions, OffsetSpec::Earliest).await?;
     let range = |partition: TopicPartition| {
@@ -116,7 +116,7 @@ async fn resolve(
         OffsetMode::Latest => listed(client, partitions, OffsetSpec::Latest).await,
         OffsetMode::Timestamp(time) => {
             let mut offsets = at_time(client, partitions, *time).await?;
-            // No record is that new.
+            // Partitions with no record at or after the timestamp use their latest offset.
             let newer: Vec<_> = partitions
                 .iter()
                 .filter(|partition| offsets.get(partition).is_none_or(|offset| *offset < 0))
@@ -135,7 +135,7 @@ async fn resolve(
                 partitions.iter().filter(|partition| !offsets.contains_key(partition)).cloned().collect();
             match others.first() {
                 None => {}
-                // As in Flink.
+                // As in Flink, unlisted partitions start at their earliest offset.
                 Some(_) if side == Side::Start => {
                     offsets.extend(listed(client, &others, OffsetSpec::Earliest).await?);
                 }
@@ -155,7 +155,7 @@ async fn listed(client: &Client, partitions: &[TopicPartition], spec: OffsetSpec
     listed_up_to(client, partitions, spec, client.properties.reads_committed()).await
 }
 
-/// Offsets of partitions; with `read_committed` up to the first transaction that is open.
+/// Lists offsets. With `read_committed`, the latest offset is where the first open transaction starts.
 async fn listed_up_to(
     client: &Client,
     partitions: &[TopicPartition],
@@ -181,7 +181,8 @@ async fn listed_up_to(
     Ok(offsets)
 }
 
-/// The first record of this time or later; -1 where no record is that new, which the admin client would ask for again and again.
+/// Returns the offset of the first record at or after `time`, or -1 if there is none. It uses a consumer,
+/// because the admin client would keep retrying on -1.
 async fn at_time(client: &Client, partitions: &[TopicPartition], time: i64) -> Result<Offsets> {
     let unanswered = |error| failed("look for offsets at", &client.servers, error);
     let consumer = client.properties.consumer(&client.kafka, 1).build().await.map_err(unanswered)?;
@@ -196,7 +197,7 @@ async fn at_time(client: &Client, partitions: &[TopicPartition], time: i64) -> R
     Ok(offsets)
 }
 
-/// Where the group is; partitions that it knows nothing of as `auto.offset.reset` says.
+/// Returns the group's committed offsets. Partitions without one follow `auto.offset.reset`.
 async fn committed(
     client: &Client,
     options: &KafkaOptions,

@@ -1,4 +1,4 @@
-//! The `WITH` options of Kafka tables: which exist, and what a table says.
+//! Validates and parses the options of `kafka` and `upsert-kafka` tables.
 
 use std::{collections::BTreeMap, time::Duration};
 
@@ -12,7 +12,7 @@ use crate::{
     options::{self, Known, TableOptions, Takes, known},
 };
 
-/// How often new partitions are looked for where the table does not say it.
+/// The default `scan.topic-partition-discovery.interval`.
 const DISCOVERY_INTERVAL: Duration = Duration::from_secs(5 * 60);
 
 const STARTUP_MODES: &[&str] =
@@ -55,116 +55,109 @@ const UPSERT: &[Known] = &[
     known("sink.buffer-flush.interval", Takes::Refused("rows are written as they come; remove it")),
 ];
 
-/// Which topics a table is.
+/// The topics that make up a table.
 #[derive(Debug, Clone)]
 pub enum Topics {
-    /// These.
+    /// The names in the `topic` option.
     Listed(Vec<String>),
-    /// All whose whole name matches.
+    /// Every topic whose whole name matches `topic-pattern`.
     Matching(Regex),
 }
 
-/// A format of one side of a record, with its options.
+/// The format of a record's key or value, with its options.
 #[derive(Debug, Clone)]
 pub struct SideFormat {
-    /// The format.
     pub format: RecordFormat,
-    /// Its options, without the side's prefix.
+    /// The format's options, without the `key.` or `value.` prefix.
     pub options: BTreeMap<String, String>,
 }
 
-/// Where in a partition reading begins or ends.
+/// Selects the offset at which reading a partition starts or stops.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub enum OffsetMode {
-    /// At the first record that there is.
+    /// The first retained record.
     Earliest,
-    /// After the last record that there is.
+    /// Just past the last record.
     Latest,
-    /// Where the consumer group has committed to be.
+    /// The consumer group's committed offset.
     Group,
-    /// At the first record of this time, in milliseconds since 1970.
+    /// The first record at or after this time, in epoch milliseconds.
     Timestamp(i64),
-    /// At these offsets, by partition.
+    /// Explicit offsets by partition id.
     Specific(BTreeMap<i32, i64>),
 }
 
-/// What becomes of a record that cannot be read.
+/// The `scan.malformed-records` policy for records that fail to decode.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub enum Malformed {
-    /// The job fails.
+    /// Fails the job at the first malformed record.
     Fail,
-    /// It is left out and counted.
+    /// Skips the record and counts it.
     Skip,
-    /// It is written to this topic, with where it came from in its headers.
+    /// Forwards the record to this topic, with its origin in the headers.
     DeadLetter(String),
 }
 
-/// What an acknowledged row is worth.
+/// The `sink.delivery-guarantee` of a table.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Guarantee {
-    /// It may be lost.
+    /// Checkpoints do not wait for acknowledgements, so a failure may lose rows.
     None,
-    /// It may be written twice.
+    /// A failure may duplicate rows.
     AtLeastOnce,
-    /// It is visible once, to those who read committed records.
+    /// `read_committed` consumers see each row exactly once.
     ExactlyOnce,
 }
 
-/// How rows find their partition.
+/// The `sink.partitioner`, which chooses each record's partition.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum SinkPartitioner {
-    /// By the key's hash; without a key, in batches to one after the other.
+    /// Hashes the key. Records without a key rotate over the partitions in batches.
     Default,
-    /// Each subtask has one.
+    /// Each subtask writes to one partition.
     Fixed,
-    /// One after the other.
+    /// Rotates over the partitions record by record.
     RoundRobin,
 }
 
-/// A table's options.
+/// The parsed options of a Kafka table.
 #[derive(Debug, Clone)]
 pub struct KafkaOptions {
-    /// The connector's name.
+    /// Either `kafka` or `upsert-kafka`.
     pub connector: &'static str,
-    /// `host:port,...`
+    /// The bootstrap servers, as `host:port,...`.
     pub servers: String,
-    /// Settings of the client.
     pub properties: Properties,
-    /// The topics.
     pub topics: Topics,
-    /// The key's format, if keys are read and written.
+    /// `None` if the table ignores record keys.
     pub key: Option<SideFormat>,
-    /// The columns that stand in the key.
+    /// The names of the columns stored in the record key.
     pub key_fields: Vec<String>,
-    /// What the names of key columns begin with, and the fields of the key do not.
+    /// `key.fields-prefix`: stripped from a column's name to get the key field's name.
     pub key_prefix: String,
-    /// The value's format.
     pub value: SideFormat,
-    /// Whether the key's columns stand in the value too.
+    /// Whether the key columns are also stored in the value (`value.fields-include` = `ALL`).
     pub value_has_key: bool,
-    /// Where reading begins.
+    /// The start offsets of a job that is not restored.
     pub startup: OffsetMode,
-    /// Where it ends; `None` where it does not.
+    /// The stop offsets. `None` means unbounded.
     pub bounded: Option<OffsetMode>,
-    /// How often new partitions are looked for; `None` for never.
+    /// How often to look for new partitions. `None` disables discovery.
     pub discovery_interval: Option<Duration>,
-    /// What becomes of malformed records.
     pub malformed: Malformed,
-    /// The sink's promise.
     pub guarantee: Guarantee,
-    /// What transactional ids begin with; there is one where the promise is exactly once.
+    /// Never empty if the guarantee is exactly-once.
     pub transactional_id_prefix: String,
-    /// How rows find their partition.
     pub partitioner: SinkPartitioner,
 }
 
 impl KafkaOptions {
-    /// Whether rows replace earlier ones with the same key.
+    /// Returns whether the connector is `upsert-kafka`.
     pub fn is_upsert(&self) -> bool {
         self.connector == "upsert-kafka"
     }
 
-    /// Checks and reads the options of a table.
+    /// Validates and parses the table's options.
     pub fn of(table: &TableDescriptor) -> Result<Self> {
         let connector = if table.connector() == "upsert-kafka" { "upsert-kafka" } else { "kafka" };
         let all = &table.options;
@@ -251,7 +244,7 @@ impl KafkaOptions {
         Ok(())
     }
 
-    /// Checks what matters to those who read the table alone.
+    /// Runs the checks that apply only when the table is read.
     pub fn check_source(&self) -> Result<()> {
         let invalid = |text: &str| Err(Error::InvalidOption(text.to_owned()));
         if self.properties.text("group.id").is_some() {
@@ -269,7 +262,7 @@ impl KafkaOptions {
         Ok(())
     }
 
-    /// The one topic that rows are written to.
+    /// Returns the topic to write to. Fails unless the table names exactly one.
     pub fn sink_topic(&self) -> Result<&str> {
         match &self.topics {
             Topics::Listed(topics) if topics.len() == 1 => Ok(&topics[0]),
@@ -289,7 +282,7 @@ fn check_names(
     let special = if connector == "kafka" { KAFKA } else { UPSERT };
     let general: Vec<Known> = [COMMON, special, properties::KNOWN].concat();
     let mut rest = all.clone();
-    // Options of formats may carry their side.
+    // Format options may have a `key.` or `value.` prefix.
     for (prefix, format) in [("key.", key), ("value.", Some(value)), ("", Some(value))] {
         let Some(format) = format else { continue };
         let is_of_format = |name: &str| {
@@ -310,7 +303,8 @@ fn check_names(
     options::check(connector, &rest, &general)
 }
 
-/// The options of one side's format: those with its prefix, and of values also those without one.
+/// Returns the key's or the value's format options, without the prefix. Unprefixed options apply to the
+/// value.
 fn side(prefix: &str, all: &BTreeMap<String, String>) -> BTreeMap<String, String> {
     let mut options = if prefix == "value." { all.clone() } else { BTreeMap::new() };
     for (name, value) in all {
@@ -391,7 +385,7 @@ fn key_fields(
 
 fn malformed(options: TableOptions<'_>, key: Option<RecordFormat>, value: RecordFormat) -> Result<Malformed> {
     let topic = options.text("scan.dead-letter.topic");
-    // What formats call it in Flink.
+    // Flink's `ignore-parse-errors` format option changes the default to `skip`.
     let ignored = |prefix: &str, format: RecordFormat| {
         options.is_set(&format!("{prefix}{}.ignore-parse-errors", format.name()))
     };
@@ -440,7 +434,7 @@ fn offset_mode(options: TableOptions<'_>, side: &str, default: &str) -> Result<O
     })
 }
 
-/// `partition:0,offset:42;partition:1,offset:300`
+/// Parses Flink's syntax, such as `partition:0,offset:42;partition:1,offset:300`.
 fn specific_offsets(text: &str) -> Option<BTreeMap<i32, i64>> {
     let mut offsets = BTreeMap::new();
     for pair in text.split(';').map(str::trim).filter(|pair| !pair.is_empty()) {

@@ -1,5 +1,7 @@
-//! Fetches records beside the reader: while it decodes some, the next are on their way, and a reader that stops waiting for them
-//! leaves no request half done. It owns the consumer, waits out failures that may pass, and looks for new partitions.
+//! The background task that fetches records for a Kafka reader.
+//!
+//! Running separately lets fetching overlap with decoding, and a cancelled read never interrupts a request.
+//! The task owns the consumer, retries transient failures and discovers new partitions.
 
 use std::{
     collections::{BTreeMap, HashMap},
@@ -27,27 +29,27 @@ use crate::{
     source::Share,
 };
 
-/// How long one call waits for records.
+/// How long one poll waits for records.
 const POLL_TIMEOUT: Duration = Duration::from_millis(500);
-/// Silence after which the brokers are asked whether they are there.
+/// After this long without records, the poller checks that the brokers still respond.
 const SILENCE: Duration = Duration::from_secs(10);
-/// Fetched records that wait to be decoded, in calls.
+/// The number of poll results that can wait for the reader.
 const FETCHED_AHEAD: usize = 2;
 
-/// What was fetched.
+/// A message from the poller to the reader.
 pub enum Fetched {
-    /// Partitions that were found, read from now on.
+    /// Newly discovered partitions, whose records will follow.
     Found(Vec<Range>),
-    /// Records, and the offsets that reading has come to where that is behind the last record: over the marks of transactions and
-    /// the rows of those that were aborted.
+    /// The result of one poll. `positions` lists the partitions whose offset moved beyond their last record,
+    /// by skipping transaction markers or aborted records.
     Records { records: Vec<ConsumerRecord>, positions: Vec<(TopicPartition, i64)> },
 }
 
-/// Fetches.
+/// Polls a consumer and forwards the results over a channel.
 pub struct Poller {
     client: Client,
     options: KafkaOptions,
-    /// Whose new partitions are looked for, if any are.
+    /// The subtask to discover partitions for. `None` disables discovery.
     share: Option<Share>,
     consumer: Consumer,
     partitions: BTreeMap<(String, i32), Progress>,
@@ -55,14 +57,14 @@ pub struct Poller {
 }
 
 struct Progress {
-    /// What was told of its position.
+    /// The next offset, as last reported to the reader.
     told: i64,
     stop: Option<i64>,
     done: bool,
 }
 
 impl Poller {
-    /// Begins to fetch; what is fetched comes out of the channel, which a failure ends.
+    /// Spawns the poller and returns its output channel. An error is the channel's last message.
     pub async fn start(
         client: Client,
         options: KafkaOptions,
@@ -79,7 +81,7 @@ impl Poller {
         let (sender, receiver) = mpsc::channel(FETCHED_AHEAD);
         tokio::spawn(async move {
             if let Err(error) = poller.run(&sender).await {
-                // Nobody is there to hear it when the reader is gone.
+                // The send fails only if the reader was dropped.
                 let _ = sender.send(Err(error)).await;
             }
             if let Err(error) = poller.consumer.close().await {
@@ -152,7 +154,7 @@ impl Poller {
         }
     }
 
-    /// The positions that are news, apart from what the records tell.
+    /// Returns the consumer positions that have advanced further than `records` imply.
     async fn positions(&mut self, records: &[ConsumerRecord]) -> Result<Vec<(TopicPartition, i64)>> {
         for record in records {
             if let Some(progress) = self.partitions.get_mut(&(record.topic.to_string(), record.partition)) {
@@ -165,7 +167,7 @@ impl Poller {
         {
             let Some(position) = self.consumer.position(topic, *partition).await else { continue };
             if position < progress.told && self.client.properties.offset_reset().is_none() {
-                // The client goes back where a log ends earlier than it did.
+                // The client silently rewinds if the log was truncated.
                 return Err(offsets::out_of_range(topic, *partition, progress.told));
             }
             if position > progress.told {
@@ -176,7 +178,7 @@ impl Poller {
         Ok(news)
     }
 
-    /// Partitions that were read to where they end are not fetched further.
+    /// Pauses the partitions that reached their stop offset.
     async fn rest_where_done(&mut self) {
         for ((topic, partition), progress) in &mut self.partitions {
             if !progress.done && progress.stop.is_some_and(|stop| progress.told >= stop) {
@@ -190,7 +192,7 @@ impl Poller {
         let Some(share) = self.share else { return Ok(Vec::new()) };
         let mut own = match topics::partitions(&self.client, &self.options.topics).await {
             Ok(own) => own,
-            // A cluster that does not answer is told of when nothing can be fetched for as long as it is to be waited for.
+            // Only warn. If the cluster is down, fetching fails after its own timeout.
             Err(error @ Error::Kafka { .. }) => {
                 tracing::warn!(error = error.chain(), "could not look for new partitions");
                 return Ok(Vec::new());
@@ -208,14 +210,15 @@ impl Poller {
             return Ok(Vec::new());
         }
         let found = offsets::from_the_beginning(&self.client, own).await?;
-        // What the consumer knows of the topic is older than the partition.
+        // Refresh the client's metadata, which does not have the new partitions yet.
         let listed = self.client.admin().list_topics(Default::default()).await;
         listed.map_err(|error| failed("list the topics of", &self.client.servers, error))?;
         self.begin(&found).await?;
         Ok(found)
     }
 
-    /// Waits, where a failure may pass, for as long as the table's settings say.
+    /// Handles a fetch error: backs off if it is transient and the API timeout has not expired, and fails
+    /// otherwise.
     async fn endure(&mut self, error: KrafkaError) -> Result<()> {
         if let KrafkaError::NoOffset { partitions } = &error
             && let Some((topic, partition)) = partitions.first()
@@ -235,7 +238,7 @@ impl Poller {
         Err(failed("read from", &self.client.servers, error))
     }
 
-    /// After long silence: are the brokers there at all?
+    /// After a long time without records, tells an idle topic from an outage by listing offsets.
     async fn probe(&mut self) -> Result<()> {
         let patience = self.client.properties.patience();
         if self.last_heard.elapsed() < SILENCE.min(patience / 2) || self.partitions.is_empty() {
@@ -256,7 +259,7 @@ impl Poller {
     }
 }
 
-/// A partition that was read before is not there.
+/// Returns the error for a previously read partition that has disappeared.
 pub fn lost(topic: &str, partition: i32) -> Error {
     Error::Invalid(format!(
         "partition {partition} of topic `{topic}` was read before and is gone; was the topic deleted or made anew? Start the job \

@@ -1,4 +1,4 @@
-//! `properties.*`: Kafka's own settings of clients, by Kafka's names, handed to the client that we use.
+//! Maps the `properties.*` options, which use Kafka's standard setting names, to the `krafka` client.
 
 use std::{collections::BTreeMap, time::Duration};
 
@@ -14,10 +14,11 @@ use crate::{
     options::{Known, Takes, known},
 };
 
-/// How long brokers are waited for where `properties.default.api.timeout.ms` does not say it.
+/// The default `properties.default.api.timeout.ms`.
 const API_TIMEOUT_MS: u64 = 60_000;
-/// How long a transaction may stay open where `properties.transaction.timeout.ms` does not say it: a job must be restored and its
-/// checkpoint's transactions committed in this time. It is what brokers allow by default (`transaction.max.timeout.ms`).
+/// The default `properties.transaction.timeout.ms`, equal to the brokers' default
+/// `transaction.max.timeout.ms`. A job must recover and commit its checkpoint's transactions within this
+/// time.
 const TRANSACTION_TIMEOUT_MS: u64 = 15 * 60_000;
 
 const JVM: Takes = Takes::Refused("it belongs to Kafka's client for the JVM; remove it");
@@ -28,7 +29,7 @@ const STORES: Takes = Takes::Refused(
     "Java key stores are not read; give PEM files by `properties.ssl.ca.location` and its like",
 );
 
-/// The settings that exist.
+/// The recognized `properties.*` options. Any other is an error.
 pub const KNOWN: &[Known] = &[
     known("properties.bootstrap.servers", Takes::Text),
     known("properties.client.id", Takes::Text),
@@ -55,7 +56,7 @@ pub const KNOWN: &[Known] = &[
     known("properties.ssl.truststore.password", STORES),
     known("properties.ssl.keystore.location", STORES),
     known("properties.ssl.keystore.password", STORES),
-    // Reading.
+    // Consumer.
     known("properties.isolation.level", Takes::OneOf(&["read_committed", "read_uncommitted"])),
     known("properties.auto.offset.reset", Takes::OneOf(&["earliest", "latest", "none"])),
     known("properties.fetch.min.bytes", Takes::Number),
@@ -70,7 +71,7 @@ pub const KNOWN: &[Known] = &[
     known("properties.session.timeout.ms", GROUPS),
     known("properties.heartbeat.interval.ms", GROUPS),
     known("properties.partition.assignment.strategy", GROUPS),
-    // Writing.
+    // Producer.
     known("properties.acks", Takes::OneOf(&["all", "-1", "1", "0"])),
     known("properties.enable.idempotence", Takes::Bool),
     known("properties.batch.size", Takes::Number),
@@ -90,12 +91,12 @@ pub const KNOWN: &[Known] = &[
     known("properties.value.serializer", JVM),
 ];
 
-/// The settings of one table, without the prefix. Their values were checked before.
+/// A table's validated client settings, without the `properties.` prefix.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Properties(BTreeMap<String, String>);
 
 impl Properties {
-    /// Of a table's options.
+    /// Extracts the settings from table options. Fails if SASL is enabled without credentials.
     pub fn of(options: &BTreeMap<String, String>) -> Result<Self> {
         let own = |(name, value): (&String, &String)| {
             name.strip_prefix("properties.").map(|name| (name.to_owned(), value.clone()))
@@ -105,7 +106,7 @@ impl Properties {
         Ok(properties)
     }
 
-    /// The text of a setting.
+    /// Returns a setting's raw value. `name` has no prefix.
     pub fn text(&self, name: &str) -> Option<&str> {
         self.0.get(name).map(String::as_str)
     }
@@ -126,22 +127,22 @@ impl Properties {
         self.number(name).map(Duration::from_millis)
     }
 
-    /// How long brokers that do not answer are waited for.
+    /// Returns how long to retry unavailable brokers (`default.api.timeout.ms`).
     pub fn patience(&self) -> Duration {
         self.duration("default.api.timeout.ms").unwrap_or(Duration::from_millis(API_TIMEOUT_MS))
     }
 
-    /// How long a transaction may stay open.
+    /// Returns how long a transaction may stay open before Kafka aborts it.
     pub fn transaction_timeout(&self) -> Duration {
         self.duration("transaction.timeout.ms").unwrap_or(Duration::from_millis(TRANSACTION_TIMEOUT_MS))
     }
 
-    /// Whether rows of open and aborted transactions are left out.
+    /// Returns whether the isolation level is `read_committed`, which is the default.
     pub fn reads_committed(&self) -> bool {
         !self.text("isolation.level").is_some_and(|level| level.eq_ignore_ascii_case("read_uncommitted"))
     }
 
-    /// Where a partition is read from that does not have the wanted offset; `None` where that is an error.
+    /// Returns the `auto.offset.reset` policy. `None` means that a missing offset is an error.
     pub fn offset_reset(&self) -> Option<AutoOffsetReset> {
         match self.text("auto.offset.reset")?.to_ascii_lowercase().as_str() {
             "earliest" => Some(AutoOffsetReset::Earliest),
@@ -150,7 +151,7 @@ impl Properties {
         }
     }
 
-    /// A connection to be made.
+    /// Returns a connection builder with the security and timeout settings applied.
     pub fn connection(&self, servers: &str) -> Result<KafkaBuilder> {
         let mut builder = Kafka::builder(servers).client_id(self.text("client.id").unwrap_or("thalweg"));
         if let Some(security) = self.security()? {
@@ -214,7 +215,7 @@ impl Properties {
         tls
     }
 
-    /// A consumer with these settings, which is told its partitions.
+    /// Returns a builder for a consumer that joins no group. The caller assigns its partitions.
     pub fn consumer(&self, kafka: &Kafka, batch_rows: usize) -> ConsumerBuilder {
         let rows = self.size("max.poll.records").unwrap_or(i32::MAX).min(batch_rows.max(1) as i32);
         let isolation = match self.reads_committed() {
@@ -246,7 +247,7 @@ impl Properties {
         builder
     }
 
-    /// A producer with these settings.
+    /// Returns a producer builder with these settings applied.
     pub fn producer(&self, kafka: &Kafka) -> ProducerBuilder {
         let mut builder = kafka.producer().metrics_push(false);
         if let Some(acks) = self.text("acks") {
@@ -293,7 +294,7 @@ impl Properties {
     }
 }
 
-/// The value of `name="value"` in a JAAS configuration.
+/// Extracts the value of `name="value"` from a JAAS configuration.
 fn quoted(jaas: &str, name: &str) -> Option<String> {
     let (_, rest) = jaas.split_once(&format!("{name}="))?;
     let quote = rest.chars().next().filter(|quote| matches!(quote, '"' | '\''))?;

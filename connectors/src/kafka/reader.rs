@@ -1,4 +1,4 @@
-//! A subtask's share of a table's partitions, as a stream of rows.
+//! The Kafka source reader: decodes the records that the poller fetches, and tracks each partition's offset.
 
 use std::collections::{HashMap, VecDeque};
 
@@ -25,17 +25,17 @@ use crate::{
     source::{OpenReader, Share, SourceEvent, SourceReader, SplitPosition},
 };
 
-/// Malformed records whose reasons are logged, for each reader.
+/// Each reader logs only this many malformed records individually.
 const REASONS_LOGGED: u64 = 10;
 
-/// Where a split's reader is, as checkpoints keep it.
+/// The checkpointed state of one partition, stored as JSON.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 struct Position {
     topic: String,
     partition: i32,
-    /// The offset of the record to go on with.
+    /// The next offset to read.
     next: i64,
-    /// The offset to end before.
+    /// The stop offset, exclusive.
     #[serde(default)]
     stop: Option<i64>,
 }
@@ -48,7 +48,7 @@ impl Position {
     }
 }
 
-/// A partition that is read.
+/// An assigned partition. `next` advances only as rows are emitted, so that it is safe to checkpoint.
 struct Split {
     partition: TopicPartition,
     next: i64,
@@ -66,7 +66,7 @@ impl Split {
     }
 }
 
-/// What was fetched and not yet handed out.
+/// An event that was fetched but not yet emitted.
 enum Pending {
     Begin(usize),
     Rows {
@@ -74,14 +74,14 @@ enum Pending {
         batch: RecordBatch,
         next: i64,
     },
-    /// Nothing but a new position: there were no rows.
+    /// Moves the offset without emitting rows.
     Advance {
         split: usize,
         next: i64,
     },
 }
 
-/// Reads partitions.
+/// Reads a subtask's partitions, each as its own split.
 pub struct KafkaReader {
     client: Client,
     options: KafkaOptions,
@@ -94,7 +94,7 @@ pub struct KafkaReader {
     malformed_count: u64,
 }
 
-/// Opens a reader of one subtask's share of a table.
+/// Opens one subtask's reader, at the restored offsets or else at those of the startup mode.
 pub async fn open_reader(request: OpenReader<'_>) -> Result<Box<dyn SourceReader>> {
     let table = &request.scan.table;
     let options = KafkaOptions::of(table)?;
@@ -112,8 +112,8 @@ pub async fn open_reader(request: OpenReader<'_>) -> Result<Box<dyn SourceReader
     Ok(Box::new(KafkaReader::open(client, options, rows, ranges, share, request.batch_rows).await?))
 }
 
-/// Where to go on, for those of the partitions that are this subtask's. Partitions that are new since begin at their beginning; a
-/// table that ends does not have them.
+/// Returns the ranges of this subtask's partitions after a restore. Partitions added since the checkpoint
+/// start at their earliest offset, except in a bounded table, which ignores them.
 async fn restored(
     client: &Client,
     options: &KafkaOptions,
@@ -143,7 +143,7 @@ async fn restored(
 }
 
 impl KafkaReader {
-    /// Begins to read these parts of partitions, and new ones of a share where one is given.
+    /// Starts reading `ranges`. If `share` is given, also discovers new partitions for that subtask.
     pub async fn open(
         client: Client,
         options: KafkaOptions,
@@ -181,7 +181,7 @@ impl KafkaReader {
         }
     }
 
-    /// Turns what was fetched into pending events. Nothing waits in here: a caller that stops waiting loses nothing.
+    /// Decodes a poll result into pending events. It is synchronous, which keeps `next` cancel safe.
     fn take(&mut self, fetched: Fetched) -> Result<()> {
         let (records, positions) = match fetched {
             Fetched::Found(ranges) => {
@@ -202,7 +202,7 @@ impl KafkaReader {
         self.put_aside(malformed)
     }
 
-    /// Takes records of one partition.
+    /// Decodes consecutive records of one partition, up to its stop offset.
     fn take_run(&mut self, run: &[ConsumerRecord], malformed: &mut Vec<MalformedRecord>) -> Result<()> {
         let partition = TopicPartition::new(run[0].topic.to_string(), run[0].partition);
         let Some(&split) = self.by_partition.get(&partition) else { return Ok(()) };
@@ -261,7 +261,7 @@ impl KafkaReader {
         }
     }
 
-    /// The end of a split that has given all of its rows.
+    /// Returns an `End` event for a split that reached its stop offset, once per split.
     fn end_next(&mut self) -> Option<SourceEvent> {
         let number = self.splits.iter().position(|split| !split.ended && split.is_done())?;
         self.splits[number].ended = true;
@@ -273,7 +273,7 @@ impl KafkaReader {
 impl SourceReader for KafkaReader {
     async fn next(&mut self) -> Result<Option<SourceEvent>> {
         loop {
-            // Before the rows around them: a position passes a record by only when that was taken care of.
+            // Deliver dead letters first, so that an offset never passes a record that was not forwarded.
             if let Some(letters) = &mut self.dead_letters {
                 letters.deliver().await?;
             }
@@ -307,7 +307,7 @@ impl SourceReader for KafkaReader {
         self.splits.iter().map(position).collect()
     }
 
-    /// Tells the consumer group, for those who watch it; the job itself goes on from its checkpoints.
+    /// Commits the offsets to the consumer group, for monitoring only. Recovery uses the checkpoint.
     async fn checkpoint_completed(&mut self, positions: &[SplitPosition]) -> Result<()> {
         let Some(group) = self.options.properties.text("group.id") else { return Ok(()) };
         let mut offsets = Vec::with_capacity(positions.len());

@@ -1,4 +1,4 @@
-//! Records of one partition to rows: key and value are decoded each by its format, what Kafka knows of the record is put beside.
+//! Converts Kafka records to rows: decodes keys and values with their formats and adds the metadata columns.
 
 use std::sync::Arc;
 
@@ -21,43 +21,41 @@ use crate::{
     options::TableOptions,
 };
 
-/// A record that cannot be read.
+/// A record whose key or value failed to decode.
 #[derive(Debug, Clone)]
 pub struct MalformedRecord {
-    /// The record.
     pub record: ConsumerRecord,
-    /// The format it is not of.
+    /// The name of the format that rejected it.
     pub format: &'static str,
-    /// What was expected and found.
     pub reason: String,
 }
 
-/// Turns records into rows.
+/// Decodes Kafka records into batches of the projected columns.
 pub struct RowDecoder {
     key: Option<Side>,
     value: Side,
-    /// Where each column of the rows comes from.
+    /// The source of each output column.
     places: Vec<Place>,
     schema: SchemaRef,
     kind: Kind,
-    /// For each key column that stands in the value too: the column of the rows and the field of the key.
+    /// For `upsert-kafka`: `(output column, key field)` for each key column that is also in the value.
     deleted_keys: Vec<(usize, usize)>,
 }
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 enum Kind {
-    /// Each record is a row.
+    /// Each record is one inserted row.
     Rows,
-    /// Each record is any number of changes.
+    /// Each record holds changelog rows with weights.
     Changes,
-    /// Each record is the new row of its key; one without a value is the key's end.
+    /// Each record replaces its key's row, and a tombstone deletes it.
     Upserts,
 }
 
-/// The wanted fields of one side of a record.
+/// The decoder of a record's key or value.
 struct Side {
     decoder: Box<dyn DecodeRecords>,
-    /// The positions of the wanted fields, ascending.
+    /// The indices of the decoded fields, in ascending order.
     wanted: Vec<usize>,
 }
 
@@ -77,7 +75,7 @@ impl Side {
 }
 
 impl RowDecoder {
-    /// For the wanted columns of a table; rows will have `schema`, or that and a weight in a changelog.
+    /// Creates a decoder that emits batches of `schema`, plus a weight column if the table is a changelog.
     pub fn new(
         table: &TableDescriptor,
         options: &KafkaOptions,
@@ -109,7 +107,7 @@ impl RowDecoder {
             _ => None,
         });
         if value_fields.is_empty() && !sides.value.fields().is_empty() {
-            // What is counted must be a row.
+            // Decode at least one field, so that `COUNT(*)` does not count malformed records.
             value_fields.push(0);
         }
         let mut deleted_keys = Vec::new();
@@ -135,7 +133,8 @@ impl RowDecoder {
         Ok(Self { key, value, places, schema, kind, deleted_keys })
     }
 
-    /// The rows of records; those that are malformed are put aside. Records without a value are rows in a table of upserts alone.
+    /// Decodes records and appends the malformed ones to `malformed`. Tombstones are skipped, except in
+    /// `upsert-kafka`, where they become deletions.
     pub fn decode(
         &mut self,
         records: &[ConsumerRecord],
@@ -149,7 +148,7 @@ impl RowDecoder {
             };
             failures.into_iter().map(failure).collect::<Vec<_>>()
         };
-        // Keys: `key_rows[i]` is the row of record i among the decoded keys.
+        // Decode the keys. `key_rows[i]` is the index of record `i` among the decoded keys.
         let mut readable = vec![true; records.len()];
         let mut key_rows: Vec<Option<u32>> = vec![None; records.len()];
         let mut keys = None;
@@ -177,7 +176,7 @@ impl RowDecoder {
         let Salvaged { decoded, origins, malformed: failures } =
             salvage(self.value.decoder.as_mut(), &bytes)?;
         malformed.extend(put_aside(self.value.decoder.format(), failures, &of));
-        // Rows: the record each comes from, the decoded value, the weight.
+        // List the output rows, each with its record, decoded value and weight.
         let mut rows = Picked::default();
         let values = decoded.as_ref().map(|decoded| &decoded.rows);
         let weights = decoded.as_ref().and_then(|decoded| decoded.changes.as_ref());
@@ -224,7 +223,7 @@ impl RowDecoder {
                 Place::Key(field) => key(*field)?,
                 Place::Value(field) => match self.deleted_keys.iter().find(|(column, _)| *column == position)
                 {
-                    // The key's own columns are the same in key and value, and of a deleted row in the key alone.
+                    // Read key columns from the key, because a tombstone has no value.
                     Some((_, field)) => key(*field)?,
                     None => match values {
                         Some(values) => {
@@ -241,7 +240,7 @@ impl RowDecoder {
             columns.push(Arc::new(Int64Array::from(rows.weights.clone())));
         }
         if self.kind == Kind::Upserts {
-            // A deleted row is its key alone: its other columns are NULL, whatever the table says of them.
+            // A deletion has only its key, so its other columns are NULL even if declared NOT NULL.
             schema = Arc::new(nullable_but_key(&schema, &self.deleted_keys));
         }
         let options = RecordBatchOptions::new().with_row_count(Some(rows.records.len()));
@@ -267,7 +266,8 @@ fn positions(records: &[ConsumerRecord], wanted: impl Fn(&ConsumerRecord) -> boo
     (0..records.len() as u32).filter(|position| wanted(&records[*position as usize])).collect()
 }
 
-/// The rows to come: for each its record, its decoded value and its weight.
+/// For each output row: its record's index, its decoded value's index (`None` for a tombstone) and its
+/// weight.
 #[derive(Default)]
 struct Picked {
     records: Vec<u32>,
@@ -282,7 +282,7 @@ impl Picked {
         self.weights.push(weight);
     }
 
-    /// Puts rows into the order of their records.
+    /// Sorts the rows into record order.
     fn sort(&mut self) {
         let mut order: Vec<usize> = (0..self.records.len()).collect();
         order.sort_by_key(|position| self.records[*position]);

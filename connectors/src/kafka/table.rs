@@ -1,4 +1,6 @@
-//! A Kafka table that ends, read as a batch: each partition from one offset to another, both fixed when the query is planned.
+//! Plans scans of Kafka tables, and reads bounded ones in batch jobs.
+//!
+//! A batch job reads each partition between two offsets that are fixed during planning.
 
 use std::sync::Arc;
 
@@ -32,7 +34,7 @@ use crate::{
     source::{SourceEvent, SourceReader as _},
 };
 
-/// A partition's part, as a split holds it.
+/// A split descriptor: an offset range of one partition, with an exclusive `stop`.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 struct Part {
     topic: String,
@@ -41,7 +43,7 @@ struct Part {
     stop: i64,
 }
 
-/// The table for reading.
+/// The DataFusion table provider for `kafka` and `upsert-kafka`.
 #[derive(Debug)]
 pub struct KafkaTable {
     descriptor: TableDescriptor,
@@ -50,7 +52,7 @@ pub struct KafkaTable {
 }
 
 impl KafkaTable {
-    /// Of a table with its physical and metadata columns.
+    /// Creates the provider without connecting. `schema` holds the physical and metadata columns.
     pub fn new(descriptor: TableDescriptor, schema: SchemaRef) -> Result<Self> {
         let options = KafkaOptions::of(&descriptor)?;
         options.check_source()?;
@@ -80,7 +82,7 @@ impl KafkaTable {
             let split = Split {
                 display: format!("{topic}-{partition}[{start}..{stop}]"),
                 descriptor: descriptor.into(),
-                // The number of records stands for bytes: nothing else is known of them.
+                // The size is unknown, so use the record count as a proxy.
                 size_bytes: records.unsigned_abs(),
                 hosts: Vec::new(),
             };
@@ -112,7 +114,7 @@ impl TableProvider for KafkaTable {
         let schema = project_schema(&self.schema, projection)?;
         let scan = ConnectorScan::new(self.descriptor.clone(), projection.cloned(), limit);
         if self.options.bounded.is_none() {
-            // A stream's readers find their partitions by themselves.
+            // Streaming readers discover their own partitions, so the plan has no splits.
             let splits = vec![Vec::new(); partitions.max(1)];
             return Ok(Arc::new(ConnectorSourceExec::new(scan, schema, splits)));
         }
@@ -126,7 +128,7 @@ impl TableProvider for KafkaTable {
     }
 }
 
-/// Opens some partitions' parts; their rows will have `schema`.
+/// Opens the given splits for a batch job. Fails for unbounded tables and changelogs.
 pub fn open(
     scan: &ConnectorScan,
     splits: &[Split],

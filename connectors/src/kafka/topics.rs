@@ -1,4 +1,4 @@
-//! Which partitions a table has, and which of them a subtask reads.
+//! Discovers a table's partitions and assigns them to subtasks.
 
 use krafka::{
     admin::{DescribeTopicsOptions, ListTopicsOptions},
@@ -15,7 +15,7 @@ use crate::{
     source::Share,
 };
 
-/// The partitions of a table's topics, by topic and number.
+/// Lists the partitions of the table's topics, sorted by topic and partition id.
 pub async fn partitions(client: &Client, topics: &Topics) -> Result<Vec<TopicPartition>> {
     let names = match topics {
         Topics::Listed(names) => names.clone(),
@@ -51,7 +51,7 @@ async fn all_topics(client: &Client) -> Result<Vec<String>> {
     names.map_err(|error| failed("list the topics of", &client.servers, error))
 }
 
-/// A topic is not there; says which one may have been meant.
+/// Returns the error for a topic that does not exist, suggesting a similar name.
 pub async fn missing(client: &Client, topic: &str) -> Error {
     let all = all_topics(client).await.unwrap_or_default();
     let advice = match nearest(topic, all.iter().map(String::as_str)) {
@@ -61,10 +61,10 @@ pub async fn missing(client: &Client, topic: &str) -> Error {
     Error::Invalid(format!("topic `{topic}` does not exist at `{}`; {advice}", client.servers))
 }
 
-/// Whether a subtask reads a partition: the same one in every attempt. A topic's partitions go to one subtask after the other,
-/// beginning somewhere else for each topic.
+/// Returns whether a partition is assigned to the subtask. The assignment is deterministic: round-robin,
+/// starting from a subtask chosen by the topic's name.
 pub fn is_own(partition: &TopicPartition, share: Share) -> bool {
-    // The hash of Java's strings, as Flink has it here: not a good one, but it is the offset of a round only.
+    // Java's `String.hashCode`, as in Flink. It is a weak hash, but it only picks the starting subtask.
     let hash = partition
         .topic
         .encode_utf16()

@@ -1,4 +1,4 @@
-//! Auctions.
+//! Generates the fields of Nexmark auction events.
 
 use super::{
     events::{Events, FIRST_ID, HOT_EVERY, OPEN_AUCTIONS, Values},
@@ -9,24 +9,24 @@ use crate::random::{Sequence, below};
 
 const FIRST_CATEGORY: i64 = 10;
 const CATEGORIES: u32 = 5;
-/// Numbers and times, and names and descriptions of middling length.
+/// An auction's average size without `extra`: fixed-width fields, item name and description.
 const FIXED_BYTES: u32 = 48 + 11 + 51;
-/// One of so many letters of a name or description is a space.
+/// On average, one in this many characters of a name or description is a space.
 const SPACES: u32 = 13;
 
-/// Makes auctions.
+/// The column generator for auction events.
 #[derive(Debug, Clone)]
 pub struct Auctions {
     words: Letters,
 }
 
 impl Auctions {
-    /// Words of a seed.
+    /// Precomputes the random words that names and descriptions are cut from.
     pub fn new(seed: u64) -> Self {
         Self { words: Letters::new(seed, SPACES) }
     }
 
-    /// The values of a field.
+    /// Generates one field for all events in `runs`.
     pub fn values(&self, auctions: &Events, field: &str, runs: &[Run]) -> Values {
         let random = auctions.random(&format!("auction.{field}"));
         let initial = auctions.random("auction.initialBid");
@@ -62,7 +62,7 @@ fn ids(auctions: &Events, runs: &[Run]) -> Vec<i64> {
     })
 }
 
-/// Most auctions are of the hot seller, the others of any person around.
+/// Picks the hot seller for most auctions, and a random active person for the rest.
 fn sellers(auctions: &Events, random: Sequence, runs: &[Run]) -> Vec<i64> {
     let ratio = auctions.options.hot_sellers;
     each(runs, |run| {
@@ -78,7 +78,7 @@ fn sellers(auctions: &Events, random: Sequence, runs: &[Run]) -> Vec<i64> {
     })
 }
 
-/// An auction lasts, on average, as long as it takes to offer the number of auctions that are open at any time.
+/// On average, an auction lasts until `OPEN_AUCTIONS` more auctions have been created.
 fn expiries(auctions: &Events, random: Sequence, runs: &[Run]) -> Vec<i64> {
     let proportions = &auctions.options.proportions;
     let ahead = OPEN_AUCTIONS * proportions.total / proportions.of[1];

@@ -1,4 +1,4 @@
-//! Bids.
+//! Generates the fields of Nexmark bid events.
 
 use super::{
     events::{Events, FIRST_ID, HOT_EVERY, LEAD, OPEN_AUCTIONS, Values},
@@ -7,24 +7,24 @@ use super::{
 };
 use crate::random::{Sequence, below};
 
-/// Channels with a number.
+/// The number of ordinary channels, named `channel-<n>`.
 const CHANNELS: u32 = 10_000;
-/// Every second bid comes through one of these.
+/// Half of all bids use one of these channels.
 const HOT_CHANNELS: [&str; 4] = ["Google", "Facebook", "Baidu", "Apple"];
-/// Numbers and a time.
+/// A bid's size without `extra`, counting three integers and a timestamp.
 const FIXED_BYTES: u32 = 32;
 
-/// Makes bids.
+/// The column generator for bid events.
 #[derive(Debug, Clone)]
 pub struct Bids {
-    /// Hot ones first.
+    /// The channel names, starting with the hot ones.
     channels: Texts,
-    /// One for each channel.
+    /// The URL of each channel, in the same order.
     urls: Texts,
 }
 
 impl Bids {
-    /// Channels and addresses of a seed.
+    /// Precomputes the channel names and URLs.
     pub fn new(seed: u64) -> Self {
         let random = Sequence::named(seed, "url");
         let hot = HOT_CHANNELS.iter().map(|name| (*name).to_owned());
@@ -39,7 +39,7 @@ impl Bids {
         Self { channels: Texts::of(hot.chain(numbered)), urls: Texts::of(hot_urls.chain(urls)) }
     }
 
-    /// The values of a field.
+    /// Generates one field for all events in `runs`.
     pub fn values(&self, bids: &Events, field: &str, runs: &[Run]) -> Values {
         let random = bids.random(field);
         match field {
@@ -54,7 +54,7 @@ impl Bids {
     }
 }
 
-/// Most bids are for the hot auction, the others for any that is open or will be soon.
+/// Picks either the hot auction, or a random one that is open or about to open.
 fn auctions(bids: &Events, random: Sequence, runs: &[Run]) -> Vec<i64> {
     let (of_round, ratio) = (bids.options.proportions.of[1], bids.options.hot_auctions);
     each(runs, |run| {
@@ -72,7 +72,7 @@ fn auctions(bids: &Events, random: Sequence, runs: &[Run]) -> Vec<i64> {
     })
 }
 
-/// Most bids are of the hot bidder, the person after the hot seller.
+/// Picks the hot bidder for most bids. That is the person whose id follows the hot seller's.
 fn bidders(bids: &Events, random: Sequence, runs: &[Run]) -> Vec<i64> {
     let ratio = bids.options.hot_bidders;
     each(runs, |run| {
@@ -88,7 +88,7 @@ fn bidders(bids: &Events, random: Sequence, runs: &[Run]) -> Vec<i64> {
     })
 }
 
-/// The number of each bid's channel, among all of them.
+/// Returns each bid's index into the channel list.
 fn channels(bids: &Events, runs: &[Run]) -> impl Iterator<Item = u32> {
     let random = bids.random("channel");
     events(runs).map(move |event| {
@@ -100,7 +100,7 @@ fn channels(bids: &Events, runs: &[Run]) -> impl Iterator<Item = u32> {
     })
 }
 
-/// `https://www.nexmark.com/dir1/dir2/dir3/item.htm?query=1`
+/// Generates a URL such as `https://www.nexmark.com/dir1/dir2/dir3/item.htm?query=1`.
 fn address(random: Sequence, number: u32) -> String {
     let mut address = "https://www.nexmark.com/".to_owned();
     for part in 0..3 {

@@ -1,4 +1,4 @@
-//! Which column of a table is which value of an event.
+//! Maps a table's declared columns to the fields of Nexmark events, and validates their types.
 
 use arrow::datatypes::{DataType, Fields, Schema};
 use thalweg_graph::table::nearest;
@@ -6,32 +6,30 @@ use thalweg_graph::table::nearest;
 use super::kind::{FieldType, KINDS, Kind};
 use crate::error::{Error, Result};
 
-/// The column that says of which kind an event is.
+/// The name of the column that holds an event's kind.
 pub const EVENT_TYPE: &str = "event_type";
 
-/// A column of a table.
+/// The content of one declared column.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub enum Column {
-    /// The number of the event's kind.
+    /// The event's kind as an integer.
     EventType,
-    /// The whole event, NULL in events of other kinds.
+    /// A whole event as a ROW, which is NULL for events of other kinds.
     Row(Kind, Vec<FieldColumn>),
-    /// One field of the only kind of events that the table has.
+    /// One field, in a table restricted to a single kind of event.
     Field(Kind, FieldColumn),
 }
 
-/// A field as a column has it.
+/// An event field as the table declares it.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct FieldColumn {
-    /// Its name.
     pub name: &'static str,
-    /// The type that its values are given out as.
     pub data_type: DataType,
-    /// Whether somebody reads it.
+    /// Whether the query reads the field. If not, it is filled with NULL.
     pub is_read: bool,
 }
 
-/// The columns of a table: of one kind of events, or of all.
+/// Resolves the schema's columns. `only` is the event kind selected by the `table` option, if any.
 pub fn columns(schema: &Schema, only: Option<Kind>) -> Result<Vec<Column>> {
     let column = |field: &std::sync::Arc<arrow::datatypes::Field>| {
         let (name, data_type) = (field.name().as_str(), field.data_type());

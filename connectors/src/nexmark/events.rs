@@ -1,4 +1,4 @@
-//! What the events of all kinds have in common: time, prices, who and what is around at an event.
+//! The generators shared by all event kinds: timestamps, prices, active persons and padding.
 
 use super::{
     options::NexmarkOptions,
@@ -7,63 +7,60 @@ use super::{
 };
 use crate::random::{Sequence, below, fraction};
 
-/// Ids begin here.
+/// The id of the first person and of the first auction.
 pub const FIRST_ID: i64 = 1_000;
-/// One of so many persons and auctions is hot for a while.
+/// The hot person and the hot auction change after this many new ids.
 pub const HOT_EVERY: u64 = 100;
-/// Auctions that are taken to be open at any time.
+/// The number of most recent auctions that receive bids.
 pub const OPEN_AUCTIONS: u64 = 100;
-/// Persons that are taken to bid and sell at any time.
+/// The number of most recent persons who bid and sell.
 const ACTIVE_PERSONS: u64 = 1_000;
-/// Ids that are used before their person or auction comes, as when events have changed places.
+/// Events may refer to this many ids that do not exist yet, which simulates out-of-order arrival.
 pub const LEAD: u64 = 10;
 
-/// Prices rise by this factor from one entry of the table to the next: a thousand-and-twenty-fourth of six powers of ten.
+/// The ratio between adjacent entries of the price table: `10^(6 / 1024)`.
 const PRICE_STEP: f64 = 1.013_583_133_334_065_8;
 const PRICE_STEPS: usize = 1_024;
 
-/// Makes the values of events.
+/// The options and precomputed tables that all event kinds use.
 #[derive(Debug, Clone)]
 pub struct Events {
-    /// How they are asked to be.
     pub options: NexmarkOptions,
-    /// The letters of texts without spaces.
+    /// Random letters without spaces, for the `extra` padding.
     pub letters: Letters,
     prices: Vec<f64>,
 }
 
-/// The values of a field.
+/// The generated values of one field.
 #[derive(Debug, Clone)]
 pub enum Values {
-    /// Numbers.
     Numbers(Vec<i64>),
-    /// Milliseconds.
+    /// Timestamps in epoch milliseconds.
     Times(Vec<i64>),
-    /// Texts.
     Texts(TextColumn),
 }
 
 impl Events {
-    /// Events by these options.
+    /// Precomputes the price table and the padding letters.
     pub fn new(options: NexmarkOptions) -> Self {
-        // Multiplied up, since powers are not the same to the last bit everywhere.
+        // Multiply repeatedly, because `powf` is not bit-identical across platforms.
         let prices = std::iter::successors(Some(100.0), |price| Some(price * PRICE_STEP));
         let prices = prices.take(PRICE_STEPS + 2).collect();
         Self { letters: Letters::new(options.seed, 0), prices, options }
     }
 
-    /// The random numbers of a field.
+    /// Returns the random sequence of a field, indexed by event number.
     pub fn random(&self, field: &str) -> Sequence {
         Sequence::named(self.options.seed, field)
     }
 
-    /// The time of an event.
+    /// Returns an event's timestamp in epoch milliseconds.
     pub fn time(&self, event: u64) -> i64 {
         let passed = u128::from(event) * 1_000 / u128::from(self.options.rate.get());
         self.options.base_ms.saturating_add(i64::try_from(passed).unwrap_or(i64::MAX))
     }
 
-    /// The times of events. Divides once for a run.
+    /// Returns the timestamps of all events in `runs`. It divides per run instead of per event.
     pub fn times(&self, runs: &[Run]) -> Vec<i64> {
         let rate = self.options.rate.get();
         let (step, rest) = ((1_000 / rate) as i64, 1_000 % rate);
@@ -83,7 +80,7 @@ impl Events {
         })
     }
 
-    /// A price, spread evenly over the powers of ten from 1 to a million dollars, in cents.
+    /// Returns a price in cents, log-uniform between one dollar and a million dollars.
     #[inline]
     pub fn price(&self, random: u64) -> i64 {
         let place = fraction(random) * PRICE_STEPS as f64;
@@ -91,12 +88,12 @@ impl Events {
         (low + (high - low) * place.fract() + 0.5) as i64
     }
 
-    /// The last person that came up to a run of auctions or bids.
+    /// Returns the zero-based index of the last person created before a run of auctions or bids.
     pub fn last_person(&self, run: &Run) -> u64 {
         (run.round + 1) * self.options.proportions.of[0] - 1
     }
 
-    /// Any of the persons around, or one that is to come soon.
+    /// Returns the id of a random person who is active or about to be created.
     #[inline]
     pub fn any_person(last: u64, random: u32) -> i64 {
         let active = (last + 1).min(ACTIVE_PERSONS);
@@ -104,7 +101,7 @@ impl Events {
         (last + 1 - active + chosen) as i64 + FIRST_ID
     }
 
-    /// Texts that bring events to the length that their kind has on average.
+    /// Generates the `extra` strings that pad events from `used` bytes to about `average` bytes.
     pub fn extra(&self, field: &str, average: u32, used: u32, runs: &[Run]) -> TextColumn {
         let (random, (min, span)) = (self.random(field), filling(average, used));
         self.letters.column(super::run::events(runs).map(|event| random.at(event)), min, span)

@@ -1,33 +1,28 @@
-//! The kinds of events, and the fields that each has.
+//! The three Nexmark event kinds and their fields.
 
 use arrow::datatypes::{DataType, TimeUnit};
 
-/// What an event is about. Its number is what the column `event_type` says.
+/// The kind of an event. The discriminant is the value of the `event_type` column.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Kind {
-    /// A new person.
     Person = 0,
-    /// A new auction, offered by a person.
     Auction = 1,
-    /// A bid of a person for an auction.
     Bid = 2,
 }
 
-/// All of them, by number.
+/// All kinds, indexed by discriminant.
 pub const KINDS: [Kind; 3] = [Kind::Person, Kind::Auction, Kind::Bid];
 
-/// A field's type.
+/// The type of an event field.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum FieldType {
-    /// `BIGINT`
     Number,
-    /// `STRING`
     Text,
-    /// `TIMESTAMP(3)`, with or without the local time zone.
+    /// Either `TIMESTAMP(3)` or `TIMESTAMP_LTZ(3)`.
     Time,
 }
 
-/// A field's name and type.
+/// The name and type of an event field.
 pub type Field = (&'static str, FieldType);
 
 use FieldType::{Number, Text, Time};
@@ -67,12 +62,12 @@ const BID: &[Field] = &[
 ];
 
 impl Kind {
-    /// The kind of this name.
+    /// Looks up a kind by name, ignoring case.
     pub fn named(name: &str) -> Option<Self> {
         KINDS.into_iter().find(|kind| kind.name().eq_ignore_ascii_case(name))
     }
 
-    /// Its name: that of its column, too.
+    /// Returns the kind's name, which is also the name of its ROW column.
     pub fn name(self) -> &'static str {
         match self {
             Kind::Person => "person",
@@ -81,7 +76,7 @@ impl Kind {
         }
     }
 
-    /// Its fields.
+    /// Returns all fields that events of this kind have.
     pub fn fields(self) -> &'static [Field] {
         match self {
             Kind::Person => PERSON,
@@ -92,7 +87,7 @@ impl Kind {
 }
 
 impl FieldType {
-    /// Whether values of this type can be given out as `data_type`.
+    /// Returns whether the field can be declared with `data_type`.
     pub fn fits(self, data_type: &DataType) -> bool {
         match self {
             Number => *data_type == DataType::Int64,
@@ -101,7 +96,7 @@ impl FieldType {
         }
     }
 
-    /// What SQL calls it.
+    /// Returns the SQL type name, for error messages.
     pub fn sql(self) -> &'static str {
         match self {
             Number => "BIGINT",

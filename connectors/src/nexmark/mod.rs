@@ -1,9 +1,11 @@
-//! The `nexmark` connector: the events of an online auction, made in columns.
+//! The `nexmark` connector: a columnar generator of online auction events.
 //!
-//! Proportions, fields and options are those of the public Nexmark generator (Apache Beam's, and its port for Flink); the values
-//! are our own, since each is a function of the event's number and the seed alone: a table has the same rows however often and
-//! at whatever parallelism it is read, and a stream goes on from any event. Only the columns and fields that a query reads are
-//! made, and only the kinds of events that its filter on `event_type` leaves.
+//! Proportions, fields and options match the public Nexmark generator (Apache Beam's, and its Flink port),
+//! but the values differ. Each value depends only on the seed and the event number, so the rows are the same
+//! in every run and at every parallelism, and a streaming job can resume at any event.
+//!
+//! It generates only the fields that a query reads, and only the event kinds that pass its `event_type`
+//! filter.
 
 mod auction;
 mod bid;
@@ -32,7 +34,7 @@ use crate::{
     source::{OpenReader, SourceReader},
 };
 
-/// Checks a table's options and columns.
+/// Validates a table's options and columns.
 pub fn check(table: &TableDescriptor) -> Result<()> {
     let options = NexmarkOptions::of(table)?;
     columns::columns(&schema(table)?, options.only).map(|_| ())
@@ -42,7 +44,7 @@ fn schema(table: &TableDescriptor) -> Result<arrow::datatypes::Schema> {
     sql_type::schema(&table.columns).map_err(|error| Error::Invalid(error.message))
 }
 
-/// Opens the rows of some splits of a scan for a batch; they will have `schema`.
+/// Opens the given splits for a batch job. `schema` is the projected output schema.
 pub fn open(
     scan: &ConnectorScan,
     splits: &[Split],
@@ -53,13 +55,13 @@ pub fn open(
     numbered::batches(scan, splits, schema, context, options.numbering, rows)
 }
 
-/// Opens a subtask's share of the events of a stream.
+/// Opens one subtask's reader for a streaming job.
 pub fn open_reader(request: OpenReader<'_>) -> Result<Box<dyn SourceReader>> {
     let (options, rows) = rows(request.scan, &request.schema)?;
     Ok(Box::new(NumberedReader::open(&request, options.numbering, rows)?))
 }
 
-/// What makes the rows of a scan.
+/// Builds the row generator for the fields and event kinds that the scan needs.
 fn rows(scan: &ConnectorScan, as_schema: &SchemaRef) -> Result<(NexmarkOptions, NexmarkRows)> {
     let options = NexmarkOptions::of(&scan.table)?;
     let mut columns = columns::columns(as_schema, options.only)?;

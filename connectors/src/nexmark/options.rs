@@ -1,4 +1,4 @@
-//! What a table says of its events: the options of the public generator, and what makes ours repeatable.
+//! The options of `nexmark` tables: those of the public generator, plus `table`, `base-time` and `seed`.
 
 use std::num::NonZeroU64;
 
@@ -40,49 +40,47 @@ const OPTIONS: &[Known] = &[
     known("scan.parallelism", Takes::Number),
 ];
 
-/// Events of each kind in a round of events: persons first, then auctions, then bids.
+/// The number of events of each kind per round. Events repeat in rounds of persons, then auctions, then bids.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct Proportions {
-    /// Of all three.
+    /// The length of a round.
     pub total: u64,
-    /// Of each kind, by its number.
+    /// The count for each kind, indexed by its discriminant.
     pub of: [u64; 3],
 }
 
 impl Proportions {
-    /// Where a kind's events begin in a round.
+    /// Returns the position of a kind's first event within a round.
     pub fn offset(&self, kind: Kind) -> u64 {
         self.of[..kind as usize].iter().sum()
     }
 }
 
-/// A table's options.
+/// The parsed options of a `nexmark` table.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct NexmarkOptions {
-    /// How many events, and how fast.
+    /// The event count, and the rate limit for streaming jobs.
     pub numbering: Numbering,
-    /// Events a second of event time.
+    /// Events per second of event time.
     pub rate: NonZeroU64,
-    /// How many events are of which kind.
     pub proportions: Proportions,
-    /// About how long an event of each kind is.
+    /// The average size of a person, an auction and a bid.
     pub bytes: [u32; 3],
-    /// One bid of so many is not for the hot auction.
+    /// All but one in this many bids go to the hot auction.
     pub hot_auctions: u32,
-    /// One bid of so many is not of the hot bidder.
+    /// All but one in this many bids come from the hot bidder.
     pub hot_bidders: u32,
-    /// One auction of so many is not of the hot seller.
+    /// All but one in this many auctions come from the hot seller.
     pub hot_sellers: u32,
-    /// The one kind that the table has; `None` for all events, each kind a column of its own.
+    /// The single kind selected by the `table` option. `None` gives all kinds, each in its own ROW column.
     pub only: Option<Kind>,
-    /// The time of the first event, in milliseconds.
+    /// The first event's timestamp, in epoch milliseconds.
     pub base_ms: i64,
-    /// Another seed, other events.
     pub seed: u64,
 }
 
 impl NexmarkOptions {
-    /// Checks and reads the options of a table.
+    /// Validates and parses the table's options.
     pub fn of(table: &TableDescriptor) -> Result<Self> {
         options::check(CONNECTOR, &table.options, OPTIONS)?;
         let options = TableOptions(&table.options);
@@ -116,7 +114,7 @@ impl NexmarkOptions {
         })
     }
 
-    /// Whether the events come to an end.
+    /// Returns whether the source finishes: it has a last event, and `keep-alive` is off.
     pub fn is_bounded(&self) -> bool {
         self.numbering.end.is_some() && !self.numbering.stays
     }
@@ -133,7 +131,7 @@ fn ratio(options: TableOptions<'_>, name: &str, default: u32) -> Result<u32> {
         .map_err(|_| Error::InvalidOption(format!("option `{name}` cannot be more than {}", u32::MAX)))
 }
 
-/// The number of events; as in the public generator 0 and -1 say that there is no last one.
+/// Returns the event count. As in the public generator, `events.num` = 0 and `stop-at` = -1 mean no limit.
 fn end(options: TableOptions<'_>) -> Result<Option<u64>> {
     let stop = options.text("stop-at").unwrap_or("-1");
     let stop: i64 = stop.trim().parse().map_err(|_| {
@@ -143,7 +141,7 @@ fn end(options: TableOptions<'_>) -> Result<Option<u64>> {
     Ok(events.into_iter().chain(u64::try_from(stop).ok()).min())
 }
 
-/// Larger ones would make a round too long to be made at once.
+/// Keeps a round short enough to generate at once.
 const PROPORTION_MAX: u64 = 1 << 20;
 
 fn proportions(options: TableOptions<'_>) -> Result<Proportions> {
@@ -151,7 +149,7 @@ fn proportions(options: TableOptions<'_>) -> Result<Proportions> {
     for (proportion, kind) in of.iter_mut().zip(["person", "auction", "bid"]) {
         let name = format!("{kind}.proportion");
         *proportion = options.value(&name).unwrap_or(*proportion);
-        // Bids are for auctions, which persons have offered.
+        // Bids need auctions and auctions need persons, so only bids can be switched off.
         let least = if kind == "bid" { 0 } else { 1 };
         if !(least..=PROPORTION_MAX).contains(proportion) {
             return Err(Error::InvalidOption(format!(
@@ -162,7 +160,7 @@ fn proportions(options: TableOptions<'_>) -> Result<Proportions> {
     Ok(Proportions { total: of.iter().sum(), of })
 }
 
-/// Like Apache Beam's Nexmark, so that every run has the same events.
+/// The same fixed time as in Apache Beam's Nexmark, so that every run has the same events.
 const BASE_TIME: &str = "2015-07-15 00:00:00";
 
 fn base_time(options: TableOptions<'_>) -> Result<i64> {

@@ -1,4 +1,4 @@
-//! Persons.
+//! Generates the fields of Nexmark person events.
 
 use super::{
     events::{Events, FIRST_ID, Values},
@@ -24,10 +24,10 @@ const CITIES: [&str; 10] = [
     "Cheyenne",
 ];
 const STATES: [&str; 6] = ["AZ", "CA", "ID", "OR", "WA", "WY"];
-/// Id, and texts of middling length.
+/// A person's average size without `extra`: id, name, email, credit card, city and state.
 const FIXED_BYTES: u32 = 8 + 12 + 14 + 19 + 8 + 2;
 
-/// Makes persons.
+/// The column generator for person events.
 #[derive(Debug, Clone)]
 pub struct Persons {
     names: Texts,
@@ -36,7 +36,7 @@ pub struct Persons {
 }
 
 impl Persons {
-    /// The names that there are.
+    /// Precomputes the names, cities and states to choose from.
     pub fn new() -> Self {
         let names =
             FIRST_NAMES.iter().flat_map(|first| LAST_NAMES.iter().map(move |last| format!("{first} {last}")));
@@ -44,7 +44,7 @@ impl Persons {
         Self { names: Texts::of(names), cities: owned(&CITIES), states: owned(&STATES) }
     }
 
-    /// The values of a field.
+    /// Generates one field for all events in `runs`.
     pub fn values(&self, persons: &Events, field: &str, runs: &[Run]) -> Values {
         let random = persons.random(&format!("person.{field}"));
         let one_of = |texts: &Texts| {
@@ -73,7 +73,7 @@ fn ids(persons: &Events, runs: &[Run]) -> Vec<i64> {
     })
 }
 
-/// `abcd@efg.com`
+/// Generates addresses such as `abcd@efg.com`.
 fn emails(random: Sequence, runs: &[Run]) -> TextColumn {
     let mut texts = TextBuilder::default();
     let mut text = Vec::new();
@@ -95,7 +95,7 @@ fn emails(random: Sequence, runs: &[Run]) -> TextColumn {
     texts.finish()
 }
 
-/// `1234 5678 9012 3456`
+/// Generates numbers such as `1234 5678 9012 3456`.
 fn credit_cards(random: Sequence, runs: &[Run]) -> TextColumn {
     let mut texts = TextBuilder::default();
     for event in events(runs) {

@@ -1,4 +1,4 @@
-//! Batches of events in the columns of a table.
+//! Assembles the generated event fields into batches with the table's columns.
 
 use std::{ops::Range, sync::Arc};
 
@@ -26,7 +26,7 @@ use crate::{
     numbered::MakeRows,
 };
 
-/// Makes the rows of a table.
+/// Generates batches of Nexmark events from event numbers.
 pub struct NexmarkRows {
     events: Events,
     persons: Persons,
@@ -39,7 +39,7 @@ pub struct NexmarkRows {
 }
 
 impl NexmarkRows {
-    /// Rows with these columns, of these kinds of events.
+    /// Creates the generator. `kinds` selects persons, auctions and bids, in that order.
     pub fn new(options: NexmarkOptions, columns: Vec<Column>, kinds: [bool; 3], schema: SchemaRef) -> Self {
         Self {
             persons: Persons::new(),
@@ -62,7 +62,7 @@ impl NexmarkRows {
         }
     }
 
-    /// A whole event as a column of type ROW.
+    /// Builds the ROW column of one event kind.
     fn row(
         &mut self,
         kind: Kind,
@@ -123,11 +123,11 @@ fn event_types(runs: &Runs) -> Int32Array {
     types.collect::<Vec<i32>>().into()
 }
 
-/// In which rows a kind's events are.
+/// Describes which rows of a batch hold events of a given kind.
 enum Presence {
     Always,
     Never,
-    /// Where it is set.
+    /// The rows whose validity bit is set.
     Sometimes(Kind, NullBuffer),
 }
 
@@ -152,7 +152,7 @@ impl Presence {
         }
     }
 
-    /// A field's values as an array with as many rows as there are events of all kinds.
+    /// Builds a field's array for the whole batch, with NULL in the rows of other kinds.
     fn array(&self, values: Values, data_type: &DataType, runs: &Runs) -> ArrayRef {
         let nulls = self.nulls();
         let values = match self {
@@ -173,7 +173,7 @@ impl Presence {
     }
 }
 
-/// Values of one kind's events moved to the rows of those events among all.
+/// Scatters one kind's values to their rows in the mixed batch.
 fn spread(values: Values, kind: Kind, runs: &Runs) -> Values {
     match values {
         Values::Numbers(numbers) => Values::Numbers(spread_out(&numbers, kind, runs)),
@@ -197,7 +197,7 @@ fn spread_out<T: Copy + Default>(values: &[T], kind: Kind, runs: &Runs) -> Vec<T
     all
 }
 
-/// Columns of NULL, made once for each type and cut to length.
+/// Caches one all-NULL array per type, which is sliced to length.
 #[derive(Default)]
 struct Nulls(Vec<ArrayRef>);
 

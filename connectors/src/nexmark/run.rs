@@ -1,4 +1,5 @@
-//! From numbers of events to the events of each kind.
+//! Divides ranges of event numbers into runs of a single kind, so that fields can be generated in tight
+//! loops.
 
 use std::ops::Range;
 
@@ -7,32 +8,30 @@ use super::{
     options::Proportions,
 };
 
-/// Events of one kind that follow each other in one round.
+/// Consecutive events of one kind within one round.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct Run {
-    /// The number of the first one.
+    /// The number of the first event.
     pub event: u64,
-    /// How many there are.
     pub len: u64,
-    /// The round they are in.
     pub round: u64,
-    /// How many of their kind are before them in the round.
+    /// The first event's index among the events of its kind in the round.
     pub place: u64,
 }
 
-/// The events of some numbers.
+/// The runs that make up one batch.
 #[derive(Debug, Default)]
 pub struct Runs {
-    /// Those of each kind, by the kind's number.
+    /// The runs of each kind, indexed by its discriminant.
     pub of: [Vec<Run>; 3],
-    /// All of them, in order: of which kind, and how many.
+    /// The kind and length of every run, in row order.
     pub order: Vec<(Kind, usize)>,
-    /// How many there are in all.
+    /// The total number of events.
     pub rows: usize,
 }
 
 impl Runs {
-    /// The events of these numbers that are of these kinds.
+    /// Divides the event numbers into runs, keeping only the selected `kinds`.
     pub fn new(proportions: &Proportions, numbers: &[Range<u64>], kinds: [bool; 3]) -> Self {
         let mut runs = Self::default();
         for range in numbers {
@@ -45,7 +44,8 @@ impl Runs {
         runs
     }
 
-    /// Adds what follows a place of a round within its kind; says how many events that are.
+    /// Adds the run that starts at position `within` of a round, if its kind is selected. Returns its length
+    /// either way.
     fn add(
         &mut self,
         proportions: &Proportions,
@@ -73,7 +73,7 @@ impl Runs {
     }
 }
 
-/// One value for each event of some runs: `of_run` prepares what is the same for all events of a run.
+/// Generates one value per event. `of_run` does the per-run setup and returns the per-event function.
 pub fn each<T, F: FnMut(u64) -> T>(runs: &[Run], mut of_run: impl FnMut(&Run) -> F) -> Vec<T> {
     let mut values = Vec::with_capacity(runs.iter().map(|run| run.len as usize).sum());
     for run in runs {
@@ -82,7 +82,7 @@ pub fn each<T, F: FnMut(u64) -> T>(runs: &[Run], mut of_run: impl FnMut(&Run) ->
     values
 }
 
-/// The numbers of all events of some runs.
+/// Iterates over the event numbers in `runs`.
 pub fn events(runs: &[Run]) -> impl Iterator<Item = u64> {
     runs.iter().flat_map(|run| run.event..run.event + run.len)
 }

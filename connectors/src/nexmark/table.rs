@@ -1,4 +1,4 @@
-//! The table for reading: which columns and kinds of events a query wants.
+//! Plans scans of `nexmark` tables, pushing filters on `event_type` down into the generator.
 
 use std::sync::Arc;
 
@@ -24,12 +24,12 @@ use super::{
 };
 use crate::error::{Error, Result};
 
-/// The kinds of events that a scan gives, as the plan carries them.
+/// The event kinds that a scan emits, indexed by discriminant.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct WantedKinds(pub [bool; 3]);
 
 impl WantedKinds {
-    /// What a scan has kept of its filters; all where it has kept nothing.
+    /// Decodes the scan's pushed-down filter. Without one, all kinds are selected.
     pub fn decode(bytes: &[u8]) -> Self {
         match <[u8; 3]>::try_from(bytes) {
             Ok(kinds) => Self(kinds.map(|kind| kind != 0)),
@@ -42,7 +42,7 @@ impl WantedKinds {
     }
 }
 
-/// The table.
+/// The DataFusion table provider for `nexmark`.
 #[derive(Debug)]
 pub struct NexmarkTable {
     descriptor: TableDescriptor,
@@ -51,14 +51,14 @@ pub struct NexmarkTable {
 }
 
 impl NexmarkTable {
-    /// Of a table with its physical columns.
+    /// Creates the provider. `schema` holds the table's physical columns.
     pub fn new(descriptor: TableDescriptor, schema: SchemaRef) -> Result<Self> {
         let options = NexmarkOptions::of(&descriptor)?;
         columns::columns(&schema, options.only)?;
         Ok(Self { descriptor, schema, options })
     }
 
-    /// Whether a filter says nothing but which kinds of events are wanted.
+    /// Returns whether the filter is deterministic and refers only to `event_type`.
     fn is_about_kinds(&self, filter: &Expr) -> bool {
         let mut columns = filter.column_refs().into_iter().peekable();
         self.options.only.is_none()
@@ -67,7 +67,7 @@ impl NexmarkTable {
             && !filter.is_volatile()
     }
 
-    /// The kinds for which all filters are true: asked of a row of each.
+    /// Returns the kinds that pass the filters, by evaluating them on one row per kind.
     fn wanted(&self, session: &dyn Session, filters: &[Expr]) -> DataFusionResult<WantedKinds> {
         let mut wanted = match self.options.only {
             Some(only) => [0, 1, 2].map(|kind| kind == only as usize),

@@ -1,4 +1,4 @@
-//! Events as a table gives them.
+//! Tests the Nexmark generator: value distributions, determinism, and restoring at another parallelism.
 
 use std::{collections::BTreeMap, sync::Arc};
 
@@ -76,7 +76,7 @@ fn of_fifty_events_one_is_a_person_three_are_auctions_and_the_others_bids() {
     assert_eq!(&types.values()[48..56], [2, 2, 0, 1, 1, 1, 2, 2]);
     for (kind, count) in [("person", 100), ("auction", 300), ("bid", 4_600)] {
         assert_eq!(all[kind].len() - all[kind].null_count(), count, "{kind}");
-        // A field is NULL where its row is: it is read without a look at the row.
+        // Fields must be NULL whenever their ROW is, because field access ignores the ROW's validity.
         assert!(all[kind].as_struct().columns().iter().all(|field| field.null_count() == 5_000 - count));
     }
 }
@@ -173,7 +173,7 @@ fn texts_look_like_those_of_the_public_generator() {
         with_channel_id += usize::from(url.contains("&channel_id="));
         assert!((54..82).contains(&text("extra", row).len()));
     }
-    // Half of the bids come through channels with a number, nine of ten of which have it in their address.
+    // Half of the bids use a numbered channel, and nine in ten of those have its id in the URL.
     assert!((0.43..0.47).contains(&(with_channel_id as f64 / bids.num_rows() as f64)));
     let persons = rows_of(&events(&[]), [true, false, false], 0, 50_000);
     let person = persons["person"].as_struct();
@@ -230,7 +230,7 @@ fn a_table_ends_where_its_options_say() {
     assert!(!is_bounded(&[("events.num", "10"), ("keep-alive", "true")]));
 }
 
-/// Ids of bids' events that a subtask reads, up to so many batches, and where it is then.
+/// Reads up to `batches` batches as one subtask, and returns them with the reader's positions.
 async fn read(
     table: &TableDescriptor,
     share: Share,
@@ -264,7 +264,7 @@ fn without_padding(line: &str) -> String {
     line.split_whitespace().collect::<Vec<_>>().join(" ")
 }
 
-/// Rows as text: each event once, in some order.
+/// Formats the rows as sorted strings, for comparison regardless of order.
 fn sorted(batches: &[RecordBatch]) -> Vec<String> {
     let mut rows: Vec<String> = Vec::new();
     for batch in batches {
@@ -307,7 +307,7 @@ async fn the_subtasks_of_a_stream_advance_side_by_side() {
         let bids = rows[29]["bid"].as_struct().column_by_name("dateTime").unwrap().clone();
         last.push(arrow::compute::max(bids.as_primitive::<TimestampMillisecondType>()).unwrap());
     }
-    // Thirty batches of each, 84,000 events in all, come to 8.4 s of event time; a block takes 0.1 s.
+    // Thirty batches per subtask are 84,000 events, or 8.4 s of event time. One block spans 0.1 s.
     let (min, max) = (last.iter().min().unwrap(), last.iter().max().unwrap());
     assert!(max - min <= 400, "{last:?}");
 }

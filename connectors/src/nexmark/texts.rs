@@ -1,4 +1,5 @@
-//! The texts of events. They lie in a few buffers made once, and rows point into those: no row allocates or copies any.
+//! String columns for generated events. Most rows are views into shared, precomputed buffers, which avoids
+//! allocating or copying per row.
 
 use arrow::{
     array::{StringViewArray, make_view},
@@ -7,19 +8,19 @@ use arrow::{
 
 use crate::random::{Sequence, below};
 
-/// Long texts are cut from so many random letters.
+/// The size of the random buffer that long strings are cut from.
 const LETTERS: usize = 1 << 16;
 
-/// Some texts, by number.
+/// A fixed dictionary of strings, addressed by index.
 #[derive(Debug, Clone)]
 pub struct Texts {
-    /// Where those longer than a view holds lie.
+    /// Backs the strings that are too long to be inlined in a view.
     buffer: Buffer,
     views: Vec<u128>,
 }
 
 impl Texts {
-    /// These texts, of ASCII characters.
+    /// Builds the dictionary. The strings must be ASCII.
     pub fn of(texts: impl IntoIterator<Item = String>) -> Self {
         let mut builder = TextBuilder::default();
         texts.into_iter().for_each(|text| builder.push(text.as_bytes()));
@@ -27,42 +28,43 @@ impl Texts {
         Self { buffer: bytes.into(), views }
     }
 
-    /// A column of them.
+    /// Builds a column from dictionary indices.
     pub fn column(&self, numbers: impl Iterator<Item = u32>) -> TextColumn {
         let views = numbers.map(|number| self.views[number as usize]).collect();
         TextColumn { views, buffer: self.buffer.clone() }
     }
 
-    /// How many there are.
+    /// Returns the number of strings in the dictionary.
     pub fn len(&self) -> u32 {
         self.views.len() as u32
     }
 }
 
-/// A column of texts without NULL, all in one buffer.
+/// A non-null string column whose views all point into one buffer.
 #[derive(Debug, Clone)]
 pub struct TextColumn {
-    /// One for each row.
+    /// One Arrow string view per row.
     pub views: Vec<u128>,
     buffer: Buffer,
 }
 
 impl TextColumn {
-    /// The same texts for other rows.
+    /// Returns a column with other views into the same buffer.
     pub fn with_views(&self, views: Vec<u128>) -> Self {
         Self { views, buffer: self.buffer.clone() }
     }
 
-    /// The column as an array.
+    /// Converts the column to an Arrow array without validating it.
     pub fn into_array(self, nulls: Option<NullBuffer>) -> StringViewArray {
         let views = ScalarBuffer::from(self.views);
-        // SAFETY: `TextBuilder` and `Letters` make views into the buffer that goes with them, and put nothing but ASCII there; a
-        // row of another kind has the empty view. Columns of millions of rows a second are not to be checked for that again.
+        // SAFETY: `TextBuilder` and `Letters` create only views into their own buffer, which holds only
+        // ASCII. Rows of other event kinds have the empty view. Validation is too slow at millions of rows
+        // per second.
         unsafe { StringViewArray::new_unchecked(views, [self.buffer], nulls) }
     }
 }
 
-/// Builds a column of texts that are made for it.
+/// Builds a column by copying strings into a new buffer.
 #[derive(Debug, Default)]
 pub struct TextBuilder {
     bytes: Vec<u8>,
@@ -70,7 +72,7 @@ pub struct TextBuilder {
 }
 
 impl TextBuilder {
-    /// Adds a text of ASCII characters.
+    /// Appends a string. Panics unless it is ASCII.
     pub fn push(&mut self, text: &[u8]) {
         assert!(text.is_ascii(), "texts are made of ASCII characters");
         let start = u32::try_from(self.bytes.len()).expect("the texts of a column are far below 4 GB");
@@ -78,20 +80,20 @@ impl TextBuilder {
         self.views.push(make_view(text, 0, start));
     }
 
-    /// The column.
+    /// Returns the column of all appended strings.
     pub fn finish(self) -> TextColumn {
         TextColumn { views: self.views, buffer: self.bytes.into() }
     }
 }
 
-/// Random letters that texts are cut from.
+/// A buffer of random letters, whose substrings serve as random strings.
 #[derive(Debug, Clone)]
 pub struct Letters {
     buffer: Buffer,
 }
 
 impl Letters {
-    /// Letters of a seed; one of `spaces` characters is a space, none where that is 0.
+    /// Fills the buffer. About one in `spaces` characters is a space, or none if `spaces` is 0.
     pub fn new(seed: u64, spaces: u32) -> Self {
         let random = Sequence::named(seed, if spaces == 0 { "letters" } else { "words" });
         let letter = |position: usize| {
@@ -104,7 +106,7 @@ impl Letters {
         Self { buffer: (0..LETTERS).map(letter).collect::<Vec<u8>>().into() }
     }
 
-    /// A column of texts of `min` to below `min + span` characters, one for each random number; without spaces at both ends.
+    /// Cuts one string per random number, with a length in `min..min + span`, and trims its spaces.
     pub fn column(&self, randoms: impl Iterator<Item = u64>, min: u32, span: u32) -> TextColumn {
         let min = min.min(LETTERS as u32 / 2);
         let span = span.min(LETTERS as u32 / 2).max(1);
@@ -129,7 +131,7 @@ impl Letters {
     }
 }
 
-/// The bounds of a text that fills an event up to about so many bytes: a fifth more or less of what is missing.
+/// Returns `(min, span)` for the length of the padding: `average - used` bytes, plus or minus 20%.
 pub fn filling(average: u32, used: u32) -> (u32, u32) {
     let missing = average.saturating_sub(used);
     let fifth = (f64::from(missing) * 0.2).round() as u32;

@@ -1,8 +1,11 @@
-//! Sources whose rows are numbered, each made from its number alone: what their splits are, and how they are read.
+//! The shared base of `datagen` and `nexmark`: sources that compute each row from its row number.
 //!
-//! Such a source can go on from any position, which is what makes it exactly-once. Its splits are strands: every so many-th block
-//! of numbers, a fixed number of them, so that they mean the same at every parallelism. A reader merges its strands by number:
-//! all subtasks advance side by side, and event time with them.
+//! Such a source can resume at any position, which makes it exactly-once. Row numbers are grouped into
+//! blocks, and the blocks are assigned round-robin to a fixed number of splits called *strands*. With blocks
+//! of 1,000, strand 1 of 120 holds rows `1000..2000`, `121000..122000` and so on.
+//!
+//! Strands do not depend on the parallelism, so a job can be rescaled. A reader merges its strands in row
+//! order, so event time advances evenly across subtasks.
 
 mod pace;
 mod reader;
@@ -18,33 +21,33 @@ use crate::error::{Error, Result};
 pub use self::reader::{NumberedReader, batches};
 use self::strands::STRANDS;
 
-/// Numbers of a block where nothing has to wait: some batches of rows are made from several.
+/// The block size without a rate limit. One batch may span several blocks.
 const BLOCK: u64 = 1_000;
-/// Where rows come at a rate, a block holds no more of them than come in this part of a second: a subtask is not to wait long for
-/// its turn.
+/// With a rate limit, blocks shrink to give at least this many per second, so no subtask waits long for its
+/// turn.
 const BLOCKS_A_SECOND: u64 = 100;
-/// No source has more rows: arithmetic with times in milliseconds stays within 64 bits.
+/// The maximum row count, which keeps millisecond arithmetic within 64 bits.
 const ROWS_MAX: u64 = 1 << 53;
 
-/// Makes rows from their numbers.
+/// Generates rows as a pure function of their row numbers.
 pub trait MakeRows: Send + 'static {
-    /// The rows with these numbers. The ranges ascend. There may be fewer rows than numbers.
+    /// Generates the rows for ascending ranges of row numbers. A pushed-down filter may drop some of them.
     fn rows(&mut self, numbers: &[Range<u64>]) -> Result<RecordBatch>;
 
-    /// How many numbers make about so many rows.
+    /// Estimates how many row numbers are needed to produce `rows` rows.
     fn numbers_for(&self, rows: usize) -> u64 {
         rows as u64
     }
 }
 
-/// Which numbers a source has, and how fast they come.
+/// The length and rate limit of a generated source.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct Numbering {
-    /// The number after the last one; `None` if there is no last one.
+    /// The last row number plus one. `None` means unbounded.
     pub end: Option<u64>,
-    /// Numbers a second, all subtasks together; `None` for as many as are asked for.
+    /// Row numbers per second across all subtasks. `None` means unlimited.
     pub rate: Option<u64>,
-    /// Whether a reader stays when it has read everything.
+    /// Whether a streaming reader stays open after its last row (`keep-alive`).
     pub stays: bool,
 }
 
@@ -57,7 +60,7 @@ impl Numbering {
         self.rate.map_or(BLOCK, |rate| (rate / BLOCKS_A_SECOND).clamp(1, BLOCK))
     }
 
-    /// The splits, dealt to at most so many partitions.
+    /// Assigns the strands round-robin to at most `partitions` plan partitions.
     pub fn deal(&self, partitions: usize) -> Vec<Vec<Split>> {
         let count = partitions.clamp(1, STRANDS as usize);
         let mut dealt = vec![Vec::new(); count];
@@ -73,7 +76,7 @@ impl Numbering {
     }
 }
 
-/// The strands that splits stand for.
+/// Decodes the strand index of each split.
 fn strands_of(splits: &[Split]) -> Result<Vec<u32>> {
     let strand = |split: &Split| match <[u8; 4]>::try_from(split.descriptor.as_ref()) {
         Ok(bytes) if u32::from_le_bytes(bytes) < STRANDS => Ok(u32::from_le_bytes(bytes)),

@@ -1,13 +1,13 @@
-//! When a number is due, where they come at a rate.
+//! Rate limiting for generated sources.
 
 use std::time::Duration;
 
 use tokio::time::Instant;
 
-/// Readers wake up no more often than this.
+/// The minimum interval between wake-ups.
 const TICK: Duration = Duration::from_millis(5);
 
-/// Numbers come evenly from the first one on.
+/// Schedules row numbers at a constant rate.
 #[derive(Debug, Clone, Copy)]
 pub struct Pace {
     rate: u64,
@@ -17,19 +17,19 @@ pub struct Pace {
 }
 
 impl Pace {
-    /// So many numbers a second; this one is due now.
+    /// Starts a schedule of `rate` rows per second, in which row `first` is due immediately.
     pub fn new(rate: u64, first: u64) -> Self {
         let now = Instant::now();
         Self { rate: rate.max(1), begun: now, first, woken: now }
     }
 
-    /// The numbers below this are due.
+    /// Returns the first row number that is not due yet.
     pub fn due(&self) -> u64 {
         let passed = self.begun.elapsed().as_nanos() * u128::from(self.rate) / 1_000_000_000;
         self.first.saturating_add(u64::try_from(passed).unwrap_or(u64::MAX)).saturating_add(1)
     }
 
-    /// Waits until a number is due.
+    /// Sleeps until the given row number is due.
     pub async fn wait(&mut self, number: u64) {
         let after = u128::from(number.saturating_sub(self.first)) * 1_000_000_000 / u128::from(self.rate);
         let after = Duration::from_nanos(u64::try_from(after).unwrap_or(u64::MAX));

@@ -1,4 +1,5 @@
-//! Reads the rows of some strands: as a stream, from whatever position, or as a batch.
+//! Reads strands of a generated source, with checkpointed positions for streaming jobs and without for batch
+//! jobs.
 
 use std::future::pending;
 
@@ -19,19 +20,21 @@ use crate::{
     source::{OpenReader, SourceEvent, SourceReader, SplitPosition},
 };
 
-/// Numbers that one batch is made from at most: where few of them give rows, event time is still to advance evenly.
+/// The most row numbers that one batch covers. It keeps event time advancing evenly when a filter drops most
+/// rows.
 const NUMBERS_MAX: u64 = 1 << 16;
 
-/// Where a strand is.
+/// The checkpointed state of one strand, stored as JSON.
 #[derive(Debug, Clone, Copy, Serialize, Deserialize)]
 struct Position {
-    /// The next number.
+    /// The next row number to generate.
     next: u64,
-    /// The numbers of a block: the rate of the table may change between two runs of a job, its strands must not.
+    /// The block size. It is stored because the table's rate may change between runs, while the strands must
+    /// not.
     block: u64,
 }
 
-/// Reads a subtask's strands, merged by number. To who reads them they are one split, in which event time only rises.
+/// Reads a subtask's strands in row order. The task sees a single split with ascending event time.
 pub struct NumberedReader<M> {
     rows: M,
     strands: Strands,
@@ -49,7 +52,7 @@ enum Stage {
 }
 
 impl<M: MakeRows> NumberedReader<M> {
-    /// A reader of the strands that the request deals, from where they were.
+    /// Opens the request's strands, at their restored positions if there are any.
     pub fn open(request: &OpenReader<'_>, numbering: Numbering, rows: M) -> Result<Self> {
         let table = request.scan.table.path.table.clone();
         let strands = strands_of(request.splits)?;
@@ -84,7 +87,7 @@ fn decode(position: &SplitPosition) -> Result<(&str, Position)> {
 #[async_trait]
 impl<M: MakeRows> SourceReader for NumberedReader<M> {
     async fn next(&mut self) -> Result<Option<SourceEvent>> {
-        // There always are rows: without this the thread would never be given back.
+        // Rows are always ready, so yield explicitly to avoid starving other tasks.
         tokio::task::consume_budget().await;
         match self.stage {
             Stage::New if self.strands.positions().next().is_none() => return Ok(None),
@@ -125,7 +128,7 @@ impl<M: MakeRows> SourceReader for NumberedReader<M> {
     }
 }
 
-/// All rows of some splits of a scan, as a batch's task reads them.
+/// Reads all rows of the given splits for a batch job, ignoring the rate limit.
 pub fn batches(
     scan: &ConnectorScan,
     splits: &[Split],

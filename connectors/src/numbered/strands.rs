@@ -1,30 +1,31 @@
-//! The numbers of some strands, merged.
+//! Merges several strands into one ascending sequence of row numbers.
 
 use std::{cmp::Reverse, collections::BinaryHeap, ops::Range};
 
-/// How many strands there are. It has many divisors, so that most parallelisms have an equal share.
+/// The number of strands. It has many divisors, so common parallelisms get equal shares.
 pub const STRANDS: u32 = 120;
 
-/// What is left of some strands. Strand `s` has the blocks `s`, `s + STRANDS`, `s + 2 * STRANDS` and so on.
+/// A cursor over several strands. Strand `s` holds the blocks `s`, `s + STRANDS`, `s + 2 * STRANDS` and so
+/// on.
 #[derive(Debug, Clone)]
 pub struct Strands {
-    /// The next number of each strand that has one, the smallest first.
+    /// A min-heap of `(next row number, strand)` for the unfinished strands.
     heads: BinaryHeap<Reverse<(u64, u32)>>,
-    /// The strands without, and where they ended.
+    /// The finished strands, with their final positions.
     ended: Vec<(u64, u32)>,
     block: u64,
     limit: u64,
 }
 
 impl Strands {
-    /// Strands with the next number of each, cut into blocks, up to a last number exclusively.
+    /// Creates the cursor from `(next row number, strand)` pairs, a block size and an exclusive `limit`.
     pub fn new(nexts: impl IntoIterator<Item = (u64, u32)>, block: u64, limit: u64) -> Self {
         let mut strands = Self { heads: BinaryHeap::new(), ended: Vec::new(), block, limit };
         nexts.into_iter().for_each(|(next, strand)| strands.put(next, strand));
         strands
     }
 
-    /// The first number of a strand.
+    /// Returns a strand's first row number.
     pub fn start(strand: u32, block: u64) -> u64 {
         u64::from(strand) * block
     }
@@ -36,17 +37,17 @@ impl Strands {
         }
     }
 
-    /// The smallest number left.
+    /// Returns the smallest remaining row number without consuming it.
     pub fn next(&self) -> Option<u64> {
         self.heads.peek().map(|Reverse((next, _))| *next)
     }
 
-    /// The numbers of a block.
+    /// Returns the block size in rows.
     pub fn block(&self) -> u64 {
         self.block
     }
 
-    /// Takes the smallest numbers: at most so many, and none at or above `bound`.
+    /// Consumes up to `count` of the smallest row numbers below `bound`.
     pub fn take(&mut self, mut count: u64, bound: u64) -> Vec<Range<u64>> {
         let mut taken: Vec<Range<u64>> = Vec::new();
         while count > 0 {
@@ -68,7 +69,7 @@ impl Strands {
         taken
     }
 
-    /// Each strand with its next number.
+    /// Returns `(next row number, strand)` for every strand, including finished ones.
     pub fn positions(&self) -> impl Iterator<Item = (u64, u32)> {
         self.heads.iter().map(|Reverse(head)| *head).chain(self.ended.iter().copied())
     }

@@ -1,6 +1,7 @@
-//! The `print` connector: a sink that writes each row to the standard output of the process it runs in, as Flink does:
-//! `+I[a, b]`, or `name:1> +I[a, b]` with an identifier and several subtasks. Of rows that change, one that is taken back is `-D[..]`,
-//! and one that is replaced by the next is `-U[..]`, followed by `+U[..]`.
+//! The `print` connector: a sink that writes rows to the worker's standard output, in Flink's format.
+//!
+//! An insertion prints as `+I[a, b]`, or as `name:1> +I[a, b]` with a `print-identifier`. A deletion is
+//! `-D[..]`, and an update is `-U[..]` followed by `+U[..]`.
 
 use std::io::{self, Write};
 
@@ -23,7 +24,7 @@ use crate::{
     writer::{SinkOutcome, SinkWriter},
 };
 
-/// Its options.
+/// The options that a `print` table accepts.
 pub const OPTIONS: &[Known] = &[
     known("connector", Takes::Text),
     known("print-identifier", Takes::Text),
@@ -31,14 +32,14 @@ pub const OPTIONS: &[Known] = &[
     known("sink.parallelism", Takes::Number),
 ];
 
-/// How values are written: Flink's forms of dates and times.
+/// Formats NULL, timestamps and durations as Flink does.
 const FORMAT: FormatOptions<'static> = FormatOptions::new()
     .with_null("null")
     .with_timestamp_format(Some("%Y-%m-%dT%H:%M:%S%.f"))
     .with_timestamp_tz_format(Some("%Y-%m-%dT%H:%M:%S%.fZ"))
     .with_duration_format(DurationFormat::ISO8601);
 
-/// The sink.
+/// A sink writer that prints one line per row.
 #[derive(Debug)]
 pub struct Print {
     prefix: String,
@@ -47,7 +48,7 @@ pub struct Print {
 }
 
 impl Print {
-    /// For one of a number of partitions.
+    /// Creates the writer. The prefix shows `partition` counted from 1.
     pub fn new(options: TableOptions<'_>, partition: u32) -> Self {
         let prefix = match options.text("print-identifier") {
             Some(identifier) if !identifier.is_empty() => format!("{identifier}:{}> ", partition + 1),
@@ -57,7 +58,7 @@ impl Print {
     }
 }
 
-/// The rows of a batch as text, a line each.
+/// Formats a batch with one line per change.
 fn lines(prefix: &str, batch: &RecordBatch) -> Result<String> {
     let failed = |error: arrow::error::ArrowError| Error::Rows(error.into());
     let weights = match is_updating(batch.schema_ref()) {

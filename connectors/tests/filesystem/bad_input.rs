@@ -1,4 +1,4 @@
-//! Bad input: each kind gives one error that names the file, the column or the option, and nothing is left half-written.
+//! Tests that bad input gives one error naming the file, column or option, and leaves no partial output.
 
 use std::{process::Command, sync::Arc};
 
@@ -181,7 +181,7 @@ async fn what_cannot_be_written_is_refused_when_planned() {
     assert!(check(&pattern).contains("is a pattern"));
 }
 
-/// A file system of 64 KiB, mounted for the test: needs root, which CI is.
+/// A 64 KiB tmpfs mounted for the test. Mounting needs root, which CI has.
 struct SmallDisk(tempfile::TempDir);
 
 impl SmallDisk {
@@ -219,7 +219,7 @@ async fn a_full_disk_is_told_and_nothing_is_left() {
     assert_eq!(t.files(), [""; 0]);
 }
 
-/// Root may write where nobody may; a read-only mount stops root too.
+/// Uses a path under `/proc`, because file permissions do not stop root.
 #[tokio::test]
 async fn a_folder_that_cannot_be_written_is_named_before_rows_are_made() {
     let mut t = fixture(&["a INT", "b STRING"], &[], &[("format", "csv")]);

@@ -1,4 +1,4 @@
-//! Committing: again after a crash at every step, twice, without rows.
+//! Tests that commits are idempotent, resume after a crash, and handle empty output.
 
 use thalweg_connectors::commit;
 
@@ -7,7 +7,7 @@ use crate::{
     write::batch,
 };
 
-/// The name of a file of job 1.
+/// Returns the name of job 1's `n`-th output file.
 fn part(n: u32) -> String {
     format!("part-{}-0-0-0-{n}.json", &job(1).to_string()[..16])
 }
@@ -26,7 +26,7 @@ async fn a_second_commit_changes_nothing() {
     assert_eq!(t.files(), files);
 }
 
-/// A commit whose process dies midway has its manifest and has moved some files.
+/// An interrupted commit has written its manifest and moved only some of its files.
 #[tokio::test]
 async fn a_commit_that_died_midway_is_finished_by_the_next() {
     let t =
@@ -34,7 +34,7 @@ async fn a_commit_that_died_midway_is_finished_by_the_next() {
     let sink = t.sink();
     let rows: Vec<_> = (0..5).map(|n| batch(&[(n, None)])).collect();
     let staged = [t.stage(&sink, attempt(job(1), 0, 0), &rows).await.unwrap()];
-    // A file in the way of the third makes the first commit fail after its decision.
+    // Occupy the third file's name, so that the first commit fails after writing its manifest.
     let third = &part(2);
     t.file(third, "{\"a\":100}\n");
     let error = commit::commit(&t.connectors, job(1), &sink, &staged).await.unwrap_err();

@@ -1,4 +1,4 @@
-//! Compressed text files: what others wrote is read, what is written is read again.
+//! Tests compressed CSV and JSON: reading files written by Hadoop, and round trips for every codec.
 
 use crate::{
     harness::{fixture, job},

@@ -1,4 +1,4 @@
-//! Tables in a temporary folder, queries over them, and jobs that write them.
+//! Test fixtures that create a table in a temporary directory, query it and write to it.
 
 use std::{collections::BTreeMap, path::Path, sync::Arc};
 
@@ -16,15 +16,15 @@ use thalweg_graph::{
 };
 use thalweg_plan::{Connectors, exec::ConnectorReader, sql_type};
 
-/// A table and the folder it is in.
+/// A `filesystem` table named `t` in a temporary directory.
 pub struct Fixture {
-    /// Goes away with the fixture.
+    /// Deleted when the fixture is dropped.
     _folder: TempDir,
     pub connectors: Arc<BuiltinConnectors>,
     pub table: TableDescriptor,
 }
 
-/// `name TYPE` for each column.
+/// Creates a fixture. Each column is written as `name TYPE`.
 pub fn fixture(columns: &[&str], partition_keys: &[&str], options: &[(&str, &str)]) -> Fixture {
     let folder = tempfile::tempdir().unwrap();
     let path = folder.path().join("t");
@@ -68,14 +68,14 @@ impl Fixture {
         Path::new(&self.table.options["path"])
     }
 
-    /// Writes a file of the table.
+    /// Writes a file at a path relative to the table.
     pub fn file(&self, name: &str, content: impl AsRef<[u8]>) {
         let path = self.path().join(name);
         std::fs::create_dir_all(path.parent().unwrap()).unwrap();
         std::fs::write(path, content).unwrap();
     }
 
-    /// Every file and empty folder of the table, hidden ones too.
+    /// Lists the table's files and empty directories, including hidden ones.
     pub fn files(&self) -> Vec<String> {
         let mut found = Vec::new();
         let mut open = vec![self.path().to_owned()];
@@ -118,12 +118,12 @@ impl Fixture {
         frame.create_physical_plan().await.map_err(text)
     }
 
-    /// The plan as text.
+    /// Returns a query's physical plan as text.
     pub async fn explain(&self, sql: &str) -> String {
         displayable(self.plan(sql).await.unwrap().as_ref()).indent(true).to_string()
     }
 
-    /// The rows of a query as a table of text, without its frame.
+    /// Runs a query and returns each row with its values joined by `|`.
     pub async fn query(&self, sql: &str) -> Result<Vec<String>, String> {
         let context = self.context().await.map_err(|error| error.to_string())?;
         let plan = self.plan(sql).await?;
@@ -138,7 +138,7 @@ impl Fixture {
         SinkDescriptor { overwrite: true, ..self.sink() }
     }
 
-    /// Writes batches as one attempt, and ends it.
+    /// Writes batches as one attempt, and returns the committable without committing it.
     pub async fn stage(
         &self,
         sink: &SinkDescriptor,
@@ -157,7 +157,7 @@ impl Fixture {
         Ok(writer.finish().await?.committable.unwrap())
     }
 
-    /// Runs a whole job of one task.
+    /// Writes and commits batches, like a job with a single task.
     pub async fn insert(&self, sink: &SinkDescriptor, job: JobId, batches: &[RecordBatch]) {
         let staged = self.stage(sink, attempt(job, 0, 0), batches).await.unwrap();
         commit::commit(&self.connectors, job, sink, &[staged]).await.unwrap();

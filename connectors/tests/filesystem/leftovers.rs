@@ -1,4 +1,4 @@
-//! What writers have staged of a job that is over, and nobody has withdrawn.
+//! Tests the cleanup of staged files that remain after a job has ended without an abort.
 
 use std::sync::Arc;
 
@@ -13,7 +13,7 @@ async fn stage(table: &Fixture, index: u32, number: u32) {
     table.stage(&table.sink(), attempt(job(1), index, number), &[batch]).await.unwrap();
 }
 
-/// The folders of attempts that have files.
+/// Returns the attempt directory of each staged file.
 fn staged(table: &Fixture) -> Vec<String> {
     let files = table.files();
     files.iter().map(|file| file.split('/').nth(2).unwrap_or_default().to_owned()).collect()
@@ -49,7 +49,7 @@ async fn a_commit_that_was_decided_keeps_all_that_it_has_to_move() {
     let numbers: ArrayRef = Arc::new(Int32Array::from(vec![1]));
     let batch = RecordBatch::try_from_iter([("a", numbers)]).unwrap();
     let staged = table.stage(&table.sink(), attempt(job(1), 0, 0), &[batch]).await.unwrap();
-    // Its first step fails: the name is taken.
+    // Occupy the target name, so that the commit fails at its first rename.
     let name = table.files()[0].rsplit('/').next().unwrap().to_owned();
     table.file(&name, "{\"a\":7}\n");
     commit::commit(&table.connectors, job(1), &table.sink(), std::slice::from_ref(&staged))

@@ -1,7 +1,6 @@
-//! The connectors as planning and tasks use them, on real files of this machine: what is written is read, and each kind of
-//! bad input gives one clear error.
+//! Tests the `filesystem` connector on local files, through the interfaces that the planner and tasks use.
 
-// A test's helper that cannot go on fails the test.
+// Test helpers may panic to fail the test.
 #![allow(clippy::unwrap_used)]
 
 mod bad_input;

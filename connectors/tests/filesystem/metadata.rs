@@ -1,4 +1,4 @@
-//! Metadata columns: what is known of a row's file.
+//! Tests the `file.*` metadata columns: their values, pruning by them, and validation.
 
 use std::sync::Arc;
 
@@ -9,7 +9,7 @@ use thalweg_plan::Connectors;
 
 use crate::harness::{Fixture, fixture};
 
-/// A table of these columns and `path`, `name`, `size` and `time` of the file.
+/// Creates a table with the given columns plus the metadata columns `path`, `name`, `size` and `time`.
 fn with_metadata(columns: &[&str], partition_keys: &[&str], format: &str) -> Fixture {
     let mut t = fixture(columns, partition_keys, &[("format", format)]);
     let metadata = |(name, data_type, key): (&str, &str, &str)| MetadataColumn {

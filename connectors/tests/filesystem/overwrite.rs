@@ -1,4 +1,4 @@
-//! INSERT OVERWRITE: what is replaced, what stays, and crashes in between.
+//! Tests which data INSERT OVERWRITE replaces, and that an interrupted overwrite is resumed.
 
 use thalweg_connectors::commit;
 
@@ -44,7 +44,7 @@ async fn an_overwrite_that_died_midway_is_finished_by_the_next() {
     let sink = t.overwrite();
     let rows = [batch(&[(3, Some("x")), (4, Some("y"))])];
     let staged = [t.stage(&sink, attempt(job(2), 0, 0), &rows).await.unwrap()];
-    // A file where a folder is wanted makes the commit fail when the first partition is done.
+    // Block the second partition's directory with a file, so that the commit fails after the first partition.
     let staging = t.path().join(format!(".staging-{}/v0/new/1", job(2)));
     std::fs::create_dir_all(staging.parent().unwrap()).unwrap();
     std::fs::write(&staging, "").unwrap();

@@ -1,4 +1,4 @@
-//! Reading: formats, partitions, patterns, statistics.
+//! Tests batch reads: formats, splits, partitions, glob patterns, schema inference and statistics.
 
 use std::sync::Arc;
 
@@ -161,7 +161,7 @@ async fn orc_is_read_by_name_with_missing_columns_as_null() {
     assert!(error.contains("/1.orc` has type INT, which cannot be read as STRING"), "{error}");
 }
 
-/// An Avro object container file of rows `{a: long, b: string}`, as its specification says.
+/// Encodes rows of `{a: long, b: string}` as an Avro object container file, following the specification.
 fn avro(rows: &[(i64, &str)]) -> Vec<u8> {
     let long = |value: i64| {
         let mut rest = ((value << 1) ^ (value >> 63)) as u64;

@@ -1,5 +1,5 @@
-//! The sink of a stream with checkpoints: rows are durable with each of them and visible in files that are not small, whatever dies
-//! in between.
+//! Tests the streaming sink with checkpoints: parts, the rolling policy, savepoints, restores and success
+//! files.
 
 use std::{fs, path::Path, sync::Arc};
 
@@ -17,7 +17,7 @@ use thalweg_graph::{
 
 use crate::harness::{Fixture, attempt, fixture, job};
 
-/// A table of `a INT, b STRING`, partitioned by `b`, and the job's folder of checkpoints.
+/// A table `(a INT, b STRING)` partitioned by `b`, with a directory for checkpoints.
 struct Stream {
     table: Fixture,
     folder: TempDir,
@@ -77,7 +77,7 @@ fn parts(state: &SinkState) -> Vec<serde_json::Value> {
     value["parts"].as_array().unwrap().clone()
 }
 
-/// Where a file of a state is on this machine.
+/// Converts a `file://` URL to a path.
 fn local(url: &str) -> &Path {
     Path::new(url.strip_prefix("file://").unwrap())
 }
@@ -101,7 +101,7 @@ async fn rows_of_many_checkpoints_become_one_file_of_each_partition() {
             assert_eq!(prepared.committable, None, "{options:?}");
             state = prepared.state;
         }
-        // The attempt dies behind its last checkpoint; what it has written since then comes again.
+        // The attempt fails after its last checkpoint, so this row must not be committed.
         writer.write(rows(&[(100, "x")])).await.unwrap();
         writer.abort().await;
         let state = state.unwrap();
@@ -176,7 +176,7 @@ async fn a_savepoint_has_its_own_copies_and_makes_nothing_visible() {
     let mut writer = stream.open(0, Vec::new()).await;
     writer.write(rows(&[(1, "x")])).await.unwrap();
     writer.barrier(&barrier(1)).await.unwrap();
-    // One partition that is large enough for a file, and one that is not.
+    // Partition `y` reaches the target file size, and `x` does not.
     let many: Vec<(i32, &str)> = (10..30).map(|a| (a, "y")).collect();
     writer.write(rows(&many)).await.unwrap();
     writer.write(rows(&[(2, "x")])).await.unwrap();
@@ -193,7 +193,7 @@ async fn a_savepoint_has_its_own_copies_and_makes_nothing_visible() {
     );
     let kept = next.state.unwrap();
     assert!(!kept.files.iter().any(|file| local(&file.file).starts_with(&folder)), "{kept:?}");
-    // The job is gone with all that it had; another one goes on from the savepoint.
+    // Delete everything that the job wrote, then restore from the savepoint alone.
     writer.abort().await;
     fs::remove_dir_all(stream.folder.path().join("checkpoints")).unwrap();
     fs::remove_dir_all(stream.table.path()).unwrap();
@@ -239,13 +239,13 @@ async fn rows_that_were_written_otherwise_are_refused() {
 
 const DAY_MS: i64 = 86_400_000;
 
-/// Two writers of a table by day; says what is visible after each checkpoint.
+/// Two writers of a table partitioned by day, with the `partition-time` trigger.
 struct Days {
     stream: Stream,
     writers: Vec<Box<dyn SinkWriter>>,
     states: Vec<Option<SinkState>>,
     checkpoint: u64,
-    /// What the newest checkpoint has made visible.
+    /// The committables of the latest checkpoint.
     committed: Vec<Committable>,
 }
 
@@ -313,7 +313,7 @@ async fn a_partition_is_marked_once_event_time_has_passed_it_in_all_writers() {
     );
     days.writers[1].event_time(Some(DAY_MS));
     assert_eq!(days.checkpoint(AfterBarrier::GoOn).await, ["b=1970-01-01"], "the day after has just ended");
-    // The job is restored: a writer still knows what it has to announce.
+    // After a restore, the writers must still know which partitions to announce.
     days.writers = vec![
         days.stream.open_subtask(0, 1, days.states[0].clone()).await,
         days.stream.open_subtask(1, 1, days.states[1].clone()).await,

@@ -1,4 +1,4 @@
-//! Folders that are watched: each file once, in order, wherever the job was restored.
+//! Tests that a watched directory reads each file once and in order, also across restores and rescaling.
 
 use std::{
     fs::{self, File},
@@ -32,7 +32,7 @@ async fn open(
     fixture.connectors.open_reader(request).await.unwrap().unwrap()
 }
 
-/// The rows up to so many, or up to where the reader says that there is nothing for the time being.
+/// Reads until it has at least `count` rows or the reader becomes idle.
 async fn take(reader: &mut dyn SourceReader, count: usize) -> Vec<String> {
     let mut taken = Vec::new();
     while taken.len() < count {
@@ -47,7 +47,7 @@ async fn take(reader: &mut dyn SourceReader, count: usize) -> Vec<String> {
     taken
 }
 
-/// Says when a file was written, in seconds after some moment.
+/// Sets a file's modification time, in seconds after a fixed instant.
 fn modified(fixture: &Fixture, name: &str, seconds: u64) {
     let file = File::options().append(true).open(fixture.path().join(name)).unwrap();
     file.set_modified(SystemTime::UNIX_EPOCH + Duration::from_secs(1_700_000_000 + seconds)).unwrap();

@@ -1,4 +1,4 @@
-//! Writing: formats, partitions, rolling, what is visible when.
+//! Tests batch writes: formats, partitions, file rolling, and visibility before and after the commit.
 
 use std::sync::Arc;
 

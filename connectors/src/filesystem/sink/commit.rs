@@ -1,12 +1,15 @@
-//! Carries out a manifest, step by step; each step looks whether it was done before. What is guaranteed:
+//! Commits staged files by renaming them into the table. Every step is idempotent.
 //!
-//! - Before the manifest nothing is visible, and `abort` leaves nothing. After it, the commit is only ever finished.
-//! - INSERT INTO: files appear one by one, each whole.
-//! - INSERT OVERWRITE of a partition: local file systems swap the old and the new folder in one step; HDFS has no such call,
-//!   so the old folder is moved away and the new one into its place: between the two calls the partition is missing, never
-//!   mixed.
-//! - INSERT OVERWRITE of a table without partitions: its staging folder lies in it, so the old files are moved away first
-//!   and the new ones follow: a reader in between sees part of the new and nothing of the old.
+//! The commit at the end of a job first writes a manifest, and guarantees the following:
+//!
+//! - Until the manifest exists, nothing is visible and `abort` removes everything. Once it exists, the commit
+//!   is always rolled forward.
+//! - INSERT INTO: files appear one at a time, each of them complete.
+//! - INSERT OVERWRITE of a partition: local file systems swap the old and new directories atomically. HDFS
+//!   needs two renames. Between them the partition is missing, but it never mixes old and new files.
+//! - INSERT OVERWRITE of an unpartitioned table: the staging directory is inside the table, so a swap is
+//!   impossible. The old files are moved out first, then the new ones are moved in. A concurrent reader may
+//!   see only some of the files, but never old and new ones together.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -29,10 +32,10 @@ use crate::{
     writer::CommitOutcome,
 };
 
-/// Renames that are under way at once.
+/// The maximum number of concurrent renames.
 const MOVES_AT_ONCE: usize = 16;
 
-/// Makes visible what the writers have staged.
+/// Commits the staged files at the end of a job, or resumes a commit that was interrupted.
 pub async fn commit(
     file_systems: &FileSystems,
     job: JobId,
@@ -61,9 +64,10 @@ pub async fn commit(
     Ok(outcome(&manifest))
 }
 
-/// Makes visible what the writers have prepared for a checkpoint: each file by one rename, so that doing it twice does the same as once.
-/// Then marks the partitions that are complete.
-/// The list of the files is kept by whoever calls, until this has succeeded.
+/// Commits the files prepared for a checkpoint, then writes success files for the complete partitions.
+///
+/// Each file takes one rename, so the call is idempotent. There is no manifest: the caller must keep the
+/// committables until the call succeeds.
 pub async fn commit_checkpoint(
     file_systems: &FileSystems,
     sink: &SinkDescriptor,
@@ -107,8 +111,9 @@ pub async fn commit_checkpoint(
     Ok(outcome)
 }
 
-/// Takes back what a checkpoint has made visible, since its rows come again: first the marks of partitions that are not complete without it,
-/// then its files. Doing it twice does the same as once.
+/// Rolls back a checkpoint's commit, because its rows will be replayed. The call is idempotent.
+///
+/// Success files are deleted before data files, so that an incomplete partition never looks complete.
 pub async fn withdraw(
     file_systems: &FileSystems,
     sink: &SinkDescriptor,
@@ -122,7 +127,7 @@ pub async fn withdraw(
         format!("{}/{name}", folder.trim_end_matches('/'))
     };
     if let Some(success_file) = &options.success_file {
-        // Where no progress is told, nobody marks them again.
+        // If a writer reports no progress, nothing would recreate its success files, so keep them.
         for StagedFiles { files, progress, .. } in &staged {
             let Some(progress) = progress else { continue };
             let partitions = progress.announced.iter().chain(files.iter().map(|file| &file.partition));
@@ -137,7 +142,8 @@ pub async fn withdraw(
     Ok(())
 }
 
-/// Removes what the job has staged in a table. A commit that was decided is finished instead: half of it may be visible.
+/// Deletes the job's staged files. A commit that has a manifest is finished first, because part of it may
+/// already be visible.
 pub async fn abort(file_systems: &FileSystems, job: JobId, sink: &SinkDescriptor) -> Result<()> {
     let options = FilesystemOptions::of(&sink.table)?;
     let location = file_systems.locate(&options.path)?;
@@ -173,7 +179,7 @@ async fn plan(
         (false, _) => Replace::Nothing,
         (true, true) => Replace::Entries(visible_names(location).await?),
         (true, false) => {
-            // A partition that is named is replaced even where no rows come.
+            // A static partition is overwritten even if the query produced no rows.
             if is_static {
                 let values: Vec<_> = keys.iter().map(|key| sink.static_partition[key].clone()).collect();
                 let folder = partition::folder(keys, &values, &options.default_partition_name);
@@ -201,7 +207,8 @@ async fn visible_names(location: &Location) -> Result<Vec<String>> {
     }
 }
 
-/// Whether an earlier call has done it all: its staging folder is gone and its files are in place.
+/// Returns whether an earlier call finished the commit: the staging directory is gone and all files are in
+/// place.
 async fn is_done(file_system: &dyn FileSystem, staging: &str, manifest: &Manifest) -> Result<bool> {
     if file_system.status(staging).await?.is_some() {
         return Ok(false);
@@ -271,7 +278,7 @@ async fn move_into_place(file_system: &dyn FileSystem, manifest: &Manifest) -> R
     Ok(())
 }
 
-/// Moves a file or folder, unless that was done before.
+/// Renames a file or directory. Succeeds if an earlier call already did.
 async fn move_once(file_system: &dyn FileSystem, from: &str, to: &str) -> Result<()> {
     match file_system.rename(from, to).await {
         Ok(()) => Ok(()),
@@ -287,7 +294,7 @@ async fn move_once(file_system: &dyn FileSystem, from: &str, to: &str) -> Result
     }
 }
 
-/// Puts the new files where the old ones are. The old folder ends up in the staging folder.
+/// Replaces a partition's directory with one that holds the new files. The old directory moves into staging.
 async fn replace_partition(
     file_system: &dyn FileSystem,
     staging: &str,

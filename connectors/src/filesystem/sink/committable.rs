@@ -1,4 +1,4 @@
-//! What one writer leaves for the commit.
+//! The committable of the `filesystem` sink, which each writer sends to the JobManager as JSON.
 
 use std::collections::BTreeSet;
 
@@ -7,52 +7,49 @@ use thalweg_graph::table::Committable;
 
 use crate::error::{Error, Result};
 
-/// A finished file that is not visible yet.
+/// A finished file that is waiting to be committed.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct StagedFile {
-    /// Where it is.
+    /// The file's path in the staging directory.
     pub staged: String,
-    /// The folder of its partition below the table; empty where the table has none.
+    /// The partition directory relative to the table. Empty for an unpartitioned table.
     pub partition: String,
-    /// Its rows.
     pub rows: u64,
-    /// Its bytes.
     pub bytes: u64,
 }
 
-/// What a writer says of partitions with a checkpoint.
+/// A writer's partition commit progress, reported with each checkpoint.
 #[derive(Debug, Clone, PartialEq, Eq, Default, Serialize, Deserialize)]
 pub struct Progress {
-    /// Those that are complete as far as it knows.
+    /// The partitions that this writer considers complete.
     pub announced: Vec<String>,
-    /// Those of which it keeps rows that are not visible.
+    /// The partitions for which this writer still holds rows as uncommitted parts.
     pub kept: BTreeSet<String>,
-    /// How far event time has come; `None` where nothing is known of it.
+    /// The writer's watermark, or `None` if it has not received one.
     pub reached_ms: Option<i64>,
-    /// Whether nobody waits for its event time.
+    /// Whether the writer's input is idle. The committer ignores an idle writer's watermark.
     pub idle: bool,
 }
 
-/// All files of one writer.
+/// The files that one writer hands over for a commit.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct StagedFiles {
-    /// The staging folder of the sink, as [`super::staging`] names it.
+    /// The sink's staging directory. See [`super::staging`] for the layout.
     pub staging: String,
-    /// The files.
     pub files: Vec<StagedFile>,
-    /// Of a stream whose partitions are to be marked: which are complete.
+    /// Set only in streaming jobs that write success files.
     #[serde(default)]
     pub progress: Option<Progress>,
 }
 
 impl StagedFiles {
-    /// As bytes for the job master.
+    /// Serializes the committable for the job master.
     pub fn encode(&self) -> Result<Committable> {
         let bytes = serde_json::to_vec(self).map_err(|error| Error::Internal(error.to_string()))?;
         Ok(Committable(bytes.into()))
     }
 
-    /// Back from bytes.
+    /// Deserializes a committable that a writer sent.
     pub fn decode(committable: &Committable) -> Result<Self> {
         serde_json::from_slice(&committable.0)
             .map_err(|error| Error::Internal(format!("a committable cannot be decoded: {error}")))

@@ -1,5 +1,8 @@
-//! What writers have staged for a job that is over, and that nobody could withdraw: they came later than its end, or there was no leader left
-//! to end it. Each attempt's own is removed by whoever ran it, so that nobody takes away what others may still want.
+//! Cleans up staged files that the JobManager could not abort, either because they were written after the job
+//! ended or because no leader was left.
+//!
+//! Each worker removes only the files of the subtasks it ran, so it never deletes files that others still
+//! need.
 
 use thalweg_graph::{Attempt, table::SinkDescriptor};
 
@@ -10,8 +13,10 @@ use crate::{
     filesystem::options::FilesystemOptions,
 };
 
-/// Removes what an attempt has staged, and earlier ones of its subtask; then the job's hidden folder, if no files are left in it. A commit that
-/// was decided keeps everything: half of it may be visible.
+/// Deletes the staged files of an attempt and of its subtask's earlier attempts. Also deletes the job's
+/// staging directory if no files remain.
+///
+/// Does nothing if a commit manifest exists, because part of that commit may already be visible.
 pub async fn remove(file_systems: &FileSystems, sink: &SinkDescriptor, attempt: Attempt) -> Result<()> {
     let location = file_systems.locate(&FilesystemOptions::of(&sink.table)?.path)?;
     let file_system = location.file_system.as_ref();
@@ -31,7 +36,7 @@ pub async fn remove(file_systems: &FileSystems, sink: &SinkDescriptor, attempt: 
     }
 }
 
-/// Whether there are files below a folder beside notes, which mean nothing without them.
+/// Searches recursively for files. Announcement markers do not count, as they are useless without data files.
 async fn has_files(file_system: &dyn FileSystem, folder: &str) -> Result<bool> {
     let mut folders = vec![folder.to_owned()];
     while let Some(folder) = folders.pop() {

@@ -1,5 +1,7 @@
-//! The decision to commit: a file in the sink's staging folder that lists all that must be done. Once it exists, the commit
-//! is finished by whoever finds it; before, nothing has been made visible.
+//! The commit manifest: a file in the sink's staging directory that lists every step of a commit.
+//!
+//! Writing it is the commit point. Until then nothing is visible. Afterwards any leader that finds it
+//! finishes the commit.
 
 use std::collections::BTreeMap;
 
@@ -15,40 +17,37 @@ use crate::{
 
 const NAME: &str = "manifest.json";
 
-/// All that a commit has to do.
+/// The plan of a commit, stored as JSON.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Manifest {
-    /// The job.
     pub job: JobId,
-    /// The table's folder.
     pub table_path: String,
-    /// The files, by the folder of their partition below the table.
+    /// Keyed by the partition directory relative to the table.
     pub files_by_partition: BTreeMap<String, Vec<StagedFile>>,
-    /// What was there and has to go.
     pub replace: Replace,
-    /// The name of the file that marks each folder as complete.
+    /// The name of the success file to write into each partition, if any.
     pub success_file: Option<String>,
 }
 
-/// What an INSERT replaces.
+/// The existing data that an INSERT replaces.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "kebab-case")]
 pub enum Replace {
-    /// Nothing.
+    /// INSERT INTO only appends.
     Nothing,
-    /// All in the table: the names of the files and folders that were there.
+    /// INSERT OVERWRITE of an unpartitioned table. Holds the names of the old files and directories.
     Entries(Vec<String>),
-    /// The partitions that files come into.
+    /// INSERT OVERWRITE of the partitions in `files_by_partition`.
     Partitions,
 }
 
 impl Manifest {
-    /// Where the manifest of a sink is.
+    /// Returns the manifest's path in a sink's staging directory.
     pub fn path(staging: &str) -> String {
         format!("{staging}/{NAME}")
     }
 
-    /// Reads the manifest of a sink; `None` where no commit has been decided.
+    /// Reads a sink's manifest. Returns `None` if there is none.
     pub async fn find(file_system: &dyn FileSystem, staging: &str) -> Result<Option<Self>> {
         let path = Self::path(staging);
         match file_system.read(&path).await {
@@ -62,7 +61,7 @@ impl Manifest {
         }
     }
 
-    /// Decides: writes the manifest, or takes the one that another committer wrote first.
+    /// Writes the manifest atomically. If another committer wrote one first, returns that one instead.
     pub async fn decide(self, file_system: &dyn FileSystem, staging: &str) -> Result<Self> {
         let content = serde_json::to_vec_pretty(&self).map_err(|error| Error::Internal(error.to_string()))?;
         match file_system.create_atomically(&Self::path(staging), Bytes::from(content)).await {
@@ -75,17 +74,17 @@ impl Manifest {
         }
     }
 
-    /// A folder of the table; the table's own for the empty partition.
+    /// Returns a partition's absolute directory, or the table's directory if `partition` is empty.
     pub fn folder(&self, partition: &str) -> String {
         folder_of(&self.table_path, partition)
     }
 
-    /// Where a file goes.
+    /// Returns the path that a staged file has after the commit.
     pub fn final_path(&self, partition: &str, file: &StagedFile) -> String {
         format!("{}/{}", self.folder(partition).trim_end_matches('/'), file_name(&file.staged))
     }
 
-    /// All files with their partitions.
+    /// Iterates over all staged files, each with its partition.
     pub fn files(&self) -> impl Iterator<Item = (&str, &StagedFile)> {
         self.files_by_partition
             .iter()
@@ -93,7 +92,7 @@ impl Manifest {
     }
 }
 
-/// The folder of one of a table's partitions; the table's own for the empty partition.
+/// Returns a partition's absolute directory, or the table's directory if `partition` is empty.
 pub fn folder_of(table_path: &str, partition: &str) -> String {
     match partition {
         "" => table_path.to_owned(),

@@ -1,7 +1,8 @@
-//! Marks the partitions of a stream's table that are complete, when a checkpoint is committed.
+//! Writes success files for complete partitions when a checkpoint is committed.
 //!
-//! What was announced and is not complete yet, since other writers are behind, is remembered by an empty file in the staging folder: who has
-//! announced it may have ended and say it no more.
+//! One writer may announce a partition as complete while others lag behind. The committer records such an
+//! announcement as an empty marker file in the staging directory, because that writer may finish and never
+//! repeat it.
 
 use std::collections::BTreeSet;
 
@@ -14,17 +15,18 @@ use crate::{
     filesystem::options::PartitionCommit,
 };
 
-/// Stands for the slash in the name of a partition's folder. In values it is escaped.
+/// Replaces `/` when a partition path is used as a marker's file name. Partition values have `#` escaped.
 const SLASH: &str = "#";
-/// The folder of these files in the staging folder.
+/// The subdirectory of the staging directory that holds the announcement markers.
 pub const NOTES: &str = "announced";
 
-/// Says with an empty file that a folder is complete.
+/// Writes an empty success file into a directory.
 pub async fn mark(file_system: &dyn FileSystem, folder: &str, success_file: &str) -> Result<()> {
     write_empty(file_system, &format!("{}/{success_file}", folder.trim_end_matches('/'))).await
 }
 
-/// Marks what is complete by what all writers say with a checkpoint. Doing it twice does the same as once.
+/// Writes a success file for each announced partition that all writers have completed. The call is
+/// idempotent.
 pub async fn mark_complete(
     table: &Location,
     staging: &str,

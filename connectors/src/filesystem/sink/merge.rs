@@ -1,5 +1,7 @@
-//! Several pieces of one format put together into one file, with bounded memory: text end to end, Parquet decoded and encoded again, so
-//! that its row groups are as large as they are to be.
+//! Merges several encoded pieces into one file, using bounded memory.
+//!
+//! CSV and JSON are concatenated. Parquet is decoded and re-encoded, so that row groups reach their full
+//! size.
 
 use std::{ops::Range, sync::Arc};
 
@@ -24,15 +26,13 @@ use crate::{
     options::TableOptions,
 };
 
-/// Rows that are decoded at once.
+/// The batch size for decoding Parquet.
 const BATCH_ROWS: usize = 8192;
 
-/// Bytes of one piece, which is a whole file of its format.
+/// One input of a merge. Its bytes form a complete file in the table's format.
 #[derive(Debug, Clone)]
 pub enum Piece {
-    /// In memory.
     Held(Bytes),
-    /// In a file.
     Stored(Slice),
 }
 
@@ -44,7 +44,7 @@ impl Piece {
         }
     }
 
-    /// Its bytes, in order.
+    /// Streams the piece's bytes in chunks.
     pub fn pieces(self) -> BoxStream<'static, Result<Bytes>> {
         match self {
             Piece::Held(bytes) => stream::iter([Ok(bytes)]).boxed(),
@@ -60,19 +60,16 @@ impl Piece {
     }
 }
 
-/// How pieces are written.
+/// The encoding shared by the pieces and the merged file.
 pub struct Layout<'a> {
-    /// Their format.
     pub format: FileFormat,
-    /// How they are compressed as a whole.
+    /// Whole-file compression, used only for CSV and JSON.
     pub compression: Compression,
-    /// The table's options.
     pub options: TableOptions<'a>,
-    /// Their columns.
     pub schema: &'a SchemaRef,
 }
 
-/// Writes all pieces, one after the other, as one file.
+/// Writes the rows of all pieces, in order, to `output` as one file.
 pub async fn merge(layout: &Layout<'_>, pieces: Vec<Piece>, output: &mut Output) -> Result<()> {
     match layout.format {
         FileFormat::Parquet => merge_parquet(layout, pieces, output).await,
@@ -99,7 +96,7 @@ async fn merge_parquet(layout: &Layout<'_>, pieces: Vec<Piece>, output: &mut Out
     output.write(encoder.finish()?).await
 }
 
-/// A piece as the Parquet reader asks for it.
+/// Adapts a piece to the asynchronous Parquet reader.
 struct ParquetPiece(Piece);
 
 impl AsyncFileReader for ParquetPiece {
@@ -133,7 +130,7 @@ async fn merge_text(layout: &Layout<'_>, pieces: Vec<Piece>, output: &mut Output
     for (number, piece) in pieces.into_iter().enumerate() {
         let url = piece.url();
         let mut plain = decompress::plain(layout.compression, &url, piece.pieces())?;
-        // Each piece has a header of its own; the file has the first one.
+        // Every piece starts with the header. Keep only the first piece's.
         let mut begun = number == 0 || header.is_empty();
         let mut start = BytesMut::new();
         while let Some(bytes) = plain.try_next().await? {
@@ -167,7 +164,7 @@ fn without_header(bytes: Bytes, header: &[u8]) -> Bytes {
     if bytes.starts_with(header) { bytes.slice(header.len()..) } else { bytes }
 }
 
-/// What every file begins with: the names of a CSV file's columns, where the table wants them.
+/// Returns the CSV header line, or no bytes if the files have no header.
 fn header(layout: &Layout<'_>) -> Result<Bytes> {
     if layout.format != FileFormat::Csv || !layout.options.is_set("csv.header") {
         return Ok(Bytes::new());

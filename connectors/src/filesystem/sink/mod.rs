@@ -1,6 +1,8 @@
-//! Writing `filesystem` tables in two phases. Each attempt writes files into its own folder below
-//! `<table>/.staging-<job>/`, which no reader sees; the committer lists all that is to be moved in a manifest, which is the
-//! decision, and then moves it, again and again after a crash, until nothing is left to do.
+//! The `filesystem` sink, which writes with a two-phase commit.
+//!
+//! Each attempt writes into its own directory under `<table>/.staging-<job>/`, which readers skip. The
+//! JobManager then renames the files into the table, after each checkpoint or at the end of the job. The
+//! commit is idempotent, so a new leader can repeat it after a crash.
 
 pub mod committable;
 pub mod staging;

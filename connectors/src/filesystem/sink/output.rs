@@ -1,5 +1,7 @@
-//! The bytes of one file while it is written. Few of them are held, since where they go may be decided when the file is ended; with more
-//! of them the file is begun.
+//! An output file that is created lazily.
+//!
+//! Small outputs stay in memory, because the writer decides only at the next barrier whether they become a
+//! staged file or a part in the checkpoint.
 
 use std::sync::Arc;
 
@@ -10,35 +12,34 @@ use crate::{
     file_system::{FileSystem, FileWriter},
 };
 
-/// A file to be.
+/// Buffers bytes in memory up to a limit, then creates the file and writes through.
 pub struct Output {
     path: String,
     file_system: Arc<dyn FileSystem>,
     held: Vec<Bytes>,
     held_bytes: u64,
-    /// With more bytes than these the file is begun.
+    /// The file is created once the buffer would exceed this size.
     held_bytes_max: u64,
     writer: Option<Box<dyn FileWriter>>,
     bytes: u64,
 }
 
-/// What was written.
+/// A closed output, either still in memory or in a file.
 pub struct Written {
-    /// Where the file is, or would be.
+    /// The file's path. The file exists only if the content is not in memory.
     pub path: String,
-    /// Its bytes, where there is no file.
+    /// The content, if no file was created.
     pub held: Option<Vec<Bytes>>,
-    /// How many they are.
     pub bytes: u64,
 }
 
 impl Output {
-    /// Of a file at a path.
+    /// Creates an output for `path` without touching the file system.
     pub fn new(file_system: Arc<dyn FileSystem>, path: String, held_bytes_max: u64) -> Self {
         Self { path, file_system, held: Vec::new(), held_bytes: 0, held_bytes_max, writer: None, bytes: 0 }
     }
 
-    /// Appends bytes.
+    /// Appends bytes, creating the file if they do not fit in the buffer.
     pub async fn write(&mut self, bytes: Bytes) -> Result<()> {
         if bytes.is_empty() {
             return Ok(());
@@ -62,22 +63,22 @@ impl Output {
         Ok(())
     }
 
-    /// Where the file is, or would be.
+    /// Returns the path of the file, which may not exist yet.
     pub fn path(&self) -> &str {
         &self.path
     }
 
-    /// Bytes that were written.
+    /// Returns the total number of bytes written.
     pub fn bytes(&self) -> u64 {
         self.bytes
     }
 
-    /// Those of them that are in memory.
+    /// Returns the number of bytes buffered in memory.
     pub fn held_bytes(&self) -> usize {
         self.held_bytes as usize
     }
 
-    /// Ends it; a file that was begun is durable.
+    /// Closes the output. If a file was created, it is durable on return.
     pub async fn close(self) -> Result<Written> {
         let Self { path, held, writer, bytes, .. } = self;
         match writer {
@@ -91,7 +92,7 @@ impl Output {
 }
 
 impl Written {
-    /// Makes a file of it, where it is none.
+    /// Writes the content to its file if it is still in memory.
     pub async fn into_file(mut self, file_system: &dyn FileSystem) -> Result<Self> {
         let Some(held) = self.held.take() else { return Ok(self) };
         let mut writer = file_system.create(&self.path).await?;

@@ -1,5 +1,7 @@
-//! Parts: rows of a stream that are durable and not visible yet. A part is a piece of a file among the state of the job's checkpoints, so that it
-//! stays as long as a checkpoint names it, and no longer.
+//! Parts: encoded rows of a streaming job that are durable but not yet committed.
+//!
+//! A part is a byte range of a file in the job's checkpoint directory. Like other state, it lives as long as
+//! a retained checkpoint references it. See `docs/decisions/0009-parts-of-files.md`.
 
 use std::{collections::BTreeMap, sync::Arc};
 
@@ -17,40 +19,39 @@ use crate::{
     file_system::{FileWriter, Location, parent, registry::FileSystems},
 };
 
-/// Bytes of a part that are fetched at once.
+/// The chunk size for reading a part.
 const PIECE_BYTES: u64 = 4 << 20;
 
-/// Rows of one partition of the table.
+/// A reference to encoded rows of one table partition.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Part {
-    /// The file, as a URL.
+    /// The URL of the file that contains the part.
     pub file: String,
-    /// Where the part begins there.
+    /// The part's byte offset in that file.
     pub offset: u64,
-    /// Its bytes.
     pub bytes: u64,
-    /// Its rows.
     pub rows: u64,
-    /// The folder of its partition below the table.
+    /// The partition directory relative to the table.
     pub partition: String,
-    /// When its first row came, in milliseconds since 1970.
+    /// When the first row arrived, in epoch milliseconds.
     pub since_ms: i64,
 }
 
-/// What a writer keeps in a checkpoint.
+/// The checkpointed state of one writer.
 #[derive(Debug, Clone, PartialEq, Eq, Default, Serialize, Deserialize)]
 pub struct WriterState {
-    /// How the parts are written: format and columns.
+    /// Describes the format and columns of the parts, so that a restore can detect a changed table.
     pub layout: String,
-    /// Rows that are not visible.
+    /// The rows that are not committed yet.
     pub parts: Vec<Part>,
-    /// Partitions that are not known to be marked as complete, each with when its first row came, in milliseconds since 1970.
+    /// The partitions still waiting for a success file, each with its first row's arrival in epoch
+    /// milliseconds.
     #[serde(default)]
     pub open: BTreeMap<String, i64>,
 }
 
 impl WriterState {
-    /// As a checkpoint has it; none where there is nothing to keep.
+    /// Serializes the state and lists the files it references. Returns `None` if the state is empty.
     pub fn encode(&self, uid: &str) -> Result<Option<SinkState>> {
         if self.parts.is_empty() && self.open.is_empty() {
             return Ok(None);
@@ -67,7 +68,7 @@ impl WriterState {
         Ok(Some(SinkState { uid: uid.to_owned(), value: value.into(), files }))
     }
 
-    /// Back from a checkpoint.
+    /// Deserializes the state from a checkpoint.
     pub fn decode(state: &SinkState) -> Result<Self> {
         serde_json::from_slice(&state.value).map_err(|error| {
             Error::Internal(format!("the state of `{}` cannot be decoded: {error}", state.uid))
@@ -75,24 +76,21 @@ impl WriterState {
     }
 }
 
-/// Bytes of a file that are read in order.
+/// A readable byte range of a file.
 #[derive(Debug, Clone)]
 pub struct Slice {
-    /// The file.
     pub location: Location,
-    /// Where they begin there.
     pub offset: u64,
-    /// How many they are.
     pub bytes: u64,
 }
 
 impl Slice {
-    /// Those of a part.
+    /// Resolves a part to its byte range.
     pub fn of(file_systems: &FileSystems, part: &Part) -> Result<Self> {
         Ok(Self { location: file_systems.locate(&part.file)?, offset: part.offset, bytes: part.bytes })
     }
 
-    /// Some of them, counted from the first.
+    /// Reads a range, relative to the start of the slice.
     pub async fn range(&self, range: std::ops::Range<u64>) -> Result<Bytes> {
         let url = self.location.url();
         let failed = |error: object_store::Error| Error::from_store("read", &url, error);
@@ -102,7 +100,7 @@ impl Slice {
         self.location.file_system.object_store().get_range(&path, range).await.map_err(failed)
     }
 
-    /// All of them, in pieces.
+    /// Streams the whole slice in chunks.
     pub fn pieces(self) -> BoxStream<'static, Result<Bytes>> {
         let starts: Vec<u64> = (0..self.bytes).step_by(PIECE_BYTES as usize).collect();
         let slice = Arc::new(self);
@@ -115,7 +113,7 @@ impl Slice {
     }
 }
 
-/// A file of parts that is written; it is created with the first one.
+/// Writes parts back to back into one file, which is created on the first append.
 pub struct PartFile {
     location: Location,
     writer: Option<Box<dyn FileWriter>>,
@@ -123,7 +121,7 @@ pub struct PartFile {
 }
 
 impl PartFile {
-    /// The n-th one of an attempt below a checkpoint's folder.
+    /// Prepares an attempt's `n`-th part file under a checkpoint or savepoint directory.
     pub fn new(file_systems: &FileSystems, folder: &str, attempt: Attempt, n: u64) -> Result<Self> {
         let folder = folder.trim_end_matches('/');
         let (vertex, index, number) = (attempt.subtask.vertex.0, attempt.subtask.index, attempt.number);
@@ -131,7 +129,7 @@ impl PartFile {
         Ok(Self { location: file_systems.locate(&url)?, writer: None, bytes: 0 })
     }
 
-    /// Appends the bytes of a part; returns it with its place.
+    /// Appends a part's bytes, and returns the part with its new file, offset and length.
     pub async fn append(&mut self, part: Part, mut pieces: BoxStream<'_, Result<Bytes>>) -> Result<Part> {
         if self.writer.is_none() {
             self.writer = Some(self.location.file_system.create(&self.location.path).await?);
@@ -146,7 +144,8 @@ impl PartFile {
         Ok(Part { file: self.location.url(), offset, bytes: self.bytes - offset, ..part })
     }
 
-    /// Makes this file of one that is there and is one part, where it is in the same file system.
+    /// Renames the file at `path` to become this part file, which avoids a copy. That file must hold exactly
+    /// this part and be on the same file system.
     pub async fn take_over(self, part: Part, path: &str) -> Result<Part> {
         let file_system = &self.location.file_system;
         file_system.create_dirs(parent(&self.location.path)).await?;
@@ -154,12 +153,12 @@ impl PartFile {
         Ok(Part { file: self.location.url(), offset: 0, ..part })
     }
 
-    /// Where it is.
+    /// Returns the location of the file, which may not exist yet.
     pub fn location(&self) -> &Location {
         &self.location
     }
 
-    /// All of it is durable when this returns.
+    /// Closes the file, which makes all appended parts durable.
     pub async fn close(self) -> Result<()> {
         match self.writer {
             Some(mut writer) => writer.close().await,

@@ -1,46 +1,48 @@
-//! When the partitions of a stream's table are complete: by the clock, or when event time has passed them.
+//! Decides when a streaming job has completed a partition, by processing time or by watermark.
 //!
-//! A writer announces a partition at every barrier behind that time until it finds it marked. Whoever commits marks it when no writer keeps rows
-//! of it and event time has passed it in all of them.
+//! Once a partition's trigger fires, a writer announces it at every barrier until it sees the success file.
+//! The committer writes that file when no writer holds uncommitted rows of the partition and, for the
+//! `partition-time` trigger, every active writer's watermark has passed it.
 
 use std::collections::{BTreeMap, BTreeSet};
 
 use super::{committable::Progress, manifest::folder_of, rolling::now_ms};
 use crate::{error::Result, file_system::FileSystem, filesystem::options::PartitionCommit};
 
-/// A writer's partitions that are not known to be marked.
+/// Tracks the partitions of one writer that are waiting for a success file.
 pub struct PartitionCommits {
     commit: PartitionCommit,
     success_file: String,
-    /// Each with when its first row came, in milliseconds since 1970.
+    /// The waiting partitions, each with its first row's arrival in epoch milliseconds.
     pub open: BTreeMap<String, i64>,
     reached_ms: Option<i64>,
     idle: bool,
 }
 
 impl PartitionCommits {
-    /// None are open.
+    /// Creates a tracker with no partitions and no watermark.
     pub fn new(commit: PartitionCommit, success_file: String) -> Self {
         Self { commit, success_file, open: BTreeMap::new(), reached_ms: None, idle: false }
     }
 
-    /// Rows of a partition come.
+    /// Starts tracking a partition that received rows, unless it is already tracked.
     pub fn note(&mut self, partition: &str) -> Result<()> {
         if !self.open.contains_key(partition) {
-            // A name that stands for no time is told now, not when nobody expects it any more.
+            // Fail at the first row if the partition's time cannot be parsed, rather than at a later barrier.
             self.commit.ends_at_ms(partition, 0)?;
             self.open.insert(partition.to_owned(), now_ms());
         }
         Ok(())
     }
 
-    /// Event time has come so far; `None` where nothing is said about it for the time being.
+    /// Updates the watermark. `None` marks the input as idle and keeps the last watermark.
     pub fn event_time(&mut self, reached_ms: Option<i64>) {
         self.idle = reached_ms.is_none();
         self.reached_ms = reached_ms.or(self.reached_ms);
     }
 
-    /// The partitions that are complete and not marked; all of them where nothing more comes.
+    /// Returns the partitions whose trigger has fired and that have no success file yet. `all` fires every
+    /// trigger, for the end of the input.
     pub async fn complete(
         &mut self,
         all: bool,
@@ -54,7 +56,7 @@ impl PartitionCommits {
             }
             let folder = folder_of(table_path, &partition);
             match file_system.status(&format!("{folder}/{}", self.success_file)).await? {
-                // Rows that come late are written like any others.
+                // The partition is already committed. Late rows are written normally.
                 Some(_) => drop(self.open.remove(&partition)),
                 None => complete.push(partition),
             }
@@ -62,14 +64,15 @@ impl PartitionCommits {
         Ok(complete)
     }
 
-    /// What to say with a checkpoint.
+    /// Builds the progress report that goes with a checkpoint.
     pub fn progress(&self, announced: Vec<String>, kept: BTreeSet<String>) -> Progress {
         Progress { announced, kept, reached_ms: self.reached_ms, idle: self.idle }
     }
 }
 
 impl PartitionCommit {
-    /// When a partition is complete: by event time, or by the clock, counted from its first row.
+    /// Returns when the trigger fires: the delay after the partition's time, or after its first row's
+    /// arrival.
     fn ends_at_ms(&self, partition: &str, since_ms: i64) -> Result<Option<i64>> {
         let begins_ms = match &self.time {
             Some(time) => time.of_folder(partition)?,
@@ -80,7 +83,7 @@ impl PartitionCommit {
 
     fn is_past(&self, partition: &str, since_ms: i64, reached_ms: Option<i64>) -> Result<bool> {
         let ends_at_ms = self.ends_at_ms(partition, since_ms)?;
-        // A partition of rows without a time is complete when everything is.
+        // A NULL partition has no time, so only the final watermark completes it.
         let now_ms = if self.time.is_some() { reached_ms } else { Some(now_ms()) };
         Ok(match (ends_at_ms, now_ms) {
             (Some(ends_at_ms), Some(now_ms)) => now_ms > ends_at_ms,
@@ -90,7 +93,7 @@ impl PartitionCommit {
     }
 }
 
-/// Whether a partition that one writer has announced is complete by what all of them say with a checkpoint.
+/// Returns whether an announced partition is complete, given the progress of all writers.
 pub fn is_complete(commit: &PartitionCommit, partition: &str, progress: &[Progress]) -> Result<bool> {
     let awaited = progress.iter().filter(|writer| !writer.idle).map(|writer| writer.reached_ms);
     let reached_ms = awaited.min().unwrap_or(Some(i64::MAX));
@@ -134,7 +137,7 @@ mod tests {
     #[test]
     fn a_partition_is_complete_when_it_is_for_all_writers() {
         const DAY: &str = "day=1970-01-02";
-        // The third day begins.
+        // One millisecond into the third day.
         let past = Some(2 * 86_400_000 + 1);
         let is_complete = |other: Progress| {
             is_complete(&by_day(), DAY, &[writer(&[DAY], &[], past, false), other]).unwrap()

@@ -1,5 +1,5 @@
-//! What a stream's writer has taken and not made visible: the parts of each partition, from checkpoint to checkpoint, until there are enough of them
-//! for a file.
+//! Holds a streaming writer's uncommitted rows as parts, across checkpoints, until the rolling policy turns
+//! them into a file.
 
 use std::{
     collections::BTreeMap,
@@ -20,22 +20,21 @@ use crate::{
     file_system::{Location, registry::FileSystems},
 };
 
-/// With more parts of one partition than these, the newest half of them becomes one: a checkpoint names them all.
+/// If a partition has more parts than this, the newer half is merged into one, because every checkpoint lists
+/// all parts.
 const PARTS_MAX: usize = 64;
 
-/// Rows of one partition whose file was ended.
+/// A closed output of one partition, about to be staged or kept as a part.
 pub struct Closed {
-    /// The folder of the partition below the table.
+    /// The partition directory relative to the table.
     pub partition: String,
-    /// Their bytes.
     pub written: Written,
-    /// How many they are.
     pub rows: u64,
-    /// When the first one came.
+    /// When the first row arrived, in epoch milliseconds.
     pub since_ms: i64,
 }
 
-/// The parts, and where they are kept.
+/// A writer's uncommitted parts, by partition.
 pub struct Rolling {
     file_systems: Arc<FileSystems>,
     uid: String,
@@ -47,7 +46,7 @@ pub struct Rolling {
 }
 
 impl Rolling {
-    /// Those that a checkpoint kept, if the job goes on from one, as parts of this job.
+    /// Opens the writer's parts in the job's checkpoint directory, starting with the restored ones.
     pub async fn open(
         file_systems: &Arc<FileSystems>,
         uid: String,
@@ -68,7 +67,7 @@ impl Rolling {
         Ok(rolling)
     }
 
-    /// Takes parts; those that belong to a savepoint or to another job may go with it, so they are copied.
+    /// Adds restored parts. Parts of a savepoint or of another job are copied, because they may be deleted.
     async fn adopt(&mut self, parts: Vec<Part>) -> Result<()> {
         let mut file = self.next_file()?;
         let own = format!("{}/", self.folder);
@@ -82,30 +81,30 @@ impl Rolling {
         file.close().await
     }
 
-    /// A file for parts, which is created with the first one.
+    /// Returns a new part file, which is created on the first append.
     pub fn next_file(&mut self) -> Result<PartFile> {
         self.next_file += 1;
         PartFile::new(&self.file_systems, &self.folder, self.attempt, self.next_file)
     }
 
-    /// The partitions of which there are rows.
+    /// Iterates over the partitions that have parts.
     pub fn partitions(&self) -> impl Iterator<Item = &String> {
         self.parts.keys()
     }
 
-    /// The bytes of a partition's rows, and when the first of them came.
+    /// Returns the total size of a partition's parts and the arrival time of their oldest row.
     pub fn extent(&self, partition: &str) -> Option<(u64, i64)> {
         let parts = self.parts.get(partition)?;
         let since_ms = parts.iter().map(|part| part.since_ms).min()?;
         Some((parts.iter().map(|part| part.bytes).sum(), since_ms))
     }
 
-    /// Gives a partition's parts away.
+    /// Removes and returns all parts of a partition.
     pub fn take(&mut self, partition: &str) -> Vec<Part> {
         self.parts.remove(partition).unwrap_or_default()
     }
 
-    /// Gives parts of a partition away that are too many, the newest ones.
+    /// Removes and returns the newer half of a partition's parts if it has too many. The caller merges them.
     pub fn take_surplus(&mut self, partition: &str) -> Vec<Part> {
         match self.parts.get_mut(partition) {
             Some(parts) if parts.len() > PARTS_MAX => parts.split_off(PARTS_MAX / 2),
@@ -113,12 +112,15 @@ impl Rolling {
         }
     }
 
-    /// The place of a part's bytes.
+    /// Resolves a part to its byte range.
     pub fn slice(&self, part: &Part) -> Result<Slice> {
         Slice::of(&self.file_systems, part)
     }
 
-    /// Keeps rows as a part: in `file`, or, where they are a file already, as one of its own. `staging` is the table's file system.
+    /// Stores a closed output as a part. `staging` provides the table's file system.
+    ///
+    /// An output that is already a file on the checkpoint file system is renamed. Any other is appended to
+    /// `file`.
     pub async fn keep(&mut self, closed: Closed, file: &mut PartFile, staging: &Location) -> Result<()> {
         let Closed { partition, written, rows, since_ms } = closed;
         let Written { path, held, bytes } = written;
@@ -143,12 +145,13 @@ impl Rolling {
         Ok(())
     }
 
-    /// What a checkpoint keeps, with partitions that are not marked.
+    /// Returns the state for a checkpoint. `open` holds the partitions that are waiting for a success file.
     pub fn state(&self, open: BTreeMap<String, i64>) -> Result<Option<SinkState>> {
         self.encoded(self.parts.values().flatten().cloned().collect(), open)
     }
 
-    /// What a savepoint keeps that the job survives: copies of all that is not visible, in the savepoint's folder.
+    /// Returns the state for a savepoint after which the job keeps running. Copies all parts and all
+    /// uncommitted staged files into the savepoint's directory.
     pub async fn copied(
         &mut self,
         folder: &str,
@@ -185,7 +188,8 @@ impl Rolling {
     }
 }
 
-/// What checkpoints kept of several writers; it must be written as the table's files are now.
+/// Combines the checkpointed states of several writers. Fails if they hold parts whose format or columns
+/// differ from `layout`.
 pub fn restored(states: &[SinkState], layout: String) -> Result<WriterState> {
     let mut all = WriterState { layout, ..WriterState::default() };
     for state in states {
@@ -204,7 +208,7 @@ pub fn restored(states: &[SinkState], layout: String) -> Result<WriterState> {
     Ok(all)
 }
 
-/// The time of the clock, in milliseconds since 1970.
+/// Returns the wall-clock time in epoch milliseconds.
 pub fn now_ms() -> i64 {
     SystemTime::now().duration_since(UNIX_EPOCH).map_or(0, |since| since.as_millis() as i64)
 }

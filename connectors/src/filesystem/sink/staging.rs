@@ -1,25 +1,31 @@
-//! Where files wait for the commit:
-//! `<table>/.staging-<job>/v<vertex>/<subtask>_<attempt>-<partition>/part-<job>-<vertex>-<partition>-<n>.<format>`.
+//! The paths of staged files:
+//!
+//! ```text
+//! <table>/.staging-<job>/v<vertex>/<subtask>_<attempt>-<partition>/
+//!     part-<job>-<vertex>-<partition>-<attempt>-<n>.<format>
+//! ```
+//!
+//! Here `partition` is the index of a partition of the query plan, not a partition of the table.
 
 use thalweg_graph::{Attempt, JobId};
 
-/// The folder of a job in a table.
+/// Returns a job's staging directory within a table.
 pub fn of_job(table_path: &str, job: JobId) -> String {
     format!("{}/.staging-{job}", table_path.trim_end_matches('/'))
 }
 
-/// The folder of one sink of a job: a job may write into one table twice.
+/// Returns one sink's staging directory. A job may have several sinks for the same table.
 pub fn of_sink(table_path: &str, attempt: Attempt) -> String {
     format!("{}/v{}", of_job(table_path, attempt.job), attempt.subtask.vertex.0)
 }
 
-/// The folder of one partition of one attempt.
+/// Returns the staging directory of an attempt's writer for one plan partition.
 pub fn of_writer(table_path: &str, attempt: Attempt, partition: u32) -> String {
     let sink = of_sink(table_path, attempt);
     format!("{sink}/{}_{}-{partition}", attempt.subtask.index, attempt.number)
 }
 
-/// Whether a folder of a sink is of an attempt, or of an earlier one of its subtask.
+/// Returns whether a writer directory's name belongs to this attempt or to an earlier one of its subtask.
 pub fn is_of(folder: &str, attempt: Attempt) -> bool {
     let numbers = folder.split_once('-').and_then(|(attempt, _)| attempt.split_once('_'));
     let numbers =
@@ -28,8 +34,10 @@ pub fn is_of(folder: &str, attempt: Attempt) -> bool {
         .is_some_and(|(index, number): (u32, u32)| index == attempt.subtask.index && number <= attempt.number)
 }
 
-/// The name of a writer's n-th file. No two jobs, vertices, partitions or attempts give the same: of a stream, what an attempt has written
-/// before its last checkpoint stays when the next one begins anew.
+/// Returns the name of a writer's `n`-th file.
+///
+/// The name includes the attempt, because a restarted streaming job counts from 0 again while the files that
+/// earlier attempts committed stay in the table.
 pub fn file_name(attempt: Attempt, partition: u32, n: u32, extension: &str) -> String {
     let job = attempt.job.to_string();
     let (vertex, number) = (attempt.subtask.vertex.0, attempt.number);

@@ -1,4 +1,5 @@
-//! A `filesystem` table as the target of an INSERT: checked when the statement is planned, opened by tasks and by the commit.
+//! Validates and resolves a `filesystem` table as the target of an INSERT, during planning and again in each
+//! task.
 
 use std::sync::Arc;
 
@@ -13,21 +14,19 @@ use crate::{
     format::{FileFormat, csv, encode},
 };
 
-/// Where and how rows are written.
+/// A validated sink with its parsed options and resolved path.
 #[derive(Debug)]
 pub struct Target {
-    /// The sink as planned.
     pub sink: SinkDescriptor,
-    /// The table's options.
     pub options: FilesystemOptions,
-    /// The table's folder.
+    /// The table's root directory.
     pub location: Location,
-    /// The columns of arriving rows, in the table's types.
+    /// The input columns, with the table's types.
     pub row_schema: SchemaRef,
 }
 
 impl Target {
-    /// Checks that rows of `arriving` can be written to the sink in the way that is asked.
+    /// Checks that rows with the given schema can be written to the sink, and resolves its path.
     pub fn of(file_systems: &FileSystems, sink: &SinkDescriptor, arriving: &Schema) -> Result<Self> {
         let options = FilesystemOptions::of(&sink.table)?;
         if matches!(options.format, FileFormat::Avro | FileFormat::Orc) {
@@ -65,7 +64,8 @@ impl Target {
     }
 }
 
-/// The table's columns that rows bring: all, or all but those of the PARTITION clause. Rows bring them in order.
+/// Returns the table columns that the input provides, by position: either all of them, or all except those in
+/// the PARTITION clause.
 fn row_schema(sink: &SinkDescriptor, table: &SchemaRef, arriving: &Schema) -> Result<SchemaRef> {
     if arriving.fields().len() == table.fields().len() {
         return Ok(Arc::clone(table));

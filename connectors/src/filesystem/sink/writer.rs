@@ -1,8 +1,10 @@
-//! Writes the rows of one partition of one attempt into staged files: one open file for each partition of the table that is
-//! met, ended at the target size, or earlier when too many are open or memory is short.
+//! The sink writer of `filesystem` tables, which encodes rows into staged files.
 //!
-//! In a stream with checkpoints a barrier ends all open files. Those that are not large or old enough to be seen are kept as parts
-//! (`rolling`), which a later barrier puts together.
+//! It keeps one file open per table partition. A file is closed at the target size, or earlier if too many
+//! files are open or memory runs out.
+//!
+//! In a streaming job with checkpoints, each barrier closes all open files. Those that are too small and too
+//! recent to commit are kept as parts (see `rolling`) and merged at a later barrier.
 
 use std::{
     collections::{BTreeMap, BTreeSet, HashMap},
@@ -48,34 +50,37 @@ use crate::{
     writer::{Prepared, SinkOutcome, SinkWriter, StreamSink},
 };
 
-/// Files that are open at once; each costs buffers here and, in HDFS, a pipeline of DataNodes.
+/// Each open file costs buffer memory and, on HDFS, a DataNode pipeline.
 const OPEN_FILES_MAX: usize = 64;
-/// Bytes of a file of a stream that are held before the file is begun: the next barrier may make a part of them.
+/// A streaming job buffers this many bytes before it creates a file, because the next barrier may turn them
+/// into a part instead.
 const HELD_BYTES_MAX: u64 = 8 << 20;
 
-/// The writer.
+/// Writes one plan partition of one attempt into staged files.
 pub struct FilesystemWriter {
     target: Target,
     attempt: Attempt,
     partition: u32,
     folder: String,
-    /// The partition columns among those of the rows, and the others.
+    /// The indices of the partition columns in the input.
     partition_positions: Vec<usize>,
     file_positions: Vec<usize>,
     file_schema: SchemaRef,
     converter: Option<RowConverter>,
-    /// By the folder of the table's partition.
+    /// The open files, keyed by partition directory.
     open: HashMap<String, OpenFile>,
     finished: Vec<StagedFile>,
-    /// Of a stream with checkpoints.
+    /// The uncommitted parts. Set only in streaming jobs with checkpoints.
     rolling: Option<Rolling>,
-    /// Of a stream whose partitions are to be marked.
+    /// Set only in streaming jobs that write success files into partitions.
     commits: Option<PartitionCommits>,
-    /// Whether files were handed out to be committed.
+    /// Whether a committable was handed out. If so, `abort` must not delete the whole staging directory.
     handed_out: bool,
-    /// Whether a barrier is through behind which the job ends, and what it reads does not.
+    /// Whether the job is stopping without draining. Its input continues, so open partitions are not
+    /// complete.
     stopped: bool,
     memory: MemoryReservation,
+    /// Counts writes, to find the least recently written file.
     clock: u64,
     next_file: u32,
     bytes_written: u64,
@@ -100,7 +105,7 @@ impl OpenFile {
 }
 
 impl FilesystemWriter {
-    /// Creates the staging folder, so that a missing permission is known before rows are made.
+    /// Opens the writer. It creates the staging directory at once, so that missing permissions fail early.
     pub async fn open(
         target: Target,
         attempt: Attempt,
@@ -150,7 +155,9 @@ impl FilesystemWriter {
         })
     }
 
-    /// In a stream: goes on with what a checkpoint has kept. Where none are taken, that becomes files.
+    /// Sets the writer up for a streaming job and restores its checkpointed state.
+    ///
+    /// If the job takes no checkpoints, the restored parts are staged as files immediately.
     pub async fn go_on(&mut self, file_systems: &Arc<FileSystems>, stream: StreamSink) -> Result<()> {
         let fields = self.file_schema.fields().iter();
         let columns: Vec<String> =
@@ -180,7 +187,7 @@ impl FilesystemWriter {
         &self.target.location.file_system
     }
 
-    /// The rows in the table's types.
+    /// Casts the columns to the table's types.
     fn cast(&self, batch: &RecordBatch) -> Result<RecordBatch> {
         let strict = CastOptions { safe: false, ..Default::default() };
         let columns = batch.columns().iter().zip(self.target.row_schema.fields());
@@ -191,7 +198,7 @@ impl FilesystemWriter {
         cast.map_err(|error| Error::Rows(error.into()))
     }
 
-    /// The rows of each partition of the table, without the columns that the folder's name says.
+    /// Splits a batch by table partition and drops the partition columns.
     fn split(&self, batch: &RecordBatch) -> Result<Vec<(String, RecordBatch)>> {
         let failed = |error: arrow::error::ArrowError| Error::Rows(error.into());
         let in_file = batch.project(&self.file_positions).map_err(failed)?;
@@ -215,12 +222,12 @@ impl FilesystemWriter {
             };
             parts.push((folder, part));
         }
-        // So that every attempt names the same files alike.
+        // Sort, so that every attempt numbers its files in the same order.
         parts.sort_by(|(one, _), (other, _)| one.cmp(other));
         Ok(parts)
     }
 
-    /// The folder for values of the partition columns that rows bring; the PARTITION clause gives the others.
+    /// Returns the partition directory for a row's partition values plus those of the PARTITION clause.
     fn folder_of(&self, values: &[Option<String>]) -> String {
         let keys = &self.target.sink.table.partition_keys;
         let mut brought = values.iter();
@@ -265,7 +272,7 @@ impl FilesystemWriter {
         Ok(())
     }
 
-    /// Tells the pool what is held; where it has no more, ends the largest files.
+    /// Resizes the memory reservation. While the pool refuses, closes the file that buffers the most.
     async fn account(&mut self) -> Result<()> {
         loop {
             let held: usize = self.open.values().map(OpenFile::held_bytes).sum();
@@ -292,13 +299,12 @@ impl FilesystemWriter {
         }
     }
 
-    /// What the names of files end with.
+    /// Returns the file extension, such as `csv.gz`.
     fn ending(&self) -> String {
         let Layout { format, compression, .. } = self.layout();
         format!("{}{}", format.name(), compression.suffix())
     }
 
-    /// The path of the next file.
     fn next_path(&mut self) -> String {
         let name = staging::file_name(self.attempt, self.partition, self.next_file, &self.ending());
         self.next_file += 1;
@@ -314,7 +320,7 @@ impl FilesystemWriter {
         Ok(OpenFile { encoder, output, rows: 0, since_ms: now_ms(), last_written: self.clock })
     }
 
-    /// Ends the open file of a partition.
+    /// Closes the partition's open file, if it has one.
     async fn end(&mut self, folder: &str) -> Result<Option<Closed>> {
         let Some(OpenFile { encoder, mut output, rows, since_ms, .. }) = self.open.remove(folder) else {
             return Ok(None);
@@ -325,7 +331,8 @@ impl FilesystemWriter {
         Ok(Some(Closed { partition: folder.to_owned(), written, rows, since_ms }))
     }
 
-    /// Ends a file that should have become larger.
+    /// Closes a file below the target size. It becomes a part if the job takes checkpoints, else a staged
+    /// file.
     async fn end_early(&mut self, folder: &str) -> Result<()> {
         let Some(closed) = self.end(folder).await? else { return Ok(()) };
         let Some(rolling) = &mut self.rolling else { return self.stage(closed).await };
@@ -334,7 +341,7 @@ impl FilesystemWriter {
         file.close().await
     }
 
-    /// Makes a whole file ready to be committed.
+    /// Writes a closed output to the staging directory and queues it for the next commit.
     async fn stage(&mut self, closed: Closed) -> Result<()> {
         let Closed { partition, written, rows, .. } = closed;
         let Written { path, bytes, .. } = written.into_file(self.file_system().as_ref()).await?;
@@ -342,7 +349,7 @@ impl FilesystemWriter {
         Ok(())
     }
 
-    /// Puts pieces together.
+    /// Merges pieces into a new output. A single piece is copied without re-encoding.
     async fn merged(
         &mut self,
         partition: String,
@@ -364,7 +371,7 @@ impl FilesystemWriter {
         Ok(Closed { partition, written: output.close().await?, rows, since_ms })
     }
 
-    /// Puts the parts of a partition and what was written behind them together.
+    /// Merges a partition's parts and `last`, the output written after them.
     async fn merged_parts(
         &mut self,
         partition: &str,
@@ -399,7 +406,8 @@ impl FilesystemWriter {
         Ok(Some(merged))
     }
 
-    /// Ends all open files and makes files of what is due, or of everything; the rest is kept. Returns the partitions that are complete.
+    /// Closes all open files, stages the partitions that are due and keeps the others as parts. Returns the
+    /// partitions to announce as complete.
     async fn roll(&mut self, due: Due) -> Result<Vec<String>> {
         let complete = match (&mut self.commits, due) {
             (Some(commits), Due::LargeOrOld | Due::All) => {
@@ -440,7 +448,7 @@ impl FilesystemWriter {
         Ok(complete)
     }
 
-    /// Whether the rows of a partition are to become a file now.
+    /// Applies the rolling policy: returns whether the partition's uncommitted rows should become a file.
     fn is_due(&self, partition: &str, ended: Option<&Closed>, due: Due) -> bool {
         if due != Due::LargeOrOld {
             return due == Due::All;
@@ -468,7 +476,7 @@ impl FilesystemWriter {
         Ok(())
     }
 
-    /// Hands on the files that have become ready since the last call, and which partitions are complete.
+    /// Takes the files staged since the last call, and adds the partition commit progress.
     fn staged(&mut self, complete: Vec<String>) -> StagedFiles {
         self.handed_out = true;
         let staging = staging::of_sink(&self.target.location.path, self.attempt);
@@ -484,24 +492,24 @@ impl FilesystemWriter {
         }
     }
 
-    /// The partitions that are not marked, as a checkpoint keeps them.
+    /// Returns the partitions that are waiting for a success file, for the checkpoint.
     fn open_partitions(&self) -> BTreeMap<String, i64> {
         self.commits.as_ref().map(|commits| commits.open.clone()).unwrap_or_default()
     }
 }
 
-/// What a barrier makes files of.
+/// Selects the partitions whose rows a barrier turns into staged files.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 enum Due {
-    /// Of nothing.
+    /// For a savepoint after which the job keeps running.
     Nothing,
-    /// Of the rows of a partition that are many, or have waited for long.
+    /// For a checkpoint: partitions that reached the target size or the rollover interval, or are complete.
     LargeOrOld,
-    /// Of everything.
+    /// For a stop, a drain or the end of the input.
     All,
 }
 
-/// How whole files are compressed; those of other formats are inside, if they are.
+/// Returns the whole-file compression. Parquet, Avro and ORC compress internally instead.
 fn output_compression(format: FileFormat, options: TableOptions<'_>) -> Compression {
     let option = match format {
         FileFormat::Csv => "csv.compression",
@@ -535,7 +543,8 @@ impl SinkWriter for FilesystemWriter {
         self.committable(complete)
     }
 
-    /// A savepoint that the job survives makes nothing visible: the job may go on from a checkpoint before it.
+    /// A savepoint commits nothing if the job keeps running, because the job may later be restored from an
+    /// earlier checkpoint and write the same rows again.
     async fn barrier(&mut self, barrier: &Barrier) -> Result<Prepared> {
         let due = match (barrier.then, &barrier.savepoint) {
             (AfterBarrier::GoOn, None) => Due::LargeOrOld,
@@ -563,7 +572,7 @@ impl SinkWriter for FilesystemWriter {
         Ok(SinkOutcome { committable: Some(committable), bytes_written: self.bytes_written })
     }
 
-    /// What was handed out stays: its checkpoint may be complete.
+    /// Keeps the files that were handed out in a committable, because their checkpoint may have completed.
     async fn abort(mut self: Box<Self>) {
         let mut paths: Vec<String> =
             std::mem::take(&mut self.open).into_values().map(|file| file.output.path().to_owned()).collect();

@@ -1,5 +1,7 @@
-//! Files that are just being closed by whoever writes them. HDFS tells how long such a file is before its last block can be read: the
-//! DataNode that has it has not said so yet.
+//! Waits for a file that its writer is still closing.
+//!
+//! HDFS can list a file's final size before the last block is readable, because the DataNode has not reported
+//! that block yet.
 
 use std::time::Duration;
 
@@ -14,12 +16,12 @@ use crate::{
 
 const FIRST_PAUSE: Duration = Duration::from_millis(20);
 const LONGEST_PAUSE: Duration = Duration::from_secs(10);
-/// A pause that is worth a warning: a DataNode says what it has within milliseconds, as a rule.
+/// Warn once the backoff reaches this. A DataNode normally reports a block within milliseconds.
 const LONG_PAUSE: Duration = Duration::from_secs(1);
-/// A file that cannot be read for so long ends the job.
+/// The read fails if the file stays incomplete for this long.
 const PATIENCE: Duration = Duration::from_secs(600);
 
-/// Waits until all bytes can be read that a file in this file system was listed with.
+/// Waits until the file is readable up to the size it had in the listing.
 pub async fn wait_until_readable(location: &Location, file: &TableFile) -> Result<()> {
     let url = location.file_system.url(&file.status.path);
     let listed = file.status.bytes;
@@ -43,8 +45,10 @@ pub async fn wait_until_readable(location: &Location, file: &TableFile) -> Resul
     Ok(())
 }
 
-/// How many bytes can be read, where those are not all. One that has become shorter since it was listed is not waited for: whoever reads
-/// it finds out.
+/// Returns the readable size if it is less than the listed size.
+///
+/// Returns `None` for a file that has shrunk since the listing: waiting would not help, and the read detects
+/// it.
 async fn lacking(location: &Location, file: &TableFile) -> Result<Option<u64>> {
     let (file_system, status) = (&location.file_system, &file.status);
     let head = file_system.object_store().head(&file.object_meta()?.location).await;

@@ -1,4 +1,6 @@
-//! The files of a watched folder, and the rows of one of them: read as a batch reads it, in the same order whenever it is asked.
+//! Lists a watched directory and reads single files from it with the batch readers.
+//!
+//! A file's rows always come in the same order, so a restored reader can skip the rows it already emitted.
 
 use std::sync::Arc;
 
@@ -27,23 +29,23 @@ use crate::{
     source::OpenReader,
 };
 
-/// Rows of a file, in order.
+/// The batches of one file, in order.
 pub type Rows = BoxStream<'static, Result<RecordBatch>>;
 
-/// How the files of one table are found and read.
+/// Lists and opens the files of one watched table.
 pub struct FileRows {
     table: FilesystemTable,
     format: FileFormat,
     file_systems: Arc<FileSystems>,
     scan: ConnectorScan,
-    /// The columns of the rows to come.
+    /// The schema of the emitted batches.
     schema: SchemaRef,
     session: SessionState,
     context: Arc<TaskContext>,
 }
 
 impl FileRows {
-    /// Of the table that a reader is opened for.
+    /// Resolves the request's table and creates a DataFusion session for reading its files.
     pub fn new(
         file_systems: &Arc<FileSystems>,
         runtime: Arc<RuntimeEnv>,
@@ -55,7 +57,7 @@ impl FileRows {
         let format = options.format;
         let schema = Arc::new(metadata::scan_schema(descriptor)?);
         let table = FilesystemTable::new(descriptor.clone(), options, location, schema)?;
-        // One partition: the rows of a file have one order.
+        // A single partition keeps the row order deterministic.
         let config = SessionConfig::new().with_batch_size(request.batch_rows).with_target_partitions(1);
         let session = SessionStateBuilder::new().with_config(config).with_runtime_env(runtime).build();
         Ok(Self {
@@ -69,7 +71,7 @@ impl FileRows {
         })
     }
 
-    /// The files that are there now and have bytes; none where the folder itself is not there (yet).
+    /// Lists the non-empty files. Returns `None` if the directory does not exist.
     pub async fn list(&self) -> Result<Option<Vec<TableFile>>> {
         match files::list(&self.table.location, &self.table.options, &self.table.descriptor).await {
             Err(Error::NotFound { .. }) => Ok(None),
@@ -77,7 +79,7 @@ impl FileRows {
         }
     }
 
-    /// Opens the rows of a file that was listed, once all of it can be read.
+    /// Waits until a listed file is fully readable, then opens it.
     pub async fn open(&self, file: TableFile) -> Result<Rows> {
         let path = self.table.location.file_system.url(&file.status.path);
         let read = move |error| told(error, &path);

@@ -1,7 +1,8 @@
-//! A folder that is watched: a table without an end, whose new files are read as they come, each once.
+//! Watched directories (`source.monitor-interval`): unbounded tables that read each new file once.
 //!
-//! Every subtask lists the folder, at the same moments of the clock, and reads the files that are its own in the order of their
-//! modification. A file is immutable: it is known by its path, and what comes later under the same path is not read.
+//! Every subtask lists the directory at the same wall-clock instants, and reads the files assigned to it in
+//! order of modification time. Files must be immutable. They are identified by path, so an overwritten file
+//! is not read again.
 
 mod closing;
 mod file_rows;

@@ -1,4 +1,4 @@
-//! A subtask's share of a watched folder, as a stream of rows.
+//! The source reader of a watched directory: a loop that waits, lists, and then reads each new file.
 
 use std::{
     collections::{BTreeMap, HashSet, VecDeque},
@@ -26,28 +26,29 @@ use crate::{
     source::{OpenReader, Share, SourceEvent, SourceReader, SplitPosition},
 };
 
-/// A folder that cannot be listed for so long ends the job. Each listing has had the patience of its file system before.
+/// The reader fails if listings keep failing for this long. Each listing also has the file system's own
+/// retries.
 const LISTING_PATIENCE: Duration = Duration::from_secs(600);
 
-/// Reads what comes into a folder. To who reads it, it is one split.
+/// Reads one subtask's files of a watched directory, and presents them to the task as a single split.
 pub struct WatchedFolder {
     table: String,
     files: Arc<FileRows>,
     share: Share,
     interval: Duration,
-    /// Those that are this subtask's and have something.
+    /// The read progress of this subtask's buckets, created on first use.
     buckets: BTreeMap<u8, Bucket>,
-    /// Files to read, in order.
+    /// The files still to read, in order.
     queue: VecDeque<TableFile>,
     step: Step,
-    /// Whether there was a file.
+    /// Whether `SourceEvent::Begin` was emitted, which happens at the first file.
     begun: bool,
-    /// Whether it was said that there is nothing for the time being.
+    /// Whether `SourceEvent::Idle` was emitted since the last rows.
     idle: bool,
     failing_since: Option<Instant>,
 }
 
-/// What is done now. What is waited for is kept here, so that nothing is lost when a wait is given up.
+/// The reader's current state. It owns the pending future, which makes `next` cancel safe.
 enum Step {
     Waiting(Pin<Box<Sleep>>),
     Listing(BoxFuture<'static, Result<Option<Vec<TableFile>>>>),
@@ -58,11 +59,11 @@ enum Step {
 struct Reading {
     file: UnderWay,
     rows: Rows,
-    /// Rows that were given before the job was restored.
+    /// The number of rows left to skip because they were emitted before the restore.
     skip: u64,
 }
 
-/// Opens a reader of one subtask's share of a table.
+/// Opens one subtask's reader and restores the buckets assigned to it.
 pub async fn open_reader(
     file_systems: &Arc<FileSystems>,
     runtime: Arc<RuntimeEnv>,
@@ -91,7 +92,7 @@ pub async fn open_reader(
         idle: false,
         failing_since: None,
     };
-    // What is there already holds event time back from the start, in every subtask.
+    // List at once, so that existing files hold back the watermark from the start in every subtask.
     if let Some(listed) = reader.files.list().await? {
         reader.take(listed)?;
     }
@@ -100,7 +101,7 @@ pub async fn open_reader(
 }
 
 impl WatchedFolder {
-    /// Queues what is new and forgets what is gone.
+    /// Queues the new files of a listing and forgets the deleted ones.
     fn take(&mut self, listed: Vec<TableFile>) -> Result<()> {
         let mut there = HashSet::with_capacity(listed.len());
         let mut new = Vec::new();
@@ -124,7 +125,7 @@ impl WatchedFolder {
                 )));
             }
         }
-        // What was begun goes first: each bucket has one such file at most.
+        // Resume partly read files first, because a bucket can track only one of them.
         let was_begun = |file: &TableFile| {
             let bucket = self.buckets.get(&FileId::of(&file.status.path).bucket());
             bucket.and_then(Bucket::under_way).is_some_and(|begun| begun.path == file.status.path)
@@ -134,7 +135,7 @@ impl WatchedFolder {
         Ok(())
     }
 
-    /// Opens the next file, or waits until it is time to list again.
+    /// Starts opening the next queued file, or schedules the next listing.
     fn go_on(&mut self) {
         let Some(file) = self.queue.pop_front() else {
             self.step = Step::Waiting(Box::pin(sleep(until_next(self.interval))));
@@ -146,7 +147,7 @@ impl WatchedFolder {
         self.step = Step::Opening(UnderWay { path, bytes, rows: 0 }, Box::pin(opening));
     }
 
-    /// Begins to read a file, behind the rows that were given of it.
+    /// Starts reading a file, resuming after any rows that were already emitted.
     fn begin(&mut self, mut file: UnderWay, rows: Rows) -> Result<()> {
         let bucket = self.buckets.entry(FileId::of(&file.path).bucket()).or_default();
         let begun = bucket.under_way().filter(|begun| begun.path == file.path);
@@ -182,7 +183,7 @@ impl WatchedFolder {
         Ok(())
     }
 
-    /// What comes of the next rows of the file that is read; nothing where all of them were given before.
+    /// Records a batch's progress and returns its event. Returns `None` if all its rows were already emitted.
     fn read(&mut self, batch: RecordBatch) -> Option<SourceEvent> {
         let Step::Reading(reading) = &mut self.step else { return None };
         let left_out = reading.skip.min(batch.num_rows() as u64);
@@ -198,7 +199,7 @@ impl WatchedFolder {
         Some(SourceEvent::Rows { split: 0, batch })
     }
 
-    /// The file that is read has come to its end.
+    /// Marks the current file as read and moves on to the next.
     fn finish(&mut self) -> Result<()> {
         if let Step::Reading(Reading { file, skip, .. }) = &self.step {
             if *skip > 0 {
@@ -211,7 +212,7 @@ impl WatchedFolder {
         Ok(())
     }
 
-    /// What there is to say before there are rows.
+    /// Returns a `Begin` or `Idle` event if one is due.
     fn announce(&mut self) -> Option<SourceEvent> {
         let waits = matches!(self.step, Step::Waiting(_));
         if !waits && !std::mem::replace(&mut self.begun, true) {
@@ -230,7 +231,8 @@ fn replaced(file: &UnderWay, found: &str) -> Error {
     ))
 }
 
-/// Subtasks list at the same moments, so that files which came together are read together.
+/// Returns the time until the next multiple of `interval` on the wall clock. Subtasks list at the same
+/// instants, so that files which arrive together are read together.
 fn until_next(interval: Duration) -> Duration {
     let interval_ns = interval.as_nanos().max(1);
     let now_ns = SystemTime::now().duration_since(UNIX_EPOCH).unwrap_or_default().as_nanos();

@@ -1,5 +1,7 @@
-//! `avro`: a record is an Avro datum without a header. Its schema is that of the table's columns, as in Flink: a record of all
-//! of them in order, a column that may be NULL being a union of null and its type.
+//! The `avro` record format: one binary Avro datum without a header.
+//!
+//! As in Flink, the Avro schema is derived from the table. It is a record of all columns in order, and a
+//! nullable column is a union of null and its type.
 
 use std::sync::Arc;
 
@@ -18,10 +20,11 @@ use bytes::Bytes;
 use super::{DecodeRecords, Decoded, EncodeRecords, plain, project};
 use crate::error::{Error, Result};
 
-/// Decodes data.
+/// Decodes Avro datums into batches.
 pub struct AvroRecords {
     schema: AvroSchema,
-    /// What the reader wants before each datum: it tells data by the schema's fingerprint.
+    /// The single-object header (magic and schema fingerprint), which `arrow-avro` requires before each
+    /// datum.
     prefix: Vec<u8>,
     fingerprint: Fingerprint,
     wanted: Vec<usize>,
@@ -29,7 +32,7 @@ pub struct AvroRecords {
     buffer: Vec<u8>,
 }
 
-/// The columns in layouts that the Avro writer knows.
+/// Replaces string views with plain strings, which the Avro writer supports.
 fn avro_columns(schema: &SchemaRef) -> SchemaRef {
     let field = |field: &Arc<Field>| match field.data_type() {
         DataType::Utf8View => field.as_ref().clone().with_data_type(DataType::Utf8),
@@ -46,7 +49,7 @@ fn avro_schema(schema: &SchemaRef) -> Result<AvroSchema> {
 }
 
 impl AvroRecords {
-    /// For the columns at `wanted` of data with the columns of `file`.
+    /// Creates a decoder for records with the schema `file`, projected to the columns in `wanted`.
     pub fn new(file: &SchemaRef, wanted: &[usize]) -> Result<Self> {
         let schema = avro_schema(file)?;
         let fingerprint =
@@ -67,7 +70,7 @@ impl AvroRecords {
         store.register(self.schema.clone()).map_err(plain)?;
         ReaderBuilder::new()
             .with_batch_size(batch_rows)
-            // Its views of texts lose NULLs (arrow-avro 59.3): texts are made views below.
+            // arrow-avro 59.3 loses NULLs in string views, so read plain strings and cast them later.
             .with_utf8_view(false)
             .with_writer_schema_store(store)
             .with_active_fingerprint(self.fingerprint)
@@ -91,7 +94,7 @@ impl DecodeRecords for AvroRecords {
             self.buffer.extend_from_slice(&self.prefix);
             self.buffer.extend_from_slice(record);
             let read = decoder.decode(&self.buffer).map_err(plain)?;
-            // A datum that is too short waits for more bytes, which no record has.
+            // Unconsumed bytes mean that the datum is truncated or has trailing data.
             if read < self.buffer.len() {
                 let of = record.len();
                 let read = read.saturating_sub(self.prefix.len());
@@ -112,14 +115,14 @@ impl DecodeRecords for AvroRecords {
     }
 }
 
-/// Encodes rows as data.
+/// Encodes each row as an Avro datum.
 pub struct AvroRecordEncoder {
     encoder: Encoder,
     columns: SchemaRef,
 }
 
 impl AvroRecordEncoder {
-    /// Of rows with `schema`.
+    /// Creates the encoder. Fails if a column's type has no Avro equivalent.
     pub fn new(schema: &SchemaRef) -> Result<Self> {
         avro_schema(schema)?;
         let columns = avro_columns(schema);
@@ -178,8 +181,8 @@ mod tests {
     fn data_are_as_the_specification_says() {
         let rows = rows();
         let records = AvroRecordEncoder::new(&rows.schema()).unwrap().encode(&rows, None).unwrap();
-        // Zigzag numbers; a union's branch before its value (0 is null), a text's length before its bytes, a decimal as the
-        // shortest big-endian bytes or as many as its precision needs.
+        // Integers are zigzag-encoded. A union starts with its branch (0 is null) and a string with its
+        // length. The decimal is not compared, because it may be minimal or padded to its precision.
         assert_eq!(&records[0][..9], [2, 2, 4, b'a', b'b', 2, 6, 2, 8]);
         assert_eq!(&records[1][..], [127, 0, 0, 0, 0]);
         let mut decoder = AvroRecords::new(&rows.schema(), &[0, 1, 2, 3, 4]).unwrap();

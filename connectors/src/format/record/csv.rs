@@ -1,4 +1,4 @@
-//! `csv`: a record is one line of delimited text.
+//! The `csv` record format: one CSV line per record, using the file format's decoder and encoder.
 
 use arrow::{
     array::{Int64Array, RecordBatch},
@@ -19,13 +19,13 @@ use crate::{
     options::TableOptions,
 };
 
-/// Decodes lines.
+/// Decodes CSV records into batches.
 pub struct CsvRecords {
     decoder: CsvDecoder,
 }
 
 impl CsvRecords {
-    /// For the columns at `wanted` of lines with the columns of `file`.
+    /// Creates a decoder for records with the schema `file`, projected to the columns in `wanted`.
     pub fn new(options: TableOptions<'_>, file: &SchemaRef, wanted: &[usize]) -> Result<Self> {
         check_columns(file)?;
         Ok(Self { decoder: CsvDecoder::new(CsvOptions::of(options), file, wanted.to_vec())? })
@@ -52,14 +52,14 @@ impl DecodeRecords for CsvRecords {
     }
 }
 
-/// Encodes rows as lines.
+/// Encodes each row as a CSV line without the trailing newline.
 pub struct CsvRecordEncoder {
     encoder: Box<dyn encode::EncodeFile>,
     quoting: Quoting,
 }
 
 impl CsvRecordEncoder {
-    /// Of rows with `schema`.
+    /// Creates the encoder. Fails if a column has a nested type.
     pub fn new(options: TableOptions<'_>, schema: &SchemaRef) -> Result<Self> {
         check_columns(schema)?;
         let csv = CsvOptions::of(options);

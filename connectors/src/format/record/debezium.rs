@@ -1,5 +1,7 @@
-//! `debezium-json`: a record is an envelope `{"before": row, "after": row, "op": "c" | "r" | "u" | "d"}`, one changed row.
-//! An update is the old row taken away and the new one put there.
+//! The `debezium-json` changelog format.
+//!
+//! Each record is an envelope `{"before": row, "after": row, "op": "c" | "r" | "u" | "d"}`. An update becomes
+//! a retraction of the old row and an insertion of the new one.
 
 use std::sync::Arc;
 
@@ -25,17 +27,18 @@ use crate::{
     options::TableOptions,
 };
 
-/// Decodes envelopes.
+/// Decodes Debezium envelopes into weighted rows.
 pub struct DebeziumRecords {
     rows: SchemaRef,
     envelope: SchemaRef,
-    /// Whether the envelope stands in the field `payload`, beside its schema.
+    /// Whether the envelope is nested in a `payload` field (`debezium-json.schema-include`).
     has_schema: bool,
 }
 
-/// The envelope around rows with `columns`.
+/// Returns the fields of an envelope whose rows have `columns`.
 fn envelope(columns: &Fields) -> Fields {
-    // An old row may hold its key alone: what a column must not be holds for new rows, and is checked there.
+    // A `before` row may hold only its key, so parse all columns as nullable. NOT NULL is checked when the
+    // output batch is built.
     let nullable = |field: &Arc<Field>| field.as_ref().clone().with_nullable(true);
     let row = DataType::Struct(columns.iter().map(nullable).collect());
     Fields::from(vec![
@@ -46,7 +49,7 @@ fn envelope(columns: &Fields) -> Fields {
 }
 
 impl DebeziumRecords {
-    /// For the columns at `wanted`.
+    /// Creates a decoder for rows with the schema `file`, projected to the columns in `wanted`.
     pub fn new(options: TableOptions<'_>, file: &SchemaRef, wanted: &[usize]) -> Result<Self> {
         let rows = project(file, wanted)?;
         let has_schema = options.is_set("debezium-json.schema-include");
@@ -59,7 +62,7 @@ impl DebeziumRecords {
     }
 }
 
-/// Picks rows out of all `before`s followed by all `after`s.
+/// The rows to emit, as indices into all `before` rows followed by all `after` rows.
 #[derive(Default)]
 struct Picked {
     positions: Vec<u32>,
@@ -130,7 +133,7 @@ impl DecodeRecords for DebeziumRecords {
     }
 }
 
-/// Encodes changes: a new row as `c`, an old one as `d`, as Flink does.
+/// Encodes an insertion as `c` and a retraction as `d`, as Flink does.
 pub struct DebeziumEncoder {
     envelope: SchemaRef,
     rows: Fields,
@@ -138,7 +141,7 @@ pub struct DebeziumEncoder {
 }
 
 impl DebeziumEncoder {
-    /// Of rows with `schema`.
+    /// Creates an encoder for rows with `schema`, which excludes the weight column.
     pub fn new(options: TableOptions<'_>, schema: &SchemaRef) -> Self {
         let fields = envelope(schema.fields());
         let rows = match fields[0].data_type() {

@@ -1,4 +1,4 @@
-//! `json`: a record is one object, its fields by the columns' names.
+//! The `json` record format: one object per record, with fields matched to columns by name.
 
 use std::sync::Arc;
 
@@ -18,14 +18,14 @@ use crate::{
     options::TableOptions,
 };
 
-/// Decodes objects.
+/// Decodes JSON records into batches.
 pub struct JsonRecords {
     schema: SchemaRef,
     fail_on_missing_field: bool,
 }
 
 impl JsonRecords {
-    /// For the columns at `wanted`.
+    /// Creates a decoder for the columns of `file` whose indices are in `wanted`.
     pub fn new(options: TableOptions<'_>, file: &SchemaRef, wanted: &[usize]) -> Result<Self> {
         let fail_on_missing_field = options.is_set("json.fail-on-missing-field");
         Ok(Self { schema: project(file, wanted)?, fail_on_missing_field })
@@ -40,14 +40,14 @@ impl JsonRecords {
     }
 }
 
-/// The rows of objects, one each.
+/// Decodes one row per record. Fails unless each record holds exactly one object.
 pub fn objects(schema: &SchemaRef, records: &[&[u8]]) -> Result<RecordBatch, String> {
     if records.is_empty() {
         return Ok(RecordBatch::new_empty(Arc::clone(schema)));
     }
     let reason = |error: ArrowError| plain(error);
     let mut decoder = ReaderBuilder::new(Arc::clone(schema))
-        // One more than there are records: a full decoder would leave the second of two objects in one record unread.
+        // Leave room for one extra row, or a second object in the last record would go unnoticed.
         .with_batch_size(records.len() + 1)
         .with_coerce_primitive(true)
         .build_decoder()
@@ -80,14 +80,14 @@ impl DecodeRecords for JsonRecords {
     }
 }
 
-/// Encodes rows as objects.
+/// Encodes each row as a JSON object.
 pub struct JsonRecordEncoder {
     timestamp_format: &'static str,
     explicit_nulls: bool,
 }
 
 impl JsonRecordEncoder {
-    /// Of a table.
+    /// Creates an encoder from a table's `json.*` options.
     pub fn new(options: TableOptions<'_>) -> Self {
         Self {
             timestamp_format: json_timestamp_format(options, "json.timestamp-format.standard"),
@@ -95,7 +95,8 @@ impl JsonRecordEncoder {
         }
     }
 
-    /// With these settings.
+    /// Creates an encoder with a chrono timestamp format. NULL fields are omitted unless `explicit_nulls` is
+    /// set.
     pub fn with(timestamp_format: &'static str, explicit_nulls: bool) -> Self {
         Self { timestamp_format, explicit_nulls }
     }
@@ -112,7 +113,7 @@ impl EncodeRecords for JsonRecordEncoder {
         let written = writer.write(rows).and_then(|()| writer.finish());
         written.map_err(|error| Error::Rows(error.into()))?;
         drop(writer);
-        // A newline inside a JSON string is written `\n`: every newline ends an object.
+        // JSON escapes newlines inside strings, so every raw newline ends an object.
         let text = Bytes::from(text);
         let mut records = Vec::with_capacity(rows.num_rows());
         let mut start = 0;

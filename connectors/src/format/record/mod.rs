@@ -1,7 +1,7 @@
-//! Formats of single records, as Kafka carries them: the bytes of one record to a row's columns and back, many records at a time.
+//! Record formats, which convert between Kafka keys or values and rows, many records per call.
 //!
-//! A changelog format (`debezium-json`) turns a record into any number of rows, each with a weight: +1 for a row that is there
-//! from now on, -1 for one that was there until now.
+//! A changelog format (`debezium-json`) may turn one record into several rows. Each has a weight: +1 for an
+//! insertion and -1 for a retraction.
 
 mod salvage;
 mod json;
@@ -28,18 +28,16 @@ use crate::{
     options::TableOptions,
 };
 
-/// A format of records by its option value.
+/// The `format`, `key.format` or `value.format` option of a Kafka table.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum RecordFormat {
-    /// One JSON object.
     Json,
-    /// One line of delimited text.
     Csv,
-    /// An Avro datum without a header, of the schema that the columns have.
+    /// An Avro datum without a header, whose schema is derived from the columns.
     Avro,
-    /// One value: the whole record is one column.
+    /// The whole record is the value of a single column.
     Raw,
-    /// Debezium's envelope of changed rows, in JSON.
+    /// Debezium change events in JSON.
     DebeziumJson,
 }
 
@@ -52,7 +50,7 @@ const NAMES: &[(&str, RecordFormat)] = &[
 ];
 
 impl RecordFormat {
-    /// The format that a table names.
+    /// Parses a format option. The error suggests a similar name.
     pub fn parse(name: &str) -> Result<Self> {
         if let Some((_, format)) = NAMES.iter().find(|(known, _)| *known == name) {
             return Ok(*format);
@@ -64,50 +62,51 @@ impl RecordFormat {
         }))
     }
 
-    /// Its name.
+    /// Returns the format's name as written in options.
     pub fn name(self) -> &'static str {
         NAMES.iter().find(|(_, format)| *format == self).map_or("", |(name, _)| name)
     }
 
-    /// Whether its records are changes of rows.
+    /// Returns whether the format can represent retractions.
     pub fn is_changelog(self) -> bool {
         self == RecordFormat::DebeziumJson
     }
 }
 
-/// The rows of some records.
+/// The rows decoded from a group of records.
 #[derive(Debug, Clone)]
 pub struct Decoded {
-    /// The rows.
     pub rows: RecordBatch,
-    /// In a changelog: what becomes of each row. Elsewhere each record is one row.
+    /// Set only by changelog formats. Other formats produce exactly one row per record.
     pub changes: Option<RowChanges>,
 }
 
-/// What becomes of the rows of a changelog.
+/// The source record and the weight of each row that a changelog format decoded.
 #[derive(Debug, Clone, Default)]
 pub struct RowChanges {
-    /// The record that each row comes from, by its position; ascending.
+    /// For each row, the index of its record. The indices never decrease.
     pub origins: Vec<u32>,
-    /// +1 or -1 for each row.
+    /// For each row, +1 (insertion) or -1 (retraction).
     pub weights: Vec<i64>,
 }
 
-/// Turns records into rows.
+/// Decodes Kafka keys or values into rows.
 pub trait DecodeRecords: Send {
-    /// The format's name.
+    /// Returns the format's name, for error messages.
     fn format(&self) -> &'static str;
-    /// The rows of records. One malformed record fails the call; the text says what was expected and found.
+    /// Decodes all records, or fails with a reason if any is malformed. Use [`salvage()`] to find out which.
     fn decode(&mut self, records: &[&[u8]]) -> Result<Decoded, String>;
 }
 
-/// Turns rows into records.
+/// Encodes rows as Kafka keys or values.
 pub trait EncodeRecords: Send {
-    /// One record for each row; in a changelog format one for each change, where `weights` are those of the rows.
+    /// Returns one record per row. A changelog format instead returns one record per unit of each row's
+    /// weight.
     fn encode(&mut self, rows: &RecordBatch, weights: Option<&Int64Array>) -> Result<Vec<Bytes>>;
 }
 
-/// A decoder of the columns of `file` that stand at `wanted` (ascending); a record holds all columns of `file`.
+/// Creates a decoder for records with the schema `file`. `wanted` lists the indices of the columns to return,
+/// in ascending order.
 pub fn decoder(
     format: RecordFormat,
     options: TableOptions<'_>,
@@ -123,7 +122,7 @@ pub fn decoder(
     })
 }
 
-/// An encoder of rows with `schema`.
+/// Creates an encoder. Fails if the format cannot represent `schema`.
 pub fn encoder(
     format: RecordFormat,
     options: TableOptions<'_>,
@@ -138,18 +137,17 @@ pub fn encoder(
     })
 }
 
-/// Checks that columns can stand in records of the format.
+/// Checks that the format can represent the schema's columns.
 pub fn check(format: RecordFormat, options: TableOptions<'_>, schema: &SchemaRef) -> Result<()> {
     let all: Vec<usize> = (0..schema.fields().len()).collect();
     decoder(format, options, schema, &all).map(|_| ())
 }
 
-/// The columns of `schema` at `wanted`.
 fn project(schema: &SchemaRef, wanted: &[usize]) -> Result<SchemaRef> {
     schema.project(wanted).map(SchemaRef::new).map_err(|error| Error::Rows(error.into()))
 }
 
-/// A message of Arrow without the name of its error.
+/// Strips a prefix such as `Json error: ` from an Arrow message.
 fn plain(error: impl std::fmt::Display) -> String {
     let text = error.to_string();
     text.split_once("error: ").map_or(text.clone(), |(_, reason)| reason.to_owned())

@@ -1,4 +1,4 @@
-//! The options of each format of records, by Flink's names.
+//! The options of each record format, with Flink's names.
 
 use super::RecordFormat;
 use crate::{
@@ -24,7 +24,7 @@ const DEBEZIUM: &[Known] = &[
     known("debezium-json.map-null-key.literal", Takes::Refused("keys of maps cannot be NULL")),
 ];
 
-/// The options of a format.
+/// Returns the options that a record format accepts.
 pub fn of(format: RecordFormat) -> &'static [Known] {
     match format {
         RecordFormat::Json => format::options::of(FileFormat::Json),

@@ -1,4 +1,4 @@
-//! `raw`: a record is the value of one column: text, bytes, a number or a boolean.
+//! The `raw` record format: the record is a single string, byte array, number or boolean.
 
 use std::sync::Arc;
 
@@ -32,7 +32,7 @@ impl Layout {
         Self { is_little_endian: endianness.eq_ignore_ascii_case("little-endian") }
     }
 
-    /// The bytes of a number in this machine's order, as this layout has them, or the other way round.
+    /// Converts between native and configured byte order, in either direction.
     fn ordered(self, bytes: &mut [u8]) {
         if self.is_little_endian != cfg!(target_endian = "little") {
             bytes.reverse();
@@ -59,7 +59,7 @@ fn check(schema: &SchemaRef) -> Result<()> {
     }
 }
 
-/// Decodes values.
+/// Decodes raw records into a single column.
 pub struct RawRecords {
     layout: Layout,
     value: DataType,
@@ -67,7 +67,7 @@ pub struct RawRecords {
 }
 
 impl RawRecords {
-    /// For the one column of `file`, if it is wanted.
+    /// Creates the decoder. `file` must have exactly one column, and `wanted` is `[0]` or empty.
     pub fn new(options: TableOptions<'_>, file: &SchemaRef, wanted: &[usize]) -> Result<Self> {
         check(file)?;
         let value = file.field(0).data_type().clone();
@@ -131,13 +131,13 @@ impl DecodeRecords for RawRecords {
     }
 }
 
-/// Encodes values.
+/// Encodes a single column as raw records. NULL is an error.
 pub struct RawRecordEncoder {
     layout: Layout,
 }
 
 impl RawRecordEncoder {
-    /// Of rows with the one column of `schema`.
+    /// Creates the encoder. `schema` must have exactly one column of a supported type.
     pub fn new(options: TableOptions<'_>, schema: &SchemaRef) -> Result<Self> {
         check(schema)?;
         Ok(Self { layout: Layout::of(options) })

@@ -1,32 +1,33 @@
-//! Finds the malformed among many records: halves the records until each failure stands alone, so that a few bad ones cost a few
-//! calls more and the good ones stay in large batches.
+//! Isolates malformed records by bisection.
+//!
+//! A group that fails to decode is halved until each failure is a single record. A few bad records therefore
+//! cost only a few extra calls, and the good ones are still decoded in bulk.
 
 use arrow::compute::concat_batches;
 
 use super::{DecodeRecords, Decoded, RowChanges};
 use crate::error::{Error, Result};
 
-/// A record that cannot be read.
+/// A record that failed to decode.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Malformed {
-    /// Which of the records.
+    /// The record's index in the input.
     pub record: usize,
-    /// What was expected and found.
     pub reason: String,
 }
 
-/// The rows of those records that can be read.
+/// The rows of the valid records, and a list of the malformed ones.
 #[derive(Debug)]
 pub struct Salvaged {
-    /// The rows; none where no record could be read.
+    /// `None` if every record is malformed.
     pub decoded: Option<Decoded>,
-    /// The record that each row comes from; `None` where row n is record n.
+    /// For each row, the index of its record. `None` if row `n` comes from record `n`.
     pub origins: Option<Vec<u32>>,
-    /// The records that cannot be read, ascending.
+    /// The malformed records, in input order.
     pub malformed: Vec<Malformed>,
 }
 
-/// Decodes what can be decoded of some records.
+/// Decodes the valid records in order and reports the malformed ones.
 pub fn salvage(decoder: &mut dyn DecodeRecords, records: &[&[u8]]) -> Result<Salvaged> {
     let mut parts = Vec::new();
     let mut malformed = Vec::new();

@@ -1,4 +1,4 @@
-//! Rows that wait to be written together, and their way into the database, with all its obstacles.
+//! The background task of the `jdbc` sink: buffers rows, flushes them by count or time, and retries failures.
 
 use std::time::Duration;
 
@@ -12,43 +12,43 @@ use tokio::{
 use super::{super::options::JdbcOptions, changes::Changes, target::Target};
 use crate::error::{Error, Result};
 
-/// How long is waited before rows are tried again; twice as long each time.
+/// The delay before the first retry. It doubles with each further retry.
 const RETRY_DELAY: Duration = Duration::from_millis(200);
 
-/// The most that is said of a row that is refused.
+/// The length at which a rejected row is truncated in the error.
 const SHOWN_CHARACTERS: usize = 300;
 
-/// What a writer tells its buffer.
+/// A command from the writer to its buffer.
 pub enum Order {
-    /// Takes rows.
     Rows(RecordBatch),
-    /// Writes all that it has, and then says so.
+    /// Writes all buffered rows, then signals the sender.
     Flush(oneshot::Sender<()>),
 }
 
-/// Rows that wait.
+/// The rows waiting to be written, and the connection that writes them.
 pub struct Buffer {
     options: JdbcOptions,
-    /// The columns that are written, and the places of the primary key among them.
+    /// The columns to write, without the weight.
     schema: SchemaRef,
     key: Vec<usize>,
-    /// The connection, while there is one.
+    /// `None` after a failure, until the retry reconnects.
     target: Option<Target>,
     batches: Vec<RecordBatch>,
     rows: usize,
-    /// When the first of them came.
+    /// When the oldest buffered row arrived.
     since: Option<Instant>,
+    /// The encoded size of all parameters sent so far.
     bytes_written: u64,
 }
 
 impl Buffer {
-    /// An empty one. Connects, to tell at once what does not fit.
+    /// Connects at once, so that schema errors show early. `key` holds the primary key's column indices.
     pub async fn open(options: JdbcOptions, schema: SchemaRef, key: Vec<usize>) -> Result<Self> {
         let target = Some(Target::open(&options, &schema, &key).await?);
         Ok(Self { options, schema, key, target, batches: Vec::new(), rows: 0, since: None, bytes_written: 0 })
     }
 
-    /// Does what it is told until there are no more orders; returns how many bytes were written.
+    /// Handles commands until the channel closes, then flushes and returns the number of bytes written.
     pub async fn run(mut self, mut orders: mpsc::Receiver<Order>) -> Result<u64> {
         loop {
             let due = self.since.zip(self.options.flush_interval).map(|(since, interval)| since + interval);
@@ -64,7 +64,7 @@ impl Buffer {
                     }
                     Some(Order::Flush(done)) => {
                         self.flush().await?;
-                        // Who does not wait any more need not know.
+                        // The writer may have stopped waiting.
                         let _ = done.send(());
                     }
                     None => {
@@ -110,7 +110,7 @@ impl Buffer {
             Some(target) => target,
             none => none.insert(Target::open(&self.options, &self.schema, &self.key).await?),
         };
-        // Keys go first: what else must be unique may be free only then.
+        // Delete first: that may free a value which a new row needs in another unique column.
         if changes.gone.num_rows() > 0 {
             self.bytes_written += target.delete(&changes.gone).await?;
         }
@@ -120,7 +120,8 @@ impl Buffer {
         Ok(())
     }
 
-    /// The refusal of rows with the one that is to blame: the database seldom names it. Found by halves that are tried and taken back.
+    /// Adds the offending row to the error, since PostgreSQL rarely names it. Finds the row by bisection, in
+    /// transactions that are rolled back.
     async fn with_row(&mut self, error: Error, mut rows: RecordBatch) -> Error {
         let Some(target) = &mut self.target else { return error };
         if rows.num_rows() == 0 || !target.refuses(&rows).await {
@@ -132,7 +133,7 @@ impl Buffer {
             rows = match target.refuses(&first).await {
                 true => first,
                 false if target.refuses(&second).await => second,
-                // It is only together that they do not fit.
+                // Each half succeeds alone, so no single row is at fault.
                 false => return error,
             };
         }
@@ -140,7 +141,7 @@ impl Buffer {
     }
 }
 
-/// The first row, with the names of its columns.
+/// Formats the first row as `(name = value, ...)`.
 fn shown(rows: &RecordBatch) -> String {
     let schema = rows.schema();
     let cells = schema.fields().iter().zip(rows.columns()).map(|(field, column)| {

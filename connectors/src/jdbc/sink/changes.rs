@@ -1,4 +1,4 @@
-//! What rows that wait come to: those that are to be put in, and the keys of those that are to be taken out.
+//! Compacts the buffered changelog into rows to upsert and keys to delete.
 
 use std::sync::Arc;
 
@@ -15,18 +15,18 @@ use crate::{
     last_rows::last_of_each_key,
 };
 
-/// Changes of a table.
+/// The net effect of the buffered rows on the table.
 #[derive(Debug)]
 pub struct Changes {
-    /// Rows to be put in, or into the places of those with their keys.
+    /// The rows to insert or upsert.
     pub put: RecordBatch,
-    /// Keys to be taken out; none of them is among the others.
+    /// The keys to delete. None of them is also upserted.
     pub gone: RecordBatch,
 }
 
 impl Changes {
-    /// What batches of rows come to. With a key there is one row for each, in the order of keys: writers side by side then wait for each
-    /// other and not in a circle.
+    /// Keeps one change per key, sorted by key so that parallel writers lock rows in the same order and do
+    /// not deadlock. Without a key, every row is inserted.
     pub fn of(batches: &[RecordBatch], schema: &SchemaRef, key: &[usize]) -> Result<Self> {
         let arrow = |error: arrow::error::ArrowError| Error::Rows(error.into());
         let own: Vec<usize> = (0..schema.fields().len()).collect();
@@ -53,7 +53,7 @@ impl Changes {
     }
 }
 
-/// Values as bytes that can be compared.
+/// Converts columns to Arrow's comparable row format.
 fn encoded(columns: &[ArrayRef]) -> Result<arrow::row::Rows> {
     let fields = columns.iter().map(|column| SortField::new(column.data_type().clone())).collect();
     let rows = RowConverter::new(fields).and_then(|converter| converter.convert_columns(columns));

@@ -1,6 +1,8 @@
-//! Rows into a table of a database: inserted, or, where the table here has a primary key, put into the place of those with their key.
+//! The at-least-once `jdbc` sink. It inserts rows, or upserts and deletes them if the table has a primary
+//! key.
 //!
-//! `writer` (what a task calls) `-> buffer` (rows that wait, and when they go) `-> changes` (what they come to) `-> target` (statements).
+//! A task calls `writer`, which passes rows to `buffer`. Each flush compacts them in `changes` and runs the
+//! statements in `target`.
 
 mod target;
 mod changes;
@@ -36,7 +38,7 @@ pub fn validate(sink: &SinkDescriptor, schema: &Schema) -> Result<()> {
     }
 }
 
-/// Opens a writer. The database is reached when its first rows are written, or at once to tell early what does not fit.
+/// Opens a writer. It connects at once, so that schema errors show before any row is written.
 pub async fn open(sink: &SinkDescriptor, schema: &Schema) -> Result<Box<dyn SinkWriter>> {
     Ok(Box::new(writer::JdbcWriter::open(sink, schema).await?))
 }

@@ -1,4 +1,4 @@
-//! The statements that change a table, prepared: each takes any number of rows, a column at a time.
+//! The sink's prepared INSERT and DELETE statements. Each takes one array parameter per column.
 
 use arrow::{array::RecordBatch, datatypes::SchemaRef};
 use tokio_postgres::{
@@ -11,16 +11,16 @@ use super::super::{
 };
 use crate::error::{Error, Result};
 
-/// A table that is written, on one connection.
+/// A connection with the statements that write one table.
 pub struct Target {
     session: Session,
     insert: Statement,
-    /// Ends rows by their keys; none where the table has no primary key.
+    /// `None` if the table has no primary key.
     delete: Option<Statement>,
 }
 
 impl Target {
-    /// Connects, and compares the columns of rows to come with those of the database.
+    /// Connects and prepares the statements, which checks the schema against the database.
     pub async fn open(options: &JdbcOptions, schema: &SchemaRef, key: &[usize]) -> Result<Self> {
         let session = Session::open(options).await?;
         let relation = Relation::of(&session, options).await?;
@@ -32,12 +32,12 @@ impl Target {
         Ok(Self { session, insert, delete })
     }
 
-    /// Puts rows in; returns how many bytes they have.
+    /// Inserts or upserts rows, and returns the number of bytes sent.
     pub async fn insert(&self, rows: &RecordBatch) -> Result<u64> {
         self.run(&self.insert, rows).await
     }
 
-    /// Takes out the rows with these keys.
+    /// Deletes rows by key, and returns the number of bytes sent.
     pub async fn delete(&self, keys: &RecordBatch) -> Result<u64> {
         match &self.delete {
             Some(delete) => self.run(delete, keys).await,
@@ -45,7 +45,7 @@ impl Target {
         }
     }
 
-    /// Whether rows would be refused; they are not there afterwards.
+    /// Returns whether the database rejects the rows. The trial insert is always rolled back.
     pub async fn refuses(&mut self, rows: &RecordBatch) -> bool {
         let Ok(columns) = columns(rows) else { return true };
         let Ok(tried) = self.session.client.transaction().await else { return false };
@@ -71,12 +71,12 @@ fn parameters(columns: &[Column]) -> Vec<&(dyn ToSql + Sync)> {
 }
 
 async fn prepared(session: &Session, sql: &str) -> Result<Statement> {
-    // The types stand in the statement.
+    // The statement casts its parameters, so no types are needed here.
     let types: &[Type] = &[];
     session.client.prepare_typed(sql, types).await.map_err(|error| session.failed("write to", error))
 }
 
-/// `unnest($1::int8[], $2::text[]) AS r (c0, c1)`
+/// Builds a row source such as `unnest($1::int8[], $2::text[]) AS r (c0, c1)`.
 fn rows(schema: &SchemaRef, columns: &[usize]) -> Result<String> {
     let mut arrays = Vec::with_capacity(columns.len());
     for (position, column) in columns.iter().enumerate() {

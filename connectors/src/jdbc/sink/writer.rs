@@ -1,4 +1,4 @@
-//! What a task writes to: hands rows to a buffer that writes them beside it.
+//! The sink writer of `jdbc` tables, which passes rows to a buffer running in a background task.
 
 use std::sync::Arc;
 
@@ -23,18 +23,18 @@ use crate::{
     writer::{SinkOutcome, SinkWriter},
 };
 
-/// Batches that may wait for the buffer while it writes.
+/// The number of batches that can queue during a flush before the task is backpressured.
 const WAITING_BATCHES: usize = 2;
 
-/// Writes rows. They are visible as soon as they are written.
+/// Writes rows to PostgreSQL. They become visible when flushed, without waiting for a checkpoint.
 pub struct JdbcWriter {
     orders: mpsc::Sender<Order>,
-    /// The buffer at work; it ends with the writer.
+    /// The buffer's task, which is aborted when the writer is dropped.
     writing: JoinSet<Result<u64>>,
 }
 
 impl JdbcWriter {
-    /// Connects; rows will have `schema`.
+    /// Connects and starts the buffer's task. `schema` may include a weight column.
     pub async fn open(sink: &SinkDescriptor, schema: &Schema) -> Result<Self> {
         let options = JdbcOptions::of(&sink.table)?;
         let schema = without_weight(&Arc::new(schema.clone()));
@@ -47,7 +47,7 @@ impl JdbcWriter {
         Ok(Self { orders, writing })
     }
 
-    /// Why the buffer takes no more orders.
+    /// Returns the error that stopped the buffer's task.
     async fn failure(&mut self) -> Error {
         match self.writing.join_next().await {
             Some(Ok(Err(error))) => error,

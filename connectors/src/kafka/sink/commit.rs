@@ -1,4 +1,9 @@
-//! Ending transactions from another process than the one that began them: by transactional id, producer id and epoch.
+//! Commits and aborts the writers' Kafka transactions from the JobManager.
+//!
+//! Any process can commit a transaction by sending `EndTxn` with its transactional id, producer id and epoch.
+//! A commit may be repeated after a failover, when the id is already in use for a later transaction. The
+//! committer therefore describes the id first, and falls back to reading a witness record. See
+//! `docs/decisions/0006-kafka-client.md`.
 
 use std::{
     sync::Arc,
@@ -37,14 +42,15 @@ use crate::{
     writer::CommitOutcome,
 };
 
-/// Pause between two looks at a transaction that is being ended: that takes milliseconds.
+/// The poll interval while brokers complete a commit, which normally takes milliseconds.
 const ENDING_PAUSE: Duration = Duration::from_millis(10);
-/// Versions of requests: the first that write texts compactly; of EndTxn also that of the second transaction protocol.
+/// Request versions. Version 3 is the first with compact strings, and `EndTxn` 5 selects transaction protocol
+/// v2.
 const FIND_COORDINATOR: i16 = 3;
 const END_V1: i16 = 3;
 const END_V2: i16 = 5;
 
-/// Makes the rows of transactions visible. One that was committed before counts as committed now.
+/// Commits the prepared transactions. One that is already committed counts as success.
 pub async fn commit(sink: &SinkDescriptor, committables: &[Committable]) -> Result<CommitOutcome> {
     let mut outcome = CommitOutcome::default();
     if committables.is_empty() {
@@ -63,7 +69,8 @@ pub async fn commit(sink: &SinkDescriptor, committables: &[Committable]) -> Resu
             forgotten.push(transaction);
         }
     }
-    // Behind the others: no row can be looked for behind a transaction that is open, as they were.
+    // Check witnesses last, because any open transaction hides later records from a `read_committed`
+    // consumer.
     for transaction in forgotten {
         look_for_witness(&client, &transaction, patience).await?;
     }
@@ -71,15 +78,15 @@ pub async fn commit(sink: &SinkDescriptor, committables: &[Committable]) -> Resu
     Ok(outcome)
 }
 
-/// Whether Kafka still knows how a transaction has ended.
+/// The outcome of a commit, as far as the transaction coordinator knows it.
 enum Known {
-    /// Its rows are visible, or will be.
+    /// The rows are visible, or will be.
     Yes,
-    /// Its id has moved on.
+    /// The id has moved on, so the witness record must decide.
     No,
 }
 
-/// Aborts what the job's attempts have left open.
+/// Aborts every open transaction that has the sink's transactional id prefix.
 pub async fn abort(_job: JobId, sink: &SinkDescriptor) -> Result<()> {
     let options = KafkaOptions::of(&sink.table)?;
     if options.guarantee != Guarantee::ExactlyOnce {
@@ -88,13 +95,15 @@ pub async fn abort(_job: JobId, sink: &SinkDescriptor) -> Result<()> {
     abort_open(&Client::connect(&options).await?, &options.transactional_id_prefix).await.map(|_| ())
 }
 
-/// Aborts the open transactions whose ids have this prefix; says which they were.
+/// Aborts the open transactions with this prefix, and returns their ids.
 pub async fn abort_open(client: &Client, prefix: &str) -> Result<Vec<String>> {
     abort_those(client, |id| ids::owner(prefix, id).is_some()).await
 }
 
-/// Aborts what earlier attempts of these subtasks have open: one that stood still may begin a transaction after its successor has aborted what was
-/// left, and nothing behind it would be seen.
+/// Aborts the open transactions of these subtasks' earlier attempts.
+///
+/// A stalled attempt may start a transaction after its successor has cleaned up. That transaction would block
+/// `read_committed` consumers.
 async fn abort_superseded(client: &Client, prefix: &str, committed: &[Attempt]) {
     let is_superseded = |id: &str| {
         ids::owner(prefix, id).is_some_and(|owner| {
@@ -106,7 +115,7 @@ async fn abort_superseded(client: &Client, prefix: &str, committed: &[Attempt]) 
     match abort_those(client, is_superseded).await {
         Ok(aborted) if aborted.is_empty() => {}
         Ok(aborted) => tracing::info!(?aborted, "transactions of attempts that are over are aborted"),
-        // The next commit tries again, and Kafka ends them when their time is up.
+        // The next commit retries, and Kafka aborts them on timeout anyway.
         Err(error) => tracing::warn!(%error, "transactions of attempts that are over are not aborted"),
     }
 }
@@ -128,7 +137,7 @@ async fn commit_known(client: &Client, transaction: &Transaction, patience: Dura
         match try_commit(client, transaction).await {
             Ok(Ended::Committed) => return Ok(Known::Yes),
             Ok(Ended::Ending) if started.elapsed() < patience => sleep(ENDING_PAUSE).await,
-            // It is decided: its rows become visible when the brokers come to it.
+            // The commit is decided, and the brokers will complete it.
             Ok(Ended::Ending) => return Ok(Known::Yes),
             Ok(Ended::Unknown) => return Ok(Known::No),
             Err(error) if error.is_retriable() && started.elapsed() < patience => {
@@ -141,11 +150,10 @@ async fn commit_known(client: &Client, transaction: &Transaction, patience: Dura
 }
 
 enum Ended {
-    /// Its rows are visible.
     Committed,
-    /// It is decided, and its partitions are told of it.
+    /// The commit is decided, and the brokers are writing its markers to the partitions.
     Ending,
-    /// The id has moved on since: to another transaction, or because this one was aborted.
+    /// The id is at a later transaction, or this one was aborted.
     Unknown,
 }
 
@@ -153,8 +161,8 @@ async fn try_commit(client: &Client, transaction: &Transaction) -> Result<Ended,
     let Some(description) = describe(client, &transaction.id).await? else { return Ok(Ended::Unknown) };
     let is_this = description.producer_id == transaction.producer_id
         && description.producer_epoch == transaction.producer_epoch;
-    // A commit ends the epoch in the second protocol, and the writer goes on in the next. An abort by whoever takes the id over leaves that
-    // epoch out.
+    // In protocol v2 a commit bumps the epoch by one, and the writer continues in the new epoch. Fencing the
+    // id skips that epoch.
     let is_next = transaction.is_v2
         && description.producer_id == transaction.producer_id
         && Some(description.producer_epoch) == transaction.producer_epoch.checked_add(1);
@@ -202,7 +210,7 @@ async fn end(client: &Client, transaction: &Transaction) -> Result<Ended, Krafka
     }
 }
 
-/// The broker that keeps a transactional id.
+/// Connects to the transaction coordinator of a transactional id.
 async fn coordinator(kafka: &Kafka, id: &str) -> Result<Arc<BrokerConnection>, KrafkaError> {
     let pool = kafka_pool(kafka);
     let mut failure = KrafkaError::broker(ErrorCode::CoordinatorNotAvailable, "no broker is known");
@@ -230,8 +238,8 @@ async fn coordinator(kafka: &Kafka, id: &str) -> Result<Arc<BrokerConnection>, K
     Err(failure)
 }
 
-/// Kafka no longer knows how the transaction ended. Its records do: those of an aborted one are left out when committed records
-/// are read.
+/// Determines a transaction's outcome when the coordinator cannot, by reading its witness record. A
+/// `read_committed` consumer sees that record only if the transaction was committed.
 async fn look_for_witness(client: &Client, transaction: &Transaction, patience: Duration) -> Result<()> {
     let lost = || Error::LostTransaction { transaction: transaction.id.clone(), rows: transaction.rows };
     let Some(Witness { topic, partition, offset }) = &transaction.witness else { return Err(lost()) };

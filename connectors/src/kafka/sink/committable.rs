@@ -1,48 +1,45 @@
-//! A transaction that is ready to be committed, as it stands in a checkpoint.
+//! The committable of the Kafka sink: a prepared transaction, stored in checkpoints as JSON.
 
 use serde::{Deserialize, Serialize};
 use thalweg_graph::table::Committable;
 
 use crate::error::{Error, Result};
 
-/// What the committer needs of a transaction.
+/// Identifies a prepared transaction, so that any process can commit it.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Transaction {
-    /// The transactional id.
+    /// The Kafka transactional id.
     pub id: String,
-    /// The producer id that Kafka gave for it.
+    /// The producer id that Kafka assigned to the transactional id.
     pub producer_id: i64,
-    /// The producer's epoch: Kafka refuses those of older ones.
+    /// Kafka rejects requests from older epochs.
     pub producer_epoch: i16,
-    /// Whether it speaks the second version of the protocol, in which an epoch holds one transaction.
+    /// Whether the producer uses transaction protocol v2, in which each transaction has its own epoch.
     pub is_v2: bool,
-    /// Its rows.
     pub rows: u64,
-    /// Bytes of their keys and values.
+    /// The estimated size of the records.
     pub bytes: u64,
-    /// One of its records: what became of it tells what became of the transaction, when Kafka has forgotten that.
+    /// One of the transaction's records. Its visibility reveals the outcome after the coordinator has
+    /// forgotten it.
     pub witness: Option<Witness>,
 }
 
-/// Where a record lies.
+/// The position of a record written in a transaction.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Witness {
-    /// Its topic.
     pub topic: String,
-    /// Its partition.
     pub partition: i32,
-    /// Its offset.
     pub offset: i64,
 }
 
 impl Transaction {
-    /// As bytes for the checkpoint.
+    /// Serializes the transaction for a checkpoint.
     pub fn encode(&self) -> Result<Committable> {
         let bytes = serde_json::to_vec(self).map_err(|error| Error::Internal(error.to_string()))?;
         Ok(Committable(bytes.into()))
     }
 
-    /// Of a checkpoint's bytes.
+    /// Deserializes a transaction from a checkpoint.
     pub fn decode(committable: &Committable) -> Result<Self> {
         serde_json::from_slice(&committable.0).map_err(|error| {
             Error::Internal(format!("a transaction in a checkpoint cannot be read: {error}"))

@@ -1,4 +1,5 @@
-//! Records on their way: acknowledgements are taken as they come, so that what waits stays small and a failure is seen early.
+//! Tracks in-flight records. Acknowledgements are collected as they arrive, which keeps the queue short and
+//! reveals failures early.
 
 use std::collections::VecDeque;
 
@@ -8,21 +9,21 @@ use krafka::producer::{DeliveryHandle, RecordMetadata};
 use super::{super::client::failed, committable::Witness};
 use crate::error::Result;
 
-/// Acknowledgements that are waited for, in the order in which records were given.
+/// The pending acknowledgements, in send order.
 #[derive(Default)]
 pub struct Deliveries {
     waiting: VecDeque<DeliveryHandle>,
-    /// The last record whose place is known.
+    /// The position of the last acknowledged record.
     pub witness: Option<Witness>,
 }
 
 impl Deliveries {
-    /// One more record is on its way.
+    /// Tracks a record that was passed to the producer.
     pub fn push(&mut self, delivery: DeliveryHandle) {
         self.waiting.push_back(delivery);
     }
 
-    /// Takes the acknowledgements that have come.
+    /// Collects the acknowledgements that have arrived, without waiting.
     pub fn settle(&mut self, topic: &str) -> Result<()> {
         while let Some(delivery) = self.waiting.front_mut() {
             let Some(outcome) = delivery.now_or_never() else { return Ok(()) };
@@ -32,7 +33,7 @@ impl Deliveries {
         Ok(())
     }
 
-    /// Waits for all of them. The client gives each a time.
+    /// Waits for all acknowledgements. The client's delivery timeout bounds the wait.
     pub async fn settle_all(&mut self, topic: &str) -> Result<()> {
         while let Some(delivery) = self.waiting.front_mut() {
             let outcome = delivery.await;

@@ -1,11 +1,11 @@
-//! Transactional ids: `PREFIX-JOB-VERTEX-SUBTASK-ATTEMPT-NUMBER`.
+//! Transactional ids, of the form `PREFIX-JOB-VERTEX-SUBTASK-ATTEMPT-NUMBER`.
 //!
-//! No two attempts share one. An attempt that was cut off, or stood still and goes on when others have taken its place, can end no
-//! transaction but its own, whatever it does.
+//! No two attempts share an id. A zombie attempt that resumes after a stall or a network partition therefore
+//! cannot fence its successor by initializing its own ids.
 
 use thalweg_graph::{Attempt, JobId, SubtaskId};
 
-/// What the ids of one attempt begin with.
+/// Generates the transactional ids of one attempt.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct IdSpace {
     prefix: String,
@@ -13,18 +13,18 @@ pub struct IdSpace {
 }
 
 impl IdSpace {
-    /// Of an attempt of a job with this prefix.
+    /// Creates the id space. `prefix` is the table's `sink.transactional-id-prefix`.
     pub fn new(prefix: &str, attempt: Attempt) -> Self {
         Self { prefix: prefix.to_owned(), attempt }
     }
 
-    /// The id of this number.
+    /// Formats the attempt's transactional id with this sequence number.
     pub fn id(&self, number: u32) -> String {
         let Attempt { job, subtask, number: attempt } = self.attempt;
         format!("{}-{job}-{}-{}-{attempt}-{number}", self.prefix, subtask.vertex.0, subtask.index)
     }
 
-    /// Whose id it is, where it is one of the same subtask.
+    /// Classifies an id's owner relative to this attempt. Returns `None` for another prefix or subtask.
     pub fn kin(&self, id: &str) -> Option<Kin> {
         let owner = owner(&self.prefix, id).filter(|owner| owner.subtask == self.attempt.subtask)?;
         Some(match owner.job == self.attempt.job {
@@ -35,26 +35,25 @@ impl IdSpace {
         })
     }
 
-    /// The number of the attempt.
+    /// Returns the attempt number that the ids contain.
     pub fn attempt(&self) -> u32 {
         self.attempt.number
     }
 }
 
-/// Whose id of a subtask one is.
+/// The owner of a transactional id of the same subtask, relative to the current attempt.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Kin {
-    /// The attempt's own.
     Own,
-    /// That of an attempt before it: of this number.
+    /// An earlier attempt, with its number.
     Earlier(u32),
-    /// That of an attempt which came behind it: of this number.
+    /// A later attempt, with its number.
     Later(u32),
-    /// That of an attempt of another job with the same prefix.
+    /// Another job that uses the same prefix.
     OfAnotherJob,
 }
 
-/// The attempt to which an id belongs that begins with a prefix, and not with a longer one.
+/// Parses the attempt from a transactional id. Returns `None` unless the id has exactly this prefix.
 pub fn owner(prefix: &str, id: &str) -> Option<Attempt> {
     let rest = id.strip_prefix(prefix)?.strip_prefix('-')?;
     let mut parts = rest.split('-');

@@ -1,9 +1,12 @@
-//! Rows to records of a topic. With `sink.delivery-guarantee` = `exactly-once` they are written in transactions: one for what lies
-//! between two checkpoints, ended by whoever leads the job once the checkpoint is complete.
+//! The Kafka sink.
 //!
-//! A transaction is known by its transactional id and by producer id and epoch, which are in the committable: any process can
-//! commit it. Ids belong to one attempt (`ids`): one that is cut off, or has stood still, ends no transaction of its successor. That one
-//! aborts what was left open when it begins, and whoever commits aborts what was left open later.
+//! With `sink.delivery-guarantee` = `exactly-once`, each subtask writes one transaction per checkpoint, and
+//! the JobManager commits it when the checkpoint completes. The committable holds the transactional id,
+//! producer id and epoch, so the commit works even if the worker has died.
+//!
+//! Each id belongs to one attempt (see `ids`), so a zombie attempt cannot abort its successor's transactions.
+//! A new attempt aborts the transactions that earlier ones left open, and each commit aborts any they opened
+//! since.
 
 mod committable;
 mod ids;

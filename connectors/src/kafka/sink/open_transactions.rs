@@ -1,4 +1,4 @@
-//! Open transactions of a cluster, for operators: which there are, and how to end those that no job will end any more.
+//! An administration tool that lists open Kafka transactions and aborts those left behind by dead jobs.
 
 use std::collections::BTreeMap;
 
@@ -15,34 +15,35 @@ use super::{
 };
 use crate::error::Result;
 
-/// A transaction of which nothing is decided. Readers of committed records wait for it.
+/// A transaction that is neither committed nor aborted. It blocks `read_committed` consumers.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct OpenTransaction {
-    /// Its transactional id.
+    /// The Kafka transactional id.
     pub id: String,
-    /// What Kafka calls its state.
+    /// Kafka's name for the state, such as `Ongoing`.
     pub state: String,
-    /// When it was begun, in milliseconds since 1970, as far as the cluster tells.
+    /// The start time in epoch milliseconds, if the broker reports one.
     pub begun_ms: Option<i64>,
-    /// Milliseconds after which Kafka aborts it.
+    /// Kafka aborts the transaction this long after its start.
     pub timeout_ms: u64,
-    /// The partitions that it has written to: `topic-0`.
+    /// The partitions it has written to, such as `topic-0`.
     pub partitions: Vec<String>,
 }
 
-/// A connection for an operator.
+/// An admin client for Kafka transactions. The name refers to the person who runs the cluster, not to a
+/// stream operator.
 pub struct Operator {
     client: Client,
 }
 
 impl Operator {
-    /// Connects to `servers` with the settings that a table has as `properties.*`.
+    /// Connects to `servers`. `options` holds `properties.*` settings, as in a table.
     pub async fn connect(servers: &str, options: &BTreeMap<String, String>) -> Result<Self> {
         let client = Client::connect_to(servers, &Properties::of(options)?).await?;
         Ok(Self { client })
     }
 
-    /// The open transactions of sinks with this `sink.transactional-id-prefix`; all of the cluster where none is given.
+    /// Lists the open transactions with this `sink.transactional-id-prefix`, or all of them for `None`.
     pub async fn open_transactions(&self, prefix: Option<&str>) -> Result<Vec<OpenTransaction>> {
         let ids: Vec<String> = list(&self.client)
             .await?
@@ -77,7 +78,8 @@ impl Operator {
         Ok(open)
     }
 
-    /// Aborts the open transactions of sinks with this prefix: their rows are never seen. A job that still writes them fails. Returns their ids.
+    /// Aborts the open transactions with this prefix and returns their ids. Their rows are discarded, and a
+    /// job that still uses them fails.
     pub async fn abort(&self, prefix: &str) -> Result<Vec<String>> {
         abort_open(&self.client, prefix).await
     }

@@ -1,4 +1,4 @@
-//! A writer without transactions: rows are visible as soon as they are written.
+//! The Kafka sink writer for the `at-least-once` and `none` guarantees.
 
 use arrow::array::RecordBatch;
 use async_trait::async_trait;
@@ -11,12 +11,12 @@ use crate::{
     writer::{SinkOutcome, SinkWriter},
 };
 
-/// Writes rows.
+/// Writes without transactions, so rows are visible as soon as the broker has them.
 pub struct PlainWriter {
     pub producer: Producer,
     pub encoder: RecordEncoder,
     pub topic: String,
-    /// Whether a checkpoint waits until its rows are written; they may be lost otherwise.
+    /// Whether a checkpoint waits for acknowledgements. If not, a failure may lose rows.
     pub waits: bool,
     pub deliveries: Deliveries,
     pub bytes_written: u64,

@@ -1,4 +1,4 @@
-//! Rows to records: key and value, each in its format.
+//! Converts rows to Kafka records, encoding the key and the value with their formats.
 
 use arrow::{
     array::{AsArray as _, Int64Array, RecordBatch},
@@ -20,11 +20,11 @@ use crate::{
     options::TableOptions,
 };
 
-/// Turns rows into records.
+/// Encodes batches as records for the sink's topic.
 pub struct RecordEncoder {
     topic: String,
     kind: Kind,
-    /// The positions of the key's fields among the columns, and how they are written.
+    /// The indices of the key columns, and their encoder.
     key: Option<(Vec<usize>, Box<dyn EncodeRecords>)>,
     value: (Vec<usize>, Box<dyn EncodeRecords>),
 }
@@ -37,7 +37,7 @@ enum Kind {
 }
 
 impl RecordEncoder {
-    /// For rows with the sink's physical columns.
+    /// Creates an encoder for rows with the sink's physical columns.
     pub fn new(sink: &SinkDescriptor, options: &KafkaOptions) -> Result<Self> {
         let sides = Sides::of(&sink.table, options)?;
         let column = |name: &str| {
@@ -66,7 +66,7 @@ impl RecordEncoder {
         Ok(Self { topic: options.sink_topic()?.to_owned(), kind, key, value: (columns, encoder) })
     }
 
-    /// The records of rows, in order.
+    /// Encodes a batch in row order. An updating batch has its weights in the last column.
     pub fn encode(&mut self, rows: &RecordBatch) -> Result<Vec<Record>> {
         let weights = match is_updating(&rows.schema()) {
             true => Some(rows.column(rows.num_columns() - 1).as_primitive::<Int64Type>().clone()),
@@ -111,7 +111,7 @@ impl RecordEncoder {
         Ok(self.records(keys, values.into_iter().map(Some)))
     }
 
-    /// One record for each key: its new row, or that it has none any more.
+    /// Compacts an updating batch to one record per key: the new row, or a tombstone.
     fn upserts(&mut self, rows: &RecordBatch, weights: Option<&Int64Array>) -> Result<Vec<Record>> {
         let keys = self.keys(rows)?.unwrap_or_default();
         let values = self.value.1.encode(&project(rows, &self.value.0)?, None)?;

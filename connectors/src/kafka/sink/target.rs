@@ -1,4 +1,4 @@
-//! What a sink writes to, checked when the job is planned and opened in each of its tasks.
+//! Validates a Kafka sink during planning, and opens the writer for its delivery guarantee in each task.
 
 use arrow::datatypes::Schema;
 use krafka::producer::{Partitioner, ProducerBuilder, RoundRobinPartitioner};
@@ -23,7 +23,7 @@ use crate::{
     writer::SinkWriter,
 };
 
-/// Each subtask has one partition.
+/// The `fixed` partitioner: the subtask index modulo the partition count.
 struct Fixed(u32);
 
 impl Partitioner for Fixed {
@@ -53,7 +53,7 @@ pub fn validate(sink: &SinkDescriptor, schema: &Schema) -> Result<()> {
     }
 }
 
-/// Opens the writer of one partition of one attempt.
+/// Opens an attempt's writer for one plan partition. Fails if the topic does not exist.
 pub async fn open(sink: &SinkDescriptor, attempt: Attempt, partition: u32) -> Result<Box<dyn SinkWriter>> {
     let options = KafkaOptions::of(&sink.table)?;
     let topic = options.sink_topic()?.to_owned();
@@ -63,7 +63,7 @@ pub async fn open(sink: &SinkDescriptor, attempt: Attempt, partition: u32) -> Re
     check_topic(&client, &topic).await?;
     let configure = move |client: &Client| configured(client, partitioner, partition);
     if options.guarantee == Guarantee::ExactlyOnce {
-        // A batch's task writes several partitions of the plan, each as if it were a subtask.
+        // A batch task may write several plan partitions, so each gets ids as if it were a subtask.
         let subtask = SubtaskId { vertex: attempt.subtask.vertex, index: partition };
         let ids = IdSpace::new(&options.transactional_id_prefix, Attempt { subtask, ..attempt });
         let transactions = Transactions::open(client, ids, Box::new(configure)).await?;

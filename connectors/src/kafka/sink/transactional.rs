@@ -1,4 +1,4 @@
-//! A writer whose rows are visible once their checkpoint is complete.
+//! The exactly-once Kafka sink writer. Its rows become visible when their checkpoint is committed.
 
 use arrow::array::RecordBatch;
 use async_trait::async_trait;
@@ -15,7 +15,7 @@ use crate::{
     writer::{SinkOutcome, SinkWriter},
 };
 
-/// A transaction with rows in it.
+/// The transaction that is currently receiving rows.
 struct Open {
     transaction: Numbered,
     deliveries: Deliveries,
@@ -23,7 +23,7 @@ struct Open {
     bytes: u64,
 }
 
-/// Writes rows in transactions; one is begun with the first row after a checkpoint.
+/// Writes one transaction per checkpoint, starting it lazily at the first row.
 pub struct TransactionalWriter {
     transactions: Transactions,
     encoder: RecordEncoder,
@@ -33,7 +33,7 @@ pub struct TransactionalWriter {
 }
 
 impl TransactionalWriter {
-    /// Writes to a topic.
+    /// Creates a writer with no open transaction.
     pub fn new(transactions: Transactions, encoder: RecordEncoder, topic: String) -> Self {
         Self { transactions, encoder, topic, open: None, bytes_written: 0 }
     }
@@ -46,8 +46,10 @@ impl TransactionalWriter {
         self.open.as_mut().ok_or_else(|| crate::Error::Internal("no transaction is open".to_owned()))
     }
 
-    /// Ends the open transaction's rows; all are in Kafka, and none is visible. Until then it stays open here: who gives up waiting, or
-    /// fails, can still abort it.
+    /// Pre-commits: flushes the open transaction and returns its committable.
+    ///
+    /// The transaction stays in `self.open` until the flush succeeds, so that `abort` finds it after an error
+    /// or a cancellation.
     async fn seal(&mut self) -> Result<Option<Committable>> {
         let topic = &self.topic;
         if let Some(open) = &mut self.open {

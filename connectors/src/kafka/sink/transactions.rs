@@ -1,4 +1,7 @@
-//! The transactions of one subtask: which is open, which wait to be committed by the leader, and which ids are free again.
+//! A subtask's pool of transactional producers.
+//!
+//! A producer cycles from free to writing to prepared. It is free again once the JobManager has committed its
+//! transaction.
 
 use std::time::{Duration, SystemTime, UNIX_EPOCH};
 
@@ -16,40 +19,43 @@ use super::{
 };
 use crate::error::{Error, Result};
 
-/// States in which a transaction holds rows of which nothing is decided.
+/// The Kafka states of a transaction that is neither committed nor aborted.
 pub const OPEN_STATES: [&str; 2] = ["Ongoing", "PrepareEpochFence"];
 
-/// A producer under one of the subtask's ids.
+/// A producer, with the sequence number of its transactional id.
 pub struct Numbered {
     number: u32,
-    /// The producer.
     pub producer: TransactionalProducer,
 }
 
-/// The transactional ids of one attempt.
+/// The transactional producers of one attempt.
 ///
-/// An id is taken once, and kept: whoever takes it later, to abort what is open, fences the attempt off for good.
+/// If another process takes over one of the ids to abort its transaction, this attempt is fenced for good.
 pub struct Transactions {
     client: Client,
     ids: IdSpace,
     configure: Box<dyn Fn(&Client) -> ProducerBuilder + Send + Sync>,
-    /// Those whose transaction waits to be committed.
+    /// Producers whose transaction is waiting for the JobManager's commit.
     prepared: Vec<Numbered>,
-    /// Those that can begin another one.
+    /// Producers that can start a new transaction.
     free: Vec<Numbered>,
-    /// The number after all that were used.
+    /// The next unused sequence number.
     next: u32,
 }
 
 impl Transactions {
-    /// Aborts what those before have left open: earlier attempts of the subtask, and jobs that are over. What they had prepared for a
-    /// checkpoint that is complete was committed before this attempt was started. An attempt that comes when a later one has begun is refused.
+    /// Creates the pool, after aborting the transactions left open by earlier attempts and earlier jobs.
+    /// Fails if a later attempt of the subtask has already started.
+    ///
+    /// Aborting is safe because the transactions of completed checkpoints are committed before a new attempt
+    /// starts.
     pub async fn open(
         client: Client,
         ids: IdSpace,
         configure: Box<dyn Fn(&Client) -> ProducerBuilder + Send + Sync>,
     ) -> Result<Self> {
-        // Before anything else: whoever stands still from here on must not end what has begun meanwhile.
+        // Read the clock first. If this process stalls, it must not abort transactions started in the
+        // meantime.
         let opened = SystemTime::now().duration_since(UNIX_EPOCH).unwrap_or_default();
         let known = list(&client).await?;
         let kin = |id: &str| ids.kin(id);
@@ -57,7 +63,7 @@ impl Transactions {
             Some(Kin::Earlier(attempt)) => Some(attempt),
             _ => None,
         });
-        // The last one may still run, and begin a transaction under an id that is not open now.
+        // The previous attempt may still be running, so fence its idle ids too.
         let last = earlier.max();
         for (id, state) in known {
             let is_open = OPEN_STATES.contains(&state.as_str());
@@ -96,7 +102,7 @@ impl Transactions {
         })
     }
 
-    /// Begins a transaction.
+    /// Starts a transaction on a free producer, or on a new one if none is free.
     pub async fn begin(&mut self) -> Result<Numbered> {
         self.reclaim().await?;
         let numbered = match self.free.pop() {
@@ -113,7 +119,8 @@ impl Transactions {
         Ok(numbered)
     }
 
-    /// A transaction whose rows are all written waits to be committed by the leader: what it needs for that.
+    /// Parks the producer of a flushed transaction, and returns the identity that the JobManager needs to
+    /// commit it.
     pub fn prepared(&mut self, numbered: Numbered) -> Transaction {
         let producer = &numbered.producer;
         let transaction = Transaction {
@@ -129,7 +136,7 @@ impl Transactions {
         transaction
     }
 
-    /// Frees the ids whose transaction the leader has committed meanwhile.
+    /// Frees the producers whose transactions the JobManager has committed.
     async fn reclaim(&mut self) -> Result<()> {
         if self.prepared.is_empty() {
             return Ok(());
@@ -149,13 +156,13 @@ impl Transactions {
             let is_own = now.producer_id == producer.producer_id();
             match now.state.as_str() {
                 "CompleteCommit" if is_own && producer.transaction_version().is_v2() => {
-                    // To commit once more is how this producer learns of it; one that was fenced off meanwhile fails here.
+                    // Repeat the commit to update the producer's local state. This fails if it was fenced.
                     let committed = producer.commit().await;
                     committed.map_err(|error| failed("go on after transaction", &id, error))?;
                     self.free.push(numbered);
                 }
-                // In the first protocol this producer's next transaction would have the same epoch, and whoever commits this one again,
-                // after a failure, would commit the next half done.
+                // Protocol v1 would reuse the epoch, so a repeated commit after a failover could commit the
+                // next transaction half-written. A new producer bumps the epoch.
                 "CompleteCommit" if is_own && now.producer_epoch == producer.producer_epoch() => {
                     let number = numbered.number;
                     drop(numbered);
@@ -173,19 +180,19 @@ impl Transactions {
     }
 }
 
-/// Whether the transaction of an id was begun before a time since the Unix epoch.
+/// Returns whether the id's transaction started before `time`, measured from the Unix epoch.
 async fn began_before(client: &Client, id: &str, time: Duration) -> Result<bool> {
     let options = DescribeTransactionsOptions::default().timeout(QUESTION_TIMEOUT);
     let described = client.admin().describe_transactions([id], options).await;
     let mut described =
         described.map_err(|error| failed("ask for transactions at", &client.servers, error))?;
-    // One that is gone has ended.
+    // An id that Kafka cannot describe has no open transaction.
     let Some(Ok(description)) = described.remove(id) else { return Ok(false) };
     let begun = u64::try_from(description.start_time_ms).map(Duration::from_millis);
     Ok(begun.is_ok_and(|begun| begun < time))
 }
 
-/// Aborts what is open under an id, by taking the id away from whoever has it.
+/// Initializes a producer with this id, which aborts its open transaction and fences the previous producer.
 pub async fn take_over(client: &Client, id: &str) -> Result<()> {
     let builder = client.properties.producer(&client.kafka);
     let builder = builder.transaction_timeout(client.properties.transaction_timeout());
@@ -194,7 +201,7 @@ pub async fn take_over(client: &Client, id: &str) -> Result<()> {
     taken.close().await.map_err(|error| failed("abort transaction", id, error))
 }
 
-/// All transactional ids that the cluster knows, with their states.
+/// Lists every transactional id in the cluster, with its state.
 pub async fn list(client: &Client) -> Result<Vec<(String, String)>> {
     let options = ListTransactionsOptions::default().timeout(QUESTION_TIMEOUT);
     let by_broker = client.admin().list_transactions(options).await;
