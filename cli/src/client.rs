@@ -90,7 +90,7 @@ impl Client {
             Outcome::Quit => Execution::Quit,
             Outcome::Clear => Execution::Clear,
             Outcome::Help(text) => Execution::Help(text),
-            Outcome::Job(graph) => bail!("`{}` made a job without being known for it", graph.statement),
+            Outcome::Job(graph) => bail!("`{}` unexpectedly produced a job", graph.statement),
         })
     }
 
@@ -111,12 +111,12 @@ impl Client {
     /// Runs `EXPLAIN WATERMARK`: one row per vertex.
     async fn explain_watermark(&self, job: JobId) -> Result<Execution> {
         let zone = session_zone(self.session.options());
-        let shown = |ms: i64| match DateTime::from_timestamp_millis(ms) {
+        let format_time = |ms: i64| match DateTime::from_timestamp_millis(ms) {
             // The final watermark is outside the range of dates.
             Some(time) => zone.local(time.naive_utc()).format("%Y-%m-%d %H:%M:%S%.3f").to_string(),
             None => "the end".to_owned(),
         };
-        let told = |ms: Option<i64>| ms.map_or("none yet".to_owned(), shown);
+        let format_watermark = |ms: Option<i64>| ms.map_or("none yet".to_owned(), format_time);
         let mut rows = session::Rows::new(&["vertex", "watermark", "held back by", "at"]);
         for vertex in self.jobs().event_time(job).await? {
             let (by, at) = match &vertex.held_by {
@@ -124,11 +124,11 @@ impl Client {
                 Some(HeldBack { name, subtask, split, watermark_ms, .. }) => {
                     let split =
                         split.as_ref().map(|split| format!("split `{split}` of ")).unwrap_or_default();
-                    (format!("{split}`{name}`, subtask {subtask}"), Some(told(*watermark_ms)))
+                    (format!("{split}`{name}`, subtask {subtask}"), Some(format_watermark(*watermark_ms)))
                 }
             };
             let name = format!("{}: {}", vertex.vertex.0, vertex.name);
-            rows.push([Some(name), Some(told(vertex.watermark_ms)), Some(by), at]);
+            rows.push([Some(name), Some(format_watermark(vertex.watermark_ms)), Some(by), at]);
         }
         let (schema, batches) = rows.batches()?;
         Ok(Execution::Listing { schema, batches })
@@ -204,7 +204,7 @@ impl Client {
         }
         match last {
             Some(last) => ended(job, last.status, last.failure.clone()),
-            None => bail!("nothing is known of job `{job}`"),
+            None => bail!("the JobManager reported no status for job `{job}`"),
         }
     }
 
@@ -230,6 +230,6 @@ pub fn ended(job: JobId, status: JobStatus, failure: Option<Failure>) -> Result<
         (JobStatus::Finished, _) => Ok(()),
         (JobStatus::Canceled, _) => Err(JobError::Canceled(job).into()),
         (_, Some(failure)) => Err(JobError::Failed(failure).into()),
-        (status, None) => bail!("job `{job}` ended as {status} without saying why"),
+        (status, None) => bail!("job `{job}` ended as {status} without a failure reason"),
     }
 }

@@ -19,7 +19,7 @@ const FILE_NAMES: [&str; 2] = ["config.yaml", "flink-conf.yaml"];
 const FOLDER_VARIABLES: [&str; 2] = ["THALWEG_CONF_DIR", "FLINK_CONF_DIR"];
 /// Prefixes of Flink's option names. An unknown option with such a prefix is reported as having no effect,
 /// not as a typo.
-const FLINK_FAMILIES: [&str; 44] = [
+const FLINK_PREFIXES: [&str; 44] = [
     "akka",
     "blob",
     "classloader",
@@ -75,7 +75,7 @@ pub struct ConfigArgs {
     pub config: Option<PathBuf>,
 
     /// Sets an option, overriding the configuration file
-    #[arg(short = 'D', value_name = "KEY=VALUE", value_parser = key_and_value, help_heading = "Options of the engine")]
+    #[arg(short = 'D', value_name = "KEY=VALUE", value_parser = key_and_value, help_heading = "Engine options")]
     pub define: Vec<(String, String)>,
 }
 
@@ -99,7 +99,7 @@ pub fn load(args: &ConfigArgs) -> Result<Config> {
         Some(path) => read(&path)?,
         None => BTreeMap::new(),
     };
-    options.extend(of_environment(&env::var(options::ENVIRONMENT).unwrap_or_default())?);
+    options.extend(parse_environment(&env::var(options::ENVIRONMENT).unwrap_or_default())?);
     options.extend(args.define.iter().cloned());
     let mut warnings = map_flink_names(&mut options);
     warnings.extend(check(&options)?);
@@ -114,10 +114,10 @@ pub fn defined(args: &ConfigArgs) -> Options {
 }
 
 /// Parses the value of [`options::ENVIRONMENT`].
-fn of_environment(text: &str) -> Result<Vec<(String, String)>> {
+fn parse_environment(text: &str) -> Result<Vec<(String, String)>> {
     let lines = text.lines().filter(|line| !line.trim().is_empty());
     // The line may hold a secret, so the error does not quote it.
-    let pairs = lines.map(|line| key_and_value(line).ok().context("a line of it is not `key=value`"));
+    let pairs = lines.map(|line| key_and_value(line).ok().context("a line is not `key=value`"));
     pairs.collect::<Result<_>>().with_context(|| format!("the variable {}", options::ENVIRONMENT))
 }
 
@@ -138,8 +138,9 @@ fn find(named: Option<&Path>) -> Result<Option<PathBuf>> {
             None => bail!("{variable} is `{}`, and there is no `config.yaml` in it", folder.display()),
         };
     }
-    let beside = env::current_exe().ok().and_then(|binary| Some(binary.parent()?.parent()?.join("conf")));
-    Ok(beside.and_then(|folder| in_folder(&folder)))
+    let default_dir =
+        env::current_exe().ok().and_then(|binary| Some(binary.parent()?.parent()?.join("conf")));
+    Ok(default_dir.and_then(|folder| in_folder(&folder)))
 }
 
 fn in_folder(path: &Path) -> Option<PathBuf> {
@@ -179,7 +180,7 @@ fn flatten(prefix: &str, value: &Value, options: &mut BTreeMap<String, String>) 
     }
     if let Value::Sequence(items) = value {
         let items = items.iter().map(scalar).collect::<Option<Vec<_>>>();
-        let items = items.with_context(|| format!("`{prefix}` is a list of something else than values"))?;
+        let items = items.with_context(|| format!("`{prefix}` must be a list of plain values"))?;
         options.insert(prefix.to_owned(), items.join(","));
     } else if let Some(text) = scalar(value) {
         options.insert(prefix.to_owned(), text);
@@ -266,7 +267,7 @@ fn check(options: &BTreeMap<String, String>) -> Result<Vec<String>> {
         }
         match options::nearest(name) {
             Some(near) => warnings.push(format!("unknown option `{name}`; did you mean `{near}`?")),
-            None if is_flinks(name) => without_effect.push(format!("`{name}`")),
+            None if is_flink_option(name) => without_effect.push(format!("`{name}`")),
             None => warnings.push(format!("unknown option `{name}`")),
         }
     }
@@ -276,8 +277,8 @@ fn check(options: &BTreeMap<String, String>) -> Result<Vec<String>> {
     Ok(warnings)
 }
 
-fn is_flinks(name: &str) -> bool {
-    name.split('.').next().is_some_and(|family| FLINK_FAMILIES.contains(&family))
+fn is_flink_option(name: &str) -> bool {
+    name.split('.').next().is_some_and(|family| FLINK_PREFIXES.contains(&family))
 }
 
 #[cfg(test)]
@@ -345,9 +346,9 @@ mod tests {
 
     #[test]
     fn the_environment_has_lines_and_a_wrong_one_is_not_repeated() {
-        let options = of_environment("a.secret=x=y\n\nb=1\n").unwrap();
+        let options = parse_environment("a.secret=x=y\n\nb=1\n").unwrap();
         assert_eq!(options, [("a.secret".to_owned(), "x=y".to_owned()), ("b".to_owned(), "1".to_owned())]);
-        let error = format!("{:#}", of_environment("hunter2").unwrap_err());
+        let error = format!("{:#}", parse_environment("hunter2").unwrap_err());
         assert!(error.contains("THALWEG_OPTIONS") && !error.contains("hunter2"), "{error}");
     }
 

@@ -26,13 +26,13 @@ fn open_with(options: &Options, config: ConnectorsConfig) -> Result<Arc<BuiltinC
     let config = ConnectorsConfig {
         patience,
         io_runtime: Some(Handle::current()),
-        allowed_paths: listed(&options.get(&options::PATHS_ALLOW)?),
+        allowed_paths: split_list(&options.get(&options::PATHS_ALLOW)?),
         state_paths: folders.into_iter().filter(|folder| !folder.is_empty()).collect(),
         ..config
     };
     BuiltinConnectors::new(config).context("cannot set up the connectors")
 }
 
-fn listed(text: &str) -> Vec<String> {
+fn split_list(text: &str) -> Vec<String> {
     text.split(',').map(str::trim).filter(|part| !part.is_empty()).map(str::to_owned).collect()
 }

@@ -87,18 +87,19 @@ impl Embedded {
 /// Removes the secret and TLS options. Embedded mode accepts no connections, and its user may not be able to
 /// read those files.
 fn without_trust(options: &Options) -> Options {
-    let of_trust = |name: &str| name.starts_with("security.cluster.") || name.starts_with("security.ssl.");
+    let is_trust_option =
+        |name: &str| name.starts_with("security.cluster.") || name.starts_with("security.ssl.");
     options
         .0
         .iter()
-        .filter(|(name, _)| !of_trust(name))
+        .filter(|(name, _)| !is_trust_option(name))
         .map(|(name, value)| (name.as_str(), value.as_str()))
         .collect()
 }
 
 fn threads(options: &Options) -> Result<u32> {
-    let asked = options.get(&options::PARALLELISM_DEFAULT)?;
-    Ok(if asked > 0 { asked } else { cores() })
+    let configured = options.get(&options::PARALLELISM_DEFAULT)?;
+    Ok(if configured > 0 { configured } else { cores() })
 }
 
 fn cores() -> u32 {
@@ -133,15 +134,15 @@ impl Backend for Embedded {
     fn remember(&mut self, _statement: &Statement) {}
 
     fn jobs(&self) -> Arc<dyn Jobs> {
-        Arc::new(Dispatched(self.job_manager.dispatcher()))
+        Arc::new(LocalJobs(self.job_manager.dispatcher()))
     }
 }
 
 /// Implements `Jobs` with direct calls to the dispatcher.
-struct Dispatched(DispatcherHandle);
+struct LocalJobs(DispatcherHandle);
 
 #[async_trait]
-impl Jobs for Dispatched {
+impl Jobs for LocalJobs {
     async fn list(&self) -> Result<Vec<JobLine>> {
         let jobs = self.0.jobs().await?.into_iter();
         let line = |job: JobSummary| JobLine {

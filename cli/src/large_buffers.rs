@@ -160,7 +160,7 @@ mod tests {
     }
 
     #[test]
-    fn memory_that_is_to_be_zero_is() {
+    fn a_zeroed_allocation_is_all_zeros() {
         let layout = Layout::from_size_align(MAPPED_BYTES_MIN + 1, 8).unwrap();
         // SAFETY: all accesses are in bounds, and the buffer is freed with its layout.
         unsafe {

@@ -37,7 +37,7 @@ pub struct Remote {
     rest: Rest,
     slots: u32,
     /// For each job, how to map error positions back to the user's script.
-    places: Arc<Mutex<BTreeMap<JobId, Place>>>,
+    source_maps: Arc<Mutex<BTreeMap<JobId, SourceMap>>>,
     /// The DDL and `SET` statements run so far.
     prelude: String,
 }
@@ -47,7 +47,7 @@ impl Remote {
     pub async fn connect(address: &str, options: &Options) -> Result<Remote> {
         let rest = Rest::new(address, options)?;
         let slots = rest.slots().await?;
-        Ok(Remote { rest, slots, places: Default::default(), prelude: String::new() })
+        Ok(Remote { rest, slots, source_maps: Default::default(), prelude: String::new() })
     }
 
     /// Creates a SQL session that plans for this cluster.
@@ -80,11 +80,11 @@ impl Backend for Remote {
         let Prepared::Job { declared } = session.prepare(statement).await? else { return Ok(None) };
         let script = format!("{}{}\n;", self.prelude, statement.text());
         let prelude_lines = self.prelude.lines().count() as u64;
-        let place = Place { statement: statement.position(), prelude_lines };
+        let source_map = SourceMap { statement: statement.position(), prelude_lines };
         let accepted = self.rest.submit(&script, None, session.options(), None).await;
-        let jobs = accepted.map_err(|error| place.moved_error(error))?;
-        let job = jobs.last().context("the JobManager made no job of the statement")?.jobid;
-        self.places.lock().unwrap_or_else(PoisonError::into_inner).insert(job, place);
+        let jobs = accepted.map_err(|error| source_map.map_error(error))?;
+        let job = jobs.last().context("the JobManager started no job for the statement")?.jobid;
+        self.source_maps.lock().unwrap_or_else(PoisonError::into_inner).insert(job, source_map);
         if let Some(path) = declared {
             self.remember_table(session, &path).await?;
         }
@@ -97,19 +97,19 @@ impl Backend for Remote {
     }
 
     fn jobs(&self) -> Arc<dyn Jobs> {
-        Arc::new(SessionJobs { rest: self.rest.clone(), places: self.places.clone() })
+        Arc::new(SessionJobs { rest: self.rest.clone(), source_maps: self.source_maps.clone() })
     }
 }
 
 /// Maps positions in the submitted script (prelude plus statement) to positions in the user's script.
 #[derive(Debug, Clone, Copy)]
-struct Place {
+struct SourceMap {
     statement: Position,
     prelude_lines: u64,
 }
 
-impl Place {
-    fn moved(self, Position { line, column }: Position) -> Position {
+impl SourceMap {
+    fn map_position(self, Position { line, column }: Position) -> Position {
         let Self { statement, prelude_lines } = self;
         match line.saturating_sub(prelude_lines) {
             0 | 1 => Position { line: statement.line, column: statement.column + column.saturating_sub(1) },
@@ -117,21 +117,21 @@ impl Place {
         }
     }
 
-    fn moved_error(self, error: anyhow::Error) -> anyhow::Error {
+    fn map_error(self, error: anyhow::Error) -> anyhow::Error {
         let Some(sql) = error.downcast_ref::<SqlError>() else { return error };
-        SqlError { position: sql.position.map(|position| self.moved(position)), ..sql.clone() }.into()
+        SqlError { position: sql.position.map(|position| self.map_position(position)), ..sql.clone() }.into()
     }
 
     /// Maps the position in the failure of a job that could not be planned.
-    fn moved_progress(self, progress: Arc<JobProgress>) -> Arc<JobProgress> {
+    fn map_progress(self, progress: Arc<JobProgress>) -> Arc<JobProgress> {
         let failure = progress.failure.as_ref().filter(|failure| failure.kind == FailureKind::PlanRejected);
         let Some((failure, sql)) =
             failure.and_then(|failure| Some((failure, SqlError::from_text(&failure.message)?)))
         else {
             return progress;
         };
-        let moved = SqlError { position: sql.position.map(|position| self.moved(position)), ..sql };
-        let failure = Failure { message: moved.to_string(), ..failure.clone() };
+        let mapped = SqlError { position: sql.position.map(|position| self.map_position(position)), ..sql };
+        let failure = Failure { message: mapped.to_string(), ..failure.clone() };
         Arc::new(JobProgress { failure: Some(failure), ..progress.as_ref().clone() })
     }
 }
@@ -139,7 +139,7 @@ impl Place {
 /// Wraps `Rest` so that planning failures point into the user's script.
 struct SessionJobs {
     rest: Rest,
-    places: Arc<Mutex<BTreeMap<JobId, Place>>>,
+    source_maps: Arc<Mutex<BTreeMap<JobId, SourceMap>>>,
 }
 
 #[async_trait]
@@ -150,9 +150,9 @@ impl Jobs for SessionJobs {
 
     async fn watch(&self, job: JobId) -> Result<ProgressStream> {
         let progress = self.rest.watch(job).await?;
-        let place = self.places.lock().unwrap_or_else(PoisonError::into_inner).get(&job).copied();
-        let Some(place) = place else { return Ok(progress) };
-        Ok(progress.map_ok(move |progress| place.moved_progress(progress)).boxed())
+        let source_map = self.source_maps.lock().unwrap_or_else(PoisonError::into_inner).get(&job).copied();
+        let Some(source_map) = source_map else { return Ok(progress) };
+        Ok(progress.map_ok(move |progress| source_map.map_progress(progress)).boxed())
     }
 
     async fn result(&self, job: JobId) -> Result<Rows> {
@@ -183,10 +183,16 @@ mod tests {
     use super::*;
 
     #[test]
-    fn places_are_those_of_the_users_script() {
-        let place = Place { statement: Position { line: 7, column: 3 }, prelude_lines: 4 };
-        assert_eq!(place.moved(Position { line: 5, column: 10 }), Position { line: 7, column: 12 });
-        assert_eq!(place.moved(Position { line: 6, column: 10 }), Position { line: 8, column: 10 });
+    fn error_positions_point_into_the_users_script() {
+        let source_map = SourceMap { statement: Position { line: 7, column: 3 }, prelude_lines: 4 };
+        assert_eq!(
+            source_map.map_position(Position { line: 5, column: 10 }),
+            Position { line: 7, column: 12 }
+        );
+        assert_eq!(
+            source_map.map_position(Position { line: 6, column: 10 }),
+            Position { line: 8, column: 10 }
+        );
 
         let failure = Failure::new(FailureKind::PlanRejected, "line 5, column 1: no such function");
         let progress = JobProgress {
@@ -198,7 +204,7 @@ mod tests {
             has_live_result: false,
             vertices: Vec::new(),
         };
-        let moved = place.moved_progress(Arc::new(progress));
-        assert_eq!(moved.failure.as_ref().unwrap().message, "line 7, column 3: no such function");
+        let mapped = source_map.map_progress(Arc::new(progress));
+        assert_eq!(mapped.failure.as_ref().unwrap().message, "line 7, column 3: no such function");
     }
 }

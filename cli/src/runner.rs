@@ -237,7 +237,7 @@ impl Follower {
         options: &Options,
         started: Option<Instant>,
     ) -> Result<()> {
-        let printing = print_as_they_come(self.jobs.live_result(job), format, options, started);
+        let printing = print_live_rows(self.jobs.live_result(job), format, options, started);
         let outcome = tokio::select! {
             printed = printing => printed,
             _ = self.shutdown.requested() => {
@@ -297,7 +297,7 @@ impl Follower {
                 Err(Interrupted.into())
             }
             Some(last) => ended(job, last.status, last.failure.clone()).map(|()| None),
-            None => anyhow::bail!("nothing is known of job `{job}`"),
+            None => anyhow::bail!("the JobManager reported no status for job `{job}`"),
         }
     }
 }
@@ -313,7 +313,7 @@ enum Until {
 }
 
 /// Prints rows as they arrive. The footer is printed even if this future is dropped.
-async fn print_as_they_come(
+async fn print_live_rows(
     rows: impl Future<Output = Result<Rows>>,
     format: Format,
     options: &Options,
@@ -327,15 +327,15 @@ async fn print_as_they_come(
         Some(size) if started.is_some() => RowPrinter::on_screen(&schema, style, size, out)?,
         _ => RowPrinter::live(format, &schema, style, out)?,
     };
-    let mut shown = Shown { printer: Some(printer), started };
+    let mut guard = FooterGuard { printer: Some(printer), started };
     while let Some(batch) = rows.next().await? {
-        if let Some(printer) = &mut shown.printer {
+        if let Some(printer) = &mut guard.printer {
             printer.write(&batch)?;
         }
         // Yield, so that a stream that is always ready does not starve Ctrl-C.
         tokio::task::yield_now().await;
     }
-    shown.finish()
+    guard.finish()
 }
 
 /// Returns the screen size if the result mode is `table` and stdout is a terminal.
@@ -347,12 +347,12 @@ fn screen(format: Format, options: &Options) -> Result<Option<ScreenSize>> {
 }
 
 /// Prints a result's footer, at the latest when dropped.
-struct Shown {
+struct FooterGuard {
     printer: Option<RowPrinter<BufWriter<io::Stdout>>>,
     started: Option<Instant>,
 }
 
-impl Shown {
+impl FooterGuard {
     fn finish(&mut self) -> Result<()> {
         let Some(printer) = self.printer.take() else { return Ok(()) };
         printer.finish(self.started.map(|started| started.elapsed()))?;
@@ -360,7 +360,7 @@ impl Shown {
     }
 }
 
-impl Drop for Shown {
+impl Drop for FooterGuard {
     fn drop(&mut self) {
         // If stdout is closed, nobody needs the footer.
         let _ = self.finish();
@@ -385,22 +385,22 @@ async fn print_rows(
         style(options, started.is_some())?,
         BufWriter::new(io::stdout()),
     );
-    let mut cut = false;
+    let mut truncated = false;
     while let Some(batch) = rows.next().await? {
         let shown = usize::try_from(left).map_or(batch.num_rows(), |left| left.min(batch.num_rows()));
-        cut = shown < batch.num_rows();
+        truncated = shown < batch.num_rows();
         if shown > 0 {
             printer.write(&batch.slice(0, shown))?;
             left -= shown as u64;
         }
-        if cut {
+        if truncated {
             break;
         }
         // Yield, so that a stream that is always ready does not starve Ctrl-C.
         tokio::task::yield_now().await;
     }
     printer.finish(started.map(|started| started.elapsed()))?;
-    if cut {
+    if truncated {
         let key = options::RESULT_MAX_ROWS.name;
         eprintln!("[INFO] The result has more rows; `SET '{key}' = '0';` shows all.");
     }

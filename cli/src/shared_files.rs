@@ -16,7 +16,7 @@ use thalweg_graph::{
 use thalweg_scheduler::{GraphStore, History, SharedArtifacts, SharedFolder};
 
 /// Prefix of files that are still being written.
-const UNFINISHED: &str = ".";
+const IN_PROGRESS_PREFIX: &str = ".";
 /// The subdirectory used if `high-availability.storageDir` is not set.
 const QUORUM_FOLDER: &str = "quorum";
 
@@ -37,8 +37,8 @@ pub fn of_quorum(
     connectors: &Arc<BuiltinConnectors>,
 ) -> Result<Option<(Arc<GraphStore>, SharedArtifacts)>> {
     let Some((folder, key)) = quorum_folder(options)? else { return Ok(None) };
-    let open = |what, name| -> Result<Arc<dyn SharedFolder>> {
-        Ok(Arc::new(SharedFiles::open(what, format!("{folder}/{name}"), key, connectors)?))
+    let open = |contents, name| -> Result<Arc<dyn SharedFolder>> {
+        Ok(Arc::new(SharedFiles::open(contents, format!("{folder}/{name}"), key, connectors)?))
     };
     let graphs = GraphStore::new(open("a job's graph", "graphs")?);
     Ok(Some((Arc::new(graphs), SharedArtifacts::new(open("an artifact", "artifacts")?))))
@@ -61,7 +61,7 @@ fn quorum_folder(options: &Options) -> Result<Option<(String, &'static Key<Strin
 
 struct SharedFiles {
     /// Describes the files in error messages, such as "an artifact".
-    what: &'static str,
+    contents: &'static str,
     folder: String,
     connectors: Arc<BuiltinConnectors>,
 }
@@ -69,12 +69,12 @@ struct SharedFiles {
 impl SharedFiles {
     /// Validates the directory's URL. An error names the option `key`.
     fn open(
-        what: &'static str,
+        contents: &'static str,
         folder: String,
         key: &Key<String>,
         connectors: &Arc<BuiltinConnectors>,
     ) -> Result<Self> {
-        let files = Self { what, folder, connectors: connectors.clone() };
+        let files = Self { contents, folder, connectors: connectors.clone() };
         files.locate().map_err(|error| {
             anyhow!("`{}` cannot be used for `{}`: {}", key.name, files.folder, error.chain())
         })?;
@@ -85,8 +85,8 @@ impl SharedFiles {
         self.connectors.file_systems().locate_operators(&self.folder)
     }
 
-    fn failure(&self, doing: &str, error: &Error) -> Failure {
-        let message = format!("cannot {doing} {} in `{}`: {}", self.what, self.folder, error.chain());
+    fn failure(&self, verb: &str, error: &Error) -> Failure {
+        let message = format!("cannot {verb} {} in `{}`: {}", self.contents, self.folder, error.chain());
         Failure::new(error.kind(), message)
     }
 }
@@ -101,7 +101,7 @@ async fn list(folder: &Location) -> Result<Vec<String>, Error> {
         files => files?,
     };
     let files = files.iter().filter(|file| !file.is_dir).map(|file| file.name());
-    Ok(files.filter(|name| !name.starts_with(UNFINISHED)).map(str::to_owned).collect())
+    Ok(files.filter(|name| !name.starts_with(IN_PROGRESS_PREFIX)).map(str::to_owned).collect())
 }
 
 async fn write(folder: &Location, name: &str, bytes: Bytes) -> Result<(), Error> {

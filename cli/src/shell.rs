@@ -43,7 +43,7 @@ pub fn run(runtime: &Runtime, runner: &mut Runner, history: Option<PathBuf>) -> 
     let names = SharedNames::default();
     let mut editor = editor(names.clone(), history)?.with_break_signal(terminated(runtime)?);
     eprintln!(
-        "Thalweg {}. A statement ends with `;`. HELP; lists what there is, Ctrl-C cancels, QUIT; or Ctrl-D leaves.",
+        "Thalweg {}. A statement ends with `;`. HELP; lists the commands, Ctrl-C cancels, QUIT; or Ctrl-D exits.",
         env!("CARGO_PKG_VERSION")
     );
     loop {
@@ -134,7 +134,7 @@ fn editor(names: SharedNames, history: Option<PathBuf>) -> Result<Reedline> {
         .use_bracketed_paste(true);
     let Some(path) = history.or_else(default_history) else { return Ok(editor) };
     if let Some(folder) = path.parent() {
-        fs::create_dir_all(folder).with_context(|| format!("cannot make `{}`", folder.display()))?;
+        fs::create_dir_all(folder).with_context(|| format!("cannot create `{}`", folder.display()))?;
     }
     let history = FileBackedHistory::with_file(HISTORY_ENTRIES, path.clone());
     let history = history.with_context(|| format!("cannot open the history `{}`", path.display()))?;

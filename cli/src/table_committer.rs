@@ -32,7 +32,7 @@ impl Committer for TableCommitter {
     ) -> Result<(), Failure> {
         let outcome = commit::commit(&self.connectors, job, sink, committables)
             .await
-            .map_err(|error| failure("cannot make the output visible", sink, &error))?;
+            .map_err(|error| failure("cannot commit the output", sink, &error))?;
         let (files, rows, bytes) = (outcome.files, outcome.rows, outcome.bytes);
         tracing::info!(%job, table = %sink.table.path, files, rows, bytes, "committed");
         Ok(())
@@ -46,7 +46,7 @@ impl Committer for TableCommitter {
     ) -> Result<(), Failure> {
         let outcome = commit::commit_checkpoint(&self.connectors, sink, committables)
             .await
-            .map_err(|error| failure("cannot make the output visible", sink, &error))?;
+            .map_err(|error| failure("cannot commit the output", sink, &error))?;
         let (files, rows, bytes) = (outcome.files, outcome.rows, outcome.bytes);
         tracing::debug!(%job, table = %sink.table.path, files, rows, bytes, "committed with a checkpoint");
         Ok(())
@@ -54,7 +54,7 @@ impl Committer for TableCommitter {
 
     async fn withdraw(&self, sink: &SinkDescriptor, committables: &[Committable]) -> Result<bool, Failure> {
         let withdrawn = commit::withdraw(&self.connectors, sink, committables).await;
-        withdrawn.map_err(|error| failure("cannot take back the output", sink, &error))
+        withdrawn.map_err(|error| failure("cannot roll back the output", sink, &error))
     }
 
     async fn abort(&self, job: JobId, sink: &SinkDescriptor) -> Result<(), Failure> {

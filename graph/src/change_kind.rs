@@ -56,7 +56,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_row_taken_back_before_another_is_replaced_by_it() {
+    fn a_retraction_followed_by_an_insert_is_an_update() {
         let kinds = |weights: &[i64]| {
             let shown: Vec<_> =
                 changes(weights).map(|(row, kind)| format!("{row}{}", kind.short())).collect();

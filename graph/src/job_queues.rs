@@ -95,7 +95,7 @@ mod tests {
     }
 
     #[test]
-    fn whatever_is_not_one_is_refused() {
+    fn malformed_queues_are_rejected() {
         for wrong in [
             "a b: slots=1",
             ": slots=1",

@@ -142,7 +142,7 @@ impl Value for StateBackend {
 
 impl Value for JobQueues {
     const EXPECTED: &'static str =
-        "queues with what their jobs may have together, such as `etl: slots=10, jobs=2; adhoc: slots=4`";
+        "queues with their limits, such as `etl: slots=10, jobs=2; adhoc: slots=4`";
     fn parse(text: &str) -> Option<Self> {
         JobQueues::parse(text)
     }

@@ -118,7 +118,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn the_caret_stands_under_the_place() {
+    fn the_caret_points_at_the_column() {
         let error =
             SqlError::new(SqlErrorCode::Syntax, "expected an expression").at(Position { line: 2, column: 8 });
         assert_eq!(

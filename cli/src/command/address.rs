@@ -39,7 +39,7 @@ pub struct TokenArgs {
 
 impl TokenArgs {
     /// Stores the token, if given, in the option `rest.token`.
-    pub fn put(&self, options: &mut Options) {
+    pub fn apply_to(&self, options: &mut Options) {
         if let Some(token) = self.token.as_ref().filter(|token| !token.is_empty()) {
             options.0.insert(options::REST_TOKEN.name.to_owned(), token.clone());
         }
@@ -52,9 +52,9 @@ impl ClusterArgs {
     pub fn load(&self) -> Result<(Options, String)> {
         let mut config = config::load(&self.config)?;
         warn(&config.warnings);
-        self.token.put(&mut config.options);
+        self.token.apply_to(&mut config.options);
         if let Some(addresses) = &self.jobmanager {
-            take_scheme(addresses, &mut config.options)?;
+            apply_scheme(addresses, &mut config.options)?;
         }
         let address = jobmanager(self.jobmanager.as_deref(), &config.options)?;
         Ok((config.options, address))
@@ -80,24 +80,24 @@ pub fn jobmanager(given: Option<&str>, configured: &Options) -> Result<String> {
 }
 
 /// Splits a comma-separated list of addresses.
-pub fn each(addresses: &str) -> Vec<String> {
+pub fn split(addresses: &str) -> Vec<String> {
     addresses.split(',').map(str::to_owned).collect()
 }
 
 /// Rejects a non-loopback bind address unless the cluster has a secret or `--insecure` is set.
-pub fn may_bind(option: &str, ip: IpAddr, trust: &Trust, insecure: bool) -> Result<()> {
+pub fn check_bind(option: &str, ip: IpAddr, trust: &Trust, insecure: bool) -> Result<()> {
     if ip.is_loopback() || insecure || trust.secret.is_some() {
         return Ok(());
     }
     bail!(
         "`{option}` is `{ip}`, which others can reach, and the cluster has no secret: set `{}`, \
-         use a loopback address, or `--insecure` on a network on which everybody may do everything",
+         use a loopback address, or `--insecure` if everyone on the network is trusted",
         options::CLUSTER_SECRET_FILE.name
     )
 }
 
 /// Logs a warning if a non-loopback port has no TLS.
-pub fn warn_in_the_clear(option: &str, ip: IpAddr, trust: &Trust) {
+pub fn warn_if_unencrypted(option: &str, ip: IpAddr, trust: &Trust) {
     if !ip.is_loopback() && trust.tls.is_none() {
         tracing::warn!(
             "`{option}` is `{ip}`, and `{}` is off: tokens, statements and rows cross the network in the clear",
@@ -116,7 +116,7 @@ pub fn members(configured: &Options) -> Result<Vec<MemberAddress>> {
 
 /// Turns on TLS if an address starts with `https://`. Mixed schemes are an error, because TLS applies to all
 /// ports of a cluster.
-pub fn take_scheme(addresses: &str, options: &mut Options) -> Result<()> {
+pub fn apply_scheme(addresses: &str, options: &mut Options) -> Result<()> {
     let has = |scheme| addresses.split(',').any(|address| address.trim().starts_with(scheme));
     let by_tls = options.get(&options::SSL_ENABLED)?;
     if has("http://") && (by_tls || has("https://")) {
@@ -165,7 +165,7 @@ mod tests {
     fn an_address_turns_tls_on_for_all() {
         let taken = |addresses: &str, enabled: &str| {
             let mut options = [("security.ssl.enabled", enabled)].into_iter().collect();
-            take_scheme(addresses, &mut options).map(|()| options.get(&options::SSL_ENABLED).unwrap())
+            apply_scheme(addresses, &mut options).map(|()| options.get(&options::SSL_ENABLED).unwrap())
         };
         assert!(!taken("a:1, http://b:1", "false").unwrap());
         assert!(taken("https://a:1, b:1", "false").unwrap() && taken("a:1", "true").unwrap());

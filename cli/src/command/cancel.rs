@@ -25,7 +25,9 @@ pub struct Args {
 
 pub async fn run(args: Args) -> Result<()> {
     if args.with_savepoint.is_some() {
-        bail!("`--withSavepoint` is deprecated in Flink and not there: use `thalweg stop -p <folder> <job>`");
+        bail!(
+            "`--withSavepoint` is deprecated in Flink and not supported: use `thalweg stop -p <folder> <job>`"
+        );
     }
     let (options, address) = args.cluster.load()?;
     let rest = Rest::new(&address, &options)?;

@@ -45,7 +45,7 @@ pub struct Args {
 
 pub async fn run(args: Args) -> Result<()> {
     let mut config = config::load(&args.config)?;
-    args.token.put(&mut config.options);
+    args.token.apply_to(&mut config.options);
     warn(&config.warnings);
     let script = fs::read_to_string(&args.script)
         .with_context(|| format!("cannot read the script `{}`", args.script.display()))?;
@@ -55,7 +55,7 @@ pub async fn run(args: Args) -> Result<()> {
     };
     let max_slots = match &args.jobmanager {
         Some(given) => {
-            address::take_scheme(given, &mut config.options)?;
+            address::apply_scheme(given, &mut config.options)?;
             let address = address::jobmanager(Some(given), &config.options)?;
             Rest::new(&address, &config.options)?.slots().await?
         }

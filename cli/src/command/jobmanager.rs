@@ -25,7 +25,7 @@ use crate::{
     table_committer::TableCommitter,
 };
 
-/// Starts a JobManager: accepts scripts over REST, plans them, and runs them on the workers that register with it
+/// Starts a JobManager, which accepts scripts over REST, plans them and runs them on workers
 #[derive(Debug, clap::Args)]
 pub struct Args {
     #[command(flatten)]
@@ -47,9 +47,9 @@ pub async fn run(args: Args, log: LogRing) -> Result<()> {
     let trust = Trust::from_options(&config.options)?;
     trust.check_serves()?;
     let address = bind_address(&config.options)?;
-    address::may_bind(options::REST_BIND_ADDRESS.name, address.ip(), &trust, args.insecure)?;
+    address::check_bind(options::REST_BIND_ADDRESS.name, address.ip(), &trust, args.insecure)?;
     check_paths(&config.options, address.ip(), args.insecure)?;
-    address::warn_in_the_clear(options::REST_BIND_ADDRESS.name, address.ip(), &trust);
+    address::warn_if_unencrypted(options::REST_BIND_ADDRESS.name, address.ip(), &trust);
     let mut shutdown = Shutdown::listen()?;
     let listener = TcpListener::bind(address)
         .await
@@ -86,7 +86,7 @@ pub async fn run(args: Args, log: LogRing) -> Result<()> {
     let bound = listener.local_addr()?;
     if args.workers > 0 {
         let workers = Arc::new(Process::new(workers));
-        job_manager.deploy(workers, &reached_from_here(bound).to_string(), args.workers).await?;
+        job_manager.deploy(workers, &local_address(bound).to_string(), args.workers).await?;
     }
     // Scripts and tests wait for this line.
     writeln!(io::stdout(), "JobManager ready at {scheme}://{bound}")?;
@@ -104,7 +104,7 @@ fn check_paths(options: &Options, bind: IpAddr, insecure: bool) -> Result<()> {
     let allow = options::PATHS_ALLOW.name;
     if options.get(&options::PATHS_ALLOW)?.trim().is_empty() && !bind.is_loopback() && !insecure {
         bail!(
-            "`{}` is `{bind}`, and jobs of others may name every path: list in `{allow}` below what they may read and \
+            "`{}` is `{bind}`, so remote users could access any path: set `{allow}` to the prefixes that jobs may read and \
              write, such as `hdfs://` for every HDFS",
             options::REST_BIND_ADDRESS.name
         );
@@ -119,7 +119,7 @@ fn quorum(options: &Options) -> Result<Option<MemberConfig>> {
         "none" | "" => return Ok(None),
         "raft" => {}
         "zookeeper" | "kubernetes" => bail!(
-            "`{}` cannot be `{kind}`: JobManagers agree among themselves, set it to `raft`",
+            "`{}` cannot be `{kind}`: JobManagers elect their own leader; set it to `raft`",
             options::HA_TYPE.name
         ),
         _ => bail!("`{}` cannot be `{kind}`: expected `raft` or `none`", options::HA_TYPE.name),
@@ -130,15 +130,12 @@ fn quorum(options: &Options) -> Result<Option<MemberConfig>> {
     }
     let folder = options.get(&options::HA_DIR)?;
     if folder.is_empty() {
-        bail!(
-            "a JobManager of a quorum needs a folder of its own on a local disk: set `{}`",
-            options::HA_DIR.name
-        );
+        bail!("a quorum member needs its own directory on a local disk: set `{}`", options::HA_DIR.name);
     }
     let members = address::members(options)?;
     if !members.is_empty() && !members.iter().any(|known| known.member == member) {
         bail!(
-            "`{}` has no member {member}, which `{}` says this JobManager is",
+            "`{}` has no member {member}, which is this JobManager's id in `{}`",
             options::HA_MEMBERS.name,
             options::HA_MEMBER.name
         );
@@ -154,7 +151,7 @@ fn quorum(options: &Options) -> Result<Option<MemberConfig>> {
 }
 
 /// Replaces a wildcard bind address with loopback, so that local workers can connect to it.
-fn reached_from_here(bound: SocketAddr) -> SocketAddr {
+fn local_address(bound: SocketAddr) -> SocketAddr {
     let ip = match bound.ip() {
         IpAddr::V4(ip) if ip.is_unspecified() => IpAddr::V4(Ipv4Addr::LOCALHOST),
         IpAddr::V6(ip) if ip.is_unspecified() => IpAddr::V6(Ipv6Addr::LOCALHOST),
@@ -191,7 +188,7 @@ mod tests {
                 [("rest.bind-address", host), ("rest.port", "0"), ("security.cluster.secret", secret)];
             let options = options.into_iter().collect();
             let address = bind_address(&options)?;
-            address::may_bind("rest.bind-address", address.ip(), &Trust::from_options(&options)?, insecure)
+            address::check_bind("rest.bind-address", address.ip(), &Trust::from_options(&options)?, insecure)
         };
         assert!(bind("127.0.0.1", false, "").is_ok() && bind("::1", false, "").is_ok());
         assert!(bind("0.0.0.0", false, "").unwrap_err().to_string().contains("--insecure"));

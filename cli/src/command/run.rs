@@ -103,7 +103,7 @@ pub async fn run(args: Args) -> Result<()> {
 
 fn refuse_unsupported(args: &Args) -> Result<()> {
     if args.from_savepoint.is_some() {
-        bail!("`--fromSavepoint` is not supported yet: jobs are batch jobs, which keep no state");
+        bail!("`--fromSavepoint` is not supported yet: use `-D execution.state-recovery.path=<savepoint>`");
     }
     match args.target.as_str() {
         "remote" => Ok(()),

@@ -71,7 +71,7 @@ pub async fn savepoint(args: SavepointArgs) -> Result<()> {
     let rest = Rest::new(&address, &options)?;
     eprintln!("Triggering savepoint for job {job}.");
     let body = json!({ "target-directory": args.target });
-    let folder = complete(&rest, job, "savepoints", body).await?;
+    let folder = trigger_and_wait(&rest, job, "savepoints", body).await?;
     Ok(writeln!(io::stdout(), "Savepoint completed. Path: {folder}")?)
 }
 
@@ -80,7 +80,7 @@ pub async fn stop(args: StopArgs) -> Result<()> {
     let rest = Rest::new(&address, &options)?;
     eprintln!("Suspending job \"{}\" with a savepoint.", args.job);
     let body = json!({ "targetDirectory": args.target, "drain": args.drain });
-    let folder = complete(&rest, args.job, "stop", body).await?;
+    let folder = trigger_and_wait(&rest, args.job, "stop", body).await?;
     let mut progress = rest.watch(args.job).await?;
     let mut status = JobStatus::Running;
     while let Some(next) = progress.next().await {
@@ -95,11 +95,11 @@ pub async fn stop(args: StopArgs) -> Result<()> {
 pub async fn checkpoint(args: CheckpointArgs) -> Result<()> {
     let (options, address) = args.cluster.load()?;
     let rest = Rest::new(&address, &options)?;
-    let folder = complete(&rest, args.job, "checkpoints", json!({})).await?;
+    let folder = trigger_and_wait(&rest, args.job, "checkpoints", json!({})).await?;
     Ok(writeln!(io::stdout(), "Checkpoint completed. Path: {folder}")?)
 }
 
-async fn complete(rest: &Rest, job: JobId, what: &str, body: serde_json::Value) -> Result<String> {
-    let asked = rest.trigger(job, what, &body).await;
-    asked.with_context(|| format!("job {job} has no savepoint or checkpoint"))
+async fn trigger_and_wait(rest: &Rest, job: JobId, route: &str, body: serde_json::Value) -> Result<String> {
+    let result = rest.trigger(job, route, &body).await;
+    result.with_context(|| format!("could not take a savepoint or checkpoint of job {job}"))
 }

@@ -147,7 +147,7 @@ struct AddArgs {
 
 /// The response of `GET /schedules/{schedule}`.
 #[derive(Deserialize)]
-struct Shown {
+struct ScheduleDetails {
     schedule: Schedule,
     by: String,
     paused: bool,
@@ -162,7 +162,7 @@ struct Shown {
 /// One entry of `GET /schedules`.
 #[derive(Deserialize)]
 #[serde(rename_all = "camelCase")]
-struct Line {
+struct ScheduleSummary {
     name: String,
     cron: Option<String>,
     every: Option<String>,
@@ -200,26 +200,26 @@ pub async fn run(args: Args) -> Result<()> {
         }
         Verb::Resume(named) => {
             named.post("/resume", None).await?;
-            let shown: Shown = named.get("").await?;
+            let details: ScheduleDetails = named.get("").await?;
             writeln!(out, "Schedule {} is resumed. Its next times:", named.name)?;
-            print_times(&mut out, &shown)
+            print_times(&mut out, &details)
         }
         Verb::Trigger { named, time } => {
-            let mut wanted = json!({ "idempotencyKey": job_id::random() });
+            let mut body = json!({ "idempotencyKey": job_id::random() });
             if let Some(time) = time {
-                wanted["time"] = json!(time);
+                body["time"] = json!(time);
             }
-            named.post("/trigger", Some(&wanted)).await?;
+            named.post("/trigger", Some(&body)).await?;
             Ok(writeln!(out, "A run of schedule {} begins.", named.name)?)
         }
         Verb::Backfill { named, from, to, concurrency } => {
             let key = job_id::random();
-            let wanted = json!({ "from": from, "to": to, "concurrency": concurrency, "idempotencyKey": key });
-            let answer = named.post("/backfill", Some(&wanted)).await?;
+            let body = json!({ "from": from, "to": to, "concurrency": concurrency, "idempotencyKey": key });
+            let response = named.post("/backfill", Some(&body)).await?;
             Ok(writeln!(
                 out,
                 "{} runs of schedule {} begin, {concurrency} at once.",
-                answer["runs"], named.name
+                response["runs"], named.name
             )?)
         }
         Verb::Cancel { named, backfill } => {
@@ -231,10 +231,10 @@ pub async fn run(args: Args) -> Result<()> {
             Ok(writeln!(out, "Schedule {} is removed.", named.name)?)
         }
         Verb::Runs(named) => {
-            let shown: Shown = named.get("").await?;
+            let details: ScheduleDetails = named.get("").await?;
             let mut listed: Value = named.get("/runs").await?;
             let runs: Vec<Run> = serde_json::from_value(listed["runs"].take())?;
-            runs.iter().try_for_each(|run| print_run(&mut out, run, &shown.schedule.time_zone))
+            runs.iter().try_for_each(|run| print_run(&mut out, run, &details.schedule.time_zone))
         }
     }
 }
@@ -242,7 +242,7 @@ pub async fn run(args: Args) -> Result<()> {
 impl NamedArgs {
     /// Builds the REST path. The name is percent-encoded so that `/` or `..` in it cannot select another
     /// route.
-    fn path(&self, of: &str) -> String {
+    fn path(&self, suffix: &str) -> String {
         let name: String = self
             .name
             .bytes()
@@ -251,38 +251,39 @@ impl NamedArgs {
                 byte => format!("%{byte:02X}"),
             })
             .collect();
-        format!("/schedules/{name}{of}")
+        format!("/schedules/{name}{suffix}")
     }
 
-    async fn get<T: for<'de> Deserialize<'de>>(&self, of: &str) -> Result<T> {
-        let answer = rest(&self.cluster)?.ask(Method::GET, &self.path(of), None).await?;
-        serde_json::from_value(answer).context("the JobManager gave an answer of another version")
+    async fn get<T: for<'de> Deserialize<'de>>(&self, suffix: &str) -> Result<T> {
+        let response = rest(&self.cluster)?.ask(Method::GET, &self.path(suffix), None).await?;
+        serde_json::from_value(response)
+            .context("the JobManager sent an unexpected response; it may run another version")
     }
 
-    async fn post(&self, of: &str, body: Option<&Value>) -> Result<Value> {
-        rest(&self.cluster)?.ask(Method::POST, &self.path(of), body).await
+    async fn post(&self, suffix: &str, body: Option<&Value>) -> Result<Value> {
+        rest(&self.cluster)?.ask(Method::POST, &self.path(suffix), body).await
     }
 }
 
-async fn list(rest: &Rest) -> Result<Vec<Line>> {
+async fn list(rest: &Rest) -> Result<Vec<ScheduleSummary>> {
     let mut listed = rest.ask(Method::GET, "/schedules", None).await?;
     serde_json::from_value(listed["schedules"].take())
-        .context("the JobManager gave an answer of another version")
+        .context("the JobManager sent an unexpected response; it may run another version")
 }
 
 async fn add(args: AddArgs, out: &mut impl Write) -> Result<()> {
     let script = fs::read_to_string(&args.script)
         .with_context(|| format!("cannot read the script `{}`", args.script.display()))?;
-    let wanted = wanted(&args, &script);
+    let body = request_body(&args, &script);
     let rest = rest(&args.named.cluster)?;
-    let is_there = args.replace && list(&rest).await?.iter().any(|line| line.name == args.named.name);
-    let (method, path) = match is_there {
+    let exists = args.replace && list(&rest).await?.iter().any(|line| line.name == args.named.name);
+    let (method, path) = match exists {
         true => (Method::PUT, args.named.path("")),
         false => (Method::POST, "/schedules".to_owned()),
     };
     let path = if args.dry_run { format!("{path}?dryRun=true") } else { path };
-    let shown = match rest.ask(method, &path, Some(&wanted)).await {
-        Ok(shown) => serde_json::from_value::<Shown>(shown)?,
+    let details = match rest.ask(method, &path, Some(&body)).await {
+        Ok(details) => serde_json::from_value::<ScheduleDetails>(details)?,
         Err(error) if error.is::<SqlError>() => {
             eprintln!("{}", report::statement_error(&error, &script));
             return Err(StatementFailed.into());
@@ -290,17 +291,17 @@ async fn add(args: AddArgs, out: &mut impl Write) -> Result<()> {
         Err(error) => return Err(error),
     };
     let (name, saved) = (&args.named.name, if args.dry_run { "is well and not kept" } else { "is kept" });
-    match shown.paused {
+    match details.paused {
         true => Ok(writeln!(out, "Schedule {name} {saved}. It is paused.")?),
         false => {
             writeln!(out, "Schedule {name} {saved}. Its next times:")?;
-            print_times(out, &shown)
+            print_times(out, &details)
         }
     }
 }
 
 /// Builds the request body. Unset flags are omitted, so that the JobManager's defaults apply.
-fn wanted(args: &AddArgs, script: &str) -> Value {
+fn request_body(args: &AddArgs, script: &str) -> Value {
     let mut configuration = args.named.cluster.defined();
     let mut set = |name: &str, value: Option<String>| {
         configuration.0.extend(value.map(|value| (name.to_owned(), value)));
@@ -336,8 +337,8 @@ fn rest(cluster: &ClusterArgs) -> Result<Rest> {
     Rest::new(&address, &options)
 }
 
-fn print_line(out: &mut impl Write, line: &Line) -> Result<()> {
-    let Line { name, cron, every, time_zone, paused, next, newest } = line;
+fn print_line(out: &mut impl Write, line: &ScheduleSummary) -> Result<()> {
+    let ScheduleSummary { name, cron, every, time_zone, paused, next, newest } = line;
     let when =
         cron.clone().or_else(|| every.as_ref().map(|every| format!("every {every}"))).unwrap_or_default();
     let next = match (paused, next) {
@@ -349,31 +350,31 @@ fn print_line(out: &mut impl Write, line: &Line) -> Result<()> {
     Ok(writeln!(out, "{name:<24} {when:<16} {next}{newest}")?)
 }
 
-fn print_schedule(out: &mut impl Write, shown: &Shown) -> Result<()> {
-    let mut schedule = serde_json::to_value(&shown.schedule)?;
+fn print_schedule(out: &mut impl Write, details: &ScheduleDetails) -> Result<()> {
+    let mut schedule = serde_json::to_value(&details.schedule)?;
     let script = schedule.as_object_mut().and_then(|fields| fields.remove("script"));
     for (field, value) in schedule.as_object().into_iter().flatten().filter(|(_, value)| !value.is_null()) {
         writeln!(out, "{field:<14} {}", value.as_str().map_or_else(|| value.to_string(), str::to_owned))?;
     }
-    let ends: Vec<_> = shown.ends.iter().map(|(end, count)| format!("{count} {end}")).collect();
-    let Shown { by, running, waiting, backfilling, missed, .. } = shown;
+    let ends: Vec<_> = details.ends.iter().map(|(end, count)| format!("{count} {end}")).collect();
+    let ScheduleDetails { by, running, waiting, backfilling, missed, .. } = details;
     writeln!(out, "{:<14} {by}", "by")?;
     writeln!(out, "{:<14} {running} RUNNING {}", "runs", ends.join(" "))?;
     writeln!(out, "{:<14} {waiting} wait, {backfilling} of a backfill, {missed} missed", "times")?;
-    match shown.paused {
+    match details.paused {
         true => writeln!(out, "paused")?,
         false => {
             writeln!(out, "next")?;
-            print_times(out, shown)?;
+            print_times(out, details)?;
         }
     }
     let script = script.as_ref().and_then(Value::as_str).unwrap_or_default();
     Ok(writeln!(out, "script\n{}", script.trim_end())?)
 }
 
-fn print_times(out: &mut impl Write, shown: &Shown) -> Result<()> {
-    let zone = &shown.schedule.time_zone;
-    shown.next.iter().try_for_each(|next| Ok(writeln!(out, "  {}", date(*next, zone))?))
+fn print_times(out: &mut impl Write, details: &ScheduleDetails) -> Result<()> {
+    let zone = &details.schedule.time_zone;
+    details.next.iter().try_for_each(|next| Ok(writeln!(out, "  {}", date(*next, zone))?))
 }
 
 fn print_run(out: &mut impl Write, run: &Run, zone: &str) -> Result<()> {

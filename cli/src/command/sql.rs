@@ -57,7 +57,7 @@ pub struct Args {
 
 pub fn run(runtime: &Runtime, args: Args) -> Result<()> {
     let mut config = config::load(&args.config)?;
-    args.token.put(&mut config.options);
+    args.token.apply_to(&mut config.options);
     warn(&config.warnings);
     let init = args.init.as_deref().map(|path| read(&path.to_string_lossy())).transpose()?;
     let script = match (&args.file, &args.execute) {
@@ -69,7 +69,7 @@ pub fn run(runtime: &Runtime, args: Args) -> Result<()> {
     let mut runner = runtime.block_on(async {
         let client = match &args.jobmanager {
             Some(given) => {
-                address::take_scheme(given, &mut config.options)?;
+                address::apply_scheme(given, &mut config.options)?;
                 let address = address::jobmanager(Some(given), &config.options)?;
                 Client::remote(&address, config.options).await?
             }

@@ -72,16 +72,19 @@ pub async fn run(args: Args) -> Result<()> {
     let mut out = io::stdout();
     match args.verb {
         Verb::Create { cluster, role, name, expires } => {
-            let mut wanted = json!({ "role": role });
+            let mut body = json!({ "role": role });
             if let Some(name) = name {
-                wanted["name"] = json!(name);
+                body["name"] = json!(name);
             }
             if let Some(expires) = expires {
-                wanted["expiresInMs"] = json!(expires.as_millis() as u64);
+                body["expiresInMs"] = json!(expires.as_millis() as u64);
             }
-            let made = operator(&cluster)?.post("/tokens", &wanted).await?;
-            let token = made["token"].as_str().context("the JobManager gave no token")?;
-            eprintln!("Token {} ({role}); it is not shown again:", made["name"].as_str().unwrap_or_default());
+            let response = operator(&cluster)?.post("/tokens", &body).await?;
+            let token = response["token"].as_str().context("the JobManager gave no token")?;
+            eprintln!(
+                "Token {} ({role}); it is not shown again:",
+                response["name"].as_str().unwrap_or_default()
+            );
             writeln!(out, "{token}")?;
         }
         Verb::List { cluster } => {

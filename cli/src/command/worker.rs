@@ -38,11 +38,11 @@ pub async fn run(args: Args) -> Result<()> {
     config.trust.check_serves()?;
     let slots = config.slots;
     if let Some(bind) = config.bind {
-        address::may_bind(options::WORKER_BIND_HOST.name, bind, &config.trust, args.insecure)?;
-        address::warn_in_the_clear(options::WORKER_BIND_HOST.name, bind, &config.trust);
+        address::check_bind(options::WORKER_BIND_HOST.name, bind, &config.trust, args.insecure)?;
+        address::warn_if_unencrypted(options::WORKER_BIND_HOST.name, bind, &config.trust);
     }
     let connectors = connectors::open_for(&options, &config)?;
-    let link = LeaderLink::Remote { addresses: address::each(&address) };
+    let link = LeaderLink::Remote { addresses: address::split(&address) };
     let mut worker = Worker::start(config, connectors, link).await?;
     // Scripts and tests wait for this line.
     writeln!(

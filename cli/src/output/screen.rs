@@ -34,11 +34,11 @@ pub struct Screen {
     /// Rows by display position.
     rows: BTreeMap<u64, Row>,
     /// The positions of each distinct row, for finding the one to retract.
-    places: HashMap<Row, Vec<u64>>,
+    positions: HashMap<Row, Vec<u64>>,
     next: u64,
     /// The position freed by a `-U`, which the following `+U` takes.
     replaced: Option<u64>,
-    drawn: Option<Instant>,
+    last_drawn: Option<Instant>,
 }
 
 impl Screen {
@@ -53,10 +53,10 @@ impl Screen {
             lines: lines.saturating_sub(FRAME_LINES).max(1),
             rows_max: if rows_max == 0 { usize::MAX } else { rows_max },
             rows: BTreeMap::new(),
-            places: HashMap::new(),
+            positions: HashMap::new(),
             next: 0,
             replaced: None,
-            drawn: None,
+            last_drawn: None,
         }
     }
 
@@ -66,40 +66,40 @@ impl Screen {
         for mut row in Table::cells(&changes, &self.style)? {
             let op = row.remove(0);
             match op.as_str() {
-                "-U" => self.replaced = self.take_back(&row),
-                "-D" => drop(self.take_back(&row)),
+                "-U" => self.replaced = self.retract(&row),
+                "-D" => drop(self.retract(&row)),
                 _ => self.add(row),
             }
         }
-        match self.drawn.is_none_or(|drawn| drawn.elapsed() >= REDRAW_INTERVAL) {
+        match self.last_drawn.is_none_or(|last_drawn| last_drawn.elapsed() >= REDRAW_INTERVAL) {
             true => self.draw(out),
             false => Ok(()),
         }
     }
 
     fn add(&mut self, row: Row) {
-        let place = self.replaced.take().unwrap_or_else(|| {
+        let position = self.replaced.take().unwrap_or_else(|| {
             self.next += 1;
             self.next
         });
-        self.places.entry(row.clone()).or_default().push(place);
-        self.rows.insert(place, row);
+        self.positions.entry(row.clone()).or_default().push(position);
+        self.rows.insert(position, row);
         if self.rows.len() > self.rows_max
             && let Some((_, oldest)) = self.rows.first_key_value()
         {
-            self.take_back(&oldest.clone());
+            self.retract(&oldest.clone());
         }
     }
 
     /// Removes one copy of a row and returns its position.
-    fn take_back(&mut self, row: &Row) -> Option<u64> {
-        let places = self.places.get_mut(row)?;
-        let place = places.pop();
-        if places.is_empty() {
-            self.places.remove(row);
+    fn retract(&mut self, row: &Row) -> Option<u64> {
+        let positions = self.positions.get_mut(row)?;
+        let position = positions.pop();
+        if positions.is_empty() {
+            self.positions.remove(row);
         }
-        self.rows.remove(&place?);
-        place
+        self.rows.remove(&position?);
+        position
     }
 
     /// Clears the terminal and prints the current rows.
@@ -107,12 +107,12 @@ impl Screen {
         out.write_all(CLEAR.as_bytes())?;
         let mut table = Table::live(self.shown.clone(), self.style.clone());
         table.begin(out)?;
-        let left_out = self.rows.len().saturating_sub(self.lines);
-        self.rows.values().skip(left_out).try_for_each(|row| table.row(row, out))?;
+        let skipped = self.rows.len().saturating_sub(self.lines);
+        self.rows.values().skip(skipped).try_for_each(|row| table.row(row, out))?;
         table.close(out)?;
         let count = self.rows.len();
         writeln!(out, "{count} {}", if count == 1 { "row" } else { "rows" })?;
-        self.drawn = Some(Instant::now());
+        self.last_drawn = Some(Instant::now());
         out.flush()
     }
 }
@@ -134,7 +134,7 @@ mod tests {
     }
 
     /// Draws the screen and returns the visible values.
-    fn picture(screen: &mut Screen) -> Vec<i64> {
+    fn visible_rows(screen: &mut Screen) -> Vec<i64> {
         let mut out = Vec::new();
         screen.draw(&mut out).unwrap();
         let text = String::from_utf8(out).unwrap();
@@ -148,18 +148,18 @@ mod tests {
         let mut out = Vec::new();
         screen.write(&batch(&[(1, 1), (2, 1), (3, 1)]), &mut out).unwrap();
         screen.write(&batch(&[(2, -1), (20, 1), (3, -1)]), &mut out).unwrap();
-        assert_eq!(picture(&mut screen), [1, 20]);
+        assert_eq!(visible_rows(&mut screen), [1, 20]);
         screen.write(&batch(&[(4, 2), (1, 1)]), &mut out).unwrap();
-        assert_eq!(picture(&mut screen), [4, 4, 1], "of five rows three fit");
+        assert_eq!(visible_rows(&mut screen), [4, 4, 1], "of five rows three fit");
         screen.write(&batch(&[(4, -1)]), &mut out).unwrap();
-        assert_eq!(picture(&mut screen), [20, 4, 1]);
+        assert_eq!(visible_rows(&mut screen), [20, 4, 1]);
     }
 
     #[test]
     fn the_oldest_of_too_many_rows_are_forgotten() {
         let mut screen = Screen::new(&batch(&[]).schema(), Style::default(), 40, 2);
         screen.write(&batch(&[(1, 1), (2, 1), (3, 1)]), &mut Vec::new()).unwrap();
-        assert_eq!(picture(&mut screen), [2, 3]);
-        assert_eq!(screen.places.len(), 2);
+        assert_eq!(visible_rows(&mut screen), [2, 3]);
+        assert_eq!(screen.positions.len(), 2);
     }
 }

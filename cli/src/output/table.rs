@@ -20,7 +20,7 @@ use super::{Style, cell::Column, changelog::OP};
 
 /// Number of rows buffered to choose column widths.
 const SAMPLE_ROWS: usize = 1_000;
-const CUT: &str = "...";
+const ELLIPSIS: &str = "...";
 
 pub struct Table {
     schema: SchemaRef,
@@ -203,7 +203,7 @@ fn print_border(widths: &[usize], out: &mut impl Write) -> io::Result<()> {
 fn print_row(widths: &[usize], cells: &[String], out: &mut impl Write) -> io::Result<()> {
     let mut line = String::new();
     for (width, cell) in widths.iter().zip(cells) {
-        let cell = cut(cell, *width);
+        let cell = truncate(cell, *width);
         line.push_str("| ");
         line.push_str(&" ".repeat(width.saturating_sub(cell.width())));
         line.push_str(&cell);
@@ -212,18 +212,18 @@ fn print_row(widths: &[usize], cells: &[String], out: &mut impl Write) -> io::Re
     writeln!(out, "{line}|")
 }
 
-fn cut(cell: &str, width: usize) -> String {
+fn truncate(cell: &str, width: usize) -> String {
     if cell.width() <= width {
         return cell.to_owned();
     }
     let mut kept = String::new();
     for c in cell.chars() {
-        if kept.width() + c.width().unwrap_or(0) + CUT.len() > width {
+        if kept.width() + c.width().unwrap_or(0) + ELLIPSIS.len() > width {
             break;
         }
         kept.push(c);
     }
-    kept + CUT
+    kept + ELLIPSIS
 }
 
 #[cfg(test)]
@@ -298,12 +298,12 @@ str: <NULL>
         let mut table = Table::live(batch.schema(), Style { column_width_max: 8, ..Style::default() });
         let mut out = Vec::new();
         table.begin(&mut out).unwrap();
-        let head = "\
+        let header = "\
 +-------------+----------+
 |          id |      str |
 +-------------+----------+
 ";
-        assert_eq!(String::from_utf8(out.clone()).unwrap(), head);
+        assert_eq!(String::from_utf8(out.clone()).unwrap(), header);
         table.write(&batch, &mut out).unwrap();
         table.finish(None, &mut out).unwrap();
         let rows = "\
@@ -312,6 +312,6 @@ str: <NULL>
 +-------------+----------+
 Received a total of 2 rows
 ";
-        assert_eq!(String::from_utf8(out).unwrap(), format!("{head}{rows}"));
+        assert_eq!(String::from_utf8(out).unwrap(), format!("{header}{rows}"));
     }
 }

@@ -13,8 +13,8 @@ use super::rest::Rest;
 use crate::backend::ProgressStream;
 
 /// Maximum number of consecutive reconnects. The delay doubles each time.
-const REOPENINGS: u32 = 5;
-const REOPEN_FIRST: Duration = Duration::from_millis(100);
+const RECONNECTS_MAX: u32 = 5;
+const RECONNECT_DELAY: Duration = Duration::from_millis(100);
 /// Bounds memory if the peer is not a JobManager.
 const LINE_MAX: usize = 64 << 20;
 
@@ -22,7 +22,7 @@ const LINE_MAX: usize = 64 << 20;
 pub async fn watch(rest: Rest, job: JobId) -> Result<ProgressStream> {
     // Connect eagerly, so that an unknown job fails this call.
     let events = open(&rest, job).await?;
-    let watch = Watch { rest, job, events: Some(events), reopened: 0 };
+    let watch = Watch { rest, job, events: Some(events), reconnects: 0 };
     Ok(stream::unfold(watch, |mut watch| async move { Some((watch.next().await?, watch)) }).boxed())
 }
 
@@ -31,7 +31,7 @@ struct Watch {
     job: JobId,
     /// `None` once the job has ended or reconnecting has failed.
     events: Option<ProgressStream>,
-    reopened: u32,
+    reconnects: u32,
 }
 
 impl Watch {
@@ -39,7 +39,7 @@ impl Watch {
         loop {
             let problem = match self.events.as_mut()?.next().await {
                 Some(Ok(progress)) => {
-                    self.reopened = 0;
+                    self.reconnects = 0;
                     if progress.status.is_terminal() {
                         self.events = None;
                     }
@@ -48,19 +48,19 @@ impl Watch {
                 Some(Err(error)) => error,
                 None => anyhow!("it ended before the job did"),
             };
-            if let Err(error) = self.reopen(problem).await {
+            if let Err(error) = self.reconnect(problem).await {
                 self.events = None;
                 return Some(Err(error));
             }
         }
     }
 
-    async fn reopen(&mut self, problem: Error) -> Result<()> {
+    async fn reconnect(&mut self, problem: Error) -> Result<()> {
         let job = self.job;
-        let mut problem = problem.context(format!("the JobManager's news of job `{job}` broke off"));
-        while self.reopened < REOPENINGS {
-            sleep(REOPEN_FIRST * 2u32.pow(self.reopened)).await;
-            self.reopened += 1;
+        let mut problem = problem.context(format!("lost the progress stream of job `{job}`"));
+        while self.reconnects < RECONNECTS_MAX {
+            sleep(RECONNECT_DELAY * 2u32.pow(self.reconnects)).await;
+            self.reconnects += 1;
             match open(&self.rest, job).await {
                 Ok(events) => {
                     self.events = Some(events);
@@ -90,11 +90,12 @@ fn events(
                 let line: Vec<u8> = buffer.drain(..=end).collect();
                 let Some(data) = line.strip_prefix(b"data:") else { continue };
                 let event = serde_json::from_slice(data).map(Arc::new);
-                let event = event.context("the JobManager's progress is that of another version");
+                let event =
+                    event.context("cannot parse the job's progress; the JobManager may run another version");
                 return Some((event, (bytes, buffer)));
             }
             if buffer.len() > LINE_MAX {
-                return Some((Err(anyhow!("a line of its answer is too long")), (bytes, Vec::new())));
+                return Some((Err(anyhow!("an event line is too long")), (bytes, Vec::new())));
             }
             match bytes.next().await? {
                 Ok(more) => buffer.extend_from_slice(&more),
@@ -142,6 +143,6 @@ mod tests {
     async fn what_is_not_progress_is_an_error() {
         let pieces = stream::iter([Ok(Bytes::from_static(b"data: {}\n\n"))]);
         let errors: Vec<_> = events(pieces).map(|event| event.unwrap_err().to_string()).collect().await;
-        assert_eq!(errors, ["the JobManager's progress is that of another version"]);
+        assert_eq!(errors, ["cannot parse the job's progress; the JobManager may run another version"]);
     }
 }

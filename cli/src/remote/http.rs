@@ -31,7 +31,7 @@ pub enum Error {
     #[error(transparent)]
     Request(#[from] http::Error),
     #[error("it did not answer within {} s", .0.as_secs())]
-    Silent(Duration),
+    Timeout(Duration),
 }
 
 impl Error {
@@ -48,7 +48,7 @@ impl Http {
         Self { client: legacy::Client::builder(TokioExecutor::new()).build(connector) }
     }
 
-    /// Sends a request to `address` (`host:port`). `silence_max` applies to the headers and to each chunk of
+    /// Sends a request to `address` (`host:port`). `read_timeout` applies to the headers and to each chunk of
     /// the body.
     pub async fn call(
         &self,
@@ -57,7 +57,7 @@ impl Http {
         path: &str,
         token: Option<&str>,
         body: Option<&Value>,
-        silence_max: Option<Duration>,
+        read_timeout: Option<Duration>,
     ) -> Result<Response, Error> {
         // The scheme is always `http` because the connector adds TLS itself.
         let mut request = Request::builder().method(method).uri(format!("http://{address}{path}"));
@@ -69,12 +69,18 @@ impl Http {
         }
         let body = body.map(Value::to_string).unwrap_or_default();
         let calling = self.client.request(request.body(Full::new(body.into()))?);
-        let answer = match silence_max {
+        let response = match read_timeout {
             None => calling.await?,
-            Some(max) => timeout(max, calling).await.map_err(|_| Error::Silent(max))??,
+            Some(max) => timeout(max, calling).await.map_err(|_| Error::Timeout(max))??,
         };
-        let (head, body) = answer.into_parts();
-        Ok(Response { status: head.status, headers: head.headers, path: path.to_owned(), body, silence_max })
+        let (parts, body) = response.into_parts();
+        Ok(Response {
+            status: parts.status,
+            headers: parts.headers,
+            path: path.to_owned(),
+            body,
+            read_timeout,
+        })
     }
 }
 
@@ -85,17 +91,17 @@ pub struct Response {
     /// The request path, for error messages.
     pub path: String,
     body: Incoming,
-    silence_max: Option<Duration>,
+    read_timeout: Option<Duration>,
 }
 
 impl Response {
     /// Streams the body in chunks.
     pub fn bytes_stream(self) -> impl Stream<Item = io::Result<Bytes>> + Send + Unpin {
-        Box::pin(stream::try_unfold((self.body, self.silence_max), |(mut body, max)| async move {
+        Box::pin(stream::try_unfold((self.body, self.read_timeout), |(mut body, max)| async move {
             loop {
                 let frame = match max {
                     None => body.frame().await,
-                    Some(max) => timeout(max, body.frame()).await.map_err(|_| silent(max))?,
+                    Some(max) => timeout(max, body.frame()).await.map_err(|_| timed_out(max))?,
                 };
                 let Some(frame) = frame else { return Ok(None) };
                 // Skip trailers.
@@ -116,6 +122,6 @@ impl Response {
     }
 }
 
-fn silent(max: Duration) -> io::Error {
-    io::Error::new(io::ErrorKind::TimedOut, Error::Silent(max))
+fn timed_out(max: Duration) -> io::Error {
+    io::Error::new(io::ErrorKind::TimedOut, Error::Timeout(max))
 }

@@ -8,7 +8,7 @@ use serde_json::Value;
 use thalweg_graph::Options;
 use thalweg_rpc::{Trust, call::call};
 
-use super::rest::{HOPS_MAX, Rest, token};
+use super::rest::{REDIRECTS_MAX, Rest, token};
 
 /// A REST client for the cluster's administrator. It is not a dataflow operator.
 pub struct Operator {
@@ -47,12 +47,12 @@ impl Operator {
     async fn ask(&self, method: Method, path: &str, body: Option<&Value>) -> Result<Value> {
         match &self.trust {
             None => self.rest.ask(method, path, body).await,
-            Some(trust) => self.ask_proven(trust, &method, &format!("/v1{path}"), body).await,
+            Some(trust) => self.send_with_secret(trust, &method, &format!("/v1{path}"), body).await,
         }
     }
 
     /// Tries each JobManager in turn, following redirects, until the leader responds.
-    async fn ask_proven(
+    async fn send_with_secret(
         &self,
         trust: &Trust,
         method: &Method,
@@ -63,7 +63,7 @@ impl Operator {
         let mut problem = None;
         for address in &self.addresses {
             let mut address = address.clone();
-            for _ in 0..HOPS_MAX {
+            for _ in 0..REDIRECTS_MAX {
                 let answer = match call(&address, trust, method.clone(), path, body.clone()).await {
                     Ok(answer) => answer,
                     Err(error) => {
@@ -76,10 +76,11 @@ impl Operator {
                     continue;
                 }
                 if answer.status.is_success() {
-                    return serde_json::from_slice(&answer.body)
-                        .with_context(|| format!("`{address}{path}` gave an answer of another version"));
+                    return serde_json::from_slice(&answer.body).with_context(|| {
+                        format!("`{address}{path}` sent an unexpected response; it may run another version")
+                    });
                 }
-                let refusal = super::rest::refusal_of(answer.status.as_u16(), &answer.body);
+                let refusal = super::rest::parse_error(answer.status.as_u16(), &answer.body);
                 if answer.status != StatusCode::SERVICE_UNAVAILABLE {
                     return Err(refusal);
                 }
@@ -89,7 +90,7 @@ impl Operator {
         }
         match problem {
             Some(problem) => Err(problem),
-            None => bail!("the JobManagers send calls to each other, and none leads; try again"),
+            None => bail!("too many redirects: the quorum has no leader; try again"),
         }
     }
 }

@@ -42,30 +42,30 @@ const POLL_INTERVAL: Duration = Duration::from_millis(20);
 const SEARCH_TIMEOUT: Duration = Duration::from_secs(15);
 const SEARCH_PAUSE: Duration = Duration::from_millis(100);
 /// Maximum number of consecutive redirects.
-pub(super) const HOPS_MAX: usize = 5;
+pub(super) const REDIRECTS_MAX: usize = 5;
 
 /// A REST client for one JobManager or a quorum. Followers redirect it to the leader.
 #[derive(Clone)]
 pub struct Rest {
     addresses: Arc<[String]>,
     /// Selects the address to try first. It advances after each failure.
-    newest: Arc<AtomicUsize>,
+    current: Arc<AtomicUsize>,
     http: Http,
     token: Option<Arc<str>>,
 }
 
 /// Bounds the search for a leader.
-struct Search {
+struct LeaderSearch {
     until: Instant,
     /// Every address is tried at least once, even if a hung JobManager used up the timeout.
-    unasked: usize,
+    untried: usize,
 }
 
-impl Search {
+impl LeaderSearch {
     /// Records a failed attempt and returns whether to try the next address.
-    fn goes_on(&mut self, now: Instant) -> bool {
-        self.unasked = self.unasked.saturating_sub(1);
-        self.unasked > 0 || now < self.until
+    fn try_next(&mut self, now: Instant) -> bool {
+        self.untried = self.untried.saturating_sub(1);
+        self.untried > 0 || now < self.until
     }
 }
 
@@ -111,7 +111,7 @@ impl Rest {
         let http = Http::new(Trust { tls: Tls::from_options(options)?, ..Trust::default() });
         let addresses = addresses.split(',').map(str::to_owned).collect();
         let token = token(options)?.map(Arc::from);
-        Ok(Rest { addresses, newest: Arc::default(), http, token })
+        Ok(Rest { addresses, current: Arc::default(), http, token })
     }
 
     /// Sends a request to any path under `/v1` and returns the JSON response.
@@ -172,10 +172,10 @@ impl Rest {
         Ok(self.body::<Accepted>(response).await?.jobs)
     }
 
-    /// Triggers a savepoint or checkpoint, waits for it, and returns its directory. `what` is the route:
+    /// Triggers a savepoint or checkpoint, waits for it, and returns its directory. `route` is the route:
     /// `savepoints`, `stop` or `checkpoints`.
-    pub async fn trigger(&self, job: JobId, what: &str, body: &Value) -> Result<String> {
-        let response = self.send(Method::POST, &format!("/jobs/{job}/{what}"), Some(body)).await?;
+    pub async fn trigger(&self, job: JobId, route: &str, body: &Value) -> Result<String> {
+        let response = self.send(Method::POST, &format!("/jobs/{job}/{route}"), Some(body)).await?;
         let asked: Value = self.body(response).await?;
         let trigger = asked["request-id"].as_str().context("the JobManager gave no `request-id`")?;
         loop {
@@ -185,7 +185,7 @@ impl Rest {
                 if let Some(folder) = operation["location"].as_str() {
                     return Ok(folder.to_owned());
                 }
-                let why = operation["failure-cause"]["stack-trace"].as_str().unwrap_or("it was given up");
+                let why = operation["failure-cause"]["stack-trace"].as_str().unwrap_or("it was aborted");
                 return Err(anyhow!("{why}"));
             }
             tokio::time::sleep(POLL_INTERVAL).await;
@@ -216,13 +216,14 @@ impl Rest {
     async fn body<T: DeserializeOwned>(&self, response: Response) -> Result<T> {
         let path = response.path.clone();
         let bytes = response.bytes().await.with_context(|| self.broken())?;
-        serde_json::from_slice(&bytes)
-            .with_context(|| format!("`{}{path}` gave an answer of another version", self.address()))
+        serde_json::from_slice(&bytes).with_context(|| {
+            format!("`{}{path}` sent an unexpected response; it may run another version", self.address())
+        })
     }
 
-    async fn rows(&self, job: JobId, silence_max: Option<Duration>) -> Result<Rows> {
+    async fn rows(&self, job: JobId, read_timeout: Option<Duration>) -> Result<Rows> {
         let path = format!("/sql/jobs/{job}/result?format=arrow");
-        let response = self.send_within(silence_max, Method::GET, &path, None).await?;
+        let response = self.send_within(read_timeout, Method::GET, &path, None).await?;
         Rows::open(response.bytes_stream()).await
     }
 
@@ -232,55 +233,56 @@ impl Rest {
 
     async fn send_within(
         &self,
-        silence_max: Option<Duration>,
+        read_timeout: Option<Duration>,
         method: Method,
         path: &str,
         body: Option<&Value>,
     ) -> Result<Response> {
         // Only idempotent requests are retried after a lost response.
-        let may_repeat = method != Method::POST || path == "/sql/jobs" || path.starts_with("/schedules");
-        let mut search = Search { until: Instant::now() + SEARCH_TIMEOUT, unasked: self.addresses.len() };
+        let is_idempotent = method != Method::POST || path == "/sql/jobs" || path.starts_with("/schedules");
+        let mut search =
+            LeaderSearch { until: Instant::now() + SEARCH_TIMEOUT, untried: self.addresses.len() };
         let mut leader = None;
-        let mut hops = 0;
+        let mut redirects = 0;
         loop {
             let address = leader.take().unwrap_or_else(|| self.address().to_owned());
             let path = format!("/v1{path}");
             let token = self.token.as_deref();
-            let calling = self.http.call(method.clone(), &address, &path, token, body, silence_max);
+            let calling = self.http.call(method.clone(), &address, &path, token, body, read_timeout);
             let problem = match calling.await {
                 Ok(response) if response.status.is_success() => return Ok(response),
                 Ok(response) => {
                     let status = response.status;
-                    leader = elsewhere(&response).filter(|_| hops < HOPS_MAX);
+                    leader = redirect_target(&response).filter(|_| redirects < REDIRECTS_MAX);
                     if leader.is_some() {
-                        hops += 1;
+                        redirects += 1;
                         continue;
                     }
                     let body = response.bytes().await.unwrap_or_default();
                     let body: ErrorBody = serde_json::from_slice(&body).unwrap_or_default();
-                    let leads =
+                    let is_leader =
                         !matches!(body.code.as_deref(), Some("no-leader" | "not-leader" | "stopping"));
-                    let problem = refusal(status.as_u16(), body);
-                    if leads {
+                    let problem = to_error(status.as_u16(), body);
+                    if is_leader {
                         return Err(problem);
                     }
                     problem
                 }
-                Err(error) if error.is_connect() || may_repeat => self.unreachable(&error),
+                Err(error) if error.is_connect() || is_idempotent => self.unreachable(&error),
                 Err(error) => return Err(self.unreachable(&error)),
             };
             // With a single address there is no other leader to look for.
-            if self.addresses.len() == 1 || !search.goes_on(Instant::now()) {
+            if self.addresses.len() == 1 || !search.try_next(Instant::now()) {
                 return Err(problem);
             }
-            hops = 0;
-            self.newest.fetch_add(1, Ordering::Relaxed);
+            redirects = 0;
+            self.current.fetch_add(1, Ordering::Relaxed);
             tokio::time::sleep(SEARCH_PAUSE).await;
         }
     }
 
     fn address(&self) -> &str {
-        &self.addresses[self.newest.load(Ordering::Relaxed) % self.addresses.len()]
+        &self.addresses[self.current.load(Ordering::Relaxed) % self.addresses.len()]
     }
 
     fn unreachable(&self, error: &calls::Error) -> anyhow::Error {
@@ -313,21 +315,21 @@ pub(super) fn token(options: &Options) -> Result<Option<String>> {
     let token = text.trim();
     // A malformed token would otherwise fail later with an obscure error.
     if token.is_empty() || !token.chars().all(|c| c.is_ascii_graphic()) {
-        bail!("what is given as a token is none: expected a line of letters and digits");
+        bail!("the token is malformed: expected a line of letters and digits");
     }
     Ok(Some(token.to_owned()))
 }
 
 /// Returns the `host:port` that a response redirects to.
-fn elsewhere(response: &Response) -> Option<String> {
+fn redirect_target(response: &Response) -> Option<String> {
     let location: Uri = response.headers.get(header::LOCATION)?.to_str().ok()?.parse().ok()?;
-    let is_sent = response.status == StatusCode::TEMPORARY_REDIRECT;
-    is_sent.then(|| location.authority().map(ToString::to_string)).flatten()
+    let is_redirect = response.status == StatusCode::TEMPORARY_REDIRECT;
+    is_redirect.then(|| location.authority().map(ToString::to_string)).flatten()
 }
 
 /// Converts a raw error response into an error.
-pub(super) fn refusal_of(status: u16, body: &[u8]) -> anyhow::Error {
-    refusal(status, serde_json::from_slice(body).unwrap_or_default())
+pub(super) fn parse_error(status: u16, body: &[u8]) -> anyhow::Error {
+    to_error(status, serde_json::from_slice(body).unwrap_or_default())
 }
 
 #[async_trait]
@@ -376,7 +378,7 @@ impl Jobs for Rest {
 }
 
 /// Converts an error response. A SQL error keeps its position, so that it can be shown with a caret.
-fn refusal(status: u16, body: ErrorBody) -> anyhow::Error {
+fn to_error(status: u16, body: ErrorBody) -> anyhow::Error {
     let text = match body.errors.is_empty() {
         true => format!("the JobManager answered with status {status}"),
         false => body.errors.join("; "),
@@ -395,21 +397,24 @@ mod tests {
     #[test]
     fn a_silent_job_manager_does_not_keep_the_others_from_being_asked() {
         let start = Instant::now();
-        let mut search = Search { until: start + SEARCH_TIMEOUT, unasked: 3 };
+        let mut search = LeaderSearch { until: start + SEARCH_TIMEOUT, untried: 3 };
         let late = start + READ_TIMEOUT;
-        assert!(search.goes_on(late) && search.goes_on(late));
-        assert!(!search.goes_on(late), "all three were asked");
-        let mut search = Search { until: start + SEARCH_TIMEOUT, unasked: 1 };
-        assert!(search.goes_on(start), "one of them may lead in a moment");
+        assert!(search.try_next(late) && search.try_next(late));
+        assert!(!search.try_next(late), "all three were asked");
+        let mut search = LeaderSearch { until: start + SEARCH_TIMEOUT, untried: 1 };
+        assert!(search.try_next(start), "one of them may lead in a moment");
     }
 
     #[test]
-    fn refusals_of_sql_keep_their_place() {
+    fn sql_errors_keep_their_position() {
         let body = r#"{"errors":["unknown table `t`"],"code":"sql-unknown-table","line":2,"column":15}"#;
-        let error = refusal(400, serde_json::from_str(body).unwrap());
+        let error = to_error(400, serde_json::from_str(body).unwrap());
         let sql = error.downcast_ref::<SqlError>().unwrap();
         assert_eq!(sql.code, SqlErrorCode::UnknownTable);
         assert_eq!(sql.position, Some(Position { line: 2, column: 15 }));
-        assert_eq!(refusal(500, ErrorBody::default()).to_string(), "the JobManager answered with status 500");
+        assert_eq!(
+            to_error(500, ErrorBody::default()).to_string(),
+            "the JobManager answered with status 500"
+        );
     }
 }

@@ -82,13 +82,13 @@ fn suggestions(text: &str, names: &Names) -> (usize, Vec<String>) {
         Kind::Name if !last.closed => (last.start, quoted_names(&last.text[1..], names)),
         Kind::Word => (last.start, words(last.text, before.last().copied(), names)),
         Kind::Space if before.last().is_some_and(|token| precedes_table(token)) => {
-            (text.len(), names.tables.iter().map(|name| as_written(name)).collect())
+            (text.len(), names.tables.iter().map(|name| quote_if_needed(name)).collect())
         }
         Kind::Space if before.last().is_some_and(|token| precedes_column(token)) => {
-            (text.len(), names.columns.iter().map(|name| as_written(name)).collect())
+            (text.len(), names.columns.iter().map(|name| quote_if_needed(name)).collect())
         }
         Kind::Symbol if last.text == "." => {
-            (text.len(), names.columns.iter().map(|name| as_written(name)).collect())
+            (text.len(), names.columns.iter().map(|name| quote_if_needed(name)).collect())
         }
         _ => (text.len(), Vec::new()),
     }
@@ -103,7 +103,7 @@ fn precedes_column(token: &Token<'_>) -> bool {
 }
 
 /// Quotes a name in backticks if it needs them.
-fn as_written(name: &str) -> String {
+fn quote_if_needed(name: &str) -> String {
     let plain = name.chars().all(|c| c.is_alphanumeric() || c == '_')
         && !name.starts_with(|c: char| c.is_numeric())
         && !is_keyword(name);
@@ -131,21 +131,21 @@ fn quoted_names(prefix: &str, names: &Names) -> Vec<String> {
 fn words(prefix: &str, before: Option<&Token<'_>>, names: &Names) -> Vec<String> {
     let starts =
         |name: &str| name.get(..prefix.len()).is_some_and(|start| start.eq_ignore_ascii_case(prefix));
-    let like_typed = |word: &str| match prefix.chars().all(char::is_lowercase) {
+    let match_case = |word: &str| match prefix.chars().all(char::is_lowercase) {
         true => word.to_ascii_lowercase(),
         false => word.to_owned(),
     };
-    let tables = names.tables.iter().filter(|name| starts(name)).map(|name| as_written(name));
+    let tables = names.tables.iter().filter(|name| starts(name)).map(|name| quote_if_needed(name));
     if before.is_some_and(precedes_table) {
         return tables.collect();
     }
-    let columns = names.columns.iter().filter(|name| starts(name)).map(|name| as_written(name));
+    let columns = names.columns.iter().filter(|name| starts(name)).map(|name| quote_if_needed(name));
     if before.is_some_and(|token| token.text == ".") {
         return columns.chain(tables).collect();
     }
-    let keywords = KEYWORDS.iter().filter(|word| starts(word)).map(|word| like_typed(word));
+    let keywords = KEYWORDS.iter().filter(|word| starts(word)).map(|word| match_case(word));
     let functions = names.functions.iter().filter(|name| starts(name));
-    let functions = functions.map(|name| like_typed(&name.to_ascii_uppercase()) + "(");
+    let functions = functions.map(|name| match_case(&name.to_ascii_uppercase()) + "(");
     let mut words: Vec<String> = keywords.chain(columns).chain(tables).chain(functions).collect();
     words.truncate(SUGGESTIONS_MAX);
     words

@@ -6,7 +6,7 @@ use std::{
     process::{Child, ChildStdout, Stdio},
 };
 
-use crate::thalweg::{Said, command, thalweg};
+use crate::thalweg::{Captured, command, thalweg};
 
 /// A JobManager and a worker. Dropping it sends SIGTERM and checks that both exit cleanly.
 struct Cluster {
@@ -26,7 +26,7 @@ impl Cluster {
         Self { address, job_manager, worker, _stdout: [first, second] }
     }
 
-    fn run(&self, arguments: &[&str]) -> Said {
+    fn run(&self, arguments: &[&str]) -> Captured {
         thalweg(&[arguments, &["-m", &self.address]].concat())
     }
 }
@@ -101,8 +101,8 @@ fn the_shell_runs_its_jobs_on_a_cluster() {
     let cluster = Cluster::start();
     let script =
         "CREATE TEMPORARY VIEW v AS SELECT 20 AS a;\nSET 'pipeline.name' = 'sum';\nSELECT a + 1 AS b FROM v;";
-    let said = cluster.run(&["sql", "-e", script, "-o", "csv"]);
-    assert_eq!((said.code, said.stdout.as_str()), (0, "b\n21\n"), "{}", said.stderr);
+    let output = cluster.run(&["sql", "-e", script, "-o", "csv"]);
+    assert_eq!((output.code, output.stdout.as_str()), (0, "b\n21\n"), "{}", output.stderr);
 }
 
 #[test]
@@ -117,8 +117,8 @@ fn a_job_manager_starts_workers_that_end_with_it() {
     }
     let address =
         lines.iter().find_map(|line| line.trim().strip_prefix("JobManager ready at http://")).unwrap();
-    let said = thalweg(&["sql", "-m", address, "-e", "SELECT 20 + 1 AS b", "-o", "csv"]);
-    assert_eq!((said.code, said.stdout.as_str()), (0, "b\n21\n"), "{}", said.stderr);
+    let output = thalweg(&["sql", "-m", address, "-e", "SELECT 20 + 1 AS b", "-o", "csv"]);
+    assert_eq!((output.code, output.stdout.as_str()), (0, "b\n21\n"), "{}", output.stderr);
     assert_eq!(terminate(&mut job_manager), 0);
     // The workers share this pipe, so reaching its end proves that they exited.
     let mut rest = String::new();
@@ -151,7 +151,7 @@ fn the_shell_lists_jobs_and_stops_one() {
 }
 
 #[test]
-fn mistakes_are_told_in_one_line() {
+fn errors_take_one_line() {
     let cluster = Cluster::start();
     let job = "0123456789abcdef0123456789abcdef";
     let unknown = cluster.run(&["cancel", job]);
@@ -168,9 +168,9 @@ fn mistakes_are_told_in_one_line() {
     assert_eq!(savepoint.code, 1);
     assert!(savepoint.stderr.contains("use `thalweg stop -p"), "{}", savepoint.stderr);
     for verb in [vec!["stop", "-p", "/savepoints"], vec!["savepoint"], vec!["checkpoint"]] {
-        let said = cluster.run(&[verb, vec![job]].concat());
-        assert_eq!(said.code, 1);
-        assert!(said.stderr.contains(&format!("there is no job `{job}`")), "{}", said.stderr);
+        let output = cluster.run(&[verb, vec![job]].concat());
+        assert_eq!(output.code, 1);
+        assert!(output.stderr.contains(&format!("there is no job `{job}`")), "{}", output.stderr);
     }
     let missing = cluster.run(&["run", "/no/such/script.sql"]);
     assert_eq!(missing.code, 1);
@@ -182,7 +182,7 @@ fn mistakes_are_told_in_one_line() {
 }
 
 #[test]
-fn who_is_not_there_is_named() {
+fn an_unreachable_job_manager_is_named_in_the_error() {
     let job = "0123456789abcdef0123456789abcdef";
     let folder = tempfile::tempdir().unwrap();
     let script = folder.path().join("query.sql");
@@ -191,21 +191,21 @@ fn who_is_not_there_is_named() {
     for arguments in
         [&["list"][..], &["cancel", job], &["run", script], &["info", script], &["sql", "-f", script]]
     {
-        let said = thalweg(&[arguments, &["-m", "127.0.0.1:1"]].concat());
-        assert_eq!(said.code, 1);
+        let output = thalweg(&[arguments, &["-m", "127.0.0.1:1"]].concat());
+        assert_eq!(output.code, 1);
         let reason = "cannot reach the JobManager at `127.0.0.1:1`: Connection refused (os error 111)\n";
-        assert!(said.stderr.ends_with(reason), "{arguments:?}: {}", said.stderr);
-        let said = thalweg(&[arguments, &["-m", "host:port"]].concat());
-        assert_eq!(said.code, 1);
-        assert_eq!(said.stderr, "error: `host:port` is not an address: expected `host:port`\n");
+        assert!(output.stderr.ends_with(reason), "{arguments:?}: {}", output.stderr);
+        let output = thalweg(&[arguments, &["-m", "host:port"]].concat());
+        assert_eq!(output.code, 1);
+        assert_eq!(output.stderr, "error: `host:port` is not an address: expected `host:port`\n");
     }
-    let said = thalweg(&["jobmanager", "-D", "rest.bind-address=0.0.0.0", "-D", "rest.port=0"]);
-    assert_eq!(said.code, 1);
-    assert!(said.stderr.contains("--insecure"), "{}", said.stderr);
+    let output = thalweg(&["jobmanager", "-D", "rest.bind-address=0.0.0.0", "-D", "rest.port=0"]);
+    assert_eq!(output.code, 1);
+    assert!(output.stderr.contains("--insecure"), "{}", output.stderr);
 }
 
 #[test]
-fn a_cluster_with_a_secret_lets_in_who_knows_it_or_has_a_token() {
+fn a_secured_cluster_requires_the_secret_or_a_token() {
     let secret = "security.cluster.secret=0123456789abcdef";
     let login = "security.rest.loopback-login=true";
     let (mut job_manager, line, _first) =
@@ -235,8 +235,8 @@ fn a_cluster_with_a_secret_lets_in_who_knows_it_or_has_a_token() {
     ]);
     let token = made.stdout.trim();
     assert!(made.code == 0 && token.starts_with("thalweg_"), "{}", made.stderr);
-    let said = on_cluster(&["sql", "-e", "SELECT 20 + 1 AS b", "-o", "csv", "--token", token]);
-    assert_eq!((said.code, said.stdout.as_str()), (0, "b\n21\n"), "{}", said.stderr);
+    let output = on_cluster(&["sql", "-e", "SELECT 20 + 1 AS b", "-o", "csv", "--token", token]);
+    assert_eq!((output.code, output.stdout.as_str()), (0, "b\n21\n"), "{}", output.stderr);
     let refused = on_cluster(&["token", "list", "--token", token]);
     assert!(refused.code == 1 && refused.stderr.contains("needs the role `admin`"), "{}", refused.stderr);
     let listed = on_cluster(&["token", "list", "-D", secret]);
@@ -253,7 +253,7 @@ fn a_cluster_with_a_secret_lets_in_who_knows_it_or_has_a_token() {
 }
 
 #[test]
-fn scripts_name_only_what_the_operator_allows() {
+fn scripts_can_only_access_allowed_paths() {
     let folder = tempfile::tempdir().unwrap();
     let (inside, outside) = (folder.path().join("in"), folder.path().join("out"));
     for place in [&inside, &outside] {
@@ -277,8 +277,8 @@ fn scripts_name_only_what_the_operator_allows() {
         );
         thalweg(&["sql", "-m", address, "-e", &script, "-o", "csv"])
     };
-    let said = read(inside.to_str().unwrap());
-    assert_eq!((said.code, said.stdout.as_str()), (0, "a\n1\n"), "{}", said.stderr);
+    let output = read(inside.to_str().unwrap());
+    assert_eq!((output.code, output.stdout.as_str()), (0, "a\n1\n"), "{}", output.stderr);
     for path in [
         outside.display().to_string(),
         format!("file:{}/../out", inside.display()),

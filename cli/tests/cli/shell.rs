@@ -53,7 +53,7 @@ fn statements_take_lines_names_are_completed_and_history_outlives_the_shell() {
     terminal.keys("CLEAR;\r");
     terminal.wait("empty screen", |text| text.trim() == PROMPT);
     terminal.keys(CTRL_D);
-    assert_eq!(terminal.ended(), Some(0));
+    assert_eq!(terminal.exit_code(), Some(0));
 
     let mut terminal = shell(home.path());
     terminal.keys(UP);
@@ -63,7 +63,7 @@ fn statements_take_lines_names_are_completed_and_history_outlives_the_shell() {
     terminal.keys(CTRL_C);
     terminal.wait("new line", |text| text.trim_end().ends_with(PROMPT));
     terminal.keys("quit\r");
-    assert_eq!(terminal.ended(), Some(0));
+    assert_eq!(terminal.exit_code(), Some(0));
 }
 
 #[test]
@@ -85,7 +85,7 @@ fn ctrl_c_cancels_the_job_and_not_the_shell() {
     terminal.keys("SELECT 2 AS two;\r");
     terminal.wait("row", |text| text.contains("| two |\n+-----+\n|   2 |\n"));
     terminal.keys("QUIT;\r");
-    assert_eq!(terminal.ended(), Some(0));
+    assert_eq!(terminal.exit_code(), Some(0));
 }
 
 #[test]
@@ -99,7 +99,7 @@ fn rows_that_are_too_wide_are_shown_as_records() {
     terminal.keys("SELECT CAST(NULL AS INT) AS nothing WHERE FALSE;\r");
     terminal.wait("nothing", |text| text.contains("Empty set"));
     terminal.signal(libc::SIGTERM);
-    assert_eq!(terminal.ended(), Some(130));
+    assert_eq!(terminal.exit_code(), Some(130));
 }
 
 #[test]
@@ -120,11 +120,11 @@ fn rows_of_an_endless_query_are_shown_until_ctrl_c_and_the_shell_goes_on() {
     terminal.keys("SELECT 2 AS two;\r");
     terminal.wait("row", |text| text.contains("| two |\n+-----+\n|   2 |\n"));
     terminal.keys("QUIT;\r");
-    assert_eq!(terminal.ended(), Some(0));
+    assert_eq!(terminal.exit_code(), Some(0));
 }
 
 #[test]
-fn what_an_endless_query_adds_up_to_is_drawn_over_itself() {
+fn table_mode_redraws_an_unbounded_result_in_place() {
     let home = tempfile::tempdir().unwrap();
     let mut terminal = shell(home.path());
     terminal.keys("CREATE TABLE e (k BOOLEAN) WITH ('connector' = 'datagen', 'rows-per-second' = '200');\r");
@@ -139,5 +139,5 @@ fn what_an_endless_query_adds_up_to_is_drawn_over_itself() {
     terminal.keys(CTRL_C);
     terminal.wait("end", |text| text.contains("was asked to cancel and ended as CANCELED."));
     terminal.keys("QUIT;\r");
-    assert_eq!(terminal.ended(), Some(0));
+    assert_eq!(terminal.exit_code(), Some(0));
 }

@@ -6,7 +6,7 @@ use std::{
     process::Stdio,
 };
 
-use crate::thalweg::{command, said, thalweg};
+use crate::thalweg::{capture, command, thalweg};
 
 const ROWS: &str = "SELECT id, CAST(id AS DECIMAL(5, 2)) AS price, s FROM (VALUES (1, 'a,b'), (2, 'c')) AS t (id, s) ORDER BY id";
 
@@ -36,15 +36,15 @@ fn rows_are_printed_in_each_format() {
 
 #[test]
 fn a_mistake_has_a_caret_and_stops_the_script() {
-    let said =
+    let output =
         thalweg(&["sql", "-e", "SELECT 1;\nSELECT nope FROM (VALUES (1)) AS t (a);\nSELECT 3;", "-o", "csv"]);
-    assert_eq!(said.code, 1);
-    assert_eq!(said.stdout, "EXPR$0\n1\n");
+    assert_eq!(output.code, 1);
+    assert_eq!(output.stdout, "EXPR$0\n1\n");
     let expected = "2 | SELECT nope FROM (VALUES (1)) AS t (a);\n  |        ^\n";
-    assert!(said.stderr.contains(expected), "{}", said.stderr);
+    assert!(output.stderr.contains(expected), "{}", output.stderr);
     // A syntax error anywhere prevents the whole script from running.
-    let said = thalweg(&["sql", "-e", "SELECT 1; SELECT FROM t"]);
-    assert_eq!((said.code, said.stdout.as_str()), (1, ""));
+    let output = thalweg(&["sql", "-e", "SELECT 1; SELECT FROM t"]);
+    assert_eq!((output.code, output.stdout.as_str()), (1, ""));
 }
 
 #[test]
@@ -57,7 +57,7 @@ fn scripts_come_from_files_and_pipes_after_their_init_file() {
     assert_eq!(thalweg(&["sql", "-i", init, "-f", script, "-o", "csv"]).stdout, "seven\n7\n");
     let piped =
         command(&["sql", "-i", init, "-o", "csv"]).stdin(fs::File::open(script).unwrap()).output().unwrap();
-    assert_eq!(said(piped).stdout, "seven\n7\n");
+    assert_eq!(capture(piped).stdout, "seven\n7\n");
     assert_eq!(thalweg(&["sql", "-f", "/no/such/script.sql"]).code, 1);
 }
 
@@ -71,13 +71,13 @@ fn an_insert_is_visible_to_the_next_statement() {
          SELECT COUNT(*) AS n, MAX(name) AS m FROM t;",
         path.display()
     );
-    let said = thalweg(&["sql", "-e", &script, "-o", "csv"]);
-    assert_eq!((said.code, said.stdout.as_str()), (0, "n,m\n3,3\n"), "{}", said.stderr);
-    assert!(said.stderr.contains("Job ID: "));
+    let output = thalweg(&["sql", "-e", &script, "-o", "csv"]);
+    assert_eq!((output.code, output.stdout.as_str()), (0, "n,m\n3,3\n"), "{}", output.stderr);
+    assert!(output.stderr.contains("Job ID: "));
 }
 
 #[test]
-fn a_reader_that_leaves_ends_it_quietly() {
+fn a_closed_pipe_exits_quietly() {
     let sql = "CREATE TABLE d (id BIGINT) WITH ('connector' = 'datagen', 'number-of-rows' = '300000'); SELECT id FROM d;";
     let mut child = command(&["sql", "-e", sql, "-o", "csv"])
         .stdout(Stdio::piped())
@@ -87,19 +87,19 @@ fn a_reader_that_leaves_ends_it_quietly() {
     let mut line = String::new();
     BufReader::with_capacity(16, child.stdout.take().unwrap()).read_line(&mut line).unwrap();
     assert_eq!(line, "id\n");
-    let said = said(child.wait_with_output().unwrap());
-    assert_eq!(said.code, 141);
-    assert!(!said.stderr.contains("ERROR"), "{}", said.stderr);
+    let output = capture(child.wait_with_output().unwrap());
+    assert_eq!(output.code, 141);
+    assert!(!output.stderr.contains("ERROR"), "{}", output.stderr);
 }
 
 #[test]
 fn options_are_checked() {
-    let said = thalweg(&["sql", "-D", "parallelism.default=many", "-e", "SELECT 1"]);
-    assert_eq!(said.code, 1);
-    assert!(said.stderr.contains("option `parallelism.default` cannot be `many`"), "{}", said.stderr);
-    let said = thalweg(&["sql", "-Dparallelism.defualt=1", "-e", "SELECT 1"]);
-    assert_eq!(said.code, 0);
-    assert!(said.stderr.contains("did you mean `parallelism.default`?"), "{}", said.stderr);
+    let output = thalweg(&["sql", "-D", "parallelism.default=many", "-e", "SELECT 1"]);
+    assert_eq!(output.code, 1);
+    assert!(output.stderr.contains("option `parallelism.default` cannot be `many`"), "{}", output.stderr);
+    let output = thalweg(&["sql", "-Dparallelism.defualt=1", "-e", "SELECT 1"]);
+    assert_eq!(output.code, 0);
+    assert!(output.stderr.contains("did you mean `parallelism.default`?"), "{}", output.stderr);
     assert_eq!(thalweg(&["sql", "-D", "novalue", "-e", "SELECT 1"]).code, 2);
 }
 
@@ -109,30 +109,34 @@ fn the_sessions_zone_and_parallelism_hold_for_what_follows() {
          SELECT TO_TIMESTAMP_LTZ(0, 3) AS t;
          SET 'table.local-time-zone' = 'America/New_York';
          SELECT TO_TIMESTAMP_LTZ(0, 3) AS t;";
-    let said = thalweg(&["sql", "-e", script, "-o", "csv"]);
-    assert_eq!(said.stdout, "t\n1970-01-01 02:00:00.000\nt\n1969-12-31 19:00:00.000\n", "{}", said.stderr);
-    let said = thalweg(&["sql", "-e", "SET 'table.local-time-zone' = 'Nowhere';"]);
-    assert!(said.stderr.contains("`America/Los_Angeles`"), "{}", said.stderr);
-    let said = thalweg(&["sql", "-D", "table.local-time-zone=Nowhere", "-e", "SELECT 1"]);
-    assert_eq!(said.code, 1);
-    assert!(said.stderr.contains("`table.local-time-zone` cannot be `Nowhere`"), "{}", said.stderr);
+    let output = thalweg(&["sql", "-e", script, "-o", "csv"]);
+    assert_eq!(
+        output.stdout, "t\n1970-01-01 02:00:00.000\nt\n1969-12-31 19:00:00.000\n",
+        "{}",
+        output.stderr
+    );
+    let output = thalweg(&["sql", "-e", "SET 'table.local-time-zone' = 'Nowhere';"]);
+    assert!(output.stderr.contains("`America/Los_Angeles`"), "{}", output.stderr);
+    let output = thalweg(&["sql", "-D", "table.local-time-zone=Nowhere", "-e", "SELECT 1"]);
+    assert_eq!(output.code, 1);
+    assert!(output.stderr.contains("`table.local-time-zone` cannot be `Nowhere`"), "{}", output.stderr);
 
     let script = "CREATE TABLE d (id BIGINT) WITH ('connector' = 'datagen', 'number-of-rows' = '1000000');
          SET 'parallelism.default' = '3';
          EXPLAIN SELECT id, COUNT(*) FROM d GROUP BY id;
          RESET 'parallelism.default';
          EXPLAIN SELECT id, COUNT(*) FROM d GROUP BY id;";
-    let said = thalweg(&["sql", "-D", "parallelism.default=2", "-e", script]);
-    let counts = |n: u32| said.stdout.matches(&format!("Hash([id@0], {n})")).count();
-    assert_eq!((counts(3), counts(2)), (1, 1), "{}", said.stdout);
+    let output = thalweg(&["sql", "-D", "parallelism.default=2", "-e", script]);
+    let counts = |n: u32| output.stdout.matches(&format!("Hash([id@0], {n})")).count();
+    assert_eq!((counts(3), counts(2)), (1, 1), "{}", output.stdout);
 }
 
 #[test]
 fn a_table_that_is_there_already_is_not_filled_again() {
     let script = "CREATE TABLE t WITH ('connector' = 'blackhole') AS SELECT 1 AS a;
          CREATE TABLE IF NOT EXISTS t WITH ('connector' = 'blackhole') AS SELECT 1 AS a;";
-    let said = thalweg(&["sql", "-e", script]);
-    assert_eq!((said.code, said.stderr.matches("Job ID: ").count()), (0, 1), "{}", said.stderr);
+    let output = thalweg(&["sql", "-e", script]);
+    assert_eq!((output.code, output.stderr.matches("Job ID: ").count()), (0, 1), "{}", output.stderr);
 }
 
 #[test]
@@ -145,7 +149,7 @@ fn plans_name_tables_and_not_their_paths() {
          EXPLAIN INSERT INTO target_table SELECT id FROM source_table WHERE id > 1;",
         folder.path().join("out").display()
     );
-    let said = thalweg(&["sql", "-e", &script]);
-    assert!(said.stdout.contains("): Source: source_table -> "), "{}", said.stdout);
-    assert!(said.stdout.contains(" -> Sink: target_table\n"), "{}", said.stdout);
+    let output = thalweg(&["sql", "-e", &script]);
+    assert!(output.stdout.contains("): Source: source_table -> "), "{}", output.stdout);
+    assert!(output.stdout.contains(" -> Sink: target_table\n"), "{}", output.stdout);
 }

@@ -18,9 +18,9 @@ use crate::thalweg::command;
 
 const ROWS: NonZero<u16> = NonZero::new(40).unwrap();
 const COLUMNS: NonZero<u16> = NonZero::new(100).unwrap();
-const PATIENCE: Duration = Duration::from_secs(60);
+const TIMEOUT: Duration = Duration::from_secs(60);
 /// The escape sequence that asks the terminal for the cursor position.
-const WHERE_IS_THE_CURSOR: &[u8] = b"\x1b[6n";
+const CURSOR_POSITION_REQUEST: &[u8] = b"\x1b[6n";
 
 /// A running program and its screen.
 pub struct Terminal {
@@ -64,7 +64,7 @@ impl Terminal {
     pub fn wait(&self, what: &str, wanted: impl Fn(&str) -> bool) -> String {
         let (parser, changed) = &*self.screen;
         let mut parser = parser.lock().unwrap();
-        let deadline = Instant::now() + PATIENCE;
+        let deadline = Instant::now() + TIMEOUT;
         loop {
             let text = text(&parser);
             if wanted(&text) {
@@ -87,7 +87,7 @@ impl Terminal {
     }
 
     /// Waits for the program to exit and returns its exit code.
-    pub fn ended(mut self) -> Option<i32> {
+    pub fn exit_code(mut self) -> Option<i32> {
         self.program.wait().unwrap().code()
     }
 }
@@ -106,13 +106,13 @@ fn show(mut terminal: File, screen: &(Mutex<vt100::Parser>, Condvar)) {
         parser.process(&buffer[..length]);
         seen.extend_from_slice(&buffer[..length]);
         while let Some(at) =
-            seen.windows(WHERE_IS_THE_CURSOR.len()).position(|part| part == WHERE_IS_THE_CURSOR)
+            seen.windows(CURSOR_POSITION_REQUEST.len()).position(|part| part == CURSOR_POSITION_REQUEST)
         {
-            seen.drain(..at + WHERE_IS_THE_CURSOR.len());
+            seen.drain(..at + CURSOR_POSITION_REQUEST.len());
             let (row, column) = parser.screen().cursor_position();
             let _ = write!(terminal, "\x1b[{};{}R", row + 1, column + 1);
         }
-        seen.drain(..seen.len().saturating_sub(WHERE_IS_THE_CURSOR.len() - 1));
+        seen.drain(..seen.len().saturating_sub(CURSOR_POSITION_REQUEST.len() - 1));
         screen.1.notify_all();
     }
 }

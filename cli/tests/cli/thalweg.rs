@@ -2,7 +2,7 @@
 
 use std::process::{Command, Output, Stdio};
 
-pub struct Said {
+pub struct Captured {
     pub code: i32,
     pub stdout: String,
     pub stderr: String,
@@ -19,12 +19,12 @@ pub fn command(arguments: &[&str]) -> Command {
 }
 
 /// Runs the binary and waits for it to exit.
-pub fn thalweg(arguments: &[&str]) -> Said {
-    said(command(arguments).output().unwrap())
+pub fn thalweg(arguments: &[&str]) -> Captured {
+    capture(command(arguments).output().unwrap())
 }
 
-pub fn said(output: Output) -> Said {
-    Said {
+pub fn capture(output: Output) -> Captured {
+    Captured {
         code: output.status.code().expect("no signal ended it"),
         stdout: String::from_utf8(output.stdout).unwrap(),
         stderr: String::from_utf8(output.stderr).unwrap(),
