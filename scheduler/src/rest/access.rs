@@ -10,7 +10,7 @@ use axum::{
 };
 use thalweg_graph::JobId;
 
-use super::{Api, error::ApiError, leader, opening::Peer};
+use super::{api::Api, error::ApiError, leader, opening::Peer};
 use crate::{
     access::{Caller, Refused, Role, login::Credentials},
     audit::Entry,

@@ -5,7 +5,7 @@ use axum::{Json, extract::State};
 use serde_json::{Value, json};
 
 use super::{
-    Api,
+    api::Api,
     error::ApiError,
     ids::{AttemptPath, JobPath, VertexPath},
     subtasks::{self, UNASSIGNED, host},

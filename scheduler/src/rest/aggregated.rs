@@ -10,7 +10,7 @@ use serde_json::{Value, json};
 use thalweg_graph::{JobId, WorkerId};
 
 use super::{
-    Api,
+    api::Api,
     error::ApiError,
     ids::VertexPath,
     metrics::{Measured, job_metrics, subtask_metrics},

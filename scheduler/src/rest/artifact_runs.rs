@@ -11,7 +11,7 @@ use serde::Deserialize;
 use serde_json::{Value, json};
 use thalweg_graph::{JobId, Options, explain, options};
 
-use super::{Api, access::Started, error::ApiError, ids::ArtifactPath, parameters};
+use super::{access::Started, api::Api, error::ApiError, ids::ArtifactPath, parameters};
 use crate::{
     dispatcher::{Error, ScriptRequest},
     planner::StatementOutcome,

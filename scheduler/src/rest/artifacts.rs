@@ -8,7 +8,7 @@ use axum::{
 use serde_json::{Value, json};
 
 use super::{
-    Api,
+    api::Api,
     error::ApiError,
     ids::ArtifactPath,
     limits::{Stalled, too_large},

@@ -5,7 +5,7 @@ use serde_json::{Map, Value, json};
 use thalweg_graph::{CheckpointId, JobId, VertexId, checkpoint::SnapshotStatistics};
 
 use super::{
-    Api,
+    api::Api,
     checkpoints::{line, spread},
     error::ApiError,
     ids::{CheckpointPath, CheckpointVertexPath},

@@ -8,7 +8,7 @@ use thalweg_graph::{
     options::{self, StateBackend},
 };
 
-use super::{Api, error::ApiError, ids::JobPath, parameters, savepoints};
+use super::{api::Api, error::ApiError, ids::JobPath, parameters, savepoints};
 use crate::view::{CheckpointRecord, CheckpointStatus, RestoredCheckpoint};
 
 pub async fn list(State(api): State<Api>, JobPath(job): JobPath) -> Result<Json<Value>, ApiError> {

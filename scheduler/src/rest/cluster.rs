@@ -3,7 +3,7 @@
 use axum::{Json, extract::State};
 use serde_json::{Value, json};
 
-use super::{Api, error::ApiError};
+use super::{api::Api, error::ApiError};
 
 /// Reported as `flink-version`, the field that Flink's tools read.
 const VERSION: &str = concat!("thalweg-", env!("CARGO_PKG_VERSION"));

@@ -8,7 +8,6 @@ use axum::{
 };
 use serde::Serialize;
 
-use super::routes::Route;
 use crate::{artifact_store, dispatcher::Error, schedules};
 
 /// An error response: an HTTP status and a JSON body.
@@ -33,12 +32,6 @@ impl ApiError {
     pub fn new(status: StatusCode, code: &str, text: impl Into<String>) -> Self {
         let body = Body { errors: vec![text.into()], code: code.to_owned(), line: None, column: None };
         Self { status, body }
-    }
-
-    /// Creates the 501 response for a Flink operation that is not implemented.
-    pub fn unsupported(route: &Route, why: &str) -> Self {
-        let operation = format!("`{} {}`", route.method.to_uppercase(), route.path);
-        Self::new(StatusCode::NOT_IMPLEMENTED, "unsupported", format!("{operation} is not served: {why}"))
     }
 
     /// Creates a 400 response.

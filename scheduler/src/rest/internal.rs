@@ -14,7 +14,7 @@ use axum::{
 use thalweg_rpc::{LEADER_PATH, WORKER_SESSION_PATH, handshake};
 
 use super::{
-    Api, access::Called, error::ApiError, leader, limits, limits::Times, opening::Peer, quorum,
+    access::Called, api::Api, error::ApiError, leader, limits, limits::Times, opening::Peer, quorum,
     worker_session,
 };
 use crate::quorum::network::CALL_PATH;

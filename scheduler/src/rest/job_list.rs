@@ -7,7 +7,7 @@ use axum::{Json, extract::State};
 use serde::{Serialize, Serializer, ser::SerializeMap as _};
 use thalweg_graph::{JobId, JobStatus, TaskState};
 
-use super::{Api, error::ApiError, jobs::end_time};
+use super::{api::Api, error::ApiError, jobs::end_time};
 use crate::{
     clock::Timestamp,
     view::{JobSummary, TaskCounts},

@@ -7,12 +7,12 @@ use axum::{
     response::{IntoResponse as _, Response},
 };
 use serde_json::{Value, json};
-use thalweg_graph::{Options, secret::is_secret};
 
 use super::{
-    Api,
+    api::Api,
     error::ApiError,
     ids::{JobPath, LogPath},
+    jobs::shown,
     metrics::{self, Wanted},
     parameters,
 };
@@ -22,11 +22,6 @@ const LOG: &str = "jobmanager.log";
 
 pub async fn config(State(api): State<Api>) -> Json<Value> {
     Json(shown(&api.options).map(|(key, value)| json!({ "key": key, "value": value })).collect())
-}
-
-/// Returns the options with secret values masked.
-pub fn shown(options: &Options) -> impl Iterator<Item = (&str, &str)> {
-    options.0.iter().map(|(key, value)| (key.as_str(), if is_secret(key) { "******" } else { value }))
 }
 
 pub async fn config_of_job(state: State<Api>, JobPath(job): JobPath) -> Result<Json<Value>, ApiError> {

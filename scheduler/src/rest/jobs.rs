@@ -12,10 +12,10 @@ use axum::{
 use futures::{Stream, StreamExt as _};
 use serde::Deserialize;
 use serde_json::{Map, Value, json};
-use thalweg_graph::{JobStatus, TaskMetrics, TaskState, options::Value as _};
+use thalweg_graph::{JobStatus, Options, TaskMetrics, TaskState, options::Value as _, secret::is_secret};
 use tokio_stream::wrappers::WatchStream;
 
-use super::{Api, error::ApiError, ids::JobPath, job_manager::shown, parameters};
+use super::{api::Api, error::ApiError, ids::JobPath, parameters};
 use crate::{
     clock::Timestamp,
     view::{JobDetails, TaskCounts, VertexDetails},
@@ -111,6 +111,11 @@ pub async fn status(State(api): State<Api>, JobPath(job): JobPath) -> Result<Jso
 
 pub async fn plan(State(api): State<Api>, JobPath(job): JobPath) -> Result<Json<Value>, ApiError> {
     Ok(Json(json!({ "plan": *api.dispatcher.job(job).await?.plan })))
+}
+
+/// Returns the options with secret values masked.
+pub(super) fn shown(options: &Options) -> impl Iterator<Item = (&str, &str)> {
+    options.0.iter().map(|(key, value)| (key.as_str(), if is_secret(key) { "******" } else { value }))
 }
 
 pub async fn config(State(api): State<Api>, JobPath(job): JobPath) -> Result<Json<Value>, ApiError> {

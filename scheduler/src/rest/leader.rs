@@ -10,7 +10,7 @@ use axum::{
     response::{IntoResponse as _, Response},
 };
 
-use super::{Api, error::ApiError};
+use super::{api::Api, error::ApiError};
 use crate::quorum::{QuorumMember, member::Error};
 
 /// How long a read waits for a majority to confirm the leadership.

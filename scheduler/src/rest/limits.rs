@@ -15,7 +15,7 @@ use http_body_util::LengthLimitError;
 
 use super::{
     error::ApiError,
-    routes::{Answer, BodyLimit, Route},
+    route::{Answer, BodyLimit, Route},
 };
 
 /// The timeouts of a REST request.

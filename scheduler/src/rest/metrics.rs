@@ -9,7 +9,7 @@ use serde::Deserialize;
 use serde_json::{Value, json};
 
 use super::{
-    Api,
+    api::Api,
     error::ApiError,
     ids::{JobPath, SubtaskPath, VertexPath},
     parameters, subtasks,

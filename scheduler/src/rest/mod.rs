@@ -3,42 +3,54 @@
 //!
 //! `routes::ROUTES` lists the operations. Both the router and `/openapi.json` are generated from it. `serve`
 //! accepts connections. A request then passes through `access`, `leader` and `limits` to its handler.
+//!
+//! Modules are listed lowest first: each uses only those above it.
 
+// Shared types and request parsing.
 mod error;
 mod ids;
 mod parameters;
-mod leader;
-pub(crate) mod routes;
-pub(crate) mod limits;
+pub(crate) mod disposal;
+mod api;
+pub(crate) mod route;
+
+// Connections and middleware.
+mod opening;
 pub mod serve;
-mod openapi;
+mod leader;
+pub(crate) mod limits;
+mod access;
+
+// Handlers.
 mod cluster;
-mod job_manager;
 mod jobs;
 mod job_list;
 mod outcome;
-mod metrics;
-mod aggregated;
+mod subtasks;
+mod vertices;
 mod accumulators;
+mod metrics;
+mod job_manager;
+mod workers;
+mod aggregated;
+mod prometheus;
+mod savepoints;
+mod savepoint_disposal;
 mod checkpoints;
 mod checkpoint_details;
-mod savepoints;
 mod rescale;
-pub(crate) mod disposal;
-mod vertices;
-mod subtasks;
-mod workers;
 mod artifacts;
 mod artifact_runs;
 mod sql;
-mod prometheus;
 mod tokens;
 mod schedules;
 mod quorum;
-mod internal;
-mod opening;
-mod access;
 mod worker_session;
+mod internal;
+
+// The route table and its description.
+mod openapi;
+pub(crate) mod routes;
 
 use std::sync::Arc;
 
@@ -49,58 +61,16 @@ use axum::{
     middleware,
     routing::{MethodFilter, MethodRouter, get, on},
 };
-use thalweg_graph::Options;
-use thalweg_rpc::Trust;
-use tokio_util::sync::CancellationToken;
 
+pub use self::api::Api;
 use self::{
     access::Needs,
-    disposal::Disposals,
     error::ApiError,
     limits::Times,
-    routes::{Answer, Member, ROUTES, Route},
+    route::{Answer, Member, Route},
+    routes::ROUTES,
 };
-use crate::{
-    access::{Access, Role},
-    artifact_store::ArtifactStore,
-    audit::AuditLog,
-    checkpoint_storage::CheckpointStorage,
-    clock::Timestamp,
-    dispatcher::DispatcherHandle,
-    log_ring::LogRing,
-    planner::Planner,
-    quorum::QuorumMember,
-    worker_gateway::WorkerGateway,
-};
-
-/// The state shared by all REST handlers. Cheap to clone.
-#[derive(Clone)]
-pub struct Api {
-    pub dispatcher: DispatcherHandle,
-    /// `None` for a standalone JobManager.
-    pub quorum: Option<QuorumMember>,
-    /// The cluster secret and TLS settings.
-    pub trust: Trust,
-    /// Authenticates callers of the public routes.
-    pub access: Arc<Access>,
-    /// `None` unless `security.audit.path` is set.
-    pub audit: Option<Arc<AuditLog>>,
-    /// Takes over connections that are upgraded to worker sessions.
-    pub gateway: WorkerGateway,
-    pub options: Arc<Options>,
-    /// Plans scripts without running them, to show a plan or validate a schedule.
-    pub planner: Arc<dyn Planner>,
-    /// Checks savepoint paths and deletes savepoints.
-    pub storage: Arc<dyn CheckpointStorage>,
-    pub disposals: Disposals,
-    pub artifacts: Arc<ArtifactStore>,
-    /// The recent log lines that `/jobmanager/log` serves.
-    pub log: LogRing,
-    /// The clock that schedules use.
-    pub wall_clock: fn() -> Timestamp,
-    /// Cancelling it shuts the JobManager down.
-    pub stop: CancellationToken,
-}
+use crate::access::Role;
 
 /// Builds the router of the control port: the public API, `/metrics` and the `/internal` routes.
 pub fn routes(api: Api, times: Times) -> Router {
@@ -127,7 +97,7 @@ pub fn routes(api: Api, times: Times) -> Router {
 fn handler(route: &'static Route, api: &Api, times: Times) -> MethodRouter<Api> {
     let handler = match route.answer {
         Answer::By(handler) => handler(),
-        Answer::Refusal(why) => on(filter(route.method), async move || ApiError::unsupported(route, why)),
+        Answer::Refusal(why) => on(filter(route.method), async move || unsupported(route, why)),
     };
     let mut handler =
         handler.route_layer(middleware::from_fn_with_state(Arc::new((route, times)), limits::hold));
@@ -150,6 +120,12 @@ fn filter(method: &str) -> MethodFilter {
         "patch" => MethodFilter::PATCH,
         _ => MethodFilter::DELETE,
     }
+}
+
+/// Builds the 501 response for a Flink operation that is not implemented.
+fn unsupported(route: &Route, why: &str) -> ApiError {
+    let operation = format!("`{} {}`", route.method.to_uppercase(), route.path);
+    ApiError::new(StatusCode::NOT_IMPLEMENTED, "unsupported", format!("{operation} is not served: {why}"))
 }
 
 async fn unknown_path(request: Request) -> ApiError {

@@ -1,24 +1,15 @@
 //! Generates the OpenAPI document from the route table and the schemas in `schemas.json`.
 
-use std::sync::LazyLock;
-
-use axum::Json;
 use serde_json::{Map, Value, json};
 
-use super::routes::{Answer, BodyLimit, ROUTES, Route};
-
-static DESCRIPTION: LazyLock<Value> = LazyLock::new(describe);
-
-pub async fn serve() -> Json<&'static Value> {
-    Json(&DESCRIPTION)
-}
+use super::route::{Answer, BodyLimit, Route};
 
 /// Builds the OpenAPI document.
-pub(super) fn describe() -> Value {
+pub(super) fn describe(routes: &[Route]) -> Value {
     let schemas: Value =
         serde_json::from_str(include_str!("schemas.json")).expect("a test reads the schemas");
     let mut paths = Map::new();
-    for route in ROUTES {
+    for route in routes {
         let path = paths.entry(route.path).or_insert_with(|| json!({}));
         path[route.method] = operation(route);
     }

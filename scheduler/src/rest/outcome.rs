@@ -4,7 +4,7 @@ use axum::{Json, extract::State};
 use serde_json::{Value, json};
 use thalweg_graph::JobStatus;
 
-use super::{Api, error::ApiError, ids::JobPath};
+use super::{api::Api, error::ApiError, ids::JobPath};
 
 pub async fn execution_result(
     State(api): State<Api>,

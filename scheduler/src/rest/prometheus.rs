@@ -10,7 +10,7 @@ use axum::{
 };
 use thalweg_graph::JobStatus;
 
-use super::{Api, error::ApiError, metrics::job_metrics};
+use super::{api::Api, error::ApiError, metrics::job_metrics};
 use crate::{
     schedules::{RunStatus, ScheduleRecord},
     view::{JobDetails, SubtaskDetails, VertexDetails},

@@ -2,7 +2,7 @@
 
 use axum::{Json, body::Bytes, extract::State, http::StatusCode};
 
-use super::{Api, error::ApiError, ids::MemberPath, parameters};
+use super::{api::Api, error::ApiError, ids::MemberPath, parameters};
 use crate::quorum::{MemberAddress, QuorumMember, QuorumStatus, member::Error};
 
 pub async fn status(State(api): State<Api>) -> Result<Json<QuorumStatus>, ApiError> {

@@ -10,7 +10,7 @@ use serde::{Deserialize, Serialize};
 use serde_json::{Value, json};
 use thalweg_graph::VertexId;
 
-use super::{Api, error::ApiError, ids::JobPath, parameters};
+use super::{api::Api, error::ApiError, ids::JobPath, parameters};
 use crate::view::VertexDetails;
 
 /// The requested parallelism bounds of one vertex.

@@ -1,11 +1,20 @@
 //! The table of public REST operations. The router, `/openapi.json` and several tests are generated from it.
 
-use axum::routing::{MethodRouter, delete, get, patch, post, put};
+use std::sync::LazyLock;
+
+use axum::{
+    Json,
+    routing::{MethodRouter, delete, get, patch, post, put},
+};
+use serde_json::Value;
 
 use super::{
-    Api, accumulators, aggregated, artifact_runs, artifacts, checkpoint_details, checkpoints, cluster,
-    disposal, job_list, job_manager, jobs, metrics, openapi, outcome, quorum, rescale, savepoints, schedules,
-    sql, subtasks, tokens, vertices, workers,
+    accumulators, aggregated,
+    api::Api,
+    artifact_runs, artifacts, checkpoint_details, checkpoints, cluster, job_list, job_manager, jobs, metrics,
+    openapi, outcome, quorum, rescale,
+    route::{Answer, BodyLimit, Member, Route},
+    savepoint_disposal, savepoints, schedules, sql, subtasks, tokens, vertices, workers,
 };
 
 use crate::access::Role;
@@ -17,58 +26,6 @@ const SCRIPT: usize = 40 << 20;
 
 /// Body limit for a schedule, with room for JSON escapes in its script.
 const SCHEDULE: usize = 2 << 20;
-
-/// The size limit of a request body.
-#[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub enum BodyLimit {
-    /// The body is buffered, up to this many bytes.
-    Bytes(usize),
-    /// The body is streamed to the handler, which enforces `web.upload.max-size`.
-    Upload,
-}
-
-/// How a route is served.
-pub enum Answer {
-    /// By the handler that this function builds.
-    By(fn() -> MethodRouter<Api>),
-    /// With 501, for a Flink operation that is not implemented. The string gives the reason and an
-    /// alternative.
-    Refusal(&'static str),
-}
-
-/// Which members of a quorum serve a route.
-#[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub enum Member {
-    /// Only the leader. Followers redirect to it.
-    Leader,
-    /// Every member, without a redirect.
-    Any,
-}
-
-/// One REST operation, with everything needed to serve and document it.
-pub struct Route {
-    /// The HTTP method, in lower case.
-    pub method: &'static str,
-    /// The path template, such as `/jobs/{jobid}`.
-    pub path: &'static str,
-    /// One sentence for the OpenAPI document.
-    pub summary: &'static str,
-    /// The accepted query parameters. Any other is rejected.
-    pub parameters: &'static [&'static str],
-    /// The HTTP status on success.
-    pub status: u16,
-    /// The name of the request's schema in `schemas.json`. Empty if the route takes no body.
-    pub body: &'static str,
-    pub body_max: BodyLimit,
-    /// The name of the response's schema. Empty if the response is not JSON.
-    pub schema: &'static str,
-    /// The media type of a successful response.
-    pub media: &'static str,
-    pub answer: Answer,
-    pub by: Member,
-    /// The lowest role that may call the route.
-    pub role: Role,
-}
 
 const fn route(
     method: &'static str,
@@ -221,8 +178,8 @@ pub const ROUTES: &[Route] = &[
     submits(Route { status: 202, body: "SavepointRequest", ..route("post", "/jobs/{jobid}/savepoints", "Triggered", "Takes a savepoint.", || post(savepoints::trigger)) }),
     route("get", "/jobs/{jobid}/savepoints/{triggerid}", "TriggerStatus", "Returns how a savepoint that was asked for stands.", || get(savepoints::status)),
     submits(Route { status: 202, body: "StopRequest", ..route("post", "/jobs/{jobid}/stop", "Triggered", "Takes a savepoint and ends the job behind it.", || post(savepoints::stop)) }),
-    submits(Route { body: "DisposalRequest", ..route("post", "/savepoint-disposal", "Triggered", "Removes a savepoint with all its files.", || post(disposal::trigger)) }),
-    route("get", "/savepoint-disposal/{triggerid}", "TriggerStatus", "Returns how the removal of a savepoint stands.", || get(disposal::status)),
+    submits(Route { body: "DisposalRequest", ..route("post", "/savepoint-disposal", "Triggered", "Removes a savepoint with all its files.", || post(savepoint_disposal::trigger)) }),
+    route("get", "/savepoint-disposal/{triggerid}", "TriggerStatus", "Returns how the removal of a savepoint stands.", || get(savepoint_disposal::status)),
 
     route("get", "/jobs/{jobid}/vertices/{vertexid}", "Vertex", "Returns a vertex with its subtasks.", || get(vertices::details)),
     route("get", "/jobs/{jobid}/vertices/{vertexid}/accumulators", "VertexAccumulators", "Returns a vertex's accumulators: there are none.", || get(accumulators::of_vertex)),
@@ -270,5 +227,11 @@ pub const ROUTES: &[Route] = &[
 
     submits(Route { status: 202, body: "ScriptRequest", body_max: BodyLimit::Bytes(SCRIPT), ..route("post", "/sql/jobs", "ScriptAccepted", "Runs a SQL script.", || post(sql::submit)) }),
     submits(Route { parameters: &["token", "format"], ..route("get", "/sql/jobs/{jobid}/result", "ResultPage", "Returns a page of a query's rows, or all as an Arrow IPC stream.", || get(sql::result)) }),
-    anywhere(route("get", "/openapi.json", "Description", "Returns this description.", || get(openapi::serve))),
+    anywhere(route("get", "/openapi.json", "Description", "Returns this description.", || get(openapi_document))),
 ];
+
+/// Serves `/openapi.json`. The handler lives here because it is both listed in the table and built from it.
+async fn openapi_document() -> Json<&'static Value> {
+    static DOCUMENT: LazyLock<Value> = LazyLock::new(|| openapi::describe(ROUTES));
+    Json(&DOCUMENT)
+}

@@ -7,7 +7,7 @@ use serde_json::{Value, json};
 use thalweg_graph::{Failure, JobId, checkpoint::AfterBarrier, options};
 
 use super::{
-    Api,
+    api::Api,
     error::ApiError,
     ids::{JobPath, TriggerPath, trigger_id},
     parameters,

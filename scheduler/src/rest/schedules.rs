@@ -11,7 +11,7 @@ use serde::Deserialize;
 use serde_json::{Map, Value, json};
 use thalweg_graph::{options, secret::is_secret};
 
-use super::{Api, error::ApiError, ids::SchedulePath, parameters};
+use super::{api::Api, error::ApiError, ids::SchedulePath, parameters};
 use crate::{
     access::{Caller, Role},
     beside::beside,

@@ -11,7 +11,7 @@ use serde::Deserialize;
 use serde_json::{Value, json};
 use thalweg_graph::{JobId, table::Column};
 
-use super::{Api, access::Started, error::ApiError, ids::JobPath, parameters};
+use super::{access::Started, api::Api, error::ApiError, ids::JobPath, parameters};
 use crate::{dispatcher::ScriptRequest, result_store::page::Page};
 
 /// The media type of an Arrow IPC stream, the format in which results are stored.

@@ -5,7 +5,7 @@ use serde_json::{Map, Value, json};
 use thalweg_graph::{JobId, VertexId};
 
 use super::{
-    Api,
+    api::Api,
     error::ApiError,
     ids::{AttemptPath, SubtaskPath, VertexPath},
     jobs::{duration, end_time, metrics},

@@ -11,7 +11,7 @@ use axum::{
 use serde::Deserialize;
 use serde_json::{Value, json};
 
-use super::{Api, error::ApiError, ids::TokenPath, parameters};
+use super::{api::Api, error::ApiError, ids::TokenPath, parameters};
 use crate::{
     access::{Caller, Role, TokenDigest, TokenRecord, token},
     clock::Timestamp,

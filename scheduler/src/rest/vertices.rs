@@ -7,7 +7,7 @@ use serde_json::{Value, json};
 use thalweg_graph::TaskMetrics;
 
 use super::{
-    Api,
+    api::Api,
     error::ApiError,
     ids::VertexPath,
     jobs::{counts, duration, end_time, metrics},

@@ -9,7 +9,7 @@ use axum::{
 use hyper_util::rt::TokioIo;
 use thalweg_rpc::{Session, WORKER_SESSION_PROTOCOL};
 
-use super::{Api, error::ApiError};
+use super::{api::Api, error::ApiError};
 
 pub async fn open(
     State(api): State<Api>,

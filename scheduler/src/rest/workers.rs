@@ -7,7 +7,7 @@ use axum::{
 use serde_json::{Value, json};
 
 use super::{
-    Api,
+    api::Api,
     error::ApiError,
     ids::WorkerPath,
     metrics::{self, Measured, Wanted},

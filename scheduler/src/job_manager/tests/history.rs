@@ -9,7 +9,7 @@ use super::{fakes::FakeWorker, server::Server};
 use crate::{
     History,
     history::testing::FolderInMemory,
-    rest::routes::{Answer, ROUTES},
+    rest::{route::Answer, routes::ROUTES},
     testing::graph,
 };
 

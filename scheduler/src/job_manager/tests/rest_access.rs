@@ -14,11 +14,7 @@ use crate::{
     JobManagerConfig, Login, Role,
     access::{TokenDigest, TokenRecord, token},
     clock::Timestamp,
-    rest::{
-        limits::Times,
-        routes::{Answer, ROUTES},
-        serve::Connections,
-    },
+    rest::{limits::Times, route::Answer, routes::ROUTES, serve::Connections},
 };
 
 async fn server(login: Login) -> Server {

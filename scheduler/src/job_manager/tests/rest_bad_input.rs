@@ -8,7 +8,8 @@ use serde_json::Value;
 use super::server::Server;
 use crate::rest::{
     limits::Times,
-    routes::{Answer, BodyLimit, ROUTES, Route},
+    route::{Answer, BodyLimit, Route},
+    routes::ROUTES,
     serve::Connections,
 };
 

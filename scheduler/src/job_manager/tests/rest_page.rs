@@ -3,7 +3,7 @@
 use std::{collections::BTreeSet, fs, path::Path};
 
 use super::server::Server;
-use crate::rest::routes::{Answer, ROUTES};
+use crate::rest::{route::Answer, routes::ROUTES};
 
 fn served() -> BTreeSet<String> {
     ROUTES.iter().map(|route| format!("{} {}", route.method.to_uppercase(), route.path)).collect()

@@ -1,0 +1,43 @@
+//! The state that REST handlers and middleware receive: handles to the parts of the JobManager.
+
+use std::sync::Arc;
+
+use thalweg_graph::Options;
+use thalweg_rpc::Trust;
+use tokio_util::sync::CancellationToken;
+
+use super::disposal::Disposals;
+use crate::{
+    access::Access, artifact_store::ArtifactStore, audit::AuditLog, checkpoint_storage::CheckpointStorage,
+    clock::Timestamp, dispatcher::DispatcherHandle, log_ring::LogRing, planner::Planner,
+    quorum::QuorumMember, worker_gateway::WorkerGateway,
+};
+
+/// The state shared by all REST handlers. Cheap to clone.
+#[derive(Clone)]
+pub struct Api {
+    pub dispatcher: DispatcherHandle,
+    /// `None` for a standalone JobManager.
+    pub quorum: Option<QuorumMember>,
+    /// The cluster secret and TLS settings.
+    pub trust: Trust,
+    /// Authenticates callers of the public routes.
+    pub access: Arc<Access>,
+    /// `None` unless `security.audit.path` is set.
+    pub audit: Option<Arc<AuditLog>>,
+    /// Takes over connections that are upgraded to worker sessions.
+    pub gateway: WorkerGateway,
+    pub options: Arc<Options>,
+    /// Plans scripts without running them, to show a plan or validate a schedule.
+    pub planner: Arc<dyn Planner>,
+    /// Checks savepoint paths and deletes savepoints.
+    pub storage: Arc<dyn CheckpointStorage>,
+    pub disposals: Disposals,
+    pub artifacts: Arc<ArtifactStore>,
+    /// The recent log lines that `/jobmanager/log` serves.
+    pub log: LogRing,
+    /// The clock that schedules use.
+    pub wall_clock: fn() -> Timestamp,
+    /// Cancelling it shuts the JobManager down.
+    pub stop: CancellationToken,
+}
