@@ -67,7 +67,7 @@ async fn frame(state: &SessionState, sql: &str) -> Result<DataFrame, String> {
     // Like the binder, reject functions that only DataFusion has.
     let refused = ast::visit_expressions(&statement, |expr| match expr {
         ast::Expr::Function(function) if !is_callable(&function.name.to_string()) => {
-            ControlFlow::Break(format!("{} is not Flink's", function.name))
+            ControlFlow::Break(format!("{} is not a Flink function", function.name))
         }
         _ => ControlFlow::Continue(()),
     });
@@ -84,10 +84,10 @@ async fn frame(state: &SessionState, sql: &str) -> Result<DataFrame, String> {
         .map_err(|error| error.to_string())
 }
 
-async fn answer(state: &SessionState, views: &str, asked: &str) -> Result<String, String> {
-    let query = match asked.starts_with("SELECT ") {
-        true => format!("{views}{asked}"),
-        false => format!("SELECT {asked}"),
+async fn answer(state: &SessionState, views: &str, sql: &str) -> Result<String, String> {
+    let query = match sql.starts_with("SELECT ") {
+        true => format!("{views}{sql}"),
+        false => format!("SELECT {sql}"),
     };
     let typed = frame(state, &query).await?;
     let (mut types, mut casts, mut names) = (vec![], vec![], vec![]);
@@ -96,11 +96,11 @@ async fn answer(state: &SessionState, views: &str, asked: &str) -> Result<String
         casts.push(format!("CAST(c{index} AS STRING)"));
         names.push(format!("c{index}"));
     }
-    let text = match asked.starts_with("SELECT ") {
+    let text = match sql.starts_with("SELECT ") {
         true => {
-            format!("{views}SELECT {} FROM ({asked}) AS answers ({})", casts.join(", "), names.join(", "))
+            format!("{views}SELECT {} FROM ({sql}) AS answers ({})", casts.join(", "), names.join(", "))
         }
-        false => format!("SELECT CAST({asked} AS STRING)"),
+        false => format!("SELECT CAST({sql} AS STRING)"),
     };
     let text = frame(state, &text).await?;
     let schema = Arc::new(text.schema().as_arrow().clone());
@@ -143,16 +143,16 @@ async fn check(file: &str) {
         let flink = lines.next().and_then(|line| line.trim_start().strip_prefix("=> ")).expect("an answer");
         let ours = lines.next_if(|line| line.trim_start().starts_with("!! "));
         let expected = ours.map_or(flink, |line| line.trim_start().trim_start_matches("!! "));
-        let given = answer(&state_of_zone, &views, expression).await;
+        let actual = answer(&state_of_zone, &views, expression).await;
         count += 1;
-        let right = match &given {
-            Ok(given) => given == expected,
+        let right = match &actual {
+            Ok(actual) => actual == expected,
             Err(_) => expected.contains("ERROR"),
         };
         if !right {
-            let given =
-                given.unwrap_or_else(|error| format!("ERROR {}", error.lines().next().unwrap_or_default()));
-            let _ = writeln!(wrong, "{expression}\n    => {expected}\n    !! {given}");
+            let actual =
+                actual.unwrap_or_else(|error| format!("ERROR {}", error.lines().next().unwrap_or_default()));
+            let _ = writeln!(wrong, "{expression}\n    => {expected}\n    !! {actual}");
         }
     }
     assert!(count > 0, "no answers in {file}");

@@ -40,7 +40,7 @@ impl Table {
     /// it.
     pub fn drop_column(&mut self, name: &str) -> Result<(), SqlError> {
         let position = self.position_of(name)?;
-        self.check_unneeded(name, "dropped")?;
+        self.check_unused(name, "dropped")?;
         self.columns.remove(position);
         Ok(())
     }
@@ -51,7 +51,7 @@ impl Table {
         if self.column(to).is_some() {
             return Err(SqlError::new(SqlErrorCode::AlreadyExists, format!("column `{to}` exists already")));
         }
-        self.check_unneeded(name, "renamed")?;
+        self.check_unused(name, "renamed")?;
         self.columns[position].name = to.to_owned();
         Ok(())
     }
@@ -62,37 +62,38 @@ impl Table {
 
     /// Returns the error for an unknown column, suggesting a similar name if there is one.
     pub fn unknown_column(&self, name: &str) -> SqlError {
-        let meant = nearest(name, self.columns.iter().map(|column| column.name.as_str()));
-        let meant = meant.map(|meant| format!(": did you mean `{meant}`?")).unwrap_or_default();
-        SqlError::new(SqlErrorCode::UnknownColumn, format!("column `{name}` does not exist{meant}"))
+        let suggestion = nearest(name, self.columns.iter().map(|column| column.name.as_str()));
+        let suggestion =
+            suggestion.map(|suggestion| format!(": did you mean `{suggestion}`?")).unwrap_or_default();
+        SqlError::new(SqlErrorCode::UnknownColumn, format!("column `{name}` does not exist{suggestion}"))
     }
 
-    fn position_for(&self, place: &ColumnPlace, unsaid: usize) -> Result<usize, SqlError> {
+    fn position_for(&self, place: &ColumnPlace, default: usize) -> Result<usize, SqlError> {
         match place {
-            ColumnPlace::Unsaid => Ok(unsaid),
+            ColumnPlace::Unsaid => Ok(default),
             ColumnPlace::First => Ok(0),
             ColumnPlace::After(name) => Ok(self.position_of(name)? + 1),
         }
     }
 
-    fn check_unneeded(&self, name: &str, done: &str) -> Result<(), SqlError> {
+    fn check_unused(&self, name: &str, action: &str) -> Result<(), SqlError> {
         let user = if self.in_primary_key(name) {
             "the primary key"
         } else if self.partition_keys.iter().any(|key| key == name) {
             "the partitioning"
         } else if self.watermark.as_ref().is_some_and(|watermark| watermark.column == name) {
             "the watermark"
-        } else if let Some(column) = self.computed_from(name) {
-            return Err(needed(name, done, &format!("the computed column `{column}`")));
+        } else if let Some(column) = self.computed_column_using(name) {
+            return Err(column_in_use(name, action, &format!("the computed column `{column}`")));
         } else {
             return Ok(());
         };
-        Err(needed(name, done, user))
+        Err(column_in_use(name, action, user))
     }
 
     /// Returns the first computed column whose expression contains `name` as a whole word. The expression is
     /// not parsed, so a word inside a string literal also matches.
-    fn computed_from(&self, name: &str) -> Option<&str> {
+    fn computed_column_using(&self, name: &str) -> Option<&str> {
         let mentions = |text: &str| {
             text.split(|c: char| !c.is_alphanumeric() && c != '_' && c != '$').any(|word| word == name)
         };
@@ -103,6 +104,6 @@ impl Table {
     }
 }
 
-fn needed(name: &str, done: &str, user: &str) -> SqlError {
-    SqlError::new(SqlErrorCode::Invalid, format!("column `{name}` cannot be {done}: {user} needs it"))
+fn column_in_use(name: &str, action: &str, user: &str) -> SqlError {
+    SqlError::new(SqlErrorCode::Invalid, format!("column `{name}` cannot be {action}: {user} needs it"))
 }

@@ -41,13 +41,13 @@ pub struct LikeOption {
 /// Returns the strategy specified for `feature`. Falls back to the strategy for `ALL`, and then to Flink's
 /// default, `INCLUDING ALL OVERWRITING OPTIONS`.
 fn strategy(options: &[LikeOption], feature: LikeFeature) -> LikeStrategy {
-    let said =
+    let specified =
         |feature| options.iter().rev().find(|option| option.feature == feature).map(|option| option.strategy);
     let default = match feature {
         LikeFeature::Options => LikeStrategy::Overwriting,
         _ => LikeStrategy::Including,
     };
-    said(feature).or_else(|| said(LikeFeature::All)).unwrap_or(default)
+    specified(feature).or_else(|| specified(LikeFeature::All)).unwrap_or(default)
 }
 
 /// Merges `source` into `declared`: the source's columns come first.
@@ -92,7 +92,7 @@ fn merge_one<T: Clone>(
     what: &str,
 ) -> Result<Option<T>, SqlError> {
     match (how, declared, source) {
-        (LikeStrategy::Including, Some(_), Some(_)) => Err(in_both(&format!("a {what}"))),
+        (LikeStrategy::Including, Some(_), Some(_)) => Err(conflict(&format!("a {what}"))),
         (LikeStrategy::Excluding, declared, _) => Ok(declared),
         (_, declared, source) => Ok(declared.or_else(|| source.clone())),
     }
@@ -110,7 +110,7 @@ fn merge_options(
     }
     if let Some(key) = declared.keys().find(|key| how == LikeStrategy::Including && source.contains_key(*key))
     {
-        return Err(in_both(&format!("the option `{key}`")));
+        return Err(conflict(&format!("the option `{key}`")));
     }
     let mut merged = source.clone();
     merged.extend(declared);
@@ -137,7 +137,7 @@ fn merge_columns(
             (_, None) => merged.push(column.clone()),
             (LikeStrategy::Overwriting, Some(own)) => merged.push(declared.remove(own)),
             (LikeStrategy::Including, Some(_)) => {
-                return Err(in_both(&format!("the column `{}`", column.name)));
+                return Err(conflict(&format!("the column `{}`", column.name)));
             }
         }
     }
@@ -145,9 +145,9 @@ fn merge_columns(
     Ok(merged)
 }
 
-fn in_both(what: &str) -> SqlError {
+fn conflict(what: &str) -> SqlError {
     let message = format!(
-        "{what} is declared here and in the table after LIKE: leave one out, or say EXCLUDING or OVERWRITING"
+        "{what} is declared here and in the table after LIKE: remove one, or specify EXCLUDING or OVERWRITING"
     );
     SqlError::new(SqlErrorCode::AlreadyExists, message)
 }
@@ -208,7 +208,7 @@ mod tests {
     }
 
     #[test]
-    fn the_same_thing_in_both_is_refused_unless_overwritten() {
+    fn conflicts_are_rejected_unless_overwritten() {
         let twice = || Table {
             columns: vec![column("twice", ColumnKind::Computed { expression: "id + id".to_owned() })],
             ..declared()

@@ -96,7 +96,7 @@ impl Catalogs {
             [table] => (self.current_catalog.clone(), self.database()?, table),
             [database, table] => (self.current_catalog.clone(), database.clone(), table),
             [catalog, database, table] => (catalog.clone(), database.clone(), table),
-            _ => return Err(name.error(SqlErrorCode::Invalid, "a name has one to three parts")),
+            _ => return Err(name.error(SqlErrorCode::Invalid, "a name must have one to three parts")),
         };
         Ok(TablePath { catalog, database, table: table.clone() })
     }
@@ -106,14 +106,14 @@ impl Catalogs {
         match &name.parts[..] {
             [database] => Ok((self.current_catalog.clone(), database.clone())),
             [catalog, database] => Ok((catalog.clone(), database.clone())),
-            _ => Err(name.error(SqlErrorCode::Invalid, "a database's name has one or two parts")),
+            _ => Err(name.error(SqlErrorCode::Invalid, "a database name must have one or two parts")),
         }
     }
 
     fn database(&self) -> Result<String, SqlError> {
         self.current_database.clone().ok_or_else(|| {
             let message =
-                format!("catalog `{}` has no current database: say USE <database>", self.current_catalog);
+                format!("catalog `{}` has no current database: run USE <database>", self.current_catalog);
             SqlError::new(SqlErrorCode::Invalid, message)
         })
     }
@@ -163,10 +163,10 @@ impl Catalogs {
             Ok(database) => database,
             Err(error) => return error,
         };
-        let in_place = |(path_of, _): &(&TablePath, &Entry)| {
-            (&path_of.catalog, &path_of.database) == (&path.catalog, &path.database)
+        let in_database = |(other, _): &(&TablePath, &Entry)| {
+            (&other.catalog, &other.database) == (&path.catalog, &path.database)
         };
-        let temporary = self.temporary.iter().filter(in_place).map(|(path, _)| path.table.as_str());
+        let temporary = self.temporary.iter().filter(in_database).map(|(path, _)| path.table.as_str());
         let names = database.entries.keys().map(String::as_str).chain(temporary);
         not_found("table or view", &format!("{path}"), nearest(&path.table, names))
     }
@@ -202,9 +202,9 @@ impl Catalogs {
         replace: bool,
     ) -> Result<(), SqlError> {
         self.get_database(&path.catalog, &path.database)?;
-        let taken = if temporary { self.temporary.get(&path) } else { self.permanent(&path) };
-        if let Some(taken) = taken.filter(|_| !replace) {
-            let message = format!("{} `{path}` exists already", taken.kind());
+        let existing = if temporary { self.temporary.get(&path) } else { self.permanent(&path) };
+        if let Some(existing) = existing.filter(|_| !replace) {
+            let message = format!("{} `{path}` exists already", existing.kind());
             return Err(SqlError::new(SqlErrorCode::AlreadyExists, message));
         }
         if temporary {
@@ -238,7 +238,8 @@ impl Catalogs {
 }
 
 /// Returns a "does not exist" error for a catalog object, with an optional "did you mean" suggestion.
-pub fn not_found(what: &str, name: &str, meant: Option<&str>) -> SqlError {
-    let meant = meant.map(|meant| format!(": did you mean `{meant}`?")).unwrap_or_default();
-    SqlError::new(SqlErrorCode::UnknownTable, format!("{what} `{name}` does not exist{meant}"))
+pub fn not_found(kind: &str, name: &str, suggestion: Option<&str>) -> SqlError {
+    let suggestion =
+        suggestion.map(|suggestion| format!(": did you mean `{suggestion}`?")).unwrap_or_default();
+    SqlError::new(SqlErrorCode::UnknownTable, format!("{kind} `{name}` does not exist{suggestion}"))
 }

@@ -105,7 +105,7 @@ impl<'a> Call<'a> {
         match self.argument(index)? {
             ColumnarValue::Scalar(scalar) => match scalar.try_as_str() {
                 Some(text) => Ok(Text::Constant(text)),
-                None => exec_err!("argument {index} is not text: {}", scalar.data_type()),
+                None => exec_err!("argument {index} is not a string: {}", scalar.data_type()),
             },
             ColumnarValue::Array(array) => Text::of(array),
         }
@@ -156,7 +156,7 @@ impl<'a> Call<'a> {
             ColumnarValue::Array(array) => Ok(Booleans::Column(as_boolean_array(array)?)),
             ColumnarValue::Scalar(ScalarValue::Boolean(value)) => Ok(Booleans::Constant(*value)),
             ColumnarValue::Scalar(other) => {
-                exec_err!("argument {index} is not a truth value: {}", other.data_type())
+                exec_err!("argument {index} is not a boolean: {}", other.data_type())
             }
         }
     }

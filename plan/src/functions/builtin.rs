@@ -67,13 +67,13 @@ pub type Typing<T> = fn(&[DataType]) -> Result<T>;
 pub type FieldTyping = fn(&ReturnFieldArgs) -> Result<DataType>;
 
 #[derive(Debug, Clone)]
-enum Takes {
+enum ArgumentRule {
     Kinds { kinds: Vec<Kind>, required: usize, last_repeats: bool },
     Checked(Typing<Vec<DataType>>),
 }
 
 #[derive(Debug, Clone)]
-enum Returns {
+enum ReturnRule {
     Always(DataType),
     Depends(Typing<DataType>),
     Field(FieldTyping),
@@ -89,8 +89,8 @@ pub struct Builtin {
     /// The description shown in `docs/functions.md`.
     pub doc: &'static str,
     aliases: Vec<String>,
-    takes: Takes,
-    returns: Returns,
+    takes: ArgumentRule,
+    returns: ReturnRule,
     signature: Signature,
     kernel: Kernel,
 }
@@ -103,8 +103,8 @@ impl Builtin {
             usage,
             doc,
             aliases: vec![],
-            takes: Takes::Kinds { kinds: vec![], required: 0, last_repeats: false },
-            returns: Returns::Always(DataType::Utf8View),
+            takes: ArgumentRule::Kinds { kinds: vec![], required: 0, last_repeats: false },
+            returns: ReturnRule::Always(DataType::Utf8View),
             signature: Signature::user_defined(Volatility::Immutable),
             kernel,
         }
@@ -128,38 +128,38 @@ impl Builtin {
 
     /// Accepts the arguments in `kinds`, of which all but the first `required` are optional.
     pub fn takes_at_least(mut self, required: usize, kinds: &[Kind]) -> Self {
-        self.takes = Takes::Kinds { kinds: kinds.to_vec(), required, last_repeats: false };
+        self.takes = ArgumentRule::Kinds { kinds: kinds.to_vec(), required, last_repeats: false };
         self
     }
 
     /// Requires the arguments in `kinds`, and allows the last one to repeat.
     pub fn takes_many(mut self, kinds: &[Kind]) -> Self {
-        self.takes = Takes::Kinds { kinds: kinds.to_vec(), required: kinds.len(), last_repeats: true };
+        self.takes = ArgumentRule::Kinds { kinds: kinds.to_vec(), required: kinds.len(), last_repeats: true };
         self
     }
 
     /// Sets a custom rule that validates the argument types and returns the types to coerce them to. If the
     /// rule fails, the user sees the function's usage instead of the rule's error.
     pub fn takes_checked(mut self, check: Typing<Vec<DataType>>) -> Self {
-        self.takes = Takes::Checked(check);
+        self.takes = ArgumentRule::Checked(check);
         self
     }
 
     /// Sets a fixed return type.
     pub fn returns(mut self, data_type: DataType) -> Self {
-        self.returns = Returns::Always(data_type);
+        self.returns = ReturnRule::Always(data_type);
         self
     }
 
     /// Derives the return type from the coerced argument types.
     pub fn returns_by(mut self, typing: Typing<DataType>) -> Self {
-        self.returns = Returns::Depends(typing);
+        self.returns = ReturnRule::Depends(typing);
         self
     }
 
     /// Derives the return type from constant arguments too, such as the digits in `ROUND(x, 2)`.
     pub fn returns_field(mut self, typing: FieldTyping) -> Self {
-        self.returns = Returns::Field(typing);
+        self.returns = ReturnRule::Field(typing);
         self
     }
 
@@ -220,8 +220,8 @@ impl ScalarUDFImpl for Builtin {
 
     fn coerce_types(&self, given: &[DataType]) -> Result<Vec<DataType>> {
         let (kinds, required, last_repeats) = match &self.takes {
-            Takes::Checked(check) => return check(given).or_else(|_| self.wrong_arguments(given)),
-            Takes::Kinds { kinds, required, last_repeats } => (kinds, *required, *last_repeats),
+            ArgumentRule::Checked(check) => return check(given).or_else(|_| self.wrong_arguments(given)),
+            ArgumentRule::Kinds { kinds, required, last_repeats } => (kinds, *required, *last_repeats),
         };
         if given.len() < required || (given.len() > kinds.len() && !last_repeats) {
             return self.wrong_arguments(given);
@@ -235,9 +235,9 @@ impl ScalarUDFImpl for Builtin {
 
     fn return_type(&self, arguments: &[DataType]) -> Result<DataType> {
         match &self.returns {
-            Returns::Always(data_type) => Ok(data_type.clone()),
-            Returns::Depends(typing) => typing(arguments),
-            Returns::Field(_) => {
+            ReturnRule::Always(data_type) => Ok(data_type.clone()),
+            ReturnRule::Depends(typing) => typing(arguments),
+            ReturnRule::Field(_) => {
                 plan_err!("the type of {} depends on the values of its arguments", self.name)
             }
         }
@@ -245,7 +245,7 @@ impl ScalarUDFImpl for Builtin {
 
     fn return_field_from_args(&self, args: ReturnFieldArgs) -> Result<FieldRef> {
         let data_type = match &self.returns {
-            Returns::Field(typing) => typing(&args)?,
+            ReturnRule::Field(typing) => typing(&args)?,
             _ => {
                 let types: Vec<DataType> =
                     args.arg_fields.iter().map(|field| field.data_type().clone()).collect();

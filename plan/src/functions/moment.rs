@@ -33,7 +33,7 @@ impl Moments {
             DataType::Timestamp(unit, _) | DataType::Time32(unit) | DataType::Time64(unit) => {
                 Some(per_second(*unit))
             }
-            other => return plan_err!("{} is no date, time or timestamp", type_name(other)),
+            other => return plan_err!("{} is not a date, time or timestamp", type_name(other)),
         };
         let zoned = matches!(column.data_type(), DataType::Timestamp(_, Some(_)));
         let values = match column.data_type() {
@@ -96,7 +96,7 @@ pub fn timestamps(
     mut value: impl FnMut(usize) -> Result<Option<NaiveDateTime>>,
 ) -> Result<ArrayRef> {
     let DataType::Timestamp(unit, zone_name) = data_type else {
-        return plan_err!("{} is no timestamp", type_name(data_type));
+        return plan_err!("{} is not a timestamp", type_name(data_type));
     };
     let counts = (0..rows).map(|row| {
         let instant = value(row)?.map(|local| if zone_name.is_some() { zone.instant(local) } else { local });

@@ -142,7 +142,7 @@ mod tests {
     }
 
     #[test]
-    fn names_that_java_knows() {
+    fn java_zone_ids_are_recognized() {
         for (name, hour) in [("PST", 7), ("GMT-08:00", 8), ("-08:00", 8), ("UTC", 0), ("UTC-8", 8)] {
             assert_eq!(Zone::named(name).map(|zone| zone.instant(at(0))), Some(at(hour)), "{name}");
         }
@@ -150,7 +150,7 @@ mod tests {
     }
 
     #[test]
-    fn a_time_that_is_skipped_is_taken_before_the_skip() {
+    fn a_time_in_a_daylight_saving_gap_uses_the_offset_before_it() {
         let skipped =
             NaiveDate::from_ymd_opt(2021, 3, 14).and_then(|day| day.and_hms_opt(2, 30, 0)).expect("a time");
         let zone = Zone::named("America/Los_Angeles").expect("a zone");

@@ -132,12 +132,12 @@ impl Dialect for FlinkDialect {
             Some(cast(parser, CastKind::TryCast))
         } else if is("SAFE_CAST") && *following == Token::LParen {
             let text =
-                format!("`SAFE_CAST` is not there: use `TRY_CAST`{}", parser.peek_token_ref().span.start);
+                format!("`SAFE_CAST` does not exist: use `TRY_CAST`{}", parser.peek_token_ref().span.start);
             Some(Err(ParserError::ParserError(text)))
         } else if is("SUBSTR") && *following == Token::LParen {
             Some(parser.parse_substring())
-        } else if let Some(read) = syntax::parse_prefix(parser) {
-            Some(read)
+        } else if let Some(parsed) = syntax::parse_prefix(parser) {
+            Some(parsed)
         } else if is_interval {
             // `sqlparser` would first try `INTERVAL` as a type name and then parse it a second time.
             parser.next_token();
@@ -205,12 +205,18 @@ fn cast(parser: &mut Parser<'_>, kind: CastKind) -> Result<Expr, ParserError> {
     // Ignore the declared nullability. It is derived from the operand.
     let _ = take_words(parser, &["NOT", "NULL"]) || take_word(parser, "NULL");
     parser.expect_token(&Token::RParen)?;
-    Ok(Expr::Cast { kind, expr: Box::new(expr), data_type: carried(&sql_type), array: false, format: None })
+    Ok(Expr::Cast {
+        kind,
+        expr: Box::new(expr),
+        data_type: to_ast_type(&sql_type),
+        array: false,
+        format: None,
+    })
 }
 
 /// Encodes a type as a custom AST type named by its SQL text, which the type planner parses again. `CHAR(n)`
 /// and `VARCHAR(n)` use the standard nodes, because a later rewrite enforces their length.
-fn carried(sql_type: &SqlType) -> DataType {
+fn to_ast_type(sql_type: &SqlType) -> DataType {
     let length =
         |length: &u32| Some(CharacterLength::IntegerLength { length: u64::from(*length), unit: None });
     match sql_type {

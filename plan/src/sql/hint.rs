@@ -78,38 +78,42 @@ pub fn read(
     before: Option<&TokenWithSpan>,
     hints: &mut Hints,
 ) -> Result<(), SqlError> {
-    let place = position(comment);
-    let start = Position { column: place.column + 3, ..place }; // after `/*+`
+    let hint_position = position(comment);
+    let start = Position { column: hint_position.column + 3, ..hint_position }; // after `/*+`
     let tokens = tokens::tokenise(Source { text, start })?;
     let mut parser = Parser::new(&FlinkDialect).with_tokens_with_locations(tokens.list);
-    let at_end = |refused: ParserError| error::from_parser(refused, place);
+    let to_sql_error = |cause: ParserError| error::from_parser(cause, hint_position);
     while parser.peek_token_ref().token != Token::EOF {
-        let name = parser.parse_identifier().map_err(at_end)?.value.to_uppercase();
+        let name = parser.parse_identifier().map_err(to_sql_error)?.value.to_uppercase();
         match name.as_str() {
             "OPTIONS" => {
-                let options = key_values(&mut parser).map_err(at_end)?;
-                add_options(hints, options, place, before)?;
+                let options = key_values(&mut parser).map_err(to_sql_error)?;
+                add_options(hints, options, hint_position, before)?;
             }
             "LOOKUP" => {
-                let options = key_values(&mut parser).map_err(at_end)?;
+                let options = key_values(&mut parser).map_err(to_sql_error)?;
                 hints.lookups.push(LookupHint::of(&options, comment.span.start)?);
             }
             _ if JOIN_HINTS.contains(&name.as_str()) => {
-                let tables = names(&mut parser).map_err(at_end)?;
+                let tables = names(&mut parser).map_err(to_sql_error)?;
                 hints.joins.push(JoinHint {
-                    position: place,
+                    position: hint_position,
                     select: select(before),
                     strategy: name,
                     tables,
                 });
             }
             "STATE_TTL" => {
-                let ttls = key_values(&mut parser).map_err(at_end)?;
+                let ttls = key_values(&mut parser).map_err(to_sql_error)?;
                 let ttl_ms = ttls.into_iter().map(state_ttl).collect::<Result<_, _>>();
-                let ttl_ms = ttl_ms.map_err(|refused| refused.at(place))?;
-                hints.state_ttls.push(StateTtlHint { position: place, select: select(before), ttl_ms });
+                let ttl_ms = ttl_ms.map_err(|cause| cause.at(hint_position))?;
+                hints.state_ttls.push(StateTtlHint {
+                    position: hint_position,
+                    select: select(before),
+                    ttl_ms,
+                });
             }
-            _ => return Err(unknown(&name).at(place)),
+            _ => return Err(unknown(&name).at(hint_position)),
         }
         let _ = parser.consume_token(&Token::Comma);
     }
@@ -150,8 +154,9 @@ pub fn misplaced(position: Position) -> SqlError {
 
 fn unknown(name: &str) -> SqlError {
     let known = JOIN_HINTS.iter().chain(&["OPTIONS", "LOOKUP", "STATE_TTL"]).copied();
-    let meant = nearest(name, known).map(|meant| format!(": did you mean `{meant}`?")).unwrap_or_default();
-    SqlError::new(SqlErrorCode::Invalid, format!("unknown hint `{name}`{meant}"))
+    let suggestion =
+        nearest(name, known).map(|suggestion| format!(": did you mean `{suggestion}`?")).unwrap_or_default();
+    SqlError::new(SqlErrorCode::Invalid, format!("unknown hint `{name}`{suggestion}"))
 }
 
 fn key_values(parser: &mut Parser<'_>) -> Result<Vec<(String, String)>, ParserError> {

@@ -27,7 +27,7 @@ const OPTIONS: &[&str] = &[
 ];
 
 /// The retry options. A hint must set all of them or none.
-const RETRY: [&str; 4] = ["retry-predicate", "retry-strategy", "fixed-delay", "max-attempts"];
+const RETRY_OPTIONS: [&str; 4] = ["retry-predicate", "retry-strategy", "fixed-delay", "max-attempts"];
 
 /// A parsed and validated `LOOKUP` hint.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -43,28 +43,31 @@ pub struct LookupHint {
 impl LookupHint {
     /// Validates the options of a hint. Errors point at `place`.
     pub fn of(options: &[(String, String)], place: Location) -> Result<Self, SqlError> {
-        Given(options).hint(place).map_err(|(code, message)| {
+        HintOptions(options).hint(place).map_err(|(code, message)| {
             let position = Position { line: place.line, column: place.column };
             SqlError::new(code, format!("the hint `LOOKUP`: {message}")).at(position)
         })
     }
 }
 
-type Refusal = (SqlErrorCode, String);
+type HintError = (SqlErrorCode, String);
 
-struct Given<'a>(&'a [(String, String)]);
+struct HintOptions<'a>(&'a [(String, String)]);
 
-impl Given<'_> {
-    fn hint(&self, place: Location) -> Result<LookupHint, Refusal> {
+impl HintOptions<'_> {
+    fn hint(&self, place: Location) -> Result<LookupHint, HintError> {
         for (name, _) in self.0 {
             if !OPTIONS.contains(&name.as_str()) {
-                let meant = nearest(name, OPTIONS.iter().copied());
-                let meant = meant.map(|meant| format!(": did you mean `{meant}`?")).unwrap_or_default();
-                return Err(invalid(format!("option `{name}` is not known{meant}")));
+                let suggestion = nearest(name, OPTIONS.iter().copied());
+                let suggestion = suggestion
+                    .map(|suggestion| format!(": did you mean `{suggestion}`?"))
+                    .unwrap_or_default();
+                return Err(invalid(format!("option `{name}` is not known{suggestion}")));
             }
         }
         if self.value("shuffle")? == Some(true) {
-            let message = "`shuffle` is not supported yet: rows are looked up where they are".to_owned();
+            let message =
+                "`shuffle` is not supported yet: each subtask looks up its own input rows".to_owned();
             return Err((SqlErrorCode::Unsupported, message));
         }
         let Some(table) = self.text("table") else {
@@ -86,21 +89,21 @@ impl Given<'_> {
         Ok(LookupHint { place, table: table.to_owned(), asking })
     }
 
-    fn retry(&self) -> Result<Option<AskAgain>, Refusal> {
-        if RETRY.iter().all(|name| self.text(name).is_none()) {
+    fn retry(&self) -> Result<Option<AskAgain>, HintError> {
+        if RETRY_OPTIONS.iter().all(|name| self.text(name).is_none()) {
             return Ok(None);
         }
-        self.is("retry-predicate", "lookup_miss")?;
-        self.is("retry-strategy", "fixed_delay")?;
+        self.expect_value("retry-predicate", "lookup_miss")?;
+        self.expect_value("retry-strategy", "fixed_delay")?;
         let (delay, attempts) = (self.value::<Duration>("fixed-delay")?, self.value::<u64>("max-attempts")?);
-        match (RETRY.iter().find(|name| self.text(name).is_none()), delay, attempts) {
+        match (RETRY_OPTIONS.iter().find(|name| self.text(name).is_none()), delay, attempts) {
             (None, Some(delay), Some(attempts)) => {
                 Ok(Some(AskAgain { delay, attempts: u32::try_from(attempts).unwrap_or(u32::MAX) }))
             }
             (missing, ..) => Err(invalid(format!(
-                "`{}` is missing: `{}` are given together",
+                "`{}` is missing: `{}` must be set together",
                 missing.copied().unwrap_or_default(),
-                RETRY.join("`, `")
+                RETRY_OPTIONS.join("`, `")
             ))),
         }
     }
@@ -109,7 +112,7 @@ impl Given<'_> {
         self.0.iter().rfind(|(known, _)| known == name).map(|(_, value)| value.as_str())
     }
 
-    fn value<T: Value>(&self, name: &str) -> Result<Option<T>, Refusal> {
+    fn value<T: Value>(&self, name: &str) -> Result<Option<T>, HintError> {
         let read = |text| {
             T::parse(text)
                 .ok_or_else(|| invalid(format!("`{name}` cannot be `{text}`: expected {}", T::EXPECTED)))
@@ -118,7 +121,7 @@ impl Given<'_> {
     }
 
     /// Fails if the option `name` is set to anything other than `word`.
-    fn is(&self, name: &str, word: &str) -> Result<(), Refusal> {
+    fn expect_value(&self, name: &str, word: &str) -> Result<(), HintError> {
         match self.text(name) {
             Some(text) if !text.eq_ignore_ascii_case(word) => {
                 Err(invalid(format!("`{name}` cannot be `{text}`: expected `{word}`")))
@@ -128,7 +131,7 @@ impl Given<'_> {
     }
 }
 
-fn invalid(message: String) -> Refusal {
+fn invalid(message: String) -> HintError {
     (SqlErrorCode::Invalid, message)
 }
 
@@ -143,7 +146,7 @@ mod tests {
     }
 
     #[test]
-    fn a_hint_says_how_to_ask() {
+    fn options_become_lookup_settings() {
         let asking = hint(&[
             ("table", "n"),
             ("async", "true"),
@@ -166,7 +169,7 @@ mod tests {
     }
 
     #[test]
-    fn what_it_cannot_say_is_refused() {
+    fn invalid_options_are_rejected() {
         assert!(hint(&[("async", "true")]).unwrap_err().contains("`table` is missing"));
         assert!(hint(&[("table", "n"), ("capcity", "1")]).unwrap_err().contains("did you mean `capacity`"));
         assert!(

@@ -5,18 +5,18 @@ use std::time::{Duration, Instant};
 use super::parse_script;
 
 /// The time allowed per statement in a debug build. Anything slower counts as a hang.
-const PATIENCE: Duration = Duration::from_secs(60);
+const TIME_LIMIT: Duration = Duration::from_secs(60);
 
 fn parse(script: &str) {
     let started = Instant::now();
-    if let Err(refused) = parse_script(script) {
-        assert!(!refused.message.is_empty());
+    if let Err(error) = parse_script(script) {
+        assert!(!error.message.is_empty());
     }
-    assert!(started.elapsed() < PATIENCE, "{:?}: {script:.60}", started.elapsed());
+    assert!(started.elapsed() < TIME_LIMIT, "{:?}: {script:.60}", started.elapsed());
 }
 
 #[test]
-fn statements_that_nest_without_end_are_read_or_refused() {
+fn deeply_nested_statements_are_parsed_or_rejected_in_time() {
     for (start, open, middle, close) in [
         ("SELECT ", "(", "1", ")"),
         ("SELECT * FROM ", "(", "t", ")"),

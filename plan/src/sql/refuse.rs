@@ -21,18 +21,18 @@ const WINDOW_FUNCTIONS: &[&str] = &["TUMBLE", "HOP", "CUMULATE", "SESSION"];
 /// Fails if the query uses unsupported syntax. Otherwise returns the locations of its table names, which are
 /// needed to validate `OPTIONS` hints.
 pub fn unsupported_parts(query: &Query) -> Result<BTreeSet<Location>, ParserError> {
-    let mut finder = Finder { names: BTreeSet::new() };
-    match query.visit(&mut finder) {
-        ControlFlow::Continue(()) => Ok(finder.names),
+    let mut check = SupportCheck { names: BTreeSet::new() };
+    match query.visit(&mut check) {
+        ControlFlow::Continue(()) => Ok(check.names),
         ControlFlow::Break(refused) => Err(refused),
     }
 }
 
-struct Finder {
+struct SupportCheck {
     names: BTreeSet<Location>,
 }
 
-impl Visitor for Finder {
+impl Visitor for SupportCheck {
     type Break = ParserError;
 
     fn pre_visit_query(&mut self, query: &Query) -> ControlFlow<ParserError> {
@@ -68,8 +68,8 @@ impl Visitor for Finder {
     }
 
     fn pre_visit_table_factor(&mut self, factor: &TableFactor) -> ControlFlow<ParserError> {
-        match table_factor_refusal(factor) {
-            Some(what) => refuse(&what, factor.span()),
+        match unsupported_table_factor(factor) {
+            Some(feature) => refuse(&feature, factor.span()),
             None => ControlFlow::Continue(()),
         }
     }
@@ -80,7 +80,7 @@ pub fn last_location(name: &ObjectName) -> Option<Location> {
     name.0.last().map(|part| part.span().start)
 }
 
-fn table_factor_refusal(factor: &TableFactor) -> Option<String> {
+fn unsupported_table_factor(factor: &TableFactor) -> Option<String> {
     match factor {
         TableFactor::Table { version: Some(TableVersion::ForSystemTimeAsOf(_)), args: Some(_), .. } => {
             Some("`FOR SYSTEM_TIME AS OF` after a function".to_owned())
@@ -96,7 +96,7 @@ fn table_factor_refusal(factor: &TableFactor) -> Option<String> {
         TableFactor::Table { with_hints, index_hints, .. }
             if !with_hints.is_empty() || !index_hints.is_empty() =>
         {
-            Some("a hint by `WITH`".to_owned())
+            Some("a table hint in a `WITH` clause".to_owned())
         }
         TableFactor::Table { partitions, .. } if !partitions.is_empty() => {
             Some("`PARTITION` after a table".to_owned())
@@ -134,12 +134,12 @@ fn known_name(name: &ObjectName, known: &[&'static str]) -> Option<&'static str>
 }
 
 fn refuse_first(refused: &[(bool, &str)], span: Span) -> ControlFlow<ParserError> {
-    match refused.iter().find(|(said, _)| *said) {
-        Some((_, what)) => refuse(what, span),
+    match refused.iter().find(|(present, _)| *present) {
+        Some((_, feature)) => refuse(feature, span),
         None => ControlFlow::Continue(()),
     }
 }
 
-fn refuse(what: &str, span: Span) -> ControlFlow<ParserError> {
-    ControlFlow::Break(ParserError::ParserError(format!("{what} {NOT_YET}{}", span.start)))
+fn refuse(feature: &str, span: Span) -> ControlFlow<ParserError> {
+    ControlFlow::Break(ParserError::ParserError(format!("{feature} {NOT_YET}{}", span.start)))
 }

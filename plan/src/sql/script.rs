@@ -11,7 +11,7 @@ use super::{
     Source,
     command::Command,
     parse,
-    split::{Piece, split},
+    split::{StatementSpan, split},
 };
 use crate::deep_stack;
 
@@ -91,20 +91,20 @@ impl fmt::Debug for Statement {
 pub fn parse_script(script: &str) -> Result<Vec<Statement>, SqlError> {
     if script.len() > SCRIPT_BYTES_MAX {
         let message = format!(
-            "the script is {} bytes long, at most {SCRIPT_BYTES_MAX} are taken: split it, or put its data into files",
+            "the script is {} bytes long, at most {SCRIPT_BYTES_MAX} are allowed: split it, or put its data into files",
             script.len()
         );
         return Err(SqlError::new(SqlErrorCode::Invalid, message).at(Position { line: 1, column: 1 }));
     }
     let script: Arc<str> = script.into();
-    let pieces = split(&script);
-    deep_stack::call(|| pieces.into_iter().map(|piece| check(&script, piece)).collect())
+    let statements = split(&script);
+    deep_stack::call(|| statements.into_iter().map(|statement| check(&script, statement)).collect())
 }
 
-fn check(script: &Arc<str>, Piece { range, position }: Piece) -> Result<Statement, SqlError> {
+fn check(script: &Arc<str>, StatementSpan { range, position }: StatementSpan) -> Result<Statement, SqlError> {
     if range.len() > STATEMENT_BYTES_MAX {
         let message = format!(
-            "the statement is {} bytes long, at most {STATEMENT_BYTES_MAX} are taken: put its data into a file and read that",
+            "the statement is {} bytes long, at most {STATEMENT_BYTES_MAX} are allowed: put its data into a file and read that",
             range.len()
         );
         return Err(SqlError::new(SqlErrorCode::Invalid, message).at(position));

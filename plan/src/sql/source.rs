@@ -72,7 +72,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn places_in_the_script_find_their_text() {
+    fn script_locations_map_to_statement_text() {
         let source = Source { text: "SELECT ä,\n  b FROM t", start: Position { line: 7, column: 5 } };
         let (start, end) = (Location::new(7, 12), Location::new(8, 4));
         assert_eq!(source.between(start, end), "ä,\n  b");

@@ -7,7 +7,7 @@ use thalweg_graph::sql_error::Position;
 
 /// The location of one statement in a script.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub struct Piece {
+pub struct StatementSpan {
     /// The byte range, without surrounding whitespace.
     pub range: Range<usize>,
     /// The line and column of the first character.
@@ -15,15 +15,15 @@ pub struct Piece {
 }
 
 /// Splits a script at semicolons, except those in strings, quoted identifiers, comments and statement sets.
-pub fn split(script: &str) -> Vec<Piece> {
+pub fn split(script: &str) -> Vec<StatementSpan> {
     let mut scanner = Scanner { script, at: 0, line: 1, counted_to: 0, counted_chars: 0 };
-    let mut pieces: Vec<Piece> = Vec::new();
-    let mut set: Option<Piece> = None;
-    while let Some(piece) = scanner.next_piece() {
-        let first = first_words(&script[piece.range.clone()]);
-        let piece = match set.take() {
+    let mut statements: Vec<StatementSpan> = Vec::new();
+    let mut set: Option<StatementSpan> = None;
+    while let Some(statement) = scanner.next_statement() {
+        let first = first_words(&script[statement.range.clone()]);
+        let statement = match set.take() {
             Some(mut open) => {
-                open.range.end = piece.range.end;
+                open.range.end = statement.range.end;
                 if first.first().is_some_and(|word| word == "END") {
                     open
                 } else {
@@ -32,15 +32,15 @@ pub fn split(script: &str) -> Vec<Piece> {
                 }
             }
             None if opens_set(&first) => {
-                set = Some(piece);
+                set = Some(statement);
                 continue;
             }
-            None => piece,
+            None => statement,
         };
-        pieces.push(piece);
+        statements.push(statement);
     }
-    pieces.extend(set); // the parser reports the missing `END`
-    pieces
+    statements.extend(set); // the parser reports the missing `END`
+    statements
 }
 
 /// Returns whether these leading words open a statement set, which continues until `END`.
@@ -53,10 +53,10 @@ fn opens_set(words: &[String]) -> bool {
 /// Returns the leading words in upper case, skipping comments and commas. It reads enough of them to
 /// recognize a statement set after `EXPLAIN` and its details.
 fn first_words(text: &str) -> Vec<String> {
-    const ENOUGH: usize = 8;
+    const WORDS_MAX: usize = 8;
     let mut words = Vec::new();
     let mut rest = text;
-    while words.len() < ENOUGH {
+    while words.len() < WORDS_MAX {
         rest = rest.trim_start_matches(|c: char| c.is_whitespace() || c == ',');
         if let Some(comment) = rest.strip_prefix("--") {
             rest = comment.split_once('\n').map_or("", |(_, after)| after);
@@ -88,7 +88,7 @@ struct Scanner<'a> {
 impl Scanner<'_> {
     /// Returns the text up to the next semicolon or the end of the script. Skips statements that hold only
     /// whitespace and comments.
-    fn next_piece(&mut self) -> Option<Piece> {
+    fn next_statement(&mut self) -> Option<StatementSpan> {
         let bytes = self.script.as_bytes();
         let mut first: Option<(usize, Position)> = None;
         let mut end = self.at;
@@ -98,7 +98,7 @@ impl Scanner<'_> {
                 b';' => {
                     self.at += 1;
                     if let Some((first, position)) = first {
-                        return Some(Piece { range: first..end, position });
+                        return Some(StatementSpan { range: first..end, position });
                     }
                     continue;
                 }
@@ -134,7 +134,7 @@ impl Scanner<'_> {
             }
             end = self.at;
         }
-        first.map(|(first, position)| Piece { range: first..end, position })
+        first.map(|(first, position)| StatementSpan { range: first..end, position })
     }
 
     fn position(&mut self) -> Position {
@@ -204,7 +204,7 @@ mod tests {
     use super::*;
 
     fn texts(script: &str) -> Vec<&str> {
-        split(script).into_iter().map(|piece| &script[piece.range]).collect()
+        split(script).into_iter().map(|statement| &script[statement.range]).collect()
     }
 
     #[test]
@@ -225,21 +225,21 @@ mod tests {
     }
 
     #[test]
-    fn statements_know_their_place() {
-        let pieces = split("SELECT 1;\n\n  -- ä\n  SELECT\n2; SELECT 'ü\n'; ä");
-        let places: Vec<_> =
-            pieces.iter().map(|piece| (piece.position.line, piece.position.column)).collect();
-        assert_eq!(places, [(1, 1), (4, 3), (5, 4), (6, 4)]);
+    fn statements_record_their_position() {
+        let statements = split("SELECT 1;\n\n  -- ä\n  SELECT\n2; SELECT 'ü\n'; ä");
+        let positions: Vec<_> =
+            statements.iter().map(|statement| (statement.position.line, statement.position.column)).collect();
+        assert_eq!(positions, [(1, 1), (4, 3), (5, 4), (6, 4)]);
     }
 
     #[test]
     fn many_statements_on_one_line_are_counted_once() {
-        let pieces = split(&"SET;".repeat(200_000));
-        assert_eq!(pieces.last().map(|last| last.position.column), Some(4 * 200_000 - 3));
+        let statements = split(&"SET;".repeat(200_000));
+        assert_eq!(statements.last().map(|last| last.position.column), Some(4 * 200_000 - 3));
     }
 
     #[test]
-    fn what_never_ends_is_one_statement() {
+    fn an_unterminated_construct_is_one_statement() {
         assert_eq!(texts("SELECT 'a; b"), ["SELECT 'a; b"]);
         assert_eq!(texts("SELECT 1 /* a; b"), ["SELECT 1"]);
         assert_eq!(texts("EXECUTE STATEMENT SET BEGIN INSERT INTO a SELECT 1;").len(), 1);

@@ -63,6 +63,6 @@ fn raw_tokens(source: Source<'_>) -> Result<Vec<TokenWithSpan>, SqlError> {
     let mut tokens = Vec::new();
     Tokenizer::new(&FlinkDialect, source.text)
         .tokenize_with_location_into_buf(&mut tokens)
-        .map_err(|refused| error::from_tokenizer(refused, source.start))?;
+        .map_err(|cause| error::from_tokenizer(cause, source.start))?;
     Ok(tokens)
 }

@@ -184,7 +184,7 @@ mod tests {
     }
 
     #[test]
-    fn what_is_not_a_type_is_refused() {
+    fn invalid_types_are_rejected() {
         for text in ["", "STRNG", "DECIMAL(39, 0)", "DECIMAL(5, 6)", "TIMESTAMP(10)", "INT INT", "ARRAY<INT"]
         {
             assert!(text.parse::<SqlType>().is_err(), "{text}");
@@ -194,7 +194,7 @@ mod tests {
     }
 
     #[test]
-    fn arrow_types_and_back() {
+    fn types_round_trip_through_arrow() {
         for text in CANONICAL {
             let sql_type: SqlType = text.parse().unwrap();
             let back = SqlType::from_arrow(&sql_type.to_arrow()).unwrap();

@@ -49,7 +49,7 @@ const NAMES: &[&str] = &[
 ];
 
 /// Flink types that are not supported.
-const OTHERS: &[&str] = &["MULTISET", "RAW", "STRUCTURED", "VARIANT", "BITMAP", "UUID", "GEOGRAPHY"];
+const UNSUPPORTED: &[&str] = &["MULTISET", "RAW", "STRUCTURED", "VARIANT", "BITMAP", "UUID", "GEOGRAPHY"];
 
 /// The error for a string that does not parse as a SQL type.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
@@ -162,8 +162,8 @@ fn named_type(parser: &mut Parser<'_>, name: &str, token: TokenWithSpan) -> Resu
 
 fn unknown_type(name: &str, token: &TokenWithSpan) -> Result<SqlType, ParserError> {
     let hint = match nearest(name, NAMES.iter().copied()) {
-        _ if OTHERS.contains(&name) => format!("type `{name}` {NOT_YET}"),
-        Some(meant) => format!("unknown type `{name}`: did you mean `{meant}`?"),
+        _ if UNSUPPORTED.contains(&name) => format!("type `{name}` {NOT_YET}"),
+        Some(suggestion) => format!("unknown type `{name}`: did you mean `{suggestion}`?"),
         None => format!("unknown type `{name}`"),
     };
     Err(ParserError::ParserError(format!("{hint}{}", token.span.start)))

@@ -48,7 +48,7 @@ pub struct Tables(TempDir);
 impl Tables {
     /// Generates all eight tables.
     pub fn generate() -> Self {
-        let folder = TempDir::new().unwrap();
+        let directory = TempDir::new().unwrap();
         let tables: [(&str, Box<dyn RecordBatchIterator>); 8] = [
             ("customer", Box::new(CustomerArrow::new(CustomerGenerator::new(SCALE, 1, 1)))),
             ("lineitem", Box::new(LineItemArrow::new(LineItemGenerator::new(SCALE, 1, 1)))),
@@ -60,9 +60,9 @@ impl Tables {
             ("supplier", Box::new(SupplierArrow::new(SupplierGenerator::new(SCALE, 1, 1)))),
         ];
         for (name, batches) in tables {
-            write(&folder.path().join(name).with_extension("parquet"), batches);
+            write(&directory.path().join(name).with_extension("parquet"), batches);
         }
-        Self(folder)
+        Self(directory)
     }
 
     async fn context(&self, mut state: SessionState) -> SessionContext {
@@ -186,7 +186,7 @@ impl Connectors for NoConnectors {
         _: SchemaRef,
         _: &SessionState,
     ) -> Result<Arc<dyn TableProvider>, SqlError> {
-        panic!("table {} was asked for", table.path)
+        panic!("table {} must not be read through a connector", table.path)
     }
 
     fn validate_sink(&self, _: &SinkDescriptor, _: &Schema) -> Result<(), SqlError> {

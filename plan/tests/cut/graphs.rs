@@ -63,7 +63,7 @@ async fn a_view_that_is_named_twice_is_computed_once() {
 }
 
 #[tokio::test]
-async fn what_only_looks_alike_is_computed_for_each() {
+async fn similar_subplans_are_not_shared() {
     for (first, second) in [
         ("l_tax < 0.05", "l_tax < 0.06"),
         ("random() < 0.5", "random() < 0.5"),
@@ -79,9 +79,9 @@ async fn what_only_looks_alike_is_computed_for_each() {
 }
 
 #[tokio::test]
-async fn vertices_know_whether_they_give_the_same_rows_again() {
+async fn vertices_record_whether_they_are_deterministic() {
     let tables = Tables::generate();
-    let whole = async |sql: &str| {
+    let is_deterministic = async |sql: &str| {
         let graph = tables.plan(sql, CLUSTER).await;
         // Skip the last vertex. It sends its rows to the client, so no vertex depends on an earlier attempt
         // of it.
@@ -92,7 +92,7 @@ async fn vertices_know_whether_they_give_the_same_rows_again() {
         "SELECT o_orderkey, count(*) FROM orders JOIN lineitem ON o_orderkey = l_orderkey GROUP BY o_orderkey ORDER BY 1",
         "SELECT count(*) FROM (SELECT * FROM lineitem LIMIT 1000)",
     ] {
-        assert!(whole(sql).await, "{sql}");
+        assert!(is_deterministic(sql).await, "{sql}");
     }
     for sql in [
         "SELECT r, count(*) FROM (SELECT random() AS r FROM lineitem) GROUP BY r",
@@ -101,6 +101,6 @@ async fn vertices_know_whether_they_give_the_same_rows_again() {
         "SELECT k, count(*) FROM (SELECT l_partkey AS k, row_number() OVER (PARTITION BY l_tax ORDER BY l_discount) AS n FROM lineitem) WHERE n < 3 GROUP BY k",
         "SELECT k, count(*) FROM (SELECT string_agg(l_comment, ',') AS k FROM lineitem GROUP BY l_tax) GROUP BY k",
     ] {
-        assert!(!whole(sql).await, "{sql}");
+        assert!(!is_deterministic(sql).await, "{sql}");
     }
 }

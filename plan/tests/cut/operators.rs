@@ -56,7 +56,7 @@ const QUERIES: &[&str] = &[
 ];
 
 #[tokio::test]
-async fn operators_answer_alike_cut_and_whole() {
+async fn operators_return_the_same_rows_when_split_into_fragments() {
     let tables = Tables::generate();
     for sql in QUERIES {
         tables.check(sql).await;

@@ -8,7 +8,7 @@ use crate::fixture::Tables;
 const Q11_FRACTION: &str = "0.01";
 
 #[tokio::test]
-async fn all_queries_answer_alike_cut_and_whole() {
+async fn all_queries_return_the_same_rows_when_split_into_fragments() {
     let tables = Tables::generate();
     for number in 1..=22 {
         tables.check(&query(number)).await;

@@ -32,7 +32,7 @@ pub struct Declared {
     aliases: Vec<String>,
     takes: Typing<Vec<DataType>>,
     returns: Typing<DataType>,
-    engine: Option<Arc<AggregateUDF>>,
+    delegate: Option<Arc<AggregateUDF>>,
     signature: Signature,
 }
 
@@ -46,7 +46,7 @@ impl Declared {
             aliases: vec![],
             takes: |given| Ok(given.to_vec()),
             returns: |_| Ok(DataType::Utf8View),
-            engine: None,
+            delegate: None,
             signature: Signature::user_defined(Volatility::Immutable),
         }
     }
@@ -70,8 +70,8 @@ impl Declared {
     }
 
     /// Sets the aggregate that provides the accumulators. Without one, every call must be lowered.
-    pub fn run_by(mut self, engine: Arc<AggregateUDF>) -> Self {
-        self.engine = Some(engine);
+    pub fn run_by(mut self, delegate: Arc<AggregateUDF>) -> Self {
+        self.delegate = Some(delegate);
         self
     }
 
@@ -85,9 +85,9 @@ impl Declared {
         Arc::new(AggregateUDF::new_from_impl(self))
     }
 
-    fn engine(&self) -> Result<&dyn AggregateUDFImpl> {
-        match &self.engine {
-            Some(engine) => Ok(engine.inner().as_ref()),
+    fn delegate(&self) -> Result<&dyn AggregateUDFImpl> {
+        match &self.delegate {
+            Some(delegate) => Ok(delegate.inner().as_ref()),
             None => internal_err!("{} was not lowered", self.name),
         }
     }
@@ -142,23 +142,23 @@ impl AggregateUDFImpl for Declared {
     }
 
     fn accumulator(&self, args: AccumulatorArgs) -> Result<Box<dyn Accumulator>> {
-        self.engine()?.accumulator(args)
+        self.delegate()?.accumulator(args)
     }
 
     fn state_fields(&self, args: StateFieldsArgs) -> Result<Vec<FieldRef>> {
-        self.engine()?.state_fields(args)
+        self.delegate()?.state_fields(args)
     }
 
     fn groups_accumulator_supported(&self, args: AccumulatorArgs) -> bool {
-        self.engine().is_ok_and(|engine| engine.groups_accumulator_supported(args))
+        self.delegate().is_ok_and(|delegate| delegate.groups_accumulator_supported(args))
     }
 
     fn create_groups_accumulator(&self, args: AccumulatorArgs) -> Result<Box<dyn GroupsAccumulator>> {
-        self.engine()?.create_groups_accumulator(args)
+        self.delegate()?.create_groups_accumulator(args)
     }
 
     fn create_sliding_accumulator(&self, args: AccumulatorArgs) -> Result<Box<dyn Accumulator>> {
-        self.engine()?.create_sliding_accumulator(args)
+        self.delegate()?.create_sliding_accumulator(args)
     }
 
     fn order_sensitivity(&self) -> AggregateOrderSensitivity {
@@ -166,7 +166,7 @@ impl AggregateUDFImpl for Declared {
     }
 
     fn reverse_expr(&self) -> ReversedUDAF {
-        match self.engine {
+        match self.delegate {
             Some(_) => ReversedUDAF::Identical,
             None => ReversedUDAF::NotSupported,
         }

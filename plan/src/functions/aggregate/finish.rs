@@ -11,7 +11,7 @@ use arrow::{
 };
 use datafusion::common::{Result, exec_err, plan_err};
 
-use super::{percentile, sum::MOST_DIGITS};
+use super::{percentile, sum::MAX_PRECISION};
 use crate::functions::{
     argument::{Call, Kind, Text, numbers, texts},
     builtin::Builtin,
@@ -21,7 +21,7 @@ use crate::functions::{
 };
 
 /// The minimum scale of a decimal average.
-const DIGITS_AFTER_POINT: i8 = 6;
+const MIN_AVERAGE_SCALE: i8 = 6;
 
 /// Returns the internal scalar functions that lowered aggregates call.
 pub fn functions() -> Vec<Builtin> {
@@ -49,7 +49,9 @@ pub fn functions() -> Vec<Builtin> {
 /// Returns the result type of `AVG` over the type `number`.
 pub fn average_type(number: &DataType) -> DataType {
     match number {
-        DataType::Decimal128(_, scale) => DataType::Decimal128(MOST_DIGITS, (*scale).max(DIGITS_AFTER_POINT)),
+        DataType::Decimal128(_, scale) => {
+            DataType::Decimal128(MAX_PRECISION, (*scale).max(MIN_AVERAGE_SCALE))
+        }
         number => number.clone(),
     }
 }
@@ -71,18 +73,18 @@ fn average(call: &Call) -> Result<ArrayRef> {
             )
         }
         DataType::Decimal128(_, scale) => {
-            let shift = 10i128.pow((DIGITS_AFTER_POINT - scale).max(0) as u32);
+            let shift = 10i128.pow((MIN_AVERAGE_SCALE - scale).max(0) as u32);
             let sums = sums.as_primitive::<Decimal128Type>();
             let column = numbers::<Decimal128Type>(call.rows, |row| {
                 Ok(count(row).and_then(|count| decimal_average(sums.value(row), shift, count)))
             })?;
             let DataType::Decimal128(precision, scale) = average_type(sums.data_type()) else {
-                return plan_err!("the average of decimals is a decimal");
+                return plan_err!("expected a decimal as the type of a decimal average");
             };
             let column = column.as_primitive::<Decimal128Type>().clone();
             Ok(Arc::new(column.with_precision_and_scale(precision, scale)?))
         }
-        other => plan_err!("there is no average of {other}"),
+        other => plan_err!("cannot compute the average of {other}"),
     }
 }
 
@@ -101,7 +103,7 @@ fn decimal_average(sum: i128, shift: i128, count: i64) -> Option<i128> {
             quotient.checked_add(if rest.abs() * 2 >= count.to_i128()? { rest.signum() } else { 0 })?
         }
     };
-    Some(quotient).filter(|quotient| fits(*quotient, MOST_DIGITS))
+    Some(quotient).filter(|quotient| fits(*quotient, MAX_PRECISION))
 }
 
 /// `listed_text(strings, separator)`: joins an array of strings. Returns NULL for an empty array.
@@ -115,11 +117,11 @@ fn listed_text(call: &Call) -> Result<ArrayRef> {
             return Ok(None);
         }
         let separator = separators.get(row).unwrap_or_default();
-        for place in offsets[row]..offsets[row + 1] {
-            if place > offsets[row] {
+        for position in offsets[row]..offsets[row + 1] {
+            if position > offsets[row] {
                 out.push_str(separator);
             }
-            out.push_str(strings.get(place as usize).unwrap_or_default());
+            out.push_str(strings.get(position as usize).unwrap_or_default());
         }
         Ok(Some(()))
     })
@@ -143,21 +145,25 @@ fn multiset(call: &Call) -> Result<ArrayRef> {
     let offsets = lists.value_offsets();
     let (mut picked, mut counts, mut lengths) = (vec![], vec![], Vec::with_capacity(call.rows));
     for row in 0..call.rows {
-        let places = if lists.is_valid(row) { offsets[row]..offsets[row + 1] } else { 0..0 };
-        let mut places: Vec<u32> = places
-            .map(|place| place as u32)
-            .filter(|place| lists.values().is_valid(*place as usize))
+        let positions = if lists.is_valid(row) { offsets[row]..offsets[row + 1] } else { 0..0 };
+        let mut positions: Vec<u32> = positions
+            .map(|position| position as u32)
+            .filter(|position| lists.values().is_valid(*position as usize))
             .collect();
-        places.sort_by_key(|place| rows.row(*place as usize));
+        positions.sort_by_key(|position| rows.row(*position as usize));
         let before = picked.len();
-        for equal in places.chunk_by(|left, right| rows.row(*left as usize) == rows.row(*right as usize)) {
+        for equal in positions.chunk_by(|left, right| rows.row(*left as usize) == rows.row(*right as usize)) {
             picked.push(equal[0]);
             counts.push(equal.len() as i32);
         }
         lengths.push(picked.len() - before);
     }
-    let DataType::Map(field, sorted) = call.return_type else { return plan_err!("a multiset is a map") };
-    let DataType::Struct(fields) = field.data_type() else { return plan_err!("a map has entries") };
+    let DataType::Map(field, sorted) = call.return_type else {
+        return plan_err!("expected a map as the type of a multiset");
+    };
+    let DataType::Struct(fields) = field.data_type() else {
+        return plan_err!("expected a struct as the type of map entries");
+    };
     let keys = take(lists.values(), &UInt32Array::from(picked), None)?;
     let entries = StructArray::try_new(fields.clone(), vec![keys, Arc::new(Int32Array::from(counts))], None)?;
     let offsets = OffsetBuffer::from_lengths(lengths);
@@ -192,7 +198,9 @@ fn json_member(call: &Call) -> Result<ArrayRef> {
     if (0..call.rows).any(|row| keys.is_null(row) && values.is_valid(row)) {
         return exec_err!("JSON_OBJECTAGG was given a key that is NULL");
     }
-    let DataType::Struct(fields) = member_type() else { return plan_err!("a member is a row") };
+    let DataType::Struct(fields) = member_type() else {
+        return plan_err!("expected a struct as the type of a JSON member");
+    };
     let valid = values.nulls().cloned();
     Ok(Arc::new(StructArray::try_new(fields, vec![keys, values], valid)?))
 }
@@ -205,11 +213,13 @@ fn json_object_of(call: &Call) -> Result<ArrayRef> {
     let (keys, values) = (Text::of(members.column(0))?, Text::of(members.column(1))?);
     let offsets = lists.value_offsets();
     texts(call.rows, |row, out| {
-        let places = if lists.is_valid(row) { offsets[row]..offsets[row + 1] } else { 0..0 };
+        let positions = if lists.is_valid(row) { offsets[row]..offsets[row + 1] } else { 0..0 };
         let mut object = BTreeMap::new();
-        for place in places.map(|place| place as usize).filter(|place| members.is_valid(*place)) {
-            let key = keys.get(place).unwrap_or_default();
-            if object.insert(key, values.get(place).unwrap_or("null")).is_some() {
+        for position in
+            positions.map(|position| position as usize).filter(|position| members.is_valid(*position))
+        {
+            let key = keys.get(position).unwrap_or_default();
+            if object.insert(key, values.get(position).unwrap_or("null")).is_some() {
                 return exec_err!("JSON_OBJECTAGG was given the key '{key}' twice");
             }
         }

@@ -49,7 +49,7 @@ impl Call<'_> {
 
     /// Returns a call of `function` on `args` that keeps this call's `DISTINCT`, `FILTER`, ordering and
     /// window.
-    fn of(
+    fn with_function(
         &self,
         function: Arc<AggregateUDF>,
         args: Vec<Expr>,
@@ -74,7 +74,7 @@ impl Call<'_> {
         match (self, self.null_treatment()) {
             (Call::Group(call), None) => {
                 let skip = Some(NullTreatment::IgnoreNulls);
-                Some(self.of(Arc::clone(&call.func), call.params.args.clone(), skip))
+                Some(self.with_function(Arc::clone(&call.func), call.params.args.clone(), skip))
             }
             (Call::Window(call), None) if !skips_by_itself => None,
             (Call::Window(call), None | Some(NullTreatment::IgnoreNulls)) => {
@@ -87,36 +87,40 @@ impl Call<'_> {
     }
 
     fn collected(&self, value: Expr, null_treatment: NullTreatment) -> Expr {
-        self.of(array_agg::array_agg_udaf(), vec![value], Some(null_treatment))
+        self.with_function(array_agg::array_agg_udaf(), vec![value], Some(null_treatment))
     }
 }
 
 /// Returns the lowered form of a call, or `None` if the call can run unchanged.
 pub fn lowered(call: &Call, schema: &DFSchema) -> Result<Option<Expr>> {
     let Some(argument) = call.arguments().first().cloned() else { return Ok(None) };
-    let given = argument.get_type(schema)?;
+    let input_type = argument.get_type(schema)?;
     Ok(Some(match call.name() {
-        "sum" if wide(&given) != given => {
-            let sum = total(call, argument, &given)?;
-            cast_expr(sum, &wide(&given), &given)?
+        "sum" if sum_type(&input_type) != input_type => {
+            let sum = total(call, argument, &input_type)?;
+            cast_expr(sum, &sum_type(&input_type), &input_type)?
         }
-        "avg" => average(call, argument, &given)?,
-        "var_pop" | "var_samp" | "stddev_pop" | "stddev_samp" if given != DataType::Float64 => {
+        "avg" => average(call, argument, &input_type)?,
+        "var_pop" | "var_samp" | "stddev_pop" | "stddev_samp" if input_type != DataType::Float64 => {
             let function = declared(call.name())?;
-            let deviation = call.of(function, vec![cast(argument, DataType::Float64)], None);
-            cast_expr(deviation, &DataType::Float64, &finish::average_type(&given))?
+            let deviation = call.with_function(function, vec![cast(argument, DataType::Float64)], None);
+            cast_expr(deviation, &DataType::Float64, &finish::average_type(&input_type))?
         }
         "first_value" | "last_value" | "lag" | "lead" => match call.skipping_nulls() {
             Some(skipping) => skipping,
             None => return Ok(None),
         },
         "approx_count_distinct" => {
-            let argument = if given.is_floating() { cast(argument, DataType::Utf8View) } else { argument };
-            cast(call.of(approx_distinct::approx_distinct_udaf(), vec![argument], None), DataType::Int64)
+            let argument =
+                if input_type.is_floating() { cast(argument, DataType::Utf8View) } else { argument };
+            cast(
+                call.with_function(approx_distinct::approx_distinct_udaf(), vec![argument], None),
+                DataType::Int64,
+            )
         }
         "percentile" => percentile(call)?,
-        "listagg" => listed(call, argument)?,
-        "collect" => finished("multiset", vec![call.collected(argument, NullTreatment::IgnoreNulls)])?,
+        "listagg" => listagg(call, argument)?,
+        "collect" => finishing_call("multiset", vec![call.collected(argument, NullTreatment::IgnoreNulls)])?,
         "json_arrayagg" => json_array(call)?,
         "json_objectagg" => json_object(call)?,
         "single_value" => {
@@ -128,7 +132,7 @@ pub fn lowered(call: &Call, schema: &DFSchema) -> Result<Option<Expr>> {
 }
 
 /// Returns the wider type in which values of the type `number` are summed.
-fn wide(number: &DataType) -> DataType {
+fn sum_type(number: &DataType) -> DataType {
     match number {
         DataType::Int8 | DataType::Int16 | DataType::Int32 => DataType::Int64,
         DataType::Float16 | DataType::Float32 => DataType::Float64,
@@ -136,37 +140,38 @@ fn wide(number: &DataType) -> DataType {
     }
 }
 
-fn widened(argument: Expr, given: &DataType) -> Expr {
-    if wide(given) == *given { argument } else { cast(argument, wide(given)) }
+fn widened(argument: Expr, input_type: &DataType) -> Expr {
+    if sum_type(input_type) == *input_type { argument } else { cast(argument, sum_type(input_type)) }
 }
 
-fn total(call: &Call, argument: Expr, given: &DataType) -> Result<Expr> {
-    Ok(call.of(declared("sum")?, vec![widened(argument, given)], None))
+fn total(call: &Call, argument: Expr, input_type: &DataType) -> Result<Expr> {
+    Ok(call.with_function(declared("sum")?, vec![widened(argument, input_type)], None))
 }
 
-fn average(call: &Call, argument: Expr, given: &DataType) -> Result<Expr> {
-    let counted = call.of(count::count_udaf(), vec![widened(argument.clone(), given)], None);
-    let average = finished("average", vec![total(call, argument, given)?, counted])?;
-    let target = finish::average_type(given);
-    let of_sum = finish::average_type(&wide(given));
-    Ok(if of_sum == target { average } else { cast(average, target) })
+fn average(call: &Call, argument: Expr, input_type: &DataType) -> Result<Expr> {
+    let counted = call.with_function(count::count_udaf(), vec![widened(argument.clone(), input_type)], None);
+    let average = finishing_call("average", vec![total(call, argument, input_type)?, counted])?;
+    let target = finish::average_type(input_type);
+    let wide_average = finish::average_type(&sum_type(input_type));
+    Ok(if wide_average == target { average } else { cast(average, target) })
 }
 
 /// Lowers `LISTAGG`. An `OVER` window must retract rows, which is impossible once the strings are joined, so
 /// it collects an array and joins that at the end.
-fn listed(call: &Call, strings: Expr) -> Result<Expr> {
+fn listagg(call: &Call, strings: Expr) -> Result<Expr> {
     let separator = call.arguments().get(1).cloned().unwrap_or_else(|| text(","));
     if !matches!(separator, Expr::Literal(..)) {
         return plan_err!("the separator of LISTAGG must be a literal");
     }
     match call {
         Call::Group(_) => {
-            let joined = call.of(string_agg::string_agg_udaf(), vec![strings, separator], None);
+            let joined = call.with_function(string_agg::string_agg_udaf(), vec![strings, separator], None);
             Ok(cast(joined, DataType::Utf8View))
         }
-        Call::Window(_) => {
-            finished("listed_text", vec![call.collected(strings, NullTreatment::IgnoreNulls), separator])
-        }
+        Call::Window(_) => finishing_call(
+            "listed_text",
+            vec![call.collected(strings, NullTreatment::IgnoreNulls), separator],
+        ),
     }
 }
 
@@ -179,23 +184,23 @@ fn percentile(call: &Call) -> Result<Expr> {
     if fraction.any_column_refs() {
         return plan_err!("the fraction of PERCENTILE must be a constant");
     }
-    let entry = finished("percentile_entry", vec![number.clone(), frequency.clone()])?;
-    finished("percentile_of", vec![call.collected(entry, NullTreatment::IgnoreNulls), fraction.clone()])
+    let entry = finishing_call("percentile_entry", vec![number.clone(), frequency.clone()])?;
+    finishing_call("percentile_of", vec![call.collected(entry, NullTreatment::IgnoreNulls), fraction.clone()])
 }
 
 fn json_array(call: &Call) -> Result<Expr> {
     let [value, on_null] = call.arguments() else { return plan_err!("JSON_ARRAYAGG takes a value") };
     let items = vec![json_value(value, on_null), text(",")];
-    let items = cast(call.of(string_agg::string_agg_udaf(), items, None), DataType::Utf8View);
-    finished("json_array_of", vec![items])
+    let items = cast(call.with_function(string_agg::string_agg_udaf(), items, None), DataType::Utf8View);
+    finishing_call("json_array_of", vec![items])
 }
 
 fn json_object(call: &Call) -> Result<Expr> {
     let [key, value, on_null] = call.arguments() else {
         return plan_err!("JSON_OBJECTAGG takes a key and a value");
     };
-    let member = finished("json_member", vec![key.clone(), json_value(value, on_null)])?;
-    finished("json_object_of", vec![call.collected(member, NullTreatment::IgnoreNulls)])
+    let member = finishing_call("json_member", vec![key.clone(), json_value(value, on_null)])?;
+    finishing_call("json_object_of", vec![call.collected(member, NullTreatment::IgnoreNulls)])
 }
 
 /// Applies the `ON NULL` clause: replaces a SQL NULL with the JSON text `null`, unless the clause is
@@ -219,7 +224,7 @@ fn declared(name: &str) -> Result<Arc<AggregateUDF>> {
     }
 }
 
-fn finished(name: &str, arguments: Vec<Expr>) -> Result<Expr> {
+fn finishing_call(name: &str, arguments: Vec<Expr>) -> Result<Expr> {
     Ok(function(finish::functions(), name)?.call(arguments))
 }
 

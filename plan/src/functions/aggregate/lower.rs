@@ -47,7 +47,7 @@ fn lower_aggregate(aggregate: Aggregate) -> Result<Transformed<LogicalPlan>> {
         return Ok(Transformed::no(LogicalPlan::Aggregate(aggregate)));
     };
     let Aggregate { input, group_expr, schema, .. } = aggregate;
-    let operator = LogicalPlan::Aggregate(Aggregate::try_new(input, group_expr, lowered.parts)?);
+    let operator = LogicalPlan::Aggregate(Aggregate::try_new(input, group_expr, lowered.primitives)?);
     project(operator, &schema, lowered.results)
 }
 
@@ -56,7 +56,7 @@ fn lower_window(window: Window) -> Result<Transformed<LogicalPlan>> {
         return Ok(Transformed::no(LogicalPlan::Window(window)));
     };
     let Window { input, schema, .. } = window;
-    let operator = LogicalPlan::Window(Window::try_new(lowered.parts, input)?);
+    let operator = LogicalPlan::Window(Window::try_new(lowered.primitives, input)?);
     project(operator, &schema, lowered.results)
 }
 
@@ -64,17 +64,18 @@ fn lower_window(window: Window) -> Result<Transformed<LogicalPlan>> {
 /// then `results` under their original names.
 fn project(
     operator: LogicalPlan,
-    before: &datafusion::common::DFSchema,
+    original: &datafusion::common::DFSchema,
     results: Vec<Expr>,
 ) -> Result<Transformed<LogicalPlan>> {
-    let passed = before.fields().len() - results.len();
-    let columns = before.iter().take(passed).map(|field| Expr::Column(Column::from(field)));
-    let results = before.iter().skip(passed).zip(results).map(|((qualifier, field), result)| match result {
-        Expr::Column(column) if column.relation.as_ref() == qualifier && column.name == *field.name() => {
-            Expr::Column(column)
-        }
-        result => result.alias_qualified(qualifier.cloned(), field.name()),
-    });
+    let passed = original.fields().len() - results.len();
+    let columns = original.iter().take(passed).map(|field| Expr::Column(Column::from(field)));
+    let results =
+        original.iter().skip(passed).zip(results).map(|((qualifier, field), result)| match result {
+            Expr::Column(column) if column.relation.as_ref() == qualifier && column.name == *field.name() => {
+                Expr::Column(column)
+            }
+            result => result.alias_qualified(qualifier.cloned(), field.name()),
+        });
     let columns = columns.chain(results).collect();
     Ok(Transformed::yes(LogicalPlan::Projection(Projection::try_new(columns, Arc::new(operator))?)))
 }
@@ -82,7 +83,7 @@ fn project(
 /// The primitive calls that the lowered operator computes, and one expression over their output columns for
 /// each original call.
 struct Lowered {
-    parts: Vec<Expr>,
+    primitives: Vec<Expr>,
     results: Vec<Expr>,
 }
 
@@ -95,25 +96,25 @@ impl Lowered {
         if forms.iter().all(Option::is_none) && !calls.iter().any(is_named) {
             return Ok(None);
         }
-        let mut lowered = Lowered { parts: vec![], results: vec![] };
+        let mut lowered = Lowered { primitives: vec![], results: vec![] };
         for (call, form) in calls.iter().zip(forms) {
             let result = match form {
-                Some(form) => lowered.over_columns(form)?,
-                None => lowered.column(call_of(call).clone()),
+                Some(form) => lowered.extract_calls(form)?,
+                None => lowered.column(unaliased(call).clone()),
             };
             lowered.results.push(result);
         }
         Ok(Some(lowered))
     }
 
-    fn over_columns(&mut self, form: Expr) -> Result<Expr> {
-        let over_columns = form.transform_down(|expr| match expr {
+    fn extract_calls(&mut self, form: Expr) -> Result<Expr> {
+        let extract_calls = form.transform_down(|expr| match expr {
             call @ (Expr::AggregateFunction(_) | Expr::WindowFunction(_)) => {
                 Ok(Transformed::new(self.column(call), true, TreeNodeRecursion::Jump))
             }
             other => Ok(Transformed::no(other)),
         })?;
-        Ok(over_columns.data)
+        Ok(extract_calls.data)
     }
 
     /// Returns the output column of `call`, adding the call unless an equal one exists.
@@ -121,11 +122,11 @@ impl Lowered {
     /// Schema names omit casts, so different calls can have the same name. A suffix such as `#1` separates
     /// them.
     fn column(&mut self, call: Expr) -> Expr {
-        if let Some(known) = self.parts.iter().find(|part| call_of(part) == call_of(&call)) {
+        if let Some(known) = self.primitives.iter().find(|part| unaliased(part) == unaliased(&call)) {
             return Expr::Column(Column::new_unqualified(known.schema_name().to_string()));
         }
         let name = call.schema_name().to_string();
-        let taken = |name: &str| self.parts.iter().any(|part| part.schema_name().to_string() == name);
+        let taken = |name: &str| self.primitives.iter().any(|part| part.schema_name().to_string() == name);
         let mut free = name.clone();
         for number in 1.. {
             if !taken(&free) {
@@ -134,20 +135,20 @@ impl Lowered {
             free = format!("{name}#{number}");
         }
         let call = if free == name { call } else { call.alias(&free) };
-        self.parts.push(call);
+        self.primitives.push(call);
         Expr::Column(Column::new_unqualified(free))
     }
 }
 
-fn call_of(expr: &Expr) -> &Expr {
+fn unaliased(expr: &Expr) -> &Expr {
     match expr {
-        Expr::Alias(Alias { expr, .. }) => call_of(expr),
+        Expr::Alias(Alias { expr, .. }) => unaliased(expr),
         other => other,
     }
 }
 
 fn form(call: &Expr, input: &LogicalPlan) -> Result<Option<Expr>> {
-    match call_of(call) {
+    match unaliased(call) {
         Expr::AggregateFunction(call) => forms::lowered(&Call::Group(call), input.schema()),
         Expr::WindowFunction(call) => forms::lowered(&Call::Window(call), input.schema()),
         _ => Ok(None),

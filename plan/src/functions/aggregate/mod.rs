@@ -47,23 +47,27 @@ pub struct Known {
 pub fn known() -> [Known; 9] {
     let known = |name, usage, doc| Known { name, usage, doc };
     [
-        known("count", "COUNT(*), COUNT([DISTINCT] value, ...)", "Number of rows in which no value is NULL."),
-        known("min", "MIN(value)", "The least value."),
-        known("max", "MAX(value)", "The greatest value."),
+        known(
+            "count",
+            "COUNT(*), COUNT([DISTINCT] value, ...)",
+            "The number of rows in which no argument is NULL.",
+        ),
+        known("min", "MIN(value)", "The smallest value."),
+        known("max", "MAX(value)", "The largest value."),
         known(
             "array_agg",
             "ARRAY_AGG([DISTINCT] value [ORDER BY ...] [{RESPECT | IGNORE} NULLS])",
-            "All values, NULLs among them, as an array; NULL without rows.",
+            "An array of all values, including NULLs by default. NULL if there are no rows.",
         ),
         known("first_value", "FIRST_VALUE(value)", "The first value that is not NULL."),
         known("last_value", "LAST_VALUE(value)", "The last value that is not NULL."),
         known(
             "grouping",
             "GROUPING(key, ...)",
-            "For each grouping key a bit: 1 where the row is grouped without it.",
+            "A bit mask with a 1 for each key that is not in the row's grouping set.",
         ),
         known("grouping_id", "GROUPING_ID(key, ...)", "The same as GROUPING."),
-        known("group_id", "GROUP_ID()", "0: equal grouping sets are not told apart."),
+        known("group_id", "GROUP_ID()", "Always 0. Duplicate grouping sets are not distinguished."),
     ]
 }
 
@@ -74,23 +78,23 @@ pub fn functions() -> Vec<Declared> {
 
 fn numbers() -> Vec<Declared> {
     vec![
-        Declared::new("sum", "SUM([DISTINCT] number)", "The sum, in the type of the numbers (DECIMAL: of 38 digits). Whole numbers wrap around, a decimal with more digits is NULL.")
+        Declared::new("sum", "SUM([DISTINCT] number)", "The sum, in the argument's type (precision 38 for DECIMAL). On overflow, integers wrap around and decimals become NULL.")
             .takes(number)
             .returns(sum_type)
             .run_by(sum::checked()),
-        Declared::new("avg", "AVG([DISTINCT] number)", "The average, in the type of the numbers: cut off for whole ones, rounded to at least six digits after the point for decimals.")
+        Declared::new("avg", "AVG([DISTINCT] number)", "The average, in the argument's type. Integers are truncated, and decimals are rounded to a scale of at least 6.")
             .takes(number)
             .returns(average_type),
-        deviation("var_pop", "VAR_POP([DISTINCT] number)", "The population variance, in the type that AVG has.", df::variance::var_pop_udaf()),
-        deviation("var_samp", "VAR_SAMP([DISTINCT] number)", "The sample variance; NULL of one number.", df::variance::var_samp_udaf())
+        deviation("var_pop", "VAR_POP([DISTINCT] number)", "The population variance, with the same result type as AVG.", df::variance::var_pop_udaf()),
+        deviation("var_samp", "VAR_SAMP([DISTINCT] number)", "The sample variance. NULL for a single value.", df::variance::var_samp_udaf())
             .also(&["variance"]),
         deviation("stddev_pop", "STDDEV_POP([DISTINCT] number)", "The population standard deviation.", df::stddev::stddev_pop_udaf()),
-        deviation("stddev_samp", "STDDEV_SAMP([DISTINCT] number)", "The sample standard deviation; NULL of one number.", df::stddev::stddev_udaf())
+        deviation("stddev_samp", "STDDEV_SAMP([DISTINCT] number)", "The sample standard deviation. NULL for a single value.", df::stddev::stddev_udaf())
             .also(&["stddev"]),
-        Declared::new("approx_count_distinct", "APPROX_COUNT_DISTINCT(value)", "About how many different values there are (HyperLogLog).")
+        Declared::new("approx_count_distinct", "APPROX_COUNT_DISTINCT(value)", "The approximate number of distinct values (HyperLogLog).")
             .takes(one)
             .returns(|_| Ok(DataType::Int64)),
-        Declared::new("percentile", "PERCENTILE(number, fraction [, frequency])", "The value below which this fraction of the numbers lies, interpolated; an array of fractions gives an array.")
+        Declared::new("percentile", "PERCENTILE(number, fraction [, frequency])", "The exact percentile at `fraction` (0 to 1), interpolated linearly. An array of fractions returns an array.")
             .takes(percentile::arguments)
             .returns(percentile::result),
     ]
@@ -100,9 +104,9 @@ fn deviation(
     name: &'static str,
     usage: &'static str,
     doc: &'static str,
-    engine: Arc<AggregateUDF>,
+    delegate: Arc<AggregateUDF>,
 ) -> Declared {
-    Declared::new(name, usage, doc).takes(number).returns(average_type).run_by(engine)
+    Declared::new(name, usage, doc).takes(number).returns(average_type).run_by(delegate)
 }
 
 fn collections() -> Vec<Declared> {
@@ -110,14 +114,14 @@ fn collections() -> Vec<Declared> {
         Declared::new(
             "listagg",
             "LISTAGG([DISTINCT] string [, separator])",
-            "The strings that are not NULL, joined by the separator (`,`).",
+            "Joins the non-NULL strings with `separator` (default: `,`).",
         )
         .takes(texts)
         .returns(|_| Ok(DataType::Utf8View)),
         Declared::new(
             "collect",
             "COLLECT([DISTINCT] value)",
-            "How often there is each value that is not NULL: Flink's MULTISET, here a map.",
+            "A map from each non-NULL value to its count (a MULTISET in Flink).",
         )
         .takes(one)
         .returns(|types| {
@@ -135,11 +139,11 @@ fn collections() -> Vec<Declared> {
         Declared::new(
             "json_objectagg",
             "JSON_OBJECTAGG([KEY] key VALUE value [{NULL | ABSENT} ON NULL])",
-            "A JSON object of all keys, in their order; each may come once.",
+            "A JSON object of all pairs, sorted by key. Fails on a duplicate key.",
         )
         .takes(json_arguments)
         .returns(|_| Ok(DataType::Utf8View)),
-        Declared::new("single_value", "SINGLE_VALUE(value)", "The only value; an error if there are more.")
+        Declared::new("single_value", "SINGLE_VALUE(value)", "The only value. Fails if there are several.")
             .takes(one)
             .returns(|types| {
                 types
@@ -181,13 +185,13 @@ fn json_arguments(given: &[DataType]) -> Result<Vec<DataType>> {
         [texts @ .., on_null] if texts.iter().all(|given| Kind::Text.coerce(given).is_some()) => {
             Ok(texts.iter().map(|_| DataType::Utf8View).chain([on_null.clone()]).collect())
         }
-        _ => plan_err!("keys are strings"),
+        _ => plan_err!("keys must be strings"),
     }
 }
 
 fn sum_type(types: &[DataType]) -> Result<DataType> {
     match types {
-        [DataType::Decimal128(_, scale)] => Ok(DataType::Decimal128(sum::MOST_DIGITS, *scale)),
+        [DataType::Decimal128(_, scale)] => Ok(DataType::Decimal128(sum::MAX_PRECISION, *scale)),
         [number] => Ok(number.clone()),
         _ => plan_err!("SUM takes one number"),
     }
@@ -196,7 +200,7 @@ fn sum_type(types: &[DataType]) -> Result<DataType> {
 fn average_type(types: &[DataType]) -> Result<DataType> {
     match types {
         [number] => Ok(finish::average_type(number)),
-        _ => plan_err!("an average is of one number"),
+        _ => plan_err!("AVG takes one number"),
     }
 }
 

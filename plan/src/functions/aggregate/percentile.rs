@@ -24,7 +24,7 @@ pub fn arguments(given: &[DataType]) -> Result<Vec<DataType>> {
         [number, fractions, frequency @ ..] if number.is_numeric() && frequency.len() <= 1 => {
             let Some(fractions) = fraction(fractions) else { return plan_err!("a fraction is needed") };
             if frequency.iter().any(|frequency| !frequency.is_integer()) {
-                return plan_err!("a frequency is a whole number");
+                return plan_err!("the frequency must be an integer");
             }
             let frequency = frequency.iter().map(|_| DataType::Int64);
             Ok([DataType::Float64, fractions].into_iter().chain(frequency).collect())
@@ -56,11 +56,13 @@ pub fn entry(call: &Call) -> Result<ArrayRef> {
     let counts = frequencies.as_primitive::<Int64Type>();
     let counted: Vec<bool> = (0..call.rows)
         .map(|row| match counts.is_valid(row).then(|| counts.value(row)) {
-            Some(count) if count < 0 => exec_err!("PERCENTILE was given the frequency {count}"),
+            Some(count) if count < 0 => exec_err!("PERCENTILE was given the negative frequency {count}"),
             count => Ok(values.is_valid(row) && count.is_some_and(|count| count > 0)),
         })
         .collect::<Result<_>>()?;
-    let DataType::Struct(fields) = weighted_type() else { return plan_err!("an entry has fields") };
+    let DataType::Struct(fields) = weighted_type() else {
+        return plan_err!("expected a struct as the type of a percentile entry");
+    };
     Ok(Arc::new(StructArray::try_new(fields, vec![values, frequencies], Some(counted.into()))?))
 }
 
@@ -73,13 +75,13 @@ pub fn of(call: &Call) -> Result<ArrayRef> {
         (entries.column(0).as_primitive::<Float64Type>(), entries.column(1).as_primitive::<Int64Type>());
     let sorted = |row: usize| {
         let offsets = lists.value_offsets();
-        let places = offsets[row] as usize..offsets[row + 1] as usize;
-        (lists.is_valid(row) && !places.is_empty())
-            .then(|| Sorted::of(places.map(|place| (values.value(place), counts.value(place)))))
+        let indices = offsets[row] as usize..offsets[row + 1] as usize;
+        (lists.is_valid(row) && !indices.is_empty())
+            .then(|| Sorted::of(indices.map(|index| (values.value(index), counts.value(index)))))
     };
     let fractions = call.column(1)?;
     match fractions.data_type() {
-        DataType::List(_) => each(call.rows, fractions.as_list::<i32>(), sorted),
+        DataType::List(_) => percentile_arrays(call.rows, fractions.as_list::<i32>(), sorted),
         _ => {
             let fractions = fractions.as_primitive::<Float64Type>();
             numbers::<Float64Type>(call.rows, |row| match sorted(row) {
@@ -90,7 +92,7 @@ pub fn of(call: &Call) -> Result<ArrayRef> {
     }
 }
 
-fn each(
+fn percentile_arrays(
     rows: usize,
     fractions: &arrow::array::ListArray,
     sorted: impl Fn(usize) -> Option<Sorted>,
@@ -130,16 +132,16 @@ impl Sorted {
             return exec_err!("PERCENTILE takes a fraction from 0 to 1, not {fraction}");
         }
         let count = self.0.last().map_or(0, |(_, count)| *count);
-        let place = fraction * (count - 1) as f64;
-        let (lower, upper) = (self.nth(place.floor() as i64), self.nth(place.ceil() as i64));
-        Ok(match place.fract() {
+        let rank = fraction * (count - 1) as f64;
+        let (lower, upper) = (self.nth(rank.floor() as i64), self.nth(rank.ceil() as i64));
+        Ok(match rank.fract() {
             0.0 => lower,
             fract => (1.0 - fract) * lower + fract * upper,
         })
     }
 
-    fn nth(&self, place: i64) -> f64 {
-        self.0[self.0.partition_point(|(_, upto)| *upto <= place)].0
+    fn nth(&self, rank: i64) -> f64 {
+        self.0[self.0.partition_point(|(_, upto)| *upto <= rank)].0
     }
 }
 
@@ -148,7 +150,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn values_are_read_between_their_places() {
+    fn values_are_interpolated_between_ranks() {
         let sorted = Sorted::of([(7.0, 1), (1.0, 1), (4.0, 1), (2.0, 1)].into_iter());
         assert_eq!(sorted.at(0.5).expect("a value"), 3.0);
         assert_eq!(sorted.at(1.0).expect("a value"), 7.0);

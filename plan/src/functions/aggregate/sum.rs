@@ -26,10 +26,10 @@ use datafusion_functions_aggregate_common::aggregate::groups_accumulator::accumu
 use crate::functions::conversion::fits;
 
 /// The maximum precision of a decimal.
-pub const MOST_DIGITS: u8 = 38;
+pub const MAX_PRECISION: u8 = 38;
 
 /// The highest precision at which the sum of 10^12 values always fits in 38 digits.
-const SAFE_DIGITS: u8 = 26;
+const SAFE_PRECISION: u8 = 26;
 
 /// Marks a partial sum that overflowed. No valid decimal has this value.
 const OVERFLOWED: i128 = i128::MAX;
@@ -49,9 +49,9 @@ struct CheckedSum {
 }
 
 /// Returns the scale of the argument if it is a decimal whose sum needs the overflow check.
-fn to_check(args: &AccumulatorArgs) -> Option<i8> {
+fn scale_if_checked(args: &AccumulatorArgs) -> Option<i8> {
     match args.expr_fields.first()?.data_type() {
-        DataType::Decimal128(precision, scale) if *precision > SAFE_DIGITS && !args.is_distinct => {
+        DataType::Decimal128(precision, scale) if *precision > SAFE_PRECISION && !args.is_distinct => {
             Some(*scale)
         }
         _ => None,
@@ -69,15 +69,15 @@ impl AggregateUDFImpl for CheckedSum {
 
     fn return_type(&self, types: &[DataType]) -> Result<DataType> {
         match types {
-            [DataType::Decimal128(_, scale)] => Ok(DataType::Decimal128(MOST_DIGITS, *scale)),
+            [DataType::Decimal128(_, scale)] => Ok(DataType::Decimal128(MAX_PRECISION, *scale)),
             [number] => Ok(number.clone()),
             _ => plan_err!("SUM takes one number"),
         }
     }
 
     fn accumulator(&self, args: AccumulatorArgs) -> Result<Box<dyn Accumulator>> {
-        match to_check(&args) {
-            Some(scale) => Ok(Box::new(Total { scale, total: i256::ZERO, count: 0, overflowed: false })),
+        match scale_if_checked(&args) {
+            Some(scale) => Ok(Box::new(DecimalSum { scale, total: i256::ZERO, count: 0, overflowed: false })),
             None => self.unchecked.accumulator(args),
         }
     }
@@ -91,16 +91,19 @@ impl AggregateUDFImpl for CheckedSum {
     }
 
     fn create_groups_accumulator(&self, args: AccumulatorArgs) -> Result<Box<dyn GroupsAccumulator>> {
-        match to_check(&args) {
-            Some(scale) => {
-                Ok(Box::new(Totals { scale, totals: vec![], overflowed: vec![], seen: NullState::new() }))
-            }
+        match scale_if_checked(&args) {
+            Some(scale) => Ok(Box::new(GroupedDecimalSum {
+                scale,
+                totals: vec![],
+                overflowed: vec![],
+                seen: NullState::new(),
+            })),
             None => self.unchecked.create_groups_accumulator(args),
         }
     }
 
     fn create_sliding_accumulator(&self, args: AccumulatorArgs) -> Result<Box<dyn Accumulator>> {
-        match to_check(&args) {
+        match scale_if_checked(&args) {
             Some(_) => self.accumulator(args),
             None => self.unchecked.create_sliding_accumulator(args),
         }
@@ -118,16 +121,16 @@ impl AggregateUDFImpl for CheckedSum {
 /// Accumulates the sum of one group or window frame. It uses 256 bits, so that a sliding frame recovers from
 /// an overflow when rows are retracted.
 #[derive(Debug)]
-struct Total {
+struct DecimalSum {
     scale: i8,
     total: i256,
     count: usize,
     overflowed: bool,
 }
 
-impl Total {
+impl DecimalSum {
     fn value(&self) -> Option<i128> {
-        self.total.to_i128().filter(|total| !self.overflowed && fits(*total, MOST_DIGITS))
+        self.total.to_i128().filter(|total| !self.overflowed && fits(*total, MAX_PRECISION))
     }
 
     fn add(&mut self, values: &Decimal128Array) {
@@ -151,7 +154,7 @@ fn sum(values: &Decimal128Array) -> i256 {
     total.wrapping_add(i256::from_i128(part))
 }
 
-impl Accumulator for Total {
+impl Accumulator for DecimalSum {
     fn update_batch(&mut self, values: &[ArrayRef]) -> Result<()> {
         self.add(values[0].as_primitive());
         Ok(())
@@ -177,12 +180,12 @@ impl Accumulator for Total {
 
     fn evaluate(&mut self) -> Result<ScalarValue> {
         let value = if self.count == 0 { None } else { self.value() };
-        Ok(ScalarValue::Decimal128(value, MOST_DIGITS, self.scale))
+        Ok(ScalarValue::Decimal128(value, MAX_PRECISION, self.scale))
     }
 
     fn state(&mut self) -> Result<Vec<ScalarValue>> {
         let value = if self.count == 0 { None } else { Some(self.value().unwrap_or(OVERFLOWED)) };
-        Ok(vec![ScalarValue::Decimal128(value, MOST_DIGITS, self.scale)])
+        Ok(vec![ScalarValue::Decimal128(value, MAX_PRECISION, self.scale)])
     }
 
     fn size(&self) -> usize {
@@ -192,7 +195,7 @@ impl Accumulator for Total {
 
 /// Accumulates one sum per group.
 #[derive(Debug)]
-struct Totals {
+struct GroupedDecimalSum {
     scale: i8,
     totals: Vec<i128>,
     /// One overflow flag per group. Empty until the first overflow.
@@ -201,7 +204,7 @@ struct Totals {
     seen: NullState,
 }
 
-impl Totals {
+impl GroupedDecimalSum {
     fn add(
         &mut self,
         values: &Decimal128Array,
@@ -216,45 +219,45 @@ impl Totals {
         }
         let (totals, overflowed) = (&mut self.totals, &mut self.overflowed);
         self.seen.accumulate(groups, values, filter, count, |group, value| {
-            let (total, beyond) = totals[group].overflowing_add(value);
+            let (total, wrapped) = totals[group].overflowing_add(value);
             totals[group] = total;
-            if beyond || is_overflowed(value) {
+            if wrapped || is_overflowed(value) {
                 overflowed.resize(count, false);
                 overflowed[group] = true;
             }
         });
     }
 
-    /// Emits the sums. A sum that overflowed is replaced with `instead`, where `None` means NULL.
-    fn take(&mut self, emit_to: EmitTo, instead: Option<i128>) -> Result<ArrayRef> {
+    /// Emits the sums. A sum that overflowed is replaced with `on_overflow`, where `None` means NULL.
+    fn take(&mut self, emit_to: EmitTo, on_overflow: Option<i128>) -> Result<ArrayRef> {
         let mut totals = emit_to.take_needed(&mut self.totals);
         let overflowed =
             if self.overflowed.is_empty() { vec![] } else { emit_to.take_needed(&mut self.overflowed) };
         let seen = self.seen.build(emit_to);
-        let is_right = |group: usize, total: i128| {
-            !overflowed.get(group).is_some_and(|overflowed| *overflowed) && fits(total, MOST_DIGITS)
+        let is_valid = |group: usize, total: i128| {
+            !overflowed.get(group).is_some_and(|overflowed| *overflowed) && fits(total, MAX_PRECISION)
         };
-        let mut wrong = vec![];
+        let mut invalid = vec![];
         for (group, total) in totals.iter_mut().enumerate() {
-            if !is_right(group, *total) {
-                *total = instead.unwrap_or_default();
-                wrong.push(group);
+            if !is_valid(group, *total) {
+                *total = on_overflow.unwrap_or_default();
+                invalid.push(group);
             }
         }
-        let nulls = match (wrong.is_empty(), instead) {
+        let nulls = match (invalid.is_empty(), on_overflow) {
             (false, None) => {
-                let mut right = vec![true; totals.len()];
-                wrong.into_iter().for_each(|group| right[group] = false);
-                NullBuffer::union(seen.as_ref(), Some(&NullBuffer::from(right)))
+                let mut valid = vec![true; totals.len()];
+                invalid.into_iter().for_each(|group| valid[group] = false);
+                NullBuffer::union(seen.as_ref(), Some(&NullBuffer::from(valid)))
             }
             _ => seen,
         };
         let totals = Decimal128Array::new(totals.into(), nulls);
-        Ok(Arc::new(totals.with_precision_and_scale(MOST_DIGITS, self.scale)?))
+        Ok(Arc::new(totals.with_precision_and_scale(MAX_PRECISION, self.scale)?))
     }
 }
 
-impl GroupsAccumulator for Totals {
+impl GroupsAccumulator for GroupedDecimalSum {
     fn update_batch(
         &mut self,
         values: &[ArrayRef],
@@ -281,11 +284,13 @@ impl GroupsAccumulator for Totals {
 
     fn convert_to_state(&self, values: &[ArrayRef], filter: Option<&BooleanArray>) -> Result<Vec<ArrayRef>> {
         let values = match filter {
-            Some(filter) => arrow::compute::nullif(&values[0], &arrow::compute::not(&passing(filter))?)?,
+            Some(filter) => {
+                arrow::compute::nullif(&values[0], &arrow::compute::not(&null_as_false(filter))?)?
+            }
             None => Arc::clone(&values[0]),
         };
         let values = values.as_primitive::<Decimal128Type>().clone();
-        Ok(vec![Arc::new(values.with_precision_and_scale(MOST_DIGITS, self.scale)?)])
+        Ok(vec![Arc::new(values.with_precision_and_scale(MAX_PRECISION, self.scale)?)])
     }
 
     fn size(&self) -> usize {
@@ -294,7 +299,7 @@ impl GroupsAccumulator for Totals {
 }
 
 /// Replaces each NULL in a filter with false.
-fn passing(filter: &BooleanArray) -> BooleanArray {
+fn null_as_false(filter: &BooleanArray) -> BooleanArray {
     match filter.null_count() {
         0 => filter.clone(),
         _ => arrow::compute::prep_null_mask_filter(filter),
@@ -312,12 +317,12 @@ mod tests {
         vec![Arc::new(values.with_precision_and_scale(38, 0).expect("38 digits"))]
     }
 
-    fn totals() -> Totals {
-        Totals { scale: 0, totals: vec![], overflowed: vec![], seen: NullState::new() }
+    fn totals() -> GroupedDecimalSum {
+        GroupedDecimalSum { scale: 0, totals: vec![], overflowed: vec![], seen: NullState::new() }
     }
 
     #[test]
-    fn an_overflow_in_one_part_makes_the_whole_null() {
+    fn an_overflow_in_a_partial_sum_makes_the_final_sum_null() {
         let mut part = totals();
         let values = column(&[Some(LARGEST), Some(5), Some(LARGEST), None]);
         part.update_batch(&values, &[0, 1, 0, 2], None, 3).expect("added");
@@ -331,7 +336,7 @@ mod tests {
     }
 
     #[test]
-    fn groups_leave_one_after_another() {
+    fn groups_can_be_emitted_incrementally() {
         let mut groups = totals();
         groups.update_batch(&column(&[Some(1), Some(2), None]), &[0, 1, 2], None, 3).expect("added");
         let first = groups.evaluate(EmitTo::First(1)).expect("sums");
@@ -343,11 +348,11 @@ mod tests {
     }
 
     #[test]
-    fn a_window_comes_back_from_an_overflow() {
-        let mut frame = Total { scale: 0, total: i256::ZERO, count: 0, overflowed: false };
+    fn a_sliding_frame_recovers_from_an_overflow() {
+        let mut frame = DecimalSum { scale: 0, total: i256::ZERO, count: 0, overflowed: false };
         frame.update_batch(&column(&[Some(LARGEST), Some(LARGEST)])).expect("added");
         assert!(frame.evaluate().expect("a sum").is_null());
-        frame.retract_batch(&column(&[Some(LARGEST)])).expect("taken away");
+        frame.retract_batch(&column(&[Some(LARGEST)])).expect("retracted");
         assert_eq!(frame.evaluate().expect("a sum"), ScalarValue::Decimal128(Some(LARGEST), 38, 0));
     }
 }

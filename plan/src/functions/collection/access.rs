@@ -27,20 +27,20 @@ pub fn cardinality(call: &Call) -> Result<ArrayRef> {
 /// Implements the SQL function `ELEMENT(array)`.
 pub fn element(call: &Call) -> Result<ArrayRef> {
     let lists = Lists::of(call, 0..1)?;
-    let places = (0..call.rows).map(|row| match lists.items(0, row) {
+    let indices = (0..call.rows).map(|row| match lists.items(0, row) {
         Some(items) if items.len() > 1 => {
             exec_err!("ELEMENT takes an array of one element, this one has {}", items.len())
         }
-        Some(items) => Ok(items.map(|place| place as u32).next()),
+        Some(items) => Ok(items.map(|index| index as u32).next()),
         None => Ok(None),
     });
-    Ok(take(&lists.values, &places.collect::<Result<UInt32Array>>()?, None)?)
+    Ok(take(&lists.values, &indices.collect::<Result<UInt32Array>>()?, None)?)
 }
 
 /// Implements the SQL function `ARRAY_CONTAINS(array, element)`.
 pub fn contains(call: &Call) -> Result<ArrayRef> {
     let found = find(call)?;
-    booleans(call.rows, |row| Ok(found[row].map(|place| place > 0)))
+    booleans(call.rows, |row| Ok(found[row].map(|index| index > 0)))
 }
 
 /// Implements `ARRAY_POSITION(array, element)`. Returns NULL if the element is NULL.
@@ -55,8 +55,8 @@ fn find(call: &Call) -> Result<Vec<Option<i32>>> {
     let comparable = Comparable::of(lists.values.data_type())?;
     let (elements, needles) = (comparable.rows(&lists.values)?, comparable.rows(&call.column(1)?)?);
     let find = |row: usize| {
-        let place = lists.items(0, row)?.position(|place| elements.row(place) == needles.row(row));
-        Some(place.map_or(0, |place| place as i32 + 1))
+        let index = lists.items(0, row)?.position(|index| elements.row(index) == needles.row(row));
+        Some(index.map_or(0, |index| index as i32 + 1))
     };
     Ok((0..call.rows).map(find).collect())
 }
@@ -71,18 +71,18 @@ pub fn join(call: &Call) -> Result<ArrayRef> {
             return Ok(None);
         };
         let mut parts = 0;
-        for place in items {
+        for index in items {
             let replacement = replacements.get(row);
-            if writer.is_null(place) && replacement.is_none() {
+            if writer.is_null(index) && replacement.is_none() {
                 continue;
             }
             if parts > 0 {
                 out.push_str(delimiter);
             }
             parts += 1;
-            match replacement.filter(|_| writer.is_null(place)) {
+            match replacement.filter(|_| writer.is_null(index)) {
                 Some(replacement) => out.push_str(replacement),
-                None => writer.write(place, out)?,
+                None => writer.write(index, out)?,
             }
         }
         Ok(Some(()))

@@ -20,7 +20,7 @@ pub fn slice(call: &Call) -> Result<ArrayRef> {
         let from = if start < 0 { length + start } else { start - i64::from(start > 0) }.max(0);
         let to = if end < 0 { length + end + 1 } else { end.max(1) }.min(length);
         if from < to {
-            picked.extend((from..to).map(|place| items.start as u32 + place as u32));
+            picked.extend((from..to).map(|index| items.start as u32 + index as u32));
         }
         Ok(Some(()))
     })
@@ -31,7 +31,7 @@ pub fn append(call: &Call) -> Result<ArrayRef> {
     let (lists, start) = Lists::with_items(call, &call.column(1)?)?;
     build(call, &lists.values, |row, picked| {
         let Some(items) = lists.items(0, row) else { return Ok(None) };
-        picked.extend(items.chain([start + row]).map(|place| place as u32));
+        picked.extend(items.chain([start + row]).map(|index| index as u32));
         Ok(Some(()))
     })
 }
@@ -41,7 +41,7 @@ pub fn prepend(call: &Call) -> Result<ArrayRef> {
     let (lists, start) = Lists::with_items(call, &call.column(1)?)?;
     build(call, &lists.values, |row, picked| {
         let Some(items) = lists.items(0, row) else { return Ok(None) };
-        picked.extend([start + row].into_iter().chain(items).map(|place| place as u32));
+        picked.extend([start + row].into_iter().chain(items).map(|index| index as u32));
         Ok(Some(()))
     })
 }
@@ -53,8 +53,8 @@ pub fn remove(call: &Call) -> Result<ArrayRef> {
     let (elements, unwanted) = (comparable.rows(&lists.values)?, comparable.rows(&call.column(1)?)?);
     build(call, &lists.values, |row, picked| {
         let Some(items) = lists.items(0, row) else { return Ok(None) };
-        let kept = items.filter(|place| elements.row(*place) != unwanted.row(row));
-        picked.extend(kept.map(|place| place as u32));
+        let kept = items.filter(|index| elements.row(*index) != unwanted.row(row));
+        picked.extend(kept.map(|index| index as u32));
         Ok(Some(()))
     })
 }
@@ -65,7 +65,7 @@ pub fn concat(call: &Call) -> Result<ArrayRef> {
     build(call, &lists.values, |row, picked| {
         for argument in 0..call.count() {
             let Some(items) = lists.items(argument, row) else { return Ok(None) };
-            picked.extend(items.map(|place| place as u32));
+            picked.extend(items.map(|index| index as u32));
         }
         Ok(Some(()))
     })

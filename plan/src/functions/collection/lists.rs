@@ -90,7 +90,9 @@ pub fn build(
     values: &ArrayRef,
     mut pick: impl FnMut(usize, &mut Vec<u32>) -> Result<Option<()>>,
 ) -> Result<ArrayRef> {
-    let DataType::List(field) = call.return_type else { return plan_err!("the result is an array") };
+    let DataType::List(field) = call.return_type else {
+        return plan_err!("expected an array as the return type");
+    };
     let (mut picked, mut lengths, mut valid) =
         (vec![], Vec::with_capacity(call.rows), Vec::with_capacity(call.rows));
     for row in 0..call.rows {
@@ -106,5 +108,5 @@ pub fn build(
 
 /// Returns whether `element` equals one of the elements at the indices `picked`.
 pub fn is_picked(element: Row, picked: &[u32], rows: &Rows) -> bool {
-    picked.iter().any(|place| rows.row(*place as usize) == element)
+    picked.iter().any(|index| rows.row(*index as usize) == element)
 }

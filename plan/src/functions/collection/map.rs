@@ -15,7 +15,9 @@ use crate::functions::argument::Call;
 
 /// Implements the SQL function `MAP_UNION(map, ...)`.
 pub fn union(call: &Call) -> Result<ArrayRef> {
-    let DataType::Map(field, sorted) = call.return_type else { return plan_err!("the result is a map") };
+    let DataType::Map(field, sorted) = call.return_type else {
+        return plan_err!("expected a map as the return type");
+    };
     let maps = (0..call.count())
         .map(|index| Ok(call.column(index)?.as_map().clone()))
         .collect::<Result<Vec<MapArray>>>()?;
@@ -27,24 +29,26 @@ pub fn union(call: &Call) -> Result<ArrayRef> {
     let (mut picked, mut lengths, mut valid) = (Vec::<u32>::new(), vec![], vec![]);
     for row in 0..call.rows {
         let start = picked.len();
-        let whole = maps.iter().all(|map| map.is_valid(row));
+        let all_valid = maps.iter().all(|map| map.is_valid(row));
         let mut before = 0;
-        for map in maps.iter().filter(|_| whole) {
+        for map in maps.iter().filter(|_| all_valid) {
             let offsets = map.value_offsets();
-            for place in before + offsets[row] as usize..before + offsets[row + 1] as usize {
+            for index in before + offsets[row] as usize..before + offsets[row + 1] as usize {
                 let known =
-                    picked[start..].iter_mut().find(|known| rows.row(**known as usize) == rows.row(place));
+                    picked[start..].iter_mut().find(|known| rows.row(**known as usize) == rows.row(index));
                 match known {
-                    Some(known) => *known = place as u32,
-                    None => picked.push(place as u32),
+                    Some(known) => *known = index as u32,
+                    None => picked.push(index as u32),
                 }
             }
             before += map.keys().len();
         }
         lengths.push(picked.len() - start);
-        valid.push(whole);
+        valid.push(all_valid);
     }
-    let DataType::Struct(fields) = field.data_type() else { return plan_err!("a map has entries") };
+    let DataType::Struct(fields) = field.data_type() else {
+        return plan_err!("expected a struct as the type of map entries");
+    };
     let picked = UInt32Array::from(picked);
     let entries = StructArray::try_new(
         fields.clone(),

@@ -26,23 +26,28 @@ pub fn reused() -> Vec<Reused> {
         Reused::new(
             "array_reverse",
             "ARRAY_REVERSE(array)",
-            "The elements backwards.",
+            "The elements in reverse order.",
             df::reverse::array_reverse_udf(),
         ),
-        Reused::new("array_max", "ARRAY_MAX(array)", "The greatest element.", df::min_max::array_max_udf()),
-        Reused::new("array_min", "ARRAY_MIN(array)", "The least element.", df::min_max::array_min_udf()),
-        Reused::new("map_keys", "MAP_KEYS(map)", "The keys.", df::map_keys::map_keys_udf()),
-        Reused::new("map_values", "MAP_VALUES(map)", "The values.", df::map_values::map_values_udf()),
+        Reused::new("array_max", "ARRAY_MAX(array)", "The largest element.", df::min_max::array_max_udf()),
+        Reused::new("array_min", "ARRAY_MIN(array)", "The smallest element.", df::min_max::array_min_udf()),
+        Reused::new("map_keys", "MAP_KEYS(map)", "The keys, as an array.", df::map_keys::map_keys_udf()),
+        Reused::new(
+            "map_values",
+            "MAP_VALUES(map)",
+            "The values, as an array.",
+            df::map_values::map_values_udf(),
+        ),
         Reused::new(
             "map_entries",
             "MAP_ENTRIES(map)",
-            "The entries, as rows of key and value.",
+            "The entries, as an array of (key, value) rows.",
             df::map_entries::map_entries_udf(),
         ),
         Reused::new(
             "map_from_arrays",
             "MAP_FROM_ARRAYS(keys, values)",
-            "A map of two arrays of the same length.",
+            "Builds a map from two arrays of the same length.",
             df::map::map_udf(),
         ),
     ]
@@ -50,15 +55,15 @@ pub fn reused() -> Vec<Reused> {
 
 /// Returns the collection functions implemented here.
 pub fn functions() -> Vec<Builtin> {
-    [reading(), changing(), sets()].concat()
+    [accessors(), transformations(), sets()].concat()
 }
 
-fn reading() -> Vec<Builtin> {
+fn accessors() -> Vec<Builtin> {
     vec![
         Builtin::new(
             "cardinality",
             "CARDINALITY(array | map)",
-            "Number of elements or entries.",
+            "The number of elements or entries.",
             access::cardinality,
         )
         .takes_checked(collection)
@@ -66,7 +71,7 @@ fn reading() -> Vec<Builtin> {
         Builtin::new(
             "element",
             "ELEMENT(array)",
-            "The only element; NULL of an empty array, an error if there are more.",
+            "The only element, or NULL for an empty array. Fails if there are several.",
             access::element,
         )
         .takes_checked(array)
@@ -74,7 +79,7 @@ fn reading() -> Vec<Builtin> {
         Builtin::new(
             "array_contains",
             "ARRAY_CONTAINS(array, element)",
-            "Whether the element is there; NULL is found like any other.",
+            "Whether the array contains the element, which may be NULL.",
             access::contains,
         )
         .takes_checked(array_and_item)
@@ -82,7 +87,7 @@ fn reading() -> Vec<Builtin> {
         Builtin::new(
             "array_position",
             "ARRAY_POSITION(array, element)",
-            "Place of the element, from 1; 0 if it is not there.",
+            "The 1-based position of the element, or 0 if not found.",
             access::position,
         )
         .takes_checked(array_and_item)
@@ -90,19 +95,19 @@ fn reading() -> Vec<Builtin> {
         Builtin::new(
             "array_join",
             "ARRAY_JOIN(array, delimiter [, null_replacement])",
-            "The strings joined; NULLs are replaced or left out.",
+            "Joins the elements into a string. NULLs are skipped unless a replacement is given.",
             access::join,
         )
         .takes_checked(array_and_texts),
     ]
 }
 
-fn changing() -> Vec<Builtin> {
+fn transformations() -> Vec<Builtin> {
     vec![
         Builtin::new(
             "array_slice",
             "ARRAY_SLICE(array, start [, end])",
-            "The elements from `start` to `end`, from 1; negative counts from the end.",
+            "The elements from `start` through `end`, 1-based. Negative positions count from the end.",
             edit::slice,
         )
         .takes_checked(array_and_integers)
@@ -110,7 +115,7 @@ fn changing() -> Vec<Builtin> {
         Builtin::new(
             "array_append",
             "ARRAY_APPEND(array, element)",
-            "With the element at the end.",
+            "Adds the element to the end of the array.",
             edit::append,
         )
         .takes_checked(array_and_item)
@@ -118,7 +123,7 @@ fn changing() -> Vec<Builtin> {
         Builtin::new(
             "array_prepend",
             "ARRAY_PREPEND(array, element)",
-            "With the element at the start.",
+            "Adds the element to the start of the array.",
             edit::prepend,
         )
         .takes_checked(array_and_item)
@@ -126,7 +131,7 @@ fn changing() -> Vec<Builtin> {
         Builtin::new(
             "array_remove",
             "ARRAY_REMOVE(array, element)",
-            "Without the elements that equal it.",
+            "Removes every occurrence of the element.",
             edit::remove,
         )
         .takes_checked(array_and_item)
@@ -134,7 +139,7 @@ fn changing() -> Vec<Builtin> {
         Builtin::new(
             "array_concat",
             "ARRAY_CONCAT(array, ...)",
-            "All elements of all arrays; NULL if an array is NULL.",
+            "Concatenates the arrays. NULL if any array is NULL.",
             edit::concat,
         )
         .takes_checked(arrays)
@@ -142,7 +147,7 @@ fn changing() -> Vec<Builtin> {
         Builtin::new(
             "array_sort",
             "ARRAY_SORT(array [, ascending [, null_first]])",
-            "Sorted; NULLs first when ascending, unless told otherwise.",
+            "Sorts the array. By default, NULLs come first if ascending and last if descending.",
             order::sort,
         )
         .takes_checked(array_and_booleans)
@@ -150,7 +155,7 @@ fn changing() -> Vec<Builtin> {
         Builtin::new(
             "map_union",
             "MAP_UNION(map, ...)",
-            "The entries of all maps; of equal keys the last one stays.",
+            "Merges the maps. The last value of a duplicate key wins.",
             map::union,
         )
         .takes_checked(maps)
@@ -163,18 +168,23 @@ fn sets() -> Vec<Builtin> {
         Builtin::new(
             "array_distinct",
             "ARRAY_DISTINCT(array)",
-            "Each element once, in the order in which they first come.",
+            "The distinct elements, in order of first occurrence.",
             set::distinct,
         )
         .takes_checked(array)
         .returns_by(first),
-        Builtin::new("array_union", "ARRAY_UNION(array1, array2)", "Each element of both once.", set::union)
-            .takes_checked(two_arrays)
-            .returns_by(first),
+        Builtin::new(
+            "array_union",
+            "ARRAY_UNION(array1, array2)",
+            "The distinct elements that are in either array.",
+            set::union,
+        )
+        .takes_checked(two_arrays)
+        .returns_by(first),
         Builtin::new(
             "array_except",
             "ARRAY_EXCEPT(array1, array2)",
-            "The elements of the first that are not in the second, each once.",
+            "The distinct elements of `array1` that are not in `array2`.",
             set::except,
         )
         .takes_checked(two_arrays)
@@ -182,7 +192,7 @@ fn sets() -> Vec<Builtin> {
         Builtin::new(
             "array_intersect",
             "ARRAY_INTERSECT(array1, array2)",
-            "The elements that are in both, each once.",
+            "The distinct elements that are in both arrays.",
             set::intersect,
         )
         .takes_checked(two_arrays)

@@ -18,13 +18,13 @@ pub fn sort(call: &Call) -> Result<ArrayRef> {
         };
         let nulls_first = nulls_first.as_ref().map_or(Some(ascending), |nulls_first| nulls_first.get(row));
         let Some(nulls_first) = nulls_first else { return Ok(None) };
-        let (nulls, mut present): (Vec<_>, Vec<_>) = items.partition(|place| lists.values.is_null(*place));
+        let (nulls, mut present): (Vec<_>, Vec<_>) = items.partition(|index| lists.values.is_null(*index));
         present.sort_by(|a, b| rows.row(*a).cmp(&rows.row(*b)));
         if !ascending {
             present.reverse();
         }
         let sorted = if nulls_first { [nulls, present] } else { [present, nulls] };
-        picked.extend(sorted.into_iter().flatten().map(|place| place as u32));
+        picked.extend(sorted.into_iter().flatten().map(|index| index as u32));
         Ok(Some(()))
     })
 }

@@ -85,10 +85,15 @@ pub fn functions() -> Vec<Choice> {
         choice(
             "greatest",
             "GREATEST(value, ...)",
-            "The greatest value; NULL if one is NULL.",
+            "The largest value. NULL if any argument is NULL.",
             Kind::Greatest,
         ),
-        choice("least", "LEAST(value, ...)", "The least value; NULL if one is NULL.", Kind::Least),
+        choice(
+            "least",
+            "LEAST(value, ...)",
+            "The smallest value. NULL if any argument is NULL.",
+            Kind::Least,
+        ),
     ]
 }
 
@@ -114,11 +119,11 @@ impl ScalarUDFImpl for Choice {
 
     fn coerce_types(&self, given: &[DataType]) -> Result<Vec<DataType>> {
         let branches = self.branches(given);
-        let counted = if self.kind == Kind::If { given.len() == 3 } else { !given.is_empty() };
+        let arity_matches = if self.kind == Kind::If { given.len() == 3 } else { !given.is_empty() };
         let common = type_union_resolution(branches);
         let condition = (self.kind == Kind::If).then_some(DataType::Boolean);
         match common {
-            Some(common) if counted => {
+            Some(common) if arity_matches => {
                 Ok(condition.into_iter().chain(branches.iter().map(|_| common.clone())).collect())
             }
             _ => {
@@ -162,12 +167,14 @@ impl ScalarUDFImpl for Choice {
     fn invoke_with_args(&self, args: ScalarFunctionArgs) -> Result<ColumnarValue> {
         let columns = ColumnarValue::values_to_arrays(&args.args)?;
         let column = match (self.kind, &columns[..]) {
-            (Kind::If, [condition, value, other]) => zip(&no_nulls(condition.as_boolean()), value, other)?,
+            (Kind::If, [condition, value, other]) => {
+                zip(&null_as_false(condition.as_boolean()), value, other)?
+            }
             (Kind::Greatest, [first, rest @ ..]) => {
-                rest.iter().try_fold(first.clone(), |best, next| better(&best, next, gt_eq))?
+                rest.iter().try_fold(first.clone(), |best, next| pick(&best, next, gt_eq))?
             }
             (Kind::Least, [first, rest @ ..]) => {
-                rest.iter().try_fold(first.clone(), |best, next| better(&best, next, lt_eq))?
+                rest.iter().try_fold(first.clone(), |best, next| pick(&best, next, lt_eq))?
             }
             _ => return exec_err!("{} is called as {}", self.name.to_uppercase(), self.usage),
         };
@@ -179,13 +186,13 @@ type Compare = fn(&dyn Datum, &dyn Datum) -> std::result::Result<BooleanArray, A
 
 /// For each row, returns `best` if `compare(best, next)` holds, otherwise `next`. Returns NULL if either is
 /// NULL.
-fn better(best: &ArrayRef, next: &ArrayRef, compare: Compare) -> Result<ArrayRef> {
+fn pick(best: &ArrayRef, next: &ArrayRef, compare: Compare) -> Result<ArrayRef> {
     let keep = compare(best, next)?;
-    let chosen = zip(&no_nulls(&keep), best, next)?;
+    let chosen = zip(&null_as_false(&keep), best, next)?;
     Ok(nullif(&chosen, &is_null(&keep)?)?)
 }
 
 /// Replaces each NULL in a mask with false.
-fn no_nulls(mask: &BooleanArray) -> BooleanArray {
+fn null_as_false(mask: &BooleanArray) -> BooleanArray {
     if mask.null_count() == 0 { mask.clone() } else { prep_null_mask_filter(mask) }
 }

@@ -26,16 +26,16 @@ pub fn cast(column: &ArrayRef, target: &DataType, session: &Session) -> Result<A
         ($build:expr, $parse:expr) => {
             $build(rows, |row| {
                 let Some(text) = text.get(row) else { return Ok(None) };
-                session.settle($parse(text), text, target)
+                session.check_converted($parse(text), text, target)
             })
         };
     }
     match target {
         DataType::Boolean => read!(booleans, parse_boolean),
-        DataType::Int8 => read!(numbers::<Int8Type>, parse_whole::<i8>),
-        DataType::Int16 => read!(numbers::<Int16Type>, parse_whole::<i16>),
-        DataType::Int32 => read!(numbers::<Int32Type>, parse_whole::<i32>),
-        DataType::Int64 => read!(numbers::<Int64Type>, parse_whole::<i64>),
+        DataType::Int8 => read!(numbers::<Int8Type>, parse_integer::<i8>),
+        DataType::Int16 => read!(numbers::<Int16Type>, parse_integer::<i16>),
+        DataType::Int32 => read!(numbers::<Int32Type>, parse_integer::<i32>),
+        DataType::Int64 => read!(numbers::<Int64Type>, parse_integer::<i64>),
         DataType::Float32 => {
             read!(numbers::<Float32Type>, |text| parse_double(text).map(|value| value as f32))
         }
@@ -50,12 +50,12 @@ pub fn cast(column: &ArrayRef, target: &DataType, session: &Session) -> Result<A
         }
         DataType::Timestamp(..) => timestamps(target, session.zone, rows, |row| {
             let Some(text) = text.get(row) else { return Ok(None) };
-            session.settle(parse_timestamp(text), text, target)
+            session.check_converted(parse_timestamp(text), text, target)
         }),
         DataType::Decimal128(precision, scale) => {
             let values = (0..rows).map(|row| {
                 let Some(text) = text.get(row) else { return Ok(None) };
-                session.settle(parse_decimal(text, *precision, *scale), text, target)
+                session.check_converted(parse_decimal(text, *precision, *scale), text, target)
             });
             let values: Decimal128Array = values.collect::<Result<_>>()?;
             Ok(Arc::new(values.with_precision_and_scale(*precision, *scale)?))
@@ -73,7 +73,7 @@ fn parse_boolean(text: &str) -> Option<bool> {
 }
 
 /// Parses an integer. A fractional part is accepted and truncated.
-fn parse_whole<T: TryFrom<i64>>(text: &str) -> Option<T> {
+fn parse_integer<T: TryFrom<i64>>(text: &str) -> Option<T> {
     let text = text.trim();
     let (whole, fraction) = text.split_once('.').unwrap_or((text, ""));
     let digits_only = fraction.bytes().all(|byte| byte.is_ascii_digit());
@@ -136,8 +136,8 @@ pub fn parse_timestamp(text: &str) -> Option<NaiveDateTime> {
     (time.matches(':').count() == 2).then(|| parse_time(time)).flatten().map(|time| date.and_time(time))
 }
 
-fn digits(text: &str, most: usize) -> Option<u32> {
-    let valid = (1..=most).contains(&text.len()) && text.bytes().all(|byte| byte.is_ascii_digit());
+fn digits(text: &str, max_digits: usize) -> Option<u32> {
+    let valid = (1..=max_digits).contains(&text.len()) && text.bytes().all(|byte| byte.is_ascii_digit());
     valid.then(|| text.parse().ok()).flatten()
 }
 

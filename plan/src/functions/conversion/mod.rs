@@ -77,7 +77,7 @@ pub struct Session {
 
 impl Session {
     /// Turns a failed conversion (`None`) into an error, unless the cast is lenient.
-    fn settle<T>(&self, converted: Option<T>, value: &str, target: &DataType) -> Result<Option<T>> {
+    fn check_converted<T>(&self, converted: Option<T>, value: &str, target: &DataType) -> Result<Option<T>> {
         match converted {
             None if !self.lenient => {
                 let target = super::argument::type_name(target);
@@ -178,7 +178,7 @@ fn cast_varchar(call: &Call) -> Result<ArrayRef> {
 
 /// Rejects casts between numbers and temporal types, as Flink does. The error suggests an alternative.
 pub fn check_allowed(source: &DataType, target: &DataType) -> Result<()> {
-    let refused = match (source, target) {
+    let advice = match (source, target) {
         (DataType::Timestamp(..), _) if target.is_numeric() => "use UNIX_TIMESTAMP(CAST(value AS STRING))",
         (_, DataType::Timestamp(..)) if source.is_numeric() => {
             "use TO_TIMESTAMP_LTZ(value, 3), or TO_TIMESTAMP(FROM_UNIXTIME(value))"
@@ -194,5 +194,5 @@ pub fn check_allowed(source: &DataType, target: &DataType) -> Result<()> {
     let name = |data_type| {
         SqlType::from_arrow(data_type).map_or_else(|_| data_type.to_string(), |name| name.to_string())
     };
-    plan_err!("there is no cast from {} to {}; {refused}", name(source), name(target))
+    plan_err!("there is no cast from {} to {}; {advice}", name(source), name(target))
 }

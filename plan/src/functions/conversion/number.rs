@@ -24,7 +24,7 @@ pub fn cast(column: &ArrayRef, target: &DataType) -> Result<ArrayRef> {
         _ if !target.is_integer() => {
             plan_err!("there is no cast from {} to {}", type_name(source), type_name(target))
         }
-        _ if source.is_floating() => floating_to_whole(column, target),
+        _ if source.is_floating() => float_to_integer(column, target),
         _ => narrow(&to_bigint(column)?, target),
     }
 }
@@ -61,7 +61,7 @@ fn narrow(column: &Int64Array, target: &DataType) -> Result<ArrayRef> {
 }
 
 /// Converts like Java: saturates to INT or BIGINT, then narrows further if needed. NaN becomes 0.
-fn floating_to_whole(column: &ArrayRef, target: &DataType) -> Result<ArrayRef> {
+fn float_to_integer(column: &ArrayRef, target: &DataType) -> Result<ArrayRef> {
     let doubles = arrow::compute::cast(column, &DataType::Float64)?;
     let doubles = doubles.as_primitive::<Float64Type>();
     match target {

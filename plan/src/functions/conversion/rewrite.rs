@@ -38,7 +38,7 @@ impl FunctionRewrite for CastRewrite {
             let zero = Expr::Literal(ScalarValue::new_zero(&number)?, None);
             return Ok(Transformed::yes(zero - (**inner).clone()));
         }
-        let Some((inner, target, try_cast)) = parts(&expr) else { return Ok(Transformed::no(expr)) };
+        let Some((inner, target, try_cast)) = cast_parts(&expr) else { return Ok(Transformed::no(expr)) };
         let source = inner.get_type(schema)?;
         check_allowed(&source, &target)?;
         if let (Expr::Literal(ScalarValue::Int64(Some(value)), metadata), DataType::Int32) = (inner, &target)
@@ -62,14 +62,14 @@ impl FunctionRewrite for CastRewrite {
 
 /// Splits a cast, or an equivalent `cast_to` call, into its operand, its target type and whether it is a
 /// `TRY_CAST`.
-fn parts(expr: &Expr) -> Option<(&Expr, DataType, bool)> {
+fn cast_parts(expr: &Expr) -> Option<(&Expr, DataType, bool)> {
     match expr {
         Expr::Cast(Cast { expr, field }) => Some((expr, field.data_type().clone(), false)),
         Expr::TryCast(TryCast { expr, field }) => Some((expr, field.data_type().clone(), true)),
         Expr::ScalarFunction(ScalarFunction { func, args }) => {
             let [inner, Expr::Literal(target, _)] = args.as_slice() else { return None };
-            let place = FUNCTIONS.iter().position(|known| known.as_ref() == Some(func))?;
-            Some((inner, target.data_type(), place == 1))
+            let index = FUNCTIONS.iter().position(|known| known.as_ref() == Some(func))?;
+            Some((inner, target.data_type(), index == 1))
         }
         _ => None,
     }
@@ -137,8 +137,8 @@ fn widens(source: &DataType, target: &DataType) -> bool {
         | DataType::Decimal256(_, scale) => *scale,
         _ => 0,
     };
-    let whole_digits = |data_type: &DataType| i32::from(digits(data_type)) - i32::from(scale(data_type));
-    scale(target) >= scale(source) && whole_digits(target) >= whole_digits(source)
+    let integer_digits = |data_type: &DataType| i32::from(digits(data_type)) - i32::from(scale(data_type));
+    scale(target) >= scale(source) && integer_digits(target) >= integer_digits(source)
 }
 
 /// Returns the maximum number of decimal digits in a value of this type.

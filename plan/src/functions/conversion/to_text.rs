@@ -28,7 +28,7 @@ pub struct Writer {
 #[derive(Debug)]
 enum Shape {
     Boolean,
-    Whole,
+    Integer,
     Float,
     Double,
     Decimal,
@@ -67,10 +67,10 @@ impl Writer {
                 let row: &StructArray = column.as_struct();
                 Shape::Row(row.columns().iter().map(|field| Writer::of(field, zone)).collect::<Result<_>>()?)
             }
-            other if other.is_integer() => Shape::Whole,
+            other if other.is_integer() => Shape::Integer,
             other if other.is_string() => Shape::Text,
             DataType::Binary | DataType::LargeBinary | DataType::BinaryView => Shape::Bytes,
-            DataType::Null => Shape::Whole,
+            DataType::Null => Shape::Integer,
             other => return plan_err!("there is no cast from {} to STRING", type_name(other)),
         };
         Ok(Writer { column: ArrayRef::clone(column), shape })
@@ -87,7 +87,7 @@ impl Writer {
             Shape::Boolean => {
                 out.push_str(if self.column.as_boolean().value(row) { "TRUE" } else { "FALSE" })
             }
-            Shape::Whole => {
+            Shape::Integer => {
                 let formatter = ArrayFormatter::try_new(&self.column, &FormatOptions::new())?;
                 let _ = write!(out, "{}", formatter.value(row));
             }
@@ -243,7 +243,7 @@ fn write_interval(interval: IntervalMonthDayNano, out: &mut String) -> Result<()
         return Ok(());
     }
     if interval.months != 0 {
-        return exec_err!("an interval of both months and days has no text: {interval:?}");
+        return exec_err!("cannot cast an interval with both months and days to a string: {interval:?}");
     }
     let millis = i64::from(interval.days) * 86_400_000 + interval.nanoseconds / 1_000_000;
     let (sign, millis) = (if millis < 0 { '-' } else { '+' }, millis.unsigned_abs());

@@ -46,7 +46,11 @@ fn sha2(call: &Call) -> Result<ArrayRef> {
             256 => write_hex(&Sha256::digest(bytes), out),
             384 => write_hex(&Sha384::digest(bytes), out),
             512 => write_hex(&Sha512::digest(bytes), out),
-            _ => return exec_err!("SHA2 has no length of {bits} bits, only 224, 256, 384 and 512"),
+            _ => {
+                return exec_err!(
+                    "SHA2 does not support a length of {bits} bits, only 224, 256, 384 and 512"
+                );
+            }
         }
         Ok(Some(()))
     })

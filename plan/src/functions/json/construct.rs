@@ -77,7 +77,7 @@ pub fn json(call: &Call) -> Result<ArrayRef> {
                 value.write(out);
                 Ok(Some(()))
             }
-            None => exec_err!("JSON was given what is none: '{text}'"),
+            None => exec_err!("the argument of JSON is not valid JSON: '{text}'"),
         }
     })
 }

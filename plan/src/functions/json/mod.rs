@@ -22,10 +22,10 @@ pub use write::JsonWriter;
 /// Returns the definitions of the JSON functions.
 pub fn functions() -> Vec<Builtin> {
     vec![
-        Builtin::new("is_json", "string IS [NOT] JSON [VALUE | SCALAR | ARRAY | OBJECT]", "Whether it is JSON (of a kind).", query::is_json)
+        Builtin::new("is_json", "string IS [NOT] JSON [VALUE | SCALAR | ARRAY | OBJECT]", "Whether the string is valid JSON of the given kind.", query::is_json)
             .takes(&[Text, Text])
             .returns(DataType::Boolean),
-        Builtin::new("json_exists", "JSON_EXISTS(json, path [{TRUE | FALSE | UNKNOWN | ERROR} ON ERROR])", "Whether the path leads to a value.", query::exists)
+        Builtin::new("json_exists", "JSON_EXISTS(json, path [{TRUE | FALSE | UNKNOWN | ERROR} ON ERROR])", "Whether the path matches a value.", query::exists)
             .takes(&[Text, Text, Text])
             .returns(DataType::Boolean),
         Builtin::new(
@@ -39,19 +39,19 @@ pub fn functions() -> Vec<Builtin> {
         Builtin::new(
             "json_query",
             "JSON_QUERY(json, path [RETURNING type] [{WITHOUT | WITH [CONDITIONAL | UNCONDITIONAL]} ARRAY WRAPPER] [... ON EMPTY] [... ON ERROR])",
-            "The object or array at the path, as text.",
+            "The object or array at the path, as a JSON string.",
             query::query,
         )
         .takes(&[Text, Text, Any, Text, Text, Text])
         .returns_by(third),
-        Builtin::new("json_object", "JSON_OBJECT([KEY] key VALUE value, ... [{NULL | ABSENT} ON NULL])", "An object, as text.", construct::object)
+        Builtin::new("json_object", "JSON_OBJECT([KEY] key VALUE value, ... [{NULL | ABSENT} ON NULL])", "Builds a JSON object string.", construct::object)
             .takes_checked(construct::object_arguments),
-        Builtin::new("json_array", "JSON_ARRAY(value, ... [{NULL | ABSENT} ON NULL])", "An array, as text.", construct::array)
+        Builtin::new("json_array", "JSON_ARRAY(value, ... [{NULL | ABSENT} ON NULL])", "Builds a JSON array string.", construct::array)
             .takes_checked(construct::array_arguments),
-        Builtin::new("json_string", "JSON_STRING(value)", "Any value as JSON text.", construct::string).takes(&[Any]),
-        Builtin::new("json", "JSON(string)", "JSON text, to be put into JSON_OBJECT or JSON_ARRAY as it is.", construct::json).takes(&[Text]),
-        Builtin::new("json_quote", "JSON_QUOTE(string)", "As a JSON string in ASCII.", quote::quote).takes(&[Text]),
-        Builtin::new("json_unquote", "JSON_UNQUOTE(string)", "The value of a JSON string; other text as it is.", quote::unquote).takes(&[Text]),
+        Builtin::new("json_string", "JSON_STRING(value)", "Serializes any value as JSON.", construct::string).takes(&[Any]),
+        Builtin::new("json", "JSON(string)", "Marks a string as JSON, so that JSON_OBJECT and JSON_ARRAY do not quote it.", construct::json).takes(&[Text]),
+        Builtin::new("json_quote", "JSON_QUOTE(string)", "Quotes a string as a JSON string, escaping non-ASCII characters.", quote::quote).takes(&[Text]),
+        Builtin::new("json_unquote", "JSON_UNQUOTE(string)", "Unquotes a JSON string. Other input is returned unchanged.", quote::unquote).takes(&[Text]),
     ]
 }
 

@@ -17,14 +17,14 @@ pub struct Path {
 enum Step {
     Key(String),
     Index(i64),
-    Each,
+    Wildcard,
 }
 
 /// The result of evaluating a path.
 #[derive(Debug, Clone, PartialEq)]
-pub enum Found<'a> {
+pub enum PathResult<'a> {
     /// A lax path found no value, or found `null`. The `ON EMPTY` clause applies.
-    Nothing,
+    Empty,
     Value(Json<'a>),
     /// A strict path found no value, or found `null`. The `ON ERROR` clause applies.
     Missing,
@@ -50,22 +50,22 @@ impl Path {
     }
 
     /// Evaluates the path on `root`. A path with a wildcard returns its matches as an array.
-    pub fn follow<'a>(&self, root: Json<'a>) -> Found<'a> {
+    pub fn evaluate<'a>(&self, root: Json<'a>) -> PathResult<'a> {
         let mut found = vec![root];
         let mut many = false;
         for step in &self.steps {
-            many |= *step == Step::Each;
+            many |= *step == Step::Wildcard;
             found = found.into_iter().flat_map(|value| step.take(value)).collect();
         }
         match (many, found.pop()) {
             (true, Some(last)) => {
                 found.push(last);
-                Found::Value(Json::Array(found))
+                PathResult::Value(Json::Array(found))
             }
-            (true, None) => Found::Value(Json::Array(vec![])),
-            (false, Some(value)) if value != Json::Null => Found::Value(value),
-            (false, _) if self.strict => Found::Missing,
-            (false, _) => Found::Nothing,
+            (true, None) => PathResult::Value(Json::Array(vec![])),
+            (false, Some(value)) if value != Json::Null => PathResult::Value(value),
+            (false, _) if self.strict => PathResult::Missing,
+            (false, _) => PathResult::Empty,
         }
     }
 }
@@ -81,14 +81,14 @@ impl Step {
                 .into_iter()
                 .collect(),
             (Step::Index(index), Json::Array(mut items)) => {
-                let place = if *index < 0 { items.len() as i64 + index } else { *index };
-                match usize::try_from(place) {
-                    Ok(place) if place < items.len() => vec![items.swap_remove(place)],
+                let position = if *index < 0 { items.len() as i64 + index } else { *index };
+                match usize::try_from(position) {
+                    Ok(position) if position < items.len() => vec![items.swap_remove(position)],
                     _ => vec![],
                 }
             }
-            (Step::Each, Json::Array(items)) => items,
-            (Step::Each, Json::Object(members)) => members.into_iter().map(|(_, value)| value).collect(),
+            (Step::Wildcard, Json::Array(items)) => items,
+            (Step::Wildcard, Json::Object(members)) => members.into_iter().map(|(_, value)| value).collect(),
             _ => vec![],
         }
     }
@@ -101,7 +101,7 @@ fn step(text: &str) -> Option<(Step, &str)> {
             return bracket(rest);
         }
         if let Some(rest) = rest.strip_prefix('*') {
-            return Some((Step::Each, rest));
+            return Some((Step::Wildcard, rest));
         }
         let end = rest.find(['.', '[', ' ', '(']).unwrap_or(rest.len());
         let (key, left) = rest.split_at(end);
@@ -120,7 +120,7 @@ fn bracket(text: &str) -> Option<(Step, &str)> {
     }
     let (index, left) = inside.split_once(']')?;
     match index.trim() {
-        "*" => Some((Step::Each, left)),
+        "*" => Some((Step::Wildcard, left)),
         index => index.parse().ok().map(|index| (Step::Index(index), left)),
     }
 }

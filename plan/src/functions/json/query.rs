@@ -10,7 +10,7 @@ use arrow::{
 use datafusion::common::{Result, exec_err};
 
 use super::{
-    path::{Found, Path},
+    path::{Path, PathResult},
     value::Json,
 };
 use crate::functions::{
@@ -36,10 +36,10 @@ pub fn is_json(call: &Call) -> Result<ArrayRef> {
 /// Implements `JSON_EXISTS`, which the parser rewrites to `json_exists(json, path, on_error)`.
 pub fn exists(call: &Call) -> Result<ArrayRef> {
     let (text, on_error) = (call.text(0)?, call.text(2)?);
-    let mut paths = Paths::new(call.text(1)?);
+    let mut paths = PathCache::new(call.text(1)?);
     booleans(call.rows, |row| {
         let Some(text) = text.get(row) else { return Ok(None) };
-        match look(text, paths.get(row)) {
+        match evaluate(text, paths.get(row)) {
             Outcome::Value(_) => Ok(Some(true)),
             Outcome::Empty => Ok(Some(false)),
             Outcome::Error(problem) => match on_error.get(row) {
@@ -56,20 +56,20 @@ pub fn exists(call: &Call) -> Result<ArrayRef> {
 /// `json_value(json, path, type, on_empty, empty_default, on_error, error_default)`.
 pub fn value(call: &Call) -> Result<ArrayRef> {
     let (text, on_empty, on_error) = (call.text(0)?, call.text(3)?, call.text(5)?);
-    let mut paths = Paths::new(call.text(1)?);
+    let mut paths = PathCache::new(call.text(1)?);
     let mut outcomes = Vec::with_capacity(call.rows);
     let found = texts(call.rows, |row, out| {
         let Some(text) = text.get(row) else {
             outcomes.push(None);
             return Ok(None);
         };
-        let outcome = match (look(text, paths.get(row)), paths.is_strict(row)) {
+        let outcome = match (evaluate(text, paths.get(row)), paths.is_strict(row)) {
             (Outcome::Value(value), strict) if !value.is_scalar() => match strict {
-                true => Outcome::Error("the value is no scalar"),
+                true => Outcome::Error("the value is not a scalar"),
                 false => Outcome::Empty,
             },
-            (Outcome::Value(value), _) if !suits(&value, call.return_type) => {
-                Outcome::Error("the value is of another type")
+            (Outcome::Value(value), _) if !is_convertible(&value, call.return_type) => {
+                Outcome::Error("the value does not match the RETURNING type")
             }
             (outcome, _) => outcome,
         };
@@ -92,7 +92,9 @@ pub fn value(call: &Call) -> Result<ArrayRef> {
         let (behaviour, default, problem) = match outcome {
             Some(Outcome::Empty) => (&on_empty, 1, "the result is empty"),
             Some(Outcome::Error(problem)) => (&on_error, 2, problem),
-            Some(Outcome::Value(_)) if found.is_null(row) => (&on_error, 2, "the value is of another type"),
+            Some(Outcome::Value(_)) if found.is_null(row) => {
+                (&on_error, 2, "the value does not match the RETURNING type")
+            }
             _ => {
                 chosen.push((0, row));
                 continue;
@@ -110,7 +112,7 @@ pub fn value(call: &Call) -> Result<ArrayRef> {
 }
 
 /// Returns whether a JSON scalar can be returned as `target`. Every scalar can be returned as a string.
-fn suits(value: &Json, target: &DataType) -> bool {
+fn is_convertible(value: &Json, target: &DataType) -> bool {
     match value {
         Json::Number(digits) if target.is_integer() => {
             digits.bytes().all(|byte| byte.is_ascii_digit() || byte == b'-')
@@ -125,11 +127,11 @@ fn suits(value: &Json, target: &DataType) -> bool {
 /// `json_query(json, path, type, wrapper, on_empty, on_error)`.
 pub fn query(call: &Call) -> Result<ArrayRef> {
     let (text, wrapper, on_empty, on_error) = (call.text(0)?, call.text(3)?, call.text(4)?, call.text(5)?);
-    let mut paths = Paths::new(call.text(1)?);
+    let mut paths = PathCache::new(call.text(1)?);
     let found = texts(call.rows, |row, out| {
         let Some(text) = text.get(row) else { return Ok(None) };
         let strict = paths.is_strict(row);
-        let outcome = match look(text, paths.get(row)) {
+        let outcome = match evaluate(text, paths.get(row)) {
             Outcome::Value(value) => match (wrapper.get(row), value) {
                 (Some("UNCONDITIONAL"), value) => Outcome::Value(Json::Array(vec![value])),
                 (Some("CONDITIONAL"), array @ Json::Array(_)) => Outcome::Value(array),
@@ -198,37 +200,37 @@ impl Outcome<'_> {
     }
 }
 
-fn look<'a>(text: &'a str, path: Option<&Path>) -> Outcome<'a> {
+fn evaluate<'a>(text: &'a str, path: Option<&Path>) -> Outcome<'a> {
     let Some(path) = path else { return Outcome::Error("the path is malformed") };
     let json = match Json::parse(text) {
         Some(json) => json,
-        None if path.strict => return Outcome::Error("there is no JSON"),
+        None if path.strict => return Outcome::Error("invalid JSON"),
         None => return Outcome::Empty,
     };
-    match path.follow(json) {
-        Found::Value(value) => Outcome::Value(value),
-        Found::Nothing => Outcome::Empty,
-        Found::Missing => Outcome::Error("the path leads nowhere"),
+    match path.evaluate(json) {
+        PathResult::Value(value) => Outcome::Value(value),
+        PathResult::Empty => Outcome::Empty,
+        PathResult::Missing => Outcome::Error("the path matches no value"),
     }
 }
 
 /// Parses the path argument and caches the last result, because the path is almost always a constant.
-struct Paths<'a> {
+struct PathCache<'a> {
     sources: Text<'a>,
-    known: Option<(&'a str, Option<Path>)>,
+    cached: Option<(&'a str, Option<Path>)>,
 }
 
-impl<'a> Paths<'a> {
+impl<'a> PathCache<'a> {
     fn new(sources: Text<'a>) -> Self {
-        Self { sources, known: None }
+        Self { sources, cached: None }
     }
 
     fn get(&mut self, row: usize) -> Option<&Path> {
         let source = self.sources.get(row)?;
-        if self.known.as_ref().is_none_or(|(known, _)| *known != source) {
-            self.known = Some((source, Path::parse(source)));
+        if self.cached.as_ref().is_none_or(|(cached, _)| *cached != source) {
+            self.cached = Some((source, Path::parse(source)));
         }
-        self.known.as_ref().and_then(|(_, path)| path.as_ref())
+        self.cached.as_ref().and_then(|(_, path)| path.as_ref())
     }
 
     fn is_strict(&mut self, row: usize) -> bool {

@@ -288,7 +288,7 @@ mod tests {
     }
 
     #[test]
-    fn what_is_not_json_is_refused() {
+    fn invalid_json_is_rejected() {
         let deep = "[".repeat(100_000);
         for text in ["", "abc", "{", "[1,]", "{\"a\"}", "01", "1.", "\"\\x\"", "1 2", "'a'", deep.as_str()] {
             assert_eq!(Json::parse(text), None, "{text:.20}");
@@ -297,14 +297,14 @@ mod tests {
 
     proptest! {
         #[test]
-        fn any_string_comes_back(text in ".*") {
+        fn any_string_round_trips(text in ".*") {
             let mut quoted = String::new();
             write_string(&text, &mut quoted);
             prop_assert_eq!(Json::parse(&quoted), Some(Json::String(text.into())));
         }
 
         #[test]
-        fn any_text_is_read_or_refused(text in "[\\[\\]{}\",:0-9eE.+\\-\\\\ua-f ]*") {
+        fn parsing_never_panics(text in "[\\[\\]{}\",:0-9eE.+\\-\\\\ua-f ]*") {
             let _ = Json::parse(&text);
         }
     }

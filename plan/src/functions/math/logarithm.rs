@@ -7,17 +7,17 @@ use crate::functions::argument::{Call, numbers};
 
 /// Implements the SQL function `LN(number)`.
 pub fn ln(call: &Call) -> Result<ArrayRef> {
-    each(call, f64::ln)
+    map_doubles(call, f64::ln)
 }
 
 /// Implements the SQL function `LOG10(number)`.
 pub fn log10(call: &Call) -> Result<ArrayRef> {
-    each(call, f64::log10)
+    map_doubles(call, f64::log10)
 }
 
 /// Implements the SQL function `LOG2(number)`.
 pub fn log2(call: &Call) -> Result<ArrayRef> {
-    each(call, f64::log2)
+    map_doubles(call, f64::log2)
 }
 
 /// Implements the SQL function `LOG([base,] number)`.
@@ -35,7 +35,7 @@ pub fn log(call: &Call) -> Result<ArrayRef> {
     })
 }
 
-fn each(call: &Call, function: fn(f64) -> f64) -> Result<ArrayRef> {
+fn map_doubles(call: &Call, function: fn(f64) -> f64) -> Result<ArrayRef> {
     let values = call.doubles(0)?;
     numbers::<Float64Type>(call.rows, |row| Ok(values.get(row).map(function)))
 }

@@ -25,9 +25,9 @@ pub fn reused() -> Vec<Reused> {
         Reused::new("tan", "TAN(number)", "Tangent.", df::tan()),
         Reused::new("tanh", "TANH(number)", "Hyperbolic tangent.", df::tanh()),
         Reused::new("atan", "ATAN(number)", "Arc tangent.", df::atan()),
-        Reused::new("atan2", "ATAN2(y, x)", "Arc tangent of a point.", df::atan2()),
-        Reused::new("degrees", "DEGREES(radians)", "Radians as degrees.", df::degrees()),
-        Reused::new("radians", "RADIANS(degrees)", "Degrees as radians.", df::radians()),
+        Reused::new("atan2", "ATAN2(y, x)", "The angle of the point (x, y), in radians.", df::atan2()),
+        Reused::new("degrees", "DEGREES(radians)", "Converts radians to degrees.", df::degrees()),
+        Reused::new("radians", "RADIANS(degrees)", "Converts degrees to radians.", df::radians()),
         Reused::new("pi", "PI()", "The number pi.", df::pi()),
     ]
 }
@@ -41,26 +41,26 @@ pub fn functions() -> Vec<Builtin> {
         real("ln", "LN(number)", "Natural logarithm.", logarithm::ln),
         real("log10", "LOG10(number)", "Logarithm to base 10.", logarithm::log10),
         real("log2", "LOG2(number)", "Logarithm to base 2.", logarithm::log2),
-        Builtin::new(
-            "log",
-            "LOG([base,] number)",
-            "Logarithm to a base; natural without one.",
-            logarithm::log,
-        )
-        .takes_at_least(1, &[Double, Double])
-        .returns(DataType::Float64),
-        real("sqrt", "SQRT(number)", "Square root; NaN of a negative number.", simple::sqrt),
+        Builtin::new("log", "LOG([base,] number)", "Logarithm to `base` (default: e).", logarithm::log)
+            .takes_at_least(1, &[Double, Double])
+            .returns(DataType::Float64),
+        real("sqrt", "SQRT(number)", "Square root; NaN for a negative number.", simple::sqrt),
         real("asin", "ASIN(number)", "Arc sine; NaN outside -1 to 1.", simple::asin),
         real("acos", "ACOS(number)", "Arc cosine; NaN outside -1 to 1.", simple::acos),
         real("cot", "COT(number)", "Cotangent.", simple::cot),
-        Builtin::new("power", "POWER(base, exponent)", "A power, as DOUBLE.", simple::power)
-            .takes(&[Double, Double])
-            .returns(DataType::Float64),
+        Builtin::new(
+            "power",
+            "POWER(base, exponent)",
+            "`base` raised to `exponent`, as DOUBLE.",
+            simple::power,
+        )
+        .takes(&[Double, Double])
+        .returns(DataType::Float64),
         Builtin::new("e", "E()", "The number e.", simple::e).returns(DataType::Float64),
         Builtin::new(
             "abs",
             "ABS(number)",
-            "Without its sign; the smallest whole number stays as it is.",
+            "The absolute value. The minimum value of an integer type is returned unchanged.",
             simple::abs,
         )
         .takes(&[Number])
@@ -76,13 +76,18 @@ pub fn functions() -> Vec<Builtin> {
         )
         .takes(&[Number, Number])
         .returns_by(simple::modulo_type),
-        Builtin::new("round", "ROUND(number [, digits])", "Rounded half away from zero.", rounding::round)
-            .takes_at_least(1, &[Number, Integer])
-            .returns_field(rounding::rounded_type),
+        Builtin::new(
+            "round",
+            "ROUND(number [, digits])",
+            "Rounds half away from zero to `digits` decimal places (default: 0).",
+            rounding::round,
+        )
+        .takes_at_least(1, &[Number, Integer])
+        .returns_field(rounding::rounded_type),
         Builtin::new(
             "truncate",
             "TRUNCATE(number [, digits])",
-            "Cut off after so many digits.",
+            "Truncates to `digits` decimal places (default: 0).",
             rounding::truncate,
         )
         .takes_at_least(1, &[Number, Integer])
@@ -90,28 +95,28 @@ pub fn functions() -> Vec<Builtin> {
         Builtin::new(
             "floor",
             "FLOOR(number), FLOOR(timepoint TO unit)",
-            "The next lower whole number; the start of the unit.",
+            "Rounds down to an integer, or to the start of a time unit.",
             rounding::floor,
         )
         .takes(&[Number])
-        .returns_by(rounding::whole_type),
+        .returns_by(rounding::integral_type),
         Builtin::new(
             "ceil",
             "CEIL(number), CEIL(timepoint TO unit)",
-            "The next higher whole number; the next start of a unit.",
+            "Rounds up to an integer, or to the start of a time unit.",
             rounding::ceil,
         )
         .also(&["ceiling"])
         .takes(&[Number])
-        .returns_by(rounding::whole_type),
-        Builtin::new("rand", "RAND([seed])", "A random DOUBLE from 0 to 1.", random::rand)
+        .returns_by(rounding::integral_type),
+        Builtin::new("rand", "RAND([seed])", "A random DOUBLE in the range [0, 1).", random::rand)
             .takes_at_least(0, &[Integer])
             .returns(DataType::Float64)
             .volatile(),
         Builtin::new(
             "rand_integer",
             "RAND_INTEGER([seed,] bound)",
-            "A random INT from 0 to below the bound.",
+            "A random INT in the range [0, bound).",
             random::rand_integer,
         )
         .takes_at_least(1, &[Integer, Integer])

@@ -21,15 +21,15 @@ use crate::functions::{
 /// Returns the result type of `ROUND`. A decimal that loses fractional digits gains one integer digit for the
 /// carry.
 pub fn rounded_type(arguments: &ReturnFieldArgs) -> Result<DataType> {
-    cut_type(arguments, 1)
+    rescaled_type(arguments, 1)
 }
 
 /// Returns the result type of `TRUNCATE`, which is the same as for `ROUND`.
 pub fn truncated_type(arguments: &ReturnFieldArgs) -> Result<DataType> {
-    cut_type(arguments, 1)
+    rescaled_type(arguments, 1)
 }
 
-fn cut_type(arguments: &ReturnFieldArgs, carry: i32) -> Result<DataType> {
+fn rescaled_type(arguments: &ReturnFieldArgs, carry: i32) -> Result<DataType> {
     let given = arguments.arg_fields.first().map(|field| field.data_type().clone());
     let Some(DataType::Decimal128(precision, scale)) = given else {
         return given.map_or_else(|| plan_err!("a number is missing"), Ok);
@@ -50,7 +50,7 @@ fn cut_type(arguments: &ReturnFieldArgs, carry: i32) -> Result<DataType> {
 }
 
 /// Returns the result type of `FLOOR` and `CEIL`. A decimal gets scale 0.
-pub fn whole_type(types: &[DataType]) -> Result<DataType> {
+pub fn integral_type(types: &[DataType]) -> Result<DataType> {
     match types {
         [DataType::Decimal128(precision, scale)] if *scale > 0 => {
             Ok(DataType::Decimal128((*precision as i8 - scale + 1).clamp(1, 38) as u8, 0))
@@ -62,22 +62,22 @@ pub fn whole_type(types: &[DataType]) -> Result<DataType> {
 
 /// Implements the SQL function `ROUND(number [, digits])`.
 pub fn round(call: &Call) -> Result<ArrayRef> {
-    cut(call, Mode::HalfUp)
+    round_to_digits(call, Mode::HalfUp)
 }
 
 /// Implements the SQL function `TRUNCATE(number [, digits])`.
 pub fn truncate(call: &Call) -> Result<ArrayRef> {
-    cut(call, Mode::Down)
+    round_to_digits(call, Mode::Down)
 }
 
 /// Implements the SQL function `FLOOR(number)`.
 pub fn floor(call: &Call) -> Result<ArrayRef> {
-    whole(call, Mode::Floor, f64::floor)
+    round_to_integer(call, Mode::Floor, f64::floor)
 }
 
 /// Implements the SQL function `CEIL(number)`.
 pub fn ceil(call: &Call) -> Result<ArrayRef> {
-    whole(call, Mode::Ceiling, f64::ceil)
+    round_to_integer(call, Mode::Ceiling, f64::ceil)
 }
 
 #[derive(Debug, Clone, Copy, PartialEq)]
@@ -103,7 +103,7 @@ impl Mode {
 
     /// Rounds an unscaled value to `digits` fractional digits without changing its scale. For example, 1.256
     /// rounded half up to one digit is 1.300. Returns `None` on overflow.
-    fn keep(self, value: i128, scale: i32, digits: i64) -> Option<i128> {
+    fn round_unscaled(self, value: i128, scale: i32, digits: i64) -> Option<i128> {
         let dropped = i64::from(scale) - digits;
         match u32::try_from(dropped) {
             Err(_) | Ok(0) => Some(value),
@@ -116,7 +116,7 @@ impl Mode {
     }
 }
 
-fn cut(call: &Call, mode: Mode) -> Result<ArrayRef> {
+fn round_to_digits(call: &Call, mode: Mode) -> Result<ArrayRef> {
     let column = call.column(0)?;
     let digits = call.has(1).then(|| call.integers(1)).transpose()?;
     let digits_at = |row: usize| digits.as_ref().map_or(Some(0), |digits| digits.get(row));
@@ -130,7 +130,7 @@ fn cut(call: &Call, mode: Mode) -> Result<ArrayRef> {
                     let both = arrow::array::Array::is_valid(values, row)
                         .then(|| values.value(row))
                         .zip(digits_at(row));
-                    both.and_then(|(value, digits)| mode.keep(value, scale, digits))
+                    both.and_then(|(value, digits)| mode.round_unscaled(value, scale, digits))
                 },
                 scale,
             )
@@ -154,7 +154,7 @@ fn cut(call: &Call, mode: Mode) -> Result<ArrayRef> {
                 let both =
                     arrow::array::Array::is_valid(wide, row).then(|| wide.value(row)).zip(digits_at(row));
                 Ok(both
-                    .and_then(|(value, digits)| mode.keep(value.into(), 0, digits))
+                    .and_then(|(value, digits)| mode.round_unscaled(value.into(), 0, digits))
                     .map(|value| value as i64))
             })?;
             conversion::cast(
@@ -175,14 +175,14 @@ fn round_floating(value: f64, single: bool, digits: i64, mode: Mode) -> f64 {
     let text = if single { (value as f32).to_string() } else { value.to_string() };
     let scale = text.split_once('.').map_or(0, |(_, fraction)| fraction.len() as i32);
     let rounded = conversion::parse_decimal(&text, 38, scale.min(38) as i8)
-        .and_then(|number| mode.keep(number, scale, digits));
+        .and_then(|number| mode.round_unscaled(number, scale, digits));
     match rounded {
         Some(number) if scale <= 38 => format!("{number}e-{scale}").parse().unwrap_or(value),
         _ => value,
     }
 }
 
-fn whole(call: &Call, mode: Mode, floating: fn(f64) -> f64) -> Result<ArrayRef> {
+fn round_to_integer(call: &Call, mode: Mode, floating: fn(f64) -> f64) -> Result<ArrayRef> {
     let column = call.column(0)?;
     Ok(match column.data_type() {
         DataType::Decimal128(_, scale) => {
@@ -192,7 +192,7 @@ fn whole(call: &Call, mode: Mode, floating: fn(f64) -> f64) -> Result<ArrayRef> 
                 call,
                 |row| {
                     let value = arrow::array::Array::is_valid(values, row).then(|| values.value(row));
-                    value.and_then(|value| mode.keep(value, scale, 0))
+                    value.and_then(|value| mode.round_unscaled(value, scale, 0))
                 },
                 scale,
             );
@@ -209,7 +209,7 @@ fn whole(call: &Call, mode: Mode, floating: fn(f64) -> f64) -> Result<ArrayRef> 
 /// Builds a decimal column of the call's type from values with `scale` digits after the point.
 fn decimals(call: &Call, value: impl Fn(usize) -> Option<i128>, scale: i32) -> Result<ArrayRef> {
     let DataType::Decimal128(precision, kept) = call.return_type else {
-        return plan_err!("rounding a decimal gives a decimal");
+        return plan_err!("expected a decimal as the return type");
     };
     let unit = 10_i128.pow((scale - i32::from(*kept)).max(0) as u32);
     let values = numbers::<Decimal128Type>(call.rows, |row| {

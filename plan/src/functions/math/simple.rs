@@ -18,25 +18,25 @@ use crate::functions::{
 
 /// Implements the SQL function `SQRT(number)`.
 pub fn sqrt(call: &Call) -> Result<ArrayRef> {
-    each(call, f64::sqrt)
+    map_doubles(call, f64::sqrt)
 }
 
 /// Implements the SQL function `ASIN(number)`.
 pub fn asin(call: &Call) -> Result<ArrayRef> {
-    each(call, f64::asin)
+    map_doubles(call, f64::asin)
 }
 
 /// Implements the SQL function `ACOS(number)`.
 pub fn acos(call: &Call) -> Result<ArrayRef> {
-    each(call, f64::acos)
+    map_doubles(call, f64::acos)
 }
 
 /// Implements the SQL function `COT(number)`.
 pub fn cot(call: &Call) -> Result<ArrayRef> {
-    each(call, |value| 1.0 / value.tan())
+    map_doubles(call, |value| 1.0 / value.tan())
 }
 
-fn each(call: &Call, function: fn(f64) -> f64) -> Result<ArrayRef> {
+fn map_doubles(call: &Call, function: fn(f64) -> f64) -> Result<ArrayRef> {
     let values = call.doubles(0)?;
     numbers::<Float64Type>(call.rows, |row| Ok(values.get(row).map(function)))
 }
@@ -120,8 +120,8 @@ pub fn modulo_type(types: &[DataType]) -> Result<DataType> {
         return Ok(DataType::Float64);
     }
     let ((p1, s1), (p2, s2)) = (scale(number), scale(divisor));
-    let (whole, fraction) = ((p1 as i8 - s1).min(p2 as i8 - s2), s1.max(s2));
-    Ok(DataType::Decimal128((whole + fraction).clamp(1, 38) as u8, fraction))
+    let (integer_digits, fraction) = ((p1 as i8 - s1).min(p2 as i8 - s2), s1.max(s2));
+    Ok(DataType::Decimal128((integer_digits + fraction).clamp(1, 38) as u8, fraction))
 }
 
 /// Implements the SQL function `MOD(number, divisor)`.

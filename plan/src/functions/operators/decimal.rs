@@ -11,48 +11,53 @@ use datafusion::common::{Result, exec_err, plan_err};
 
 use crate::functions::{argument::Call, conversion::fits};
 
-const MOST_DIGITS: i32 = 38;
-const FEWEST_DIGITS_AFTER_POINT: i32 = 6;
+const MAX_PRECISION: i32 = 38;
+const MIN_SCALE: i32 = 6;
 
 /// Returns whether one operand is a decimal and the other is a decimal or an integer.
 pub fn is_decimal_arithmetic(types: &[DataType; 2]) -> bool {
-    let exact = |data_type: &DataType| shape(data_type).is_some();
+    let exact = |data_type: &DataType| precision_and_scale(data_type).is_some();
     types.iter().any(DataType::is_decimal) && types.iter().all(exact)
 }
 
 /// Returns whether Flink reduces the scale of this product, in which case DataFusion's result would differ.
 pub fn needs_rescaled_product(types: &[DataType; 2]) -> bool {
-    let [Some((p1, s1)), Some((p2, s2))] = [shape(&types[0]), shape(&types[1])] else { return false };
-    is_decimal_arithmetic(types) && adjusted(p1 + p2 + 1, s1 + s2).1 != s1 + s2
+    let [Some((p1, s1)), Some((p2, s2))] = [precision_and_scale(&types[0]), precision_and_scale(&types[1])]
+    else {
+        return false;
+    };
+    is_decimal_arithmetic(types) && cap_precision(p1 + p2 + 1, s1 + s2).1 != s1 + s2
 }
 
 /// Returns the result type of a decimal division.
 pub fn quotient_type(types: &[DataType]) -> Result<DataType> {
-    let ((p1, s1), (p2, s2)) = shapes(types)?;
-    let scale = FEWEST_DIGITS_AFTER_POINT.max(s1 + p2 + 1);
-    Ok(decimal(adjusted(p1 - s1 + s2 + scale, scale)))
+    let ((p1, s1), (p2, s2)) = operand_precisions(types)?;
+    let scale = MIN_SCALE.max(s1 + p2 + 1);
+    Ok(decimal(cap_precision(p1 - s1 + s2 + scale, scale)))
 }
 
 /// Returns the result type of a decimal multiplication.
 pub fn product_type(types: &[DataType]) -> Result<DataType> {
-    let ((p1, s1), (p2, s2)) = shapes(types)?;
-    Ok(decimal(adjusted(p1 + p2 + 1, s1 + s2)))
+    let ((p1, s1), (p2, s2)) = operand_precisions(types)?;
+    Ok(decimal(cap_precision(p1 + p2 + 1, s1 + s2)))
 }
 
 /// Returns whether the sum of these types can exceed 38 digits, which DataFusion would not detect.
 pub fn may_overflow_sum(types: &[DataType; 2]) -> bool {
-    let [Some(left), Some(right)] = [shape(&types[0]), shape(&types[1])] else { return false };
-    is_decimal_arithmetic(types) && sum_shape(left, right).0 > MOST_DIGITS
+    let [Some(left), Some(right)] = [precision_and_scale(&types[0]), precision_and_scale(&types[1])] else {
+        return false;
+    };
+    is_decimal_arithmetic(types) && sum_precision_and_scale(left, right).0 > MAX_PRECISION
 }
 
 /// Returns the result type of a decimal addition or subtraction.
 pub fn sum_type(types: &[DataType]) -> Result<DataType> {
-    let (left, right) = shapes(types)?;
-    let (precision, scale) = sum_shape(left, right);
-    Ok(decimal(adjusted(precision, scale)))
+    let (left, right) = operand_precisions(types)?;
+    let (precision, scale) = sum_precision_and_scale(left, right);
+    Ok(decimal(cap_precision(precision, scale)))
 }
 
-fn sum_shape((p1, s1): (i32, i32), (p2, s2): (i32, i32)) -> (i32, i32) {
+fn sum_precision_and_scale((p1, s1): (i32, i32), (p2, s2): (i32, i32)) -> (i32, i32) {
     let scale = s1.max(s2);
     ((p1 - s1).max(p2 - s2) + scale + 1, scale)
 }
@@ -68,16 +73,17 @@ pub fn minus(call: &Call) -> Result<ArrayRef> {
 }
 
 fn add(call: &Call, operation: fn(i256, i256) -> Option<i256>) -> Result<ArrayRef> {
-    let scale = |index: usize| shape(&call.arguments[index].data_type()).map_or(0, |(_, scale)| scale);
+    let scale =
+        |index: usize| precision_and_scale(&call.arguments[index].data_type()).map_or(0, |(_, scale)| scale);
     let (s1, s2) = (scale(0), scale(1));
     let units = power_of_ten((s2 - s1).max(0)).zip(power_of_ten((s1 - s2).max(0)));
-    each(
+    map_operands(
         call,
         |left, right, down| {
             let Some((left_unit, right_unit)) = units else { return Ok(None) };
             let aligned = left.checked_mul(left_unit).zip(right.checked_mul(right_unit));
             let sum = aligned.and_then(|(left, right)| operation(left, right));
-            Ok(sum.zip(power_of_ten(down)).and_then(|(sum, unit)| rounded(sum, unit)))
+            Ok(sum.zip(power_of_ten(down)).and_then(|(sum, unit)| divide_half_up(sum, unit)))
         },
         |s1, s2, scale| (s1.max(s2) - scale).max(0),
     )
@@ -85,7 +91,7 @@ fn add(call: &Call, operation: fn(i256, i256) -> Option<i256>) -> Result<ArrayRe
 
 /// Computes `left / right`. Returns NULL on overflow, and fails on division by zero.
 pub fn divide(call: &Call) -> Result<ArrayRef> {
-    each(
+    map_operands(
         call,
         |left, right, up| {
             if right == i256::ZERO {
@@ -96,10 +102,10 @@ pub fn divide(call: &Call) -> Result<ArrayRef> {
             Ok(match up {
                 0.. => power_of_ten(up)
                     .and_then(|unit| left.checked_mul(unit))
-                    .and_then(|left| rounded(left, right)),
+                    .and_then(|left| divide_half_up(left, right)),
                 _ => power_of_ten(-up)
                     .and_then(|unit| right.checked_mul(unit))
-                    .and_then(|right| rounded(left, right)),
+                    .and_then(|right| divide_half_up(left, right)),
             })
         },
         |s1, s2, scale| scale - s1 + s2,
@@ -108,11 +114,11 @@ pub fn divide(call: &Call) -> Result<ArrayRef> {
 
 /// Computes `left * right`. Returns NULL on overflow.
 pub fn multiply(call: &Call) -> Result<ArrayRef> {
-    each(
+    map_operands(
         call,
         |left, right, down| {
             let product = left.checked_mul(right);
-            Ok(product.zip(power_of_ten(down)).and_then(|(product, unit)| rounded(product, unit)))
+            Ok(product.zip(power_of_ten(down)).and_then(|(product, unit)| divide_half_up(product, unit)))
         },
         |s1, s2, scale| (s1 + s2 - scale).max(0),
     )
@@ -120,13 +126,13 @@ pub fn multiply(call: &Call) -> Result<ArrayRef> {
 
 /// Applies `operation` to the unscaled operands of each row. Its third argument is the power of ten for
 /// rescaling, which `shift` computes from the left, right and result scales.
-fn each(
+fn map_operands(
     call: &Call,
     operation: impl Fn(i256, i256, i32) -> Result<Option<i256>>,
     shift: fn(i32, i32, i32) -> i32,
 ) -> Result<ArrayRef> {
     let DataType::Decimal128(precision, scale) = call.return_type else {
-        return plan_err!("a decimal operation gives a decimal");
+        return plan_err!("expected a decimal as the return type");
     };
     let (left, right) = (decimals(&call.column(0)?)?, decimals(&call.column(1)?)?);
     let shift = shift(left.scale().into(), right.scale().into(), (*scale).into());
@@ -142,13 +148,13 @@ fn each(
 }
 
 fn decimals(column: &ArrayRef) -> Result<Decimal128Array> {
-    let (precision, scale) = shape(column.data_type()).unwrap_or((MOST_DIGITS, 0));
+    let (precision, scale) = precision_and_scale(column.data_type()).unwrap_or((MAX_PRECISION, 0));
     let column = arrow::compute::cast(column, &decimal((precision, scale)))?;
     Ok(column.as_primitive::<Decimal128Type>().clone())
 }
 
 /// Divides, rounding half away from zero.
-fn rounded(value: i256, divisor: i256) -> Option<i256> {
+fn divide_half_up(value: i256, divisor: i256) -> Option<i256> {
     let (quotient, remainder) = (value.checked_div(divisor)?, value.checked_rem(divisor)?);
     let twice = remainder.wrapping_abs().checked_mul(i256::from_i128(2))?;
     if twice < divisor.wrapping_abs() {
@@ -163,7 +169,7 @@ fn power_of_ten(digits: i32) -> Option<i256> {
 }
 
 /// Returns the precision and scale of a decimal or integer type.
-fn shape(data_type: &DataType) -> Option<(i32, i32)> {
+fn precision_and_scale(data_type: &DataType) -> Option<(i32, i32)> {
     Some(match data_type {
         DataType::Decimal32(precision, scale)
         | DataType::Decimal64(precision, scale)
@@ -177,9 +183,9 @@ fn shape(data_type: &DataType) -> Option<(i32, i32)> {
     })
 }
 
-fn shapes(types: &[DataType]) -> Result<((i32, i32), (i32, i32))> {
+fn operand_precisions(types: &[DataType]) -> Result<((i32, i32), (i32, i32))> {
     match types {
-        [left, right] => match (shape(left), shape(right)) {
+        [left, right] => match (precision_and_scale(left), precision_and_scale(right)) {
             (Some(left), Some(right)) => Ok((left, right)),
             _ => plan_err!("{left} and {right} are not decimals"),
         },
@@ -188,12 +194,12 @@ fn shapes(types: &[DataType]) -> Result<((i32, i32), (i32, i32))> {
 }
 
 /// Caps the precision at 38 by reducing the scale, but not below 6.
-fn adjusted(precision: i32, scale: i32) -> (i32, i32) {
-    if precision <= MOST_DIGITS {
+fn cap_precision(precision: i32, scale: i32) -> (i32, i32) {
+    if precision <= MAX_PRECISION {
         return (precision, scale);
     }
-    let kept = FEWEST_DIGITS_AFTER_POINT.min(scale);
-    (MOST_DIGITS, (MOST_DIGITS - (precision - scale)).max(kept))
+    let kept = MIN_SCALE.min(scale);
+    (MAX_PRECISION, (MAX_PRECISION - (precision - scale)).max(kept))
 }
 
 fn decimal((precision, scale): (i32, i32)) -> DataType {

@@ -131,7 +131,7 @@ impl Charset {
             "UTF-16BE" => Charset::Utf16Be,
             _ => {
                 return exec_err!(
-                    "unknown character set `{name}`; known are US-ASCII, ISO-8859-1, UTF-8, UTF-16, UTF-16LE, UTF-16BE"
+                    "unknown character set `{name}`; use one of US-ASCII, ISO-8859-1, UTF-8, UTF-16, UTF-16LE, UTF-16BE"
                 );
             }
         })

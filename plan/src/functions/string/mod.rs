@@ -5,11 +5,11 @@ mod edit;
 mod inet;
 mod pad;
 mod position;
+mod predicate;
 mod printf;
 pub mod regexp;
 mod split;
 mod substring;
-mod test;
 mod url;
 
 use arrow::datatypes::DataType;
@@ -27,52 +27,52 @@ pub fn reused() -> Vec<Reused> {
         Reused::new(
             "char_length",
             "CHAR_LENGTH(string)",
-            "Number of characters.",
+            "The number of characters.",
             unicode::character_length(),
         ),
         Reused::new(
             "character_length",
             "CHARACTER_LENGTH(string)",
-            "Number of characters.",
+            "The number of characters.",
             unicode::character_length(),
         ),
-        Reused::new("upper", "UPPER(string)", "In upper case.", df::upper()),
-        Reused::new("lower", "LOWER(string)", "In lower case.", df::lower()),
+        Reused::new("upper", "UPPER(string)", "The string in upper case.", df::upper()),
+        Reused::new("lower", "LOWER(string)", "The string in lower case.", df::lower()),
         Reused::new(
             "trim",
             "TRIM([BOTH | LEADING | TRAILING] [chars FROM] string)",
-            "Without the characters `chars` (space) at its ends.",
+            "Removes the characters in `chars` (default: space) from one or both ends.",
             df::btrim(),
         ),
         Reused::new(
             "btrim",
             "BTRIM(string [, chars])",
-            "Without the characters `chars` (space) at both ends.",
+            "Removes the characters in `chars` (default: space) from both ends.",
             df::btrim(),
         ),
         Reused::new(
             "ltrim",
             "LTRIM(string [, chars])",
-            "Without the characters `chars` (space) at its start.",
+            "Removes the characters in `chars` (default: space) from the start.",
             df::ltrim(),
         ),
         Reused::new(
             "rtrim",
             "RTRIM(string [, chars])",
-            "Without the characters `chars` (space) at its end.",
+            "Removes the characters in `chars` (default: space) from the end.",
             df::rtrim(),
         ),
-        Reused::new("reverse", "REVERSE(string)", "Backwards.", unicode::reverse()),
+        Reused::new("reverse", "REVERSE(string)", "The characters in reverse order.", unicode::reverse()),
         Reused::new(
             "startswith",
             "STARTSWITH(string, prefix)",
-            "Whether it starts with `prefix`.",
+            "Whether the string starts with `prefix`.",
             df::starts_with(),
         ),
         Reused::new(
             "endswith",
             "ENDSWITH(string, suffix)",
-            "Whether it ends with `suffix`.",
+            "Whether the string ends with `suffix`.",
             df::ends_with(),
         ),
         Reused::new("uuid", "UUID()", "A new random UUID for each row.", df::uuid()),
@@ -89,7 +89,7 @@ fn texts() -> Vec<Builtin> {
         Builtin::new(
             "substring",
             "SUBSTRING(string, start [, length]), SUBSTRING(string FROM start [FOR length])",
-            "The part from character `start` (from 1; negative: from the end). NULL if `length` is negative.",
+            "The part from the 1-based `start` (from the end if negative). NULL if `length` is negative.",
             substring::substring,
         )
         .also(&["substr"])
@@ -101,30 +101,30 @@ fn texts() -> Vec<Builtin> {
         Builtin::new(
             "overlay",
             "OVERLAY(string PLACING replacement FROM start [FOR length])",
-            "With the `length` characters from `start` replaced.",
+            "Replaces `length` characters, beginning at `start`, with `replacement`.",
             substring::overlay,
         )
         .takes_at_least(3, &[Text, Text, Integer, Integer]),
-        Builtin::new("repeat", "REPEAT(string, n)", "The string `n` times.", pad::repeat)
+        Builtin::new("repeat", "REPEAT(string, n)", "The string repeated `n` times.", pad::repeat)
             .takes(&[Text, Integer]),
         Builtin::new(
             "lpad",
             "LPAD(string, length, pad)",
-            "Filled from the left, or cut, to `length` characters.",
+            "Pads the string on the left, or truncates it, to `length` characters.",
             pad::lpad,
         )
         .takes(&[Text, Integer, Text]),
         Builtin::new(
             "rpad",
             "RPAD(string, length, pad)",
-            "Filled to the right, or cut, to `length` characters.",
+            "Pads the string on the right, or truncates it, to `length` characters.",
             pad::rpad,
         )
         .takes(&[Text, Integer, Text]),
         Builtin::new(
             "translate",
             "TRANSLATE(string, from, to)",
-            "Each character of `from` becomes the one at its place in `to`, or goes.",
+            "Maps each character in `from` to its counterpart in `to`, or removes it if it has none.",
             edit::translate,
         )
         .also(&["translate3"])
@@ -132,30 +132,35 @@ fn texts() -> Vec<Builtin> {
         Builtin::new(
             "initcap",
             "INITCAP(string)",
-            "Each word (ASCII letters and digits) with a capital and then small letters.",
+            "Capitalizes each word (ASCII letters and digits) and lowercases the rest of it.",
             edit::initcap,
         )
         .takes(&[Text]),
         Builtin::new(
             "replace",
             "REPLACE(string, search, replacement)",
-            "With every `search` replaced.",
+            "Replaces every occurrence of `search`.",
             edit::replace,
         )
         .takes(&[Text, Text, Text]),
-        Builtin::new("concat", "CONCAT(string, ...)", "All joined; NULL if one is.", edit::concat)
-            .takes_many(&[Text]),
+        Builtin::new(
+            "concat",
+            "CONCAT(string, ...)",
+            "Concatenates the strings. NULL if any argument is NULL.",
+            edit::concat,
+        )
+        .takes_many(&[Text]),
         Builtin::new(
             "concat_ws",
             "CONCAT_WS(separator, string, ...)",
-            "All that are not NULL, joined by `separator`.",
+            "Joins the strings with `separator`, skipping NULLs.",
             edit::concat_ws,
         )
         .takes_many(&[Text, Text]),
         Builtin::new(
             "printf",
             "PRINTF(format, value, ...)",
-            "The values, written as `format` says (Java's `Formatter`).",
+            "Formats the values with a Java `Formatter` format string.",
             printf::printf,
         )
         .takes_many(&[Text, Any]),
@@ -164,27 +169,27 @@ fn texts() -> Vec<Builtin> {
 
 fn positions() -> Vec<Builtin> {
     vec![
-        Builtin::new("position", "POSITION(search IN string)", "Place of the first `search`, from 1; 0 if there is none.", position::locate)
+        Builtin::new("position", "POSITION(search IN string)", "The 1-based position of the first `search`, or 0 if not found.", position::locate)
             .takes(&[Text, Text])
             .returns(DataType::Int32),
-        Builtin::new("locate", "LOCATE(search, string [, start])", "Place of the first `search` from character `start` on; 0 if there is none.", position::locate)
+        Builtin::new("locate", "LOCATE(search, string [, start])", "The position of the first `search` at or after `start`, or 0 if not found.", position::locate)
             .takes_at_least(2, &[Text, Text, Integer])
             .returns(DataType::Int32),
         Builtin::new(
             "instr",
             "INSTR(string, search [, start [, nth]])",
-            "Place of the `nth` occurrence from `start` on (negative: backwards from the end); 0 if there is none.",
+            "The position of the `nth` match from `start`, or 0. A negative `start` searches backwards from the end.",
             position::instr,
         )
         .takes_at_least(2, &[Text, Text, Integer, Integer])
         .returns(DataType::Int32),
-        Builtin::new("is_alpha", "IS_ALPHA(string)", "Whether it has characters and all are letters.", test::is_alpha)
+        Builtin::new("is_alpha", "IS_ALPHA(string)", "Whether the string is non-empty and contains only letters.", predicate::is_alpha)
             .takes(&[Any])
             .returns(DataType::Boolean),
-        Builtin::new("is_digit", "IS_DIGIT(string)", "Whether it has characters and all are digits.", test::is_digit)
+        Builtin::new("is_digit", "IS_DIGIT(string)", "Whether the string is non-empty and contains only digits.", predicate::is_digit)
             .takes(&[Any])
             .returns(DataType::Boolean),
-        Builtin::new("is_decimal", "IS_DECIMAL(string)", "Whether it is written as a number.", test::is_decimal)
+        Builtin::new("is_decimal", "IS_DECIMAL(string)", "Whether the string is a valid number.", predicate::is_decimal)
             .takes(&[Any])
             .returns(DataType::Boolean),
     ]
@@ -195,21 +200,21 @@ fn regular_expressions() -> Vec<Builtin> {
         Builtin::new(
             "regexp_replace",
             "REGEXP_REPLACE(string, regex, replacement)",
-            "With every match replaced by the literal `replacement`.",
+            "Replaces every match with `replacement`, which is taken literally.",
             regexp::replace,
         )
         .takes(&[Text, Text, Text]),
         Builtin::new(
             "regexp_extract",
             "REGEXP_EXTRACT(string, regex [, group])",
-            "Group `group` (0: all) of the first match; NULL without one.",
+            "A capture group of the first match (default: 0, the whole match). NULL if nothing matches.",
             regexp::extract,
         )
         .takes_at_least(2, &[Text, Text, Integer]),
         Builtin::new(
             "regexp_extract_all",
             "REGEXP_EXTRACT_ALL(string, regex [, group])",
-            "Group `group` (1) of every match.",
+            "An array with one capture group (default: 1) of every match.",
             regexp::extract_all,
         )
         .takes_at_least(2, &[Text, Text, Integer])
@@ -217,18 +222,18 @@ fn regular_expressions() -> Vec<Builtin> {
         Builtin::new(
             "regexp",
             "REGEXP(string, regex)",
-            "Whether a part of the string matches.",
+            "Whether any part of the string matches the regex.",
             regexp::matches,
         )
         .takes(&[Text, Text])
         .returns(DataType::Boolean),
-        Builtin::new("regexp_count", "REGEXP_COUNT(string, regex)", "Number of matches.", regexp::count)
+        Builtin::new("regexp_count", "REGEXP_COUNT(string, regex)", "The number of matches.", regexp::count)
             .takes(&[Text, Text])
             .returns(DataType::Int32),
         Builtin::new(
             "regexp_instr",
             "REGEXP_INSTR(string, regex)",
-            "Place of the first match, from 1; 0 without one.",
+            "The 1-based position of the first match, or 0 if nothing matches.",
             regexp::instr,
         )
         .takes(&[Text, Text])
@@ -236,7 +241,7 @@ fn regular_expressions() -> Vec<Builtin> {
         Builtin::new(
             "regexp_substr",
             "REGEXP_SUBSTR(string, regex)",
-            "The first match; NULL without one.",
+            "The first match, or NULL if nothing matches.",
             regexp::substr,
         )
         .takes(&[Text, Text]),
@@ -249,14 +254,14 @@ fn lists() -> Vec<Builtin> {
         Builtin::new(
             "split_index",
             "SPLIT_INDEX(string, delimiter, index)",
-            "Part `index`, from 0; NULL outside. A number as delimiter is a character's code.",
+            "The part at the 0-based `index`, or NULL. An integer delimiter is a character code.",
             split::split_index,
         )
         .takes(&[Text, Any, Integer]),
         Builtin::new(
             "split",
             "SPLIT(string, delimiter)",
-            "The parts; single characters if the delimiter is empty.",
+            "Splits the string into an array. An empty delimiter splits it into characters.",
             split::split,
         )
         .takes(&[Text, Text])
@@ -264,7 +269,7 @@ fn lists() -> Vec<Builtin> {
         Builtin::new(
             "str_to_map",
             "STR_TO_MAP(string [, pairs, key_value])",
-            "A map of its pairs; the delimiters (`,` and `=`) are regular expressions.",
+            "Parses key-value pairs into a map. The delimiters (default: `,` and `=`) are regexes.",
             split::str_to_map,
         )
         .takes_at_least(1, &[Text, Text, Text])
@@ -272,28 +277,28 @@ fn lists() -> Vec<Builtin> {
         Builtin::new(
             "elt",
             "ELT(index, value, ...)",
-            "The value at `index`, from 1; NULL outside.",
+            "The value at the 1-based `index`, or NULL if it is out of range.",
             split::elt,
         )
         .takes_many(&[Integer, Text]),
         Builtin::new(
             "parse_url",
             "PARSE_URL(url, part [, key])",
-            "HOST, PATH, QUERY, REF, PROTOCOL, AUTHORITY, FILE or USERINFO, or the value of a QUERY key.",
+            "The HOST, PATH, QUERY, REF, PROTOCOL, AUTHORITY, FILE or USERINFO, or a QUERY key's value.",
             url::parse_url,
         )
         .takes_at_least(2, &[Text, Text, Text]),
         Builtin::new(
             "url_encode",
             "URL_ENCODE(string)",
-            "As `application/x-www-form-urlencoded`, in UTF-8.",
+            "Encodes the string as `application/x-www-form-urlencoded`, using UTF-8.",
             url::encode,
         )
         .takes(&[Text]),
         Builtin::new(
             "url_decode",
             "URL_DECODE(string)",
-            "From `application/x-www-form-urlencoded`; NULL if malformed.",
+            "Decodes `application/x-www-form-urlencoded` text. NULL if it is malformed.",
             url::decode,
         )
         .takes(&[Text]),
@@ -305,7 +310,7 @@ fn encodings() -> Vec<Builtin> {
         Builtin::new(
             "inet_aton",
             "INET_ATON(address)",
-            "An IPv4 address as a number; NULL if it is none.",
+            "Converts an IPv4 address to an integer. NULL if the address is invalid.",
             inet::to_number,
         )
         .takes(&[Text])
@@ -313,17 +318,18 @@ fn encodings() -> Vec<Builtin> {
         Builtin::new(
             "inet_ntoa",
             "INET_NTOA(number)",
-            "A number as an IPv4 address; NULL outside 32 bits.",
+            "Converts an integer to an IPv4 address. NULL unless it is an unsigned 32-bit value.",
             inet::to_address,
         )
         .takes(&[Integer]),
-        Builtin::new("to_base64", "TO_BASE64(string)", "In Base64.", bytes::to_base64).takes(&[TextOrBytes]),
-        Builtin::new("from_base64", "FROM_BASE64(string)", "Decoded from Base64.", bytes::from_base64)
+        Builtin::new("to_base64", "TO_BASE64(string)", "Encodes the string as Base64.", bytes::to_base64)
+            .takes(&[TextOrBytes]),
+        Builtin::new("from_base64", "FROM_BASE64(string)", "Decodes a Base64 string.", bytes::from_base64)
             .takes(&[Text]),
         Builtin::new(
             "ascii",
             "ASCII(string)",
-            "The first byte, as a signed number; 0 if empty.",
+            "The first byte of the string as a signed integer, or 0 for an empty string.",
             bytes::ascii,
         )
         .takes(&[Text])
@@ -331,14 +337,14 @@ fn encodings() -> Vec<Builtin> {
         Builtin::new(
             "chr",
             "CHR(integer)",
-            "The character with this code, modulo 256; empty if negative.",
+            "The character with this code modulo 256, or an empty string if the code is negative.",
             bytes::chr,
         )
         .takes(&[Integer]),
         Builtin::new(
             "encode",
             "ENCODE(string, charset)",
-            "Bytes in US-ASCII, ISO-8859-1, UTF-8, UTF-16BE, UTF-16LE or UTF-16.",
+            "Encodes the string as US-ASCII, ISO-8859-1, UTF-8, UTF-16BE, UTF-16LE or UTF-16.",
             bytes::encode,
         )
         .takes(&[Text, Text])
@@ -346,15 +352,26 @@ fn encodings() -> Vec<Builtin> {
         Builtin::new(
             "decode",
             "DECODE(binary, charset)",
-            "Text from bytes in such a character set.",
+            "Decodes bytes into a string. Supports the same character sets as ENCODE.",
             bytes::decode,
         )
         .takes(&[Bytes, Text]),
-        Builtin::new("bin", "BIN(integer)", "In binary.", bytes::bin).takes(&[Integer]),
-        Builtin::new("hex", "HEX(integer | string)", "In hexadecimal, upper case.", bytes::hex)
-            .takes_checked(bytes::hex_argument),
-        Builtin::new("unhex", "UNHEX(string)", "Bytes from hexadecimal; NULL if malformed.", bytes::unhex)
-            .takes(&[Text])
-            .returns(DataType::Binary),
+        Builtin::new("bin", "BIN(integer)", "The integer as a string of binary digits.", bytes::bin)
+            .takes(&[Integer]),
+        Builtin::new(
+            "hex",
+            "HEX(integer | string)",
+            "The integer, or the bytes of the string, in upper-case hexadecimal.",
+            bytes::hex,
+        )
+        .takes_checked(bytes::hex_argument),
+        Builtin::new(
+            "unhex",
+            "UNHEX(string)",
+            "Decodes a hexadecimal string into bytes. NULL if it is malformed.",
+            bytes::unhex,
+        )
+        .takes(&[Text])
+        .returns(DataType::Binary),
     ]
 }

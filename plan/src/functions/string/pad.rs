@@ -23,24 +23,24 @@ pub fn repeat(call: &Call) -> Result<ArrayRef> {
 
 /// Implements the SQL function `LPAD(string, length, pad)`.
 pub fn lpad(call: &Call) -> Result<ArrayRef> {
-    pad(call, |text, filling, out| {
-        out.extend(filling);
+    pad(call, |text, padding, out| {
+        out.extend(padding);
         out.push_str(text);
     })
 }
 
 /// Implements the SQL function `RPAD(string, length, pad)`.
 pub fn rpad(call: &Call) -> Result<ArrayRef> {
-    pad(call, |text, filling, out| {
+    pad(call, |text, padding, out| {
         out.push_str(text);
-        out.extend(filling);
+        out.extend(padding);
     })
 }
 
 /// Pads or truncates each string. Returns NULL if the length is negative or the padding is empty.
 fn pad(
     call: &Call,
-    place: fn(&str, std::iter::Take<std::iter::Cycle<std::str::Chars>>, &mut String),
+    write: fn(&str, std::iter::Take<std::iter::Cycle<std::str::Chars>>, &mut String),
 ) -> Result<ArrayRef> {
     let (text, length, pad) = (call.text(0)?, call.integers(1)?, call.text(2)?);
     texts(call.rows, |row, out| {
@@ -50,7 +50,7 @@ fn pad(
         let Some(length) = usize::try_from(length).ok().filter(|_| !pad.is_empty()) else { return Ok(None) };
         check_length("LPAD or RPAD", length)?;
         match length.checked_sub(text.chars().count()) {
-            Some(missing) => place(text, pad.chars().cycle().take(missing), out),
+            Some(missing) => write(text, pad.chars().cycle().take(missing), out),
             None => out.extend(text.chars().take(length)),
         }
         Ok(Some(()))

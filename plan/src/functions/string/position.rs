@@ -31,7 +31,7 @@ pub fn instr(call: &Call) -> Result<ArrayRef> {
             return Ok(None);
         };
         if nth <= 0 {
-            return exec_err!("INSTR looks for occurrence {nth}; the first one is 1");
+            return exec_err!("the occurrence number of INSTR must be at least 1, not {nth}");
         }
         Ok(Some(match start {
             0 => 0,
@@ -54,7 +54,7 @@ fn forwards(text: &str, search: &str, start: i64, nth: i64) -> i32 {
             return 0;
         }
     }
-    text[from..].find(search).map_or(0, |found| place(text, from + found))
+    text[from..].find(search).map_or(0, |found| char_position(text, from + found))
 }
 
 fn backwards(text: &str, search: &str, start_from_end: u64, nth: i64) -> i32 {
@@ -62,9 +62,9 @@ fn backwards(text: &str, search: &str, start_from_end: u64, nth: i64) -> i32 {
     let Some(last) = (starts.len() as u64).checked_sub(start_from_end) else { return 0 };
     let candidates = starts[..=last as usize].iter().rev();
     let mut found = candidates.filter(|&&offset| text[offset..].starts_with(search));
-    found.nth(nth as usize - 1).map_or(0, |&offset| place(text, offset))
+    found.nth(nth as usize - 1).map_or(0, |&offset| char_position(text, offset))
 }
 
-fn place(text: &str, offset: usize) -> i32 {
+fn char_position(text: &str, offset: usize) -> i32 {
     text[..offset].chars().count() as i32 + 1
 }

@@ -28,7 +28,7 @@ pub fn printf(call: &Call) -> Result<ArrayRef> {
 /// An argument column cast to strings and, if its type allows, to integers or doubles.
 struct Values {
     text: ArrayRef,
-    whole: Option<ArrayRef>,
+    integer: Option<ArrayRef>,
     real: Option<ArrayRef>,
 }
 
@@ -38,7 +38,7 @@ impl Values {
         let cast = |to| arrow::compute::cast(column, &to);
         Ok(Values {
             text: cast(DataType::Utf8View)?,
-            whole: given.is_integer().then(|| cast(DataType::Int64)).transpose()?,
+            integer: given.is_integer().then(|| cast(DataType::Int64)).transpose()?,
             real: (given.is_floating() || given.is_decimal()).then(|| cast(DataType::Float64)).transpose()?,
         })
     }
@@ -106,16 +106,16 @@ fn write_format(format: &str, values: &[Values], row: usize, out: &mut String) -
 impl Directive {
     fn write(&self, conversion: char, value: &Values, row: usize, out: &mut String) -> Option<()> {
         let mut text = String::new();
-        let whole = || as_int64_array(value.whole.as_ref()?).ok().map(|column| column.value(row));
+        let integer = || as_int64_array(value.integer.as_ref()?).ok().map(|column| column.value(row));
         let real = || as_float64_array(value.real.as_ref()?).ok().map(|column| column.value(row));
         match conversion {
             's' | 'S' => text.extend(value.text(row)?.chars().take(self.precision.unwrap_or(usize::MAX))),
             'b' | 'B' => text.push_str(if value.is_null(row) { "false" } else { value.text(row)? }),
             _ if value.is_null(row) => text.push_str("null"),
-            'd' => self.write_whole(whole()?, &mut text),
-            'x' | 'X' => write!(text, "{:x}", whole()?).ok()?,
-            'o' => write!(text, "{:o}", whole()?).ok()?,
-            'c' => text.push(char::from_u32(u32::try_from(whole()?).ok()?)?),
+            'd' => self.write_integer(integer()?, &mut text),
+            'x' | 'X' => write!(text, "{:x}", integer()?).ok()?,
+            'o' => write!(text, "{:o}", integer()?).ok()?,
+            'c' => text.push(char::from_u32(u32::try_from(integer()?).ok()?)?),
             'f' => self.write_signed(
                 real()?,
                 format!("{:.*}", self.precision.unwrap_or(6), real()?.abs()),
@@ -133,7 +133,7 @@ impl Directive {
         Some(())
     }
 
-    fn write_whole(&self, value: i64, text: &mut String) {
+    fn write_integer(&self, value: i64, text: &mut String) {
         let digits = value.unsigned_abs().to_string();
         let sign = if value < 0 {
             "-"
@@ -156,8 +156,8 @@ impl Directive {
         };
         text.push_str(sign);
         match digits.split_once('.') {
-            Some((whole, fraction)) if self.group => {
-                text.push_str(&grouped(whole));
+            Some((integer, fraction)) if self.group => {
+                text.push_str(&grouped(integer));
                 text.push('.');
                 text.push_str(fraction);
             }

@@ -127,7 +127,7 @@ pub fn str_to_map(call: &Call) -> Result<ArrayRef> {
 pub fn elt(call: &Call) -> Result<ArrayRef> {
     let (index, values) = (call.integers(0)?, call.texts(1)?);
     slices(call.rows, |row| {
-        let place = index.get(row).and_then(|index| usize::try_from(index.checked_sub(1)?).ok());
-        Ok(place.and_then(|place| values.get(place)).and_then(|value| value.get(row)))
+        let offset = index.get(row).and_then(|index| usize::try_from(index.checked_sub(1)?).ok());
+        Ok(offset.and_then(|offset| values.get(offset)).and_then(|value| value.get(row)))
     })
 }

@@ -14,7 +14,7 @@ pub fn rewrite(interval: &mut Interval) {
     interval.leading_precision = None;
     interval.fractional_seconds_precision = None;
     let (Some(first), Some(last)) = (&interval.leading_field, &interval.last_field) else { return };
-    let written = as_text(&interval.value).and_then(|value| write_out(value, first, last));
+    let written = as_text(&interval.value).and_then(|value| expand(value, first, last));
     if let Some(written) = written {
         *interval.value = text(written);
         interval.leading_field = None;
@@ -22,7 +22,7 @@ pub fn rewrite(interval: &mut Interval) {
     }
 }
 
-fn write_out(value: &str, first: &DateTimeField, last: &DateTimeField) -> Option<String> {
+fn expand(value: &str, first: &DateTimeField, last: &DateTimeField) -> Option<String> {
     let unit = |field: &DateTimeField| {
         let name = field.to_string().to_ascii_uppercase();
         UNITS.iter().position(|unit| name.trim_end_matches('S') == *unit)
@@ -48,11 +48,11 @@ mod tests {
     use super::*;
 
     #[test]
-    fn ranges_are_written_out_unit_by_unit() {
-        let day_to_second = write_out("1 02:03:04.5", &DateTimeField::Day, &DateTimeField::Second);
+    fn ranges_are_expanded_unit_by_unit() {
+        let day_to_second = expand("1 02:03:04.5", &DateTimeField::Day, &DateTimeField::Second);
         assert_eq!(day_to_second.as_deref(), Some("1 DAY 02 HOUR 03 MINUTE 04.5 SECOND"));
-        let negative = write_out("-1-2", &DateTimeField::Year, &DateTimeField::Month);
+        let negative = expand("-1-2", &DateTimeField::Year, &DateTimeField::Month);
         assert_eq!(negative.as_deref(), Some("-1 YEAR -2 MONTH"));
-        assert_eq!(write_out("1:2", &DateTimeField::Day, &DateTimeField::Second), None);
+        assert_eq!(expand("1:2", &DateTimeField::Day, &DateTimeField::Second), None);
     }
 }

@@ -20,7 +20,7 @@ pub fn type_number(expr: &mut Expr) {
 }
 
 /// Types the minimum INT and BIGINT literals, which would be out of range without their minus sign.
-pub fn type_smallest(expr: &mut Expr) {
+pub fn type_min_integer(expr: &mut Expr) {
     let Expr::UnaryOp { expr: number, .. } = &*expr else { return };
     let Expr::Value(ValueWithSpan { value: Value::Number(number, _), .. }) = &**number else { return };
     let data_type = match number.as_str() {

@@ -67,7 +67,7 @@ fn between(parser: &mut Parser, value: &Expr) -> Option<Result<Expr, ParserError
         return None;
     }
     (0..2 + usize::from(negated)).for_each(|_| parser.advance_token());
-    Some(ends(parser).map(|(low, high)| {
+    Some(bounds(parser).map(|(low, high)| {
         let from_to = |low: &Expr, high: &Expr| Expr::Between {
             expr: Box::new(value.clone()),
             negated: false,
@@ -88,7 +88,7 @@ fn between(parser: &mut Parser, value: &Expr) -> Option<Result<Expr, ParserError
 }
 
 /// Parses `low AND high`.
-fn ends(parser: &mut Parser) -> Result<(Expr, Expr), ParserError> {
+fn bounds(parser: &mut Parser) -> Result<(Expr, Expr), ParserError> {
     let precedence = GenericDialect.prec_value(Precedence::Between);
     let low = parser.parse_subexpr(precedence)?;
     parser.expect_keyword(Keyword::AND)?;

@@ -30,7 +30,7 @@ impl VisitorMut for Rewriter {
     fn post_visit_expr(&mut self, expr: &mut Expr) -> ControlFlow<()> {
         match expr {
             Expr::Value(_) => literal::type_number(expr),
-            Expr::UnaryOp { op: UnaryOperator::Minus, .. } => literal::type_smallest(expr),
+            Expr::UnaryOp { op: UnaryOperator::Minus, .. } => literal::type_min_integer(expr),
             Expr::TypedString(typed) => {
                 if let Some(timestamp) = literal::timestamp(typed) {
                     *expr = timestamp;
@@ -99,8 +99,8 @@ fn rewrite_function(function: &mut Function) {
     }
     let name = function.name.to_string().to_ascii_uppercase();
     match name.as_str() {
-        "TIMESTAMPADD" | "TIMESTAMPDIFF" => name_the_unit(function),
-        "ROUND" | "TRUNCATE" => bare_digits(function),
+        "TIMESTAMPADD" | "TIMESTAMPDIFF" => quote_unit(function),
+        "ROUND" | "TRUNCATE" => untype_digits(function),
         "UNIX_TIMESTAMP" if has_no_arguments(function) => rename(function, "current_unix_timestamp"),
         _ => {}
     }
@@ -130,21 +130,22 @@ fn as_grouping(function: &Function) -> Option<Expr> {
 /// Turns the unit in `TIMESTAMPADD(DAY, ...)`, which parses as a column, into a string.
 ///
 /// Adding a unit shorter than a day to a DATE returns a TIMESTAMP, so those units use a separate function.
-fn name_the_unit(function: &mut Function) {
+fn quote_unit(function: &mut Function) {
     let FunctionArguments::List(list) = &mut function.args else { return };
     let Some(FunctionArg::Unnamed(FunctionArgExpr::Expr(unit))) = list.args.first_mut() else { return };
     let Expr::Identifier(name) = unit else { return };
     let name = name.value.to_ascii_uppercase();
-    let of_day = ["HOUR", "MINUTE", "SECOND"].iter().any(|unit| name.trim_end_matches('S').ends_with(unit));
+    let is_time_unit =
+        ["HOUR", "MINUTE", "SECOND"].iter().any(|unit| name.trim_end_matches('S').ends_with(unit));
     *unit = text(name);
-    if of_day && function.name.to_string().eq_ignore_ascii_case("TIMESTAMPADD") {
+    if is_time_unit && function.name.to_string().eq_ignore_ascii_case("TIMESTAMPADD") {
         rename(function, "timestampadd_time");
     }
 }
 
 /// Removes the cast around the `digits` argument. The result type of a rounded decimal depends on it, so the
 /// planner must see a literal.
-fn bare_digits(function: &mut Function) {
+fn untype_digits(function: &mut Function) {
     let FunctionArguments::List(list) = &mut function.args else { return };
     match list.args.get_mut(1) {
         Some(FunctionArg::Unnamed(FunctionArgExpr::Expr(Expr::UnaryOp { expr, .. }))) => {

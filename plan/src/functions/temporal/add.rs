@@ -89,7 +89,7 @@ pub fn times(
 ) -> Result<ArrayRef> {
     let unit = match data_type {
         DataType::Time32(unit) | DataType::Time64(unit) => *unit,
-        other => return exec_err!("{other} is no time"),
+        other => return exec_err!("{other} is not a time"),
     };
     let per_second = per_second(unit);
     let counts = (0..rows).map(|row| {

@@ -52,26 +52,26 @@ pub fn functions() -> Vec<QueryTime> {
         value,
         signature: Signature::nullary(Volatility::Stable),
     };
-    let instant = "The time at which the query started, as TIMESTAMP_LTZ(3).";
+    let instant = "The current time as TIMESTAMP_LTZ(3). Fixed at query start in batch mode.";
     vec![
         function("current_timestamp", "CURRENT_TIMESTAMP", instant, Value::Instant),
         function("now", "NOW()", instant, Value::Instant),
         function(
             "localtimestamp",
             "LOCALTIMESTAMP",
-            "The same in the session's zone, as TIMESTAMP(3).",
+            "CURRENT_TIMESTAMP as a TIMESTAMP(3) in the session time zone.",
             Value::LocalTimestamp,
         ),
         function(
             "current_date",
             "CURRENT_DATE",
-            "The date at which the query started, in the session's zone.",
+            "The current date in the session time zone. Fixed at query start in batch mode.",
             Value::LocalDate,
         ),
         function(
             "current_time",
             "CURRENT_TIME",
-            "The time of day at which the query started, in the session's zone.",
+            "The current time of day in the session time zone. Fixed at query start in batch mode.",
             Value::LocalTime,
         ),
         function("localtime", "LOCALTIME", "The same as CURRENT_TIME.", Value::LocalTime),
@@ -86,7 +86,7 @@ pub fn row_functions() -> Vec<Builtin> {
         Builtin::new(
             "current_row_timestamp",
             "CURRENT_ROW_TIMESTAMP()",
-            "The time at which the row is worked on.",
+            "The time at which the row is processed, in both batch and streaming mode.",
             row_timestamp,
         )
         .returns(ltz.clone())
@@ -94,7 +94,7 @@ pub fn row_functions() -> Vec<Builtin> {
         Builtin::new(
             PROCTIME,
             "PROCTIME()",
-            "The time at which the row is worked on. A column that is computed by it can be the time column of windows in a stream.",
+            "The processing time. As a computed column, it is a time attribute for streaming windows.",
             row_timestamp,
         )
         .returns(ltz)
@@ -123,14 +123,14 @@ pub fn for_each_batch(expr: &Expr) -> Option<Expr> {
 #[derive(Debug, Clone, PartialEq, Eq, Hash)]
 pub struct BatchTime {
     name: String,
-    of_query: QueryTime,
+    query_time: QueryTime,
     signature: Signature,
 }
 
 impl BatchTime {
-    fn of(of_query: QueryTime) -> Self {
-        let name = format!("{}_of_batch", of_query.name);
-        Self { name, of_query, signature: Signature::nullary(Volatility::Volatile) }
+    fn of(query_time: QueryTime) -> Self {
+        let name = format!("{}_of_batch", query_time.name);
+        Self { name, query_time, signature: Signature::nullary(Volatility::Volatile) }
     }
 
     /// Converts the definition into a DataFusion scalar function.
@@ -149,12 +149,12 @@ impl ScalarUDFImpl for BatchTime {
     }
 
     fn return_type(&self, arguments: &[DataType]) -> Result<DataType> {
-        self.of_query.return_type(arguments)
+        self.query_time.return_type(arguments)
     }
 
     fn invoke_with_args(&self, args: ScalarFunctionArgs) -> Result<ColumnarValue> {
         let zone = Zone::of_session(&args.config_options);
-        Ok(ColumnarValue::Scalar(self.of_query.at(Utc::now(), zone)))
+        Ok(ColumnarValue::Scalar(self.query_time.at(Utc::now(), zone)))
     }
 }
 
@@ -210,6 +210,6 @@ impl ScalarUDFImpl for QueryTime {
     }
 
     fn invoke_with_args(&self, _args: ScalarFunctionArgs) -> Result<ColumnarValue> {
-        exec_err!("{} is known only while planning", self.name.to_uppercase())
+        exec_err!("{} must be evaluated during planning", self.name.to_uppercase())
     }
 }

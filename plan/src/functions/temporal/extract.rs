@@ -39,25 +39,25 @@ macro_rules! fields {
 }
 
 fields! {
-    year Year "`YEAR(date)`",
-    quarter Quarter "`QUARTER(date)`",
-    month Month "`MONTH(date)`",
-    week Week "`WEEK(date)`",
-    day_of_year DayOfYear "`DAYOFYEAR(date)`",
-    day_of_month Day "`DAYOFMONTH(date)`",
-    day_of_week DayOfWeek "`DAYOFWEEK(date)`",
-    hour Hour "`HOUR(timestamp)`",
-    minute Minute "`MINUTE(timestamp)`",
-    second Second "`SECOND(timestamp)`",
+    year Year "Implements the SQL function `YEAR(date)`.",
+    quarter Quarter "Implements the SQL function `QUARTER(date)`.",
+    month Month "Implements the SQL function `MONTH(date)`.",
+    week Week "Implements the SQL function `WEEK(date)`.",
+    day_of_year DayOfYear "Implements the SQL function `DAYOFYEAR(date)`.",
+    day_of_month Day "Implements the SQL function `DAYOFMONTH(date)`.",
+    day_of_week DayOfWeek "Implements the SQL function `DAYOFWEEK(date)`.",
+    hour Hour "Implements the SQL function `HOUR(timestamp)`.",
+    minute Minute "Implements the SQL function `MINUTE(timestamp)`.",
+    second Second "Implements the SQL function `SECOND(timestamp)`.",
 }
 
 fn field(call: &Call, argument: usize, unit: Unit) -> Result<ArrayRef> {
     let column = call.column(argument)?;
     match column.data_type() {
-        DataType::Interval(_) => return of_interval(&column, unit),
+        DataType::Interval(_) => return interval_field(&column, unit),
         DataType::Null => return Ok(Arc::new(Int64Array::new_null(call.rows))),
         DataType::Date32 | DataType::Timestamp(_, None) => {
-            if let Some(part) = kernel_of(unit) {
+            if let Some(part) = arrow_date_part(unit) {
                 return Ok(arrow::compute::cast(&date_part(&column, part)?, &DataType::Int64)?);
             }
         }
@@ -67,12 +67,12 @@ fn field(call: &Call, argument: usize, unit: Unit) -> Result<ArrayRef> {
     let instants = Moments::of(&column, Zone::UTC)?;
     numbers::<Int64Type>(call.rows, |row| match unit {
         Unit::Epoch => Ok(instants.get(row)?.map(|moment| moment.and_utc().timestamp())),
-        _ => moments.get(row)?.map(|moment| of_moment(moment, unit)).transpose(),
+        _ => moments.get(row)?.map(|moment| moment_field(moment, unit)).transpose(),
     })
 }
 
 /// Returns the field for Arrow's vectorized `date_part` kernel, if that kernel matches Flink for `unit`.
-fn kernel_of(unit: Unit) -> Option<DatePart> {
+fn arrow_date_part(unit: Unit) -> Option<DatePart> {
     Some(match unit {
         Unit::Year => DatePart::Year,
         Unit::Quarter => DatePart::Quarter,
@@ -87,7 +87,7 @@ fn kernel_of(unit: Unit) -> Option<DatePart> {
     })
 }
 
-fn of_moment(moment: NaiveDateTime, unit: Unit) -> Result<i64> {
+fn moment_field(moment: NaiveDateTime, unit: Unit) -> Result<i64> {
     let year = i64::from(moment.year());
     Ok(match unit {
         Unit::Millennium => (year + 999).div_euclid(1000),
@@ -112,7 +112,7 @@ fn of_moment(moment: NaiveDateTime, unit: Unit) -> Result<i64> {
     })
 }
 
-fn of_interval(column: &ArrayRef, unit: Unit) -> Result<ArrayRef> {
+fn interval_field(column: &ArrayRef, unit: Unit) -> Result<ArrayRef> {
     let column = match column.data_type() {
         DataType::Interval(IntervalUnit::YearMonth) => {
             let months = column.as_primitive::<IntervalYearMonthType>();

@@ -16,9 +16,9 @@ use crate::functions::{
 pub fn date_format(call: &Call) -> Result<ArrayRef> {
     let mut patterns = Patterns::new(call.text(1)?);
     let zone = Zone::of_session(call.config);
-    let of_text = call.arguments[0].data_type().is_string();
-    let text = of_text.then(|| call.text(0)).transpose()?;
-    let moments = match of_text {
+    let is_string = call.arguments[0].data_type().is_string();
+    let text = is_string.then(|| call.text(0)).transpose()?;
+    let moments = match is_string {
         true => None,
         false => Some(Moments::of(&call.column(0)?, zone)?),
     };

@@ -67,22 +67,22 @@ impl Parsed {
 #[derive(Debug)]
 pub struct Patterns<'a> {
     sources: Text<'a>,
-    known: Option<(&'a str, Pattern)>,
+    cached: Option<(&'a str, Pattern)>,
 }
 
 impl<'a> Patterns<'a> {
     /// Creates an empty cache for the patterns in `sources`.
     pub fn new(sources: Text<'a>) -> Self {
-        Self { sources, known: None }
+        Self { sources, cached: None }
     }
 
     /// Returns the parsed pattern for `row`, or `None` if it is NULL.
     pub fn get(&mut self, row: usize) -> Result<Option<&Pattern>> {
         let Some(source) = self.sources.get(row) else { return Ok(None) };
-        if self.known.as_ref().is_none_or(|(known, _)| *known != source) {
-            self.known = Some((source, Pattern::parse(source)?));
+        if self.cached.as_ref().is_none_or(|(cached, _)| *cached != source) {
+            self.cached = Some((source, Pattern::parse(source)?));
         }
-        Ok(self.known.as_ref().map(|(_, pattern)| pattern))
+        Ok(self.cached.as_ref().map(|(_, pattern)| pattern))
     }
 }
 
@@ -242,7 +242,7 @@ fn write_zone(
     out: &mut String,
 ) -> Result<()> {
     let Some(zone) = zone else {
-        return exec_err!("a timestamp without a zone has nothing for `{letter}` in a date pattern");
+        return exec_err!("the date pattern letter `{letter}` needs a timestamp with a time zone");
     };
     let instant = zone.instant(local);
     if letter == 'z' || letter == 'V' {
@@ -373,8 +373,8 @@ impl Fields {
     }
 }
 
-fn take_digits<'a>(rest: &mut &'a str, most: usize) -> Option<&'a str> {
-    let count = rest.bytes().take(most).take_while(u8::is_ascii_digit).count();
+fn take_digits<'a>(rest: &mut &'a str, max_digits: usize) -> Option<&'a str> {
+    let count = rest.bytes().take(max_digits).take_while(u8::is_ascii_digit).count();
     let (digits, left) = rest.split_at(count);
     *rest = left;
     (count > 0).then_some(digits)

@@ -25,7 +25,7 @@ pub use clock::{
 
 /// Returns the temporal functions, except those that `clock_functions` returns.
 pub fn functions() -> Vec<Builtin> {
-    [fields(), arithmetic(), texts(), clock::row_functions(), window_borders()].concat()
+    [fields(), arithmetic(), texts(), clock::row_functions(), window_bounds()].concat()
 }
 
 fn fields() -> Vec<Builtin> {
@@ -45,8 +45,8 @@ fn fields() -> Vec<Builtin> {
         field("quarter", "QUARTER(date)", "The quarter, 1 to 4.", extract::quarter),
         field("month", "MONTH(date)", "The month, 1 to 12.", extract::month),
         field("week", "WEEK(date)", "The ISO week, 1 to 53.", extract::week),
-        field("dayofyear", "DAYOFYEAR(date)", "The day of the year, from 1.", extract::day_of_year),
-        field("dayofmonth", "DAYOFMONTH(date)", "The day of the month, from 1.", extract::day_of_month),
+        field("dayofyear", "DAYOFYEAR(date)", "The day of the year, 1 to 366.", extract::day_of_year),
+        field("dayofmonth", "DAYOFMONTH(date)", "The day of the month, 1 to 31.", extract::day_of_month),
         field("dayofweek", "DAYOFWEEK(date)", "The day of the week; Sunday is 1.", extract::day_of_week),
         field("hour", "HOUR(timestamp)", "The hour, 0 to 23.", extract::hour),
         field("minute", "MINUTE(timestamp)", "The minute, 0 to 59.", extract::minute),
@@ -58,19 +58,19 @@ fn fields() -> Vec<Builtin> {
 
 /// The internal functions that compute window bounds. All arguments but the first are constants that describe
 /// the window.
-fn window_borders() -> Vec<Builtin> {
+fn window_bounds() -> Vec<Builtin> {
     let millisecond = DataType::Timestamp(TimeUnit::Millisecond, None);
     let list = DataType::new_list(millisecond.clone(), true);
-    let border = |name, kernel, returned: &DataType| {
+    let bound = |name, kernel, returned: &DataType| {
         Builtin::internal(name, kernel)
             .takes(&[Any, Text, Integer, Integer, Integer])
             .returns(returned.clone())
     };
     vec![
-        border("window_last_end", windows::last_end, &millisecond),
-        border("window_ends", windows::ends, &list),
-        border("window_start_of_end", windows::start, &millisecond),
-        border("window_time_of_end", windows::time, &millisecond),
+        bound("window_last_end", windows::last_end, &millisecond),
+        bound("window_ends", windows::ends, &list),
+        bound("window_start_of_end", windows::start, &millisecond),
+        bound("window_time_of_end", windows::time, &millisecond),
     ]
 }
 
@@ -79,7 +79,7 @@ fn arithmetic() -> Vec<Builtin> {
         Builtin::new(
             "timestampadd",
             "TIMESTAMPADD(unit, n, timepoint)",
-            "The timepoint `n` units later.",
+            "Adds `n` units to a date, time or timestamp.",
             add::timestampadd,
         )
         .takes(&[Text, Integer, Any])
@@ -90,7 +90,7 @@ fn arithmetic() -> Vec<Builtin> {
         Builtin::new(
             "timestampdiff",
             "TIMESTAMPDIFF(unit, from, to)",
-            "Whole units between two timepoints.",
+            "The number of complete units between `from` and `to`.",
             difference::timestampdiff,
         )
         .takes(&[Text, Any, Any])
@@ -106,30 +106,30 @@ fn arithmetic() -> Vec<Builtin> {
 fn texts() -> Vec<Builtin> {
     let ltz = || DataType::Timestamp(TimeUnit::Millisecond, Some("UTC".into()));
     vec![
-        Builtin::new("date_format", "DATE_FORMAT(timestamp | string, pattern)", "Written by a Java `DateTimeFormatter` pattern.", format::date_format)
+        Builtin::new("date_format", "DATE_FORMAT(timestamp | string, pattern)", "Formats a timestamp with a Java `DateTimeFormatter` pattern.", format::date_format)
             .takes(&[Any, Text]),
-        Builtin::new("from_unixtime", "FROM_UNIXTIME(seconds [, pattern])", "Seconds since 1970 as text in the session's zone.", format::from_unixtime)
+        Builtin::new("from_unixtime", "FROM_UNIXTIME(seconds [, pattern])", "Formats epoch seconds as a string in the session time zone.", format::from_unixtime)
             .takes_at_least(1, &[Integer, Text]),
-        Builtin::new("convert_tz", "CONVERT_TZ(string, from_zone, to_zone)", "A `yyyy-MM-dd HH:mm:ss` time of one zone in another.", format::convert_tz)
+        Builtin::new("convert_tz", "CONVERT_TZ(string, from_zone, to_zone)", "Converts a `yyyy-MM-dd HH:mm:ss` string from one time zone to another.", format::convert_tz)
             .takes(&[Text, Text, Text]),
         Builtin::new(
             "unix_timestamp",
             "UNIX_TIMESTAMP([string [, pattern]])",
-            "Seconds since 1970: now, or of a time in the session's zone; -9223372036854775808 if it cannot be read.",
+            "The current time, or a string in the session time zone, as epoch seconds. -9223372036854775808 if the string is invalid.",
             parse::unix_timestamp,
         )
         .takes_at_least(1, &[Text, Text])
         .returns(DataType::Int64),
-        Builtin::new("to_date", "TO_DATE(string [, pattern])", "A date; NULL if it cannot be read.", parse::to_date)
+        Builtin::new("to_date", "TO_DATE(string [, pattern])", "Parses a DATE. NULL if the string is invalid.", parse::to_date)
             .takes_at_least(1, &[Text, Text])
             .returns(DataType::Date32),
-        Builtin::new("to_timestamp", "TO_TIMESTAMP(string [, pattern])", "A TIMESTAMP(3); NULL if it cannot be read.", parse::to_timestamp)
+        Builtin::new("to_timestamp", "TO_TIMESTAMP(string [, pattern])", "Parses a TIMESTAMP(3). NULL if the string is invalid.", parse::to_timestamp)
             .takes_at_least(1, &[Text, Text])
             .returns(DataType::Timestamp(TimeUnit::Millisecond, None)),
         Builtin::new(
             "to_timestamp_ltz",
             "TO_TIMESTAMP_LTZ(number [, 0 | 3]), TO_TIMESTAMP_LTZ(string [, pattern [, zone]])",
-            "An instant from seconds (0) or milliseconds (3) since 1970, or from text (in UTC unless a zone is given).",
+            "Converts epoch seconds (0), epoch milliseconds (3) or a string to TIMESTAMP_LTZ(3). `zone` defaults to UTC.",
             parse::to_timestamp_ltz,
         )
         .takes_checked(parse::to_timestamp_ltz_arguments)

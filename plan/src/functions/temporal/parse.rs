@@ -64,19 +64,19 @@ pub fn to_timestamp_ltz(call: &Call) -> Result<ArrayRef> {
         return text_to_timestamp_ltz(call);
     }
     let counts = arrow::compute::cast(&call.column(0)?, &DataType::Float64)?;
-    let whole = arrow::compute::cast(&call.column(0)?, &DataType::Int64)?;
-    let (counts, whole) =
-        (counts.as_primitive::<arrow::datatypes::Float64Type>(), whole.as_primitive::<Int64Type>());
-    let is_whole = call.arguments[0].data_type().is_integer();
+    let integers = arrow::compute::cast(&call.column(0)?, &DataType::Int64)?;
+    let (counts, integers) =
+        (counts.as_primitive::<arrow::datatypes::Float64Type>(), integers.as_primitive::<Int64Type>());
+    let is_integer = call.arguments[0].data_type().is_integer();
     let precision = call.has(1).then(|| call.integers(1)).transpose()?;
     let millis = (0..call.rows).map(|row| {
         let precision = precision.as_ref().map_or(Some(3), |precision| precision.get(row));
         let (Some(precision), true) = (precision, arrow::array::Array::is_valid(counts, row)) else {
             return Ok(None);
         };
-        match (precision, is_whole) {
-            (0, true) => Ok(whole.value(row).checked_mul(1000)),
-            (3, true) => Ok(Some(whole.value(row))),
+        match (precision, is_integer) {
+            (0, true) => Ok(integers.value(row).checked_mul(1000)),
+            (3, true) => Ok(Some(integers.value(row))),
             (0, false) => Ok(Some((counts.value(row) * 1000.0) as i64)),
             (3, false) => Ok(Some(counts.value(row) as i64)),
             _ => exec_err!(

@@ -53,7 +53,7 @@ impl Unit {
             "EPOCH" => Unit::Epoch,
             _ => {
                 return exec_err!(
-                    "`{name}` is no unit of time; common ones are SECOND, MINUTE, HOUR, DAY, WEEK, MONTH, YEAR"
+                    "`{name}` is not a unit of time; common ones are SECOND, MINUTE, HOUR, DAY, WEEK, MONTH, YEAR"
                 );
             }
         })

@@ -18,7 +18,7 @@ use crate::{
 
 /// Reads the window definition from the constant arguments after the first.
 fn panes(call: &Call) -> Result<Panes> {
-    let missing = || exec_datafusion_err!("windows are described by a shape and three numbers");
+    let missing = || exec_datafusion_err!("expected a window shape and three numbers as arguments");
     let shape = call.text(1)?.get(0).ok_or_else(missing)?;
     let number = |at| -> Result<i64> { call.integers(at)?.get(0).ok_or_else(missing) };
     let (first_ms, second_ms, offset_ms) = (number(2)?, number(3)?, number(4)?);
@@ -34,18 +34,18 @@ fn panes(call: &Call) -> Result<Panes> {
 /// Maps each timestamp to the end of the last window that contains it.
 pub fn last_end(call: &Call) -> Result<ArrayRef> {
     let panes = panes(call)?;
-    each(call, |time| panes.last_window_end(panes.pane_start(time)))
+    map_times(call, |time| panes.last_window_end(panes.pane_start(time)))
 }
 
 /// Maps each window end to the start of that window.
 pub fn start(call: &Call) -> Result<ArrayRef> {
     let panes = panes(call)?;
-    each(call, |end| Some(panes.window_start(end)))
+    map_times(call, |end| Some(panes.window_start(end)))
 }
 
 /// Maps each window end to `window_time`, the last millisecond of that window.
 pub fn time(call: &Call) -> Result<ArrayRef> {
-    each(call, |end| end.checked_sub(1))
+    map_times(call, |end| end.checked_sub(1))
 }
 
 /// Maps each timestamp to an array with the ends of all windows that contain it.
@@ -65,7 +65,7 @@ pub fn ends(call: &Call) -> Result<ArrayRef> {
     Ok(Arc::new(lists.finish()))
 }
 
-fn each(call: &Call, value: impl Fn(i64) -> Option<i64>) -> Result<ArrayRef> {
+fn map_times(call: &Call, value: impl Fn(i64) -> Option<i64>) -> Result<ArrayRef> {
     let column = call.column(0)?;
     let values: TimestampMillisecondArray = times(&column)?.iter().map(|time| value(time?)).collect();
     Ok(Arc::new(values))

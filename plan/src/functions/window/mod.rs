@@ -44,19 +44,19 @@ pub fn functions() -> Vec<Ranking> {
         ranking(
             "row_number",
             "ROW_NUMBER() OVER (...)",
-            "The row's number in its partition, from 1.",
+            "The 1-based number of the row in its partition.",
             df::row_number::row_number_udwf(),
         ),
         ranking(
             "rank",
             "RANK() OVER (...)",
-            "One more than there are rows before those equal to this one.",
+            "The rank of the row, with gaps after ties: 1, 1, 3.",
             df::rank::rank_udwf(),
         ),
         ranking(
             "dense_rank",
             "DENSE_RANK() OVER (...)",
-            "One more than there are different rows before.",
+            "The rank of the row, without gaps after ties: 1, 1, 2.",
             df::rank::dense_rank_udwf(),
         ),
         ranking(
@@ -68,25 +68,25 @@ pub fn functions() -> Vec<Ranking> {
         ranking(
             "cume_dist",
             "CUME_DIST() OVER (...)",
-            "The fraction of rows up to this one and those equal to it.",
+            "The fraction of rows that sort before this row or tie with it.",
             df::cume_dist::cume_dist_udwf(),
         ),
         ranking(
             "ntile",
             "NTILE(n) OVER (...)",
-            "The number of the row's part when the partition is cut into `n` parts.",
+            "The row's bucket number when the partition is divided into `n` buckets.",
             df::ntile::ntile_udwf(),
         ),
         ranking(
             "lag",
             "LAG(value [, offset [, default]]) OVER (...)",
-            "The value `offset` (1) rows before.",
+            "The value `offset` rows before this row (default: 1).",
             df::lead_lag::lag_udwf(),
         ),
         ranking(
             "lead",
             "LEAD(value [, offset [, default]]) OVER (...)",
-            "The value `offset` (1) rows after.",
+            "The value `offset` rows after this row (default: 1).",
             df::lead_lag::lead_udwf(),
         ),
     ]

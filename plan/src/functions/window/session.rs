@@ -29,27 +29,27 @@ const TIME: DataType = DataType::Timestamp(TimeUnit::Millisecond, None);
 
 /// Returns both session functions, which only the planner calls.
 pub fn functions() -> [Arc<WindowUDF>; 2] {
-    [(SESSION_START, Border::Start), (SESSION_END, Border::End)].map(|(name, border)| {
+    [(SESSION_START, Bound::Start), (SESSION_END, Bound::End)].map(|(name, bound)| {
         let signature =
             Signature::new(TypeSignature::Exact(vec![TIME, DataType::Int64]), Volatility::Immutable);
-        Arc::new(WindowUDF::new_from_impl(SessionBorder { name, border, signature }))
+        Arc::new(WindowUDF::new_from_impl(SessionBound { name, bound, signature }))
     })
 }
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Hash)]
-enum Border {
+enum Bound {
     Start,
     End,
 }
 
 #[derive(Debug, PartialEq, Eq, Hash)]
-struct SessionBorder {
+struct SessionBound {
     name: &'static str,
-    border: Border,
+    bound: Bound,
     signature: Signature,
 }
 
-impl WindowUDFImpl for SessionBorder {
+impl WindowUDFImpl for SessionBound {
     fn name(&self) -> &str {
         self.name
     }
@@ -62,9 +62,9 @@ impl WindowUDFImpl for SessionBorder {
         let gap = args.input_exprs().get(1).and_then(|gap| gap.downcast_ref::<Literal>());
         match gap.map(Literal::value) {
             Some(ScalarValue::Int64(Some(gap_ms))) => {
-                Ok(Box::new(SessionEvaluator { border: self.border, gap_ms: *gap_ms }))
+                Ok(Box::new(SessionEvaluator { bound: self.bound, gap_ms: *gap_ms }))
             }
-            _ => Err(exec_datafusion_err!("the gap of sessions is a constant")),
+            _ => Err(exec_datafusion_err!("the session gap must be a constant")),
         }
     }
 
@@ -79,7 +79,7 @@ impl WindowUDFImpl for SessionBorder {
 
 #[derive(Debug)]
 struct SessionEvaluator {
-    border: Border,
+    bound: Bound,
     gap_ms: i64,
 }
 
@@ -88,18 +88,18 @@ impl PartitionEvaluator for SessionEvaluator {
         let times = values.first().and_then(|times| times.as_primitive_opt::<TimestampMillisecondType>());
         let times = times.ok_or_else(|| exec_datafusion_err!("sessions need times of type TIMESTAMP(3)"))?;
         let times = times.values();
-        let mut borders = Vec::with_capacity(rows);
+        let mut bounds = Vec::with_capacity(rows);
         let mut first = 0;
         while let Some(start) = times.get(first) {
             let pause = times[first..].windows(2).position(|pair| pair[1] - pair[0] > self.gap_ms);
             let next = pause.map_or(times.len(), |last| first + last + 1);
-            let border = match self.border {
-                Border::Start => *start,
-                Border::End => times[next - 1] + self.gap_ms,
+            let bound = match self.bound {
+                Bound::Start => *start,
+                Bound::End => times[next - 1] + self.gap_ms,
             };
-            borders.resize(next, border);
+            bounds.resize(next, bound);
             first = next;
         }
-        Ok(Arc::new(TimestampMillisecondArray::from(borders)))
+        Ok(Arc::new(TimestampMillisecondArray::from(bounds)))
     }
 }

@@ -67,7 +67,7 @@ impl StatementParser<'_> {
         if self.take(&["NOT", "ENFORCED"]) {
             return Ok(());
         }
-        self.expected("`NOT ENFORCED`: a primary key is a promise about the data, nothing checks it")
+        self.expected("`NOT ENFORCED`: primary keys are assumed to be unique and are not checked")
     }
 
     fn column(&mut self) -> Parsed<TablePart> {
@@ -76,19 +76,23 @@ impl StatementParser<'_> {
         if self.take(&["AS"]) {
             let kind = ColumnKind::Computed { expression: self.expression_text()? };
             let comment = self.comment()?;
-            return self.placed(TableColumn { name, kind, comment }, place, false);
+            return self.with_placement(TableColumn { name, kind, comment }, place, false);
         }
         let sql_type = sql_type::next_type(&mut self.parser)?;
         let mut nullable = !self.take(&["NOT", "NULL"]);
         if self.take(&["METADATA"]) {
             let kind = self.metadata(sql_type, nullable)?;
             let comment = self.comment()?;
-            return self.placed(TableColumn { name, kind, comment }, place, false);
+            return self.with_placement(TableColumn { name, kind, comment }, place, false);
         }
         let attributes = self.attributes()?;
         nullable &= attributes.nullable && !attributes.primary_key;
         let kind = ColumnKind::Physical { sql_type, nullable };
-        self.placed(TableColumn { name, kind, comment: attributes.comment }, place, attributes.primary_key)
+        self.with_placement(
+            TableColumn { name, kind, comment: attributes.comment },
+            place,
+            attributes.primary_key,
+        )
     }
 
     fn metadata(&mut self, sql_type: SqlType, nullable: bool) -> Parsed<ColumnKind> {
@@ -116,7 +120,7 @@ impl StatementParser<'_> {
         }
     }
 
-    fn placed(
+    fn with_placement(
         &mut self,
         column: TableColumn,
         position: thalweg_graph::sql_error::Position,

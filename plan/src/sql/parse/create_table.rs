@@ -40,7 +40,7 @@ impl StatementParser<'_> {
         create.table.options = self.with_options()?;
         self.like_or_as(&mut create)?;
         if replace && create.query.is_none() {
-            return self.expected("`AS` and a query: a table is replaced with its content");
+            return self.expected("`AS` and a query: replacing a table requires its new content");
         }
         Ok(Command::CreateTable(Box::new(create)))
     }
@@ -137,7 +137,7 @@ fn add_part(create: &mut CreateTable, part: TablePart) -> Parsed<()> {
     match part {
         TablePart::Column { column, position, primary_key, .. } => {
             if table.column(&column.name).is_some() {
-                return Err(twice(&format!("column `{}`", column.name), position));
+                return Err(declared_twice(&format!("column `{}`", column.name), position));
             }
             if primary_key {
                 let key = PrimaryKey { name: None, columns: vec![column.name.clone()] };
@@ -163,11 +163,11 @@ fn set_once<T>(
     position: thalweg_graph::sql_error::Position,
 ) -> Parsed<()> {
     if slot.replace(value).is_some() {
-        return Err(twice(what, position));
+        return Err(declared_twice(what, position));
     }
     Ok(())
 }
 
-fn twice(what: &str, at: thalweg_graph::sql_error::Position) -> ParserError {
+fn declared_twice(what: &str, at: thalweg_graph::sql_error::Position) -> ParserError {
     ParserError::ParserError(format!("{what} is declared twice at Line: {}, Column: {}", at.line, at.column))
 }

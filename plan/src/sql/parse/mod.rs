@@ -7,10 +7,10 @@ mod create;
 mod create_table;
 mod describe;
 mod insert;
-mod known;
 mod query;
 mod set;
 mod show;
+mod unsupported;
 
 use std::collections::BTreeMap;
 
@@ -44,38 +44,38 @@ pub fn parse(source: Source<'_>) -> Result<Command, SqlError> {
         .with_recursion_limit(RECURSION_LIMIT)
         .with_tokens_with_locations(tokens.list);
     let mut statement = StatementParser { parser, source, hints: tokens.hints };
-    statement.whole().map_err(|refused| {
-        let refused = without_wrong_place(&statement.parser, refused);
-        let place = place_reached(&statement.parser, &refused).unwrap_or(source.end());
-        error::from_parser(refused, place)
+    statement.complete_statement().map_err(|cause| {
+        let cause = strip_wrong_position(&statement.parser, cause);
+        let start = error_position(&statement.parser, &cause).unwrap_or(source.end());
+        error::from_parser(cause, start)
     })
 }
 
 /// Strips the position from an error if it points at a different token than the one that the message names.
 /// `sqlparser` reports a position one token too late when a token cannot start an expression.
-fn without_wrong_place(parser: &Parser<'_>, refused: ParserError) -> ParserError {
-    let ParserError::ParserError(text) = &refused else { return refused };
-    let (message, Some(place)) = error::split_place(text) else { return refused };
-    let Some((_, found)) = message.rsplit_once(", found: ") else { return refused };
-    let mut passed = (0..=parser.get_current_index() + 1).rev().map(|index| parser.token_at(index));
-    match passed.find(|token| position(token) == place) {
+fn strip_wrong_position(parser: &Parser<'_>, cause: ParserError) -> ParserError {
+    let ParserError::ParserError(text) = &cause else { return cause };
+    let (message, Some(start)) = error::split_place(text) else { return cause };
+    let Some((_, found)) = message.rsplit_once(", found: ") else { return cause };
+    let mut consumed = (0..=parser.get_current_index() + 1).rev().map(|index| parser.token_at(index));
+    match consumed.find(|token| position(token) == start) {
         Some(token) if token.token.to_string() != found => ParserError::ParserError(message.to_owned()),
-        _ => refused,
+        _ => cause,
     }
 }
 
 /// Finds a position for an error that has none: that of the token named in the message, or of the current
 /// token if none is named. Returns `None` at the end of the input.
-fn place_reached(parser: &Parser<'_>, refused: &ParserError) -> Option<Position> {
-    let text = refused.to_string();
+fn error_position(parser: &Parser<'_>, cause: &ParserError) -> Option<Position> {
+    let text = cause.to_string();
     let found = text.rsplit_once(", found: ").map(|(_, found)| found);
-    let passed = (0..=parser.get_current_index()).rev().map(|index| parser.token_at(index));
+    let consumed = (0..=parser.get_current_index()).rev().map(|index| parser.token_at(index));
     let token = match found {
         Some("EOF") => None,
-        Some(found) => passed.into_iter().find(|token| token.token.to_string() == found),
+        Some(found) => consumed.into_iter().find(|token| token.token.to_string() == found),
         None => Some(parser.get_current_token()),
     };
-    token.map(position).filter(|place| place.line > 0)
+    token.map(position).filter(|start| start.line > 0)
 }
 
 /// Parses a standalone expression, such as a computed column or a watermark.
@@ -85,8 +85,8 @@ pub fn parse_expression(text: &str) -> Result<ast::Expr, SqlError> {
     let mut parser = Parser::new(&FlinkDialect)
         .with_recursion_limit(RECURSION_LIMIT)
         .with_tokens_with_locations(tokens.list);
-    let whole = parser.parse_expr().and_then(|expr| parser.expect_token(&Token::EOF).map(|_| expr));
-    whole.map_err(|refused| error::from_parser(refused, source.end()))
+    let parsed = parser.parse_expr().and_then(|expr| parser.expect_token(&Token::EOF).map(|_| expr));
+    parsed.map_err(|cause| error::from_parser(cause, source.end()))
 }
 
 /// Parses a possibly qualified table name, such as one given in an option value.
@@ -95,8 +95,8 @@ pub fn parse_name(text: &str) -> Result<Name, SqlError> {
     let tokens = tokens::tokenise(source)?;
     let parser = Parser::new(&FlinkDialect).with_tokens_with_locations(tokens.list);
     let mut name = StatementParser { parser, source, hints: Hints::default() };
-    let whole = name.name().and_then(|found| name.parser.expect_token(&Token::EOF).map(|_| found));
-    whole.map_err(|refused| error::from_parser(refused, source.end()))
+    let parsed = name.name().and_then(|found| name.parser.expect_token(&Token::EOF).map(|_| found));
+    parsed.map_err(|cause| error::from_parser(cause, source.end()))
 }
 
 /// The parser state for one statement. `hints` holds the hints that no query or insert has claimed yet.
@@ -109,8 +109,8 @@ struct StatementParser<'a> {
 type Parsed<T> = Result<T, ParserError>;
 
 impl StatementParser<'_> {
-    fn whole(&mut self) -> Parsed<Command> {
-        known::refuse_anywhere(&self.parser)?;
+    fn complete_statement(&mut self) -> Parsed<Command> {
+        unsupported::check_clauses(&self.parser)?;
         let command = self.command()?;
         let _ = self.parser.consume_token(&Token::SemiColon);
         let rest = self.parser.peek_token();
@@ -121,14 +121,14 @@ impl StatementParser<'_> {
     }
 
     fn command(&mut self) -> Parsed<Command> {
-        known::refuse_statement(&self.parser)?;
+        unsupported::check_statement(&self.parser)?;
         let token = self.parser.peek_token();
         let Token::Word(word) = &token.token else { return self.query_command() };
         match word.value.to_uppercase().as_str() {
             "SELECT" | "WITH" | "VALUES" | "TABLE" => self.query_command(),
             "INSERT" => Ok(Command::Insert(self.insert()?)),
             "EXECUTE" => self.execute(),
-            "BEGIN" => self.old_statement_set(),
+            "BEGIN" => self.legacy_statement_set(),
             "CREATE" => self.create(),
             "REPLACE" => self.replace_table(),
             "DROP" => self.drop_command(),
@@ -143,7 +143,7 @@ impl StatementParser<'_> {
             "HELP" => self.bare(Command::Help),
             "CLEAR" => self.bare(Command::Clear),
             "QUIT" | "EXIT" => self.bare(Command::Quit),
-            _ => known::no_statement(&self.parser),
+            _ => unsupported::unknown_statement(&self.parser),
         }
     }
 
@@ -197,24 +197,24 @@ impl StatementParser<'_> {
 
     /// Parses a name of the form `[[catalog.]database.]object`.
     fn name(&mut self) -> Parsed<Name> {
-        let place = position(self.parser.peek_token_ref());
+        let start = position(self.parser.peek_token_ref());
         let mut parts = vec![self.parser.parse_identifier()?.value];
         while self.parser.consume_token(&Token::Period) {
             parts.push(self.parser.parse_identifier()?.value);
         }
-        Ok(Name { parts, position: place })
+        Ok(Name { parts, position: start })
     }
 
     fn identifier(&mut self) -> Parsed<Name> {
-        let place = position(self.parser.peek_token_ref());
-        Ok(Name { parts: vec![self.parser.parse_identifier()?.value], position: place })
+        let start = position(self.parser.peek_token_ref());
+        Ok(Name { parts: vec![self.parser.parse_identifier()?.value], position: start })
     }
 
     /// Parses `(a, b, ...)`.
     fn identifiers(&mut self) -> Parsed<Vec<Name>> {
         self.list(|parser| {
-            let place = position(parser.peek_token_ref());
-            Ok(Name { parts: vec![parser.parse_identifier()?.value], position: place })
+            let start = position(parser.peek_token_ref());
+            Ok(Name { parts: vec![parser.parse_identifier()?.value], position: start })
         })
     }
 
@@ -305,7 +305,7 @@ impl StatementParser<'_> {
         self.expected("`INSERT`, `SELECT`, `STATEMENT SET` or `PLAN` after `EXECUTE`")
     }
 
-    fn old_statement_set(&mut self) -> Parsed<Command> {
+    fn legacy_statement_set(&mut self) -> Parsed<Command> {
         self.expect(&["BEGIN", "STATEMENT", "SET"])?;
         self.parser.expect_token(&Token::SemiColon)?;
         self.statement_set()

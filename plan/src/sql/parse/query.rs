@@ -26,7 +26,7 @@ impl StatementParser<'_> {
         let mut ast = self.parser.parse_query()?;
         let end = self.parser.get_current_token().span.end;
         fetch_as_limit(&mut ast);
-        let places = refuse::unsupported_parts(&ast)?;
+        let table_locations = refuse::unsupported_parts(&ast)?;
         let mut hints = Hints::default();
         self.hints.options.retain(|place, hint| {
             let inside = (start..end).contains(place);
@@ -40,13 +40,13 @@ impl StatementParser<'_> {
         hints.joins = self.hints.joins.extract_if(.., |hint| is_inside(&hint.select)).collect();
         hints.state_ttls = self.hints.state_ttls.extract_if(.., |hint| is_inside(&hint.select)).collect();
         hints.lookups = self.hints.lookups.extract_if(.., |hint| is_inside(&hint.place)).collect();
-        check_places(&hints, &places)?;
+        check_hint_locations(&hints, &table_locations)?;
         Ok(Query { ast, hints })
     }
 }
 
-fn check_places(hints: &Hints, places: &BTreeSet<Location>) -> Parsed<()> {
-    match hints.options.iter().find(|(place, _)| !places.contains(place)) {
+fn check_hint_locations(hints: &Hints, table_locations: &BTreeSet<Location>) -> Parsed<()> {
+    match hints.options.iter().find(|(place, _)| !table_locations.contains(place)) {
         None => Ok(()),
         Some((_, hint)) => {
             let error = hint::misplaced(hint.position);

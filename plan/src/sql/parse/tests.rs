@@ -9,14 +9,14 @@ fn parse_text(text: &str) -> Result<Command, SqlError> {
     parse(Source::new(text))
 }
 
-fn refusal(text: &str) -> SqlError {
+fn parse_error(text: &str) -> SqlError {
     match parse_text(text) {
         Ok(command) => panic!("{text} was read as {command:?}"),
         Err(error) => error,
     }
 }
 
-const READ: &[&str] = &[
+const SUPPORTED: &[&str] = &[
     "CREATE TABLE t (a INT)",
     "CREATE TABLE IF NOT EXISTS c.d.t (a INT NOT NULL COMMENT 'x', b STRING) COMMENT 'y' WITH ('connector' = 'print')",
     "CREATE TEMPORARY TABLE t (a BIGINT PRIMARY KEY NOT ENFORCED, b AS a + 1 COMMENT 'next', c AS UPPER('x'))",
@@ -135,15 +135,15 @@ const READ: &[&str] = &[
 ];
 
 #[test]
-fn flinks_statements_are_read() {
-    let refused: Vec<String> = READ
+fn supported_statements_parse() {
+    let refused: Vec<String> = SUPPORTED
         .iter()
         .filter_map(|text| parse_text(text).err().map(|error| format!("{text}\n  {error}")))
         .collect();
     assert!(refused.is_empty(), "{}", refused.join("\n"));
 }
 
-const NOT_YET: &[&str] = &[
+const UNSUPPORTED: &[&str] = &[
     "CREATE FUNCTION f AS 'com.example.F' LANGUAGE JAVA USING JAR '/x.jar'",
     "CREATE TEMPORARY SYSTEM FUNCTION f AS 'com.example.F'",
     "CREATE MODEL m INPUT (a INT) OUTPUT (b INT) WITH ('provider' = 'x')",
@@ -175,22 +175,22 @@ const NOT_YET: &[&str] = &[
 ];
 
 #[test]
-fn what_is_known_and_not_run_yet_is_refused_by_name() {
-    let wrong: Vec<String> = NOT_YET
+fn unsupported_statements_are_rejected_by_name() {
+    let wrong: Vec<String> = UNSUPPORTED
         .iter()
-        .map(|text| (text, refusal(text)))
+        .map(|text| (text, parse_error(text)))
         .filter(|(_, error)| error.code != SqlErrorCode::Unsupported || error.position.is_none())
         .map(|(text, error)| format!("{text}\n  {:?} {error}", error.code))
         .collect();
     assert!(wrong.is_empty(), "{}", wrong.join("\n"));
-    assert_eq!(refusal("CALL f()").message, "`CALL` is not supported yet");
-    let sample = refusal("SELECT *\n FROM o TABLESAMPLE BERNOULLI (10)");
+    assert_eq!(parse_error("CALL f()").message, "`CALL` is not supported yet");
+    let sample = parse_error("SELECT *\n FROM o TABLESAMPLE BERNOULLI (10)");
     assert_eq!(sample.message, "`TABLESAMPLE` is not supported yet");
     assert_eq!(sample.position.map(|at| at.line), Some(2));
 }
 
 #[test]
-fn mistakes_have_a_place_and_say_what_was_expected() {
+fn syntax_errors_report_the_position_and_the_expected_token() {
     for (text, expected) in [
         ("SELECT FROM", "line 1, column 8: expected an expression, found `FROM`"),
         ("SELECT a FROM", "line 1, column 14: expected identifier, found the end of the statement"),
@@ -210,7 +210,7 @@ fn mistakes_have_a_place_and_say_what_was_expected() {
         ("SHOW TABELS", "line 1, column 6: expected `CATALOGS`"),
         ("EXPLAIN USE x", "line 1, column 9: expected a query, `INSERT` or a statement set"),
     ] {
-        let error = refusal(text).to_string();
+        let error = parse_error(text).to_string();
         assert!(error.contains(expected), "{text}\n  {error}");
     }
 }
@@ -250,7 +250,7 @@ fn texts_of_expressions_and_queries_are_kept_as_written() {
 }
 
 #[test]
-fn words_that_open_clauses_are_still_names() {
+fn clause_keywords_can_be_column_names() {
     assert!(matches!(parse_text("ALTER TABLE t ADD comment STRING"), Ok(Command::AlterTable(_))));
     let Ok(Command::CreateTable(create)) = parse_text("CREATE TABLE t (first INT, after INT, watermark INT)")
     else {
@@ -278,26 +278,26 @@ fn statements_nest_five_hundred_deep() {
         assert!(parsed.is_ok(), "{:.60}: {parsed:?}", text);
     }
     let bottomless = format!("SELECT {}1", "(".repeat(100_000));
-    let error = crate::deep_stack::call(|| refusal(&bottomless));
+    let error = crate::deep_stack::call(|| parse_error(&bottomless));
     assert_eq!(error.message, "the statement is nested too deep");
 }
 
 #[test]
-fn a_name_has_so_many_parts_and_no_more() {
+fn names_with_too_many_parts_are_rejected() {
     let name = |parts: usize| vec!["a"; parts].join(".");
     assert!(parse_text(&format!("SELECT {} FROM t", name(64))).is_ok());
     assert!(parse_text(&format!("SELECT {}, {} FROM t", name(64), name(64))).is_ok());
-    let error = refusal(&format!("SELECT {} FROM t", name(66)));
+    let error = parse_error(&format!("SELECT {} FROM t", name(66)));
     assert_eq!((error.code, error.position.map(|place| place.line)), (SqlErrorCode::Invalid, Some(1)));
     assert!(error.message.contains("64 parts"), "{error}");
 }
 
 /// An error inside nested keyword expressions must not cause exponential backtracking.
 #[test]
-fn a_mistake_deep_inside_is_found_at_once() {
+fn a_deeply_nested_error_is_found_without_backtracking() {
     for open in ["ARRAY[", "SUBSTR(", "CEIL(", "INTERVAL (", "OVERLAY(", "EXTRACT(YEAR FROM "] {
-        let error = refusal(&format!("SELECT {}", open.repeat(200)));
+        let error = parse_error(&format!("SELECT {}", open.repeat(200)));
         assert_eq!(error.code, SqlErrorCode::Syntax, "{open}: {error}");
     }
-    assert!(refusal("SELECT SAFE_CAST(a AS INT) FROM t").message.contains("TRY_CAST"));
+    assert!(parse_error("SELECT SAFE_CAST(a AS INT) FROM t").message.contains("TRY_CAST"));
 }

@@ -20,14 +20,17 @@ pub fn is_decimal(call: &Call) -> Result<ArrayRef> {
     check(call, |text| is_number(text.trim()), true)
 }
 
-fn check(call: &Call, test: fn(&str) -> bool, of_numbers: bool) -> Result<ArrayRef> {
+fn check(call: &Call, test: fn(&str) -> bool, result_for_numbers: bool) -> Result<ArrayRef> {
     let given = call.arguments[0].data_type();
     if given.is_numeric() {
         let column = call.column(0)?;
-        return booleans(call.rows, |row| Ok(Some(of_numbers && column.is_valid(row))));
+        return booleans(call.rows, |row| Ok(Some(result_for_numbers && column.is_valid(row))));
     }
     if !given.is_string() && !given.is_null() {
-        return plan_err!("a test of text was given {}", type_name(&given));
+        return plan_err!(
+            "IS_ALPHA, IS_DIGIT and IS_DECIMAL take a string or a number, not {}",
+            type_name(&given)
+        );
     }
     if given.is_null() {
         return booleans(call.rows, |_| Ok(Some(false)));

@@ -10,7 +10,7 @@ use thalweg_graph::table::nearest;
 use crate::words::{is_word, not_yet, peek_words};
 
 /// The leading keywords of each unsupported statement.
-const NOT_YET: &[&[&str]] = &[
+const STATEMENTS: &[&[&str]] = &[
     &["ADD", "JAR"],
     &["ADD", "CUSTOMJAR"],
     &["ALTER", "FUNCTION"],
@@ -71,8 +71,8 @@ const FIRST_WORDS: &[&str] = &[
 ];
 
 /// Fails if the parser is at the start of an unsupported Flink statement.
-pub fn refuse_statement(parser: &Parser<'_>) -> Result<(), ParserError> {
-    match NOT_YET.iter().find(|words| peek_words(parser, words)) {
+pub fn check_statement(parser: &Parser<'_>) -> Result<(), ParserError> {
+    match STATEMENTS.iter().find(|words| peek_words(parser, words)) {
         Some(words) => Err(not_yet(&format!("`{}`", words.join(" ")), parser.peek_token_ref())),
         None => Ok(()),
     }
@@ -88,7 +88,7 @@ const CLAUSES: &[(&[&str], bool)] = &[
 ];
 
 /// Scans all tokens before parsing, and fails if they contain one of `CLAUSES`.
-pub fn refuse_anywhere(parser: &Parser<'_>) -> Result<(), ParserError> {
+pub fn check_clauses(parser: &Parser<'_>) -> Result<(), ParserError> {
     let mut start = 0;
     while parser.token_at(start).token != Token::EOF {
         let here = |(words, bracket): &&(&[&str], bool)| {
@@ -104,11 +104,11 @@ pub fn refuse_anywhere(parser: &Parser<'_>) -> Result<(), ParserError> {
 }
 
 /// Returns the error for an unknown first keyword, suggesting a similar one.
-pub fn no_statement<T>(parser: &Parser<'_>) -> Result<T, ParserError> {
+pub fn unknown_statement<T>(parser: &Parser<'_>) -> Result<T, ParserError> {
     let token = parser.peek_token();
     let found = token.token.to_string();
     match nearest(&found, FIRST_WORDS.iter().copied()) {
-        Some(meant) => parser.expected(&format!("a statement (did you mean `{meant}`?)"), token),
+        Some(suggestion) => parser.expected(&format!("a statement (did you mean `{suggestion}`?)"), token),
         None => parser.expected("a statement", token),
     }
 }
