@@ -17,7 +17,7 @@ pub struct Authority(CertifiedIssuer<'static, KeyPair>);
 
 /// The PEM files that a process needs for TLS.
 #[derive(Debug, Clone)]
-pub struct Files {
+pub struct TlsFiles {
     pub ca: PathBuf,
     pub certificate: PathBuf,
     pub key: PathBuf,
@@ -26,7 +26,7 @@ pub struct Files {
 /// Whether to issue a valid or an expired certificate.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Validity {
-    Now,
+    Valid,
     Expired,
 }
 
@@ -42,7 +42,7 @@ impl Authority {
 
     /// Issues a certificate for localhost. Creates `folder` and writes the certificate, its key and the CA
     /// certificate there.
-    pub fn issue(&self, folder: &Path, validity: Validity) -> Result<Files> {
+    pub fn issue(&self, folder: &Path, validity: Validity) -> Result<TlsFiles> {
         fs::create_dir_all(folder)?;
         let mut params = CertificateParams::new(["127.0.0.1".to_owned(), "localhost".to_owned()])?;
         params.distinguished_name.push(DnType::CommonName, "process");
@@ -52,7 +52,8 @@ impl Authority {
         let key = KeyPair::generate()?;
         let certificate = params.signed_by(&key, &self.0)?;
         let file = |name| folder.join(name);
-        let files = Files { ca: file("ca.pem"), certificate: file("certificate.pem"), key: file("key.pem") };
+        let files =
+            TlsFiles { ca: file("ca.pem"), certificate: file("certificate.pem"), key: file("key.pem") };
         fs::write(&files.ca, self.0.pem())?;
         fs::write(&files.certificate, certificate.pem())?;
         fs::write(&files.key, key.serialize_pem())?;
@@ -61,7 +62,7 @@ impl Authority {
     }
 }
 
-impl Files {
+impl TlsFiles {
     /// Returns the options that enable TLS with these files.
     pub fn options(&self) -> Options {
         let [ca, certificate, key] =
@@ -80,7 +81,7 @@ impl Files {
 /// Sends a GET request to the REST API with the TLS settings in `options`. A redirect is an error.
 pub async fn get(options: &Options, address: &str, path: &str) -> Result<Value> {
     let trust = Trust::from_options(options)?;
-    let answer = call::call(address, &trust, reqwest::Method::GET, path, Default::default()).await?;
-    ensure!(answer.status.is_success(), "`{address}{path}` answered {}", answer.status);
-    serde_json::from_slice(&answer.body).with_context(|| format!("the answer of `{address}{path}`"))
+    let response = call::call(address, &trust, reqwest::Method::GET, path, Default::default()).await?;
+    ensure!(response.status.is_success(), "`{address}{path}` answered {}", response.status);
+    serde_json::from_slice(&response.body).with_context(|| format!("invalid JSON from `{address}{path}`"))
 }

@@ -27,7 +27,7 @@ pub struct Rows {
 
 impl Rows {
     /// Formats all rows of `batches` as strings.
-    pub fn of_batches(schema: &SchemaRef, batches: &[RecordBatch]) -> Result<Self> {
+    pub fn from_batches(schema: &SchemaRef, batches: &[RecordBatch]) -> Result<Self> {
         let options = FormatOptions::default();
         let mut rows = Vec::new();
         for batch in batches {
@@ -49,14 +49,14 @@ impl Rows {
     }
 
     /// Parses CSV that has a header line. Empty fields are NULL.
-    pub fn of_csv(text: &str) -> Result<Self> {
+    pub fn from_csv(text: &str) -> Result<Self> {
         let header = text.lines().next().context("the answer has no header")?;
         let columns: Vec<String> = header.split(',').map(str::to_owned).collect();
         let fields = columns.iter().map(|name| arrow::datatypes::Field::new(name, DataType::Utf8, true));
         let schema = SchemaRef::new(Schema::new(fields.collect::<Vec<_>>()));
         let reader =
             arrow::csv::ReaderBuilder::new(schema.clone()).with_header(true).build(text.as_bytes())?;
-        Self::of_batches(&schema, &reader.collect::<Result<Vec<_>, _>>()?)
+        Self::from_batches(&schema, &reader.collect::<Result<Vec<_>, _>>()?)
     }
 }
 
@@ -140,11 +140,11 @@ mod tests {
     use super::*;
 
     fn rows(approximate: &[bool], text: &str) -> Rows {
-        Rows { approximate: approximate.to_vec(), ..Rows::of_csv(text).unwrap() }
+        Rows { approximate: approximate.to_vec(), ..Rows::from_csv(text).unwrap() }
     }
 
     #[test]
-    fn ties_may_stand_in_any_order_and_decimals_may_differ_a_little() {
+    fn ties_may_come_in_any_order_and_decimals_may_differ_slightly() {
         let expected = rows(&[false, true], "a,b\nx,10\ny,5.00\nz,5");
         let actual = rows(&[false, true], "a,b\nx,10.000001\nz,5.0\ny,5");
         compare(&actual, &expected, &["b".to_owned()]).unwrap();

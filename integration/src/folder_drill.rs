@@ -34,8 +34,8 @@ const ROWS: u32 = 500;
 const SECONDS: u32 = 5;
 /// The maximum backlog of unread files. It spans less event time than the watermark delay, so no row is late.
 const UNREAD_MAX: u32 = 10;
-const PATIENCE: Duration = Duration::from_secs(180);
-const LOOK_INTERVAL: Duration = Duration::from_millis(5);
+const TIMEOUT: Duration = Duration::from_secs(180);
+const POLL_INTERVAL: Duration = Duration::from_millis(5);
 
 /// The parameters of a watched-directory drill.
 #[derive(Debug, Clone)]
@@ -45,12 +45,12 @@ pub struct FolderDrill {
     pub kills: usize,
     /// Determines which workers are killed and when.
     pub seed: u64,
-    pub place: Place,
+    pub storage: Storage,
 }
 
 /// The base directory for a drill's input, output and checkpoints.
 #[derive(Debug, Clone)]
-pub enum Place {
+pub enum Storage {
     Local(PathBuf),
     /// A WebHDFS client, the directory's path and its `hdfs://` URL.
     Hdfs(WebHdfs, String, String),
@@ -65,30 +65,30 @@ pub struct Outcome {
     pub files: usize,
     pub partitions: usize,
     /// The number of partitions that were committed before the job was drained.
-    pub complete_early: usize,
+    pub committed_early: usize,
     pub restarts: u64,
 }
 
-impl Place {
+impl Storage {
     /// Returns the URL of the subdirectory `name`.
     pub(crate) fn url(&self, name: &str) -> String {
         match self {
-            Place::Local(folder) => format!("file://{}/{name}", folder.display()),
-            Place::Hdfs(_, _, url) => format!("{url}/{name}"),
+            Storage::Local(folder) => format!("file://{}/{name}", folder.display()),
+            Storage::Hdfs(_, _, url) => format!("{url}/{name}"),
         }
     }
 
     /// Writes a file atomically, by renaming a hidden one.
     async fn put(&self, folder: &str, name: &str, bytes: Vec<u8>) -> Result<()> {
         match self {
-            Place::Local(base) => {
+            Storage::Local(base) => {
                 let folder = base.join(folder);
                 fs::create_dir_all(&folder)?;
                 let hidden = folder.join(format!(".{name}"));
                 fs::write(&hidden, bytes)?;
                 Ok(fs::rename(hidden, folder.join(name))?)
             }
-            Place::Hdfs(client, base, _) => {
+            Storage::Hdfs(client, base, _) => {
                 let hidden = format!("{base}/{folder}/.{name}");
                 client.put(&hidden, bytes).await?;
                 client.rename(&hidden, &format!("{base}/{folder}/{name}")).await
@@ -99,13 +99,13 @@ impl Place {
     /// Lists all files under `folder` as relative paths. On local disk, empty directories are listed too.
     pub(crate) async fn files(&self, folder: &str) -> Result<Vec<String>> {
         match self {
-            Place::Local(base) => {
+            Storage::Local(base) => {
                 let base = base.join(folder);
                 let mut files = Vec::new();
-                below(&base, &base, &mut files)?;
+                list_recursively(&base, &base, &mut files)?;
                 Ok(files)
             }
-            Place::Hdfs(client, base, _) => {
+            Storage::Hdfs(client, base, _) => {
                 let files = client.files(&format!("{base}/{folder}")).await?;
                 Ok(files.into_iter().map(|file| file.path).collect())
             }
@@ -114,13 +114,13 @@ impl Place {
 
     async fn read(&self, path: &str) -> Result<Vec<u8>> {
         match self {
-            Place::Local(base) => Ok(fs::read(base.join(path))?),
-            Place::Hdfs(client, base, _) => client.get(&format!("{base}/{path}")).await,
+            Storage::Local(base) => Ok(fs::read(base.join(path))?),
+            Storage::Hdfs(client, base, _) => client.get(&format!("{base}/{path}")).await,
         }
     }
 }
 
-fn below(base: &Path, folder: &Path, files: &mut Vec<String>) -> Result<()> {
+fn list_recursively(base: &Path, folder: &Path, files: &mut Vec<String>) -> Result<()> {
     let entries = match fs::read_dir(folder) {
         Err(error) if error.kind() == io::ErrorKind::NotFound => return Ok(()),
         entries => entries?,
@@ -129,7 +129,7 @@ fn below(base: &Path, folder: &Path, files: &mut Vec<String>) -> Result<()> {
     for entry in entries {
         let path = entry?.path();
         match path.is_dir() {
-            true => below(base, &path, files)?,
+            true => list_recursively(base, &path, files)?,
             false => files.push(path.strip_prefix(base)?.display().to_string()),
         }
     }
@@ -141,7 +141,7 @@ fn below(base: &Path, folder: &Path, files: &mut Vec<String>) -> Result<()> {
 
 /// Starts a cluster and runs the drill. An error includes the seed and the cluster's logs.
 pub async fn run(mut config: ClusterConfig, drill: FolderDrill) -> Result<Outcome> {
-    let checkpoints = drill.place.url("checkpoints");
+    let checkpoints = drill.storage.url("checkpoints");
     for (name, value) in [
         ("execution.checkpointing.interval", "100 ms"),
         ("execution.checkpointing.dir", checkpoints.as_str()),
@@ -151,11 +151,11 @@ pub async fn run(mut config: ClusterConfig, drill: FolderDrill) -> Result<Outcom
     }
     let cluster = Cluster::start(config).await?;
     let described = format!("seed {}", drill.seed);
-    let ran = Running { cluster, drill }.run().await;
+    let ran = RunningDrill { cluster, drill }.run().await;
     ran.context(described)
 }
 
-struct Running {
+struct RunningDrill {
     cluster: Cluster,
     drill: FolderDrill,
 }
@@ -165,14 +165,14 @@ const QUERY: &str = "SELECT window_end, k, COUNT(*) AS n, SUM(v) AS s, \
                      FROM TABLE(TUMBLE(TABLE events, DESCRIPTOR(ts), INTERVAL '10' SECOND)) \
                      GROUP BY window_start, window_end, k";
 
-impl Running {
+impl RunningDrill {
     async fn run(self) -> Result<Outcome> {
         let result = self.try_run().await;
         result.with_context(|| self.cluster.logs())
     }
 
     async fn try_run(&self) -> Result<Outcome> {
-        let place = &self.drill.place;
+        let storage = &self.drill.storage;
         let mut client = self.client("STREAMING", "'source.monitor-interval' = '50 ms',").await?;
         let job = self.insert(&mut client).await?;
         let mut random = StdRng::seed_from_u64(self.drill.seed);
@@ -180,8 +180,8 @@ impl Running {
             (0..self.drill.kills).map(|_| random.random_range(0..self.drill.files)).collect();
         kills.sort_unstable();
         for number in 0..self.drill.files {
-            self.until_read(job, (number + 1).saturating_sub(UNREAD_MAX)).await?;
-            place.put("in", &format!("{number:05}.csv"), content(number).into()).await?;
+            self.wait_until_read(job, (number + 1).saturating_sub(UNREAD_MAX)).await?;
+            storage.put("in", &format!("{number:05}.csv"), content(number).into()).await?;
             while kills.first().is_some_and(|at| *at <= number) {
                 kills.remove(0);
                 let worker = random.random_range(0..WORKERS);
@@ -189,26 +189,26 @@ impl Running {
                 self.cluster.replace_worker(worker).await?;
             }
         }
-        self.until_read(job, self.drill.files).await?;
-        let complete_early = completed(&place.files("out").await?).len();
+        self.wait_until_read(job, self.drill.files).await?;
+        let committed_early = committed_partitions(&storage.files("out").await?).len();
         self.drain(job).await?;
-        tokio::time::timeout(PATIENCE, client.wait(job)).await.context("the job did not end")??;
+        tokio::time::timeout(TIMEOUT, client.wait(job)).await.context("the job did not end")??;
         let details = self.cluster.get(&format!("/v1/jobs/{job}")).await?;
-        self.until_removed("checkpoints").await?;
-        let (files, partitions) = check_folder(&place.files("out").await?)?;
+        self.wait_until_removed("checkpoints").await?;
+        let (files, partitions) = check_folder(&storage.files("out").await?)?;
         let mut client = self.client("BATCH", "").await?;
         let expected = counted(&client.sql(QUERY).await?)?;
         let found = counted(&client.sql("SELECT window_end, k, n, s, part FROM windows").await?)?;
         compare(&expected, &found)?;
         let restarts = details["restarts"].as_u64().unwrap_or_default();
-        Ok(Outcome { rows: expected.len(), files, partitions, complete_early, restarts })
+        Ok(Outcome { rows: expected.len(), files, partitions, committed_early, restarts })
     }
 
     async fn client(&self, mode: &str, watched: &str) -> Result<Client> {
         let options: Options = [
             ("parallelism.default", PARALLELISM.to_string()),
             ("execution.runtime-mode", mode.to_owned()),
-            ("execution.checkpointing.savepoint-dir", self.drill.place.url("savepoints")),
+            ("execution.checkpointing.savepoint-dir", self.drill.storage.url("savepoints")),
         ]
         .into_iter()
         .collect();
@@ -223,8 +223,8 @@ impl Running {
                'sink.partition-commit.policy.kind' = 'success-file', \
                'sink.partition-commit.trigger' = 'partition-time', 'sink.partition-commit.delay' = '1 min', \
                'partition.time-extractor.timestamp-pattern' = '$part:00')",
-            self.drill.place.url("in"),
-            self.drill.place.url("out"),
+            self.drill.storage.url("in"),
+            self.drill.storage.url("out"),
         );
         client.sql(&tables).await?;
         Ok(client)
@@ -232,41 +232,41 @@ impl Running {
 
     async fn insert(&self, client: &mut Client) -> Result<JobId> {
         let statement = Session::parse(&format!("INSERT INTO windows {QUERY}"))?;
-        let statement = statement.into_iter().next().context("there is a statement")?;
+        let statement = statement.into_iter().next().context("the script is empty")?;
         match client.execute(&statement).await? {
             Execution::Job { job, .. } => Ok(job),
-            _ => bail!("the INSERT made no job"),
+            _ => bail!("the INSERT did not start a job"),
         }
     }
 
     /// Waits until the latest checkpoint records at least `count` files as read.
-    async fn until_read(&self, job: JobId, count: u32) -> Result<()> {
+    async fn wait_until_read(&self, job: JobId, count: u32) -> Result<()> {
         let start = Instant::now();
         while count > 0 && self.files_read(job).await? < count {
             let status = self.cluster.get(&format!("/v1/jobs/{job}/status")).await?["status"].clone();
             ensure!(
-                status != "FAILED" && start.elapsed() < PATIENCE,
+                status != "FAILED" && start.elapsed() < TIMEOUT,
                 "{count} files were not read; the job is {status}"
             );
-            tokio::time::sleep(LOOK_INTERVAL).await;
+            tokio::time::sleep(POLL_INTERVAL).await;
         }
         Ok(())
     }
 
-    async fn until_removed(&self, folder: &str) -> Result<()> {
+    async fn wait_until_removed(&self, folder: &str) -> Result<()> {
         let start = Instant::now();
         loop {
-            let left = self.drill.place.files(folder).await?;
+            let left = self.drill.storage.files(folder).await?;
             if left.is_empty() {
                 return Ok(());
             }
-            ensure!(start.elapsed() < PATIENCE, "{left:?} were left behind");
-            tokio::time::sleep(LOOK_INTERVAL).await;
+            ensure!(start.elapsed() < TIMEOUT, "{left:?} were left behind");
+            tokio::time::sleep(POLL_INTERVAL).await;
         }
     }
 
     async fn files_read(&self, job: JobId) -> Result<u32> {
-        let files = self.drill.place.files("checkpoints").await.unwrap_or_default();
+        let files = self.drill.storage.files("checkpoints").await.unwrap_or_default();
         let number = |path: &String| {
             let folder = path.strip_suffix("/_metadata")?.strip_prefix(&format!("{job}/chk-"))?;
             folder.parse::<u64>().ok()
@@ -274,7 +274,7 @@ impl Running {
         let Some(newest) = files.iter().filter_map(number).max() else { return Ok(0) };
         let path = format!("checkpoints/{job}/chk-{newest}/_metadata");
         // A newer checkpoint may have replaced this one since the listing.
-        let Ok(text) = self.drill.place.read(&path).await else { return Ok(0) };
+        let Ok(text) = self.drill.storage.read(&path).await else { return Ok(0) };
         let Ok(manifest) = serde_json::from_slice::<Manifest>(&text) else { return Ok(0) };
         let sources = manifest.subtasks.iter().filter_map(|(_, subtask)| subtask.source.as_ref());
         let done = sources.flat_map(|source| &source.positions).map(|split| {
@@ -312,7 +312,7 @@ fn content(number: u32) -> String {
 }
 
 /// Returns the partitions that have a `_SUCCESS` marker.
-fn completed(files: &[String]) -> Vec<&str> {
+fn committed_partitions(files: &[String]) -> Vec<&str> {
     files.iter().filter_map(|file| file.strip_suffix("/_SUCCESS")).collect()
 }
 
@@ -328,7 +328,7 @@ fn check_folder(files: &[String]) -> Result<(usize, usize)> {
         );
         *by_partition.entry(partition).or_default() += usize::from(is_data);
     }
-    let complete = completed(files);
+    let complete = committed_partitions(files);
     for (partition, count) in &by_partition {
         ensure!(complete.contains(partition), "`{partition}` is not complete");
         ensure!((1..=PARALLELISM).contains(count), "`{partition}` has {count} files");

@@ -93,7 +93,7 @@ impl Hdfs {
         }
         match (url, web, folder) {
             (Some(url), Some(web), Some(folder)) => Ok(Self { url, web, standby, folder, guard }),
-            _ => bail!("HDFS ended while it started ({})", guard.wait()?),
+            _ => bail!("HDFS exited during startup ({})", guard.wait()?),
         }
     }
 
@@ -124,7 +124,7 @@ impl Hdfs {
 
     /// Activates `namenode2` and returns a superuser client for it. Kill `namenode1` first.
     pub fn fail_over(&self) -> Result<WebHdfs> {
-        let standby = self.standby.as_ref().context("there is one NameNode only")?;
+        let standby = self.standby.as_ref().context("this HDFS has no standby NameNode")?;
         run(Command::new(script("activate.sh")).arg(&self.folder).arg("nn2"))?;
         WebHdfs::new(standby, &superuser())
     }

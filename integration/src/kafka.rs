@@ -25,7 +25,7 @@ const TIMEOUT: Duration = Duration::from_secs(30);
 /// The poll timeout, which is also the delay before a retry.
 const POLL_TIME: Duration = Duration::from_millis(100);
 
-const STARTS_MAX: u32 = 3;
+const START_ATTEMPTS_MAX: u32 = 3;
 
 /// A running Kafka broker.
 ///
@@ -54,7 +54,7 @@ impl Kafka {
     ///
     /// Retries on failure, because another process may take a chosen port before Kafka binds it.
     pub fn start(properties: &[&str]) -> Result<Self> {
-        for _ in 1..STARTS_MAX {
+        for _ in 1..START_ATTEMPTS_MAX {
             match Self::try_start(properties) {
                 Ok(kafka) => return Ok(kafka),
                 Err(error) => eprintln!("starting Kafka again: {error:#}"),
@@ -86,7 +86,7 @@ impl Kafka {
         }
         match (bootstrap, sasl, folder) {
             (Some(bootstrap), Some(sasl), Some(folder)) => Ok(Self { bootstrap, sasl, folder, guard }),
-            _ => bail!("Kafka ended while it started ({})", guard.wait()?),
+            _ => bail!("Kafka exited during startup ({})", guard.wait()?),
         }
     }
 
@@ -139,7 +139,7 @@ pub struct Topics {
 }
 
 /// The partition, key and value of a record to write.
-pub type Written<'a> = (i32, Option<&'a str>, Option<&'a str>);
+pub type TestRecord<'a> = (i32, Option<&'a str>, Option<&'a str>);
 
 impl Topics {
     /// Creates a topic and waits until all its partitions are visible.
@@ -151,7 +151,7 @@ impl Topics {
         let producer = self.kafka.producer().build().await?;
         let deadline = Instant::now() + TIMEOUT;
         while producer.partitions_for(topic).await.map_or(0, |found| found.len()) < partitions as usize {
-            ensure!(Instant::now() < deadline, "topic `{topic}` did not come to be");
+            ensure!(Instant::now() < deadline, "topic `{topic}` was not created in time");
             tokio::task::yield_now().await;
         }
         Ok(producer.close().await?)
@@ -181,7 +181,7 @@ impl Topics {
     }
 
     /// Writes records in order and waits until all are acknowledged.
-    pub async fn write(&self, topic: &str, records: &[Written<'_>]) -> Result<()> {
+    pub async fn write(&self, topic: &str, records: &[TestRecord<'_>]) -> Result<()> {
         let producer = self.kafka.producer().build().await?;
         let mut deliveries = Vec::new();
         for record in records {
@@ -198,7 +198,7 @@ impl Topics {
         &self,
         topic: &str,
         transaction: &str,
-        records: &[Written<'_>],
+        records: &[TestRecord<'_>],
         commit: bool,
     ) -> Result<()> {
         let producer = self.kafka.producer().build_transactional(transaction).await?;
@@ -234,7 +234,7 @@ impl Topics {
         consumer.assign(topic, partitions.clone()).await?;
         let mut ends = Vec::new();
         for partition in partitions {
-            ends.push((partition, end_of(&consumer, topic, partition).await?));
+            ends.push((partition, end_offset(&consumer, topic, partition).await?));
         }
         let deadline = Instant::now() + TIMEOUT;
         let mut records = Vec::new();
@@ -283,7 +283,7 @@ impl Topics {
 }
 
 /// Returns a partition's end offset. Retries because a restarted broker briefly rejects the request.
-async fn end_of(consumer: &Consumer, topic: &str, partition: i32) -> Result<i64> {
+async fn end_offset(consumer: &Consumer, topic: &str, partition: i32) -> Result<i64> {
     let deadline = Instant::now() + TIMEOUT;
     loop {
         match consumer.fetch_watermarks(topic, partition).await {
@@ -291,12 +291,14 @@ async fn end_of(consumer: &Consumer, topic: &str, partition: i32) -> Result<i64>
             Err(error) if error.is_retriable() && Instant::now() < deadline => {
                 tokio::time::sleep(POLL_TIME).await;
             }
-            Err(error) => return Err(error).with_context(|| format!("the end of `{topic}`, {partition}")),
+            Err(error) => {
+                return Err(error).with_context(|| format!("no end offset for `{topic}-{partition}`"));
+            }
         }
     }
 }
 
-fn record_of(topic: &str, (partition, key, value): &Written<'_>) -> Record {
+fn record_of(topic: &str, (partition, key, value): &TestRecord<'_>) -> Record {
     let mut record = match value {
         Some(value) => Record::new(topic, value.as_bytes().to_vec()),
         None => Record::new(topic, Vec::new()).without_value(),

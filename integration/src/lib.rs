@@ -17,7 +17,7 @@ pub mod postgres;
 pub mod certificates;
 pub mod node;
 pub mod processes;
-pub mod drill;
+pub mod batch_drill;
 pub mod stream_drill;
 pub mod quorum_drill;
 pub mod folder_drill;

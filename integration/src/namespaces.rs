@@ -37,16 +37,16 @@ struct Node {
 
 /// The directions in which a partition drops packets.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub enum Ways {
+pub enum Direction {
     /// Drops only packets sent by `from` to `to`.
-    One,
+    OneWay,
     Both,
 }
 
 /// An active network partition. Dropping it restores the links.
 #[derive(Debug)]
 #[must_use]
-pub struct Cut<'a> {
+pub struct Partition<'a> {
     namespaces: &'a Namespaces,
     rules: Vec<String>,
 }
@@ -97,7 +97,7 @@ impl Namespaces {
     /// Wraps `command` so that it runs in the namespace of `node`.
     pub fn inside(&self, node: &str, command: &Command) -> Result<Command> {
         let namespace = self.node(node)?.namespace.as_deref();
-        let namespace = namespace.with_context(|| format!("`{node}` is no namespace"))?;
+        let namespace = namespace.with_context(|| format!("`{node}` has no namespace"))?;
         let mut inside = Command::new("ip");
         // `ip` execs the command, so the child's process id is that of the command.
         inside.args(["netns", "exec", namespace]).arg(command.get_program()).args(command.get_args());
@@ -111,7 +111,12 @@ impl Namespaces {
     }
 
     /// Partitions every node in `from` from every node in `to` until the result is dropped.
-    pub fn cut<S: AsRef<str>, T: AsRef<str>>(&self, from: &[S], to: &[T], ways: Ways) -> Result<Cut<'_>> {
+    pub fn cut<S: AsRef<str>, T: AsRef<str>>(
+        &self,
+        from: &[S],
+        to: &[T],
+        direction: Direction,
+    ) -> Result<Partition<'_>> {
         let preference = self.next_preference.fetch_add(1, Relaxed);
         let mut rules = Vec::new();
         for from in from {
@@ -119,13 +124,13 @@ impl Namespaces {
             for to in to {
                 let to = self.address(to.as_ref())?;
                 rules.push(format!("from {from} to {to} blackhole pref {preference}"));
-                if ways == Ways::Both {
+                if direction == Direction::Both {
                     rules.push(format!("from {to} to {from} blackhole pref {preference}"));
                 }
             }
         }
         self.change_rules("add", &rules)?;
-        Ok(Cut { namespaces: self, rules })
+        Ok(Partition { namespaces: self, rules })
     }
 
     fn node(&self, node: &str) -> Result<&Node> {
@@ -156,7 +161,7 @@ impl Drop for Namespaces {
     }
 }
 
-impl Cut<'_> {
+impl Partition<'_> {
     /// Restores the links. Unlike dropping, this reports a failure.
     pub fn heal(mut self) -> Result<()> {
         let rules = std::mem::take(&mut self.rules);
@@ -164,7 +169,7 @@ impl Cut<'_> {
     }
 }
 
-impl Drop for Cut<'_> {
+impl Drop for Partition<'_> {
     fn drop(&mut self) {
         if !self.rules.is_empty() {
             // Rules that cannot be deleted here disappear with the namespaces.
@@ -184,65 +189,70 @@ mod tests {
     use super::*;
 
     /// The timeout for connections that are expected to get no response.
-    const SILENCE: Duration = Duration::from_millis(300);
+    const SHORT_TIMEOUT: Duration = Duration::from_millis(300);
     /// The timeout for connections that should get a response, even on a busy machine.
-    const PATIENCE: Duration = Duration::from_secs(30);
+    const TIMEOUT: Duration = Duration::from_secs(30);
 
-    fn connect(address: SocketAddr, patience: Duration) -> std::io::Result<TcpStream> {
-        TcpStream::connect_timeout(&address, patience)
+    fn connect(address: SocketAddr, timeout: Duration) -> std::io::Result<TcpStream> {
+        TcpStream::connect_timeout(&address, timeout)
     }
 
     /// Connects from inside `node` and returns the exit code: 0 on success, 124 on timeout.
-    fn opens(namespaces: &Namespaces, node: &str, address: SocketAddr, patience: Duration) -> Option<i32> {
+    fn connect_from(
+        namespaces: &Namespaces,
+        node: &str,
+        address: SocketAddr,
+        timeout: Duration,
+    ) -> Option<i32> {
         let mut command = Command::new("timeout");
-        let opens = format!("exec 3<>/dev/tcp/{}/{}", address.ip(), address.port());
-        let patience = patience.as_secs_f64().to_string();
-        command.args([&patience, "bash", "-c", &opens]).stderr(Stdio::null());
+        let script = format!("exec 3<>/dev/tcp/{}/{}", address.ip(), address.port());
+        let timeout = timeout.as_secs_f64().to_string();
+        command.args([&timeout, "bash", "-c", &script]).stderr(Stdio::null());
         namespaces.inside(node, &command).unwrap().status().unwrap().code()
     }
 
     fn reaches(namespaces: &Namespaces, node: &str, address: SocketAddr) -> bool {
-        opens(namespaces, node, address, PATIENCE) == Some(0)
+        connect_from(namespaces, node, address, TIMEOUT) == Some(0)
     }
 
-    fn is_silent(namespaces: &Namespaces, node: &str, address: SocketAddr) -> bool {
-        opens(namespaces, node, address, SILENCE) == Some(124)
+    fn times_out(namespaces: &Namespaces, node: &str, address: SocketAddr) -> bool {
+        connect_from(namespaces, node, address, SHORT_TIMEOUT) == Some(124)
     }
 
     #[test]
-    fn what_is_cut_is_silent_until_it_is_mended() {
+    fn a_partition_drops_packets_until_it_is_healed() {
         // SAFETY: geteuid has no preconditions and cannot fail.
         if unsafe { libc::geteuid() } != 0 {
-            return eprintln!("not root: no network namespaces, nothing is tested here");
+            return eprintln!("skipped: network namespaces need root");
         }
         let namespaces = Namespaces::start(&["a".to_owned(), "b".to_owned()]).unwrap();
         let listener = TcpListener::bind((namespaces.address(CLIENT).unwrap(), 0)).unwrap();
         let here = listener.local_addr().unwrap();
         assert!(reaches(&namespaces, "a", here) && reaches(&namespaces, "b", here));
 
-        let cut = namespaces.cut(&["a"], &[CLIENT], Ways::Both).unwrap();
-        assert!(is_silent(&namespaces, "a", here) && reaches(&namespaces, "b", here));
-        let nobody: SocketAddr = format!("{}:9", namespaces.address("a").unwrap()).parse().unwrap();
+        let cut = namespaces.cut(&["a"], &[CLIENT], Direction::Both).unwrap();
+        assert!(times_out(&namespaces, "a", here) && reaches(&namespaces, "b", here));
+        let closed_port: SocketAddr = format!("{}:9", namespaces.address("a").unwrap()).parse().unwrap();
         assert_eq!(
-            connect(nobody, SILENCE).unwrap_err().kind(),
+            connect(closed_port, SHORT_TIMEOUT).unwrap_err().kind(),
             ErrorKind::TimedOut,
-            "silence, not a refusal"
+            "expected a timeout, not a refused connection"
         );
         cut.heal().unwrap();
-        assert_eq!(connect(nobody, PATIENCE).unwrap_err().kind(), ErrorKind::ConnectionRefused);
+        assert_eq!(connect(closed_port, TIMEOUT).unwrap_err().kind(), ErrorKind::ConnectionRefused);
 
         // With a one-way partition, packets from `b` arrive but the replies are dropped.
-        let cut = namespaces.cut(&[CLIENT], &["b"], Ways::One).unwrap();
-        assert!(is_silent(&namespaces, "b", here));
+        let cut = namespaces.cut(&[CLIENT], &["b"], Direction::OneWay).unwrap();
+        assert!(times_out(&namespaces, "b", here));
         drop(cut);
         assert!(reaches(&namespaces, "b", here));
     }
 
     #[test]
-    fn they_are_gone_with_whoever_made_them() {
+    fn namespaces_are_removed_on_drop_or_by_the_next_run() {
         // SAFETY: geteuid has no preconditions and cannot fail.
         if unsafe { libc::geteuid() } != 0 {
-            return eprintln!("not root: no network namespaces, nothing is tested here");
+            return eprintln!("skipped: network namespaces need root");
         }
         let namespaces = Namespaces::start(&["a".to_owned()]).unwrap();
         let router = namespaces.router.clone();
@@ -262,8 +272,8 @@ mod tests {
         let killed = line.trim().strip_prefix("router ").unwrap().to_owned();
         guard.kill().unwrap();
         guard.wait().unwrap();
-        assert!(list().contains(&killed), "nobody could clean up");
+        assert!(list().contains(&killed), "a killed script cannot clean up");
         drop(Namespaces::start(&["a".to_owned()]).unwrap());
-        assert!(!list().contains(&killed), "the next one does");
+        assert!(!list().contains(&killed), "the next run removes the leftovers");
     }
 }

@@ -37,12 +37,12 @@ impl Events {
     pub fn tables(&self) -> Result<String> {
         let more: String =
             self.options.iter().map(|(name, value)| format!("'{name}' = '{value}', ")).collect();
-        Ok(self.filled("tables.sql")?.replace("'events.num'", &format!("{more}'events.num'")))
+        Ok(self.read_template("tables.sql")?.replace("'events.num'", &format!("{more}'events.num'")))
     }
 
     /// Returns a query's setup statements, which may be empty, and the query itself.
     pub fn query(&self, name: &str) -> Result<(String, String)> {
-        let text = self.filled(&format!("{name}.sql"))?;
+        let text = self.read_template(&format!("{name}.sql"))?;
         Ok(match text.rsplit_once(";\n") {
             Some((before, query)) => (before.to_owned(), query.trim().to_owned()),
             None => (String::new(), text),
@@ -60,7 +60,7 @@ impl Events {
         self.folder.join("side_input.csv")
     }
 
-    fn filled(&self, name: &str) -> Result<String> {
+    fn read_template(&self, name: &str) -> Result<String> {
         let path = Path::new(env!("CARGO_MANIFEST_DIR")).join("nexmark").join(name);
         let text = fs::read_to_string(&path).with_context(|| format!("cannot read {}", path.display()))?;
         Ok(text

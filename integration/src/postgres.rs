@@ -14,7 +14,7 @@ use std::{
 use anyhow::{Context as _, Result, bail, ensure};
 use tokio_postgres::{NoTls, SimpleQueryMessage};
 
-const STARTS_MAX: u32 = 3;
+const START_ATTEMPTS_MAX: u32 = 3;
 
 /// A running server with the database `shop` and the superuser `alice` (password `alice-secret`).
 ///
@@ -39,7 +39,7 @@ impl Postgres {
 
     /// Starts a server. Retries on failure, because another process may take the chosen port first.
     pub fn start() -> Result<Self> {
-        for _ in 1..STARTS_MAX {
+        for _ in 1..START_ATTEMPTS_MAX {
             match Self::try_start() {
                 Ok(postgres) => return Ok(postgres),
                 Err(error) => eprintln!("starting PostgreSQL again: {error:#}"),
@@ -69,7 +69,7 @@ impl Postgres {
         }
         match (server, folder) {
             (Some(server), Some(folder)) => Ok(Self { server, folder, guard }),
-            _ => bail!("PostgreSQL ended while it started ({})", guard.wait()?),
+            _ => bail!("PostgreSQL exited during startup ({})", guard.wait()?),
         }
     }
 
@@ -94,7 +94,7 @@ impl Postgres {
         let url = format!("postgresql://alice:alice-secret@{}/shop", self.server);
         let (client, connection) = tokio_postgres::connect(&url, NoTls).await?;
         let driving = tokio::spawn(connection);
-        let answer = client.simple_query(statements).await?;
+        let response = client.simple_query(statements).await?;
         drop(client);
         driving.await??;
         let line = |message: SimpleQueryMessage| match message {
@@ -104,7 +104,7 @@ impl Postgres {
             }
             _ => None,
         };
-        Ok(answer.into_iter().filter_map(line).collect::<Vec<_>>().join("\n"))
+        Ok(response.into_iter().filter_map(line).collect::<Vec<_>>().join("\n"))
     }
 }
 

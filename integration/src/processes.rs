@@ -24,7 +24,7 @@ use crate::{certificates, namespaces::Namespaces};
 const READY_TIMEOUT: Duration = Duration::from_secs(60);
 /// How long to wait for one JobManager's response before trying the next.
 const LEADER_TIMEOUT: Duration = Duration::from_secs(2);
-const LOOK_INTERVAL: Duration = Duration::from_millis(5);
+const POLL_INTERVAL: Duration = Duration::from_millis(5);
 /// The connect timeout when probing whether a port is still in use.
 const PORT_TIMEOUT: Duration = Duration::from_millis(200);
 /// The control port in a virtual network, where each JobManager has its own IP address.
@@ -105,7 +105,7 @@ impl Cluster {
         options.0.entry("io.tmp.dirs".to_owned()).or_insert_with(tmp_dirs);
         fs::create_dir(folder.path().join("tmp"))?;
         if config.network.is_some() {
-            protect(&mut options, folder.path())?;
+            add_security_options(&mut options, folder.path())?;
         }
         if config.worker_binary.is_some() {
             fs::set_permissions(folder.path(), fs::Permissions::from_mode(0o755))?;
@@ -133,13 +133,13 @@ impl Cluster {
     }
 
     /// Calls a closure with the process of the first JobManager.
-    pub fn with_job_manager<T>(&self, look: impl FnOnce(&Node) -> T) -> T {
-        look(&self.job_managers.lock()[0])
+    pub fn with_job_manager<T>(&self, inspect: impl FnOnce(&Node) -> T) -> T {
+        inspect(&self.job_managers.lock()[0])
     }
 
     /// Calls a closure with the processes of all JobManagers.
-    pub fn with_job_managers<T>(&self, look: impl FnOnce(&[Node]) -> T) -> T {
-        look(&self.job_managers.lock())
+    pub fn with_job_managers<T>(&self, inspect: impl FnOnce(&[Node]) -> T) -> T {
+        inspect(&self.job_managers.lock())
     }
 
     /// Kills the first JobManager, restarts it on the same address and waits until all workers have
@@ -156,13 +156,13 @@ impl Cluster {
     pub async fn replace_job_manager(&self, index: usize) -> Result<()> {
         let deadline = Instant::now() + READY_TIMEOUT;
         let address = self.member_address(index);
-        let socket = address.to_socket_addrs()?.next().context("a control port has an address")?;
+        let socket = address.to_socket_addrs()?.next().context("cannot resolve the control address")?;
         // The port is free once connecting to it fails.
         while !self.with_job_managers(|nodes| nodes[index].has_ended())
             || TcpStream::connect_timeout(&socket, PORT_TIMEOUT).is_ok()
         {
-            ensure!(Instant::now() < deadline, "the JobManager does not die");
-            tokio::time::sleep(LOOK_INTERVAL).await;
+            ensure!(Instant::now() < deadline, "the JobManager did not exit in time");
+            tokio::time::sleep(POLL_INTERVAL).await;
         }
         let node = start_job_manager(&self.config, self.folder.path(), index, &address)?;
         self.job_managers.lock()[index] = node;
@@ -191,8 +191,8 @@ impl Cluster {
                     return Ok(index);
                 }
             }
-            ensure!(Instant::now() < deadline, "no JobManager leads\n{}", self.logs());
-            tokio::time::sleep(LOOK_INTERVAL).await;
+            ensure!(Instant::now() < deadline, "no leader was elected in time\n{}", self.logs());
+            tokio::time::sleep(POLL_INTERVAL).await;
         }
     }
 
@@ -209,9 +209,9 @@ impl Cluster {
     /// Returns the token and TLS options that a client needs to connect.
     pub fn client_options(&self) -> Options {
         let token = self.token.as_deref().map(|token| ("rest.token", token));
-        let of_tls = self.config.options.0.iter().filter(|(name, _)| name.starts_with("security.ssl."));
-        let of_tls = of_tls.map(|(name, value)| (name.as_str(), value.as_str()));
-        token.into_iter().chain(of_tls).collect()
+        let tls_options = self.config.options.0.iter().filter(|(name, _)| name.starts_with("security.ssl."));
+        let tls_options = tls_options.map(|(name, value)| (name.as_str(), value.as_str()));
+        token.into_iter().chain(tls_options).collect()
     }
 
     /// Returns the total size of the files in a member's Raft directory.
@@ -269,8 +269,8 @@ impl Cluster {
     }
 
     /// Calls a closure with the processes of all workers.
-    pub fn with_workers<T>(&self, look: impl FnOnce(&[Node]) -> T) -> T {
-        look(&self.workers.lock())
+    pub fn with_workers<T>(&self, inspect: impl FnOnce(&[Node]) -> T) -> T {
+        inspect(&self.workers.lock())
     }
 
     /// Waits until exactly `count` workers are registered.
@@ -278,62 +278,62 @@ impl Cluster {
         let deadline = Instant::now() + READY_TIMEOUT;
         loop {
             let registered =
-                self.get("/v1/overview").await.ok().and_then(|answer| answer["taskmanagers"].as_u64());
+                self.get("/v1/overview").await.ok().and_then(|response| response["taskmanagers"].as_u64());
             if registered == Some(count) {
                 return Ok(());
             }
             if Instant::now() > deadline {
                 bail!("{registered:?} instead of {count} workers registered in time\n{}", self.logs());
             }
-            tokio::time::sleep(LOOK_INTERVAL).await;
+            tokio::time::sleep(POLL_INTERVAL).await;
         }
     }
 
     /// Sends a GET request to each JobManager in turn and returns the first successful response.
     pub async fn get(&self, path: &str) -> Result<Value> {
-        let mut problem = None;
+        let mut last_error = None;
         let members = self.addresses.lock().len();
         for index in 0..members {
             match self.get_from(index, path).await {
-                Ok(answer) => return Ok(answer),
-                Err(error) => problem = Some(error),
+                Ok(response) => return Ok(response),
+                Err(error) => last_error = Some(error),
             }
         }
-        Err(problem.context("there is a JobManager")?)
+        Err(last_error.context("the cluster has no JobManager")?)
     }
 
     /// Sends a GET request to the JobManager at `index`. A redirect is an error.
     pub async fn get_from(&self, index: usize, path: &str) -> Result<Value> {
         let address = self.member_address(index);
-        if self.speaks_tls() {
-            let asking = certificates::get(&self.config.options, &address, path);
-            return tokio::time::timeout(LEADER_TIMEOUT, asking).await?;
+        if self.uses_tls() {
+            let request = certificates::get(&self.config.options, &address, path);
+            return tokio::time::timeout(LEADER_TIMEOUT, request).await?;
         }
-        let asking = self.http.get(format!("http://{address}{path}"));
+        let request = self.http.get(format!("http://{address}{path}"));
         let is_alone = self.addresses.lock().len() == 1;
-        let asking = if is_alone { asking } else { asking.timeout(LEADER_TIMEOUT) };
-        let answer = asking.send().await?.error_for_status()?;
-        ensure!(!answer.status().is_redirection(), "{address} does not lead");
-        Ok(answer.json().await?)
+        let request = if is_alone { request } else { request.timeout(LEADER_TIMEOUT) };
+        let response = request.send().await?.error_for_status()?;
+        ensure!(!response.status().is_redirection(), "{address} is not the leader");
+        Ok(response.json().await?)
     }
 
     /// Sends a PUT request to the leader. An error includes the status and the response body.
     pub async fn put(&self, path: &str, body: &Value) -> Result<()> {
         let leader = self.leader(&[]).await?;
         let url = format!("http://{}{path}", self.member_address(leader));
-        let answer = self.http.put(url).json(body).send().await?;
-        let status = answer.status();
-        ensure!(status.is_success(), "{path}: {status}: {}", answer.text().await?);
+        let response = self.http.put(url).json(body).send().await?;
+        let status = response.status();
+        ensure!(status.is_success(), "{path}: {status}: {}", response.text().await?);
         Ok(())
     }
 
-    fn speaks_tls(&self) -> bool {
+    fn uses_tls(&self) -> bool {
         self.config.options.get(&options::SSL_ENABLED).unwrap_or_default()
     }
 
     /// Returns the URL of a REST path on the first JobManager.
     pub fn url(&self, path: &str) -> String {
-        let scheme = if self.speaks_tls() { "https" } else { "http" };
+        let scheme = if self.uses_tls() { "https" } else { "http" };
         format!("{scheme}://{}{path}", self.member_address(0))
     }
 
@@ -346,7 +346,7 @@ impl Cluster {
 }
 
 fn start_job_manager(config: &ClusterConfig, folder: &Path, index: usize, address: &str) -> Result<Node> {
-    let (host, port) = address.rsplit_once(':').context("an address is `host:port`")?;
+    let (host, port) = address.rsplit_once(':').context("expected `host:port`")?;
     let mut command = config.binary.command();
     command.arg("jobmanager").arg("--config").arg(folder.join("config.yaml"));
     command.arg("-D").arg(format!("rest.port={port}"));
@@ -380,7 +380,7 @@ fn control_addresses(config: &ClusterConfig, first: usize, count: usize) -> Resu
 }
 
 /// Adds the secret and the path allowlist that a cluster requires when it listens beyond loopback.
-fn protect(options: &mut Options, folder: &Path) -> Result<()> {
+fn add_security_options(options: &mut Options, folder: &Path) -> Result<()> {
     let secret = folder.join("secret");
     fs::write(&secret, format!("{:032x}", rand::random::<u128>()))?;
     fs::set_permissions(&secret, fs::Permissions::from_mode(0o600))?;
@@ -400,7 +400,7 @@ fn make_token(config: &ClusterConfig, folder: &Path, address: &str) -> Result<St
             return Ok(String::from_utf8(output.stdout)?.trim().to_owned());
         }
         let why = String::from_utf8_lossy(&output.stderr).into_owned();
-        ensure!(Instant::now() < deadline, "no token was made: {why}");
+        ensure!(Instant::now() < deadline, "cannot create a token: {why}");
     }
 }
 

@@ -12,7 +12,7 @@ use serde_json::Value;
 
 use crate::{
     processes::{Cluster, ClusterConfig, Node},
-    stream_drill::{self, Ran, SourceRows, Undisturbed},
+    stream_drill::{self, Baseline, JobRun, SourceRows},
 };
 
 pub const MEMBERS: usize = 3;
@@ -20,12 +20,12 @@ pub const MEMBERS: usize = 3;
 pub const WORKERS: usize = 3;
 pub const SLOTS: u32 = 1;
 /// How long the leader is paused: long enough to elect a new one and for workers to start looking for it.
-const STOPPED: Duration = Duration::from_secs(6);
+const LEADER_PAUSE: Duration = Duration::from_secs(6);
 
 const PARALLELISM_MAX: u32 = WORKERS as u32 * SLOTS;
 /// How long to wait for the job to be running before it can be rescaled.
 const RESCALE_TIMEOUT: Duration = Duration::from_secs(60);
-const LOOK_INTERVAL: Duration = Duration::from_millis(5);
+const POLL_INTERVAL: Duration = Duration::from_millis(5);
 
 /// A kind of fault in the quorum drill. Killed processes are always restarted.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, serde::Serialize)]
@@ -62,7 +62,7 @@ impl Fault {
     }
 
     /// Returns whether the fault is allowed to increase the job's restart count.
-    fn takes_tasks(self) -> bool {
+    fn may_restart_tasks(self) -> bool {
         matches!(self, Fault::KillLeaderAndWorker | Fault::RescaleAndKillLeader)
     }
 }
@@ -83,7 +83,7 @@ pub struct QuorumDrill {
 
 /// The report of one injected fault and the recovery from it.
 #[derive(Debug, Clone, Copy, serde::Serialize)]
-pub struct Disturbance {
+pub struct FaultReport {
     pub fault: Fault,
     /// Time from job submission to the fault.
     pub after_ms: u64,
@@ -95,8 +95,8 @@ pub struct Disturbance {
 
 /// The report of one job whose output passed the checks.
 #[derive(Debug, Clone, serde::Serialize)]
-pub struct Disturbed {
-    pub faults: Vec<Disturbance>,
+pub struct JobReport {
+    pub faults: Vec<FaultReport>,
     pub restarts: u64,
     pub total_ms: u64,
     /// Duration of the same job without faults.
@@ -113,8 +113,8 @@ pub struct Disturbed {
 pub async fn run(
     mut config: ClusterConfig,
     drill: QuorumDrill,
-    mut report: impl FnMut(&Disturbed),
-) -> Result<Vec<Disturbed>> {
+    mut report: impl FnMut(&JobReport),
+) -> Result<Vec<JobReport>> {
     let folder = tempfile::Builder::new().prefix("thalweg-quorum-drill-").tempdir()?;
     let checkpoints = folder.path().join("checkpoints");
     std::fs::create_dir(&checkpoints)?;
@@ -123,22 +123,21 @@ pub async fn run(
     let shared = format!("file://{}/shared", folder.path().display());
     config.options.0.insert("high-availability.storageDir".to_owned(), shared);
     config.members = MEMBERS;
-    let undisturbed = Undisturbed::run(config, drill.rows, folder.path()).await?;
-    let Undisturbed { cluster, mut target, expected, time: undisturbed, longest_gap: undisturbed_gap } =
-        undisturbed;
+    let baseline = Baseline::run(config, drill.rows, folder.path()).await?;
+    let Baseline { cluster, mut runner, expected, time: baseline, longest_gap: baseline_gap } = baseline;
     let mut random = StdRng::seed_from_u64(drill.seed);
     let mut outcomes = Vec::new();
     for number in 0..drill.jobs {
         let kind = || drill.kinds.choose(&mut random).copied().unwrap_or(Fault::KillLeader);
         let kinds: Vec<Fault> = std::iter::repeat_with(kind).take(drill.faults as usize).collect();
         let mut moments: Vec<Duration> =
-            kinds.iter().map(|_| undisturbed.mul_f64(random.random_range(0.0..1.0))).collect();
+            kinds.iter().map(|_| baseline.mul_f64(random.random_range(0.0..1.0))).collect();
         moments.sort();
         let worker = random.random_range(0..WORKERS);
         let steps: Vec<u32> = kinds.iter().map(|_| random.random_range(1..PARALLELISM_MAX)).collect();
         let describe = || format!("seed {}, job {number}: {kinds:?} at {moments:?}", drill.seed);
-        let mut disturbances = Vec::new();
-        let disturb = async |start: Instant| {
+        let mut fault_reports = Vec::new();
+        let inject_faults = async |start: Instant| {
             for ((moment, fault), step) in moments.iter().zip(&kinds).zip(&steps) {
                 tokio::time::sleep_until((start + *moment).into()).await;
                 let after_ms = start.elapsed().as_millis() as u64;
@@ -146,27 +145,28 @@ pub async fn run(
                     async { if fault.rescales() { rescale(&cluster, *step).await } else { Ok(None) } };
                 let rescaled_to = rescaling.await.with_context(|| format!("{fault:?}"))?;
                 let failover =
-                    strike(&cluster, *fault, worker).await.with_context(|| format!("{fault:?}"))?;
+                    inject(&cluster, *fault, worker).await.with_context(|| format!("{fault:?}"))?;
                 let failover_ms = failover.map(|time| time.as_millis() as u64);
-                disturbances.push(Disturbance { fault: *fault, after_ms, failover_ms, rescaled_to });
+                fault_reports.push(FaultReport { fault: *fault, after_ms, failover_ms, rescaled_to });
             }
             Ok(())
         };
-        let ran = target.stream(&format!("disturbed{number}"), &expected, disturb).await;
-        let Ran { total, job, longest_gap } = ran.with_context(describe).with_context(|| cluster.logs())?;
+        let result = runner.stream(&format!("disturbed{number}"), &expected, inject_faults).await;
+        let JobRun { total, job, longest_gap } =
+            result.with_context(describe).with_context(|| cluster.logs())?;
         let left: Vec<_> = std::fs::read_dir(&checkpoints)?.collect();
         ensure!(left.is_empty(), "{} checkpoints were left behind: {left:?}", describe());
         let details = cluster.get(&format!("/v1/jobs/{job}")).await?;
-        let outcome = Disturbed {
-            faults: disturbances,
+        let outcome = JobReport {
+            faults: fault_reports,
             restarts: details["restarts"].as_u64().unwrap_or_default(),
             total_ms: total.as_millis() as u64,
-            undisturbed_ms: undisturbed.as_millis() as u64,
+            undisturbed_ms: baseline.as_millis() as u64,
             longest_gap_ms: longest_gap.map(|gap| gap.as_millis() as u64),
-            undisturbed_gap_ms: undisturbed_gap.map(|gap| gap.as_millis() as u64),
+            undisturbed_gap_ms: baseline_gap.map(|gap| gap.as_millis() as u64),
             rows: expected.len(),
         };
-        let may_restart = kinds.iter().any(|fault| fault.takes_tasks());
+        let may_restart = kinds.iter().any(|fault| fault.may_restart_tasks());
         ensure!(
             may_restart || outcome.restarts == 0,
             "{}: {} restarts without a lost worker\n{}",
@@ -181,7 +181,7 @@ pub async fn run(
 }
 
 /// Injects the fault and brings all processes back. Returns the failover time if there was an election.
-async fn strike(cluster: &Cluster, fault: Fault, worker: usize) -> Result<Option<Duration>> {
+async fn inject(cluster: &Cluster, fault: Fault, worker: usize) -> Result<Option<Duration>> {
     let leader = cluster.leader(&[]).await?;
     let other = (leader + 1) % MEMBERS;
     let signal = |index: usize, signal: i32| cluster.with_job_managers(|nodes| nodes[index].signal(signal));
@@ -205,7 +205,7 @@ async fn strike(cluster: &Cluster, fault: Fault, worker: usize) -> Result<Option
             signal(leader, libc::SIGSTOP);
             let led = cluster.leader(&[leader]).await;
             let failover = start.elapsed();
-            tokio::time::sleep_until((start + STOPPED).into()).await;
+            tokio::time::sleep_until((start + LEADER_PAUSE).into()).await;
             signal(leader, libc::SIGCONT);
             led.map(|_| Some(failover))
         }
@@ -246,7 +246,10 @@ async fn rescale(cluster: &Cluster, step: u32) -> Result<Option<u32>> {
         let jobs = cluster.get("/v1/jobs/overview").await?;
         let mut jobs = jobs["jobs"].as_array().into_iter().flatten();
         let Some(job) = jobs.find(|job| job["end-time"] == -1) else { return Ok(None) };
-        let path = format!("/v1/jobs/{}/resource-requirements", job["jid"].as_str().context("it has an id")?);
+        let path = format!(
+            "/v1/jobs/{}/resource-requirements",
+            job["jid"].as_str().context("the job has no `jid`")?
+        );
         let mut wanted = cluster.get(&path).await?;
         let before = parallelism(&wanted);
         let next = (before + step).saturating_sub(1) % PARALLELISM_MAX + 1;
@@ -254,17 +257,17 @@ async fn rescale(cluster: &Cluster, step: u32) -> Result<Option<u32>> {
             vertex["parallelism"]["upperBound"] = next.into();
         }
         // A job without vertices is still being planned.
-        let asked = if before > 0 { Some(cluster.put(&path, &wanted).await) } else { None };
-        match asked {
+        let response = if before > 0 { Some(cluster.put(&path, &wanted).await) } else { None };
+        match response {
             Some(Ok(())) => {
                 let now = parallelism(&cluster.get(&path).await?);
                 return Ok((now == next).then_some(next));
             }
             Some(Err(refused)) if !refused.to_string().contains("not-running") => return Err(refused),
             // The job is not running yet, or is about to end.
-            _ => ensure!(Instant::now() < deadline, "the job does not run"),
+            _ => ensure!(Instant::now() < deadline, "the job did not start running in time"),
         }
-        tokio::time::sleep(LOOK_INTERVAL).await;
+        tokio::time::sleep(POLL_INTERVAL).await;
     }
 }
 

@@ -25,11 +25,11 @@ use crate::processes::{Cluster, ClusterConfig};
 pub const WORKERS: usize = 3;
 pub const SLOTS: u32 = 1;
 const PARALLELISM: u32 = 2;
-const LOOK_INTERVAL: Duration = Duration::from_millis(10);
+const POLL_INTERVAL: Duration = Duration::from_millis(10);
 const JOB_TIMEOUT: Duration = Duration::from_secs(180);
 
 /// How many times a query is rerun after its result was lost in a leader change.
-const RESULTS_LOST_MAX: u32 = 3;
+const RESULT_RETRIES_MAX: u32 = 3;
 
 /// The size and rate of the streaming job's input.
 #[derive(Debug, Clone, Copy)]
@@ -61,7 +61,7 @@ pub struct StreamDrill {
 
 /// The report of one job whose output passed the checks.
 #[derive(Debug, Clone, serde::Serialize)]
-pub struct Disturbed {
+pub struct JobReport {
     /// The scheduled time of each kill, relative to job submission.
     pub kills_after_ms: Vec<u64>,
     pub restarts: u64,
@@ -78,20 +78,20 @@ pub struct Disturbed {
 pub async fn run(
     mut config: ClusterConfig,
     drill: StreamDrill,
-    mut report: impl FnMut(&Disturbed),
-) -> Result<Vec<Disturbed>> {
+    mut report: impl FnMut(&JobReport),
+) -> Result<Vec<JobReport>> {
     let folder = tempfile::Builder::new().prefix("thalweg-stream-drill-").tempdir()?;
     let local = folder.path().join("checkpoints");
     std::fs::create_dir(&local)?;
     let checkpoints = drill.checkpoints.clone().unwrap_or_else(|| format!("file://{}", local.display()));
     configure(&mut config, &checkpoints);
-    let undisturbed = Undisturbed::run(config, drill.rows.into(), folder.path()).await?;
-    let Undisturbed { cluster, mut target, expected, time: undisturbed, .. } = undisturbed;
+    let baseline = Baseline::run(config, drill.rows.into(), folder.path()).await?;
+    let Baseline { cluster, mut runner, expected, time: baseline, .. } = baseline;
     let mut random = StdRng::seed_from_u64(drill.seed);
     let mut outcomes = Vec::new();
     for number in 0..drill.jobs {
         let mut moments: Vec<Duration> =
-            (0..drill.kills).map(|_| undisturbed.mul_f64(random.random_range(0.0..1.0))).collect();
+            (0..drill.kills).map(|_| baseline.mul_f64(random.random_range(0.0..1.0))).collect();
         moments.sort();
         let workers: Vec<usize> = moments.iter().map(|_| random.random_range(0..WORKERS)).collect();
         let describe = || format!("seed {}, job {number}: workers {workers:?} at {moments:?}", drill.seed);
@@ -103,16 +103,17 @@ pub async fn run(
             }
             Ok(())
         };
-        let ran = target.stream(&format!("disturbed{number}"), &expected, kill).await;
-        let Ran { total, job, longest_gap } = ran.with_context(describe).with_context(|| cluster.logs())?;
+        let result = runner.stream(&format!("disturbed{number}"), &expected, kill).await;
+        let JobRun { total, job, longest_gap } =
+            result.with_context(describe).with_context(|| cluster.logs())?;
         let left: Vec<_> = std::fs::read_dir(&local)?.collect();
         ensure!(left.is_empty(), "{} checkpoints were left behind: {left:?}", describe());
         let details = cluster.get(&format!("/v1/jobs/{job}")).await?;
-        let outcome = Disturbed {
+        let outcome = JobReport {
             kills_after_ms: moments.iter().map(|moment| moment.as_millis() as u64).collect(),
             restarts: details["restarts"].as_u64().unwrap_or_default(),
             total_ms: total.as_millis() as u64,
-            undisturbed_ms: undisturbed.as_millis() as u64,
+            undisturbed_ms: baseline.as_millis() as u64,
             longest_gap_ms: longest_gap.map(|gap| gap.as_millis() as u64),
             rows: expected.len(),
         };
@@ -161,32 +162,32 @@ pub(crate) const QUERY: &str = "SELECT window_end, k, COUNT(*) AS n, SUM(v) AS s
                      GROUP BY window_start, window_end, k";
 
 /// A multiset of rows: maps each row, formatted as `a|b|c`, to its number of occurrences.
-pub type Counted = BTreeMap<String, usize>;
+pub type RowCounts = BTreeMap<String, usize>;
 
 /// A cluster and the measurements from running the streaming job on it once without faults.
-pub(crate) struct Undisturbed {
+pub(crate) struct Baseline {
     pub cluster: Cluster,
-    pub target: Target,
+    pub runner: JobRunner,
     /// The result of the same query in batch mode.
-    pub expected: Counted,
+    pub expected: RowCounts,
     pub time: Duration,
     /// The longest gap between two commits of output, or `None` if all output appeared at once.
     pub longest_gap: Option<Duration>,
 }
 
-impl Undisturbed {
+impl Baseline {
     /// Starts a cluster and runs the job once without faults. Output tables are created in `folder`.
     pub(crate) async fn run(config: ClusterConfig, rows: SourceRows, folder: &Path) -> Result<Self> {
         let cluster = Cluster::start(config).await?;
-        let mut target = Target::new(&cluster, rows, folder).await?;
-        let expected = target.batch().await.context("as a batch")?;
-        let ran = target.stream("undisturbed", &expected, async |_| Ok(())).await?;
-        Ok(Self { cluster, target, expected, time: ran.total, longest_gap: ran.longest_gap })
+        let mut runner = JobRunner::new(&cluster, rows, folder).await?;
+        let expected = runner.batch().await.context("as a batch")?;
+        let result = runner.stream("undisturbed", &expected, async |_| Ok(())).await?;
+        Ok(Self { cluster, runner, expected, time: result.total, longest_gap: result.longest_gap })
     }
 }
 
 /// The measurements from one run of the streaming job.
-pub(crate) struct Ran {
+pub(crate) struct JobRun {
     pub total: Duration,
     pub job: JobId,
     /// The longest gap between two commits of output, or `None` if all output appeared at once.
@@ -194,29 +195,31 @@ pub(crate) struct Ran {
 }
 
 /// A client session that runs the drill's query and checks its output.
-pub(crate) struct Target {
+pub(crate) struct JobRunner {
     client: Client,
     folder: PathBuf,
 }
 
-impl Target {
+impl JobRunner {
     async fn new(cluster: &Cluster, rows: SourceRows, folder: &Path) -> Result<Self> {
         Ok(Self { client: client(cluster, rows).await?, folder: folder.to_owned() })
     }
 
     /// Computes the expected result in batch mode.
-    async fn batch(&mut self) -> Result<Counted> {
+    async fn batch(&mut self) -> Result<RowCounts> {
         self.client.sql("SET 'execution.runtime-mode' = 'BATCH'").await?;
         self.rows(QUERY).await
     }
 
     /// Returns a query's rows, rerunning it if the result was lost in a leader change.
-    async fn rows(&mut self, query: &str) -> Result<Counted> {
+    async fn rows(&mut self, query: &str) -> Result<RowCounts> {
         let mut tries = 0;
         loop {
             match self.client.sql(query).await {
                 Ok(batches) => return counted(&batches),
-                Err(error) if tries < RESULTS_LOST_MAX && error.to_string().contains("is gone") => tries += 1,
+                Err(error) if tries < RESULT_RETRIES_MAX && error.to_string().contains("is gone") => {
+                    tries += 1
+                }
                 Err(error) => return Err(error),
             }
         }
@@ -227,9 +230,9 @@ impl Target {
     pub(crate) async fn stream(
         &mut self,
         table: &str,
-        expected: &Counted,
+        expected: &RowCounts,
         meanwhile: impl AsyncFnOnce(Instant) -> Result<()>,
-    ) -> Result<Ran> {
+    ) -> Result<JobRun> {
         let path = self.folder.join(table);
         let create = format!(
             "CREATE TABLE {table} (window_end TIMESTAMP(3), k BIGINT, n BIGINT, s BIGINT) \
@@ -241,9 +244,9 @@ impl Target {
         self.client.sql("SET 'execution.runtime-mode' = 'STREAMING'").await?;
         let start = Instant::now();
         let insert = format!("INSERT INTO {table} {QUERY}");
-        let statement = Session::parse(&insert)?.into_iter().next().context("there is a statement")?;
+        let statement = Session::parse(&insert)?.into_iter().next().context("the script is empty")?;
         let Execution::Job { job, .. } = self.client.execute(&statement).await? else {
-            bail!("`{insert}` made no job");
+            bail!("`{insert}` did not start a job");
         };
         let ended = tokio::time::timeout(JOB_TIMEOUT, self.client.wait(job));
         let running = async { tokio::join!(ended, meanwhile(start)) };
@@ -255,7 +258,7 @@ impl Target {
         self.client.sql("SET 'execution.runtime-mode' = 'BATCH'").await?;
         let found = self.rows(&format!("SELECT window_end, k, n, s FROM {table}")).await?;
         compare(expected, &found)?;
-        Ok(Ran { total, job, longest_gap })
+        Ok(JobRun { total, job, longest_gap })
     }
 }
 
@@ -263,13 +266,13 @@ impl Target {
 /// files appeared at least twice.
 async fn with_longest_gap<T>(folder: &Path, meanwhile: impl Future<Output = T>) -> (T, Option<Duration>) {
     let (mut seen, mut since, mut longest) = (0, Instant::now(), None);
-    let mut looks = tokio::time::interval(LOOK_INTERVAL);
+    let mut ticks = tokio::time::interval(POLL_INTERVAL);
     let mut meanwhile = std::pin::pin!(meanwhile);
     loop {
         tokio::select! {
             done = &mut meanwhile => return (done, longest),
-            _ = looks.tick() => {
-                let files = visible(folder);
+            _ = ticks.tick() => {
+                let files = count_visible_files(folder);
                 if files != seen {
                     if seen > 0 {
                         longest = longest.max(Some(since.elapsed()));
@@ -282,14 +285,14 @@ async fn with_longest_gap<T>(folder: &Path, meanwhile: impl Future<Output = T>) 
 }
 
 /// Counts the files in `folder` that are not hidden.
-fn visible(folder: &Path) -> usize {
+fn count_visible_files(folder: &Path) -> usize {
     let names = std::fs::read_dir(folder).into_iter().flatten().flatten().map(|entry| entry.file_name());
     names.filter(|name| !name.to_string_lossy().starts_with('.')).count()
 }
 
 /// Converts a query result into a multiset of formatted rows.
-pub fn counted(batches: &[RecordBatch]) -> Result<Counted> {
-    let mut counted = Counted::new();
+pub fn counted(batches: &[RecordBatch]) -> Result<RowCounts> {
+    let mut counted = RowCounts::new();
     let options = FormatOptions::default();
     for batch in batches {
         let columns = batch.columns().iter().map(|column| ArrayFormatter::try_new(column.as_ref(), &options));
@@ -303,12 +306,12 @@ pub fn counted(batches: &[RecordBatch]) -> Result<Counted> {
 }
 
 /// Fails if any row is missing, duplicated or unexpected.
-pub fn compare(expected: &Counted, found: &Counted) -> Result<()> {
-    let lost = expected.iter().find(|(row, count)| found.get(*row).is_none_or(|there| there < count));
-    let doubled = found.iter().find(|(row, count)| expected.get(*row).is_none_or(|there| there < count));
+pub fn compare(expected: &RowCounts, found: &RowCounts) -> Result<()> {
+    let lost = expected.iter().find(|(row, count)| found.get(*row).is_none_or(|other| other < count));
+    let doubled = found.iter().find(|(row, count)| expected.get(*row).is_none_or(|other| other < count));
     ensure!(
         lost.is_none() && doubled.is_none(),
-        "lost: {lost:?}; doubled or wrong: {doubled:?}; {} rows instead of {}",
+        "lost: {lost:?}; duplicated or unexpected: {doubled:?}; {} rows instead of {}",
         found.values().sum::<usize>(),
         expected.values().sum::<usize>()
     );

@@ -42,7 +42,7 @@ impl Scale {
     }
 
     /// Parses `0.01`, `0.1` or `1`.
-    pub fn of(text: &str) -> Option<Self> {
+    pub fn parse(text: &str) -> Option<Self> {
         [Scale::Hundredth, Scale::Tenth, Scale::One].into_iter().find(|scale| scale.as_str() == text)
     }
 }
@@ -62,7 +62,7 @@ pub fn query(number: u32, scale: Scale) -> Result<String> {
 /// Loads the reference answer of a query.
 pub fn answer(number: u32, scale: Scale) -> Result<Rows> {
     let file = format!("answers/sf{}/q{number}.csv", scale.as_str());
-    Rows::of_csv(&read(&file)?).with_context(|| file)
+    Rows::from_csv(&read(&file)?).with_context(|| file)
 }
 
 /// Returns the column names in a query's last `order by` clause.

@@ -19,6 +19,6 @@ pub async fn check(client: &mut Client, number: u32, scale: Scale) -> Result<()>
 /// Checks the result of query `number` against the reference answer for `scale`.
 pub fn check_rows(batches: &[RecordBatch], number: u32, scale: Scale) -> Result<()> {
     let first = batches.first().context("the result has no batch")?;
-    let actual = Rows::of_batches(&first.schema(), batches)?;
+    let actual = Rows::from_batches(&first.schema(), batches)?;
     compare(&actual, &tpch::answer(number, scale)?, &tpch::order_by(&tpch::query(number, scale)?))
 }

@@ -59,7 +59,8 @@ impl WebHdfs {
     ) -> Result<()> {
         for file in files {
             let file = file.as_ref();
-            let name = file.file_name().and_then(|name| name.to_str()).context("a file has a name")?;
+            let name =
+                file.file_name().and_then(|name| name.to_str()).context("the path has no file name")?;
             let bytes = tokio::fs::read(file).await.with_context(|| file.display().to_string())?;
             self.put(&format!("{folder}/{name}"), bytes).await?;
         }

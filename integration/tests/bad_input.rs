@@ -2,7 +2,7 @@
 //!
 //! Each case must produce one clear error, without a panic, a hang or partial output.
 
-mod damaged_parquet;
+mod corrupt_parquet;
 mod full_disk;
 mod large;
 mod no_permission;
@@ -74,7 +74,7 @@ fn files(folder: &Path) -> Vec<PathBuf> {
 }
 
 /// Asserts that `sql` fails with an error that contains all of `words`.
-async fn fails(client: &mut Client, place: Place, sql: &str, words: &[&str]) {
+async fn assert_fails(client: &mut Client, place: Place, sql: &str, words: &[&str]) {
     let error = failure(client, sql).await;
     for word in words {
         assert!(error.contains(word), "{place}: `{word}` is not in the error of `{sql:.200}`: {error}");
@@ -124,21 +124,26 @@ async fn malformed_sql_names_line_and_column() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn unknown_names_are_answered_with_the_nearest() {
+async fn unknown_names_get_a_suggestion() {
     for place in PLACES {
         let (mut client, folder) = session(place).await;
-        fails(&mut client, place, "SELECT * FROM goood", &["goood", "`good`"]).await;
-        fails(&mut client, place, "SELECT nam FROM good", &["`nam`", "`name`"]).await;
-        fails(&mut client, place, "SELECT uper(name) FROM good", &["uper", "UPPER"]).await;
+        assert_fails(&mut client, place, "SELECT * FROM goood", &["goood", "`good`"]).await;
+        assert_fails(&mut client, place, "SELECT nam FROM good", &["`nam`", "`name`"]).await;
+        assert_fails(&mut client, place, "SELECT uper(name) FROM good", &["uper", "UPPER"]).await;
         let path = folder.path().display();
         let create = format!(
             "CREATE TABLE t (a INT) WITH ('connector' = 'filesystem', 'path' = '{path}', 'format' = 'csv', 'csv.field-delimter' = ',')"
         );
-        fails(&mut client, place, &create, &["csv.field-delimter", "csv.field-delimiter"]).await;
+        assert_fails(&mut client, place, &create, &["csv.field-delimter", "csv.field-delimiter"]).await;
         let create = "CREATE TABLE t (a INT) WITH ('connector' = 'filesytem')";
-        fails(&mut client, place, create, &["filesytem", "filesystem"]).await;
-        fails(&mut client, place, "SET 'parallelism.default' = 'many'", &["parallelism.default", "many"])
-            .await;
+        assert_fails(&mut client, place, create, &["filesytem", "filesystem"]).await;
+        assert_fails(
+            &mut client,
+            place,
+            "SET 'parallelism.default' = 'many'",
+            &["parallelism.default", "many"],
+        )
+        .await;
     }
 }
 
@@ -167,7 +172,7 @@ async fn missing_and_empty_folders() {
     for place in PLACES {
         let (mut client, folder) = session(place).await;
         client.sql(&create("missing", "a INT", folder.path(), "csv")).await.unwrap();
-        fails(&mut client, place, "SELECT * FROM missing", &["missing"]).await;
+        assert_fails(&mut client, place, "SELECT * FROM missing", &["missing"]).await;
         fs::create_dir(folder.path().join("empty")).unwrap();
         // With declared columns, an empty directory has no rows. Without them, schema inference fails.
         client.sql(&create("empty", "a INT", folder.path(), "parquet")).await.unwrap();
@@ -175,7 +180,7 @@ async fn missing_and_empty_folders() {
         client.sql("DROP TABLE empty").await.unwrap();
         let columns_unknown =
             format!("{}; SELECT * FROM empty", create("empty", "", folder.path(), "parquet"));
-        fails(&mut client, place, &columns_unknown, &["empty"]).await;
+        assert_fails(&mut client, place, &columns_unknown, &["empty"]).await;
     }
 }
 
@@ -184,8 +189,8 @@ async fn arithmetic_follows_flink() {
     for place in PLACES {
         let (mut client, folder) = session(place).await;
         client.sql(&create("target", "a BIGINT", folder.path(), "csv")).await.unwrap();
-        fails(&mut client, place, "SELECT 1 / (id - id) FROM good", &["zero"]).await;
-        fails(&mut client, place, "INSERT INTO target SELECT 1 / (id - 2) FROM good", &["zero"]).await;
+        assert_fails(&mut client, place, "SELECT 1 / (id - id) FROM good", &["zero"]).await;
+        assert_fails(&mut client, place, "INSERT INTO target SELECT 1 / (id - 2) FROM good", &["zero"]).await;
         assert_eq!(files(&folder.path().join("target")), Vec::<PathBuf>::new(), "{place}");
         // Integer overflow wraps around, as in Java.
         let sql = "SELECT CAST(9223372036854775807 AS BIGINT) + id FROM good WHERE id = 1";
@@ -194,7 +199,7 @@ async fn arithmetic_follows_flink() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn a_null_for_a_not_null_column_is_refused_or_left_out() {
+async fn a_null_in_a_not_null_column_is_rejected_or_dropped() {
     for place in PLACES {
         let (mut client, folder) = session(place).await;
         for (table, format) in [("strict_csv", "csv"), ("strict_parquet", "parquet")] {
@@ -203,8 +208,13 @@ async fn a_null_for_a_not_null_column_is_refused_or_left_out() {
                 .await
                 .unwrap();
             let insert = format!("INSERT INTO {table} SELECT NULLIF(id, 2), NULLIF(name, 'c') FROM good");
-            fails(&mut client, place, &insert, &["`id`", "NOT NULL", "table.exec.sink.not-null-enforcer"])
-                .await;
+            assert_fails(
+                &mut client,
+                place,
+                &insert,
+                &["`id`", "NOT NULL", "table.exec.sink.not-null-enforcer"],
+            )
+            .await;
             assert_eq!(files(&folder.path().join(table)), Vec::<PathBuf>::new(), "{place}");
             client.sql("SET 'table.exec.sink.not-null-enforcer' = 'DROP'").await.unwrap();
             client.sql(&insert).await.unwrap();

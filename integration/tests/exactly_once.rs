@@ -6,7 +6,7 @@ use thalweg_integration::exactly_once::{self, ExactlyOnceDrill, Fault};
 use crate::place::cluster_config;
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn each_fault_hits_and_no_row_is_lost_or_doubled() {
+async fn output_is_exactly_once_under_every_kind_of_fault() {
     let kinds = Fault::ALL.to_vec();
     let faults = kinds.len() as u32;
     let drill = ExactlyOnceDrill { records: 200_000, faults, faults_per_job: 3, kinds, seed: rand::random() };

@@ -10,27 +10,30 @@ use thalweg_integration::comparison::Rows;
 const FAILURE_TIMEOUT: Duration = Duration::from_secs(90);
 
 /// How long cleanup may take after a job has ended.
-const AFTERMATH_TIMEOUT: Duration = Duration::from_secs(10);
+const CLEANUP_TIMEOUT: Duration = Duration::from_secs(10);
 
-const LOOK_INTERVAL: Duration = Duration::from_millis(20);
+const POLL_INTERVAL: Duration = Duration::from_millis(20);
 
 /// Polls until the closure returns `expected`, and panics on timeout.
-pub async fn becomes<T: PartialEq + Debug>(what: &str, mut look: impl FnMut() -> T, expected: &T) {
-    let deadline = tokio::time::Instant::now() + AFTERMATH_TIMEOUT;
+pub async fn becomes<T: PartialEq + Debug>(description: &str, mut poll: impl FnMut() -> T, expected: &T) {
+    let deadline = tokio::time::Instant::now() + CLEANUP_TIMEOUT;
     loop {
-        let seen = look();
+        let seen = poll();
         if seen == *expected {
             return;
         }
-        assert!(tokio::time::Instant::now() < deadline, "{what}: {seen:?} has not become {expected:?}");
-        tokio::time::sleep(LOOK_INTERVAL).await;
+        assert!(
+            tokio::time::Instant::now() < deadline,
+            "{description}: {seen:?} has not become {expected:?}"
+        );
+        tokio::time::sleep(POLL_INTERVAL).await;
     }
 }
 
 /// Formats each row as one line of comma-separated values.
 pub fn text(batches: &[RecordBatch]) -> String {
     let Some(first) = batches.first() else { return String::new() };
-    let rows = Rows::of_batches(&first.schema(), batches).expect("rows can be shown").rows;
+    let rows = Rows::from_batches(&first.schema(), batches).expect("rows can be shown").rows;
     let line = |row: Vec<Option<String>>| {
         row.into_iter().map(|cell| cell.unwrap_or_else(|| "NULL".to_owned())).collect::<Vec<_>>().join(",")
     };

@@ -13,7 +13,7 @@ use proptest::{collection::vec, prelude::*, sample::Index};
 
 /// An edit to a byte string at a random position.
 #[derive(Debug, Clone)]
-pub enum Change {
+pub enum Mutation {
     /// XORs one byte with the mask.
     Flip(Index, u8),
     Insert(Index, Vec<u8>),
@@ -22,13 +22,13 @@ pub enum Change {
     Remove(Index, u8),
     /// Duplicates up to this many bytes.
     Repeat(Index, u8),
-    Cut(Index),
+    Truncate(Index),
 }
 
 /// Generates up to five mutations.
-pub fn changes() -> impl Strategy<Value = Vec<Change>> {
+pub fn mutations() -> impl Strategy<Value = Vec<Mutation>> {
     // Boundary values for length prefixes and varints.
-    let border = prop::sample::select(vec![
+    let boundary = prop::sample::select(vec![
         vec![0_u8; 4],
         vec![0xff; 4],
         vec![0xff; 16],
@@ -36,50 +36,50 @@ pub fn changes() -> impl Strategy<Value = Vec<Change>> {
         vec![0, 0, 0, 0x40],
         vec![0x80; 10],
     ]);
-    let bytes = prop_oneof![vec(any::<u8>(), 1..20), border];
-    let change = prop_oneof![
-        (any::<Index>(), 1..=u8::MAX).prop_map(|(at, bits)| Change::Flip(at, bits)),
-        (any::<Index>(), bytes.clone()).prop_map(|(at, bytes)| Change::Insert(at, bytes)),
-        (any::<Index>(), bytes).prop_map(|(at, bytes)| Change::Overwrite(at, bytes)),
-        (any::<Index>(), any::<u8>()).prop_map(|(at, count)| Change::Remove(at, count)),
-        (any::<Index>(), any::<u8>()).prop_map(|(at, count)| Change::Repeat(at, count)),
-        any::<Index>().prop_map(Change::Cut),
+    let bytes = prop_oneof![vec(any::<u8>(), 1..20), boundary];
+    let mutation = prop_oneof![
+        (any::<Index>(), 1..=u8::MAX).prop_map(|(at, bits)| Mutation::Flip(at, bits)),
+        (any::<Index>(), bytes.clone()).prop_map(|(at, bytes)| Mutation::Insert(at, bytes)),
+        (any::<Index>(), bytes).prop_map(|(at, bytes)| Mutation::Overwrite(at, bytes)),
+        (any::<Index>(), any::<u8>()).prop_map(|(at, count)| Mutation::Remove(at, count)),
+        (any::<Index>(), any::<u8>()).prop_map(|(at, count)| Mutation::Repeat(at, count)),
+        any::<Index>().prop_map(Mutation::Truncate),
     ];
-    vec(change, 0..6)
+    vec(mutation, 0..6)
 }
 
 /// Returns a copy of `bytes` with the mutations applied in order.
-pub fn changed(bytes: &[u8], changes: &[Change]) -> Vec<u8> {
+pub fn mutate(bytes: &[u8], mutations: &[Mutation]) -> Vec<u8> {
     let mut bytes = bytes.to_vec();
-    for change in changes {
+    for mutation in mutations {
         let at = |index: &Index| index.index(bytes.len() + 1);
-        match change {
-            Change::Flip(index, bits) if !bytes.is_empty() => {
+        match mutation {
+            Mutation::Flip(index, bits) if !bytes.is_empty() => {
                 let at = index.index(bytes.len());
                 bytes[at] ^= bits;
             }
-            Change::Flip(..) => {}
-            Change::Insert(index, more) => {
+            Mutation::Flip(..) => {}
+            Mutation::Insert(index, more) => {
                 let at = at(index);
                 bytes.splice(at..at, more.iter().copied());
             }
-            Change::Overwrite(index, others) => {
+            Mutation::Overwrite(index, others) => {
                 let at = at(index);
                 let end = (at + others.len()).min(bytes.len());
                 bytes.splice(at..end, others.iter().copied());
             }
-            Change::Remove(index, count) => {
+            Mutation::Remove(index, count) => {
                 let at = at(index);
                 let end = (at + usize::from(*count)).min(bytes.len());
                 bytes.drain(at..end);
             }
-            Change::Repeat(index, count) => {
+            Mutation::Repeat(index, count) => {
                 let at = at(index);
                 let end = (at + usize::from(*count)).min(bytes.len());
                 let again = bytes[at..end].to_vec();
                 bytes.splice(at..at, again);
             }
-            Change::Cut(index) => {
+            Mutation::Truncate(index) => {
                 let at = at(index);
                 bytes.truncate(at);
             }

@@ -8,7 +8,7 @@ mod table;
 use thalweg_integration::hadoop::Hdfs;
 
 #[tokio::test]
-async fn blocks_lie_on_two_hosts_and_survive_a_restart_of_the_namenode() {
+async fn a_file_is_split_into_blocks_and_survives_a_namenode_restart() {
     let hdfs = Hdfs::start().unwrap();
     let client = hdfs.client();
     let bytes: Vec<u8> = (0..8u32 << 20).map(|n| (n % 251) as u8).collect();

@@ -1,7 +1,7 @@
 //! A short batch drill that kills workers during running jobs. `make drill` runs longer and on more data.
 
 use thalweg_integration::{
-    drill::{self, Drill},
+    batch_drill::{self, BatchDrill},
     tpch::Scale,
 };
 
@@ -13,10 +13,12 @@ const KILLS: u32 = 6;
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_killed_worker_changes_no_outcome() {
-    let drill = Drill { scale: Scale::Hundredth, kills: KILLS, seed: rand::random() };
+    let drill = BatchDrill { scale: Scale::Hundredth, kills: KILLS, seed: rand::random() };
     // The test harness shows the seed if the test fails.
     println!("seed {}", drill.seed);
-    drill::run(cluster_config(drill::WORKERS, drill::SLOTS), drill, |kill| println!("{kill:?}"))
-        .await
-        .unwrap();
+    batch_drill::run(cluster_config(batch_drill::WORKERS, batch_drill::SLOTS), drill, |kill| {
+        println!("{kill:?}")
+    })
+    .await
+    .unwrap();
 }

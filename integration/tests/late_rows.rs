@@ -15,7 +15,7 @@ use thalweg_plan::Session;
 
 use crate::place::{Place, binary};
 
-const PATIENCE: Duration = Duration::from_secs(60);
+const TIMEOUT: Duration = Duration::from_secs(60);
 
 /// The watermark lags by two seconds. It is at 10.5 s after the third row and at 23 s after the sixth.
 const ROWS: &str = "\
@@ -39,13 +39,13 @@ const LATE: [(&str, &str); 4] = [
     (r#"{"k":"c","v":8,"ts":"2026-01-01 00:00:09.999"}"#, "2026-01-01T00:00:23"),
 ];
 
-struct Late {
+struct EmbeddedFixture {
     client: Client,
     folder: TempDir,
     statements: usize,
 }
 
-impl Late {
+impl EmbeddedFixture {
     async fn start(parallelism: u32) -> Self {
         let options: Options = [
             ("execution.runtime-mode", "STREAMING"),
@@ -104,35 +104,35 @@ fn rows(batches: &[arrow::array::RecordBatch]) -> Vec<String> {
 
 /// Builds the expected content of the late-rows table from pairs of an index into `LATE` and the seconds of
 /// the row's event time.
-fn told(operator: &str, late: &[(usize, &str)]) -> Vec<String> {
-    let told = late.iter().map(|(at, time)| {
-        let (content, reached) = LATE[*at];
-        format!("{operator}|2026-01-01T00:00:{time}|{reached}|{content}")
+fn expected_late(operator: &str, late: &[(usize, &str)]) -> Vec<String> {
+    let expected_late = late.iter().map(|(at, time)| {
+        let (content, watermark) = LATE[*at];
+        format!("{operator}|2026-01-01T00:00:{time}|{watermark}|{content}")
     });
-    let mut told: Vec<String> = told.collect();
-    told.sort();
-    told
+    let mut expected_late: Vec<String> = expected_late.collect();
+    expected_late.sort();
+    expected_late
 }
 
 /// The three rows that arrive after all their windows have fired.
-const OF_CLOSED_WINDOWS: [(usize, &str); 3] = [(0, "03"), (2, "11"), (3, "09.999")];
+const IN_FIRED_WINDOWS: [(usize, &str); 3] = [(0, "03"), (2, "11"), (3, "09.999")];
 /// All four rows that arrive behind the watermark.
-const PASSED: [(usize, &str); 4] = [(0, "03"), (1, "10.200"), (2, "11"), (3, "09.999")];
+const BEHIND_WATERMARK: [(usize, &str); 4] = [(0, "03"), (1, "10.200"), (2, "11"), (3, "09.999")];
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn aggregations_of_windows_hand_on_whole_rows() {
+async fn window_aggregates_record_late_rows_with_all_columns() {
     for parallelism in [1, 2] {
-        let mut late = Late::start(parallelism).await;
-        let (counts, left_out) = late
+        let mut late = EmbeddedFixture::start(parallelism).await;
+        let (counts, dropped) = late
             .answer(
                 "SELECT window_start, COUNT(*) FROM TABLE(TUMBLE(TABLE bids, DESCRIPTOR(ts), INTERVAL '10' SECOND)) \
                  GROUP BY window_start, window_end",
             )
             .await;
         assert_eq!(counts, ["2026-01-01T00:00:00|2", "2026-01-01T00:00:10|2", "2026-01-01T00:00:20|2"]);
-        assert_eq!(left_out, told("WindowAggregate", &OF_CLOSED_WINDOWS), "parallelism {parallelism}");
+        assert_eq!(dropped, expected_late("WindowAggregate", &IN_FIRED_WINDOWS), "parallelism {parallelism}");
 
-        let (counts, left_out) = late
+        let (counts, dropped) = late
             .answer(
                 "SELECT window_start, k, SUM(v) FROM TABLE(HOP(TABLE bids, DESCRIPTOR(ts), INTERVAL '5' SECOND, INTERVAL '10' SECOND)) \
                  GROUP BY window_start, window_end, k",
@@ -142,9 +142,9 @@ async fn aggregations_of_windows_hand_on_whole_rows() {
         assert_eq!(counts[..3], of_first);
         let of_third = ["2026-01-01T00:00:05|a|3", "2026-01-01T00:00:05|b|5"];
         assert_eq!(counts[4..6], of_third, "the late row of 9.999 s is in no window");
-        assert_eq!(left_out, told("WindowAggregate", &OF_CLOSED_WINDOWS), "parallelism {parallelism}");
+        assert_eq!(dropped, expected_late("WindowAggregate", &IN_FIRED_WINDOWS), "parallelism {parallelism}");
 
-        let (sessions, left_out) = late
+        let (sessions, dropped) = late
             .answer(
                 "SELECT k, window_start, SUM(v) FROM TABLE(SESSION(TABLE bids PARTITION BY k, DESCRIPTOR(ts), INTERVAL '5' SECOND)) \
                  GROUP BY k, window_start, window_end",
@@ -153,75 +153,78 @@ async fn aggregations_of_windows_hand_on_whole_rows() {
         let expected = ["a|2026-01-01T00:00:01|1", "a|2026-01-01T00:00:12.500|3", "a|2026-01-01T00:00:24|15"];
         assert_eq!(sessions[..3], expected);
         assert_eq!(sessions[3..], ["b|2026-01-01T00:00:04|2", "b|2026-01-01T00:00:10.200|5"]);
-        assert_eq!(left_out, told("SessionAggregate", &OF_CLOSED_WINDOWS), "parallelism {parallelism}");
+        assert_eq!(
+            dropped,
+            expected_late("SessionAggregate", &IN_FIRED_WINDOWS),
+            "parallelism {parallelism}"
+        );
     }
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn what_holds_rows_until_event_time_has_passed_hands_on_those_that_come_behind_it() {
-    let mut late = Late::start(1).await;
-    let (sums, left_out) = late.answer("SELECT v, SUM(v) OVER (PARTITION BY k ORDER BY ts) FROM bids").await;
+async fn over_aggregates_and_interval_joins_record_rows_behind_the_watermark() {
+    let mut late = EmbeddedFixture::start(1).await;
+    let (sums, dropped) = late.answer("SELECT v, SUM(v) OVER (PARTITION BY k ORDER BY ts) FROM bids").await;
     assert_eq!(sums, ["1|1", "2|2", "3|4", "6|19", "9|13"]);
-    assert_eq!(left_out, told("OverAggregate", &PASSED));
+    assert_eq!(dropped, expected_late("OverAggregate", &BEHIND_WATERMARK));
 
-    let (before, left_out) =
-        late.answer("SELECT v, LAG(v) OVER (PARTITION BY k ORDER BY ts) FROM bids").await;
+    let (before, dropped) = late.answer("SELECT v, LAG(v) OVER (PARTITION BY k ORDER BY ts) FROM bids").await;
     assert_eq!(before, ["1|", "2|", "3|1", "6|9", "9|3"]);
-    assert_eq!(left_out, told("OverPartitions", &PASSED));
+    assert_eq!(dropped, expected_late("OverPartitions", &BEHIND_WATERMARK));
 
-    let (near, left_out) = late
+    let (near, dropped) = late
         .answer(
             "SELECT a.v, b.v FROM bids a JOIN bids b ON a.k = b.k AND a.ts BETWEEN b.ts - INTERVAL '12' SECOND AND b.ts - INTERVAL '1' SECOND",
         )
         .await;
     assert_eq!(near, ["1|3", "3|9", "9|6"]);
-    let both: Vec<_> = PASSED.iter().flat_map(|row| [*row, *row]).collect();
-    assert_eq!(left_out, told("IntervalJoin", &both));
+    let both: Vec<_> = BEHIND_WATERMARK.iter().flat_map(|row| [*row, *row]).collect();
+    assert_eq!(dropped, expected_late("IntervalJoin", &both));
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn what_holds_rows_until_their_window_is_complete_tells_its_end() {
-    let mut late = Late::start(1).await;
-    let of_windows = |operator: &str, times: u8, columns: fn(usize) -> String| -> Vec<String> {
+async fn window_top_n_and_window_joins_record_the_window_end_as_event_time() {
+    let mut late = EmbeddedFixture::start(1).await;
+    let expected_windowed = |operator: &str, times: u8, columns: fn(usize) -> String| -> Vec<String> {
         let rows = [(0, "10"), (2, "20"), (3, "10")].into_iter().flat_map(|(at, end)| {
-            let (content, reached) = LATE[at];
+            let (content, watermark) = LATE[at];
             let content = content.trim_end_matches('}');
-            let row = format!("{operator}|2026-01-01T00:00:{end}|{reached}|{content},{}}}", columns(at));
+            let row = format!("{operator}|2026-01-01T00:00:{end}|{watermark}|{content},{}}}", columns(at));
             (0..times).map(move |_| row.clone())
         });
         let mut rows: Vec<String> = rows.collect();
         rows.sort();
         rows
     };
-    let borders = |at: usize| {
+    let window_columns = |at: usize| {
         let (start, time, end) = if at == 2 { ("10", "19.999", "20") } else { ("00", "09.999", "10") };
         format!(
             r#""window_start":"2026-01-01 00:00:{start}","window_end":"2026-01-01 00:00:{end}","window_time":"2026-01-01 00:00:{time}""#
         )
     };
     let windows = "TABLE(TUMBLE(TABLE bids, DESCRIPTOR(ts), INTERVAL '10' SECOND))";
-    let (first, left_out) = late
+    let (first, dropped) = late
         .answer(&format!(
             "SELECT v FROM (SELECT *, ROW_NUMBER() OVER (PARTITION BY window_start, window_end ORDER BY v DESC) AS n FROM {windows}) \
              WHERE n = 1"
         ))
         .await;
     assert_eq!(first, ["2", "5", "9"]);
-    assert_eq!(left_out, of_windows("WithinWindows", 1, borders));
+    assert_eq!(dropped, expected_windowed("WithinWindows", 1, window_columns));
 
-    let (joined, left_out) = late
+    let (joined, dropped) = late
         .answer(&format!(
             "SELECT a.v, b.v FROM (SELECT * FROM {windows}) a JOIN (SELECT * FROM {windows}) b \
              ON a.window_start = b.window_start AND a.window_end = b.window_end AND a.k = b.k AND a.v < b.v"
         ))
         .await;
     assert_eq!(joined, ["6|9"]);
-    assert_eq!(left_out, of_windows("WindowJoin", 2, borders));
+    assert_eq!(dropped, expected_windowed("WindowJoin", 2, window_columns));
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn a_row_that_comes_when_its_version_is_past_is_handed_on() {
-    let mut late = Late::start(1).await;
+async fn a_temporal_join_records_late_rows() {
+    let mut late = EmbeddedFixture::start(1).await;
     let versions = late.folder.path().join("names");
     fs::create_dir(&versions).unwrap();
     fs::write(versions.join("rows.csv"), "a,first,2026-01-01 00:00:00\na,second,2026-01-01 00:00:05\n")
@@ -231,16 +234,16 @@ async fn a_row_that_comes_when_its_version_is_past_is_handed_on() {
         "k STRING, name STRING, since TIMESTAMP(3), WATERMARK FOR since AS since + INTERVAL '1' HOUR, PRIMARY KEY (k) NOT ENFORCED",
     )
     .await;
-    let (named, left_out) = late
+    let (named, dropped) = late
         .answer("SELECT b.v, n.name FROM bids b LEFT JOIN names FOR SYSTEM_TIME AS OF b.ts AS n ON b.k = n.k")
         .await;
     assert_eq!(named, ["1|first", "2|", "3|second", "6|second", "9|second"]);
-    assert_eq!(left_out, told("TemporalJoin", &PASSED));
+    assert_eq!(dropped, expected_late("TemporalJoin", &BEHIND_WATERMARK));
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn a_table_that_cannot_have_them_is_refused() {
-    let mut late = Late::start(1).await;
+async fn an_unsuitable_late_rows_table_is_rejected() {
+    let mut late = EmbeddedFixture::start(1).await;
     late.create("narrow", "content STRING").await;
     late.create("wrong", "operator STRING, event_time BIGINT, reached TIMESTAMP(3), content STRING").await;
     late.create("counts", "n BIGINT").await;
@@ -259,7 +262,7 @@ async fn a_table_that_cannot_have_them_is_refused() {
     ] {
         late.client.sql(&format!("SET 'table.exec.late-rows.table' = '{table}'")).await.unwrap();
         let refused = late.client.sql("INSERT INTO counts SELECT v FROM bids").await;
-        let error = format!("{:#}", refused.expect_err("it must be refused"));
+        let error = format!("{:#}", refused.expect_err("the statement should be rejected"));
         assert!(error.contains("table.exec.late-rows.table") && error.contains(&why), "{table}: {error}");
     }
 }
@@ -267,7 +270,7 @@ async fn a_table_that_cannot_have_them_is_refused() {
 /// There are 1,000 rows per second of event time. Every tenth row is stamped with second 0 instead.
 const EVENTS: u64 = 60_000;
 
-async fn started(client: &mut Client, folder: &TempDir, table: &str) -> JobId {
+async fn submit(client: &mut Client, folder: &TempDir, table: &str) -> JobId {
     let create = format!(
         "CREATE TABLE {table} (operator STRING, event_time TIMESTAMP(3), reached TIMESTAMP(3), content STRING) \
          WITH ('connector' = 'filesystem', 'path' = '{0}/{table}', 'format' = 'json'); \
@@ -283,17 +286,17 @@ async fn started(client: &mut Client, folder: &TempDir, table: &str) -> JobId {
     );
     match client.execute(&Session::parse(&insert).unwrap()[0]).await.unwrap() {
         Execution::Job { job, .. } => job,
-        _ => panic!("an INSERT made no job"),
+        _ => panic!("an INSERT did not start a job"),
     }
 }
 
-struct Stream {
+struct ClusterFixture {
     cluster: Cluster,
     client: Client,
     folder: TempDir,
 }
 
-impl Stream {
+impl ClusterFixture {
     async fn start() -> Self {
         let folder = folder();
         let options: Options = [
@@ -322,20 +325,20 @@ impl Stream {
     }
 
     /// Polls a REST path until the response satisfies the predicate.
-    async fn wait_for(&self, path: &str, is_it: impl Fn(&Value) -> bool) -> Value {
-        let deadline = tokio::time::Instant::now() + PATIENCE;
+    async fn wait_for(&self, path: &str, is_match: impl Fn(&Value) -> bool) -> Value {
+        let deadline = tokio::time::Instant::now() + TIMEOUT;
         loop {
-            let answer = self.cluster.get(path).await.unwrap();
-            if is_it(&answer) {
-                return answer;
+            let response = self.cluster.get(path).await.unwrap();
+            if is_match(&response) {
+                return response;
             }
-            assert!(tokio::time::Instant::now() < deadline, "{answer}\n{}", self.cluster.logs());
+            assert!(tokio::time::Instant::now() < deadline, "{response}\n{}", self.cluster.logs());
             tokio::time::sleep(Duration::from_millis(5)).await;
         }
     }
 
     async fn wait(&self, job: JobId) {
-        tokio::time::timeout(PATIENCE, self.client.wait(job)).await.expect("the job ends").unwrap();
+        tokio::time::timeout(TIMEOUT, self.client.wait(job)).await.expect("the job ends").unwrap();
     }
 
     /// Checks that each row is either counted in a window or recorded as late, exactly once. Returns the
@@ -346,40 +349,40 @@ impl Stream {
             "SELECT COUNT(*), COUNT(DISTINCT id), SUM(MOD(id, 10)), (SELECT SUM(n) FROM {table}_counts) FROM \
              (SELECT CAST(JSON_VALUE(content, '$.id') AS BIGINT) AS id FROM {table})"
         );
-        let answer = rows(&self.client.sql(&late).await.unwrap());
+        let result = rows(&self.client.sql(&late).await.unwrap());
         self.client.sql("SET 'execution.runtime-mode' = 'STREAMING'").await.unwrap();
-        let cells: Vec<u64> = answer[0].split('|').map(|cell| cell.parse().unwrap()).collect();
+        let cells: Vec<u64> = result[0].split('|').map(|cell| cell.parse().unwrap()).collect();
         let count = cells[0];
         assert!(count > 0, "there are late rows");
-        assert_eq!(cells, [count, count, 9 * count, EVENTS - count], "each once: late, or in its window");
+        assert_eq!(cells, [count, count, 9 * count, EVENTS - count], "each row is late or in a window, once");
         count
     }
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn late_rows_are_as_many_as_are_counted_and_a_killed_worker_doubles_none() {
-    let mut stream = Stream::start().await;
-    let calm = started(&mut stream.client, &stream.folder, "calm").await;
-    stream.wait(calm).await;
-    let left_out = stream.check("calm").await;
-    let details = stream.cluster.get(&format!("/v1/jobs/{calm}")).await.unwrap();
+async fn late_rows_match_the_metric_and_are_not_duplicated_by_a_restart() {
+    let mut fixture = ClusterFixture::start().await;
+    let baseline = submit(&mut fixture.client, &fixture.folder, "calm").await;
+    fixture.wait(baseline).await;
+    let dropped = fixture.check("calm").await;
+    let details = fixture.cluster.get(&format!("/v1/jobs/{baseline}")).await.unwrap();
     let mut counted = 0;
     for vertex in details["vertices"].as_array().unwrap() {
         let id = vertex["id"].as_str().unwrap();
         let path =
-            format!("/v1/jobs/{calm}/vertices/{id}/subtasks/metrics?get=numLateRecordsDropped&agg=sum");
-        let answer = stream.cluster.get(&path).await.unwrap();
-        counted += answer[0]["sum"].as_f64().unwrap() as u64;
+            format!("/v1/jobs/{baseline}/vertices/{id}/subtasks/metrics?get=numLateRecordsDropped&agg=sum");
+        let response = fixture.cluster.get(&path).await.unwrap();
+        counted += response[0]["sum"].as_f64().unwrap() as u64;
     }
-    assert_eq!(counted, left_out, "the metric and the table");
+    assert_eq!(counted, dropped, "the metric should match the late-rows table");
 
-    let killed = started(&mut stream.client, &stream.folder, "killed").await;
+    let killed = submit(&mut fixture.client, &fixture.folder, "killed").await;
     let completed = |checkpoints: &Value| checkpoints["counts"]["completed"].as_u64() >= Some(4);
-    stream.wait_for(&format!("/v1/jobs/{killed}/checkpoints"), completed).await;
-    stream.cluster.kill_worker(0);
-    stream.cluster.replace_worker(0).await.unwrap();
-    stream.wait(killed).await;
-    let details = stream.cluster.get(&format!("/v1/jobs/{killed}")).await.unwrap();
+    fixture.wait_for(&format!("/v1/jobs/{killed}/checkpoints"), completed).await;
+    fixture.cluster.kill_worker(0);
+    fixture.cluster.replace_worker(0).await.unwrap();
+    fixture.wait(killed).await;
+    let details = fixture.cluster.get(&format!("/v1/jobs/{killed}")).await.unwrap();
     assert!(details["restarts"].as_u64() >= Some(1), "{details}");
-    stream.check("killed").await;
+    fixture.check("killed").await;
 }

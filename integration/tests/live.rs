@@ -13,7 +13,7 @@ use thalweg_integration::processes::{Cluster, ClusterConfig};
 
 use crate::place::binary;
 
-const PATIENCE: Duration = Duration::from_secs(60);
+const TIMEOUT: Duration = Duration::from_secs(60);
 
 /// Returns a script that selects changelog output and declares a practically endless sequence table.
 fn numbers(rate: &str) -> String {
@@ -55,7 +55,7 @@ impl Shell {
     }
 
     /// Waits for the process to exit and returns its status and standard error.
-    fn ended(mut self) -> (ExitStatus, String) {
+    fn wait(mut self) -> (ExitStatus, String) {
         std::io::copy(&mut self.rows, &mut std::io::sink()).unwrap();
         let stderr = std::io::read_to_string(self.process.stderr.take().unwrap()).unwrap();
         (self.process.wait().unwrap(), stderr)
@@ -75,18 +75,18 @@ async fn start_cluster(options: &[(&str, &str)]) -> Cluster {
 }
 
 /// Polls a REST path until the response satisfies the predicate.
-async fn wait_for(cluster: &Cluster, path: &str, mut is_it: impl FnMut(&Value) -> bool) -> Value {
+async fn wait_for(cluster: &Cluster, path: &str, mut is_match: impl FnMut(&Value) -> bool) -> Value {
     let waiting = async {
         loop {
-            let answer = cluster.get(path).await.unwrap();
-            if is_it(&answer) {
-                return answer;
+            let response = cluster.get(path).await.unwrap();
+            if is_match(&response) {
+                return response;
             }
             tokio::time::sleep(Duration::from_millis(5)).await;
         }
     };
-    let answer = tokio::time::timeout(PATIENCE, waiting).await;
-    answer.unwrap_or_else(|_| panic!("{path} did not become so:\n{}", cluster.logs()))
+    let response = tokio::time::timeout(TIMEOUT, waiting).await;
+    response.unwrap_or_else(|_| panic!("timed out polling {path}:\n{}", cluster.logs()))
 }
 
 /// Waits until the cluster has exactly one job and returns its id.
@@ -96,19 +96,19 @@ async fn job(cluster: &Cluster) -> String {
     jobs.await["jobs"][0]["id"].as_str().unwrap().to_owned()
 }
 
-async fn is_canceled(cluster: &Cluster, job: &str) {
-    wait_for(cluster, &format!("/v1/jobs/{job}/status"), |answer| answer["status"] == "CANCELED").await;
+async fn wait_until_canceled(cluster: &Cluster, job: &str) {
+    wait_for(cluster, &format!("/v1/jobs/{job}/status"), |response| response["status"] == "CANCELED").await;
 }
 
 /// Submits a script with a single query and returns the job id.
 async fn submit(cluster: &Cluster, script: &str) -> String {
     let http = reqwest::Client::new();
-    let answer = http
+    let response = http
         .post(cluster.url("/v1/sql/jobs"))
         .json(&json!({ "script": script, "parallelism": 1 }))
         .send()
         .await;
-    let accepted: Value = answer.unwrap().json().await.unwrap();
+    let accepted: Value = response.unwrap().json().await.unwrap();
     accepted["jobid"].as_str().unwrap_or_else(|| panic!("{accepted}")).to_owned()
 }
 
@@ -124,11 +124,11 @@ async fn shows_rows_until_ctrl_c(cluster: Option<&Cluster>) {
         assert_eq!(cluster.get(&format!("/v1/jobs/{job}/status")).await.unwrap()["status"], "RUNNING");
     }
     shell.signal(libc::SIGINT);
-    let (status, stderr) = shell.ended();
+    let (status, stderr) = shell.wait();
     assert_eq!(status.code(), Some(130), "{stderr}");
     assert!(stderr.contains("was asked to cancel and ended as CANCELED."), "{stderr}");
     if let Some(cluster) = cluster {
-        is_canceled(cluster, &job(cluster).await).await;
+        wait_until_canceled(cluster, &job(cluster).await).await;
     }
 }
 
@@ -139,7 +139,7 @@ async fn rows_are_shown_in_order_as_they_come_until_ctrl_c() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn changes_are_shown_as_flink_names_them_and_a_limit_ends_an_endless_query() {
+async fn changelogs_use_flinks_row_kinds_and_a_limit_ends_an_unbounded_query() {
     let script = numbers("'rows-per-second' = '500',") + "SELECT COUNT(*) AS c FROM numbers";
     let mut shell = Shell::start(&script, None);
     assert_eq!(shell.line(), "op,c");
@@ -151,40 +151,40 @@ async fn changes_are_shown_as_flink_names_them_and_a_limit_ends_an_endless_query
         count = after;
     }
     shell.signal(libc::SIGINT);
-    assert_eq!(shell.ended().0.code(), Some(130));
+    assert_eq!(shell.wait().0.code(), Some(130));
 
     let endless = "CREATE TABLE endless (x INT) WITH ('connector' = 'datagen'); SELECT x IS NULL AS n FROM endless LIMIT 3";
     let mut shell = Shell::start(endless, None);
     assert_eq!([shell.line(), shell.line(), shell.line(), shell.line()], ["n", "FALSE", "FALSE", "FALSE"]);
     assert_eq!(shell.line(), "");
-    let (status, stderr) = shell.ended();
+    let (status, stderr) = shell.wait();
     assert!(status.success(), "{stderr}");
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn a_reader_that_does_not_read_slows_the_query_and_one_that_goes_ends_it() {
+async fn a_stalled_reader_causes_backpressure_and_a_dead_one_cancels_the_query() {
     let cluster = start_cluster(&[]).await;
     let mut shell = Shell::start(&(numbers("") + "SELECT n FROM numbers"), Some(&cluster));
     assert_eq!([shell.line(), shell.line()], ["n", "0"]);
     let job = job(&cluster).await;
     // Wait until the row count stops growing while the backpressured time keeps growing.
-    let mut stood = (0, 0);
+    let mut last_progress = (0, 0);
     wait_for(&cluster, &format!("/v1/jobs/{job}"), |details| {
         let metrics = &details["vertices"][0]["metrics"];
         let rows = metrics["write-records"].as_u64().unwrap_or(0);
         let waited_ms = metrics["accumulated-backpressured-time"].as_u64().unwrap_or(0);
-        if rows != stood.0 {
-            stood = (rows, waited_ms);
+        if rows != last_progress.0 {
+            last_progress = (rows, waited_ms);
         }
-        rows > 0 && waited_ms > stood.1 + 300
+        rows > 0 && waited_ms > last_progress.1 + 300
     })
     .await;
     shell.signal(libc::SIGKILL);
-    is_canceled(&cluster, &job).await;
+    wait_until_canceled(&cluster, &job).await;
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn pages_have_what_has_come_and_a_query_that_nobody_pages_on_ends() {
+async fn result_pages_arrive_in_order_and_an_idle_query_is_canceled() {
     let cluster = start_cluster(&[("sql-gateway.operation.idle-timeout", "500 ms")]).await;
     let job =
         submit(&cluster, &(numbers("'rows-per-second' = '500',") + "SELECT n, 'x' AS x FROM numbers")).await;
@@ -201,18 +201,18 @@ async fn pages_have_what_has_come_and_a_query_that_nobody_pages_on_ends() {
         path = page["nextResultUri"].as_str().unwrap().to_owned();
     }
     let stream = reqwest::get(cluster.url(&format!("/v1/sql/jobs/{job}/result?format=arrow"))).await.unwrap();
-    assert_eq!(stream.status(), 409, "it is read page by page");
-    is_canceled(&cluster, &job).await;
+    assert_eq!(stream.status(), 409, "the result is already being read in pages");
+    wait_until_canceled(&cluster, &job).await;
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn a_query_whose_rows_were_shown_fails_with_its_worker_and_says_why() {
+async fn losing_a_worker_fails_a_query_that_has_already_shown_rows() {
     let cluster = start_cluster(&[]).await;
     let script = numbers("'rows-per-second' = '500',") + "SELECT n FROM numbers";
     let mut shell = Shell::start(&script, Some(&cluster));
     assert_eq!([shell.line(), shell.line()], ["n", "0"]);
     cluster.kill_worker(0);
-    let (status, stderr) = shell.ended();
+    let (status, stderr) = shell.wait();
     assert_eq!(status.code(), Some(1), "{stderr}");
     assert!(stderr.contains("rows that were shown cannot be taken back"), "{stderr}");
 }

@@ -11,11 +11,11 @@ use thalweg_integration::processes::{Cluster, ClusterConfig};
 use crate::{expect::text, place::binary};
 
 /// Shrinks the memory pool to its minimum of 32 MiB. Restarts are off, because they would hide failures.
-const LITTLE: [(&str, &str); 2] =
+const LOW_MEMORY_OPTIONS: [(&str, &str); 2] =
     [("taskmanager.memory.process.size", "160m"), ("restart-strategy.type", "none")];
 
 fn options(more: &[(&str, &str)]) -> Options {
-    LITTLE.iter().chain(more).copied().collect()
+    LOW_MEMORY_OPTIONS.iter().chain(more).copied().collect()
 }
 
 /// Creates a 40 MB table in highly compressed files. The planner estimates from file size, so it
@@ -36,13 +36,13 @@ async fn compressed_rows(client: &mut Client, folder: &TempDir) {
     }
 }
 
-async fn sorts(client: &mut Client) {
+async fn check_sort(client: &mut Client) {
     let sorted =
         "SELECT k FROM (SELECT k, s, ROW_NUMBER() OVER (ORDER BY k DESC) AS n FROM packed) WHERE n <= 3";
     assert_eq!(text(&client.sql(sorted).await.unwrap()), "40000\n39999\n39998");
 }
 
-async fn joins(client: &mut Client) {
+async fn check_join(client: &mut Client) {
     let joined = "SELECT COUNT(*), SUM(CHAR_LENGTH(a.s) + CHAR_LENGTH(b.s)), MIN(a.k) FROM packed a JOIN packed b ON a.k = b.k";
     assert_eq!(text(&client.sql(joined).await.unwrap()), "40000,80000000,1");
 }
@@ -52,8 +52,8 @@ async fn wide_rows_are_sorted_and_joined_in_the_smallest_pool_of_one_process() {
     let folder = tempfile::tempdir().unwrap();
     let mut client = Client::embedded(options(&[("parallelism.default", "2")])).await.unwrap();
     compressed_rows(&mut client, &folder).await;
-    sorts(&mut client).await;
-    joins(&mut client).await;
+    check_sort(&mut client).await;
+    check_join(&mut client).await;
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
@@ -68,14 +68,14 @@ async fn wide_rows_are_sorted_and_joined_in_the_smallest_pool_of_workers() {
     };
     let mut pipelined = client("ALL_EXCHANGES_PIPELINED").await.unwrap();
     compressed_rows(&mut pipelined, &folder).await;
-    sorts(&mut pipelined).await;
+    check_sort(&mut pipelined).await;
     let mut blocking = client("ALL_EXCHANGES_BLOCKING").await.unwrap();
     compressed_rows(&mut blocking, &folder).await;
-    joins(&mut blocking).await;
+    check_join(&mut blocking).await;
 }
 
 /// A join, a Top-N and a distinct aggregate whose state exceeds the pool, each with its expected result.
-const STREAMS: [(&str, &str); 3] = [
+const STREAMING_QUERIES: [(&str, &str); 3] = [
     (
         "SELECT COUNT(*), SUM(CHAR_LENGTH(a.s) + CHAR_LENGTH(b.s)), MIN(a.k) FROM packed a JOIN packed b ON a.k = b.k",
         "40000,80000000,1",
@@ -102,7 +102,7 @@ async fn state_that_is_larger_than_memory_is_kept_on_the_disk() {
         ];
         let mut client = Client::embedded(options(&streaming)).await.unwrap();
         compressed_rows(&mut client, &folder).await;
-        for (query, expected) in STREAMS {
+        for (query, expected) in STREAMING_QUERIES {
             let answer = client.sql(query).await;
             match backend {
                 "memory" => {

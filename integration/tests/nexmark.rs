@@ -14,7 +14,7 @@ use thalweg_plan::functions::zone::Zone;
 use crate::place::{Exchange, Place};
 
 /// These queries depend on processing time, so the test only checks that they return rows.
-const BY_THE_CLOCK: [&str; 1] = ["q12"];
+const PROCESSING_TIME_QUERIES: [&str; 1] = ["q12"];
 
 #[derive(Debug, PartialEq, Eq, Deserialize)]
 struct Answer {
@@ -79,7 +79,7 @@ async fn check(place: Place, mode: &str) {
     for query in queries() {
         match run(place, mode, &events, &query).await {
             Err(error) => failures.push(format!("{query}: {error}")),
-            Ok(found) if BY_THE_CLOCK.contains(&query.as_str()) => {
+            Ok(found) if PROCESSING_TIME_QUERIES.contains(&query.as_str()) => {
                 if found.rows == 0 {
                     failures.push(format!("{query} gave no rows"));
                 }
@@ -118,7 +118,7 @@ async fn streams_on_processes() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn a_table_without_an_end_is_no_batch() {
+async fn an_unbounded_table_is_rejected_in_batch_mode() {
     let folder = TempDir::new().unwrap();
     let events = Events { count: 0, ..events(&folder) };
     let error = run(Place::Embedded(1), "BATCH", &events, "q0").await.unwrap_err();
@@ -130,7 +130,7 @@ async fn a_table_without_an_end_is_no_batch() {
 }
 
 /// Returns the `EXPLAIN` output for a query.
-async fn explained(mode: &str, sql: &str) -> String {
+async fn explain(mode: &str, sql: &str) -> String {
     let folder = TempDir::new().unwrap();
     let options: Options = [("execution.runtime-mode", mode)].into_iter().collect();
     let mut client = Place::Embedded(2).client_with(options).await;
@@ -140,21 +140,21 @@ async fn explained(mode: &str, sql: &str) -> String {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn only_the_fields_that_a_query_reads_are_made() {
+async fn only_the_fields_that_a_query_reads_are_generated() {
     for mode in ["BATCH", "STREAMING"] {
-        let text = explained(mode, "SELECT auction, price FROM bid WHERE price > 7").await;
+        let text = explain(mode, "SELECT auction, price FROM bid WHERE price > 7").await;
         let time = if mode == "BATCH" { "" } else { "dateTime, " };
         assert!(text.contains(&format!("columns=[bid(auction, {time}price)]")), "{mode}: {text}");
     }
-    let whole = explained("BATCH", "SELECT bid, person.id FROM events").await;
+    let whole = explain("BATCH", "SELECT bid, person.id FROM events").await;
     assert!(whole.contains("columns=[person(id), bid]"), "{whole}");
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn a_join_keeps_only_what_its_condition_and_the_query_above_read() {
+async fn a_join_keeps_only_the_columns_that_are_used() {
     let folder = TempDir::new().unwrap();
     let (_, query) = events(&folder).query("q4").unwrap();
-    let text = explained("STREAMING", &query).await;
+    let text = explain("STREAMING", &query).await;
     for kept in ["(category, dateTime, expires, id)", "(auction, dateTime, price)"] {
         assert!(text.contains(kept), "{text}");
     }

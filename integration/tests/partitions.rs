@@ -10,7 +10,7 @@ use thalweg_integration::{
 use crate::place::binary;
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn cut_links_and_restarted_members_lose_and_double_no_row() {
+async fn output_is_exactly_once_under_partitions_and_member_restarts() {
     let kinds = vec![Fault::CutLeader, Fault::CutWorkerFromLeader, Fault::RestartMembers];
     let (faults, time_max, seed) = (kinds.len(), Duration::from_secs(2), rand::random());
     let drill = NetworkDrill { faults, faults_per_job: faults, kinds, time_max, seed };

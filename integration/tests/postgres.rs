@@ -5,7 +5,7 @@ mod scan;
 mod sink;
 mod lookup;
 mod restarted;
-mod refused;
+mod errors;
 
 use thalweg_integration::postgres::Postgres;
 

@@ -4,12 +4,12 @@ use std::process::Command;
 
 use thalweg_integration::{
     processes::{Cluster, Node},
-    quorum_drill::{self, Disturbed, Fault, QuorumDrill},
+    quorum_drill::{self, Fault, JobReport, QuorumDrill},
 };
 
 use crate::place::cluster_config;
 
-async fn drill(kinds: &[Fault], faults: u32) -> Vec<Disturbed> {
+async fn drill(kinds: &[Fault], faults: u32) -> Vec<JobReport> {
     let kinds = kinds.to_vec();
     let drill = QuorumDrill { rows: 3_000_000.into(), jobs: 1, faults, kinds, seed: rand::random() };
     // The test harness shows the seed if the test fails.
@@ -19,29 +19,29 @@ async fn drill(kinds: &[Fault], faults: u32) -> Vec<Disturbed> {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn a_stream_does_not_notice_that_another_job_manager_leads() {
+async fn a_leader_failover_does_not_restart_a_streaming_job() {
     drill(&[Fault::KillLeader], 2).await;
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn a_leader_that_was_stopped_does_not_act_any_more() {
+async fn a_paused_leader_does_not_interfere_after_it_resumes() {
     drill(&[Fault::StopLeader], 1).await;
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn a_stream_goes_on_at_another_parallelism_also_under_another_leader() {
+async fn rescaling_survives_a_leader_failover() {
     let jobs = drill(&[Fault::Rescale, Fault::RescaleAndKillLeader], 3).await;
     let mut disturbances = jobs.iter().flat_map(|job| &job.faults);
     assert!(disturbances.any(|disturbance| disturbance.rescaled_to.is_some()), "{jobs:?}");
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn job_managers_go_on_from_their_disks() {
+async fn job_managers_recover_from_their_disks() {
     drill(&[Fault::KillAll, Fault::KillMajority], 1).await;
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn a_worker_that_dies_with_the_leader_costs_a_restart_and_no_row() {
+async fn killing_a_worker_and_the_leader_together_loses_no_rows() {
     drill(&[Fault::KillLeaderAndWorker], 1).await;
 }
 

@@ -65,7 +65,7 @@ async fn run_job(cluster: &Cluster, script: &str) -> Ids {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn every_answer_has_the_shape_that_the_description_says() {
+async fn every_response_matches_its_openapi_schema() {
     let cluster = shared_cluster().await;
     let ids = run_job(&cluster, "SELECT count(*) FROM (VALUES (1), (2)) AS t (a)").await;
     let script = "CREATE TABLE t (a INT) WITH ('connector' = 'blackhole'); INSERT INTO t VALUES (1)";
@@ -118,7 +118,7 @@ async fn skipped_rows_are_counted() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn errors_have_a_code_a_text_and_the_place_in_the_script() {
+async fn errors_have_a_code_a_message_and_a_position() {
     let cluster = shared_cluster().await;
     let http = reqwest::Client::new();
     let script = json!({ "script": "SELECT 1;\nSELECT * FRM t" });
@@ -183,7 +183,7 @@ async fn an_uploaded_script_is_planned_and_run() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn a_cluster_ends_when_it_is_asked_to() {
+async fn a_cluster_shuts_down_on_request() {
     let cluster = Cluster::start(ClusterConfig::new(binary(), 1, 1)).await.unwrap();
     let log = reqwest::get(cluster.url("/jobmanager/log")).await.unwrap().text().await.unwrap();
     assert!(log.contains("INFO"), "{log}");

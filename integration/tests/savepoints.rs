@@ -21,20 +21,20 @@ use crate::{
 
 const ROWS: u64 = 60_000;
 const ROWS_PER_SECOND: u64 = 20_000;
-const PATIENCE: Duration = Duration::from_secs(60);
+const TIMEOUT: Duration = Duration::from_secs(60);
 
 const QUERY: &str = "SELECT window_end, k, COUNT(*) AS n, SUM(v) AS s \
                      FROM TABLE(TUMBLE(TABLE events, DESCRIPTOR(ts), INTERVAL '5' SECOND)) \
                      GROUP BY window_start, window_end, k";
 
-struct Stream {
+struct Fixture {
     cluster: Cluster,
     client: Client,
     folder: TempDir,
 }
 
-impl Stream {
-    async fn start() -> Stream {
+impl Fixture {
+    async fn start() -> Fixture {
         let cluster = Cluster::start(ClusterConfig::new(binary(), 1, 3)).await.unwrap();
         let folder = tempfile::tempdir().unwrap();
         let options: Options = [
@@ -63,15 +63,15 @@ impl Stream {
             folder.path().display()
         );
         client.sql(&tables).await.unwrap();
-        Stream { cluster, client, folder }
+        Fixture { cluster, client, folder }
     }
 
     /// Starts the job, restoring from `savepoint` if one is given.
     async fn insert(&mut self, parallelism: u32, savepoint: Option<&str>) -> JobId {
-        self.insert_of(QUERY, parallelism, savepoint).await
+        self.insert_query(QUERY, parallelism, savepoint).await
     }
 
-    async fn insert_of(&mut self, query: &str, parallelism: u32, savepoint: Option<&str>) -> JobId {
+    async fn insert_query(&mut self, query: &str, parallelism: u32, savepoint: Option<&str>) -> JobId {
         let savepoint = savepoint.unwrap_or_default();
         let set = format!(
             "SET 'parallelism.default' = '{parallelism}'; SET 'execution.state-recovery.path' = '{savepoint}'"
@@ -80,7 +80,7 @@ impl Stream {
         let insert = Session::parse(&format!("INSERT INTO sums {query}")).unwrap();
         match self.client.execute(&insert[0]).await.unwrap() {
             Execution::Job { job, .. } => job,
-            _ => panic!("an INSERT made no job"),
+            _ => panic!("an INSERT did not start a job"),
         }
     }
 
@@ -90,7 +90,7 @@ impl Stream {
         self.client.sql(&set).await.unwrap();
         let refused = self.client.sql(&format!("INSERT INTO sums {query}")).await;
         let _ = self.client.sql("SET 'execution.state-recovery.path' = ''").await.unwrap();
-        format!("{:#}", refused.expect_err("it must be refused"))
+        format!("{:#}", refused.expect_err("the statement should be rejected"))
     }
 
     async fn get(&self, path: &str) -> Value {
@@ -98,28 +98,28 @@ impl Stream {
     }
 
     /// Triggers a savepoint or a stop, waits for it to complete and returns the operation's result.
-    async fn trigger(&self, job: JobId, what: &str, body: Value) -> Value {
-        let url = self.cluster.url(&format!("/v1/jobs/{job}/{what}"));
+    async fn trigger(&self, job: JobId, action: &str, body: Value) -> Value {
+        let url = self.cluster.url(&format!("/v1/jobs/{job}/{action}"));
         let response = reqwest::Client::new().post(url).json(&body).send().await.unwrap();
         assert_eq!(response.status(), 202, "{}", response.text().await.unwrap());
-        let asked: Value = response.json().await.unwrap();
-        let trigger = asked["request-id"].as_str().unwrap();
+        let accepted: Value = response.json().await.unwrap();
+        let trigger = accepted["request-id"].as_str().unwrap();
         let path = format!("/jobs/{job}/savepoints/{trigger}");
         self.wait_for(&path, |status| status["status"]["id"] == "COMPLETED").await["operation"].clone()
     }
 
-    async fn wait_for(&self, path: &str, is_it: impl Fn(&Value) -> bool) -> Value {
+    async fn wait_for(&self, path: &str, is_match: impl Fn(&Value) -> bool) -> Value {
         let waiting = async {
             loop {
-                let answer = self.get(path).await;
-                if is_it(&answer) {
-                    return answer;
+                let response = self.get(path).await;
+                if is_match(&response) {
+                    return response;
                 }
                 tokio::time::sleep(Duration::from_millis(5)).await;
             }
         };
-        let answer = tokio::time::timeout(PATIENCE, waiting).await;
-        answer.unwrap_or_else(|_| panic!("{path} did not become so:\n{}", self.cluster.logs()))
+        let response = tokio::time::timeout(TIMEOUT, waiting).await;
+        response.unwrap_or_else(|_| panic!("timed out polling {path}:\n{}", self.cluster.logs()))
     }
 
     /// Checks the responses of the checkpoint endpoints against the OpenAPI description.
@@ -139,14 +139,16 @@ impl Stream {
         ] {
             let schema = &description["paths"][path]["get"]["responses"]["200"]["content"]["application/json"]
                 ["schema"];
-            let answer = self.get(&url).await;
-            let errors: Vec<String> =
-                validator(&description, schema).iter_errors(&answer).map(|error| error.to_string()).collect();
-            assert!(errors.is_empty(), "{url}: {errors:?}\n{answer:#}");
+            let response = self.get(&url).await;
+            let errors: Vec<String> = validator(&description, schema)
+                .iter_errors(&response)
+                .map(|error| error.to_string())
+                .collect();
+            assert!(errors.is_empty(), "{url}: {errors:?}\n{response:#}");
         }
     }
 
-    async fn finished(&self, job: JobId) {
+    async fn wait_until_finished(&self, job: JobId) {
         self.wait_for(&format!("/jobs/{job}/status"), |status| status["status"] == "FINISHED").await;
     }
 }
@@ -163,51 +165,54 @@ fn dispose(url: &str) -> (String, bool) {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn a_stream_goes_on_from_savepoints_at_other_parallelisms() {
-    let mut stream = Stream::start().await;
-    let first = stream.insert(2, None).await;
+async fn a_job_is_restored_from_savepoints_at_different_parallelisms() {
+    let mut fixture = Fixture::start().await;
+    let first = fixture.insert(2, None).await;
     let path = format!("/jobs/{first}/checkpoints");
-    let completed = |answer: &Value| answer["latest"]["completed"]["id"].as_u64();
-    let answer = stream.wait_for(&path, |answer| completed(answer) >= Some(2)).await;
-    assert_eq!(answer["latest"]["restored"], Value::Null);
-    let newest = completed(&answer).unwrap();
-    stream.check_description(first, newest).await;
-    let parts = stream.get(&format!("/jobs/{first}/checkpoints/details/{newest}/subtasks/{:032x}", 1)).await;
+    let completed = |response: &Value| response["latest"]["completed"]["id"].as_u64();
+    let response = fixture.wait_for(&path, |response| completed(response) >= Some(2)).await;
+    assert_eq!(response["latest"]["restored"], Value::Null);
+    let newest = completed(&response).unwrap();
+    fixture.check_description(first, newest).await;
+    let parts = fixture.get(&format!("/jobs/{first}/checkpoints/details/{newest}/subtasks/{:032x}", 1)).await;
     assert_eq!(parts["num_acknowledged_subtasks"], parts["subtasks"].as_array().unwrap().len(), "{parts}");
-    let taken = stream.trigger(first, "savepoints", json!({})).await;
+    let taken = fixture.trigger(first, "savepoints", json!({})).await;
     let savepoint = taken["location"].as_str().unwrap_or_else(|| panic!("{taken}")).to_owned();
     assert!(path_of(&savepoint).join("_metadata").is_file());
 
-    let stopped = stream.trigger(first, "stop", json!({})).await["location"].clone();
-    stream.finished(first).await;
-    let second = stream.insert(3, stopped.as_str()).await;
+    let stopped = fixture.trigger(first, "stop", json!({})).await["location"].clone();
+    fixture.wait_until_finished(first).await;
+    let second = fixture.insert(3, stopped.as_str()).await;
     let path = format!("/jobs/{second}/checkpoints");
-    let answer = stream.wait_for(&path, |answer| completed(answer) >= Some(1)).await;
-    let restored = &answer["latest"]["restored"];
+    let response = fixture.wait_for(&path, |response| completed(response) >= Some(1)).await;
+    let restored = &response["latest"]["restored"];
     assert_eq!(
         (&restored["external_path"], &restored["is_savepoint"]),
         (&stopped, &json!(true)),
         "{restored}"
     );
-    stream.check_description(second, completed(&answer).unwrap()).await;
-    let stopped = stream.trigger(second, "stop", json!({})).await["location"].clone();
-    stream.finished(second).await;
-    let third = stream.insert(1, stopped.as_str()).await;
-    stream.finished(third).await;
+    fixture.check_description(second, completed(&response).unwrap()).await;
+    let stopped = fixture.trigger(second, "stop", json!({})).await["location"].clone();
+    fixture.wait_until_finished(second).await;
+    let third = fixture.insert(1, stopped.as_str()).await;
+    fixture.wait_until_finished(third).await;
 
     // A query without the window aggregate leaves that operator's state unclaimed.
     let other = "SELECT ts, k, v, v FROM events";
-    let why = stream.refused(&savepoint, other).await;
-    assert!(why.contains("WindowAggregate") && why.contains("ignore-unclaimed-state"), "{why}");
+    let error = fixture.refused(&savepoint, other).await;
+    assert!(error.contains("WindowAggregate") && error.contains("ignore-unclaimed-state"), "{error}");
     let explain = format!("EXPLAIN UPGRADE '{savepoint}' FOR INSERT INTO sums {other}");
-    let fates = format!("{:?}", stream.client.sql(&explain).await.unwrap());
-    assert!(fates.contains("kept Source: events 1") && fates.contains("dropped "), "{fates}");
+    let upgrade_plan = format!("{:?}", fixture.client.sql(&explain).await.unwrap());
+    assert!(
+        upgrade_plan.contains("kept Source: events 1") && upgrade_plan.contains("dropped "),
+        "{upgrade_plan}"
+    );
 
     // Disposing of a checkpoint must fail. Its manifest differs from a savepoint's only in this flag.
     let manifest = std::fs::read_to_string(path_of(&savepoint).join("_metadata")).unwrap();
     let checkpoint = manifest.replace("\"savepoint\":true", "\"savepoint\":false");
     assert_ne!(checkpoint, manifest);
-    let file = stream.folder.path().join("_metadata");
+    let file = fixture.folder.path().join("_metadata");
     std::fs::write(&file, checkpoint).unwrap();
     let (text, done) = dispose(&format!("file://{}", file.display()));
     assert!(!done && text.contains("is a checkpoint of job") && file.is_file(), "{text}");
@@ -216,67 +221,67 @@ async fn a_stream_goes_on_from_savepoints_at_other_parallelisms() {
     let (text, done) = dispose(&savepoint);
     assert!(!done && text.contains("does not exist"), "{text}");
 
-    let left: Vec<_> = std::fs::read_dir(stream.folder.path().join("checkpoints")).unwrap().collect();
+    let left: Vec<_> = std::fs::read_dir(fixture.folder.path().join("checkpoints")).unwrap().collect();
     assert!(left.is_empty(), "jobs that have finished leave no checkpoints: {left:?}");
-    stream.client.sql("SET 'execution.runtime-mode' = 'BATCH'").await.unwrap();
-    let expected = counted(&stream.client.sql(QUERY).await.unwrap()).unwrap();
-    let found = counted(&stream.client.sql("SELECT * FROM sums").await.unwrap()).unwrap();
+    fixture.client.sql("SET 'execution.runtime-mode' = 'BATCH'").await.unwrap();
+    let expected = counted(&fixture.client.sql(QUERY).await.unwrap()).unwrap();
+    let found = counted(&fixture.client.sql("SELECT * FROM sums").await.unwrap()).unwrap();
     compare(&expected, &found).unwrap();
 }
 
 /// The operators that feed a `LIMIT` lose their state once it is reached. At parallelism 1 they share a chain
 /// with it, and restoring that chain must not emit more rows.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn a_limit_that_is_over_stays_over_at_parallelism_1() {
+async fn a_finished_limit_stays_finished_when_restored_at_parallelism_1() {
     const WANTED: usize = 3;
     let query = format!(
         "SELECT CAST(NULL AS TIMESTAMP(3)), k, CAST(-1 AS BIGINT), CAST(-1 AS BIGINT) FROM (SELECT DISTINCT k FROM events LIMIT {WANTED}) \
          UNION ALL SELECT ts, k, v, v FROM events"
     );
-    let mut stream = Stream::start().await;
-    let first = stream.insert_of(&query, 3, None).await;
-    let is_over = |details: &Value| {
+    let mut fixture = Fixture::start().await;
+    let first = fixture.insert_query(&query, 3, None).await;
+    let limit_finished = |details: &Value| {
         let vertices = details["vertices"].as_array().unwrap();
         vertices.iter().any(|vertex| {
             let is_limit = vertex["name"].as_str().is_some_and(|name| name.contains("Limit"));
             is_limit && vertex["status"] == "FINISHED"
         })
     };
-    stream.wait_for(&format!("/jobs/{first}"), is_over).await;
-    let stopped = stream.trigger(first, "stop", json!({})).await["location"].as_str().unwrap().to_owned();
-    stream.finished(first).await;
-    let second = stream.insert_of(&query, 1, Some(&stopped)).await;
-    stream.finished(second).await;
-    stream.client.sql("SET 'execution.runtime-mode' = 'BATCH'").await.unwrap();
-    let found = stream.client.sql("SELECT n < 0, COUNT(*) FROM sums GROUP BY n < 0").await.unwrap();
+    fixture.wait_for(&format!("/jobs/{first}"), limit_finished).await;
+    let stopped = fixture.trigger(first, "stop", json!({})).await["location"].as_str().unwrap().to_owned();
+    fixture.wait_until_finished(first).await;
+    let second = fixture.insert_query(&query, 1, Some(&stopped)).await;
+    fixture.wait_until_finished(second).await;
+    fixture.client.sql("SET 'execution.runtime-mode' = 'BATCH'").await.unwrap();
+    let found = fixture.client.sql("SELECT n < 0, COUNT(*) FROM sums GROUP BY n < 0").await.unwrap();
     let expected = [("true".to_owned(), WANTED), ("false".to_owned(), ROWS as usize)];
     let expected = expected.map(|(is_first, count)| (format!("{is_first}|{count}"), 1));
     compare(&expected.into_iter().collect(), &counted(&found).unwrap()).unwrap();
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn a_savepoint_that_is_not_there_or_damaged_is_named() {
-    let mut stream = Stream::start().await;
-    let failure = async |stream: &Stream, job: JobId| {
+async fn a_missing_or_corrupt_savepoint_is_named_in_the_error() {
+    let mut fixture = Fixture::start().await;
+    let failure = async |fixture: &Fixture, job: JobId| {
         let path = format!("/jobs/{job}");
-        let details = stream.wait_for(&path, |details| details["state"] == "FAILED").await;
+        let details = fixture.wait_for(&path, |details| details["state"] == "FAILED").await;
         details["failure"]["message"].as_str().unwrap().to_owned()
     };
-    let why = stream.refused("file:///no/such/savepoint", QUERY).await;
-    assert!(why.contains("`file:///no/such/savepoint` does not exist"), "{why}");
+    let error = fixture.refused("file:///no/such/savepoint", QUERY).await;
+    assert!(error.contains("`file:///no/such/savepoint` does not exist"), "{error}");
 
-    let job = stream.insert(1, None).await;
-    stream
-        .wait_for(&format!("/jobs/{job}/checkpoints"), |answer| !answer["latest"]["completed"].is_null())
+    let job = fixture.insert(1, None).await;
+    fixture
+        .wait_for(&format!("/jobs/{job}/checkpoints"), |response| !response["latest"]["completed"].is_null())
         .await;
-    let savepoint = stream.trigger(job, "stop", json!({})).await["location"].as_str().unwrap().to_owned();
-    stream.finished(job).await;
+    let savepoint = fixture.trigger(job, "stop", json!({})).await["location"].as_str().unwrap().to_owned();
+    fixture.wait_until_finished(job).await;
     let state = std::fs::read_dir(path_of(&savepoint).join("state")).unwrap().next().unwrap().unwrap().path();
     let mut bytes = std::fs::read(&state).unwrap();
     let middle = bytes.len() / 2;
     bytes[middle] ^= 1;
     std::fs::write(&state, bytes).unwrap();
-    let job = stream.insert(1, Some(&savepoint)).await;
-    let why = failure(&stream, job).await;
-    assert!(why.contains("is damaged") && why.contains(&state.display().to_string()), "{why}");
+    let job = fixture.insert(1, Some(&savepoint)).await;
+    let error = failure(&fixture, job).await;
+    assert!(error.contains("is damaged") && error.contains(&state.display().to_string()), "{error}");
 }

@@ -9,9 +9,9 @@ use crate::place::binary;
 
 /// The interval between scheduled runs.
 const INTERVAL_MS: u64 = 2_000;
-const LOOK_INTERVAL: Duration = Duration::from_millis(50);
+const POLL_INTERVAL: Duration = Duration::from_millis(50);
 /// Generous, because the machine may be busy with other tests.
-const PATIENCE: Duration = Duration::from_secs(120);
+const TIMEOUT: Duration = Duration::from_secs(120);
 
 /// Runs a `thalweg schedule` subcommand and returns its output.
 fn schedule(binary: &Binary, cluster: &Cluster, arguments: &[&str]) -> String {
@@ -37,18 +37,18 @@ fn partitions(table: &Path) -> BTreeMap<u64, usize> {
     rows
 }
 
-async fn wait_for(what: &str, cluster: &Cluster, mut is_there: impl AsyncFnMut() -> bool) {
+async fn wait_for(description: &str, cluster: &Cluster, mut is_done: impl AsyncFnMut() -> bool) {
     let waiting = async {
-        while !is_there().await {
-            tokio::time::sleep(LOOK_INTERVAL).await;
+        while !is_done().await {
+            tokio::time::sleep(POLL_INTERVAL).await;
         }
     };
-    let waited = tokio::time::timeout(PATIENCE, waiting).await;
-    assert!(waited.is_ok(), "{what} does not come\n{}", cluster.logs());
+    let waited = tokio::time::timeout(TIMEOUT, waiting).await;
+    assert!(waited.is_ok(), "timed out waiting for {description}\n{}", cluster.logs());
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn each_time_has_its_partition_once_whichever_leader_dies() {
+async fn each_scheduled_time_runs_once_across_leader_failovers() {
     let mut config = ClusterConfig::new(binary(), 2, 1);
     config.members = 3;
     let binary = config.binary.clone();
@@ -68,7 +68,7 @@ async fn each_time_has_its_partition_once_whichever_leader_dies() {
     let add =
         |more: &[&str]| schedule(&binary, &cluster, &[&["add", "loads", script], &every[..], more].concat());
     assert!(add(&["--dry-run"]).starts_with("Schedule loads is well and not kept. Its next times:\n  20"));
-    assert_eq!(schedule(&binary, &cluster, &["list"]), "", "nothing is kept");
+    assert_eq!(schedule(&binary, &cluster, &["list"]), "", "a dry run stores nothing");
     add(&[]);
     let created = cluster.get("/v1/schedules/loads").await.unwrap()["created"].as_u64().unwrap();
 

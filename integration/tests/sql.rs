@@ -35,11 +35,11 @@ use crate::place::{Exchange, Place};
 /// A session that sqllogictest drives.
 struct Database {
     client: Client,
-    disturbance: Disturbance,
+    interruption: Interruption,
 }
 
 /// How a session interrupts its streaming jobs.
-enum Disturbance {
+enum Interruption {
     None,
     Stops(Stops),
     Crashes(RandomCrashes),
@@ -64,7 +64,7 @@ const STOP_AFTER_MS_MAX: u64 = 60;
 
 impl Stops {
     fn new(seed: u64, count: &Arc<AtomicUsize>) -> Self {
-        let folder = tempfile::tempdir().expect("there is room for a folder");
+        let folder = tempfile::tempdir().expect("cannot create a temporary directory");
         Self { random: StdRng::seed_from_u64(seed), folder, count: Arc::clone(count) }
     }
 
@@ -109,10 +109,10 @@ impl Database {
                 Execution::Listing { batches, .. } => rows(&batches)?,
                 Execution::Job { job, is_query } => {
                     let mut batches = Vec::new();
-                    let job = self.stopped_and_gone_on_with(&statement, job, is_query, &mut batches).await?;
-                    match &mut self.disturbance {
-                        Disturbance::Crashes(crashes) => crashes.through(&self.client, job).await?,
-                        Disturbance::None | Disturbance::Stops(_) => self.client.wait(job).await?,
+                    let job = self.stop_and_restore(&statement, job, is_query, &mut batches).await?;
+                    match &mut self.interruption {
+                        Interruption::Crashes(crashes) => crashes.wait_with_kill(&self.client, job).await?,
+                        Interruption::None | Interruption::Stops(_) => self.client.wait(job).await?,
                     }
                     match is_query {
                         true => {
@@ -131,16 +131,16 @@ impl Database {
 
 impl Database {
     /// Repeatedly stops the job with a savepoint and restores it with a random parallelism and state backend.
-    /// Returns the last job, and appends the results of the stopped jobs to `answered`.
-    async fn stopped_and_gone_on_with(
+    /// Returns the last job, and appends the results of the stopped jobs to `results`.
+    async fn stop_and_restore(
         &mut self,
         statement: &Statement,
         mut job: JobId,
         is_query: bool,
-        answered: &mut Vec<RecordBatch>,
+        results: &mut Vec<RecordBatch>,
     ) -> anyhow::Result<JobId> {
         for _ in 0..STOPS_MAX {
-            let Disturbance::Stops(stops) = &mut self.disturbance else { break };
+            let Interruption::Stops(stops) = &mut self.interruption else { break };
             sleep(Duration::from_millis(stops.random.random_range(0..STOP_AFTER_MS_MAX))).await;
             let jobs = self.client.jobs();
             // This fails if the job has already ended or is a batch job.
@@ -150,14 +150,16 @@ impl Database {
             let backend = if stops.random.random() { "lsm" } else { "memory" };
             self.client.wait(job).await?;
             if is_query {
-                answered.extend(self.client.rows(job).await?.collect().await?);
+                results.extend(self.client.rows(job).await?.collect().await?);
             }
             self.set("execution.state-recovery.path", &savepoint).await?;
             self.set("parallelism.default", &parallelism.to_string()).await?;
             self.set("state.backend.type", backend).await?;
-            let gone_on = self.client.execute(statement).await?;
+            let restored = self.client.execute(statement).await?;
             self.set("execution.state-recovery.path", "").await?;
-            let Execution::Job { job: next, .. } = gone_on else { bail!("no job goes on from {savepoint}") };
+            let Execution::Job { job: next, .. } = restored else {
+                bail!("no job was restored from {savepoint}")
+            };
             job = next;
         }
         Ok(job)
@@ -192,7 +194,7 @@ fn rows(batches: &[RecordBatch]) -> anyhow::Result<DBOutput<DefaultColumnType>> 
 
 /// Where the files run and how their jobs are interrupted. The `u64` fields are random seeds.
 enum Run {
-    Undisturbed(Place),
+    Uninterrupted(Place),
     /// Each job is stopped and restored at random times. The counter sums up the savepoints.
     Stopped(Place, u64, Arc<AtomicUsize>),
     /// A worker is killed during each job.
@@ -202,18 +204,18 @@ enum Run {
 impl Run {
     async fn database(&self, options: &Options) -> Database {
         match self {
-            Run::Undisturbed(place) => {
+            Run::Uninterrupted(place) => {
                 let client = place.client_with(options.clone()).await;
-                Database { client, disturbance: Disturbance::None }
+                Database { client, interruption: Interruption::None }
             }
             Run::Stopped(place, seed, count) => {
                 let stops = Stops::new(*seed, count);
                 let client = place.client_with(options.overridden_by(&stops.options())).await;
-                Database { client, disturbance: Disturbance::Stops(stops) }
+                Database { client, interruption: Interruption::Stops(stops) }
             }
             Run::Crashed(crashes, seed) => {
                 let (client, crashes) = crashes.client(options, *seed).await;
-                Database { client, disturbance: Disturbance::Crashes(crashes) }
+                Database { client, interruption: Interruption::Crashes(crashes) }
             }
         }
     }
@@ -222,7 +224,7 @@ impl Run {
 impl fmt::Display for Run {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         match self {
-            Run::Undisturbed(place) => place.fmt(f),
+            Run::Uninterrupted(place) => place.fmt(f),
             Run::Stopped(place, seed, _) => write!(f, "stopped, {place}, seed {seed}"),
             Run::Crashed(_, seed) => write!(f, "crashed, seed {seed}"),
         }
@@ -230,48 +232,49 @@ impl fmt::Display for Run {
 }
 
 async fn run_all(place: Place) {
-    run_folders(&Run::Undisturbed(place), &["sql"], [("execution.runtime-mode", "BATCH")]).await;
+    run_folders(&Run::Uninterrupted(place), &["sql"], [("execution.runtime-mode", "BATCH")]).await;
 }
 
 /// Runs the files that also apply to streaming mode.
 async fn run_streams(place: Place) {
-    run_folders(&Run::Undisturbed(place), STREAMS, [STREAMING]).await;
+    run_folders(&Run::Uninterrupted(place), STREAMING_DIRS, [STREAMING]).await;
 }
 
 /// Runs the streaming files with state on disk and a late-rows table. The table changes the plans, because
 /// operators must then receive all columns.
 async fn run_streams_on_disk(place: Place) {
     let options = [STREAMING, ("state.backend.type", "lsm"), ("table.exec.late-rows.table", LATE_TABLE)];
-    run_folders(&Run::Undisturbed(place), STREAMS, options).await;
+    run_folders(&Run::Uninterrupted(place), STREAMING_DIRS, options).await;
 }
 
 /// Runs the streaming files with rows buffered into mini-batches before aggregation.
 async fn run_streams_in_mini_batches(place: Place) {
     let options = [STREAMING, ("table.exec.mini-batch.enabled", "true")];
-    run_folders(&Run::Undisturbed(place), STREAMS, options).await;
+    run_folders(&Run::Uninterrupted(place), STREAMING_DIRS, options).await;
 }
 
 /// Runs the streaming files, stopping and restoring each job at random times.
 async fn run_stopped_streams(place: Place) {
     let stopped = Arc::new(AtomicUsize::new(0));
-    run_folders(&Run::Stopped(place, rand::random(), Arc::clone(&stopped)), STREAMS, [STREAMING]).await;
+    run_folders(&Run::Stopped(place, rand::random(), Arc::clone(&stopped)), STREAMING_DIRS, [STREAMING])
+        .await;
     let stopped = stopped.load(Ordering::Relaxed);
-    assert!(stopped > STOPPED_MIN, "only {stopped} barriers came before the end of their stream");
+    assert!(stopped > STOPPED_MIN, "only {stopped} savepoints were taken before their jobs ended");
 }
 
 /// Runs the streaming files, killing a worker after a random checkpoint of each job.
 async fn run_crashed_streams() {
     let crashes = Crashes::start().await;
-    run_folders(&Run::Crashed(Arc::clone(&crashes), rand::random()), STREAMS, [STREAMING]).await;
+    run_folders(&Run::Crashed(Arc::clone(&crashes), rand::random()), STREAMING_DIRS, [STREAMING]).await;
     let restored = crashes.restored.load(Ordering::Relaxed);
-    assert!(restored > RESTORED_MIN, "only {restored} streams went on from a checkpoint");
+    assert!(restored > RESTORED_MIN, "only {restored} jobs were restored from a checkpoint");
 }
 
 const STREAMING: (&str, &str) = ("execution.runtime-mode", "STREAMING");
 const LATE_TABLE: &str = "late_rows";
 const CREATE_LATE_TABLE: &str = "CREATE TEMPORARY TABLE late_rows (operator STRING, event_time TIMESTAMP(3), \
     watermark_time TIMESTAMP(3), content STRING) WITH ('connector' = 'blackhole')";
-const STREAMS: &[&str] = &["sql/window", "sql/updating", "sql/join"];
+const STREAMING_DIRS: &[&str] = &["sql/window", "sql/updating", "sql/join"];
 /// Guards against a run that passes only because most jobs finished before they could be stopped.
 const STOPPED_MIN: usize = 100;
 /// Guards against a run that passes only because few jobs had to restore from a checkpoint.

@@ -17,7 +17,7 @@ const ROW_BYTES: u64 = 1000;
 /// Leaves operators with memory for about a third of the rows.
 const LITTLE_MEMORY: &str = "160m";
 const MUCH_MEMORY: &str = "1g";
-const PATIENCE: Duration = Duration::from_secs(120);
+const TIMEOUT: Duration = Duration::from_secs(120);
 
 /// Queries that must keep all rows in state until the final watermark, each with its expected result.
 const QUERIES: [(&str, &str); 6] = [
@@ -87,7 +87,7 @@ async fn submit(client: &mut Client, backend: &str, query: &str) -> JobId {
     client.sql(&format!("SET 'state.backend.type' = '{backend}'")).await.unwrap();
     match client.execute(&Session::parse(query).unwrap()[0]).await.unwrap() {
         Execution::Job { job, .. } => job,
-        _ => panic!("a query made no job"),
+        _ => panic!("a query did not start a job"),
     }
 }
 
@@ -103,13 +103,13 @@ async fn spilled_bytes(cluster: &Cluster, job: JobId) -> u64 {
     vertices.iter().map(|vertex| vertex["metrics"]["spilled-bytes"].as_u64().unwrap()).sum()
 }
 
-async fn started(cluster: &Cluster, job: JobId) {
+async fn wait_until_running(cluster: &Cluster, job: JobId) {
     let starts = async {
         while cluster.get(&format!("/v1/jobs/{job}")).await.unwrap()["state"] != "RUNNING" {
             tokio::time::sleep(Duration::from_millis(20)).await;
         }
     };
-    tokio::time::timeout(PATIENCE, starts).await.expect("the job starts");
+    tokio::time::timeout(TIMEOUT, starts).await.expect("the job starts");
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
@@ -127,24 +127,24 @@ async fn state_of_windows_and_joins_is_larger_than_memory() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn such_state_goes_into_memory_and_back_by_savepoints() {
+async fn savepoints_move_large_state_between_backends() {
     let folder = tempfile::tempdir().unwrap();
     let savepoints =
         format!("SET 'execution.checkpointing.savepoint-dir' = 'file://{}'", folder.path().display());
-    let (little, mut on_disk) = start(LITTLE_MEMORY, Some(ROWS / 5)).await;
+    let (small_cluster, mut on_disk) = start(LITTLE_MEMORY, Some(ROWS / 5)).await;
     // This cluster only restores state and saves it again. Its slow source keeps the job from finishing
     // first.
-    let (much, mut in_memory) = start(MUCH_MEMORY, Some(ROWS / 100)).await;
+    let (large_cluster, mut in_memory) = start(MUCH_MEMORY, Some(ROWS / 100)).await;
     on_disk.sql(&savepoints).await.unwrap();
     in_memory.sql(&savepoints).await.unwrap();
     for (query, expected) in QUERIES {
         let mut job = submit(&mut on_disk, "lsm", query).await;
-        let half = async {
-            while spilled_bytes(&little, job).await < ROWS * ROW_BYTES / 8 {
+        let spilling = async {
+            while spilled_bytes(&small_cluster, job).await < ROWS * ROW_BYTES / 8 {
                 tokio::time::sleep(Duration::from_millis(20)).await;
             }
         };
-        tokio::time::timeout(PATIENCE, half).await.expect("state goes to the disk");
+        tokio::time::timeout(TIMEOUT, spilling).await.expect("the state should spill");
         let mut savepoint = on_disk.jobs().stop_with_savepoint(job, false).await.unwrap();
         on_disk.wait(job).await.unwrap();
         for (client, backend, is_last) in [(&mut in_memory, "memory", false), (&mut on_disk, "lsm", true)] {
@@ -153,14 +153,14 @@ async fn such_state_goes_into_memory_and_back_by_savepoints() {
             job = submit(client, backend, query).await;
             client.sql("SET 'execution.state-recovery.path' = ''").await.unwrap();
             if !is_last {
-                started(&much, job).await;
+                wait_until_running(&large_cluster, job).await;
                 savepoint = match client.jobs().stop_with_savepoint(job, false).await {
                     Ok(savepoint) => savepoint,
-                    Err(error) => panic!("{query}: {error:#}\n{}", much.logs()),
+                    Err(error) => panic!("{query}: {error:#}\n{}", large_cluster.logs()),
                 };
                 client.wait(job).await.unwrap();
             }
         }
-        assert_eq!(answer(&on_disk, job).await, expected, "{query}\n{}", little.logs());
+        assert_eq!(answer(&on_disk, job).await, expected, "{query}\n{}", small_cluster.logs());
     }
 }

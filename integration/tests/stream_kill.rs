@@ -17,12 +17,12 @@ async fn drill(jobs: u32, kills: u32, checkpoints: Option<String>) {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn a_killed_worker_loses_and_doubles_no_row_of_a_stream() {
+async fn streaming_output_is_exactly_once_when_workers_are_killed() {
     drill(2, 2, None).await;
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn a_stream_with_checkpoints_in_hdfs_survives_its_workers() {
+async fn a_streaming_job_recovers_from_checkpoints_in_hdfs() {
     let folder = "/checkpoints-of-streams";
     drill(1, 1, Some(Hdfs::shared().url_of(folder))).await;
     let left = Hdfs::shared().client().files(folder).await.unwrap();

@@ -13,7 +13,7 @@ use tempfile::TempDir;
 use thalweg::Client;
 use thalweg_graph::Options;
 use thalweg_integration::{
-    certificates::{Authority, Files, Validity},
+    certificates::{Authority, TlsFiles, Validity},
     processes::{Cluster, ClusterConfig, Node},
     quorum_drill::{self, Fault, QuorumDrill},
 };
@@ -28,24 +28,25 @@ use tokio::{
 use crate::place::binary;
 
 const SECRET: &str = "known to all processes of it";
-const PATIENCE: Duration = Duration::from_secs(30);
+const TIMEOUT: Duration = Duration::from_secs(30);
 
 /// The certificates and options of a cluster whose processes require both a secret and a client certificate.
-struct Protected {
+struct TlsSetup {
     authority: Authority,
-    files: Files,
+    files: TlsFiles,
     options: Options,
     folder: TempDir,
 }
 
-impl Protected {
+impl TlsSetup {
     fn new(more: &[(&str, &str)]) -> Self {
         let folder = tempfile::tempdir().unwrap();
         let authority = Authority::new().unwrap();
-        let files = authority.issue(&folder.path().join("cluster"), Validity::Now).unwrap();
-        let asked = [("security.cluster.secret", SECRET), ("security.ssl.client-authentication", "cluster")];
-        let asked: Options = asked.iter().chain(more).copied().collect();
-        let options = files.options().overridden_by(&asked);
+        let files = authority.issue(&folder.path().join("cluster"), Validity::Valid).unwrap();
+        let security =
+            [("security.cluster.secret", SECRET), ("security.ssl.client-authentication", "cluster")];
+        let security: Options = security.iter().chain(more).copied().collect();
+        let options = files.options().overridden_by(&security);
         Self { authority, files, options, folder }
     }
 
@@ -72,7 +73,7 @@ fn config_file(folder: &Path, options: &Options) -> String {
 
 async fn run(program: &str, arguments: &[&str]) -> Output {
     let running = Command::new(program).args(arguments).stdin(Stdio::null()).kill_on_drop(true).output();
-    timeout(PATIENCE, running).await.expect("it ends").unwrap()
+    timeout(TIMEOUT, running).await.expect("the command should exit").unwrap()
 }
 
 async fn thalweg(arguments: &[&str]) -> Output {
@@ -87,17 +88,17 @@ fn text(output: &Output) -> String {
 }
 
 /// Waits until the tail of the JobManager's log contains `expected`.
-async fn logged(cluster: &Cluster, expected: &str) {
+async fn wait_for_log(cluster: &Cluster, expected: &str) {
     let start = Instant::now();
     while !cluster.with_job_manager(Node::log_tail).contains(expected) {
-        assert!(start.elapsed() < PATIENCE, "no line with `{expected}`:\n{}", cluster.logs());
+        assert!(start.elapsed() < TIMEOUT, "no line with `{expected}`:\n{}", cluster.logs());
         tokio::time::sleep(Duration::from_millis(20)).await;
     }
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn a_stream_goes_on_under_another_leader_behind_tls() {
-    let protected = Protected::new(&[]);
+async fn a_streaming_job_survives_a_leader_failover_with_tls() {
+    let setup = TlsSetup::new(&[]);
     let drill = QuorumDrill {
         rows: 1_500_000.into(),
         jobs: 1,
@@ -106,40 +107,40 @@ async fn a_stream_goes_on_under_another_leader_behind_tls() {
         seed: rand::random(),
     };
     eprintln!("seed {}", drill.seed);
-    let mut config = protected.config(quorum_drill::WORKERS);
+    let mut config = setup.config(quorum_drill::WORKERS);
     config.slots = quorum_drill::SLOTS;
     quorum_drill::run(config, drill, |job| eprintln!("{job:?}")).await.unwrap();
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn a_job_manager_that_does_not_lead_sends_callers_to_the_leader_by_https() {
-    let protected = Protected::new(&[]);
-    let mut config = protected.config(1);
+async fn a_follower_redirects_to_the_leader_over_https() {
+    let setup = TlsSetup::new(&[]);
+    let mut config = setup.config(1);
     config.members = 3;
     let cluster = Cluster::start(config).await.unwrap();
     let leader = cluster.leader(&[]).await.unwrap();
-    let asked = format!("https://{}/v1/overview", cluster.member_address((leader + 1) % 3));
-    let ca = protected.files.ca.display().to_string();
-    let sent = text(&run("curl", &["-sS", "-i", "--cacert", &ca, &asked]).await).to_lowercase();
+    let follower_url = format!("https://{}/v1/overview", cluster.member_address((leader + 1) % 3));
+    let ca = setup.files.ca.display().to_string();
+    let redirect = text(&run("curl", &["-sS", "-i", "--cacert", &ca, &follower_url]).await).to_lowercase();
     let location = format!("location: https://{}/", cluster.member_address(leader));
-    assert!(sent.contains("307") && sent.contains(&location), "{sent}");
-    let answer = text(&run("curl", &["-sS", "-L", "--cacert", &ca, &asked]).await);
-    assert!(answer.contains(r#""taskmanagers":1"#), "{answer}");
+    assert!(redirect.contains("307") && redirect.contains(&location), "{redirect}");
+    let response = text(&run("curl", &["-sS", "-L", "--cacert", &ca, &follower_url]).await);
+    assert!(response.contains(r#""taskmanagers":1"#), "{response}");
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn callers_need_the_authority_and_a_token_and_may_be_older_than_tls_1_3() {
-    let protected = Protected::new(&[("security.rest.loopback-login", "true")]);
-    let cluster = Cluster::start(protected.config(2)).await.unwrap();
-    let (url, ca) = (cluster.url("/v1/overview"), protected.files.ca.display().to_string());
-    let config = config_file(protected.folder(), &protected.options);
+async fn rest_clients_need_the_ca_and_a_token_and_may_use_tls_1_2() {
+    let setup = TlsSetup::new(&[("security.rest.loopback-login", "true")]);
+    let cluster = Cluster::start(setup.config(2)).await.unwrap();
+    let (url, ca) = (cluster.url("/v1/overview"), setup.files.ca.display().to_string());
+    let config = config_file(setup.folder(), &setup.options);
 
     let unknown = run("curl", &["-sS", &url]).await;
     assert_eq!(unknown.status.code(), Some(60), "{}", text(&unknown));
     let plain = run("curl", &["-sS", &url.replace("https", "http")]).await;
     assert!(text(&plain).contains("this port speaks HTTPS"), "{}", text(&plain));
-    let nobody = run("curl", &["-sS", "--cacert", &ca, &url]).await;
-    assert!(text(&nobody).contains("no-token"), "{}", text(&nobody));
+    let anonymous = run("curl", &["-sS", "--cacert", &ca, &url]).await;
+    assert!(text(&anonymous).contains("no-token"), "{}", text(&anonymous));
 
     let address = format!("https://{}", cluster.address);
     let made = thalweg(&["token", "create", "--role", "submit", "-m", &address, "--config", &config]).await;
@@ -148,8 +149,8 @@ async fn callers_need_the_authority_and_a_token_and_may_be_older_than_tls_1_3() 
     let bearer = format!("authorization: Bearer {token}");
     for version in [&["--tls-max", "1.2"][..], &["--tlsv1.3"], &["--http2"]] {
         let arguments = [version, &["-sS", "--cacert", &ca, "-H", &bearer, &url]].concat();
-        let answer = run("curl", &arguments).await;
-        assert!(text(&answer).contains(r#""taskmanagers":2"#), "{version:?}: {}", text(&answer));
+        let response = run("curl", &arguments).await;
+        assert!(text(&response).contains(r#""taskmanagers":2"#), "{version:?}: {}", text(&response));
     }
 
     // A client needs the address, the CA certificate and a token, but no certificate of its own.
@@ -158,8 +159,8 @@ async fn callers_need_the_authority_and_a_token_and_may_be_older_than_tls_1_3() 
     // The client must also work if it cannot read the configured secret file.
     let no_secret = "security.cluster.secret-file=/of/another/user";
     let client = ["sql", "-m", &address, "-D", &ca, "-D", no_secret, "--token", &token, "-e", sql];
-    let answer = thalweg(&client).await;
-    assert!(answer.status.success() && text(&answer).contains("1006"), "{}", text(&answer));
+    let response = thalweg(&client).await;
+    assert!(response.status.success() && text(&response).contains("1006"), "{}", text(&response));
     // An embedded session accepts no connections, so it needs no certificate.
     let alone = thalweg(&["sql", "-D", "security.ssl.enabled=true", "-D", &ca, "-e", sql]).await;
     assert!(alone.status.success() && text(&alone).contains("1006"), "{}", text(&alone));
@@ -167,25 +168,25 @@ async fn callers_need_the_authority_and_a_token_and_may_be_older_than_tls_1_3() 
     let secret = format!("security.cluster.secret={SECRET}");
     let refused = thalweg(&["token", "list", "-m", &address, "-D", &ca, "-D", &secret]).await;
     assert!(text(&refused).contains("set `security.ssl.certificate`"), "{}", text(&refused));
-    logged(&cluster, "the other side has shown none").await;
+    wait_for_log(&cluster, "the other side has shown none").await;
     let plain = thalweg(&["sql", "-m", &cluster.address, "--token", &token, "-e", "SHOW JOBS"]).await;
     assert!(text(&plain).contains("this port speaks HTTPS"), "{}", text(&plain));
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn workers_without_a_good_certificate_are_refused_and_both_sides_say_why() {
-    let protected = Protected::new(&[]);
-    let cluster = Cluster::start(protected.config(1)).await.unwrap();
+    let setup = TlsSetup::new(&[]);
+    let cluster = Cluster::start(setup.config(1)).await.unwrap();
     let issue = |authority: &Authority, name: &str, validity| {
-        authority.issue(&protected.folder().join(name), validity).unwrap()
+        authority.issue(&setup.folder().join(name), validity).unwrap()
     };
-    let other = issue(&Authority::new().unwrap(), "other", Validity::Now);
-    let expired = issue(&protected.authority, "expired", Validity::Expired);
+    let other = issue(&Authority::new().unwrap(), "other", Validity::Valid);
+    let expired = issue(&setup.authority, "expired", Validity::Expired);
     // The worker with the foreign certificate trusts our CA, so only the JobManager rejects the handshake.
-    let other = Files { ca: protected.files.ca.clone(), ..other };
+    let other = TlsFiles { ca: setup.files.ca.clone(), ..other };
     let none: Options = [("security.ssl.certificate", ""), ("security.ssl.key", "")].into_iter().collect();
     let off: Options = [("security.ssl.enabled", "false")].into_iter().collect();
-    for (name, options, here, there) in [
+    for (name, options, worker_error, job_manager_error) in [
         ("none", none, "set `security.ssl.certificate` to a PEM file", None),
         ("off", off, "the other side speaks TLS", Some("does not speak TLS")),
         (
@@ -202,30 +203,30 @@ async fn workers_without_a_good_certificate_are_refused_and_both_sides_say_why()
         ),
     ] {
         let config = config_file(
-            &protected.folder().join(format!("{name}-worker")),
-            &protected.options.overridden_by(&options),
+            &setup.folder().join(format!("{name}-worker")),
+            &setup.options.overridden_by(&options),
         );
         let binary = binary();
         let mut worker = Command::new(&binary.path);
         worker.args(&binary.prefix).args(["worker", "-m", &cluster.address, "--config", &config]);
         let mut worker =
             worker.stderr(Stdio::piped()).stdout(Stdio::null()).kill_on_drop(true).spawn().unwrap();
-        let mut said = String::new();
+        let mut worker_log = String::new();
         let mut stderr = worker.stderr.take().unwrap();
         let reading = async {
-            while !said.contains(here) {
+            while !worker_log.contains(worker_error) {
                 let mut bytes = vec![0; 4096];
                 let read = stderr.read(&mut bytes).await.unwrap();
                 if read == 0 {
                     break;
                 }
-                said.push_str(&String::from_utf8_lossy(&bytes[..read]));
+                worker_log.push_str(&String::from_utf8_lossy(&bytes[..read]));
             }
         };
-        let _ = timeout(PATIENCE, reading).await;
-        assert!(said.contains(here), "{name}: {said}");
-        if let Some(there) = there {
-            logged(&cluster, there).await;
+        let _ = timeout(TIMEOUT, reading).await;
+        assert!(worker_log.contains(worker_error), "{name}: {worker_log}");
+        if let Some(job_manager_error) = job_manager_error {
+            wait_for_log(&cluster, job_manager_error).await;
         }
         worker.kill().await.unwrap();
     }
@@ -233,10 +234,10 @@ async fn workers_without_a_good_certificate_are_refused_and_both_sides_say_why()
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn without_a_secret_a_certificate_is_what_internal_calls_need() {
-    let protected = Protected::new(&[("security.cluster.secret", "")]);
-    let cluster = Cluster::start(protected.config(1)).await.unwrap();
-    let Files { ca, certificate, key } = &protected.files;
+async fn without_a_secret_internal_calls_require_a_certificate() {
+    let setup = TlsSetup::new(&[("security.cluster.secret", "")]);
+    let cluster = Cluster::start(setup.config(1)).await.unwrap();
+    let TlsFiles { ca, certificate, key } = &setup.files;
     let [ca, certificate, key] = [ca, certificate, key].map(|path| path.display().to_string());
     let call =
         |path: &str| ["-sS", "--cacert", &ca].map(str::to_owned).into_iter().chain([cluster.url(path)]);
@@ -244,16 +245,16 @@ async fn without_a_secret_a_certificate_is_what_internal_calls_need() {
         let arguments: Vec<&str> = arguments.iter().map(String::as_str).collect();
         text(&run("curl", &arguments).await)
     };
-    let shown = ["--cert", &certificate, "--key", &key].map(str::to_owned);
+    let certificate_args = ["--cert", &certificate, "--key", &key].map(str::to_owned);
     let rest = curl(call("/v1/overview").collect()).await;
     assert!(rest.contains(r#""taskmanagers":1"#), "{rest}");
     let refused = curl(call(LEADER_PATH).collect()).await;
     assert!(refused.contains("cluster-certificate"), "{refused}");
-    let heard = curl(call(LEADER_PATH).chain(shown.clone()).collect()).await;
-    assert!(!heard.contains("cluster-certificate") && heard.contains("quorum"), "{heard}");
+    let accepted = curl(call(LEADER_PATH).chain(certificate_args.clone()).collect()).await;
+    assert!(!accepted.contains("cluster-certificate") && accepted.contains("quorum"), "{accepted}");
 
     // With `all`, REST clients need a certificate too.
-    let all = Protected::new(&[("security.ssl.client-authentication", "all")]);
+    let all = TlsSetup::new(&[("security.ssl.client-authentication", "all")]);
     let cluster = Cluster::start(all.config(1)).await.unwrap();
     let ca = all.files.ca.display().to_string();
     let refused = run("curl", &["-sS", "--cacert", &ca, &cluster.url("/v1/overview")]).await;
@@ -268,30 +269,30 @@ async fn without_a_secret_a_certificate_is_what_internal_calls_need() {
 
 /// Starts a TCP proxy that records the traffic in both directions. Returns its address and the recording.
 async fn wiretap(to: String) -> (String, Arc<Mutex<Vec<u8>>>) {
-    let heard = Arc::new(Mutex::new(Vec::new()));
+    let captured = Arc::new(Mutex::new(Vec::new()));
     let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
     let address = listener.local_addr().unwrap().to_string();
-    let notes = Arc::clone(&heard);
+    let recording = Arc::clone(&captured);
     tokio::spawn(async move {
         while let Ok((client, _)) = listener.accept().await {
             let server = TcpStream::connect(&to).await.unwrap();
             let (from_client, to_client) = client.into_split();
             let (from_server, to_server) = server.into_split();
-            tokio::spawn(carry(from_client, to_server, Arc::clone(&notes)));
-            tokio::spawn(carry(from_server, to_client, Arc::clone(&notes)));
+            tokio::spawn(forward(from_client, to_server, Arc::clone(&recording)));
+            tokio::spawn(forward(from_server, to_client, Arc::clone(&recording)));
         }
     });
-    (address, heard)
+    (address, captured)
 }
 
-async fn carry(
+async fn forward(
     mut from: impl AsyncRead + Unpin,
     mut to: impl AsyncWrite + Unpin,
-    notes: Arc<Mutex<Vec<u8>>>,
+    recording: Arc<Mutex<Vec<u8>>>,
 ) {
     let mut bytes = vec![0; 64 << 10];
     while let Ok(read @ 1..) = from.read(&mut bytes).await {
-        notes.lock().unwrap().extend_from_slice(&bytes[..read]);
+        recording.lock().unwrap().extend_from_slice(&bytes[..read]);
         if to.write_all(&bytes[..read]).await.is_err() {
             break;
         }
@@ -300,29 +301,29 @@ async fn carry(
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn who_listens_hears_neither_statements_nor_rows() {
-    for by_tls in [true, false] {
-        let protected = Protected::new(&[("security.ssl.enabled", if by_tls { "true" } else { "false" })]);
-        let cluster = Cluster::start(protected.config(1)).await.unwrap();
-        let (address, heard) = wiretap(cluster.address.clone()).await;
-        let config = config_file(protected.folder(), &protected.options);
+async fn statements_and_rows_are_encrypted_on_the_wire() {
+    for with_tls in [true, false] {
+        let setup = TlsSetup::new(&[("security.ssl.enabled", if with_tls { "true" } else { "false" })]);
+        let cluster = Cluster::start(setup.config(1)).await.unwrap();
+        let (address, captured) = wiretap(cluster.address.clone()).await;
+        let config = config_file(setup.folder(), &setup.options);
         let sql = "SELECT CONCAT('row ', v) FROM (VALUES ('visible')) AS spoken_name (v)";
-        let answer = thalweg(&["sql", "-m", &address, "--config", &config, "-e", sql]).await;
-        assert!(text(&answer).contains("row visible"), "{}", text(&answer));
-        let heard = heard.lock().unwrap().clone();
-        assert!(heard.len() > 1000, "{} bytes went by", heard.len());
+        let response = thalweg(&["sql", "-m", &address, "--config", &config, "-e", sql]).await;
+        assert!(text(&response).contains("row visible"), "{}", text(&response));
+        let captured = captured.lock().unwrap().clone();
+        assert!(captured.len() > 1000, "{} bytes were captured", captured.len());
         for words in ["spoken_name", "row visible", "HTTP/1.1"] {
-            let is_heard = heard.windows(words.len()).any(|window| window == words.as_bytes());
+            let is_visible = captured.windows(words.len()).any(|window| window == words.as_bytes());
             // The run without TLS proves that the proxy would see these strings.
-            assert_eq!(is_heard, !by_tls, "`{words}`, TLS: {by_tls}");
+            assert_eq!(is_visible, !with_tls, "`{words}`, TLS: {with_tls}");
         }
     }
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn who_opens_no_tls_holds_nobody_up_and_data_ports_are_held_to_the_same() {
-    let protected = Protected::new(&[]);
-    let cluster = Cluster::start(protected.config(1)).await.unwrap();
+async fn stalled_handshakes_block_nothing_and_data_ports_require_mutual_tls() {
+    let setup = TlsSetup::new(&[]);
+    let cluster = Cluster::start(setup.config(1)).await.unwrap();
     let workers = cluster.get("/v1/taskmanagers").await.unwrap();
     let data_port = workers["taskmanagers"][0]["dataPort"].as_u64().unwrap();
     let data_address = format!("127.0.0.1:{data_port}");
@@ -345,15 +346,15 @@ async fn who_opens_no_tls_holds_nobody_up_and_data_ports_are_held_to_the_same() 
     }
     assert!(start.elapsed() >= TLS_TIMEOUT / 2, "they were closed at once: {:?}", start.elapsed());
 
-    let ca = protected.files.ca.display().to_string();
+    let ca = setup.files.ca.display().to_string();
     let verify = ["s_client", "-brief", "-verify_return_error", "-CAfile", &ca, "-connect"];
-    let of_control = run("openssl", &[&verify[..], &[&cluster.address]].concat()).await;
-    assert!(text(&of_control).contains("Verification: OK"), "{}", text(&of_control));
+    let control_port = run("openssl", &[&verify[..], &[&cluster.address]].concat()).await;
+    assert!(text(&control_port).contains("Verification: OK"), "{}", text(&control_port));
     // In TLS 1.3, a client learns of a rejected certificate only after the handshake. `-ign_eof` makes it
     // wait for the alert.
     let without = run("openssl", &[&verify[..], &[&data_address, "-ign_eof"]].concat()).await;
     assert!(text(&without).contains("certificate required"), "{}", text(&without));
-    let Files { certificate, key, .. } = &protected.files;
+    let TlsFiles { certificate, key, .. } = &setup.files;
     let (certificate, key) = (certificate.display().to_string(), key.display().to_string());
     let shown = [&verify[..], &[&data_address, "-ign_eof", "-cert", &certificate, "-key", &key]].concat();
     let with = run("openssl", &shown).await;
@@ -363,21 +364,20 @@ async fn who_opens_no_tls_holds_nobody_up_and_data_ports_are_held_to_the_same() 
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn new_certificates_are_shown_without_a_restart() {
-    let protected = Protected::new(&[]);
-    let cluster = Cluster::start(protected.config(1)).await.unwrap();
+async fn certificates_are_reloaded_without_a_restart() {
+    let setup = TlsSetup::new(&[]);
+    let cluster = Cluster::start(setup.config(1)).await.unwrap();
     let shown = async || {
         let client = run("openssl", &["s_client", "-showcerts", "-connect", &cluster.address]).await;
         let text = text(&client);
         let certificate = text.split("-----").nth(2).map(str::trim).unwrap_or_default();
-        fs::read_to_string(&protected.files.certificate).unwrap().contains(certificate)
-            && !certificate.is_empty()
+        fs::read_to_string(&setup.files.certificate).unwrap().contains(certificate) && !certificate.is_empty()
     };
     assert!(shown().await);
-    protected.authority.issue(&protected.folder().join("cluster"), Validity::Now).unwrap();
+    setup.authority.issue(&setup.folder().join("cluster"), Validity::Valid).unwrap();
     let start = Instant::now();
     while !shown().await {
-        assert!(start.elapsed() < PATIENCE, "the old one is still shown\n{}", cluster.logs());
+        assert!(start.elapsed() < TIMEOUT, "the old certificate is still served\n{}", cluster.logs());
         tokio::time::sleep(Duration::from_millis(200)).await;
     }
     // The existing worker stays registered, and a new one can join.

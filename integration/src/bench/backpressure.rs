@@ -32,7 +32,7 @@ pub async fn run(mut config: ClusterConfig, slower: u64) -> Result<Report> {
     let mut report = Report::new("Checkpoints under backpressure", &method, &columns);
     let full = measure(config.clone(), None).await?;
     let slow = measure(config, Some((full.rows_out / slower as f64 / f64::from(PARALLELISM)) as u64)).await?;
-    for (sink, measured) in [("takes all", &full), ("too slow", &slow)] {
+    for (sink, measured) in [("unthrottled", &full), ("throttled", &slow)] {
         let cells = [
             measured.rows_in,
             measured.rows_out,
@@ -48,7 +48,7 @@ pub async fn run(mut config: ClusterConfig, slower: u64) -> Result<Report> {
 }
 
 #[derive(serde::Serialize)]
-struct Measured {
+struct Measurement {
     rows_in: f64,
     rows_out: f64,
     durations_ms: Vec<f64>,
@@ -56,7 +56,7 @@ struct Measured {
     state_mb: f64,
 }
 
-async fn measure(config: ClusterConfig, sink_rate: Option<u64>) -> Result<Measured> {
+async fn measure(config: ClusterConfig, sink_rate: Option<u64>) -> Result<Measurement> {
     let rate =
         sink_rate.map_or(String::new(), |rate| format!(", 'sink.rows-per-second' = '{}'", rate.max(1)));
     let script = format!(
@@ -68,16 +68,16 @@ async fn measure(config: ClusterConfig, sink_rate: Option<u64>) -> Result<Measur
     tokio::time::sleep(WARM_UP).await;
     let (rows_in, rows_out) = job.rates(WARM_UP).await?;
     let checkpoints = job
-        .until("ten checkpoints", TIMEOUT, async |job| {
+        .wait_for("ten checkpoints", TIMEOUT, async |job| {
             let done = job.checkpoints().await?;
             Ok(done.first().is_some_and(|newest| newest["id"].as_u64() >= Some(CHECKPOINTS)).then_some(done))
         })
         .await?;
-    ensure!(!checkpoints.is_empty(), "no checkpoint is shown");
+    ensure!(!checkpoints.is_empty(), "the job lists no completed checkpoint");
     let numbers = |name: &str| -> Vec<f64> {
         checkpoints.iter().filter_map(|checkpoint| checkpoint[name].as_f64()).collect()
     };
-    let measured = Measured {
+    let measured = Measurement {
         rows_in,
         rows_out,
         durations_ms: numbers("end_to_end_duration"),

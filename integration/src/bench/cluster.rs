@@ -18,7 +18,7 @@ use crate::{
 
 /// The cost of one query. CPU time is summed over the JobManager and all workers.
 #[derive(Debug, Clone, Copy)]
-struct Used {
+struct ClusterCost {
     wall: Duration,
     cpu: Duration,
 }
@@ -26,7 +26,7 @@ struct Used {
 /// Runs the workload `rounds` times, alternating between the embedded engine and a fresh cluster.
 pub async fn run(config: ClusterConfig, workload: &Workload, rounds: u32) -> Result<Report> {
     let mut embedded: Vec<Vec<QueryCost>> = Vec::new();
-    let mut distributed: Vec<Vec<Used>> = Vec::new();
+    let mut distributed: Vec<Vec<ClusterCost>> = Vec::new();
     let mut peak_bytes = 0;
     for round in 0..rounds {
         eprintln!("round {}, embedded", round + 1);
@@ -42,7 +42,7 @@ pub async fn run(config: ClusterConfig, workload: &Workload, rounds: u32) -> Res
     Ok(report(&embedded, &distributed, peak_bytes, workload, rounds))
 }
 
-async fn run_on(cluster: &Cluster, workload: &Workload) -> Result<Vec<Used>> {
+async fn run_on(cluster: &Cluster, workload: &Workload) -> Result<Vec<ClusterCost>> {
     let parallelism: Options = [("parallelism.default", workload.threads.to_string())].into_iter().collect();
     let mut client = Client::remote(&cluster.address, parallelism.overridden_by(&workload.options)).await?;
     client.sql(&tpch::create_tables(&workload.folder.display().to_string()).join(";\n")).await?;
@@ -51,7 +51,7 @@ async fn run_on(cluster: &Cluster, workload: &Workload) -> Result<Vec<Used>> {
         let query = tpch::query(number, workload.scale)?;
         let (start, before) = (Instant::now(), cpu(cluster));
         let batches = client.sql(&query).await.with_context(|| format!("q{number}"))?;
-        used.push(Used { wall: start.elapsed(), cpu: cpu(cluster).saturating_sub(before) });
+        used.push(ClusterCost { wall: start.elapsed(), cpu: cpu(cluster).saturating_sub(before) });
         tpch_check::check_rows(&batches, number, workload.scale).with_context(|| format!("q{number}"))?;
     }
     Ok(used)
@@ -65,7 +65,7 @@ fn cpu(cluster: &Cluster) -> Duration {
 
 fn report(
     embedded: &[Vec<QueryCost>],
-    distributed: &[Vec<Used>],
+    distributed: &[Vec<ClusterCost>],
     peak_bytes: u64,
     workload: &Workload,
     rounds: u32,
@@ -79,17 +79,17 @@ fn report(
     let mut report = Report::new("TPC-H on two worker processes", &method, &columns);
     let mut totals = [0.0; 4];
     for (position, number) in workload.queries.iter().enumerate() {
-        let of_embedded = |value: fn(&QueryCost) -> f64| {
+        let embedded_median = |value: fn(&QueryCost) -> f64| {
             median(&embedded.iter().map(|round| value(&round[position]) / 1000.0).collect::<Vec<_>>())
         };
-        let of_cluster = |value: fn(&Used) -> Duration| {
+        let cluster_median = |value: fn(&ClusterCost) -> Duration| {
             median(&distributed.iter().map(|round| value(&round[position]).as_secs_f64()).collect::<Vec<_>>())
         };
         let figures = [
-            of_embedded(|cost| cost.wall_ms),
-            of_cluster(|used| used.wall),
-            of_embedded(|cost| cost.cpu_ms),
-            of_cluster(|used| used.cpu),
+            embedded_median(|cost| cost.wall_ms),
+            cluster_median(|used| used.wall),
+            embedded_median(|cost| cost.cpu_ms),
+            cluster_median(|used| used.cpu),
         ];
         totals.iter_mut().zip(figures).for_each(|(total, figure)| *total += figure);
         report.row(cells(format!("q{number}"), figures));

@@ -70,7 +70,7 @@ pub struct QueryCost {
 }
 
 /// Runs the workload in this process and prints each query's cost. Fails if a result is wrong.
-pub fn run_here(engine: Engine, workload: &Workload) -> Result<()> {
+pub fn run_in_process(engine: Engine, workload: &Workload) -> Result<()> {
     // Both engines get exactly the requested number of threads, to keep the comparison fair.
     let runtime = tokio::runtime::Builder::new_multi_thread()
         .worker_threads(workload.threads as usize)
@@ -118,9 +118,9 @@ async fn measure(
     scale: Scale,
     run: impl Future<Output = Result<Vec<RecordBatch>>>,
 ) -> Result<()> {
-    let (start, before) = (Instant::now(), usage::own());
+    let (start, before) = (Instant::now(), usage::current());
     let batches = run.await.with_context(|| format!("q{number}"))?;
-    let (wall, after) = (start.elapsed(), usage::own());
+    let (wall, after) = (start.elapsed(), usage::current());
     let cost = QueryCost {
         query: number,
         wall_ms: ms(wall),

@@ -83,8 +83,8 @@ pub struct QueryCost {
 /// Runs each query in a child process. A query that fails is reported as "not run".
 pub fn run(workload: &Workload) -> Result<Report> {
     let method = format!(
-        "Generated events into `blackhole`, parallelism {}, each query in its own process; CPU by getrusage. `source` is making the \
-         columns that the query reads, alone.",
+        "Generated events into `blackhole`, parallelism {}, each query in its own process; CPU by getrusage. `source` is the cost of generating the \
+         columns that the query reads.",
         workload.parallelism
     );
     let columns = [
@@ -152,7 +152,7 @@ fn run_in_child(query: &str, workload: &Workload) -> Result<QueryCost> {
 }
 
 /// Runs one query in this process and prints its cost.
-pub fn run_here(workload: &Workload) -> Result<()> {
+pub fn run_in_process(workload: &Workload) -> Result<()> {
     thalweg::memory::keep_freed_buffers();
     let runtime = tokio::runtime::Builder::new_multi_thread()
         .worker_threads(workload.parallelism as usize)
@@ -171,14 +171,14 @@ async fn measure(query: &str, workload: &Workload) -> Result<QueryCost> {
     let events =
         Events { count: workload.events(query), rate: RATE, options: &[], folder: folder.path().to_owned() };
     events.write_side_table()?;
-    let (graph, options) = planned(query, &events, workload).await?;
+    let (graph, options) = plan_with_fallback(query, &events, workload).await?;
     let mut client = Client::embedded(options.clone()).await?;
     client.sql(&events.tables()?).await?;
     let (before, query) = events.query(query)?;
     client.sql(&before).await?;
-    let (start, used) = (Instant::now(), usage::own());
-    client.sql(&into_nothing(&query)).await?;
-    let (wall_s, after) = (start.elapsed().as_secs_f64(), usage::own());
+    let (start, used) = (Instant::now(), usage::current());
+    client.sql(&into_blackhole(&query)).await?;
+    let (wall_s, after) = (start.elapsed().as_secs_f64(), usage::current());
     let cpu_s = (after.cpu - used.cpu).as_secs_f64();
     Ok(QueryCost {
         mode: if graph.mode == RuntimeMode::Batch { "BATCH" } else { "STREAMING" }.to_owned(),
@@ -190,12 +190,16 @@ async fn measure(query: &str, workload: &Workload) -> Result<QueryCost> {
     })
 }
 
-fn into_nothing(query: &str) -> String {
+fn into_blackhole(query: &str) -> String {
     format!("CREATE TABLE nothing WITH ('connector' = 'blackhole') AS {query}")
 }
 
 /// Plans the query in streaming mode, or in batch mode if that is unsupported. Also returns the options used.
-async fn planned(query: &str, events: &Events, workload: &Workload) -> Result<(JobGraph, Options)> {
+async fn plan_with_fallback(
+    query: &str,
+    events: &Events,
+    workload: &Workload,
+) -> Result<(JobGraph, Options)> {
     let streaming: Options = [("execution.runtime-mode", "STREAMING")].into_iter().collect();
     let as_stream = streaming.overridden_by(&workload.options());
     match job(query, events, &as_stream, workload.parallelism).await {
@@ -222,13 +226,13 @@ async fn job(
         BuiltinConnectors::new(ConnectorsConfig::default()).map_err(|error| internal(error.into()))?;
     let mut session = Session::new(connectors, options.clone(), Target::Embedded { threads: parallelism });
     let (before, query) = events.query(query).map_err(internal)?;
-    let script = format!("{};\n{before};\n{}", events.tables().map_err(internal)?, into_nothing(&query));
+    let script = format!("{};\n{before};\n{}", events.tables().map_err(internal)?, into_blackhole(&query));
     for statement in Session::parse(&script)? {
         if let Outcome::Job(graph) = session.execute(&statement, JobId(1)).await? {
             return Ok(*graph);
         }
     }
-    Err(internal(anyhow::anyhow!("the query made no job")))
+    Err(internal(anyhow::anyhow!("the query did not start a job")))
 }
 
 /// Returns the CPU seconds needed to read all of the job's sources and discard the rows.
@@ -236,7 +240,7 @@ async fn source_cpu_s(graph: &JobGraph, options: &Options) -> Result<f64> {
     let connectors = BuiltinConnectors::new(ConnectorsConfig::default())?;
     let runtime = thalweg_plan::connect::Connectors::runtime_env(connectors.as_ref());
     let context = session_state(options, runtime, 1).task_ctx();
-    let used = usage::own();
+    let used = usage::current();
     for vertex in &graph.vertices {
         for (source, splits) in sources(vertex, &context)? {
             let (context, skipped) = (Arc::clone(&context), Count::default());
@@ -246,7 +250,7 @@ async fn source_cpu_s(graph: &JobGraph, options: &Options) -> Result<f64> {
             }
         }
     }
-    Ok((usage::own().cpu - used.cpu).as_secs_f64())
+    Ok((usage::current().cpu - used.cpu).as_secs_f64())
 }
 
 /// Returns the vertex's connector scans, each with all of its splits.

@@ -7,7 +7,7 @@ use serde_json::json;
 
 use super::{
     report::Report,
-    stream_job::{LOOK_INTERVAL, StreamJob, UNLIMITED},
+    stream_job::{POLL_INTERVAL, StreamJob, UNLIMITED},
 };
 use crate::processes::ClusterConfig;
 
@@ -16,7 +16,7 @@ pub const WORKERS: usize = 3;
 const PARALLELISM: u32 = 2;
 const TIMEOUT: Duration = Duration::from_secs(300);
 /// How long the baseline rate is measured. After the kill, the rate is measured over a sliding `WINDOW`.
-const BEFORE: Duration = Duration::from_secs(5);
+const BASELINE_PERIOD: Duration = Duration::from_secs(5);
 const WINDOW: Duration = Duration::from_millis(500);
 /// The fraction of the baseline rate that counts as full speed.
 const FULL_SPEED: f64 = 0.9;
@@ -40,29 +40,29 @@ pub async fn run(mut config: ClusterConfig, state_mb: u64, keys: u64) -> Result<
     );
     let job = StreamJob::start(config, PARALLELISM, &script).await?;
     let checkpoint = job
-        .until("a checkpoint with the state", TIMEOUT, async |job| {
+        .wait_for("a checkpoint of the target size", TIMEOUT, async |job| {
             let newest = job.checkpoints().await?.into_iter().next();
             Ok(newest.filter(|newest| newest["state_size"].as_u64() >= Some(state_mb << 20)))
         })
         .await?;
     // Use the output rate: the source already fills queues while operators are still restoring their state.
-    let (_, before) = job.rates(BEFORE).await?;
+    let (_, before) = job.rates(BASELINE_PERIOD).await?;
     let restarts = restarts(&job).await?;
     let killed = Instant::now();
-    let victim = used_worker(&job).await?;
+    let victim = busy_worker(&job).await?;
     job.cluster.kill_worker(victim);
-    job.until("the loss is noticed", TIMEOUT, async |job| {
-        Ok((restarts_or_failing(job, restarts).await?).then_some(()))
+    job.wait_for("the worker's loss to be detected", TIMEOUT, async |job| {
+        Ok((has_restarted(job, restarts).await?).then_some(()))
     })
     .await?;
     let detected = killed.elapsed();
-    job.until("it runs again", TIMEOUT, async |job| {
+    job.wait_for("the job to run again", TIMEOUT, async |job| {
         Ok((job.get("").await?["state"] == "RUNNING").then_some(()))
     })
     .await?;
     let mut seen = vec![(killed.elapsed(), job.rows().await?.1)];
     let full = loop {
-        tokio::time::sleep(LOOK_INTERVAL).await;
+        tokio::time::sleep(POLL_INTERVAL).await;
         let now = (killed.elapsed(), job.rows().await?.1);
         seen.push(now);
         let since = seen.iter().rfind(|(at, _)| *at + WINDOW <= now.0);
@@ -72,9 +72,9 @@ pub async fn run(mut config: ClusterConfig, state_mb: u64, keys: u64) -> Result<
                 break now.0;
             }
         }
-        anyhow::ensure!(now.0 < TIMEOUT, "it does not get as fast as before\n{}", job.cluster.logs());
+        anyhow::ensure!(now.0 < TIMEOUT, "the job did not regain full speed\n{}", job.cluster.logs());
     };
-    let state_mb = checkpoint["state_size"].as_f64().context("state has a size")? / 1e6;
+    let state_mb = checkpoint["state_size"].as_f64().context("the checkpoint has no `state_size`")? / 1e6;
     let method = format!(
         "COUNT, SUM, MIN of {keys} random keys, three workers of one slot, parallelism {PARALLELISM}, state in memory, checkpoints every 5 s on a local \
          disk; full speed is {:.0} % of the rate before, over {} ms.",
@@ -106,40 +106,40 @@ async fn restarts(job: &StreamJob) -> Result<u64> {
     Ok(job.get("").await?["restarts"].as_u64().unwrap_or_default())
 }
 
-async fn restarts_or_failing(job: &StreamJob, before: u64) -> Result<bool> {
+async fn has_restarted(job: &StreamJob, before: u64) -> Result<bool> {
     let details = job.get("").await?;
     Ok(details["restarts"].as_u64() > Some(before) || details["state"] == "RESTARTING")
 }
 
 /// Returns the index of a worker process that runs one of the job's subtasks.
-async fn used_worker(job: &StreamJob) -> Result<usize> {
+async fn busy_worker(job: &StreamJob) -> Result<usize> {
     let details = job.get("").await?;
-    let vertex = details["vertices"][0]["id"].as_str().context("there is a vertex")?.to_owned();
+    let vertex = details["vertices"][0]["id"].as_str().context("the job has no vertex")?.to_owned();
     let vertex = job.get(&format!("/vertices/{vertex}")).await?;
     let host =
-        vertex["subtasks"][0]["taskmanager-id"].as_str().context("a subtask runs somewhere")?.to_owned();
+        vertex["subtasks"][0]["taskmanager-id"].as_str().context("the subtask has no worker")?.to_owned();
     let workers = job.cluster.get("/v1/taskmanagers").await?;
-    let workers = workers["taskmanagers"].as_array().context("there are workers")?;
+    let workers = workers["taskmanagers"].as_array().context("the response has no `taskmanagers`")?;
     let port = workers
         .iter()
         .find(|worker| worker["id"] == host.as_str())
         .and_then(|worker| worker["dataPort"].as_u64());
-    let port = port.context("the worker is known")?;
+    let port = port.context("the worker is not registered")?;
     let found =
-        job.cluster.with_workers(|workers| workers.iter().position(|worker| listens(worker.pid, port)));
-    found.context("one of the processes is the worker")
+        job.cluster.with_workers(|workers| workers.iter().position(|worker| listens_on(worker.pid, port)));
+    found.context("no process listens on the worker's data port")
 }
 
 /// Returns whether the process listens on the TCP port. `0A` is the `LISTEN` state in `/proc`.
-fn listens(pid: u32, port: u64) -> bool {
+fn listens_on(pid: u32, port: u64) -> bool {
     let sockets = std::fs::read_to_string(format!("/proc/{pid}/net/tcp")).unwrap_or_default();
     let inodes: Vec<String> = sockets
         .lines()
         .filter_map(|line| {
             let fields: Vec<&str> = line.split_whitespace().collect();
             let (_, hex) = fields.get(1)?.rsplit_once(':')?;
-            let is_it = u64::from_str_radix(hex, 16).ok()? == port && *fields.get(3)? == "0A";
-            is_it.then(|| format!("socket:[{}]", fields.get(9).unwrap_or(&"")))
+            let is_match = u64::from_str_radix(hex, 16).ok()? == port && *fields.get(3)? == "0A";
+            is_match.then(|| format!("socket:[{}]", fields.get(9).unwrap_or(&"")))
         })
         .collect();
     let Ok(files) = std::fs::read_dir(format!("/proc/{pid}/fd")) else { return false };

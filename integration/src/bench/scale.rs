@@ -25,17 +25,18 @@ pub async fn run(workers: &[u32], tasks: u32) -> Result<Report> {
     let mut report = Report::new("The control plane at scale", &method, &columns);
     let mut figures = Vec::new();
     for &count in workers {
-        let mut looks = Vec::new();
+        let mut samples = Vec::new();
         let measured =
-            scale::measure(count, tasks, RUNNING, || looks.push((Instant::now(), usage::own()))).await?;
-        let cpu = match looks.as_slice() {
-            [(begun, before), (ended, after)] => {
-                100.0 * (after.cpu - before.cpu).as_secs_f64() / (*ended - *begun).as_secs_f64()
+            scale::measure(count, tasks, RUNNING, || samples.push((Instant::now(), usage::current())))
+                .await?;
+        let cpu = match samples.as_slice() {
+            [(started, before), (ended, after)] => {
+                100.0 * (after.cpu - before.cpu).as_secs_f64() / (*ended - *started).as_secs_f64()
             }
             _ => f64::NAN,
         };
         let ms = |time: Duration| format!("{:.0}", time.as_secs_f64() * 1e3);
-        let peak_mb = usage::own().peak_bytes as f64 / 1e6;
+        let peak_mb = usage::current().peak_bytes as f64 / 1e6;
         report.row([
             measured.workers.to_string(),
             measured.tasks.to_string(),

@@ -14,7 +14,7 @@ pub async fn run(sizes: &[u32]) -> Result<Report> {
     let method = format!(
         "Jobs of four vertices, all to all, on eight workers that do nothing, from submission to the end; medians of {ROUNDS}."
     );
-    let mut report = Report::new("Scheduling", &method, &["tasks", "exchange", "total ms", "us a task"]);
+    let mut report = Report::new("Scheduling", &method, &["tasks", "exchange", "total ms", "us per task"]);
     let mut figures = Vec::new();
     for kind in [ExchangeKind::Blocking, ExchangeKind::Pipelined] {
         for &size in sizes {

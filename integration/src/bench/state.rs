@@ -22,7 +22,7 @@ const MEMORY: &str = "2gb";
 const HOT_KEYS: u64 = 100_000;
 /// The number of rows in the second phase.
 const HOT_ROWS: u64 = 150_000_000;
-const LOOK_INTERVAL: Duration = Duration::from_secs(5);
+const POLL_INTERVAL: Duration = Duration::from_secs(5);
 const TIMEOUT: Duration = Duration::from_secs(3600);
 /// Scatters the keys. It is coprime to 10, so `id * STRIDE % keys` visits every key exactly once.
 const STRIDE: u64 = 2_654_435_761;
@@ -65,23 +65,23 @@ pub async fn run(mut config: ClusterConfig, workload: &Workload) -> Result<Repor
         "M rows/s",
         "RSS MB",
         "checkpoint",
-        "its ms",
-        "stands still ms",
+        "checkpoint ms",
+        "sync ms",
         "state MB",
         "stored MB",
     ];
     let mut report = Report::new("State", &method, &columns);
-    let looks = watch(&cluster, job).await.with_context(|| cluster.logs())?;
-    for pair in looks.windows(2) {
-        let (before, look) = (&pair[0], &pair[1]);
-        let rate = (look.rows.saturating_sub(before.rows)) as f64 / (look.after_s - before.after_s) / 1e6;
-        let checkpoint = &look.checkpoint;
+    let samples = watch(&cluster, job).await.with_context(|| cluster.logs())?;
+    for pair in samples.windows(2) {
+        let (before, sample) = (&pair[0], &pair[1]);
+        let rate = (sample.rows.saturating_sub(before.rows)) as f64 / (sample.after_s - before.after_s) / 1e6;
+        let checkpoint = &sample.checkpoint;
         let number = |name: &str| checkpoint[name].as_u64().unwrap_or_default();
         let cells = [
-            format!("{:.0}", look.after_s),
-            format!("{:.1}", look.rows as f64 / 1e6),
+            format!("{:.0}", sample.after_s),
+            format!("{:.1}", sample.rows as f64 / 1e6),
             format!("{rate:.2}"),
-            (look.resident_bytes >> 20).to_string(),
+            (sample.resident_bytes >> 20).to_string(),
             number("id").to_string(),
             number("end_to_end_duration").to_string(),
             number("sync_duration_max").to_string(),
@@ -90,8 +90,8 @@ pub async fn run(mut config: ClusterConfig, workload: &Workload) -> Result<Repor
         ];
         report.row(cells);
     }
-    let figures = looks.iter().map(|look| {
-        json!({ "after_s": look.after_s, "rows": look.rows, "resident_bytes": look.resident_bytes, "checkpoint": look.checkpoint })
+    let figures = samples.iter().map(|sample| {
+        json!({ "after_s": sample.after_s, "rows": sample.rows, "resident_bytes": sample.resident_bytes, "checkpoint": sample.checkpoint })
     });
     report.figures =
         json!({ "keys": workload.keys, "options": options.0, "looks": figures.collect::<Vec<_>>() });
@@ -99,7 +99,7 @@ pub async fn run(mut config: ClusterConfig, workload: &Workload) -> Result<Repor
 }
 
 async fn start(client: &mut Client, keys: u64) -> Result<JobId> {
-    ensure!(keys >= 10 && keys.ilog10() == (keys - 1).ilog10() + 1, "the number of keys is a power of ten");
+    ensure!(keys >= 10 && keys.ilog10() == (keys - 1).ilog10() + 1, "`--keys` must be a power of ten");
     let rows = keys + HOT_ROWS;
     let tables = format!(
         "SET 'execution.runtime-mode' = 'STREAMING'; \
@@ -114,23 +114,23 @@ async fn start(client: &mut Client, keys: u64) -> Result<JobId> {
            MOD(CASE WHEN id < {keys} THEN id ELSE MOD(id, {}) END * {STRIDE}, {keys}) AS k FROM numbers) GROUP BY k",
         HOT_KEYS.min(keys)
     );
-    let statement = Session::parse(&insert)?.into_iter().next().context("there is a statement")?;
+    let statement = Session::parse(&insert)?.into_iter().next().context("the script is empty")?;
     match client.execute(&statement).await? {
         Execution::Job { job, .. } => Ok(job),
-        _ => bail!("`{insert}` made no job"),
+        _ => bail!("`{insert}` did not start a job"),
     }
 }
 
-struct Look {
+struct Sample {
     after_s: f64,
     rows: u64,
     resident_bytes: u64,
     checkpoint: Value,
 }
 
-async fn watch(cluster: &Cluster, job: JobId) -> Result<Vec<Look>> {
+async fn watch(cluster: &Cluster, job: JobId) -> Result<Vec<Sample>> {
     let start = Instant::now();
-    let mut looks = Vec::new();
+    let mut samples = Vec::new();
     loop {
         let details = cluster.get(&format!("/v1/jobs/{job}")).await?;
         let checkpoints = cluster.get(&format!("/v1/jobs/{job}/checkpoints")).await?;
@@ -138,20 +138,20 @@ async fn watch(cluster: &Cluster, job: JobId) -> Result<Vec<Look>> {
         let read = vertices.iter().filter_map(|vertex| vertex["metrics"]["read-records"].as_u64());
         let resident =
             cluster.with_workers(|workers| workers.first().and_then(|worker| worker.memory_bytes("VmRSS")));
-        looks.push(Look {
+        samples.push(Sample {
             after_s: start.elapsed().as_secs_f64(),
             rows: read.max().unwrap_or_default(),
             resident_bytes: resident.unwrap_or_default(),
             checkpoint: checkpoints["latest"]["completed"].clone(),
         });
-        if let Some(look) = looks.last() {
-            eprintln!("{:.0} s: {} rows, {} MB", look.after_s, look.rows, look.resident_bytes >> 20);
+        if let Some(sample) = samples.last() {
+            eprintln!("{:.0} s: {} rows, {} MB", sample.after_s, sample.rows, sample.resident_bytes >> 20);
         }
         match details["state"].as_str() {
-            Some("FINISHED") => return Ok(looks),
+            Some("FINISHED") => return Ok(samples),
             Some("FAILED" | "CANCELED") => bail!("the job ended: {}", details["failure"]),
             _ => ensure!(start.elapsed() < TIMEOUT, "the job has not ended in {} s", TIMEOUT.as_secs()),
         }
-        tokio::time::sleep(LOOK_INTERVAL).await;
+        tokio::time::sleep(POLL_INTERVAL).await;
     }
 }

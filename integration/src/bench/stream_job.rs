@@ -12,7 +12,7 @@ use crate::processes::{Cluster, ClusterConfig};
 
 /// A `rows-per-second` value high enough that `datagen` never throttles.
 pub const UNLIMITED: u64 = 1_000_000_000;
-pub const LOOK_INTERVAL: Duration = Duration::from_millis(50);
+pub const POLL_INTERVAL: Duration = Duration::from_millis(50);
 
 /// A running streaming job and the cluster that was started for it.
 pub struct StreamJob {
@@ -37,7 +37,7 @@ impl StreamJob {
                 job = Some(started);
             }
         }
-        let Some(job) = job else { bail!("the script makes no job") };
+        let Some(job) = job else { bail!("the script did not start a job") };
         Ok(Self { cluster, client, job, _checkpoints: checkpoints })
     }
 
@@ -50,47 +50,47 @@ impl StreamJob {
     /// counted again.
     pub async fn rows(&self) -> Result<(u64, u64)> {
         let details = self.get("").await?;
-        let vertices = details["vertices"].as_array().context("a job has vertices")?;
+        let vertices = details["vertices"].as_array().context("the job has no vertices")?;
         let rows = |vertex: Option<&Value>| vertex.and_then(|it| it["metrics"]["write-records"].as_u64());
         let (first, last) = (rows(vertices.first()), rows(vertices.last()));
-        Ok((first.context("a job has a source")?, last.context("a job has a sink")?))
+        Ok((first.context("the source has no row count")?, last.context("the sink has no row count")?))
     }
 
     /// Measures the rows per second of the first and the last vertex over the next `time`.
     pub async fn rates(&self, time: Duration) -> Result<(f64, f64)> {
-        let (before, begun) = (self.rows().await?, Instant::now());
+        let (before, started) = (self.rows().await?, Instant::now());
         tokio::time::sleep(time).await;
-        let (after, seconds) = (self.rows().await?, begun.elapsed().as_secs_f64());
+        let (after, seconds) = (self.rows().await?, started.elapsed().as_secs_f64());
         let rate = |before: u64, after: u64| after.saturating_sub(before) as f64 / seconds;
         Ok((rate(before.0, after.0), rate(before.1, after.1)))
     }
 
     /// Returns the recently completed checkpoints, newest first.
     pub async fn checkpoints(&self) -> Result<Vec<Value>> {
-        let mut answer = self.get("/checkpoints").await?;
-        let Value::Array(history) = answer["history"].take() else { return Ok(Vec::new()) };
+        let mut response = self.get("/checkpoints").await?;
+        let Value::Array(history) = response["history"].take() else { return Ok(Vec::new()) };
         Ok(history.into_iter().filter(|one| one["status"] == "COMPLETED").collect())
     }
 
     /// Polls until the closure returns a value. Fails with the cluster's logs after `timeout`.
-    pub async fn until<T>(
+    pub async fn wait_for<T>(
         &self,
-        what: &str,
+        description: &str,
         timeout: Duration,
-        mut look: impl AsyncFnMut(&Self) -> Result<Option<T>>,
+        mut poll: impl AsyncFnMut(&Self) -> Result<Option<T>>,
     ) -> Result<T> {
         let deadline = Instant::now() + timeout;
         loop {
-            if let Some(found) = look(self).await.with_context(|| self.cluster.logs())? {
+            if let Some(found) = poll(self).await.with_context(|| self.cluster.logs())? {
                 return Ok(found);
             }
             ensure!(
                 Instant::now() < deadline,
-                "{what}: not within {} s\n{}",
+                "timed out waiting for {description} after {} s\n{}",
                 timeout.as_secs(),
                 self.cluster.logs()
             );
-            tokio::time::sleep(LOOK_INTERVAL).await;
+            tokio::time::sleep(POLL_INTERVAL).await;
         }
     }
 

@@ -21,16 +21,16 @@ use crate::processes::{Cluster, ClusterConfig};
 /// The cluster has no workers, so this job stays waiting for slots.
 const SCRIPT: &str = "CREATE TABLE t (n BIGINT) WITH ('connector' = 'blackhole'); INSERT INTO t VALUES (1);";
 /// How many times the job list is fetched to measure its latency.
-const LISTS: usize = 11;
+const LIST_REQUESTS: usize = 11;
 /// How long a request is retried, across leader changes.
-const ANSWER_TIMEOUT: Duration = Duration::from_secs(60);
+const REQUEST_TIMEOUT: Duration = Duration::from_secs(60);
 /// How long the last cancelled jobs may take to end.
 const END_TIMEOUT: Duration = Duration::from_secs(120);
-const END_PAUSE: Duration = Duration::from_millis(500);
+const END_POLL_INTERVAL: Duration = Duration::from_millis(500);
 /// The delay before a request is retried on the next JobManager.
-const PAUSE: Duration = Duration::from_millis(20);
+const RETRY_DELAY: Duration = Duration::from_millis(20);
 /// How many times the leader's memory and log size are sampled.
-const LOOKS: u64 = 20;
+const SAMPLES: u64 = 20;
 
 /// The load that the benchmark generates.
 #[derive(Debug, Clone, Copy)]
@@ -46,8 +46,8 @@ pub struct Submissions {
 /// Submits the scripts to a quorum of three JobManagers.
 pub async fn run(mut config: ClusterConfig, workload: Submissions) -> Result<Report> {
     config.members = 3;
-    let most = u32::MAX.to_string();
-    config.options.0.insert("jobmanager.open-jobs.max".to_owned(), most);
+    let unlimited = u32::MAX.to_string();
+    config.options.0.insert("jobmanager.open-jobs.max".to_owned(), unlimited);
     let history = tempfile::Builder::new().prefix("thalweg-history-").tempdir()?;
     let archive = format!("file://{}", history.path().display());
     config.options.0.insert("jobmanager.archive.fs.dir".to_owned(), archive);
@@ -70,11 +70,11 @@ pub async fn run(mut config: ClusterConfig, workload: Submissions) -> Result<Rep
         workload.clients,
         if workload.cancel { ", each job cancelled at once" } else { "" }
     );
-    let columns = ["acknowledged", "s", "a second", "leader's memory MB", "its folder MB"];
+    let columns = ["acknowledged", "s", "per second", "leader memory MB", "leader disk MB"];
     let mut report = Report::new("submissions", &method, &columns);
-    let mut looked = 0;
-    while looked < workload.scripts {
-        let next = looked + workload.scripts.div_ceil(LOOKS);
+    let mut sampled = 0;
+    while sampled < workload.scripts {
+        let next = sampled + workload.scripts.div_ceil(SAMPLES);
         while acknowledged.load(Ordering::Relaxed) < next.min(workload.scripts) {
             if clients.iter().all(tokio::task::JoinHandle::is_finished) {
                 // If a client failed, its error is reported when it is joined below.
@@ -85,14 +85,14 @@ pub async fn run(mut config: ClusterConfig, workload: Submissions) -> Result<Rep
         if acknowledged.load(Ordering::Relaxed) < next.min(workload.scripts) {
             break;
         }
-        looked = acknowledged.load(Ordering::Relaxed);
+        sampled = acknowledged.load(Ordering::Relaxed);
         let elapsed = start.elapsed().as_secs_f64();
         let memory =
             cluster.with_job_managers(|nodes| nodes[leader].memory_bytes("VmRSS")).unwrap_or_default();
         let folder = cluster.member_folder_bytes(leader)?;
         let mb = |bytes: u64| format!("{:.1}", bytes as f64 / 1e6);
-        let rate = format!("{:.0}", looked as f64 / elapsed);
-        report.row([looked.to_string(), format!("{elapsed:.1}"), rate, mb(memory), mb(folder)]);
+        let rate = format!("{:.0}", sampled as f64 / elapsed);
+        report.row([sampled.to_string(), format!("{elapsed:.1}"), rate, mb(memory), mb(folder)]);
     }
     for client in clients {
         client.await?.with_context(|| cluster.logs())?;
@@ -102,18 +102,18 @@ pub async fn run(mut config: ClusterConfig, workload: Submissions) -> Result<Rep
     let at = |share: f64| latencies[((latencies.len() - 1) as f64 * share) as usize].as_secs_f64() * 1000.0;
     let (p50, p99) = (at(0.5), at(0.99));
     if workload.cancel {
-        until_all_have_ended(&cluster).await?;
+        wait_until_all_ended(&cluster).await?;
     }
     let mut lists_ms = Vec::new();
     let mut listed = 0;
-    for _ in 0..LISTS {
+    for _ in 0..LIST_REQUESTS {
         let list = Instant::now();
         let jobs = cluster.get("/v1/jobs/overview").await?;
         lists_ms.push(list.elapsed().as_secs_f64() * 1000.0);
-        listed = jobs["jobs"].as_array().context("there are jobs")?.len();
+        listed = jobs["jobs"].as_array().context("the response has no `jobs`")?.len();
     }
     lists_ms.sort_by(f64::total_cmp);
-    let list_ms = lists_ms[LISTS / 2];
+    let list_ms = lists_ms[LIST_REQUESTS / 2];
     let files = std::fs::read_dir(history.path())?.count();
     report.figures = json!({
         "p50 ms": p50, "p99 ms": p99, "jobs listed": listed, "list p50 ms": list_ms, "history files": files,
@@ -123,16 +123,16 @@ pub async fn run(mut config: ClusterConfig, workload: Submissions) -> Result<Rep
 }
 
 /// Waits until all jobs have ended, so that pending cancellations do not distort the list latency.
-async fn until_all_have_ended(cluster: &Cluster) -> Result<()> {
+async fn wait_until_all_ended(cluster: &Cluster) -> Result<()> {
     let start = Instant::now();
     loop {
         let jobs = cluster.get("/v1/jobs/overview").await?;
-        let jobs = jobs["jobs"].as_array().context("there are jobs")?;
+        let jobs = jobs["jobs"].as_array().context("the response has no `jobs`")?;
         if jobs.iter().all(|job| job["end-time"] != -1) {
             return Ok(());
         }
-        ensure!(start.elapsed() < END_TIMEOUT, "jobs that were cancelled do not end");
-        tokio::time::sleep(END_PAUSE).await;
+        ensure!(start.elapsed() < END_TIMEOUT, "cancelled jobs did not end in time");
+        tokio::time::sleep(END_POLL_INTERVAL).await;
     }
 }
 
@@ -158,11 +158,11 @@ impl Client {
             }
             let start = Instant::now();
             let body = json!({ "script": SCRIPT, "idempotencyKey": format!("script {number}") });
-            let answer = self.ask(Method::POST, "/v1/sql/jobs", &body).await?;
+            let response = self.request(Method::POST, "/v1/sql/jobs", &body).await?;
             latencies.lock().push(start.elapsed());
-            let job = answer["jobid"].as_str().context("an accepted script has a job")?;
+            let job = response["jobid"].as_str().context("the response has no `jobid`")?;
             if self.workload.cancel {
-                self.ask(Method::PATCH, &format!("/v1/jobs/{job}?mode=cancel"), &Value::Null).await?;
+                self.request(Method::PATCH, &format!("/v1/jobs/{job}?mode=cancel"), &Value::Null).await?;
             }
             acknowledged.fetch_add(1, Ordering::Relaxed);
         }
@@ -170,23 +170,23 @@ impl Client {
 
     /// Sends a request, trying each JobManager in turn because the leader may change. The idempotency key
     /// makes it safe to resend a script.
-    async fn ask(&mut self, method: Method, path: &str, body: &Value) -> Result<Value> {
-        let deadline = Instant::now() + ANSWER_TIMEOUT;
+    async fn request(&mut self, method: Method, path: &str, body: &Value) -> Result<Value> {
+        let deadline = Instant::now() + REQUEST_TIMEOUT;
         loop {
             let url = format!("http://{}{path}", self.addresses[self.member]);
             let call = self.http.request(method.clone(), url);
             let call = if body.is_null() { call } else { call.json(body) };
             let problem = match call.send().await {
-                Ok(answer) if answer.status().is_success() => return Ok(answer.json().await?),
-                Ok(answer) if answer.status() != StatusCode::SERVICE_UNAVAILABLE => {
-                    bail!("{path}: {}: {}", answer.status(), answer.text().await?);
+                Ok(response) if response.status().is_success() => return Ok(response.json().await?),
+                Ok(response) if response.status() != StatusCode::SERVICE_UNAVAILABLE => {
+                    bail!("{path}: {}: {}", response.status(), response.text().await?);
                 }
-                Ok(answer) => anyhow!("{path}: {}", answer.status()),
+                Ok(response) => anyhow!("{path}: {}", response.status()),
                 Err(error) => error.into(),
             };
             ensure!(Instant::now() < deadline, problem);
             self.member = (self.member + 1) % self.addresses.len();
-            tokio::time::sleep(PAUSE).await;
+            tokio::time::sleep(RETRY_DELAY).await;
         }
     }
 }

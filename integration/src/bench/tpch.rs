@@ -41,7 +41,7 @@ fn report(
     for engine in engines {
         report.columns.extend([format!("{engine} CPU s"), format!("{engine} wall s")]);
     }
-    let of = |engine: Engine, position: usize, value: fn(&QueryCost) -> f64| {
+    let median_seconds = |engine: Engine, position: usize, value: fn(&QueryCost) -> f64| {
         let rounds = costs[&engine].iter().filter_map(|round| round.get(position).map(value));
         median(&rounds.collect::<Vec<_>>()) / 1000.0
     };
@@ -54,7 +54,7 @@ fn report(
                     .into_iter()
                     .enumerate()
             {
-                let seconds = of(engine, position, value);
+                let seconds = median_seconds(engine, position, value);
                 totals[2 * column + offset] += seconds;
                 row.push(format!("{seconds:.3}"));
             }

@@ -12,7 +12,7 @@ pub struct Usage {
 }
 
 /// Returns this process's usage as reported by `getrusage`.
-pub fn own() -> Usage {
+pub fn current() -> Usage {
     let mut usage = MaybeUninit::<libc::rusage>::uninit();
     // SAFETY: getrusage fills the struct that it is given; RUSAGE_SELF is always valid, so it cannot fail.
     let usage = unsafe {

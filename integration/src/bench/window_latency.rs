@@ -103,11 +103,14 @@ async fn measure(
     client.sql(&tables).await?;
     let insert = "INSERT INTO counts SELECT CAST(window_end AS STRING), k, COUNT(*) \
                   FROM TABLE(TUMBLE(TABLE events, DESCRIPTOR(ts), INTERVAL '1' SECOND)) GROUP BY window_start, window_end, k";
-    let statement = Session::parse(insert)?.into_iter().next().context("there is a statement")?;
-    let Execution::Job { job, .. } = client.execute(&statement).await? else { bail!("there is no job") };
-    let begun = now_ms();
+    let statement = Session::parse(insert)?.into_iter().next().context("the script is empty")?;
+    let Execution::Job { job, .. } = client.execute(&statement).await? else {
+        bail!("the statement did not start a job")
+    };
+    let started = now_ms();
     produce(&topics, &events, workload).await?;
-    let latencies = latencies(&topics, &counts, begun + WARM_UP_MS).await.with_context(|| cluster.logs())?;
+    let latencies =
+        latencies(&topics, &counts, started + WARM_UP_MS).await.with_context(|| cluster.logs())?;
     client.jobs().cancel(job).await?;
     Ok(latencies)
 }
@@ -145,13 +148,13 @@ async fn latencies(topics: &Topics, topic: &str, from_ms: u64) -> Result<Vec<f64
     for record in &records {
         let Some(text) = record.value_str() else { continue };
         let value: Value = serde_json::from_str(text).with_context(|| text.to_owned())?;
-        let end = value["window_end"].as_str().context("there is a window")?;
+        let end = value["window_end"].as_str().context("the result has no `window_end`")?;
         let end =
             chrono::NaiveDateTime::parse_from_str(end, "%Y-%m-%d %H:%M:%S%.f")?.and_utc().timestamp_millis();
         if end as u64 >= from_ms {
             latencies.push((record.timestamp - end) as f64);
         }
     }
-    ensure!(!latencies.is_empty(), "no window came out of {} results", records.len());
+    ensure!(!latencies.is_empty(), "none of the {} results is from after the warm-up", records.len());
     Ok(latencies)
 }

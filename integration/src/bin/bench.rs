@@ -15,6 +15,7 @@ use clap::{Args, Parser, Subcommand};
 use thalweg::large_buffers::LargeBuffers;
 use thalweg_graph::Options;
 use thalweg_integration::{
+    batch_drill::{self, BatchDrill},
     bench::{
         self,
         engine::{Engine, Workload},
@@ -22,7 +23,6 @@ use thalweg_integration::{
         submissions::Submissions,
         window_latency::WindowLatency,
     },
-    drill::{self, Drill},
     exactly_once::{self, ExactlyOnceDrill, Fault},
     network_drill::{self, Fault as NetworkFault, NetworkDrill},
     nexmark,
@@ -289,7 +289,7 @@ impl WorkloadArgs {
 }
 
 fn scale(text: &str) -> Result<Scale, String> {
-    Scale::of(text).ok_or_else(|| "expected 0.01, 0.1 or 1: answers are kept for these".to_owned())
+    Scale::parse(text).ok_or_else(|| "expected 0.01, 0.1 or 1; only these have reference answers".to_owned())
 }
 
 fn option(text: &str) -> Result<(String, String), String> {
@@ -305,11 +305,11 @@ fn main() -> Result<ExitCode> {
             return Ok(ExitCode::SUCCESS);
         }
         Command::Engine { engine, workload } => {
-            bench::engine::run_here(engine, &workload.workload()?)?;
+            bench::engine::run_in_process(engine, &workload.workload()?)?;
             return Ok(ExitCode::SUCCESS);
         }
         Command::NexmarkQuery(arguments) => {
-            bench::nexmark::run_here(&arguments.workload())?;
+            bench::nexmark::run_in_process(&arguments.workload())?;
             return Ok(ExitCode::SUCCESS);
         }
         Command::Node { arguments } => {
@@ -348,8 +348,8 @@ async fn on_cluster(command: Command) -> Result<Report> {
             bench::state::run(ClusterConfig::new(binary, 1, bench::state::PARALLELISM), &workload).await
         }
         Command::Kill { scale, kills, seed } => {
-            let drill = Drill { scale, kills, seed: seed.unwrap_or_else(rand::random) };
-            kill(ClusterConfig::new(binary, drill::WORKERS, drill::SLOTS), drill).await
+            let drill = BatchDrill { scale, kills, seed: seed.unwrap_or_else(rand::random) };
+            kill(ClusterConfig::new(binary, batch_drill::WORKERS, batch_drill::SLOTS), drill).await
         }
         Command::StreamKill { rows, jobs, kills, seed, checkpoints } => {
             let seed = seed.unwrap_or_else(rand::random);
@@ -392,7 +392,7 @@ async fn on_cluster(command: Command) -> Result<Report> {
             let seed = seed.unwrap_or_else(rand::random);
             let drill = ExactlyOnceDrill { records, faults, faults_per_job, kinds, seed };
             let config = ClusterConfig::new(binary, exactly_once::WORKERS, exactly_once::SLOTS);
-            disturb(config, drill).await
+            exactly_once_drill(config, drill).await
         }
         _ => unreachable!("the other commands need no cluster"),
     }
@@ -400,8 +400,9 @@ async fn on_cluster(command: Command) -> Result<Report> {
 
 async fn stream_kill(config: ClusterConfig, drill: StreamDrill) -> Result<Report> {
     let seed = drill.seed;
-    let method = format!("{} rows a job, three workers, seed {seed}; every row was right, once.", drill.rows);
-    let columns = ["killed after ms", "restarts", "undisturbed ms", "in all ms", "rows left"];
+    let method =
+        format!("{} rows per job, three workers, seed {seed}; every row arrived exactly once.", drill.rows);
+    let columns = ["killed after ms", "restarts", "undisturbed ms", "total ms", "rows verified"];
     let mut report = Report::new("kill -9 of workers of a stream", &method, &columns);
     let jobs = stream_drill::run(config, drill, |job| eprintln!("{job:?}")).await;
     let jobs = jobs.with_context(|| format!("--seed {seed}"))?;
@@ -417,20 +418,20 @@ async fn stream_kill(config: ClusterConfig, drill: StreamDrill) -> Result<Report
 async fn quorum(config: ClusterConfig, drill: QuorumDrill) -> Result<Report> {
     let seed = drill.seed;
     let method = format!(
-        "{} rows a job, three JobManagers, three workers, checkpoints every 100 ms, seed {seed}; every row was right, once, and no task \
-         started again where no worker was disturbed. Failover is from the fault until a majority confirms the next leader over REST; gaps \
-         are the longest times without anything new to be seen in the sink's folder.",
+        "{} rows per job, three JobManagers, three workers, checkpoints every 100 ms, seed {seed}; every row arrived exactly once, and no task \
+         restarted unless a worker was affected. Failover is from the fault until a majority confirms the next leader over REST; gaps \
+         are the longest intervals between commits of output files.",
         drill.rows.count
     );
     let columns = [
-        "what happened, after ms",
+        "faults, at ms",
         "failover ms",
         "restarts",
         "undisturbed ms",
-        "in all ms",
+        "total ms",
         "undisturbed gap ms",
         "gap ms",
-        "rows left",
+        "rows verified",
     ];
     let mut report = Report::new("faults of a quorum of JobManagers", &method, &columns);
     let jobs = quorum_drill::run(config, drill, |job| eprintln!("{job:?}")).await;
@@ -451,9 +452,9 @@ async fn quorum(config: ClusterConfig, drill: QuorumDrill) -> Result<Report> {
         let texts = [faults.collect::<Vec<_>>().join(", "), failovers.collect::<Vec<_>>().join(", ")];
         report.row(texts.into_iter().chain(numbers));
     }
-    let of_leader =
+    let leader_kills =
         jobs.iter().flat_map(|job| &job.faults).filter(|fault| fault.fault == QuorumFault::KillLeader);
-    let mut failovers: Vec<u64> = of_leader.filter_map(|fault| fault.failover_ms).collect();
+    let mut failovers: Vec<u64> = leader_kills.filter_map(|fault| fault.failover_ms).collect();
     failovers.sort_unstable();
     let at = |share: f64| {
         failovers.get(((failovers.len() as f64 * share).ceil() as usize).saturating_sub(1)).copied()
@@ -471,17 +472,17 @@ async fn network(config: ClusterConfig, drill: NetworkDrill) -> Result<Report> {
     let seed = drill.seed;
     let outcome = network_drill::run(config, drill, |job| eprintln!("{job:?}")).await;
     let outcome = outcome.with_context(|| format!("--seed {seed}"))?;
-    let place = match &outcome.without_network {
-        Some(why) => format!("on loopback and without cut links ({why})"),
+    let setup = match &outcome.without_network {
+        Some(reason) => format!("on loopback and without network partitions ({reason})"),
         None => "each in a network namespace, beside HDFS in another".to_owned(),
     };
     let method = format!(
-        "Three JobManagers and three workers, {place}; a stream with checkpoints every 300 ms and batches beside it, seed {seed}. Every row \
-         was right, once; no task started again where a leader reached all workers; no deposed leader answered as one. Healed is from the \
-         moment when all processes and links were there again until all members agreed, all workers were registered and a new checkpoint of \
+        "Three JobManagers and three workers, {setup}; a streaming job with checkpoints every 300 ms alongside batch jobs, seed {seed}. Every row \
+         arrived exactly once, no task restarted unless a worker was affected, and no deposed leader responded as leader. Healing lasts from the \
+         end of the fault until all members agreed, all workers were registered and a new checkpoint of \
          the stream was complete."
     );
-    let columns = ["fault", "times", "failover ms, middle", "most", "healed ms, middle", "most"];
+    let columns = ["fault", "times", "failover p50 ms", "max ms", "healed p50 ms", "max ms"];
     let mut report = Report::new("faults of processes and links", &method, &columns);
     let hits: Vec<_> = outcome.jobs.iter().flat_map(|job| &job.hits).collect();
     for kind in NetworkFault::all(true) {
@@ -491,31 +492,31 @@ async fn network(config: ClusterConfig, drill: NetworkDrill) -> Result<Report> {
         if healed.is_empty() {
             continue;
         }
-        let shown = |numbers: &[f64], of: f64| match numbers {
+        let format_quantile = |numbers: &[f64], fraction: f64| match numbers {
             [] => String::new(),
-            numbers => format!("{:.0}", report::quantile(numbers, of)),
+            numbers => format!("{:.0}", report::quantile(numbers, fraction)),
         };
         report.row([
             kind.to_string(),
             healed.len().to_string(),
-            shown(&failovers, 0.5),
-            shown(&failovers, 1.0),
-            shown(&healed, 0.5),
-            shown(&healed, 1.0),
+            format_quantile(&failovers, 0.5),
+            format_quantile(&failovers, 1.0),
+            format_quantile(&healed, 0.5),
+            format_quantile(&healed, 1.0),
         ]);
     }
     report.figures = serde_json::json!({ "seed": seed, "outcome": outcome });
     Ok(report)
 }
 
-async fn disturb(config: ClusterConfig, drill: ExactlyOnceDrill) -> Result<Report> {
+async fn exactly_once_drill(config: ClusterConfig, drill: ExactlyOnceDrill) -> Result<Report> {
     let seed = drill.seed;
     let method = format!(
         "{} records from Kafka through windows and updating joins to Kafka and Parquet, three workers, seed {seed}; every row of \
-         every job was right, once, and no transaction or file was left.",
+         every job arrived exactly once, and no transaction or file was left.",
         drill.records
     );
-    let columns = ["what happened, after ms", "undisturbed ms", "in all ms", "rows left"];
+    let columns = ["faults, at ms", "undisturbed ms", "total ms", "rows verified"];
     let mut report = Report::new("faults of workers, JobManager, Kafka and connections", &method, &columns);
     let jobs = exactly_once::run(config, drill, |job| eprintln!("{job:?}")).await;
     let jobs = jobs.with_context(|| format!("--seed {seed}"))?;
@@ -528,15 +529,15 @@ async fn disturb(config: ClusterConfig, drill: ExactlyOnceDrill) -> Result<Repor
     Ok(report)
 }
 
-async fn kill(config: ClusterConfig, drill: Drill) -> Result<Report> {
+async fn kill(config: ClusterConfig, drill: BatchDrill) -> Result<Report> {
     let seed = drill.seed;
     let method = format!(
         "Scale factor {}, three workers, seed {seed}; every outcome was right.",
         drill.scale.as_str()
     );
-    let columns = ["job", "exchange", "worker", "killed after ms", "undisturbed ms", "in all ms"];
+    let columns = ["job", "exchange", "worker", "killed after ms", "undisturbed ms", "total ms"];
     let mut report = Report::new("kill -9 of a worker", &method, &columns);
-    let kills = drill::run(config, drill, |kill| eprintln!("{kill:?}"))
+    let kills = batch_drill::run(config, drill, |kill| eprintln!("{kill:?}"))
         .await
         .with_context(|| format!("--seed {seed}"))?;
     for kill in &kills {

@@ -51,7 +51,7 @@ impl Fault {
     ];
 
     /// Injects the fault and returns once all processes are running again.
-    pub(super) async fn strike(self, kafka: &Kafka, cluster: &Cluster, worker: usize) -> Result<()> {
+    pub(super) async fn inject(self, kafka: &Kafka, cluster: &Cluster, worker: usize) -> Result<()> {
         match self {
             Fault::KillWorker => {
                 cluster.kill_worker(worker);
@@ -75,10 +75,12 @@ impl Fault {
             Fault::TearConnections => {
                 let mut ports = vec![port(&kafka.bootstrap)?, port(&cluster.address)?];
                 let workers = cluster.get("/v1/taskmanagers").await?;
-                for worker in workers["taskmanagers"].as_array().context("there are workers")? {
+                for worker in
+                    workers["taskmanagers"].as_array().context("the response has no `taskmanagers`")?
+                {
                     ports.extend(worker["dataPort"].as_u64().map(|port| port as u16));
                 }
-                ports.into_iter().try_for_each(tear)?;
+                ports.into_iter().try_for_each(reset_connections)?;
             }
             Fault::KillJobManager => cluster.restart_job_manager().await?,
         }
@@ -87,12 +89,12 @@ impl Fault {
 }
 
 fn port(address: &str) -> Result<u16> {
-    let (_, port) = address.rsplit_once(':').context("`host:port`")?;
+    let (_, port) = address.rsplit_once(':').context("expected `host:port`")?;
     Ok(port.parse()?)
 }
 
 /// Resets every established TCP connection from or to `port`.
-fn tear(port: u16) -> Result<()> {
+fn reset_connections(port: u16) -> Result<()> {
     let (from, to) = (format!("sport = :{port}"), format!("dport = :{port}"));
     let killed = Command::new("ss")
         .args(["--kill", "--tcp", "--no-header", "state", "established", "(", &from, "or", &to, ")"])

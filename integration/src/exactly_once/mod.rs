@@ -20,7 +20,7 @@ use thalweg_plan::Session;
 use tokio::{task::JoinHandle, time::timeout};
 
 pub use self::fault::Fault;
-use self::workload::{LOOK_INTERVAL, REMOVAL_TIMEOUT, Workload};
+use self::workload::{POLL_INTERVAL, REMOVAL_TIMEOUT, Workload};
 use crate::{
     kafka::Kafka,
     processes::{Cluster, ClusterConfig},
@@ -50,7 +50,7 @@ pub struct ExactlyOnceDrill {
 
 /// The report of one job whose output passed the checks.
 #[derive(Debug, Clone, serde::Serialize)]
-pub struct Disturbed {
+pub struct JobReport {
     /// The injected faults, each with its time in milliseconds since job submission.
     pub faults: Vec<(Fault, u64)>,
     pub total_ms: u64,
@@ -64,8 +64,8 @@ pub struct Disturbed {
 pub async fn run(
     mut config: ClusterConfig,
     drill: ExactlyOnceDrill,
-    mut report: impl FnMut(&Disturbed),
-) -> Result<Vec<Disturbed>> {
+    mut report: impl FnMut(&JobReport),
+) -> Result<Vec<JobReport>> {
     let folder = tempfile::Builder::new().prefix("thalweg-exactly-once-").tempdir()?;
     let checkpoints = folder.path().join("checkpoints");
     std::fs::create_dir(&checkpoints)?;
@@ -84,14 +84,14 @@ pub async fn run(
     let kafka = Kafka::start(&[])?;
     let cluster = Cluster::start(config).await?;
     let workload = Workload::prepare(&kafka, drill.records).await?;
-    let place = Place { kafka, cluster, checkpoints, folder: folder.path().to_owned(), workload };
+    let testbed = Testbed { kafka, cluster, checkpoints, folder: folder.path().to_owned(), workload };
     let mut random = StdRng::seed_from_u64(drill.seed);
-    let undisturbed =
-        place.job("undisturbed", &mut random, &[], Duration::ZERO).await.context("undisturbed")?;
-    let undisturbed = Duration::from_millis(undisturbed.total_ms);
+    let baseline =
+        testbed.job("undisturbed", &mut random, &[], Duration::ZERO).await.context("undisturbed")?;
+    let baseline = Duration::from_millis(baseline.total_ms);
     let mut outcomes = Vec::new();
-    let (mut kinds, mut hit) = (Vec::new(), 0);
-    while hit < drill.faults {
+    let (mut kinds, mut injected) = (Vec::new(), 0);
+    while injected < drill.faults {
         let number = outcomes.len();
         let mut faults = Vec::new();
         while faults.len() < drill.faults_per_job {
@@ -102,20 +102,20 @@ pub async fn run(
             faults.extend(kinds.pop());
         }
         let name = format!("disturbed{number}");
-        let ran = place.job(&name, &mut random, &faults, undisturbed).await;
-        let outcome = ran
+        let result = testbed.job(&name, &mut random, &faults, baseline).await;
+        let outcome = result
             .with_context(|| format!("seed {}, job {number}", drill.seed))
-            .with_context(|| place.cluster.logs())?;
+            .with_context(|| testbed.cluster.logs())?;
         // If the job finished early, its remaining faults carry over to the next job.
         kinds.extend(faults.drain(outcome.faults.len()..));
-        hit += outcome.faults.len() as u32;
+        injected += outcome.faults.len() as u32;
         report(&outcome);
         outcomes.push(outcome);
     }
     Ok(outcomes)
 }
 
-struct Place {
+struct Testbed {
     kafka: Kafka,
     cluster: Cluster,
     checkpoints: PathBuf,
@@ -124,42 +124,42 @@ struct Place {
 }
 
 /// A submitted job and the task that waits for it to end.
-struct Running {
+struct RunningJob {
     job: JobId,
     /// The URL of the checkpoint that the job was restored from.
     from: Option<String>,
     ended: JoinHandle<Result<()>>,
 }
 
-impl Place {
+impl Testbed {
     async fn job(
         &self,
         name: &str,
         random: &mut StdRng,
         faults: &[Fault],
-        undisturbed: Duration,
-    ) -> Result<Disturbed> {
+        baseline: Duration,
+    ) -> Result<JobReport> {
         let tables = self.folder.join(name);
         self.workload.create_outputs(&self.kafka, name).await?;
         let start = Instant::now();
         let mut running = self.submit(name, &tables, None).await?;
-        let (mut hit, mut abandoned) = (Vec::new(), Vec::new());
+        let (mut injected, mut abandoned) = (Vec::new(), Vec::new());
         for fault in faults.iter().copied() {
-            let pause = undisturbed.mul_f64(random.random_range(0.0..0.5));
+            let pause = baseline.mul_f64(random.random_range(0.0..0.5));
             let worker = random.random_range(0..WORKERS);
             if let Ok(ended) = timeout(pause, &mut running.ended).await {
-                ended?.with_context(|| format!("after {hit:?} the job ended"))?;
+                ended?.with_context(|| format!("after {injected:?} the job ended"))?;
                 break;
             }
-            hit.push((fault, start.elapsed().as_millis() as u64));
+            injected.push((fault, start.elapsed().as_millis() as u64));
             eprintln!("{name}: {fault:?} of worker {worker} after {} ms", start.elapsed().as_millis());
-            fault.strike(&self.kafka, &self.cluster, worker).await.with_context(|| format!("{fault:?}"))?;
+            fault.inject(&self.kafka, &self.cluster, worker).await.with_context(|| format!("{fault:?}"))?;
             if fault == Fault::KillJobManager {
                 // The new JobManager does not know the job, so stop waiting for it.
                 running.ended.abort();
-                let own = newest_checkpoint(&self.checkpoints.join(running.job.to_string()))?;
+                let own = latest_checkpoint(&self.checkpoints.join(running.job.to_string()))?;
                 if own.is_none() && self.workload.has_output(&tables) {
-                    eprintln!("{name}: it had finished");
+                    eprintln!("{name}: the job had already finished");
                     running.ended = tokio::spawn(async { Ok(()) });
                     break;
                 }
@@ -176,53 +176,55 @@ impl Place {
             let ended = timeout(JOB_TIMEOUT, &mut running.ended).await;
             let seconds = JOB_TIMEOUT.as_secs();
             ended
-                .with_context(|| format!("after {hit:?} the job did not end in {seconds} s"))??
-                .with_context(|| format!("after {hit:?}"))?;
+                .with_context(|| format!("after {injected:?} the job did not end in {seconds} s"))??
+                .with_context(|| format!("after {injected:?}"))?;
         }
         let total = start.elapsed();
         // A paused worker may resume after the job has ended and recreate its directories before it learns
         // that its tasks are stale.
-        self.until_idle().await?;
+        self.wait_until_idle().await?;
         let state_of = |job: &JobId| self.checkpoints.join(job.to_string());
         let mut leftovers: Vec<PathBuf> = abandoned.iter().chain([&job]).map(state_of).collect();
         leftovers.extend(staging_folders(&tables)?);
-        until_gone(&leftovers).await?;
+        wait_until_removed(&leftovers).await?;
         let rows = self
             .workload
             .check(&self.kafka, name, &tables)
             .await
-            .with_context(|| format!("after {hit:?}"))?;
-        Ok(Disturbed {
-            faults: hit,
+            .with_context(|| format!("after {injected:?}"))?;
+        Ok(JobReport {
+            faults: injected,
             total_ms: total.as_millis() as u64,
-            undisturbed_ms: undisturbed.as_millis() as u64,
+            undisturbed_ms: baseline.as_millis() as u64,
             rows,
         })
     }
 
     /// Waits until all workers are registered and all slots are free.
-    async fn until_idle(&self) -> Result<()> {
+    async fn wait_until_idle(&self) -> Result<()> {
         let deadline = Instant::now() + REMOVAL_TIMEOUT;
         loop {
             let overview = self.cluster.get("/v1/overview").await?;
             if overview["slots-available"].as_u64() == Some(WORKERS as u64 * u64::from(SLOTS)) {
                 return Ok(());
             }
-            ensure!(Instant::now() < deadline, "not all slots are free behind the job's end: {overview}");
-            tokio::time::sleep(LOOK_INTERVAL).await;
+            ensure!(Instant::now() < deadline, "not all slots are free after the job ended: {overview}");
+            tokio::time::sleep(POLL_INTERVAL).await;
         }
     }
 
     /// Submits the job, restoring it from the checkpoint `from` if one is given.
-    async fn submit(&self, name: &str, tables: &Path, from: Option<String>) -> Result<Running> {
+    async fn submit(&self, name: &str, tables: &Path, from: Option<String>) -> Result<RunningJob> {
         let mut options: Options = [("parallelism.default", PARALLELISM.to_string())].into_iter().collect();
         options.0.extend(from.clone().map(|url| ("execution.state-recovery.path".to_owned(), url)));
         options.0.insert("execution.runtime-mode".to_owned(), "STREAMING".to_owned());
         let mut client = Client::remote(&self.cluster.address, options).await?;
         client.sql(&self.workload.create_tables(&self.kafka, name, tables)).await?;
-        let statement = Session::parse(workload::JOB)?.into_iter().next().context("there is a statement")?;
-        let Execution::Job { job, .. } = client.execute(&statement).await? else { bail!("there is no job") };
-        Ok(Running { job, from, ended: tokio::spawn(async move { client.wait(job).await }) })
+        let statement = Session::parse(workload::JOB)?.into_iter().next().context("the script is empty")?;
+        let Execution::Job { job, .. } = client.execute(&statement).await? else {
+            bail!("the statement did not start a job")
+        };
+        Ok(RunningJob { job, from, ended: tokio::spawn(async move { client.wait(job).await }) })
     }
 }
 
@@ -234,19 +236,19 @@ fn staging_folders(table: &Path) -> Result<Vec<PathBuf>> {
     Ok(paths.into_iter().filter(is_staging).collect())
 }
 
-async fn until_gone(paths: &[PathBuf]) -> Result<()> {
+async fn wait_until_removed(paths: &[PathBuf]) -> Result<()> {
     let deadline = Instant::now() + REMOVAL_TIMEOUT;
     for path in paths {
         while path.exists() {
             ensure!(Instant::now() < deadline, "`{}` was left behind", path.display());
-            tokio::time::sleep(LOOK_INTERVAL).await;
+            tokio::time::sleep(POLL_INTERVAL).await;
         }
     }
     Ok(())
 }
 
 /// Returns the URL of the latest completed checkpoint in a job's checkpoint directory.
-fn newest_checkpoint(folder: &Path) -> Result<Option<String>> {
+fn latest_checkpoint(folder: &Path) -> Result<Option<String>> {
     let Ok(entries) = std::fs::read_dir(folder) else { return Ok(None) };
     let mut newest: Option<(u64, PathBuf)> = None;
     for entry in entries {

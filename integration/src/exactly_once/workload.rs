@@ -15,7 +15,7 @@ use thalweg_graph::Options;
 
 use crate::{
     kafka::Kafka,
-    stream_drill::{Counted, compare, counted},
+    stream_drill::{RowCounts, compare, counted},
 };
 
 const KEYS: u64 = 50;
@@ -28,7 +28,7 @@ const IN_FLIGHT: usize = 10_000;
 
 /// How long temporary files and open transactions may outlive their job.
 pub const REMOVAL_TIMEOUT: Duration = Duration::from_secs(10);
-pub const LOOK_INTERVAL: Duration = Duration::from_millis(20);
+pub const POLL_INTERVAL: Duration = Duration::from_millis(20);
 
 /// One job with three sinks:
 ///
@@ -48,9 +48,9 @@ pub const JOB: &str = "EXECUTE STATEMENT SET BEGIN \
 
 /// The rows expected in each of the three sinks.
 pub struct Workload {
-    windows: Counted,
-    named: Counted,
-    totals: Counted,
+    windows: RowCounts,
+    named: RowCounts,
+    totals: RowCounts,
 }
 
 fn key(id: u64) -> u64 {
@@ -63,7 +63,7 @@ fn name(k: u64) -> String {
 
 /// Formats the time that is `second` seconds after `2026-01-01 00:00:00`.
 fn time(second: u64) -> String {
-    let start = chrono::DateTime::from_timestamp(1_767_225_600, 0).expect("it is a time");
+    let start = chrono::DateTime::from_timestamp(1_767_225_600, 0).expect("the timestamp is in range");
     let time = start + chrono::TimeDelta::seconds(second as i64);
     time.format("%Y-%m-%d %H:%M:%S").to_string()
 }
@@ -154,24 +154,24 @@ impl Workload {
                 break;
             }
             ensure!(Instant::now() < deadline, "transactions were left open: {open:?}");
-            tokio::time::sleep(LOOK_INTERVAL).await;
+            tokio::time::sleep(POLL_INTERVAL).await;
         }
-        let mut named = Counted::new();
+        let mut named = RowCounts::new();
         for value in topics.values(&format!("{job}-named")).await? {
             *named.entry(cells(&value, &["window_end", "name", "n", "s"])?).or_default() += 1;
         }
         if let Err(error) = compare(&self.named, &named) {
             let written =
                 topics.read_all(&format!("{job}-named"), IsolationLevel::ReadUncommitted).await?.len();
-            let what = format!("windows with names, in Kafka, which has {written}, visible or not");
-            return Err(error.context(what));
+            let context = format!("topic `{job}-named` ({written} records, including uncommitted ones)");
+            return Err(error.context(context));
         }
         let mut newest = BTreeMap::new();
         for record in topics.read_all(&format!("{job}-totals"), IsolationLevel::ReadCommitted).await? {
-            let key = record.key_str().context("each record has a key")?.to_owned();
+            let key = record.key_str().context("a record has no key")?.to_owned();
             newest.insert(key, record.value_str().map(str::to_owned));
         }
-        let mut totals = Counted::new();
+        let mut totals = RowCounts::new();
         for value in newest.into_values().flatten() {
             *totals.entry(cells(&value, &["name", "n", "s"])?).or_default() += 1;
         }
@@ -199,7 +199,7 @@ fn visible_files(folder: &Path) -> Result<Vec<String>> {
     Ok(files)
 }
 
-/// Joins the given fields of a JSON object with `|`, which is the row format of `Counted`.
+/// Joins the given fields of a JSON object with `|`, which is the row format of `RowCounts`.
 fn cells(json: &str, fields: &[&str]) -> Result<String> {
     let object: Value = serde_json::from_str(json).with_context(|| json.to_owned())?;
     let cell = |field: &&str| match &object[field] {

@@ -7,10 +7,10 @@ use clap::ValueEnum as _;
 
 use super::{
     healing,
-    place::{MEMBERS, Place, STORAGE, WORKERS, worker_node},
+    testbed::{MEMBERS, STORAGE, Testbed, WORKERS, worker_node},
 };
 use crate::{
-    namespaces::{CLIENT, Ways},
+    namespaces::{CLIENT, Direction},
     processes::{Node, job_manager_node},
 };
 
@@ -69,7 +69,7 @@ impl std::fmt::Display for Fault {
 
 /// The randomly chosen parameters of a fault.
 #[derive(Debug, Clone, Copy)]
-pub(super) struct Draw {
+pub(super) struct FaultParams {
     /// The index of the affected worker.
     pub worker: usize,
     /// The index of a different worker, for a partition between two workers.
@@ -93,7 +93,7 @@ impl Fault {
 
     /// Returns whether the fault may restart tasks. It must not if all workers stay healthy and reach a
     /// leader in time.
-    pub fn takes_tasks(self) -> bool {
+    pub fn may_restart_tasks(self) -> bool {
         match self {
             Fault::KillLeader | Fault::StopLeader | Fault::KillFollower | Fault::RestartMembers => false,
             Fault::CutLeaderFromMembers | Fault::MuteLeader | Fault::CutLeader => false,
@@ -112,30 +112,30 @@ impl Fault {
 
     /// Injects the fault and returns once all processes and links are back. Returns the failover time if the
     /// fault forced an election.
-    pub(super) async fn strike(self, place: &Place, draw: Draw) -> Result<Option<Duration>> {
-        let cluster = &place.cluster;
+    pub(super) async fn inject(self, testbed: &Testbed, params: FaultParams) -> Result<Option<Duration>> {
+        let cluster = &testbed.cluster;
         let leader = cluster.leader(&[]).await?;
-        let disturbance = Disturbance { place, draw, leader };
-        let worker = worker_node(draw.worker);
+        let injector = Injector { testbed, params, leader };
+        let worker = worker_node(params.worker);
         match self {
-            Fault::KillLeader => return disturbance.kill_leader().await,
-            Fault::StopLeader => return disturbance.stop_leader().await,
+            Fault::KillLeader => return injector.kill_leader().await,
+            Fault::StopLeader => return injector.stop_leader().await,
             Fault::KillFollower => {
                 let follower = (leader + 1) % MEMBERS;
                 cluster.with_job_managers(|nodes: &[Node]| nodes[follower].kill());
                 cluster.replace_job_manager(follower).await?;
             }
             Fault::KillWorker => {
-                cluster.kill_worker(draw.worker);
-                cluster.replace_worker(draw.worker).await?;
+                cluster.kill_worker(params.worker);
+                cluster.replace_worker(params.worker).await?;
             }
             Fault::StopWorker => {
-                let signal = |signal| cluster.with_workers(|workers| workers[draw.worker].signal(signal));
+                let signal = |signal| cluster.with_workers(|workers| workers[params.worker].signal(signal));
                 signal(libc::SIGSTOP);
-                tokio::time::sleep(draw.time).await;
+                tokio::time::sleep(params.time).await;
                 signal(libc::SIGCONT);
             }
-            Fault::RestartMembers => restart_members(place, leader).await?,
+            Fault::RestartMembers => restart_members(testbed, leader).await?,
             Fault::RestartWorkers => {
                 for worker in 0..WORKERS {
                     cluster.with_workers(|workers| workers[worker].signal(libc::SIGTERM));
@@ -143,30 +143,30 @@ impl Fault {
                 }
             }
             Fault::CutLeaderFromMembers => {
-                return disturbance.depose(&disturbance.members(), Ways::Both).await;
+                return injector.depose(&injector.members(), Direction::Both).await;
             }
-            Fault::MuteLeader => return disturbance.depose(&disturbance.members(), Ways::One).await,
-            Fault::CutLeader => return disturbance.depose(&disturbance.everybody(), Ways::Both).await,
-            Fault::CutLeaderFromWorkers => disturbance.cut_leader_from(&workers()).await?,
-            Fault::CutLeaderFromStorage => disturbance.cut_leader_from(&[STORAGE.to_owned()]).await?,
-            Fault::CutWorkerFromLeader => disturbance.cut_leader_from(&[worker]).await?,
-            Fault::CutWorkerFromWorker => disturbance.cut(&worker, &[worker_node(draw.other)]).await?,
-            Fault::CutWorkerFromStorage => disturbance.cut(&worker, &[STORAGE.to_owned()]).await?,
-            Fault::FlapLeader => disturbance.flap(&job_manager_node(leader)).await?,
-            Fault::FlapWorker => disturbance.flap(&worker).await?,
+            Fault::MuteLeader => return injector.depose(&injector.members(), Direction::OneWay).await,
+            Fault::CutLeader => return injector.depose(&injector.other_nodes(), Direction::Both).await,
+            Fault::CutLeaderFromWorkers => injector.cut_leader_from(&workers()).await?,
+            Fault::CutLeaderFromStorage => injector.cut_leader_from(&[STORAGE.to_owned()]).await?,
+            Fault::CutWorkerFromLeader => injector.cut_leader_from(&[worker]).await?,
+            Fault::CutWorkerFromWorker => injector.cut(&worker, &[worker_node(params.other)]).await?,
+            Fault::CutWorkerFromStorage => injector.cut(&worker, &[STORAGE.to_owned()]).await?,
+            Fault::FlapLeader => injector.flap(&job_manager_node(leader)).await?,
+            Fault::FlapWorker => injector.flap(&worker).await?,
         }
         Ok(None)
     }
 }
 
 /// Restarts the members gracefully, one at a time and the leader last.
-async fn restart_members(place: &Place, leader: usize) -> Result<()> {
-    let cluster = &place.cluster;
+async fn restart_members(testbed: &Testbed, leader: usize) -> Result<()> {
+    let cluster = &testbed.cluster;
     for step in 1..=MEMBERS {
         let member = (leader + step) % MEMBERS;
         cluster.with_job_managers(|nodes| nodes[member].signal(libc::SIGTERM));
         cluster.replace_job_manager(member).await?;
-        healing::members_agree(cluster).await?;
+        healing::wait_for_agreement(cluster).await?;
     }
     Ok(())
 }
@@ -176,25 +176,25 @@ fn workers() -> Vec<String> {
 }
 
 /// Injects one fault. `leader` is the index of the member that was leading beforehand.
-struct Disturbance<'a> {
-    place: &'a Place,
-    draw: Draw,
+struct Injector<'a> {
+    testbed: &'a Testbed,
+    params: FaultParams,
     leader: usize,
 }
 
-impl Disturbance<'_> {
+impl Injector<'_> {
     fn members(&self) -> Vec<String> {
         (0..MEMBERS).filter(|member| *member != self.leader).map(job_manager_node).collect()
     }
 
     /// Returns every node except the leader, including the test process.
-    fn everybody(&self) -> Vec<String> {
+    fn other_nodes(&self) -> Vec<String> {
         let others = [STORAGE.to_owned(), CLIENT.to_owned()];
         self.members().into_iter().chain(workers()).chain(others).collect()
     }
 
     async fn kill_leader(&self) -> Result<Option<Duration>> {
-        let cluster = &self.place.cluster;
+        let cluster = &self.testbed.cluster;
         let start = Instant::now();
         cluster.with_job_managers(|nodes: &[Node]| nodes[self.leader].kill());
         cluster.leader(&[self.leader]).await?;
@@ -204,45 +204,45 @@ impl Disturbance<'_> {
     }
 
     async fn stop_leader(&self) -> Result<Option<Duration>> {
-        let cluster = &self.place.cluster;
+        let cluster = &self.testbed.cluster;
         let signal = |signal| cluster.with_job_managers(|nodes| nodes[self.leader].signal(signal));
         let start = Instant::now();
         signal(libc::SIGSTOP);
         let next = cluster.leader(&[self.leader]).await;
         let failover = start.elapsed();
-        tokio::time::sleep_until((start + self.draw.time).into()).await;
+        tokio::time::sleep_until((start + self.params.time).into()).await;
         signal(libc::SIGCONT);
-        self.is_deposed_by(next?, STALE_WATCH).await?;
+        self.check_deposed(next?, STALE_WATCH).await?;
         Ok(Some(failover))
     }
 
     /// Partitions the leader from the given nodes until a new leader is elected and the fault's duration has
     /// passed.
-    async fn depose(&self, from: &[String], ways: Ways) -> Result<Option<Duration>> {
+    async fn depose(&self, from: &[String], direction: Direction) -> Result<Option<Duration>> {
         let start = Instant::now();
-        let cut = self.place.network()?.cut(&[job_manager_node(self.leader)], from, ways)?;
-        let next = self.place.cluster.leader(&[self.leader]).await?;
+        let cut = self.testbed.network()?.cut(&[job_manager_node(self.leader)], from, direction)?;
+        let next = self.testbed.cluster.leader(&[self.leader]).await?;
         let failover = start.elapsed();
-        self.is_deposed_by(next, self.draw.time.saturating_sub(failover)).await?;
+        self.check_deposed(next, self.params.time.saturating_sub(failover)).await?;
         cut.heal()?;
-        self.is_deposed_by(next, STALE_WATCH).await?;
+        self.check_deposed(next, STALE_WATCH).await?;
         Ok(Some(failover))
     }
 
     /// Checks for `time` that the old leader does not respond as leader, unless it wins a later term.
-    async fn is_deposed_by(&self, next: usize, time: Duration) -> Result<()> {
-        let cluster = &self.place.cluster;
+    async fn check_deposed(&self, next: usize, time: Duration) -> Result<()> {
+        let cluster = &self.testbed.cluster;
         let term = healing::quorum(cluster, next).await?.term;
         let until = Instant::now() + time;
         loop {
             if cluster.leads(self.leader).await {
                 let own = healing::quorum(cluster, self.leader).await?.term;
-                ensure!(own > term, "a leader of term {own} still answers as one; another leads in {term}");
+                ensure!(own > term, "the deposed leader of term {own} still responds in term {term}");
             }
             if Instant::now() >= until {
                 return Ok(());
             }
-            tokio::time::sleep(healing::LOOK_INTERVAL).await;
+            tokio::time::sleep(healing::POLL_INTERVAL).await;
         }
     }
 
@@ -251,8 +251,8 @@ impl Disturbance<'_> {
     }
 
     async fn cut(&self, node: &str, others: &[String]) -> Result<()> {
-        let cut = self.place.network()?.cut(&[node.to_owned()], others, Ways::Both)?;
-        tokio::time::sleep(self.draw.time).await;
+        let cut = self.testbed.network()?.cut(&[node.to_owned()], others, Direction::Both)?;
+        tokio::time::sleep(self.params.time).await;
         cut.heal()
     }
 
@@ -261,7 +261,7 @@ impl Disturbance<'_> {
         let all = members.chain(workers()).chain([STORAGE.to_owned()]);
         let others: Vec<String> = all.filter(|other| other != node).collect();
         for _ in 0..FLAPS {
-            let cut = self.place.network()?.cut(&[node.to_owned()], &others, Ways::Both)?;
+            let cut = self.testbed.network()?.cut(&[node.to_owned()], &others, Direction::Both)?;
             tokio::time::sleep(FLAP).await;
             cut.heal()?;
             tokio::time::sleep(FLAP).await;

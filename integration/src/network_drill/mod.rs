@@ -10,7 +10,7 @@
 
 mod fault;
 mod healing;
-mod place;
+mod testbed;
 mod workload;
 
 use std::{
@@ -25,14 +25,14 @@ use anyhow::{Context as _, Result, ensure};
 use rand::{Rng as _, SeedableRng as _, rngs::StdRng, seq::SliceRandom as _};
 use thalweg_graph::JobId;
 
-use self::{
-    fault::Draw,
-    place::Place,
-    workload::{Ended, Workload},
-};
 pub use self::{
     fault::Fault,
-    place::{SLOTS, WORKERS},
+    testbed::{SLOTS, WORKERS},
+};
+use self::{
+    fault::FaultParams,
+    testbed::Testbed,
+    workload::{FinishedJob, Workload},
 };
 use crate::processes::ClusterConfig;
 
@@ -60,7 +60,7 @@ pub struct NetworkDrill {
 
 /// The report of one injected fault and the recovery from it.
 #[derive(Debug, Clone, Copy, serde::Serialize)]
-pub struct Hit {
+pub struct FaultReport {
     pub fault: Fault,
     /// Time from the streaming job's submission to the fault.
     pub after_ms: u64,
@@ -74,8 +74,8 @@ pub struct Hit {
 
 /// The report of one streaming job and the batch jobs that ran alongside it.
 #[derive(Debug, Clone, serde::Serialize)]
-pub struct Disturbed {
-    pub hits: Vec<Hit>,
+pub struct JobReport {
+    pub hits: Vec<FaultReport>,
     pub stream_ms: u64,
     /// The duration of each batch job.
     pub batches_ms: Vec<u64>,
@@ -90,31 +90,29 @@ pub struct Disturbed {
 pub struct Outcome {
     /// The reason why namespaces could not be created, in which case network faults were skipped.
     pub without_network: Option<String>,
-    pub jobs: Vec<Disturbed>,
+    pub jobs: Vec<JobReport>,
 }
 
 /// Runs the drill and calls `report` after each round. An error names the seed and the job that failed.
 pub async fn run(
     config: ClusterConfig,
     drill: NetworkDrill,
-    mut report: impl FnMut(&Disturbed),
+    mut report: impl FnMut(&JobReport),
 ) -> Result<Outcome> {
-    let (network, without_network) = match place::network() {
+    let (network, without_network) = match testbed::network() {
         Ok(network) => (Some(Arc::new(network)), None),
         Err(error) => (None, Some(format!("{error:#}"))),
     };
     if let Some(why) = &without_network {
-        eprintln!(
-            "no network namespaces, hence processes on loopback, no cut links, no storage behind a link: {why}"
-        );
+        eprintln!("no network namespaces; using loopback and local disk, and skipping network faults: {why}");
     }
     let possible = Fault::all(network.is_some());
     let kinds: Vec<Fault> = drill.kinds.iter().copied().filter(|kind| possible.contains(kind)).collect();
-    let place = Place::start(config, network).await?;
+    let testbed = Testbed::start(config, network).await?;
     let time = (drill.time_max + TIME_TO_HEAL) * drill.faults_per_job as u32;
-    let workload = Workload::prepare(time).await.context("the answers")?;
+    let workload = Workload::prepare(time).await.context("cannot compute the expected results")?;
     let mut random = StdRng::seed_from_u64(drill.seed);
-    let (mut jobs, mut deck, mut hit) = (Vec::<Disturbed>::new(), Vec::new(), 0);
+    let (mut jobs, mut deck, mut hit) = (Vec::<JobReport>::new(), Vec::new(), 0);
     while hit < drill.faults && !kinds.is_empty() {
         let wanted = drill.faults_per_job.min(drill.faults - hit);
         while deck.len() < wanted {
@@ -125,11 +123,11 @@ pub async fn run(
         }
         let faults = deck.split_off(deck.len() - wanted);
         let number = jobs.len();
-        let round = Round { place: &place, workload: &workload, number, time_max: drill.time_max };
+        let round = Round { testbed: &testbed, workload: &workload, number, time_max: drill.time_max };
         let disturbed = round.run(&faults, &mut random).await;
         let disturbed = disturbed
             .with_context(|| format!("seed {}, job {number}", drill.seed))
-            .with_context(|| place.cluster.logs())?;
+            .with_context(|| testbed.cluster.logs())?;
         // If the job finished early, its remaining faults carry over to the next round.
         deck.extend(&faults[disturbed.hits.len()..]);
         hit += disturbed.hits.len();
@@ -141,44 +139,44 @@ pub async fn run(
 
 /// One streaming job and the batch jobs that run alongside it.
 struct Round<'a> {
-    place: &'a Place,
+    testbed: &'a Testbed,
     workload: &'a Workload,
     number: usize,
     time_max: Duration,
 }
 
 impl Round<'_> {
-    async fn run(&self, faults: &[Fault], random: &mut StdRng) -> Result<Disturbed> {
-        let Self { place, workload, number, .. } = self;
+    async fn run(&self, faults: &[Fault], random: &mut StdRng) -> Result<JobReport> {
+        let Self { testbed, workload, number, .. } = self;
         let table = format!("stream{number}");
-        let stream = workload.start_stream(place, &table).await?;
+        let stream = workload.start_stream(testbed, &table).await?;
         let (start, job, stop) = (Instant::now(), stream.job, AtomicBool::new(false));
         let name = format!("batch{number}");
         let batches = async {
-            let ran = workload.batches(place, &name, &stop).await;
+            let ran = workload.batches(testbed, &name, &stop).await;
             // If a batch job failed, stop injecting faults.
             stop.store(true, Relaxed);
             ran
         };
-        let disturb = async {
-            let disturbed = self.disturb(job, start, faults, &stop, random).await;
+        let inject_faults = async {
+            let disturbed = self.inject_faults(job, start, faults, &stop, random).await;
             stop.store(true, Relaxed);
             disturbed
         };
-        let (batches, hits) = tokio::join!(batches, disturb);
+        let (batches, hits) = tokio::join!(batches, inject_faults);
         let hits = hits?;
-        let batches: Vec<Ended> = batches.with_context(|| format!("{hits:?}"))?;
+        let batches: Vec<FinishedJob> = batches.with_context(|| format!("{hits:?}"))?;
         let ended = stream.wait().await.with_context(|| format!("the stream, {hits:?}"))?;
-        let rows = workload.check_stream(place, &table).await.with_context(|| format!("{hits:?}"))?;
-        workload::until_only(&place.files, "checkpoints", |_| false).await?;
-        healing::at_rest(&place.cluster).await?;
+        let rows = workload.check_stream(testbed, &table).await.with_context(|| format!("{hits:?}"))?;
+        workload::wait_for_cleanup(&testbed.files, "checkpoints", |_| false).await?;
+        healing::wait_until_idle(&testbed.cluster).await?;
         let batch_restarts = batches.iter().map(|batch| batch.restarts).sum();
-        let may_restart = hits.iter().any(|hit| hit.fault.takes_tasks());
+        let may_restart = hits.iter().any(|hit| hit.fault.may_restart_tasks());
         ensure!(
             may_restart || batch_restarts == 0,
-            "{batch_restarts} restarts of batches without a worker out of reach: {hits:?}"
+            "{batch_restarts} batch job restarts although no worker was affected: {hits:?}"
         );
-        Ok(Disturbed {
+        Ok(JobReport {
             hits,
             stream_ms: ended.time.as_millis() as u64,
             batches_ms: batches.iter().map(|batch| batch.time.as_millis() as u64).collect(),
@@ -189,40 +187,42 @@ impl Round<'_> {
 
     /// Injects the faults in order and waits for the cluster to heal after each. Stops early if the streaming
     /// job finishes.
-    async fn disturb(
+    async fn inject_faults(
         &self,
         job: JobId,
         start: Instant,
         faults: &[Fault],
         stop: &AtomicBool,
         random: &mut StdRng,
-    ) -> Result<Vec<Hit>> {
-        let cluster = &self.place.cluster;
+    ) -> Result<Vec<FaultReport>> {
+        let cluster = &self.testbed.cluster;
         let mut hits = Vec::new();
-        let (_, mut restarts) = healing::healed(cluster, job).await.context("before anything happened")?;
+        let (_, mut restarts) =
+            healing::wait_until_healed(cluster, job).await.context("before the first fault")?;
         for fault in faults.iter().copied() {
             let pause = PAUSE_MAX.min(self.time_max).mul_f64(random.random_range(0.0..1.0));
             tokio::time::sleep(pause).await;
             let worker = random.random_range(0..WORKERS);
             let other = (worker + random.random_range(1..WORKERS)) % WORKERS;
-            let draw = Draw { worker, other, time: random.random_range(TIME_MIN..self.time_max) };
+            let params = FaultParams { worker, other, time: random.random_range(TIME_MIN..self.time_max) };
             let status = cluster.get(&format!("/v1/jobs/{job}/status")).await?["status"].clone();
             if status == "FINISHED" || stop.load(Relaxed) {
                 break;
             }
             let after = start.elapsed();
-            eprintln!("stream {}: {fault}, {draw:?}, after {} ms", self.number, after.as_millis());
-            let describe = || format!("{fault}, {draw:?}, after {} ms, behind {hits:?}", after.as_millis());
-            let failover = fault.strike(self.place, draw).await.with_context(describe)?;
-            let (healed, now) = healing::healed(cluster, job).await.with_context(describe)?;
+            eprintln!("stream {}: {fault}, {params:?}, after {} ms", self.number, after.as_millis());
+            let describe =
+                || format!("{fault}, {params:?}, after {} ms, following {hits:?}", after.as_millis());
+            let failover = fault.inject(self.testbed, params).await.with_context(describe)?;
+            let (healed, now) = healing::wait_until_healed(cluster, job).await.with_context(describe)?;
             ensure!(
-                fault.takes_tasks() || now == restarts,
-                "{} restarts without a worker out of reach: {}",
+                fault.may_restart_tasks() || now == restarts,
+                "{} restarts although no worker was affected: {}",
                 now - restarts,
                 describe()
             );
             restarts = now;
-            hits.push(Hit {
+            hits.push(FaultReport {
                 fault,
                 after_ms: after.as_millis() as u64,
                 failover_ms: failover.map(|time| time.as_millis() as u64),

@@ -13,10 +13,10 @@ use thalweg::{Client, Execution, client::ended};
 use thalweg_graph::{JobId, Options};
 use thalweg_plan::Session;
 
-use super::place::Place;
+use super::testbed::Testbed;
 use crate::{
     folder_drill,
-    stream_drill::{Counted, QUERY, compare, counted, create_source},
+    stream_drill::{QUERY, RowCounts, compare, counted, create_source},
 };
 
 /// Exceeds the slots of one worker, so that rows must travel between workers.
@@ -36,13 +36,13 @@ const BATCH_QUERY: &str = "SELECT k, COUNT(*) AS n, SUM(v) AS s FROM numbers GRO
 pub struct Workload {
     stream_time: Duration,
     stream_rows: u64,
-    stream: Counted,
-    batch: Counted,
+    stream: RowCounts,
+    batch: RowCounts,
 }
 
 /// The duration and restart count of a job that finished successfully.
 #[derive(Debug, Clone, Copy)]
-pub struct Ended {
+pub struct FinishedJob {
     pub time: Duration,
     pub restarts: u32,
 }
@@ -59,7 +59,7 @@ impl Workload {
     }
 
     /// Submits the streaming job, which writes to `table`.
-    pub async fn start_stream(&self, place: &Place, table: &str) -> Result<Job> {
+    pub async fn start_stream(&self, testbed: &Testbed, table: &str) -> Result<Job> {
         let (parallelism, rate) = (STREAM_PARALLELISM.to_string(), ROWS_PER_SECOND.to_string());
         let options = [
             ("execution.runtime-mode", "STREAMING"),
@@ -67,12 +67,17 @@ impl Workload {
             ("table.exec.source.rows-per-second", &rate),
         ];
         let columns = "window_end TIMESTAMP(3), k BIGINT, n BIGINT, s BIGINT";
-        self.start(place, &options, &create_sink(&place.files, table, columns), table, QUERY).await
+        self.start(testbed, &options, &create_sink(&testbed.files, table, columns), table, QUERY).await
     }
 
     /// Runs batch jobs one after another until `stop` is set, and checks the output of each. Runs at least
     /// one.
-    pub async fn batches(&self, place: &Place, name: &str, stop: &AtomicBool) -> Result<Vec<Ended>> {
+    pub async fn batches(
+        &self,
+        testbed: &Testbed,
+        name: &str,
+        stop: &AtomicBool,
+    ) -> Result<Vec<FinishedJob>> {
         let mut all = Vec::new();
         while all.is_empty() || !stop.load(Relaxed) {
             let exchange = ["ALL_EXCHANGES_PIPELINED", "ALL_EXCHANGES_BLOCKING"][all.len() % 2];
@@ -83,11 +88,11 @@ impl Workload {
                 ("execution.batch-shuffle-mode", exchange),
             ];
             let table = format!("{name}_{}", all.len());
-            let create = create_sink(&place.files, &table, "k BIGINT, n BIGINT, s BIGINT");
+            let create = create_sink(&testbed.files, &table, "k BIGINT, n BIGINT, s BIGINT");
             let ended = async {
-                let job = self.start(place, &options, &create, &table, BATCH_QUERY).await?;
+                let job = self.start(testbed, &options, &create, &table, BATCH_QUERY).await?;
                 let ended = job.wait().await?;
-                check(&place.files, &create, &table, "k, n, s", &self.batch).await?;
+                check(&testbed.files, &create, &table, "k, n, s", &self.batch).await?;
                 Ok::<_, anyhow::Error>(ended)
             };
             all.push(ended.await.with_context(|| format!("batch {table}, {exchange}"))?);
@@ -96,30 +101,30 @@ impl Workload {
     }
 
     /// Checks the streaming job's output and returns the number of rows verified.
-    pub async fn check_stream(&self, place: &Place, table: &str) -> Result<usize> {
+    pub async fn check_stream(&self, testbed: &Testbed, table: &str) -> Result<usize> {
         let columns = "window_end TIMESTAMP(3), k BIGINT, n BIGINT, s BIGINT";
-        let create = create_sink(&place.files, table, columns);
-        check(&place.files, &create, table, "window_end, k, n, s", &self.stream).await?;
+        let create = create_sink(&testbed.files, table, columns);
+        check(&testbed.files, &create, table, "window_end, k, n, s", &self.stream).await?;
         Ok(self.stream.len())
     }
 
     async fn start(
         &self,
-        place: &Place,
+        testbed: &Testbed,
         options: &[(&str, &str)],
         create: &str,
         table: &str,
         query: &str,
     ) -> Result<Job> {
         let start = Instant::now();
-        let options = place.options(options);
-        let mut client = Client::remote(&place.cluster.address, options).await?;
+        let options = testbed.options(options);
+        let mut client = Client::remote(&testbed.cluster.address, options).await?;
         client.sql(&sources(self.stream_rows)).await?;
         client.sql(create).await?;
         let insert = format!("INSERT INTO {table} {query}");
-        let statement = Session::parse(&insert)?.into_iter().next().context("there is a statement")?;
+        let statement = Session::parse(&insert)?.into_iter().next().context("the script is empty")?;
         let Execution::Job { job, .. } = client.execute(&statement).await? else {
-            bail!("`{insert}` made no job")
+            bail!("`{insert}` did not start a job")
         };
         Ok(Job { job, client, start, time_max: self.stream_time + JOB_TIMEOUT })
     }
@@ -135,7 +140,7 @@ pub struct Job {
 
 impl Job {
     /// Waits for the job to finish. Fails if the job fails or times out.
-    pub async fn wait(self) -> Result<Ended> {
+    pub async fn wait(self) -> Result<FinishedJob> {
         let waiting = async {
             let mut progress = self.client.jobs().watch(self.job).await?;
             let (mut restarts, mut last) = (0, None);
@@ -144,9 +149,9 @@ impl Job {
                 restarts = restarts.max(now.restarts);
                 last = Some(now);
             }
-            let last = last.context("nothing was told of the job")?;
+            let last = last.context("the job reported no status")?;
             ended(self.job, last.status, last.failure.clone())?;
-            Ok(Ended { time: self.start.elapsed(), restarts })
+            Ok(FinishedJob { time: self.start.elapsed(), restarts })
         };
         let waiting = tokio::time::timeout(self.time_max, waiting).await;
         waiting.with_context(|| format!("the job did not end in {} s", self.time_max.as_secs()))?
@@ -162,7 +167,7 @@ fn sources(stream_rows: u64) -> String {
     )
 }
 
-fn create_sink(files: &folder_drill::Place, table: &str, columns: &str) -> String {
+fn create_sink(files: &folder_drill::Storage, table: &str, columns: &str) -> String {
     format!(
         "CREATE TABLE {table} ({columns}) WITH ('connector' = 'filesystem', 'path' = '{}', 'format' = 'parquet', \
            'sink.rolling-policy.rollover-interval' = '1 ms')",
@@ -173,29 +178,29 @@ fn create_sink(files: &folder_drill::Place, table: &str, columns: &str) -> Strin
 /// Checks that a table has the expected rows and no leftover files. Reads it with an embedded engine, which
 /// faults in the cluster cannot affect.
 async fn check(
-    files: &folder_drill::Place,
+    files: &folder_drill::Storage,
     create: &str,
     table: &str,
     columns: &str,
-    expected: &Counted,
+    expected: &RowCounts,
 ) -> Result<()> {
     let mut client = Client::embedded(Options::default()).await?;
     client.sql(create).await?;
     let found = counted(&client.sql(&format!("SELECT {columns} FROM {table}")).await?)?;
     compare(expected, &found).with_context(|| format!("table {table}"))?;
-    until_only(files, table, |file| file.ends_with(".parquet") && !file.contains('/')).await
+    wait_for_cleanup(files, table, |file| file.ends_with(".parquet") && !file.contains('/')).await
 }
 
 /// Waits until every file in `folder` satisfies `is_wanted`.
-pub async fn until_only(
-    files: &folder_drill::Place,
+pub async fn wait_for_cleanup(
+    files: &folder_drill::Storage,
     folder: &str,
     is_wanted: impl Fn(&str) -> bool,
 ) -> Result<()> {
     let start = Instant::now();
     loop {
-        let there = files.files(folder).await?;
-        let left: Vec<&String> = there.iter().filter(|file| !is_wanted(file)).collect();
+        let listed = files.files(folder).await?;
+        let left: Vec<&String> = listed.iter().filter(|file| !is_wanted(file)).collect();
         if left.is_empty() {
             return Ok(());
         }

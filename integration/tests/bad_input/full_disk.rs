@@ -91,27 +91,32 @@ const WIDE_ROWS: &str =
 
 /// Asserts that a job that fills the temporary disk fails, names the directory and the option to change, and
 /// leaves no files.
-async fn fails_for_want_of_tmp_space(client: &mut Client, disk: &SmallDisk, select: &str, what: &str) {
+async fn assert_fails_on_full_tmp_dir(
+    client: &mut Client,
+    disk: &SmallDisk,
+    select: &str,
+    description: &str,
+) {
     let outputs = tempfile::tempdir().unwrap();
     client.sql(WIDE_ROWS).await.unwrap();
     client.sql(&create("target", "n BIGINT, s STRING", outputs.path(), "csv")).await.unwrap();
     let error = failure(client, &format!("INSERT INTO target {select}")).await;
-    assert_names_the_folder(disk, &error, what);
-    assert_eq!(files(outputs.path()), Vec::<PathBuf>::new(), "{what}");
+    assert_names_the_folder(disk, &error, description);
+    assert_eq!(files(outputs.path()), Vec::<PathBuf>::new(), "{description}");
     // Only the lock files of running workers may remain. Shuffle files of finished tasks are deleted once
     // their worker learns that the job has ended.
     let leftovers = || {
         let files = files(disk.path()).into_iter();
         files.filter(|file| file.file_name() != Some("lock".as_ref())).collect::<Vec<_>>()
     };
-    becomes(what, leftovers, &Vec::new()).await;
-    assert_eq!(text(&client.sql("SELECT 1").await.unwrap()), "1", "{what}");
+    becomes(description, leftovers, &Vec::new()).await;
+    assert_eq!(text(&client.sql("SELECT 1").await.unwrap()), "1", "{description}");
 }
 
-fn assert_names_the_folder(disk: &SmallDisk, error: &str, what: &str) {
+fn assert_names_the_folder(disk: &SmallDisk, error: &str, description: &str) {
     // The file size limit produces a different error than a full disk.
     if disk.mounted {
-        for words in ["no space is left in", &*disk.path().to_string_lossy(), what, "io.tmp.dirs"] {
+        for words in ["no space is left in", &*disk.path().to_string_lossy(), description, "io.tmp.dirs"] {
             assert!(error.contains(words), "`{words}` is not in: {error}");
         }
     }
@@ -133,7 +138,7 @@ fn small_options(disk: &SmallDisk) -> Options {
 const SORTED: &str = "SELECT n, s FROM wide ORDER BY s, n";
 
 #[test]
-fn a_full_disk_fails_what_spills_in_one_process() {
+fn a_full_disk_fails_an_embedded_job_that_spills() {
     let disk = SmallDisk::new();
     let outputs = tempfile::tempdir().unwrap();
     let target = create("target", "n BIGINT, s STRING", outputs.path(), "csv");
@@ -151,12 +156,12 @@ fn a_full_disk_fails_what_spills_in_one_process() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn a_full_disk_fails_what_spills_or_shuffles_on_a_cluster() {
+async fn a_full_disk_fails_a_cluster_job_that_spills_or_shuffles() {
     let disk = SmallDisk::new();
     let mut config = ClusterConfig::new(disk.binary(), 1, 2);
     config.options = small_options(&disk);
     let cluster = Cluster::start(config).await.unwrap();
-    for (mode, select, what) in [
+    for (mode, select, description) in [
         ("ALL_EXCHANGES_PIPELINED", SORTED, "spilled data"),
         ("ALL_EXCHANGES_BLOCKING", "SELECT max(n), s FROM wide GROUP BY s", "shuffle files"),
     ] {
@@ -168,6 +173,6 @@ async fn a_full_disk_fails_what_spills_or_shuffles_on_a_cluster() {
         .into_iter()
         .collect();
         let mut client = Client::remote(&cluster.address, options).await.unwrap();
-        fails_for_want_of_tmp_space(&mut client, &disk, select, what).await;
+        assert_fails_on_full_tmp_dir(&mut client, &disk, select, description).await;
     }
 }

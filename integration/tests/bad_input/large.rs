@@ -1,6 +1,6 @@
 //! Tests oversized scripts, statements and plans. They must run, or fail quickly and name the limit.
 
-use super::{PLACES, fails, session};
+use super::{PLACES, assert_fails, session};
 use crate::{expect::text, place::Place};
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
@@ -18,7 +18,7 @@ async fn scripts_and_statements_of_50_mb_are_refused_at_once() {
             format!("SELECT char_length('{long}')"),
             format!("SELECT count(*) FROM (VALUES {values}(2, 'x')) AS t (a, b)"),
         ] {
-            fails(&mut client, place, &script, &["script is 524", "at most 16777216"]).await;
+            assert_fails(&mut client, place, &script, &["script is 524", "at most 16777216"]).await;
         }
         // No statement of the script may have run. The shared cluster also lists other tests' jobs, so check
         // this only when embedded.
@@ -30,13 +30,13 @@ async fn scripts_and_statements_of_50_mb_are_refused_at_once() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn within_the_limit_a_script_is_read_and_a_statement_is_refused_by_its_own() {
+async fn statements_have_a_lower_size_limit_than_scripts() {
     let comment = "x".repeat(10 << 20);
     let string = "x".repeat(3 << 20);
     for place in PLACES {
         let (mut client, _folder) = session(place).await;
         assert_eq!(text(&client.sql(&format!("/* {comment} */ SELECT 1")).await.unwrap()), "1", "{place}");
-        fails(
+        assert_fails(
             &mut client,
             place,
             &format!("SELECT 1;\n  SELECT '{string}'"),
@@ -47,7 +47,7 @@ async fn within_the_limit_a_script_is_read_and_a_statement_is_refused_by_its_own
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn what_nests_without_end_is_refused() {
+async fn excessive_nesting_is_rejected() {
     let parentheses = format!("SELECT {}1{}", "(".repeat(100_000), ")".repeat(100_000));
     let sum = format!("SELECT id{} FROM good", " + 1".repeat(10_000));
     let alternatives: Vec<String> = (0..10_000).map(|number| format!("id = {number}")).collect();
@@ -58,10 +58,11 @@ async fn what_nests_without_end_is_refused() {
     }
     for place in PLACES {
         let (mut client, _folder) = session(place).await;
-        fails(&mut client, place, &parentheses, &["nested too deep"]).await;
-        fails(&mut client, place, &sum, &["more than 1000 levels"]).await;
-        fails(&mut client, place, &alternatives, &["more than 1000 levels", "IN"]).await;
-        fails(&mut client, place, &computed, &["nests too deep", "write the inner part to a table"]).await;
+        assert_fails(&mut client, place, &parentheses, &["nested too deep"]).await;
+        assert_fails(&mut client, place, &sum, &["more than 1000 levels"]).await;
+        assert_fails(&mut client, place, &alternatives, &["more than 1000 levels", "IN"]).await;
+        assert_fails(&mut client, place, &computed, &["nests too deep", "write the inner part to a table"])
+            .await;
     }
 }
 
@@ -88,7 +89,7 @@ async fn plans_500_operators_deep_run() {
 }
 
 /// Returns a query with `times` self-joins.
-fn joined(times: usize) -> String {
+fn self_joins(times: usize) -> String {
     let joins: Vec<String> = (1..=times)
         .map(|number| format!("JOIN good g{number} ON g{}.id = g{number}.id", number - 1))
         .collect();
@@ -99,9 +100,9 @@ fn joined(times: usize) -> String {
 async fn joins_run_or_are_refused() {
     for place in PLACES {
         let (mut client, _folder) = session(place).await;
-        assert_eq!(text(&client.sql(&joined(15)).await.unwrap()), "3", "{place}");
-        fails(&mut client, place, &joined(60), &["operators nest", "write the inner ones"]).await;
-        fails(&mut client, place, &joined(500), &["the query has 500 joins, at most 200"]).await;
+        assert_eq!(text(&client.sql(&self_joins(15)).await.unwrap()), "3", "{place}");
+        assert_fails(&mut client, place, &self_joins(60), &["operators nest", "write the inner ones"]).await;
+        assert_fails(&mut client, place, &self_joins(500), &["the query has 500 joins, at most 200"]).await;
         assert_eq!(text(&client.sql("SELECT 1").await.unwrap()), "1", "{place}");
     }
 }

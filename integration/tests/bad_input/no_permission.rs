@@ -20,7 +20,7 @@ use crate::{
 const NOBODY: u32 = 65_534;
 
 /// Copies the binary to `folder`, because the build directory may be inaccessible to other users.
-fn open_executable(folder: &Path) -> PathBuf {
+fn copy_executable(folder: &Path) -> PathBuf {
     fs::set_permissions(folder, Permissions::from_mode(0o755)).unwrap();
     let executable = folder.join("thalweg");
     fs::copy(binary().path, &executable).unwrap();
@@ -29,8 +29,8 @@ fn open_executable(folder: &Path) -> PathBuf {
 }
 
 /// Runs a script as an unprivileged user, asserts that it fails and returns the error.
-fn failure_without_rights(folder: &Path, script: &str) -> String {
-    let executable = open_executable(folder);
+fn unprivileged_failure(folder: &Path, script: &str) -> String {
+    let executable = copy_executable(folder);
     let mut command = std::process::Command::new(executable);
     command.args(binary().prefix).args(["sql", "-e", script]).current_dir("/");
     command.env_remove("USER").env_remove("LOGNAME");
@@ -47,7 +47,7 @@ fn failure_without_rights(folder: &Path, script: &str) -> String {
 }
 
 #[test]
-fn what_the_user_may_not_read_or_write_is_named() {
+fn permission_errors_name_the_path_and_action() {
     let folder = tempfile::tempdir().unwrap();
     for name in ["unreadable", "closed"] {
         fs::create_dir(folder.path().join(name)).unwrap();
@@ -64,7 +64,7 @@ fn what_the_user_may_not_read_or_write_is_named() {
         ("target", "INSERT INTO target SELECT 1", "create folder"),
     ] {
         let script = format!("{}; {statement}", create(table, "a INT", folder.path(), "csv"));
-        let error = failure_without_rights(folder.path(), &script);
+        let error = unprivileged_failure(folder.path(), &script);
         let path = folder.path().join(table);
         for words in ["the user of this process may not", action, &*path.to_string_lossy(), "permissions"] {
             assert!(error.contains(words), "`{words}` is not in: {error}");
@@ -75,23 +75,23 @@ fn what_the_user_may_not_read_or_write_is_named() {
 }
 
 /// Returns a command line that runs `thalweg` as an unprivileged user.
-fn nobodys_binary(folder: &Path) -> Binary {
+fn unprivileged_binary(folder: &Path) -> Binary {
     let mut words = ["-u", "USER", "-u", "LOGNAME", "-u", "HOME"].map(str::to_owned).to_vec();
     // SAFETY: geteuid has no preconditions and cannot fail.
     if unsafe { libc::geteuid() } == 0 {
         let user = [format!("--reuid={NOBODY}"), format!("--regid={NOBODY}"), "--clear-groups".to_owned()];
         words.extend(["setpriv".to_owned()].into_iter().chain(user));
     }
-    words.push(open_executable(folder).display().to_string());
+    words.push(copy_executable(folder).display().to_string());
     words.extend(binary().prefix);
     Binary { path: "env".into(), prefix: words }
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn what_a_worker_may_not_read_or_write_is_named_and_nothing_is_left() {
+async fn permission_errors_on_a_worker_name_the_path_and_leave_no_files() {
     let folder = tempfile::tempdir().unwrap();
     let mut config = ClusterConfig::new(binary(), 1, 1);
-    config.worker_binary = Some(nobodys_binary(folder.path()));
+    config.worker_binary = Some(unprivileged_binary(folder.path()));
     let cluster = Cluster::start(config).await.unwrap();
     let options: Options = [("restart-strategy.type", "none")].into_iter().collect();
     let mut client = Client::remote(&cluster.address, options).await.unwrap();

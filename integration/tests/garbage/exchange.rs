@@ -16,7 +16,7 @@ use thalweg_worker::{
     watermark::Watermark,
 };
 
-use super::{changed, changes};
+use super::{mutate, mutations};
 
 fn frames() -> Vec<Frame> {
     let producer = Attempt {
@@ -58,18 +58,18 @@ fn drain(mut bytes: &[u8], role: Role) -> usize {
 
 proptest! {
     #[test]
-    fn changed_frames_are_read_or_refused(
-        which in vec(0..frames().len(), 1..8), changes in changes(), consumer in any::<bool>()
+    fn mutated_frames_are_decoded_or_rejected(
+        which in vec(0..frames().len(), 1..8), mutations in mutations(), consumer in any::<bool>()
     ) {
         let frames = frames();
         let bytes: Vec<u8> = which.iter().flat_map(|which| frames[*which].encode()).collect();
-        let bytes = changed(&bytes, &changes);
+        let bytes = mutate(&bytes, &mutations);
         let role = if consumer { Role::Consumer } else { Role::Producer };
         prop_assert!(drain(&bytes, role) <= bytes.len());
     }
 
     #[test]
-    fn random_frames_are_read_or_refused(bytes in vec(any::<u8>(), 0..2_000), consumer in any::<bool>()) {
+    fn random_frames_are_decoded_or_rejected(bytes in vec(any::<u8>(), 0..2_000), consumer in any::<bool>()) {
         let role = if consumer { Role::Consumer } else { Role::Producer };
         prop_assert!(drain(&bytes, role) <= bytes.len());
     }

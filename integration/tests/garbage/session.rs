@@ -14,10 +14,10 @@ use thalweg_graph::{
 use thalweg_rpc::{Registration, RunningTask, Session, TaskUpdate, ToLeader, ToWorker};
 use tokio::io::AsyncWriteExt as _;
 
-use super::{changed, changes};
+use super::{mutate, mutations};
 
 /// A session that takes longer than this to end counts as hung.
-const PATIENCE: Duration = Duration::from_secs(20);
+const TIMEOUT: Duration = Duration::from_secs(20);
 
 fn attempt() -> Attempt {
     Attempt { job: JobId(7), subtask: SubtaskId { vertex: VertexId(1), index: 2 }, number: 300 }
@@ -116,9 +116,9 @@ async fn drain<In: DeserializeOwned + Send + 'static>(bytes: Vec<u8>) -> usize {
     messages
 }
 
-fn drain_in_time<In: DeserializeOwned + Send + 'static>(bytes: Vec<u8>) -> usize {
+fn drain_with_timeout<In: DeserializeOwned + Send + 'static>(bytes: Vec<u8>) -> usize {
     let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build().unwrap();
-    let drained = runtime.block_on(async { tokio::time::timeout(PATIENCE, drain::<In>(bytes)).await });
+    let drained = runtime.block_on(async { tokio::time::timeout(TIMEOUT, drain::<In>(bytes)).await });
     drained.expect("the session ends")
 }
 
@@ -132,47 +132,47 @@ fn check_decoded<M: DeserializeOwned + Serialize + PartialEq + Debug>(bytes: &[u
 
 proptest! {
     #[test]
-    fn changed_messages_to_the_job_manager_are_taken_or_end_the_session(
-        which in vec(0..to_leader().len(), 1..8), changes in changes()
+    fn mutated_messages_to_the_job_manager_are_decoded_or_end_the_session(
+        which in vec(0..to_leader().len(), 1..8), mutations in mutations()
     ) {
         let messages = to_leader();
         let bytes: Vec<u8> = which.iter().flat_map(|which| framed(&messages[*which])).collect();
-        let bytes = changed(&bytes, &changes);
+        let bytes = mutate(&bytes, &mutations);
         let length = bytes.len();
-        prop_assert!(drain_in_time::<ToLeader>(bytes) <= length / 5);
+        prop_assert!(drain_with_timeout::<ToLeader>(bytes) <= length / 5);
     }
 
     #[test]
-    fn changed_messages_to_a_worker_are_taken_or_end_the_session(
-        which in vec(0..to_worker().len(), 1..8), changes in changes()
+    fn mutated_messages_to_a_worker_are_decoded_or_end_the_session(
+        which in vec(0..to_worker().len(), 1..8), mutations in mutations()
     ) {
         let messages = to_worker();
         let bytes: Vec<u8> = which.iter().flat_map(|which| framed(&messages[*which])).collect();
-        let bytes = changed(&bytes, &changes);
+        let bytes = mutate(&bytes, &mutations);
         let length = bytes.len();
-        prop_assert!(drain_in_time::<ToWorker>(bytes) <= length / 5);
+        prop_assert!(drain_with_timeout::<ToWorker>(bytes) <= length / 5);
     }
 
     #[test]
-    fn random_bytes_are_a_message_or_none(bytes in vec(any::<u8>(), 0..500)) {
+    fn random_bytes_round_trip_if_they_decode(bytes in vec(any::<u8>(), 0..500)) {
         check_decoded::<ToLeader>(&bytes);
         check_decoded::<ToWorker>(&bytes);
     }
 
     #[test]
-    fn changed_bytes_are_a_message_or_none(
-        leader in 0..to_leader().len(), worker in 0..to_worker().len(), changes in changes()
+    fn mutated_bytes_round_trip_if_they_decode(
+        leader in 0..to_leader().len(), worker in 0..to_worker().len(), mutations in mutations()
     ) {
         let (leader, worker) = (&to_leader()[leader], &to_worker()[worker]);
-        check_decoded::<ToLeader>(&changed(&postcard::to_stdvec(leader).unwrap(), &changes));
-        check_decoded::<ToWorker>(&changed(&postcard::to_stdvec(worker).unwrap(), &changes));
+        check_decoded::<ToLeader>(&mutate(&postcard::to_stdvec(leader).unwrap(), &mutations));
+        check_decoded::<ToWorker>(&mutate(&postcard::to_stdvec(worker).unwrap(), &mutations));
     }
 }
 
 #[test]
-fn messages_arrive_where_nothing_was_changed() {
+fn unmodified_messages_all_arrive() {
     let bytes: Vec<u8> = to_leader().iter().flat_map(framed).collect();
-    assert_eq!(drain_in_time::<ToLeader>(bytes), to_leader().len());
+    assert_eq!(drain_with_timeout::<ToLeader>(bytes), to_leader().len());
     let bytes: Vec<u8> = to_worker().iter().flat_map(framed).collect();
-    assert_eq!(drain_in_time::<ToWorker>(bytes), to_worker().len());
+    assert_eq!(drain_with_timeout::<ToWorker>(bytes), to_worker().len());
 }

@@ -10,10 +10,10 @@ use std::{
 use proptest::{collection::vec, prelude::*, sample::select};
 use thalweg_plan::Session;
 
-use super::{changed, changes};
+use super::{mutate, mutations};
 
 /// Parsing that takes longer than this counts as hung, even in a debug build.
-const PATIENCE: Duration = Duration::from_secs(60);
+const TIMEOUT: Duration = Duration::from_secs(60);
 
 /// The seed corpus: all statements, valid or not, from the SQL tests, Nexmark and the examples.
 static STATEMENTS: LazyLock<Vec<String>> = LazyLock::new(|| {
@@ -55,7 +55,7 @@ fn read(file: &Path) -> Vec<String> {
 }
 
 /// Keywords, literals, operators and incomplete tokens from which random input is built.
-const WORDS: &[&str] = &[
+const TOKENS: &[&str] = &[
     "SELECT",
     "FROM",
     "WHERE",
@@ -193,27 +193,27 @@ fn parse(script: &str) {
         let line = refused.position.map_or(1, |position| position.line);
         assert!((1..=lines).contains(&line), "line {line} of {lines}: {}", refused.message);
     }
-    assert!(started.elapsed() < PATIENCE, "{:?}", started.elapsed());
+    assert!(started.elapsed() < TIMEOUT, "{:?}", started.elapsed());
 }
 
 proptest! {
     #[test]
-    fn changed_statements_are_read_or_refused(
-        which in vec(any::<prop::sample::Index>(), 1..4), changes in changes()
+    fn mutated_statements_are_parsed_or_rejected(
+        which in vec(any::<prop::sample::Index>(), 1..4), mutations in mutations()
     ) {
         let script: Vec<&str> = which.iter().map(|which| which.get(&STATEMENTS).as_str()).collect();
-        let bytes = changed(script.join(";\n").as_bytes(), &changes);
+        let bytes = mutate(script.join(";\n").as_bytes(), &mutations);
         parse(&String::from_utf8_lossy(&bytes));
     }
 
     #[test]
-    fn words_in_any_order_are_read_or_refused(words in vec(select(WORDS), 0..60), between in select(&[" ", ""][..])) {
+    fn random_tokens_are_parsed_or_rejected(words in vec(select(TOKENS), 0..60), between in select(&[" ", ""][..])) {
         parse(&words.join(between));
     }
 
     #[test]
-    fn statements_are_read_or_refused_when_words_are_exchanged(
-        which in any::<prop::sample::Index>(), at in vec((any::<prop::sample::Index>(), select(WORDS)), 1..5)
+    fn statements_with_replaced_tokens_are_parsed_or_rejected(
+        which in any::<prop::sample::Index>(), at in vec((any::<prop::sample::Index>(), select(TOKENS)), 1..5)
     ) {
         let mut words: Vec<&str> = which.get(&STATEMENTS).split(' ').collect();
         for (at, word) in &at {
@@ -224,13 +224,13 @@ proptest! {
     }
 
     #[test]
-    fn any_text_is_read_or_refused(text in "\\PC{0,200}") {
+    fn any_string_is_parsed_or_rejected(text in "\\PC{0,200}") {
         parse(&text);
     }
 }
 
 #[test]
-fn statements_that_nest_without_end_are_read_or_refused() {
+fn deeply_nested_statements_are_parsed_or_rejected() {
     for (start, open, middle, close) in [
         ("SELECT ", "(", "1", ")"),
         ("SELECT * FROM ", "(", "t", ")"),

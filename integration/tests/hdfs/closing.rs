@@ -13,7 +13,7 @@ use thalweg_integration::{hadoop::Hdfs, web_hdfs::Entry};
 use thalweg_plan::{exec::ConnectorScan, sql_type};
 use tokio::time::timeout;
 
-const PATIENCE: Duration = Duration::from_secs(60);
+const TIMEOUT: Duration = Duration::from_secs(60);
 const FILES: i32 = 5;
 
 /// Describes a table `(a INT)` whose directory is polled for new files every 10 ms.
@@ -61,16 +61,16 @@ async fn a_file_that_is_being_closed_is_waited_for() {
         let putting = tokio::spawn(async move {
             client.put(&format!("/closing/{number}"), format!("{number}\n").into_bytes()).await
         });
-        let looking = async {
-            let is_there =
+        let polling = async {
+            let is_listed =
                 |files: Vec<Entry>| files.iter().filter(|file| file.bytes > 0).count() as i32 > number;
             let mut early = false;
             while !putting.is_finished() {
-                early |= hdfs.client().files("/closing").await.is_ok_and(is_there);
+                early |= hdfs.client().files("/closing").await.is_ok_and(is_listed);
             }
             early
         };
-        let (early, row) = tokio::join!(looking, timeout(PATIENCE, next(&mut *reader)));
+        let (early, row) = tokio::join!(polling, timeout(TIMEOUT, next(&mut *reader)));
         assert_eq!(row.unwrap(), number);
         putting.await.unwrap().unwrap();
         listed_early += i32::from(early);

@@ -27,7 +27,7 @@ fn numbers() -> String {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn jobs_read_and_write_by_the_services_name_while_the_active_namenode_is_replaced() {
+async fn jobs_keep_reading_and_writing_through_a_namenode_failover() {
     let hdfs = Hdfs::start_with_standby().unwrap();
     assert_eq!(hdfs.url, "hdfs://thalweg");
     let options: Options =

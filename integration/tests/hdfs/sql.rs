@@ -19,7 +19,7 @@ use crate::{
 };
 
 /// The time limit for three failing statements. Each retries HDFS for 3 s and its cleanup for 10 s.
-const FAILED_IN: Duration = Duration::from_secs(60);
+const FAILURE_TIMEOUT: Duration = Duration::from_secs(60);
 
 const PLACES: [Place; 2] = [Place::Embedded(2), Place::Cluster(2, Exchange::Pipelined)];
 
@@ -87,7 +87,7 @@ async fn partitioned_inserts_and_overwrites_are_read_back() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn a_task_runs_where_its_blocks_lie() {
+async fn a_task_runs_on_the_host_that_stores_its_blocks() {
     let hdfs = Hdfs::shared();
     let web = hdfs.client();
     let hosts = ["127.0.0.1", "127.0.0.2"];
@@ -116,7 +116,7 @@ async fn a_task_runs_where_its_blocks_lie() {
         client.sql(&create).await.unwrap();
         let statements = Session::parse(&format!("SELECT sum(n) FROM numbers{number}")).unwrap();
         let Execution::Job { job, .. } = client.execute(&statements[0]).await.unwrap() else {
-            panic!("a query makes a job")
+            panic!("the query did not start a job")
         };
         client.wait(job).await.unwrap();
         let details = cluster.get(&format!("/v1/jobs/{job}")).await.unwrap();
@@ -131,7 +131,7 @@ async fn a_task_runs_where_its_blocks_lie() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn permissions_of_hdfs_hold_and_refused_writes_leave_nothing() {
+async fn hdfs_permissions_are_enforced_and_denied_writes_leave_no_files() {
     let hdfs = Hdfs::shared();
     let web = hdfs.client();
     web.make_folder("/private", "700").await.unwrap();
@@ -194,7 +194,7 @@ async fn cluster_on(hdfs: &Hdfs, retry_timeout: &str) -> (Cluster, Client) {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn a_lost_namenode_is_one_clear_error_and_whoever_waits_long_enough_sees_it_return() {
+async fn a_namenode_outage_fails_a_job_only_after_the_retry_timeout() {
     // Use a separate HDFS, because this test kills the NameNode.
     let hdfs = Hdfs::start().unwrap();
     hdfs.client().put("/t/a.csv", b"1\n2\n".to_vec()).await.unwrap();
@@ -209,7 +209,7 @@ async fn a_lost_namenode_is_one_clear_error_and_whoever_waits_long_enough_sees_i
         assert!(error.contains(&format!("cannot reach `{}", hdfs.url)), "{sql}: {error}");
         assert!(error.contains("fs.hdfs.retry-timeout"), "{sql}: {error}");
     }
-    assert!(start.elapsed() < FAILED_IN, "{:?}", start.elapsed());
+    assert!(start.elapsed() < FAILURE_TIMEOUT, "{:?}", start.elapsed());
 
     let waiting = tokio::spawn(async move {
         patient.sql("INSERT INTO t VALUES (5)").await.unwrap();

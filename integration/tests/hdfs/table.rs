@@ -113,12 +113,12 @@ async fn a_commit_that_died_midway_is_finished_and_an_abort_leaves_nothing() {
     let table = Table::new(hdfs, &hdfs.url_of("/commit"), "json", Patience::default());
     let sink = table.sink(false);
     let staged = [table.stage(&sink, job(1), &[(1, "x"), (2, "y")]).await.unwrap()];
-    let in_the_way = client.files("/commit").await.unwrap()[1].path.clone();
-    let in_the_way = format!("/commit/b=y/{}", in_the_way.rsplit('/').next().unwrap());
-    client.put(&in_the_way, b"{\"a\":100}\n".to_vec()).await.unwrap();
+    let conflicting = client.files("/commit").await.unwrap()[1].path.clone();
+    let conflicting = format!("/commit/b=y/{}", conflicting.rsplit('/').next().unwrap());
+    client.put(&conflicting, b"{\"a\":100}\n".to_vec()).await.unwrap();
     let error = commit::commit(&table.connectors, job(1), &sink, &staged).await.unwrap_err();
     assert!(error.to_string().contains("exists already"), "{error}");
-    client.remove(&in_the_way).await.unwrap();
+    client.remove(&conflicting).await.unwrap();
     for _ in 0..2 {
         commit::commit(&table.connectors, job(1), &sink, &staged).await.unwrap();
         assert_eq!(table.query("SELECT a, b FROM t ORDER BY a").await.unwrap(), ["1|x", "2|y"]);
@@ -129,7 +129,7 @@ async fn a_commit_that_died_midway_is_finished_and_an_abort_leaves_nothing() {
 }
 
 #[tokio::test]
-async fn block_locations_are_the_namenodes() {
+async fn block_locations_match_those_of_the_namenode() {
     let hdfs = Hdfs::shared();
     hdfs.client().put("/located/f", vec![b'\n'; 3 << 20]).await.unwrap();
     let expected = hdfs.client().block_hosts("/located/f").await.unwrap();
@@ -179,7 +179,7 @@ async fn assert_refused(conf_dir: String) {
 }
 
 #[tokio::test]
-async fn a_namenode_that_is_down_gives_one_error_and_one_that_comes_back_is_waited_for() {
+async fn reads_retry_until_the_namenode_returns_or_the_timeout_expires() {
     let hdfs = Hdfs::start().unwrap();
     let short = Patience { call: Duration::from_secs(1), total: Duration::from_secs(2) };
     let impatient = Table::new(&hdfs, "hdfs:///down", "csv", short);
@@ -189,7 +189,7 @@ async fn a_namenode_that_is_down_gives_one_error_and_one_that_comes_back_is_wait
     assert_eq!(impatient.query("SELECT a FROM t").await.unwrap(), ["1"]);
     hdfs.kill("namenode").unwrap();
     let error = tokio::time::timeout(Duration::from_secs(30), impatient.query("SELECT a FROM t")).await;
-    let error = error.expect("a NameNode that is down is given up in time").unwrap_err();
+    let error = error.expect("the query should fail within its retry timeout").unwrap_err();
     assert!(error.contains("cannot reach `hdfs://") && error.contains("gave up after"), "{error}");
     let waiting = tokio::spawn(async move { patient.query("SELECT a FROM t").await });
     let _hdfs = tokio::task::spawn_blocking(move || hdfs.restart().map(|()| hdfs)).await.unwrap().unwrap();

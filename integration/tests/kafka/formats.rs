@@ -1,12 +1,12 @@
 //! Tests how Kafka records are decoded: keys, metadata, formats, changelogs and malformed records.
 
-use thalweg_integration::kafka::{Kafka, Topics, Written};
+use thalweg_integration::kafka::{Kafka, TestRecord, Topics};
 
-use super::table::{ALONE, Table, take};
+use super::table::{ONLY_SUBTASK, Table, take};
 
-const TO_NOW: (&str, &str) = ("scan.bounded.mode", "latest-offset");
+const BOUNDED: (&str, &str) = ("scan.bounded.mode", "latest-offset");
 
-async fn topic(name: &str, records: &[Written<'_>]) -> Topics {
+async fn topic(name: &str, records: &[TestRecord<'_>]) -> Topics {
     let topics = Kafka::shared().topics().await.unwrap();
     topics.create(name, 1).await.unwrap();
     topics.write(name, records).await.unwrap();
@@ -14,7 +14,7 @@ async fn topic(name: &str, records: &[Written<'_>]) -> Topics {
 }
 
 fn table(topic: &str, columns: &[&str], options: &[(&str, &str)]) -> Table {
-    Table::new(&Kafka::shared().bootstrap, topic, columns, &[&[TO_NOW], options].concat())
+    Table::new(&Kafka::shared().bootstrap, topic, columns, &[&[BOUNDED], options].concat())
 }
 
 #[tokio::test]
@@ -37,7 +37,7 @@ async fn keys_and_metadata_are_columns() {
 }
 
 #[tokio::test]
-async fn malformed_records_fail_are_skipped_or_put_aside() {
+async fn malformed_records_fail_are_skipped_or_go_to_a_dead_letter_topic() {
     let records = [
         (0, None, Some("{\"n\":1}")),
         (0, Some("k"), Some("{\"n\":\"x\"}")),
@@ -85,7 +85,7 @@ async fn each_format_is_read() {
 }
 
 #[tokio::test]
-async fn changes_have_weights() {
+async fn debezium_changes_become_weighted_rows() {
     let records = [
         (0, None, Some(r#"{"before":null,"after":{"id":1,"n":5},"op":"c"}"#)),
         (0, None, Some(r#"{"before":{"id":1,"n":5},"after":{"id":1,"n":6},"op":"u"}"#)),
@@ -93,12 +93,12 @@ async fn changes_have_weights() {
     ];
     topic("changes", &records).await;
     let table = table("changes", &["id INT", "n INT"], &[("format", "debezium-json")]);
-    let mut reader = table.reader(ALONE, None).await.unwrap();
+    let mut reader = table.reader(ONLY_SUBTASK, None).await.unwrap();
     assert_eq!(take(reader.as_mut(), 4).await.unwrap(), ["1,5,1", "1,5,-1", "1,6,1", "1,6,-1"]);
 }
 
 #[tokio::test]
-async fn an_upsert_table_gives_new_rows_and_ends_of_keys() {
+async fn an_upsert_table_emits_upserts_and_deletes() {
     let records = [
         (0, Some("{\"id\":1}"), Some("{\"id\":1,\"n\":5}")),
         (0, Some("{\"id\":1}"), Some("{\"id\":1,\"n\":6}")),
@@ -107,6 +107,6 @@ async fn an_upsert_table_gives_new_rows_and_ends_of_keys() {
     ];
     topic("upserts", &records).await;
     let table = table("upserts", &["id INT", "n INT"], &[]).upsert("id");
-    let mut reader = table.reader(ALONE, None).await.unwrap();
+    let mut reader = table.reader(ONLY_SUBTASK, None).await.unwrap();
     assert_eq!(take(reader.as_mut(), 4).await.unwrap(), ["1,5,1", "1,6,1", "2,7,1", "1,,-1"]);
 }

@@ -50,7 +50,7 @@ async fn write(table: &Table, topic: &str, partitions: i32, rows: RecordBatch) -
 }
 
 #[tokio::test]
-async fn rows_are_records_with_keys() {
+async fn key_fields_become_the_record_key() {
     let options = [("key.format", "raw"), ("key.fields", "name"), ("value.fields-include", "EXCEPT_KEY")];
     let written = write(&table("keyed", &options), "keyed", 1, batch(&[(1, "a"), (2, "b")], None)).await;
     let record = |key: &str, value: &str| (0, key.to_owned(), value.to_owned());
@@ -58,7 +58,7 @@ async fn rows_are_records_with_keys() {
 }
 
 #[tokio::test]
-async fn keys_find_the_partition_that_javas_client_finds() {
+async fn keys_are_partitioned_as_by_the_java_client() {
     let options = [("key.format", "raw"), ("key.fields", "name")];
     let rows = batch(&[(1, "alpha"), (2, "beta"), (3, "gamma"), (4, "alpha")], None);
     let written = write(&table("hashed", &options), "hashed", 4, rows).await;
@@ -113,7 +113,7 @@ async fn an_upsert_table_writes_the_last_row_of_each_key_and_tombstones() {
 }
 
 #[tokio::test]
-async fn changes_are_written_where_the_format_has_them_and_refused_elsewhere() {
+async fn retractions_require_a_changelog_format() {
     let rows = batch(&[(1, "a"), (1, "a")], Some(&[1, -1]));
     let written = write(&table("change", &[("format", "debezium-json")]), "change", 1, rows.clone()).await;
     assert_eq!(written[0].2, r#"{"before":null,"after":{"id":1,"name":"a"},"op":"c"}"#);
@@ -136,7 +136,7 @@ async fn a_checkpoint_waits_until_its_rows_are_written() {
 }
 
 #[tokio::test]
-async fn a_topic_that_is_not_there_is_told() {
+async fn a_missing_topic_is_reported() {
     let error = table("nowhere", &[]).writer(schema(), 0).await.err().unwrap().to_string();
     assert!(error.contains("topic `nowhere` does not exist"), "{error}");
 }

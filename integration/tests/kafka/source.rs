@@ -5,9 +5,9 @@ use std::collections::BTreeSet;
 use thalweg_connectors::source::{Share, SourceEvent, SplitPosition};
 use thalweg_integration::kafka::{Kafka, Topics};
 
-use super::table::{ALONE, Table, drain, next, rows, take};
+use super::table::{ONLY_SUBTASK, Table, drain, next, rows, take};
 
-const TO_NOW: (&str, &str) = ("scan.bounded.mode", "latest-offset");
+const BOUNDED: (&str, &str) = ("scan.bounded.mode", "latest-offset");
 
 /// Creates a topic and writes `{"n": 0}`, `{"n": 1}`, ... to its partitions round-robin.
 async fn numbers(topic: &str, partitions: i32, count: i32) -> Topics {
@@ -37,7 +37,7 @@ fn texts(numbers: impl IntoIterator<Item = i32>) -> Vec<String> {
 #[tokio::test]
 async fn each_subtask_reads_its_partitions_in_order_and_to_their_end() {
     numbers("shares", 4, 1000).await;
-    let table = table("shares", &[TO_NOW]);
+    let table = table("shares", &[BOUNDED]);
     for parallelism in [1, 3, 5] {
         let mut all = Vec::new();
         let mut names = BTreeSet::new();
@@ -74,16 +74,16 @@ async fn each_subtask_reads_its_partitions_in_order_and_to_their_end() {
 }
 
 #[tokio::test]
-async fn a_restored_job_goes_on_where_it_was_at_any_parallelism() {
+async fn restored_readers_resume_at_their_offsets_after_rescaling() {
     let topics = numbers("restore", 3, 300).await;
     let table = table("restore", &[]);
-    let mut first = table.reader(ALONE, None).await.unwrap();
+    let mut first = table.reader(ONLY_SUBTASK, None).await.unwrap();
     let mut seen = take(first.as_mut(), 150).await.unwrap();
     let positions = first.positions().unwrap();
     assert_eq!(positions.len(), 3);
     drop(first);
     write_numbers(&topics, "restore", 3, 300..400).await;
-    let table = table.with(TO_NOW.0, TO_NOW.1);
+    let table = table.with(BOUNDED.0, BOUNDED.1);
     // The checkpoint of an unbounded reader holds no end offsets. A bounded table fetches them when it is
     // opened.
     let unrestored = table.rows().await.unwrap();
@@ -94,7 +94,7 @@ async fn a_restored_job_goes_on_where_it_was_at_any_parallelism() {
             .await
             .unwrap();
         let own = reader.positions().unwrap().len();
-        let expected = expected_after(&positions, &reader.positions().unwrap(), 400);
+        let expected = remaining_rows(&positions, &reader.positions().unwrap(), 400);
         assert!(own < 3);
         seen.extend(take(reader.as_mut(), expected).await.unwrap());
     }
@@ -103,7 +103,7 @@ async fn a_restored_job_goes_on_where_it_was_at_any_parallelism() {
 }
 
 /// Counts the unread rows in the `own` partitions, given `count` rows spread over three partitions.
-fn expected_after(all: &[SplitPosition], own: &[SplitPosition], count: i64) -> usize {
+fn remaining_rows(all: &[SplitPosition], own: &[SplitPosition], count: i64) -> usize {
     let left = |position: &SplitPosition| {
         let at: serde_json::Value = serde_json::from_slice(&position.position).unwrap();
         let partition = at["partition"].as_i64().unwrap();
@@ -114,24 +114,25 @@ fn expected_after(all: &[SplitPosition], own: &[SplitPosition], count: i64) -> u
 }
 
 #[tokio::test]
-async fn a_table_that_ends_does_so_where_it_was_to_end_when_it_was_opened() {
+async fn a_bounded_reader_keeps_its_end_offsets_across_restores() {
     let topics = numbers("ends", 1, 10).await;
-    let table = table("ends", &[TO_NOW]);
-    let mut reader = table.reader(ALONE, None).await.unwrap();
+    let table = table("ends", &[BOUNDED]);
+    let mut reader = table.reader(ONLY_SUBTASK, None).await.unwrap();
     write_numbers(&topics, "ends", 1, 10..20).await;
     let positions = reader.positions().unwrap();
     assert_eq!(drain(reader.as_mut()).await.unwrap().len(), 10);
-    let mut restored = table.reader(ALONE, Some(&positions)).await.unwrap();
+    let mut restored = table.reader(ONLY_SUBTASK, Some(&positions)).await.unwrap();
     assert_eq!(drain(restored.as_mut()).await.unwrap().len(), 10);
     let done = reader.positions().unwrap();
-    let mut restored = table.reader(ALONE, Some(&done)).await.unwrap();
+    let mut restored = table.reader(ONLY_SUBTASK, Some(&done)).await.unwrap();
     assert_eq!(drain(restored.as_mut()).await.unwrap().len(), 0);
 }
 
 #[tokio::test]
-async fn reading_begins_where_it_is_told() {
+async fn the_startup_mode_sets_the_start_offsets() {
     let topics = numbers("startup", 2, 20).await;
-    let bounded = |options: &[(&'static str, &'static str)]| table("startup", &[options, &[TO_NOW]].concat());
+    let bounded =
+        |options: &[(&'static str, &'static str)]| table("startup", &[options, &[BOUNDED]].concat());
     let specific = bounded(&[
         ("scan.startup.mode", "specific-offsets"),
         ("scan.startup.specific-offsets", "partition:0,offset:8;partition:1,offset:9"),
@@ -146,7 +147,7 @@ async fn reading_begins_where_it_is_told() {
     assert_eq!(timed.clone().with("scan.startup.timestamp-millis", "0").rows().await.unwrap().len(), 20);
     assert_eq!(timed.with("scan.startup.timestamp-millis", &later).rows().await.unwrap().len(), 0);
     let mut latest =
-        table("startup", &[("scan.startup.mode", "latest-offset")]).reader(ALONE, None).await.unwrap();
+        table("startup", &[("scan.startup.mode", "latest-offset")]).reader(ONLY_SUBTASK, None).await.unwrap();
     write_numbers(&topics, "startup", 2, 20..22).await;
     let mut new = take(latest.as_mut(), 2).await.unwrap();
     new.sort();
@@ -157,14 +158,14 @@ async fn reading_begins_where_it_is_told() {
 }
 
 #[tokio::test]
-async fn a_group_is_told_and_asked() {
+async fn group_offsets_are_committed_and_resumed_from() {
     let topics = numbers("groups", 2, 10).await;
     let group = [("scan.startup.mode", "group-offsets"), ("properties.group.id", "readers")];
     let table = table("groups", &group);
-    let error = table.reader(ALONE, None).await.err().unwrap().to_string();
+    let error = table.reader(ONLY_SUBTASK, None).await.err().unwrap().to_string();
     assert!(error.contains("has committed no offset") && error.contains("auto.offset.reset"), "{error}");
     let table = table.with("properties.auto.offset.reset", "earliest");
-    let mut reader = table.reader(ALONE, None).await.unwrap();
+    let mut reader = table.reader(ONLY_SUBTASK, None).await.unwrap();
     take(reader.as_mut(), 10).await.unwrap();
     let positions = reader.positions().unwrap();
     reader.checkpoint_completed(&positions).await.unwrap();
@@ -175,7 +176,7 @@ async fn a_group_is_told_and_asked() {
     committed.sort();
     assert_eq!(committed, [(0, Some(5)), (1, Some(5))]);
     write_numbers(&topics, "groups", 2, 10..13).await;
-    assert_eq!(table.with(TO_NOW.0, TO_NOW.1).rows().await.unwrap(), ["10", "11", "12"]);
+    assert_eq!(table.with(BOUNDED.0, BOUNDED.1).rows().await.unwrap(), ["10", "11", "12"]);
 }
 
 #[tokio::test]
@@ -186,7 +187,7 @@ async fn aborted_rows_are_not_read_and_do_not_keep_a_table_from_ending() {
         let records = [(0, None, Some(value.as_str()))];
         topics.write_in_transaction("committed", "others", &records, commit).await.unwrap();
     }
-    let table = table("committed", &[TO_NOW]);
+    let table = table("committed", &[BOUNDED]);
     assert_eq!(table.rows().await.unwrap(), ["0", "1", "2", "4"]);
     let all = table.with("properties.isolation.level", "read_uncommitted");
     assert_eq!(all.rows().await.unwrap(), texts(0..6));
@@ -197,7 +198,7 @@ async fn new_partitions_are_found_and_read_from_their_beginning() {
     let topics = numbers("grows", 1, 3).await;
     let options =
         [("scan.topic-partition-discovery.interval", "100 ms"), ("scan.startup.mode", "latest-offset")];
-    let mut reader = table("grows", &options).reader(ALONE, None).await.unwrap();
+    let mut reader = table("grows", &options).reader(ONLY_SUBTASK, None).await.unwrap();
     let topics = topics.grow("grows", 2, Kafka::shared()).await.unwrap();
     let mut begun = Vec::new();
     // Write a record before the reader has discovered the new partition.
@@ -219,26 +220,26 @@ async fn new_partitions_are_found_and_read_from_their_beginning() {
 }
 
 #[tokio::test]
-async fn a_pattern_names_topics() {
+async fn a_topic_pattern_selects_matching_topics() {
     numbers("pattern.a", 1, 1).await;
     numbers("pattern.b", 1, 2).await;
     numbers("no-pattern.a", 1, 3).await;
-    let table = table("unused", &[TO_NOW, ("topic-pattern", "pattern\\.[a-z]")]);
+    let table = table("unused", &[BOUNDED, ("topic-pattern", "pattern\\.[a-z]")]);
     let mut table = table;
     table.descriptor.options.remove("topic");
     assert_eq!(table.rows().await.unwrap(), ["0", "0", "1"]);
 }
 
 #[tokio::test]
-async fn a_call_that_is_dropped_while_it_waits_loses_nothing() {
+async fn next_is_cancel_safe() {
     numbers("dropped", 2, 500).await;
-    let mut reader = table("dropped", &[TO_NOW]).reader(ALONE, None).await.unwrap();
+    let mut reader = table("dropped", &[BOUNDED]).reader(ONLY_SUBTASK, None).await.unwrap();
     let mut all = Vec::new();
-    let mut patience = 1;
+    let mut timeout_us = 1;
     loop {
         // Start with a timeout so short that the future is dropped before it completes.
-        match tokio::time::timeout(std::time::Duration::from_micros(patience), reader.next()).await {
-            Err(_) => patience = (patience * 2).min(1_000_000),
+        match tokio::time::timeout(std::time::Duration::from_micros(timeout_us), reader.next()).await {
+            Err(_) => timeout_us = (timeout_us * 2).min(1_000_000),
             Ok(event) => match event.unwrap() {
                 Some(SourceEvent::Rows { batch, .. }) => all.extend(rows(&batch)),
                 Some(_) => {}
@@ -251,14 +252,14 @@ async fn a_call_that_is_dropped_while_it_waits_loses_nothing() {
 }
 
 #[tokio::test]
-async fn a_login_is_needed_where_the_cluster_asks_for_one() {
+async fn a_sasl_listener_requires_the_right_password() {
     numbers("login", 1, 3).await;
     let jaas = |password: &str| {
         format!(
             "org.apache.kafka.common.security.plain.PlainLoginModule required username=\"alice\" password=\"{password}\";"
         )
     };
-    let table = Table::new(&Kafka::shared().sasl, "login", &["n INT"], &[TO_NOW])
+    let table = Table::new(&Kafka::shared().sasl, "login", &["n INT"], &[BOUNDED])
         .with("properties.security.protocol", "SASL_PLAINTEXT")
         .with("properties.sasl.mechanism", "PLAIN");
     assert_eq!(

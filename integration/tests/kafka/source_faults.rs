@@ -3,7 +3,7 @@
 use thalweg_graph::FailureKind;
 use thalweg_integration::kafka::{Kafka, Topics};
 
-use super::table::{ALONE, Table, next, take};
+use super::table::{ONLY_SUBTASK, Table, next, take};
 
 async fn topic(kafka: &Kafka, name: &str, values: &[&str]) -> Topics {
     let topics = kafka.topics().await.unwrap();
@@ -18,19 +18,19 @@ fn table(kafka: &Kafka, topic: &str, options: &[(&str, &str)]) -> Table {
 }
 
 #[tokio::test]
-async fn a_topic_that_is_not_there_is_named_with_the_nearest() {
+async fn a_misspelled_topic_gets_a_suggestion() {
     let kafka = Kafka::shared();
     topic(kafka, "invoices", &[]).await;
-    let error = table(kafka, "invoises", &[]).reader(ALONE, None).await.err().unwrap();
+    let error = table(kafka, "invoises", &[]).reader(ONLY_SUBTASK, None).await.err().unwrap();
     assert_eq!(error.kind(), FailureKind::Deterministic);
     assert!(error.to_string().contains("`invoises` does not exist"), "{error}");
     assert!(error.to_string().contains("did you mean `invoices`?"), "{error}");
 }
 
 #[tokio::test]
-async fn brokers_that_do_not_answer_are_waited_for_and_no_longer() {
+async fn unreachable_brokers_time_out() {
     let table = Table::new("127.0.0.1:1", "t", &["n INT"], &[("properties.default.api.timeout.ms", "700")]);
-    let error = table.reader(ALONE, None).await.err().unwrap();
+    let error = table.reader(ONLY_SUBTASK, None).await.err().unwrap();
     assert_eq!(error.kind(), FailureKind::Unreachable);
     assert!(error.to_string().contains("cannot reach Kafka at `127.0.0.1:1`"), "{error}");
 }
@@ -43,21 +43,21 @@ async fn offsets_out_of_range_are_an_error_or_reset() {
         ("scan.startup.mode", "specific-offsets"),
         ("scan.startup.specific-offsets", "partition:0,offset:100"),
     ];
-    let error = table(kafka, "short", &beyond).reader(ALONE, None).await.err().unwrap();
+    let error = table(kafka, "short", &beyond).reader(ONLY_SUBTASK, None).await.err().unwrap();
     assert_eq!(error.kind(), FailureKind::Deterministic);
     assert!(error.to_string().contains("does not have offset 100"), "{error}");
     let reset = table(kafka, "short", &beyond).with("properties.auto.offset.reset", "earliest");
-    let mut reader = reset.reader(ALONE, None).await.unwrap();
+    let mut reader = reset.reader(ONLY_SUBTASK, None).await.unwrap();
     assert_eq!(take(reader.as_mut(), 2).await.unwrap(), ["1", "2"]);
 }
 
 #[tokio::test]
-async fn lost_partitions_are_told_while_reading_and_when_restored() {
+async fn lost_partitions_are_reported_on_read_and_on_restore() {
     let kafka = Kafka::shared();
     let topics = topic(kafka, "lost", &["{\"n\":1}"]).await;
     let table = table(kafka, "lost", &[("scan.topic-partition-discovery.interval", "100 ms")])
         .with("properties.default.api.timeout.ms", "3000");
-    let mut reader = table.reader(ALONE, None).await.unwrap();
+    let mut reader = table.reader(ONLY_SUBTASK, None).await.unwrap();
     take(reader.as_mut(), 1).await.unwrap();
     let positions = reader.positions().unwrap();
     topics.delete("lost").await.unwrap();
@@ -74,19 +74,19 @@ async fn lost_partitions_are_told_while_reading_and_when_restored() {
         .unwrap()
         .replace("\"partition\":0", "\"partition\":4")
         .into();
-    let error = table.reader(ALONE, Some(&gone)).await.err().unwrap();
+    let error = table.reader(ONLY_SUBTASK, Some(&gone)).await.err().unwrap();
     assert!(error.to_string().contains("partition 4 of topic `lost` was read before and is gone"), "{error}");
 }
 
 #[tokio::test]
-async fn a_broker_that_comes_back_is_read_on_and_one_that_does_not_ends_the_task() {
+async fn a_broker_outage_fails_a_reader_only_after_its_timeout() {
     let kafka = Kafka::start(&[]).unwrap();
     let topics = topic(&kafka, "down", &["{\"n\":1}"]).await;
     let table = table(&kafka, "down", &[]);
-    let mut reader = table.reader(ALONE, None).await.unwrap();
+    let mut reader = table.reader(ONLY_SUBTASK, None).await.unwrap();
     let impatient = table.with("properties.default.api.timeout.ms", "2000");
     let mut impatient =
-        impatient.with("properties.request.timeout.ms", "1000").reader(ALONE, None).await.unwrap();
+        impatient.with("properties.request.timeout.ms", "1000").reader(ONLY_SUBTASK, None).await.unwrap();
     assert_eq!(take(reader.as_mut(), 1).await.unwrap(), ["1"]);
     assert_eq!(take(impatient.as_mut(), 1).await.unwrap(), ["1"]);
     kafka.kill().unwrap();

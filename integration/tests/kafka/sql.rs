@@ -18,7 +18,7 @@ fn with(topic: &str, more: &str) -> String {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn rows_go_into_a_topic_and_come_out_of_it() {
+async fn rows_round_trip_through_a_topic() {
     let topics = Kafka::shared().topics().await.unwrap();
     for (number, place) in PLACES.into_iter().enumerate() {
         let topic = format!("sql{number}");
@@ -53,7 +53,7 @@ async fn rows_go_into_a_topic_and_come_out_of_it() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn what_cannot_be_done_is_said() {
+async fn invalid_tables_and_records_produce_clear_errors() {
     let topics = Kafka::shared().topics().await.unwrap();
     topics.create("said", 1).await.unwrap();
     topics.write("said", &[(0, None, Some("{\"n\":1}")), (0, None, Some("{\"n\":}"))]).await.unwrap();
@@ -82,7 +82,7 @@ async fn what_cannot_be_done_is_said() {
 
 /// Fills an upsert topic and returns the DDL of its table. Key 1 is updated twice, key 2 is deleted, and key
 /// 3 is deleted and inserted again.
-async fn upserted(topic: &str) -> String {
+async fn create_upsert_table(topic: &str) -> String {
     let topics = Kafka::shared().topics().await.unwrap();
     topics.create(topic, 2).await.unwrap();
     let at = |key: u32, second: u32, rate: u32| {
@@ -116,10 +116,10 @@ async fn upserted(topic: &str) -> String {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn rows_of_a_topic_replace_those_with_their_key() {
+async fn an_upsert_source_keeps_the_latest_row_per_key() {
     for (number, place) in PLACES.into_iter().enumerate() {
         let mut client = place.client().await;
-        client.sql(&upserted(&format!("sql_upserts{number}")).await).await.unwrap();
+        client.sql(&create_upsert_table(&format!("sql_upserts{number}")).await).await.unwrap();
         let rows = client.sql("SELECT id, rate, twice FROM rates ORDER BY id").await.unwrap();
         assert_eq!(text(&rows), "1,12,24\n3,31,62", "{place}");
         // This query selects neither the key nor the filter column.
@@ -129,15 +129,15 @@ async fn rows_of_a_topic_replace_those_with_their_key() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn a_topic_of_upserts_has_versions() {
+async fn an_upsert_topic_is_a_versioned_table_in_a_temporal_join() {
     let topics = Kafka::shared().topics().await.unwrap();
     topics.create("sql_asked", 1).await.unwrap();
-    let asked = [(1, 2), (1, 4), (1, 9), (2, 2), (3, 2), (3, 5)];
-    let asked = asked.map(|(id, second)| format!("{{\"a\":{id},\"at\":\"2026-01-01 00:00:0{second}\"}}"));
-    let asked: Vec<_> = asked.iter().map(|value| (0, None, Some(value.as_str()))).collect();
-    topics.write("sql_asked", &asked).await.unwrap();
+    let probes = [(1, 2), (1, 4), (1, 9), (2, 2), (3, 2), (3, 5)];
+    let probes = probes.map(|(id, second)| format!("{{\"a\":{id},\"at\":\"2026-01-01 00:00:0{second}\"}}"));
+    let probes: Vec<_> = probes.iter().map(|value| (0, None, Some(value.as_str()))).collect();
+    topics.write("sql_asked", &probes).await.unwrap();
     let mut client = Place::Embedded(2).client().await;
-    client.sql(&upserted("sql_versions").await).await.unwrap();
+    client.sql(&create_upsert_table("sql_versions").await).await.unwrap();
     let sql = format!(
         "CREATE TABLE asked (a INT, at TIMESTAMP(3), WATERMARK FOR at AS at) {};
          SELECT a, at, rate FROM asked AS o LEFT JOIN rates FOR SYSTEM_TIME AS OF o.at AS r ON o.a = r.id ORDER BY a, at",

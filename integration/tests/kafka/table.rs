@@ -18,7 +18,7 @@ use thalweg_plan::{Connectors as _, exec::ConnectorScan, sql_type};
 /// How long a reader may take to produce its next event.
 pub const TIMEOUT: Duration = Duration::from_secs(60);
 /// The assignment of a reader at parallelism 1.
-pub const ALONE: Share = Share { subtask: 0, parallelism: 1 };
+pub const ONLY_SUBTASK: Share = Share { subtask: 0, parallelism: 1 };
 
 /// A Kafka table on which tests open readers and writers.
 #[derive(Debug, Clone)]
@@ -104,7 +104,7 @@ impl Table {
 
     /// Reads a bounded table to its end and returns the sorted rows.
     pub async fn rows(&self) -> Result<Vec<String>, Error> {
-        let mut rows = drain(self.reader(ALONE, None).await?.as_mut()).await?;
+        let mut rows = drain(self.reader(ONLY_SUBTASK, None).await?.as_mut()).await?;
         rows.sort();
         Ok(rows)
     }
@@ -138,7 +138,7 @@ impl Table {
 
 /// Returns the reader's next event, and panics on timeout.
 pub async fn next(reader: &mut dyn SourceReader) -> Result<Option<SourceEvent>, Error> {
-    tokio::time::timeout(TIMEOUT, reader.next()).await.expect("a reader must not be silent for long")
+    tokio::time::timeout(TIMEOUT, reader.next()).await.expect("timed out waiting for a reader event")
 }
 
 /// Reads a bounded reader to its end.

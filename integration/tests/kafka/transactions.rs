@@ -72,7 +72,7 @@ async fn rows_are_visible_once_their_checkpoint_is_committed() {
 }
 
 #[tokio::test]
-async fn a_commit_that_is_done_again_waits_for_no_other_transaction() {
+async fn a_repeated_commit_does_not_wait_for_other_transactions() {
     let topics = Kafka::shared().topics().await.unwrap();
     topics.create("again", 1).await.unwrap();
     // Keep a transaction open at offset 0. It hides all later rows from `read_committed` consumers.
@@ -91,7 +91,7 @@ async fn a_commit_that_is_done_again_waits_for_no_other_transaction() {
     write(writer.as_mut(), &[3]).await.unwrap();
     let second = writer.prepare(CheckpointId(2)).await.unwrap().unwrap();
     let again = tokio::time::timeout(TIMEOUT / 2, table.commit(std::slice::from_ref(&first))).await;
-    assert_eq!(again.expect("it waits for the one that is open").unwrap(), 1);
+    assert_eq!(again.expect("the commit should not wait for the open transaction").unwrap(), 1);
     assert_eq!(topics.values("again").await.unwrap(), Vec::<String>::new());
     assert_eq!(table.commit(&[second]).await.unwrap(), 1);
     assert_eq!(other.commit(&[open]).await.unwrap(), 1);
@@ -124,7 +124,7 @@ async fn checkpoints_may_be_committed_late_and_out_of_order() {
 }
 
 /// Runs a process that writes rows and prepares a transaction, kills it and returns its committable.
-fn prepared_by_a_process_that_died(topic: &str, rows: &str) -> Committable {
+fn prepare_in_killed_process(topic: &str, rows: &str) -> Committable {
     let program = std::env::current_exe().unwrap();
     let program = program.parent().unwrap().parent().unwrap().join("prepare-transaction");
     let mut child = Command::new(&program)
@@ -141,9 +141,9 @@ fn prepared_by_a_process_that_died(topic: &str, rows: &str) -> Committable {
 }
 
 #[tokio::test]
-async fn what_a_dead_process_has_prepared_is_committed_by_another() {
+async fn a_transaction_prepared_by_a_dead_process_can_be_committed() {
     let topics = topic("dead").await;
-    let prepared = prepared_by_a_process_that_died("dead", "3");
+    let prepared = prepare_in_killed_process("dead", "3");
     assert_eq!(topics.values("dead").await.unwrap(), Vec::<String>::new());
     assert_eq!(topics.read_all("dead", IsolationLevel::ReadUncommitted).await.unwrap().len(), 3);
     let table = exactly_once("dead");
@@ -186,7 +186,7 @@ async fn a_new_attempt_fences_the_old_one_off() {
 }
 
 #[tokio::test]
-async fn an_attempt_that_stood_still_ends_nothing_of_its_successor() {
+async fn a_stalled_attempt_does_not_abort_its_successors_transactions() {
     let topics = topic("still").await;
     let table = exactly_once("still");
     let mut writer = table.writer(schema(), 2).await.unwrap();
@@ -207,25 +207,25 @@ async fn an_attempt_that_stood_still_ends_nothing_of_its_successor() {
 }
 
 #[tokio::test]
-async fn what_an_attempt_begins_behind_its_successor_is_aborted_at_the_next_commit() {
+async fn a_transaction_opened_by_a_stale_attempt_is_aborted_at_the_next_commit() {
     let topics = topic("behind").await;
     let table = exactly_once("behind");
-    let mut still = table.writer(schema(), 0).await.unwrap();
+    let mut stalled = table.writer(schema(), 0).await.unwrap();
     let mut writer = table.writer(schema(), 1).await.unwrap();
-    write(still.as_mut(), &[1]).await.unwrap();
-    until_open(&topics, "behind", 1).await;
+    write(stalled.as_mut(), &[1]).await.unwrap();
+    wait_for_open_count(&topics, "behind", 1).await;
     write(writer.as_mut(), &[2]).await.unwrap();
     let prepared = writer.prepare(CheckpointId(1)).await.unwrap().unwrap();
     assert_eq!(table.commit(&[prepared]).await.unwrap(), 1);
-    until_open(&topics, "behind", 0).await;
+    wait_for_open_count(&topics, "behind", 0).await;
     assert_eq!(topics.values("behind").await.unwrap(), [row(2)]);
 }
 
 /// Waits until exactly `count` transactions are open. Writes and aborts take effect asynchronously.
-async fn until_open(topics: &Topics, prefix: &str, count: usize) {
+async fn wait_for_open_count(topics: &Topics, prefix: &str, count: usize) {
     let deadline = Instant::now() + TIMEOUT;
     while topics.open_transactions(prefix).await.unwrap().len() != count {
-        assert!(Instant::now() < deadline, "there are not {count} transactions open");
+        assert!(Instant::now() < deadline, "timed out waiting for {count} open transactions");
     }
 }
 
@@ -237,10 +237,10 @@ async fn an_aborted_job_leaves_nothing_open() {
     write(writer.as_mut(), &[1]).await.unwrap();
     writer.prepare(CheckpointId(1)).await.unwrap().unwrap();
     write(writer.as_mut(), &[2]).await.unwrap();
-    until_open(&topics, "aborted", 2).await;
+    wait_for_open_count(&topics, "aborted", 2).await;
     writer.abort().await;
     // The task must not abort the transaction that it has already prepared.
-    until_open(&topics, "aborted", 1).await;
+    wait_for_open_count(&topics, "aborted", 1).await;
     table.abort().await.unwrap();
     table.abort().await.unwrap();
     assert_eq!(topics.open_transactions("aborted").await.unwrap(), Vec::<String>::new());
@@ -248,13 +248,13 @@ async fn an_aborted_job_leaves_nothing_open() {
 }
 
 #[tokio::test]
-async fn a_transaction_that_has_expired_is_told_with_what_was_lost() {
+async fn an_expired_transaction_reports_the_lost_rows() {
     let topics = topic("expired").await;
     let table = exactly_once("expired").with("properties.transaction.timeout.ms", "1000");
     let mut writer = table.writer(schema(), 0).await.unwrap();
     write(writer.as_mut(), &[1, 2]).await.unwrap();
     let prepared = writer.prepare(CheckpointId(1)).await.unwrap().unwrap();
-    until_open(&topics, "expired", 0).await;
+    wait_for_open_count(&topics, "expired", 0).await;
     let error = table.commit(&[prepared]).await.unwrap_err();
     assert_eq!(error.kind(), FailureKind::CommitFailed);
     assert!(
@@ -268,7 +268,7 @@ async fn a_transaction_that_has_expired_is_told_with_what_was_lost() {
 }
 
 #[tokio::test]
-async fn a_job_whose_transactions_the_broker_would_abort_too_early_does_not_start() {
+async fn a_transaction_timeout_above_the_brokers_limit_is_rejected() {
     topic("limit").await;
     let table = exactly_once("limit").with("properties.transaction.timeout.ms", "3600000");
     let error = match table.writer(schema(), 0).await {
@@ -288,11 +288,11 @@ fn transactions(args: &[&str]) -> String {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn an_operator_ends_what_no_job_ends_any_more() {
+async fn the_cli_lists_commits_and_aborts_orphaned_transactions() {
     let topics = topic("operated").await;
-    let prepared = prepared_by_a_process_that_died("operated", "3");
-    let of_topic = ["--servers", Kafka::shared().bootstrap.as_str(), "--prefix", "operated"];
-    let verb = |verb: &str| transactions(&[&[verb], &of_topic[..]].concat());
+    let prepared = prepare_in_killed_process("operated", "3");
+    let topic_args = ["--servers", Kafka::shared().bootstrap.as_str(), "--prefix", "operated"];
+    let verb = |verb: &str| transactions(&[&[verb], &topic_args[..]].concat());
     let listed = verb("list");
     assert!(
         listed.contains(&format!("operated-{}-3-0-", JobId(7)))
@@ -322,7 +322,7 @@ async fn an_operator_ends_what_no_job_ends_any_more() {
     assert_eq!(topics.values("operated").await.unwrap(), [row(0), row(1), row(2)]);
     assert_eq!(verb("list"), "Open transactions: 0.\n");
 
-    prepared_by_a_process_that_died("operated", "2");
+    prepare_in_killed_process("operated", "2");
     let aborted = verb("abort");
     assert!(
         aborted.starts_with(&format!("operated-{}-3-0-", JobId(7)))

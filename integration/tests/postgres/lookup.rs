@@ -20,10 +20,10 @@ const CACHES: [&str; 4] = [
 ];
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn the_same_is_found_whatever_is_kept() {
-    let made = "CREATE TABLE names (id int, region text, name text, low numeric, PRIMARY KEY (id, region));
+async fn lookup_results_are_the_same_with_every_cache() {
+    let ddl = "CREATE TABLE names (id int, region text, name text, low numeric, PRIMARY KEY (id, region));
         INSERT INTO names SELECT n, r, r || n, n % 10 FROM generate_series(1, 1000) AS n, (VALUES ('a'), ('b')) AS v (r)";
-    Postgres::shared().sql(made).await.unwrap();
+    Postgres::shared().sql(ddl).await.unwrap();
     // Let PostgreSQL compute the expected result.
     let expected = Postgres::shared()
         .sql(
@@ -53,7 +53,7 @@ async fn the_same_is_found_whatever_is_kept() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn rows_come_out_as_they_came_and_a_batch_answers_alike() {
+async fn lookups_preserve_order_and_match_batch_mode() {
     Postgres::shared().sql("CREATE TABLE words (id bigint, word text); INSERT INTO words VALUES (1, 'one'), (3, 'three'), (3, 'drei')").await.unwrap();
     let query =
         "SELECT n, word FROM numbers JOIN words FOR SYSTEM_TIME AS OF numbers.pt ON words.id = numbers.n";
@@ -76,33 +76,33 @@ async fn rows_come_out_as_they_came_and_a_batch_answers_alike() {
 }
 
 /// Waits until a connection with this application name has run a lookup query.
-async fn asked(application: &str) {
-    let question = format!(
+async fn wait_for_lookup(application: &str) {
+    let query = format!(
         "SELECT count(*) FROM pg_stat_activity WHERE application_name = '{application}' AND state = 'idle' AND query LIKE 'SELECT%ANY%'"
     );
     let deadline = tokio::time::Instant::now() + Duration::from_secs(30);
-    while Postgres::shared().sql(&question).await.unwrap() == "0" {
-        assert!(tokio::time::Instant::now() < deadline, "nobody asks");
+    while Postgres::shared().sql(&query).await.unwrap() == "0" {
+        assert!(tokio::time::Instant::now() < deadline, "timed out waiting for a lookup query");
         tokio::time::sleep(Duration::from_millis(20)).await;
     }
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn a_row_that_is_late_in_the_table_is_found_by_asking_again() {
+async fn a_lookup_retry_finds_a_row_inserted_later() {
     Postgres::shared()
         .sql("CREATE TABLE late (id bigint PRIMARY KEY, name text); INSERT INTO late VALUES (1, 'one')")
         .await
         .unwrap();
     let mut client = Place::Embedded(1).client().await;
-    let made = table("late", "id BIGINT, name STRING", "").replace("/shop'", "/shop?ApplicationName=late'");
+    let ddl = table("late", "id BIGINT, name STRING", "").replace("/shop'", "/shop?ApplicationName=late'");
     let script = format!(
-        "{STREAMING} {} {made}
+        "{STREAMING} {} {ddl}
          SELECT /*+ LOOKUP('table'='late', 'retry-predicate'='lookup_miss', 'retry-strategy'='fixed_delay', 'fixed-delay'='100 ms',
            'max-attempts'='200') */ n, name FROM numbers JOIN late FOR SYSTEM_TIME AS OF numbers.pt ON late.id = n",
         numbers(2, "")
     );
     let add = async {
-        asked("late").await;
+        wait_for_lookup("late").await;
         Postgres::shared().sql("INSERT INTO late VALUES (2, 'two')").await.unwrap();
     };
     let (rows, ()) = tokio::join!(client.sql(&script), add);
@@ -110,7 +110,7 @@ async fn a_row_that_is_late_in_the_table_is_found_by_asking_again() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn a_plan_tells_how_the_database_is_asked() {
+async fn explain_shows_the_lookup_settings() {
     Postgres::shared().sql("CREATE TABLE explained (id int, name text)").await.unwrap();
     let mut client = Place::Embedded(1).client().await;
     let script = format!(

@@ -10,9 +10,9 @@ use crate::place::Place;
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_stream_outlives_the_restart_of_its_database() {
     let postgres = Postgres::start().unwrap();
-    let made = "CREATE TABLE rates (k bigint PRIMARY KEY, rate int); INSERT INTO rates SELECT n, n * 10 FROM generate_series(0, 99) AS n;
+    let ddl = "CREATE TABLE rates (k bigint PRIMARY KEY, rate int); INSERT INTO rates SELECT n, n * 10 FROM generate_series(0, 99) AS n;
         CREATE TABLE priced (n bigint PRIMARY KEY, rate int)";
-    postgres.sql(made).await.unwrap();
+    postgres.sql(ddl).await.unwrap();
     let mut client = Place::Embedded(2).client().await;
     let script = format!(
         "{STREAMING} {} {} {} INSERT INTO priced SELECT n, rate FROM (SELECT n, n % 100 AS k, pt FROM numbers) AS o
@@ -24,7 +24,7 @@ async fn a_stream_outlives_the_restart_of_its_database() {
     let restart = async {
         let deadline = tokio::time::Instant::now() + Duration::from_secs(60);
         while postgres.sql("SELECT count(*) FROM priced").await.unwrap() == "0" {
-            assert!(tokio::time::Instant::now() < deadline, "no row came");
+            assert!(tokio::time::Instant::now() < deadline, "timed out waiting for the first row");
             tokio::time::sleep(Duration::from_millis(20)).await;
         }
         tokio::task::block_in_place(|| {

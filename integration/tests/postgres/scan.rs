@@ -12,14 +12,14 @@ const PLACES: [Place; 2] = [Place::Embedded(2), Place::Cluster(2, Exchange::Bloc
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn every_type_is_read_as_it_was_written() {
-    let made = "CREATE TYPE mood AS ENUM ('sad', 'glad');
+    let ddl = "CREATE TYPE mood AS ENUM ('sad', 'glad');
         CREATE TABLE kinds (b bool, i2 int2, i4 int4, i8 int8, f4 float4, f8 float8, n numeric, t text, v varchar(9), c char(3), u uuid,
           j jsonb, m mood, y bytea, d date, h time, s timestamp, z timestamptz, a int[], \"Mixed\" int);
         INSERT INTO kinds VALUES (true, -2, -4, -8, 0.5, 0.25, 123456789012.345, 'grün', 'v', 'c', '00000000-0000-0000-0000-00000000000a',
           '{\"k\": 1}', 'glad', '\\x00ff', '1969-12-31', '23:59:59.123456', '1999-12-31 23:59:59.999', '2026-01-01 00:00:00+02',
           '{1,NULL,3}', 7);
         INSERT INTO kinds DEFAULT VALUES";
-    Postgres::shared().sql(made).await.unwrap();
+    Postgres::shared().sql(ddl).await.unwrap();
     let columns = "b BOOLEAN, i2 SMALLINT, i4 INT, i8 BIGINT, f4 FLOAT, f8 DOUBLE, n DECIMAL(20, 2), t STRING, v VARCHAR(9), c CHAR(3),
         u STRING, j STRING, m STRING, y BYTES, d DATE, h TIME(3), s TIMESTAMP(3), z TIMESTAMP_LTZ(3), a ARRAY<INT>, `Mixed` BIGINT";
     for place in PLACES {
@@ -36,16 +36,16 @@ async fn every_type_is_read_as_it_was_written() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn a_table_is_read_in_parts_and_more_at_once_than_fits() {
-    let made = "CREATE TABLE parts AS SELECT n AS id, n % 7 AS k, 'row ' || n AS name FROM generate_series(1, 50000) AS n; ANALYZE parts";
-    Postgres::shared().sql(made).await.unwrap();
+async fn a_table_is_read_in_partitions_and_across_several_fetches() {
+    let ddl = "CREATE TABLE parts AS SELECT n AS id, n % 7 AS k, 'row ' || n AS name FROM generate_series(1, 50000) AS n; ANALYZE parts";
+    Postgres::shared().sql(ddl).await.unwrap();
     let expected =
         Postgres::shared().sql("SELECT count(*), sum(id), max(name) FROM parts WHERE k = 3").await.unwrap();
-    let divided =
+    let partitioned =
         ", 'scan.partition.column' = 'id', 'scan.partition.num' = '5', 'scan.partition.lower-bound' = '1',
         'scan.partition.upper-bound' = '50000', 'scan.fetch-size' = '700'";
     for place in PLACES {
-        for (more, mode) in [("", ""), (divided, ""), (divided, STREAMING)] {
+        for (more, mode) in [("", ""), (partitioned, ""), (partitioned, STREAMING)] {
             let mut client = place.client().await;
             let columns = "id INT, k INT, name STRING";
             client.sql(&format!("{mode} {}", table("parts", columns, more))).await.unwrap();
@@ -56,7 +56,7 @@ async fn a_table_is_read_in_parts_and_more_at_once_than_fits() {
         }
         // Rows outside of the bounds are not read, as in Flink.
         let mut client = place.client().await;
-        let narrow = divided.replace("'50000'", "'10'");
+        let narrow = partitioned.replace("'50000'", "'10'");
         client.sql(&table("parts", "id INT", &narrow)).await.unwrap();
         assert_eq!(
             text(&client.sql("SELECT COUNT(*), MAX(id) FROM parts").await.unwrap()),
@@ -78,8 +78,8 @@ async fn connections_are_encrypted_as_the_url_says() {
         [("disable", "false"), ("prefer", "true"), ("require", "true"), (verified.as_str(), "true")]
     {
         let mut client = Place::Embedded(1).client().await;
-        let made = table("wires", "ssl BOOLEAN", "").replace("/shop'", &format!("/shop?sslmode={mode}'"));
-        let rows = client.sql(&format!("{made} SELECT ssl FROM wires")).await.unwrap();
+        let ddl = table("wires", "ssl BOOLEAN", "").replace("/shop'", &format!("/shop?sslmode={mode}'"));
+        let rows = client.sql(&format!("{ddl} SELECT ssl FROM wires")).await.unwrap();
         assert_eq!(text(&rows), is_encrypted, "{mode}");
     }
 }

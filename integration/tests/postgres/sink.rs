@@ -9,9 +9,9 @@ const PLACES: [Place; 2] = [Place::Embedded(2), Place::Cluster(2, Exchange::Pipe
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn rows_are_inserted_with_all_their_types() {
-    let made = "CREATE TABLE written (b bool, i2 int2, i8 int8, f8 float8, n numeric(12, 2), t varchar(9), u uuid, y bytea, d date, h time,
+    let ddl = "CREATE TABLE written (b bool, i2 int2, i8 int8, f8 float8, n numeric(12, 2), t varchar(9), u uuid, y bytea, d date, h time,
         s timestamp, z timestamptz)";
-    Postgres::shared().sql(made).await.unwrap();
+    Postgres::shared().sql(ddl).await.unwrap();
     let columns = "b BOOLEAN, i2 SMALLINT, i8 BIGINT, f8 DOUBLE, n DECIMAL(12, 2), t STRING, u STRING, y BYTES, d DATE, h TIME(3),
         s TIMESTAMP(3), z TIMESTAMP_LTZ(3)";
     let mut client = Place::Embedded(1).client().await;
@@ -31,7 +31,7 @@ async fn rows_are_inserted_with_all_their_types() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn a_query_whose_answers_change_leaves_its_last_ones() {
+async fn an_updating_query_leaves_its_final_result() {
     for (number, place) in PLACES.into_iter().enumerate() {
         let name = format!("totals{number}");
         Postgres::shared()
@@ -63,7 +63,7 @@ async fn a_query_whose_answers_change_leaves_its_last_ones() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn rows_replace_those_with_their_key() {
+async fn rows_are_upserted_by_primary_key() {
     Postgres::shared()
         .sql("CREATE TABLE stock (id int PRIMARY KEY, n int); INSERT INTO stock VALUES (1, 10), (2, 20)")
         .await

@@ -24,8 +24,8 @@ const PARALLELISM_MAX: u32 = 4;
 /// The worker is killed after at most this many checkpoints.
 const CHECKPOINTS_MAX: u64 = 4;
 /// The maximum extra delay, which lets the kill fall between checkpoints or during the next one.
-const LATER_MS_MAX: u64 = 10;
-const LOOK_INTERVAL: Duration = Duration::from_millis(2);
+const KILL_DELAY_MS_MAX: u64 = 10;
+const POLL_INTERVAL: Duration = Duration::from_millis(2);
 
 /// A dedicated cluster whose workers the SQL tests kill.
 pub struct Crashes {
@@ -53,7 +53,7 @@ impl Crashes {
     /// Creates a client with frequent checkpoints and a random parallelism and state backend.
     pub async fn client(self: &Arc<Self>, options: &Options, seed: u64) -> (Client, RandomCrashes) {
         let mut random = StdRng::seed_from_u64(seed);
-        let folder = tempfile::tempdir().expect("there is room for a folder");
+        let folder = tempfile::tempdir().expect("cannot create a temporary directory");
         let checkpoints = format!("file://{}", folder.path().display());
         let (rate, parallelism) =
             (ROWS_PER_SECOND.to_string(), random.random_range(2..=PARALLELISM_MAX).to_string());
@@ -75,7 +75,7 @@ impl Crashes {
     async fn checkpoints(&self, job: JobId, count: u64) -> Result<()> {
         let path = format!("/v1/jobs/{job}/checkpoints");
         while self.cluster.get(&path).await?["counts"]["completed"].as_u64() < Some(count) {
-            tokio::time::sleep(LOOK_INTERVAL).await;
+            tokio::time::sleep(POLL_INTERVAL).await;
         }
         Ok(())
     }
@@ -90,21 +90,21 @@ pub struct RandomCrashes {
 
 impl RandomCrashes {
     /// Waits for the job to end, killing a worker after a random checkpoint if the job gets that far.
-    pub async fn through(&mut self, client: &Client, job: JobId) -> Result<()> {
+    pub async fn wait_with_kill(&mut self, client: &Client, job: JobId) -> Result<()> {
         let Crashes { cluster, restored } = self.crashes.as_ref();
         let count = self.random.random_range(1..=CHECKPOINTS_MAX);
-        let later = Duration::from_millis(self.random.random_range(0..=LATER_MS_MAX));
+        let delay = Duration::from_millis(self.random.random_range(0..=KILL_DELAY_MS_MAX));
         let worker = self.random.random_range(0..WORKERS);
         tokio::select! {
             ended = client.wait(job) => return ended,
             reached = self.crashes.checkpoints(job, count) => reached?,
         }
-        tokio::time::sleep(later).await;
+        tokio::time::sleep(delay).await;
         cluster.kill_worker(worker);
-        let told = || format!("worker {worker} was killed {later:?} behind checkpoint {count}");
+        let describe = || format!("worker {worker} was killed {delay:?} after checkpoint {count}");
         let (ended, replaced) = tokio::join!(client.wait(job), cluster.replace_worker(worker));
         replaced?;
-        ended.with_context(told).with_context(|| cluster.logs())?;
+        ended.with_context(describe).with_context(|| cluster.logs())?;
         let checkpoints = cluster.get(&format!("/v1/jobs/{job}/checkpoints")).await?;
         if checkpoints["counts"]["restored"].as_u64() > Some(0) {
             restored.fetch_add(1, Ordering::Relaxed);

@@ -5,53 +5,53 @@ use thalweg_integration::postgres::Postgres;
 use super::{STREAMING, numbers, table};
 use crate::{expect::failure, place::Place};
 
-async fn refusal(script: &str) -> String {
+async fn error_of(script: &str) -> String {
     failure(&mut Place::Embedded(1).client().await, script).await
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn a_table_that_does_not_fit_is_named_with_its_column() {
+async fn a_schema_mismatch_names_the_table_and_column() {
     Postgres::shared().sql("CREATE TABLE fits (id bigint, name text, at interval)").await.unwrap();
     let read =
         |columns: &str, column: &str| format!("{} SELECT {column} FROM fits", table("fits", columns, ""));
-    let error = refusal(&read("id BIGINT, nam STRING", "nam")).await;
+    let error = error_of(&read("id BIGINT, nam STRING", "nam")).await;
     assert!(error.contains("`fits`") && error.contains("no column `nam`; did you mean `name`?"), "{error}");
-    let error = refusal(&read("id INT", "id")).await;
+    let error = error_of(&read("id INT", "id")).await;
     assert!(
         error.contains("column `id`")
             && error.contains("int8 (here BIGINT)")
             && error.contains("read as INT"),
         "{error}"
     );
-    let error = refusal(&read("id BIGINT", "id").replace("'fits'", "'nowhere'")).await;
+    let error = error_of(&read("id BIGINT", "id").replace("'fits'", "'nowhere'")).await;
     assert!(error.contains("`nowhere`") && error.contains("does not exist"), "{error}");
-    let error = refusal(&read("id TINYINT", "id")).await;
+    let error = error_of(&read("id TINYINT", "id")).await;
     assert!(error.contains("`id`") && error.contains("SMALLINT"), "{error}");
     let lookup = format!(
         "{STREAMING} {} {} SELECT n FROM numbers JOIN fits FOR SYSTEM_TIME AS OF numbers.pt ON fits.nam = CAST(n AS STRING)",
         numbers(1, ""),
         table("fits", "nam STRING", "")
     );
-    let error = refusal(&lookup).await;
+    let error = error_of(&lookup).await;
     assert!(error.contains("no column `nam`"), "{error}");
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn who_may_not_or_cannot_connect_learns_why() {
+async fn connection_errors_name_their_cause() {
     Postgres::shared().sql("CREATE TABLE closed (id bigint)").await.unwrap();
     let read = format!("{} SELECT * FROM closed", table("closed", "id BIGINT", ""));
-    let error = refusal(&read.replace("alice-secret", "guess")).await;
+    let error = error_of(&read.replace("alice-secret", "guess")).await;
     assert!(
         error.contains("user `alice`") && error.contains("`password`") && !error.contains("guess"),
         "{error}"
     );
-    let error = refusal(&read.replace("/shop'", "/shed'")).await;
+    let error = error_of(&read.replace("/shop'", "/shed'")).await;
     assert!(error.contains("\"shed\" does not exist"), "{error}");
     let away = read.replace(&Postgres::shared().server, "127.0.0.1:1");
     let error =
-        refusal(&away.replace("'username'", "'connection.max-retry-timeout' = '1 s', 'username'")).await;
+        error_of(&away.replace("'username'", "'connection.max-retry-timeout' = '1 s', 'username'")).await;
     assert!(error.contains("127.0.0.1:1") && error.contains("gave up after 1 s"), "{error}");
-    let error = refusal(&read.replace("jdbc:postgresql", "jdbc:mysql")).await;
+    let error = error_of(&read.replace("jdbc:postgresql", "jdbc:mysql")).await;
     assert!(error.contains("databases of `mysql`"), "{error}");
 }
 
@@ -61,9 +61,9 @@ async fn a_row_that_the_database_refuses_is_shown() {
         .sql("CREATE TABLE narrow (id bigint CHECK (id <> 77), word varchar(4))")
         .await
         .unwrap();
-    let made = table("narrow", "id BIGINT, word STRING", "");
-    let error = refusal(&format!(
-        "{made} {} INSERT INTO narrow SELECT n, CAST(n * 10 AS STRING) FROM numbers WHERE n > 77",
+    let ddl = table("narrow", "id BIGINT, word STRING", "");
+    let error = error_of(&format!(
+        "{ddl} {} INSERT INTO narrow SELECT n, CAST(n * 10 AS STRING) FROM numbers WHERE n > 77",
         numbers(1_200, "")
     ))
     .await;
@@ -74,15 +74,15 @@ async fn a_row_that_the_database_refuses_is_shown() {
         "{error}"
     );
     let error =
-        refusal(&format!("{made} {} INSERT INTO narrow SELECT n, 'x' FROM numbers", numbers(100, ""))).await;
+        error_of(&format!("{ddl} {} INSERT INTO narrow SELECT n, 'x' FROM numbers", numbers(100, ""))).await;
     assert!(error.contains("narrow_id_check") && error.contains("id = 77"), "{error}");
-    let error = refusal(&format!(
-        "{STREAMING} {made} {} INSERT INTO narrow SELECT COUNT(*), 'x' FROM numbers GROUP BY n % 3",
+    let error = error_of(&format!(
+        "{STREAMING} {ddl} {} INSERT INTO narrow SELECT COUNT(*), 'x' FROM numbers GROUP BY n % 3",
         numbers(10, "")
     ))
     .await;
     assert!(error.contains("takes only new rows"), "{error}");
     let keyed = table("narrow", "id BIGINT, word STRING, PRIMARY KEY (id) NOT ENFORCED", "");
-    let error = refusal(&format!("{keyed} INSERT INTO narrow VALUES (1, 'x')")).await;
+    let error = error_of(&format!("{keyed} INSERT INTO narrow VALUES (1, 'x')")).await;
     assert!(error.contains("ON CONFLICT"), "{error}");
 }

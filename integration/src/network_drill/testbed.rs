@@ -39,10 +39,10 @@ pub fn worker_node(index: usize) -> String {
 }
 
 /// A cluster with its storage and network. Without namespaces, it uses loopback and the local disk.
-pub struct Place {
+pub struct Testbed {
     pub cluster: Cluster,
     /// Holds the tables and checkpoints.
-    pub files: folder_drill::Place,
+    pub files: folder_drill::Storage,
     /// `None` if network namespaces are unavailable.
     pub network: Option<Arc<Namespaces>>,
     // These two are held only to be cleaned up on drop, after the cluster.
@@ -50,7 +50,7 @@ pub struct Place {
     _folder: TempDir,
 }
 
-impl Place {
+impl Testbed {
     /// Starts the cluster, and also HDFS if `network` is given.
     pub async fn start(mut config: ClusterConfig, network: Option<Arc<Namespaces>>) -> Result<Self> {
         let folder = tempfile::Builder::new().prefix("thalweg-network-drill-").tempdir()?;
@@ -59,9 +59,9 @@ impl Place {
             Some(hdfs) => {
                 let conf_dir = hdfs.conf_dir().display().to_string();
                 config.environment.push(("HADOOP_CONF_DIR".to_owned(), conf_dir));
-                folder_drill::Place::Hdfs(hdfs.client(), FOLDER.to_owned(), hdfs.url_of(FOLDER))
+                folder_drill::Storage::Hdfs(hdfs.client(), FOLDER.to_owned(), hdfs.url_of(FOLDER))
             }
-            None => folder_drill::Place::Local(folder.path().to_owned()),
+            None => folder_drill::Storage::Local(folder.path().to_owned()),
         };
         for (name, value) in OPTIONS {
             config.options.0.insert(name.to_owned(), value.to_owned());
@@ -78,7 +78,7 @@ impl Place {
 
     /// Returns the virtual network, or an error if the drill runs on loopback.
     pub fn network(&self) -> Result<&Namespaces> {
-        self.network.as_deref().context("without network namespaces no link can be cut")
+        self.network.as_deref().context("network faults require network namespaces")
     }
 
     /// Returns the options that a client needs to connect, overridden by `more`.

@@ -30,12 +30,12 @@ const PARALLELISM: u32 = 4;
 /// large aggregate (18) and three scans of `lineitem` (21).
 const QUERIES: [u32; 4] = [9, 15, 18, 21];
 /// The number of `Job` variants, which the drill cycles through.
-const JOBS: usize = 3;
+const JOB_KINDS: usize = 3;
 const JOB_TIMEOUT: Duration = Duration::from_secs(120);
 
 /// The parameters of a batch drill.
 #[derive(Debug, Clone, Copy)]
-pub struct Drill {
+pub struct BatchDrill {
     pub scale: Scale,
     pub kills: u32,
     /// Determines which workers are killed and when.
@@ -58,26 +58,30 @@ pub struct Kill {
 }
 
 /// Runs the drill and calls `report` after each job. An error names the seed and the kill that failed.
-pub async fn run(config: ClusterConfig, drill: Drill, mut report: impl FnMut(&Kill)) -> Result<Vec<Kill>> {
+pub async fn run(
+    config: ClusterConfig,
+    drill: BatchDrill,
+    mut report: impl FnMut(&Kill),
+) -> Result<Vec<Kill>> {
     let cluster = Cluster::start(config).await?;
     let outputs = tempfile::Builder::new().prefix("thalweg-drill-").tempdir()?;
     let mut random = StdRng::seed_from_u64(drill.seed);
     let mut kills = Vec::new();
     for number in 0..drill.kills {
-        let exchange = ["ALL_EXCHANGES_PIPELINED", "ALL_EXCHANGES_BLOCKING"][number as usize / JOBS % 2];
-        let mut target = Target {
+        let exchange = ["ALL_EXCHANGES_PIPELINED", "ALL_EXCHANGES_BLOCKING"][number as usize / JOB_KINDS % 2];
+        let mut runner = JobRunner {
             client: client(&cluster, drill.scale, exchange).await?,
             scale: drill.scale,
             outputs: outputs.path().to_owned(),
         };
-        let job = match number as usize % JOBS {
-            0 => Job::Query(QUERIES[number as usize / JOBS % QUERIES.len()]),
+        let job = match number as usize % JOB_KINDS {
+            0 => Job::Query(QUERIES[number as usize / JOB_KINDS % QUERIES.len()]),
             1 => Job::Insert,
             _ => Job::Random,
         };
-        let before =
-            target.undisturbed(job, number).await.with_context(|| format!("{job:?}, undisturbed"))?;
-        let after = before.duration.mul_f64(random.random_range(0.0..1.0));
+        let baseline =
+            runner.run_baseline(job, number).await.with_context(|| format!("{job:?}, undisturbed"))?;
+        let after = baseline.duration.mul_f64(random.random_range(0.0..1.0));
         let worker = random.random_range(0..WORKERS);
         let describe = || {
             let after_ms = after.as_millis();
@@ -86,7 +90,7 @@ pub async fn run(config: ClusterConfig, drill: Drill, mut report: impl FnMut(&Ki
                 drill.seed
             )
         };
-        let total = target.disturbed(job, number, &before, &cluster, worker, after).await;
+        let total = runner.run_with_kill(job, number, &baseline, &cluster, worker, after).await;
         let total = total.with_context(describe).with_context(|| cluster.logs())?;
         let kill = Kill {
             job: job.name(),
@@ -94,7 +98,7 @@ pub async fn run(config: ClusterConfig, drill: Drill, mut report: impl FnMut(&Ki
             worker,
             after_ms: after.as_millis() as u64,
             total_ms: total.as_millis() as u64,
-            undisturbed_ms: before.duration.as_millis() as u64,
+            undisturbed_ms: baseline.duration.as_millis() as u64,
         };
         report(&kill);
         kills.push(kill);
@@ -137,33 +141,33 @@ impl Job {
 }
 
 /// The result of a run without faults.
-struct Undisturbed {
+struct Baseline {
     duration: Duration,
     files: usize,
     sums: String,
 }
 
-struct Target {
+struct JobRunner {
     client: Client,
     scale: Scale,
     outputs: PathBuf,
 }
 
-impl Target {
-    async fn undisturbed(&mut self, job: Job, number: u32) -> Result<Undisturbed> {
+impl JobRunner {
+    async fn run_baseline(&mut self, job: Job, number: u32) -> Result<Baseline> {
         let table = format!("undisturbed{number}");
         let start = Instant::now();
         let counted = self.start_and_wait(job, &table, std::future::ready(())).await?;
         let duration = start.elapsed();
         let (files, sums) = self.outcome(job, &table, counted).await?;
-        Ok(Undisturbed { duration, files, sums })
+        Ok(Baseline { duration, files, sums })
     }
 
-    async fn disturbed(
+    async fn run_with_kill(
         &mut self,
         job: Job,
         number: u32,
-        before: &Undisturbed,
+        baseline: &Baseline,
         cluster: &Cluster,
         worker: usize,
         after: Duration,
@@ -177,8 +181,8 @@ impl Target {
         let counted = self.start_and_wait(job, &table, kill).await?;
         let total = start.elapsed();
         let (files, sums) = self.outcome(job, &table, counted).await?;
-        ensure!(files == before.files, "{files} files instead of {}", before.files);
-        ensure!(sums == before.sums, "there are {sums} instead of {}", before.sums);
+        ensure!(files == baseline.files, "{files} files instead of {}", baseline.files);
+        ensure!(sums == baseline.sums, "the checksums are {sums} instead of {}", baseline.sums);
         Ok(total)
     }
 
@@ -195,13 +199,13 @@ impl Target {
             Job::Insert => {
                 let path = self.outputs.join(table);
                 self.client.sql(&create_output(table, &path)).await?;
-                format!("INSERT INTO {table} {INSERTED}")
+                format!("INSERT INTO {table} {INSERT_QUERY}")
             }
-            Job::Random => COUNTED.to_owned(),
+            Job::Random => RANDOM_QUERY.to_owned(),
         };
         let statement = Session::parse(&sql)?.into_iter().next().context("the script is empty")?;
         let Execution::Job { job: id, .. } = self.client.execute(&statement).await? else {
-            bail!("`{sql}` made no job");
+            bail!("`{sql}` did not start a job");
         };
         let finished = async {
             self.client.wait(id).await?;
@@ -224,11 +228,11 @@ impl Target {
     async fn outcome(&mut self, job: Job, table: &str, counted: String) -> Result<(usize, String)> {
         let Job::Insert = job else { return Ok((0, counted)) };
         let mut files = Vec::new();
-        list(&self.outputs.join(table), &mut files)?;
+        list_files(&self.outputs.join(table), &mut files)?;
         let leftover =
             files.iter().find(|file| file.extension().is_none_or(|extension| extension != "parquet"));
         ensure!(leftover.is_none(), "`{leftover:?}` was left behind");
-        let batches = self.client.sql(&format!("SELECT {SUMS} FROM {table}")).await?;
+        let batches = self.client.sql(&format!("SELECT {CHECKSUMS} FROM {table}")).await?;
         Ok((files.len(), values(&batches)))
     }
 }
@@ -238,11 +242,11 @@ fn values(batches: &[RecordBatch]) -> String {
     format!("{:?}", batches.first().map(|batch| batch.columns().to_vec()))
 }
 
-const INSERTED: &str = "SELECT o_orderkey, o_custkey, sum(l_quantity) AS quantity, count(*) AS items \
+const INSERT_QUERY: &str = "SELECT o_orderkey, o_custkey, sum(l_quantity) AS quantity, count(*) AS items \
                         FROM orders, lineitem WHERE l_orderkey = o_orderkey GROUP BY o_orderkey, o_custkey";
-const COUNTED: &str = "SELECT SUM(items), SUM(ids) FROM (SELECT bucket, COUNT(*) AS items, COUNT(DISTINCT id) AS ids FROM \
+const RANDOM_QUERY: &str = "SELECT SUM(items), SUM(ids) FROM (SELECT bucket, COUNT(*) AS items, COUNT(DISTINCT id) AS ids FROM \
                        (SELECT FLOOR(RAND() * 1000) AS bucket, UUID() AS id FROM lineitem) GROUP BY bucket)";
-const SUMS: &str =
+const CHECKSUMS: &str =
     "count(*), count(DISTINCT o_orderkey), sum(o_orderkey), sum(o_custkey), sum(quantity), sum(items)";
 
 fn create_output(table: &str, path: &Path) -> String {
@@ -254,14 +258,14 @@ fn create_output(table: &str, path: &Path) -> String {
 }
 
 /// Collects all files under `folder`, including hidden ones.
-fn list(folder: &Path, files: &mut Vec<PathBuf>) -> Result<()> {
+fn list_files(folder: &Path, files: &mut Vec<PathBuf>) -> Result<()> {
     for entry in std::fs::read_dir(folder).with_context(|| folder.display().to_string())? {
         let path = entry?.path();
         match path.is_dir() {
             true => {
                 // An empty subdirectory also counts as a leftover.
                 ensure!(std::fs::read_dir(&path)?.next().is_some(), "`{}` was left behind", path.display());
-                list(&path, files)?;
+                list_files(&path, files)?;
             }
             false => files.push(path),
         }

@@ -5,7 +5,7 @@ use std::{fs, sync::Arc};
 use arrow::array::{ArrayRef, Int64Array, RecordBatch, StringArray};
 use parquet::file::reader::{FileReader as _, SerializedFileReader};
 
-use super::{PLACES, create, fails, good_batch, session, write_parquet};
+use super::{PLACES, assert_fails, create, good_batch, session, write_parquet};
 use crate::expect::text;
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
@@ -23,13 +23,13 @@ async fn unreadable_and_truncated_files_are_named() {
             damage(&mut bytes);
             fs::write(&file, bytes).unwrap();
             client.sql(&create(table, "id BIGINT, name STRING", folder.path(), "parquet")).await.unwrap();
-            fails(&mut client, place, &format!("SELECT * FROM {table}"), &["bad.parquet"]).await;
+            assert_fails(&mut client, place, &format!("SELECT * FROM {table}"), &["bad.parquet"]).await;
         }
     }
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn a_damaged_page_is_named_with_file_row_group_and_column() {
+async fn a_corrupt_page_error_names_file_row_group_and_column() {
     for place in PLACES {
         let (mut client, folder) = session(place).await;
         let (good, bad) =
@@ -46,10 +46,10 @@ async fn a_damaged_page_is_named_with_file_row_group_and_column() {
             bytes[(start + from) as usize..(start + to) as usize].fill(0xff);
             fs::write(&bad, bytes).unwrap();
             for sql in ["SELECT * FROM damaged", "SELECT name, count(*) FROM damaged GROUP BY name"] {
-                fails(&mut client, place, sql, &["bad.parquet", "row group 0, column `name`"]).await;
+                assert_fails(&mut client, place, sql, &["bad.parquet", "row group 0, column `name`"]).await;
             }
             client.sql("SET 'execution.runtime-mode' = 'STREAMING'").await.unwrap();
-            fails(
+            assert_fails(
                 &mut client,
                 place,
                 "SELECT * FROM damaged",
@@ -68,9 +68,9 @@ async fn files_of_different_schemas() {
     for place in PLACES {
         let (mut client, folder) = session(place).await;
         write_parquet(&folder.path().join("mixed/1.parquet"), &good_batch());
-        write_parquet(&folder.path().join("mixed/2.parquet"), &other_type());
+        write_parquet(&folder.path().join("mixed/2.parquet"), &batch_with_string_id());
         client.sql(&create("mixed", "id BIGINT, name STRING", folder.path(), "parquet")).await.unwrap();
-        fails(&mut client, place, "SELECT sum(id) FROM mixed", &["`id`", "mixed/2.parquet"]).await;
+        assert_fails(&mut client, place, "SELECT sum(id) FROM mixed", &["`id`", "mixed/2.parquet"]).await;
         // A column missing from a file reads as NULL, as in Flink. Extra columns in a file are ignored.
         let lacking = good_batch().project(&[0]).unwrap();
         write_parquet(&folder.path().join("mixed/2.parquet"), &lacking);
@@ -85,7 +85,7 @@ async fn files_of_different_schemas() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn a_file_whose_footer_was_not_looked_at_is_named_when_it_is_read() {
+async fn a_schema_mismatch_missed_in_planning_is_reported_on_read() {
     for place in PLACES {
         let (mut client, folder) = session(place).await;
         let folder_of_table = folder.path().join("many");
@@ -97,14 +97,14 @@ async fn a_file_whose_footer_was_not_looked_at_is_named_when_it_is_read() {
             )
             .unwrap();
         }
-        write_parquet(&folder_of_table.join("0501.parquet"), &other_type());
+        write_parquet(&folder_of_table.join("0501.parquet"), &batch_with_string_id());
         client.sql(&create("many", "id BIGINT, name STRING", folder.path(), "parquet")).await.unwrap();
-        fails(&mut client, place, "SELECT sum(id) FROM many", &["`id`", "many/0501.parquet"]).await;
+        assert_fails(&mut client, place, "SELECT sum(id) FROM many", &["`id`", "many/0501.parquet"]).await;
     }
 }
 
 /// Returns a batch whose `id` column is a string instead of a number.
-fn other_type() -> RecordBatch {
+fn batch_with_string_id() -> RecordBatch {
     let ids: ArrayRef = Arc::new(StringArray::from(vec!["x"]));
     RecordBatch::try_from_iter([("id", ids)]).unwrap()
 }
