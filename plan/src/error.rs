@@ -1,6 +1,7 @@
 //! Converts tokenizer, parser and DataFusion errors to `SqlError`, with a code, a position and, for unknown
 //! names, a suggestion.
 
+mod plan_error;
 mod syntax;
 
 use datafusion::{
@@ -14,30 +15,39 @@ use thalweg_graph::{
 };
 
 use self::syntax::lower_first;
-pub(crate) use self::syntax::split_place;
 pub use self::syntax::{from_parser, from_tokenizer};
+pub(crate) use self::{plan_error::PlanError, syntax::split_place};
 use crate::words::NOT_YET;
 
 /// Converts a DataFusion error, taking the position from its diagnostic span if it has one.
 pub fn from_datafusion(error: DataFusionError) -> SqlError {
-    let place = error.diagnostic().and_then(|diagnostic| diagnostic.span);
-    let place = place.map(|span| Position { line: span.start.line, column: span.start.column });
-    let error = from_root(error.find_root()).unwrap_or_else(|| general(&error));
-    match place.filter(|place| place.line > 0) {
-        Some(place) => error.at(place),
-        None => error,
+    PlanError::from(error).sql
+}
+
+impl From<DataFusionError> for PlanError {
+    fn from(error: DataFusionError) -> Self {
+        let span = error.diagnostic().and_then(|diagnostic| diagnostic.span);
+        let position = span.map(|span| Position { line: span.start.line, column: span.start.column });
+        let error = from_root(error.find_root()).unwrap_or_else(|| general(&error).into());
+        match position.filter(|position| position.line > 0) {
+            Some(position) => error.at(position),
+            None => error,
+        }
     }
 }
 
 /// Converts the error variants that need special handling.
-fn from_root(root: &DataFusionError) -> Option<SqlError> {
+fn from_root(root: &DataFusionError) -> Option<PlanError> {
     match root {
-        DataFusionError::External(source) => source.downcast_ref::<SqlError>().cloned(),
+        DataFusionError::External(source) => match source.downcast_ref::<PlanError>() {
+            Some(error) => Some(error.clone()),
+            None => source.downcast_ref::<SqlError>().cloned().map(PlanError::from),
+        },
         DataFusionError::SQL(source, _) => {
-            Some(from_parser(source.as_ref().clone(), Position { line: 1, column: 1 }))
+            Some(from_parser(source.as_ref().clone(), Position { line: 1, column: 1 }).into())
         }
         DataFusionError::SchemaError(schema, _) => Some(from_schema(schema)),
-        DataFusionError::NotImplemented(text) => Some(not_implemented(text)),
+        DataFusionError::NotImplemented(text) => Some(not_implemented(text).into()),
         DataFusionError::Plan(text) => from_plan(strip(text)),
         _ => None,
     }
@@ -60,34 +70,35 @@ fn strip(text: &str) -> &str {
     text.trim().trim_end_matches('.')
 }
 
-fn from_schema(error: &SchemaError) -> SqlError {
+fn from_schema(error: &SchemaError) -> PlanError {
     match error {
         SchemaError::FieldNotFound { field, valid_fields } => unknown_column(field, valid_fields),
         SchemaError::AmbiguousReference { field } => {
             let message =
                 format!("column `{}` is in more than one table: say which, `t.{}`", field.name, field.name);
-            SqlError::new(SqlErrorCode::Invalid, message)
+            PlanError::new(SqlErrorCode::Invalid, message).about(&field.name)
         }
         SchemaError::DuplicateQualifiedField { name, .. }
         | SchemaError::DuplicateUnqualifiedField { name } => {
             let message = format!("two columns have the name `{name}`: give one an alias");
-            SqlError::new(SqlErrorCode::Invalid, message)
+            PlanError::new(SqlErrorCode::Invalid, message).about(name)
         }
     }
 }
 
-fn unknown_column(field: &Column, valid: &[Column]) -> SqlError {
+fn unknown_column(field: &Column, valid: &[Column]) -> PlanError {
     if let Some(relation) = &field.relation {
         let relations: Vec<&str> =
             valid.iter().filter_map(|column| column.relation.as_ref()).map(|r| r.table()).collect();
         if !relations.contains(&relation.table()) {
             let meant = did_you_mean(nearest(relation.table(), relations.iter().copied()));
             let message = format!("`{relation}` is no table or alias of this query{meant}");
-            return SqlError::new(SqlErrorCode::UnknownTable, message);
+            return PlanError::new(SqlErrorCode::UnknownTable, message).about(relation.to_string());
         }
     }
     let meant = did_you_mean(nearest(&field.name, valid.iter().map(|column| column.name.as_str())));
-    SqlError::new(SqlErrorCode::UnknownColumn, format!("column `{}` does not exist{meant}", field.name))
+    PlanError::new(SqlErrorCode::UnknownColumn, format!("column `{}` does not exist{meant}", field.name))
+        .about(&field.name)
 }
 
 fn did_you_mean(name: Option<&str>) -> String {
@@ -106,13 +117,13 @@ fn not_implemented(text: &str) -> SqlError {
 }
 
 /// Classifies a `Plan` error by its text, because DataFusion has no finer variants.
-fn from_plan(text: &str) -> Option<SqlError> {
+fn from_plan(text: &str) -> Option<PlanError> {
     let unknown = text.strip_prefix("Invalid function '").and_then(|rest| rest.split('\'').next());
     if let Some(name) = unknown.or_else(|| text.strip_prefix("There is no window function named ")) {
-        return Some(SqlError::new(
-            SqlErrorCode::UnknownFunction,
-            format!("function `{name}` does not exist"),
-        ));
+        return Some(
+            PlanError::new(SqlErrorCode::UnknownFunction, format!("function `{name}` does not exist"))
+                .about(name),
+        );
     }
     let mismatch =
         ["Cannot coerce", "coercion", "Cannot infer common argument type", "data type", "Incompatible"];
@@ -121,7 +132,7 @@ fn from_plan(text: &str) -> Option<SqlError> {
     } else {
         SqlErrorCode::Invalid
     };
-    Some(SqlError::new(code, lower_first(text)))
+    Some(SqlError::new(code, lower_first(text)).into())
 }
 
 #[cfg(test)]
@@ -132,8 +143,8 @@ mod tests {
     fn an_unknown_column_names_the_nearest() {
         let valid = vec![Column::new(Some("t"), "price"), Column::new(Some("t"), "name")];
         let error = unknown_column(&Column::new_unqualified("prise"), &valid);
-        assert_eq!(error.message, "column `prise` does not exist: did you mean `price`?");
+        assert_eq!(error.sql.message, "column `prise` does not exist: did you mean `price`?");
         let error = unknown_column(&Column::new(Some("u"), "price"), &valid);
-        assert_eq!(error.code, SqlErrorCode::UnknownTable);
+        assert_eq!(error.sql.code, SqlErrorCode::UnknownTable);
     }
 }

@@ -13,32 +13,33 @@ use thalweg_graph::{SqlError, sql_error::SqlErrorCode, table::Column};
 use super::{
     Binder,
     context::{Context, parser_options},
-    name_function, type_name,
+    suggest_function, type_name,
 };
 use crate::{
     catalog::{ColumnKind, Table},
-    error, functions, sql,
+    error::PlanError,
+    functions, sql,
     sql_type::{self, SqlType},
 };
 
 impl Binder<'_> {
     /// Plans the expression of a computed column or watermark. `column` is only used in error messages.
-    pub(super) fn expression(&self, column: &str, text: &str, schema: &DFSchema) -> Result<Expr, SqlError> {
-        let planned = sql::parse_expression(text).and_then(|mut ast| {
+    pub(super) fn expression(&self, column: &str, text: &str, schema: &DFSchema) -> Result<Expr, PlanError> {
+        let planned = sql::parse_expression(text).map_err(PlanError::from).and_then(|mut ast| {
             functions::syntax::rewrite_expr(&mut ast);
             let context = Context::new(self.state, Default::default());
             let planner = SqlToRel::new_with_options(&context, parser_options());
-            planner.sql_to_expr(ast, schema, &mut PlannerContext::new()).map_err(error::from_datafusion)
+            planner.sql_to_expr(ast, schema, &mut PlannerContext::new()).map_err(PlanError::from)
         });
-        planned.map_err(name_function).map_err(|error| SqlError {
-            message: format!("{} (in the expression of `{column}`)", error.message),
-            position: None,
-            ..error
+        planned.map_err(suggest_function).map_err(|error| {
+            // Discard the position: it refers to the expression's text, not to the script.
+            let message = format!("{} (in the expression of `{column}`)", error.sql.message);
+            PlanError::new(error.sql.code, message).about(error.subject.as_deref().unwrap_or(column))
         })
     }
 
     /// Returns all columns of the table as a query sees them, with derived types for computed columns.
-    pub fn columns(&self, table: &Table) -> Result<Vec<Column>, SqlError> {
+    pub(super) fn derive_columns(&self, table: &Table) -> Result<Vec<Column>, PlanError> {
         let schema = base_schema(table)?;
         table
             .columns
@@ -61,8 +62,8 @@ impl Binder<'_> {
 
     /// Validates a table declaration: computed columns, primary key, partitioning, distribution and
     /// watermark.
-    pub fn check_table(&self, table: &Table) -> Result<(), SqlError> {
-        let columns = self.columns(table)?;
+    pub(crate) fn validate_table(&self, table: &Table) -> Result<(), PlanError> {
+        let columns = self.derive_columns(table)?;
         for key in table.primary_key.iter().flat_map(|key| &key.columns) {
             check_physical(table, key, "the primary key")?;
         }
@@ -74,41 +75,41 @@ impl Binder<'_> {
         }
         if !table.partition_keys.is_empty() && table.partition_keys.len() == table.physical_columns().len() {
             let message = "a table needs a column that it is not partitioned by";
-            return Err(SqlError::new(SqlErrorCode::Invalid, message));
+            return Err(PlanError::new(SqlErrorCode::Invalid, message));
         }
         self.check_watermark(table, &columns)
     }
 
-    fn check_watermark(&self, table: &Table, columns: &[Column]) -> Result<(), SqlError> {
+    fn check_watermark(&self, table: &Table, columns: &[Column]) -> Result<(), PlanError> {
         let Some(watermark) = &table.watermark else { return Ok(()) };
         let Some(column) = columns.iter().find(|column| column.name == watermark.column) else {
-            return Err(table.unknown_column(&watermark.column));
+            return Err(PlanError::from(table.unknown_column(&watermark.column)).about(&watermark.column));
         };
         let schema = Arc::new(sql_type::schema(columns)?);
-        let schema = DFSchema::try_from(schema).map_err(error::from_datafusion)?;
+        let schema = DFSchema::try_from(schema)?;
         let is_time =
             |data_type: &DataType| matches!(data_type, DataType::Timestamp(TimeUnit::Millisecond, _));
-        let found = schema.field_with_unqualified_name(&column.name).map_err(error::from_datafusion)?;
+        let found = schema.field_with_unqualified_name(&column.name)?;
         if !is_time(found.data_type()) {
             let message = format!(
                 "the watermark's column `{}` is {}: it must be TIMESTAMP(3) or TIMESTAMP_LTZ(3)",
                 column.name, column.data_type
             );
-            return Err(SqlError::new(SqlErrorCode::TypeMismatch, message));
+            return Err(PlanError::new(SqlErrorCode::TypeMismatch, message).about(&column.name));
         }
         let expr = self.expression(&column.name, &watermark.expression, &schema)?;
-        let result = expr.get_type(&schema).map_err(error::from_datafusion)?;
+        let result = expr.get_type(&schema)?;
         if !matches!(result, DataType::Timestamp(..)) {
             let message =
                 format!("the watermark of `{}` must be a TIMESTAMP, not {}", column.name, type_name(&result));
-            return Err(SqlError::new(SqlErrorCode::TypeMismatch, message));
+            return Err(PlanError::new(SqlErrorCode::TypeMismatch, message).about(&column.name));
         }
         Ok(())
     }
 }
 
 /// Returns the columns that a computed column may refer to: the physical and metadata columns.
-fn base_schema(table: &Table) -> Result<DFSchema, SqlError> {
+fn base_schema(table: &Table) -> Result<DFSchema, PlanError> {
     let field = |column: &crate::catalog::TableColumn| match &column.kind {
         ColumnKind::Physical { sql_type, nullable } | ColumnKind::Metadata { sql_type, nullable, .. } => {
             Some(Field::new(&column.name, sql_type.to_arrow(), *nullable))
@@ -116,25 +117,25 @@ fn base_schema(table: &Table) -> Result<DFSchema, SqlError> {
         ColumnKind::Computed { .. } => None,
     };
     let fields: Vec<Field> = table.columns.iter().filter_map(field).collect();
-    DFSchema::try_from(Arc::new(Schema::new(fields))).map_err(error::from_datafusion)
+    DFSchema::try_from(Arc::new(Schema::new(fields))).map_err(PlanError::from)
 }
 
-fn type_of(expr: &Expr, schema: &DFSchema) -> Result<(SqlType, bool), SqlError> {
-    let data_type = expr.get_type(schema).map_err(error::from_datafusion)?;
-    let nullable = expr.nullable(schema).map_err(error::from_datafusion)?;
+fn type_of(expr: &Expr, schema: &DFSchema) -> Result<(SqlType, bool), PlanError> {
+    let data_type = expr.get_type(schema)?;
+    let nullable = expr.nullable(schema)?;
     let unsupported =
         |error: sql_type::UnsupportedType| SqlError::new(SqlErrorCode::Unsupported, error.to_string());
     Ok((SqlType::from_arrow(&data_type).map_err(unsupported)?, nullable))
 }
 
-fn check_physical(table: &Table, name: &str, user: &str) -> Result<(), SqlError> {
+fn check_physical(table: &Table, name: &str, user: &str) -> Result<(), PlanError> {
     match table.column(name).map(|column| &column.kind) {
-        None => Err(table.unknown_column(name)),
+        None => Err(PlanError::from(table.unknown_column(name)).about(name)),
         Some(ColumnKind::Physical { .. }) => Ok(()),
         Some(_) => {
             let message =
                 format!("column `{name}` cannot be in {user}: its values are not in the table's data");
-            Err(SqlError::new(SqlErrorCode::Invalid, message))
+            Err(PlanError::new(SqlErrorCode::Invalid, message).about(name))
         }
     }
 }

@@ -7,7 +7,6 @@ use arrow::datatypes::{DataType, SchemaRef};
 use datafusion::{
     common::{Result, TableReference, config::ConfigOptions},
     datasource::{cte_worktable::CteWorkTable, provider_as_source},
-    error::DataFusionError,
     execution::SessionState,
     logical_expr::{
         AggregateUDF, HigherOrderUDF, ScalarUDF, TableSource, WindowUDF,
@@ -15,14 +14,14 @@ use datafusion::{
     },
     sql::planner::{NullOrdering, ParserOptions},
 };
-use thalweg_graph::SqlError;
+use thalweg_graph::sql_error::SqlErrorCode;
 
 use super::{types::FlinkTypes, window_functions::WindowFunctions};
-use crate::functions::is_callable;
+use crate::{error::PlanError, functions::is_callable};
 
 /// The result of resolving a table name. An error is reported only if the planner requests the name, which it
 /// does not do for names defined by a `WITH` clause.
-pub type Found = std::result::Result<Arc<dyn TableSource>, SqlError>;
+pub type Found = std::result::Result<Arc<dyn TableSource>, PlanError>;
 
 /// The tables and functions that are visible while one query is planned.
 pub struct Context<'a> {
@@ -57,8 +56,11 @@ impl ContextProvider for Context<'_> {
     fn get_table_source(&self, name: TableReference) -> Result<Arc<dyn TableSource>> {
         match self.tables.get(&name) {
             Some(Ok(source)) => Ok(Arc::clone(source)),
-            Some(Err(refused)) => Err(DataFusionError::External(Box::new(refused.clone()))),
-            None => Err(DataFusionError::Plan(format!("table or view `{name}` does not exist"))),
+            Some(Err(refused)) => Err(refused.clone().into_datafusion()),
+            None => {
+                let message = format!("table or view `{name}` does not exist");
+                Err(PlanError::new(SqlErrorCode::Invalid, message).about(name.to_string()).into_datafusion())
+            }
         }
     }
 

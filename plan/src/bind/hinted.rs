@@ -17,10 +17,10 @@ use sqlparser::{
     },
     tokenizer::Location,
 };
-use thalweg_graph::{RuntimeMode, SqlError, sql_error::SqlErrorCode};
+use thalweg_graph::{RuntimeMode, sql_error::SqlErrorCode};
 
 use crate::{
-    error,
+    error::PlanError,
     hinted::{HintedNode, JoinStrategy, JoinWish, Wish},
     sql::{self, Command, Source, command::Query, hint::Hints},
 };
@@ -33,7 +33,7 @@ const STATE_TTL: &str = "STATE_TTL";
 ///
 /// Hints that do not apply are validated but not returned: a batch job has no state TTL, and a streaming job
 /// has only one join strategy.
-pub fn set_apart(query: &mut ast::Query, hints: &Hints, mode: RuntimeMode) -> Result<Vec<Wish>, SqlError> {
+pub fn set_apart(query: &mut ast::Query, hints: &Hints, mode: RuntimeMode) -> Result<Vec<Wish>, PlanError> {
     let mut apart = Apart { hints, mode, wishes: Vec::new(), selects: BTreeSet::new() };
     if let ControlFlow::Break(refused) = query.visit(&mut apart) {
         return Err(refused);
@@ -44,13 +44,13 @@ pub fn set_apart(query: &mut ast::Query, hints: &Hints, mode: RuntimeMode) -> Re
         None => Ok(apart.wishes),
         Some((_, name, position)) => {
             let message = format!("the hint `{name}` must follow `SELECT`: `SELECT /*+ {name}(..) */ ..`");
-            Err(SqlError::new(SqlErrorCode::Invalid, message).at(position))
+            Err(PlanError::new(SqlErrorCode::Invalid, message).at(position))
         }
     }
 }
 
 /// Inserts a `HintedNode` above each table that `set_apart` wrapped.
-pub fn with_wishes(plan: LogicalPlan, wishes: &[Wish]) -> Result<LogicalPlan, SqlError> {
+pub fn with_wishes(plan: LogicalPlan, wishes: &[Wish]) -> Result<LogicalPlan, PlanError> {
     if wishes.is_empty() {
         return Ok(plan);
     }
@@ -68,7 +68,7 @@ pub fn with_wishes(plan: LogicalPlan, wishes: &[Wish]) -> Result<LogicalPlan, Sq
             None => Transformed::no(node),
         })
     });
-    wished.data().map_err(error::from_datafusion)
+    wished.data().map_err(PlanError::from)
 }
 
 struct Apart<'a> {
@@ -80,9 +80,9 @@ struct Apart<'a> {
 }
 
 impl VisitorMut for Apart<'_> {
-    type Break = SqlError;
+    type Break = PlanError;
 
-    fn pre_visit_select(&mut self, select: &mut Select) -> ControlFlow<SqlError> {
+    fn pre_visit_select(&mut self, select: &mut Select) -> ControlFlow<PlanError> {
         let place = select.select_token.0.span.start;
         self.selects.insert(place);
         match self.of_select(select, place) {
@@ -93,7 +93,7 @@ impl VisitorMut for Apart<'_> {
 }
 
 impl Apart<'_> {
-    fn of_select(&mut self, select: &mut Select, place: Location) -> Result<(), SqlError> {
+    fn of_select(&mut self, select: &mut Select, place: Location) -> Result<(), PlanError> {
         let hints = self.hints;
         let mut kept = BTreeSet::new();
         for hint in hints.state_ttls.iter().filter(|hint| hint.select == place) {
@@ -124,12 +124,12 @@ impl Apart<'_> {
         hint: &str,
         table: &str,
         wish: Option<Wish>,
-    ) -> Result<(), SqlError> {
+    ) -> Result<(), PlanError> {
         let Some(relation) = select.from.iter_mut().find_map(|from| named(from, table)) else {
             let message = format!(
                 "the hint `{hint}` names `{table}`, which is no table or alias in the `FROM` of its `SELECT`"
             );
-            return Err(SqlError::new(SqlErrorCode::Invalid, message));
+            return Err(PlanError::new(SqlErrorCode::Invalid, message));
         };
         if let Some(wish) = wish.filter(|_| can_be_apart(relation)) {
             in_subquery(relation, &format!("{NAME}{}", self.wishes.len()))?;
@@ -193,9 +193,9 @@ fn can_be_apart(relation: &TableFactor) -> bool {
 }
 
 /// Rewrites `t AS a` to `(SELECT * FROM t AS unique_alias) AS a`.
-fn in_subquery(relation: &mut TableFactor, own: &str) -> Result<(), SqlError> {
+fn in_subquery(relation: &mut TableFactor, own: &str) -> Result<(), PlanError> {
     let Command::Query(Query { ast: mut subquery, .. }) = sql::parse(Source::new("SELECT * FROM t"))? else {
-        return Err(SqlError::new(SqlErrorCode::Internal, "a query is none"));
+        return Err(PlanError::new(SqlErrorCode::Internal, "a query is none"));
     };
     let (name, alias) = match relation {
         TableFactor::Table { name, alias, .. } => {

@@ -18,7 +18,7 @@ use thalweg_graph::{
 use super::{Binder, type_name};
 use crate::{
     catalog::{ColumnKind, Name, Table},
-    error,
+    error::{self, PlanError},
     sql::command::{Insert, PartitionValue},
     sql_type::SqlType,
 };
@@ -56,15 +56,15 @@ enum Given {
 
 impl Binder<'_> {
     /// Binds an `INSERT` statement and validates its sink.
-    pub async fn insert(&self, insert: &Insert) -> Result<InsertInto, SqlError> {
+    pub(crate) async fn bind_insert(&self, insert: &Insert) -> Result<InsertInto, PlanError> {
         let (path, table) = self.catalogs.get_table(&insert.target)?;
-        let plan = self.query(&insert.query).await?;
+        let plan = self.bind_query(&insert.query).await?;
         let partition = static_partition(&path, &table, &insert.partition)?;
         let given = match &insert.columns {
             Some(columns) => by_name(&path, &table, columns, &partition)?,
             None => by_position(&path, &table, &partition)?,
         };
-        let at = |error: SqlError| error.at(insert.target.position);
+        let at = |error: PlanError| error.at(insert.target.position);
         let plan = aligned(&path, &table, plan, &given).map_err(at)?;
         let descriptor = table.descriptor(&path, &insert.hint);
         self.sink(
@@ -75,27 +75,27 @@ impl Binder<'_> {
     }
 
     /// Binds an insert of an existing plan into a table, matching columns by position.
-    pub fn fill(
+    pub(crate) fn bind_fill(
         &self,
         path: &TablePath,
         table: &Table,
         plan: LogicalPlan,
         overwrite: bool,
-    ) -> Result<InsertInto, SqlError> {
+    ) -> Result<InsertInto, PlanError> {
         let given = by_position(path, table, &BTreeMap::new())?;
         let plan = aligned(path, table, plan, &given)?;
         let descriptor = table.descriptor(path, &BTreeMap::new());
         self.sink(plan, SinkDescriptor { table: descriptor, overwrite, static_partition: BTreeMap::new() })
     }
 
-    fn sink(&self, plan: LogicalPlan, sink: SinkDescriptor) -> Result<InsertInto, SqlError> {
+    fn sink(&self, plan: LogicalPlan, sink: SinkDescriptor) -> Result<InsertInto, PlanError> {
         self.connectors.validate_sink(&sink, plan.schema().as_arrow())?;
         Ok(InsertInto { plan, sink })
     }
 }
 
 /// Returns the name, type and nullability of each writable column.
-fn writable(path: &TablePath, table: &Table) -> Result<Vec<(String, SqlType, bool)>, SqlError> {
+fn writable(path: &TablePath, table: &Table) -> Result<Vec<(String, SqlType, bool)>, PlanError> {
     let mut columns = Vec::new();
     for column in &table.columns {
         match &column.kind {
@@ -109,7 +109,7 @@ fn writable(path: &TablePath, table: &Table) -> Result<Vec<(String, SqlType, boo
                     "the metadata column `{}` of `{path}` can only be read: declare it VIRTUAL",
                     column.name
                 );
-                return Err(SqlError::new(SqlErrorCode::Unsupported, message));
+                return Err(PlanError::new(SqlErrorCode::Unsupported, message).about(&column.name));
             }
         }
     }
@@ -120,7 +120,7 @@ fn by_position(
     path: &TablePath,
     table: &Table,
     partition: &BTreeMap<String, Option<String>>,
-) -> Result<Vec<Given>, SqlError> {
+) -> Result<Vec<Given>, PlanError> {
     let mut next = 0;
     let given = writable(path, table)?.into_iter().map(|(name, ..)| match partition.get(&name) {
         Some(value) => Given::Static(value.clone()),
@@ -137,15 +137,17 @@ fn by_name(
     table: &Table,
     columns: &[Name],
     partition: &BTreeMap<String, Option<String>>,
-) -> Result<Vec<Given>, SqlError> {
+) -> Result<Vec<Given>, PlanError> {
     let writable = writable(path, table)?;
     for (position, column) in columns.iter().enumerate() {
         let name = column.last();
         if !writable.iter().any(|(known, ..)| known == name) {
-            return Err(not_writable(table, &writable, column));
+            return Err(not_writable(table, &writable, column).into());
         }
         if columns[..position].iter().any(|earlier| earlier.last() == name) || partition.contains_key(name) {
-            return Err(column.error(SqlErrorCode::Invalid, format!("column `{name}` is given twice")));
+            return Err(column
+                .error(SqlErrorCode::Invalid, format!("column `{name}` is given twice"))
+                .into());
         }
     }
     let given = writable.into_iter().map(|(name, ..)| {
@@ -174,7 +176,7 @@ fn static_partition(
     path: &TablePath,
     table: &Table,
     clause: &[PartitionValue],
-) -> Result<BTreeMap<String, Option<String>>, SqlError> {
+) -> Result<BTreeMap<String, Option<String>>, PlanError> {
     let mut values = BTreeMap::new();
     for PartitionValue { column, value } in clause {
         let name = column.last();
@@ -182,17 +184,17 @@ fn static_partition(
             let meant = nearest(name, table.partition_keys.iter().map(String::as_str));
             let meant = meant.map(|meant| format!(": did you mean `{meant}`?")).unwrap_or_default();
             let message = format!("`{path}` is not partitioned by `{name}`{meant}");
-            return Err(column.error(SqlErrorCode::UnknownColumn, message));
+            return Err(column.error(SqlErrorCode::UnknownColumn, message).into());
         }
         let Some(value) = value else { continue };
         let Some(text) = literal_text(value) else {
             let message = format!("the partition value of `{name}` must be a literal");
-            return Err(column.error(SqlErrorCode::Invalid, message));
+            return Err(column.error(SqlErrorCode::Invalid, message).into());
         };
         if values.insert(name.to_owned(), text).is_some() {
-            return Err(
-                column.error(SqlErrorCode::Invalid, format!("partition column `{name}` is given twice"))
-            );
+            return Err(column
+                .error(SqlErrorCode::Invalid, format!("partition column `{name}` is given twice"))
+                .into());
         }
     }
     Ok(values)
@@ -222,12 +224,12 @@ fn aligned(
     table: &Table,
     plan: LogicalPlan,
     given: &[Given],
-) -> Result<LogicalPlan, SqlError> {
+) -> Result<LogicalPlan, PlanError> {
     let width = given.iter().filter(|given| matches!(given, Given::Query(_))).count();
     let found = plan.schema().fields().len();
     if found != width {
         let message = format!("the query gives {found} columns, `{path}` takes {width}");
-        return Err(SqlError::new(SqlErrorCode::TypeMismatch, message));
+        return Err(PlanError::new(SqlErrorCode::TypeMismatch, message).about(path.to_string()));
     }
     let mut exprs = Vec::with_capacity(given.len());
     for ((name, sql_type, nullable), given) in writable(path, table)?.into_iter().zip(given) {
@@ -238,16 +240,16 @@ fn aligned(
             Given::Static(None) | Given::Missing if nullable => null(&target)?,
             Given::Static(None) | Given::Missing => {
                 let message = format!("column `{name}` of `{path}` is NOT NULL and gets no value");
-                return Err(SqlError::new(SqlErrorCode::Invalid, message));
+                return Err(PlanError::new(SqlErrorCode::Invalid, message).about(name));
             }
         };
         exprs.push(expr.alias(name));
     }
     let projected = LogicalPlanBuilder::from(plan).project(exprs).and_then(LogicalPlanBuilder::build);
-    projected.map_err(error::from_datafusion)
+    projected.map_err(PlanError::from)
 }
 
-fn from_query(plan: &LogicalPlan, position: usize, name: &str, to: &SqlType) -> Result<Expr, SqlError> {
+fn from_query(plan: &LogicalPlan, position: usize, name: &str, to: &SqlType) -> Result<Expr, PlanError> {
     let (qualifier, field) = plan.schema().qualified_field(position);
     let expr = Expr::Column((qualifier, field).into());
     let (source, target) = (field.data_type(), to.to_arrow());
@@ -259,22 +261,22 @@ fn from_query(plan: &LogicalPlan, position: usize, name: &str, to: &SqlType) -> 
             "column `{name}` is {to}, the query gives {}: say CAST(... AS {to}) if that is meant",
             type_name(source)
         );
-        return Err(SqlError::new(SqlErrorCode::TypeMismatch, message));
+        return Err(PlanError::new(SqlErrorCode::TypeMismatch, message).about(name));
     }
     Ok(cast(expr, target))
 }
 
-fn static_value(text: &str, name: &str, to: &SqlType) -> Result<Expr, SqlError> {
+fn static_value(text: &str, name: &str, to: &SqlType) -> Result<Expr, PlanError> {
     let value = ScalarValue::Utf8(Some(text.to_owned()));
     let value = value.cast_to(&to.to_arrow()).map_err(|_| {
         let message = format!("the partition value `{text}` of `{name}` is no {to}");
-        SqlError::new(SqlErrorCode::TypeMismatch, message)
+        PlanError::new(SqlErrorCode::TypeMismatch, message).about(text)
     })?;
     Ok(lit(value))
 }
 
-fn null(data_type: &DataType) -> Result<Expr, SqlError> {
-    ScalarValue::try_from(data_type).map(lit).map_err(error::from_datafusion)
+fn null(data_type: &DataType) -> Result<Expr, PlanError> {
+    ScalarValue::try_from(data_type).map(lit).map_err(PlanError::from)
 }
 
 /// Returns whether `source` may be cast implicitly to `target`. Casts that drop fractional digits or narrow

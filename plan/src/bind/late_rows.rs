@@ -6,25 +6,26 @@ use datafusion::logical_expr::{Extension, LogicalPlan};
 use thalweg_graph::{SqlError, options::LATE_ROWS_TABLE};
 
 use super::{Binder, InsertInto, output_columns};
-use crate::{error, sql, stream::LateRowsNode};
+use crate::{error::PlanError, sql, stream::LateRowsNode};
 
 impl Binder<'_> {
     /// Binds an insert of all rows that the job drops as late into the table `name`.
-    pub fn late_rows(&self, name: &str) -> Result<InsertInto, SqlError> {
+    pub(crate) fn bind_late_rows(&self, name: &str) -> Result<InsertInto, PlanError> {
         let option = LATE_ROWS_TABLE.name;
         // Discard the error's position: it refers to the option value, not to the script.
         let of_option = |error: SqlError| {
-            SqlError::new(error.code, format!("option `{option}` cannot be `{name}`: {}", error.message))
+            PlanError::new(error.code, format!("option `{option}` cannot be `{name}`: {}", error.message))
+                .about(option)
         };
         let name = sql::parse_name(name).map_err(of_option)?;
         let (path, table) = self.catalogs.get_table(&name).map_err(of_option)?;
-        let node = LateRowsNode::try_new().map_err(error::from_datafusion)?;
+        let node = LateRowsNode::try_new()?;
         let plan = LogicalPlan::Extension(Extension { node: Arc::new(node) });
         let columns: Vec<String> = output_columns(&plan)?
             .into_iter()
             .map(|column| format!("{} {}", column.name, column.data_type))
             .collect();
-        self.fill(&path, &table, plan, false).map_err(|error| {
+        self.bind_fill(&path, &table, plan, false).map_err(|PlanError { sql: error, .. }| {
             let message = format!(
                 "{}; late rows are put into columns for ({}), in this order",
                 error.message,

@@ -11,7 +11,6 @@ use datafusion::{
         alias::AliasGenerator,
         tree_node::{Transformed, TransformedResult as _, TreeNode as _, TreeNodeRecursion},
     },
-    error::DataFusionError,
     execution::SessionState,
     functions_aggregate::expr_fn::max,
     logical_expr::{
@@ -22,22 +21,22 @@ use datafusion::{
         utils::{conjunction, split_conjunction_owned},
     },
 };
-use thalweg_graph::SqlError;
+use thalweg_graph::sql_error::SqlErrorCode;
 
-use crate::{bare_expr::unaliased, error, functions::window::row_number};
+use crate::{bare_expr::unaliased, error::PlanError, functions::window::row_number, words::NOT_YET};
 
 /// Name prefix of the generated correlation key columns.
 const KEY: &str = "__compared";
 
 /// Rewrites the plan's correlated subqueries so that DataFusion can turn them into joins.
-pub fn partitioned(plan: LogicalPlan, state: &SessionState) -> std::result::Result<LogicalPlan, SqlError> {
+pub fn partitioned(plan: LogicalPlan, state: &SessionState) -> std::result::Result<LogicalPlan, PlanError> {
     let names = &state.execution_props().alias_generator;
     let made = plan.transform_up_with_subqueries(|node| {
         node.map_children(|input| in_from(input, names))?.transform_data(|node| {
             node.map_expressions(|expr| expr.transform_up(|expr| in_expression(expr, names)))
         })
     });
-    made.data().map_err(error::from_datafusion)
+    made.data().map_err(PlanError::from)
 }
 
 /// Rewrites a `LATERAL` subquery. An uncorrelated one becomes an ordinary input.
@@ -90,10 +89,10 @@ fn of_all_keys(subquery: Subquery, is_exists: bool, names: &AliasGenerator) -> R
         return Ok(Transformed::no(subquery));
     }
     let Some(Keyed { plan: keyed, keys }) = Keyed::of(plan, names)? else {
-        return Err(DataFusionError::NotImplemented(
-            "`LIMIT` or a function `OVER` rows in a subquery that compares with the rows around it by anything but `=` in its `WHERE`"
-                .to_owned(),
-        ));
+        let message = format!(
+            "`LIMIT` or a function `OVER` rows in a subquery that compares with the rows around it by anything but `=` in its `WHERE` {NOT_YET}"
+        );
+        return Err(PlanError::new(SqlErrorCode::Unsupported, message).about("LIMIT").into_datafusion());
     };
     let equal = keys.into_iter().map(|(column, around)| Expr::Column(column).eq(around));
     let plan = LogicalPlanBuilder::from(keyed)

@@ -12,7 +12,6 @@ use datafusion::{
         alias::AliasGenerator,
         tree_node::{Transformed, TransformedResult as _, TreeNode as _},
     },
-    error::DataFusionError,
     execution::SessionState,
     logical_expr::{
         BinaryExpr, Case, Expr, ExprSchemable as _, Filter, LogicalPlan, LogicalPlanBuilder, Operator,
@@ -25,9 +24,9 @@ use datafusion::{
     },
     optimizer::decorrelate::PullUpCorrelatedExpr,
 };
-use thalweg_graph::{RuntimeMode, SqlError};
+use thalweg_graph::{RuntimeMode, sql_error::SqlErrorCode};
 
-use crate::error;
+use crate::{error::PlanError, words::NOT_YET};
 
 /// Alias prefix for the right side of a mark join.
 const MARKED_BY: &str = "__marked_by";
@@ -37,7 +36,7 @@ const MARK: &str = "mark";
 const MEMBER: &str = "__member";
 
 /// Replaces `IN` and `EXISTS` with mark joins, except where DataFusion can use a semi or anti join.
-pub fn marked(plan: LogicalPlan, state: &SessionState, mode: RuntimeMode) -> Result<LogicalPlan, SqlError> {
+pub fn marked(plan: LogicalPlan, state: &SessionState, mode: RuntimeMode) -> Result<LogicalPlan, PlanError> {
     let names = &state.execution_props().alias_generator;
     let mut is_changed = false;
     let marked = plan.transform_up_with_subqueries(|node| {
@@ -47,7 +46,7 @@ pub fn marked(plan: LogicalPlan, state: &SessionState, mode: RuntimeMode) -> Res
         is_changed |= marked.transformed;
         Ok(marked)
     });
-    marked.data().map_err(error::from_datafusion)
+    marked.data().map_err(PlanError::from)
 }
 
 fn with_marks(
@@ -206,9 +205,10 @@ impl Marks<'_> {
         let mut pull_up = PullUpCorrelatedExpr::new().with_exists_sub_query(value.is_none());
         let partners = partners.rewrite(&mut pull_up)?.data;
         if !pull_up.can_pull_up {
-            return Err(DataFusionError::NotImplemented(
-                "`IN` or `EXISTS` with a subquery that compares with the rows around it elsewhere than in its `WHERE`".to_owned(),
-            ));
+            let message = format!(
+                "`IN` or `EXISTS` with a subquery that compares with the rows around it elsewhere than in its `WHERE` {NOT_YET}"
+            );
+            return Err(PlanError::new(SqlErrorCode::Unsupported, message).about("IN").into_datafusion());
         }
         let correlated: BTreeSet<Column> =
             pull_up.correlated_subquery_cols_map.values().flatten().cloned().collect();

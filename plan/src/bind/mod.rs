@@ -8,6 +8,7 @@ mod boundedness;
 mod columns;
 mod context;
 mod depth;
+mod diagnose;
 mod group_windows;
 mod hinted;
 mod insert;
@@ -15,6 +16,7 @@ mod lateral;
 mod late_rows;
 mod marks;
 mod names;
+mod public;
 mod relations;
 mod subqueries;
 mod tables;
@@ -29,22 +31,21 @@ use datafusion::{
     logical_expr::{Expr, LogicalPlan, LogicalPlanBuilder, cast},
     sql::planner::SqlToRel,
 };
-use sqlparser::{ast, tokenizer::Token};
-use thalweg_graph::{
-    RuntimeMode, SqlError,
-    sql_error::{Position, SqlErrorCode},
-    table::{Column, nearest},
-};
+use sqlparser::ast;
+use thalweg_graph::{RuntimeMode, SqlError, table::Column};
 
 use crate::{
     catalog::Catalogs,
     connect::Connectors,
-    error, functions,
-    sql::{Source, command::Query, tokenise},
+    error::PlanError,
+    functions,
+    sql::command::Query,
     sql_type::{self, SqlType},
 };
 
+pub(crate) use diagnose::{suggest_function, with_position};
 pub use insert::InsertInto;
+pub use public::{locate, name_function};
 
 /// Turns parsed queries and inserts into logical plans.
 #[derive(Debug, Clone, Copy)]
@@ -70,7 +71,7 @@ impl<'a> Binder<'a> {
     }
 
     /// Binds a query. The output columns have Flink's names and types.
-    pub async fn query(&self, query: &Query) -> Result<LogicalPlan, SqlError> {
+    pub(crate) async fn bind_query(&self, query: &Query) -> Result<LogicalPlan, PlanError> {
         depth::check(&query.ast)?;
         let mut ast = query.ast.clone();
         names::separate_duplicates(&mut ast);
@@ -86,10 +87,8 @@ impl<'a> Binder<'a> {
         let context = context::Context::new(self.state, tables);
         let planner = SqlToRel::new_with_options(&context, context::parser_options());
         let statement = ast::Statement::Query(ast);
-        let plan = planner
-            .sql_statement_to_plan(statement)
-            .map_err(error::from_datafusion)
-            .map_err(name_function)?;
+        let plan =
+            planner.sql_statement_to_plan(statement).map_err(PlanError::from).map_err(suggest_function)?;
         let plan = self.with_final_types(versions::found(hinted::with_wishes(plan, &wishes)?)?)?;
         if self.mode == RuntimeMode::Streaming {
             for hint in &query.hints.joins {
@@ -102,9 +101,9 @@ impl<'a> Binder<'a> {
     }
 
     /// Runs the analyzer. Some types, such as that of a `CASE`, are only known after type coercion.
-    fn with_final_types(&self, plan: LogicalPlan) -> Result<LogicalPlan, SqlError> {
+    fn with_final_types(&self, plan: LogicalPlan) -> Result<LogicalPlan, PlanError> {
         let analyzed = self.state.analyzer().execute_and_check(plan, self.state.config_options(), |_, _| {});
-        analyzed.map_err(error::from_datafusion)
+        analyzed.map_err(PlanError::from)
     }
 }
 
@@ -115,7 +114,7 @@ pub fn output_columns(plan: &LogicalPlan) -> Result<Vec<Column>, SqlError> {
 
 /// Casts unsigned output columns to signed types. Row numbers, for example, are unsigned in DataFusion and
 /// `BIGINT` in Flink.
-fn in_sql_types(plan: LogicalPlan) -> Result<LogicalPlan, SqlError> {
+fn in_sql_types(plan: LogicalPlan) -> Result<LogicalPlan, PlanError> {
     use arrow::datatypes::DataType::{self, UInt8, UInt16, UInt32, UInt64};
     let signed = |data_type: &DataType| match data_type {
         UInt8 => Some(DataType::Int16),
@@ -138,46 +137,7 @@ fn in_sql_types(plan: LogicalPlan) -> Result<LogicalPlan, SqlError> {
         })
         .collect();
     let projected = LogicalPlanBuilder::from(plan).project(exprs).and_then(LogicalPlanBuilder::build);
-    projected.map_err(error::from_datafusion)
-}
-
-/// Adds a "did you mean" suggestion to an unknown-function error.
-pub fn name_function(error: SqlError) -> SqlError {
-    if error.code != SqlErrorCode::UnknownFunction {
-        return error;
-    }
-    let Some(name) = quoted(&error.message) else { return error };
-    let known: Vec<String> = functions::names().into_iter().map(|function| function.name).collect();
-    match nearest(name, known.iter().map(String::as_str)) {
-        Some(meant) => SqlError { message: format!("{}: did you mean `{meant}`?", error.message), ..error },
-        None => error,
-    }
-}
-
-/// Returns the first backtick-quoted name in a message.
-fn quoted(message: &str) -> Option<&str> {
-    message.split('`').nth(1)
-}
-
-/// Gives an error without a position that of the name in its message, or else the start of the statement.
-pub fn locate(error: SqlError, source: Source<'_>) -> SqlError {
-    if error.position.is_some() {
-        return error;
-    }
-    let place = quoted(&error.message).and_then(|name| place_of(name, source));
-    error.at(place.unwrap_or(source.start))
-}
-
-fn place_of(name: &str, source: Source<'_>) -> Option<Position> {
-    let last = name.rsplit('.').next()?;
-    let is_named = |token: &Token| match token {
-        Token::Word(word) => word.value.eq_ignore_ascii_case(last),
-        Token::SingleQuotedString(text) => text == name,
-        _ => false,
-    };
-    let tokens = tokenise(source).ok()?.list;
-    let token = tokens.iter().find(|token| is_named(&token.token))?;
-    Some(Position { line: token.span.start.line, column: token.span.start.column })
+    projected.map_err(PlanError::from)
 }
 
 /// Refers to a column without parsing its name, which may contain dots or upper case.

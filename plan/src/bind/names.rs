@@ -6,9 +6,8 @@ use datafusion::logical_expr::{Expr as LogicalExpr, LogicalPlan, LogicalPlanBuil
 use sqlparser::ast::{
     Expr, Ident, Query, Select, SelectItem, SetExpr, VisitMut, VisitorMut, visit_expressions,
 };
-use thalweg_graph::SqlError;
 
-use crate::error;
+use crate::error::PlanError;
 
 /// Adds aliases to duplicate items in each select list: `SELECT a, a` produces `a` and `a0`.
 pub fn separate_duplicates(query: &mut Query) {
@@ -99,7 +98,7 @@ pub fn output_names(query: &Query) -> Vec<String> {
 }
 
 /// Renames the output columns. Does nothing unless `names` has one distinct name for each column.
-pub fn named(plan: LogicalPlan, names: &[String]) -> Result<LogicalPlan, SqlError> {
+pub fn named(plan: LogicalPlan, names: &[String]) -> Result<LogicalPlan, PlanError> {
     let fields = plan.schema().fields();
     let fits = names.len() == fields.len() && names.iter().collect::<HashSet<_>>().len() == names.len();
     if !fits || fields.iter().zip(names).all(|(field, name)| field.name() == name) {
@@ -115,5 +114,5 @@ pub fn named(plan: LogicalPlan, names: &[String]) -> Result<LogicalPlan, SqlErro
         })
         .collect();
     let projected = LogicalPlanBuilder::from(plan).project(exprs).and_then(LogicalPlanBuilder::build);
-    projected.map_err(error::from_datafusion)
+    projected.map_err(PlanError::from)
 }

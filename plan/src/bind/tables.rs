@@ -18,7 +18,7 @@ use datafusion::{
     logical_expr::{Expr, Extension, LogicalPlan, LogicalPlanBuilder},
 };
 use thalweg_graph::{
-    RuntimeMode, SqlError,
+    RuntimeMode,
     sql_error::SqlErrorCode,
     table::{Column, TableDescriptor, TablePath},
 };
@@ -27,7 +27,7 @@ use super::{Binder, column, context::Found, relations::Hinted};
 use crate::{
     catalog::{Catalogs, ColumnKind, Entry, Name, Table, TableColumn, View, Watermark},
     changes::Changes,
-    error,
+    error::PlanError,
     sql::{self, Command, Source},
     sql_type,
     stream::{ChangelogNormalizeNode, WatermarkNode, WatermarkOptions},
@@ -46,7 +46,7 @@ impl Binder<'_> {
         &self,
         references: Vec<Name>,
         hinted: Vec<Hinted>,
-    ) -> Result<HashMap<TableReference, Found>, SqlError> {
+    ) -> Result<HashMap<TableReference, Found>, PlanError> {
         let mut tables = HashMap::new();
         for Hinted { stand_in, name, options, as_of } in hinted {
             let mut found = self.provider(&name, &options).await?;
@@ -68,7 +68,7 @@ impl Binder<'_> {
         &self,
         name: &Name,
         hint: &BTreeMap<String, String>,
-    ) -> Result<Arc<dyn TableProvider>, SqlError> {
+    ) -> Result<Arc<dyn TableProvider>, PlanError> {
         let (path, entry) = self.catalogs.get(name)?;
         match entry {
             Entry::Table(table) => {
@@ -76,7 +76,7 @@ impl Binder<'_> {
             }
             Entry::View(_) if !hint.is_empty() => {
                 let message = format!("`{path}` is a view: a hint with options must follow a table's name");
-                Err(name.error(SqlErrorCode::Invalid, message))
+                Err(name.error(SqlErrorCode::Invalid, message).into())
             }
             Entry::View(view) => self.view(&path, view).await,
         }
@@ -87,7 +87,7 @@ impl Binder<'_> {
         path: &TablePath,
         table: &Table,
         hint: &BTreeMap<String, String>,
-    ) -> Result<Arc<dyn TableProvider>, SqlError> {
+    ) -> Result<Arc<dyn TableProvider>, PlanError> {
         let descriptor = table.descriptor(path, hint);
         if !hint.is_empty() {
             self.connectors.validate(&descriptor)?;
@@ -120,14 +120,14 @@ impl Binder<'_> {
         input: LogicalPlan,
         watermark: &Watermark,
         table: &TableDescriptor,
-    ) -> Result<LogicalPlan, SqlError> {
+    ) -> Result<LogicalPlan, PlanError> {
         let expression = self.expression(&watermark.column, &watermark.expression, input.schema())?;
         let time = input.schema().qualified_field_with_unqualified_name(&watermark.column);
-        let time = time.map_err(error::from_datafusion)?.into();
+        let time = time?.into();
         let steady =
             self.connectors.steady_columns(table).iter().map(|column| (*column).to_owned()).collect();
         let options = WatermarkOptions::of(&table.options).map_err(|why| {
-            SqlError::new(SqlErrorCode::InvalidOption, format!("table `{}`: {why}", table.path))
+            PlanError::new(SqlErrorCode::InvalidOption, format!("table `{}`: {why}", table.path))
         })?;
         let node = WatermarkNode { time, expression, steady, options, input };
         Ok(LogicalPlan::Extension(Extension { node: Arc::new(node) }))
@@ -139,10 +139,10 @@ impl Binder<'_> {
         path: &TablePath,
         table: &Table,
         provider: Arc<dyn TableProvider>,
-    ) -> Result<LogicalPlan, SqlError> {
+    ) -> Result<LogicalPlan, PlanError> {
         let scanned = TableReference::full(&*path.catalog, &*path.database, &*path.table);
         let scan = LogicalPlanBuilder::scan(scanned, provider_as_source(provider), None);
-        let scan = scan.map_err(error::from_datafusion)?;
+        let scan = scan?;
         let exprs = table.columns.iter().map(|declared| match &declared.kind {
             ColumnKind::Computed { expression } => {
                 let expr = self.expression(&declared.name, expression, scan.schema())?;
@@ -150,8 +150,8 @@ impl Binder<'_> {
             }
             _ => Ok(column(&declared.name)),
         });
-        let exprs: Vec<Expr> = exprs.collect::<Result<_, SqlError>>()?;
-        scan.project(exprs).and_then(LogicalPlanBuilder::build).map_err(error::from_datafusion)
+        let exprs: Vec<Expr> = exprs.collect::<Result<_, PlanError>>()?;
+        scan.project(exprs).and_then(LogicalPlanBuilder::build).map_err(PlanError::from)
     }
 
     /// Expands a view. Its names resolve in the catalog and database that were current when it was created.
@@ -159,26 +159,25 @@ impl Binder<'_> {
         &'b self,
         path: &'b TablePath,
         view: &'b View,
-    ) -> BoxFuture<'b, Result<Arc<dyn TableProvider>, SqlError>> {
+    ) -> BoxFuture<'b, Result<Arc<dyn TableProvider>, PlanError>> {
         Box::pin(async move {
             if self.view_depth == VIEW_DEPTH_MAX {
                 let message =
                     format!("view `{path}` stands on more than {VIEW_DEPTH_MAX} other views, or on itself");
-                return Err(SqlError::new(SqlErrorCode::Invalid, message));
+                return Err(PlanError::new(SqlErrorCode::Invalid, message).about(path.to_string()));
             }
             let planned = self.view_plan(view).await;
             // Discard the position: it refers to the view's text, not to the script.
-            planned.map_err(|error| SqlError {
-                message: format!("in view `{path}`: {}", error.message),
-                position: None,
-                ..error
+            planned.map_err(|error| {
+                let message = format!("in view `{path}`: {}", error.sql.message);
+                PlanError::new(error.sql.code, message).about(path.to_string())
             })
         })
     }
 
-    async fn view_plan(&self, view: &View) -> Result<Arc<dyn TableProvider>, SqlError> {
+    async fn view_plan(&self, view: &View) -> Result<Arc<dyn TableProvider>, PlanError> {
         let Command::Query(query) = sql::parse(Source::new(&view.query))? else {
-            return Err(SqlError::new(SqlErrorCode::Internal, "the text of a view is not a query"));
+            return Err(PlanError::new(SqlErrorCode::Internal, "the text of a view is not a query"));
         };
         let catalogs = Catalogs {
             current_catalog: view.catalog.clone(),
@@ -186,7 +185,7 @@ impl Binder<'_> {
             ..self.catalogs.clone()
         };
         let inner = Binder { catalogs: &catalogs, view_depth: self.view_depth + 1, ..*self };
-        let plan = inner.query(&query).await?;
+        let plan = inner.bind_query(&query).await?;
         let names = view.columns.iter().map(|column| column.name.as_str());
         let exprs: Vec<Expr> = plan
             .schema()
@@ -196,10 +195,10 @@ impl Binder<'_> {
             .collect();
         if exprs.len() != view.columns.len() || exprs.len() != plan.schema().fields().len() {
             let message = "the tables that it reads have other columns than when it was made: make it again";
-            return Err(SqlError::new(SqlErrorCode::Invalid, message));
+            return Err(PlanError::new(SqlErrorCode::Invalid, message));
         }
         let plan = LogicalPlanBuilder::from(plan).project(exprs).and_then(LogicalPlanBuilder::build);
-        Ok(Arc::new(ViewTable::new(plan.map_err(error::from_datafusion)?, Some(view.query.clone()))))
+        Ok(Arc::new(ViewTable::new(plan?, Some(view.query.clone()))))
     }
 }
 
@@ -212,12 +211,12 @@ fn nullable_but_key(schema: &Schema, keys: &[String]) -> Schema {
 }
 
 /// Adds the node that turns upserts and deletes into inserts and retractions.
-fn normalized(input: LogicalPlan, keys: &[String]) -> Result<LogicalPlan, SqlError> {
+fn normalized(input: LogicalPlan, keys: &[String]) -> Result<LogicalPlan, PlanError> {
     let key = |name: &String| {
         let found = input.schema().qualified_field_with_unqualified_name(name);
-        found.map(Into::into).map_err(error::from_datafusion)
+        found.map(Into::into).map_err(PlanError::from)
     };
-    let keys = keys.iter().map(key).collect::<Result<_, SqlError>>()?;
+    let keys = keys.iter().map(key).collect::<Result<_, PlanError>>()?;
     let node = ChangelogNormalizeNode { keys, input, each: false };
     Ok(LogicalPlan::Extension(Extension { node: Arc::new(node) }))
 }

@@ -12,12 +12,11 @@ use datafusion::{
     },
     logical_expr::{Expr, Join, LogicalPlan, LogicalPlanBuilder, Subquery, SubqueryAlias},
 };
-use thalweg_graph::SqlError;
 
-use crate::error;
+use crate::error::PlanError;
 
 /// Replaces each join whose right side is an `UNNEST` of left-side columns with an `Unnest` node.
-pub fn flatten(plan: LogicalPlan) -> std::result::Result<LogicalPlan, SqlError> {
+pub fn flatten(plan: LogicalPlan) -> std::result::Result<LogicalPlan, PlanError> {
     let flat = plan.transform_up_with_subqueries(|node| match &node {
         LogicalPlan::Join(join) => match arrays_of(join)? {
             Some((alias, arrays)) => Ok(Transformed::yes(unnested(join, alias, arrays)?)),
@@ -25,7 +24,7 @@ pub fn flatten(plan: LogicalPlan) -> std::result::Result<LogicalPlan, SqlError> 
         },
         _ => Ok(Transformed::no(node)),
     });
-    flat.map(|flat| flat.data).map_err(error::from_datafusion)
+    flat.map(|flat| flat.data).map_err(PlanError::from)
 }
 
 /// If the right side is an `UNNEST`, returns its alias and its arrays as expressions over the left side.

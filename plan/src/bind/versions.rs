@@ -14,17 +14,16 @@ use datafusion::{
         tree_node::{Transformed, TreeNode as _, TreeNodeRecursion},
     },
     datasource::provider_as_source,
-    error::DataFusionError,
     logical_expr::{Expr, Extension, Join, LogicalPlan, LogicalPlanBuilder, SubqueryAlias},
 };
 use sqlparser::ast;
-use thalweg_graph::{SqlError, sql_error::SqlErrorCode};
+use thalweg_graph::sql_error::SqlErrorCode;
 
 use super::{Binder, relations, type_name, versioned_view::Versions};
 use crate::{
     bare_expr::unaliased,
     catalog::{Entry, Name},
-    error,
+    error::PlanError,
     functions::temporal::PROCTIME,
     stream::ChangelogNormalizeNode,
     versions::{self, AsOf, AsOfTime, Dimension},
@@ -38,7 +37,7 @@ impl Binder<'_> {
         hint: &BTreeMap<String, String>,
         as_of: &relations::AsOf,
         provider: Arc<dyn TableProvider>,
-    ) -> Result<Arc<dyn TableProvider>, SqlError> {
+    ) -> Result<Arc<dyn TableProvider>, PlanError> {
         let named = match &as_of.time {
             ast::Expr::Identifier(ident) => vec![ident.value.clone()],
             ast::Expr::CompoundIdentifier(idents) => idents.iter().map(|ident| ident.value.clone()).collect(),
@@ -46,7 +45,7 @@ impl Binder<'_> {
                 let message = format!(
                     "`FOR SYSTEM_TIME AS OF` takes a time column of the table that is joined with, not `{other}`"
                 );
-                return Err(name.error(SqlErrorCode::Unsupported, message));
+                return Err(name.error(SqlErrorCode::Unsupported, message).into());
             }
         };
         let (path, entry) = self.catalogs.get(name)?;
@@ -71,13 +70,13 @@ impl Binder<'_> {
                     provider.get_logical_plan().and_then(|plan| Versions::of(&plan))
                 {
                     let plan = LogicalPlanBuilder::from(plan).alias(scanned.clone());
-                    let plan = plan.and_then(LogicalPlanBuilder::build).map_err(error::from_datafusion)?;
+                    let plan = plan.and_then(LogicalPlanBuilder::build)?;
                     dimension = Dimension { keys, time: Some(time), versions: Some(plan), ..dimension };
                 }
             }
         }
         let scan = LogicalPlanBuilder::scan(scanned, provider_as_source(provider), None);
-        let input = scan.and_then(LogicalPlanBuilder::build).map_err(error::from_datafusion)?;
+        let input = scan.and_then(LogicalPlanBuilder::build)?;
         let dimension = Arc::new(dimension);
         let node = AsOf { input, dimension, time: AsOfTime::Named(named) };
         Ok(Arc::new(ViewTable::new(LogicalPlan::Extension(Extension { node: Arc::new(node) }), None)))
@@ -85,7 +84,7 @@ impl Binder<'_> {
 }
 
 /// Resolves the time column of every `AsOf` node. Fails if one is not the right side of a join.
-pub fn found(plan: LogicalPlan) -> Result<LogicalPlan, SqlError> {
+pub fn found(plan: LogicalPlan) -> Result<LogicalPlan, PlanError> {
     let joined = plan.transform_up_with_subqueries(|node| match &node {
         LogicalPlan::Join(join) => match as_of_below(&join.right) {
             Some(AsOf { time: AsOfTime::Named(named), dimension, .. }) => {
@@ -96,7 +95,7 @@ pub fn found(plan: LogicalPlan) -> Result<LogicalPlan, SqlError> {
         },
         _ => Ok(Transformed::no(node)),
     });
-    let plan = joined.map_err(error::from_datafusion)?.data;
+    let plan = joined?.data;
     let mut alone = None;
     let searched = plan.apply_with_subqueries(|node| {
         if let LogicalPlan::Extension(Extension { node }) = node
@@ -107,7 +106,7 @@ pub fn found(plan: LogicalPlan) -> Result<LogicalPlan, SqlError> {
         }
         Ok(TreeNodeRecursion::Continue)
     });
-    searched.map_err(error::from_datafusion)?;
+    searched?;
     match alone {
         None => Ok(plan),
         Some(dimension) => Err(wrong(
@@ -131,7 +130,7 @@ fn as_of_below(plan: &LogicalPlan) -> Option<&AsOf> {
 }
 
 fn joined(join: &Join, named: &[String], dimension: &Dimension) -> Result<Join> {
-    let refuse = |message: String| Err(external(wrong(dimension, message)));
+    let refuse = |message: String| Err(wrong(dimension, message).into_datafusion());
     if !matches!(join.join_type, JoinType::Inner | JoinType::Left) {
         return refuse(format!(
             "`{}` is looked up `FOR SYSTEM_TIME AS OF` a time by a {} join: write `JOIN` or `LEFT JOIN`",
@@ -282,10 +281,6 @@ fn is_processing_time(plan: &LogicalPlan, position: usize) -> bool {
     }
 }
 
-fn wrong(dimension: &Dimension, message: String) -> SqlError {
-    SqlError::new(SqlErrorCode::Invalid, message).at(dimension.position)
-}
-
-fn external(error: SqlError) -> DataFusionError {
-    DataFusionError::External(Box::new(error))
+fn wrong(dimension: &Dimension, message: String) -> PlanError {
+    PlanError::new(SqlErrorCode::Invalid, message).at(dimension.position)
 }

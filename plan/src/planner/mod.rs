@@ -47,7 +47,7 @@ pub use self::{
 };
 use crate::{
     connect::Connectors,
-    error,
+    error::PlanError,
     exec::codec,
     hinted::HintPlanner,
     target::Target,
@@ -94,6 +94,11 @@ pub enum RootOutput {
 /// Builds and validates the job graph. For a streaming job that restores from a checkpoint, also checks that
 /// the state is compatible.
 pub async fn plan_job(request: PlanRequest<'_>) -> Result<JobGraph, SqlError> {
+    build_job_graph(request).await.map_err(|error| error.sql)
+}
+
+/// Like `plan_job`, but the error keeps its subject.
+pub(crate) async fn build_job_graph(request: PlanRequest<'_>) -> Result<JobGraph, PlanError> {
     for root in &request.roots {
         refuse_recursion(&root.plan)?;
         growth::check(&root.plan)?;
@@ -132,7 +137,7 @@ pub async fn plan_job(request: PlanRequest<'_>) -> Result<JobGraph, SqlError> {
         statement: request.statement.clone(),
         result_columns,
     };
-    graph.validate().map_err(|error| SqlError::new(SqlErrorCode::Internal, error.to_string()))?;
+    graph.validate().map_err(|error| PlanError::new(SqlErrorCode::Internal, error.to_string()))?;
     let checkpoint = request.options.get(&options::RECOVERY_PATH).unwrap_or_default();
     if request.mode == RuntimeMode::Streaming && !checkpoint.is_empty() {
         let manifest = request.connectors.checkpoint(&checkpoint).await?;
@@ -142,7 +147,7 @@ pub async fn plan_job(request: PlanRequest<'_>) -> Result<JobGraph, SqlError> {
 }
 
 /// Returns the configured number of key groups, which must be at least the parallelism.
-fn key_groups(given: &Options, parallelism: u32) -> Result<u16, SqlError> {
+fn key_groups(given: &Options, parallelism: u32) -> Result<u16, PlanError> {
     let asked = given.get(&options::MAX_PARALLELISM).map_err(invalid_option)?;
     match u16::try_from(asked) {
         Ok(groups @ 1..=32_768) if u32::from(groups) >= parallelism => Ok(groups),
@@ -155,20 +160,19 @@ fn key_groups(given: &Options, parallelism: u32) -> Result<u16, SqlError> {
 }
 
 /// Plans the vertices and edges of a batch job.
-async fn batch(request: &PlanRequest<'_>) -> Result<(Vec<JobVertex>, Vec<JobEdge>), SqlError> {
+async fn batch(request: &PlanRequest<'_>) -> Result<(Vec<JobVertex>, Vec<JobEdge>), PlanError> {
     let mut cut = Cut::default();
     for root in &request.roots {
         let plan = window::lower(root.plan.clone(), request.state)
-            .and_then(|plan| versions::lower(plan, request.state))
-            .map_err(error::from_datafusion)?;
-        let plan = physical(&plan, request.state).await.map_err(error::from_datafusion)?;
+            .and_then(|plan| versions::lower(plan, request.state))?;
+        let plan = physical(&plan, request.state).await?;
         let (plan, output) = match &root.output {
             RootOutput::Sink(sink) => (plan, VertexOutput::Sink(sink.clone())),
             RootOutput::Result { .. } => (gathered(plan), VertexOutput::Result),
         };
         match request.target {
             Target::Embedded { .. } => cut.add_whole(plan, output),
-            Target::Cluster { .. } => cut.add_root(&plan, output).map_err(error::from_datafusion)?,
+            Target::Cluster { .. } => cut.add_root(&plan, output)?,
         }
     }
     let edges = edges(request, &cut)?;
@@ -185,12 +189,10 @@ async fn physical(
 }
 
 /// The branches of a recursive query share an in-memory work table, which cannot be serialized.
-fn refuse_recursion(plan: &LogicalPlan) -> Result<(), SqlError> {
-    let recursive = plan
-        .exists(|node| Ok(matches!(node, LogicalPlan::RecursiveQuery(_))))
-        .map_err(error::from_datafusion)?;
+fn refuse_recursion(plan: &LogicalPlan) -> Result<(), PlanError> {
+    let recursive = plan.exists(|node| Ok(matches!(node, LogicalPlan::RecursiveQuery(_))))?;
     if recursive {
-        return Err(SqlError::new(SqlErrorCode::Unsupported, "`WITH RECURSIVE` is not supported yet"));
+        return Err(PlanError::new(SqlErrorCode::Unsupported, "`WITH RECURSIVE` is not supported yet"));
     }
     Ok(())
 }
@@ -206,7 +208,7 @@ fn gathered(plan: Arc<dyn ExecutionPlan>) -> Arc<dyn ExecutionPlan> {
     }
 }
 
-async fn vertices(request: &PlanRequest<'_>, cut: Vec<CutVertex>) -> Result<Vec<JobVertex>, SqlError> {
+async fn vertices(request: &PlanRequest<'_>, cut: Vec<CutVertex>) -> Result<Vec<JobVertex>, PlanError> {
     let dealer = dealer(request)?;
     let distributed = dealer.distributed;
     let mut vertices = Vec::with_capacity(cut.len());
@@ -218,12 +220,12 @@ async fn vertices(request: &PlanRequest<'_>, cut: Vec<CutVertex>) -> Result<Vec<
             parallelism: if distributed { partitions } else { 1 },
             fragment: Fragment {
                 mode: RuntimeMode::Batch,
-                plan: codec::encode(&vertex.plan).map_err(error::from_datafusion)?,
+                plan: codec::encode(&vertex.plan)?,
                 display: displayable(vertex.plan.as_ref()).indent(false).to_string(),
                 partitions,
             },
-            sources: dealer.deal(&vertex.plan).await.map_err(error::from_datafusion)?,
-            deterministic: determinism::is_deterministic(&vertex.plan).map_err(error::from_datafusion)?,
+            sources: dealer.deal(&vertex.plan).await?,
+            deterministic: determinism::is_deterministic(&vertex.plan)?,
             output: vertex.output,
             estimated_bytes: vertex.bytes,
         });
@@ -231,14 +233,14 @@ async fn vertices(request: &PlanRequest<'_>, cut: Vec<CutVertex>) -> Result<Vec<
     Ok(vertices)
 }
 
-fn dealer<'a>(request: &PlanRequest<'a>) -> Result<Dealer<'a>, SqlError> {
+fn dealer<'a>(request: &PlanRequest<'a>) -> Result<Dealer<'a>, PlanError> {
     let distributed = matches!(request.target, Target::Cluster { .. });
     let MemorySize(split_max_bytes) =
         request.options.get(&options::SPLIT_MAX_SIZE).map_err(invalid_option)?;
     Ok(Dealer { connectors: request.connectors, split_max_bytes, distributed })
 }
 
-fn edges(request: &PlanRequest<'_>, cut: &Cut) -> Result<Vec<JobEdge>, SqlError> {
+fn edges(request: &PlanRequest<'_>, cut: &Cut) -> Result<Vec<JobEdge>, PlanError> {
     let choice = ExchangeChoice::new(request, cut)?;
     let edges = cut.edges.iter().enumerate().map(|(position, edge)| JobEdge {
         id: EdgeId(position as u32),
@@ -263,7 +265,7 @@ enum ExchangeChoice {
 }
 
 impl ExchangeChoice {
-    fn new(request: &PlanRequest<'_>, cut: &Cut) -> Result<Self, SqlError> {
+    fn new(request: &PlanRequest<'_>, cut: &Cut) -> Result<Self, PlanError> {
         let mode = request.options.get(&options::BATCH_SHUFFLE_MODE).map_err(invalid_option)?;
         let MemorySize(threshold) =
             request.options.get(&options::PIPELINED_THRESHOLD).map_err(invalid_option)?;
@@ -301,6 +303,6 @@ fn too_wide(target: Target, cut: &Cut) -> bool {
     counts.max().unwrap_or(0) > max_slots.max(1) as usize
 }
 
-fn invalid_option(error: InvalidValue) -> SqlError {
-    SqlError::new(SqlErrorCode::InvalidOption, error.to_string())
+fn invalid_option(error: InvalidValue) -> PlanError {
+    PlanError::new(SqlErrorCode::InvalidOption, error.to_string()).about(error.key)
 }

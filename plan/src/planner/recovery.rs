@@ -10,7 +10,10 @@ use thalweg_graph::{
     sql_error::SqlErrorCode,
 };
 
-use crate::stream::{Head, StreamFragment};
+use crate::{
+    error::PlanError,
+    stream::{Head, StreamFragment},
+};
 
 /// The outcome of a restore for the state of one operator, source or sink.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -42,7 +45,7 @@ pub fn fates(graph: &JobGraph, manifest: &Manifest) -> Result<Vec<Fate>, SqlErro
 
 /// Rejects a checkpoint with a different number of key groups, or with unclaimed state unless the options
 /// allow that.
-pub fn check(graph: &JobGraph, manifest: &Manifest, given: &Options) -> Result<(), SqlError> {
+pub fn check(graph: &JobGraph, manifest: &Manifest, given: &Options) -> Result<(), PlanError> {
     let groups = given.get(&MAX_PARALLELISM).unwrap_or_default();
     if groups != u32::from(manifest.key_groups) {
         return Err(refused(format!(
@@ -63,8 +66,8 @@ pub fn check(graph: &JobGraph, manifest: &Manifest, given: &Options) -> Result<(
     }
 }
 
-fn refused(message: String) -> SqlError {
-    SqlError::new(SqlErrorCode::Invalid, message)
+fn refused(message: String) -> PlanError {
+    PlanError::new(SqlErrorCode::Invalid, message)
 }
 
 /// Returns the uids of the job's sources and stateful operators. Sinks rarely have state, so they count only

@@ -8,11 +8,12 @@ use thalweg_graph::{RuntimeMode, SqlError, sql_error::SqlErrorCode, table::Table
 use super::{DONE, Outcome, Session};
 use crate::{
     catalog::{Entry, Name, PrimaryKey, Table, View},
+    error::PlanError,
     sql::command::{AlterCatalogAction, AlterTable, AlterTableAction, AlterView, AlterViewAction, TablePart},
 };
 
 impl Session {
-    pub(super) fn alter_table(&mut self, alter: AlterTable) -> Result<Outcome, SqlError> {
+    pub(super) fn alter_table(&mut self, alter: AlterTable) -> Result<Outcome, PlanError> {
         let (path, table) = match self.catalogs.get_table(&alter.name) {
             Err(error) if alter.if_exists && error.code == SqlErrorCode::UnknownTable => return Ok(DONE),
             found => found?,
@@ -23,12 +24,12 @@ impl Session {
         let mut changed = (*table).clone();
         change(&mut changed, alter.action)?;
         let state = self.state();
-        self.binder(&state, RuntimeMode::Batch).check_table(&changed)?;
+        self.binder(&state, RuntimeMode::Batch).validate_table(&changed)?;
         self.connectors.validate(&changed.descriptor(&path, &BTreeMap::new()))?;
         self.replace(path, Entry::Table(Arc::new(changed)))
     }
 
-    pub(super) async fn alter_view(&mut self, alter: AlterView) -> Result<Outcome, SqlError> {
+    pub(super) async fn alter_view(&mut self, alter: AlterView) -> Result<Outcome, PlanError> {
         let (path, view) = self.catalogs.get_view(&alter.name)?;
         match alter.action {
             AlterViewAction::Rename(to) => self.rename(&path, &to),
@@ -46,13 +47,13 @@ impl Session {
         }
     }
 
-    fn replace(&mut self, path: TablePath, entry: Entry) -> Result<Outcome, SqlError> {
+    fn replace(&mut self, path: TablePath, entry: Entry) -> Result<Outcome, PlanError> {
         let temporary = self.catalogs.temporary.contains_key(&path);
         self.catalogs.put(path, entry, temporary, true)?;
         Ok(DONE)
     }
 
-    fn rename(&mut self, path: &TablePath, to: &Name) -> Result<Outcome, SqlError> {
+    fn rename(&mut self, path: &TablePath, to: &Name) -> Result<Outcome, PlanError> {
         let temporary = self.catalogs.temporary.contains_key(path);
         // An unqualified new name refers to the table's database, not the current one.
         let new = match &to.parts[..] {
@@ -61,10 +62,10 @@ impl Session {
         };
         if (&new.catalog, &new.database) != (&path.catalog, &path.database) {
             let message = "a table or view cannot be renamed into another database";
-            return Err(to.error(SqlErrorCode::Invalid, message));
+            return Err(to.error(SqlErrorCode::Invalid, message).into());
         }
         if self.catalogs.find(&new).is_some() {
-            return Err(to.error(SqlErrorCode::AlreadyExists, format!("`{new}` exists already")));
+            return Err(to.error(SqlErrorCode::AlreadyExists, format!("`{new}` exists already")).into());
         }
         if let Some(entry) = self.catalogs.remove(path, temporary) {
             self.catalogs.put(new, entry, temporary, false)?;
@@ -76,7 +77,7 @@ impl Session {
         &mut self,
         name: &Name,
         options: BTreeMap<String, String>,
-    ) -> Result<Outcome, SqlError> {
+    ) -> Result<Outcome, PlanError> {
         let (catalog, database) = self.catalogs.resolve_database(name)?;
         let found = self.catalogs.get_database_mut(&catalog, &database);
         found.map_err(|error| error.at(name.position))?.options.extend(options);
@@ -87,7 +88,7 @@ impl Session {
         &mut self,
         name: &Name,
         action: AlterCatalogAction,
-    ) -> Result<Outcome, SqlError> {
+    ) -> Result<Outcome, PlanError> {
         self.catalogs.get_catalog(name.last()).map_err(|error| error.at(name.position))?;
         let Some(catalog) = self.catalogs.catalogs.get_mut(name.last()) else { return Ok(DONE) };
         match action {

@@ -8,12 +8,13 @@ use super::{DONE, Outcome, Session};
 use crate::{
     bind::output_columns,
     catalog::{Catalog, DEFAULT_DATABASE, Database, Entry, Name, View},
+    error::PlanError,
     sql::command::{CreateCatalog, CreateDatabase, CreateView, Query},
     words::NOT_YET,
 };
 
 impl Session {
-    pub(super) async fn create_view(&mut self, create: CreateView) -> Result<Outcome, SqlError> {
+    pub(super) async fn create_view(&mut self, create: CreateView) -> Result<Outcome, PlanError> {
         let path = self.catalogs.resolve(&create.name)?;
         if create.if_not_exists && self.catalogs.find(&path).is_some() {
             return Ok(DONE);
@@ -33,13 +34,13 @@ impl Session {
     }
 
     /// Binds a view's query and returns its columns, renamed to `names` if that is not empty.
-    pub(super) async fn view_columns(&self, query: &Query, names: &[Name]) -> Result<Vec<Column>, SqlError> {
+    pub(super) async fn view_columns(&self, query: &Query, names: &[Name]) -> Result<Vec<Column>, PlanError> {
         let state = self.state();
-        let plan = self.binder(&state, RuntimeMode::Batch).query(query).await?;
+        let plan = self.binder(&state, RuntimeMode::Batch).bind_query(query).await?;
         let mut columns = output_columns(&plan)?;
         if let Some(name) = names.first().filter(|_| names.len() != columns.len()) {
             let message = format!("{} columns are named, the query gives {}", names.len(), columns.len());
-            return Err(name.error(SqlErrorCode::Invalid, message));
+            return Err(name.error(SqlErrorCode::Invalid, message).into());
         }
         for (column, name) in columns.iter_mut().zip(names) {
             column.name = name.last().to_owned();
@@ -47,13 +48,13 @@ impl Session {
         for (position, column) in columns.iter().enumerate() {
             if columns[..position].iter().any(|earlier| earlier.name == column.name) {
                 let message = format!("the view would have two columns `{}`: give one an alias", column.name);
-                return Err(SqlError::new(SqlErrorCode::Invalid, message));
+                return Err(PlanError::new(SqlErrorCode::Invalid, message).about(&column.name));
             }
         }
         Ok(columns)
     }
 
-    pub(super) fn create_database(&mut self, create: CreateDatabase) -> Result<Outcome, SqlError> {
+    pub(super) fn create_database(&mut self, create: CreateDatabase) -> Result<Outcome, PlanError> {
         let (catalog, database) = self.catalogs.resolve_database(&create.name)?;
         let at = |error: SqlError| error.at(create.name.position);
         self.catalogs.get_catalog(&catalog).map_err(at)?;
@@ -67,7 +68,7 @@ impl Session {
         Ok(DONE)
     }
 
-    pub(super) fn create_catalog(&mut self, create: CreateCatalog) -> Result<Outcome, SqlError> {
+    pub(super) fn create_catalog(&mut self, create: CreateCatalog) -> Result<Outcome, PlanError> {
         let name = create.name.last();
         if self.catalogs.catalogs.contains_key(name) {
             return exists(create.if_not_exists, "catalog", &create.name);
@@ -76,11 +77,11 @@ impl Session {
             Some("generic_in_memory") => {}
             Some(other) => {
                 let message = format!("the catalog type `{other}` {NOT_YET}: use `generic_in_memory`");
-                return Err(create.name.error(SqlErrorCode::Unsupported, message));
+                return Err(create.name.error(SqlErrorCode::Unsupported, message).into());
             }
             None => {
                 let message = "a catalog needs its `type`: WITH ('type' = 'generic_in_memory')";
-                return Err(create.name.error(SqlErrorCode::InvalidOption, message));
+                return Err(create.name.error(SqlErrorCode::InvalidOption, message).into());
             }
         }
         let default = create.options.get("default-database").map_or(DEFAULT_DATABASE, String::as_str);
@@ -91,9 +92,9 @@ impl Session {
     }
 }
 
-fn exists(is_fine: bool, what: &str, name: &Name) -> Result<Outcome, SqlError> {
+fn exists(is_fine: bool, what: &str, name: &Name) -> Result<Outcome, PlanError> {
     if is_fine {
         return Ok(DONE);
     }
-    Err(name.error(SqlErrorCode::AlreadyExists, format!("{what} `{name}` exists already")))
+    Err(name.error(SqlErrorCode::AlreadyExists, format!("{what} `{name}` exists already")).into())
 }

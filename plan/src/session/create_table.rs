@@ -8,7 +8,7 @@ use datafusion::{
     logical_expr::{Expr, LogicalPlan, LogicalPlanBuilder},
 };
 use thalweg_graph::{
-    JobId, RuntimeMode, SqlError,
+    JobId, RuntimeMode,
     sql_error::SqlErrorCode,
     table::{Column, TablePath, nearest},
 };
@@ -17,7 +17,7 @@ use super::{DONE, Outcome, Prepared, Session};
 use crate::{
     bind::{InsertInto, output_columns},
     catalog::{ColumnKind, Entry, Name, Table, TableColumn, merge_like},
-    error,
+    error::PlanError,
     sql::command::CreateTable,
     sql_type::SqlType,
 };
@@ -28,7 +28,7 @@ impl Session {
         create: CreateTable,
         text: &str,
         job: JobId,
-    ) -> Result<Outcome, SqlError> {
+    ) -> Result<Outcome, PlanError> {
         let Some(path) = self.free_path(&create)? else { return Ok(DONE) };
         if create.query.is_some() {
             let state = self.state();
@@ -44,7 +44,7 @@ impl Session {
     }
 
     /// Declares the table of a `CREATE TABLE AS` without planning the job that fills it.
-    pub(super) async fn prepare_table_as(&mut self, create: CreateTable) -> Result<Prepared, SqlError> {
+    pub(super) async fn prepare_table_as(&mut self, create: CreateTable) -> Result<Prepared, PlanError> {
         let Some(path) = self.free_path(&create)? else { return Ok(Prepared::Nothing) };
         let (table, ..) = self.table_as(&path, &create, &self.state()).await?;
         self.put_table(path.clone(), table, &create)?;
@@ -52,21 +52,21 @@ impl Session {
     }
 
     /// Returns the new table's path, or `None` if it exists and the statement has `IF NOT EXISTS`.
-    fn free_path(&self, create: &CreateTable) -> Result<Option<TablePath>, SqlError> {
+    fn free_path(&self, create: &CreateTable) -> Result<Option<TablePath>, PlanError> {
         let path = self.catalogs.resolve(&create.name)?;
         let database = self.catalogs.get_database(&path.catalog, &path.database);
         database.map_err(|error| error.at(create.name.position))?;
         Ok((!self.is_taken(&path, create)?).then_some(path))
     }
 
-    fn put_table(&mut self, path: TablePath, table: Table, create: &CreateTable) -> Result<(), SqlError> {
+    fn put_table(&mut self, path: TablePath, table: Table, create: &CreateTable) -> Result<(), PlanError> {
         let put = self.catalogs.put(path, Entry::Table(Arc::new(table)), create.temporary, create.replace);
-        put.map_err(|error| error.at(create.name.position))
+        put.map_err(|error| error.at(create.name.position).into())
     }
 
     /// Returns whether `IF NOT EXISTS` makes the statement a no-op. Otherwise an existing table is an error,
     /// unless the statement replaces it.
-    fn is_taken(&self, path: &TablePath, create: &CreateTable) -> Result<bool, SqlError> {
+    fn is_taken(&self, path: &TablePath, create: &CreateTable) -> Result<bool, PlanError> {
         let taken = match create.temporary {
             true => self.catalogs.temporary.get(path),
             false => self.catalogs.find(path).filter(|_| !self.catalogs.temporary.contains_key(path)),
@@ -75,17 +75,17 @@ impl Session {
             Some(_) if create.if_not_exists => Ok(true),
             Some(entry) if !create.replace => {
                 let message = format!("{} `{path}` exists already", entry.kind());
-                Err(create.name.error(SqlErrorCode::AlreadyExists, message))
+                Err(create.name.error(SqlErrorCode::AlreadyExists, message).into())
             }
             _ => Ok(false),
         }
     }
 
     /// Builds the table definition, applying `LIKE` and inferring the columns if none are declared.
-    async fn declared(&self, path: &TablePath, create: &CreateTable) -> Result<Table, SqlError> {
+    async fn declared(&self, path: &TablePath, create: &CreateTable) -> Result<Table, PlanError> {
         if let Some(column) = create.column_names.first() {
             let message = format!("column `{column}` needs a type");
-            return Err(column.error(SqlErrorCode::Invalid, message));
+            return Err(column.error(SqlErrorCode::Invalid, message).into());
         }
         let mut table = create.table.clone();
         if let Some((source, options)) = &create.like {
@@ -103,10 +103,10 @@ impl Session {
     }
 
     /// Validates the declaration, then the connector options.
-    fn check(&self, path: &TablePath, table: &Table) -> Result<(), SqlError> {
+    fn check(&self, path: &TablePath, table: &Table) -> Result<(), PlanError> {
         let state = self.state();
-        self.binder(&state, RuntimeMode::Batch).check_table(table)?;
-        self.connectors.validate(&table.descriptor(path, &BTreeMap::new()))
+        self.binder(&state, RuntimeMode::Batch).validate_table(table)?;
+        Ok(self.connectors.validate(&table.descriptor(path, &BTreeMap::new()))?)
     }
 
     /// Binds `CREATE TABLE AS`. Returns the table, the insert that fills it and the runtime mode.
@@ -115,26 +115,27 @@ impl Session {
         path: &TablePath,
         create: &CreateTable,
         state: &SessionState,
-    ) -> Result<(Table, InsertInto, RuntimeMode), SqlError> {
+    ) -> Result<(Table, InsertInto, RuntimeMode), PlanError> {
         let Some(query) = &create.query else {
-            return Err(create.name.error(SqlErrorCode::Internal, "this table has no query"));
+            return Err(create.name.error(SqlErrorCode::Internal, "this table has no query").into());
         };
         let mode = self.mode(&[query], state)?;
-        let plan = self.binder(state, mode).query(query).await?;
+        let plan = self.binder(state, mode).bind_query(query).await?;
         let plan = reordered(plan, &create.column_names)?;
         let table =
             Table { columns: merged(&create.table, &output_columns(&plan)?)?, ..create.table.clone() };
         self.check(path, &table)?;
         let plan = in_table_order(plan, &table)?;
-        let filled = self.binder(state, mode).fill(path, &table, plan, create.replace)?;
+        let filled = self.binder(state, mode).bind_fill(path, &table, plan, create.replace)?;
         Ok((table, filled, mode))
     }
 }
 
-fn physical(columns: &[Column]) -> Result<Vec<TableColumn>, SqlError> {
+fn physical(columns: &[Column]) -> Result<Vec<TableColumn>, PlanError> {
     let declared = |column: &Column| {
         let sql_type: SqlType = column.data_type.parse().map_err(|error| {
-            SqlError::new(SqlErrorCode::Invalid, format!("column `{}`: {error}", column.name))
+            PlanError::new(SqlErrorCode::Invalid, format!("column `{}`: {error}", column.name))
+                .about(&column.name)
         })?;
         let kind = ColumnKind::Physical { sql_type, nullable: column.nullable };
         Ok(TableColumn { name: column.name.clone(), kind, comment: None })
@@ -143,23 +144,23 @@ fn physical(columns: &[Column]) -> Result<Vec<TableColumn>, SqlError> {
 }
 
 /// Reorders the query's columns by the statement's column list, which must name all of them.
-fn reordered(plan: LogicalPlan, names: &[Name]) -> Result<LogicalPlan, SqlError> {
+fn reordered(plan: LogicalPlan, names: &[Name]) -> Result<LogicalPlan, PlanError> {
     let Some(first) = names.first() else { return Ok(plan) };
     let fields: Vec<&String> = plan.schema().fields().iter().map(|field| field.name()).collect();
     if let Some(unknown) = names.iter().find(|name| !fields.iter().any(|field| *field == name.last())) {
         let meant = nearest(unknown.last(), fields.iter().map(|field| field.as_str()));
         let meant = meant.map(|meant| format!(": did you mean `{meant}`?")).unwrap_or_default();
         let message = format!("the query has no column `{unknown}`{meant}");
-        return Err(unknown.error(SqlErrorCode::UnknownColumn, message));
+        return Err(unknown.error(SqlErrorCode::UnknownColumn, message).into());
     }
     if names.len() != fields.len() {
         let message = format!("{} columns are named, the query gives {}", names.len(), fields.len());
-        return Err(first.error(SqlErrorCode::Invalid, message));
+        return Err(first.error(SqlErrorCode::Invalid, message).into());
     }
     select(plan, names.iter().map(Name::last))
 }
 
-fn select<'a>(plan: LogicalPlan, names: impl Iterator<Item = &'a str>) -> Result<LogicalPlan, SqlError> {
+fn select<'a>(plan: LogicalPlan, names: impl Iterator<Item = &'a str>) -> Result<LogicalPlan, PlanError> {
     let exprs: Vec<Expr> = names
         .filter_map(|name| {
             let found = plan.schema().iter().find(|(_, field)| field.name() == name)?;
@@ -167,11 +168,11 @@ fn select<'a>(plan: LogicalPlan, names: impl Iterator<Item = &'a str>) -> Result
         })
         .collect();
     let projected = LogicalPlanBuilder::from(plan).project(exprs).and_then(LogicalPlanBuilder::build);
-    projected.map_err(error::from_datafusion)
+    projected.map_err(PlanError::from)
 }
 
 /// Returns the declared columns followed by the query's other columns, as in Flink.
-fn merged(declared: &Table, query: &[Column]) -> Result<Vec<TableColumn>, SqlError> {
+fn merged(declared: &Table, query: &[Column]) -> Result<Vec<TableColumn>, PlanError> {
     let mut columns = declared.columns.clone();
     for column in physical(query)? {
         if !columns.iter().any(|known| known.name == column.name) {
@@ -182,7 +183,7 @@ fn merged(declared: &Table, query: &[Column]) -> Result<Vec<TableColumn>, SqlErr
 }
 
 /// Projects the query to the table's column order. Declared columns that the query lacks become NULL.
-fn in_table_order(plan: LogicalPlan, table: &Table) -> Result<LogicalPlan, SqlError> {
+fn in_table_order(plan: LogicalPlan, table: &Table) -> Result<LogicalPlan, PlanError> {
     let exprs = table.physical_columns().into_iter().map(|column| {
         match plan.schema().iter().find(|(_, field)| *field.name() == column.name) {
             Some(found) => Ok(Expr::Column(found.into())),
@@ -191,11 +192,11 @@ fn in_table_order(plan: LogicalPlan, table: &Table) -> Result<LogicalPlan, SqlEr
             }
             None => {
                 let message = format!("column `{}` is NOT NULL and the query does not give it", column.name);
-                Err(SqlError::new(SqlErrorCode::Invalid, message))
+                Err(PlanError::new(SqlErrorCode::Invalid, message).about(column.name))
             }
         }
     });
     let exprs: Vec<Expr> = exprs.collect::<Result<_, _>>()?;
     let projected = LogicalPlanBuilder::from(plan).project(exprs).and_then(LogicalPlanBuilder::build);
-    projected.map_err(error::from_datafusion)
+    projected.map_err(PlanError::from)
 }

@@ -4,8 +4,9 @@ use thalweg_graph::{RuntimeMode, SqlError, sql_error::SqlErrorCode, table::Colum
 
 use super::{Outcome, Rows, Session};
 use crate::{
-    bind::name_function,
+    bind::suggest_function,
     catalog::{ColumnKind, Entry, Name, Table},
+    error::PlanError,
     functions::{self, Family},
     sql::command::ContainerKind,
 };
@@ -82,8 +83,8 @@ impl Session {
     pub(super) fn describe_function(&self, name: &Name, extended: bool) -> Result<Outcome, SqlError> {
         let Some(function) = functions::find(name.last()) else {
             let message = format!("function `{}` does not exist", name.last());
-            let error = SqlError::new(SqlErrorCode::UnknownFunction, message);
-            return Err(name_function(error).at(name.position));
+            let error = PlanError::new(SqlErrorCode::UnknownFunction, message).about(name.last());
+            return Err(suggest_function(error).sql.at(name.position));
         };
         let mut rows = Rows::new(&["info name", "info value"]);
         let mut push = |key: &str, value: &str| rows.push([Some(key.to_owned()), Some(value.to_owned())]);

@@ -1,11 +1,11 @@
 //! Executes `EXPLAIN`: shows the bound plan, the optimized plan, the job graph and any requested details.
 
 use datafusion::{execution::SessionState, logical_expr::LogicalPlan};
-use thalweg_graph::{JobGraph, JobId, RuntimeMode, SqlError, explain, sql_error::SqlErrorCode};
+use thalweg_graph::{JobGraph, JobId, RuntimeMode, explain, sql_error::SqlErrorCode};
 
 use super::{Outcome, Rows, Session};
 use crate::{
-    error,
+    error::PlanError,
     planner::{Root, RootOutput, changelog_modes, fates, growing},
     sql::command::{Command, Explain, Insert, Query},
 };
@@ -16,7 +16,7 @@ impl Session {
         wanted: &Explain,
         text: &str,
         job: JobId,
-    ) -> Result<Outcome, SqlError> {
+    ) -> Result<Outcome, PlanError> {
         let state = self.state();
         let (roots, mode) = match wanted.command.as_ref() {
             Command::Query(query) => self.explained_query(query, &state).await?,
@@ -26,7 +26,7 @@ impl Session {
                 Some(query) => self.explained_query(query, &state).await?,
                 None => (Vec::new(), RuntimeMode::Batch),
             },
-            _ => return Err(SqlError::new(SqlErrorCode::Invalid, "this statement has no plan")),
+            _ => return Err(PlanError::new(SqlErrorCode::Invalid, "this statement has no plan")),
         };
         if let Some(checkpoint) = &wanted.upgrade {
             return self.explain_upgrade(checkpoint, roots, text, job, &state, mode).await;
@@ -46,10 +46,10 @@ impl Session {
         }
         if wanted.details.contains(&"JSON_EXECUTION_PLAN") {
             let json = serde_json::to_string_pretty(&explain::json(&graph));
-            let json = json.map_err(|error| SqlError::new(SqlErrorCode::Internal, error.to_string()))?;
+            let json = json.map_err(|error| PlanError::new(SqlErrorCode::Internal, error.to_string()))?;
             sections.push(section("Physical Execution Plan", &json));
         }
-        Rows::of("result", [sections.join("\n\n")]).outcome()
+        Rows::of("result", [sections.join("\n\n")]).outcome().map_err(PlanError::from)
     }
 
     /// Executes `EXPLAIN UPGRADE`: one row per operator that says whether its state would be restored.
@@ -61,23 +61,24 @@ impl Session {
         job: JobId,
         state: &SessionState,
         mode: RuntimeMode,
-    ) -> Result<Outcome, SqlError> {
+    ) -> Result<Outcome, PlanError> {
         if mode != RuntimeMode::Streaming {
             let message = "a batch job keeps no state: `EXPLAIN UPGRADE` is for streams";
-            return Err(SqlError::new(SqlErrorCode::Invalid, message));
+            return Err(PlanError::new(SqlErrorCode::Invalid, message));
         }
         let graph = self.plan(roots, text, job, state, mode).await?;
         let manifest = self.connectors.checkpoint(checkpoint).await?;
         let fates = fates(&graph, &manifest)?;
         Rows::of("result", fates.iter().map(|fate| format!("{} {}: {}", fate.what, fate.uid, fate.why)))
             .outcome()
+            .map_err(PlanError::from)
     }
 
     async fn explained_query(
         &self,
         query: &Query,
         state: &SessionState,
-    ) -> Result<(Vec<Root>, RuntimeMode), SqlError> {
+    ) -> Result<(Vec<Root>, RuntimeMode), PlanError> {
         let mode = self.mode(&[query], state)?;
         Ok((vec![self.query_root(query, state, mode).await?], mode))
     }
@@ -86,7 +87,7 @@ impl Session {
         &self,
         inserts: &[Insert],
         state: &SessionState,
-    ) -> Result<(Vec<Root>, RuntimeMode), SqlError> {
+    ) -> Result<(Vec<Root>, RuntimeMode), PlanError> {
         let mode = self.insert_mode(inserts, state)?;
         Ok((self.insert_roots(inserts, state, mode).await?, mode))
     }
@@ -99,8 +100,8 @@ fn section(title: &str, text: &str) -> String {
 /// Formats each root's plan below its sink, after applying `change`.
 fn plans(
     roots: &[Root],
-    change: impl Fn(&LogicalPlan) -> Result<LogicalPlan, SqlError>,
-) -> Result<String, SqlError> {
+    change: impl Fn(&LogicalPlan) -> Result<LogicalPlan, PlanError>,
+) -> Result<String, PlanError> {
     let mut text = String::new();
     for root in roots {
         let indent = match &root.output {
@@ -117,19 +118,19 @@ fn plans(
     Ok(text)
 }
 
-fn optimized(plan: &LogicalPlan, state: &SessionState) -> Result<LogicalPlan, SqlError> {
-    state.optimize(plan).map_err(error::from_datafusion)
+fn optimized(plan: &LogicalPlan, state: &SessionState) -> Result<LogicalPlan, PlanError> {
+    state.optimize(plan).map_err(PlanError::from)
 }
 
 /// Formats the `CHANGELOG_MODE` section.
-fn changelog_mode(graph: &JobGraph) -> Result<String, SqlError> {
+fn changelog_mode(graph: &JobGraph) -> Result<String, PlanError> {
     match graph.mode {
         RuntimeMode::Batch => Ok("every vertex: [I] (the job only inserts)".to_owned()),
         RuntimeMode::Streaming => Ok(changelog_modes(graph)?.join("\n")),
     }
 }
 
-fn advice(graph: &JobGraph) -> Result<String, SqlError> {
+fn advice(graph: &JobGraph) -> Result<String, PlanError> {
     let growing = match graph.mode {
         RuntimeMode::Batch => Vec::new(),
         RuntimeMode::Streaming => growing(graph)?,

@@ -2,12 +2,13 @@
 //! mode.
 
 use datafusion::execution::SessionState;
-use thalweg_graph::{JobGraph, JobId, RuntimeMode, SqlError, options, sql_error::SqlErrorCode};
+use thalweg_graph::{JobGraph, JobId, RuntimeMode, options, sql_error::SqlErrorCode};
 
 use super::{Outcome, Session, set::check_zone};
 use crate::{
     bind::{InsertInto, output_columns},
-    planner::{PlanRequest, Root, RootOutput, growing, plan_job},
+    error::PlanError,
+    planner::{PlanRequest, Root, RootOutput, build_job_graph, growing},
     sql::command::{Insert, Query},
 };
 
@@ -15,7 +16,12 @@ use crate::{
 const NAME_CHARS_MAX: usize = 80;
 
 impl Session {
-    pub(super) async fn query_job(&self, query: &Query, text: &str, job: JobId) -> Result<Outcome, SqlError> {
+    pub(super) async fn query_job(
+        &self,
+        query: &Query,
+        text: &str,
+        job: JobId,
+    ) -> Result<Outcome, PlanError> {
         let state = self.state();
         let mode = self.mode(&[query], &state)?;
         let root = self.query_root(query, &state, mode).await?;
@@ -29,7 +35,7 @@ impl Session {
         inserts: &[Insert],
         text: &str,
         job: JobId,
-    ) -> Result<Outcome, SqlError> {
+    ) -> Result<Outcome, PlanError> {
         let state = self.state();
         let mode = self.insert_mode(inserts, &state)?;
         let roots = self.insert_roots(inserts, &state, mode).await?;
@@ -45,7 +51,7 @@ impl Session {
         graph: &JobGraph,
         queries: &[&Query],
         state: &SessionState,
-    ) -> Result<(), SqlError> {
+    ) -> Result<(), PlanError> {
         if graph.mode == RuntimeMode::Batch {
             return Ok(());
         }
@@ -65,8 +71,8 @@ impl Session {
         query: &Query,
         state: &SessionState,
         mode: RuntimeMode,
-    ) -> Result<Root, SqlError> {
-        let plan = self.binder(state, mode).query(query).await?;
+    ) -> Result<Root, PlanError> {
+        let plan = self.binder(state, mode).bind_query(query).await?;
         let columns = output_columns(&plan)?;
         let live = mode == RuntimeMode::Streaming && self.shows_changes(query, state)?;
         Ok(Root { plan, output: RootOutput::Result { columns, live } })
@@ -74,7 +80,7 @@ impl Session {
 
     /// Returns whether a streaming query returns its changelog continuously: if its input is unbounded or the
     /// result mode is `changelog`.
-    fn shows_changes(&self, query: &Query, state: &SessionState) -> Result<bool, SqlError> {
+    fn shows_changes(&self, query: &Query, state: &SessionState) -> Result<bool, PlanError> {
         let wish = self.options.get(&options::RESULT_MODE).unwrap_or_default();
         match wish.to_ascii_lowercase().as_str() {
             "changelog" => Ok(true),
@@ -83,7 +89,7 @@ impl Session {
                 let name = options::RESULT_MODE.name;
                 let message =
                     format!("option `{name}` cannot be `{wish}`: expected `table`, `tableau` or `changelog`");
-                Err(SqlError::new(SqlErrorCode::InvalidOption, message))
+                Err(PlanError::new(SqlErrorCode::InvalidOption, message).about(name))
             }
         }
     }
@@ -93,16 +99,16 @@ impl Session {
         inserts: &[Insert],
         state: &SessionState,
         mode: RuntimeMode,
-    ) -> Result<Vec<Root>, SqlError> {
+    ) -> Result<Vec<Root>, PlanError> {
         let mut roots = Vec::with_capacity(inserts.len());
         for insert in inserts {
-            roots.push(self.sink_root(self.binder(state, mode).insert(insert).await?)?);
+            roots.push(self.sink_root(self.binder(state, mode).bind_insert(insert).await?)?);
         }
         Ok(roots)
     }
 
     /// Turns a bound insert into a job root, applying the `NOT NULL` enforcer option.
-    pub(super) fn sink_root(&self, insert: InsertInto) -> Result<Root, SqlError> {
+    pub(super) fn sink_root(&self, insert: InsertInto) -> Result<Root, PlanError> {
         let InsertInto { plan, sink } = if self.drops_nulls()? { insert.without_nulls()? } else { insert };
         Ok(Root { plan, output: RootOutput::Sink(Box::new(sink)) })
     }
@@ -112,18 +118,18 @@ impl Session {
         &self,
         state: &SessionState,
         mode: RuntimeMode,
-    ) -> Result<Option<Root>, SqlError> {
+    ) -> Result<Option<Root>, PlanError> {
         let name = self.options.get(&options::LATE_ROWS_TABLE).unwrap_or_default();
         match mode {
             RuntimeMode::Streaming if !name.is_empty() => {
-                self.sink_root(self.binder(state, mode).late_rows(&name)?).map(Some)
+                self.sink_root(self.binder(state, mode).bind_late_rows(&name)?).map(Some)
             }
             _ => Ok(None),
         }
     }
 
     /// Returns whether rows that violate `NOT NULL` are dropped. Otherwise the sink fails on them.
-    fn drops_nulls(&self) -> Result<bool, SqlError> {
+    fn drops_nulls(&self) -> Result<bool, PlanError> {
         let wish = self.options.get(&options::NOT_NULL_ENFORCER).unwrap_or_default();
         match wish.to_ascii_uppercase().as_str() {
             "DROP" => Ok(true),
@@ -131,7 +137,7 @@ impl Session {
             _ => {
                 let name = options::NOT_NULL_ENFORCER.name;
                 let message = format!("option `{name}` cannot be `{wish}`: expected `ERROR` or `DROP`");
-                Err(SqlError::new(SqlErrorCode::InvalidOption, message))
+                Err(PlanError::new(SqlErrorCode::InvalidOption, message).about(name))
             }
         }
     }
@@ -143,7 +149,7 @@ impl Session {
         job: JobId,
         state: &SessionState,
         mode: RuntimeMode,
-    ) -> Result<JobGraph, SqlError> {
+    ) -> Result<JobGraph, PlanError> {
         self.check_options()?;
         let late = self.late_root(state, mode)?;
         let request = PlanRequest {
@@ -158,11 +164,11 @@ impl Session {
             connectors: self.connectors.as_ref(),
             state,
         };
-        plan_job(request).await
+        build_job_graph(request).await
     }
 
     /// Validates initial options, which did not go through the checks of `SET`.
-    pub(super) fn check_options(&self) -> Result<(), SqlError> {
+    pub(super) fn check_options(&self) -> Result<(), PlanError> {
         check_zone(&self.options.get(&options::LOCAL_TIME_ZONE).unwrap_or_default())?;
         Ok(())
     }
@@ -172,12 +178,12 @@ impl Session {
         &self,
         inserts: &[Insert],
         state: &SessionState,
-    ) -> Result<RuntimeMode, SqlError> {
+    ) -> Result<RuntimeMode, PlanError> {
         self.mode(&inserts.iter().map(|insert| &insert.query).collect::<Vec<_>>(), state)
     }
 
     /// Chooses the runtime mode. `AUTOMATIC` means batch if all sources are bounded, and streaming otherwise.
-    pub(super) fn mode(&self, queries: &[&Query], state: &SessionState) -> Result<RuntimeMode, SqlError> {
+    pub(super) fn mode(&self, queries: &[&Query], state: &SessionState) -> Result<RuntimeMode, PlanError> {
         let key = options::RUNTIME_MODE.name;
         let wish = self.options.get(&options::RUNTIME_MODE).unwrap_or_default().to_ascii_uppercase();
         if wish == "STREAMING" {
@@ -186,7 +192,7 @@ impl Session {
         if !matches!(wish.as_str(), "AUTOMATIC" | "BATCH") {
             let message =
                 format!("option `{key}` cannot be `{wish}`: expected `AUTOMATIC`, `BATCH` or `STREAMING`");
-            return Err(SqlError::new(SqlErrorCode::InvalidOption, message));
+            return Err(PlanError::new(SqlErrorCode::InvalidOption, message).about(key));
         }
         let binder = self.binder(state, RuntimeMode::Batch);
         for query in queries {
@@ -196,7 +202,7 @@ impl Session {
                         "table `{table}` does not end, and `{key}` is `BATCH`: set it to `STREAMING` or `AUTOMATIC`, or give the table \
                          an end by its options"
                     );
-                    return Err(SqlError::new(SqlErrorCode::Invalid, message));
+                    return Err(PlanError::new(SqlErrorCode::Invalid, message).about(table.to_string()));
                 }
                 Some(_) => return Ok(RuntimeMode::Streaming),
                 None => {}

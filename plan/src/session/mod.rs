@@ -21,10 +21,11 @@ use datafusion::execution::SessionState;
 use thalweg_graph::{JobGraph, JobId, Options, RuntimeMode, SqlError, options, table::TablePath};
 
 use crate::{
-    bind::{Binder, locate},
+    bind::{Binder, with_position},
     catalog::Catalogs,
     connect::Connectors,
     deep_stack,
+    error::PlanError,
     session_config::planning_state,
     sql::{self, Command, Statement, command::StopMode},
     target::Target,
@@ -104,7 +105,7 @@ impl Session {
             let command = statement.command()?;
             self.run(command, statement.text(), job).await
         });
-        outcome.await.map_err(|error| locate(error, statement.source()))
+        outcome.await.map_err(|error| with_position(error, statement.source()))
     }
 
     /// Checks a statement's names and types without planning its job, and declares the table of a
@@ -131,7 +132,7 @@ impl Session {
             self.late_root(&state, mode)?;
             Ok(Prepared::Job { declared: None })
         });
-        prepared.await.map_err(|error| locate(error, statement.source()))
+        prepared.await.map_err(|error| with_position(error, statement.source()))
     }
 
     /// Returns the initial options with all `SET` statements applied.
@@ -144,7 +145,7 @@ impl Session {
         &self.catalogs
     }
 
-    async fn run(&mut self, command: Command, text: &str, job: JobId) -> Result<Outcome, SqlError> {
+    async fn run(&mut self, command: Command, text: &str, job: JobId) -> Result<Outcome, PlanError> {
         match command {
             Command::Query(query) => self.query_job(&query, text, job).await,
             Command::Insert(insert) => self.insert_job(&[insert], text, job).await,
@@ -153,21 +154,21 @@ impl Session {
             Command::CreateView(create) => self.create_view(*create).await,
             Command::CreateDatabase(create) => self.create_database(create),
             Command::CreateCatalog(create) => self.create_catalog(create),
-            Command::Drop(drop) => self.drop_object(&drop),
+            Command::Drop(drop) => Ok(self.drop_object(&drop)?),
             Command::AlterTable(alter) => self.alter_table(alter),
             Command::AlterView(alter) => self.alter_view(alter).await,
             Command::AlterDatabase(name, options) => self.alter_database(&name, options),
             Command::AlterCatalog(name, action) => self.alter_catalog(&name, action),
-            Command::UseCatalog(name) => self.use_catalog(&name),
-            Command::UseDatabase(name) => self.use_database(&name),
-            Command::Set(setting) => self.set(setting),
-            Command::Reset(key) => self.reset(key),
-            Command::Show(show) => self.show(&show),
-            Command::Describe(name) => self.describe(&name),
+            Command::UseCatalog(name) => Ok(self.use_catalog(&name)?),
+            Command::UseDatabase(name) => Ok(self.use_database(&name)?),
+            Command::Set(setting) => Ok(self.set(setting)?),
+            Command::Reset(key) => Ok(self.reset(key)?),
+            Command::Show(show) => Ok(self.show(&show)?),
+            Command::Describe(name) => Ok(self.describe(&name)?),
             Command::DescribeContainer { kind, name, extended } => {
-                self.describe_container(kind, &name, extended)
+                Ok(self.describe_container(kind, &name, extended)?)
             }
-            Command::DescribeFunction { name, extended } => self.describe_function(&name, extended),
+            Command::DescribeFunction { name, extended } => Ok(self.describe_function(&name, extended)?),
             Command::Explain(explain) => self.explain(&explain, text, job).await,
             Command::StopJob(job, mode) => Ok(Outcome::StopJob(job, mode)),
             Command::ExplainWatermark(job) => Ok(Outcome::ExplainWatermark(job)),

@@ -10,6 +10,7 @@ use thalweg_graph::{
 use super::{DONE, Outcome, Rows, Session};
 use crate::{
     catalog::{DEFAULT_DATABASE, Name},
+    error::PlanError,
     functions::zone::Zone,
     sql::command::Setting,
 };
@@ -25,7 +26,7 @@ impl Session {
             .map_err(|error| SqlError::new(SqlErrorCode::InvalidOption, error.to_string()).at(position))?;
         let message = (!known).then(|| unknown_option(&key));
         if key == options::LOCAL_TIME_ZONE.name {
-            check_zone(&value).map_err(|error| error.at(position))?;
+            check_zone(&value).map_err(|error| error.sql.at(position))?;
         }
         self.options.0.insert(key, value);
         Ok(Outcome::Ok { message })
@@ -70,7 +71,7 @@ impl Session {
 }
 
 /// Rejects an unknown time zone.
-pub(super) fn check_zone(value: &str) -> Result<(), SqlError> {
+pub(super) fn check_zone(value: &str) -> Result<(), PlanError> {
     let key = options::LOCAL_TIME_ZONE.name;
     if value == options::LOCAL_TIME_ZONE.default || Zone::named(value).is_some() {
         return Ok(());
@@ -79,7 +80,7 @@ pub(super) fn check_zone(value: &str) -> Result<(), SqlError> {
         "option `{key}` cannot be `{value}`: expected a region such as `America/Los_Angeles`, an offset such as `GMT-08:00`, or \
          `default`"
     );
-    Err(SqlError::new(SqlErrorCode::InvalidOption, message))
+    Err(PlanError::new(SqlErrorCode::InvalidOption, message).about(key))
 }
 
 /// An unknown option is only a warning, because Flink scripts set many options that do not apply here.

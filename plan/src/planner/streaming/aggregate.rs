@@ -16,7 +16,6 @@ use datafusion::{
         aggregates::{AggregateExec, AggregateMode, PhysicalGroupBy},
     },
 };
-use thalweg_graph::SqlError;
 
 use super::{
     Draft,
@@ -26,7 +25,7 @@ use super::{
 };
 use crate::{
     bare_expr::unaliased,
-    error,
+    error::PlanError,
     exec::codec,
     panes::{Panes, WindowBound, WindowShape},
     stream::{OperatorKind, OutputColumn, Phase, WindowAggregateSpec},
@@ -94,7 +93,7 @@ pub(super) fn results_of(
 impl Translation<'_> {
     /// Plans a window aggregation if the query groups by a window, and an updating group aggregation
     /// otherwise.
-    pub(super) fn aggregate(&mut self, input: Stream, aggregate: &Aggregate) -> Result<Stream, SqlError> {
+    pub(super) fn aggregate(&mut self, input: Stream, aggregate: &Aggregate) -> Result<Stream, PlanError> {
         let (input, aggregate) = match &aggregate.group_expr[..] {
             [Expr::GroupingSet(set)] => {
                 let (input, plain) = self.expanded(input, aggregate, set)?;
@@ -125,15 +124,15 @@ impl Translation<'_> {
     /// Prepares rows that already have a window for another window aggregation. They are assigned to 1 ms
     /// tumbling windows on `window_time`, which end when the real windows end. `window_start` becomes an
     /// ordinary key.
-    fn own_windows(&mut self, input: Stream) -> Result<(Stream, (PendingWindows, Panes)), SqlError> {
+    fn own_windows(&mut self, input: Stream) -> Result<(Stream, (PendingWindows, Panes)), PlanError> {
         let mut input = self.with_window_time(input)?;
         let columns = input.borders.iter().filter(|(_, bound)| *bound != WindowBound::Start);
-        let field = |column: &Column| -> Result<QualifiedField, SqlError> {
+        let field = |column: &Column| -> Result<QualifiedField, PlanError> {
             let (qualifier, field) = input.schema.qualified_field(self.position(&input, column)? as usize);
             Ok((qualifier.cloned(), Arc::clone(field)))
         };
         let columns =
-            columns.map(|(column, bound)| Ok((field(column)?, *bound))).collect::<Result<_, _>>()?;
+            columns.map(|(column, bound)| Ok((field(column)?, *bound))).collect::<Result<_, PlanError>>()?;
         let time = input.borders.iter().find(|(_, bound)| *bound == WindowBound::Time);
         let (time, _) = time.ok_or_else(|| internal("a window has no time"))?.clone();
         let panes = Panes { shape: WindowShape::Tumble { size_ms: 1 }, offset_ms: 0 };
@@ -142,7 +141,7 @@ impl Translation<'_> {
     }
 
     /// Adds a `window_time` column (`window_end` minus 1 ms) if the stream has none.
-    fn with_window_time(&mut self, input: Stream) -> Result<Stream, SqlError> {
+    fn with_window_time(&mut self, input: Stream) -> Result<Stream, PlanError> {
         if input.borders.iter().any(|(_, bound)| *bound == WindowBound::Time) {
             return Ok(input);
         }
@@ -168,7 +167,7 @@ impl Translation<'_> {
         aggregate: &Aggregate,
         pending: &PendingWindows,
         windows: Panes,
-    ) -> Result<Stream, SqlError> {
+    ) -> Result<Stream, PlanError> {
         let time = self.position(&input, &pending.time)?;
         let parts = self.parts(&input, aggregate, pending)?;
         let spec = |phase, output, columns: &SchemaRef| -> Result<OperatorKind> {
@@ -185,10 +184,10 @@ impl Translation<'_> {
             Some(_) => format!("{windows}, keys=[{}]", parts.key_names.join(", ")),
             None => format!("windows of the rows, keys=[{}]", parts.key_names.join(", ")),
         };
-        let single = |draft: &mut Draft, vertex: usize| -> Result<(), SqlError> {
+        let single = |draft: &mut Draft, vertex: usize| -> Result<(), PlanError> {
             let kind = spec(Phase::Single { time }, parts.output.clone(), results);
             let display = format!("WindowAggregate: {shape}");
-            draft.vertices[vertex].push("WindowAggregate", display, kind.map_err(error::from_datafusion)?);
+            draft.vertices[vertex].push("WindowAggregate", display, kind?);
             Ok(())
         };
         let vertex = if self.parallelism == 1 && self.draft.vertices[input.vertex].parallelism == 1 {
@@ -196,20 +195,19 @@ impl Translation<'_> {
             input.vertex
         } else if self.keeps_late {
             // Use a single phase. A local phase emits accumulators, from which late rows cannot be recovered.
-            let keys = self.by_keys(&parts.row_keys).map_err(error::from_datafusion)?;
+            let keys = self.by_keys(&parts.row_keys)?;
             let vertex = self.draft.exchange(&input, keys.0, keys.1)?;
             single(self.draft, vertex)?;
             vertex
         } else {
-            let kind =
-                spec(Phase::Local { time }, Vec::new(), &parts.states).map_err(error::from_datafusion)?;
+            let kind = spec(Phase::Local { time }, Vec::new(), &parts.states)?;
             let display = format!("LocalWindowAggregate: {shape}");
             self.draft.vertices[input.vertex].push("LocalWindowAggregate", display, kind);
-            let (partitioning, parallelism) = self.by_keys(&parts.keys).map_err(error::from_datafusion)?;
-            let states = DFSchema::try_from(Arc::clone(&parts.states)).map_err(error::from_datafusion)?;
+            let (partitioning, parallelism) = self.by_keys(&parts.keys)?;
+            let states = DFSchema::try_from(Arc::clone(&parts.states))?;
             let local = Stream::of(input.vertex, Arc::new(states));
             let vertex = self.draft.exchange(&local, partitioning, parallelism)?;
-            let kind = spec(Phase::Global, parts.output.clone(), results).map_err(error::from_datafusion)?;
+            let kind = spec(Phase::Global, parts.output.clone(), results)?;
             let display = format!("GlobalWindowAggregate: {shape}");
             self.draft.vertices[vertex].push("GlobalWindowAggregate", display, kind);
             vertex
@@ -222,7 +220,7 @@ impl Translation<'_> {
         input: &Stream,
         aggregate: &Aggregate,
         pending: &PendingWindows,
-    ) -> Result<Parts, SqlError> {
+    ) -> Result<Parts, PlanError> {
         let mut output = Vec::new();
         let mut keys = Vec::new();
         let mut states = Vec::new();
@@ -242,10 +240,9 @@ impl Translation<'_> {
         for expr in &aggregate.aggr_expr {
             let (properties, context) = (self.state.execution_props(), PhysicalPlanningContext::default());
             let made = LoweredAggregateBuilder::new(expr, &input.schema, rows, properties, &context).build();
-            let LoweredAggregate { aggregate: function, filter, .. } =
-                made.map_err(error::from_datafusion)?;
+            let LoweredAggregate { aggregate: function, filter, .. } = made?;
             output.push(OutputColumn::Aggregate(aggregates.len() as u32));
-            states.extend(state_fields(&function, states.len()).map_err(error::from_datafusion)?);
+            states.extend(state_fields(&function, states.len())?);
             aggregates.push(function);
             filters.push(filter);
         }
@@ -262,7 +259,7 @@ impl Translation<'_> {
             columns_plan(rows),
             Arc::clone(rows),
         );
-        let plan = Arc::new(plan.map_err(error::from_datafusion)?);
+        let plan = Arc::new(plan?);
         Ok(Parts {
             plan,
             output,

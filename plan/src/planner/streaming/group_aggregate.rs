@@ -18,7 +18,7 @@ use datafusion::{
     },
 };
 use thalweg_graph::{
-    Options, SqlError,
+    Options,
     options::{self, AggPhaseStrategy, InvalidValue},
 };
 
@@ -28,7 +28,7 @@ use super::{
     vertex::{columns_plan, encode_columns},
 };
 use crate::{
-    error,
+    error::PlanError,
     exec::codec,
     stream::{GroupAggregateSpec, GroupPhase, MiniBatch, OperatorKind, partial},
 };
@@ -75,7 +75,7 @@ impl Translation<'_> {
         &mut self,
         input: Stream,
         aggregate: &Aggregate,
-    ) -> Result<Stream, SqlError> {
+    ) -> Result<Stream, PlanError> {
         let mut keys = Vec::with_capacity(aggregate.group_expr.len());
         for (expr, field) in aggregate.group_expr.iter().zip(aggregate.schema.fields()) {
             keys.push((self.physical(expr, &input.schema)?, field.name().clone()));
@@ -86,8 +86,7 @@ impl Translation<'_> {
         for expr in &aggregate.aggr_expr {
             let (properties, context) = (self.state.execution_props(), PhysicalPlanningContext::default());
             let made = LoweredAggregateBuilder::new(expr, &input.schema, rows, properties, &context).build();
-            let LoweredAggregate { aggregate: function, filter, .. } =
-                made.map_err(error::from_datafusion)?;
+            let LoweredAggregate { aggregate: function, filter, .. } = made?;
             check(&function, input.updating)?;
             aggregates.push(function);
             filters.push(filter);
@@ -103,9 +102,9 @@ impl Translation<'_> {
             columns_plan(rows),
             Arc::clone(rows),
         );
-        let plan = Arc::new(plan.map_err(error::from_datafusion)?);
+        let plan = Arc::new(plan?);
         let partial = match self.mini_batch {
-            Some(_) => partial::columns(&plan, input.updating).map_err(error::from_datafusion)?,
+            Some(_) => partial::columns(&plan, input.updating)?,
             None => None,
         };
         let mut shape = format!("keys=[{}], calls=[{}]", names.join(", "), calls.join(", "));
@@ -118,9 +117,7 @@ impl Translation<'_> {
                 self.gathered(&input, &key_exprs, &aggregation, gathering, &partial)?,
                 GroupPhase::Global { updating: input.updating },
             ),
-            (Some(gathering), None)
-                if partial::takes_weights(&aggregation.plan).map_err(error::from_datafusion)? =>
-            {
+            (Some(gathering), None) if partial::takes_weights(&aggregation.plan)? => {
                 let vertex = self.gathered_rows(&input, &key_exprs, gathering)?;
                 (vertex, GroupPhase::Gathered { updating: input.updating })
             }
@@ -128,7 +125,7 @@ impl Translation<'_> {
         };
         let updating = input.updating || !aggregate.aggr_expr.is_empty();
         let stream = Stream { updating, ..Stream::of(vertex, Arc::clone(&aggregate.schema)) };
-        let columns = stream.columns().map_err(error::from_datafusion)?;
+        let columns = stream.columns()?;
         self.push_group_aggregate(vertex, &aggregation, phase, columns.inner())?;
         Ok(stream)
     }
@@ -141,7 +138,7 @@ impl Translation<'_> {
         aggregation: &Aggregation,
         Gathering { mini_batch, before_exchange }: Gathering,
         partial: &SchemaRef,
-    ) -> Result<usize, SqlError> {
+    ) -> Result<usize, PlanError> {
         let phase = GroupPhase::Local(mini_batch);
         let in_one = self.parallelism == 1 && self.draft.vertices[input.vertex].parallelism == 1;
         if in_one || !before_exchange {
@@ -154,7 +151,7 @@ impl Translation<'_> {
         let keys: Vec<_> = keys
             .map(|(at, field)| Arc::new(PhysicalColumn::new(field.name(), at)) as Arc<dyn PhysicalExpr>)
             .collect();
-        let columns = DFSchema::try_from(Arc::clone(partial)).map_err(error::from_datafusion)?;
+        let columns = DFSchema::try_from(Arc::clone(partial))?;
         self.keyed(&Stream::of(input.vertex, Arc::new(columns)), &keys)
     }
 
@@ -165,7 +162,7 @@ impl Translation<'_> {
         input: &Stream,
         keys: &[Arc<dyn PhysicalExpr>],
         Gathering { mini_batch, before_exchange }: Gathering,
-    ) -> Result<usize, SqlError> {
+    ) -> Result<usize, PlanError> {
         let rows = input.schema.inner();
         let columns = rows.fields().iter().enumerate().map(|(at, field)| {
             (Arc::new(PhysicalColumn::new(field.name(), at)) as Arc<dyn PhysicalExpr>, field.name().clone())
@@ -178,10 +175,10 @@ impl Translation<'_> {
             columns_plan(rows),
             Arc::clone(rows),
         );
-        let plan = Arc::new(plan.map_err(error::from_datafusion)?);
+        let plan = Arc::new(plan?);
         let gathering = Aggregation { plan, shape: "rows".to_owned(), state_ttl_ms: None };
         let weighted = Stream { updating: true, ..input.clone() };
-        let columns = weighted.columns().map_err(error::from_datafusion)?;
+        let columns = weighted.columns()?;
         let phase = GroupPhase::Local(mini_batch);
         if before_exchange {
             self.push_group_aggregate(input.vertex, &gathering, phase, columns.inner())?;
@@ -198,7 +195,7 @@ impl Translation<'_> {
         aggregation: &Aggregation,
         phase: GroupPhase,
         columns: &SchemaRef,
-    ) -> Result<(), SqlError> {
+    ) -> Result<(), PlanError> {
         let name = match phase {
             GroupPhase::Single | GroupPhase::Gathered { .. } => "GroupAggregate",
             GroupPhase::Local(_) => "LocalGroupAggregate",
@@ -213,7 +210,7 @@ impl Translation<'_> {
                 columns: encode_columns(columns)?,
             })
         };
-        let kind = OperatorKind::GroupAggregate(Box::new(spec().map_err(error::from_datafusion)?));
+        let kind = OperatorKind::GroupAggregate(Box::new(spec()?));
         self.draft.vertices[vertex].push(name, format!("{name}: {}", aggregation.shape), kind);
         Ok(())
     }
@@ -224,22 +221,23 @@ impl Translation<'_> {
         &mut self,
         input: &Stream,
         keys: &[Arc<dyn PhysicalExpr>],
-    ) -> Result<usize, SqlError> {
+    ) -> Result<usize, PlanError> {
         if self.parallelism == 1 && self.draft.vertices[input.vertex].parallelism == 1 {
             return Ok(input.vertex);
         }
-        let (partitioning, parallelism) = self.by_keys(keys).map_err(error::from_datafusion)?;
+        let (partitioning, parallelism) = self.by_keys(keys)?;
         self.draft.exchange(input, partitioning, parallelism)
     }
 }
 
-fn check(function: &AggregateFunctionExpr, updating: bool) -> Result<(), SqlError> {
+fn check(function: &AggregateFunctionExpr, updating: bool) -> Result<(), PlanError> {
     let name = function.fun().name();
     if updating && !TAKES_BACK.contains(&name) {
         let name = if name == "string_agg" { "LISTAGG" } else { name }.to_ascii_uppercase();
         return Err(unsupported(&format!(
             "`{name}` over rows that change (of an aggregation, an outer join or a top N) in streaming mode"
-        )));
+        ))
+        .about(name));
     }
     Ok(())
 }

@@ -11,14 +11,13 @@ use datafusion::{
     logical_expr::{Aggregate, Expr, ExprSchemable as _, GroupingSet},
     physical_plan::projection::{ProjectionExec, ProjectionExpr},
 };
-use thalweg_graph::SqlError;
 
 use super::{
     stream::{QualifiedField, Stream, column_of, fields_of, schema_of},
     translate::{Translation, unsupported},
     vertex::columns_plan,
 };
-use crate::{error, exec::codec, stream::OperatorKind};
+use crate::{error::PlanError, exec::codec, stream::OperatorKind};
 
 /// Name prefix for the copies of keys that only some sets contain.
 const KEY: &str = "__key";
@@ -30,7 +29,7 @@ impl Translation<'_> {
         input: Stream,
         aggregate: &Aggregate,
         set: &GroupingSet,
-    ) -> Result<(Stream, Aggregate), SqlError> {
+    ) -> Result<(Stream, Aggregate), PlanError> {
         let sets = written_out(set);
         let mut fields = fields_of(&input.schema);
         let mut groups = Vec::new();
@@ -47,7 +46,7 @@ impl Translation<'_> {
                     "`GROUPING SETS` of which some lack `window_start` or `window_end` in streaming mode",
                 ));
             }
-            let data_type = expr.get_type(input.schema.as_ref()).map_err(error::from_datafusion)?;
+            let data_type = expr.get_type(input.schema.as_ref())?;
             let field = added(format!("{KEY}{at}"), data_type);
             groups.push(Expr::Column(column_of(&field)));
             fields.push(field);
@@ -58,9 +57,9 @@ impl Translation<'_> {
         groups.push(Expr::Column(column_of(&number)));
         let number_type = number.1.data_type().clone();
         fields.push(number);
-        let schema = schema_of(fields).map_err(error::from_datafusion)?;
+        let schema = schema_of(fields)?;
         let own: Vec<Expr> = input.schema.iter().map(|column| Expr::Column(Column::from(column))).collect();
-        let columns = input.columns().map_err(error::from_datafusion)?;
+        let columns = input.columns()?;
         let mut plans = Vec::with_capacity(sets.len());
         for (set_at, set) in sets.iter().enumerate() {
             let mut exprs = own.clone();
@@ -69,7 +68,7 @@ impl Translation<'_> {
                 let null = || ScalarValue::try_from(data_type).map(|null| Expr::Literal(null, None));
                 exprs.push(match set.contains(expr) {
                     true => Expr::clone(expr),
-                    false => null().map_err(error::from_datafusion)?,
+                    false => null()?,
                 });
             }
             // The grouping id has one bit per key, set if the key is absent. A set that is listed twice must
@@ -77,7 +76,7 @@ impl Translation<'_> {
             let ordinal = sets[..set_at].iter().filter(|other| same(other, set)).count() as u64;
             let number = all.iter().fold(0, |bits: u64, expr| bits << 1 | u64::from(!set.contains(expr)));
             let number = ScalarValue::UInt64(Some(number | ordinal << all.len())).cast_to(&number_type);
-            exprs.push(Expr::Literal(number.map_err(error::from_datafusion)?, None));
+            exprs.push(Expr::Literal(number?, None));
             let mut physical = Vec::with_capacity(exprs.len());
             for (expr, field) in exprs.iter().zip(schema.fields()) {
                 let expr = self.physical(expr, &input.schema)?;
@@ -86,7 +85,7 @@ impl Translation<'_> {
             physical.extend(input.weight());
             let plan = ProjectionExec::try_new(physical, columns_plan(columns.inner()));
             let plan = plan.and_then(|plan| codec::encode(&(Arc::new(plan) as _)));
-            plans.push(plan.map_err(error::from_datafusion)?);
+            plans.push(plan?);
         }
         let display = format!("Expand: {} sets", sets.len());
         self.draft.vertices[input.vertex].push("Expand", display, OperatorKind::Expand { plans });
@@ -96,7 +95,7 @@ impl Translation<'_> {
             aggregate.aggr_expr.clone(),
             Arc::clone(&aggregate.schema),
         );
-        Ok((Stream { schema, ..input }, plain.map_err(error::from_datafusion)?))
+        Ok((Stream { schema, ..input }, plain?))
     }
 }
 

@@ -8,7 +8,7 @@ use datafusion::{
     logical_expr::{ExprSchemable as _, Join},
     physical_expr::PhysicalExpr,
 };
-use thalweg_graph::{SqlError, VertexOutput};
+use thalweg_graph::VertexOutput;
 
 use super::{
     interval::Interval,
@@ -17,7 +17,7 @@ use super::{
     vertex::{StreamVertex, VertexHead, encode_columns},
 };
 use crate::{
-    error,
+    error::PlanError,
     exec::codec,
     stream::{JoinKind, JoinSpec, PairKind},
 };
@@ -25,7 +25,7 @@ use crate::{
 impl Translation<'_> {
     /// Plans a join. A regular join's output is append-only if both inputs are and it never emits unmatched
     /// rows.
-    pub(super) async fn join(&mut self, join: &Join) -> Result<Stream, SqlError> {
+    pub(super) async fn join(&mut self, join: &Join) -> Result<Stream, PlanError> {
         if let Some(joined) = self.as_of_join(join).await? {
             return Ok(joined);
         }
@@ -48,13 +48,13 @@ impl Translation<'_> {
         }
         let mut filter = None;
         if let Some(condition) = &join.filter {
-            let both = left.schema.join(&right.schema).map_err(error::from_datafusion)?;
+            let both = left.schema.join(&right.schema)?;
             filter = Some(self.physical(condition, &both)?);
         }
         let updating = left.updating || right.updating || kind.takes_back();
         let vertex = self.draft.vertices.len();
-        let (left_partitioning, parallelism) = self.by_keys(&left_keys).map_err(error::from_datafusion)?;
-        let (right_partitioning, _) = self.by_keys(&right_keys).map_err(error::from_datafusion)?;
+        let (left_partitioning, parallelism) = self.by_keys(&left_keys)?;
+        let (right_partitioning, _) = self.by_keys(&right_keys)?;
         let schema = Arc::clone(&join.schema);
         let stream = Stream { updating, ..Stream::of(vertex, schema) };
         let mut on = Vec::with_capacity(left_keys.len());
@@ -82,8 +82,8 @@ impl Translation<'_> {
                 columns: encode_columns(stream.columns()?.inner())?,
             })
         };
-        let spec = spec().map_err(error::from_datafusion)?;
-        let columns = |side: &Stream| Ok(Arc::clone(side.columns().map_err(error::from_datafusion)?.inner()));
+        let spec = spec()?;
+        let columns = |side: &Stream| side.columns().map(|columns| Arc::clone(columns.inner()));
         let inputs = [
             (self.draft.edge(&left, vertex, left_partitioning), columns(&left)?),
             (self.draft.edge(&right, vertex, right_partitioning), columns(&right)?),
@@ -101,13 +101,13 @@ impl Translation<'_> {
     }
 }
 
-fn kind(join: &Join) -> Result<JoinKind, SqlError> {
+fn kind(join: &Join) -> Result<JoinKind, PlanError> {
     if join.null_aware {
         for (left, right) in &join.on {
             let nullable = left
                 .nullable(join.left.schema())
                 .and_then(|left| Ok(left || right.nullable(join.right.schema())?));
-            if nullable.map_err(error::from_datafusion)? {
+            if nullable? {
                 return Err(unsupported(
                     "`NOT IN` of values that may be NULL in streaming mode (write `NOT EXISTS`, or declare the columns NOT NULL)",
                 ));

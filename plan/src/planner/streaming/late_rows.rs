@@ -5,7 +5,7 @@ use std::sync::Arc;
 
 use datafusion::common::DFSchema;
 use thalweg_graph::{
-    EdgeId, JobEdge, SqlError, VertexId, VertexOutput,
+    EdgeId, JobEdge, VertexId, VertexOutput,
     exchange::{ExchangeKind, Partitioning},
 };
 
@@ -15,7 +15,7 @@ use super::{
     translate::Translation,
     vertex::{StreamVertex, VertexHead},
 };
-use crate::{error, stream::late_columns};
+use crate::{error::PlanError, stream::late_columns};
 
 impl Draft {
     /// Returns whether any operator planned so far drops late rows.
@@ -27,7 +27,7 @@ impl Draft {
 impl Translation<'_> {
     /// Adds a vertex that receives the late rows of all existing vertices. Late rows are rare, so it has one
     /// subtask.
-    pub(super) fn late_rows(&mut self) -> Result<Stream, SqlError> {
+    pub(super) fn late_rows(&mut self) -> Result<Stream, PlanError> {
         let draft = &mut *self.draft;
         let target = draft.vertices.len();
         let mut edges = Vec::new();
@@ -55,7 +55,7 @@ impl Translation<'_> {
             late: None,
             output: VertexOutput::Edges,
         });
-        let schema = DFSchema::try_from(schema).map_err(error::from_datafusion)?;
+        let schema = DFSchema::try_from(schema)?;
         Ok(Stream::of(target, Arc::new(schema)))
     }
 }

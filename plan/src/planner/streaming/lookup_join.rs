@@ -7,7 +7,7 @@ use datafusion::{
     common::JoinType,
     logical_expr::{Join, LogicalPlan},
 };
-use thalweg_graph::{SqlError, sql_error::SqlErrorCode, table::TableDescriptor};
+use thalweg_graph::{sql_error::SqlErrorCode, table::TableDescriptor};
 
 use super::{
     lookup_key,
@@ -18,7 +18,7 @@ use super::{
 };
 use crate::{
     connect::LookupKind,
-    error,
+    error::PlanError,
     exec::codec,
     stream::{KeyColumn, LookupByKey, LookupJoinSpec, OperatorKind},
     versions::{Asking, Dimension},
@@ -32,13 +32,13 @@ impl Translation<'_> {
         join: &Join,
         left: Stream,
         side: &VersionSide<'_>,
-    ) -> Result<Stream, SqlError> {
+    ) -> Result<Stream, PlanError> {
         let dimension = &side.as_of.dimension;
         if left.updating {
             return Err(unsupported(&format!(
                 "looking up `{}` for rows that change, which would find another row when they are taken back, in streaming mode",
                 dimension.name
-            )));
+            )).about(&dimension.name));
         }
         let Some(table) = &dimension.table else {
             return Err(cannot(dimension, "is a view: name its table, and join the rest to the result"));
@@ -88,7 +88,7 @@ impl Translation<'_> {
                 columns: encode_columns(join.schema.inner())?,
             })
         };
-        let kind = OperatorKind::LookupJoin(Box::new(spec().map_err(error::from_datafusion)?));
+        let kind = OperatorKind::LookupJoin(Box::new(spec()?));
         self.draft.vertices[left.vertex].push("LookupJoin", display, kind);
         let (times, borders, clocks) = (left.times, left.borders, left.clocks);
         Ok(Stream { times, borders, clocks, ..Stream::of(left.vertex, join.schema.clone()) })
@@ -101,7 +101,7 @@ fn lookup_by_key(
     dimension: &Dimension,
     table: &TableDescriptor,
     asking: Asking,
-) -> Result<LookupByKey, SqlError> {
+) -> Result<LookupByKey, PlanError> {
     let place = |name: &str| table.readable_columns().position(|column| column.name == name);
     let keys = join.on.iter().enumerate().filter_map(|(equal_to, (_, right))| {
         let column = place(&lookup_key::column_of(right, &join.right)?)?;
@@ -129,8 +129,8 @@ fn displayed(asking: &Asking) -> String {
     )
 }
 
-fn cannot(dimension: &Dimension, why: &str) -> SqlError {
+fn cannot(dimension: &Dimension, why: &str) -> PlanError {
     let message =
         format!("`{}` cannot be looked up `FOR SYSTEM_TIME AS OF` processing time: it {why}", dimension.name);
-    SqlError::new(SqlErrorCode::Invalid, message).at(dimension.position)
+    PlanError::new(SqlErrorCode::Invalid, message).at(dimension.position)
 }

@@ -32,7 +32,7 @@ mod within;
 
 use datafusion::execution::SessionState;
 use thalweg_graph::{
-    EdgeId, Fragment, JobEdge, JobVertex, RuntimeMode, SqlError, VertexId, VertexOutput,
+    EdgeId, Fragment, JobEdge, JobVertex, RuntimeMode, VertexId, VertexOutput,
     exchange::{ExchangeKind, Partitioning},
 };
 
@@ -45,7 +45,7 @@ use self::{
     vertex::{StreamVertex, Uids, VertexHead},
 };
 use super::{Root, RootOutput, deal::Dealer};
-use crate::{error, versions::Asking};
+use crate::{error::PlanError, versions::Asking};
 
 /// The job graph under construction.
 #[derive(Default)]
@@ -75,14 +75,14 @@ pub(super) async fn plan(
     state: &SessionState,
     dealer: &Dealer<'_>,
     Shape { parallelism, key_groups, mini_batch, asking, takes_checkpoints, reuse_sources }: Shape,
-) -> Result<(Vec<JobVertex>, Vec<JobEdge>), SqlError> {
+) -> Result<(Vec<JobVertex>, Vec<JobEdge>), PlanError> {
     let keeps_late = late.is_some();
     let mut draft = Draft::default();
     // Plan the late rows sink last, when all operators that drop late rows are known.
     let roots: Vec<&Root> = roots.iter().chain(late).collect();
     let optimization = Optimization { state, whole_rows: keeps_late, reuse_sources };
     let plans = optimization.of(roots.iter().map(|root| root.plan.clone()).collect()).await;
-    let plans = plans.map_err(error::from_datafusion)?;
+    let plans = plans?;
     let mut shared = Shared::among(&plans, state).await?;
     for (root, plan) in roots.into_iter().zip(&plans) {
         if late.is_some_and(|late| std::ptr::eq(late, root)) && !draft.leaves_out_late_rows() {
@@ -135,9 +135,9 @@ async fn job_vertex(
     vertex: &StreamVertex,
     uids: &mut Uids,
     dealer: &Dealer<'_>,
-) -> Result<JobVertex, SqlError> {
+) -> Result<JobVertex, PlanError> {
     let sources = match &vertex.head {
-        VertexHead::Source { plan, .. } => dealer.deal(plan).await.map_err(error::from_datafusion)?,
+        VertexHead::Source { plan, .. } => dealer.deal(plan).await?,
         VertexHead::Edges { .. } | VertexHead::Pair { .. } => Vec::new(),
     };
     Ok(JobVertex {
@@ -146,7 +146,7 @@ async fn job_vertex(
         parallelism: vertex.parallelism,
         fragment: Fragment {
             mode: RuntimeMode::Streaming,
-            plan: vertex.fragment(uids).map_err(error::from_datafusion)?.encode(),
+            plan: vertex.fragment(uids)?.encode(),
             display: vertex.display(),
             partitions: vertex.parallelism,
         },
@@ -165,10 +165,10 @@ impl Draft {
         stream: &Stream,
         partitioning: Partitioning,
         parallelism: u32,
-    ) -> Result<usize, SqlError> {
+    ) -> Result<usize, PlanError> {
         let target = self.vertices.len();
         let edge = self.edge(stream, target, partitioning);
-        let columns = stream.columns().map_err(error::from_datafusion)?;
+        let columns = stream.columns()?;
         let head = VertexHead::Edges { edges: vec![edge], schema: columns.inner().clone() };
         self.vertices.push(StreamVertex {
             parallelism,
@@ -196,7 +196,7 @@ impl Draft {
     }
 
     /// Sends all rows to a single subtask, unless the stream already has only one.
-    fn gathered(&mut self, stream: Stream) -> Result<Stream, SqlError> {
+    fn gathered(&mut self, stream: Stream) -> Result<Stream, PlanError> {
         if self.vertices[stream.vertex].parallelism == 1 {
             return Ok(stream);
         }

@@ -1,17 +1,19 @@
 //! Plans `ChangelogNormalize`, which turns an upsert stream into inserts and retractions.
 
 use datafusion::logical_expr::Expr;
-use thalweg_graph::SqlError;
 
 use super::{
     stream::Stream,
     translate::{Translation, internal},
 };
-use crate::stream::{ChangelogNormalizeNode, OperatorKind};
+use crate::{
+    error::PlanError,
+    stream::{ChangelogNormalizeNode, OperatorKind},
+};
 
 impl Translation<'_> {
     /// Partitions by primary key and adds the operator, which stores the latest row of each key.
-    pub(super) async fn normalize(&mut self, node: &ChangelogNormalizeNode) -> Result<Stream, SqlError> {
+    pub(super) async fn normalize(&mut self, node: &ChangelogNormalizeNode) -> Result<Stream, PlanError> {
         let input = self.root(&node.input).await?;
         if !input.updating {
             return Err(internal("a table of upserts only adds rows"));

@@ -5,7 +5,6 @@ use std::sync::Arc;
 use datafusion::logical_expr::{
     Expr, LogicalPlan, Window, WindowFrameBound, WindowFunctionDefinition, expr::WindowFunctionParams,
 };
-use thalweg_graph::SqlError;
 
 use super::{
     stream::Stream,
@@ -15,7 +14,7 @@ use super::{
 };
 use crate::{
     bare_expr::unaliased,
-    error,
+    error::PlanError,
     exec::codec,
     stream::{OperatorKind, OverAggregateSpec},
 };
@@ -23,7 +22,7 @@ use crate::{
 impl Translation<'_> {
     /// Plans an `OverAggregate` if all functions qualify and share one partitioning. Otherwise falls back to
     /// `over_partitions`.
-    pub(super) async fn over(&mut self, window: &Window, input: Stream) -> Result<Stream, SqlError> {
+    pub(super) async fn over(&mut self, window: &Window, input: Stream) -> Result<Stream, PlanError> {
         let params = window.window_expr.iter().map(|expr| aggregate_params(expr, &input));
         let Some(params) = params.collect::<Option<Vec<_>>>() else {
             return self.over_partitions(window, input).await;
@@ -44,10 +43,10 @@ impl Translation<'_> {
         let keys = self.physical_all(&first.partition_by, &input)?;
         let encoded = keys.iter().map(codec::encode_expr).collect::<datafusion::error::Result<_>>();
         let spec = OverAggregateSpec {
-            plan: codec::encode(&plan).map_err(error::from_datafusion)?,
+            plan: codec::encode(&plan)?,
             time: self.position(&input, time)?,
-            keys: encoded.map_err(error::from_datafusion)?,
-            columns: encode_columns(window.schema.inner()).map_err(error::from_datafusion)?,
+            keys: encoded?,
+            columns: encode_columns(window.schema.inner())?,
         };
         let vertex = self.keyed(&input, &keys)?;
         let exprs: Vec<String> = window.window_expr.iter().map(ToString::to_string).collect();

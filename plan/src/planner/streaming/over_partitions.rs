@@ -11,7 +11,6 @@ use datafusion::{
         expr::WindowFunction,
     },
 };
-use thalweg_graph::SqlError;
 
 use super::{
     stream::Stream,
@@ -21,7 +20,7 @@ use super::{
 };
 use crate::{
     bare_expr::unaliased,
-    error,
+    error::PlanError,
     exec::codec,
     stream::{OperatorKind, OverPartitionsSpec, Settled},
 };
@@ -32,7 +31,7 @@ impl Translation<'_> {
         &mut self,
         window: &Window,
         input: Stream,
-    ) -> Result<Stream, SqlError> {
+    ) -> Result<Stream, PlanError> {
         let all = LogicalPlan::Window(Window {
             input: stand_in(window.input.schema()),
             window_expr: window.window_expr.clone(),
@@ -57,12 +56,8 @@ impl Translation<'_> {
             }
         };
         let columns = stream.columns().and_then(|columns| encode_columns(columns.inner()));
-        let spec = OverPartitionsSpec {
-            plan: codec::encode(&plan).map_err(error::from_datafusion)?,
-            keys: encoded.map_err(error::from_datafusion)?,
-            settled,
-            columns: columns.map_err(error::from_datafusion)?,
-        };
+        let spec =
+            OverPartitionsSpec { plan: codec::encode(&plan)?, keys: encoded?, settled, columns: columns? };
         let exprs: Vec<String> = window.window_expr.iter().map(ToString::to_string).collect();
         let display = format!("OverPartitions: [{}]", exprs.join(", "));
         let kind = OperatorKind::OverPartitions(Box::new(spec));

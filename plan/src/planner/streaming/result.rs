@@ -2,7 +2,7 @@
 //! updates.
 
 use datafusion::logical_expr::{LogicalPlan, Projection, SortExpr};
-use thalweg_graph::{SqlError, sql_error::SqlErrorCode, table::SinkDescriptor};
+use thalweg_graph::{sql_error::SqlErrorCode, table::SinkDescriptor};
 
 use super::{
     stream::Stream,
@@ -13,7 +13,7 @@ use super::{
 use crate::{
     changes::Changes,
     connect::Connectors,
-    error,
+    error::PlanError,
     stream::{FinalResultSpec, OperatorKind},
 };
 
@@ -22,7 +22,7 @@ pub(super) fn check_sink(
     stream: &Stream,
     sink: &SinkDescriptor,
     connectors: &dyn Connectors,
-) -> Result<(), SqlError> {
+) -> Result<(), PlanError> {
     if !stream.updating || connectors.sink_changes(sink)? != Changes::Append {
         return Ok(());
     }
@@ -33,7 +33,7 @@ pub(super) fn check_sink(
         sink.table.path,
         sink.table.connector()
     );
-    Err(SqlError::new(SqlErrorCode::Unsupported, message))
+    Err(PlanError::new(SqlErrorCode::Unsupported, message).about(sink.table.path.to_string()))
 }
 
 /// The top-level `ORDER BY` and `LIMIT` of a query.
@@ -48,7 +48,7 @@ struct Order<'a> {
 
 impl<'a> Order<'a> {
     /// Splits the sort, the limit and the projections around them off the top of a plan.
-    fn of(plan: &'a LogicalPlan) -> Result<Self, SqlError> {
+    fn of(plan: &'a LogicalPlan) -> Result<Self, PlanError> {
         let (mut limit, mut projections) = (None, Vec::new());
         let mut at = plan;
         loop {
@@ -73,12 +73,12 @@ impl<'a> Order<'a> {
 
 impl Translation<'_> {
     /// Plans a query whose changelog is sent to the client continuously, from one subtask.
-    pub(super) async fn live_result(&mut self, plan: &LogicalPlan) -> Result<Stream, SqlError> {
+    pub(super) async fn live_result(&mut self, plan: &LogicalPlan) -> Result<Stream, PlanError> {
         let order = Order::of(plan)?;
         if order.limit.is_none() && !order.sort.is_empty() {
             let message = "`ORDER BY` of rows that are shown as they come needs a `LIMIT`: what is first of all rows is known when the \
                            input has ended";
-            return Err(SqlError::new(SqlErrorCode::Unsupported, message));
+            return Err(PlanError::new(SqlErrorCode::Unsupported, message));
         }
         let mut stream = self.root(order.input).await?;
         if let Some(limit) = order.limit {
@@ -95,7 +95,7 @@ impl Translation<'_> {
     ///
     /// An updating or sorted result is buffered until the input ends. So is any result if checkpointing is
     /// on: a restart discards the rows already sent, and the restored job would produce only the rest.
-    pub(super) async fn result(&mut self, plan: &LogicalPlan) -> Result<Stream, SqlError> {
+    pub(super) async fn result(&mut self, plan: &LogicalPlan) -> Result<Stream, PlanError> {
         let order = Order::of(plan)?;
         let mut stream = self.root(order.input).await?;
         let is_plain = order.sort.is_empty() && !stream.updating && !self.takes_checkpoints;
@@ -111,7 +111,7 @@ impl Translation<'_> {
                 order_by: self.sort_keys(order.sort, &stream.schema)?,
                 skip: order.limit.map_or(0, |limit| limit.skip),
                 fetch: order.limit.map(|limit| limit.fetch),
-                columns: encode_columns(stream.schema.inner()).map_err(error::from_datafusion)?,
+                columns: encode_columns(stream.schema.inner())?,
             };
             let display = format!("FinalResult: orderBy=[{}]", display(order.sort));
             let kind = OperatorKind::FinalResult(Box::new(spec));

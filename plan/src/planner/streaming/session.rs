@@ -5,7 +5,6 @@ use datafusion::{
     common::{Column, DFSchema},
     logical_expr::{Aggregate, Expr},
 };
-use thalweg_graph::SqlError;
 
 use super::{
     aggregate::results_of,
@@ -14,7 +13,7 @@ use super::{
     vertex::encode_columns,
 };
 use crate::{
-    error,
+    error::PlanError,
     exec::codec,
     stream::{AssignSessionsSpec, OperatorKind, SessionAggregateSpec},
 };
@@ -27,14 +26,14 @@ impl Translation<'_> {
         aggregate: &Aggregate,
         pending: &PendingWindows,
         gap_ms: i64,
-    ) -> Result<Stream, SqlError> {
+    ) -> Result<Stream, PlanError> {
         let parts = self.parts(&input, aggregate, pending)?;
         let spec = SessionAggregateSpec {
-            plan: codec::encode(&parts.plan).map_err(error::from_datafusion)?,
+            plan: codec::encode(&parts.plan)?,
             gap_ms,
             time: self.position(&input, &pending.time)?,
             output: parts.output,
-            columns: encode_columns(aggregate.schema.inner()).map_err(error::from_datafusion)?,
+            columns: encode_columns(aggregate.schema.inner())?,
         };
         let vertex = self.keyed(&input, &parts.row_keys)?;
         let display = format!("SessionAggregate: gap={gap_ms} ms, keys=[{}]", parts.key_names.join(", "));
@@ -51,7 +50,7 @@ impl Translation<'_> {
         gap_ms: i64,
         keys: &[Column],
         schema: &DFSchema,
-    ) -> Result<usize, SqlError> {
+    ) -> Result<usize, PlanError> {
         let positions = keys.iter().map(|key| self.position(input, key)).collect::<Result<_, _>>()?;
         let exprs = keys.iter().map(|key| self.physical(&Expr::Column(key.clone()), &input.schema));
         let exprs = exprs.collect::<Result<Vec<_>, _>>()?;
@@ -60,7 +59,7 @@ impl Translation<'_> {
             time: self.position(input, &pending.time)?,
             keys: positions,
             bounds: pending.columns.iter().map(|(_, bound)| *bound).collect(),
-            columns: encode_columns(schema.inner()).map_err(error::from_datafusion)?,
+            columns: encode_columns(schema.inner())?,
         };
         let vertex = self.keyed(input, &exprs)?;
         let display = format!("WindowTableFunction: {}", pending.windows);

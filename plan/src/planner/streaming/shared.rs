@@ -16,14 +16,14 @@ use datafusion::{
     logical_expr::{Expr, LogicalPlan, Volatility},
     physical_plan::ExecutionPlan,
 };
-use thalweg_graph::{EdgeId, SqlError, VertexId, VertexOutput, exchange::Partitioning};
+use thalweg_graph::{EdgeId, VertexId, VertexOutput, exchange::Partitioning};
 
 use super::{
     Draft,
     stream::Stream,
     vertex::{StreamVertex, VertexHead},
 };
-use crate::{error, exec::codec, stream::WatermarkNode};
+use crate::{error::PlanError, exec::codec, stream::WatermarkNode};
 
 /// Groups a job's subplans into classes of identical ones. Nodes are identified by their address, so the
 /// plans must not move while this is in use.
@@ -51,7 +51,7 @@ struct Search {
 
 impl Shared {
     /// Finds the repeated subplans in a job's plans.
-    pub async fn among(plans: &[LogicalPlan], state: &SessionState) -> Result<Self, SqlError> {
+    pub async fn among(plans: &[LogicalPlan], state: &SessionState) -> Result<Self, PlanError> {
         let mut shared = Shared::default();
         let mut leaves = Vec::new();
         for plan in plans {
@@ -61,15 +61,15 @@ impl Shared {
                 }
                 Ok(TreeNodeRecursion::Continue)
             });
-            found.map_err(error::from_datafusion)?;
+            found?;
         }
         for leaf in leaves {
             let plan = state.query_planner().create_physical_plan(leaf, state).await;
-            shared.scans.insert(place(leaf), plan.map_err(error::from_datafusion)?);
+            shared.scans.insert(place(leaf), plan?);
         }
         let mut search = Search::default();
         for plan in plans {
-            shared.visit(plan, false, &mut search).map_err(error::from_datafusion)?;
+            shared.visit(plan, false, &mut search)?;
         }
         Ok(shared)
     }
@@ -158,7 +158,7 @@ fn is_volatile(expr: &Expr) -> bool {
 impl Draft {
     /// Continues the stream in a new vertex after a forward edge, so that a consumer can chain operators
     /// without affecting other consumers.
-    pub(super) fn forward(&mut self, stream: &Stream) -> Result<Stream, SqlError> {
+    pub(super) fn forward(&mut self, stream: &Stream) -> Result<Stream, PlanError> {
         let parallelism = self.vertices[stream.vertex].parallelism;
         let vertex = self.exchange(stream, Partitioning::Forward, parallelism)?;
         Ok(Stream { vertex, ..stream.clone() })

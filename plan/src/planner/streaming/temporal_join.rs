@@ -11,7 +11,7 @@ use datafusion::{
     },
     physical_expr::PhysicalExpr,
 };
-use thalweg_graph::{SqlError, sql_error::SqlErrorCode};
+use thalweg_graph::sql_error::SqlErrorCode;
 
 use super::{
     stream::Stream,
@@ -22,7 +22,7 @@ use super::{
 };
 use crate::{
     bare_expr::uncast,
-    error,
+    error::PlanError,
     exec::codec,
     stream::{PairKind, TemporalJoinSpec},
     versions::{self, AsOfTime},
@@ -41,7 +41,7 @@ struct Condition<'a> {
 impl<'a> Condition<'a> {
     /// Splits the join's condition. Only the primary key selects a version, so other equalities go into
     /// `rest`.
-    fn of(join: &'a Join, side: &VersionSide<'_>, keys: &[Column]) -> Result<Self, SqlError> {
+    fn of(join: &'a Join, side: &VersionSide<'_>, keys: &[Column]) -> Result<Self, PlanError> {
         let conditions: Vec<&Expr> = join.filter.iter().flat_map(split_conjunction).collect();
         let time = conditions.iter().find_map(|condition| versions::times_of(condition));
         let (time, _) = time.ok_or_else(|| internal("a temporal join lost its time"))?;
@@ -60,7 +60,7 @@ impl<'a> Condition<'a> {
                     "a temporal join looks a version up by the key of `{}`: its condition must say `{} = ...` with the key's own type",
                     side.as_of.dimension.name, key.name
                 );
-                return Err(SqlError::new(SqlErrorCode::Invalid, message).at(side.as_of.dimension.position));
+                return Err(PlanError::new(SqlErrorCode::Invalid, message).at(side.as_of.dimension.position));
             };
             on.push(pair.clone());
         }
@@ -82,12 +82,12 @@ impl Translation<'_> {
         left: Stream,
         side: &VersionSide<'_>,
         (begin, keys): (&Column, &[Column]),
-    ) -> Result<Stream, SqlError> {
+    ) -> Result<Stream, PlanError> {
         let name = &side.as_of.dimension.name;
         if left.updating {
             return Err(unsupported(&format!(
                 "a temporal join of `{name}` with rows that change, which may be taken back when event time has passed them, in streaming mode"
-            )));
+            )).about(name));
         }
         let right = self.root(&side.as_of.input).await?;
         let Condition { time, on, rest } = Condition::of(join, side, keys)?;
@@ -97,7 +97,7 @@ impl Translation<'_> {
                     "a temporal join on a stream goes by event time, and `{}` of {of} is none: declare `WATERMARK FOR {} AS ...` on its table",
                     column.name, column.name
                 );
-                return Err(SqlError::new(SqlErrorCode::Invalid, message).at(side.as_of.dimension.position));
+                return Err(PlanError::new(SqlErrorCode::Invalid, message).at(side.as_of.dimension.position));
             }
         }
         let (left_on, right_on): (Vec<_>, Vec<_>) = on.iter().cloned().unzip();
@@ -108,7 +108,7 @@ impl Translation<'_> {
         let predicate = predicate.map(|predicate| self.physical(&predicate, &right.schema)).transpose()?;
         let filter = rest.map(|rest| self.physical(&rest, &join.schema)).transpose()?;
         let encoded = |expr: Option<&Arc<dyn PhysicalExpr>>| {
-            expr.map(codec::encode_expr).transpose().map_err(error::from_datafusion)
+            expr.map(codec::encode_expr).transpose().map_err(PlanError::from)
         };
         let spec = TemporalJoinSpec {
             keeps_all: join.join_type == JoinType::Left,
@@ -117,7 +117,7 @@ impl Translation<'_> {
             predicate: encoded(predicate.as_ref())?,
             picks: side.picks.iter().map(|pick| *pick as u32).collect(),
             filter: encoded(filter.as_ref())?,
-            columns: encode_columns(join.schema.inner()).map_err(error::from_datafusion)?,
+            columns: encode_columns(join.schema.inner())?,
         };
         let on: Vec<String> = on.iter().map(|(left, right)| format!("{left} = {right}")).collect();
         let condition = filter.map_or(String::new(), |filter| format!(", filter=[{filter}]"));
@@ -126,8 +126,8 @@ impl Translation<'_> {
             join.join_type,
             on.join(", ")
         );
-        let (left_to, parallelism) = self.by_keys(&left_keys).map_err(error::from_datafusion)?;
-        let (right_to, _) = self.by_keys(&right_keys).map_err(error::from_datafusion)?;
+        let (left_to, parallelism) = self.by_keys(&left_keys)?;
+        let (right_to, _) = self.by_keys(&right_keys)?;
         let (times, borders) = (vec![time.clone()], left.borders.clone());
         let pair = Pair { left, right, partitionings: [left_to, right_to], parallelism };
         let kind = PairKind::TemporalJoin(Box::new(spec));
@@ -136,7 +136,7 @@ impl Translation<'_> {
     }
 
     /// Plans a lookup or temporal join. Returns `None` if the join has no `FOR SYSTEM_TIME AS OF`.
-    pub(super) async fn as_of_join(&mut self, join: &Join) -> Result<Option<Stream>, SqlError> {
+    pub(super) async fn as_of_join(&mut self, join: &Join) -> Result<Option<Stream>, PlanError> {
         let Some(side) = VersionSide::of(&join.right)? else { return Ok(None) };
         let left = self.root(&join.left).await?;
         match &side.as_of.time {

@@ -8,7 +8,7 @@ use datafusion::{
     logical_expr::{Expr, Join, LogicalPlan},
     physical_plan::PhysicalExpr,
 };
-use thalweg_graph::{SqlError, VertexOutput, exchange::Partitioning};
+use thalweg_graph::{VertexOutput, exchange::Partitioning};
 
 use super::{
     Draft,
@@ -19,7 +19,7 @@ use super::{
     within::stand_in,
 };
 use crate::{
-    error,
+    error::PlanError,
     exec::codec,
     panes::WindowBound,
     stream::{IntervalJoinSpec, PairKind, WindowJoinSpec},
@@ -55,7 +55,7 @@ impl Translation<'_> {
         !left.updating && !right.updating && equal(WindowBound::Start) && equal(WindowBound::End)
     }
 
-    async fn joining(&self, join: &Join, left: &Stream, right: &Stream) -> Result<Joining, SqlError> {
+    async fn joining(&self, join: &Join, left: &Stream, right: &Stream) -> Result<Joining, PlanError> {
         let all = LogicalPlan::Join(Join {
             left: stand_in(join.left.schema()),
             right: stand_in(join.right.schema()),
@@ -66,18 +66,18 @@ impl Translation<'_> {
         let on: Vec<String> = join.on.iter().map(|(left, right)| format!("{left} = {right}")).collect();
         let filter = join.filter.as_ref().map(|filter| format!(", filter={filter}")).unwrap_or_default();
         Ok(Joining {
-            plan: codec::encode(&plan).map_err(error::from_datafusion)?,
+            plan: codec::encode(&plan)?,
             left_keys: self.physical_all(&left_on, left)?,
             right_keys: self.physical_all(&right_on, right)?,
-            columns: encode_columns(join.schema.inner()).map_err(error::from_datafusion)?,
+            columns: encode_columns(join.schema.inner())?,
             display: format!("{}, on=[{}]{filter}", join.join_type, on.join(", ")),
         })
     }
 
     /// Partitions both inputs by their join keys.
-    fn meeting(&self, left: Stream, right: Stream, joining: &Joining) -> Result<Pair, SqlError> {
-        let (left_to, parallelism) = self.by_keys(&joining.left_keys).map_err(error::from_datafusion)?;
-        let (right_to, _) = self.by_keys(&joining.right_keys).map_err(error::from_datafusion)?;
+    fn meeting(&self, left: Stream, right: Stream, joining: &Joining) -> Result<Pair, PlanError> {
+        let (left_to, parallelism) = self.by_keys(&joining.left_keys)?;
+        let (right_to, _) = self.by_keys(&joining.right_keys)?;
         Ok(Pair { left, right, partitionings: [left_to, right_to], parallelism })
     }
 
@@ -87,7 +87,7 @@ impl Translation<'_> {
         join: &Join,
         left: Stream,
         right: Stream,
-    ) -> Result<Stream, SqlError> {
+    ) -> Result<Stream, PlanError> {
         let joining = self.joining(join, &left, &right).await?;
         let spec = WindowJoinSpec {
             plan: joining.plan.clone(),
@@ -119,7 +119,7 @@ impl Translation<'_> {
         left: Stream,
         right: Stream,
         interval: Interval,
-    ) -> Result<Stream, SqlError> {
+    ) -> Result<Stream, PlanError> {
         let joining = self.joining(join, &left, &right).await?;
         let (lower_ms, upper_ms) = (interval.lower_ms, interval.upper_ms);
         let spec = IntervalJoinSpec {
@@ -149,12 +149,10 @@ impl Draft {
         name: &str,
         display: String,
         kind: PairKind,
-    ) -> Result<usize, SqlError> {
+    ) -> Result<usize, PlanError> {
         let target = self.vertices.len();
         let [left, right] = &pair.partitionings;
-        let columns = |side: &Stream| -> Result<_, SqlError> {
-            Ok(side.columns().map_err(error::from_datafusion)?.inner().clone())
-        };
+        let columns = |side: &Stream| -> Result<_, PlanError> { Ok(side.columns()?.inner().clone()) };
         let left = (self.edge(&pair.left, target, left.clone()), columns(&pair.left)?);
         let right = (self.edge(&pair.right, target, right.clone()), columns(&pair.right)?);
         let inputs = [left, right];

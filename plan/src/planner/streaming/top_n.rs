@@ -13,7 +13,7 @@ use datafusion::{
     },
     physical_expr::PhysicalExpr,
 };
-use thalweg_graph::{SqlError, sql_error::SqlErrorCode};
+use thalweg_graph::sql_error::SqlErrorCode;
 
 use super::{
     result::display,
@@ -23,7 +23,7 @@ use super::{
 };
 use crate::{
     bare_expr::{unaliased, uncast},
-    error,
+    error::PlanError,
     exec::codec,
     stream::{OperatorKind, SortKey, TopNSpec},
 };
@@ -64,7 +64,7 @@ enum Step<'a> {
 }
 
 /// Matches a Top-N directly below a projection. Seeing the projection allows an unused rank to be omitted.
-pub(super) fn ranked_below(projection: &Projection) -> Result<Option<Ranked<'_>>, SqlError> {
+pub(super) fn ranked_below(projection: &Projection) -> Result<Option<Ranked<'_>>, PlanError> {
     let LogicalPlan::Filter(filter) = projection.input.as_ref() else { return Ok(None) };
     let Some(mut ranked) = ranked(filter)? else { return Ok(None) };
     let column = &ranked.found.column;
@@ -75,7 +75,7 @@ pub(super) fn ranked_below(projection: &Projection) -> Result<Option<Ranked<'_>>
 }
 
 /// Matches a filter as a Top-N and derives its rank range.
-pub(super) fn ranked(filter: &Filter) -> Result<Option<Ranked<'_>>, SqlError> {
+pub(super) fn ranked(filter: &Filter) -> Result<Option<Ranked<'_>>, PlanError> {
     let Some(found) = find(&filter.input) else { return Ok(None) };
     let (mut low, mut high) = (1u64, None::<u64>);
     let mut rest = Vec::new();
@@ -156,12 +156,13 @@ fn place(condition: &Expr, column: &Column) -> Option<(Operator, u64)> {
 }
 
 /// Returns the rank range of a `LIMIT`, whose arguments must be literals.
-pub(super) fn bounds(limit: &Limit) -> Result<Place, SqlError> {
-    let not_constant = || SqlError::new(SqlErrorCode::Unsupported, "`LIMIT` and `OFFSET` must be numbers");
-    let SkipType::Literal(skip) = limit.get_skip_type().map_err(error::from_datafusion)? else {
+pub(super) fn bounds(limit: &Limit) -> Result<Place, PlanError> {
+    let not_constant =
+        || PlanError::new(SqlErrorCode::Unsupported, "`LIMIT` and `OFFSET` must be numbers").about("LIMIT");
+    let SkipType::Literal(skip) = limit.get_skip_type()? else {
         return Err(not_constant());
     };
-    let FetchType::Literal(fetch) = limit.get_fetch_type().map_err(error::from_datafusion)? else {
+    let FetchType::Literal(fetch) = limit.get_fetch_type()? else {
         return Err(not_constant());
     };
     Ok(Place { skip: skip as u64, fetch: fetch.map_or(u64::MAX, |fetch| fetch as u64) })
@@ -169,7 +170,7 @@ pub(super) fn bounds(limit: &Limit) -> Result<Place, SqlError> {
 
 impl Translation<'_> {
     /// Plans a Top-N, or a window Top-N if it is partitioned by window.
-    pub(super) async fn ranked(&mut self, ranked: &Ranked<'_>) -> Result<Stream, SqlError> {
+    pub(super) async fn ranked(&mut self, ranked: &Ranked<'_>) -> Result<Stream, PlanError> {
         let Ranked { filter, found, place, rest, with_rank } = ranked;
         let input = self.root(&found.window.input).await?;
         let params = &found.function.params;
@@ -184,8 +185,7 @@ impl Translation<'_> {
         let mut stream = self.top_n(input, &params.partition_by, &params.order_by, *place, given)?;
         if !with_rank {
             // Nothing reads the rank, but the steps above expect the column, so fill it with a constant.
-            let one =
-                ScalarValue::Int64(Some(1)).cast_to(rank.1.data_type()).map_err(error::from_datafusion)?;
+            let one = ScalarValue::Int64(Some(1)).cast_to(rank.1.data_type())?;
             let columns = fields.into_iter().map(|field| match field == rank {
                 true => (lit(one.clone()), field),
                 false => (Expr::Column(column_of(&field)), field),
@@ -195,26 +195,25 @@ impl Translation<'_> {
         stream = self.steps(stream, &found.steps)?;
         match conjunction(rest.iter().cloned()) {
             Some(rest) => {
-                let rest =
-                    Filter::try_new(rest, Arc::clone(&filter.input)).map_err(error::from_datafusion)?;
+                let rest = Filter::try_new(rest, Arc::clone(&filter.input))?;
                 self.filter(stream, &rest)
             }
             None => Ok(stream),
         }
     }
 
-    fn steps(&mut self, mut stream: Stream, steps: &[Step<'_>]) -> Result<Stream, SqlError> {
+    fn steps(&mut self, mut stream: Stream, steps: &[Step<'_>]) -> Result<Stream, PlanError> {
         for step in steps {
             stream = match step {
                 Step::Project(projection) => self.projection(stream, projection)?,
-                Step::Alias(alias) => stream.aliased(&alias.alias).map_err(error::from_datafusion)?,
+                Step::Alias(alias) => stream.aliased(&alias.alias)?,
             };
         }
         Ok(stream)
     }
 
     /// Plans a `LIMIT` in a subquery or `INSERT` as a Top-N, using the sort below it if there is one.
-    pub(super) async fn limit(&mut self, limit: &Limit) -> Result<Stream, SqlError> {
+    pub(super) async fn limit(&mut self, limit: &Limit) -> Result<Stream, PlanError> {
         let place = bounds(limit)?;
         match limit.input.as_ref() {
             LogicalPlan::Sort(sort) if sort.fetch.is_none() => {
@@ -237,7 +236,7 @@ impl Translation<'_> {
 
     /// Plans a sort with a fetch as a Top-N. A full sort is only supported at the top of a query (see
     /// `result`).
-    pub(super) async fn sort(&mut self, sort: &Sort) -> Result<Stream, SqlError> {
+    pub(super) async fn sort(&mut self, sort: &Sort) -> Result<Stream, PlanError> {
         let Some(fetch) = sort.fetch else {
             return Err(unsupported("`ORDER BY` without `LIMIT` in streaming mode"));
         };
@@ -253,7 +252,7 @@ impl Translation<'_> {
         order_by: &[SortExpr],
         place: Place,
         rank: Option<&QualifiedField>,
-    ) -> Result<Stream, SqlError> {
+    ) -> Result<Stream, PlanError> {
         let mut keys: Vec<Arc<dyn PhysicalExpr>> = Vec::with_capacity(partition_by.len());
         for expr in partition_by {
             keys.push(self.physical(expr, &input.schema)?);
@@ -261,7 +260,7 @@ impl Translation<'_> {
         let vertex = self.keyed(&input, &keys)?;
         let mut fields = fields_of(&input.schema);
         fields.extend(rank.cloned());
-        let schema = super::stream::schema_of(fields).map_err(error::from_datafusion)?;
+        let schema = super::stream::schema_of(fields)?;
         // Without an order, later rows never displace earlier ones.
         let updating = input.updating || !order_by.is_empty();
         let order = self.sort_keys(order_by, &input.schema)?;
@@ -279,7 +278,7 @@ impl Translation<'_> {
                 columns: encode_columns(stream.columns()?.inner())?,
             })
         };
-        let spec = spec().map_err(error::from_datafusion)?;
+        let spec = spec()?;
         let name = if order_by.is_empty() { "Limit" } else { "Rank" };
         let partitions = keys.iter().map(ToString::to_string).collect::<Vec<_>>().join(", ");
         let upto = place.skip.saturating_add(place.fetch);
@@ -292,10 +291,10 @@ impl Translation<'_> {
         Ok(stream)
     }
 
-    pub(super) fn sort_keys(&self, sort: &[SortExpr], schema: &DFSchema) -> Result<Vec<SortKey>, SqlError> {
+    pub(super) fn sort_keys(&self, sort: &[SortExpr], schema: &DFSchema) -> Result<Vec<SortKey>, PlanError> {
         let key = |key: &SortExpr| {
             let expression = self.physical(&key.expr, schema)?;
-            let expression = codec::encode_expr(&expression).map_err(error::from_datafusion)?;
+            let expression = codec::encode_expr(&expression)?;
             Ok(SortKey { expression, descending: !key.asc, nulls_first: key.nulls_first })
         };
         sort.iter().map(key).collect()

@@ -21,9 +21,7 @@ use datafusion::{
         projection::{ProjectionExec, ProjectionExpr},
     },
 };
-use thalweg_graph::{
-    SqlError, VertexOutput, exchange::Partitioning, sql_error::SqlErrorCode, table::SinkDescriptor,
-};
+use thalweg_graph::{VertexOutput, exchange::Partitioning, sql_error::SqlErrorCode, table::SinkDescriptor};
 
 use super::{
     Draft,
@@ -37,7 +35,7 @@ use crate::{
     bare_expr::unaliased,
     changes::Changes,
     connect::Connectors,
-    error,
+    error::PlanError,
     exec::{ConnectorSourceExec, codec},
     hinted::{HintedNode, Wish},
     panes::WindowBound,
@@ -74,13 +72,13 @@ pub(super) struct Translation<'a> {
 
 impl Translation<'_> {
     /// Translates a plan to a stream with exactly the plan's columns and no pending windows.
-    pub async fn root(&mut self, plan: &LogicalPlan) -> Result<Stream, SqlError> {
+    pub async fn root(&mut self, plan: &LogicalPlan) -> Result<Stream, PlanError> {
         let stream = self.node(plan).await?;
         self.settled(stream, plan)
     }
 
     /// Translates a plan, or reuses an identical subplan. The result may have pending windows.
-    pub(super) fn node<'b>(&'b mut self, plan: &'b LogicalPlan) -> BoxFuture<'b, Result<Stream, SqlError>> {
+    pub(super) fn node<'b>(&'b mut self, plan: &'b LogicalPlan) -> BoxFuture<'b, Result<Stream, PlanError>> {
         Box::pin(async move {
             let Some(class) = self.shared.class(plan) else { return self.translated(plan).await };
             if self.shared.made(class).is_none() {
@@ -94,7 +92,7 @@ impl Translation<'_> {
         })
     }
 
-    fn translated<'b>(&'b mut self, plan: &'b LogicalPlan) -> BoxFuture<'b, Result<Stream, SqlError>> {
+    fn translated<'b>(&'b mut self, plan: &'b LogicalPlan) -> BoxFuture<'b, Result<Stream, PlanError>> {
         Box::pin(async move {
             match plan {
                 LogicalPlan::TableScan(_) | LogicalPlan::Values(_) | LogicalPlan::EmptyRelation(_) => {
@@ -102,7 +100,7 @@ impl Translation<'_> {
                 }
                 LogicalPlan::SubqueryAlias(alias) => {
                     let input = self.node(&alias.input).await?;
-                    input.aliased(&alias.alias).map_err(error::from_datafusion)
+                    input.aliased(&alias.alias).map_err(PlanError::from)
                 }
                 LogicalPlan::Projection(projection) => {
                     if let Some(ranked) = top_n::ranked_below(projection)? {
@@ -139,12 +137,12 @@ impl Translation<'_> {
     }
 
     /// Adds a source vertex for a table scan or `VALUES`.
-    async fn source(&mut self, leaf: &LogicalPlan) -> Result<Stream, SqlError> {
+    async fn source(&mut self, leaf: &LogicalPlan) -> Result<Stream, PlanError> {
         let plan = match self.shared.scan(leaf) {
             Some(plan) => plan,
             None => {
                 let plan = self.state.query_planner().create_physical_plan(leaf, self.state).await;
-                plan.map_err(error::from_datafusion)?
+                plan?
             }
         };
         let plan = spread(plan, self.parallelism, self.state)?;
@@ -162,13 +160,13 @@ impl Translation<'_> {
     }
 
     /// Returns whether the scan produces weighted rows.
-    fn is_changelog(&self, plan: &Arc<dyn ExecutionPlan>) -> Result<bool, SqlError> {
+    fn is_changelog(&self, plan: &Arc<dyn ExecutionPlan>) -> Result<bool, PlanError> {
         let leaf = plan.downcast_ref::<CooperativeExec>().map_or(plan, |cooperative| cooperative.input());
         let Some(source) = leaf.downcast_ref::<ConnectorSourceExec>() else { return Ok(false) };
         Ok(self.connectors.source_changes(&source.scan.table)? != Changes::Append)
     }
 
-    async fn extension(&mut self, extension: &Extension) -> Result<Stream, SqlError> {
+    async fn extension(&mut self, extension: &Extension) -> Result<Stream, PlanError> {
         let node = extension.node.as_any();
         if let Some(watermark) = node.downcast_ref::<WatermarkNode>() {
             let input = self.node(&watermark.input).await?;
@@ -194,11 +192,11 @@ impl Translation<'_> {
         Err(not_yet(&LogicalPlan::Extension(extension.clone())))
     }
 
-    fn watermark(&mut self, input: Stream, node: &WatermarkNode) -> Result<Stream, SqlError> {
+    fn watermark(&mut self, input: Stream, node: &WatermarkNode) -> Result<Stream, PlanError> {
         let mut input = self.assigned(input)?;
         let expression = self.physical(&node.expression, &input.schema)?;
         let kind = OperatorKind::Watermarks {
-            expression: codec::encode_expr(&expression).map_err(error::from_datafusion)?,
+            expression: codec::encode_expr(&expression)?,
             options: node.options.clone(),
         };
         let display = format!("Watermarks: {} AS {expression}", node.time.name);
@@ -208,7 +206,11 @@ impl Translation<'_> {
     }
 
     /// Records a window table function as pending, without assigning windows yet.
-    fn window_function(&mut self, input: Stream, function: &WindowTableFunction) -> Result<Stream, SqlError> {
+    fn window_function(
+        &mut self,
+        input: Stream,
+        function: &WindowTableFunction,
+    ) -> Result<Stream, PlanError> {
         let input = self.assigned(input)?;
         if input.updating {
             return Err(unsupported("a window function over rows that change in streaming mode"));
@@ -222,7 +224,7 @@ impl Translation<'_> {
             let message = format!(
                 "a window function on a stream needs an event time column, and {column} is none: declare `WATERMARK FOR {named} AS ...` on its table"
             );
-            return Err(SqlError::new(SqlErrorCode::Invalid, message));
+            return Err(PlanError::new(SqlErrorCode::Invalid, message).about(&function.time.name));
         }
         // The function's output has different qualifiers than its input, so map the columns by index.
         let all = fields_of(&function.schema);
@@ -250,13 +252,13 @@ impl Translation<'_> {
                 .collect(),
         };
         let times = input.times.iter().filter_map(renamed).collect();
-        let schema = schema_of(made.to_vec()).map_err(error::from_datafusion)?;
+        let schema = schema_of(made.to_vec())?;
         Ok(Stream { times, pending: Some(pending), ..Stream::of(input.vertex, schema) })
     }
 
     /// Adds the operator that produces suitable watermarks for the windows: from the clock for processing
     /// time, or shifted to the session's time zone for TIMESTAMP_LTZ.
-    fn timed_for(&mut self, mut input: Stream, function: &WindowTableFunction) -> Result<Stream, SqlError> {
+    fn timed_for(&mut self, mut input: Stream, function: &WindowTableFunction) -> Result<Stream, PlanError> {
         let is_clock = input.is_clock(&function.time);
         if !is_clock && (function.time.name != LOCAL_TIME || !input.is_time(&function.time)) {
             return Ok(input);
@@ -278,7 +280,7 @@ impl Translation<'_> {
         Ok(input)
     }
 
-    pub(super) fn filter(&mut self, input: Stream, filter: &Filter) -> Result<Stream, SqlError> {
+    pub(super) fn filter(&mut self, input: Stream, filter: &Filter) -> Result<Stream, PlanError> {
         let input = self.assigned_for(input, std::slice::from_ref(&filter.predicate))?;
         let input = match &input.pending {
             // Assign sessions first, because removing rows would change them.
@@ -286,14 +288,14 @@ impl Translation<'_> {
             _ => input,
         };
         let predicate = self.physical(&filter.predicate, &input.schema)?;
-        let columns = input.columns().map_err(error::from_datafusion)?;
+        let columns = input.columns()?;
         let vertex = &mut self.draft.vertices[input.vertex];
         let added = vertex.calc(&columns, |below| Ok(Arc::new(FilterExec::try_new(predicate, below)?)));
-        added.map_err(error::from_datafusion)?;
+        added?;
         Ok(input)
     }
 
-    pub(super) fn projection(&mut self, input: Stream, projection: &Projection) -> Result<Stream, SqlError> {
+    pub(super) fn projection(&mut self, input: Stream, projection: &Projection) -> Result<Stream, PlanError> {
         self.project(input, projection.expr.iter().cloned().zip(fields_of(&projection.schema)).collect())
     }
 
@@ -302,7 +304,7 @@ impl Translation<'_> {
         &mut self,
         input: Stream,
         exprs: Vec<(Expr, QualifiedField)>,
-    ) -> Result<Stream, SqlError> {
+    ) -> Result<Stream, PlanError> {
         let computed: Vec<Expr> = match &input.pending {
             Some(pending) => {
                 let exprs = exprs.iter().map(|(expr, _)| expr);
@@ -331,14 +333,14 @@ impl Translation<'_> {
             physical.push(ProjectionExpr { expr, alias: field.name().clone() });
         }
         physical.extend(input.weight());
-        let columns = input.columns().map_err(error::from_datafusion)?;
+        let columns = input.columns()?;
         let vertex = &mut self.draft.vertices[input.vertex];
         let added = vertex.calc(&columns, |below| Ok(Arc::new(ProjectionExec::try_new(physical, below)?)));
-        added.map_err(error::from_datafusion)?;
+        added?;
         let (times, borders) = (input.times_through(&made), input.borders_through(&made));
         let clocks = input.clocks_through(&made);
         let schema = schema_of(made.into_iter().map(|(_, field)| field).collect());
-        let schema = schema.map_err(error::from_datafusion)?;
+        let schema = schema?;
         Ok(Stream { schema, times, pending, borders, clocks, ..input })
     }
 
@@ -349,7 +351,7 @@ impl Translation<'_> {
         input: &Stream,
         needed: &Column,
         made: &mut Vec<(Expr, QualifiedField)>,
-    ) -> Result<Column, SqlError> {
+    ) -> Result<Column, PlanError> {
         let position = input.schema.maybe_index_of_column(needed);
         let is_it = |expr: &Expr| match unaliased(expr) {
             Expr::Column(column) => input.schema.maybe_index_of_column(column) == position,
@@ -369,7 +371,7 @@ impl Translation<'_> {
     }
 
     /// Connects all inputs to one new vertex, which interleaves them in arrival order.
-    async fn union(&mut self, union: &Union) -> Result<Stream, SqlError> {
+    async fn union(&mut self, union: &Union) -> Result<Stream, PlanError> {
         let mut inputs = Vec::with_capacity(union.inputs.len());
         for input in &union.inputs {
             inputs.push(self.root(input).await?);
@@ -396,7 +398,7 @@ impl Translation<'_> {
         let times = times.map(|(_, field)| column_of(field)).collect();
         let schema = Arc::clone(&union.schema);
         let stream = Stream { updating, times, ..Stream::of(target, schema) };
-        let columns = stream.columns().map_err(error::from_datafusion)?;
+        let columns = stream.columns()?;
         self.draft.vertices.push(StreamVertex {
             parallelism,
             head: VertexHead::Edges { edges, schema: columns.inner().clone() },
@@ -409,17 +411,17 @@ impl Translation<'_> {
     }
 
     /// Assigns pending windows if any of `exprs` reads a window column.
-    pub(super) fn assigned_for(&mut self, input: Stream, exprs: &[Expr]) -> Result<Stream, SqlError> {
+    pub(super) fn assigned_for(&mut self, input: Stream, exprs: &[Expr]) -> Result<Stream, PlanError> {
         let needed = |pending: &PendingWindows| exprs.iter().any(|expr| pending.is_used_by(expr));
         if input.pending.as_ref().is_some_and(needed) { self.assigned(input) } else { Ok(input) }
     }
 
     /// Assigns pending windows: each row is emitted once per window, with the window columns appended.
-    pub(super) fn assigned(&mut self, input: Stream) -> Result<Stream, SqlError> {
+    pub(super) fn assigned(&mut self, input: Stream) -> Result<Stream, PlanError> {
         let Some(pending) = input.pending.clone() else { return Ok(input) };
         let mut fields = fields_of(&input.schema);
         fields.extend(pending.columns.iter().map(|(field, _)| field.clone()));
-        let schema = schema_of(fields).map_err(error::from_datafusion)?;
+        let schema = schema_of(fields)?;
         let borders: Vec<(Column, WindowBound)> =
             pending.columns.iter().map(|(field, bound)| (column_of(field), *bound)).collect();
         let panes = match pending.windows {
@@ -433,7 +435,7 @@ impl Translation<'_> {
             time: self.position(&input, &pending.time)?,
             windows: panes,
             bounds: borders.iter().map(|(_, bound)| *bound).collect(),
-            columns: encode_columns(schema.inner()).map_err(error::from_datafusion)?,
+            columns: encode_columns(schema.inner())?,
         };
         let display = format!("WindowTableFunction: {panes}");
         self.draft.vertices[input.vertex].push("WindowTableFunction", display, kind);
@@ -444,7 +446,7 @@ impl Translation<'_> {
     }
 
     /// Assigns pending windows and projects the stream to exactly the columns of `plan`.
-    pub(super) fn settled(&mut self, stream: Stream, plan: &LogicalPlan) -> Result<Stream, SqlError> {
+    pub(super) fn settled(&mut self, stream: Stream, plan: &LogicalPlan) -> Result<Stream, PlanError> {
         let stream = self.assigned(stream)?;
         let fields = fields_of(plan.schema());
         let in_order = fields.len() == stream.schema.fields().len()
@@ -460,10 +462,13 @@ impl Translation<'_> {
     }
 
     /// Converts a logical expression to a physical one.
-    pub(super) fn physical(&self, expr: &Expr, schema: &DFSchema) -> Result<Arc<dyn PhysicalExpr>, SqlError> {
+    pub(super) fn physical(
+        &self,
+        expr: &Expr,
+        schema: &DFSchema,
+    ) -> Result<Arc<dyn PhysicalExpr>, PlanError> {
         let context = PhysicalPlanningContext::default();
-        create_physical_expr(expr, schema, self.state.execution_props(), &context)
-            .map_err(error::from_datafusion)
+        create_physical_expr(expr, schema, self.state.execution_props(), &context).map_err(PlanError::from)
     }
 
     /// Returns the partitioning by key group and the consumer's parallelism. Without keys, all rows go to one
@@ -484,7 +489,7 @@ impl Translation<'_> {
     }
 
     /// Returns the index of a column in the stream's schema.
-    pub(super) fn position(&self, stream: &Stream, column: &Column) -> Result<u32, SqlError> {
+    pub(super) fn position(&self, stream: &Stream, column: &Column) -> Result<u32, PlanError> {
         let position = stream.schema.maybe_index_of_column(column);
         position.map(|position| position as u32).ok_or_else(|| internal("a column is lost"))
     }
@@ -495,9 +500,9 @@ fn spread(
     plan: Arc<dyn ExecutionPlan>,
     parallelism: u32,
     state: &SessionState,
-) -> Result<Arc<dyn ExecutionPlan>, SqlError> {
+) -> Result<Arc<dyn ExecutionPlan>, PlanError> {
     let spread = plan.repartitioned(parallelism as usize, state.config_options());
-    Ok(spread.map_err(error::from_datafusion)?.unwrap_or(plan))
+    Ok(spread?.unwrap_or(plan))
 }
 
 fn source_name(leaf: &LogicalPlan) -> String {
@@ -510,28 +515,29 @@ fn source_name(leaf: &LogicalPlan) -> String {
     }
 }
 
-fn not_yet(plan: &LogicalPlan) -> SqlError {
-    unsupported(&match plan {
-        LogicalPlan::Distinct(_) => "`DISTINCT` in streaming mode".to_owned(),
-        other => format!("`{}` in streaming mode", other.display()),
-    })
+fn not_yet(plan: &LogicalPlan) -> PlanError {
+    let name = match plan {
+        LogicalPlan::Distinct(_) => "DISTINCT".to_owned(),
+        other => other.display().to_string(),
+    };
+    unsupported(&format!("`{name}` in streaming mode")).about(name)
 }
 
 /// Returns the error for a feature that only batch mode supports.
-pub(super) fn unsupported(what: &str) -> SqlError {
+pub(super) fn unsupported(what: &str) -> PlanError {
     let message = format!("{what} {NOT_YET}; where the input ends, set `execution.runtime-mode` to `BATCH`");
-    SqlError::new(SqlErrorCode::Unsupported, message)
+    PlanError::new(SqlErrorCode::Unsupported, message)
 }
 
 /// Returns the error for a streaming `INSERT OVERWRITE`, which would overwrite the table at every checkpoint.
-pub(super) fn overwrite(sink: &SinkDescriptor) -> SqlError {
+pub(super) fn overwrite(sink: &SinkDescriptor) -> PlanError {
     let message = format!(
         "a stream cannot overwrite `{}`: use `INSERT INTO`, or set `execution.runtime-mode` to `BATCH` where the input ends",
         sink.table.path
     );
-    SqlError::new(SqlErrorCode::Unsupported, message)
+    PlanError::new(SqlErrorCode::Unsupported, message).about(sink.table.path.to_string())
 }
 
-pub(super) fn internal(message: &str) -> SqlError {
-    SqlError::new(SqlErrorCode::Internal, message)
+pub(super) fn internal(message: &str) -> PlanError {
+    PlanError::new(SqlErrorCode::Internal, message)
 }

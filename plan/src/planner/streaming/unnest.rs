@@ -6,7 +6,6 @@ use datafusion::{
     common::Column,
     logical_expr::{LogicalPlan, Unnest},
 };
-use thalweg_graph::SqlError;
 
 use super::{
     stream::{Stream, fields_of, schema_of},
@@ -15,22 +14,22 @@ use super::{
     within::stand_in,
 };
 use crate::{
-    error,
+    error::PlanError,
     exec::codec,
     stream::{OperatorKind, changelog::weight_field},
 };
 
 impl Translation<'_> {
     /// Adds the stateless operator. It copies the weight, so retracting a row retracts all its elements.
-    pub(super) async fn unnest(&mut self, unnest: &Unnest) -> Result<Stream, SqlError> {
+    pub(super) async fn unnest(&mut self, unnest: &Unnest) -> Result<Stream, PlanError> {
         let input = self.root(&unnest.input).await?;
         let mut fields = fields_of(unnest.input.schema());
         if input.updating {
             fields.push((None, Arc::new(weight_field())));
         }
-        let rows = stand_in(&schema_of(fields).map_err(error::from_datafusion)?);
+        let rows = stand_in(&schema_of(fields)?);
         let over = Unnest::try_new(rows, unnest.exec_columns.clone(), unnest.options.clone());
-        let over = LogicalPlan::Unnest(over.map_err(error::from_datafusion)?);
+        let over = LogicalPlan::Unnest(over?);
         let plan = self.plan_of(&over).await?;
         let kept = |column: &Column| {
             let is_item = unnest.exec_columns.iter().any(|item| item.name == column.name);
@@ -43,11 +42,8 @@ impl Translation<'_> {
         let stream =
             Stream { updating, times, borders, clocks, ..Stream::of(vertex, Arc::clone(&unnest.schema)) };
         let kind = OperatorKind::Unnest {
-            plan: codec::encode(&plan).map_err(error::from_datafusion)?,
-            columns: stream
-                .columns()
-                .and_then(|columns| encode_columns(columns.inner()))
-                .map_err(error::from_datafusion)?,
+            plan: codec::encode(&plan)?,
+            columns: stream.columns().and_then(|columns| encode_columns(columns.inner()))?,
         };
         let items: Vec<&str> = unnest.exec_columns.iter().map(|column| column.name.as_str()).collect();
         let display = format!("Unnest: [{}]", items.join(", "));

@@ -10,10 +10,9 @@ use datafusion::{
     },
     logical_expr::{Expr, Extension, LogicalPlan, TableScan, utils::conjunction},
 };
-use thalweg_graph::SqlError;
 
 use super::{translate::internal, within::stand_in};
-use crate::{bare_expr::unaliased, error, stream::WatermarkNode, versions::AsOf};
+use crate::{bare_expr::unaliased, error::PlanError, stream::WatermarkNode, versions::AsOf};
 
 /// The right side of a `FOR SYSTEM_TIME AS OF` join.
 pub(super) struct VersionSide<'a> {
@@ -26,7 +25,7 @@ pub(super) struct VersionSide<'a> {
 
 impl<'a> VersionSide<'a> {
     /// Returns `None` unless `plan` is an `AsOf` node below only filters, projections and aliases.
-    pub fn of(plan: &'a LogicalPlan) -> Result<Option<Self>, SqlError> {
+    pub fn of(plan: &'a LogicalPlan) -> Result<Option<Self>, PlanError> {
         let side = match plan {
             LogicalPlan::Extension(Extension { node }) => {
                 let Some(as_of) = node.as_any().downcast_ref::<AsOf>() else { return Ok(None) };
@@ -56,14 +55,14 @@ impl<'a> VersionSide<'a> {
     }
 
     /// Rewrites an expression over the output of `seen` to use the table's columns.
-    pub fn of_table(&self, expr: &Expr, seen: &LogicalPlan) -> Result<Expr, SqlError> {
+    pub fn of_table(&self, expr: &Expr, seen: &LogicalPlan) -> Result<Expr, PlanError> {
         let table = self.as_of.input.schema();
         let moved = |expr: Expr| -> Result<Transformed<Expr>> {
             let Expr::Column(column) = &expr else { return Ok(Transformed::no(expr)) };
             let at = self.picks[seen.schema().index_of_column(column)?];
             Ok(Transformed::yes(Expr::Column(Column::from(table.qualified_field(at)))))
         };
-        expr.clone().transform_up(moved).map(|moved| moved.data).map_err(error::from_datafusion)
+        expr.clone().transform_up(moved).map(|moved| moved.data).map_err(PlanError::from)
     }
 
     /// Returns the conjunction of all filters.

@@ -13,7 +13,6 @@ use datafusion::{
     physical_plan::{ExecutionPlan, PhysicalExpr},
     physical_planner::{DefaultPhysicalPlanner, PhysicalPlanner as _},
 };
-use thalweg_graph::SqlError;
 
 use super::{
     stream::Stream,
@@ -22,7 +21,7 @@ use super::{
 };
 use crate::{
     bare_expr::unaliased,
-    error,
+    error::PlanError,
     exec::codec,
     panes::WindowBound,
     stream::{OperatorKind, TimedRows, WithinWindowsSpec},
@@ -37,7 +36,7 @@ impl Translation<'_> {
         &mut self,
         window: &Window,
         input: Stream,
-    ) -> Result<Stream, SqlError> {
+    ) -> Result<Stream, PlanError> {
         let partitions: Vec<&[Expr]> = window.window_expr.iter().filter_map(partition_by).collect();
         let all_known = partitions.len() == window.window_expr.len();
         if !all_known || !partitions.iter().all(|keys| input.are_of_one_window(*keys)) {
@@ -51,9 +50,9 @@ impl Translation<'_> {
         let plan = self.plan_of(&all).await?;
         let keys = self.physical_all(&shared(&partitions), &input)?;
         let spec = WithinWindowsSpec {
-            plan: codec::encode(&plan).map_err(error::from_datafusion)?,
+            plan: codec::encode(&plan)?,
             rows: self.windowed_rows(&input, &keys)?,
-            columns: encode_columns(window.schema.inner()).map_err(error::from_datafusion)?,
+            columns: encode_columns(window.schema.inner())?,
         };
         let vertex = self.keyed(&input, &keys)?;
         let exprs: Vec<String> = window.window_expr.iter().map(ToString::to_string).collect();
@@ -69,7 +68,7 @@ impl Translation<'_> {
         &self,
         input: &Stream,
         keys: &[Arc<dyn PhysicalExpr>],
-    ) -> Result<TimedRows, SqlError> {
+    ) -> Result<TimedRows, PlanError> {
         let end = input.borders.iter().find(|(_, bound)| *bound == WindowBound::End);
         let (end, _) = end.ok_or_else(|| internal("a window has no end"))?;
         self.timed_rows(input, end, keys)
@@ -81,9 +80,9 @@ impl Translation<'_> {
         input: &Stream,
         time: &Column,
         keys: &[Arc<dyn PhysicalExpr>],
-    ) -> Result<TimedRows, SqlError> {
+    ) -> Result<TimedRows, PlanError> {
         let keys = keys.iter().map(codec::encode_expr).collect::<datafusion::error::Result<_>>();
-        Ok(TimedRows { time: self.position(input, time)?, keys: keys.map_err(error::from_datafusion)? })
+        Ok(TimedRows { time: self.position(input, time)?, keys: keys? })
     }
 
     /// Converts logical expressions to physical ones over the stream's schema.
@@ -91,15 +90,15 @@ impl Translation<'_> {
         &self,
         exprs: &[Expr],
         input: &Stream,
-    ) -> Result<Vec<Arc<dyn PhysicalExpr>>, SqlError> {
+    ) -> Result<Vec<Arc<dyn PhysicalExpr>>, PlanError> {
         exprs.iter().map(|expr| self.physical(expr, &input.schema)).collect()
     }
 
     /// Creates a single-partition physical plan for a subplan with placeholder inputs.
-    pub(super) async fn plan_of(&self, part: &LogicalPlan) -> Result<Arc<dyn ExecutionPlan>, SqlError> {
+    pub(super) async fn plan_of(&self, part: &LogicalPlan) -> Result<Arc<dyn ExecutionPlan>, PlanError> {
         let state = single_threaded(self.state);
         let plan = DefaultPhysicalPlanner::default().create_physical_plan(part, &state).await;
-        plan.map_err(error::from_datafusion)
+        plan.map_err(PlanError::from)
     }
 }
 

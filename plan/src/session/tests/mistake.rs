@@ -154,3 +154,29 @@ async fn places_count_in_the_whole_script() {
     assert_eq!(error.position, Some(Position { line: 3, column: 13 }));
     assert_eq!(error.code, SqlErrorCode::Syntax);
 }
+
+#[tokio::test]
+async fn errors_without_a_span_point_at_their_subject() {
+    let setup = "CREATE TABLE t (id BIGINT, ts TIMESTAMP(3)) WITH ('connector' = 'x', 'path' = '/endless');
+        CREATE VIEW gone AS SELECT 1 AS x; CREATE VIEW broken AS SELECT x FROM gone; DROP VIEW gone";
+    let mut session = after(setup).await;
+    // `^` marks the expected caret and is removed before the statement runs.
+    for marked in [
+        "CREATE TABLE u (a INT, b AS ^aa + 1)",
+        "CREATE TABLE u (a STRING, b AS ^UPER(a))",
+        "CREATE TABLE u (^a INT, WATERMARK FOR a AS a)",
+        "CREATE TABLE u (a INT, ^b AS a + 1) PARTITIONED BY (b)",
+        "CREATE VIEW v (^a, a) AS SELECT 1, 2",
+        "SELECT x FROM ^broken",
+        "INSERT OVERWRITE ^t SELECT * FROM t",
+        "SELECT * FROM TABLE(TUMBLE(TABLE t, DESCRIPTOR(^ts), INTERVAL '1' HOUR))",
+        "SELECT ^ARRAY_AGG(n) FROM (SELECT COUNT(*) AS n FROM t GROUP BY id)",
+        "SELECT * FROM t AS a, LATERAL (SELECT ts FROM t WHERE t.id < a.id ^LIMIT 1) AS b",
+        "^SELECT id FROM t ORDER BY id",
+        "SET 'execution.runtime-mode' = 'BATCH'; SELECT id FROM ^t",
+    ] {
+        let error = refused(&mut session, &marked.replace('^', "")).await;
+        let column = marked.find('^').unwrap() as u64 + 1;
+        assert_eq!(error.position, Some(Position { line: 1, column }), "{marked}\n  {error}");
+    }
+}

@@ -1,0 +1,78 @@
+//! Completes an error from its subject: finds its position in the statement, and suggests a function name.
+
+use sqlparser::tokenizer::Token;
+use thalweg_graph::{
+    SqlError,
+    sql_error::{Position, SqlErrorCode},
+    table::nearest,
+};
+
+use crate::{
+    error::PlanError,
+    functions,
+    sql::{Source, tokenise},
+};
+
+/// Adds a "did you mean" suggestion to an unknown-function error.
+pub(crate) fn suggest_function(mut error: PlanError) -> PlanError {
+    let (SqlErrorCode::UnknownFunction, Some(name)) = (error.sql.code, &error.subject) else { return error };
+    let known: Vec<String> = functions::names().into_iter().map(|function| function.name).collect();
+    if let Some(suggestion) = nearest(name, known.iter().map(String::as_str)) {
+        error.sql.message = format!("{}: did you mean `{suggestion}`?", error.sql.message);
+    }
+    error
+}
+
+/// Points an error without a position at the first occurrence of its subject, or else at the start of the
+/// statement.
+pub(crate) fn with_position(error: PlanError, source: Source<'_>) -> SqlError {
+    if error.sql.position.is_some() {
+        return error.sql;
+    }
+    let position = error.subject.and_then(|name| position_of(&name, source));
+    error.sql.at(position.unwrap_or(source.start))
+}
+
+/// Finds a word equal to the last part of `name`, or a string literal (an option key) equal to all of it.
+fn position_of(name: &str, source: Source<'_>) -> Option<Position> {
+    let last = name.rsplit('.').next()?;
+    let is_named = |token: &Token| match token {
+        Token::Word(word) => word.value.eq_ignore_ascii_case(last),
+        Token::SingleQuotedString(text) => text == name,
+        _ => false,
+    };
+    let tokens = tokenise(source).ok()?.list;
+    let token = tokens.iter().find(|token| is_named(&token.token))?;
+    Some(Position { line: token.span.start.line, column: token.span.start.column })
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    fn caret(error: PlanError) -> u64 {
+        with_position(error, Source::new("SELECT a, b FROM t")).position.unwrap().column
+    }
+
+    #[test]
+    fn the_caret_follows_the_subject_and_not_the_wording() {
+        let error = || PlanError::new(SqlErrorCode::Invalid, "`a` conflicts with `b`");
+        assert_eq!(caret(error()), 1);
+        assert_eq!(caret(error().about("b")), 11);
+        assert_eq!(caret(error().about("catalog.database.t")), 18);
+        assert_eq!(caret(error().about("absent")), 1);
+        assert_eq!(caret(error().about("b").at(Position { line: 1, column: 13 })), 13);
+        assert_eq!(caret(error().about("b").into_datafusion().into()), 11);
+    }
+
+    #[test]
+    fn an_adopted_error_points_at_its_first_quoted_name() {
+        assert_eq!(caret(SqlError::new(SqlErrorCode::Invalid, "`a` conflicts with `b`").into()), 8);
+    }
+
+    #[test]
+    fn the_suggestion_follows_the_subject() {
+        let error = PlanError::new(SqlErrorCode::UnknownFunction, "no such function").about("UPER");
+        assert_eq!(suggest_function(error).sql.message, "no such function: did you mean `UPPER`?");
+    }
+}
