@@ -114,13 +114,13 @@ pub struct PairSpec<'a> {
 impl Building<'_> {
     /// Builds a chain of one-input operators that reads rows of schema `input`.
     pub fn chain(&self, specs: &[OperatorSpec], input: SchemaRef) -> Result<Chain> {
-        self.extend(self.empty(input), specs)
+        self.extend(self.empty_chain(input), specs)
     }
 
     /// Builds a chain that starts with a two-input operator, followed by `specs`.
     pub fn pair_chain(&self, pair: &PairSpec<'_>, specs: &[OperatorSpec]) -> Result<Chain> {
         let (mut operator, schema) = self.pair(pair)?;
-        let mut chain = self.empty(schema);
+        let mut chain = self.empty_chain(schema);
         if let Some(output) = &chain.late
             && pair.kind.leaves_out_late_rows()
         {
@@ -131,7 +131,7 @@ impl Building<'_> {
         self.extend(chain, specs)
     }
 
-    fn empty(&self, schema: SchemaRef) -> Chain {
+    fn empty_chain(&self, schema: SchemaRef) -> Chain {
         let late = self.keeps_late.then(LateOutput::default);
         Chain { pair: None, uids: Vec::new(), operators: Vec::new(), schema, late }
     }
@@ -175,7 +175,7 @@ impl Building<'_> {
                 let sides = self.two_sides(&join.left, &join.right, pair)?;
                 let bounds = Bounds { lower_ms: join.lower_ms, upper_ms: join.upper_ms };
                 let mut operator = IntervalJoin::new(plan, sides, bounds, self.memory(pair.name));
-                self.on_disk(pair.name, |disk| operator.keep_on_disk(disk))?;
+                self.enable_spilling(pair.name, |disk| operator.keep_on_disk(disk))?;
                 Ok((Box::new(operator), schema))
             }
         }
@@ -221,14 +221,14 @@ impl Building<'_> {
             schema: Arc::clone(&schema),
         };
         let mut operator = Join::new(plan, &pair.inputs, self.key_groups, self.memory(pair.name))?;
-        operator.forget_after(join.state_ttl_ms.map(|own_ms| self.expiry(own_ms)));
-        self.on_disk(pair.name, |disk| operator.keep_on_disk(disk))?;
+        operator.forget_after(join.state_ttl_ms.map(|hint_ms| self.expiry(hint_ms)));
+        self.enable_spilling(pair.name, |disk| operator.keep_on_disk(disk))?;
         Ok((Box::new(operator), schema))
     }
 
-    /// Returns the state TTL, if any. A `STATE_TTL` hint (`own_ms`) overrides the job's option.
-    fn expiry(&self, own_ms: Option<u64>) -> Option<Expiry> {
-        Expiry::after(own_ms.map_or(self.state_ttl, Duration::from_millis))
+    /// Returns the state TTL, if any. A `STATE_TTL` hint (`hint_ms`) overrides the job's option.
+    fn expiry(&self, hint_ms: Option<u64>) -> Option<Expiry> {
+        Expiry::after(hint_ms.map_or(self.state_ttl, Duration::from_millis))
     }
 
     fn temporal_join(
@@ -257,7 +257,7 @@ impl Building<'_> {
         let time = join.right.time as usize;
         let versions = Versions::new(keys, time, right, two_sides::RIGHT, self.key_groups)?;
         let mut operator = TemporalJoin::new(plan, held, versions, self.memory(pair.name));
-        self.on_disk(pair.name, |disk| operator.keep_on_disk(disk))?;
+        self.enable_spilling(pair.name, |disk| operator.keep_on_disk(disk))?;
         Ok((Box::new(operator), schema))
     }
 
@@ -333,7 +333,7 @@ impl Building<'_> {
             OperatorKind::Watermarks { expression, options } => {
                 let expression = codec::decode_expr(expression, input, self.context)?;
                 let ahead = match options.max_ahead_ms {
-                    Some(max_ms) => Some(self.ahead(max_ms, &expression.data_type(input)?)),
+                    Some(max_ms) => Some(self.max_ahead(max_ms, &expression.data_type(input)?)),
                     None => None,
                 };
                 let counters = Arc::clone(self.counters);
@@ -397,7 +397,7 @@ impl Building<'_> {
                 if let Some(expiry) = self.expiry(aggregate.state_ttl_ms) {
                     operator.forget_after(expiry);
                 }
-                self.on_disk(&spec.name, |disk| operator.keep_on_disk(disk))?;
+                self.enable_spilling(&spec.name, |disk| operator.keep_on_disk(disk))?;
                 (Box::new(operator), schema)
             }
             OperatorKind::TopN(top_n) => {
@@ -415,14 +415,14 @@ impl Building<'_> {
                 {
                     operator.forget_after(expiry);
                 }
-                self.on_disk(&spec.name, |disk| operator.keep_on_disk(disk))?;
+                self.enable_spilling(&spec.name, |disk| operator.keep_on_disk(disk))?;
                 (Box::new(operator), schema)
             }
             OperatorKind::ChangelogNormalize { keys, each } => {
                 let keys = keys.iter().map(|key| *key as usize).collect();
                 let memory = self.memory(&spec.name);
                 let mut operator = ChangelogNormalize::new(keys, *each, input, self.key_groups, memory)?;
-                self.on_disk(&spec.name, |disk| operator.keep_on_disk(disk))?;
+                self.enable_spilling(&spec.name, |disk| operator.keep_on_disk(disk))?;
                 (Box::new(operator), Arc::clone(input))
             }
             OperatorKind::Unnest { plan, columns } => {
@@ -533,7 +533,7 @@ impl Building<'_> {
 
     /// Builds the `scan.watermark.max-ahead` check. Timestamps without a zone are compared with the session's
     /// local time.
-    fn ahead(&self, max_ms: i64, data_type: &DataType) -> Ahead {
+    fn max_ahead(&self, max_ms: i64, data_type: &DataType) -> Ahead {
         let zone = match data_type {
             DataType::Timestamp(_, None) => self.zone(),
             _ => Zone::UTC,
@@ -541,12 +541,12 @@ impl Building<'_> {
         Ahead { max_ms, now_ms: Box::new(move || zone.local_ms(now_ms())) }
     }
 
-    /// Enables spilling if the state backend allows it. `keep` returns whether the operator is able to spill.
-    fn on_disk(&self, operator: &str, keep: impl FnOnce(&LocalDisk) -> Result<bool>) -> Result<()> {
+    /// Enables spilling if the state backend allows it. `enable` returns whether the operator can spill.
+    fn enable_spilling(&self, operator: &str, enable: impl FnOnce(&LocalDisk) -> Result<bool>) -> Result<()> {
         if let Some(disk) = self.disk()?
-            && !keep(&disk)?
+            && !enable(&disk)?
         {
-            tracing::info!(operator, "its state is kept in memory, of which it needs all");
+            tracing::info!(operator, "the operator cannot spill its state and keeps it in memory");
         }
         Ok(())
     }
@@ -556,13 +556,13 @@ impl Building<'_> {
         if self.state_backend == StateBackend::Memory {
             return Ok(None);
         }
-        let folders = self.context.runtime_env().disk_manager.temp_dir_paths();
-        let folder = folders.first().ok_or_else(|| {
+        let dirs = self.context.runtime_env().disk_manager.temp_dir_paths();
+        let dir = dirs.first().ok_or_else(|| {
             DataFusionError::ResourcesExhausted(
-                "state is to be kept on a disk, and there is no folder".to_owned(),
+                "the `lsm` state backend has no temporary directory; check `io.tmp.dirs`".to_owned(),
             )
         })?;
-        Ok(Some(LocalDisk::new(folder, self.context.memory_pool(), self.counters)))
+        Ok(Some(LocalDisk::new(dir, self.context.memory_pool(), self.counters)))
     }
 
     fn over_partitions(

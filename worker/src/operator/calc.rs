@@ -25,11 +25,11 @@ pub struct Calc {
 }
 
 enum Step {
-    /// Keeps the rows for which the predicate is true. `kept` lists the columns that the following projection
-    /// reads, so that the others are not copied.
+    /// Keeps the rows for which the predicate is true. Only `used_columns`, which the following projection
+    /// reads, are copied.
     Filter {
         predicate: Arc<dyn PhysicalExpr>,
-        kept: Option<Vec<usize>>,
+        used_columns: Option<Vec<usize>>,
     },
     Project {
         exprs: Vec<Arc<dyn PhysicalExpr>>,
@@ -44,10 +44,10 @@ impl Calc {
         collect(plan, &mut steps)?;
         for at in 1..steps.len() {
             let (before, rest) = steps.split_at_mut(at);
-            if let (Some(Step::Filter { kept, .. }), Step::Project { exprs, .. }) =
+            if let (Some(Step::Filter { used_columns, .. }), Step::Project { exprs, .. }) =
                 (before.last_mut(), &mut rest[0])
             {
-                *kept = Some(narrow(exprs)?);
+                *used_columns = Some(narrow(exprs)?);
             }
         }
         Ok(Self { steps })
@@ -57,7 +57,7 @@ impl Calc {
 fn collect(plan: &Arc<dyn ExecutionPlan>, steps: &mut Vec<Step>) -> Result<()> {
     if let Some(filter) = plan.downcast_ref::<FilterExec>() {
         collect(filter.input(), steps)?;
-        steps.push(Step::Filter { predicate: Arc::clone(filter.predicate()), kept: None });
+        steps.push(Step::Filter { predicate: Arc::clone(filter.predicate()), used_columns: None });
         return Ok(());
     }
     if let Some(projection) = plan.downcast_ref::<ProjectionExec>() {
@@ -68,25 +68,26 @@ fn collect(plan: &Arc<dyn ExecutionPlan>, steps: &mut Vec<Step>) -> Result<()> {
     }
     match plan.is::<EmptyExec>() {
         true => Ok(()),
-        false => Err(DataFusionError::Plan(format!("operator {} is no part of a calc", plan.name()))),
+        false => Err(DataFusionError::Plan(format!("operator {} is not supported in a calc", plan.name()))),
     }
 }
 
 /// Returns the columns that `exprs` read, and rewrites `exprs` to index into that list.
 fn narrow(exprs: &mut [Arc<dyn PhysicalExpr>]) -> Result<Vec<usize>> {
-    let mut kept: Vec<usize> = exprs.iter().flat_map(collect_columns).map(|column| column.index()).collect();
-    kept.sort_unstable();
-    kept.dedup();
+    let mut used_columns: Vec<usize> =
+        exprs.iter().flat_map(collect_columns).map(|column| column.index()).collect();
+    used_columns.sort_unstable();
+    used_columns.dedup();
     for expr in exprs {
         *expr = Arc::clone(expr)
             .transform(|node| {
                 let Some(column) = node.downcast_ref::<Column>() else { return Ok(Transformed::no(node)) };
-                let index = kept.binary_search(&column.index()).unwrap_or_default();
+                let index = used_columns.binary_search(&column.index()).unwrap_or_default();
                 Ok(Transformed::yes(Arc::new(Column::new(column.name(), index)) as _))
             })
             .data()?;
     }
-    Ok(kept)
+    Ok(used_columns)
 }
 
 impl Calc {
@@ -94,10 +95,10 @@ impl Calc {
     pub fn apply(&self, mut batch: RecordBatch) -> Result<Option<RecordBatch>> {
         for step in &self.steps {
             batch = match step {
-                Step::Filter { predicate, kept } => {
+                Step::Filter { predicate, used_columns } => {
                     let mask = mask(predicate, &batch)?;
-                    let batch = match kept {
-                        Some(kept) => batch.project(kept)?,
+                    let batch = match used_columns {
+                        Some(used_columns) => batch.project(used_columns)?,
                         None => batch,
                     };
                     match mask.true_count() {

@@ -20,7 +20,7 @@ pub struct ProcessingTime {
     /// The latest local time read from the clock.
     latest_ms: i64,
     /// The last watermark emitted.
-    told_ms: i64,
+    watermark_ms: i64,
     wake_at_ms: i64,
 }
 
@@ -33,35 +33,35 @@ impl ProcessingTime {
 
     /// Creates the operator like [`Self::new`], with a custom clock in epoch milliseconds.
     pub fn by_clock(column: usize, every_ms: i64, offset_ms: i64, zone: Zone, clock: fn() -> i64) -> Self {
-        let mut made = Self {
+        let mut operator = Self {
             column,
             every_ms: every_ms.max(1),
             offset_ms,
             zone,
             clock,
             latest_ms: i64::MIN,
-            told_ms: i64::MIN,
+            watermark_ms: i64::MIN,
             wake_at_ms: 0,
         };
-        made.wake_at_ms = made.next_ms(clock());
-        made
+        operator.wake_at_ms = operator.next_ms(clock());
+        operator
     }
 
     /// Returns the epoch time at which the next watermark is due.
     fn next_ms(&self, now_ms: i64) -> i64 {
-        let shown = self.zone.local_ms(now_ms);
-        let next = (shown - self.offset_ms).div_euclid(self.every_ms) + 1;
-        now_ms + next * self.every_ms + self.offset_ms - shown
+        let local = self.zone.local_ms(now_ms);
+        let next = (local - self.offset_ms).div_euclid(self.every_ms) + 1;
+        now_ms + next * self.every_ms + self.offset_ms - local
     }
 
-    fn tell(&mut self, now_ms: i64, next: &mut Next<'_>) -> Result<()> {
+    fn emit_watermark(&mut self, now_ms: i64, next: &mut Next<'_>) -> Result<()> {
         self.latest_ms = self.latest_ms.max(self.zone.local_ms(now_ms));
         self.wake_at_ms = self.next_ms(now_ms);
-        if self.latest_ms - 1 <= self.told_ms {
+        if self.latest_ms - 1 <= self.watermark_ms {
             return Ok(());
         }
-        self.told_ms = self.latest_ms - 1;
-        next.watermark(Watermark(self.told_ms))
+        self.watermark_ms = self.latest_ms - 1;
+        next.watermark(Watermark(self.watermark_ms))
     }
 }
 
@@ -69,7 +69,7 @@ impl Operator for ProcessingTime {
     fn rows(&mut self, batch: RecordBatch, next: &mut Next<'_>) -> Result<()> {
         let now_ms = (self.clock)();
         if now_ms >= self.wake_at_ms {
-            self.tell(now_ms, next)?;
+            self.emit_watermark(now_ms, next)?;
         }
         self.latest_ms = self.latest_ms.max(self.zone.local_ms(now_ms));
         let mut columns = batch.columns().to_vec();
@@ -93,7 +93,7 @@ impl Operator for ProcessingTime {
     }
 
     fn wake(&mut self, now_ms: i64, next: &mut Next<'_>) -> Result<()> {
-        self.tell(now_ms, next)
+        self.emit_watermark(now_ms, next)
     }
 }
 
@@ -138,7 +138,7 @@ mod tests {
     }
 
     /// Returns the time of each element; watermarks are negated to tell them from rows.
-    fn told(elements: &[Element]) -> Vec<i64> {
+    fn times_of(elements: &[Element]) -> Vec<i64> {
         let each = elements.iter().map(|element| match element {
             Element::Rows(rows) => rows.column(0).as_primitive::<TimestampMillisecondType>().value(0),
             Element::Watermark(watermark) => -watermark.0,
@@ -148,7 +148,7 @@ mod tests {
     }
 
     #[test]
-    fn rows_have_the_clocks_time_and_it_is_told_at_each_border() {
+    fn rows_get_the_clock_time_and_each_boundary_emits_a_watermark() {
         NOW.set(12_345);
         let zone = Zone::named("+01:00").unwrap();
         let ahead = 3_600_000;
@@ -172,8 +172,8 @@ mod tests {
         Next::new(&mut chain, &mut out).rows(rows).unwrap();
         Next::new(&mut chain, &mut out).watermark(Watermark::END).unwrap();
         let expected = [12_345, -20_000, 20_001, -30_004, 30_005].map(|ms: i64| ms + ms.signum() * ahead);
-        assert_eq!(told(&out)[..5], expected);
-        assert_eq!(told(&out)[5..], [-i64::MAX]);
+        assert_eq!(times_of(&out)[..5], expected);
+        assert_eq!(times_of(&out)[5..], [-i64::MAX]);
     }
 
     #[test]
@@ -186,6 +186,6 @@ mod tests {
             Next::new(&mut local, &mut out).watermark(Watermark(utc_s * 1000)).unwrap();
         }
         let expected = [1_729_997_999, 1_729_997_999, 1_729_998_000].map(|local_s| -local_s * 1000);
-        assert_eq!(told(&out), expected);
+        assert_eq!(times_of(&out), expected);
     }
 }

@@ -29,7 +29,7 @@ const ROW_BYTES_DEFAULT: usize = 128;
 /// Spilled rows by key. A row may be stale if the operator also has it in memory.
 pub struct ColdRows {
     table: LsmTable,
-    shape: Shape,
+    layout: Layout,
     is_timed: bool,
     /// True until the first write.
     pub is_empty: bool,
@@ -40,7 +40,7 @@ pub struct ColdRows {
 /// The numbers of key and data columns. The table's layout is: key columns, row number (NULL in a header),
 /// data columns, weight, count. The count is a row's join matches, or a header's number of rows.
 #[derive(Clone, Copy)]
-struct Shape {
+struct Layout {
     keys: usize,
     columns: usize,
 }
@@ -69,15 +69,15 @@ impl Kept {
         let columns = self.columns.iter().map(|column| Ok(filter(column, &mask)?));
         Ok(Self {
             columns: columns.collect::<Result<_>>()?,
-            numbers: kept(self.numbers, is_kept),
-            weights: kept(self.weights, is_kept),
-            partners: kept(self.partners, is_kept),
-            changed_ms: kept(self.changed_ms, is_kept),
+            numbers: split_metadata(self.numbers, is_kept),
+            weights: split_metadata(self.weights, is_kept),
+            partners: split_metadata(self.partners, is_kept),
+            changed_ms: split_metadata(self.changed_ms, is_kept),
         })
     }
 }
 
-fn kept<T>(values: Vec<T>, is_kept: &[bool]) -> Vec<T> {
+fn split_metadata<T>(values: Vec<T>, is_kept: &[bool]) -> Vec<T> {
     values.into_iter().zip(is_kept).filter(|(_, is_kept)| **is_kept).map(|(value, _)| value).collect()
 }
 
@@ -121,14 +121,14 @@ impl ColdRows {
             keys.fields().iter().enumerate().map(|(at, key)| field(format!("key{at}"), key.data_type())),
         );
         fields.push(field("number".to_owned(), &DataType::UInt64));
-        let of_row = columns.fields().iter().enumerate();
-        fields.extend(of_row.map(|(at, column)| field(format!("column{at}"), column.data_type())));
+        let data_fields = columns.fields().iter().enumerate();
+        fields.extend(data_fields.map(|(at, column)| field(format!("column{at}"), column.data_type())));
         fields.push(field("weight".to_owned(), &DataType::Int64));
         fields.push(field("count".to_owned(), &DataType::Int64));
-        let shape = Shape { keys: keys.fields().len(), columns: columns.fields().len() };
+        let layout = Layout { keys: keys.fields().len(), columns: columns.fields().len() };
         let schema = Arc::new(Schema::new(fields));
-        let table = LsmTable::create(disk, schema, shape.keys + 1, is_timed)?;
-        Ok(Self { table, shape, is_timed, is_empty: true, all_wanted: false })
+        let table = LsmTable::create(disk, schema, layout.keys + 1, is_timed)?;
+        Ok(Self { table, layout, is_timed, is_empty: true, all_wanted: false })
     }
 
     /// Looks up the headers of `keys`, without reading their rows.
@@ -137,7 +137,7 @@ impl ColdRows {
         key.push(new_null_array(&DataType::UInt64, keys.first().map_or(0, |column| column.len())));
         let found = self.table.get(&key)?;
         let numbers = |at: usize| found.values[at].as_primitive::<Int64Type>().values().to_vec();
-        let at = self.shape.columns;
+        let at = self.layout.columns;
         Ok(Heads { places: found.places, rows: numbers(at + 1), totals: numbers(at) })
     }
 
@@ -145,7 +145,7 @@ impl ColdRows {
     pub fn all_of(&self, keys: &[ArrayRef]) -> Result<Found> {
         let found = self.table.scan(keys)?;
         let [number] = &found.rest[..] else {
-            return Err(DataFusionError::Internal("rows on the disk have no numbers".to_owned()));
+            return Err(DataFusionError::Internal("spilled rows have no row number column".to_owned()));
         };
         let is_row = is_not_null(number)?;
         let places = found.places.iter().enumerate().filter(|(at, _)| is_row.value(*at));
@@ -153,7 +153,7 @@ impl ColdRows {
         let numbers = filter(number, &is_row)?;
         let values = found.values.iter().map(|column| Ok(filter(column, &is_row)?));
         let numbers = numbers.as_primitive::<UInt64Type>().values().to_vec();
-        Ok(Found { places, rows: self.kept(numbers, values.collect::<Result<_>>()?) })
+        Ok(Found { places, rows: self.split_metadata(numbers, values.collect::<Result<_>>()?) })
     }
 
     /// Looks up single rows by key and row number, skipping those that do not exist.
@@ -162,13 +162,13 @@ impl ColdRows {
         key.push(Arc::new(UInt64Array::from(numbers.to_vec())));
         let found = self.table.get(&key)?;
         let numbers = found.places.iter().map(|place| numbers[*place as usize]).collect();
-        Ok(Found { rows: self.kept(numbers, found.values), places: found.places })
+        Ok(Found { rows: self.split_metadata(numbers, found.values), places: found.places })
     }
 
-    fn kept(&self, numbers: Vec<u64>, mut columns: Vec<ArrayRef>) -> Kept {
-        let of_row = columns.split_off(self.shape.columns);
-        let mut of_row = of_row.iter().map(|column| column.as_primitive::<Int64Type>().values().to_vec());
-        let mut next = || of_row.next().unwrap_or_default();
+    fn split_metadata(&self, numbers: Vec<u64>, mut columns: Vec<ArrayRef>) -> Kept {
+        let metadata = columns.split_off(self.layout.columns);
+        let mut metadata = metadata.iter().map(|column| column.as_primitive::<Int64Type>().values().to_vec());
+        let mut next = || metadata.next().unwrap_or_default();
         Kept { numbers, columns, weights: next(), partners: next(), changed_ms: next() }
     }
 
@@ -217,10 +217,16 @@ impl ColdRows {
         groups: u16,
         oldest_ms: Option<i64>,
         schema: &SchemaRef,
-        of_chunk: ChunkColumns,
+        chunk_columns: ChunkColumns,
     ) -> Result<Arc<dyn StoredRows>> {
         let all = self.table.all(table, groups, oldest_ms)?;
-        Ok(Arc::new(WithoutHeads { all, shape: self.shape, schema: Arc::clone(schema), of_chunk, groups }))
+        Ok(Arc::new(WithoutHeads {
+            all,
+            layout: self.layout,
+            schema: Arc::clone(schema),
+            chunk_columns,
+            groups,
+        }))
     }
 }
 
@@ -236,27 +242,27 @@ pub struct ChunkColumns {
 /// Converts the table to the checkpoint layout, dropping headers and internal columns.
 struct WithoutHeads {
     all: Arc<dyn StoredRows>,
-    shape: Shape,
+    layout: Layout,
     schema: SchemaRef,
-    of_chunk: ChunkColumns,
+    chunk_columns: ChunkColumns,
     groups: u16,
 }
 
 impl WithoutHeads {
     fn chunk(&self, chunk: &StateChunk) -> Result<Arc<StateChunk>> {
-        let Shape { keys, columns } = self.shape;
+        let Layout { keys, columns } = self.layout;
         let rows = filter_record_batch(&chunk.rows, &self.is_row(&chunk.rows)?)?;
         let key_groups = key_groups(&rows.columns()[..keys], rows.num_rows(), self.groups)?;
-        let last = keys + 1 + columns + usize::from(self.of_chunk.weight);
-        let of_keys = if self.of_chunk.keys { &rows.columns()[..keys] } else { &[] };
-        let columns = [of_keys, &rows.columns()[keys + 1..last]].concat();
+        let last = keys + 1 + columns + usize::from(self.chunk_columns.weight);
+        let key_columns = if self.chunk_columns.keys { &rows.columns()[..keys] } else { &[] };
+        let columns = [key_columns, &rows.columns()[keys + 1..last]].concat();
         let options = RecordBatchOptions::new().with_row_count(Some(rows.num_rows()));
         let rows = RecordBatch::try_new_with_options(Arc::clone(&self.schema), columns, &options)?;
         Ok(StateChunk::new(chunk.table, rows, key_groups))
     }
 
     fn is_row(&self, rows: &RecordBatch) -> Result<BooleanArray> {
-        Ok(is_not_null(rows.column(self.shape.keys))?)
+        Ok(is_not_null(rows.column(self.layout.keys))?)
     }
 }
 

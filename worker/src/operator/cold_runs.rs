@@ -29,9 +29,9 @@ use crate::{
 };
 
 /// A block is the operator's memory share divided by this. Blocks are small because a read touches every run.
-const BLOCK_PARTS: usize = 32;
+const BLOCK_DIVISOR: usize = 32;
 /// A read step is the memory share divided by this. Processing the rows needs at least as much again.
-const STEP_PARTS: usize = 4;
+const STEP_DIVISOR: usize = 4;
 
 /// A row's position in the sort order: by time, then by key hash.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
@@ -138,11 +138,11 @@ impl ColdRuns {
 
     /// Returns the target number of bytes to read back in one step.
     pub fn step_bytes(&self) -> usize {
-        self.disk.share_bytes() / STEP_PARTS
+        self.disk.share_bytes() / STEP_DIVISOR
     }
 
     fn block_bytes(&self) -> usize {
-        self.disk.share_bytes() / BLOCK_PARTS
+        self.disk.share_bytes() / BLOCK_DIVISOR
     }
 
     /// Spills rows. Each of `parts` becomes a separate sorted run.
@@ -176,9 +176,9 @@ impl ColdRuns {
         }
         sorted.sort_unstable();
         let bytes: usize = batches.iter().map(batch_bytes).sum();
-        let rows_of_block = sorted.len().saturating_mul(self.block_bytes()) / bytes.max(1);
+        let rows_per_block = sorted.len().saturating_mul(self.block_bytes()) / bytes.max(1);
         let batches: Vec<&RecordBatch> = batches.iter().collect();
-        for rows in sorted.chunks(rows_of_block.max(1)) {
+        for rows in sorted.chunks(rows_per_block.max(1)) {
             let at: Vec<(usize, usize)> =
                 rows.iter().map(|(_, batch, row)| (*batch as usize, *row as usize)).collect();
             let groups = rows.iter().map(|(place, ..)| of_hash(place.hash, self.key_groups)).collect();
@@ -220,7 +220,7 @@ impl ColdRuns {
         let due = self.blocks.iter().filter(|block| block.first <= upto);
         let due: Vec<(Place, usize)> = due.map(|block| (block.first, block.bytes)).collect();
         let is_any = !due.is_empty();
-        let next = cuts(due, self.step_bytes()).first().copied();
+        let next = split_points(due, self.step_bytes()).first().copied();
         is_any.then(|| next.map_or(upto, Place::before))
     }
 
@@ -256,14 +256,14 @@ impl ColdRuns {
     /// Divides the hash space into ranges whose rows within `times` fit into one read step. Returns no ranges
     /// if there are no such rows. All rows of a run must have the same time.
     pub fn hash_ranges(&self, times: &Range<i64>) -> Vec<RangeInclusive<u64>> {
-        let begins = self.of_times(times).map(|block| (block.first.hash, block.bytes));
-        let begins: Vec<(u64, usize)> = begins.collect();
-        if begins.is_empty() {
+        let starts = self.blocks_within(times).map(|block| (block.first.hash, block.bytes));
+        let starts: Vec<(u64, usize)> = starts.collect();
+        if starts.is_empty() {
             return Vec::new();
         }
-        let cuts = cuts(begins, self.step_bytes());
-        let firsts = std::iter::once(0).chain(cuts.iter().copied());
-        let lasts = cuts.iter().map(|cut| cut - 1).chain([u64::MAX]);
+        let points = split_points(starts, self.step_bytes());
+        let firsts = std::iter::once(0).chain(points.iter().copied());
+        let lasts = points.iter().map(|point| point - 1).chain([u64::MAX]);
         firsts.zip(lasts).map(|(first, last)| first..=last).collect()
     }
 
@@ -273,10 +273,10 @@ impl ColdRuns {
         times: &Range<i64>,
         hashes: RangeInclusive<u64>,
     ) -> impl Iterator<Item = Result<RecordBatch>> {
-        let is_asked =
+        let overlaps =
             |block: &&Block| block.first.hash <= *hashes.end() && block.last.hash >= *hashes.start();
-        let asked: Vec<&Block> = self.of_times(times).filter(is_asked).collect();
-        asked.into_iter().map(move |block| {
+        let blocks: Vec<&Block> = self.blocks_within(times).filter(overlaps).collect();
+        blocks.into_iter().map(move |block| {
             let rows = block.chunk.read()?.rows.clone();
             if hashes.contains(&block.first.hash) && hashes.contains(&block.last.hash) {
                 return Ok(rows);
@@ -288,18 +288,23 @@ impl ColdRuns {
         })
     }
 
-    fn of_times(&self, times: &Range<i64>) -> impl Iterator<Item = &Block> {
+    fn blocks_within(&self, times: &Range<i64>) -> impl Iterator<Item = &Block> {
         self.blocks.iter().filter(|block| times.contains(&block.first.time_ms))
     }
 
     /// Returns how many blocks of `time_ms` overlap at `hash`.
     pub fn depth(&self, time_ms: i64, hash: u64) -> usize {
         let times = time_ms..time_ms + 1;
-        self.of_times(&times).filter(|block| block.first.hash <= hash && hash <= block.last.hash).count()
+        self.blocks_within(&times).filter(|block| block.first.hash <= hash && hash <= block.last.hash).count()
     }
 
     /// Replaces the rows of `time_ms` within `hashes`. Other rows in the affected blocks are rewritten.
-    pub fn replace(&mut self, time_ms: i64, hashes: &RangeInclusive<u64>, by: Written) -> Result<()> {
+    pub fn replace(
+        &mut self,
+        time_ms: i64,
+        hashes: &RangeInclusive<u64>,
+        replacement: Written,
+    ) -> Result<()> {
         let is_touched = |block: &Block| {
             block.first.time_ms == time_ms
                 && block.first.hash <= *hashes.end()
@@ -307,7 +312,7 @@ impl ColdRuns {
         };
         let (touched, mut blocks): (Vec<Block>, Vec<Block>) =
             std::mem::take(&mut self.blocks).into_iter().partition(is_touched);
-        let (mut before, mut behind) = (Vec::new(), Vec::new());
+        let (mut before, mut after) = (Vec::new(), Vec::new());
         for block in touched {
             if hashes.contains(&block.first.hash) && hashes.contains(&block.last.hash) {
                 continue;
@@ -317,10 +322,10 @@ impl ColdRuns {
             let first = places.partition_point(|place| place.hash < *hashes.start());
             let end = places.partition_point(|place| place.hash <= *hashes.end());
             before.push(rows.slice(0, first));
-            behind.push(rows.slice(end, rows.num_rows() - end));
+            after.push(rows.slice(end, rows.num_rows() - end));
         }
-        let Written(others) = self.write([Ok(before), Ok(behind)])?;
-        blocks.extend(by.0.into_iter().chain(others));
+        let Written(others) = self.write([Ok(before), Ok(after)])?;
+        blocks.extend(replacement.0.into_iter().chain(others));
         self.blocks = blocks;
         Ok(())
     }
@@ -339,16 +344,16 @@ impl ColdRuns {
 
 /// Takes the start and size of each block, and returns split points that keep each part within `bytes_max`. A
 /// part always includes all blocks at its first position, even if they exceed the limit.
-fn cuts<P: Ord + Copy>(mut begins: Vec<(P, usize)>, bytes_max: usize) -> Vec<P> {
-    begins.sort_unstable();
-    let (mut cuts, mut part, mut bytes) = (Vec::new(), None, 0);
-    for (begin, of_it) in begins {
-        if bytes + of_it > bytes_max && part.is_some_and(|part| begin > part) {
-            cuts.push(begin);
+fn points<P: Ord + Copy>(mut starts: Vec<(P, usize)>, bytes_max: usize) -> Vec<P> {
+    starts.sort_unstable();
+    let (mut points, mut part, mut bytes) = (Vec::new(), None, 0);
+    for (start, block_bytes) in starts {
+        if bytes + block_bytes > bytes_max && part.is_some_and(|part| start > part) {
+            points.push(start);
             (part, bytes) = (None, 0);
         }
-        part = part.or(Some(begin));
-        bytes += of_it;
+        part = part.or(Some(start));
+        bytes += block_bytes;
     }
-    cuts
+    points
 }

@@ -35,8 +35,8 @@ pub fn schema(plans: &[Arc<dyn ExecutionPlan>]) -> Option<SchemaRef> {
 impl Operator for Expand {
     fn rows(&mut self, batch: RecordBatch, next: &mut Next<'_>) -> Result<()> {
         for calc in &mut self.calcs {
-            if let Some(made) = calc.apply(batch.clone())? {
-                next.rows(with_schema(&made, &self.schema)?)?;
+            if let Some(computed) = calc.apply(batch.clone())? {
+                next.rows(with_schema(&computed, &self.schema)?)?;
             }
         }
         Ok(())

@@ -7,14 +7,14 @@ use std::time::Duration;
 
 use crate::wall_clock::now_ms;
 
-const LOOKS: i64 = 4;
+const SWEEPS_PER_TTL: i64 = 4;
 
 /// A state TTL and the time of the next sweep for expired state.
 #[derive(Debug, Clone, Copy)]
 pub struct Expiry {
     ttl_ms: i64,
     clock: fn() -> i64,
-    look_at_ms: i64,
+    next_sweep_ms: i64,
 }
 
 impl Expiry {
@@ -26,7 +26,7 @@ impl Expiry {
     /// Creates a TTL with a custom clock in milliseconds.
     pub fn by_clock(ttl: Duration, clock: fn() -> i64) -> Self {
         let ttl_ms = i64::try_from(ttl.as_millis()).unwrap_or(i64::MAX).max(1);
-        Self { ttl_ms, clock, look_at_ms: 0 }
+        Self { ttl_ms, clock, next_sweep_ms: 0 }
     }
 
     /// Returns the current time, to be recorded with an update.
@@ -42,10 +42,10 @@ impl Expiry {
     /// Returns the cutoff if a sweep is due, and schedules the next sweep.
     pub fn look(&mut self) -> Option<i64> {
         let now_ms = self.now_ms();
-        if now_ms < self.look_at_ms {
+        if now_ms < self.next_sweep_ms {
             return None;
         }
-        self.look_at_ms = now_ms.saturating_add((self.ttl_ms / LOOKS).max(1));
+        self.next_sweep_ms = now_ms.saturating_add((self.ttl_ms / SWEEPS_PER_TTL).max(1));
         Some(now_ms.saturating_sub(self.ttl_ms))
     }
 }

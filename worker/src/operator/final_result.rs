@@ -34,17 +34,17 @@ pub struct FinalResult {
     skip: usize,
     fetch: usize,
     schema: SchemaRef,
-    kept: Kept,
+    buffer: Buffer,
     log: StateLog,
     key_groups: u16,
     memory: MemoryReservation,
 }
 
-enum Kept {
+enum Buffer {
     /// All rows of an insert-only input.
-    Added(RowStore),
+    InsertOnly(RowStore),
     /// The distinct rows of an updating input, with their multiplicities.
-    Counted { rows: KeyTable, counts: Vec<i64>, dirty: Marks },
+    Updating { rows: KeyTable, counts: Vec<i64>, dirty: Marks },
 }
 
 impl FinalResult {
@@ -58,32 +58,32 @@ impl FinalResult {
         key_groups: u16,
         memory: MemoryReservation,
     ) -> Result<Self> {
-        let kept = match is_updating(input) {
-            false => Kept::Added(RowStore::new(Arc::clone(&schema))),
-            true => Kept::Counted {
+        let buffer = match is_updating(input) {
+            false => Buffer::InsertOnly(RowStore::new(Arc::clone(&schema))),
+            true => Buffer::Updating {
                 rows: KeyTable::new(Arc::clone(&schema))?,
                 counts: Vec::new(),
                 dirty: Marks::default(),
             },
         };
-        Ok(Self { order_by, skip, fetch, schema, kept, log: StateLog::new(0), key_groups, memory })
+        Ok(Self { order_by, skip, fetch, schema, buffer, log: StateLog::new(0), key_groups, memory })
     }
 
     fn bytes(&self) -> usize {
-        let kept = match &self.kept {
-            Kept::Added(rows) => rows.bytes(),
-            Kept::Counted { rows, counts, .. } => rows.bytes() + counts.capacity() * size_of::<i64>(),
+        let buffer = match &self.buffer {
+            Buffer::InsertOnly(rows) => rows.bytes(),
+            Buffer::Updating { rows, counts, .. } => rows.bytes() + counts.capacity() * size_of::<i64>(),
         };
-        kept + self.log.bytes()
+        buffer + self.log.bytes()
     }
 
     fn all(&self) -> Result<RecordBatch> {
-        let (columns, rows): (Vec<ArrayRef>, usize) = match &self.kept {
-            Kept::Added(rows) => {
+        let (columns, rows): (Vec<ArrayRef>, usize) = match &self.buffer {
+            Buffer::InsertOnly(rows) => {
                 let all: Vec<u32> = (0..rows.count() as u32).collect();
                 (rows.take(&all)?, all.len())
             }
-            Kept::Counted { rows, counts, .. } => {
+            Buffer::Updating { rows, counts, .. } => {
                 let repeated = |(row, count): (usize, &i64)| {
                     std::iter::repeat_n(row as u32, usize::try_from(*count).unwrap_or(0))
                 };
@@ -111,9 +111,9 @@ impl FinalResult {
 
 impl Operator for FinalResult {
     fn rows(&mut self, batch: RecordBatch, _: &mut Next<'_>) -> Result<()> {
-        match &mut self.kept {
-            Kept::Added(rows) => rows.push(batch.columns().to_vec(), batch.num_rows())?,
-            Kept::Counted { rows, counts, dirty } => {
+        match &mut self.buffer {
+            Buffer::InsertOnly(rows) => rows.push(batch.columns().to_vec(), batch.num_rows())?,
+            Buffer::Updating { rows, counts, dirty } => {
                 let (batch, weights) = changelog::split(&batch)?;
                 rows.intern(batch.columns(), batch.num_rows())?;
                 counts.resize(rows.count(), 0);
@@ -134,9 +134,9 @@ impl Operator for FinalResult {
     }
 
     fn snapshot(&mut self) -> Result<Snapshot> {
-        match &mut self.kept {
-            Kept::Added(rows) => rows.seal().iter().for_each(|block| self.log.push(block.clone())),
-            Kept::Counted { rows, counts, dirty } => {
+        match &mut self.buffer {
+            Buffer::InsertOnly(rows) => rows.seal().iter().for_each(|block| self.log.push(block.clone())),
+            Buffer::Updating { rows, counts, dirty } => {
                 for part in dirty.take().chunks(64 << 10) {
                     let mut columns = rows.take(part)?;
                     let values = part.iter().map(|number| counts[*number as usize]);
@@ -153,13 +153,13 @@ impl Operator for FinalResult {
 
     fn restore(&mut self, restored: Restored) -> Result<()> {
         for chunk in restored.chunks {
-            match &mut self.kept {
-                Kept::Added(rows) => {
+            match &mut self.buffer {
+                Buffer::InsertOnly(rows) => {
                     let batch = check_schema(&chunk.rows, &self.schema)?;
                     rows.push(batch.columns().to_vec(), batch.num_rows())?;
                     rows.seal();
                 }
-                Kept::Counted { rows, counts, .. } => {
+                Buffer::Updating { rows, counts, .. } => {
                     let batch = check_schema(&chunk.rows, &with_weight(&self.schema))?;
                     let (columns, last) = batch.columns().split_at(batch.num_columns() - 1);
                     rows.intern(columns, batch.num_rows())?;

@@ -35,7 +35,7 @@ pub struct HeldRows {
     first_ms: i64,
     bytes: usize,
     /// `None` if all rows stay in memory.
-    cold: Option<ColdRuns>,
+    spilled: Option<ColdRuns>,
 }
 
 struct Part {
@@ -85,12 +85,12 @@ impl HeldRows {
     /// Creates an empty buffer. `time` is the time column's index, and `keys` determine each row's key group.
     pub fn new(time: usize, keys: Vec<Arc<dyn PhysicalExpr>>, table: u16, key_groups: u16) -> Self {
         let order = Order { time, keys };
-        Self { order, table, key_groups, parts: Vec::new(), first_ms: i64::MAX, bytes: 0, cold: None }
+        Self { order, table, key_groups, parts: Vec::new(), first_ms: i64::MAX, bytes: 0, spilled: None }
     }
 
     /// Enables spilling to `disk`.
     pub fn keep_on_disk(&mut self, disk: &LocalDisk) {
-        self.cold = Some(ColdRuns::new(disk, self.order.clone(), self.table, self.key_groups));
+        self.spilled = Some(ColdRuns::new(disk, self.order.clone(), self.table, self.key_groups));
     }
 
     /// Returns the time column and partition keys by which rows are released.
@@ -105,7 +105,7 @@ impl HeldRows {
 
     /// Returns whether spilling is enabled.
     pub fn is_on_disk(&self) -> bool {
-        self.cold.is_some()
+        self.spilled.is_some()
     }
 
     /// Buffers the on-time rows of `batch` and reports the late ones to `progress`.
@@ -146,13 +146,13 @@ impl HeldRows {
     /// Tries to reserve `bytes + others`, with `bytes` limited to the operator's share. If spilling is
     /// disabled, returns `true` and reserves nothing.
     pub fn has_room(&self, memory: &MemoryReservation, bytes: usize, others: usize) -> bool {
-        self.cold.as_ref().is_none_or(|cold| cold.disk().takes(memory, bytes, others))
+        self.spilled.as_ref().is_none_or(|spilled| spilled.disk().takes(memory, bytes, others))
     }
 
     /// Spills all rows in memory, if spilling is enabled.
     pub fn leave(&mut self) -> Result<()> {
-        let Some(cold) = self.cold.as_mut().filter(|_| !self.parts.is_empty()) else { return Ok(()) };
-        cold.leave([Ok(self.parts.drain(..).map(|part| part.rows).collect())])?;
+        let Some(spilled) = self.spilled.as_mut().filter(|_| !self.parts.is_empty()) else { return Ok(()) };
+        spilled.leave([Ok(self.parts.drain(..).map(|part| part.rows).collect())])?;
         (self.first_ms, self.bytes) = (i64::MAX, 0);
         Ok(())
     }
@@ -163,13 +163,13 @@ impl HeldRows {
     pub fn reach(&mut self, until_ms: i64) -> Result<Option<Place>> {
         let end = Place::end_of(until_ms);
         let in_memory = (self.first_ms <= until_ms).then_some(end);
-        let Some(cold) = &self.cold else { return Ok(in_memory) };
-        match cold.bytes_to(end) {
+        let Some(spilled) = &self.spilled else { return Ok(in_memory) };
+        match spilled.bytes_to(end) {
             0 => return Ok(in_memory),
-            bytes if bytes + self.bytes <= cold.step_bytes() => return Ok(Some(end)),
+            bytes if bytes + self.bytes <= spilled.step_bytes() => return Ok(Some(end)),
             _ => self.leave()?,
         }
-        Ok(self.cold.as_ref().and_then(|cold| cold.reach(end)))
+        Ok(self.spilled.as_ref().and_then(|spilled| spilled.reach(end)))
     }
 
     /// Removes and returns the rows up to and including `upto`.
@@ -179,10 +179,10 @@ impl HeldRows {
             self.leave()?;
         }
         let mut taken = self.take_from_memory(upto.time_ms)?;
-        if let Some(cold) = &mut self.cold {
-            let of_disk = cold.take(upto)?;
-            taken.extend(of_disk.rows);
-            of_disk.rest.into_iter().try_for_each(|rest| self.hold(rest))?;
+        if let Some(spilled) = &mut self.spilled {
+            let from_disk = spilled.take(upto)?;
+            taken.extend(from_disk.rows);
+            from_disk.rest.into_iter().try_for_each(|rest| self.hold(rest))?;
         }
         Ok(taken)
     }
@@ -225,7 +225,7 @@ impl HeldRows {
 
     /// Adds all rows to a snapshot. Unchanged batches reuse their earlier chunks.
     pub fn snapshot(&mut self, snapshot: &mut Snapshot) -> Result<()> {
-        self.cold.iter().for_each(|cold| cold.snapshot(snapshot));
+        self.spilled.iter().for_each(|spilled| spilled.snapshot(snapshot));
         for part in &mut self.parts {
             let chunk = match &part.chunk {
                 Some(chunk) => chunk,
@@ -244,10 +244,12 @@ impl HeldRows {
     /// Restores a chunk, straight to disk if it can serve as a spilled block.
     pub fn restore(&mut self, chunk: Arc<StateChunk>) -> Result<()> {
         if chunk.table != self.table {
-            return Err(DataFusionError::Internal("a chunk of another table".to_owned()));
+            return Err(DataFusionError::Internal(
+                "a restored chunk belongs to another state table".to_owned(),
+            ));
         }
-        if let Some(cold) = &mut self.cold
-            && cold.adopt(&chunk)?
+        if let Some(spilled) = &mut self.spilled
+            && spilled.adopt(&chunk)?
         {
             return Ok(());
         }

@@ -10,9 +10,9 @@ use super::state_log::StateLog;
 use crate::state::{local_disk::LocalDisk, state_disk::StateDisk};
 
 /// One batch may load at most the memory budget divided by this.
-const LOAD_PARTS: usize = 4;
+const LOAD_DIVISOR: usize = 4;
 /// The state log is spilled when it exceeds the memory budget divided by this.
-const WAITING_PARTS: usize = 4;
+const LOG_DIVISOR: usize = 4;
 
 /// Tracks when each in-memory key was last used, for approximate LRU eviction.
 pub struct HotKeys {
@@ -21,7 +21,7 @@ pub struct HotKeys {
     /// Bytes that state in memory may use before it is spilled.
     bytes_max: usize,
     /// For each key, the sequence number of the last batch that used it.
-    used: Vec<u32>,
+    last_used: Vec<u32>,
     batch: u32,
 }
 
@@ -29,34 +29,34 @@ impl HotKeys {
     /// Creates an empty tracker whose budget is one operator's share of the worker's memory.
     pub fn new(disk: &LocalDisk) -> Result<Self> {
         let bytes_max = disk.share_bytes();
-        Ok(Self { disk: StateDisk::of(disk)?, bytes_max, used: Vec::new(), batch: 0 })
+        Ok(Self { disk: StateDisk::of(disk)?, bytes_max, last_used: Vec::new(), batch: 0 })
     }
 
     /// Starts the next input batch. `keys` is the number of keys in memory, including new ones.
     pub fn begin(&mut self, keys: usize) {
         self.batch = self.batch.saturating_add(1);
-        self.used.resize(keys, self.batch);
+        self.last_used.resize(keys, self.batch);
     }
 
     /// Marks `key` as used by the current batch.
     pub fn asked(&mut self, key: usize) {
-        self.used[key] = self.batch;
+        self.last_used[key] = self.batch;
     }
 
     /// Returns the keys that should survive an eviction: the most recently used, at most half of all.
     pub fn hot(&self) -> Vec<u32> {
-        let mut used = self.used.clone();
-        let half = used.len() / 2;
-        if used.is_empty() {
+        let mut last_used = self.last_used.clone();
+        let half = last_used.len() / 2;
+        if last_used.is_empty() {
             return Vec::new();
         }
-        let median = *used.select_nth_unstable(half).1;
-        (0..self.used.len() as u32).filter(|key| self.used[*key as usize] > median).collect()
+        let median = *last_used.select_nth_unstable(half).1;
+        (0..self.last_used.len() as u32).filter(|key| self.last_used[*key as usize] > median).collect()
     }
 
     /// Keeps only `keys`, renumbered by their position in the slice.
     pub fn keep(&mut self, keys: &[u32]) {
-        self.used = keys.iter().map(|key| self.used[*key as usize]).collect();
+        self.last_used = keys.iter().map(|key| self.last_used[*key as usize]).collect();
     }
 
     /// Tries to resize `memory` to `bytes`. Returns `false` if that exceeds the budget or the pool is
@@ -72,7 +72,7 @@ impl HotKeys {
 
     /// Returns how many bytes one batch may load from disk. A batch that needs more is split.
     pub fn load_bytes_max(&self) -> usize {
-        self.bytes_max / LOAD_PARTS
+        self.bytes_max / LOAD_DIVISOR
     }
 
     /// Spills the changes that await the next snapshot, if they use too much memory.
@@ -82,7 +82,7 @@ impl HotKeys {
         groups: u16,
         keys: impl FnMut(&RecordBatch) -> Result<Vec<ArrayRef>>,
     ) -> Result<()> {
-        if log.fresh_bytes() > self.bytes_max / WAITING_PARTS {
+        if log.fresh_bytes() > self.bytes_max / LOG_DIVISOR {
             log.spill(self.disk.disk(), groups, keys)?;
         }
         Ok(())
@@ -107,6 +107,6 @@ impl HotKeys {
 
     /// Returns the memory used, excluding the LSM block cache.
     pub fn bytes(&self) -> usize {
-        self.used.capacity() * size_of::<u32>()
+        self.last_used.capacity() * size_of::<u32>()
     }
 }

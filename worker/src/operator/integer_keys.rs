@@ -20,7 +20,7 @@ use datafusion::error::{DataFusionError, Result};
 use crate::state::key_group::hashes;
 
 /// The number of rows whose slots and keys are prefetched together.
-const AHEAD_ROWS: usize = 256;
+const PREFETCH_ROWS: usize = 256;
 
 /// Fewer ids than this are not worth sorting by slot.
 const ORDERED_MIN: usize = 64 << 10;
@@ -34,30 +34,30 @@ const REGION_BITS: u32 = 10;
 const ROUND_BITS: u32 = 2;
 
 /// A new table has `2^FIRST_BITS` slots.
-const FIRST_BITS: u32 = 8;
+const INITIAL_BITS: u32 = 8;
 
 /// The maximum load factor is 5/8.
-const fn is_full(keys: usize, places: usize) -> bool {
-    keys * 8 > places * 5
+const fn is_full(keys: usize, slots: usize) -> bool {
+    keys * 8 > slots * 5
 }
 
 /// The high half holds 32 bits of the key's hash. The low half holds the key's id plus one.
-type Place = u64;
+type Slot = u64;
 
 /// An empty slot is zero, so zeroed pages from the OS need no initialization.
-const FREE: Place = 0;
+const EMPTY: Slot = 0;
 
-fn place(hash: u32, number: u32) -> Place {
+fn pack_slot(hash: u32, number: u32) -> Slot {
     u64::from(hash) << 32 | (u64::from(number) + 1)
 }
 
-fn hash_in(place: Place) -> u32 {
-    (place >> 32) as u32
+fn hash_in(slot: Slot) -> u32 {
+    (slot >> 32) as u32
 }
 
 /// Returns `u32::MAX` for an empty slot.
-fn number_in(place: Place) -> u32 {
-    (place as u32).wrapping_sub(1)
+fn id_in(slot: Slot) -> u32 {
+    (slot as u32).wrapping_sub(1)
 }
 
 /// Assigns consecutive ids to integer keys.
@@ -97,7 +97,7 @@ pub fn integer_keys(data_type: &DataType) -> Option<Box<dyn IntegerKeys>> {
 struct Table<T: ArrowPrimitiveType> {
     data_type: DataType,
     /// `2^bits` slots. Probing starts at a key's home slot, given by the low bits of its hash.
-    places: Vec<Place>,
+    slots: Vec<Slot>,
     bits: u32,
     /// The keys by id. The NULL key has a placeholder here and no slot.
     keys: Vec<T::Native>,
@@ -111,40 +111,40 @@ where
     fn new(data_type: DataType) -> Self {
         Self {
             data_type,
-            places: vec![FREE; 1 << FIRST_BITS],
-            bits: FIRST_BITS,
+            slots: vec![EMPTY; 1 << INITIAL_BITS],
+            bits: INITIAL_BITS,
             keys: Vec::new(),
             null: None,
         }
     }
 
     fn home(&self, hash: u32) -> usize {
-        hash as usize & (self.places.len() - 1)
+        hash as usize & (self.slots.len() - 1)
     }
 
     /// Returns the counting-sort bucket of a hash: its pass, then its region.
-    fn turn(&self, hash: u32) -> usize {
+    fn bucket(&self, hash: u32) -> usize {
         let region = self.home(hash) >> self.bits.saturating_sub(REGION_BITS);
         ((hash >> (u32::BITS - ROUND_BITS)) as usize) << REGION_BITS | region
     }
 
-    fn is(&self, place: Place, hash: u32, key: T::Native) -> bool {
-        hash_in(place) == hash && self.keys.get(number_in(place) as usize).is_some_and(|known| *known == key)
+    fn slot_matches(&self, slot: Slot, hash: u32, key: T::Native) -> bool {
+        hash_in(slot) == hash && self.keys.get(id_in(slot) as usize).is_some_and(|known| *known == key)
     }
 
     /// Probes for a key and returns its id, inserting the key if it is new.
-    fn number_of(&mut self, hash: u32, key: T::Native) -> Result<u32> {
-        let last = self.places.len() - 1;
+    fn find_or_insert(&mut self, hash: u32, key: T::Native) -> Result<u32> {
+        let last = self.slots.len() - 1;
         let mut at = self.home(hash);
         loop {
-            let there = self.places[at];
-            if there == FREE {
+            let probed = self.slots[at];
+            if probed == EMPTY {
                 let number = self.push(key)?;
-                self.places[at] = place(hash, number);
+                self.slots[at] = pack_slot(hash, number);
                 return Ok(number);
             }
-            if self.is(there, hash, key) {
-                return Ok(number_in(there));
+            if self.slot_matches(probed, hash, key) {
+                return Ok(id_in(probed));
             }
             at = (at + 1) & last;
         }
@@ -172,56 +172,61 @@ where
             return;
         }
         self.bits = bits;
-        let before = std::mem::replace(&mut self.places, vec![FREE; 1 << bits]);
-        let last = self.places.len() - 1;
+        let before = std::mem::replace(&mut self.slots, vec![EMPTY; 1 << bits]);
+        let last = self.slots.len() - 1;
         // On doubling, home slot `i` becomes `i` or `i + old_len`, so the writes are sequential too.
-        for place in before.into_iter().filter(|place| *place != FREE) {
-            let mut at = self.home(hash_in(place));
-            while self.places[at] != FREE {
+        for slot in before.into_iter().filter(|slot| *slot != EMPTY) {
+            let mut at = self.home(hash_in(slot));
+            while self.slots[at] != EMPTY {
                 at = (at + 1) & last;
             }
-            self.places[at] = place;
+            self.slots[at] = slot;
         }
     }
 
-    /// Interns up to `AHEAD_ROWS` non-NULL keys, with prefetching.
-    fn intern_part(&mut self, keys: &[T::Native], hashes: &[u64], numbers: &mut Vec<usize>) -> Result<()> {
+    /// Interns up to `PREFETCH_ROWS` non-NULL keys, with prefetching.
+    fn intern_prefetched(
+        &mut self,
+        keys: &[T::Native],
+        hashes: &[u64],
+        numbers: &mut Vec<usize>,
+    ) -> Result<()> {
         self.reserve(keys.len());
-        let mut homes = [FREE; AHEAD_ROWS];
-        for (there, hash) in homes.iter_mut().zip(hashes) {
-            *there = self.places[self.home(*hash as u32)];
+        let mut homes = [EMPTY; PREFETCH_ROWS];
+        for (probed, hash) in homes.iter_mut().zip(hashes) {
+            *probed = self.slots[self.home(*hash as u32)];
         }
-        let mut candidates = [u32::MAX; AHEAD_ROWS];
-        for ((candidate, there), hash) in candidates.iter_mut().zip(homes).zip(hashes) {
-            *candidate = self.candidate(*hash as u32, there);
+        let mut candidates = [u32::MAX; PREFETCH_ROWS];
+        for ((candidate, probed), hash) in candidates.iter_mut().zip(homes).zip(hashes) {
+            *candidate = self.candidate(*hash as u32, probed);
         }
-        let mut known = [None; AHEAD_ROWS];
+        let mut known = [None; PREFETCH_ROWS];
         for (known, candidate) in known.iter_mut().zip(&candidates[..keys.len()]) {
             *known = self.keys.get(*candidate as usize).copied();
         }
         for (row, (key, hash)) in keys.iter().zip(hashes).enumerate() {
             let number = match known[row] {
                 Some(known) if known == *key => candidates[row],
-                _ => self.number_of(*hash as u32, *key)?,
+                _ => self.find_or_insert(*hash as u32, *key)?,
             };
             numbers.push(number as usize);
         }
         Ok(())
     }
 
-    /// Returns the id in the first slot that matches `hash`, or `u32::MAX`. `there` is the prefetched home
+    /// Returns the id in the first slot that matches `hash`, or `u32::MAX`. `probed` is the prefetched home
     /// slot.
-    fn candidate(&self, hash: u32, mut there: Place) -> u32 {
+    fn candidate(&self, hash: u32, mut probed: Slot) -> u32 {
         let mut at = self.home(hash);
-        while there != FREE && hash_in(there) != hash {
-            at = (at + 1) & (self.places.len() - 1);
-            there = self.places[at];
+        while probed != EMPTY && hash_in(probed) != hash {
+            at = (at + 1) & (self.slots.len() - 1);
+            probed = self.slots[at];
         }
-        number_in(there)
+        id_in(probed)
     }
 
     /// Interns keys that may be NULL, without prefetching.
-    fn intern_each(
+    fn intern_nullable(
         &mut self,
         keys: &PrimitiveArray<T>,
         hashes: &[u64],
@@ -230,7 +235,7 @@ where
         self.reserve(keys.len());
         for (key, hash) in keys.iter().zip(hashes) {
             let number = match (key, self.null) {
-                (Some(key), _) => self.number_of(*hash as u32, key)?,
+                (Some(key), _) => self.find_or_insert(*hash as u32, key)?,
                 (None, Some(null)) => null,
                 (None, None) => {
                     let null = self.push(T::Native::default())?;
@@ -252,20 +257,20 @@ where
         let keys = column.as_primitive::<T>();
         numbers.reserve(keys.len());
         if keys.null_count() > 0 {
-            return self.intern_each(keys, &hashes, numbers);
+            return self.intern_nullable(keys, &hashes, numbers);
         }
-        let parts = keys.values().chunks(AHEAD_ROWS).zip(hashes.chunks(AHEAD_ROWS));
+        let parts = keys.values().chunks(PREFETCH_ROWS).zip(hashes.chunks(PREFETCH_ROWS));
         for (keys, hashes) in parts {
-            self.intern_part(keys, hashes, numbers)?;
+            self.intern_prefetched(keys, hashes, numbers)?;
         }
         Ok(())
     }
 
     fn take(&self, numbers: &[u32]) -> ArrayRef {
         let keys = numbers.iter().map(|number| self.keys[*number as usize]).collect();
-        let there =
+        let valid =
             self.null.map(|null| numbers.iter().map(|number| *number != null).collect::<NullBuffer>());
-        let nulls = there.filter(|there| there.null_count() > 0);
+        let nulls = valid.filter(|valid| valid.null_count() > 0);
         Arc::new(PrimitiveArray::<T>::new(keys, nulls).with_data_type(self.data_type.clone()))
     }
 
@@ -273,19 +278,19 @@ where
         if numbers.len() < ORDERED_MIN {
             return Ok(numbers);
         }
-        let mut turns = Vec::with_capacity(numbers.len());
-        for some in numbers.chunks(ORDERED_MIN) {
-            let hashes = hashes(&[self.take(some)], some.len())?;
-            turns.extend(hashes.into_iter().map(|hash| self.turn(hash as u32) as u16));
+        let mut buckets = Vec::with_capacity(numbers.len());
+        for part in numbers.chunks(ORDERED_MIN) {
+            let hashes = hashes(&[self.take(part)], part.len())?;
+            buckets.extend(hashes.into_iter().map(|hash| self.bucket(hash as u32) as u16));
         }
         let mut next = vec![0u32; (1 << (ROUND_BITS + REGION_BITS)) + 1];
-        turns.iter().for_each(|turn| next[usize::from(*turn) + 1] += 1);
-        for turn in 1..next.len() {
-            next[turn] += next[turn - 1];
+        buckets.iter().for_each(|bucket| next[usize::from(*bucket) + 1] += 1);
+        for bucket in 1..next.len() {
+            next[bucket] += next[bucket - 1];
         }
         let mut ordered = vec![0; numbers.len()];
-        for (number, turn) in numbers.into_iter().zip(turns) {
-            let at = &mut next[usize::from(turn)];
+        for (number, bucket) in numbers.into_iter().zip(buckets) {
+            let at = &mut next[usize::from(bucket)];
             ordered[*at as usize] = number;
             *at += 1;
         }
@@ -297,7 +302,7 @@ where
     }
 
     fn bytes(&self) -> usize {
-        self.places.capacity() * size_of::<Place>() + self.keys.capacity() * size_of::<T::Native>()
+        self.slots.capacity() * size_of::<Slot>() + self.keys.capacity() * size_of::<T::Native>()
     }
 }
 
@@ -321,7 +326,7 @@ mod tests {
 
     proptest! {
         #[test]
-        fn equal_keys_have_one_number(batches in prop::collection::vec(prop::collection::vec(prop::option::weighted(0.95, 0i64..3000), 0..900), 1..12)) {
+        fn equal_keys_get_the_same_id(batches in prop::collection::vec(prop::collection::vec(prop::option::weighted(0.95, 0i64..3000), 0..900), 1..12)) {
             let mut table = integer_keys(&DataType::Int64).unwrap();
             let mut known: HashMap<Option<i64>, usize> = HashMap::new();
             for batch in &batches {
@@ -348,18 +353,18 @@ mod tests {
         let hashes = vec![u64::from(u32::MAX); 1000];
         let keys: Vec<i64> = (0..1000).collect();
         let mut numbers = Vec::new();
-        for (keys, hashes) in keys.chunks(AHEAD_ROWS).zip(hashes.chunks(AHEAD_ROWS)) {
-            crowded.intern_part(keys, hashes, &mut numbers).unwrap();
+        for (keys, hashes) in keys.chunks(PREFETCH_ROWS).zip(hashes.chunks(PREFETCH_ROWS)) {
+            crowded.intern_prefetched(keys, hashes, &mut numbers).unwrap();
         }
-        for (keys, hashes) in keys.chunks(AHEAD_ROWS).zip(hashes.chunks(AHEAD_ROWS)) {
-            crowded.intern_part(keys, hashes, &mut numbers).unwrap();
+        for (keys, hashes) in keys.chunks(PREFETCH_ROWS).zip(hashes.chunks(PREFETCH_ROWS)) {
+            crowded.intern_prefetched(keys, hashes, &mut numbers).unwrap();
         }
         let expected: Vec<usize> = (0..1000).collect();
         assert_eq!((&numbers[..1000], &numbers[1000..]), (expected.as_slice(), expected.as_slice()));
     }
 
     #[test]
-    fn keys_in_the_order_of_places_do_not_crowd_a_table_that_grows() {
+    fn keys_in_slot_order_do_not_cluster_in_a_growing_table() {
         // These sizes give a low, a medium and a nearly maximal load factor.
         for keys in [170_000i64, 240_000, 320_000] {
             let mut table = Table::<Int64Type>::new(DataType::Int64);
@@ -372,20 +377,20 @@ mod tests {
 
             let mut other = Table::<Int64Type>::new(DataType::Int64);
             let mut farthest = 0;
-            for some in ordered.chunks(1000) {
-                other.intern(&table.take(some), &mut Vec::new()).unwrap();
-                let far = |(at, place): (usize, &Place)| {
-                    at.wrapping_sub(other.home(hash_in(*place))) & (other.places.len() - 1)
+            for part in ordered.chunks(1000) {
+                other.intern(&table.take(part), &mut Vec::new()).unwrap();
+                let far = |(at, slot): (usize, &Slot)| {
+                    at.wrapping_sub(other.home(hash_in(*slot))) & (other.slots.len() - 1)
                 };
-                let taken = other.places.iter().enumerate().filter(|(_, place)| **place != FREE);
+                let taken = other.slots.iter().enumerate().filter(|(_, slot)| **slot != EMPTY);
                 farthest = farthest.max(taken.map(far).max().unwrap_or(0));
             }
-            assert!(farthest < 500, "{keys} keys: {farthest} places from where it belongs");
+            assert!(farthest < 500, "{keys} keys: {farthest} slots from the home slot");
         }
     }
 
     #[test]
-    fn types_stay_what_they_are() {
+    fn keys_keep_their_data_type() {
         let time = DataType::Timestamp(TimeUnit::Millisecond, Some("UTC".into()));
         let mut table = integer_keys(&time).unwrap();
         let column = TimestampMillisecondArray::from(vec![Some(5), None, Some(5)]).with_timezone("UTC");

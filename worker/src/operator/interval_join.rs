@@ -21,7 +21,7 @@ use crate::{
 };
 
 /// One batch may read at most the operator's memory share divided by this from disk.
-const LOAD_PARTS: usize = 4;
+const LOAD_DIVISOR: usize = 4;
 
 /// Joins each arriving row with the other side's buffered rows, and buffers it while a match can still
 /// arrive.
@@ -33,7 +33,7 @@ pub struct IntervalJoin {
     sides: TwoSides,
     bounds: Bounds,
     /// The spilled rows of the left and right sides; `None` if all rows stay in memory.
-    cold: Option<[KeyedRuns; 2]>,
+    spilled: Option<[KeyedRuns; 2]>,
     progress: Progress,
     memory: MemoryReservation,
 }
@@ -49,7 +49,7 @@ impl IntervalJoin {
     /// Creates the operator. `bounds` only limits which rows are kept and read, so the condition of `plan`
     /// must enforce it.
     pub fn new(plan: BatchJoin, sides: TwoSides, bounds: Bounds, memory: MemoryReservation) -> Self {
-        Self { plan, sides, bounds, cold: None, progress: Progress::default(), memory }
+        Self { plan, sides, bounds, spilled: None, progress: Progress::default(), memory }
     }
 
     /// Enables spilling to `disk`. Returns `false`, and keeps all rows in memory, if the join has no equality
@@ -60,8 +60,8 @@ impl IntervalJoin {
             KeyedRuns::create(&disk, held.order().clone(), input, table, held.key_groups())
         };
         let (left, right) = (runs(left, &inputs[0], LEFT)?, runs(right, &inputs[1], RIGHT)?);
-        self.cold = left.zip(right).filter(|(left, right)| left.keys() == right.keys()).map(Into::into);
-        Ok(self.cold.is_some())
+        self.spilled = left.zip(right).filter(|(left, right)| left.keys() == right.keys()).map(Into::into);
+        Ok(self.spilled.is_some())
     }
 
     /// Joins `batch` with the other side's rows in memory and its spilled rows with the same keys. If those
@@ -71,14 +71,14 @@ impl IntervalJoin {
             Side::Left => self.sides.right.rows().cloned().collect(),
             Side::Right => self.sides.left.rows().cloned().collect(),
         };
-        if let Some(cold) = &self.cold {
+        if let Some(spilled) = &self.spilled {
             let keys = evaluated(&self.sides.order(side).keys, batch)?;
-            let other = &cold[usize::from(side == Side::Left)];
+            let other = &spilled[usize::from(side == Side::Left)];
             let bytes_max = match batch.num_rows() {
                 1 => usize::MAX,
-                _ => other.disk().share_bytes() / LOAD_PARTS,
+                _ => other.disk().share_bytes() / LOAD_DIVISOR,
             };
-            let Some(found) = other.find(&keys, &self.near(side, batch)?, bytes_max)? else {
+            let Some(found) = other.find(&keys, &self.matching_times(side, batch)?, bytes_max)? else {
                 let half = batch.num_rows() / 2;
                 self.join(side, &batch.slice(0, half), next)?;
                 return self.join(side, &batch.slice(half, batch.num_rows() - half), next);
@@ -96,7 +96,7 @@ impl IntervalJoin {
     }
 
     /// Returns the range of times on the other side that can match a row of `batch`.
-    fn near(&self, side: Side, batch: &RecordBatch) -> Result<RangeInclusive<i64>> {
+    fn matching_times(&self, side: Side, batch: &RecordBatch) -> Result<RangeInclusive<i64>> {
         let times = times(batch.column(self.sides.order(side).time))?.iter().flatten();
         let (first, last) =
             times.fold((i64::MAX, i64::MIN), |(first, last), time| (first.min(time), last.max(time)));
@@ -108,21 +108,21 @@ impl IntervalJoin {
     }
 
     /// Resizes the memory reservation to fit the rows, spilling first if necessary.
-    fn fit(&mut self) -> Result<()> {
+    fn reserve_or_spill(&mut self) -> Result<()> {
         let bytes = self.sides.bytes();
-        if let Some(cold) = &mut self.cold
-            && !cold[0].disk().takes(&self.memory, bytes, 0)
+        if let Some(spilled) = &mut self.spilled
+            && !spilled[0].disk().takes(&self.memory, bytes, 0)
         {
-            for (held, runs) in [&mut self.sides.left, &mut self.sides.right].into_iter().zip(cold) {
+            for (held, runs) in [&mut self.sides.left, &mut self.sides.right].into_iter().zip(spilled) {
                 runs.leave(&held.take_until(i64::MAX)?)?;
             }
         }
         self.memory.try_resize(self.sides.bytes())
     }
 
-    fn held_back(&self, watermark: Watermark) -> Watermark {
-        let by = self.bounds.upper_ms.max(-self.bounds.lower_ms).max(0);
-        if watermark == Watermark::END { watermark } else { Watermark(watermark.0.saturating_sub(by)) }
+    fn output_watermark(&self, watermark: Watermark) -> Watermark {
+        let delay_ms = self.bounds.upper_ms.max(-self.bounds.lower_ms).max(0);
+        if watermark == Watermark::END { watermark } else { Watermark(watermark.0.saturating_sub(delay_ms)) }
     }
 }
 
@@ -134,7 +134,7 @@ impl PairOperator for IntervalJoin {
         }
         self.join(side, &batch, next)?;
         self.sides.of(side).hold(batch)?;
-        self.fit()
+        self.reserve_or_spill()
     }
 
     fn watermark(&mut self, watermark: Watermark, next: &mut Next<'_>) -> Result<()> {
@@ -145,13 +145,13 @@ impl PairOperator for IntervalJoin {
         };
         self.sides.left.take_until(left_ms)?;
         self.sides.right.take_until(right_ms)?;
-        if let Some([left, right]) = &mut self.cold {
+        if let Some([left, right]) = &mut self.spilled {
             left.forget_until(left_ms);
             right.forget_until(right_ms);
         }
         self.memory.try_resize(self.sides.bytes())?;
         self.progress.advance(watermark);
-        next.watermark(self.held_back(watermark))
+        next.watermark(self.output_watermark(watermark))
     }
 
     fn hand_on_late(&mut self, to: LateRows) {
@@ -164,18 +164,18 @@ impl PairOperator for IntervalJoin {
 
     fn snapshot(&mut self) -> Result<Snapshot> {
         let mut snapshot = Snapshot { value: Some(encode_value(&self.progress)), ..Snapshot::default() };
-        self.cold.iter().flatten().for_each(|side| side.snapshot(&mut snapshot));
+        self.spilled.iter().flatten().for_each(|side| side.snapshot(&mut snapshot));
         self.sides.snapshot(&mut snapshot)?;
         Ok(snapshot)
     }
 
     fn takes_state_in_parts(&self) -> bool {
-        self.cold.is_some()
+        self.spilled.is_some()
     }
 
     fn restore(&mut self, restored: Restored) -> Result<()> {
         self.progress.restore(&restored.values)?;
         self.sides.restore(restored.chunks)?;
-        self.fit()
+        self.reserve_or_spill()
     }
 }

@@ -76,11 +76,11 @@ fn join(bounds: Bounds, disk: Option<&LocalDisk>) -> Any {
     Any::Two(Box::new(join))
 }
 
-fn group_of(_: Side, rows: &RecordBatch, row: usize) -> u16 {
+fn key_group_of(_: Side, rows: &RecordBatch, row: usize) -> u16 {
     key_groups(&[rows.column(0).slice(row, 1)], 1, KEY_GROUPS).unwrap()[0]
 }
 
-fn by_definition(left: &[Row], right: &[Row], bounds: Bounds) -> Vec<Vec<Option<i64>>> {
+fn reference(left: &[Row], right: &[Row], bounds: Bounds) -> Vec<Vec<Option<i64>>> {
     let meets =
         |a: &Row, b: &Row| a[0] == b[0] && (bounds.lower_ms..=bounds.upper_ms).contains(&(a[2] - b[2]));
     let pairs = left.iter().flat_map(|a| right.iter().filter(|b| meets(a, b)).map(move |b| (a, b)));
@@ -103,24 +103,24 @@ proptest! {
         let (mut left, mut right, mut inputs) = (Vec::new(), Vec::new(), Vec::new());
         for (at, part) in rows.chunks(size).enumerate() {
             for side in [Side::Left, Side::Right] {
-                let of_side = part.iter().filter(|row| row.0 == (side == Side::Left));
-                let of_side: Vec<Row> = of_side.map(|(_, key, value, time)| [*key, *value, *time]).collect();
+                let side_rows = part.iter().filter(|row| row.0 == (side == Side::Left));
+                let side_rows: Vec<Row> = side_rows.map(|(_, key, value, time)| [*key, *value, *time]).collect();
                 match side {
-                    Side::Left => left.extend_from_slice(&of_side),
-                    Side::Right => right.extend_from_slice(&of_side),
+                    Side::Left => left.extend_from_slice(&side_rows),
+                    Side::Right => right.extend_from_slice(&side_rows),
                 }
-                if !of_side.is_empty() {
-                    inputs.push(Input::Rows(side, batch(&columns, &of_side)));
+                if !side_rows.is_empty() {
+                    inputs.push(Input::Rows(side, batch(&columns, &side_rows)));
                 }
             }
             if let Some(first) = rows.chunks(size).skip(at + 1).flatten().map(|row| row.3).min() {
                 inputs.push(Input::Watermark(first - 1));
             }
         }
-        let expected = by_definition(&left, &right, bounds);
+        let expected = reference(&left, &right, bounds);
         let make = |disk: Option<&LocalDisk>| join(bounds, disk);
         prop_assert_eq!(&run(make, &inputs), &expected);
-        for restored in run_restored(make, &inputs, group_of) {
+        for restored in run_restored(make, &inputs, key_group_of) {
             prop_assert_eq!(&restored, &expected);
         }
     }

@@ -32,7 +32,7 @@ pub struct KeyTable {
 /// The implementation, chosen by the key's columns.
 enum Kind {
     /// No key columns, so all rows share one key.
-    One,
+    Keyless,
     /// A single integer or temporal column.
     Integers(Box<dyn IntegerKeys>),
     /// DataFusion's table for any other key, plus a copy of the keys if they are read back by id.
@@ -51,16 +51,16 @@ impl KeyTable {
         Self::of(schema, false)
     }
 
-    fn of(schema: SchemaRef, asked_for: bool) -> Result<Self> {
+    fn of(schema: SchemaRef, stores_keys: bool) -> Result<Self> {
         let integers = match schema.fields().as_ref() {
             [only] => integer_keys(only.data_type()),
             _ => None,
         };
         let kind = match integers {
-            _ if schema.fields().is_empty() => Kind::One,
+            _ if schema.fields().is_empty() => Kind::Keyless,
             Some(integers) => Kind::Integers(integers),
             None => {
-                let keys = asked_for.then(|| RowStore::new(Arc::clone(&schema)));
+                let keys = stores_keys.then(|| RowStore::new(Arc::clone(&schema)));
                 Kind::Any(new_group_values(Arc::clone(&schema), &GroupOrdering::None)?, keys)
             }
         };
@@ -85,7 +85,7 @@ impl KeyTable {
     /// Returns the memory used, in bytes.
     pub fn bytes(&self) -> usize {
         match &self.kind {
-            Kind::One => 0,
+            Kind::Keyless => 0,
             Kind::Integers(keys) => keys.bytes(),
             Kind::Any(values, keys) => values.size() + keys.as_ref().map_or(0, RowStore::bytes),
         }
@@ -95,7 +95,7 @@ impl KeyTable {
     pub fn intern(&mut self, columns: &[ArrayRef], rows: usize) -> Result<&[usize]> {
         self.numbers.clear();
         match &mut self.kind {
-            Kind::One => {
+            Kind::Keyless => {
                 self.numbers.resize(rows, 0);
                 self.len = self.len.max(usize::from(rows > 0));
             }
@@ -119,7 +119,7 @@ impl KeyTable {
         match &self.kind {
             Kind::Integers(keys) => Ok(vec![keys.take(numbers)]),
             Kind::Any(_, Some(keys)) => keys.take(numbers),
-            Kind::One | Kind::Any(_, None) => Ok(Vec::new()),
+            Kind::Keyless | Kind::Any(_, None) => Ok(Vec::new()),
         }
     }
 
@@ -127,13 +127,13 @@ impl KeyTable {
     pub fn in_order(&self, numbers: Vec<u32>) -> Result<Vec<u32>> {
         match &self.kind {
             Kind::Integers(keys) => keys.by_place(numbers),
-            Kind::One | Kind::Any(..) => Ok(numbers),
+            Kind::Keyless | Kind::Any(..) => Ok(numbers),
         }
     }
 
     /// Keeps only the given keys and renumbers them. Returns the old id for each new id.
     pub fn keep(&mut self, numbers: &[u32]) -> Result<Vec<u32>> {
-        if let Kind::One = self.kind {
+        if let Kind::Keyless = self.kind {
             return Ok((0..self.len as u32).collect());
         }
         let mut kept = Self::new(Arc::clone(&self.schema))?;

@@ -95,9 +95,9 @@ impl KeyedRuns {
         let keys = evaluated(&self.order.keys, &rows)?;
         let mut known = KeyTable::new(Arc::clone(&self.keys))?;
         known.intern(&keys, count)?;
-        let mut of_key = vec![0i64; known.count()];
-        known.numbers().iter().for_each(|key| of_key[*key] += 1);
-        let heads = Heads { places: Vec::new(), totals: of_key.clone(), rows: of_key };
+        let mut counts = vec![0i64; known.count()];
+        known.numbers().iter().for_each(|key| counts[*key] += 1);
+        let heads = Heads { places: Vec::new(), totals: counts.clone(), rows: counts };
         let size = (batch_bytes(&rows), count);
         let kept = Kept {
             numbers: (0..count as u64).collect(),
@@ -107,8 +107,8 @@ impl KeyedRuns {
         };
         let mut rows = ColdRows::create(&self.disk, &self.keys, &self.columns, false)?;
         rows.put((&keys, &kept), (&all_keys(&known)?, &heads))?;
-        let of_chunk = ChunkColumns { keys: false, weight: false };
-        let stored = rows.all(self.table, self.key_groups, None, &self.columns, of_chunk)?;
+        let chunk_columns = ChunkColumns { keys: false, weight: false };
+        let stored = rows.all(self.table, self.key_groups, None, &self.columns, chunk_columns)?;
         self.runs.push(Run { rows, stored, times: first_ms..=last_ms, size });
         Ok(())
     }
@@ -121,17 +121,17 @@ impl KeyedRuns {
         times: &RangeInclusive<i64>,
         bytes_max: usize,
     ) -> Result<Option<Vec<RecordBatch>>> {
-        let near = |run: &&Run| run.times.start() <= times.end() && times.start() <= run.times.end();
-        let mut near = self.runs.iter().filter(near).peekable();
+        let overlapping = |run: &&Run| run.times.start() <= times.end() && times.start() <= run.times.end();
+        let mut overlapping = self.runs.iter().filter(overlapping).peekable();
         let (mut found, mut bytes) = (Vec::new(), 0);
-        if near.peek().is_none() {
+        if overlapping.peek().is_none() {
             return Ok(Some(found));
         }
-        let mut asked = KeyTable::new(Arc::clone(&self.keys))?;
-        asked.intern(keys, keys.first().map_or(0, |column| column.len()))?;
-        let asked = all_keys(&asked)?;
-        for run in near {
-            let heads = run.rows.heads(&asked)?;
+        let mut requested = KeyTable::new(Arc::clone(&self.keys))?;
+        requested.intern(keys, keys.first().map_or(0, |column| column.len()))?;
+        let requested = all_keys(&requested)?;
+        for run in overlapping {
+            let heads = run.rows.heads(&requested)?;
             if heads.places.is_empty() {
                 continue;
             }
@@ -140,8 +140,9 @@ impl KeyedRuns {
                 return Ok(None);
             }
             let places = UInt32Array::from(heads.places);
-            let there = asked.iter().map(|key| Ok(take(key, &places, None)?)).collect::<Result<Vec<_>>>()?;
-            let rows = run.rows.all_of(&there)?.rows;
+            let present =
+                requested.iter().map(|key| Ok(take(key, &places, None)?)).collect::<Result<Vec<_>>>()?;
+            let rows = run.rows.all_of(&present)?.rows;
             found.push(RecordBatch::try_new(Arc::clone(&self.columns), rows.columns)?);
         }
         Ok(Some(found))

@@ -16,10 +16,10 @@ use thalweg_plan::{functions::zone::Zone, stream::late_columns};
 use super::times::times;
 
 /// The name prefix of planner-internal columns, which are omitted from the JSON.
-const HIDDEN: &str = "__";
+const INTERNAL_PREFIX: &str = "__";
 
 /// Timestamps in the JSON use the SQL format.
-const TIMES_AS: &str = "%Y-%m-%d %H:%M:%S%.f";
+const TIMESTAMP_FORMAT: &str = "%Y-%m-%d %H:%M:%S%.f";
 
 /// Buffers the late rows of all operators in a chain until the task takes them.
 #[derive(Debug, Clone, Default)]
@@ -53,15 +53,15 @@ impl LateRows {
             return Ok(());
         }
         let column = rows.column(time);
-        let shown = |instant: i64| match column.data_type() {
+        let to_local = |instant: i64| match column.data_type() {
             DataType::Timestamp(_, Some(_)) => self.zone.local_ms(instant),
             _ => instant,
         };
         let event_times = times(column)?;
         let event_times: TimestampMillisecondArray =
-            event_times.iter().map(|instant| instant.map(shown)).collect();
+            event_times.iter().map(|instant| instant.map(to_local)).collect();
         // After the end of input, the watermark is reported as NULL.
-        let watermark = (complete_ms < i64::MAX).then(|| shown(complete_ms - self.ahead_ms));
+        let watermark = (complete_ms < i64::MAX).then(|| to_local(complete_ms - self.ahead_ms));
         let columns: Vec<ArrayRef> = vec![
             Arc::new(StringArray::from_iter_values(std::iter::repeat_n(&self.operator, count))),
             Arc::new(event_times),
@@ -76,13 +76,14 @@ impl LateRows {
 /// Encodes each row as a JSON object.
 fn content(rows: &RecordBatch) -> Result<StringArray> {
     let schema = rows.schema();
-    let shown: Vec<usize> =
-        (0..schema.fields().len()).filter(|at| !schema.field(*at).name().starts_with(HIDDEN)).collect();
-    if shown.is_empty() {
+    let visible: Vec<usize> = (0..schema.fields().len())
+        .filter(|at| !schema.field(*at).name().starts_with(INTERNAL_PREFIX))
+        .collect();
+    if visible.is_empty() {
         return Ok(StringArray::from(vec!["{}"; rows.num_rows()]));
     }
-    let rows = written(&rows.project(&shown)?)?;
-    let objects = JsonRecordEncoder::with(TIMES_AS, true).encode(&rows, None);
+    let rows = stringify_unsupported(&rows.project(&visible)?)?;
+    let objects = JsonRecordEncoder::with(TIMESTAMP_FORMAT, true).encode(&rows, None);
     let objects = objects.map_err(|error| DataFusionError::External(Box::new(error)))?;
     let texts = objects.iter().map(|object| {
         std::str::from_utf8(object).map_err(|error| DataFusionError::External(Box::new(error)))
@@ -91,21 +92,21 @@ fn content(rows: &RecordBatch) -> Result<StringArray> {
 }
 
 /// Converts the columns that JSON cannot represent to strings.
-fn written(rows: &RecordBatch) -> Result<RecordBatch> {
-    if rows.columns().iter().all(|column| has_json(column.data_type())) {
+fn stringify_unsupported(rows: &RecordBatch) -> Result<RecordBatch> {
+    if rows.columns().iter().all(|column| supports_json(column.data_type())) {
         return Ok(rows.clone());
     }
     let mut fields = Vec::with_capacity(rows.num_columns());
     let mut columns: Vec<ArrayRef> = Vec::with_capacity(rows.num_columns());
     for (field, column) in rows.schema().fields().iter().zip(rows.columns()) {
-        if has_json(column.data_type()) {
+        if supports_json(column.data_type()) {
             fields.push(Arc::clone(field));
             columns.push(Arc::clone(column));
             continue;
         }
         let format = FormatOptions::default();
-        let shown = ArrayFormatter::try_new(column.as_ref(), &format)?;
-        let text = |row: usize| column.is_valid(row).then(|| shown.value(row).to_string());
+        let formatter = ArrayFormatter::try_new(column.as_ref(), &format)?;
+        let text = |row: usize| column.is_valid(row).then(|| formatter.value(row).to_string());
         fields.push(Arc::new(Field::new(field.name(), DataType::Utf8, true)));
         columns.push(Arc::new((0..column.len()).map(text).collect::<StringArray>()));
     }
@@ -113,19 +114,19 @@ fn written(rows: &RecordBatch) -> Result<RecordBatch> {
 }
 
 /// Returns `false` for types that contain a map with non-string keys.
-fn has_json(data_type: &DataType) -> bool {
+fn supports_json(data_type: &DataType) -> bool {
     match data_type {
         DataType::Map(entries, _) => match entries.data_type() {
             DataType::Struct(fields) => {
                 fields.first().is_some_and(|key| key.data_type().is_string())
-                    && fields.iter().all(|field| has_json(field.data_type()))
+                    && fields.iter().all(|field| supports_json(field.data_type()))
             }
             _ => false,
         },
         DataType::List(item) | DataType::LargeList(item) | DataType::FixedSizeList(item, _) => {
-            has_json(item.data_type())
+            supports_json(item.data_type())
         }
-        DataType::Struct(fields) => fields.iter().all(|field| has_json(field.data_type())),
+        DataType::Struct(fields) => fields.iter().all(|field| supports_json(field.data_type())),
         _ => true,
     }
 }
@@ -160,7 +161,7 @@ mod tests {
     }
 
     #[test]
-    fn a_late_row_is_told_with_its_columns_and_what_it_was_late_by() {
+    fn a_late_row_is_reported_with_its_time_watermark_and_columns() {
         let late = late("Europe/Berlin");
         late.hand_on(&rows(DataType::Timestamp(TimeUnit::Millisecond, None)), 2, 10_000).unwrap();
         let taken = late.output.take();
@@ -176,18 +177,18 @@ mod tests {
     }
 
     #[test]
-    fn instants_are_shown_by_the_clocks_of_the_session() {
+    fn instants_are_reported_in_the_session_time_zone() {
         let late = late("Europe/Berlin");
         let instants = DataType::Timestamp(TimeUnit::Millisecond, Some("UTC".into()));
         late.hand_on(&rows(instants), 2, i64::MAX).unwrap();
         let taken = late.output.take();
         let event_times = taken[0].column(1).as_primitive::<TimestampMillisecondType>();
         assert_eq!(event_times.values(), &[3_601_000, 3_602_500], "an hour ahead of UTC");
-        assert!(taken[0].column(2).is_null(0), "all of the input has come");
+        assert!(taken[0].column(2).is_null(0), "the watermark is NULL after the end of input");
     }
 
     #[test]
-    fn a_map_whose_keys_are_no_strings_is_text() {
+    fn a_map_with_non_string_keys_becomes_a_string() {
         let mut maps = MapBuilder::new(None, Int32Builder::new(), StringBuilder::new());
         maps.keys().append_value(7);
         maps.values().append_value("x");

@@ -226,7 +226,10 @@ impl<'a> Next<'a> {
 }
 
 /// Splits off the first operator, after draining its pending output so that it can accept input.
-fn first<'a>(operators: &'a mut [Box<dyn Operator>], out: &mut Vec<Element>) -> Result<Option<First<'a>>> {
+fn first<'a>(
+    operators: &'a mut [Box<dyn Operator>],
+    out: &mut Vec<Element>,
+) -> Result<Option<FirstAndRest<'a>>> {
     let Some((first, rest)) = operators.split_first_mut() else { return Ok(None) };
     while first.has_more() {
         first.go_on(&mut Next::new(rest, out))?;
@@ -234,4 +237,4 @@ fn first<'a>(operators: &'a mut [Box<dyn Operator>], out: &mut Vec<Element>) -> 
     Ok(Some((first, rest)))
 }
 
-type First<'a> = (&'a mut Box<dyn Operator>, &'a mut [Box<dyn Operator>]);
+type FirstAndRest<'a> = (&'a mut Box<dyn Operator>, &'a mut [Box<dyn Operator>]);

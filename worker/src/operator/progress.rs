@@ -21,12 +21,12 @@ pub struct Progress {
     late_before: u64,
     /// The side output, if the job has a late-rows table.
     #[serde(skip)]
-    late_to: Option<LateRows>,
+    late_output: Option<LateRows>,
 }
 
 impl Default for Progress {
     fn default() -> Self {
-        Self { fired_ms: i64::MIN, late: 0, late_before: 0, late_to: None }
+        Self { fired_ms: i64::MIN, late: 0, late_before: 0, late_output: None }
     }
 }
 
@@ -49,14 +49,14 @@ impl Progress {
 
     /// Sets the side output for late rows.
     pub fn hand_on_late(&mut self, to: LateRows) {
-        self.late_to = Some(to);
+        self.late_output = Some(to);
     }
 
     /// Counts `rows` as late and sends them to the side output, if any. `time` is the index of their time
     /// column.
     pub fn leave_out(&mut self, rows: &RecordBatch, time: usize) -> Result<()> {
         self.late += rows.num_rows() as u64;
-        match &self.late_to {
+        match &self.late_output {
             Some(late) => late.hand_on(rows, time, self.fired_ms),
             None => Ok(()),
         }
@@ -78,10 +78,7 @@ impl Progress {
     /// Logs a warning if any late rows were dropped.
     pub fn tell_late(&self) {
         if self.late > 0 {
-            tracing::warn!(
-                rows = self.late,
-                "rows came after what they belong to was complete and were left out"
-            );
+            tracing::warn!(rows = self.late, "dropped late rows that arrived behind the watermark");
         }
     }
 }
@@ -92,7 +89,7 @@ mod tests {
     use crate::state::encode_value;
 
     #[test]
-    fn what_one_subtask_has_not_let_out_is_still_to_come() {
+    fn restore_resumes_from_the_slowest_subtask() {
         let value = |fired_ms, late| encode_value(&Progress { fired_ms, late, ..Progress::default() });
         let mut progress = Progress::default();
         progress.restore(&[value(385, 1), value(360, 2)]).unwrap();

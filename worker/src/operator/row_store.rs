@@ -101,33 +101,33 @@ impl RowStore {
             let taken = block.columns().iter().map(|column| Ok(take(column, &rows, None)?));
             return taken.collect();
         }
-        let (used, places) = self.places(numbers);
+        let (used, indices) = self.indices(numbers);
         let column = |at: usize| {
             let arrays: Vec<_> = used.iter().map(|block| self.blocks[*block].column(at).as_ref()).collect();
-            Ok(interleave(&arrays, &places)?)
+            Ok(interleave(&arrays, &indices)?)
         };
         (0..self.schema.fields().len()).map(column).collect()
     }
 
     /// Prepares the arguments of `interleave`: the blocks used, and for each row an index into that list and
     /// an offset in the block.
-    fn places(&self, numbers: &[u32]) -> (Vec<usize>, Vec<(usize, usize)>) {
+    fn indices(&self, numbers: &[u32]) -> (Vec<usize>, Vec<(usize, usize)>) {
         let mut used = Vec::new();
-        let mut place_of_block = vec![usize::MAX; self.blocks.len()];
+        let mut index_of_block = vec![usize::MAX; self.blocks.len()];
         let mut last = 0;
-        let places = numbers.iter().map(|number| {
+        let indices = numbers.iter().map(|number| {
             let (start, rows) = (self.starts[last], self.blocks[last].num_rows() as u32);
             if *number < start || *number - start >= rows {
                 last = self.starts.partition_point(|start| start <= number) - 1;
             }
-            if place_of_block[last] == usize::MAX {
-                place_of_block[last] = used.len();
+            if index_of_block[last] == usize::MAX {
+                index_of_block[last] = used.len();
                 used.push(last);
             }
-            (place_of_block[last], (*number - self.starts[last]) as usize)
+            (index_of_block[last], (*number - self.starts[last]) as usize)
         });
-        let places = places.collect();
-        (used, places)
+        let indices = indices.collect();
+        (used, indices)
     }
 
     /// Keeps only the given rows, renumbered by their position in the slice.
@@ -153,7 +153,7 @@ mod tests {
 
     proptest! {
         #[test]
-        fn rows_keep_their_numbers(sizes in prop::collection::vec(1usize..300, 1..40), picks in prop::collection::vec(any::<u32>(), 1..50)) {
+        fn rows_keep_their_ids(sizes in prop::collection::vec(1usize..300, 1..40), picks in prop::collection::vec(any::<u32>(), 1..50)) {
             let mut store = RowStore::new(Arc::new(Schema::new(vec![Field::new("v", DataType::Int64, false)])));
             for size in sizes {
                 let first = store.count() as i64;

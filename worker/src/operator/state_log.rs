@@ -27,7 +27,7 @@ const SMALL_ROWS: usize = 8 << 10;
 pub struct StateLog {
     table: u16,
     /// The ids of chunks that were released after a snapshot. `None` if the log retains all chunks in memory.
-    kept: Option<Vec<ChunkId>>,
+    released: Option<Vec<ChunkId>>,
     /// The chunks held in memory.
     chunks: Vec<Arc<StateChunk>>,
     /// Changes that wait on the local disk for the next snapshot.
@@ -43,7 +43,7 @@ impl StateLog {
     pub fn new(table: u16) -> Self {
         Self {
             table,
-            kept: None,
+            released: None,
             chunks: Vec::new(),
             spilled: Vec::new(),
             fresh: Vec::new(),
@@ -54,7 +54,7 @@ impl StateLog {
 
     /// Creates a log that releases its chunks after a snapshot and remembers only their ids.
     pub fn outside(table: u16) -> Self {
-        Self { kept: Some(Vec::new()), ..Self::new(table) }
+        Self { released: Some(Vec::new()), ..Self::new(table) }
     }
 
     /// Returns the id of the state table within its operator.
@@ -75,10 +75,10 @@ impl StateLog {
     pub fn restore(&mut self, chunk: Arc<StateChunk>) {
         // Released chunks are replayed first. Once one chunk is held, later ones must be held too, to keep
         // their order.
-        match self.kept.as_mut().filter(|_| self.chunks.is_empty()) {
-            Some(kept) => {
+        match self.released.as_mut().filter(|_| self.chunks.is_empty()) {
+            Some(released) => {
                 self.rows += chunk.rows.num_rows();
-                kept.push(chunk.id());
+                released.push(chunk.id());
             }
             None => self.restore_unstored(chunk),
         }
@@ -114,8 +114,8 @@ impl StateLog {
     pub fn replace(&mut self, all: Arc<dyn StoredRows>, rows: usize, snapshot: &mut Snapshot) {
         self.clear();
         self.rows = rows;
-        if let Some(kept) = &mut self.kept {
-            kept.push(all.id());
+        if let Some(released) = &mut self.released {
+            released.push(all.id());
         }
         snapshot.on_disk.push(all);
     }
@@ -128,7 +128,7 @@ impl StateLog {
     /// Discards the log. The caller must supply the full state before the next snapshot.
     pub fn clear(&mut self) {
         self.chunks.clear();
-        self.kept.iter_mut().for_each(Vec::clear);
+        self.released.iter_mut().for_each(Vec::clear);
         self.spilled.clear();
         self.fresh.clear();
         (self.fresh_bytes, self.rows) = (0, 0);
@@ -137,8 +137,8 @@ impl StateLog {
     /// Returns the memory used. Pending batches count only in a log created by [`Self::outside`]; otherwise
     /// they are assumed to share buffers with the operator's rows.
     pub fn bytes(&self) -> usize {
-        let kept = self.kept.as_ref().map(|_| self.fresh_bytes);
-        self.chunks.iter().map(|chunk| chunk.bytes()).sum::<usize>() + kept.unwrap_or_default()
+        let pending = self.released.as_ref().map(|_| self.fresh_bytes);
+        self.chunks.iter().map(|chunk| chunk.bytes()).sum::<usize>() + pending.unwrap_or_default()
     }
 
     /// Adds the whole log to `snapshot`, referring to released chunks by id. `keys` extracts a batch's key
@@ -150,17 +150,17 @@ impl StateLog {
         keys: impl FnMut(&RecordBatch) -> Result<Vec<ArrayRef>>,
     ) -> Result<()> {
         let given: Vec<ChunkId> = snapshot.on_disk.iter().map(|rows| rows.id()).collect();
-        snapshot.kept.extend(self.kept.iter().flatten().filter(|id| !given.contains(id)));
+        snapshot.kept.extend(self.released.iter().flatten().filter(|id| !given.contains(id)));
         for spilled in self.spilled.drain(..) {
-            self.kept.iter_mut().for_each(|kept| kept.push(spilled.id()));
+            self.released.iter_mut().for_each(|released| released.push(spilled.id()));
             snapshot.on_disk.push(spilled);
         }
         let fresh = self.take_fresh(groups, keys)?;
         self.chunks.extend(fresh);
         self.chunks.iter().for_each(|chunk| snapshot.chunk(chunk));
-        if let Some(kept) = &mut self.kept {
+        if let Some(released) = &mut self.released {
             let given = self.chunks.drain(..).filter(|chunk| chunk.rows.num_rows() > 0);
-            kept.extend(given.map(|chunk| chunk.id()));
+            released.extend(given.map(|chunk| chunk.id()));
         }
         Ok(())
     }

@@ -27,7 +27,7 @@ pub struct SubPlan {
     plan: Arc<dyn ExecutionPlan>,
     /// Whether inputs can be passed without concatenating them. This is true for a hash join, which does not
     /// sort.
-    takes_parts: bool,
+    accepts_multiple_batches: bool,
     context: Arc<TaskContext>,
     /// The schema of the output.
     schema: SchemaRef,
@@ -44,7 +44,12 @@ impl SubPlan {
             .with_disk_manager_builder(no_disk)
             .build_arc()?;
         let context = TaskContext::default().with_session_config(config).with_runtime(runtime);
-        Ok(Self { takes_parts: plan.is::<HashJoinExec>(), plan, context: Arc::new(context), schema })
+        Ok(Self {
+            accepts_multiple_batches: plan.is::<HashJoinExec>(),
+            plan,
+            context: Arc::new(context),
+            schema,
+        })
     }
 
     /// Returns the plan with its placeholders.
@@ -66,11 +71,15 @@ impl SubPlan {
             }
             let schema = node.schema();
             let batches = rows.next().ok_or_else(|| {
-                DataFusionError::Internal("a plan has more inputs than there are rows for".to_owned())
+                DataFusionError::Internal("a sub-plan has more placeholders than inputs".to_owned())
             })?;
             let batches: Vec<RecordBatch> =
                 batches.iter().map(|batch| Ok(with_schema(batch, &schema)?)).collect::<Result<_>>()?;
-            let batches = if self.takes_parts { batches } else { vec![concat_batches(&schema, &batches)?] };
+            let batches = if self.accepts_multiple_batches {
+                batches
+            } else {
+                vec![concat_batches(&schema, &batches)?]
+            };
             let source = MemorySourceConfig::try_new_exec(&[batches], schema, None)?;
             Ok(Transformed::yes(source as Arc<dyn ExecutionPlan>))
         });
@@ -79,8 +88,8 @@ impl SubPlan {
         // Disable tokio's cooperative budget. Once exhausted, it would make the plan yield to a runtime that
         // is blocked here.
         let collecting = tokio::task::unconstrained(collect(fresh, Arc::clone(&self.context)));
-        let made = futures::executor::block_on(collecting)?;
-        let made = made.iter().filter(|batch| batch.num_rows() > 0);
-        made.map(|batch| Ok(with_schema(batch, &self.schema)?)).collect()
+        let computed = futures::executor::block_on(collecting)?;
+        let computed = computed.iter().filter(|batch| batch.num_rows() > 0);
+        computed.map(|batch| Ok(with_schema(batch, &self.schema)?)).collect()
     }
 }

@@ -29,8 +29,8 @@ pub fn memory() -> MemoryReservation {
 }
 
 /// Returns a disk to which operators spill when they exceed their share of `pool`.
-pub fn disk(folder: &Path, pool: &Arc<dyn MemoryPool>) -> LocalDisk {
-    LocalDisk::new(folder, pool, &Arc::default())
+pub fn disk(dir: &Path, pool: &Arc<dyn MemoryPool>) -> LocalDisk {
+    LocalDisk::new(dir, pool, &Arc::default())
 }
 
 /// Builds a schema of `BIGINT` columns followed by a timestamp.
@@ -135,14 +135,14 @@ impl Any {
         };
         if in_parts {
             for chunk in chunks.drain(..) {
-                self.take_back(Restored { chunks: vec![chunk], ..Restored::default() });
+                self.restore_part(Restored { chunks: vec![chunk], ..Restored::default() });
             }
         }
         let values = snapshot.value.clone().into_iter().collect();
-        self.take_back(Restored { chunks, unstored: false, values });
+        self.restore_part(Restored { chunks, unstored: false, values });
     }
 
-    fn take_back(&mut self, restored: Restored) {
+    fn restore_part(&mut self, restored: Restored) {
         match self {
             Any::One(operator) => operator.restore(restored),
             Any::Two(operator) => operator.restore(restored),
@@ -163,19 +163,19 @@ const MEMORY_BYTES: usize = 2 << 10;
 
 /// Returns a temporary disk with so little memory that nearly all state spills.
 fn small_disk() -> (TempDir, LocalDisk) {
-    let folder = tempfile::tempdir().unwrap();
+    let dir = tempfile::tempdir().unwrap();
     let pool: Arc<dyn MemoryPool> = Arc::new(GreedyMemoryPool::new(MEMORY_BYTES));
-    let disk = disk(folder.path(), &pool);
-    (folder, disk)
+    let disk = disk(dir.path(), &pool);
+    (dir, disk)
 }
 
 /// Runs an operator to the end of input and returns its sorted output. Asserts that spilling gives the same
 /// output and leaves no files.
 pub fn run(make: impl Fn(Option<&LocalDisk>) -> Any, inputs: &[Input]) -> Vec<Vec<Option<i64>>> {
-    let rows = rows_of(&go_on(&mut [make(None)], inputs, |_| 0));
-    let (folder, disk) = small_disk();
-    assert_eq!(rows_of(&go_on(&mut [make(Some(&disk))], inputs, |_| 0)), rows, "on the disk");
-    assert_eq!(folder.path().read_dir().unwrap().count(), 0, "files are left");
+    let rows = rows_of(&run_to_end(&mut [make(None)], inputs, |_| 0));
+    let (dir, disk) = small_disk();
+    assert_eq!(rows_of(&run_to_end(&mut [make(Some(&disk))], inputs, |_| 0)), rows, "with spilling");
+    assert_eq!(dir.path().read_dir().unwrap().count(), 0, "spill files were not removed");
     rows
 }
 
@@ -184,16 +184,16 @@ pub fn run(make: impl Fn(Option<&LocalDisk>) -> Any, inputs: &[Input]) -> Vec<Ve
 pub fn run_restored(
     make: impl Fn(Option<&LocalDisk>) -> Any,
     inputs: &[Input],
-    group_of: impl Fn(Side, &RecordBatch, usize) -> KeyGroup + Copy,
+    key_group_of: impl Fn(Side, &RecordBatch, usize) -> KeyGroup + Copy,
 ) -> Vec<Vec<Vec<Option<i64>>>> {
-    let (_folder, disk) = small_disk();
+    let (_dir, disk) = small_disk();
     let make = |on_disk: bool| make(on_disk.then_some(&disk));
     let from = |at: usize| {
         let (before, after) = inputs.split_at(at);
         let mut whole = make(at % 2 == 1);
         let mut out = Vec::new();
         for input in before {
-            out.extend(put(&mut whole, input));
+            out.extend(feed(&mut whole, input));
         }
         let snapshot = whole.snapshot();
         let halves = [0..KEY_GROUPS / 2, KEY_GROUPS / 2..KEY_GROUPS];
@@ -204,22 +204,22 @@ pub fn run_restored(
             operators.push(operator);
         }
         let side_of = move |(side, batch, row): (Side, &RecordBatch, usize)| {
-            usize::from(group_of(side, batch, row) >= KEY_GROUPS / 2)
+            usize::from(key_group_of(side, batch, row) >= KEY_GROUPS / 2)
         };
-        out.extend(go_on(&mut operators, after, side_of));
+        out.extend(run_to_end(&mut operators, after, side_of));
         rows_of(&out)
     };
     (0..=inputs.len()).map(from).collect()
 }
 
-fn put(operator: &mut Any, input: &Input) -> Vec<Element> {
+fn feed(operator: &mut Any, input: &Input) -> Vec<Element> {
     match input {
         Input::Rows(side, batch) => operator.rows(*side, batch.clone()),
         Input::Watermark(ms) => operator.watermark(Watermark(*ms)),
     }
 }
 
-fn go_on(
+fn run_to_end(
     operators: &mut [Any],
     inputs: &[Input],
     subtask_of: impl Fn((Side, &RecordBatch, usize)) -> usize,
@@ -227,7 +227,9 @@ fn go_on(
     let mut out = Vec::new();
     for input in inputs {
         match input {
-            Input::Watermark(_) => operators.iter_mut().for_each(|operator| out.extend(put(operator, input))),
+            Input::Watermark(_) => {
+                operators.iter_mut().for_each(|operator| out.extend(feed(operator, input)))
+            }
             Input::Rows(side, batch) => {
                 let mut parts: BTreeMap<usize, Vec<RecordBatch>> = BTreeMap::new();
                 for row in 0..batch.num_rows() {

@@ -13,7 +13,7 @@ pub struct Unnest(pub SubPlan);
 
 impl Operator for Unnest {
     fn rows(&mut self, batch: RecordBatch, next: &mut Next<'_>) -> Result<()> {
-        let made = self.0.run(self.0.plan(), vec![vec![batch]])?;
-        made.into_iter().try_for_each(|rows| next.rows(rows))
+        let computed = self.0.run(self.0.plan(), vec![vec![batch]])?;
+        computed.into_iter().try_for_each(|rows| next.rows(rows))
     }
 }

@@ -34,7 +34,7 @@ pub struct Watermarks {
     expression: Arc<dyn PhysicalExpr>,
     /// Set if the expression is monotonic in this column. Only the latest row of a batch then needs to be
     /// evaluated.
-    rises_with: Option<usize>,
+    monotonic_column: Option<usize>,
     interval: Duration,
     aligned: AlignedWatermark,
     /// Maps a split id to its input index in `aligned`.
@@ -47,7 +47,7 @@ pub struct Watermarks {
     /// The combined watermark of all splits, which may not have been emitted yet.
     reached: Option<i64>,
     /// When the last watermark was emitted, and its value.
-    told: Option<(Instant, i64)>,
+    last_emitted: Option<(Instant, i64)>,
 }
 
 /// The `scan.watermark.max-ahead` limit. Rows too far ahead of the wall clock do not advance the watermark,
@@ -68,7 +68,7 @@ impl Watermarks {
         counters: Arc<TaskCounters>,
     ) -> Self {
         Self {
-            rises_with: rises_with(&expression),
+            monotonic_column: monotonic_column(&expression),
             expression,
             interval,
             aligned: AlignedWatermark::new(0),
@@ -77,13 +77,13 @@ impl Watermarks {
             ahead,
             counters,
             reached: None,
-            told: None,
+            last_emitted: None,
         }
     }
 
     /// Returns the watermark candidate of a batch: the maximum of the expression.
     fn largest_of(&self, batch: &RecordBatch) -> Result<Option<i64>> {
-        let rows = match self.rises_with {
+        let rows = match self.monotonic_column {
             Some(column) => {
                 let Some(row) = latest(batch, column)? else { return Ok(None) };
                 &batch.slice(row, 1)
@@ -118,20 +118,20 @@ impl Watermarks {
         self.expression.evaluate(rows)?.into_array(rows.num_rows())
     }
 
-    fn due(&self, reached: i64) -> bool {
-        match self.told {
+    fn is_due(&self, reached: i64) -> bool {
+        match self.last_emitted {
             None => true,
-            Some((_, told)) if told >= reached => false,
+            Some((_, last_emitted)) if last_emitted >= reached => false,
             Some((when, _)) => when.elapsed() >= self.interval,
         }
     }
 
     /// Handles a change of the combined watermark. It ignores `END`, which the task sends when all input has
     /// been read.
-    fn changed(&mut self, change: Option<TimeChange>, next: &mut Next<'_>) -> Result<()> {
+    fn on_time_change(&mut self, change: Option<TimeChange>, next: &mut Next<'_>) -> Result<()> {
         match change {
             Some(TimeChange::Idle) => {
-                self.tell(next)?;
+                self.emit_if_due(next)?;
                 next.idle()
             }
             Some(TimeChange::Advanced(Watermark(reached))) if reached < Watermark::END.0 => {
@@ -142,13 +142,13 @@ impl Watermarks {
         }
     }
 
-    fn tell(&mut self, next: &mut Next<'_>) -> Result<()> {
-        let Some(reached) = self.reached.filter(|reached| self.due(*reached)) else { return Ok(()) };
-        self.told = Some((Instant::now(), reached));
+    fn emit_if_due(&mut self, next: &mut Next<'_>) -> Result<()> {
+        let Some(reached) = self.reached.filter(|reached| self.is_due(*reached)) else { return Ok(()) };
+        self.last_emitted = Some((Instant::now(), reached));
         next.watermark(Watermark(reached))
     }
 
-    fn place_of(&mut self, split: u32) -> usize {
+    fn input_of(&mut self, split: u32) -> usize {
         *self.splits.entry(split).or_insert_with(|| self.aligned.add())
     }
 }
@@ -157,19 +157,19 @@ impl Operator for Watermarks {
     fn rows(&mut self, batch: RecordBatch, next: &mut Next<'_>) -> Result<()> {
         let largest = self.largest_of(&batch)?;
         next.rows(batch)?;
-        let (split, place) = match self.current {
+        let (split, input) = match self.current {
             Some(current) => current,
             // A source that reports no splits counts as one split.
-            None => (0, self.place_of(0)),
+            None => (0, self.input_of(0)),
         };
         if let Some(largest) = largest {
             self.counters.event_time.change_split(split, |progress| {
                 progress.watermark_ms = progress.watermark_ms.max(Some(largest));
             });
-            let change = self.aligned.advance(place, Watermark(largest));
-            self.changed(change, next)?;
+            let change = self.aligned.advance(input, Watermark(largest));
+            self.on_time_change(change, next)?;
         }
-        self.tell(next)
+        self.emit_if_due(next)
     }
 
     /// Drops upstream watermarks, which do not describe this column, except for the end of input.
@@ -180,29 +180,29 @@ impl Operator for Watermarks {
     fn split(&mut self, split: SplitChange, next: &mut Next<'_>) -> Result<()> {
         let change = match split {
             SplitChange::Begin(split) => {
-                let place = self.place_of(split);
-                self.aligned.active(place);
+                let input = self.input_of(split);
+                self.aligned.active(input);
                 None
             }
             SplitChange::Rows(split) => {
-                let place = self.place_of(split);
-                self.aligned.active(place);
-                self.current = Some((split, place));
+                let input = self.input_of(split);
+                self.aligned.active(input);
+                self.current = Some((split, input));
                 self.counters.event_time.change_split(split, |progress| progress.is_idle = false);
                 None
             }
             SplitChange::Idle(split) => {
-                let place = self.place_of(split);
+                let input = self.input_of(split);
                 self.counters.event_time.change_split(split, |progress| progress.is_idle = true);
-                self.aligned.idle(place)
+                self.aligned.idle(input)
             }
             SplitChange::End(split) => {
-                let place = self.place_of(split);
-                self.aligned.advance(place, Watermark::END)
+                let input = self.input_of(split);
+                self.aligned.advance(input, Watermark::END)
             }
         };
-        self.changed(change, next)?;
-        self.tell(next)
+        self.on_time_change(change, next)?;
+        self.emit_if_due(next)
     }
 }
 
@@ -213,7 +213,7 @@ impl Ahead {
 }
 
 /// Returns the column index if the expression is `column` or `column - constant`.
-fn rises_with(expression: &Arc<dyn PhysicalExpr>) -> Option<usize> {
+fn monotonic_column(expression: &Arc<dyn PhysicalExpr>) -> Option<usize> {
     if let Some(column) = expression.downcast_ref::<Column>() {
         return Some(column.index());
     }
@@ -259,11 +259,11 @@ mod tests {
             let batch = RecordBatch::try_new(Arc::clone(schema), vec![column]).unwrap();
             Next::new(&mut operator, &mut out).rows(batch).unwrap();
         }
-        let said = |element: &Element| match element {
+        let emitted = |element: &Element| match element {
             Element::Watermark(watermark) => Some(watermark.0),
             Element::Rows(_) | Element::Idle => None,
         };
-        out.iter().filter_map(said).collect()
+        out.iter().filter_map(emitted).collect()
     }
 
     #[test]
@@ -273,7 +273,7 @@ mod tests {
         let second = lit(ScalarValue::new_interval_dt(0, 1_000));
         let simple = binary(Arc::clone(&t), SqlOperator::Minus, Arc::clone(&second), &schema).unwrap();
         let other = binary(Arc::clone(&t), SqlOperator::Plus, second, &schema).unwrap();
-        assert!(rises_with(&simple).is_some() && rises_with(&other).is_none());
+        assert!(monotonic_column(&simple).is_some() && monotonic_column(&other).is_none());
         assert_eq!(watermarks_of(t, &schema), [9_000, 9_001]);
         assert_eq!(watermarks_of(simple, &schema), [8_000, 8_001]);
         assert_eq!(watermarks_of(other, &schema), [10_000, 10_001]);
@@ -287,18 +287,18 @@ mod tests {
         let t = col("t", &schema).unwrap();
         let watermarks = Watermarks::new(t, Duration::ZERO, Some(ahead), Arc::clone(&counters));
         let mut operator: [Box<dyn Operator>; 1] = [Box::new(watermarks)];
-        let mut said = Vec::new();
+        let mut emitted = Vec::new();
         for times in [vec![4_000, 99_000, 5_500], vec![6_001], vec![6_000]] {
             let column = Arc::new(TimestampMillisecondArray::from(times));
             let batch = RecordBatch::try_new(Arc::clone(&schema), vec![column]).unwrap();
             let mut out = Vec::new();
             Next::new(&mut operator, &mut out).rows(batch).unwrap();
-            said.extend(out.iter().filter_map(|element| match element {
+            emitted.extend(out.iter().filter_map(|element| match element {
                 Element::Watermark(watermark) => Some(watermark.0),
                 Element::Rows(_) | Element::Idle => None,
             }));
         }
-        assert_eq!(said, [5_500, 6_000]);
+        assert_eq!(emitted, [5_500, 6_000]);
         assert_eq!(counters.event_time.records_ahead.get(), 2);
     }
 }

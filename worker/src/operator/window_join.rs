@@ -23,14 +23,14 @@ pub struct WindowJoin {
     sides: TwoSides,
     progress: Progress,
     /// The watermark being processed, while some of its output is still pending.
-    completing: Option<Watermark>,
+    pending_watermark: Option<Watermark>,
     memory: MemoryReservation,
 }
 
 impl WindowJoin {
     /// Creates the operator. Both `sides` must use the window end as their time column.
     pub fn new(plan: BatchJoin, sides: TwoSides, memory: MemoryReservation) -> Self {
-        Self { plan, sides, progress: Progress::default(), completing: None, memory }
+        Self { plan, sides, progress: Progress::default(), pending_watermark: None, memory }
     }
 
     /// Enables spilling of buffered rows to `disk`.
@@ -46,16 +46,16 @@ impl PairOperator for WindowJoin {
     }
 
     fn watermark(&mut self, watermark: Watermark, next: &mut Next<'_>) -> Result<()> {
-        self.completing = Some(watermark);
+        self.pending_watermark = Some(watermark);
         self.go_on(next)
     }
 
     fn has_more(&self) -> bool {
-        self.completing.is_some()
+        self.pending_watermark.is_some()
     }
 
     fn go_on(&mut self, next: &mut Next<'_>) -> Result<()> {
-        let Some(watermark) = self.completing else { return Ok(()) };
+        let Some(watermark) = self.pending_watermark else { return Ok(()) };
         let until_ms = watermark.open_from_ms();
         if let Some(upto) = self.sides.reach(until_ms)? {
             let (left, right) = (self.sides.left.take(upto)?, self.sides.right.take(upto)?);
@@ -72,7 +72,7 @@ impl PairOperator for WindowJoin {
                 return Ok(());
             }
         }
-        self.completing = None;
+        self.pending_watermark = None;
         self.progress.fired_ms = self.progress.fired_ms.max(until_ms);
         if watermark == Watermark::END {
             self.progress.tell_late();

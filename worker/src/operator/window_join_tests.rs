@@ -56,12 +56,12 @@ fn join(disk: Option<&LocalDisk>) -> Any {
     Any::Two(Box::new(join))
 }
 
-fn group_of(_: Side, rows: &RecordBatch, row: usize) -> u16 {
+fn key_group_of(_: Side, rows: &RecordBatch, row: usize) -> u16 {
     let key = |at: usize| rows.column(at).slice(row, 1);
     key_groups(&[key(0), key(2)], 1, KEY_GROUPS).unwrap()[0]
 }
 
-fn by_definition(left: &[Row], right: &[Row]) -> Vec<Vec<Option<i64>>> {
+fn reference(left: &[Row], right: &[Row]) -> Vec<Vec<Option<i64>>> {
     let same = |a: &Row, b: &Row| a[0] == b[0] && a[2] == b[2];
     let mut joined = Vec::new();
     for a in left {
@@ -92,14 +92,14 @@ proptest! {
         let (mut left, mut right, mut inputs) = (Vec::new(), Vec::new(), Vec::new());
         for (at, part) in rows.chunks(size).enumerate() {
             for side in [Side::Left, Side::Right] {
-                let of_side = part.iter().filter(|row| row.0 == (side == Side::Left));
-                let of_side: Vec<Row> = of_side.map(|(_, key, value, end)| [*key, *value, end * 10]).collect();
+                let side_rows = part.iter().filter(|row| row.0 == (side == Side::Left));
+                let side_rows: Vec<Row> = side_rows.map(|(_, key, value, end)| [*key, *value, end * 10]).collect();
                 match side {
-                    Side::Left => left.extend_from_slice(&of_side),
-                    Side::Right => right.extend_from_slice(&of_side),
+                    Side::Left => left.extend_from_slice(&side_rows),
+                    Side::Right => right.extend_from_slice(&side_rows),
                 }
-                if !of_side.is_empty() {
-                    inputs.push(Input::Rows(side, batch(&windows, &of_side)));
+                if !side_rows.is_empty() {
+                    inputs.push(Input::Rows(side, batch(&windows, &side_rows)));
                 }
             }
             // Send the highest watermark that does not fire the window of any remaining row.
@@ -107,9 +107,9 @@ proptest! {
                 inputs.push(Input::Watermark(first - 2));
             }
         }
-        let expected = by_definition(&left, &right);
+        let expected = reference(&left, &right);
         prop_assert_eq!(&run(join, &inputs), &expected);
-        for restored in run_restored(join, &inputs, group_of) {
+        for restored in run_restored(join, &inputs, key_group_of) {
             prop_assert_eq!(&restored, &expected);
         }
     }

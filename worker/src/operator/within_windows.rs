@@ -25,14 +25,14 @@ pub struct WithinWindows {
     input: SchemaRef,
     progress: Progress,
     /// The watermark being processed, while some of its output is still pending.
-    completing: Option<Watermark>,
+    pending_watermark: Option<Watermark>,
     memory: MemoryReservation,
 }
 
 impl WithinWindows {
     /// Creates the operator. `rows` must use the window end as its time column.
     pub fn new(plan: SubPlan, rows: HeldRows, input: SchemaRef, memory: MemoryReservation) -> Self {
-        Self { plan, rows, input, progress: Progress::default(), completing: None, memory }
+        Self { plan, rows, input, progress: Progress::default(), pending_watermark: None, memory }
     }
 
     /// Enables spilling of buffered rows to `disk`.
@@ -48,16 +48,16 @@ impl Operator for WithinWindows {
     }
 
     fn watermark(&mut self, watermark: Watermark, next: &mut Next<'_>) -> Result<()> {
-        self.completing = Some(watermark);
+        self.pending_watermark = Some(watermark);
         self.go_on(next)
     }
 
     fn has_more(&self) -> bool {
-        self.completing.is_some()
+        self.pending_watermark.is_some()
     }
 
     fn go_on(&mut self, next: &mut Next<'_>) -> Result<()> {
-        let Some(watermark) = self.completing else { return Ok(()) };
+        let Some(watermark) = self.pending_watermark else { return Ok(()) };
         let until_ms = watermark.open_from_ms();
         if let Some(upto) = self.rows.reach(until_ms)? {
             let rows = self.rows.take(upto)?;
@@ -73,7 +73,7 @@ impl Operator for WithinWindows {
                 return Ok(());
             }
         }
-        self.completing = None;
+        self.pending_watermark = None;
         self.progress.fired_ms = self.progress.fired_ms.max(until_ms);
         if watermark == Watermark::END {
             self.progress.tell_late();

@@ -56,12 +56,12 @@ fn sums(disk: Option<&LocalDisk>) -> Any {
     Any::One(Box::new(within))
 }
 
-fn group_of(_: Side, rows: &RecordBatch, row: usize) -> u16 {
+fn key_group_of(_: Side, rows: &RecordBatch, row: usize) -> u16 {
     key_groups(&[rows.column(0).slice(row, 1)], 1, KEY_GROUPS).unwrap()[0]
 }
 
 #[test]
-fn rows_wait_for_the_end_of_their_window_and_are_left_out_after_it() {
+fn rows_are_buffered_until_their_window_fires_and_dropped_afterwards() {
     let (mut within, columns) = (sums(None), schema(&["k", "v"], "e"));
     within.rows(Side::Left, batch(&columns, &[[1, 1, 20], [1, 2, 10], [1, 4, 20]]));
     assert!(rows_of(&within.watermark(Watermark(8))).is_empty());
@@ -92,7 +92,7 @@ proptest! {
         let expected: Vec<Vec<Option<i64>>> =
             expected.into_iter().map(|((key, end), sum)| vec![Some(key), Some(end), Some(sum)]).collect();
         prop_assert_eq!(&run(sums, &inputs), &expected);
-        for restored in run_restored(sums, &inputs, group_of) {
+        for restored in run_restored(sums, &inputs, key_group_of) {
             prop_assert_eq!(&restored, &expected);
         }
     }

@@ -216,30 +216,34 @@ fn snapshot(operator: &mut Any) -> crate::state::Snapshot {
 }
 
 /// Runs an operator with and without spilling, to compare the results.
-pub struct Both<F, G> {
+pub struct SpillComparison<F, G> {
     in_memory: Run<F>,
     on_disk: Run<G>,
 }
 
-impl<F: Fn() -> Any, G: Fn() -> Any> Both<F, G> {
+impl<F: Fn() -> Any, G: Fn() -> Any> SpillComparison<F, G> {
     /// Starts both runs with a single subtask. `keys` are the partition columns.
     pub fn new(keys: [Option<usize>; 2], in_memory: F, on_disk: G) -> Self {
         Self { in_memory: Run::new(keys, in_memory), on_disk: Run::new(keys, on_disk) }
     }
 
-    /// Feeds `batch` and then `event` to both runs, and asserts equal totals. `what` is the failure message.
-    pub fn rows(&mut self, side: Side, batch: &RecordBatch, event: Event, what: &str) {
+    /// Feeds `batch` and then `event` to both runs, and asserts equal totals.
+    pub fn rows(&mut self, side: Side, batch: &RecordBatch, event: Event, message: &str) {
         self.in_memory.rows(side, batch);
         self.on_disk.rows(side, batch);
-        self.in_memory.happen(event);
-        self.on_disk.happen(event);
-        assert!(self.in_memory.total == self.on_disk.total, "{what}");
+        self.in_memory.inject(event);
+        self.on_disk.inject(event);
+        assert!(self.in_memory.total == self.on_disk.total, "{message}");
     }
 }
 
 /// Asserts that two spilling subtasks stayed within their shares of `small` plus one block cache, and that
 /// the in-memory run used far more.
-pub fn assert_shares_of_two(small: &Arc<dyn MemoryPool>, memory_bytes: usize, large: &Arc<dyn MemoryPool>) {
+pub fn assert_memory_within_shares(
+    small: &Arc<dyn MemoryPool>,
+    memory_bytes: usize,
+    large: &Arc<dyn MemoryPool>,
+) {
     let shares = 2 * memory_bytes / 8 + memory_bytes / 8;
     assert!(small.reserved() <= shares, "{} bytes", small.reserved());
     assert!(large.reserved() > 8 * shares, "{} bytes", large.reserved());
@@ -255,7 +259,7 @@ pub enum Event {
 
 impl<F: Fn() -> Any> Run<F> {
     /// Applies `event` to all subtasks.
-    pub fn happen(&mut self, event: Event) {
+    pub fn inject(&mut self, event: Event) {
         match event {
             Event::Nothing => {}
             Event::Checkpoint => self.checkpoint(),

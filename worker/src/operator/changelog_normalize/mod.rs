@@ -3,9 +3,9 @@
 //! `operator` keeps the latest row of each key. With the `lsm` backend, `spill` moves the least recently
 //! updated keys to `disk_state`.
 
-mod cold;
+mod disk_state;
 mod operator;
-mod residence;
+mod spill;
 #[cfg(test)]
 mod tests;
 

@@ -14,7 +14,7 @@ use arrow::{
 use datafusion::{error::Result, execution::memory_pool::MemoryReservation};
 use thalweg_plan::stream::changelog::{with_weight, without_weight};
 
-use super::cold::ColdRow;
+use super::disk_state::SpilledRows;
 use crate::{
     operator::{
         changelog,
@@ -26,7 +26,7 @@ use crate::{
 };
 
 /// The row store is compacted when dead rows outnumber live rows by more than this.
-pub(super) const DEAD_MAX: usize = 16 << 10;
+pub(super) const COMPACTION_SLACK: usize = 16 << 10;
 
 /// Keeps the latest row of each key, in order to retract it when the key is updated or deleted.
 pub struct ChangelogNormalize {
@@ -37,7 +37,7 @@ pub struct ChangelogNormalize {
     each: bool,
     converter: RowConverter,
     /// Maps an encoded key to the index of its latest row in `rows`.
-    pub(super) of_key: HashMap<Box<[u8]>, u32>,
+    pub(super) by_key: HashMap<Box<[u8]>, u32>,
     pub(super) key_bytes: usize,
     pub(super) rows: RowStore,
     /// The hash of each row, used to suppress updates that change nothing.
@@ -46,7 +46,7 @@ pub struct ChangelogNormalize {
     /// The data columns followed by the weight.
     pub(super) schema: SchemaRef,
     /// `None` if all state stays in memory.
-    pub(super) cold: Option<ColdRow>,
+    pub(super) spilled: Option<SpilledRows>,
     pub(super) key_groups: u16,
     pub(super) memory: MemoryReservation,
 }
@@ -66,13 +66,13 @@ impl ChangelogNormalize {
             converter: RowConverter::new(fields.collect())?,
             keys,
             each,
-            of_key: HashMap::new(),
+            by_key: HashMap::new(),
             key_bytes: 0,
             rows: RowStore::new(without_weight(input)),
             hashes: Vec::new(),
             log: StateLog::new(0),
             schema: with_weight(&without_weight(input)),
-            cold: None,
+            spilled: None,
             key_groups,
             memory,
         })
@@ -80,7 +80,7 @@ impl ChangelogNormalize {
 
     /// Applies a batch to the state. Returns the indices of the old and new row for each changed key, or for
     /// every input row if `each` is set.
-    fn take(&mut self, batch: &RecordBatch) -> Result<Vec<(Option<u32>, Option<u32>)>> {
+    fn apply(&mut self, batch: &RecordBatch) -> Result<Vec<(Option<u32>, Option<u32>)>> {
         let (rows, weights) = changelog::split(batch)?;
         let keys: Vec<ArrayRef> = self.keys.iter().map(|key| Arc::clone(rows.column(*key))).collect();
         let converted = self.converter.convert_columns(&keys)?;
@@ -99,7 +99,7 @@ impl ChangelogNormalize {
                     known.get_mut().1 = now;
                 }
                 Entry::Vacant(new) => {
-                    let before = self.of_key.get(key).copied();
+                    let before = self.by_key.get(key).copied();
                     each.push((before, now));
                     new.insert((before, now));
                 }
@@ -109,23 +109,23 @@ impl ChangelogNormalize {
             match (before, now) {
                 (_, Some(now)) => {
                     self.key_bytes += if before.is_none() { key.len() } else { 0 };
-                    self.of_key.insert((*key).into(), *now);
+                    self.by_key.insert((*key).into(), *now);
                 }
                 (Some(_), None) => {
                     self.key_bytes -= key.len();
-                    self.of_key.remove(*key);
+                    self.by_key.remove(*key);
                 }
                 (None, None) => {}
             }
         }
-        if let Some(cold) = &mut self.cold {
+        if let Some(spilled) = &mut self.spilled {
             for (row, key) in converted.iter().enumerate() {
                 let number = first + row as u32;
                 match changed.get(key.data()) {
                     Some((before, Some(now))) if *now == number => {
-                        cold.changed(key.data(), number, before.is_none())
+                        spilled.mark_changed(key.data(), number, before.is_none())
                     }
-                    Some((before, None)) => cold.ended(key.data(), number, before.is_some()),
+                    Some((before, None)) => spilled.mark_deleted(key.data(), number, before.is_some()),
                     _ => {}
                 }
             }
@@ -159,18 +159,18 @@ impl ChangelogNormalize {
     }
 
     fn compact(&mut self) -> Result<()> {
-        let ended = self.cold.as_ref().map_or(0, |cold| cold.ended.len());
-        if self.rows.count() > 2 * (self.of_key.len() + ended) + DEAD_MAX {
-            let mut kept = self.live();
-            if let Some(cold) = &self.cold {
-                kept.extend(cold.ended.values());
+        let deleted = self.spilled.as_ref().map_or(0, |spilled| spilled.deleted.len());
+        if self.rows.count() > 2 * (self.by_key.len() + deleted) + COMPACTION_SLACK {
+            let mut kept = self.live_rows();
+            if let Some(spilled) = &self.spilled {
+                kept.extend(spilled.deleted.values());
                 kept.sort_unstable();
             }
             self.keep(&kept)?;
         }
-        if self.cold.is_none() && self.log.is_long(self.of_key.len()) {
+        if self.spilled.is_none() && self.log.is_long(self.by_key.len()) {
             self.log.clear();
-            for part in self.live().chunks(64 << 10) {
+            for part in self.live_rows().chunks(64 << 10) {
                 let mut columns = self.rows.take(part)?;
                 columns.push(Arc::new(Int64Array::from(vec![1; part.len()])));
                 self.log.push(RecordBatch::try_new(Arc::clone(&self.schema), columns)?);
@@ -184,15 +184,15 @@ impl ChangelogNormalize {
     pub(super) fn keep(&mut self, kept: &[u32]) -> Result<()> {
         self.rows.keep(kept)?;
         self.hashes = kept.iter().map(|row| self.hashes[*row as usize]).collect();
-        let new_number = |row: &mut u32| *row = kept.binary_search(row).unwrap_or_default() as u32;
-        self.of_key.values_mut().for_each(new_number);
-        if let Some(cold) = &mut self.cold {
-            cold.ended.values_mut().for_each(new_number);
-            let unsaved = cold.unsaved.take();
-            cold.unsaved.reset();
-            for row in unsaved {
+        let new_id = |row: &mut u32| *row = kept.binary_search(row).unwrap_or_default() as u32;
+        self.by_key.values_mut().for_each(new_id);
+        if let Some(spilled) = &mut self.spilled {
+            spilled.deleted.values_mut().for_each(new_id);
+            let unflushed = spilled.unflushed.take();
+            spilled.unflushed.reset();
+            for row in unflushed {
                 if let Ok(row) = kept.binary_search(&row) {
-                    cold.unsaved.mark(row);
+                    spilled.unflushed.mark(row);
                 }
             }
         }
@@ -200,35 +200,35 @@ impl ChangelogNormalize {
     }
 
     /// Returns the index of each in-memory key's latest row, in arrival order.
-    pub(super) fn live(&self) -> Vec<u32> {
-        let mut live: Vec<u32> = self.of_key.values().copied().collect();
+    pub(super) fn live_rows(&self) -> Vec<u32> {
+        let mut live: Vec<u32> = self.by_key.values().copied().collect();
         live.sort_unstable();
         live
     }
 
     pub(super) fn bytes(&self) -> usize {
-        let keys = self.key_bytes + self.of_key.len() * size_of::<(Box<[u8]>, u32)>();
+        let keys = self.key_bytes + self.by_key.len() * size_of::<(Box<[u8]>, u32)>();
         let hashes = self.hashes.capacity() * size_of::<u64>();
-        let cold = self.cold.as_ref().map_or(0, ColdRow::bytes);
-        self.rows.bytes() + keys + hashes + self.log.bytes() + cold
+        let spilled = self.spilled.as_ref().map_or(0, SpilledRows::bytes);
+        self.rows.bytes() + keys + hashes + self.log.bytes() + spilled
     }
 }
 
 impl Operator for ChangelogNormalize {
     fn rows(&mut self, batch: RecordBatch, next: &mut Next<'_>) -> Result<()> {
-        let changed = self.take(&batch)?;
+        let changed = self.apply(&batch)?;
         self.emit(&changed, next)?;
-        if !self.cold.as_ref().is_some_and(|cold| cold.all_wanted) {
+        if !self.spilled.as_ref().is_some_and(|spilled| spilled.needs_full_snapshot) {
             self.log.push(batch);
         }
         self.compact()?;
-        self.fit()
+        self.reserve_or_spill()
     }
 
     fn snapshot(&mut self) -> Result<Snapshot> {
         let mut snapshot = Snapshot::default();
-        if self.is_all_wanted() {
-            self.snapshot_all(&mut snapshot)?;
+        if self.needs_full_snapshot() {
+            self.snapshot_full(&mut snapshot)?;
             return Ok(snapshot);
         }
         let keys = &self.keys;
@@ -239,20 +239,20 @@ impl Operator for ChangelogNormalize {
     }
 
     fn takes_state_in_parts(&self) -> bool {
-        self.cold.is_some()
+        self.spilled.is_some()
     }
 
     fn restore(&mut self, restored: Restored) -> Result<()> {
         for chunk in restored.chunks {
             check_schema(&chunk.rows, &self.schema)?;
-            self.take(&chunk.rows)?;
+            self.apply(&chunk.rows)?;
             self.log.restore(chunk);
-            if let Some(cold) = &mut self.cold {
-                cold.all_wanted |= restored.unstored;
+            if let Some(spilled) = &mut self.spilled {
+                spilled.needs_full_snapshot |= restored.unstored;
                 self.compact()?;
-                self.fit()?;
+                self.reserve_or_spill()?;
             }
         }
-        self.fit()
+        self.reserve_or_spill()
     }
 }

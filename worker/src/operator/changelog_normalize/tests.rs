@@ -5,56 +5,56 @@ use std::{collections::BTreeMap, path::Path, sync::Arc};
 use datafusion::execution::memory_pool::{MemoryPool, MemoryReservation};
 use proptest::prelude::*;
 
-use super::{ChangelogNormalize, operator::DEAD_MAX};
+use super::{ChangelogNormalize, operator::COMPACTION_SLACK};
 use crate::operator::{
     link::{Next, Operator as _, Side},
     testing::disk,
     zset::{
-        Any, Both, Event, KEY_GROUPS, Row, Run, ZSet, assert_shares_of_two, batch, memory, memory_of, pool,
-        random, schema,
+        Any, Event, KEY_GROUPS, Row, Run, SpillComparison, ZSet, assert_memory_within_shares, batch, memory,
+        memory_of, pool, random, schema,
     },
 };
 
 /// A key and its new value; `None` deletes the key.
-type Wish = (i64, Option<i64>);
+type Op = (i64, Option<i64>);
 
 fn normalize(each: bool, memory: MemoryReservation) -> ChangelogNormalize {
     ChangelogNormalize::new(vec![0], each, &schema(&["k", "v"], true), KEY_GROUPS, memory).unwrap()
 }
 
 /// Creates an operator that spills when it exceeds its share of `pool`.
-fn on_disk(each: bool, folder: &Path, pool: &Arc<dyn MemoryPool>) -> Any {
+fn on_disk(each: bool, dir: &Path, pool: &Arc<dyn MemoryPool>) -> Any {
     let mut operator = normalize(each, memory_of(pool));
-    assert!(operator.keep_on_disk(&disk(folder, pool)).unwrap());
+    assert!(operator.keep_on_disk(&disk(dir, pool)).unwrap());
     Any::One(Box::new(operator))
 }
 
-fn rows_of(wishes: &[Wish]) -> Vec<(Row, i64)> {
+fn rows_of(ops: &[Op]) -> Vec<(Row, i64)> {
     // A delete carries only its key.
-    let row = |(key, value): &Wish| (vec![Some(*key), *value], if value.is_some() { 1 } else { -1 });
-    wishes.iter().map(row).collect()
+    let row = |(key, value): &Op| (vec![Some(*key), *value], if value.is_some() { 1 } else { -1 });
+    ops.iter().map(row).collect()
 }
 
 fn expected(last: &BTreeMap<i64, Option<i64>>) -> ZSet {
-    let there = last.iter().filter(|(_, value)| value.is_some());
-    there.map(|(key, value)| (vec![Some(*key), *value], 1)).collect()
+    let live = last.iter().filter(|(_, value)| value.is_some());
+    live.map(|(key, value)| (vec![Some(*key), *value], 1)).collect()
 }
 
-fn batches() -> impl Strategy<Value = Vec<(Vec<Wish>, usize)>> {
-    let wish = (0i64..5, prop::option::of(0i64..3));
-    prop::collection::vec((prop::collection::vec(wish, 1..8), 0..3usize), 1..12)
+fn batches() -> impl Strategy<Value = Vec<(Vec<Op>, usize)>> {
+    let op = (0i64..5, prop::option::of(0i64..3));
+    prop::collection::vec((prop::collection::vec(op, 1..8), 0..3usize), 1..12)
 }
 
 proptest! {
     #[test]
-    fn what_is_there_is_the_last_row_of_each_key(batches in batches(), each in any::<bool>()) {
+    fn output_sums_to_the_latest_row_of_each_key(batches in batches(), each in any::<bool>()) {
         let mut run = Run::new([Some(0), None], || Any::One(Box::new(normalize(each, memory()))));
         let mut last = BTreeMap::new();
-        for (wishes, event) in batches {
-            run.rows(Side::Left, &batch(&schema(&["k", "v"], true), &rows_of(&wishes)));
-            last.extend(wishes);
+        for (ops, event) in batches {
+            run.rows(Side::Left, &batch(&schema(&["k", "v"], true), &rows_of(&ops)));
+            last.extend(ops);
             prop_assert_eq!(&run.total, &expected(&last));
-            run.happen([Event::Nothing, Event::Checkpoint, Event::Restart][event]);
+            run.inject([Event::Nothing, Event::Checkpoint, Event::Restart][event]);
         }
     }
 }
@@ -62,35 +62,35 @@ proptest! {
 proptest! {
     #![proptest_config(ProptestConfig::with_cases(20))]
     #[test]
-    fn rows_on_the_disk_are_as_good_as_in_memory(batches in batches(), each in any::<bool>(), memory_bytes in 8usize..40) {
-        let folder = tempfile::tempdir().unwrap();
-        let mut run = Run::new([Some(0), None], || on_disk(each, folder.path(), &pool(memory_bytes << 10)));
+    fn spilling_does_not_change_the_result(batches in batches(), each in any::<bool>(), memory_bytes in 8usize..40) {
+        let dir = tempfile::tempdir().unwrap();
+        let mut run = Run::new([Some(0), None], || on_disk(each, dir.path(), &pool(memory_bytes << 10)));
         let mut last = BTreeMap::new();
-        for (wishes, event) in batches {
-            run.rows(Side::Left, &batch(&schema(&["k", "v"], true), &rows_of(&wishes)));
-            last.extend(wishes);
+        for (ops, event) in batches {
+            run.rows(Side::Left, &batch(&schema(&["k", "v"], true), &rows_of(&ops)));
+            last.extend(ops);
             prop_assert_eq!(&run.total, &expected(&last));
-            run.happen([Event::Nothing, Event::Checkpoint, Event::Restart][event]);
+            run.inject([Event::Nothing, Event::Checkpoint, Event::Restart][event]);
         }
     }
 }
 
 #[test]
-fn many_more_rows_than_fit_give_what_they_give_in_memory() {
+fn state_larger_than_memory_gives_the_same_result() {
     const MEMORY_BYTES: usize = 512 << 10;
     const KEYS: i64 = 30_000;
-    let (mut random, folder) = (random(), tempfile::tempdir().unwrap());
+    let (mut random, dir) = (random(), tempfile::tempdir().unwrap());
     let mut below = |end: i64| i64::from(random.next_u32()) % end;
     let (small, large) = (pool(MEMORY_BYTES), pool(usize::MAX));
     let in_memory = || Any::One(Box::new(normalize(false, memory_of(&large))));
-    let mut both = Both::new([Some(0), None], in_memory, || on_disk(false, folder.path(), &small));
+    let mut both = SpillComparison::new([Some(0), None], in_memory, || on_disk(false, dir.path(), &small));
     for part in 0..20 {
-        let mut wishes = Vec::new();
+        let mut ops = Vec::new();
         for _ in 0..4000 {
             let key = if below(8) == 0 { below(200) } else { below(KEYS) };
-            wishes.push((key, (below(4) > 0).then(|| below(100))));
+            ops.push((key, (below(4) > 0).then(|| below(100))));
         }
-        let rows = batch(&schema(&["k", "v"], true), &rows_of(&wishes));
+        let rows = batch(&schema(&["k", "v"], true), &rows_of(&ops));
         let event = match part {
             1 | 4 | 18 => Event::Checkpoint,
             10 | 19 => Event::Restart,
@@ -98,11 +98,11 @@ fn many_more_rows_than_fit_give_what_they_give_in_memory() {
         };
         both.rows(Side::Left, &rows, event, &format!("after batch {part}"));
     }
-    assert_shares_of_two(&small, MEMORY_BYTES, &large);
+    assert_memory_within_shares(&small, MEMORY_BYTES, &large);
 }
 
 #[test]
-fn keys_that_have_ended_leave_nothing_behind() {
+fn deleted_keys_leave_no_state() {
     let columns = schema(&["k", "v"], true);
     let mut operator = normalize(false, memory());
     for round in 0..4 {
@@ -112,6 +112,6 @@ fn keys_that_have_ended_leave_nothing_behind() {
             operator.rows(batch(&columns, &rows), &mut Next::new(&mut [], &mut Vec::new())).unwrap();
         }
     }
-    assert_eq!((operator.of_key.len(), operator.key_bytes), (0, 0));
-    assert!(operator.rows.count() <= DEAD_MAX, "{} rows are kept", operator.rows.count());
+    assert_eq!((operator.by_key.len(), operator.key_bytes), (0, 0));
+    assert!(operator.rows.count() <= COMPACTION_SLACK, "{} rows are kept", operator.rows.count());
 }

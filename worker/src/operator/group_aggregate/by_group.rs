@@ -12,7 +12,7 @@ use datafusion::{
     physical_expr::aggregate::AggregateFunctionExpr,
 };
 
-use super::values::{Rows, Values};
+use super::accumulators::{Accumulators, Rows};
 
 /// Holds one lazily created DataFusion accumulator per group.
 pub struct ByGroup {
@@ -29,7 +29,7 @@ impl ByGroup {
         Ok(Self { function, state_types, accumulators: Vec::new(), bytes: 0 })
     }
 
-    fn of(&mut self, group: usize) -> Result<&mut Box<dyn Accumulator>> {
+    fn accumulator(&mut self, group: usize) -> Result<&mut Box<dyn Accumulator>> {
         match &mut self.accumulators[group] {
             Some(accumulator) => Ok(accumulator),
             none => Ok(none.insert(self.function.create_accumulator()?)),
@@ -37,7 +37,7 @@ impl ByGroup {
     }
 }
 
-impl Values for ByGroup {
+impl Accumulators for ByGroup {
     fn resize(&mut self, groups: usize) {
         self.accumulators.resize_with(groups, || None);
     }
@@ -50,7 +50,7 @@ impl Values for ByGroup {
             let numbers = UInt32Array::from_iter_values(run.iter().map(|row| *row as u32));
             let columns = rows.columns.iter().map(|column| Ok(take(column, &numbers, None)?));
             let columns = columns.collect::<Result<Vec<_>>>()?;
-            let accumulator = self.of(rows.groups[run[0]])?;
+            let accumulator = self.accumulator(rows.groups[run[0]])?;
             let before = accumulator.size();
             accumulator.update_batch(&columns)?;
             let more = accumulator.size() as isize - before as isize;
@@ -62,7 +62,7 @@ impl Values for ByGroup {
     fn results(&mut self, groups: &[u32]) -> Result<ArrayRef> {
         let mut results = Vec::with_capacity(groups.len());
         for group in groups {
-            results.push(self.of(*group as usize)?.evaluate()?);
+            results.push(self.accumulator(*group as usize)?.evaluate()?);
         }
         column(results, self.function.field().data_type())
     }
@@ -74,7 +74,7 @@ impl Values for ByGroup {
     fn states(&mut self, groups: &[u32]) -> Result<Vec<ArrayRef>> {
         let mut columns = vec![Vec::with_capacity(groups.len()); self.state_types.len()];
         for group in groups {
-            let states = self.of(*group as usize)?.state()?;
+            let states = self.accumulator(*group as usize)?.state()?;
             // `state()` drains some accumulators, so rebuild this one from the state it returned.
             let mut again = self.function.create_accumulator()?;
             let own = states.iter().map(ScalarValue::to_array).collect::<Result<Vec<_>>>()?;
@@ -92,7 +92,7 @@ impl Values for ByGroup {
     fn merge(&mut self, groups: &[usize], states: &[ArrayRef]) -> Result<()> {
         for (row, group) in groups.iter().enumerate() {
             let own: Vec<ArrayRef> = states.iter().map(|column| column.slice(row, 1)).collect();
-            let accumulator = self.of(*group)?;
+            let accumulator = self.accumulator(*group)?;
             let before = accumulator.size();
             accumulator.merge_batch(&own)?;
             let more = accumulator.size() as isize - before as isize;
@@ -105,14 +105,14 @@ impl Values for ByGroup {
         for (row, group) in groups.iter().enumerate() {
             let own: Vec<ArrayRef> = states.iter().map(|column| column.slice(row, 1)).collect();
             self.accumulators[*group] = None;
-            let accumulator = self.of(*group)?;
+            let accumulator = self.accumulator(*group)?;
             accumulator.merge_batch(&own)?;
             self.bytes += accumulator.size();
         }
         Ok(())
     }
 
-    fn forget(&mut self, groups: &[u32]) -> Result<()> {
+    fn clear_groups(&mut self, groups: &[u32]) -> Result<()> {
         for group in groups {
             let gone = self.accumulators[*group as usize].take();
             self.bytes = self.bytes.saturating_sub(gone.map_or(0, |gone| gone.size()));
@@ -155,7 +155,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn what_was_given_to_a_checkpoint_is_still_there() {
+    fn taking_a_snapshot_keeps_the_accumulators_intact() {
         let schema = Arc::new(Schema::new(vec![Field::new("t", DataType::Utf8, true)]));
         let arguments = vec![col("t", &schema).unwrap(), lit(",")];
         let listed = AggregateExprBuilder::new(string_agg_udaf(), arguments).schema(schema).alias("l");

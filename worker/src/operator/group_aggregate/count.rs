@@ -8,7 +8,7 @@ use arrow::{
 };
 use datafusion::error::Result;
 
-use super::values::{Rows, Values, gather};
+use super::accumulators::{Accumulators, Rows, gather};
 
 /// Counts, per group, the rows that have no NULL argument.
 #[derive(Default)]
@@ -16,7 +16,7 @@ pub struct Count {
     counts: Vec<i64>,
 }
 
-impl Values for Count {
+impl Accumulators for Count {
     fn resize(&mut self, groups: usize) {
         self.counts.resize(groups, 0);
     }
@@ -56,7 +56,7 @@ impl Values for Count {
         Ok(())
     }
 
-    fn forget(&mut self, groups: &[u32]) -> Result<()> {
+    fn clear_groups(&mut self, groups: &[u32]) -> Result<()> {
         groups.iter().for_each(|group| self.counts[*group as usize] = 0);
         Ok(())
     }

@@ -4,32 +4,32 @@ use arrow::{array::ArrayRef, datatypes::DataType};
 use datafusion::{common::internal_err, error::Result};
 
 use super::{
+    accumulators::{Accumulators, Rows},
     entries::{Changes, Entries},
-    values::{Rows, Values},
 };
 
 /// Passes a value to `inner` when it first appears in a group, and retracts it when its last occurrence is
 /// retracted.
 pub struct Distinct {
     pub entries: Entries,
-    pub inner: Box<dyn Values>,
+    pub inner: Box<dyn Accumulators>,
 }
 
 impl Distinct {
-    fn take(&mut self, changes: &Changes) -> Result<()> {
+    fn apply(&mut self, changes: &Changes) -> Result<()> {
         let Changes { groups, columns, weights } = changes;
         self.inner.update(&Rows { groups, columns, filter: None, weights: Some(weights) })
     }
 }
 
-impl Values for Distinct {
+impl Accumulators for Distinct {
     fn resize(&mut self, groups: usize) {
         self.inner.resize(groups);
     }
 
     fn update(&mut self, rows: &Rows<'_>) -> Result<()> {
         let changes = self.entries.update(rows)?;
-        self.take(&changes)
+        self.apply(&changes)
     }
 
     fn results(&mut self, groups: &[u32]) -> Result<ArrayRef> {
@@ -46,16 +46,16 @@ impl Values for Distinct {
     }
 
     fn merge(&mut self, _: &[usize], _: &[ArrayRef]) -> Result<()> {
-        internal_err!("values that are counted one by one are not merged")
+        internal_err!("an aggregate that counts individual values cannot merge partial states")
     }
 
     fn set(&mut self, _: &[usize], _: &[ArrayRef]) -> Result<()> {
         Ok(())
     }
 
-    fn forget(&mut self, groups: &[u32]) -> Result<()> {
-        self.entries.forget(groups)?;
-        self.inner.forget(groups)?;
+    fn clear_groups(&mut self, groups: &[u32]) -> Result<()> {
+        self.entries.clear_groups(groups)?;
+        self.inner.clear_groups(groups)?;
         Ok(())
     }
 
@@ -72,10 +72,10 @@ impl Values for Distinct {
     }
 
     fn entries_changed(&mut self, changes: &Changes) -> Result<()> {
-        self.take(changes)
+        self.apply(changes)
     }
 
     fn rebuild(&mut self) -> Result<()> {
-        self.entries.all()?.iter().try_for_each(|part| self.take(part))
+        self.entries.all()?.iter().try_for_each(|part| self.apply(part))
     }
 }

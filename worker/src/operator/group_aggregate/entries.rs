@@ -10,14 +10,14 @@ use arrow::{
 };
 use datafusion::error::Result;
 
-use super::{cold_entries::ColdEntries, values::Rows};
+use super::{accumulators::Rows, spilled_entries::SpilledEntries};
 use crate::{
     operator::{key_table::KeyTable, marks::Marks, state_log::StateLog},
     state::{Snapshot, StateChunk, check_schema},
 };
 
 /// The table is compacted when dead entries outnumber live entries by more than this.
-const DEAD_MAX: usize = 16 << 10;
+const COMPACTION_SLACK: usize = 16 << 10;
 
 /// Maximum entries to materialize in one batch.
 const PART_ROWS: usize = 64 << 10;
@@ -36,7 +36,7 @@ pub struct Entries {
     pub(super) schema: SchemaRef,
     pub(super) key_columns: usize,
     /// `None` if all entries stay in memory.
-    pub(super) cold: Option<ColdEntries>,
+    pub(super) spilled: Option<SpilledEntries>,
 }
 
 /// Distinct values that appeared in a group or disappeared from it.
@@ -67,7 +67,7 @@ impl Entries {
             log: StateLog::outside(number),
             schema: Arc::new(Schema::new(state)),
             key_columns: keys.fields().len(),
-            cold: None,
+            spilled: None,
         })
     }
 
@@ -93,7 +93,7 @@ impl Entries {
         let groups = columns.next().transpose()?.map_or_else(Vec::new, |groups| group_numbers(&groups));
         let columns = columns.collect::<Result<_, _>>()?;
         let changes = Changes { groups, columns, weights: Int64Array::from(weights) };
-        self.cold.iter_mut().for_each(|cold| cold.count(&changes));
+        self.spilled.iter_mut().for_each(|spilled| spilled.count(&changes));
         Ok(changes)
     }
 
@@ -153,37 +153,37 @@ impl Entries {
     }
 
     /// Removes all values of `groups` and returns them as retractions.
-    pub fn forget(&mut self, groups: &[u32]) -> Result<Vec<Changes>> {
+    pub fn clear_groups(&mut self, groups: &[u32]) -> Result<Vec<Changes>> {
         let groups: HashSet<usize> = groups.iter().map(|group| *group as usize).collect();
-        let mut forgotten = Vec::new();
+        let mut removed = Vec::new();
         for numbers in self.live().chunks(PART_ROWS) {
-            let of_group = group_numbers(&self.table.take(numbers)?[0]);
-            let gone = numbers.iter().zip(of_group).filter(|(_, group)| groups.contains(group));
+            let group_ids = group_numbers(&self.table.take(numbers)?[0]);
+            let gone = numbers.iter().zip(group_ids).filter(|(_, group)| groups.contains(group));
             let gone: Vec<u32> = gone.map(|(number, _)| *number).collect();
             for number in &gone {
                 self.counts[*number as usize] = 0;
                 self.dirty.mark(*number as usize);
             }
             self.live = self.live.saturating_sub(gone.len());
-            forgotten.push(self.changes(&gone, -1)?);
+            removed.push(self.changes(&gone, -1)?);
         }
-        Ok(forgotten)
+        Ok(removed)
     }
 
     /// Adds the changes since the last snapshot to `snapshot`. `keys` maps group ids to keys.
     pub fn snapshot(&mut self, snapshot: &mut Snapshot, keys: &KeyTable, key_groups: u16) -> Result<()> {
         let mut dirty = self.dirty.take();
-        if self.cold.is_none() && self.log.is_long(self.live) {
+        if self.spilled.is_none() && self.log.is_long(self.live) {
             self.log.clear();
             dirty = self.live();
         }
-        self.push_changes(&dirty, keys)?;
+        self.append_to_log(&dirty, keys)?;
         let width = self.key_columns;
         self.log.snapshot(snapshot, key_groups, |batch| Ok(batch.columns()[..width].to_vec()))
     }
 
     /// Appends the current counts of the given entries to the state log.
-    pub(super) fn push_changes(&mut self, numbers: &[u32], keys: &KeyTable) -> Result<()> {
+    pub(super) fn append_to_log(&mut self, numbers: &[u32], keys: &KeyTable) -> Result<()> {
         for part in numbers.chunks(PART_ROWS) {
             let mut values = self.table.take(part)?;
             let groups = values.remove(0);
@@ -193,7 +193,7 @@ impl Entries {
             columns.push(Arc::new(Int64Array::from_iter_values(counts)));
             self.log.push(RecordBatch::try_new(Arc::clone(&self.schema), columns)?);
         }
-        self.cold.iter_mut().for_each(|cold| cold.changed(numbers));
+        self.spilled.iter_mut().for_each(|spilled| spilled.mark_changed(numbers));
         Ok(())
     }
 
@@ -221,31 +221,31 @@ impl Entries {
 
     /// Returns whether there are enough dead entries to justify compaction.
     pub fn is_sparse(&self) -> bool {
-        self.counts.len() > 2 * self.live + DEAD_MAX
+        self.counts.len() > 2 * self.live + COMPACTION_SLACK
     }
 
     /// Keeps only the live entries of `groups`, and renumbers the groups by their position in the slice. No
     /// entry may be dirty, or the next snapshot would miss its change.
     pub fn keep(&mut self, groups: &[u32], groups_before: usize) -> Result<()> {
         debug_assert!(self.dirty.list().is_empty());
-        let mut new_number = vec![u32::MAX; groups_before];
-        groups.iter().enumerate().for_each(|(new, old)| new_number[*old as usize] = new as u32);
+        let mut new_id = vec![u32::MAX; groups_before];
+        groups.iter().enumerate().for_each(|(new, old)| new_id[*old as usize] = new as u32);
         let mut table = KeyTable::new(self.table.schema().clone())?;
         let mut counts = Vec::new();
         for part in self.live().chunks(PART_ROWS) {
-            let of_group = group_numbers(&self.table.take(part)?[0]);
-            let kept = part.iter().zip(of_group).filter(|(_, group)| new_number[*group] != u32::MAX);
-            let (part, of_group): (Vec<u32>, Vec<usize>) =
+            let group_ids = group_numbers(&self.table.take(part)?[0]);
+            let kept = part.iter().zip(group_ids).filter(|(_, group)| new_id[*group] != u32::MAX);
+            let (part, group_ids): (Vec<u32>, Vec<usize>) =
                 kept.map(|(number, group)| (*number, group)).unzip();
             let mut columns = self.table.take(&part)?;
-            let renumbered = of_group.iter().map(|group| new_number[*group]);
+            let renumbered = group_ids.iter().map(|group| new_id[*group]);
             columns[0] = Arc::new(UInt32Array::from_iter_values(renumbered));
             table.intern(&columns, part.len())?;
             counts.resize(table.count(), 0);
             table.numbers().iter().zip(part).for_each(|(new, old)| counts[*new] = self.counts[old as usize]);
         }
         (self.table, self.counts) = (table, counts);
-        self.cold.iter_mut().for_each(|cold| cold.keep(groups));
+        self.spilled.iter_mut().for_each(|spilled| spilled.keep(groups));
         self.dirty.reset();
         self.touched.reset();
         Ok(())
@@ -253,8 +253,8 @@ impl Entries {
 
     /// Returns the memory used, including the state log.
     pub fn bytes(&self) -> usize {
-        let cold = self.cold.as_ref().map_or(0, ColdEntries::bytes);
-        self.table.bytes() + self.counts.capacity() * size_of::<i64>() + self.log.bytes() + cold
+        let spilled = self.spilled.as_ref().map_or(0, SpilledEntries::bytes);
+        self.table.bytes() + self.counts.capacity() * size_of::<i64>() + self.log.bytes() + spilled
     }
 }
 

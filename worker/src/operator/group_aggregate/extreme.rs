@@ -8,41 +8,41 @@ use arrow::{
 };
 use datafusion::error::Result;
 
-use super::values::{Rows, Values, gather};
+use super::accumulators::{Accumulators, Rows, gather};
 
 /// The minimum or maximum of each group.
-pub struct Extreme<T: ArrowPrimitiveType> {
+pub struct MinMax<T: ArrowPrimitiveType> {
     data_type: DataType,
     is_max: bool,
     best: Vec<T::Native>,
-    is_there: Vec<bool>,
+    has_value: Vec<bool>,
 }
 
-impl<T: ArrowPrimitiveType> Extreme<T> {
+impl<T: ArrowPrimitiveType> MinMax<T> {
     /// Creates empty state for `MAX` if `is_max`, otherwise for `MIN`.
     pub fn new(data_type: DataType, is_max: bool) -> Self {
-        Self { data_type, is_max, best: Vec::new(), is_there: Vec::new() }
+        Self { data_type, is_max, best: Vec::new(), has_value: Vec::new() }
     }
 }
 
-impl<T: ArrowPrimitiveType> Values for Extreme<T>
+impl<T: ArrowPrimitiveType> Accumulators for MinMax<T>
 where
     T::Native: ArrowNativeTypeOp,
 {
     fn resize(&mut self, groups: usize) {
         self.best.resize(groups, T::Native::default());
-        self.is_there.resize(groups, false);
+        self.has_value.resize(groups, false);
     }
 
     fn update(&mut self, rows: &Rows<'_>) -> Result<()> {
         let values = rows.columns[0].as_primitive::<T>().values();
-        let (best, is_there, is_max) = (&mut self.best, &mut self.is_there, self.is_max);
+        let (best, has_value, is_max) = (&mut self.best, &mut self.has_value, self.is_max);
         rows.each(|row, group, _| {
             let value = values[row];
             let better = if is_max { value.is_gt(best[group]) } else { value.is_lt(best[group]) };
-            if better || !is_there[group] {
+            if better || !has_value[group] {
                 best[group] = value;
-                is_there[group] = true;
+                has_value[group] = true;
             }
         });
         Ok(())
@@ -56,7 +56,7 @@ where
     fn results(&mut self, groups: &[u32]) -> Result<ArrayRef> {
         let values = groups.iter().map(|group| {
             let group = *group as usize;
-            self.is_there[group].then(|| self.best[group])
+            self.has_value[group].then(|| self.best[group])
         });
         Ok(Arc::new(PrimitiveArray::<T>::from_iter(values).with_data_type(self.data_type.clone())))
     }
@@ -73,8 +73,8 @@ where
         let values = states[0].as_primitive::<T>();
         groups.iter().zip(values.values()).for_each(|(group, value)| self.best[*group] = *value);
         match values.nulls() {
-            None => groups.iter().for_each(|group| self.is_there[*group] = true),
-            Some(nulls) => groups.iter().zip(nulls).for_each(|(group, valid)| self.is_there[*group] = valid),
+            None => groups.iter().for_each(|group| self.has_value[*group] = true),
+            Some(nulls) => groups.iter().zip(nulls).for_each(|(group, valid)| self.has_value[*group] = valid),
         }
         Ok(())
     }
@@ -83,24 +83,24 @@ where
         let values = states[0].as_primitive::<T>();
         self.best.extend_from_slice(values.values());
         match values.nulls() {
-            None => self.is_there.resize(self.best.len(), true),
-            Some(nulls) => self.is_there.extend(nulls),
+            None => self.has_value.resize(self.best.len(), true),
+            Some(nulls) => self.has_value.extend(nulls),
         }
         Ok(())
     }
 
-    fn forget(&mut self, groups: &[u32]) -> Result<()> {
-        groups.iter().for_each(|group| self.is_there[*group as usize] = false);
+    fn clear_groups(&mut self, groups: &[u32]) -> Result<()> {
+        groups.iter().for_each(|group| self.has_value[*group as usize] = false);
         Ok(())
     }
 
     fn keep(&mut self, groups: &[u32]) -> Result<()> {
         self.best = gather(&self.best, groups);
-        self.is_there = gather(&self.is_there, groups);
+        self.has_value = gather(&self.has_value, groups);
         Ok(())
     }
 
     fn bytes(&self) -> usize {
-        self.best.capacity() * size_of::<T::Native>() + self.is_there.capacity()
+        self.best.capacity() * size_of::<T::Native>() + self.has_value.capacity()
     }
 }

@@ -11,8 +11,8 @@ use datafusion::{error::Result, execution::memory_pool::MemoryReservation};
 use thalweg_plan::stream::MiniBatch;
 
 use super::{
-    choice::values_of,
-    values::{Rows, Values, gather},
+    accumulators::{Accumulators, Rows, gather},
+    factory::create_accumulators,
 };
 use crate::{
     operator::{
@@ -35,7 +35,7 @@ pub struct LocalGroupAggregate {
     keys: KeyTable,
     /// The total weight of each group's rows.
     weights: Vec<i64>,
-    values: Vec<Box<dyn Values>>,
+    aggregates: Vec<Box<dyn Accumulators>>,
     mini_batch: MiniBatch,
     /// The number of input rows in the current mini-batch, which started at `since_ms`.
     rows: u64,
@@ -52,18 +52,24 @@ impl LocalGroupAggregate {
         memory: MemoryReservation,
     ) -> Result<Self> {
         let key_schema = Arc::clone(kernel.key_schema());
-        let mut values = Vec::with_capacity(kernel.functions().len());
+        let mut aggregates = Vec::with_capacity(kernel.functions().len());
         for (at, function) in kernel.functions().iter().enumerate() {
             // `updating` is false because a mini-batch can retract rows of an earlier one. A sum must then
             // survive a count of zero: retracting 3 and inserting 5 leaves 2.
-            values.push(values_of(function, &kernel.argument_types(at)?, at, &key_schema, false)?);
+            aggregates.push(create_accumulators(
+                function,
+                &kernel.argument_types(at)?,
+                at,
+                &key_schema,
+                false,
+            )?);
         }
         Ok(Self {
             kernel,
             schema,
             keys: KeyTable::new(key_schema)?,
             weights: Vec::new(),
-            values,
+            aggregates,
             mini_batch,
             rows: 0,
             since_ms: None,
@@ -71,21 +77,23 @@ impl LocalGroupAggregate {
         })
     }
 
-    fn take(&mut self, batch: &RecordBatch) -> Result<()> {
+    fn accumulate(&mut self, batch: &RecordBatch) -> Result<()> {
         let (rows, weights) = changelog::split(batch)?;
         let input = self.kernel.rows(&rows)?;
         self.keys.intern(&input.keys, input.rows)?;
         self.weights.resize(self.keys.count(), 0);
-        for values in &mut self.values {
-            values.resize(self.keys.count());
+        for aggregate in &mut self.aggregates {
+            aggregate.resize(self.keys.count());
         }
         let groups = self.keys.numbers();
         for (row, group) in groups.iter().enumerate() {
             self.weights[*group] += changelog::weight(&weights, row);
         }
-        for (values, (columns, mask)) in self.values.iter_mut().zip(input.values.iter().zip(&input.filters)) {
+        for (aggregate, (columns, mask)) in
+            self.aggregates.iter_mut().zip(input.values.iter().zip(&input.filters))
+        {
             let filter = Rows::filter(mask.as_ref());
-            values.update(&Rows { groups, columns, filter, weights: weights.as_ref() })?;
+            aggregate.update(&Rows { groups, columns, filter, weights: weights.as_ref() })?;
         }
         self.rows += input.rows as u64;
         self.since_ms.get_or_insert_with(now_ms);
@@ -93,7 +101,7 @@ impl LocalGroupAggregate {
     }
 
     /// Emits the partial aggregates and starts a new mini-batch.
-    fn send(&mut self, next: &mut Next<'_>) -> Result<()> {
+    fn flush(&mut self, next: &mut Next<'_>) -> Result<()> {
         if self.rows == 0 {
             return Ok(());
         }
@@ -101,16 +109,16 @@ impl LocalGroupAggregate {
         for part in groups.chunks(BATCH_ROWS) {
             let mut columns: Vec<ArrayRef> = self.keys.take(part)?;
             columns.push(Arc::new(Int64Array::from(gather(&self.weights, part))));
-            for values in &mut self.values {
-                columns.extend(values.states(part)?);
+            for aggregate in &mut self.aggregates {
+                columns.extend(aggregate.states(part)?);
             }
             let options = RecordBatchOptions::new().with_row_count(Some(part.len()));
             next.rows(RecordBatch::try_new_with_options(Arc::clone(&self.schema), columns, &options)?)?;
         }
         self.keys = KeyTable::new(Arc::clone(self.kernel.key_schema()))?;
         self.weights.clear();
-        for values in &mut self.values {
-            values.keep(&[])?;
+        for aggregate in &mut self.aggregates {
+            aggregate.keep(&[])?;
         }
         self.memory.free();
         (self.rows, self.since_ms) = (0, None);
@@ -118,17 +126,17 @@ impl LocalGroupAggregate {
     }
 
     fn bytes(&self) -> usize {
-        let values: usize = self.values.iter().map(|values| values.bytes()).sum();
-        self.keys.bytes() + self.weights.capacity() * size_of::<i64>() + values
+        let aggregates: usize = self.aggregates.iter().map(|aggregate| aggregate.bytes()).sum();
+        self.keys.bytes() + self.weights.capacity() * size_of::<i64>() + aggregates
     }
 }
 
 impl Operator for LocalGroupAggregate {
     fn rows(&mut self, batch: RecordBatch, next: &mut Next<'_>) -> Result<()> {
-        self.take(&batch)?;
+        self.accumulate(&batch)?;
         let is_full = self.rows >= self.mini_batch.rows;
         if is_full || self.memory.try_resize(self.bytes()).is_err() {
-            self.send(next)?;
+            self.flush(next)?;
         }
         Ok(())
     }
@@ -137,13 +145,13 @@ impl Operator for LocalGroupAggregate {
     /// buffered rows.
     fn watermark(&mut self, watermark: Watermark, next: &mut Next<'_>) -> Result<()> {
         if watermark == Watermark::END {
-            self.send(next)?;
+            self.flush(next)?;
         }
         next.watermark(watermark)
     }
 
     fn before_barrier(&mut self, next: &mut Next<'_>) -> Result<()> {
-        self.send(next)
+        self.flush(next)
     }
 
     fn wake_at_ms(&self) -> Option<i64> {
@@ -153,7 +161,7 @@ impl Operator for LocalGroupAggregate {
 
     fn wake(&mut self, now_ms: i64, next: &mut Next<'_>) -> Result<()> {
         match self.wake_at_ms() {
-            Some(at) if at <= now_ms => self.send(next),
+            Some(at) if at <= now_ms => self.flush(next),
             _ => Ok(()),
         }
     }

@@ -9,20 +9,20 @@
 //! - `entries` counts individual values, for `DISTINCT` and for `MIN` and `MAX` with retractions.
 //! - `spill` moves groups between memory and `disk_state`, and their entries to `spilled_entries`.
 
-mod values;
+mod accumulators;
 mod count;
 mod sum;
 mod extreme;
-mod cold_entries;
+mod spilled_entries;
 mod entries;
 mod distinct;
 mod ordered;
 mod by_group;
-mod choice;
-mod cold;
+mod factory;
+mod disk_state;
 mod local;
 mod operator;
-mod residence;
+mod spill;
 #[cfg(test)]
 mod tests;
 

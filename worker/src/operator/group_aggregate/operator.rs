@@ -10,9 +10,9 @@ use arrow::{
 use datafusion::{error::Result, execution::memory_pool::MemoryReservation};
 
 use super::{
-    choice::values_of,
-    cold::ColdGroups,
-    values::{Rows, Values, entries_of},
+    accumulators::{Accumulators, Rows, entries_of},
+    disk_state::SpilledGroups,
+    factory::create_accumulators,
 };
 use crate::{
     operator::{
@@ -29,7 +29,7 @@ use crate::{
 };
 
 /// The state is compacted when empty groups outnumber live groups by more than this.
-const DEAD_MAX: usize = 16 << 10;
+const COMPACTION_SLACK: usize = 16 << 10;
 
 /// The id of the state table that holds the groups. Table `i + 1` holds the entries of aggregate `i`.
 pub(super) const GROUPS: u16 = 0;
@@ -42,9 +42,9 @@ pub struct GroupAggregate {
     pub(super) keys: KeyTable,
     /// The total weight of each group's rows. A group is live while this is positive.
     pub(super) weights: Vec<i64>,
-    pub(super) values: Vec<Box<dyn Values>>,
+    pub(super) aggregates: Vec<Box<dyn Accumulators>>,
     /// Whether any aggregate counts individual values in `Entries`.
-    counts_values: bool,
+    has_entries: bool,
     /// Groups that the current batch affects.
     touched: Marks,
     /// Groups with changes that are not in `log` yet.
@@ -55,7 +55,7 @@ pub struct GroupAggregate {
     /// Whether a first result was emitted. An aggregation without keys has a result even for empty input.
     started: bool,
     /// `None` if all state stays in memory.
-    pub(super) cold: Option<ColdGroups>,
+    pub(super) spilled: Option<SpilledGroups>,
     /// The state TTL. If it is set, `changed_ms` has the last update time of each group in memory.
     pub(super) expiry: Option<Expiry>,
     pub(super) changed_ms: Vec<i64>,
@@ -79,7 +79,7 @@ pub enum Arriving {
 }
 
 /// An input batch with its key, argument and filter expressions evaluated.
-struct Arrived {
+struct EvaluatedBatch {
     keys: Vec<ArrayRef>,
     weights: Weights,
     /// For each aggregate, its arguments or its partial states.
@@ -89,8 +89,8 @@ struct Arrived {
 }
 
 /// The results of the affected groups before a batch was applied.
-struct Results {
-    was_there: Vec<bool>,
+struct PreviousResults {
+    was_live: Vec<bool>,
     before: Vec<ArrayRef>,
 }
 
@@ -105,14 +105,15 @@ impl GroupAggregate {
     ) -> Result<Self> {
         let keys = Arc::clone(kernel.key_schema());
         let (Arriving::Rows { updating } | Arriving::Partials { updating }) = arriving;
-        let mut values = Vec::with_capacity(kernel.functions().len());
+        let mut aggregates = Vec::with_capacity(kernel.functions().len());
         for (at, function) in kernel.functions().iter().enumerate() {
-            values.push(values_of(function, &kernel.argument_types(at)?, at, &keys, updating)?);
+            aggregates.push(create_accumulators(function, &kernel.argument_types(at)?, at, &keys, updating)?);
         }
-        let counts_values = entries_of(&mut values).next().is_some();
+        let has_entries = entries_of(&mut aggregates).next().is_some();
         let mut fields: Vec<Arc<Field>> = keys.fields().to_vec();
-        let types =
-            [DataType::Int64].into_iter().chain(values.iter().flat_map(|values| values.state_types()));
+        let types = [DataType::Int64]
+            .into_iter()
+            .chain(aggregates.iter().flat_map(|aggregate| aggregate.state_types()));
         fields.extend(
             types
                 .enumerate()
@@ -124,15 +125,15 @@ impl GroupAggregate {
             schema,
             keys: KeyTable::new(keys)?,
             weights: Vec::new(),
-            values,
-            counts_values,
+            aggregates,
+            has_entries,
             touched: Marks::default(),
             dirty: Marks::default(),
             log: StateLog::outside(GROUPS),
             state_schema: Arc::new(Schema::new(fields)),
             live: 0,
             started: false,
-            cold: None,
+            spilled: None,
             expiry: None,
             changed_ms: Vec::new(),
             key_groups,
@@ -144,7 +145,7 @@ impl GroupAggregate {
         self.kernel.key_schema().fields().is_empty()
     }
 
-    fn is_there(&self, group: usize) -> bool {
+    fn is_live(&self, group: usize) -> bool {
         if self.is_keyless() { self.started } else { self.weights[group] > 0 }
     }
 
@@ -155,38 +156,43 @@ impl GroupAggregate {
         if let Some(expiry) = &self.expiry {
             self.changed_ms.resize(groups, expiry.now_ms());
         }
-        self.values.iter_mut().for_each(|values| values.resize(groups));
+        self.aggregates.iter_mut().for_each(|aggregate| aggregate.resize(groups));
     }
 
     fn results(&mut self, groups: &[u32]) -> Result<Vec<ArrayRef>> {
-        self.values.iter_mut().map(|values| values.results(groups)).collect()
+        self.aggregates.iter_mut().map(|aggregate| aggregate.results(groups)).collect()
     }
 
-    fn evaluate(&self, batch: &RecordBatch) -> Result<Arrived> {
+    fn evaluate(&self, batch: &RecordBatch) -> Result<EvaluatedBatch> {
         if let Arriving::Rows { .. } = self.arriving {
             let (rows, weights) = changelog::split(batch)?;
             let input = self.kernel.rows(&rows)?;
-            return Ok(Arrived { keys: input.keys, weights, columns: input.values, filters: input.filters });
+            return Ok(EvaluatedBatch {
+                keys: input.keys,
+                weights,
+                columns: input.values,
+                filters: input.filters,
+            });
         }
         let rows = check_schema(batch, &self.state_schema)?;
         let (keys, states) = rows.columns().split_at(self.kernel.key_schema().fields().len());
         let mut at = 1;
-        let columns = self.values.iter().map(|values| {
-            let width = values.state_types().len();
+        let columns = self.aggregates.iter().map(|aggregate| {
+            let width = aggregate.state_types().len();
             at += width;
             states[at - width..at].to_vec()
         });
-        Ok(Arrived {
+        Ok(EvaluatedBatch {
             keys: keys.to_vec(),
             columns: columns.collect(),
             weights: Some(states[0].as_primitive::<Int64Type>().clone()),
-            filters: vec![None; self.values.len()],
+            filters: vec![None; self.aggregates.len()],
         })
     }
 
-    fn take(&mut self, batch: &RecordBatch, next: &mut Next<'_>) -> Result<()> {
-        self.forget_old()?;
-        let Arrived { keys, weights, columns, filters } = self.evaluate(batch)?;
+    fn process(&mut self, batch: &RecordBatch, next: &mut Next<'_>) -> Result<()> {
+        self.sweep_expired()?;
+        let EvaluatedBatch { keys, weights, columns, filters } = self.evaluate(batch)?;
         let groups = self.intern(&keys, batch.num_rows())?;
         let mut first_rows = Vec::new();
         for (row, group) in groups.iter().enumerate() {
@@ -195,21 +201,21 @@ impl GroupAggregate {
             }
         }
         let touched = self.touched.take();
-        let was_there: Vec<bool> = touched.iter().map(|group| self.is_there(*group as usize)).collect();
+        let was_live: Vec<bool> = touched.iter().map(|group| self.is_live(*group as usize)).collect();
         let before = self.results(&touched)?;
-        self.count(&groups, &weights);
-        for (values, (columns, mask)) in self.values.iter_mut().zip(columns.iter().zip(&filters)) {
+        self.add_weights(&groups, &weights);
+        for (aggregate, (columns, mask)) in self.aggregates.iter_mut().zip(columns.iter().zip(&filters)) {
             if matches!(self.arriving, Arriving::Partials { .. }) {
-                values.merge(&groups, columns)?;
+                aggregate.merge(&groups, columns)?;
                 continue;
             }
             let filter = Rows::filter(mask.as_ref());
-            values.update(&Rows { groups: &groups, columns, filter, weights: weights.as_ref() })?;
+            aggregate.update(&Rows { groups: &groups, columns, filter, weights: weights.as_ref() })?;
         }
         self.started = true;
         touched.iter().for_each(|group| _ = self.dirty.mark(*group as usize));
-        if let Some(cold) = &mut self.cold {
-            touched.iter().for_each(|group| cold.changed(*group as usize));
+        if let Some(spilled) = &mut self.spilled {
+            touched.iter().for_each(|group| spilled.mark_changed(*group as usize));
         }
         if let Some(expiry) = &self.expiry {
             let now_ms = expiry.now_ms();
@@ -217,14 +223,14 @@ impl GroupAggregate {
         }
         let first_rows = UInt32Array::from(first_rows);
         let keys = keys.iter().map(|key| Ok(take(key, &first_rows, None)?)).collect::<Result<_>>()?;
-        self.emit(&touched, keys, Results { was_there, before }, next)?;
-        self.fit()
+        self.emit(&touched, keys, PreviousResults { was_live, before }, next)?;
+        self.reserve_or_spill()
     }
 
     /// Restores the state of the groups with `keys` and returns their ids.
     fn restore_groups(&mut self, keys: &[ArrayRef], states: &[ArrayRef], rows: usize) -> Result<Vec<usize>> {
         let weights = states[0].as_primitive::<Int64Type>().values();
-        let groups = match self.cold {
+        let groups = match self.spilled {
             Some(_) => self.intern(keys, rows)?,
             None => self.keys.intern(keys, rows)?.to_vec(),
         };
@@ -233,7 +239,7 @@ impl GroupAggregate {
         if groups.iter().copied().eq(known..known + rows) {
             self.live += weights.iter().filter(|weight| **weight > 0).count();
             self.weights.extend_from_slice(weights);
-            self.with_states(&states[1..], |values, states| values.extend(known, states))?;
+            self.with_states(&states[1..], |aggregate, states| aggregate.extend(known, states))?;
             self.resize();
             return Ok(groups);
         }
@@ -242,7 +248,7 @@ impl GroupAggregate {
             let before = std::mem::replace(&mut self.weights[*group], *weight);
             self.live = self.live + usize::from(*weight > 0) - usize::from(before > 0);
         }
-        self.with_states(&states[1..], |values, states| values.set(&groups, states))?;
+        self.with_states(&states[1..], |aggregate, states| aggregate.set(&groups, states))?;
         Ok(groups)
     }
 
@@ -250,19 +256,19 @@ impl GroupAggregate {
     pub(super) fn set(&mut self, groups: &[usize], states: &[ArrayRef]) -> Result<()> {
         let weights = states[0].as_primitive::<Int64Type>();
         groups.iter().zip(weights.values()).for_each(|(group, weight)| self.weights[*group] = *weight);
-        self.with_states(&states[1..], |values, states| values.set(groups, states))
+        self.with_states(&states[1..], |aggregate, states| aggregate.set(groups, states))
     }
 
-    /// Calls `give` with each aggregate and its slice of the state columns.
+    /// Calls `apply` with each aggregate and its slice of the state columns.
     fn with_states(
         &mut self,
         states: &[ArrayRef],
-        mut give: impl FnMut(&mut dyn Values, &[ArrayRef]) -> Result<()>,
+        mut apply: impl FnMut(&mut dyn Accumulators, &[ArrayRef]) -> Result<()>,
     ) -> Result<()> {
         let mut at = 0;
-        for values in &mut self.values {
-            let width = values.state_types().len();
-            give(values.as_mut(), &states[at..at + width])?;
+        for aggregate in &mut self.aggregates {
+            let width = aggregate.state_types().len();
+            apply(aggregate.as_mut(), &states[at..at + width])?;
             at += width;
         }
         Ok(())
@@ -270,19 +276,19 @@ impl GroupAggregate {
 
     /// Keeps only `groups`, renumbered by their position in the slice.
     pub(super) fn keep_groups(&mut self, groups: &[u32]) -> Result<()> {
-        self.weights = super::values::gather(&self.weights, groups);
+        self.weights = super::accumulators::gather(&self.weights, groups);
         if self.expiry.is_some() {
-            self.changed_ms = super::values::gather(&self.changed_ms, groups);
+            self.changed_ms = super::accumulators::gather(&self.changed_ms, groups);
         }
-        for values in &mut self.values {
-            values.keep(groups)?;
+        for aggregate in &mut self.aggregates {
+            aggregate.keep(groups)?;
         }
         self.touched.reset();
         self.dirty.reset();
         Ok(())
     }
 
-    fn count(&mut self, groups: &[usize], weights: &Weights) {
+    fn add_weights(&mut self, groups: &[usize], weights: &Weights) {
         for (row, group) in groups.iter().enumerate() {
             let before = self.weights[*group];
             self.weights[*group] += changelog::weight(weights, row);
@@ -299,39 +305,39 @@ impl GroupAggregate {
         &mut self,
         groups: &[u32],
         keys: Vec<ArrayRef>,
-        Results { was_there, before }: Results,
+        PreviousResults { was_live, before }: PreviousResults,
         next: &mut Next<'_>,
     ) -> Result<()> {
         let after = self.results(groups)?;
         let differs = differs(&before, &after, groups.len());
-        let mut places = Vec::with_capacity(2 * groups.len());
+        let mut indices = Vec::with_capacity(2 * groups.len());
         let mut weights = Vec::with_capacity(2 * groups.len());
         for (at, group) in groups.iter().enumerate() {
-            let is_there = self.is_there(*group as usize);
-            if was_there[at] && (!is_there || differs[at]) {
-                places.push((0, at));
+            let is_live = self.is_live(*group as usize);
+            if was_live[at] && (!is_live || differs[at]) {
+                indices.push((0, at));
                 weights.push(-1);
             }
-            if is_there && (!was_there[at] || differs[at]) {
-                places.push((1, at));
+            if is_live && (!was_live[at] || differs[at]) {
+                indices.push((1, at));
                 weights.push(1);
             }
         }
-        if places.is_empty() {
+        if indices.is_empty() {
             return Ok(());
         }
-        let of_keys = UInt32Array::from_iter_values(places.iter().map(|(_, at)| *at as u32));
-        let keys = keys.iter().map(|key| Ok(take(key, &of_keys, None)?));
+        let key_rows = UInt32Array::from_iter_values(indices.iter().map(|(_, at)| *at as u32));
+        let keys = keys.iter().map(|key| Ok(take(key, &key_rows, None)?));
         let results = before
             .iter()
             .zip(&after)
-            .map(|(before, after)| Ok(interleave(&[before.as_ref(), after.as_ref()], &places)?));
+            .map(|(before, after)| Ok(interleave(&[before.as_ref(), after.as_ref()], &indices)?));
         let columns = keys.chain(results).collect::<Result<Vec<_>>>()?;
         next.rows(changelog::batch(&self.schema, columns, weights)?)
     }
 
     /// Emits the result for empty input, such as a count of 0, if there are no keys and no rows have arrived.
-    fn start(&mut self, next: &mut Next<'_>) -> Result<()> {
+    fn emit_empty_result(&mut self, next: &mut Next<'_>) -> Result<()> {
         if !self.is_keyless() || self.started {
             return Ok(());
         }
@@ -340,23 +346,23 @@ impl GroupAggregate {
         let before = self.results(&[0])?;
         self.started = true;
         self.dirty.mark(0);
-        self.emit(&[0], Vec::new(), Results { was_there: vec![false], before }, next)
+        self.emit(&[0], Vec::new(), PreviousResults { was_live: vec![false], before }, next)
     }
 
     pub(super) fn bytes(&self) -> usize {
-        let values: usize = self.values.iter().map(|values| values.bytes()).sum();
-        let cold = self.cold.as_ref().map_or(0, ColdGroups::bytes);
+        let aggregates: usize = self.aggregates.iter().map(|aggregate| aggregate.bytes()).sum();
+        let spilled = self.spilled.as_ref().map_or(0, SpilledGroups::bytes);
         let numbers = self.weights.capacity() + self.changed_ms.capacity();
-        self.keys.bytes() + numbers * size_of::<i64>() + values + self.log.bytes() + cold
+        self.keys.bytes() + numbers * size_of::<i64>() + aggregates + self.log.bytes() + spilled
     }
 
-    pub(super) fn push_changes(&mut self, groups: &[u32]) -> Result<()> {
+    pub(super) fn append_to_log(&mut self, groups: &[u32]) -> Result<()> {
         for part in groups.chunks(64 << 10) {
             let mut columns = self.keys.take(part)?;
             let weights = part.iter().map(|group| self.weights[*group as usize]);
             columns.push(Arc::new(Int64Array::from_iter_values(weights)));
-            for values in &mut self.values {
-                columns.extend(values.states(part)?);
+            for aggregate in &mut self.aggregates {
+                columns.extend(aggregate.states(part)?);
             }
             let options = RecordBatchOptions::new().with_row_count(Some(part.len()));
             let schema = Arc::clone(&self.state_schema);
@@ -367,22 +373,23 @@ impl GroupAggregate {
 
     pub(super) fn live_groups(&self) -> Vec<u32> {
         let all = 0..self.weights.len();
-        all.filter(|group| self.is_there(*group)).map(|group| group as u32).collect()
+        all.filter(|group| self.is_live(*group)).map(|group| group as u32).collect()
     }
 
     /// Removes empty groups and dead entries if there are many. A snapshot must have recorded their deletion
     /// first.
     fn compact(&mut self) -> Result<()> {
         let groups_before = self.keys.count();
-        let is_sparse =
-            |values: &mut Box<dyn Values>| values.entries().is_some_and(|entries| entries.is_sparse());
-        if groups_before <= 2 * self.live + DEAD_MAX && !self.values.iter_mut().any(is_sparse) {
+        let is_sparse = |aggregate: &mut Box<dyn Accumulators>| {
+            aggregate.entries().is_some_and(|entries| entries.is_sparse())
+        };
+        if groups_before <= 2 * self.live + COMPACTION_SLACK && !self.aggregates.iter_mut().any(is_sparse) {
             return Ok(());
         }
         let live = self.live_groups();
         let groups = self.keys.keep(&live)?;
-        for values in &mut self.values {
-            if let Some(entries) = values.entries() {
+        for aggregate in &mut self.aggregates {
+            if let Some(entries) = aggregate.entries() {
                 entries.keep(&groups, groups_before)?;
             }
         }
@@ -392,12 +399,12 @@ impl GroupAggregate {
 
 impl Operator for GroupAggregate {
     fn rows(&mut self, batch: RecordBatch, next: &mut Next<'_>) -> Result<()> {
-        self.take(&batch, next)
+        self.process(&batch, next)
     }
 
     fn watermark(&mut self, watermark: Watermark, next: &mut Next<'_>) -> Result<()> {
         if watermark == Watermark::END {
-            self.start(next)?;
+            self.emit_empty_result(next)?;
         }
         next.watermark(watermark)
     }
@@ -406,21 +413,21 @@ impl Operator for GroupAggregate {
         let mut snapshot = Snapshot::default();
         let mut changed = self.dirty.take();
         let mut is_long = self.log.is_long(self.live);
-        if self.cold.is_some() {
-            for entries in entries_of(&mut self.values) {
+        if self.spilled.is_some() {
+            for entries in entries_of(&mut self.aggregates) {
                 is_long |= entries.is_long();
             }
         }
-        if self.cold.as_ref().is_some_and(|cold| cold.all_wanted || is_long) {
-            self.save()?;
-            if let Some(cold) = &mut self.cold {
-                cold.all_wanted = false;
+        if self.spilled.as_ref().is_some_and(|spilled| spilled.needs_full_snapshot || is_long) {
+            self.flush()?;
+            if let Some(spilled) = &mut self.spilled {
+                spilled.needs_full_snapshot = false;
                 let oldest_ms = self.expiry.as_ref().map(Expiry::oldest_ms);
-                let all = cold.table.all(GROUPS, self.key_groups, oldest_ms)?;
+                let all = spilled.table.all(GROUPS, self.key_groups, oldest_ms)?;
                 self.log.replace(all, self.live, &mut snapshot);
             }
-            for entries in entries_of(&mut self.values) {
-                entries.snapshot_all(&mut snapshot, self.key_groups)?;
+            for entries in entries_of(&mut self.aggregates) {
+                entries.snapshot_full(&mut snapshot, self.key_groups)?;
             }
             return Ok(snapshot);
         }
@@ -430,15 +437,15 @@ impl Operator for GroupAggregate {
         }
         // Storing keys in hash table order lets a restore insert them with few cache misses.
         let changed = self.keys.in_order(changed)?;
-        self.push_changes(&changed)?;
+        self.append_to_log(&changed)?;
         let keys = self.kernel.key_schema().fields().len();
         self.log.snapshot(&mut snapshot, self.key_groups, |batch| Ok(batch.columns()[..keys].to_vec()))?;
-        for values in &mut self.values {
-            if let Some(entries) = values.entries() {
+        for aggregate in &mut self.aggregates {
+            if let Some(entries) = aggregate.entries() {
                 entries.snapshot(&mut snapshot, &self.keys, self.key_groups)?;
             }
         }
-        if self.cold.is_none() {
+        if self.spilled.is_none() {
             self.compact()?;
         }
         Ok(snapshot)
@@ -447,7 +454,7 @@ impl Operator for GroupAggregate {
     fn takes_state_in_parts(&self) -> bool {
         // Without spilling, accumulators are rebuilt from their entries once, so all chunks must arrive
         // together.
-        self.cold.is_some() || !self.counts_values
+        self.spilled.is_some() || !self.has_entries
     }
 
     fn restore(&mut self, restored: Restored) -> Result<()> {
@@ -458,32 +465,32 @@ impl Operator for GroupAggregate {
             let (keys, states) = rows.columns().split_at(self.kernel.key_schema().fields().len());
             let groups = self.restore_groups(keys, states, rows.num_rows())?;
             self.started = true;
-            match &mut self.cold {
-                Some(cold) => {
-                    groups.iter().for_each(|group| cold.changed(*group));
-                    cold.all_wanted |= restored.unstored;
+            match &mut self.spilled {
+                Some(spilled) => {
+                    groups.iter().for_each(|group| spilled.mark_changed(*group));
+                    spilled.needs_full_snapshot |= restored.unstored;
                     self.log.restore(chunk);
                 }
                 None if restored.unstored => self.log.restore_unstored(chunk),
                 None => self.log.restore(chunk),
             }
-            self.fit()?;
+            self.reserve_or_spill()?;
         }
         for chunk in entries {
-            if self.cold.is_some() {
+            if self.spilled.is_some() {
                 self.restore_entries(chunk, restored.unstored)?;
                 continue;
             }
-            let values = self.values.get_mut((chunk.table - 1) as usize);
-            if let Some(entries) = values.and_then(|values| values.entries()) {
+            let aggregate = self.aggregates.get_mut((chunk.table - 1) as usize);
+            if let Some(entries) = aggregate.and_then(|aggregate| aggregate.entries()) {
                 entries.restore(chunk, restored.unstored, &mut self.keys)?;
             }
         }
         self.resize();
-        if self.cold.is_none() {
-            self.values.iter_mut().try_for_each(|values| values.rebuild())?;
+        if self.spilled.is_none() {
+            self.aggregates.iter_mut().try_for_each(|aggregate| aggregate.rebuild())?;
         }
-        self.fit()
+        self.reserve_or_spill()
     }
 }
 

@@ -12,12 +12,12 @@ use arrow::{
 use datafusion::{common::internal_err, error::Result};
 
 use super::{
+    accumulators::{Accumulators, Rows},
     entries::{Changes, Entries},
-    values::{Rows, Values},
 };
 
 /// The distinct values of each group, in sorted order.
-pub struct Ordered {
+pub struct RetractableMinMax {
     entries: Entries,
     data_type: DataType,
     is_max: bool,
@@ -27,14 +27,14 @@ pub struct Ordered {
     value_bytes: usize,
 }
 
-impl Ordered {
+impl RetractableMinMax {
     /// Creates empty state for `MAX` if `is_max`, otherwise for `MIN`.
     pub fn new(entries: Entries, data_type: DataType, is_max: bool) -> Result<Self> {
         let converter = RowConverter::new(vec![SortField::new(data_type.clone())])?;
         Ok(Self { entries, data_type, is_max, converter, values: BTreeSet::new(), value_bytes: 0 })
     }
 
-    fn take(&mut self, changes: &Changes) -> Result<()> {
+    fn apply(&mut self, changes: &Changes) -> Result<()> {
         let rows = self.converter.convert_columns(&changes.columns[..1])?;
         for (row, group) in changes.groups.iter().enumerate() {
             let value: Box<[u8]> = rows.row(row).as_ref().into();
@@ -61,12 +61,12 @@ impl Ordered {
     }
 }
 
-impl Values for Ordered {
+impl Accumulators for RetractableMinMax {
     fn resize(&mut self, _: usize) {}
 
     fn update(&mut self, rows: &Rows<'_>) -> Result<()> {
         let changes = self.entries.update(rows)?;
-        self.take(&changes)
+        self.apply(&changes)
     }
 
     fn results(&mut self, groups: &[u32]) -> Result<ArrayRef> {
@@ -95,16 +95,16 @@ impl Values for Ordered {
     }
 
     fn merge(&mut self, _: &[usize], _: &[ArrayRef]) -> Result<()> {
-        internal_err!("values that are counted one by one are not merged")
+        internal_err!("an aggregate that counts individual values cannot merge partial states")
     }
 
     fn set(&mut self, _: &[usize], _: &[ArrayRef]) -> Result<()> {
         Ok(())
     }
 
-    fn forget(&mut self, groups: &[u32]) -> Result<()> {
-        let changes = self.entries.forget(groups)?;
-        changes.iter().try_for_each(|part| self.take(part))?;
+    fn clear_groups(&mut self, groups: &[u32]) -> Result<()> {
+        let changes = self.entries.clear_groups(groups)?;
+        changes.iter().try_for_each(|part| self.apply(part))?;
         Ok(())
     }
 
@@ -131,10 +131,10 @@ impl Values for Ordered {
     }
 
     fn entries_changed(&mut self, changes: &Changes) -> Result<()> {
-        self.take(changes)
+        self.apply(changes)
     }
 
     fn rebuild(&mut self) -> Result<()> {
-        self.entries.all()?.iter().try_for_each(|part| self.take(part))
+        self.entries.all()?.iter().try_for_each(|part| self.apply(part))
     }
 }

@@ -11,7 +11,7 @@ use arrow::{
 };
 use datafusion::error::Result;
 
-use super::values::{Rows, Values, gather};
+use super::accumulators::{Accumulators, Rows, gather};
 
 /// The arithmetic of a type that can be summed.
 pub trait Summand: ArrowPrimitiveType {
@@ -103,15 +103,15 @@ pub struct Sum<T: Summand> {
     /// The type of the result.
     data_type: DataType,
     /// Whether to reset a total when all its values have been retracted.
-    takes_back: bool,
+    retracts: bool,
     totals: Vec<Total<T>>,
     counts: Vec<i64>,
 }
 
 impl<T: Summand> Sum<T> {
-    /// Creates empty state. Set `takes_back` if the input retracts values that this accumulator has seen.
-    pub fn new(data_type: DataType, takes_back: bool) -> Self {
-        Self { data_type, takes_back, totals: Vec::new(), counts: Vec::new() }
+    /// Creates empty state. Set `retracts` if the input retracts values that this accumulator has seen.
+    pub fn new(data_type: DataType, retracts: bool) -> Self {
+        Self { data_type, retracts, totals: Vec::new(), counts: Vec::new() }
     }
 }
 
@@ -119,14 +119,14 @@ impl<T: Summand> Sum<T> {
     fn add(&mut self, group: usize, total: Total<T>, count: i64) {
         self.totals[group] = T::plus(self.totals[group], total);
         self.counts[group] += count;
-        if self.takes_back && self.counts[group] == 0 {
+        if self.retracts && self.counts[group] == 0 {
             // Discard the floating-point error left by the retracted values.
             self.totals[group] = Total::<T>::default();
         }
     }
 }
 
-impl<T: Summand> Values for Sum<T> {
+impl<T: Summand> Accumulators for Sum<T> {
     fn resize(&mut self, groups: usize) {
         self.totals.resize(groups, Total::<T>::default());
         self.counts.resize(groups, 0);
@@ -178,7 +178,7 @@ impl<T: Summand> Values for Sum<T> {
         Ok(())
     }
 
-    fn forget(&mut self, groups: &[u32]) -> Result<()> {
+    fn clear_groups(&mut self, groups: &[u32]) -> Result<()> {
         for group in groups {
             self.totals[*group as usize] = Total::<T>::default();
             self.counts[*group as usize] = 0;

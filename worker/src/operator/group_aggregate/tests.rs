@@ -34,8 +34,8 @@ use crate::{
         testing::disk,
         window_aggregate::Kernel,
         zset::{
-            Any, Both, Event, KEY_GROUPS, Row, Run, Table, ZSet, assert_shares_of_two, batch, memory,
-            memory_of, pool, random, schema,
+            Any, Event, KEY_GROUPS, Row, Run, SpillComparison, Table, ZSet, assert_memory_within_shares,
+            batch, memory, memory_of, pool, random, schema,
         },
     },
     state::Snapshot,
@@ -93,9 +93,9 @@ fn aggregate(keyed: bool, updating: bool) -> Any {
 }
 
 /// Creates a `COUNT` and `SUM` aggregation that spills.
-fn on_disk(folder: &Path, updating: bool, memory_bytes: usize) -> GroupAggregate {
+fn on_disk(dir: &Path, updating: bool, memory_bytes: usize) -> GroupAggregate {
     let mut aggregate = aggregate_of(Arriving::Rows { updating }, true, 2);
-    assert!(aggregate.keep_on_disk(&disk(folder, &pool(memory_bytes))).unwrap());
+    assert!(aggregate.keep_on_disk(&disk(dir, &pool(memory_bytes))).unwrap());
     aggregate
 }
 
@@ -104,9 +104,9 @@ fn all_functions(updating: bool, memory: MemoryReservation) -> GroupAggregate {
 }
 
 /// Creates a spilling aggregation with all of `FUNCTIONS`, so that entries are spilled too.
-fn all_on_disk(folder: &Path, updating: bool, pool: &Arc<dyn MemoryPool>) -> Any {
+fn all_on_disk(dir: &Path, updating: bool, pool: &Arc<dyn MemoryPool>) -> Any {
     let mut aggregate = all_functions(updating, memory_of(pool));
-    assert!(aggregate.keep_on_disk(&disk(folder, pool)).unwrap());
+    assert!(aggregate.keep_on_disk(&disk(dir, pool)).unwrap());
     Any::One(Box::new(aggregate))
 }
 
@@ -120,15 +120,15 @@ fn expected(rows: &ZSet, keyed: bool) -> ZSet {
         groups.entry(row[0].filter(|_| keyed)).or_default().push((row[1], *count));
     }
     let result = |(key, values): (Option<i64>, Vec<(Option<i64>, i64)>)| {
-        let there: Vec<(i64, i64)> =
+        let present: Vec<(i64, i64)> =
             values.iter().filter_map(|(value, count)| value.map(|value| (value, *count))).collect();
-        let sum = (!there.is_empty()).then(|| there.iter().map(|(value, count)| value * count).sum());
-        let different: std::collections::BTreeSet<i64> = there.iter().map(|(value, _)| *value).collect();
+        let sum = (!present.is_empty()).then(|| present.iter().map(|(value, count)| value * count).sum());
+        let different: std::collections::BTreeSet<i64> = present.iter().map(|(value, _)| *value).collect();
         let results = [
             Some(values.iter().map(|(_, count)| count).sum()),
             sum,
-            there.iter().map(|(value, _)| *value).min(),
-            there.iter().map(|(value, _)| *value).max(),
+            present.iter().map(|(value, _)| *value).min(),
+            present.iter().map(|(value, _)| *value).max(),
             Some(different.len() as i64),
         ];
         let row: Row = [key].into_iter().filter(|_| keyed).chain(results).collect();
@@ -142,26 +142,26 @@ fn event() -> impl Strategy<Value = Event> {
 }
 
 /// A key, a value, and whether to try to retract that row.
-type Wish = (Option<i64>, Option<i64>, bool);
+type Op = (Option<i64>, Option<i64>, bool);
 
-fn batches() -> impl Strategy<Value = Vec<(Vec<Wish>, Event)>> {
+fn batches() -> impl Strategy<Value = Vec<(Vec<Op>, Event)>> {
     let value = |upto| prop_oneof![1 => Just(None), 5 => (0..upto).prop_map(Some)];
-    let wish = (value(4i64), value(6i64), any::<bool>());
-    prop::collection::vec((prop::collection::vec(wish, 1..12), event()), 1..12)
+    let op = (value(4i64), value(6i64), any::<bool>());
+    prop::collection::vec((prop::collection::vec(op, 1..12), event()), 1..12)
 }
 
 proptest! {
     #[test]
-    fn results_are_those_of_the_rows_that_are_there(batches in batches(), updating in any::<bool>(), keyed in any::<bool>()) {
+    fn results_match_the_reference(batches in batches(), updating in any::<bool>(), keyed in any::<bool>()) {
         let input = schema(&["k", "v"], updating);
         let mut run = Run::new([keyed.then_some(0), None], || aggregate(keyed, updating));
         let mut table = Table::default();
-        for (wishes, event) in batches {
+        for (ops, event) in batches {
             let changes: Vec<(Row, i64)> =
-                wishes.into_iter().map(|(key, value, remove)| table.change(vec![key, value], remove && updating)).collect();
+                ops.into_iter().map(|(key, value, remove)| table.change(vec![key, value], remove && updating)).collect();
             run.rows(Side::Left, &batch(&input, &changes));
             prop_assert_eq!(&run.total, &expected(&table.rows, keyed));
-            run.happen(event);
+            run.inject(event);
         }
         run.end();
         prop_assert_eq!(&run.total, &expected(&table.rows, keyed));
@@ -171,18 +171,18 @@ proptest! {
 proptest! {
     #![proptest_config(ProptestConfig::with_cases(40))]
     #[test]
-    fn groups_on_the_disk_are_as_good_as_in_memory(batches in batches(), updating in any::<bool>()) {
-        let folder = tempfile::tempdir().unwrap();
+    fn spilling_groups_does_not_change_the_result(batches in batches(), updating in any::<bool>()) {
+        let dir = tempfile::tempdir().unwrap();
         let input = schema(&["k", "v"], updating);
-        let mut run = Run::new([Some(0), None], || Any::One(Box::new(on_disk(folder.path(), updating, 8 << 10))));
+        let mut run = Run::new([Some(0), None], || Any::One(Box::new(on_disk(dir.path(), updating, 8 << 10))));
         let mut table = Table::default();
-        for (wishes, event) in batches {
+        for (ops, event) in batches {
             let changes: Vec<(Row, i64)> =
-                wishes.into_iter().map(|(key, value, remove)| table.change(vec![key, value], remove && updating)).collect();
+                ops.into_iter().map(|(key, value, remove)| table.change(vec![key, value], remove && updating)).collect();
             run.rows(Side::Left, &batch(&input, &changes));
             let expected: ZSet = expected(&table.rows, true).into_iter().map(|(row, n)| (row[..3].to_vec(), n)).collect();
             prop_assert_eq!(&run.total, &expected);
-            run.happen(event);
+            run.inject(event);
         }
     }
 }
@@ -193,14 +193,14 @@ fn local(keyed: bool, functions: usize) -> LocalGroupAggregate {
     // The state columns are: weight, count, sum and its count, minimum, maximum.
     let states = [0, 2, 4, 5, 6][functions];
     fields.extend((0..states).map(|at| Field::new(format!("state{at}"), DataType::Int64, true)));
-    let gathering = MiniBatch { wait_ms: 500, rows: u64::MAX };
-    LocalGroupAggregate::new(kernel(keyed, functions), gathering, Arc::new(Schema::new(fields)), memory())
+    let mini_batch = MiniBatch { wait_ms: 500, rows: u64::MAX };
+    LocalGroupAggregate::new(kernel(keyed, functions), mini_batch, Arc::new(Schema::new(fields)), memory())
         .unwrap()
 }
 
 proptest! {
     #[test]
-    fn two_phases_are_as_good_as_one(batches in batches(), updating in any::<bool>(), keyed in any::<bool>()) {
+    fn two_phases_give_the_same_result_as_one(batches in batches(), updating in any::<bool>(), keyed in any::<bool>()) {
         // With retractions, `MIN` and `MAX` need every value and have no partial aggregate.
         let functions = if updating { 2 } else { 4 };
         let input = schema(&["k", "v"], updating);
@@ -208,8 +208,8 @@ proptest! {
         let arriving = Arriving::Partials { updating };
         let mut run = Run::new([keyed.then_some(0), None], || Any::One(Box::new(aggregate_of(arriving, keyed, functions))));
         let mut table = Table::default();
-        for (wishes, event) in batches {
-            for (key, value, remove) in wishes {
+        for (ops, event) in batches {
+            for (key, value, remove) in ops {
                 let change = table.change(vec![key, value], remove && updating);
                 // A retraction goes to the same subtask as its insertion.
                 let local = &mut locals[usize::from(value > Some(2))];
@@ -227,7 +227,7 @@ proptest! {
             let width = usize::from(keyed) + functions;
             let expected: ZSet = expected.map(|(row, n)| (row[..width].to_vec(), n)).collect();
             prop_assert_eq!(&run.total, &expected);
-            run.happen(event);
+            run.inject(event);
         }
     }
 }
@@ -235,22 +235,22 @@ proptest! {
 proptest! {
     #![proptest_config(ProptestConfig::with_cases(20))]
     #[test]
-    fn values_on_the_disk_are_as_good_as_in_memory(batches in batches(), updating in any::<bool>(), memory_bytes in 16usize..80) {
-        let (folder, input) = (tempfile::tempdir().unwrap(), schema(&["k", "v"], updating));
-        let mut run = Run::new([Some(0), None], || all_on_disk(folder.path(), updating, &pool(memory_bytes << 10)));
+    fn spilling_entries_does_not_change_the_result(batches in batches(), updating in any::<bool>(), memory_bytes in 16usize..80) {
+        let (dir, input) = (tempfile::tempdir().unwrap(), schema(&["k", "v"], updating));
+        let mut run = Run::new([Some(0), None], || all_on_disk(dir.path(), updating, &pool(memory_bytes << 10)));
         let mut table = Table::default();
-        for (wishes, event) in batches {
+        for (ops, event) in batches {
             let changes: Vec<(Row, i64)> =
-                wishes.into_iter().map(|(key, value, remove)| table.change(vec![key, value], remove && updating)).collect();
+                ops.into_iter().map(|(key, value, remove)| table.change(vec![key, value], remove && updating)).collect();
             run.rows(Side::Left, &batch(&input, &changes));
             prop_assert_eq!(&run.total, &expected(&table.rows, true));
-            run.happen(event);
+            run.inject(event);
         }
     }
 }
 
 #[test]
-fn rows_are_gathered_until_there_are_enough_or_it_is_time() {
+fn a_mini_batch_is_flushed_when_its_timer_fires() {
     let input = schema(&["k", "v"], false);
     let mut local = local(true, 2);
     let mut out = Vec::new();
@@ -272,14 +272,14 @@ fn rows_are_gathered_until_there_are_enough_or_it_is_time() {
 }
 
 #[test]
-fn many_more_values_than_fit_give_what_they_give_in_memory() {
+fn state_larger_than_memory_gives_the_same_result() {
     const MEMORY_BYTES: usize = 1 << 20;
     const KEYS: i64 = 20_000;
     let (mut random, input) = (random(), schema(&["k", "v"], true));
     let mut below = |end: i64| i64::from(random.next_u32()) % end;
-    let (folder, small, large) = (tempfile::tempdir().unwrap(), pool(MEMORY_BYTES), pool(usize::MAX));
+    let (dir, small, large) = (tempfile::tempdir().unwrap(), pool(MEMORY_BYTES), pool(usize::MAX));
     let in_memory = || Any::One(Box::new(all_functions(true, memory_of(&large))));
-    let mut both = Both::new([Some(0), None], in_memory, || all_on_disk(folder.path(), true, &small));
+    let mut both = SpillComparison::new([Some(0), None], in_memory, || all_on_disk(dir.path(), true, &small));
     let mut table = Table::default();
     for part in 0..14 {
         let mut changes = Vec::new();
@@ -295,14 +295,14 @@ fn many_more_values_than_fit_give_what_they_give_in_memory() {
         };
         both.rows(Side::Left, &rows, event, &format!("after batch {part}"));
     }
-    assert_shares_of_two(&small, MEMORY_BYTES, &large);
+    assert_memory_within_shares(&small, MEMORY_BYTES, &large);
 }
 
 #[test]
-fn a_snapshot_of_groups_on_the_disk_has_what_changed() {
-    let folder = tempfile::tempdir().unwrap();
+fn snapshots_of_spilled_groups_are_incremental() {
+    let dir = tempfile::tempdir().unwrap();
     let input = schema(&["k", "v"], false);
-    let mut aggregate = on_disk(folder.path(), false, 1 << 20);
+    let mut aggregate = on_disk(dir.path(), false, 1 << 20);
     let take = |aggregate: &mut GroupAggregate, keys: std::ops::Range<i64>| {
         let rows: Vec<(Row, i64)> = keys.map(|key| (vec![Some(key), Some(1)], 1)).collect();
         aggregate.rows(batch(&input, &rows), &mut Next::new(&mut [], &mut Vec::new())).unwrap();
@@ -313,20 +313,20 @@ fn a_snapshot_of_groups_on_the_disk_has_what_changed() {
     let second = aggregate.snapshot().unwrap();
     let rows = |snapshot: &Snapshot| snapshot.chunks.iter().map(|chunk| chunk.rows.num_rows()).sum::<usize>();
     assert_eq!((rows(&second), second.kept.is_empty(), second.on_disk.is_empty()), (10, false, true));
-    let of_disk =
+    let from_disk =
         first.on_disk.iter().flat_map(|rows| rows.chunks()).map(|chunk| chunk.unwrap().rows.num_rows());
-    assert_eq!(of_disk.sum::<usize>() + rows(&first), 10_000);
+    assert_eq!(from_disk.sum::<usize>() + rows(&first), 10_000);
 }
 
 #[test]
-fn without_keys_there_is_a_result_of_no_rows() {
+fn a_keyless_aggregation_emits_a_result_for_empty_input() {
     let mut run = Run::new([None, None], || aggregate(false, false));
     run.end();
     assert_eq!(run.total, ZSet::from([(vec![Some(0), None, None, None, Some(0)], 1)]));
 }
 
 #[test]
-fn groups_that_are_gone_leave_nothing_behind() {
+fn retracted_groups_leave_no_state() {
     let input = schema(&["k", "v"], true);
     let mut run = Run::new([Some(0), None], || aggregate(true, true));
     let rows =
@@ -348,9 +348,9 @@ thread_local! {
 }
 
 #[test]
-fn groups_that_do_not_change_are_forgotten() {
+fn idle_groups_expire() {
     const KEYS: i64 = 40;
-    let folder = tempfile::tempdir().unwrap();
+    let dir = tempfile::tempdir().unwrap();
     for (is_on_disk, changes_ms) in [(false, 10), (true, 10), (false, 99), (true, 99)] {
         NOW_MS.set(0);
         let input = schema(&["k", "v"], false);
@@ -358,7 +358,7 @@ fn groups_that_do_not_change_are_forgotten() {
             let mut aggregate = aggregate_of(Arriving::Rows { updating: false }, true, 2);
             aggregate.forget_after(Expiry::by_clock(Duration::from_millis(100), || NOW_MS.get()));
             if is_on_disk {
-                assert!(aggregate.keep_on_disk(&disk(folder.path(), &pool(8 << 10))).unwrap());
+                assert!(aggregate.keep_on_disk(&disk(dir.path(), &pool(8 << 10))).unwrap());
             }
             Any::One(Box::new(aggregate))
         };

@@ -5,10 +5,10 @@
 //! arriving row also changes the output for a stored row if it adds that row's first match or retracts its
 //! last. With the `lsm` backend, `spill` moves the least recently used keys to `disk_state`.
 
-mod cold_side;
+mod disk_state;
 mod side;
 mod operator;
-mod residence;
+mod spill;
 #[cfg(test)]
 mod tests;
 

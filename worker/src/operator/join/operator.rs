@@ -36,7 +36,7 @@ use crate::{
 const BATCH_ROWS: usize = 8192;
 
 /// The key table is rebuilt when it has this many more keys than twice the number of live rows.
-const DEAD_MAX: usize = 16 << 10;
+const COMPACTION_SLACK: usize = 16 << 10;
 
 /// The kind, condition and output schema of a regular join.
 pub struct JoinPlan {
@@ -52,7 +52,7 @@ pub struct JoinPlan {
 
 /// What a side emits for a row on its own, depending on whether the row has a match.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-enum Alone {
+enum SingleRows {
     /// The side's rows appear only in pairs, if at all.
     Ignored,
     /// Outer join: an unmatched row is emitted with NULLs for the other side.
@@ -75,7 +75,7 @@ pub struct Join {
     pair_schema: SchemaRef,
     pub(super) keys: KeyTable,
     pub(super) sides: [SideRows; 2],
-    alone: [Alone; 2],
+    single_rows: [SingleRows; 2],
     pub(super) touched: Marks,
     /// `None` if all state stays in memory.
     pub(super) hot: Option<HotKeys>,
@@ -114,8 +114,8 @@ impl Join {
         memory: MemoryReservation,
     ) -> Result<Self> {
         let JoinPlan { kind, keys: [left_keys, right_keys], nulls_equal, filter, schema } = plan;
-        use Alone::{Anti, Ignored, Marked, Padded, Semi};
-        let alone = match kind {
+        use SingleRows::{Anti, Ignored, Marked, Padded, Semi};
+        let single_rows = match kind {
             JoinKind::Inner => [Ignored, Ignored],
             JoinKind::Left => [Padded, Ignored],
             JoinKind::Right => [Ignored, Padded],
@@ -131,7 +131,7 @@ impl Join {
             .enumerate()
             .map(|(at, key)| Ok(Field::new(format!("key{at}"), key.data_type(&inputs[0])?, true)));
         let key_schema = Arc::new(Schema::new(key_fields.collect::<Result<Vec<_>>>()?));
-        let counts = |side: usize| filter.is_some() && alone[side] != Ignored;
+        let counts = |side: usize| filter.is_some() && single_rows[side] != Ignored;
         let sides = [
             SideRows::new(0, left_keys, &inputs[0], counts(0)),
             SideRows::new(1, right_keys, &inputs[1], counts(1)),
@@ -146,7 +146,7 @@ impl Join {
             pair_schema,
             keys: KeyTable::numbering(key_schema)?,
             sides,
-            alone,
+            single_rows,
             touched: Marks::default(),
             hot: None,
             key_groups,
@@ -160,13 +160,13 @@ impl Join {
     }
 
     /// Returns whether either side emits rows on their own, which is true of all but inner joins.
-    pub(super) fn has_alone(&self) -> bool {
-        self.alone != [Alone::Ignored; 2]
+    pub(super) fn emits_single_rows(&self) -> bool {
+        self.single_rows != [SingleRows::Ignored; 2]
     }
 
     /// Joins and stores a batch. Returns it without the rows whose NULL key cannot match. `next` is `None`
     /// during a restore, which emits nothing.
-    fn take(
+    fn process(
         &mut self,
         side: usize,
         batch: &RecordBatch,
@@ -178,31 +178,31 @@ impl Join {
         let keys = self.keys.intern(&incoming.keys, rows)?.to_vec();
         let count = self.keys.count();
         self.sides.iter_mut().for_each(|side| side.resize(count));
-        let counts_partners = self.filter.is_some() && self.has_alone();
+        let counts_matches = self.filter.is_some() && self.emits_single_rows();
         let gives_pairs = self.gives_pairs && next.is_some();
         let changes_others =
-            self.filter.is_none() && self.alone[1 - side] != Alone::Ignored && next.is_some();
-        if !self.load(side, &incoming, &keys, known, counts_partners || gives_pairs || changes_others)? {
+            self.filter.is_none() && self.single_rows[1 - side] != SingleRows::Ignored && next.is_some();
+        if !self.load(side, &incoming, &keys, known, counts_matches || gives_pairs || changes_others)? {
             // The batch needs too many spilled rows at once, so process it in halves.
             let half = batch.num_rows() / 2;
             for part in [batch.slice(0, half), batch.slice(half, batch.num_rows() - half)] {
-                self.take(side, &part, next.as_deref_mut())?;
-                self.fit()?;
+                self.process(side, &part, next.as_deref_mut())?;
+                self.reserve_or_spill()?;
             }
             return Ok(incoming.kept);
         }
-        if let (Some((rows, weights)), Some(next)) = (&incoming.without_key, next.as_deref_mut()) {
-            self.without_key(side, rows, weights, next)?;
+        if let (Some((rows, weights)), Some(next)) = (&incoming.null_key_rows, next.as_deref_mut()) {
+            self.emit_null_key_rows(side, rows, weights, next)?;
         }
         if rows == 0 {
             return Ok(incoming.kept);
         }
         let mut partners = Vec::new();
-        if counts_partners || gives_pairs {
-            let matches = self.pairs(side, &incoming, &keys, next.as_deref_mut())?;
-            if counts_partners {
+        if counts_matches || gives_pairs {
+            let matches = self.probe(side, &incoming, &keys, next.as_deref_mut())?;
+            if counts_matches {
                 if let Some(next) = next.as_deref_mut() {
-                    self.by_partners(side, &incoming, &matches, next)?;
+                    self.emit_by_match_counts(side, &incoming, &matches, next)?;
                 }
                 partners = matches.incoming;
             }
@@ -210,7 +210,7 @@ impl Join {
         if self.filter.is_none()
             && let Some(next) = next
         {
-            self.by_keys(side, &incoming, &keys, next)?;
+            self.emit_by_key_totals(side, &incoming, &keys, next)?;
         }
         self.sides[side].apply(&incoming, &keys, &partners)?;
         Ok(incoming.kept)
@@ -219,7 +219,7 @@ impl Join {
     /// Rebuilds the key table if many keys have no rows.
     fn compact(&mut self) -> Result<()> {
         let live: usize = self.sides.iter().map(SideRows::len).sum();
-        if self.keys.count() > 2 * live + DEAD_MAX {
+        if self.keys.count() > 2 * live + COMPACTION_SLACK {
             self.keys = KeyTable::numbering(Arc::clone(self.keys.schema()))?;
             for side in &mut self.sides {
                 side.renumber(&mut self.keys)?;
@@ -231,22 +231,22 @@ impl Join {
     }
 
     /// Handles rows with a NULL key, which never match and are not stored.
-    fn without_key(
+    fn emit_null_key_rows(
         &self,
         side: usize,
         rows: &RecordBatch,
         weights: &Weights,
         next: &mut Next<'_>,
     ) -> Result<()> {
-        if !matches!(self.alone[side], Alone::Padded | Alone::Anti | Alone::Marked) {
+        if !matches!(self.single_rows[side], SingleRows::Padded | SingleRows::Anti | SingleRows::Marked) {
             return Ok(());
         }
         let weights = (0..rows.num_rows()).map(|row| changelog::weight(weights, row)).collect();
-        self.emit_alone(side, rows.columns().to_vec(), weights, false, next)
+        self.emit_singles(side, rows.columns().to_vec(), weights, false, next)
     }
 
     /// Pairs the incoming rows with the other side's rows, emits the pairs, and counts matches.
-    fn pairs(
+    fn probe(
         &mut self,
         side: usize,
         incoming: &Incoming,
@@ -273,7 +273,7 @@ impl Join {
                 if pairs.len() < BATCH_ROWS {
                     break;
                 }
-                self.put_together(
+                self.emit_pairs(
                     side,
                     incoming,
                     std::mem::take(&mut pairs),
@@ -282,13 +282,13 @@ impl Join {
                 )?;
             }
         }
-        self.put_together(side, incoming, pairs, &mut matches, next)?;
+        self.emit_pairs(side, incoming, pairs, &mut matches, next)?;
         self.touched.take();
         Ok(matches)
     }
 
     /// Materializes candidate pairs, applies the filter, and emits the pairs that pass.
-    fn put_together(
+    fn emit_pairs(
         &mut self,
         side: usize,
         incoming: &Incoming,
@@ -322,9 +322,9 @@ impl Join {
         };
         let mut weights = pairs.weights;
         if let Some(mask) = holds {
-            let held: Vec<usize> = (0..weights.len()).filter(|at| mask.value(*at)).collect();
-            self.count_partners(side, incoming, &rows, &pairs.kept, &held, matches);
-            weights = held.iter().map(|at| weights[*at]).collect();
+            let passed: Vec<usize> = (0..weights.len()).filter(|at| mask.value(*at)).collect();
+            self.count_matches(side, incoming, &rows, &pairs.kept, &passed, matches);
+            weights = passed.iter().map(|at| weights[*at]).collect();
         }
         match next {
             Some(next) if self.gives_pairs => {
@@ -334,18 +334,18 @@ impl Join {
         }
     }
 
-    /// Updates the match counts for the pairs at `held`, which passed the filter.
-    fn count_partners(
+    /// Updates the match counts for the pairs at `passed`, which passed the filter.
+    fn count_matches(
         &mut self,
         side: usize,
         incoming: &Incoming,
         rows: &UInt32Array,
         kept: &[u32],
-        held: &[usize],
+        passed: &[usize],
         matches: &mut Matches,
     ) {
         let other = &mut self.sides[1 - side];
-        for at in held {
+        for at in passed {
             let (row, kept) = (rows.value(*at), kept[*at]);
             matches.incoming[row as usize] += other.weight(kept);
             let Some(partners) = other.partners.get_mut(kept as usize) else { continue };
@@ -353,21 +353,21 @@ impl Join {
                 matches.before.push((kept, *partners));
             }
             *partners += changelog::weight(&incoming.weights, row as usize);
-            other.partners_changed(kept);
+            other.mark_matches_changed(kept);
         }
     }
 
     /// Emits single rows for a join with a filter, which needs a match count per row.
-    fn by_partners(
+    fn emit_by_match_counts(
         &self,
         side: usize,
         incoming: &Incoming,
         matches: &Matches,
         next: &mut Next<'_>,
     ) -> Result<()> {
-        self.alone_incoming(side, incoming, |row| matches.incoming[row] > 0, next)?;
+        self.emit_incoming_singles(side, incoming, |row| matches.incoming[row] > 0, next)?;
         let other = &self.sides[1 - side];
-        if self.alone[1 - side] == Alone::Ignored {
+        if self.single_rows[1 - side] == SingleRows::Ignored {
             return Ok(());
         }
         let changed = matches.before.iter().filter_map(|(row, before)| {
@@ -375,11 +375,11 @@ impl Join {
             Some((*row, sign * other.weight(*row)))
         });
         let (rows, weights): (Vec<u32>, Vec<i64>) = changed.unzip();
-        self.alone_kept(1 - side, &rows, weights, next)
+        self.emit_stored_singles(1 - side, &rows, weights, next)
     }
 
     /// Emits single rows for a join without a filter, where a row has a match if the other side has its key.
-    fn by_keys(
+    fn emit_by_key_totals(
         &mut self,
         side: usize,
         incoming: &Incoming,
@@ -387,14 +387,14 @@ impl Join {
         next: &mut Next<'_>,
     ) -> Result<()> {
         let other = &self.sides[1 - side];
-        self.alone_incoming(side, incoming, |row| other.total(keys[row]) > 0, next)?;
-        if self.alone[1 - side] == Alone::Ignored {
+        self.emit_incoming_singles(side, incoming, |row| other.total(keys[row]) > 0, next)?;
+        if self.single_rows[1 - side] == SingleRows::Ignored {
             return Ok(());
         }
         let mut change = Vec::new();
-        let mut of_key = std::collections::HashMap::new();
+        let mut by_key = std::collections::HashMap::new();
         for (row, key) in keys.iter().enumerate() {
-            let at = *of_key.entry(*key).or_insert_with(|| {
+            let at = *by_key.entry(*key).or_insert_with(|| {
                 change.push((*key, 0));
                 change.len() - 1
             });
@@ -409,45 +409,45 @@ impl Join {
                 weights.push(sign * other.weight(row));
             }
             if rows.len() >= BATCH_ROWS {
-                self.alone_kept(1 - side, &rows, std::mem::take(&mut weights), next)?;
+                self.emit_stored_singles(1 - side, &rows, std::mem::take(&mut weights), next)?;
                 rows.clear();
             }
         }
-        self.alone_kept(1 - side, &rows, weights, next)
+        self.emit_stored_singles(1 - side, &rows, weights, next)
     }
 
     /// Returns 1 to emit a row or -1 to retract it when its match count goes from `before` to `after`. For
     /// example, a first match retracts the NULL-padded row of an outer join.
     fn sign(&self, side: usize, before: i64, after: i64) -> Option<i64> {
-        let gets = match (before > 0, after > 0) {
+        let gained = match (before > 0, after > 0) {
             (false, true) => 1,
             (true, false) => -1,
             _ => return None,
         };
-        match self.alone[side] {
-            Alone::Ignored => None,
-            Alone::Semi | Alone::Marked => Some(gets),
-            Alone::Padded | Alone::Anti => Some(-gets),
+        match self.single_rows[side] {
+            SingleRows::Ignored => None,
+            SingleRows::Semi | SingleRows::Marked => Some(gained),
+            SingleRows::Padded | SingleRows::Anti => Some(-gained),
         }
     }
 
     /// Emits the incoming rows that appear in the output on their own.
-    fn alone_incoming(
+    fn emit_incoming_singles(
         &self,
         side: usize,
         incoming: &Incoming,
-        has_partner: impl Fn(usize) -> bool,
+        has_match: impl Fn(usize) -> bool,
         next: &mut Next<'_>,
     ) -> Result<()> {
-        let wanted: &[bool] = match self.alone[side] {
-            Alone::Ignored => &[],
-            Alone::Semi => &[true],
-            Alone::Padded | Alone::Anti => &[false],
-            Alone::Marked => &[true, false],
+        let wanted: &[bool] = match self.single_rows[side] {
+            SingleRows::Ignored => &[],
+            SingleRows::Semi => &[true],
+            SingleRows::Padded | SingleRows::Anti => &[false],
+            SingleRows::Marked => &[true, false],
         };
         for wanted in wanted {
             let rows: Vec<u32> = (0..incoming.rows.num_rows())
-                .filter(|row| has_partner(*row) == *wanted)
+                .filter(|row| has_match(*row) == *wanted)
                 .map(|row| row as u32)
                 .collect();
             if rows.is_empty() {
@@ -457,35 +457,41 @@ impl Join {
             let weights = weights.collect();
             let rows = UInt32Array::from(rows);
             let columns = incoming.rows.columns().iter().map(|column| Ok(take(column, &rows, None)?));
-            self.emit_alone(side, columns.collect::<Result<_>>()?, weights, *wanted, next)?;
+            self.emit_singles(side, columns.collect::<Result<_>>()?, weights, *wanted, next)?;
         }
         Ok(())
     }
 
     /// Emits or retracts stored rows that gained their first match or lost their last.
-    fn alone_kept(&self, side: usize, rows: &[u32], weights: Vec<i64>, next: &mut Next<'_>) -> Result<()> {
+    fn emit_stored_singles(
+        &self,
+        side: usize,
+        rows: &[u32],
+        weights: Vec<i64>,
+        next: &mut Next<'_>,
+    ) -> Result<()> {
         if rows.is_empty() {
             return Ok(());
         }
         let columns = self.sides[side].take(rows)?;
-        if self.alone[side] == Alone::Marked {
-            let other_way = weights.iter().map(|weight| -weight).collect();
-            self.emit_alone(side, columns.clone(), other_way, false, next)?;
+        if self.single_rows[side] == SingleRows::Marked {
+            let negated = weights.iter().map(|weight| -weight).collect();
+            self.emit_singles(side, columns.clone(), negated, false, next)?;
         }
-        self.emit_alone(side, columns, weights, true, next)
+        self.emit_singles(side, columns, weights, true, next)
     }
 
-    fn emit_alone(
+    fn emit_singles(
         &self,
         side: usize,
         own: Vec<ArrayRef>,
         weights: Vec<i64>,
-        has_partner: bool,
+        has_match: bool,
         next: &mut Next<'_>,
     ) -> Result<()> {
         let mut columns = own;
-        match self.alone[side] {
-            Alone::Padded => {
+        match self.single_rows[side] {
+            SingleRows::Padded => {
                 let other = self.sides[1 - side].schema.fields().iter();
                 let nulls = other.map(|field| new_null_array(field.data_type(), weights.len()));
                 match side {
@@ -493,8 +499,8 @@ impl Join {
                     _ => columns = nulls.chain(columns).collect(),
                 }
             }
-            Alone::Marked => columns.push(Arc::new(BooleanArray::from(vec![has_partner; weights.len()]))),
-            Alone::Ignored | Alone::Semi | Alone::Anti => {}
+            SingleRows::Marked => columns.push(Arc::new(BooleanArray::from(vec![has_match; weights.len()]))),
+            SingleRows::Ignored | SingleRows::Semi | SingleRows::Anti => {}
         }
         next.rows(changelog::batch(&self.schema, columns, weights)?)
     }
@@ -508,10 +514,10 @@ impl Join {
 impl PairOperator for Join {
     fn rows(&mut self, side: Side, batch: RecordBatch, next: &mut Next<'_>) -> Result<()> {
         let side = side as usize;
-        self.sides.iter_mut().try_for_each(SideRows::forget_old)?;
-        let kept = self.take(side, &batch, Some(next))?;
-        self.sides[side].note(kept)?;
-        self.fit()
+        self.sides.iter_mut().try_for_each(SideRows::sweep_expired)?;
+        let kept = self.process(side, &batch, Some(next))?;
+        self.sides[side].log_changes(kept)?;
+        self.reserve_or_spill()
     }
 
     fn watermark(&mut self, watermark: Watermark, next: &mut Next<'_>) -> Result<()> {
@@ -543,10 +549,10 @@ impl PairOperator for Join {
                 false => Arc::clone(&kept.schema),
             };
             check_schema(&chunk.rows, &schema)?;
-            self.take(side, &chunk.rows, None)?;
+            self.process(side, &chunk.rows, None)?;
             self.sides[side].restored(chunk, restored.unstored);
-            self.fit()?;
+            self.reserve_or_spill()?;
         }
-        self.fit()
+        self.reserve_or_spill()
     }
 }

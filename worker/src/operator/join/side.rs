@@ -13,7 +13,7 @@ use arrow::{
 use datafusion::{error::Result, physical_expr::PhysicalExpr};
 use thalweg_plan::stream::changelog::{is_updating, with_weight, without_weight};
 
-use super::cold_side::ColdSide;
+use super::disk_state::SpilledSide;
 use crate::{
     operator::{
         changelog::{self, Weights},
@@ -30,7 +30,7 @@ use crate::{
 const NONE: u32 = u32::MAX;
 
 /// The row store is compacted when dead rows outnumber live rows by more than this.
-const DEAD_MAX: usize = 16 << 10;
+const COMPACTION_SLACK: usize = 16 << 10;
 
 /// The stored rows of one join input. A row is dead when its weight is zero.
 pub struct SideRows {
@@ -57,13 +57,13 @@ pub struct SideRows {
     /// The match count of each row. Empty unless the join has a filter and emits this side's rows on their
     /// own.
     pub partners: Vec<i64>,
-    counts_partners: bool,
+    counts_matches: bool,
     pub(super) live: usize,
     /// The last update time of each row; empty without a state TTL.
     pub(super) changed_ms: Vec<i64>,
     pub(super) expiry: Option<Expiry>,
     /// `None` if all rows stay in memory.
-    pub(super) cold: Option<ColdSide>,
+    pub(super) spilled: Option<SpilledSide>,
 }
 
 /// An input batch, prepared for joining.
@@ -77,16 +77,16 @@ pub struct Incoming {
     /// The hash of each whole row; empty on an insert-only side.
     pub hashes: Vec<u64>,
     /// Rows that cannot match because their key contains a NULL.
-    pub without_key: Option<(RecordBatch, Weights)>,
+    pub null_key_rows: Option<(RecordBatch, Weights)>,
 }
 
 impl SideRows {
-    /// Creates an empty side. With `counts_partners`, it keeps a match count for each row.
+    /// Creates an empty side. With `counts_matches`, it keeps a match count for each row.
     pub fn new(
         table: u16,
         keys: Vec<Arc<dyn PhysicalExpr>>,
         input: &SchemaRef,
-        counts_partners: bool,
+        counts_matches: bool,
     ) -> Self {
         let schema = without_weight(input);
         Self {
@@ -102,19 +102,19 @@ impl SideRows {
             hashes: Vec::new(),
             totals: Vec::new(),
             partners: Vec::new(),
-            counts_partners,
+            counts_matches,
             live: 0,
             changed_ms: Vec::new(),
             expiry: None,
-            cold: None,
+            spilled: None,
         }
     }
 
     /// Deletes expired rows if a sweep is due. Their results are not retracted.
-    pub fn forget_old(&mut self) -> Result<()> {
+    pub fn sweep_expired(&mut self) -> Result<()> {
         let Some(oldest_ms) = self.expiry.as_mut().and_then(Expiry::look) else { return Ok(()) };
-        if self.cold.is_some() {
-            self.forget_in_memory(oldest_ms);
+        if self.spilled.is_some() {
+            self.expire_in_memory(oldest_ms);
             return Ok(());
         }
         let mut live = self.live_rows();
@@ -154,14 +154,14 @@ impl SideRows {
         }
         let Some(valid) = valid.filter(|valid| valid.null_count() > 0) else {
             let hashes = self.hashes_of(&rows)?;
-            return Ok(Incoming { rows, weights, kept: batch.clone(), keys, hashes, without_key: None });
+            return Ok(Incoming { rows, weights, kept: batch.clone(), keys, hashes, null_key_rows: None });
         };
         let mask = BooleanArray::new(valid.into_inner(), None);
         let without = changelog::split(&filter_record_batch(batch, &arrow::compute::not(&mask)?)?)?;
         let kept = filter_record_batch(batch, &mask)?;
         let (rows, weights) = changelog::split(&kept)?;
         let (keys, hashes) = (self.keys_of(&rows)?, self.hashes_of(&rows)?);
-        Ok(Incoming { rows, weights, kept, keys, hashes, without_key: Some(without) })
+        Ok(Incoming { rows, weights, kept, keys, hashes, null_key_rows: Some(without) })
     }
 
     fn hashes_of(&self, rows: &RecordBatch) -> Result<Vec<u64>> {
@@ -173,7 +173,7 @@ impl SideRows {
         if keys > self.first.len() {
             self.first.resize(keys, NONE);
             self.totals.resize(keys, 0);
-            self.cold.iter_mut().for_each(|cold| cold.resize(keys));
+            self.spilled.iter_mut().for_each(|spilled| spilled.resize(keys));
         }
     }
 
@@ -216,9 +216,9 @@ impl SideRows {
             self.totals[*key] += changelog::weight(&incoming.weights, row);
         }
         if !self.updating {
-            let (weights, numbers) = match &mut self.cold {
+            let (weights, numbers) = match &mut self.spilled {
                 None => (Vec::new(), Vec::new()),
-                Some(cold) => (vec![1; rows], cold.numbers(rows)),
+                Some(spilled) => (vec![1; rows], spilled.allocate_ids(rows)),
             };
             let partners = partners.to_vec();
             let kept = Kept { numbers, weights, partners, ..Kept::default() };
@@ -228,11 +228,11 @@ impl SideRows {
         // Equal new rows of one batch are stored separately, even if their weights cancel. With spilling they
         // must be merged, because they share one LSM entry.
         let mut weights = Vec::with_capacity(rows);
-        let mut places = self.cold.as_ref().map(|_| HashMap::new());
+        let mut places = self.spilled.as_ref().map(|_| HashMap::new());
         for (row, key) in keys.iter().enumerate() {
             let (weight, hash) = (changelog::weight(&incoming.weights, row), incoming.hashes[row]);
-            let of_row = partners.get(row).copied();
-            if weight == 0 || self.change(*key, hash, weight, of_row) {
+            let match_count = partners.get(row).copied();
+            if weight == 0 || self.add_weight(*key, hash, weight, match_count) {
                 continue;
             }
             if let Some(places) = &mut places {
@@ -249,8 +249,8 @@ impl SideRows {
             weights.push(weight);
         }
         if places.is_some() {
-            let mut is_there = weights.iter().map(|weight| *weight != 0);
-            added.retain(|_| is_there.next().unwrap_or_default());
+            let mut is_live = weights.iter().map(|weight| *weight != 0);
+            added.retain(|_| is_live.next().unwrap_or_default());
             weights.retain(|weight| *weight != 0);
         }
         if added.is_empty() {
@@ -269,7 +269,7 @@ impl SideRows {
     /// Adds `weight` to a stored row, and returns `false` if there is no such row. Rows of one key are
     /// considered equal if their 64-bit hashes are. `partners` is the match count to set if a tombstone is
     /// revived.
-    fn change(&mut self, key: usize, hash: u64, weight: i64, partners: Option<i64>) -> bool {
+    fn add_weight(&mut self, key: usize, hash: u64, weight: i64, partners: Option<i64>) -> bool {
         let (mut before, mut at) = (NONE, self.first[key]);
         while at != NONE && self.hashes[at as usize] != hash {
             (before, at) = (at, self.next[at as usize]);
@@ -278,24 +278,24 @@ impl SideRows {
             return false;
         }
         let row = at as usize;
-        let was_there = self.weights[row] != 0;
+        let was_live = self.weights[row] != 0;
         self.weights[row] += weight;
         if let Some(expiry) = &self.expiry {
             self.changed_ms[row] = expiry.now_ms();
         }
-        let is_there = self.weights[row] != 0;
-        if !was_there {
+        let is_live = self.weights[row] != 0;
+        if !was_live {
             self.live += 1;
             if let (Some(partners), Some(kept)) = (partners, self.partners.get_mut(row)) {
                 *kept = partners;
             }
         }
-        if !is_there {
+        if !is_live {
             self.live -= 1;
         }
-        let stays = match &mut self.cold {
-            None => is_there,
-            Some(cold) => cold.changed(row, key, was_there, is_there),
+        let stays = match &mut self.spilled {
+            None => is_live,
+            Some(spilled) => spilled.mark_changed(row, key, was_live, is_live),
         };
         if !stays {
             match before {
@@ -310,16 +310,16 @@ impl SideRows {
     fn append(&mut self, rows: &RecordBatch, kept: Kept, keys: &[usize]) -> Result<()> {
         let first = self.rows.count();
         let kept = Kept { columns: rows.columns().to_vec(), ..kept };
-        self.hold(kept, keys)?;
+        self.push_rows(kept, keys)?;
         self.live += keys.len();
-        if let Some(cold) = &mut self.cold {
-            keys.iter().enumerate().for_each(|(at, key)| cold.added(first + at, *key));
+        if let Some(spilled) = &mut self.spilled {
+            keys.iter().enumerate().for_each(|(at, key)| spilled.mark_added(first + at, *key));
         }
         Ok(())
     }
 
     /// Appends new or loaded rows to the row store and links them to their keys.
-    pub(super) fn hold(&mut self, kept: Kept, keys: &[usize]) -> Result<()> {
+    pub(super) fn push_rows(&mut self, kept: Kept, keys: &[usize]) -> Result<()> {
         let first = self.rows.count();
         self.rows.push(kept.columns, keys.len())?;
         for (at, key) in keys.iter().enumerate() {
@@ -333,7 +333,7 @@ impl SideRows {
             self.changed_ms.extend_from_slice(&kept.changed_ms);
             self.changed_ms.resize(self.rows.count(), expiry.now_ms());
         }
-        if self.counts_partners {
+        if self.counts_matches {
             self.partners.extend_from_slice(&kept.partners);
         }
         Ok(())
@@ -341,9 +341,9 @@ impl SideRows {
 
     /// Appends changes to the state log. An insert-only side in memory skips this and snapshots its row store
     /// instead.
-    pub fn note(&mut self, changes: RecordBatch) -> Result<()> {
-        if let Some(cold) = &self.cold {
-            if !cold.rows.all_wanted {
+    pub fn log_changes(&mut self, changes: RecordBatch) -> Result<()> {
+        if let Some(spilled) = &self.spilled {
+            if !spilled.rows.all_wanted {
                 self.log.push(changes);
             }
             return Ok(());
@@ -357,7 +357,7 @@ impl SideRows {
 
     /// Adds the new row blocks of an insert-only side in memory to the state log, ahead of a snapshot.
     pub fn prepare_log(&mut self) {
-        if !self.updating && self.cold.is_none() {
+        if !self.updating && self.spilled.is_none() {
             self.rows.seal().iter().for_each(|block| self.log.push(block.clone()));
         }
     }
@@ -365,8 +365,8 @@ impl SideRows {
     /// Registers a restored chunk in the state log, after its rows have been applied.
     pub fn restored(&mut self, chunk: Arc<StateChunk>, unstored: bool) {
         self.log.restore(chunk);
-        match &mut self.cold {
-            Some(cold) => cold.rows.all_wanted |= unstored,
+        match &mut self.spilled {
+            Some(spilled) => spilled.rows.all_wanted |= unstored,
             None => _ = self.rows.seal(),
         }
     }
@@ -385,7 +385,7 @@ impl SideRows {
 
     /// Removes dead rows if there are many.
     pub fn compact(&mut self) -> Result<()> {
-        if self.rows.count() <= 2 * self.live + DEAD_MAX {
+        if self.rows.count() <= 2 * self.live + COMPACTION_SLACK {
             return Ok(());
         }
         let live = self.live_rows();
@@ -406,13 +406,13 @@ impl SideRows {
             self.hashes = live.iter().map(|row| self.hashes[*row as usize]).collect();
         }
         self.key_of = live.iter().map(|row| self.key_of[*row as usize]).collect();
-        self.cold.iter_mut().for_each(ColdSide::kept);
+        self.spilled.iter_mut().for_each(SpilledSide::reset_rows);
         self.link();
         Ok(())
     }
 
     /// Clears the lists after keys were renumbered. The caller must relink the rows.
-    pub(super) fn renamed(&mut self, keys: usize) {
+    pub(super) fn reset_lists(&mut self, keys: usize) {
         self.first = vec![NONE; keys];
     }
 
@@ -422,7 +422,7 @@ impl SideRows {
         for (row, key) in self.key_of.iter().enumerate() {
             // Dead rows are unlinked, except for tombstones.
             let is_gone = self.weights.get(row) == Some(&0)
-                && !self.cold.as_ref().is_some_and(|cold| cold.is_on_disk(row));
+                && !self.spilled.as_ref().is_some_and(|spilled| spilled.is_on_disk(row));
             let next =
                 if is_gone { NONE } else { std::mem::replace(&mut self.first[*key as usize], row as u32) };
             self.next.push(next);
@@ -471,8 +471,8 @@ impl SideRows {
             + self.totals.capacity()
             + self.changed_ms.capacity()
             + self.partners.capacity();
-        let cold = self.cold.as_ref().map_or(0, ColdSide::bytes);
-        self.rows.bytes() + numbers * size_of::<u32>() + wide * size_of::<i64>() + self.log.bytes() + cold
+        let spilled = self.spilled.as_ref().map_or(0, SpilledSide::bytes);
+        self.rows.bytes() + numbers * size_of::<u32>() + wide * size_of::<i64>() + self.log.bytes() + spilled
     }
 }
 

@@ -21,8 +21,8 @@ use crate::operator::{
     link::Side,
     testing::disk,
     zset::{
-        Any, Both, Event, KEY_GROUPS, Row, Run, Table, ZSet, assert_shares_of_two, batch, memory, memory_of,
-        pool, random, schema,
+        Any, Event, KEY_GROUPS, Row, Run, SpillComparison, Table, ZSet, assert_memory_within_shares, batch,
+        memory, memory_of, pool, random, schema,
     },
 };
 
@@ -57,9 +57,9 @@ impl Case {
     }
 
     /// Creates a join that spills when it exceeds its share of `pool`.
-    fn on_disk(&self, folder: &Path, pool: &Arc<dyn MemoryPool>) -> Join {
+    fn on_disk(&self, dir: &Path, pool: &Arc<dyn MemoryPool>) -> Join {
         let mut join = self.with_memory(memory_of(pool));
-        assert!(join.keep_on_disk(&disk(folder, pool)).unwrap());
+        assert!(join.keep_on_disk(&disk(dir, pool)).unwrap());
         join
     }
 
@@ -108,13 +108,13 @@ impl Case {
             match (self.kind, partners.is_empty()) {
                 (Left | Full, true) => add([&row[..], &[None, None]].concat(), *count),
                 (LeftSemi, false) | (LeftAnti, true) => add(row.clone(), *count),
-                (LeftMark, alone) => add([&row[..], &[Some(i64::from(!alone))]].concat(), *count),
+                (LeftMark, unmatched) => add([&row[..], &[Some(i64::from(!unmatched))]].concat(), *count),
                 _ => {}
             }
         }
         for (row, count) in right {
-            let alone = !left.iter().any(|(other, _)| self.holds(other, row));
-            match (self.kind, alone) {
+            let unmatched = !left.iter().any(|(other, _)| self.holds(other, row));
+            match (self.kind, unmatched) {
                 (Right | Full, true) => add([&[None, None], &row[..]].concat(), *count),
                 (RightSemi, false) | (RightAnti, true) => add(row.clone(), *count),
                 _ => {}
@@ -143,31 +143,31 @@ fn case() -> impl Strategy<Value = Case> {
 }
 
 /// Whether the batch is for the right side, and its rows: key, value, and whether to try to retract the row.
-type Wishes = (bool, Vec<(Option<i64>, Option<i64>, bool)>);
+type SideOps = (bool, Vec<(Option<i64>, Option<i64>, bool)>);
 
-fn batches() -> impl Strategy<Value = Vec<(Wishes, Event)>> {
+fn batches() -> impl Strategy<Value = Vec<(SideOps, Event)>> {
     let value = |upto| prop_oneof![1 => Just(None), 5 => (0..upto).prop_map(Some)];
-    let wish = (value(3i64), value(4i64), any::<bool>());
+    let op = (value(3i64), value(4i64), any::<bool>());
     let event =
         prop_oneof![4 => Just(Event::Nothing), 1 => Just(Event::Checkpoint), 1 => Just(Event::Restart)];
-    prop::collection::vec(((any::<bool>(), prop::collection::vec(wish, 1..8)), event), 1..12)
+    prop::collection::vec(((any::<bool>(), prop::collection::vec(op, 1..8)), event), 1..12)
 }
 
 impl Case {
     /// Feeds `batches` to an operator and checks the accumulated output after each one.
-    fn check(&self, batches: Vec<(Wishes, Event)>, make: impl Fn() -> Any) -> Result<(), TestCaseError> {
+    fn check(&self, batches: Vec<(SideOps, Event)>, make: impl Fn() -> Any) -> Result<(), TestCaseError> {
         let inputs = self.inputs();
         let mut run = Run::new([Some(0), Some(0)], make);
         let mut tables = [Table::default(), Table::default()];
-        for ((is_right, wishes), event) in batches {
+        for ((is_right, ops), event) in batches {
             let at = usize::from(is_right);
             let mut change =
                 |(key, value, remove)| tables[at].change(vec![key, value], remove && self.updating[at]);
-            let changes: Vec<(Row, i64)> = wishes.into_iter().map(&mut change).collect();
+            let changes: Vec<(Row, i64)> = ops.into_iter().map(&mut change).collect();
             let side = if is_right { Side::Right } else { Side::Left };
             run.rows(side, &batch(&inputs[at], &changes));
             prop_assert_eq!(&run.total, &self.expected(&tables[0].rows, &tables[1].rows));
-            run.happen(event);
+            run.inject(event);
         }
         Ok(())
     }
@@ -177,7 +177,7 @@ proptest! {
     #![proptest_config(ProptestConfig::with_cases(400))]
 
     #[test]
-    fn it_is_the_join_of_the_rows_that_are_there(case in case(), batches in batches()) {
+    fn output_matches_a_nested_loop_join(case in case(), batches in batches()) {
         case.check(batches, || case.join())?;
     }
 }
@@ -186,15 +186,15 @@ proptest! {
     #![proptest_config(ProptestConfig::with_cases(20))]
 
     #[test]
-    fn rows_on_the_disk_are_as_good_as_in_memory(case in case(), batches in batches(), memory_bytes in 16usize..80) {
-        let folder = tempfile::tempdir().unwrap();
-        case.check(batches, || Any::Pair(Box::new(case.on_disk(folder.path(), &pool(memory_bytes << 10)))))?;
+    fn spilling_does_not_change_the_result(case in case(), batches in batches(), memory_bytes in 16usize..80) {
+        let dir = tempfile::tempdir().unwrap();
+        case.check(batches, || Any::Pair(Box::new(case.on_disk(dir.path(), &pool(memory_bytes << 10)))))?;
     }
 }
 
 /// Covers the three code paths: pairs only, match counts per row, and match counts per key.
 #[test]
-fn many_more_rows_than_fit_give_what_they_give_in_memory() {
+fn state_larger_than_memory_gives_the_same_result() {
     const MEMORY_BYTES: usize = 512 << 10;
     const KEYS: i64 = 20_000;
     let mut random = random();
@@ -206,11 +206,11 @@ fn many_more_rows_than_fit_give_what_they_give_in_memory() {
     ];
     for (kind, filtered, updating) in cases {
         let case = Case { kind, filtered, nulls_equal: false, updating };
-        let (inputs, folder) = (case.inputs(), tempfile::tempdir().unwrap());
+        let (inputs, dir) = (case.inputs(), tempfile::tempdir().unwrap());
         let (small, large) = (pool(MEMORY_BYTES), pool(usize::MAX));
         let in_memory = || Any::Pair(Box::new(case.with_memory(memory_of(&large))));
-        let on_disk = || Any::Pair(Box::new(case.on_disk(folder.path(), &small)));
-        let mut both = Both::new([Some(0), Some(0)], in_memory, on_disk);
+        let on_disk = || Any::Pair(Box::new(case.on_disk(dir.path(), &small)));
+        let mut both = SpillComparison::new([Some(0), Some(0)], in_memory, on_disk);
         let mut tables = [Table::default(), Table::default()];
         for part in 0..12 {
             let at = usize::from(part % 3 == 0);
@@ -228,7 +228,7 @@ fn many_more_rows_than_fit_give_what_they_give_in_memory() {
             };
             both.rows(side, &rows, event, &format!("{case:?} after batch {part}"));
         }
-        assert_shares_of_two(&small, MEMORY_BYTES, &large);
+        assert_memory_within_shares(&small, MEMORY_BYTES, &large);
     }
 }
 
@@ -246,7 +246,7 @@ fn a_key_with_many_rows_gives_all_its_pairs() {
 }
 
 #[test]
-fn rows_and_keys_that_are_gone_leave_nothing_behind() {
+fn retracted_rows_and_keys_leave_no_state() {
     let case = Case { kind: JoinKind::Left, filtered: false, nulls_equal: false, updating: [true, true] };
     let [left, right] = case.inputs();
     let mut run = Run::new([Some(0), Some(0)], || case.join());
@@ -271,8 +271,8 @@ thread_local! {
 }
 
 #[test]
-fn rows_that_do_not_change_are_forgotten() {
-    let folder = tempfile::tempdir().unwrap();
+fn idle_rows_expire() {
+    let dir = tempfile::tempdir().unwrap();
     let cases = [(false, false), (true, false), (false, true), (true, true)];
     for (is_updating, is_on_disk) in cases {
         NOW_MS.set(0);
@@ -283,7 +283,7 @@ fn rows_that_do_not_change_are_forgotten() {
             let mut join = case.operator();
             join.forget_after([Some(Expiry::by_clock(Duration::from_millis(100), || NOW_MS.get())); 2]);
             if is_on_disk {
-                assert!(join.keep_on_disk(&disk(folder.path(), &pool(8 << 10))).unwrap());
+                assert!(join.keep_on_disk(&disk(dir.path(), &pool(8 << 10))).unwrap());
             }
             Any::Pair(Box::new(join))
         });

@@ -29,7 +29,7 @@ use super::{
     cache::{Found, KeyCache},
     line::{Answer, Line, Question},
     plan::LookupPlan,
-    waiting::{Stage, Waiting},
+    waiting::{PendingBatch, Stage},
 };
 use crate::{
     counters::TaskCounters,
@@ -73,7 +73,7 @@ pub struct AskedBy {
 pub struct LookupJoinByKey {
     plan: LookupPlan,
     found: FoundRows,
-    asked_by: AskedBy,
+    client: AskedBy,
     /// Encodes keys as bytes for hashing and caching.
     key_encoder: RowConverter,
     row_encoder: RowConverter,
@@ -83,10 +83,10 @@ pub struct LookupJoinByKey {
     batches: u32,
     bytes: usize,
     /// The number of requests that have no response yet.
-    asked: u32,
-    last_question: u64,
+    in_flight: u32,
+    last_request_id: u64,
     /// The cache size last reported to the metrics.
-    kept_rows: u64,
+    reported_cache_rows: u64,
     input: SchemaRef,
     own_key_group: KeyGroup,
     memory: MemoryReservation,
@@ -94,7 +94,7 @@ pub struct LookupJoinByKey {
 }
 
 enum Entry {
-    Rows(Box<Waiting>),
+    Rows(Box<PendingBatch>),
     Watermark(Watermark),
     Idle,
 }
@@ -105,7 +105,7 @@ impl LookupJoinByKey {
     pub fn new(
         plan: LookupPlan,
         found: FoundRows,
-        asked_by: AskedBy,
+        client: AskedBy,
         input: &SchemaRef,
         own_key_group: KeyGroup,
         memory: MemoryReservation,
@@ -115,20 +115,20 @@ impl LookupJoinByKey {
         let key_encoder = RowConverter::new(types.collect::<Result<_>>()?)?;
         let columns = found.schema.fields().iter().map(|field| SortField::new(field.data_type().clone()));
         let row_encoder = RowConverter::new(columns.collect())?;
-        let cache = asked_by.cache.map(KeyCache::new);
+        let cache = client.cache.map(KeyCache::new);
         Ok(Self {
             plan,
             found,
-            asked_by,
+            client,
             key_encoder,
             row_encoder,
             cache,
             queue: VecDeque::new(),
             batches: 0,
             bytes: 0,
-            asked: 0,
-            last_question: 0,
-            kept_rows: 0,
+            in_flight: 0,
+            last_request_id: 0,
+            reported_cache_rows: 0,
             input: Arc::clone(input),
             own_key_group,
             memory,
@@ -136,10 +136,10 @@ impl LookupJoinByKey {
         })
     }
 
-    fn wait(&mut self, rows: RecordBatch) -> Result<()> {
+    fn enqueue(&mut self, rows: RecordBatch) -> Result<()> {
         let keys = evaluated(&self.plan.keys, &rows)?;
-        let deadline = Instant::now() + self.asked_by.asking.timeout;
-        let waiting = Waiting::new(rows, &keys, &self.key_encoder, deadline)?;
+        let deadline = Instant::now() + self.client.asking.timeout;
+        let waiting = PendingBatch::new(rows, &keys, &self.key_encoder, deadline)?;
         self.batches += 1;
         self.bytes += waiting.bytes;
         self.queue.push_back(Entry::Rows(Box::new(waiting)));
@@ -147,72 +147,71 @@ impl LookupJoinByKey {
     }
 
     /// Resolves the keys of new batches from the cache and sends requests for the rest, up to the capacity.
-    fn ask(&mut self) -> Result<()> {
+    fn send_requests(&mut self) -> Result<()> {
         let now = Instant::now();
         for entry in &mut self.queue {
             let Entry::Rows(waiting) = entry else { continue };
             if waiting.stage != Stage::New {
                 continue;
             }
-            if self.asked == self.asked_by.asking.capacity {
+            if self.in_flight == self.client.asking.capacity {
                 break;
             }
             if let Some(cache) = &mut self.cache {
-                let unknown = waiting.wanted.iter_mut().filter(|wanted| wanted.found.is_none());
-                for wanted in unknown {
-                    wanted.found = cache.get(&wanted.key, now);
-                    self.counters.lookup_cache.note(wanted.found.is_some());
+                let unknown = waiting.lookups.iter_mut().filter(|lookup| lookup.found.is_none());
+                for lookup in unknown {
+                    lookup.found = cache.get(&lookup.key, now);
+                    self.counters.lookup_cache.note(lookup.found.is_some());
                 }
             }
             let unknown = waiting.unknown();
             if unknown.is_empty() {
-                waiting.stage = Stage::Answered;
+                waiting.stage = Stage::Complete;
                 continue;
             }
-            self.last_question += 1;
-            waiting.stage = Stage::Asked(self.last_question);
+            self.last_request_id += 1;
+            waiting.stage = Stage::Requested(self.last_request_id);
             let column = |(key, data_type): &(usize, DataType)| -> Result<ArrayRef> {
                 // A value that does not fit the column's type becomes NULL and matches no row.
                 Ok(cast(&take(&waiting.keys[*key], &unknown, None)?, data_type)?)
             };
-            let repeats = self.asked_by.asking.retry.filter(|_| waiting.repeated > 0);
-            let question = Question {
-                number: self.last_question,
-                keys: self.asked_by.key.iter().map(column).collect::<Result<_>>()?,
+            let repeats = self.client.asking.retry.filter(|_| waiting.retries > 0);
+            let request = Question {
+                number: self.last_request_id,
+                keys: self.client.key.iter().map(column).collect::<Result<_>>()?,
                 delay: repeats.map_or(Duration::ZERO, |retry| retry.delay),
                 deadline: waiting.deadline,
             };
-            self.asked_by.line.questions.try_send(question).map_err(|_| broken())?;
-            self.asked += 1;
+            self.client.line.questions.try_send(request).map_err(|_| lookup_task_stopped())?;
+            self.in_flight += 1;
         }
         Ok(())
     }
 
-    fn answered(&mut self, answer: Answer) -> Result<()> {
-        self.asked -= 1;
-        let is_it =
-            |entry: &Entry| matches!(entry, Entry::Rows(rows) if rows.stage == Stage::Asked(answer.number));
-        let at = self.queue.iter().position(is_it);
-        let mut rows_by_key = self.by_key(answer.rows?)?;
+    fn on_response(&mut self, response: Answer) -> Result<()> {
+        self.in_flight -= 1;
+        let is_requester = |entry: &Entry| matches!(entry, Entry::Rows(rows) if rows.stage == Stage::Requested(response.number));
+        let at = self.queue.iter().position(is_requester);
+        let mut rows_by_key = self.group_by_key(response.rows?)?;
         let Some((at, Entry::Rows(waiting))) = at.and_then(|at| Some((at, self.queue.get_mut(at)?))) else {
-            return Err(DataFusionError::Internal("an answer came to no question".to_owned()));
+            return Err(DataFusionError::Internal("a lookup response matches no pending request".to_owned()));
         };
-        waiting.stage = Stage::Answered;
-        let (now, retry) = (Instant::now(), self.asked_by.asking.retry);
-        for wanted in waiting.wanted.iter_mut().filter(|wanted| wanted.found.is_none()) {
-            let found: Found = rows_by_key.remove(&wanted.key[..]).unwrap_or_default().into();
+        waiting.stage = Stage::Complete;
+        let (now, retry) = (Instant::now(), self.client.asking.retry);
+        for lookup in waiting.lookups.iter_mut().filter(|lookup| lookup.found.is_none()) {
+            let found: Found = rows_by_key.remove(&lookup.key[..]).unwrap_or_default().into();
             if let Some(cache) = &mut self.cache
                 // Do not cache a miss if retries are enabled, because a retry must reach the external system.
                 && !(found.is_empty() && retry.is_some())
             {
-                cache.put(&wanted.key, &found, now);
+                cache.put(&lookup.key, &found, now);
             }
-            wanted.found = Some(found);
+            lookup.found = Some(found);
         }
         let again =
-            retry.filter(|retry| waiting.repeated < retry.attempts && now + retry.delay < waiting.deadline);
+            retry.filter(|retry| waiting.retries < retry.attempts && now + retry.delay < waiting.deadline);
         if again.is_some()
-            && let Some((ready, again)) = waiting.parted(self.asked_by.asking.in_order)?
+            && let Some((ready, again)) = waiting.split_for_retry(self.client.asking.in_order)?
         {
             self.bytes = self.bytes + ready.bytes + again.bytes - waiting.bytes;
             **waiting = again;
@@ -225,7 +224,7 @@ impl LookupJoinByKey {
     }
 
     /// Applies the calc to a response and groups its rows by encoded key.
-    fn by_key(&self, batches: Vec<RecordBatch>) -> Result<HashMap<Box<[u8]>, Vec<OwnedRow>>> {
+    fn group_by_key(&self, batches: Vec<RecordBatch>) -> Result<HashMap<Box<[u8]>, Vec<OwnedRow>>> {
         let mut rows_by_key: HashMap<Box<[u8]>, Vec<OwnedRow>> = HashMap::new();
         for batch in batches {
             let Some(rows) = self.found.calc.apply(batch)? else { continue };
@@ -239,11 +238,11 @@ impl LookupJoinByKey {
     }
 
     /// Emits the queue entries that are ready, as far as the output order allows.
-    fn hand_on(&mut self, next: &mut Next<'_>) -> Result<()> {
+    fn emit_ready(&mut self, next: &mut Next<'_>) -> Result<()> {
         let mut at = 0;
         while let Some(entry) = self.queue.get(at) {
             match entry {
-                Entry::Rows(waiting) if waiting.stage == Stage::Answered => {
+                Entry::Rows(waiting) if waiting.stage == Stage::Complete => {
                     let joined = self.joined(waiting)?;
                     self.batches -= 1;
                     self.bytes -= waiting.bytes;
@@ -252,7 +251,7 @@ impl LookupJoinByKey {
                         next.rows(joined)?;
                     }
                 }
-                Entry::Rows(_) if self.asked_by.asking.in_order => break,
+                Entry::Rows(_) if self.client.asking.in_order => break,
                 Entry::Rows(_) => at += 1,
                 _ if at > 0 => break,
                 Entry::Watermark(watermark) => {
@@ -266,40 +265,42 @@ impl LookupJoinByKey {
                 }
             }
         }
-        self.account()
+        self.reserve_memory()
     }
 
-    fn joined(&self, waiting: &Waiting) -> Result<Option<RecordBatch>> {
-        let (pairs, found) = waiting.found();
+    fn joined(&self, waiting: &PendingBatch) -> Result<Option<RecordBatch>> {
+        let (pairs, found) = waiting.matches();
         let columns = self.row_encoder.convert_rows(found.into_iter().map(OwnedRow::row))?;
         let table = RecordBatch::try_new(Arc::clone(&self.found.schema), columns)?;
         self.plan.join(&waiting.rows, pairs, &table)
     }
 
     /// Resizes the memory reservation, evicting cache entries if the pool is exhausted.
-    fn account(&mut self) -> Result<()> {
+    fn reserve_memory(&mut self) -> Result<()> {
         loop {
-            let kept = self.cache.as_ref().map_or(0, KeyCache::bytes);
-            let Err(error) = self.memory.try_resize(self.bytes + kept) else { break };
-            if !self.cache.as_mut().is_some_and(KeyCache::forget_oldest) {
+            let cached = self.cache.as_ref().map_or(0, KeyCache::bytes);
+            let Err(error) = self.memory.try_resize(self.bytes + cached) else { break };
+            if !self.cache.as_mut().is_some_and(KeyCache::evict_oldest) {
                 return Err(error);
             }
         }
-        let kept = self.cache.as_ref().map_or(0, KeyCache::rows);
-        self.counters.lookup_cache.note_rows(std::mem::replace(&mut self.kept_rows, kept), kept);
+        let cached = self.cache.as_ref().map_or(0, KeyCache::rows);
+        self.counters
+            .lookup_cache
+            .note_rows(std::mem::replace(&mut self.reported_cache_rows, cached), cached);
         Ok(())
     }
 }
 
-fn broken() -> DataFusionError {
-    DataFusionError::Internal("nobody asks for the rows of keys any more".to_owned())
+fn lookup_task_stopped() -> DataFusionError {
+    DataFusionError::Internal("the background lookup task has stopped".to_owned())
 }
 
 impl Operator for LookupJoinByKey {
     fn rows(&mut self, batch: RecordBatch, next: &mut Next<'_>) -> Result<()> {
-        self.wait(batch)?;
-        self.ask()?;
-        self.hand_on(next)
+        self.enqueue(batch)?;
+        self.send_requests()?;
+        self.emit_ready(next)
     }
 
     fn watermark(&mut self, watermark: Watermark, next: &mut Next<'_>) -> Result<()> {
@@ -308,18 +309,18 @@ impl Operator for LookupJoinByKey {
             self.queue.pop_back();
         }
         self.queue.push_back(Entry::Watermark(watermark));
-        self.hand_on(next)
+        self.emit_ready(next)
     }
 
     fn idle(&mut self, next: &mut Next<'_>) -> Result<()> {
         if !matches!(self.queue.back(), Some(Entry::Idle)) {
             self.queue.push_back(Entry::Idle);
         }
-        self.hand_on(next)
+        self.emit_ready(next)
     }
 
     fn is_full(&self) -> bool {
-        self.batches >= self.asked_by.asking.capacity || self.bytes >= WAITING_BYTES_MAX
+        self.batches >= self.client.asking.capacity || self.bytes >= WAITING_BYTES_MAX
     }
 
     fn is_waiting(&self) -> bool {
@@ -328,14 +329,14 @@ impl Operator for LookupJoinByKey {
 
     fn answers(&mut self, next: &mut Next<'_>) -> Result<()> {
         loop {
-            match self.asked_by.line.answers.try_recv() {
-                Ok(answer) => self.answered(answer)?,
-                Err(TryRecvError::Disconnected) if self.asked > 0 => return Err(broken()),
+            match self.client.line.answers.try_recv() {
+                Ok(response) => self.on_response(response)?,
+                Err(TryRecvError::Disconnected) if self.in_flight > 0 => return Err(lookup_task_stopped()),
                 Err(_) => break,
             }
         }
-        self.ask()?;
-        self.hand_on(next)
+        self.send_requests()?;
+        self.emit_ready(next)
     }
 
     fn snapshot(&mut self) -> Result<Snapshot> {
@@ -352,10 +353,10 @@ impl Operator for LookupJoinByKey {
     fn restore(&mut self, restored: Restored) -> Result<()> {
         for chunk in restored.chunks {
             let rows = check_schema(&chunk.rows, &self.input)?;
-            self.wait(RecordBatch::try_new(Arc::clone(&self.input), rows.columns().to_vec())?)?;
+            self.enqueue(RecordBatch::try_new(Arc::clone(&self.input), rows.columns().to_vec())?)?;
         }
         // Wake the task once it runs, so that the restored rows are looked up.
-        self.asked_by.line.woken.notify_one();
+        self.client.line.woken.notify_one();
         Ok(())
     }
 }

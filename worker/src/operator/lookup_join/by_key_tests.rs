@@ -32,7 +32,7 @@ const CACHE: PartialCache =
     PartialCache { max_rows: 3, expire_after_write: None, expire_after_access: None, keeps_missing: true };
 
 /// The operator under test and the far ends of its channels.
-struct Talk {
+struct Harness {
     operator: LookupJoinByKey,
     questions: mpsc::Receiver<Question>,
     answers: mpsc::Sender<Answer>,
@@ -40,7 +40,7 @@ struct Talk {
     out: Vec<Element>,
 }
 
-impl Talk {
+impl Harness {
     fn new(asking: &Asking, cache: Option<PartialCache>) -> Self {
         let key = || vec![Arc::new(datafusion::physical_expr::expressions::Column::new("k", 0)) as _];
         let plan = LookupPlan {
@@ -52,9 +52,10 @@ impl Talk {
         let columns = schema(&["k", "w"], false);
         let rows: Arc<dyn ExecutionPlan> = Arc::new(EmptyExec::new(Arc::clone(&columns)));
         let found = FoundRows { calc: Calc::of(&rows).unwrap(), keys: key(), schema: columns };
-        let (to_us, questions) = mpsc::channel(asking.capacity as usize);
-        let (answers, to_it) = mpsc::channel(asking.capacity as usize);
-        let line = Line { questions: to_us, answers: to_it, woken: Arc::new(Notify::new()) };
+        let (request_sender, questions) = mpsc::channel(asking.capacity as usize);
+        let (answers, response_receiver) = mpsc::channel(asking.capacity as usize);
+        let line =
+            Line { questions: request_sender, answers: response_receiver, woken: Arc::new(Notify::new()) };
         let asked_by = AskedBy { key: vec![(0, DataType::Int32)], asking: *asking, cache, line };
         let input = schema(&["k", "v"], false);
         let counters = Arc::new(TaskCounters::default());
@@ -144,40 +145,40 @@ fn steps() -> impl Strategy<Value = Vec<Step>> {
 
 proptest! {
     #[test]
-    fn it_finds_what_a_nested_loop_finds(
+    fn output_matches_a_nested_loop_join(
         steps in steps(), table in prop::collection::vec(0..5i64, 0..8), in_order in any::<bool>(), capacity in 1..4u32, cached in any::<bool>()
     ) {
         let table: Vec<Row> = table.iter().enumerate().map(|(w, k)| vec![Some(*k), Some(w as i64)]).collect();
         let asking = Asking { in_order, capacity, ..Asking::default() };
         let cache = cached.then_some(CACHE);
-        let mut talk = Talk::new(&asking, cache);
+        let mut harness = Harness::new(&asking, cache);
         let mut all = Vec::new();
         for (time, step) in steps.into_iter().enumerate() {
             match step {
                 Step::Rows(keys) => {
                     let rows: Vec<Row> = keys.into_iter().map(|key| vec![key, Some(time as i64)]).collect();
-                    talk.rows(&rows);
-                    talk.call(|operator, next| operator.watermark(Watermark(time as i64), next).unwrap());
+                    harness.rows(&rows);
+                    harness.call(|operator, next| operator.watermark(Watermark(time as i64), next).unwrap());
                     all.extend(rows);
                 }
-                Step::Answer(which) if !talk.asked.is_empty() => talk.answer(which % talk.asked.len(), &table),
+                Step::Answer(which) if !harness.asked.is_empty() => harness.answer(which % harness.asked.len(), &table),
                 Step::Answer(_) => {}
-                Step::Restart => talk = talk.restarted(&asking, cache),
+                Step::Restart => harness = harness.restarted(&asking, cache),
             }
-            prop_assert!(talk.asked.len() <= capacity as usize);
+            prop_assert!(harness.asked.len() <= capacity as usize);
         }
-        while !talk.asked.is_empty() {
-            talk.answer(talk.asked.len() - 1, &table);
+        while !harness.asked.is_empty() {
+            harness.answer(harness.asked.len() - 1, &table);
         }
-        prop_assert!(!talk.operator.is_waiting());
-        let (mut joined, mut expected) = (talk.joined(), nested_loop(&all, &table));
+        prop_assert!(!harness.operator.is_waiting());
+        let (mut joined, mut expected) = (harness.joined(), nested_loop(&all, &table));
         if !in_order {
             joined.sort();
             expected.sort();
         }
         prop_assert_eq!(joined, expected);
         let mut passed = Watermark(i64::MIN);
-        for element in &talk.out {
+        for element in &harness.out {
             match element {
                 Element::Watermark(watermark) => passed = *watermark,
                 Element::Rows(rows) => prop_assert!(values(rows).iter().all(|row| row[1] > Some(passed.0))),
@@ -188,30 +189,30 @@ proptest! {
 }
 
 #[test]
-fn rows_that_find_nothing_ask_again_and_hold_up_no_others_than_they_must() {
+fn misses_are_retried_and_delay_later_rows_only_in_ordered_mode() {
     let retry = Some(AskAgain { delay: Duration::from_secs(1), attempts: 2 });
     let rows: Vec<Row> = [1, 2, 3].iter().map(|key| vec![Some(*key), Some(0)]).collect();
     let table = |keys: &[i64]| keys.iter().map(|key| vec![Some(*key), Some(key * 10)]).collect::<Vec<Row>>();
     for (in_order, first) in [(true, vec![Some(1)]), (false, vec![Some(1), Some(3)])] {
         let asking = Asking { in_order, retry, ..Asking::default() };
-        let mut talk = Talk::new(&asking, Some(PartialCache { max_rows: 100, ..CACHE }));
-        let came = |talk: &Talk| talk.joined().iter().map(|row| row[0]).collect::<Vec<_>>();
-        talk.rows(&rows);
-        talk.answer(0, &table(&[1, 3]));
-        assert_eq!(came(&talk), first);
+        let mut harness = Harness::new(&asking, Some(PartialCache { max_rows: 100, ..CACHE }));
+        let emitted_keys = |harness: &Harness| harness.joined().iter().map(|row| row[0]).collect::<Vec<_>>();
+        harness.rows(&rows);
+        harness.answer(0, &table(&[1, 3]));
+        assert_eq!(emitted_keys(&harness), first);
         assert_eq!(
-            (talk.asked.len(), talk.asked[0].delay, talk.asked[0].keys[0].len()),
+            (harness.asked.len(), harness.asked[0].delay, harness.asked[0].keys[0].len()),
             (1, Duration::from_secs(1), 1)
         );
-        talk.answer(0, &table(&[1, 2, 3]));
-        assert!(talk.joined().contains(&vec![Some(2), Some(0), Some(2), Some(20)]));
-        assert_eq!(came(&talk).len(), 3);
+        harness.answer(0, &table(&[1, 2, 3]));
+        assert!(harness.joined().contains(&vec![Some(2), Some(0), Some(2), Some(20)]));
+        assert_eq!(emitted_keys(&harness).len(), 3);
         // Key 1 is cached. Key 5 is missing, so it is requested once and retried twice.
-        talk.rows(&[rows[0].clone(), vec![Some(5), Some(0)]]);
+        harness.rows(&[rows[0].clone(), vec![Some(5), Some(0)]]);
         for left in [2, 1, 0] {
-            assert_eq!(talk.asked.len(), 1, "{left}");
-            talk.answer(0, &table(&[1, 2, 3]));
+            assert_eq!(harness.asked.len(), 1, "{left}");
+            harness.answer(0, &table(&[1, 2, 3]));
         }
-        assert!(talk.asked.is_empty() && talk.joined().contains(&vec![Some(5), Some(0), None, None]));
+        assert!(harness.asked.is_empty() && harness.joined().contains(&vec![Some(5), Some(0), None, None]));
     }
 }

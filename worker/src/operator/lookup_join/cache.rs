@@ -31,7 +31,7 @@ struct Entry {
     key: Arc<[u8]>,
     found: Found,
     written: Instant,
-    needed: Instant,
+    accessed: Instant,
     newer: u32,
     older: u32,
 }
@@ -47,9 +47,9 @@ impl KeyCache {
     pub fn get(&mut self, key: &[u8], now: Instant) -> Option<Found> {
         let at = *self.by_key.get(key)?;
         let entry = &self.entries[at as usize];
-        let is_old = |since: Instant, limit| now.saturating_duration_since(since) >= limit;
-        let expired = self.limits.expire_after_write.is_some_and(|limit| is_old(entry.written, limit))
-            || self.limits.expire_after_access.is_some_and(|limit| is_old(entry.needed, limit));
+        let is_expired = |since: Instant, limit| now.saturating_duration_since(since) >= limit;
+        let expired = self.limits.expire_after_write.is_some_and(|limit| is_expired(entry.written, limit))
+            || self.limits.expire_after_access.is_some_and(|limit| is_expired(entry.accessed, limit));
         if expired {
             self.remove(at);
             return None;
@@ -57,7 +57,7 @@ impl KeyCache {
         self.unlink(at);
         self.link(at);
         let entry = &mut self.entries[at as usize];
-        entry.needed = now;
+        entry.accessed = now;
         Some(Arc::clone(&entry.found))
     }
 
@@ -74,7 +74,7 @@ impl KeyCache {
             key: Arc::clone(&key),
             found: Arc::clone(found),
             written: now,
-            needed: now,
+            accessed: now,
             newer: NONE,
             older: NONE,
         };
@@ -92,16 +92,16 @@ impl KeyCache {
         };
         self.by_key.insert(key, at);
         self.link(at);
-        while self.rows > self.limits.max_rows && self.forget_oldest() {}
+        while self.rows > self.limits.max_rows && self.evict_oldest() {}
     }
 
     /// Evicts the least recently used key. Returns `false` if the cache is empty.
-    pub fn forget_oldest(&mut self) -> bool {
-        let is_there = self.oldest != NONE;
-        if is_there {
+    pub fn evict_oldest(&mut self) -> bool {
+        let has_entries = self.oldest != NONE;
+        if has_entries {
             self.remove(self.oldest);
         }
-        is_there
+        has_entries
     }
 
     /// Returns the number of cached rows. A cached miss counts as one row.
@@ -184,7 +184,7 @@ mod tests {
     }
 
     #[test]
-    fn what_is_old_is_asked_for_again() {
+    fn entries_expire_after_write_and_after_access() {
         let (start, second) = (Instant::now(), Duration::from_secs(1));
         let limits = PartialCache { expire_after_write: Some(second * 5), ..LIMITS };
         let mut cache = KeyCache::new(PartialCache { expire_after_access: Some(second * 2), ..limits });
@@ -199,7 +199,7 @@ mod tests {
     }
 
     #[test]
-    fn keys_without_rows_are_kept_where_wanted() {
+    fn misses_are_not_cached_when_disabled() {
         let now = Instant::now();
         let mut cache = KeyCache::new(PartialCache { keeps_missing: false, ..LIMITS });
         cache.put(b"a", &found(0), now);
@@ -208,7 +208,7 @@ mod tests {
 
     proptest! {
         #[test]
-        fn it_keeps_those_that_were_needed_last(steps in prop::collection::vec((0..8u8, 0..3usize, any::<bool>()), 0..60)) {
+        fn the_least_recently_used_keys_are_evicted(steps in prop::collection::vec((0..8u8, 0..3usize, any::<bool>()), 0..60)) {
             let now = Instant::now();
             let mut cache = KeyCache::new(LIMITS);
             // The least recently used key is at the front.
@@ -227,7 +227,7 @@ mod tests {
                 }
                 prop_assert_eq!(cache.by_key.len(), model.len());
             }
-            while cache.forget_oldest() {}
+            while cache.evict_oldest() {}
             prop_assert_eq!((cache.rows(), cache.bytes()), (0, 0));
         }
     }

@@ -36,7 +36,7 @@ impl LookupPlan {
     /// Builds the joined rows for `pairs`, applying the filter and NULL padding. Returns `None` if there are
     /// no rows.
     pub fn join(&self, rows: &RecordBatch, pairs: Pairs, table: &RecordBatch) -> Result<Option<RecordBatch>> {
-        let Pairs { asking, found } = self.held(rows, pairs, table)?;
+        let Pairs { asking, found } = self.filter_pairs(rows, pairs, table)?;
         let mut found: Vec<Option<u32>> = found.into_iter().map(Some).collect();
         let mut all = asking;
         if self.keeps_all {
@@ -72,7 +72,7 @@ impl LookupPlan {
     }
 
     /// Returns the pairs that pass the filter.
-    fn held(&self, rows: &RecordBatch, pairs: Pairs, table: &RecordBatch) -> Result<Pairs> {
+    fn filter_pairs(&self, rows: &RecordBatch, pairs: Pairs, table: &RecordBatch) -> Result<Pairs> {
         let Some(filter) = &self.filter else { return Ok(pairs) };
         let found = pairs.found.iter().copied().map(Some).collect();
         let mask = mask(filter, &self.joined(rows, &pairs.asking, found, table)?)?;

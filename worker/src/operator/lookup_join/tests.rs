@@ -49,15 +49,15 @@ fn rows() -> impl Strategy<Value = Vec<Row>> {
 
 proptest! {
     #[test]
-    fn it_finds_what_a_nested_loop_finds(
+    fn output_matches_a_nested_loop_join(
         asking in rows(), before in rows(), after in rows(), keeps_all in any::<bool>(), filtered in any::<bool>()
     ) {
-        let (handed, receiver) = watch::channel(table(&before));
+        let (sender, receiver) = watch::channel(table(&before));
         let mut run = Run::new([None, None], || join(keeps_all, filtered, receiver.clone()));
         let asked: Vec<(Row, i64)> = asking.iter().map(|row| (row.clone(), 1)).collect();
         let mut expected = std::collections::BTreeMap::new();
         for held in [&before, &after] {
-            handed.send_replace(table(held));
+            sender.send_replace(table(held));
             run.rows(Side::Left, &batch(&schema(&["k", "v"], false), &asked));
             for row in &asking {
                 let holds = |other: &&Row| {

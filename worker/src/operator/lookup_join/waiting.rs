@@ -19,24 +19,24 @@ pub enum Stage {
     /// The request has not been sent.
     New,
     /// The request with this id is in flight.
-    Asked(u64),
+    Requested(u64),
     /// Every key has a result.
-    Answered,
+    Complete,
 }
 
 /// A queued batch with its distinct keys and their results so far.
 #[derive(Clone)]
-pub struct Waiting {
+pub struct PendingBatch {
     pub rows: RecordBatch,
     /// For each row, the index of its key; `None` if the key contains a NULL and cannot match.
-    keys_of: Vec<Option<u32>>,
+    key_indices: Vec<Option<u32>>,
     /// The distinct keys of the batch.
     pub keys: Vec<ArrayRef>,
     /// The lookup of each distinct key.
-    pub wanted: Vec<Wanted>,
+    pub lookups: Vec<KeyLookup>,
     pub stage: Stage,
     /// The number of retries so far.
-    pub repeated: u32,
+    pub retries: u32,
     /// When the lookup times out, including its retries.
     pub deadline: Instant,
     pub bytes: usize,
@@ -44,20 +44,20 @@ pub struct Waiting {
 
 /// A distinct key and its lookup result.
 #[derive(Clone)]
-pub struct Wanted {
+pub struct KeyLookup {
     /// The key in Arrow's row format.
     pub key: Arc<[u8]>,
     /// `None` until the result is known; empty for a miss.
     pub found: Option<Found>,
 }
 
-impl Wanted {
-    fn is_missed(&self) -> bool {
+impl KeyLookup {
+    fn is_miss(&self) -> bool {
         self.found.as_ref().is_some_and(|found| found.is_empty())
     }
 }
 
-impl Waiting {
+impl PendingBatch {
     /// Prepares `rows` for a lookup by deduplicating their `keys`.
     pub fn new(
         rows: RecordBatch,
@@ -67,42 +67,42 @@ impl Waiting {
     ) -> Result<Self> {
         let encoded = encoder.convert_columns(keys)?;
         let valid = validity(keys);
-        let (mut places, mut firsts, mut wanted) = (HashMap::new(), Vec::new(), Vec::new());
-        let mut keys_of = Vec::with_capacity(rows.num_rows());
+        let (mut places, mut firsts, mut lookups) = (HashMap::new(), Vec::new(), Vec::new());
+        let mut key_indices = Vec::with_capacity(rows.num_rows());
         for (row, key) in encoded.iter().enumerate() {
             if valid.as_ref().is_some_and(|valid| valid.is_null(row)) {
-                keys_of.push(None);
+                key_indices.push(None);
                 continue;
             }
             let place = *places.entry(key).or_insert_with(|| {
                 firsts.push(row as u32);
-                wanted.push(Wanted { key: key.as_ref().into(), found: None });
+                lookups.push(KeyLookup { key: key.as_ref().into(), found: None });
                 firsts.len() as u32 - 1
             });
-            keys_of.push(Some(place));
+            key_indices.push(Some(place));
         }
         let firsts = UInt32Array::from(firsts);
         let keys = keys.iter().map(|values| Ok(take(values, &firsts, None)?)).collect::<Result<_>>()?;
         let bytes = batch_bytes(&rows);
-        Ok(Self { rows, keys_of, keys, wanted, stage: Stage::New, repeated: 0, deadline, bytes })
+        Ok(Self { rows, key_indices, keys, lookups, stage: Stage::New, retries: 0, deadline, bytes })
     }
 
     /// Returns the indices of the keys that have no result yet.
     pub fn unknown(&self) -> UInt32Array {
-        let unknown = self.wanted.iter().enumerate().filter(|(_, wanted)| wanted.found.is_none());
+        let unknown = self.lookups.iter().enumerate().filter(|(_, lookup)| lookup.found.is_none());
         unknown.map(|(place, _)| place as u32).collect()
     }
 
     /// Returns the matching pairs and the table rows that they index.
-    pub fn found(&self) -> (Pairs, Vec<&OwnedRow>) {
-        let (mut all, mut ranges) = (Vec::new(), Vec::with_capacity(self.wanted.len()));
-        for wanted in &self.wanted {
-            let begun = all.len() as u32;
-            all.extend(wanted.found.iter().flat_map(|found| found.iter()));
-            ranges.push(begun..all.len() as u32);
+    pub fn matches(&self) -> (Pairs, Vec<&OwnedRow>) {
+        let (mut all, mut ranges) = (Vec::new(), Vec::with_capacity(self.lookups.len()));
+        for lookup in &self.lookups {
+            let start = all.len() as u32;
+            all.extend(lookup.found.iter().flat_map(|found| found.iter()));
+            ranges.push(start..all.len() as u32);
         }
         let mut pairs = Pairs::default();
-        for (row, key) in self.keys_of.iter().enumerate() {
+        for (row, key) in self.key_indices.iter().enumerate() {
             for found in key.map_or(0..0, |key| ranges[key as usize].clone()) {
                 pairs.asking.push(row as u32);
                 pairs.found.push(found);
@@ -113,26 +113,26 @@ impl Waiting {
 
     /// Splits the batch into rows that are ready and rows that wait for a retry. With `in_order`, all rows
     /// from the first miss onwards wait. Returns `None` if there was no miss.
-    pub fn parted(&self, in_order: bool) -> Result<Option<(Self, Self)>> {
-        let is_missed =
-            |row: &usize| self.keys_of[*row].is_some_and(|key| self.wanted[key as usize].is_missed());
-        let all = 0..self.keys_of.len();
-        let Some(first) = all.clone().find(is_missed) else { return Ok(None) };
-        let waits = |row: &usize| if in_order { *row >= first } else { is_missed(row) };
+    pub fn split_for_retry(&self, in_order: bool) -> Result<Option<(Self, Self)>> {
+        let is_miss =
+            |row: &usize| self.key_indices[*row].is_some_and(|key| self.lookups[key as usize].is_miss());
+        let all = 0..self.key_indices.len();
+        let Some(first) = all.clone().find(is_miss) else { return Ok(None) };
+        let waits = |row: &usize| if in_order { *row >= first } else { is_miss(row) };
         let (waiting, ready): (Vec<usize>, Vec<usize>) = all.partition(waits);
         let mut again = self.part(&waiting)?;
-        for wanted in again.wanted.iter_mut().filter(|wanted| wanted.is_missed()) {
-            wanted.found = None;
+        for lookup in again.lookups.iter_mut().filter(|lookup| lookup.is_miss()) {
+            lookup.found = None;
         }
-        (again.stage, again.repeated) = (Stage::New, self.repeated + 1);
+        (again.stage, again.retries) = (Stage::New, self.retries + 1);
         Ok(Some((self.part(&ready)?, again)))
     }
 
     fn part(&self, rows: &[usize]) -> Result<Self> {
         let places: UInt32Array = rows.iter().map(|row| *row as u32).collect();
-        let keys_of = rows.iter().map(|row| self.keys_of[*row]).collect();
+        let key_indices = rows.iter().map(|row| self.key_indices[*row]).collect();
         let rows = take_record_batch(&self.rows, &places)?;
         let bytes = batch_bytes(&rows);
-        Ok(Self { rows, keys_of, bytes, ..self.clone() })
+        Ok(Self { rows, key_indices, bytes, ..self.clone() })
     }
 }

@@ -38,14 +38,15 @@ pub fn functions_of(plan: &Arc<dyn ExecutionPlan>) -> Result<Vec<Function>> {
     let exprs = match (plan.downcast_ref::<BoundedWindowAggExec>(), plan.downcast_ref::<WindowAggExec>()) {
         (Some(bounded), _) => bounded.window_expr(),
         (_, Some(plain)) => plain.window_expr(),
-        _ => return Err(DataFusionError::Plan(format!("operator {} is no window operator", plan.name()))),
+        _ => return Err(DataFusionError::Plan(format!("operator {} is not a window operator", plan.name()))),
     };
     exprs.iter().map(Function::of).collect()
 }
 
 impl Frame {
     fn of(frame: &WindowFrame) -> Result<Self> {
-        let unsupported = || DataFusionError::Plan(format!("`OVER` a frame of {frame} in a stream"));
+        let unsupported =
+            || DataFusionError::Plan(format!("streaming `OVER` does not support the frame {frame}"));
         if !matches!(frame.end_bound, WindowFrameBound::CurrentRow) {
             return Err(unsupported());
         }
@@ -119,7 +120,7 @@ impl Function {
         let sliding = any.downcast_ref::<SlidingAggregateWindowExpr>().map(|expr| expr.get_aggregate_expr());
         let aggregate = plain.or(sliding).ok_or_else(|| {
             DataFusionError::Plan(format!(
-                "`{}` is no aggregate function, as `OVER` in a stream needs",
+                "`{}` is not an aggregate function, which streaming `OVER` requires",
                 expr.name()
             ))
         })?;

@@ -8,17 +8,17 @@ use datafusion::{common::ScalarValue, error::Result, logical_expr::Accumulator};
 use super::frame::{Frame, Function};
 
 /// One partition's recent rows and accumulators.
-pub struct Key {
+pub struct KeyState {
     /// The rows that later frames may include, and always the last row. The columns are keys, time and
     /// arguments.
     pub kept: RecordBatch,
     /// The number of leading rows of `kept` that are also on disk.
-    saved: usize,
+    flushed: usize,
     /// For each function, its accumulator and the index in `kept` at which its current frame starts.
-    functions: Vec<Running>,
+    functions: Vec<FrameAccumulator>,
 }
 
-struct Running {
+struct FrameAccumulator {
     from: usize,
     accumulator: Box<dyn Accumulator>,
 }
@@ -32,9 +32,9 @@ pub struct Columns {
     pub arguments: Vec<std::ops::Range<usize>>,
 }
 
-impl Key {
-    /// Rebuilds the accumulators of bounded frames from `kept`, whose first `saved` rows are also on disk.
-    pub fn new(functions: &[Function], columns: &Columns, kept: RecordBatch, saved: usize) -> Result<Self> {
+impl KeyState {
+    /// Rebuilds the accumulators of bounded frames from `kept`, whose first `flushed` rows are also on disk.
+    pub fn new(functions: &[Function], columns: &Columns, kept: RecordBatch, flushed: usize) -> Result<Self> {
         let mut running = Vec::with_capacity(functions.len());
         let times = times_of(&kept, columns.time);
         for (function, arguments) in functions.iter().zip(&columns.arguments) {
@@ -46,14 +46,14 @@ impl Key {
             if from < times.len() {
                 accumulator.update_batch(&slices(&kept, arguments.clone(), from..times.len()))?;
             }
-            running.push(Running { from, accumulator });
+            running.push(FrameAccumulator { from, accumulator });
         }
-        Ok(Self { kept, saved, functions: running })
+        Ok(Self { kept, flushed, functions: running })
     }
 
     /// Returns the rows that have not been spilled.
-    pub fn unsaved(&self) -> RecordBatch {
-        self.kept.slice(self.saved, self.kept.num_rows() - self.saved)
+    pub fn unflushed(&self) -> RecordBatch {
+        self.kept.slice(self.flushed, self.kept.num_rows() - self.flushed)
     }
 
     /// Restores the accumulator of a function with an unbounded frame.
@@ -75,7 +75,7 @@ impl Key {
 
     /// Processes the key's next rows, which must be sorted by time. Returns one vector of results per
     /// function.
-    pub fn take(
+    pub fn process(
         &mut self,
         functions: &[Function],
         columns: &Columns,
@@ -90,20 +90,20 @@ impl Key {
         let mut results = Vec::with_capacity(functions.len());
         for (at, function) in functions.iter().enumerate() {
             let arguments = columns.arguments[at].clone();
-            results.push(self.functions[at].take(function, &all, arguments, &times, before)?);
+            results.push(self.functions[at].process(function, &all, arguments, &times, before)?);
         }
-        self.keep(functions, all, &times);
+        self.trim(functions, all, &times);
         Ok(results)
     }
 
     /// Drops the rows that no later frame can include.
-    fn keep(&mut self, functions: &[Function], all: RecordBatch, times: &[i64]) {
+    fn trim(&mut self, functions: &[Function], all: RecordBatch, times: &[i64]) {
         let bounded =
             functions.iter().zip(&self.functions).filter(|(function, _)| function.frame.is_bounded());
         // Always keep the last row, because the key's values are read from it.
         let last = times.len().saturating_sub(1);
         let first = bounded.map(|(_, running)| running.from).fold(last, usize::min);
-        self.saved = self.saved.saturating_sub(first);
+        self.flushed = self.flushed.saturating_sub(first);
         self.kept = match first {
             0 => all,
             // Copy the rows, because a slice would keep the dropped rows allocated.
@@ -118,7 +118,7 @@ impl Key {
     }
 
     /// Returns whether the key's state is irrelevant to all rows from `time_ms` on.
-    pub fn is_over(&self, functions: &[Function], columns: &Columns, time_ms: i64) -> bool {
+    pub fn is_expired(&self, functions: &[Function], columns: &Columns, time_ms: i64) -> bool {
         let last = times_of(&self.kept, columns.time).last();
         functions.iter().all(|function| match function.frame {
             Frame::Range(Some(before)) => last.is_none_or(|last| last.saturating_add(before) < time_ms),
@@ -127,8 +127,8 @@ impl Key {
     }
 }
 
-impl Running {
-    fn take(
+impl FrameAccumulator {
+    fn process(
         &mut self,
         function: &Function,
         all: &RecordBatch,

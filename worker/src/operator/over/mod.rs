@@ -7,7 +7,7 @@
 mod frame;
 mod key;
 mod operator;
-mod residence;
+mod spill;
 #[cfg(test)]
 mod tests;
 

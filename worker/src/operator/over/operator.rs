@@ -17,8 +17,8 @@ use datafusion::{
 
 use super::{
     frame::Function,
-    key::{Columns, Key},
-    residence::ColdFrames,
+    key::{Columns, KeyState},
+    spill::SpilledFrames,
 };
 use crate::{
     operator::{
@@ -36,7 +36,7 @@ use crate::{
 
 /// State table ids: rows that wait for the watermark, rows in frames, and accumulators of unbounded frames.
 const HELD: u16 = 0;
-pub(super) const KEPT: u16 = 1;
+pub(super) const FRAMES: u16 = 1;
 const STATES: u16 = 2;
 
 /// Emits each row once, with the aggregates over its frames appended.
@@ -48,18 +48,18 @@ pub struct Over {
     /// The keys, then the accumulator state of each function with an unbounded frame.
     state_schema: SchemaRef,
     pub(super) held: HeldRows,
-    pub(super) numbers: Keys,
+    pub(super) key_ids: Keys,
     /// Indexed by key id; `None` for a key with no state in memory.
-    pub(super) keys: Vec<Option<Key>>,
+    pub(super) keys: Vec<Option<KeyState>>,
     /// The total size of the rows retained in `keys`.
     pub(super) kept_bytes: usize,
     /// `None` if all frames stay in memory.
-    pub(super) cold: Option<ColdFrames>,
+    pub(super) spilled: Option<SpilledFrames>,
     /// The number of keys at which the next sweep for expired keys runs.
-    forget_at: usize,
+    prune_at: usize,
     progress: Progress,
     /// The watermark being processed, while some of its output is still pending.
-    completing: Option<Watermark>,
+    pending_watermark: Option<Watermark>,
     pub(super) key_groups: u16,
     pub(super) memory: MemoryReservation,
 }
@@ -112,13 +112,13 @@ impl Over {
             kept_schema: Arc::new(Schema::new(fields)),
             state_schema: Arc::new(Schema::new(states)),
             held: HeldRows::new(shape.time, shape.keys.clone(), HELD, groups),
-            numbers: Keys::new(key_schema)?,
+            key_ids: Keys::new(key_schema)?,
             keys: Vec::new(),
             kept_bytes: 0,
-            cold: None,
-            forget_at: KEYS_MIN,
+            spilled: None,
+            prune_at: KEYS_MIN,
             progress: Progress::default(),
-            completing: None,
+            pending_watermark: None,
             key_groups: groups,
             memory,
             shape,
@@ -126,7 +126,7 @@ impl Over {
     }
 
     /// Evaluates the keys, time and arguments of `rows`.
-    fn needed(&self, rows: &RecordBatch) -> Result<RecordBatch> {
+    fn evaluate_inputs(&self, rows: &RecordBatch) -> Result<RecordBatch> {
         let count = rows.num_rows();
         let evaluate = |expr: &Arc<dyn PhysicalExpr>| expr.evaluate(rows)?.into_array(count);
         let mut columns = self.shape.keys.iter().map(evaluate).collect::<Result<Vec<_>>>()?;
@@ -140,7 +140,7 @@ impl Over {
     }
 
     /// Sorts and emits rows that the watermark has passed. Rows with a NULL time are dropped.
-    fn complete(&mut self, rows: Vec<RecordBatch>, next: &mut Next<'_>) -> Result<()> {
+    fn sort_and_emit(&mut self, rows: Vec<RecordBatch>, next: &mut Next<'_>) -> Result<()> {
         let all = concat_batches(&self.shape.input, &rows)?;
         let timed = is_not_null(all.column(self.shape.time))?;
         let all = filter_record_batch(&all, &timed)?;
@@ -150,12 +150,12 @@ impl Over {
 
     /// Computes and emits the aggregates for rows that are sorted by time.
     fn aggregate(&mut self, sorted: &RecordBatch, next: &mut Next<'_>) -> Result<()> {
-        let needed = self.needed(sorted)?;
-        let numbers = self.number(&needed)?;
-        if !self.load(&needed, &numbers)? {
+        let inputs = self.evaluate_inputs(sorted)?;
+        let numbers = self.intern_keys(&inputs)?;
+        if !self.load(&inputs, &numbers)? {
             for half in halves(&numbers) {
                 self.aggregate(&filter_record_batch(sorted, &half)?, next)?;
-                self.fit()?;
+                self.reserve_or_spill()?;
             }
             return Ok(());
         }
@@ -167,12 +167,12 @@ impl Over {
             results.push(vec![null; numbers.len()]);
         }
         for rows in order.chunk_by(|a, b| numbers[*a as usize] == numbers[*b as usize]) {
-            let of_key = take_record_batch(&needed, &UInt32Array::from(rows.to_vec()))?;
+            let key_rows = take_record_batch(&inputs, &UInt32Array::from(rows.to_vec()))?;
             let number = numbers[rows[0] as usize];
-            let mut key = self.key(number)?;
+            let mut key = self.take_key(number)?;
             self.kept_bytes -= batch_bytes(&key.kept);
-            let made = key.take(&self.shape.functions, &self.columns, &of_key);
-            for (function, values) in made?.into_iter().enumerate() {
+            let computed = key.process(&self.shape.functions, &self.columns, &key_rows);
+            for (function, values) in computed?.into_iter().enumerate() {
                 for (row, value) in rows.iter().zip(values) {
                     results[function][*row as usize] = value;
                 }
@@ -189,18 +189,18 @@ impl Over {
     }
 
     /// Returns the key id of each row, growing `keys` as needed.
-    pub(super) fn number(&mut self, rows: &RecordBatch) -> Result<Vec<usize>> {
+    pub(super) fn intern_keys(&mut self, rows: &RecordBatch) -> Result<Vec<usize>> {
         let keys = &rows.columns()[..self.shape.keys.len()];
-        let numbers = self.numbers.number(keys, rows.num_rows())?;
-        self.keys.resize_with(self.numbers.count().max(self.keys.len()), || None);
+        let numbers = self.key_ids.number(keys, rows.num_rows())?;
+        self.keys.resize_with(self.key_ids.count().max(self.keys.len()), || None);
         Ok(numbers)
     }
 
     /// Takes a key's state out of `keys`, or creates an empty one.
-    fn key(&mut self, number: usize) -> Result<Key> {
+    fn take_key(&mut self, number: usize) -> Result<KeyState> {
         match self.keys.get_mut(number).and_then(Option::take) {
             Some(key) => Ok(key),
-            None => Key::new(
+            None => KeyState::new(
                 &self.shape.functions,
                 &self.columns,
                 RecordBatch::new_empty(Arc::clone(&self.kept_schema)),
@@ -211,19 +211,19 @@ impl Over {
 
     /// Drops state that no frame from `time_ms` on can include. Memory is swept only when the number of keys
     /// has doubled.
-    fn forget(&mut self, time_ms: i64) -> Result<()> {
-        self.cold.iter_mut().for_each(|cold| cold.forget(time_ms));
-        if self.numbers.count() < self.forget_at {
+    fn prune(&mut self, time_ms: i64) -> Result<()> {
+        self.spilled.iter_mut().for_each(|spilled| spilled.prune(time_ms));
+        if self.key_ids.count() < self.prune_at {
             return Ok(());
         }
         let (functions, columns) = (&self.shape.functions, &self.columns);
-        self.keys.retain(|key| key.as_ref().is_some_and(|key| !key.is_over(functions, columns, time_ms)));
+        self.keys.retain(|key| key.as_ref().is_some_and(|key| !key.is_expired(functions, columns, time_ms)));
         self.count_bytes();
-        self.forget_at = KEYS_MIN.max(2 * self.keys.len());
-        self.numbers.clear()?;
+        self.prune_at = KEYS_MIN.max(2 * self.keys.len());
+        self.key_ids.clear()?;
         let last = self.last_rows()?;
         // The keys are distinct, so this is expected to assign each one its index in `self.keys`.
-        self.numbers.number(&last.columns()[..self.shape.keys.len()], last.num_rows())?;
+        self.key_ids.number(&last.columns()[..self.shape.keys.len()], last.num_rows())?;
         Ok(())
     }
 
@@ -238,10 +238,10 @@ impl Over {
         Ok(concat_batches(&self.kept_schema, &last)?)
     }
 
-    fn kept_chunk(&self) -> Result<Option<Arc<StateChunk>>> {
-        let kept: Vec<RecordBatch> = self.keys.iter().flatten().map(Key::unsaved).collect();
+    fn frames_chunk(&self) -> Result<Option<Arc<StateChunk>>> {
+        let kept: Vec<RecordBatch> = self.keys.iter().flatten().map(KeyState::unflushed).collect();
         // Compact the rows, because they may share buffers with rows that are not retained.
-        self.chunk(KEPT, compacted(&concat_batches(&self.kept_schema, &kept)?)?)
+        self.chunk(FRAMES, compacted(&concat_batches(&self.kept_schema, &kept)?)?)
     }
 
     /// Builds the checkpoint chunk for the accumulators of unbounded frames.
@@ -273,30 +273,30 @@ impl Over {
         Ok(Some(StateChunk::new(table, rows, groups)))
     }
 
-    /// Appends loaded or restored rows to the state of their keys. `is_saved` means that they are also on
+    /// Appends loaded or restored rows to the state of their keys. `is_flushed` means that they are also on
     /// disk.
-    pub(super) fn keep(&mut self, rows: &RecordBatch, is_saved: bool) -> Result<()> {
-        for (number, of_key) in self.numbered(rows)? {
-            let mut kept = take_record_batch(rows, &UInt32Array::from(of_key))?;
+    pub(super) fn keep(&mut self, rows: &RecordBatch, is_flushed: bool) -> Result<()> {
+        for (number, key_rows) in self.rows_by_key(rows)? {
+            let mut kept = take_record_batch(rows, &UInt32Array::from(key_rows))?;
             if let Some(key) = self.keys[number].take() {
                 self.kept_bytes -= batch_bytes(&key.kept);
                 kept = concat_batches(&self.kept_schema, [&key.kept, &kept])?;
             }
             self.kept_bytes += batch_bytes(&kept);
-            let saved = if is_saved { kept.num_rows() } else { 0 };
-            self.keys[number] = Some(Key::new(&self.shape.functions, &self.columns, kept, saved)?);
+            let flushed = if is_flushed { kept.num_rows() } else { 0 };
+            self.keys[number] = Some(KeyState::new(&self.shape.functions, &self.columns, kept, flushed)?);
         }
         Ok(())
     }
 
     /// Groups the indices of `rows` by key id.
-    fn numbered(&mut self, rows: &RecordBatch) -> Result<BTreeMap<usize, Vec<u32>>> {
-        let numbers = self.number(rows)?;
-        let mut of_key: BTreeMap<usize, Vec<u32>> = BTreeMap::new();
+    fn rows_by_key(&mut self, rows: &RecordBatch) -> Result<BTreeMap<usize, Vec<u32>>> {
+        let numbers = self.intern_keys(rows)?;
+        let mut by_key: BTreeMap<usize, Vec<u32>> = BTreeMap::new();
         for (row, number) in numbers.into_iter().enumerate() {
-            of_key.entry(number).or_default().push(row as u32);
+            by_key.entry(number).or_default().push(row as u32);
         }
-        Ok(of_key)
+        Ok(by_key)
     }
 }
 
@@ -310,31 +310,31 @@ fn halves(numbers: &[usize]) -> [BooleanArray; 2] {
 impl Operator for Over {
     fn rows(&mut self, batch: RecordBatch, _: &mut Next<'_>) -> Result<()> {
         self.held.add(batch, &mut self.progress)?;
-        self.fit()
+        self.reserve_or_spill()
     }
 
     fn watermark(&mut self, watermark: Watermark, next: &mut Next<'_>) -> Result<()> {
-        self.completing = Some(watermark);
+        self.pending_watermark = Some(watermark);
         self.go_on(next)
     }
 
     fn has_more(&self) -> bool {
-        self.completing.is_some()
+        self.pending_watermark.is_some()
     }
 
     fn go_on(&mut self, next: &mut Next<'_>) -> Result<()> {
-        let Some(watermark) = self.completing else { return Ok(()) };
+        let Some(watermark) = self.pending_watermark else { return Ok(()) };
         let Watermark(ms) = watermark;
         if let Some(upto) = self.held.reach(ms)? {
             let rows = self.held.take(upto)?;
-            self.complete(rows, next)?;
-            self.forget(upto.time_ms)?;
-            self.fit()?;
+            self.sort_and_emit(rows, next)?;
+            self.prune(upto.time_ms)?;
+            self.reserve_or_spill()?;
             if upto < Place::end_of(ms) {
                 return Ok(());
             }
         }
-        self.completing = None;
+        self.pending_watermark = None;
         self.progress.advance(watermark);
         next.watermark(watermark)
     }
@@ -350,8 +350,8 @@ impl Operator for Over {
     fn snapshot(&mut self) -> Result<Snapshot> {
         let mut snapshot = Snapshot { value: Some(encode_value(&self.progress)), ..Snapshot::default() };
         self.held.snapshot(&mut snapshot)?;
-        self.cold.iter().for_each(|cold| cold.rows.snapshot(&mut snapshot));
-        self.kept_chunk()?.iter().for_each(|chunk| snapshot.chunk(chunk));
+        self.spilled.iter().for_each(|spilled| spilled.rows.snapshot(&mut snapshot));
+        self.frames_chunk()?.iter().for_each(|chunk| snapshot.chunk(chunk));
         self.state_chunk()?.iter().for_each(|chunk| snapshot.chunk(chunk));
         Ok(snapshot)
     }
@@ -370,14 +370,14 @@ impl Operator for Over {
                     check_schema(&chunk.rows, &self.shape.input)?;
                     self.held.restore(chunk)?;
                 }
-                KEPT => self.keep(check_schema(&chunk.rows, &self.kept_schema)?, false)?,
+                FRAMES => self.keep(check_schema(&chunk.rows, &self.kept_schema)?, false)?,
                 _ => states.push(chunk),
             }
         }
         for chunk in states {
             let rows = check_schema(&chunk.rows, &self.state_schema)?;
-            for (number, of_key) in self.numbered(rows)? {
-                let (Some(key), Some(row)) = (&mut self.keys[number], of_key.last()) else { continue };
+            for (number, key_rows) in self.rows_by_key(rows)? {
+                let (Some(key), Some(row)) = (&mut self.keys[number], key_rows.last()) else { continue };
                 let mut first = self.shape.keys.len();
                 for (at, function) in self.shape.functions.iter().enumerate() {
                     if !function.frame.is_bounded() {
@@ -391,11 +391,11 @@ impl Operator for Over {
                 }
             }
         }
-        if is_last && self.cold.as_ref().is_some_and(|cold| !cold.rows.is_empty()) {
+        if is_last && self.spilled.as_ref().is_some_and(|spilled| !spilled.rows.is_empty()) {
             // A key in memory must have all its rows there. The restore may have spilled some of them, so
             // spill the rest.
-            self.leave_keys()?;
+            self.spill_keys()?;
         }
-        self.fit()
+        self.reserve_or_spill()
     }
 }

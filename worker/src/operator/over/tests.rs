@@ -48,12 +48,12 @@ fn over(frames: [Frame; 3], disk: Option<&LocalDisk>) -> Any {
     Any::One(Box::new(over))
 }
 
-fn group_of(_: Side, rows: &RecordBatch, row: usize) -> u16 {
+fn key_group_of(_: Side, rows: &RecordBatch, row: usize) -> u16 {
     key_groups(&[rows.column(0).slice(row, 1)], 1, KEY_GROUPS).unwrap()[0]
 }
 
 /// Computes the expected output. The rows must have distinct times.
-fn by_definition(rows: &[Row], frames: [Frame; 3]) -> Vec<Vec<Option<i64>>> {
+fn reference(rows: &[Row], frames: [Frame; 3]) -> Vec<Vec<Option<i64>>> {
     let mut results = Vec::new();
     for row in rows {
         let mut before: Vec<&Row> =
@@ -106,10 +106,10 @@ proptest! {
                 inputs.push(Input::Watermark(next - 1));
             }
         }
-        let expected = by_definition(&rows, [a, b, c]);
+        let expected = reference(&rows, [a, b, c]);
         let make = |disk: Option<&LocalDisk>| over([a, b, c], disk);
         prop_assert_eq!(&run(make, &inputs), &expected);
-        for restored in run_restored(make, &inputs, group_of) {
+        for restored in run_restored(make, &inputs, key_group_of) {
             prop_assert_eq!(&restored, &expected);
         }
     }

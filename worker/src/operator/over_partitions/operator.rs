@@ -65,9 +65,9 @@ impl OverPartitions {
 
     /// For the partitions that `batch` touches, returns the ids of the rows emitted so far, and the input
     /// rows after applying the batch.
-    fn before_and_now(&mut self, batch: &RecordBatch) -> Result<(Vec<u32>, RecordBatch)> {
+    fn touched_rows(&mut self, batch: &RecordBatch) -> Result<(Vec<u32>, RecordBatch)> {
         let (rows, weights) = changelog::split(batch)?;
-        let partitions = self.partitions.of_rows(&rows)?;
+        let partitions = self.partitions.intern(&rows)?;
         let own = hashes(rows.columns(), rows.num_rows())?;
         partitions.iter().for_each(|partition| {
             self.touched.mark(*partition);
@@ -76,14 +76,14 @@ impl OverPartitions {
         let before: Vec<u32> =
             touched.iter().flat_map(|partition| self.partitions.list(*partition as usize)).copied().collect();
         // Count the retractions of each row. They can cancel stored rows or insertions in this batch.
-        let mut going: HashMap<(usize, u64), i64> = HashMap::new();
+        let mut retractions: HashMap<(usize, u64), i64> = HashMap::new();
         for (row, partition) in partitions.iter().enumerate() {
             let weight = changelog::weight(&weights, row);
             if weight < 0 {
-                *going.entry((*partition, own[row])).or_default() -= weight;
+                *retractions.entry((*partition, own[row])).or_default() -= weight;
             }
         }
-        let mut stays = |partition: usize, hash: u64| match going.get_mut(&(partition, hash)) {
+        let mut stays = |partition: usize, hash: u64| match retractions.get_mut(&(partition, hash)) {
             Some(count) if *count > 0 => {
                 *count -= 1;
                 false
@@ -145,12 +145,12 @@ impl OverPartitions {
 
 impl Operator for OverPartitions {
     fn rows(&mut self, batch: RecordBatch, next: &mut Next<'_>) -> Result<()> {
-        let (before, now) = self.before_and_now(&batch)?;
-        let made = match now.num_rows() {
+        let (before, now) = self.touched_rows(&batch)?;
+        let computed = match now.num_rows() {
             0 => Vec::new(),
             _ => self.functions.run(self.functions.plan(), vec![vec![now]])?,
         };
-        let Some(changes) = self.changes(&before, made)? else { return Ok(()) };
+        let Some(changes) = self.changes(&before, computed)? else { return Ok(()) };
         self.partitions.change(&changes, usize::MAX)?;
         self.log.push(changes.clone());
         if self.log.is_long(self.partitions.len()) {

@@ -16,7 +16,7 @@ use crate::{
 };
 
 /// The row store is compacted when dead rows outnumber live rows by more than this.
-const DEAD_MAX: usize = 16 << 10;
+const COMPACTION_SLACK: usize = 16 << 10;
 
 /// Rows grouped by partition key, possibly with function results after their input columns.
 pub struct Partitions {
@@ -61,7 +61,7 @@ impl Partitions {
     }
 
     /// Returns the partition id of each row, creating partitions as needed.
-    pub fn of_rows(&mut self, rows: &RecordBatch) -> Result<Vec<usize>> {
+    pub fn intern(&mut self, rows: &RecordBatch) -> Result<Vec<usize>> {
         let Some(converter) = &self.converter else {
             self.lists.resize(1, Vec::new());
             return Ok(vec![0; rows.num_rows()]);
@@ -110,7 +110,7 @@ impl Partitions {
     /// Applies insertions and retractions, then trims each affected partition to its last `keep` rows.
     pub fn change(&mut self, changes: &RecordBatch, keep: usize) -> Result<()> {
         let (rows, weights) = changelog::split(changes)?;
-        let (partitions, hashes) = (self.of_rows(&rows)?, self.hashes_of(&rows)?);
+        let (partitions, hashes) = (self.intern(&rows)?, self.hashes_of(&rows)?);
         let first = self.rows.count() as u32;
         self.rows.push(rows.columns().to_vec(), rows.num_rows())?;
         self.hashes.extend_from_slice(&hashes);
@@ -140,7 +140,7 @@ impl Partitions {
     }
 
     fn compact(&mut self) -> Result<()> {
-        if self.rows.count() <= 2 * self.live + DEAD_MAX {
+        if self.rows.count() <= 2 * self.live + COMPACTION_SLACK {
             return Ok(());
         }
         let mut live: Vec<u32> = self.lists.iter().flatten().copied().collect();

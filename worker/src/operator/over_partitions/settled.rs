@@ -27,7 +27,7 @@ use crate::{
 
 /// State table ids: rows that wait for the watermark, and emitted rows that later results depend on.
 const HELD: u16 = 0;
-const KEPT: u16 = 1;
+const HISTORY: u16 = 1;
 
 /// The configuration of a [`SettledOver`] operator.
 pub struct SettledShape {
@@ -55,7 +55,7 @@ pub struct SettledOver {
     /// Rows up to this position have been emitted.
     settled: Place,
     /// The watermark being processed, while some of its output is still pending.
-    completing: Option<Watermark>,
+    pending_watermark: Option<Watermark>,
     key_groups: u16,
     memory: MemoryReservation,
 }
@@ -70,11 +70,11 @@ impl SettledOver {
             history: history.unwrap_or(usize::MAX),
             held: HeldRows::new(time, keys.clone(), HELD, key_groups),
             kept: Partitions::new(keys, &input, input.fields().len())?,
-            log: StateLog::new(KEPT),
+            log: StateLog::new(HISTORY),
             input,
             progress: Progress::default(),
             settled: Place::end_of(i64::MIN),
-            completing: None,
+            pending_watermark: None,
             key_groups,
             memory,
         })
@@ -86,7 +86,7 @@ impl SettledOver {
     }
 
     /// Sorts rows by time, dropping those with a NULL time.
-    fn in_order(&self, batches: &[RecordBatch]) -> Result<RecordBatch> {
+    fn sort_by_time(&self, batches: &[RecordBatch]) -> Result<RecordBatch> {
         let rows = concat_batches(&self.input, batches)?;
         let rows = filter_record_batch(&rows, &is_not_null(rows.column(self.time))?)?;
         let order = sort_to_indices(rows.column(self.time), None, None)?;
@@ -95,16 +95,16 @@ impl SettledOver {
 
     /// Computes the results for `rows` and adds the rows to the history.
     fn settle(&mut self, rows: &RecordBatch) -> Result<Vec<RecordBatch>> {
-        let touched: BTreeSet<usize> = self.kept.of_rows(rows)?.into_iter().collect();
+        let touched: BTreeSet<usize> = self.kept.intern(rows)?.into_iter().collect();
         let before: Vec<u32> =
             touched.iter().flat_map(|partition| self.kept.list(*partition)).copied().collect();
         let all = concat_batches(&self.input, [&self.kept.take(&before)?, rows])?;
-        let mut made = Vec::new();
+        let mut computed = Vec::new();
         for batch in self.functions.run(self.functions.plan(), vec![vec![all]])? {
             let places = self.held.order().places(&batch)?.into_iter().enumerate();
             let new: Vec<u32> =
                 places.filter(|(_, place)| *place > self.settled).map(|(row, _)| row as u32).collect();
-            made.push(take_record_batch(&batch, &UInt32Array::from(new))?);
+            computed.push(take_record_batch(&batch, &UInt32Array::from(new))?);
         }
         self.kept.change(rows, self.history)?;
         self.log.push(rows.clone());
@@ -114,10 +114,10 @@ impl SettledOver {
                 self.log.push(part);
             }
         }
-        Ok(made)
+        Ok(computed)
     }
 
-    fn fit(&mut self) -> Result<()> {
+    fn reserve_or_spill(&mut self) -> Result<()> {
         self.held.fit(&self.memory, self.kept.bytes() + self.log.bytes())
     }
 }
@@ -125,36 +125,36 @@ impl SettledOver {
 impl Operator for SettledOver {
     fn rows(&mut self, batch: RecordBatch, _: &mut Next<'_>) -> Result<()> {
         self.held.add(batch, &mut self.progress)?;
-        self.fit()
+        self.reserve_or_spill()
     }
 
     fn watermark(&mut self, watermark: Watermark, next: &mut Next<'_>) -> Result<()> {
-        self.completing = Some(watermark);
+        self.pending_watermark = Some(watermark);
         self.go_on(next)
     }
 
     fn has_more(&self) -> bool {
-        self.completing.is_some()
+        self.pending_watermark.is_some()
     }
 
     fn go_on(&mut self, next: &mut Next<'_>) -> Result<()> {
-        let Some(watermark) = self.completing else { return Ok(()) };
+        let Some(watermark) = self.pending_watermark else { return Ok(()) };
         let Watermark(ms) = watermark;
         if let Some(upto) = self.held.reach(ms)? {
             let passed = self.held.take(upto)?;
-            let rows = self.in_order(&passed)?;
+            let rows = self.sort_by_time(&passed)?;
             if rows.num_rows() > 0 {
-                for made in self.settle(&rows)? {
-                    next.rows(made)?;
+                for computed in self.settle(&rows)? {
+                    next.rows(computed)?;
                 }
             }
             self.settled = upto;
-            self.fit()?;
+            self.reserve_or_spill()?;
             if upto < Place::end_of(ms) {
                 return Ok(());
             }
         }
-        self.completing = None;
+        self.pending_watermark = None;
         self.progress.advance(watermark);
         next.watermark(watermark)
     }
@@ -191,6 +191,6 @@ impl Operator for SettledOver {
             self.kept.change(&chunk.rows, self.history)?;
             self.log.restore(chunk);
         }
-        self.fit()
+        self.reserve_or_spill()
     }
 }

@@ -71,11 +71,11 @@ fn sums(before: Option<u64>, disk: Option<&LocalDisk>) -> Any {
     Any::One(Box::new(over))
 }
 
-fn group_of(_: Side, rows: &RecordBatch, row: usize) -> u16 {
+fn key_group_of(_: Side, rows: &RecordBatch, row: usize) -> u16 {
     key_groups(&[rows.column(0).slice(row, 1)], 1, KEY_GROUPS).unwrap()[0]
 }
 
-fn by_definition(rows: &[Row], before: Option<u64>) -> Vec<Vec<Option<i64>>> {
+fn reference(rows: &[Row], before: Option<u64>) -> Vec<Vec<Option<i64>>> {
     let sum = |row: &Row| {
         let mut own: Vec<&Row> =
             rows.iter().filter(|other| other[0] == row[0] && other[2] <= row[2]).collect();
@@ -92,7 +92,7 @@ proptest! {
     #![proptest_config(ProptestConfig::with_cases(24))]
 
     #[test]
-    fn each_row_comes_out_once_with_what_the_rows_before_it_give(
+    fn each_row_is_emitted_once_with_the_sum_over_its_frame(
         // Use distinct times, because the order of ties is undefined.
         rows in Just((0i64..25).collect::<Vec<_>>()).prop_shuffle(),
         values in prop::collection::vec((0i64..3, 0i64..9), 25), size in 1usize..8, before in prop::option::of(0u64..4)
@@ -107,10 +107,10 @@ proptest! {
                 inputs.push(Input::Watermark(first - 1));
             }
         }
-        let expected = by_definition(&rows, before);
+        let expected = reference(&rows, before);
         let make = |disk: Option<&LocalDisk>| sums(before, disk);
         prop_assert_eq!(&run(make, &inputs), &expected);
-        for restored in run_restored(make, &inputs, group_of) {
+        for restored in run_restored(make, &inputs, key_group_of) {
             prop_assert_eq!(&restored, &expected);
         }
     }

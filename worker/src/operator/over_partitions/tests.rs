@@ -63,7 +63,7 @@ fn sums(updating: bool) -> Any {
     Any::One(Box::new(OverPartitions::new(shape, KEY_GROUPS, memory()).unwrap()))
 }
 
-fn by_definition(rows: &ZSet) -> ZSet {
+fn reference(rows: &ZSet) -> ZSet {
     let mut values: BTreeMap<i64, Vec<i64>> = BTreeMap::new();
     for (row, count) in rows {
         let (Some(key), Some(value)) = (row[0], row[1]) else { continue };
@@ -82,27 +82,27 @@ fn by_definition(rows: &ZSet) -> ZSet {
 
 proptest! {
     #[test]
-    fn it_is_computed_over_the_rows_that_are_there(
+    fn results_match_the_reference(
         updating in any::<bool>(),
         batches in prop::collection::vec((prop::collection::vec((0i64..3, 0i64..6, any::<bool>()), 1..8), 0..3usize), 1..12)
     ) {
         let columns = schema(&["k", "v"], updating);
         let mut run = Run::new([Some(0), None], || sums(updating));
         let mut table = Table::default();
-        for (wishes, event) in batches {
+        for (ops, event) in batches {
             let change = |(key, value, remove): (i64, i64, bool)| {
                 table.change(vec![Some(key), Some(value)], remove && updating)
             };
-            let changes: Vec<(Row, i64)> = wishes.into_iter().map(change).collect();
+            let changes: Vec<(Row, i64)> = ops.into_iter().map(change).collect();
             run.rows(Side::Left, &batch(&columns, &changes));
-            prop_assert_eq!(&run.total, &by_definition(&table.rows));
-            run.happen([Event::Nothing, Event::Checkpoint, Event::Restart][event]);
+            prop_assert_eq!(&run.total, &reference(&table.rows));
+            run.inject([Event::Nothing, Event::Checkpoint, Event::Restart][event]);
         }
     }
 }
 
 #[test]
-fn partitions_that_are_gone_leave_nothing_behind() {
+fn retracted_partitions_leave_no_state() {
     let columns = schema(&["k", "v"], true);
     let mut run = Run::new([Some(0), None], || sums(true));
     for round in 0..3 {

@@ -22,9 +22,9 @@ use datafusion::{
 use thalweg_plan::{panes::WindowBound, stream::OutputColumn};
 
 use super::{
-    held_back,
     keys::Keys,
-    sessions::{Kept, Session, Sessions},
+    output_watermark,
+    sessions::{Payload, Session, Sessions},
 };
 use crate::{
     operator::{
@@ -59,7 +59,7 @@ pub struct SessionAggregate {
     session_schema: SchemaRef,
     keys: Keys,
     sessions: Sessions<Parts>,
-    live: Live,
+    live: LiveBlock,
     blocks: BTreeMap<u64, Arc<StateChunk>>,
     /// The watermark at the last periodic drain.
     drained_ms: i64,
@@ -85,14 +85,14 @@ impl Parts {
     }
 }
 
-impl Kept for Parts {
+impl Payload for Parts {
     fn merge(&mut self, mut other: Self) {
         self.0.append(&mut other.0);
     }
 }
 
 /// The accumulators that will become the next block.
-struct Live {
+struct LiveBlock {
     block: u64,
     accumulators: Vec<Box<dyn GroupsAccumulator>>,
     /// The key columns of the groups, one entry per input batch that added groups.
@@ -101,7 +101,7 @@ struct Live {
     times: Vec<i64>,
 }
 
-impl Live {
+impl LiveBlock {
     fn new(block: u64, kernel: &Kernel) -> Result<Self> {
         Ok(Self { block, accumulators: kernel.accumulators()?, keys: Vec::new(), times: Vec::new() })
     }
@@ -129,7 +129,7 @@ impl SessionAggregate {
             session_schema: Arc::new(Schema::new(fields)),
             keys: Keys::new(kernel.key_schema().clone())?,
             sessions: Sessions::new(gap_ms),
-            live: Live::new(0, &kernel)?,
+            live: LiveBlock::new(0, &kernel)?,
             blocks: BTreeMap::new(),
             drained_ms: i64::MIN,
             progress: Progress::default(),
@@ -146,25 +146,25 @@ impl SessionAggregate {
         let first_group = self.live.times.len();
         let mut groups = Vec::with_capacity(input.rows);
         let mut opened = Vec::new();
-        let mut left_out = Vec::new();
+        let mut skipped = Vec::new();
         let mut late = Vec::new();
         for (row, key) in keys.iter().enumerate() {
             let session = match times.is_valid(row) {
-                true => self.sessions.of_row(*key, times.value(row)),
+                true => self.sessions.add_row(*key, times.value(row)),
                 false => None,
             };
             let Some(session) = session else {
-                left_out.push(row);
+                skipped.push(row);
                 if times.is_valid(row) {
                     late.push(row as u32);
                 }
                 continue;
             };
-            let group = match session.kept.in_block(self.live.block) {
+            let group = match session.payload.in_block(self.live.block) {
                 Some(part) => part.row,
                 None => {
                     let group = self.live.times.len() as u32;
-                    session.kept.0.push(Part { block: self.live.block, row: group });
+                    session.payload.0.push(Part { block: self.live.block, row: group });
                     self.live.times.push(times.value(row));
                     opened.push(row as u32);
                     group
@@ -180,8 +180,8 @@ impl SessionAggregate {
         if !late.is_empty() {
             self.progress.leave_out(&take_record_batch(batch, &UInt32Array::from(late))?, self.time)?;
         }
-        if !left_out.is_empty() {
-            input = without(&input, &left_out)?;
+        if !skipped.is_empty() {
+            input = without(&input, &skipped)?;
         }
         self.update(&input, &groups)
     }
@@ -200,8 +200,8 @@ impl SessionAggregate {
         if self.live.times.is_empty() {
             return Ok(());
         }
-        let next = Live::new(self.live.block + 1, &self.kernel)?;
-        let Live { block, accumulators, keys, times } = std::mem::replace(&mut self.live, next);
+        let next = LiveBlock::new(self.live.block + 1, &self.kernel)?;
+        let LiveBlock { block, accumulators, keys, times } = std::mem::replace(&mut self.live, next);
         let column = |at: usize| -> Result<ArrayRef> {
             let parts: Vec<&dyn arrow::array::Array> =
                 keys.iter().map(|columns| columns[at].as_ref()).collect();
@@ -237,7 +237,7 @@ impl SessionAggregate {
         let mut total = 0;
         for (group, session) in sessions.enumerate() {
             total += 1;
-            for part in &session.kept.0 {
+            for part in &session.payload.0 {
                 let (rows, groups) = parts.entry(part.block).or_default();
                 rows.push(part.row);
                 groups.push(group);
@@ -256,7 +256,7 @@ impl SessionAggregate {
 
     fn block(&self, block: u64) -> Result<&Arc<StateChunk>> {
         let found = self.blocks.get(&block);
-        found.ok_or_else(|| DataFusionError::Internal("a session's part is lost".to_owned()))
+        found.ok_or_else(|| DataFusionError::Internal("a session refers to a missing block".to_owned()))
     }
 
     /// Reads each session's key from its first partial aggregate.
@@ -264,14 +264,14 @@ impl SessionAggregate {
         let blocks: Vec<(&u64, &Arc<StateChunk>)> = self.blocks.iter().collect();
         let mut places = Vec::new();
         for session in sessions {
-            let part = session.kept.0.first();
+            let part = session.payload.0.first();
             let place = part.and_then(|part| {
                 Some((
                     blocks.binary_search_by_key(&part.block, |(block, _)| **block).ok()?,
                     part.row as usize,
                 ))
             });
-            let lost = || DataFusionError::Internal("a session has no parts".to_owned());
+            let lost = || DataFusionError::Internal("a session has no partial aggregates".to_owned());
             places.push(place.ok_or_else(lost)?);
         }
         let column = |at: usize| -> Result<ArrayRef> {
@@ -284,17 +284,17 @@ impl SessionAggregate {
 
     /// Closes and emits the sessions that end at or before `until_ms`.
     fn fire(&mut self, until_ms: i64, next: &mut Next<'_>) -> Result<()> {
-        let over = self.sessions.complete(until_ms);
+        let closed = self.sessions.close_until(until_ms);
         self.progress.fired_ms = self.sessions.complete_ms();
-        if over.is_empty() {
+        if closed.is_empty() {
             return Ok(());
         }
-        let is_live = |session: &Session<Parts>| session.kept.in_block(self.live.block).is_some();
-        if over.iter().any(is_live) {
+        let is_live = |session: &Session<Parts>| session.payload.in_block(self.live.block).is_some();
+        if closed.iter().any(is_live) {
             self.drain()?;
         }
-        let keys = self.keys_of(over.iter())?;
-        let results = self.merged(over.iter())?.into_iter();
+        let keys = self.keys_of(closed.iter())?;
+        let results = self.merged(closed.iter())?.into_iter();
         let results = results.map(|mut accumulator| accumulator.evaluate(EmitTo::All));
         let results = results.collect::<Result<Vec<_>>>()?;
         let column = |(output, field): (&OutputColumn, &Arc<Field>)| -> Option<ArrayRef> {
@@ -302,7 +302,7 @@ impl SessionAggregate {
                 OutputColumn::Key(at) => keys.get(*at as usize).cloned(),
                 OutputColumn::Aggregate(at) => results.get(*at as usize).cloned(),
                 OutputColumn::Bound(bound) => {
-                    let times = over.iter().map(|session| border(session, *bound, self.gap_ms));
+                    let times = closed.iter().map(|session| window_bound(session, *bound, self.gap_ms));
                     let times = TimestampMillisecondArray::from_iter_values(times);
                     Some(Arc::new(times.with_data_type(field.data_type().clone())))
                 }
@@ -312,16 +312,16 @@ impl SessionAggregate {
             self.output.iter().zip(self.schema.fields()).map(column).collect();
         let columns =
             columns.ok_or_else(|| DataFusionError::Internal("a session lacks a column".to_owned()))?;
-        let options = RecordBatchOptions::new().with_row_count(Some(over.len()));
+        let options = RecordBatchOptions::new().with_row_count(Some(closed.len()));
         let batch = RecordBatch::try_new_with_options(Arc::clone(&self.schema), columns, &options)?;
-        for offset in (0..over.len()).step_by(BATCH_ROWS) {
-            next.rows(batch.slice(offset, BATCH_ROWS.min(over.len() - offset)))?;
+        for offset in (0..closed.len()).step_by(BATCH_ROWS) {
+            next.rows(batch.slice(offset, BATCH_ROWS.min(closed.len() - offset)))?;
         }
         Ok(())
     }
 
     /// Drains the accumulators twice per gap, so that a closing session is usually in blocks already.
-    fn age(&mut self, watermark_ms: i64) -> Result<()> {
+    fn drain_if_due(&mut self, watermark_ms: i64) -> Result<()> {
         if watermark_ms.saturating_sub(self.drained_ms) < self.gap_ms / 2 {
             return Ok(());
         }
@@ -339,12 +339,12 @@ impl SessionAggregate {
         let open = times.len();
         self.keys.clear()?;
         let numbers = self.keys.number(&keys, open)?;
-        self.sessions.number_keys(&numbers);
+        self.sessions.renumber_keys(&numbers);
         self.blocks.clear();
         let block = self.live.block;
-        self.live = Live::new(block + 1, &self.kernel)?;
+        self.live = LiveBlock::new(block + 1, &self.kernel)?;
         for (row, session) in self.sessions.iter_mut().enumerate() {
-            session.kept.0 = vec![Part { block, row: row as u32 }];
+            session.payload.0 = vec![Part { block, row: row as u32 }];
         }
         match open {
             0 => Ok(()),
@@ -352,7 +352,7 @@ impl SessionAggregate {
         }
     }
 
-    fn account(&mut self) -> Result<()> {
+    fn reserve_memory(&mut self) -> Result<()> {
         let accumulators: usize = self.live.accumulators.iter().map(|accumulator| accumulator.size()).sum();
         let blocks: usize = self.blocks.values().map(|block| block.bytes()).sum();
         let keys = self.keys.bytes() + self.live.times.len() * size_of::<i64>();
@@ -361,7 +361,7 @@ impl SessionAggregate {
 }
 
 /// Returns a session's `window_start`, `window_end` or `window_time`.
-pub(super) fn border<P>(session: &Session<P>, bound: WindowBound, gap_ms: i64) -> i64 {
+pub(super) fn window_bound<P>(session: &Session<P>, bound: WindowBound, gap_ms: i64) -> i64 {
     match bound {
         WindowBound::Start => session.first_ms,
         WindowBound::End => session.last_ms + gap_ms,
@@ -389,16 +389,16 @@ fn without(input: &Input, rows: &[usize]) -> Result<Input> {
 impl Operator for SessionAggregate {
     fn rows(&mut self, batch: RecordBatch, _: &mut Next<'_>) -> Result<()> {
         self.add(&batch)?;
-        self.account()
+        self.reserve_memory()
     }
 
     fn watermark(&mut self, watermark: Watermark, next: &mut Next<'_>) -> Result<()> {
         self.fire(watermark.0, next)?;
-        self.age(watermark.0)?;
+        self.drain_if_due(watermark.0)?;
         if watermark == Watermark::END {
             self.progress.tell_late();
         }
-        next.watermark(held_back(watermark))
+        next.watermark(output_watermark(watermark))
     }
 
     fn hand_on_late(&mut self, to: LateRows) {
@@ -435,8 +435,8 @@ impl Operator for SessionAggregate {
             let first = rows.column(key_columns).as_primitive::<Int64Type>();
             let last = rows.column(key_columns + 1).as_primitive::<Int64Type>();
             for ((key, first), last) in keys.into_iter().zip(first.values()).zip(last.values()) {
-                let kept = Parts::default();
-                self.sessions.open(Session { key, first_ms: *first, last_ms: *last, kept });
+                let payload = Parts::default();
+                self.sessions.open(Session { key, first_ms: *first, last_ms: *last, payload });
             }
         }
         for chunk in restored.chunks.into_iter().filter(|chunk| chunk.table == PARTS) {
@@ -446,13 +446,13 @@ impl Operator for SessionAggregate {
             let block = self.live.block;
             for (row, (key, time)) in keys.into_iter().zip(times.values()).enumerate() {
                 // Blocks can still contain partial aggregates of closed sessions. Skip those.
-                if let Some(session) = self.sessions.at(key, *time) {
-                    session.kept.0.push(Part { block, row: row as u32 });
+                if let Some(session) = self.sessions.find(key, *time) {
+                    session.payload.0.push(Part { block, row: row as u32 });
                 }
             }
             self.blocks.insert(block, chunk);
-            self.live = Live::new(block + 1, &self.kernel)?;
+            self.live = LiveBlock::new(block + 1, &self.kernel)?;
         }
-        self.account()
+        self.reserve_memory()
     }
 }

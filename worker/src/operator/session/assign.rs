@@ -13,10 +13,10 @@ use datafusion::{error::Result, execution::memory_pool::MemoryReservation};
 use thalweg_plan::panes::WindowBound;
 
 use super::{
-    aggregate::border,
-    held_back,
+    aggregate::window_bound,
     keys::Keys,
-    sessions::{Kept, Session, Sessions},
+    output_watermark,
+    sessions::{Payload, Session, Sessions},
 };
 use crate::{
     operator::{
@@ -50,7 +50,7 @@ pub struct AssignSessions {
     input: SchemaRef,
     keys: Keys,
     sessions: Sessions<Rows>,
-    batches: BTreeMap<u32, Held>,
+    batches: BTreeMap<u32, BufferedBatch>,
     next_batch: u32,
     /// The total size of `batches`.
     bytes: usize,
@@ -63,14 +63,14 @@ pub struct AssignSessions {
 #[derive(Debug, Default)]
 struct Rows(Vec<(u32, u32)>);
 
-impl Kept for Rows {
+impl Payload for Rows {
     fn merge(&mut self, mut other: Self) {
         self.0.append(&mut other.0);
     }
 }
 
 /// A buffered batch. It is released when `open`, its number of rows in open sessions, reaches zero.
-struct Held {
+struct BufferedBatch {
     rows: RecordBatch,
     bytes: usize,
     open: usize,
@@ -127,9 +127,9 @@ impl AssignSessions {
         let mut open = 0;
         let mut late = Vec::new();
         for (row, key) in keys.into_iter().enumerate().filter(|(row, _)| times.is_valid(*row)) {
-            match self.sessions.of_row(key, times.value(row)) {
+            match self.sessions.add_row(key, times.value(row)) {
                 Some(session) => {
-                    session.kept.0.push((batch, row as u32));
+                    session.payload.0.push((batch, row as u32));
                     open += 1;
                 }
                 None => late.push(row as u32),
@@ -138,11 +138,11 @@ impl AssignSessions {
         if !late.is_empty() {
             self.progress.leave_out(&take_record_batch(&rows, &UInt32Array::from(late))?, self.time)?;
         }
-        self.hold(Held { bytes: batch_bytes(&rows), rows, open, chunk: None });
+        self.hold(BufferedBatch { bytes: batch_bytes(&rows), rows, open, chunk: None });
         Ok(())
     }
 
-    fn hold(&mut self, held: Held) {
+    fn hold(&mut self, held: BufferedBatch) {
         if held.open > 0 {
             self.bytes += held.bytes;
             self.batches.insert(self.next_batch, held);
@@ -155,12 +155,14 @@ impl AssignSessions {
     }
 
     fn fire(&mut self, until_ms: i64, next: &mut Next<'_>) -> Result<()> {
-        let over = self.sessions.complete(until_ms);
+        let closed = self.sessions.close_until(until_ms);
         self.progress.fired_ms = self.sessions.complete_ms();
-        let all: Vec<(&Session<Rows>, (u32, u32))> =
-            over.iter().flat_map(|session| session.kept.0.iter().map(move |row| (session, *row))).collect();
+        let all: Vec<(&Session<Rows>, (u32, u32))> = closed
+            .iter()
+            .flat_map(|session| session.payload.0.iter().map(move |row| (session, *row)))
+            .collect();
         for rows in all.chunks(BATCH_ROWS) {
-            next.rows(self.with_borders(rows)?)?;
+            next.rows(self.with_bounds(rows)?)?;
         }
         for (_, (batch, _)) in all {
             if let Some(held) = self.batches.get_mut(&batch) {
@@ -172,25 +174,25 @@ impl AssignSessions {
             }
         }
         if self.keys.count() > 2 * self.sessions.len() + BATCH_ROWS {
-            self.forget_keys()?;
+            self.compact_keys()?;
         }
         Ok(())
     }
 
     /// Gathers rows and appends the bounds of their sessions.
-    fn with_borders(&self, rows: &[(&Session<Rows>, (u32, u32))]) -> Result<RecordBatch> {
-        let gathered = self.gathered(rows.iter().map(|(_, row)| *row))?;
+    fn with_bounds(&self, rows: &[(&Session<Rows>, (u32, u32))]) -> Result<RecordBatch> {
+        let gathered = self.gather(rows.iter().map(|(_, row)| *row))?;
         let mut columns = gathered.columns().to_vec();
         let fields = &self.schema.fields()[columns.len()..];
         for (bound, field) in self.bounds.iter().zip(fields) {
-            let times = rows.iter().map(|(session, _)| border(session, *bound, self.gap_ms));
+            let times = rows.iter().map(|(session, _)| window_bound(session, *bound, self.gap_ms));
             let times = TimestampMillisecondArray::from_iter_values(times);
             columns.push(Arc::new(times.with_data_type(field.data_type().clone())));
         }
         Ok(RecordBatch::try_new(Arc::clone(&self.schema), columns)?)
     }
 
-    fn gathered(&self, rows: impl Iterator<Item = (u32, u32)>) -> Result<RecordBatch> {
+    fn gather(&self, rows: impl Iterator<Item = (u32, u32)>) -> Result<RecordBatch> {
         let mut batches: Vec<&RecordBatch> = Vec::new();
         let mut places: BTreeMap<u32, usize> = BTreeMap::new();
         let mut indices = Vec::new();
@@ -209,19 +211,19 @@ impl AssignSessions {
 
     /// Returns the key of each open session, in iteration order.
     fn open_keys(&self) -> Result<Vec<ArrayRef>> {
-        let first = self.sessions.iter().filter_map(|session| session.kept.0.first().copied());
-        Ok(self.keys_of(&self.gathered(first)?))
+        let first = self.sessions.iter().filter_map(|session| session.payload.0.first().copied());
+        Ok(self.keys_of(&self.gather(first)?))
     }
 
-    fn forget_keys(&mut self) -> Result<()> {
+    fn compact_keys(&mut self) -> Result<()> {
         let keys = self.open_keys()?;
         self.keys.clear()?;
         let numbers = self.keys.number(&keys, self.sessions.len())?;
-        self.sessions.number_keys(&numbers);
+        self.sessions.renumber_keys(&numbers);
         Ok(())
     }
 
-    fn account(&mut self) -> Result<()> {
+    fn reserve_memory(&mut self) -> Result<()> {
         self.memory.try_resize(self.bytes + self.keys.bytes() + self.sessions.bytes())
     }
 }
@@ -229,7 +231,7 @@ impl AssignSessions {
 impl Operator for AssignSessions {
     fn rows(&mut self, batch: RecordBatch, _: &mut Next<'_>) -> Result<()> {
         self.add(batch)?;
-        self.account()
+        self.reserve_memory()
     }
 
     fn watermark(&mut self, watermark: Watermark, next: &mut Next<'_>) -> Result<()> {
@@ -237,8 +239,8 @@ impl Operator for AssignSessions {
         if watermark == Watermark::END {
             self.progress.tell_late();
         }
-        self.account()?;
-        next.watermark(held_back(watermark))
+        self.reserve_memory()?;
+        next.watermark(output_watermark(watermark))
     }
 
     fn hand_on_late(&mut self, to: LateRows) {
@@ -286,8 +288,8 @@ impl Operator for AssignSessions {
             let first = rows.column(width).as_primitive::<Int64Type>();
             let last = rows.column(width + 1).as_primitive::<Int64Type>();
             for ((key, first), last) in keys.into_iter().zip(first.values()).zip(last.values()) {
-                let kept = Rows::default();
-                self.sessions.open(Session { key, first_ms: *first, last_ms: *last, kept });
+                let payload = Rows::default();
+                self.sessions.open(Session { key, first_ms: *first, last_ms: *last, payload });
             }
         }
         for chunk in restored.chunks.into_iter().filter(|chunk| chunk.table == ROWS) {
@@ -297,13 +299,18 @@ impl Operator for AssignSessions {
             let mut open = 0;
             for (row, key) in keys.into_iter().enumerate().filter(|(row, _)| times.is_valid(*row)) {
                 // Batches can still contain rows of closed sessions. Skip those.
-                if let Some(session) = self.sessions.at(key, times.value(row)) {
-                    session.kept.0.push((self.next_batch, row as u32));
+                if let Some(session) = self.sessions.find(key, times.value(row)) {
+                    session.payload.0.push((self.next_batch, row as u32));
                     open += 1;
                 }
             }
-            self.hold(Held { bytes: batch_bytes(&rows), rows: rows.clone(), open, chunk: Some(chunk) });
+            self.hold(BufferedBatch {
+                bytes: batch_bytes(&rows),
+                rows: rows.clone(),
+                open,
+                chunk: Some(chunk),
+            });
         }
-        self.account()
+        self.reserve_memory()
     }
 }

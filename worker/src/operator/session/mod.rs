@@ -21,6 +21,6 @@ pub use keys::Keys;
 use crate::watermark::Watermark;
 
 /// Returns the output watermark of a session operator.
-fn held_back(watermark: Watermark) -> Watermark {
+fn output_watermark(watermark: Watermark) -> Watermark {
     if watermark == Watermark::END { watermark } else { Watermark(watermark.0.saturating_sub(1)) }
 }

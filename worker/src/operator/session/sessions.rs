@@ -9,7 +9,7 @@ pub struct Sessions<P> {
     all: Vec<Option<Session<P>>>,
     free: Vec<usize>,
     /// The ids of each key's open sessions.
-    of_key: Vec<Vec<usize>>,
+    by_key: Vec<Vec<usize>>,
     /// A min-heap of end times and session ids. It is updated lazily: a session that has grown is pushed
     /// again when its stale entry is popped.
     ends: BinaryHeap<Reverse<(i64, usize)>>,
@@ -26,23 +26,23 @@ pub struct Session<P> {
     pub first_ms: i64,
     /// The event time of the latest row.
     pub last_ms: i64,
-    pub kept: P,
+    pub payload: P,
 }
 
 /// The data that an operator stores per session.
-pub trait Kept: Default {
+pub trait Payload: Default {
     /// Absorbs the payload of a session that was merged into this one.
     fn merge(&mut self, other: Self);
 }
 
-impl<P: Kept> Sessions<P> {
+impl<P: Payload> Sessions<P> {
     /// Creates a tracker with no open sessions.
     pub fn new(gap_ms: i64) -> Self {
         Self {
             gap_ms,
             all: Vec::new(),
             free: Vec::new(),
-            of_key: Vec::new(),
+            by_key: Vec::new(),
             ends: BinaryHeap::new(),
             complete_ms: i64::MIN,
         }
@@ -57,27 +57,27 @@ impl<P: Kept> Sessions<P> {
     pub fn bytes(&self) -> usize {
         self.all.capacity() * size_of::<Option<Session<P>>>()
             + self.ends.len() * size_of::<(i64, usize)>()
-            + self.of_key.capacity() * (size_of::<Vec<usize>>() + size_of::<usize>())
+            + self.by_key.capacity() * (size_of::<Vec<usize>>() + size_of::<usize>())
     }
 
     /// Returns the session for a row, opening, extending or merging sessions as needed. Returns `None` if the
     /// row is late: it joins no open session, and its own would already be closed.
-    pub fn of_row(&mut self, key: usize, time_ms: i64) -> Option<&mut Session<P>> {
-        if self.of_key.len() <= key {
-            self.of_key.resize_with(key + 1, Vec::new);
+    pub fn add_row(&mut self, key: usize, time_ms: i64) -> Option<&mut Session<P>> {
+        if self.by_key.len() <= key {
+            self.by_key.resize_with(key + 1, Vec::new);
         }
         let joins = |session: &Session<P>| {
             session.first_ms.saturating_sub(self.gap_ms) <= time_ms
                 && time_ms <= session.last_ms.saturating_add(self.gap_ms)
         };
-        let open = &self.of_key[key];
+        let open = &self.by_key[key];
         let mut joined = open.iter().copied().filter(|at| self.all[*at].as_ref().is_some_and(joins));
         let (first, second) = (joined.next(), joined.next());
         let Some(at) = first else {
             if time_ms.saturating_add(self.gap_ms) <= self.complete_ms {
                 return None;
             }
-            let session = Session { key, first_ms: time_ms, last_ms: time_ms, kept: P::default() };
+            let session = Session { key, first_ms: time_ms, last_ms: time_ms, payload: P::default() };
             return self.open(session);
         };
         if let Some(other) = second {
@@ -91,12 +91,12 @@ impl<P: Kept> Sessions<P> {
 
     /// Merges session `other` into `into`. A row can bridge at most two sessions.
     fn merge(&mut self, into: usize, other: usize, key: usize) {
-        self.of_key[key].retain(|at| *at != other);
+        self.by_key[key].retain(|at| *at != other);
         self.free.push(other);
         if let (Some(other), Some(into)) = (self.all[other].take(), self.all[into].as_mut()) {
             into.first_ms = into.first_ms.min(other.first_ms);
             into.last_ms = into.last_ms.max(other.last_ms);
-            into.kept.merge(other.kept);
+            into.payload.merge(other.payload);
         }
     }
 
@@ -106,26 +106,26 @@ impl<P: Kept> Sessions<P> {
         if at == self.all.len() {
             self.all.push(None);
         }
-        if self.of_key.len() <= session.key {
-            self.of_key.resize_with(session.key + 1, Vec::new);
+        if self.by_key.len() <= session.key {
+            self.by_key.resize_with(session.key + 1, Vec::new);
         }
-        self.of_key[session.key].push(at);
+        self.by_key[session.key].push(at);
         self.ends.push(Reverse((session.last_ms.saturating_add(self.gap_ms), at)));
         self.all[at] = Some(session);
         self.all[at].as_mut()
     }
 
     /// Finds the open session of `key` whose first and last rows enclose `time_ms`.
-    pub fn at(&mut self, key: usize, time_ms: i64) -> Option<&mut Session<P>> {
-        let open = self.of_key.get(key)?;
+    pub fn find(&mut self, key: usize, time_ms: i64) -> Option<&mut Session<P>> {
+        let open = self.by_key.get(key)?;
         let has = |session: &Session<P>| session.first_ms <= time_ms && time_ms <= session.last_ms;
         let at = open.iter().copied().find(|at| self.all[*at].as_ref().is_some_and(has))?;
         self.all[at].as_mut()
     }
 
     /// Closes and returns the sessions that end at or before `until_ms`, earliest first.
-    pub fn complete(&mut self, until_ms: i64) -> Vec<Session<P>> {
-        let mut over = Vec::new();
+    pub fn close_until(&mut self, until_ms: i64) -> Vec<Session<P>> {
+        let mut closed = Vec::new();
         self.complete_ms = self.complete_ms.max(until_ms);
         while let Some(Reverse((end_ms, at))) = self.ends.peek().copied()
             && end_ms <= until_ms
@@ -137,11 +137,11 @@ impl<P: Kept> Sessions<P> {
                 self.ends.push(Reverse((end_now_ms, at)));
                 continue;
             }
-            self.of_key[session.key].retain(|other| *other != at);
+            self.by_key[session.key].retain(|other| *other != at);
             self.free.push(at);
-            over.extend(self.all[at].take());
+            closed.extend(self.all[at].take());
         }
-        over
+        closed
     }
 
     /// Iterates over the open sessions. The order is stable until a session is opened or closed.
@@ -155,13 +155,13 @@ impl<P: Kept> Sessions<P> {
     }
 
     /// Assigns new key ids to the sessions, in the order of [`Self::iter`].
-    pub fn number_keys(&mut self, keys: &[usize]) {
-        self.of_key.clear();
-        self.of_key.resize_with(keys.iter().max().map_or(0, |max| max + 1), Vec::new);
+    pub fn renumber_keys(&mut self, keys: &[usize]) {
+        self.by_key.clear();
+        self.by_key.resize_with(keys.iter().max().map_or(0, |max| max + 1), Vec::new);
         let open = self.all.iter_mut().enumerate().filter_map(|(at, session)| Some((at, session.as_mut()?)));
         for ((at, session), key) in open.zip(keys) {
             session.key = *key;
-            self.of_key[*key].push(at);
+            self.by_key[*key].push(at);
         }
     }
 

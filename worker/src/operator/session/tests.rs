@@ -56,8 +56,8 @@ fn aggregate() -> Any {
         OutputColumn::Aggregate(1),
     ];
     let (kernel, columns) = (Kernel::of(&plan).unwrap(), Arc::new(Schema::new(columns.to_vec())));
-    let made = SessionAggregate::new(kernel, GAP_MS, 2, output, columns, KEY_GROUPS, memory());
-    Any::One(Box::new(made.unwrap()))
+    let operator = SessionAggregate::new(kernel, GAP_MS, 2, output, columns, KEY_GROUPS, memory());
+    Any::One(Box::new(operator.unwrap()))
 }
 
 /// Creates an operator that emits each row with its session's start and end.
@@ -67,15 +67,15 @@ fn assign() -> Any {
     fields.extend(["f", "e"].map(|name| Field::new(name, TIME, false)));
     let shape =
         Shape { gap_ms: GAP_MS, time: 2, keys: vec![0], bounds: vec![WindowBound::Start, WindowBound::End] };
-    let made = AssignSessions::new(shape, rows, Arc::new(Schema::new(fields)), KEY_GROUPS, memory());
-    Any::One(Box::new(made.unwrap()))
+    let operator = AssignSessions::new(shape, rows, Arc::new(Schema::new(fields)), KEY_GROUPS, memory());
+    Any::One(Box::new(operator.unwrap()))
 }
 
 fn input(rows: &[Row]) -> Input {
     Input::Rows(Side::Left, batch(&schema(&["k", "v"], "t"), rows))
 }
 
-fn group_of(_: Side, rows: &RecordBatch, row: usize) -> u16 {
+fn key_group_of(_: Side, rows: &RecordBatch, row: usize) -> u16 {
     key_groups(&[rows.column(0).slice(row, 1)], 1, KEY_GROUPS).unwrap()[0]
 }
 
@@ -109,7 +109,7 @@ fn a_late_row_makes_no_session_of_its_own_but_joins_one_that_is_open() {
 }
 
 #[test]
-fn event_time_behind_sessions_is_a_millisecond_late() {
+fn sessions_delay_the_watermark_by_a_millisecond() {
     for mut sessions in [aggregate(), assign()] {
         let out = sessions.watermark(Watermark(7));
         assert!(matches!(out[..], [crate::operator::Element::Watermark(Watermark(6))]));
@@ -118,11 +118,11 @@ fn event_time_behind_sessions_is_a_millisecond_late() {
 
 /// Computes the expected sessions: sorts each key's rows by time and splits them at pauses longer than the
 /// gap.
-fn by_definition(rows: &[Row]) -> Vec<(i64, Vec<Row>)> {
-    let mut of_key: BTreeMap<i64, Vec<Row>> = BTreeMap::new();
-    rows.iter().for_each(|row| of_key.entry(row[0]).or_default().push(*row));
+fn reference(rows: &[Row]) -> Vec<(i64, Vec<Row>)> {
+    let mut by_key: BTreeMap<i64, Vec<Row>> = BTreeMap::new();
+    rows.iter().for_each(|row| by_key.entry(row[0]).or_default().push(*row));
     let mut sessions = Vec::new();
-    for (key, mut rows) in of_key {
+    for (key, mut rows) in by_key {
         rows.sort_by_key(|row| row[2]);
         sessions.extend(rows.chunk_by(|a, b| b[2] - a[2] <= GAP_MS).map(|session| (key, session.to_vec())));
     }
@@ -150,7 +150,7 @@ proptest! {
     ) {
         let rows: Vec<Row> = rows.into_iter().map(|(key, value, time)| [key, value, time]).collect();
         let (mut sums, mut each) = (Vec::new(), Vec::new());
-        for (key, session) in by_definition(&rows) {
+        for (key, session) in reference(&rows) {
             let (start, end) = (session[0][2], session[session.len() - 1][2] + GAP_MS);
             let sum: i64 = session.iter().map(|row| row[1]).sum();
             sums.push(vec![key, start, end, sum, session.len() as i64]);
@@ -161,10 +161,10 @@ proptest! {
         let inputs = inputs(&rows, size);
         prop_assert_eq!(&run(|_| aggregate(), &inputs), &sums);
         prop_assert_eq!(&run(|_| assign(), &inputs), &each);
-        for restored in run_restored(|_| aggregate(), &inputs, group_of) {
+        for restored in run_restored(|_| aggregate(), &inputs, key_group_of) {
             prop_assert_eq!(&restored, &sums);
         }
-        for restored in run_restored(|_| assign(), &inputs, group_of) {
+        for restored in run_restored(|_| assign(), &inputs, key_group_of) {
             prop_assert_eq!(&restored, &each);
         }
     }

@@ -6,7 +6,7 @@
 
 mod versions;
 mod operator;
-mod residence;
+mod spill;
 #[cfg(test)]
 mod tests;
 

@@ -55,14 +55,14 @@ pub struct TemporalJoin {
     versions: Versions,
     progress: Progress,
     /// The watermark being processed, while some of its output is still pending.
-    completing: Option<Watermark>,
+    pending_watermark: Option<Watermark>,
     memory: MemoryReservation,
 }
 
 impl TemporalJoin {
     /// Creates the operator from the state of its two sides.
     pub fn new(plan: TemporalPlan, left: HeldRows, versions: Versions, memory: MemoryReservation) -> Self {
-        Self { plan, left, versions, progress: Progress::default(), completing: None, memory }
+        Self { plan, left, versions, progress: Progress::default(), pending_watermark: None, memory }
     }
 
     /// Enables spilling of both sides. Returns `false` if the versions cannot be stored on disk; the left
@@ -77,33 +77,35 @@ impl TemporalJoin {
         let keys = evaluated(&self.plan.keys, rows)?;
         let found = self.versions.valid_at(&keys, times(rows.column(self.plan.time))?.iter())?;
         let pairs = found.iter().enumerate().filter_map(|(row, found)| Some((row as u32, (*found)?)));
-        let (asking, numbers): (Vec<u32>, Vec<u32>) = pairs.unzip();
-        let mut asking = UInt32Array::from(asking);
+        let (left_rows, numbers): (Vec<u32>, Vec<u32>) = pairs.unzip();
+        let mut left_rows = UInt32Array::from(left_rows);
         let mut versions = self.versions.take(&numbers)?;
         if let Some(predicate) = &self.plan.predicate {
             let holds = mask(predicate, &versions)?;
             versions = filter_record_batch(&versions, &holds)?;
-            asking = filtered(&asking, &holds)?;
+            left_rows = filtered(&left_rows, &holds)?;
         }
         let mut picked = versions.project(&self.plan.picks)?;
         if let Some(filter) = &self.plan.filter {
-            let holds =
-                mask(filter, &self.beside(&take_record_batch(rows, &asking)?, picked.columns().to_vec())?)?;
+            let holds = mask(
+                filter,
+                &self.combine(&take_record_batch(rows, &left_rows)?, picked.columns().to_vec())?,
+            )?;
             picked = filter_record_batch(&picked, &holds)?;
-            asking = filtered(&asking, &holds)?;
+            left_rows = filtered(&left_rows, &holds)?;
         }
         if !self.plan.keeps_all {
-            return self.beside(&take_record_batch(rows, &asking)?, picked.columns().to_vec());
+            return self.combine(&take_record_batch(rows, &left_rows)?, picked.columns().to_vec());
         }
         let mut place = vec![None; rows.num_rows()];
-        asking.values().iter().enumerate().for_each(|(at, row)| place[*row as usize] = Some(at as u32));
+        left_rows.values().iter().enumerate().for_each(|(at, row)| place[*row as usize] = Some(at as u32));
         let place = UInt32Array::from(place);
         let picked = picked.columns().iter().map(|column| Ok(take(column, &place, None)?));
-        self.beside(rows, picked.collect::<Result<_>>()?)
+        self.combine(rows, picked.collect::<Result<_>>()?)
     }
 
     /// Combines left rows with the picked right columns, keeping the weight column last.
-    fn beside(&self, rows: &RecordBatch, picked: Vec<ArrayRef>) -> Result<RecordBatch> {
+    fn combine(&self, rows: &RecordBatch, picked: Vec<ArrayRef>) -> Result<RecordBatch> {
         let mut columns = rows.columns().to_vec();
         let weight = is_updating(&self.plan.input).then(|| columns.pop()).flatten();
         columns.extend(picked);
@@ -112,7 +114,7 @@ impl TemporalJoin {
         Ok(RecordBatch::try_new_with_options(Arc::clone(&self.plan.schema), columns, &options)?)
     }
 
-    fn fit(&mut self) -> Result<()> {
+    fn reserve_or_spill(&mut self) -> Result<()> {
         self.versions.fit(&self.memory, self.left.bytes())?;
         self.left.fit(&self.memory, self.versions.bytes())
     }
@@ -129,35 +131,35 @@ impl PairOperator for TemporalJoin {
             Side::Left => self.left.add(batch, &mut self.progress)?,
             Side::Right => self.versions.add(&batch)?,
         }
-        self.fit()
+        self.reserve_or_spill()
     }
 
     fn watermark(&mut self, watermark: Watermark, next: &mut Next<'_>) -> Result<()> {
-        self.completing = Some(watermark);
+        self.pending_watermark = Some(watermark);
         self.go_on(next)
     }
 
     fn has_more(&self) -> bool {
-        self.completing.is_some()
+        self.pending_watermark.is_some()
     }
 
     fn go_on(&mut self, next: &mut Next<'_>) -> Result<()> {
-        let Some(watermark) = self.completing else { return Ok(()) };
+        let Some(watermark) = self.pending_watermark else { return Ok(()) };
         let Watermark(ms) = watermark;
         if let Some(upto) = self.left.reach(ms)? {
             for rows in self.left.take(upto)? {
                 self.versions.load(&rows, &evaluated(&self.plan.keys, &rows)?)?;
                 next.rows(self.joined(&rows)?)?;
-                self.fit()?;
+                self.reserve_or_spill()?;
             }
             if upto < Place::end_of(ms) {
                 return Ok(());
             }
         }
-        self.completing = None;
+        self.pending_watermark = None;
         self.versions.forget_until(ms);
         self.progress.advance(watermark);
-        self.fit()?;
+        self.reserve_or_spill()?;
         next.watermark(watermark)
     }
 
@@ -191,6 +193,6 @@ impl PairOperator for TemporalJoin {
                 _ => self.versions.restore(chunk)?,
             }
         }
-        self.fit()
+        self.reserve_or_spill()
     }
 }

@@ -60,11 +60,11 @@ fn join(keeps_all: bool, filtered: bool, updating: bool, disk: Option<&LocalDisk
     Any::Two(Box::new(join))
 }
 
-fn group_of(_: Side, rows: &RecordBatch, row: usize) -> u16 {
+fn key_group_of(_: Side, rows: &RecordBatch, row: usize) -> u16 {
     key_groups(&[rows.column(0).slice(row, 1)], 1, KEY_GROUPS).unwrap()[0]
 }
 
-fn by_definition(left: &[Row], right: &[Row], keeps_all: bool, filtered: bool) -> Vec<Vec<Option<i64>>> {
+fn reference(left: &[Row], right: &[Row], keeps_all: bool, filtered: bool) -> Vec<Vec<Option<i64>>> {
     let mut joined = Vec::new();
     for row in left {
         // If two versions start at the same time, the last to arrive wins.
@@ -94,24 +94,24 @@ proptest! {
         let (mut left, mut right, mut inputs) = (Vec::new(), Vec::new(), Vec::new());
         for (at, part) in rows.chunks(size).enumerate() {
             for side in [Side::Left, Side::Right] {
-                let of_side = part.iter().filter(|row| row.0 == (side == Side::Left));
-                let of_side: Vec<Row> = of_side.map(|(_, key, value, time)| [*key, *value, *time]).collect();
+                let side_rows = part.iter().filter(|row| row.0 == (side == Side::Left));
+                let side_rows: Vec<Row> = side_rows.map(|(_, key, value, time)| [*key, *value, *time]).collect();
                 match side {
-                    Side::Left => left.extend_from_slice(&of_side),
-                    Side::Right => right.extend_from_slice(&of_side),
+                    Side::Left => left.extend_from_slice(&side_rows),
+                    Side::Right => right.extend_from_slice(&side_rows),
                 }
-                if !of_side.is_empty() {
-                    inputs.push(Input::Rows(side, batch(&columns, &of_side)));
+                if !side_rows.is_empty() {
+                    inputs.push(Input::Rows(side, batch(&columns, &side_rows)));
                 }
             }
             if let Some(first) = rows.chunks(size).skip(at + 1).flatten().map(|row| row.3).min() {
                 inputs.push(Input::Watermark(first - 1));
             }
         }
-        let expected = by_definition(&left, &right, keeps_all, filtered);
+        let expected = reference(&left, &right, keeps_all, filtered);
         let make = |disk: Option<&LocalDisk>| join(keeps_all, filtered, false, disk);
         prop_assert_eq!(&run(make, &inputs), &expected);
-        for restored in run_restored(make, &inputs, group_of) {
+        for restored in run_restored(make, &inputs, key_group_of) {
             prop_assert_eq!(&restored, &expected);
         }
     }
@@ -156,7 +156,7 @@ fn a_version_is_valid_until_the_next_one_and_not_after_it_was_deleted() {
     ];
     let make = |disk: Option<&LocalDisk>| join(true, false, true, disk);
     assert_eq!(run(make, &inputs), expected);
-    for restored in run_restored(make, &inputs, group_of) {
+    for restored in run_restored(make, &inputs, key_group_of) {
         assert_eq!(restored, expected);
     }
 }

@@ -10,19 +10,19 @@ use arrow::{
 use datafusion::{error::Result, physical_expr::PhysicalExpr};
 use thalweg_plan::stream::changelog::{is_updating, with_weight, without_weight};
 
-use super::residence::ColdVersions;
+use super::spill::SpilledVersions;
 use crate::{
     operator::{changelog, keys::evaluated, row_store::RowStore, state_log::StateLog, times::times},
     state::{Snapshot, StateChunk, check_schema, key_group::hashes},
 };
 
 /// The row store is compacted when dead rows outnumber live rows by more than this.
-const DEAD_MAX: usize = 16 << 10;
+const COMPACTION_SLACK: usize = 16 << 10;
 
-/// A row that is valid from `begin_ms` until the next version of its key.
+/// A row that is valid from `start_ms` until the next version of its key.
 #[derive(Debug, Clone, Copy)]
 pub(super) struct Version {
-    pub begin_ms: i64,
+    pub start_ms: i64,
     pub row: u32,
     /// Distinguishes rows with the same start time. Zero for insert-only input.
     pub hash: u64,
@@ -32,7 +32,7 @@ pub(super) struct Version {
 }
 
 impl Version {
-    pub fn has_ended(&self) -> bool {
+    pub fn is_retracted(&self) -> bool {
         self.weight <= 0
     }
 }
@@ -43,16 +43,16 @@ pub struct Versions {
     /// Index of the column with a version's start time.
     pub(super) time: usize,
     pub(super) converter: RowConverter,
-    pub(super) of_key: HashMap<Box<[u8]>, Vec<Version>>,
+    pub(super) by_key: HashMap<Box<[u8]>, Vec<Version>>,
     /// Keys with several versions or a retracted one, which a watermark may allow to be pruned.
-    pub(super) untidy: Vec<Box<[u8]>>,
+    pub(super) prunable: Vec<Box<[u8]>>,
     pub(super) rows: RowStore,
     pub(super) live: usize,
     pub(super) key_bytes: usize,
     pub(super) updating: bool,
     pub(super) log: StateLog,
     /// `None` if all versions stay in memory.
-    pub(super) cold: Option<ColdVersions>,
+    pub(super) spilled: Option<SpilledVersions>,
     pub(super) key_groups: u16,
 }
 
@@ -70,26 +70,26 @@ impl Versions {
             converter: RowConverter::new(fields.collect::<Result<_>>()?)?,
             keys,
             time,
-            of_key: HashMap::new(),
-            untidy: Vec::new(),
+            by_key: HashMap::new(),
+            prunable: Vec::new(),
             rows: RowStore::new(without_weight(input)),
             live: 0,
             key_bytes: 0,
             updating: is_updating(input),
             log: StateLog::new(table),
-            cold: None,
+            spilled: None,
             key_groups,
         })
     }
 
     /// Applies a batch of new versions and retractions.
     pub fn add(&mut self, batch: &RecordBatch) -> Result<()> {
-        self.take_in(batch)?;
+        self.apply(batch)?;
         self.log.push(batch.clone());
         self.compact()
     }
 
-    fn take_in(&mut self, batch: &RecordBatch) -> Result<()> {
+    fn apply(&mut self, batch: &RecordBatch) -> Result<()> {
         let (rows, weights) = changelog::split(batch)?;
         let keys = evaluated(&self.keys, &rows)?;
         self.load(&rows, &keys)?;
@@ -105,26 +105,26 @@ impl Versions {
                 continue;
             }
             let hash = row_hashes.get(row).copied().unwrap_or_default();
-            let version = Version { begin_ms: times.value(row), row: first + row as u32, hash, weight };
+            let version = Version { start_ms: times.value(row), row: first + row as u32, hash, weight };
             let key = converted.row(row);
             match weight > 0 {
-                true => self.begin(key.data(), version),
-                false => self.end(key.data(), version),
+                true => self.insert(key.data(), version),
+                false => self.retract(key.data(), version),
             }
         }
         Ok(())
     }
 
-    fn begin(&mut self, key: &[u8], version: Version) {
-        let Some(versions) = self.of_key.get_mut(key) else {
+    fn insert(&mut self, key: &[u8], version: Version) {
+        let Some(versions) = self.by_key.get_mut(key) else {
             self.key_bytes += key.len();
-            self.of_key.insert(key.into(), vec![version]);
+            self.by_key.insert(key.into(), vec![version]);
             self.live += 1;
             return;
         };
-        let at = versions.partition_point(|known| known.begin_ms < version.begin_ms);
+        let at = versions.partition_point(|known| known.start_ms < version.start_ms);
         match versions.get_mut(at) {
-            Some(known) if known.begin_ms == version.begin_ms => {
+            Some(known) if known.start_ms == version.start_ms => {
                 let is_same = self.updating && known.hash == version.hash;
                 let weight = version.weight + if is_same { known.weight } else { 0 };
                 *known = Version { weight, ..version };
@@ -133,20 +133,21 @@ impl Versions {
                 versions.insert(at, version);
                 self.live += 1;
                 if versions.len() == 2 {
-                    self.untidy.push(key.into());
+                    self.prunable.push(key.into());
                 }
             }
         }
     }
 
     /// Retracts a version, unless it has already been overwritten.
-    fn end(&mut self, key: &[u8], taken: Version) {
-        let Some(versions) = self.of_key.get_mut(key) else { return };
-        let is_it = |known: &Version| known.begin_ms == taken.begin_ms && known.hash == taken.hash;
-        if let Some(version) = versions.iter_mut().find(|known| is_it(known)) {
-            version.weight += taken.weight;
-            if version.has_ended() && versions.len() == 1 {
-                self.untidy.push(key.into());
+    fn retract(&mut self, key: &[u8], retraction: Version) {
+        let Some(versions) = self.by_key.get_mut(key) else { return };
+        let is_target =
+            |known: &Version| known.start_ms == retraction.start_ms && known.hash == retraction.hash;
+        if let Some(version) = versions.iter_mut().find(|known| is_target(known)) {
+            version.weight += retraction.weight;
+            if version.is_retracted() && versions.len() == 1 {
+                self.prunable.push(key.into());
             }
         }
     }
@@ -160,11 +161,11 @@ impl Versions {
         let converted = self.converter.convert_columns(keys)?;
         let found = times.enumerate().map(|(row, time)| {
             // Keys that contain a NULL are never stored, so they find nothing.
-            let versions = self.of_key.get(converted.row(row).data())?;
+            let versions = self.by_key.get(converted.row(row).data())?;
             let time = time?;
-            let at = versions.partition_point(|version| version.begin_ms <= time).checked_sub(1)?;
+            let at = versions.partition_point(|version| version.start_ms <= time).checked_sub(1)?;
             let is_last = at + 1 == versions.len();
-            (!(versions[at].has_ended() && is_last)).then_some(versions[at].row)
+            (!(versions[at].is_retracted() && is_last)).then_some(versions[at].row)
         });
         Ok(found.collect())
     }
@@ -178,40 +179,40 @@ impl Versions {
 
     /// Drops the in-memory versions that no row later than `time_ms` can match.
     pub fn forget_until(&mut self, time_ms: i64) {
-        for key in std::mem::take(&mut self.untidy) {
-            let Some(versions) = self.of_key.get_mut(&key) else { continue };
-            let over = versions.partition_point(|version| version.begin_ms <= time_ms).saturating_sub(1);
-            versions.drain(..over);
-            self.live -= over;
+        for key in std::mem::take(&mut self.prunable) {
+            let Some(versions) = self.by_key.get_mut(&key) else { continue };
+            let obsolete = versions.partition_point(|version| version.start_ms <= time_ms).saturating_sub(1);
+            versions.drain(..obsolete);
+            self.live -= obsolete;
             match &versions[..] {
-                [only] if only.has_ended() && only.begin_ms <= time_ms => {
+                [only] if only.is_retracted() && only.start_ms <= time_ms => {
                     self.key_bytes -= key.len();
                     self.live -= 1;
-                    self.of_key.remove(&key);
+                    self.by_key.remove(&key);
                 }
-                [only] if !only.has_ended() => {}
-                _ => self.untidy.push(key),
+                [only] if !only.is_retracted() => {}
+                _ => self.prunable.push(key),
             }
         }
     }
 
     fn compact(&mut self) -> Result<()> {
-        if self.rows.count() > 2 * self.live + DEAD_MAX {
+        if self.rows.count() > 2 * self.live + COMPACTION_SLACK {
             self.keep_live_rows()?;
         }
-        if self.cold.is_none() && self.log.is_long(self.live) {
+        if self.spilled.is_none() && self.log.is_long(self.live) {
             self.log.clear();
-            self.push_all()?;
+            self.log_all_versions()?;
         }
         Ok(())
     }
 
     /// Removes the rows that no version refers to.
     pub(super) fn keep_live_rows(&mut self) -> Result<()> {
-        let mut live: Vec<u32> = self.of_key.values().flatten().map(|version| version.row).collect();
+        let mut live: Vec<u32> = self.by_key.values().flatten().map(|version| version.row).collect();
         live.sort_unstable();
         self.rows.keep(&live)?;
-        for version in self.of_key.values_mut().flatten() {
+        for version in self.by_key.values_mut().flatten() {
             version.row = live.binary_search(&version.row).unwrap_or_default() as u32;
         }
         Ok(())
@@ -219,11 +220,12 @@ impl Versions {
 
     /// Appends all in-memory versions to the state log. A retracted one becomes an insertion and a
     /// retraction.
-    pub(super) fn push_all(&mut self) -> Result<()> {
-        let all = self.of_key.values().flatten();
+    pub(super) fn log_all_versions(&mut self) -> Result<()> {
+        let all = self.by_key.values().flatten();
         let begun = all.clone().map(|version| (version.row, 1));
-        let changes: Vec<(u32, i64)> =
-            begun.chain(all.filter(|version| version.has_ended()).map(|version| (version.row, -1))).collect();
+        let changes: Vec<(u32, i64)> = begun
+            .chain(all.filter(|version| version.is_retracted()).map(|version| (version.row, -1)))
+            .collect();
         for part in changes.chunks(64 << 10) {
             let numbers: Vec<u32> = part.iter().map(|(row, _)| *row).collect();
             let mut columns = self.rows.take(&numbers)?;
@@ -240,14 +242,14 @@ impl Versions {
     /// Returns the memory used, including the state log.
     pub fn bytes(&self) -> usize {
         let lists =
-            self.of_key.len() * size_of::<(Box<[u8]>, Vec<Version>)>() + self.live * size_of::<Version>();
+            self.by_key.len() * size_of::<(Box<[u8]>, Vec<Version>)>() + self.live * size_of::<Version>();
         self.rows.bytes() + self.key_bytes + lists + self.log.bytes()
     }
 
     /// Adds the versions to a snapshot, incrementally if possible.
     pub fn snapshot(&mut self, snapshot: &mut Snapshot) -> Result<()> {
-        if self.is_all_wanted() {
-            self.snapshot_all(snapshot)?;
+        if self.needs_full_snapshot() {
+            self.snapshot_full(snapshot)?;
         }
         let keys = &self.keys;
         self.log.snapshot(snapshot, self.key_groups, |batch| evaluated(keys, batch))
@@ -260,7 +262,7 @@ impl Versions {
             false => Arc::clone(self.rows.schema()),
         };
         check_schema(&chunk.rows, &schema)?;
-        self.take_in(&chunk.rows)?;
+        self.apply(&chunk.rows)?;
         self.log.restore(chunk);
         Ok(())
     }

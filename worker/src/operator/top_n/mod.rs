@@ -1,14 +1,14 @@
 //! Top-N per partition, which implements `ROW_NUMBER() <= n`, deduplication and `LIMIT`. `EXPLAIN` calls it
-//! `Rank`.
+//! `Rank`, or `Limit` if there is no order.
 //!
 //! With insert-only input, each partition keeps only its first `OFFSET + LIMIT` rows. With updating input it
 //! keeps all rows, because a retraction can move any of them up. With the `lsm` backend, `spill` moves the
 //! least recently used partitions to `disk_state`.
 
 mod rows;
-mod cold;
+mod disk_state;
 mod operator;
-mod residence;
+mod spill;
 #[cfg(test)]
 mod tests;
 

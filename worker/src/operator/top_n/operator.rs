@@ -12,8 +12,8 @@ use datafusion::{error::Result, execution::memory_pool::MemoryReservation, physi
 use thalweg_plan::stream::changelog::{is_updating, with_weight, without_weight};
 
 use super::{
-    cold::ColdPartitions,
-    rows::{KeptRows, NewRows},
+    disk_state::SpilledPartitions,
+    rows::{NewRows, RankedRows},
 };
 use crate::{
     operator::{
@@ -29,7 +29,7 @@ use crate::{
 };
 
 /// The row store is compacted when dead rows outnumber live rows by more than this.
-const DEAD_MAX: usize = 16 << 10;
+const COMPACTION_SLACK: usize = 16 << 10;
 
 /// Maximum rows to materialize in one batch.
 const PART_ROWS: usize = 64 << 10;
@@ -58,7 +58,7 @@ pub struct TopN {
     pub(super) partitions: KeyTable,
     /// The row ids of each partition in sort order. A row with weight `n` appears `n` times.
     pub(super) lists: Vec<Vec<u32>>,
-    pub(super) rows: KeptRows,
+    pub(super) rows: RankedRows,
     /// The total length of `lists`.
     pub(super) live: usize,
     pub(super) touched: Marks,
@@ -66,7 +66,7 @@ pub struct TopN {
     pub(super) expiry: Option<Expiry>,
     pub(super) changed_ms: Vec<i64>,
     /// `None` if all state stays in memory.
-    pub(super) cold: Option<ColdPartitions>,
+    pub(super) spilled: Option<SpilledPartitions>,
     pub(super) log: StateLog,
     pub(super) key_groups: u16,
     pub(super) memory: MemoryReservation,
@@ -74,7 +74,7 @@ pub struct TopN {
 
 /// The top rows of the touched partitions before the current batch.
 #[derive(Default)]
-struct Before {
+struct PreviousTop {
     /// The row ids, concatenated in the order in which the partitions were touched.
     rows: Vec<u32>,
     /// Each partition's offset in `rows`.
@@ -102,13 +102,13 @@ impl TopN {
             updating: is_updating(input),
             partitions: KeyTable::numbering(keys)?,
             lists: Vec::new(),
-            rows: KeptRows::new(Arc::clone(&columns)),
+            rows: RankedRows::new(Arc::clone(&columns)),
             columns,
             live: 0,
             touched: Marks::default(),
             expiry: None,
             changed_ms: Vec::new(),
-            cold: None,
+            spilled: None,
             log: StateLog::new(0),
             key_groups,
             memory,
@@ -121,23 +121,23 @@ impl TopN {
     }
 
     /// Drops expired partitions if a sweep is due. Their results are not retracted.
-    fn forget_old(&mut self) -> Result<()> {
+    fn sweep_expired(&mut self) -> Result<()> {
         let Some(oldest_ms) = self.expiry.as_mut().and_then(Expiry::look) else { return Ok(()) };
-        if self.cold.is_some() {
-            self.forget_cold(oldest_ms);
+        if self.spilled.is_some() {
+            self.sweep_with_spilling(oldest_ms);
             return Ok(());
         }
-        let is_old = |partition: &usize| self.changed_ms[*partition] <= oldest_ms;
-        if !(0..self.lists.len()).any(|partition| is_old(&partition)) {
+        let is_expired = |partition: &usize| self.changed_ms[*partition] <= oldest_ms;
+        if !(0..self.lists.len()).any(|partition| is_expired(&partition)) {
             return Ok(());
         }
-        let young = (0..self.lists.len())
-            .filter(|partition| !is_old(partition) && !self.lists[*partition].is_empty());
-        let young: Vec<usize> = young.collect();
+        let unexpired = (0..self.lists.len())
+            .filter(|partition| !is_expired(partition) && !self.lists[*partition].is_empty());
+        let unexpired: Vec<usize> = unexpired.collect();
         self.partitions = KeyTable::numbering(Arc::clone(self.partitions.schema()))?;
-        let mut lists = vec![Vec::new(); young.len()];
-        let mut changed_ms = vec![0; young.len()];
-        for part in young.chunks(PART_ROWS) {
+        let mut lists = vec![Vec::new(); unexpired.len()];
+        let mut changed_ms = vec![0; unexpired.len()];
+        for part in unexpired.chunks(PART_ROWS) {
             // The key table is one-way, so recompute each key from the partition's first row.
             let rows: Vec<u32> = part.iter().map(|partition| self.lists[*partition][0]).collect();
             let rows = RecordBatch::try_new(Arc::clone(&self.columns), self.rows.take(&rows)?)?;
@@ -150,21 +150,21 @@ impl TopN {
         (self.lists, self.changed_ms) = (lists, changed_ms);
         self.live = self.lists.iter().map(Vec::len).sum();
         self.touched.reset();
-        self.drop_rows()?;
+        self.drop_dead_rows()?;
         self.rewrite_log()
     }
 
-    fn upto(&self) -> usize {
+    fn rank_end(&self) -> usize {
         self.plan.skip.saturating_add(self.plan.fetch)
     }
 
     /// Returns the part of a partition's list that is in the output.
-    fn window<'a>(&self, list: &'a [u32]) -> &'a [u32] {
-        let end = self.upto().min(list.len());
+    fn top_rows<'a>(&self, list: &'a [u32]) -> &'a [u32] {
+        let end = self.rank_end().min(list.len());
         &list[self.plan.skip.min(end)..end]
     }
 
-    fn take(&mut self, batch: &RecordBatch, mut next: Option<&mut Next<'_>>) -> Result<()> {
+    fn process(&mut self, batch: &RecordBatch, mut next: Option<&mut Next<'_>>) -> Result<()> {
         let (rows, weights) = changelog::split(batch)?;
         let count = rows.num_rows();
         let keys = partition_keys(&self.plan.partition_by, &rows)?;
@@ -181,16 +181,16 @@ impl TopN {
             let (first, rest): (Vec<u32>, Vec<u32>) = (0..count as u32).partition(is_first);
             for part in [first, rest] {
                 let part = take_record_batch(batch, &UInt32Array::from(part))?;
-                self.take(&part, next.as_deref_mut())?;
-                self.fit()?;
+                self.process(&part, next.as_deref_mut())?;
+                self.reserve_or_spill()?;
             }
             return Ok(());
         }
         if let Some(expiry) = &self.expiry {
             let now_ms = expiry.now_ms();
             partitions.iter().for_each(|partition| self.changed_ms[*partition] = now_ms);
-            if let Some(cold) = &mut self.cold {
-                partitions.iter().for_each(|partition| _ = cold.unsaved_partitions.mark(*partition));
+            if let Some(spilled) = &mut self.spilled {
+                partitions.iter().for_each(|partition| _ = spilled.unflushed_partitions.mark(*partition));
             }
         }
         let new = NewRows {
@@ -198,7 +198,7 @@ impl TopN {
             hashes: if self.updating { hashes(rows.columns(), count)? } else { Vec::new() },
             batch: &rows,
         };
-        let mut before = Before::default();
+        let mut before = PreviousTop::default();
         for (row, partition) in partitions.iter().enumerate() {
             for _ in 0..changelog::weight(&weights, row).max(0) {
                 self.insert(row, *partition, &new, &mut before);
@@ -222,15 +222,15 @@ impl TopN {
     }
 
     /// Inserts a row of the batch into its partition's list. Ties are ordered by arrival.
-    fn insert(&mut self, row: usize, partition: usize, new: &NewRows<'_>, before: &mut Before) {
-        let (key, upto) = (new.sort_key(row), self.upto());
+    fn insert(&mut self, row: usize, partition: usize, new: &NewRows<'_>, before: &mut PreviousTop) {
+        let (key, upto) = (new.sort_key(row), self.rank_end());
         let list = &self.lists[partition];
         if !self.updating && list.len() >= upto {
-            let comes_too_late = match list.last() {
+            let ranks_too_low = match list.last() {
                 Some(last) => self.rows.sort_key(*last, new) <= key,
                 None => true,
             };
-            if comes_too_late {
+            if ranks_too_low {
                 return;
             }
         }
@@ -243,13 +243,13 @@ impl TopN {
         if !self.updating && list.len() > upto {
             let last = list.pop();
             self.live -= 1;
-            if let (Some(cold), Some(last)) = (&mut self.cold, last) {
-                cold.left(last);
+            if let (Some(spilled), Some(last)) = (&mut self.spilled, last) {
+                spilled.mark_removed(last);
             }
         }
     }
 
-    fn remove(&mut self, row: usize, partition: usize, new: &NewRows<'_>, before: &mut Before) {
+    fn remove(&mut self, row: usize, partition: usize, new: &NewRows<'_>, before: &mut PreviousTop) {
         self.touch(partition, before);
         let (key, hash) = (new.sort_key(row), new.hashes[row]);
         let rows = &self.rows;
@@ -260,44 +260,44 @@ impl TopN {
         if let Some(at) = found {
             let row = list.remove(first + at);
             self.live -= 1;
-            self.cold.iter_mut().for_each(|cold| cold.left(row));
+            self.spilled.iter_mut().for_each(|spilled| spilled.mark_removed(row));
         }
     }
 
-    fn touch(&mut self, partition: usize, before: &mut Before) {
+    fn touch(&mut self, partition: usize, before: &mut PreviousTop) {
         if self.touched.mark(partition) {
             before.starts.push(before.rows.len());
-            before.rows.extend_from_slice(self.window(&self.lists[partition]));
-            if let Some(cold) = &mut self.cold {
-                cold.unsaved_partitions.mark(partition);
+            before.rows.extend_from_slice(self.top_rows(&self.lists[partition]));
+            if let Some(spilled) = &mut self.spilled {
+                spilled.unflushed_partitions.mark(partition);
             }
         }
     }
 
-    /// Stores the batch's rows that the lists may refer to, and appends them to the state log if `noted`.
+    /// Stores the batch's rows that the lists may refer to, and logs them if `should_log`.
     fn store(
         &mut self,
         new: &NewRows<'_>,
         partitions: &[usize],
         touched: &[u32],
-        noted: bool,
+        should_log: bool,
         batch: &RecordBatch,
     ) -> Result<()> {
         let first = self.rows.len();
-        let noted = noted && !self.cold.as_ref().is_some_and(|cold| cold.rows.all_wanted);
+        let should_log = should_log && !self.spilled.as_ref().is_some_and(|spilled| spilled.rows.all_wanted);
         if self.updating {
             // All rows are stored, so their provisional ids stay valid.
             let all: Vec<u32> = (0..new.batch.num_rows() as u32).collect();
             self.rows.push(new, &all, new.batch.columns().to_vec())?;
-            if let Some(cold) = &mut self.cold {
-                partitions.iter().for_each(|partition| cold.added(*partition));
+            if let Some(spilled) = &mut self.spilled {
+                partitions.iter().for_each(|partition| spilled.mark_added(*partition));
             }
-            if noted {
+            if should_log {
                 self.log.push(batch.clone());
             }
             return Ok(());
         }
-        let mut place = vec![u32::MAX; new.batch.num_rows()];
+        let mut new_id = vec![u32::MAX; new.batch.num_rows()];
         let mut listed = Vec::new();
         for partition in touched {
             for number in &self.lists[*partition as usize] {
@@ -307,14 +307,14 @@ impl TopN {
             }
         }
         listed.sort_unstable();
-        if let Some(cold) = &mut self.cold {
-            listed.iter().for_each(|row| cold.added(partitions[*row as usize]));
+        if let Some(spilled) = &mut self.spilled {
+            listed.iter().for_each(|row| spilled.mark_added(partitions[*row as usize]));
         }
-        listed.iter().enumerate().for_each(|(at, row)| place[*row as usize] = (first + at) as u32);
+        listed.iter().enumerate().for_each(|(at, row)| new_id[*row as usize] = (first + at) as u32);
         for partition in touched {
             for number in &mut self.lists[*partition as usize] {
                 if let Some(row) = (*number as usize).checked_sub(first) {
-                    *number = place[row];
+                    *number = new_id[row];
                 }
             }
         }
@@ -322,7 +322,7 @@ impl TopN {
         let columns = new.batch.columns().iter().map(|column| Ok(take(column, &rows, None)?));
         let columns = columns.collect::<Result<Vec<ArrayRef>>>()?;
         self.rows.push(new, rows.values(), columns.clone())?;
-        if noted {
+        if should_log {
             let options = RecordBatchOptions::new().with_row_count(Some(rows.len()));
             let schema = Arc::clone(&self.columns);
             self.log.push(RecordBatch::try_new_with_options(schema, columns, &options)?);
@@ -331,12 +331,12 @@ impl TopN {
     }
 
     /// Emits the difference between the previous and the current top rows.
-    fn emit(&self, touched: &[u32], before: Before, next: &mut Next<'_>) -> Result<()> {
+    fn emit(&self, touched: &[u32], before: PreviousTop, next: &mut Next<'_>) -> Result<()> {
         let mut changes = Vec::new();
         for (at, partition) in touched.iter().enumerate() {
             let end = before.starts.get(at + 1).copied().unwrap_or(before.rows.len());
             let old = &before.rows[before.starts[at]..end];
-            let new = self.window(&self.lists[*partition as usize]);
+            let new = self.top_rows(&self.lists[*partition as usize]);
             match self.plan.with_rank {
                 true => changes_by_rank(old, new, self.plan.skip, &mut changes),
                 false => changes_of_set(old, new, &mut changes),
@@ -357,26 +357,26 @@ impl TopN {
     }
 
     fn compact(&mut self) -> Result<()> {
-        if self.rows.len() > 2 * self.live + DEAD_MAX {
-            self.save()?;
-            self.drop_rows()?;
+        if self.rows.len() > 2 * self.live + COMPACTION_SLACK {
+            self.flush()?;
+            self.drop_dead_rows()?;
         }
-        if self.cold.is_some() {
+        if self.spilled.is_some() {
             return Ok(());
         }
         if self.log.is_long(self.live) { self.rewrite_log() } else { Ok(()) }
     }
 
     /// Removes the rows that are in no list. With spilling, this requires a preceding flush.
-    pub(super) fn drop_rows(&mut self) -> Result<()> {
+    pub(super) fn drop_dead_rows(&mut self) -> Result<()> {
         let live = self.live_rows();
-        let mut place = vec![0; self.rows.len()];
-        live.iter().enumerate().for_each(|(new, old)| place[*old as usize] = new as u32);
+        let mut new_id = vec![0; self.rows.len()];
+        live.iter().enumerate().for_each(|(new, old)| new_id[*old as usize] = new as u32);
         self.rows.keep(&live)?;
         for number in self.lists.iter_mut().flatten() {
-            *number = place[*number as usize];
+            *number = new_id[*number as usize];
         }
-        self.cold.iter_mut().for_each(|cold| cold.keep_rows(&live));
+        self.spilled.iter_mut().for_each(|spilled| spilled.keep_rows(&live));
         Ok(())
     }
 
@@ -413,29 +413,29 @@ impl TopN {
         let lists = self.lists.len() * size_of::<Vec<u32>>()
             + self.live * size_of::<u32>()
             + self.changed_ms.capacity() * size_of::<i64>();
-        let cold = self.cold.as_ref().map_or(0, ColdPartitions::bytes);
-        self.partitions.bytes() + self.rows.bytes() + lists + self.log.bytes() + cold
+        let spilled = self.spilled.as_ref().map_or(0, SpilledPartitions::bytes);
+        self.partitions.bytes() + self.rows.bytes() + lists + self.log.bytes() + spilled
     }
 }
 
 impl Operator for TopN {
     fn rows(&mut self, batch: RecordBatch, next: &mut Next<'_>) -> Result<()> {
-        self.forget_old()?;
-        self.take(&batch, Some(next))?;
-        self.fit()
+        self.sweep_expired()?;
+        self.process(&batch, Some(next))?;
+        self.reserve_or_spill()
     }
 
     /// A plain `LIMIT` over insert-only input is final once it has enough rows.
     fn is_over(&self) -> bool {
         let plan = &self.plan;
         let keeps_first = !self.updating && plan.order_by.is_empty() && plan.partition_by.is_empty();
-        keeps_first && self.lists.first().map_or(0, Vec::len) >= self.upto()
+        keeps_first && self.lists.first().map_or(0, Vec::len) >= self.rank_end()
     }
 
     fn snapshot(&mut self) -> Result<Snapshot> {
         let mut snapshot = Snapshot::default();
-        if self.is_all_wanted() {
-            self.snapshot_all(&mut snapshot)?;
+        if self.needs_full_snapshot() {
+            self.snapshot_full(&mut snapshot)?;
             return Ok(snapshot);
         }
         let partition_by = &self.plan.partition_by;
@@ -444,7 +444,7 @@ impl Operator for TopN {
     }
 
     fn takes_state_in_parts(&self) -> bool {
-        self.cold.is_some()
+        self.spilled.is_some()
     }
 
     fn restore(&mut self, restored: Restored) -> Result<()> {
@@ -452,13 +452,13 @@ impl Operator for TopN {
         for chunk in restored.chunks {
             check_schema(&chunk.rows, &schema)?;
             self.log.restore(Arc::clone(&chunk));
-            self.take(&chunk.rows, None)?;
-            if let Some(cold) = &mut self.cold {
-                cold.rows.all_wanted |= restored.unstored;
-                self.fit()?;
+            self.process(&chunk.rows, None)?;
+            if let Some(spilled) = &mut self.spilled {
+                spilled.rows.all_wanted |= restored.unstored;
+                self.reserve_or_spill()?;
             }
         }
-        self.fit()
+        self.reserve_or_spill()
     }
 }
 

@@ -11,7 +11,7 @@ use datafusion::error::Result;
 use crate::operator::row_store::RowStore;
 
 /// Stored rows with their encoded sort keys.
-pub struct KeptRows {
+pub struct RankedRows {
     rows: RowStore,
     sort_keys: Vec<Box<[u8]>>,
     /// Row hashes for matching retractions; empty for insert-only input.
@@ -35,7 +35,7 @@ impl NewRows<'_> {
     }
 }
 
-impl KeptRows {
+impl RankedRows {
     /// Creates an empty store for rows of `schema`.
     pub fn new(schema: SchemaRef) -> Self {
         Self { rows: RowStore::new(schema), sort_keys: Vec::new(), hashes: Vec::new(), key_bytes: 0 }

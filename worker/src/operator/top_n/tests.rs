@@ -16,8 +16,8 @@ use crate::operator::{
     sort_order::SortOrder,
     testing::disk,
     zset::{
-        Any, Both, Event, KEY_GROUPS, Row, Run, Table, ZSet, assert_shares_of_two, batch, memory, memory_of,
-        pool, random, schema,
+        Any, Event, KEY_GROUPS, Row, Run, SpillComparison, Table, ZSet, assert_memory_within_shares, batch,
+        memory, memory_of, pool, random, schema,
     },
 };
 
@@ -36,9 +36,9 @@ impl Case {
     }
 
     /// Creates an operator that spills when it exceeds its share of `pool`.
-    fn on_disk(&self, folder: &Path, pool: &Arc<dyn MemoryPool>) -> Any {
+    fn on_disk(&self, dir: &Path, pool: &Arc<dyn MemoryPool>) -> Any {
         let mut top_n = self.with_memory(memory_of(pool));
-        assert!(top_n.keep_on_disk(&disk(folder, pool)).unwrap());
+        assert!(top_n.keep_on_disk(&disk(dir, pool)).unwrap());
         Any::One(Box::new(top_n))
     }
 
@@ -99,8 +99,8 @@ fn case() -> impl Strategy<Value = Case> {
 type Batches = Vec<(Vec<(i64, Option<i64>, bool)>, u8)>;
 
 fn batches() -> impl Strategy<Value = Batches> {
-    let wish = (0i64..3, prop::option::of(0i64..9), any::<bool>());
-    prop::collection::vec((prop::collection::vec(wish, 1..10), 0..6u8), 1..12)
+    let op = (0i64..3, prop::option::of(0i64..9), any::<bool>());
+    prop::collection::vec((prop::collection::vec(op, 1..10), 0..6u8), 1..12)
 }
 
 impl Case {
@@ -109,13 +109,13 @@ impl Case {
         let input = schema(&["k", "v"], self.updating);
         let mut run = Run::new([Some(0), None], make);
         let mut table = Table::default();
-        for (wishes, event) in batches {
+        for (ops, event) in batches {
             let mut change =
                 |(key, value, remove)| table.change(vec![Some(key), value], remove && self.updating);
-            let changes: Vec<(Row, i64)> = wishes.into_iter().map(&mut change).collect();
+            let changes: Vec<(Row, i64)> = ops.into_iter().map(&mut change).collect();
             run.rows(Side::Left, &batch(&input, &changes));
             prop_assert_eq!(&run.total, &self.expected(&table.rows));
-            run.happen(match event {
+            run.inject(match event {
                 0 => Event::Checkpoint,
                 1 => Event::Restart,
                 _ => Event::Nothing,
@@ -127,7 +127,7 @@ impl Case {
 
 proptest! {
     #[test]
-    fn they_are_the_first_of_the_rows_that_are_there(case in case(), batches in batches()) {
+    fn results_match_the_reference(case in case(), batches in batches()) {
         case.check(batches, || case.top_n())?;
     }
 }
@@ -135,24 +135,24 @@ proptest! {
 proptest! {
     #![proptest_config(ProptestConfig::with_cases(20))]
     #[test]
-    fn rows_on_the_disk_are_as_good_as_in_memory(case in case(), batches in batches(), memory_bytes in 16usize..80) {
-        let folder = tempfile::tempdir().unwrap();
-        case.check(batches, || case.on_disk(folder.path(), &pool(memory_bytes << 10)))?;
+    fn spilling_does_not_change_the_result(case in case(), batches in batches(), memory_bytes in 16usize..80) {
+        let dir = tempfile::tempdir().unwrap();
+        case.check(batches, || case.on_disk(dir.path(), &pool(memory_bytes << 10)))?;
     }
 }
 
 #[test]
-fn many_more_rows_than_fit_give_what_they_give_in_memory() {
+fn state_larger_than_memory_gives_the_same_result() {
     const MEMORY_BYTES: usize = 512 << 10;
     const KEYS: i64 = 20_000;
     let mut random = random();
     let mut below = |end: i64| i64::from(random.next_u32()) % end;
     for (updating, with_rank) in [(false, true), (true, false)] {
         let case = Case { skip: 1, fetch: 2, descending: true, with_rank, updating };
-        let (input, folder) = (schema(&["k", "v"], updating), tempfile::tempdir().unwrap());
+        let (input, dir) = (schema(&["k", "v"], updating), tempfile::tempdir().unwrap());
         let (small, large) = (pool(MEMORY_BYTES), pool(usize::MAX));
         let in_memory = || Any::One(Box::new(case.with_memory(memory_of(&large))));
-        let mut both = Both::new([Some(0), None], in_memory, || case.on_disk(folder.path(), &small));
+        let mut both = SpillComparison::new([Some(0), None], in_memory, || case.on_disk(dir.path(), &small));
         let mut table = Table::default();
         for part in 0..14 {
             let mut changes = Vec::new();
@@ -169,7 +169,7 @@ fn many_more_rows_than_fit_give_what_they_give_in_memory() {
             };
             both.rows(Side::Left, &rows, event, &format!("{case:?} after batch {part}"));
         }
-        assert_shares_of_two(&small, MEMORY_BYTES, &large);
+        assert_memory_within_shares(&small, MEMORY_BYTES, &large);
     }
 }
 
@@ -192,7 +192,7 @@ fn rows_that_are_replaced_leave_nothing_behind() {
 }
 
 #[test]
-fn the_first_rows_of_all_without_an_order_are_for_good() {
+fn a_limit_without_an_order_finishes_early() {
     let input = schema(&["k", "v"], false);
     let limit = |skip, fetch, order_by: Vec<_>| {
         let order_by = SortOrder::new(order_by);
@@ -209,7 +209,7 @@ fn the_first_rows_of_all_without_an_order_are_for_good() {
     assert!(!is_over(limit(2, 3, vec![]), 4));
     assert!(is_over(limit(2, 3, vec![]), 5));
     let by_v: Arc<dyn PhysicalExpr> = Arc::new(Column::new("v", 1));
-    assert!(!is_over(limit(0, 1, vec![(by_v, SortOptions::default())]), 5), "an earlier one may come");
+    assert!(!is_over(limit(0, 1, vec![(by_v, SortOptions::default())]), 5), "a smaller row may still arrive");
 }
 
 thread_local! {
@@ -217,8 +217,8 @@ thread_local! {
 }
 
 #[test]
-fn partitions_that_do_not_change_are_forgotten() {
-    let folder = tempfile::tempdir().unwrap();
+fn idle_partitions_expire() {
+    let dir = tempfile::tempdir().unwrap();
     for (updating, is_on_disk) in [(false, false), (true, false), (false, true), (true, true)] {
         NOW_MS.set(0);
         let case = Case { skip: 0, fetch: 1, descending: true, with_rank: false, updating };
@@ -227,7 +227,7 @@ fn partitions_that_do_not_change_are_forgotten() {
             let mut top_n = case.operator();
             top_n.forget_after(Expiry::by_clock(Duration::from_millis(100), || NOW_MS.get()));
             if is_on_disk {
-                assert!(top_n.keep_on_disk(&disk(folder.path(), &pool(8 << 10))).unwrap());
+                assert!(top_n.keep_on_disk(&disk(dir.path(), &pool(8 << 10))).unwrap());
             }
             Any::One(Box::new(top_n))
         });
@@ -235,7 +235,7 @@ fn partitions_that_do_not_change_are_forgotten() {
             NOW_MS.set(at_ms);
             let rows: Vec<(Row, i64)> = rows.iter().map(|(k, v)| (vec![Some(*k), Some(*v)], 1)).collect();
             run.rows(Side::Left, &batch(&input, &rows));
-            run.happen(if restart { Event::Restart } else { Event::Checkpoint });
+            run.inject(if restart { Event::Restart } else { Event::Checkpoint });
         };
         add(0, &[(1, 5), (2, 5), (3, 5)], false);
         add(50, &[(3, 4)], false);

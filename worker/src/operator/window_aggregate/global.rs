@@ -22,7 +22,7 @@ use super::{
     kernel::{Kernel, by_pane},
     merging::Merging,
     pane::{Pane, states_of},
-    table::{Of, Table},
+    table::{InputKind, Table},
 };
 use crate::{
     operator::{
@@ -55,13 +55,13 @@ pub struct WindowAggregate {
     key_groups: u16,
     memory: MemoryReservation,
     /// Spilled partial aggregates. A spilled pane keeps an entry in `panes`, which may be empty.
-    pub(super) cold: Option<ColdRuns>,
+    pub(super) spilled: Option<ColdRuns>,
     pub(super) merging: Merging,
-    due: Option<Due>,
+    due: Option<DueWindows>,
 }
 
 /// The windows that a watermark has completed but that have not been emitted yet.
-struct Due {
+struct DueWindows {
     /// Forwarded after the last window.
     watermark: Watermark,
     ends: BTreeSet<i64>,
@@ -92,7 +92,7 @@ impl WindowAggregate {
             progress: Progress::default(),
             key_groups,
             memory,
-            cold: None,
+            spilled: None,
             merging: Merging::default(),
             due: None,
         }
@@ -103,31 +103,32 @@ impl WindowAggregate {
         let keys = self.kernel.key_schema().fields().iter().enumerate();
         let keys = keys.map(|(at, key)| Arc::new(Column::new(key.name(), at)) as Arc<dyn PhysicalExpr>);
         let order = Order { time: self.kernel.pane_column(), keys: keys.collect() };
-        self.cold = Some(ColdRuns::new(disk, order, 0, self.key_groups));
+        self.spilled = Some(ColdRuns::new(disk, order, 0, self.key_groups));
     }
 
-    fn take(&mut self, batch: RecordBatch) -> Result<()> {
-        let (parts, of) = match self.time {
+    fn accumulate(&mut self, batch: RecordBatch) -> Result<()> {
+        let (parts, kind) = match self.time {
             Some(time) => {
                 let times = times(batch.column(time))?.clone();
                 let pane_of = |row: usize| {
                     let valid = arrow::array::Array::is_valid(&times, row);
                     valid.then(|| self.windows.pane_start(times.value(row)))
                 };
-                (by_pane(batch, pane_of)?, Of::Rows)
+                (by_pane(batch, pane_of)?, InputKind::Rows)
             }
             None => {
                 let panes = batch.column(self.kernel.pane_column()).as_primitive_opt::<Int64Type>();
-                let panes =
-                    panes.ok_or_else(|| DataFusionError::Internal("states without a pane".to_owned()))?;
+                let panes = panes.ok_or_else(|| {
+                    DataFusionError::Internal("partial aggregates have no pane column".to_owned())
+                })?;
                 let panes = panes.clone();
-                (by_pane(batch, |row| Some(panes.value(row)))?, Of::States)
+                (by_pane(batch, |row| Some(panes.value(row)))?, InputKind::States)
             }
         };
         for (start, rows) in parts {
-            self.add(start, &rows, of)?;
+            self.add(start, &rows, kind)?;
         }
-        self.fit()
+        self.reserve_or_spill()
     }
 
     fn bytes(&self) -> usize {
@@ -135,11 +136,11 @@ impl WindowAggregate {
     }
 
     /// Resizes the memory reservation to fit the panes, spilling first if necessary.
-    fn fit(&mut self) -> Result<()> {
+    fn reserve_or_spill(&mut self) -> Result<()> {
         let bytes = self.bytes();
-        match &self.cold {
-            Some(cold) if !cold.disk().takes(&self.memory, bytes, 0) => {
-                self.leave(i64::MIN..i64::MAX)?;
+        match &self.spilled {
+            Some(spilled) if !spilled.disk().takes(&self.memory, bytes, 0) => {
+                self.spill_panes(i64::MIN..i64::MAX)?;
                 self.merge_some(bytes)
             }
             _ => self.memory.try_resize(bytes),
@@ -147,20 +148,20 @@ impl WindowAggregate {
     }
 
     /// Spills the panes that start within `times`.
-    fn leave(&mut self, times: Range<i64>) -> Result<()> {
-        let Some(cold) = &mut self.cold else { return Ok(()) };
+    fn spill_panes(&mut self, times: Range<i64>) -> Result<()> {
+        let Some(spilled) = &mut self.spilled else { return Ok(()) };
         let panes = self.panes.range_mut(times).filter(|(_, pane)| pane.bytes() > 0);
         let mut panes = panes.peekable();
         if panes.peek().is_some() {
             let kernel = &self.kernel;
-            cold.leave(panes.map(|(start, pane)| {
+            spilled.leave(panes.map(|(start, pane)| {
                 Ok(vec![states_of(std::mem::take(pane).into_table(kernel)?, *start, kernel.state_schema())?])
             }))?;
         }
         self.memory.try_resize(self.bytes())
     }
 
-    fn add(&mut self, start: i64, rows: &RecordBatch, of: Of) -> Result<()> {
+    fn add(&mut self, start: i64, rows: &RecordBatch, kind: InputKind) -> Result<()> {
         let open = self.windows.window_ends(start).find(|end| *end > self.progress.fired_ms);
         let Some(first_open) = open else {
             return match (self.windows.last_window_end(start), self.time) {
@@ -173,11 +174,11 @@ impl WindowAggregate {
             };
         };
         self.next_end_ms = self.next_end_ms.min(first_open);
-        let input = match of {
-            Of::Rows => self.kernel.rows(rows)?,
-            Of::States => self.kernel.states(rows),
+        let input = match kind {
+            InputKind::Rows => self.kernel.rows(rows)?,
+            InputKind::States => self.kernel.states(rows),
         };
-        self.panes.entry(start).or_default().add(&self.kernel, &input, of)
+        self.panes.entry(start).or_default().add(&self.kernel, &input, kind)
     }
 
     /// Returns the ends, up to `until_ms`, of the non-empty windows that have not fired.
@@ -190,12 +191,12 @@ impl WindowAggregate {
     }
 
     /// Records that all windows up to `until_ms` have fired, and drops the panes that no later window needs.
-    fn fired(&mut self, until_ms: i64) {
+    fn mark_fired(&mut self, until_ms: i64) {
         self.progress.fired_ms = self.progress.fired_ms.max(until_ms);
-        let (windows, fired) = (self.windows, self.progress.fired_ms);
-        let is_needed = |start: i64| windows.last_window_end(start).is_some_and(|end| end > fired);
+        let (windows, fired_until) = (self.windows, self.progress.fired_ms);
+        let is_needed = |start: i64| windows.last_window_end(start).is_some_and(|end| end > fired_until);
         self.panes.retain(|start, _| is_needed(*start));
-        self.cold.iter_mut().for_each(|cold| cold.retain(is_needed));
+        self.spilled.iter_mut().for_each(|spilled| spilled.retain(is_needed));
         self.merging.retain(is_needed);
         self.find_next_end();
     }
@@ -207,7 +208,7 @@ impl WindowAggregate {
 
     /// Merges the panes of the window that ends at `end`. A sole pane that no later window needs is moved
     /// instead of copied.
-    fn window(&mut self, end: i64) -> Result<Table> {
+    fn merge_window(&mut self, end: i64) -> Result<Table> {
         let start = self.windows.window_start(end);
         let mut panes = self.panes.range_mut(start..end);
         let (first, more) = (panes.next().map(|(start, _)| *start), panes.next().is_some());
@@ -227,21 +228,21 @@ impl WindowAggregate {
 
     /// If part of a window is on disk, spills the rest and returns key hash ranges that each fit into memory.
     /// Otherwise returns no ranges.
-    fn hashes_on_disk(&mut self, end: i64) -> Result<Vec<RangeInclusive<u64>>> {
+    fn spilled_hash_ranges(&mut self, end: i64) -> Result<Vec<RangeInclusive<u64>>> {
         let times = self.windows.window_start(end)..end;
-        if self.cold.as_ref().is_none_or(|cold| cold.hash_ranges(&times).is_empty()) {
+        if self.spilled.as_ref().is_none_or(|spilled| spilled.hash_ranges(&times).is_empty()) {
             return Ok(Vec::new());
         }
-        self.leave(times.clone())?;
-        Ok(self.cold.as_ref().map_or_else(Vec::new, |cold| cold.hash_ranges(&times)))
+        self.spill_panes(times.clone())?;
+        Ok(self.spilled.as_ref().map_or_else(Vec::new, |spilled| spilled.hash_ranges(&times)))
     }
 
     /// Reads and merges one hash range of a spilled window.
-    fn part_on_disk(&mut self, end: i64, hashes: RangeInclusive<u64>) -> Result<Table> {
+    fn read_spilled_range(&mut self, end: i64, hashes: RangeInclusive<u64>) -> Result<Table> {
         let mut table = Table::new(&self.kernel)?;
-        if let Some(cold) = &self.cold {
-            for states in cold.read(&(self.windows.window_start(end)..end), hashes) {
-                table.add(&self.kernel.states(&states?), Of::States)?;
+        if let Some(spilled) = &self.spilled {
+            for states in spilled.read(&(self.windows.window_start(end)..end), hashes) {
+                table.add(&self.kernel.states(&states?), InputKind::States)?;
             }
         }
         self.memory.resize(self.bytes() + table.bytes());
@@ -276,12 +277,12 @@ impl WindowAggregate {
 
 impl Operator for WindowAggregate {
     fn rows(&mut self, batch: RecordBatch, _: &mut Next<'_>) -> Result<()> {
-        self.take(batch)
+        self.accumulate(batch)
     }
 
     fn watermark(&mut self, watermark: Watermark, next: &mut Next<'_>) -> Result<()> {
         let ends = self.ends_until(watermark.open_from_ms());
-        self.due = Some(Due { watermark, ends, hashes: Vec::new() });
+        self.due = Some(DueWindows { watermark, ends, hashes: Vec::new() });
         self.go_on(next)
     }
 
@@ -293,23 +294,23 @@ impl Operator for WindowAggregate {
         let Some(mut due) = self.due.take() else { return Ok(()) };
         while let Some(end) = due.ends.first().copied() {
             if due.hashes.is_empty() {
-                due.hashes = self.hashes_on_disk(end)?;
+                due.hashes = self.spilled_hash_ranges(end)?;
             }
             let part = due.hashes.pop();
             if due.hashes.is_empty() {
                 due.ends.pop_first();
             }
             let Some(hashes) = part else {
-                let table = self.window(end)?;
+                let table = self.merge_window(end)?;
                 self.emit(end, table, next)?;
                 continue;
             };
-            let table = self.part_on_disk(end, hashes)?;
+            let table = self.read_spilled_range(end, hashes)?;
             self.emit(end, table, next)?;
             self.due = Some(due);
             return Ok(());
         }
-        self.fired(due.watermark.open_from_ms());
+        self.mark_fired(due.watermark.open_from_ms());
         self.memory.try_resize(self.bytes())?;
         if due.watermark == Watermark::END {
             self.progress.tell_late();
@@ -327,7 +328,7 @@ impl Operator for WindowAggregate {
 
     fn snapshot(&mut self) -> Result<Snapshot> {
         let mut snapshot = Snapshot::default();
-        self.cold.iter().for_each(|cold| cold.snapshot(&mut snapshot));
+        self.spilled.iter().for_each(|spilled| spilled.snapshot(&mut snapshot));
         for (start, pane) in &mut self.panes {
             let parts = pane.freeze(&self.kernel, *start, self.key_groups)?;
             parts.iter().for_each(|part| snapshot.chunk(part));
@@ -337,22 +338,24 @@ impl Operator for WindowAggregate {
     }
 
     fn takes_state_in_parts(&self) -> bool {
-        self.cold.is_some()
+        self.spilled.is_some()
     }
 
     fn restore(&mut self, restored: Restored) -> Result<()> {
         self.progress.restore(&restored.values)?;
         for chunk in restored.chunks {
-            let of_pane =
+            let pane_starts =
                 check_schema(&chunk.rows, self.kernel.state_schema())?.column(self.kernel.pane_column());
-            let Some(start) = of_pane.as_primitive::<Int64Type>().values().first().copied() else { continue };
+            let Some(start) = pane_starts.as_primitive::<Int64Type>().values().first().copied() else {
+                continue;
+            };
             let pane = self.panes.entry(start).or_default();
-            let is_adopted = self.cold.as_mut().map(|cold| cold.adopt(&chunk)).transpose()?;
+            let is_adopted = self.spilled.as_mut().map(|spilled| spilled.adopt(&chunk)).transpose()?;
             if is_adopted != Some(true) {
                 pane.restore(chunk);
             }
         }
         self.find_next_end();
-        self.fit()
+        self.reserve_or_spill()
     }
 }

@@ -46,7 +46,7 @@ impl Kernel {
     pub fn of(plan: &Arc<dyn ExecutionPlan>) -> Result<Self> {
         let aggregate = plan
             .downcast_ref::<AggregateExec>()
-            .ok_or_else(|| DataFusionError::Plan(format!("{} is no aggregation", plan.name())))?;
+            .ok_or_else(|| DataFusionError::Plan(format!("{} is not an aggregation", plan.name())))?;
         let functions = aggregate.aggr_expr().to_vec();
         let groups = aggregate.group_expr();
         let rows = aggregate.input_schema();

@@ -12,7 +12,7 @@ use thalweg_plan::panes::Panes;
 use super::{
     kernel::{Kernel, by_pane},
     pane::states_of,
-    table::{Of, Table},
+    table::{InputKind, Table},
 };
 use crate::{
     operator::{
@@ -50,13 +50,13 @@ impl LocalWindowAggregate {
         Self { kernel, windows, time, schema, panes: BTreeMap::new(), memory }
     }
 
-    fn send(&self, start: i64, table: Table, next: &mut Next<'_>) -> Result<()> {
+    fn emit_pane(&self, start: i64, table: Table, next: &mut Next<'_>) -> Result<()> {
         next.rows(states_of(table, start, &self.schema)?)
     }
 
-    fn send_all(&mut self, next: &mut Next<'_>) -> Result<()> {
+    fn flush(&mut self, next: &mut Next<'_>) -> Result<()> {
         while let Some((start, table)) = self.panes.pop_first() {
-            self.send(start, table, next)?;
+            self.emit_pane(start, table, next)?;
         }
         Ok(())
     }
@@ -72,12 +72,12 @@ impl Operator for LocalWindowAggregate {
                 std::collections::btree_map::Entry::Occupied(entry) => entry.into_mut(),
                 std::collections::btree_map::Entry::Vacant(entry) => entry.insert(Table::new(&self.kernel)?),
             };
-            table.add(&input, Of::Rows)?;
+            table.add(&input, InputKind::Rows)?;
         }
         let keys: usize = self.panes.values().map(Table::len).sum();
         let bytes = self.panes.values().map(Table::bytes).sum();
         if keys > KEYS_MAX || self.memory.try_resize(bytes).is_err() {
-            self.send_all(next)?;
+            self.flush(next)?;
             self.memory.free();
         }
         Ok(())
@@ -90,14 +90,14 @@ impl Operator for LocalWindowAggregate {
                 break;
             }
             let (start, table) = first.remove_entry();
-            self.send(start, table, next)?;
+            self.emit_pane(start, table, next)?;
         }
         next.watermark(watermark)
     }
 
     /// Flushes all panes, so that only the global phase has state to checkpoint.
     fn before_barrier(&mut self, next: &mut Next<'_>) -> Result<()> {
-        self.send_all(next)?;
+        self.flush(next)?;
         self.memory.free();
         Ok(())
     }

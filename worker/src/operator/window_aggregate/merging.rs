@@ -11,13 +11,13 @@ use datafusion::error::Result;
 use super::{
     global::WindowAggregate,
     pane::states_of,
-    table::{Of, Table},
+    table::{InputKind, Table},
 };
 
 /// A pane is compacted only if at least this many blocks overlap.
 const DEPTH_MIN: usize = 6;
 /// Bytes to compact per byte spilled. This keeps the disk usage at about twice the fully merged size.
-const MERGED_PER_LEFT: usize = 2;
+const MERGED_PER_SPILLED: usize = 2;
 
 /// The progress of incremental compaction.
 #[derive(Default)]
@@ -25,7 +25,7 @@ pub struct Merging {
     /// For each pane, the key hash at which compaction continues.
     next: BTreeMap<i64, u64>,
     /// The number of spills so far.
-    times: usize,
+    spills: usize,
     /// Compaction pauses until this spill count if its last round removed less than a quarter of the rows.
     pause_until: usize,
 }
@@ -38,39 +38,40 @@ impl Merging {
 }
 
 impl WindowAggregate {
-    /// Compacts part of the pane with the most overlapping blocks, after a spill of `left_bytes`.
-    pub(super) fn merge_some(&mut self, left_bytes: usize) -> Result<()> {
-        self.merging.times += 1;
-        let Some(cold) = self.cold.as_ref().filter(|_| self.merging.times >= self.merging.pause_until) else {
+    /// Compacts part of the pane with the most overlapping blocks, after a spill of `spilled_bytes`.
+    pub(super) fn merge_some(&mut self, spilled_bytes: usize) -> Result<()> {
+        self.merging.spills += 1;
+        let Some(spilled) = self.spilled.as_ref().filter(|_| self.merging.spills >= self.merging.pause_until)
+        else {
             return Ok(());
         };
         let next = |start: &i64| self.merging.next.get(start).copied().unwrap_or_default();
-        let depths = self.panes.keys().map(|start| (cold.depth(*start, next(start)), *start));
+        let depths = self.panes.keys().map(|start| (spilled.depth(*start, next(start)), *start));
         let Some((_, start)) = depths.max().filter(|(depth, _)| *depth >= DEPTH_MIN) else { return Ok(()) };
         let (times, from) = (start..start + 1, next(&start));
-        let count = (MERGED_PER_LEFT * left_bytes / cold.step_bytes().max(1)).max(1);
-        let ranges = cold.hash_ranges(&times).into_iter().filter(|hashes| *hashes.end() >= from);
+        let count = (MERGED_PER_SPILLED * spilled_bytes / spilled.step_bytes().max(1)).max(1);
+        let ranges = spilled.hash_ranges(&times).into_iter().filter(|hashes| *hashes.end() >= from);
         let ranges: Vec<_> = ranges.take(count).collect();
         let (Some(first), Some(last)) = (ranges.first(), ranges.last()) else { return Ok(()) };
         let merged = *first.start()..=*last.end();
         let (before, after) = (Cell::new(0), Cell::new(0));
         let parts = ranges.iter().map(|hashes| -> Result<Vec<RecordBatch>> {
             let mut table = Table::new(&self.kernel)?;
-            for states in cold.read(&times, hashes.clone()) {
+            for states in spilled.read(&times, hashes.clone()) {
                 let states = self.kernel.states(&states?);
                 before.set(before.get() + states.rows);
-                table.add(&states, Of::States)?;
+                table.add(&states, InputKind::States)?;
             }
             after.set(after.get() + table.len());
             Ok(vec![states_of(table, start, self.kernel.state_schema())?])
         });
-        let parts = cold.write(parts)?;
-        if let Some(cold) = &mut self.cold {
-            cold.replace(start, &merged, parts)?;
+        let parts = spilled.write(parts)?;
+        if let Some(spilled) = &mut self.spilled {
+            spilled.replace(start, &merged, parts)?;
         }
         self.merging.next.insert(start, merged.end().wrapping_add(1));
         if 4 * after.get() > 3 * before.get() {
-            self.merging.pause_until = 2 * self.merging.times;
+            self.merging.pause_until = 2 * self.merging.spills;
         }
         Ok(())
     }

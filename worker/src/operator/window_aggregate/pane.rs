@@ -11,7 +11,7 @@ use datafusion::error::Result;
 
 use super::{
     kernel::{Input, Kernel},
-    table::{Of, Table},
+    table::{InputKind, Table},
 };
 use crate::state::{StateChunk, key_group::key_groups};
 
@@ -28,12 +28,12 @@ pub struct Pane {
 
 impl Pane {
     /// Adds rows or partial aggregates to the live table.
-    pub fn add(&mut self, kernel: &Kernel, input: &Input, of: Of) -> Result<()> {
+    pub fn add(&mut self, kernel: &Kernel, input: &Input, kind: InputKind) -> Result<()> {
         let live = match &mut self.live {
             Some(live) => live,
             None => self.live.insert(Table::new(kernel)?),
         };
-        live.add(input, of)
+        live.add(input, kind)
     }
 
     /// Adds a restored chunk of partial aggregates.
@@ -45,10 +45,12 @@ impl Pane {
     pub fn freeze(&mut self, kernel: &Kernel, start: i64, groups: u16) -> Result<&[Arc<StateChunk>]> {
         if self.frozen.len() >= PARTS_MAX {
             let mut whole = Table::new(kernel)?;
-            self.frozen.iter().try_for_each(|part| whole.add(&kernel.states(&part.rows), Of::States))?;
+            self.frozen
+                .iter()
+                .try_for_each(|part| whole.add(&kernel.states(&part.rows), InputKind::States))?;
             if let Some(live) = self.live.take() {
                 let states = states_of(live, start, kernel.state_schema())?;
-                whole.add(&kernel.states(&states), Of::States)?;
+                whole.add(&kernel.states(&states), InputKind::States)?;
             }
             self.frozen.clear();
             self.live = Some(whole);
@@ -68,14 +70,14 @@ impl Pane {
             Some(live) => live,
             None => Table::new(kernel)?,
         };
-        self.frozen.iter().try_for_each(|part| table.add(&kernel.states(&part.rows), Of::States))?;
+        self.frozen.iter().try_for_each(|part| table.add(&kernel.states(&part.rows), InputKind::States))?;
         Ok(table)
     }
 
     /// Merges the pane into `window`, keeping its state for later windows.
     pub fn merge_into(&mut self, window: &mut Table, kernel: &Kernel, start: i64, groups: u16) -> Result<()> {
         let parts = self.freeze(kernel, start, groups)?;
-        parts.iter().try_for_each(|part| window.add(&kernel.states(&part.rows), Of::States))
+        parts.iter().try_for_each(|part| window.add(&kernel.states(&part.rows), InputKind::States))
     }
 
     /// Returns the memory used, in bytes.

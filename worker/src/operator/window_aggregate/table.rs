@@ -25,7 +25,7 @@ pub struct Table {
 
 /// The kind of data in an input batch.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub enum Of {
+pub enum InputKind {
     /// Input rows, which update the accumulators.
     Rows,
     /// Partial aggregates, which are merged into the accumulators.
@@ -44,7 +44,7 @@ impl Table {
     }
 
     /// Accumulates rows or merges partial aggregates.
-    pub fn add(&mut self, input: &Input, of: Of) -> Result<()> {
+    pub fn add(&mut self, input: &Input, kind: InputKind) -> Result<()> {
         if input.rows == 0 {
             return Ok(());
         }
@@ -60,9 +60,9 @@ impl Table {
         for ((accumulator, values), filter) in
             self.accumulators.iter_mut().zip(&input.values).zip(&input.filters)
         {
-            match of {
-                Of::Rows => accumulator.update_batch(values, &self.groups, filter.as_ref(), groups)?,
-                Of::States => accumulator.merge_batch(values, &self.groups, groups)?,
+            match kind {
+                InputKind::Rows => accumulator.update_batch(values, &self.groups, filter.as_ref(), groups)?,
+                InputKind::States => accumulator.merge_batch(values, &self.groups, groups)?,
             }
         }
         Ok(())

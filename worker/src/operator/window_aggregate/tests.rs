@@ -105,7 +105,10 @@ impl Run {
     fn watermark(&mut self, watermark: Watermark) -> BTreeMap<(i64, i64), i64> {
         let mut out = Vec::new();
         Next::new(&mut self.0, &mut out).watermark(watermark).unwrap();
-        assert!(matches!(out.last(), Some(Element::Watermark(last)) if *last == watermark), "it goes last");
+        assert!(
+            matches!(out.last(), Some(Element::Watermark(last)) if *last == watermark),
+            "the watermark must follow the rows"
+        );
         sums(&out)
     }
 }
@@ -125,7 +128,7 @@ fn sums(elements: &[Element]) -> BTreeMap<(i64, i64), i64> {
     let values = all.column(2).as_primitive::<Int64Type>();
     let found: BTreeMap<_, _> =
         (0..all.num_rows()).map(|row| ((ends.value(row), keys.value(row)), values.value(row))).collect();
-    assert_eq!(found.len(), all.num_rows(), "a window came out twice");
+    assert_eq!(found.len(), all.num_rows(), "a window fired twice");
     found
 }
 
@@ -134,7 +137,7 @@ fn hop(slide_ms: i64, size_ms: i64) -> Panes {
 }
 
 #[test]
-fn a_window_comes_out_when_its_last_millisecond_is_over() {
+fn a_window_fires_when_the_watermark_reaches_its_last_millisecond() {
     let mut run =
         Run(vec![windows(Panes { shape: WindowShape::Tumble { size_ms: 10 }, offset_ms: 0 }, Some(2))]);
     assert!(run.rows(&[(1, 5, 3), (1, 6, 9), (1, 7, 10)]).is_empty());
@@ -144,7 +147,7 @@ fn a_window_comes_out_when_its_last_millisecond_is_over() {
 }
 
 #[test]
-fn a_late_row_counts_for_the_windows_that_are_not_out() {
+fn a_late_row_counts_for_the_windows_that_have_not_fired() {
     let mut run = Run(vec![windows(hop(5, 10), Some(2))]);
     run.rows(&[(1, 1, 7)]);
     assert_eq!(run.watermark(Watermark(9)), BTreeMap::from([((10, 1), 1)]));
@@ -153,7 +156,7 @@ fn a_late_row_counts_for_the_windows_that_are_not_out() {
 }
 
 /// Computes the expected sums, assuming that no row is late.
-fn by_definition(panes: &Panes, rows: &[Row]) -> BTreeMap<(i64, i64), i64> {
+fn reference(panes: &Panes, rows: &[Row]) -> BTreeMap<(i64, i64), i64> {
     let mut expected = BTreeMap::new();
     for (key, value, time) in rows {
         for end in panes.window_ends(panes.pane_start(*time)) {
@@ -181,10 +184,10 @@ proptest! {
             let next = rows[rows.len().min(at + size)..].iter().map(|row| row.2).min();
             let watermark = next.map_or(Watermark::END, |next| Watermark(next - 1));
             for (window, sum) in run.watermark(watermark) {
-                prop_assert!(found.insert(window, sum).is_none(), "window {window:?} came out twice");
+                prop_assert!(found.insert(window, sum).is_none(), "window {window:?} fired twice");
             }
         }
-        prop_assert_eq!(found, by_definition(&panes, &rows));
+        prop_assert_eq!(found, reference(&panes, &rows));
     }
 }
 
@@ -198,7 +201,7 @@ fn shapes() -> impl Strategy<Value = WindowShape> {
     ]
 }
 
-fn group_of(_: Side, rows: &RecordBatch, row: usize) -> u16 {
+fn key_group_of(_: Side, rows: &RecordBatch, row: usize) -> u16 {
     key_groups(&[rows.column(0).slice(row, 1)], 1, KEY_GROUPS).unwrap()[0]
 }
 
@@ -206,7 +209,7 @@ proptest! {
     #![proptest_config(ProptestConfig::with_cases(24))]
 
     #[test]
-    fn neither_a_disk_nor_a_barrier_changes_anything(
+    fn spilling_and_restoring_do_not_change_the_result(
         rows in prop::collection::vec((0i64..9, -9i64..9, 0i64..60), 1..60), size in 4usize..20, shape in shapes()
     ) {
         let panes = Panes { shape, offset_ms: 0 };
@@ -218,7 +221,7 @@ proptest! {
                 inputs.push(Input::Watermark(next - 1));
             }
         }
-        let sums = by_definition(&panes, &rows).into_iter();
+        let sums = reference(&panes, &rows).into_iter();
         let expected: Vec<Vec<Option<i64>>> =
             sums.map(|((end, key), sum)| vec![Some(end), Some(key), Some(sum)]).collect();
         let make = |disk: Option<&LocalDisk>| {
@@ -227,7 +230,7 @@ proptest! {
             Any::One(Box::new(windows))
         };
         prop_assert_eq!(&run(make, &inputs), &expected);
-        for restored in run_restored(make, &inputs, group_of) {
+        for restored in run_restored(make, &inputs, key_group_of) {
             prop_assert_eq!(&restored, &expected);
         }
     }

@@ -11,25 +11,25 @@ use datafusion::{
     physical_expr::{PhysicalExpr, expressions::Column},
 };
 
-use super::{Frame, Over, key::times_of, operator::KEPT};
+use super::{Frame, Over, key::times_of, operator::FRAMES};
 use crate::{
     operator::{cold_runs::Order, keyed_runs::KeyedRuns},
     state::{local_disk::LocalDisk, state_disk::StateDisk},
 };
 
 /// One batch may load at most the operator's memory share divided by this.
-const LOAD_PARTS: usize = 4;
+const LOAD_DIVISOR: usize = 4;
 
 /// Spilled rows that later frames may still include.
-pub struct ColdFrames {
+pub struct SpilledFrames {
     pub rows: KeyedRuns,
     /// The length of the longest frame.
     length_ms: i64,
 }
 
-impl ColdFrames {
+impl SpilledFrames {
     /// Drops the runs that no frame of a row at or after `time_ms` can reach.
-    pub fn forget(&mut self, time_ms: i64) {
+    pub fn prune(&mut self, time_ms: i64) {
         self.rows.forget_until(time_ms.saturating_sub(self.length_ms).saturating_sub(1));
     }
 }
@@ -49,15 +49,15 @@ impl Over {
         let keys = keys.map(|(at, key)| Arc::new(Column::new(key.name(), at)) as Arc<dyn PhysicalExpr>);
         let order = Order { time: self.columns.time, keys: keys.collect() };
         let disk = StateDisk::of(disk)?;
-        let rows = KeyedRuns::create(&disk, order, &self.kept_schema, KEPT, self.key_groups)?;
-        self.cold = rows.map(|rows| ColdFrames { rows, length_ms });
+        let rows = KeyedRuns::create(&disk, order, &self.kept_schema, FRAMES, self.key_groups)?;
+        self.spilled = rows.map(|rows| SpilledFrames { rows, length_ms });
         Ok(())
     }
 
     /// Loads the spilled rows in the frames of `rows`, which must be sorted by time. `numbers` are their key
     /// ids. Returns `false` if that is too much to load at once.
     pub(super) fn load(&mut self, rows: &RecordBatch, numbers: &[usize]) -> Result<bool> {
-        let Some(cold) = &self.cold else { return Ok(true) };
+        let Some(spilled) = &self.spilled else { return Ok(true) };
         let mut known = HashSet::new();
         let is_missing = |row: &u32| {
             let number = numbers[*row as usize];
@@ -71,29 +71,30 @@ impl Over {
         let keys = keys.map(|key| Ok(take(key, &missing, None)?)).collect::<Result<Vec<ArrayRef>>>()?;
         let bytes_max = match missing.len() {
             1 => usize::MAX,
-            _ => cold.rows.disk().share_bytes() / LOAD_PARTS,
+            _ => spilled.rows.disk().share_bytes() / LOAD_DIVISOR,
         };
-        let in_frames = first_ms.saturating_sub(cold.length_ms)..=i64::MAX;
-        let Some(found) = cold.rows.find(&keys, &in_frames, bytes_max)? else { return Ok(false) };
+        let in_frames = first_ms.saturating_sub(spilled.length_ms)..=i64::MAX;
+        let Some(found) = spilled.rows.find(&keys, &in_frames, bytes_max)? else { return Ok(false) };
         found.iter().try_for_each(|rows| self.keep(rows, true))?;
         Ok(true)
     }
 
     /// Resizes the memory reservation to fit the state, spilling first if necessary.
-    pub(super) fn fit(&mut self) -> Result<()> {
-        let of_keys = self.numbers.bytes() + self.kept_bytes;
-        if self.cold.as_ref().is_some_and(|cold| !cold.rows.disk().takes(&self.memory, of_keys, 0)) {
-            self.leave_keys()?;
+    pub(super) fn reserve_or_spill(&mut self) -> Result<()> {
+        let key_bytes = self.key_ids.bytes() + self.kept_bytes;
+        if self.spilled.as_ref().is_some_and(|spilled| !spilled.rows.disk().takes(&self.memory, key_bytes, 0))
+        {
+            self.spill_keys()?;
         }
-        self.held.fit(&self.memory, self.numbers.bytes() + self.kept_bytes)
+        self.held.fit(&self.memory, self.key_ids.bytes() + self.kept_bytes)
     }
 
     /// Spills and evicts all keys.
-    pub(super) fn leave_keys(&mut self) -> Result<()> {
-        let Some(cold) = &mut self.cold else { return Ok(()) };
-        let unsaved: Vec<RecordBatch> = self.keys.drain(..).flatten().map(|key| key.unsaved()).collect();
-        cold.rows.leave(&unsaved)?;
+    pub(super) fn spill_keys(&mut self) -> Result<()> {
+        let Some(spilled) = &mut self.spilled else { return Ok(()) };
+        let unflushed: Vec<RecordBatch> = self.keys.drain(..).flatten().map(|key| key.unflushed()).collect();
+        spilled.rows.leave(&unflushed)?;
         self.kept_bytes = 0;
-        self.numbers.clear()
+        self.key_ids.clear()
     }
 }

@@ -11,7 +11,7 @@ use datafusion::error::Result;
 use thalweg_plan::stream::changelog::with_weight;
 
 use super::{
-    cold_side::ColdSide,
+    disk_state::SpilledSide,
     operator::Join,
     side::{Incoming, SideRows, keys_of},
 };
@@ -39,7 +39,7 @@ impl Join {
         for side in &mut self.sides {
             let is_timed = side.expiry.is_some();
             let rows = ColdRows::create(&hot.disk, &keys, &side.schema, is_timed)?;
-            side.cold = Some(ColdSide::new(rows));
+            side.spilled = Some(SpilledSide::new(rows));
             side.log = StateLog::outside(side.log.table());
         }
         self.keys = KeyTable::new(keys)?;
@@ -64,11 +64,11 @@ impl Join {
         if known < self.keys.count() {
             let new: Vec<u32> = (known as u32..self.keys.count() as u32).collect();
             let columns = self.keys.take(&new)?;
-            self.sides.iter_mut().try_for_each(|side| side.meet(&new, &columns))?;
+            self.sides.iter_mut().try_for_each(|side| side.load_headers(&new, &columns))?;
         }
         // Per-key totals include expired rows on disk until those are read, so with a TTL all rows must be
         // loaded.
-        let counts_by_key = self.filter.is_none() && self.has_alone();
+        let counts_by_key = self.filter.is_none() && self.emits_single_rows();
         let with_all = counts_by_key && self.sides.iter().any(|side| side.expiry.is_some());
         let missing = [(1 - side, with_others || with_all), (side, with_all)].map(|(side, is_needed)| {
             let missing = if is_needed { self.sides[side].missing(keys) } else { Vec::new() };
@@ -88,27 +88,27 @@ impl Join {
     }
 
     /// Resizes the memory reservation to fit the state, spilling first if necessary.
-    pub(super) fn fit(&mut self) -> Result<()> {
+    pub(super) fn reserve_or_spill(&mut self) -> Result<()> {
         let bytes = self.bytes();
         let Some(hot) = &self.hot else { return self.memory.try_resize(bytes) };
         if !hot.takes(&self.memory, bytes) {
-            self.make_room()?;
+            self.spill()?;
             self.memory.try_resize(self.bytes())?;
         }
         Ok(())
     }
 
     /// Flushes, then evicts the least recently used keys, or all keys if that frees too little.
-    fn make_room(&mut self) -> Result<()> {
+    fn spill(&mut self) -> Result<()> {
         let Some(hot) = &self.hot else { return Ok(()) };
         let kept = hot.hot();
         for side in &mut self.sides {
-            side.save(&self.keys)?;
+            side.flush(&self.keys)?;
             let keys = &side.keys;
-            let is_kept =
+            let log_is_intact =
                 hot.spill(&mut side.log, side.live, self.key_groups, |batch| keys_of(keys, batch))?;
-            if let Some(cold) = side.cold.as_mut().filter(|_| !is_kept) {
-                cold.rows.all_wanted = true;
+            if let Some(spilled) = side.spilled.as_mut().filter(|_| !log_is_intact) {
+                spilled.rows.all_wanted = true;
             }
         }
         self.keep_keys(&kept)?;
@@ -121,26 +121,27 @@ impl Join {
 
     /// Evicts all keys except `keys`. Requires a preceding flush.
     fn keep_keys(&mut self, keys: &[u32]) -> Result<()> {
-        let mut new_number = vec![None; self.keys.count()];
+        let mut new_id = vec![None; self.keys.count()];
         let keys = self.keys.keep(keys)?;
-        keys.iter().enumerate().for_each(|(new, old)| new_number[*old as usize] = Some(new as u32));
+        keys.iter().enumerate().for_each(|(new, old)| new_id[*old as usize] = Some(new as u32));
         self.hot.iter_mut().for_each(|hot| hot.keep(&keys));
         self.touched.reset();
-        self.sides.iter_mut().try_for_each(|side| side.keep_keys(&keys, &new_number))
+        self.sides.iter_mut().try_for_each(|side| side.keep_keys(&keys, &new_id))
     }
 
     /// Adds a side to a snapshot: incrementally, or in full if its state log is incomplete or too long.
     pub(super) fn snapshot_side(&mut self, side: usize, snapshot: &mut Snapshot) -> Result<()> {
         let side = &mut self.sides[side];
         let is_long = side.log.is_long(side.live);
-        if side.cold.as_ref().is_some_and(|cold| cold.rows.all_wanted || is_long) {
-            side.save(&self.keys)?;
-            if let Some(cold) = &mut side.cold {
-                cold.rows.all_wanted = false;
+        if side.spilled.as_ref().is_some_and(|spilled| spilled.rows.all_wanted || is_long) {
+            side.flush(&self.keys)?;
+            if let Some(spilled) = &mut side.spilled {
+                spilled.rows.all_wanted = false;
                 let schema = if side.updating { with_weight(&side.schema) } else { Arc::clone(&side.schema) };
-                let of_chunk = ChunkColumns { keys: false, weight: side.updating };
+                let chunk_columns = ChunkColumns { keys: false, weight: side.updating };
                 let oldest_ms = side.expiry.as_ref().map(Expiry::oldest_ms);
-                let all = cold.rows.all(side.log.table(), self.key_groups, oldest_ms, &schema, of_chunk)?;
+                let all =
+                    spilled.rows.all(side.log.table(), self.key_groups, oldest_ms, &schema, chunk_columns)?;
                 side.log.replace(all, side.live, snapshot);
             }
             return Ok(());
@@ -153,22 +154,24 @@ impl Join {
 
 impl SideRows {
     /// Reads the row count and total weight of keys that are new in memory.
-    fn meet(&mut self, new: &[u32], columns: &[ArrayRef]) -> Result<()> {
-        let Some(cold) = self.cold.as_mut().filter(|cold| !cold.rows.is_empty) else { return Ok(()) };
-        let heads = cold.rows.heads(columns)?;
+    fn load_headers(&mut self, new: &[u32], columns: &[ArrayRef]) -> Result<()> {
+        let Some(spilled) = self.spilled.as_mut().filter(|spilled| !spilled.rows.is_empty) else {
+            return Ok(());
+        };
+        let heads = spilled.rows.heads(columns)?;
         for (at, place) in heads.places.iter().enumerate() {
             let key = new[*place as usize] as usize;
-            (self.totals[key], cold.counts[key]) = (heads.totals[at], heads.rows[at]);
-            cold.is_whole[key] = false;
+            (self.totals[key], spilled.counts[key]) = (heads.totals[at], heads.rows[at]);
+            spilled.is_fully_loaded[key] = false;
         }
         Ok(())
     }
 
     /// Returns the distinct keys among `keys` that are not fully loaded.
     fn missing(&self, keys: &[usize]) -> Vec<u32> {
-        let Some(cold) = &self.cold else { return Vec::new() };
+        let Some(spilled) = &self.spilled else { return Vec::new() };
         let mut missing: Vec<u32> =
-            keys.iter().filter(|key| !cold.is_whole[**key]).map(|key| *key as u32).collect();
+            keys.iter().filter(|key| !spilled.is_fully_loaded[**key]).map(|key| *key as u32).collect();
         missing.sort_unstable();
         missing.dedup();
         missing
@@ -176,15 +179,15 @@ impl SideRows {
 
     /// Estimates the memory needed for all rows of `keys`.
     fn bytes_of(&self, keys: &[u32]) -> usize {
-        let Some(cold) = &self.cold else { return 0 };
-        let rows: i64 = keys.iter().map(|key| cold.counts[*key as usize]).sum();
+        let Some(spilled) = &self.spilled else { return 0 };
+        let rows: i64 = keys.iter().map(|key| spilled.counts[*key as usize]).sum();
         bytes_about(rows, self.rows.bytes(), self.rows.count())
     }
 
     /// Loads all rows of the `missing` keys. Rows already in memory are newer and take precedence.
     fn load_keys(&mut self, missing: &[u32], columns: Vec<ArrayRef>) -> Result<()> {
-        let Some(cold) = self.cold.as_ref().filter(|_| !missing.is_empty()) else { return Ok(()) };
-        let found = cold.rows.all_of(&columns)?;
+        let Some(spilled) = self.spilled.as_ref().filter(|_| !missing.is_empty()) else { return Ok(()) };
+        let found = spilled.rows.all_of(&columns)?;
         let mut known = HashSet::new();
         for key in missing {
             known.extend(self.linked(*key as usize).map(|row| (*key, self.hashes[row as usize])));
@@ -197,20 +200,20 @@ impl SideRows {
             .collect();
         let rows = found.rows.filtered(&is_new)?;
         let keys = keys.iter().zip(is_new).filter(|(_, is_new)| *is_new).map(|(key, _)| *key as usize);
-        self.loaded(rows, &keys.collect::<Vec<_>>())?;
-        if let Some(cold) = &mut self.cold {
-            missing.iter().for_each(|key| cold.is_whole[*key as usize] = true);
+        self.add_loaded(rows, &keys.collect::<Vec<_>>())?;
+        if let Some(spilled) = &mut self.spilled {
+            missing.iter().for_each(|key| spilled.is_fully_loaded[*key as usize] = true);
         }
         Ok(())
     }
 
     /// Loads the spilled rows that equal an incoming row, so that their weights can be updated.
     fn load_rows(&mut self, incoming: &Incoming, keys: &[usize]) -> Result<()> {
-        let Some(cold) = &self.cold else { return Ok(()) };
+        let Some(spilled) = &self.spilled else { return Ok(()) };
         let (mut wanted, mut numbers, mut places) = (HashSet::new(), Vec::new(), Vec::new());
         for (row, hash) in incoming.hashes.iter().enumerate() {
             let key = keys[row];
-            if cold.is_whole[key] || !wanted.insert((key, *hash)) {
+            if spilled.is_fully_loaded[key] || !wanted.insert((key, *hash)) {
                 continue;
             }
             if self.linked(key).all(|kept| self.hashes[kept as usize] != *hash) {
@@ -223,71 +226,72 @@ impl SideRows {
         }
         let at = arrow::array::UInt32Array::from(places);
         let columns = incoming.keys.iter().map(|key| Ok(arrow::compute::take(key, &at, None)?));
-        let Found { places, rows } = cold.rows.find(columns.collect::<Result<_>>()?, &numbers)?;
+        let Found { places, rows } = spilled.rows.find(columns.collect::<Result<_>>()?, &numbers)?;
         let keys: Vec<usize> = places.iter().map(|place| keys[at.value(*place as usize) as usize]).collect();
-        self.loaded(rows, &keys)
+        self.add_loaded(rows, &keys)
     }
 
     /// Adds rows read from disk to memory, and deletes the expired ones.
-    fn loaded(&mut self, rows: Kept, keys: &[usize]) -> Result<()> {
+    fn add_loaded(&mut self, rows: Kept, keys: &[usize]) -> Result<()> {
         let (first, oldest_ms) = (self.rows.count(), self.expiry.as_ref().map(Expiry::oldest_ms));
-        self.hold(rows, keys)?;
+        self.push_rows(rows, keys)?;
         let count = self.rows.count();
-        if let Some(cold) = &mut self.cold {
-            cold.loaded(count);
+        if let Some(spilled) = &mut self.spilled {
+            spilled.mark_loaded(count);
         }
         if let Some(oldest_ms) = oldest_ms {
             (first..count)
-                .filter(|row| self.is_old(*row, oldest_ms))
+                .filter(|row| self.is_expired(*row, oldest_ms))
                 .collect::<Vec<_>>()
                 .into_iter()
-                .for_each(|row| self.forget(row));
+                .for_each(|row| self.expire_row(row));
         }
         Ok(())
     }
 
-    fn is_old(&self, row: usize, oldest_ms: i64) -> bool {
+    fn is_expired(&self, row: usize, oldest_ms: i64) -> bool {
         self.weights[row] != 0 && self.changed_ms[row] <= oldest_ms
     }
 
     /// Deletes an expired row without emitting a retraction.
-    fn forget(&mut self, row: usize) {
+    fn expire_row(&mut self, row: usize) {
         let key = self.key_of[row] as usize;
         self.totals[key] -= std::mem::take(&mut self.weights[row]);
         self.live = self.live.saturating_sub(1);
-        if let Some(cold) = &mut self.cold {
-            cold.changed(row, key, true, false);
+        if let Some(spilled) = &mut self.spilled {
+            spilled.mark_changed(row, key, true, false);
         }
     }
 
     /// Deletes the expired rows in memory and requests a full snapshot, which skips the expired rows on disk.
     /// Those are deleted when they are next loaded.
-    pub(super) fn forget_in_memory(&mut self, oldest_ms: i64) {
-        let old: Vec<usize> = (0..self.rows.count()).filter(|row| self.is_old(*row, oldest_ms)).collect();
-        let Some(cold) = self.cold.as_mut().filter(|cold| !cold.rows.is_empty || !old.is_empty()) else {
+    pub(super) fn expire_in_memory(&mut self, oldest_ms: i64) {
+        let old: Vec<usize> = (0..self.rows.count()).filter(|row| self.is_expired(*row, oldest_ms)).collect();
+        let Some(spilled) = self.spilled.as_mut().filter(|spilled| !spilled.rows.is_empty || !old.is_empty())
+        else {
             return;
         };
-        cold.rows.all_wanted = true;
+        spilled.rows.all_wanted = true;
         self.log.clear();
         if !old.is_empty() {
-            old.into_iter().for_each(|row| self.forget(row));
+            old.into_iter().for_each(|row| self.expire_row(row));
             self.link();
         }
     }
 
     /// Writes changed rows and key headers to the LSM table.
-    fn save(&mut self, keys: &KeyTable) -> Result<()> {
-        let Some(cold) = &mut self.cold else { return Ok(()) };
-        let (mut rows, heads) = (cold.unsaved.take(), cold.unsaved_keys.take());
+    fn flush(&mut self, keys: &KeyTable) -> Result<()> {
+        let Some(spilled) = &mut self.spilled else { return Ok(()) };
+        let (mut rows, heads) = (spilled.unflushed.take(), spilled.unflushed_keys.take());
         // A row that was inserted and deleted between two flushes needs no tombstone.
-        rows.retain(|row| self.weights[*row as usize] != 0 || cold.on_disk[*row as usize]);
+        rows.retain(|row| self.weights[*row as usize] != 0 || spilled.on_disk[*row as usize]);
         if rows.is_empty() && heads.is_empty() {
             return Ok(());
         }
         let pick = |values: &[i64]| -> Vec<i64> {
             rows.iter().filter_map(|row| values.get(*row as usize).copied()).collect()
         };
-        let of_keys = |values: &[i64]| heads.iter().map(|key| values[*key as usize]).collect();
+        let per_key = |values: &[i64]| heads.iter().map(|key| values[*key as usize]).collect();
         let kept = Kept {
             numbers: rows.iter().map(|row| self.hashes[*row as usize]).collect(),
             columns: self.rows.take(&rows)?,
@@ -295,36 +299,36 @@ impl SideRows {
             partners: pick(&self.partners),
             changed_ms: pick(&self.changed_ms),
         };
-        let of_rows: Vec<u32> = rows.iter().map(|row| self.key_of[*row as usize]).collect();
+        let row_keys: Vec<u32> = rows.iter().map(|row| self.key_of[*row as usize]).collect();
         let heads_kept =
-            Heads { places: Vec::new(), rows: of_keys(&cold.counts), totals: of_keys(&self.totals) };
-        cold.rows.put((&keys.take(&of_rows)?, &kept), (&keys.take(&heads)?, &heads_kept))?;
-        rows.iter().for_each(|row| cold.on_disk[*row as usize] = self.weights[*row as usize] != 0);
+            Heads { places: Vec::new(), rows: per_key(&spilled.counts), totals: per_key(&self.totals) };
+        spilled.rows.put((&keys.take(&row_keys)?, &kept), (&keys.take(&heads)?, &heads_kept))?;
+        rows.iter().for_each(|row| spilled.on_disk[*row as usize] = self.weights[*row as usize] != 0);
         Ok(())
     }
 
-    /// Keeps only the rows of `keys`. `new_number` maps old key ids to new ones.
-    fn keep_keys(&mut self, keys: &[u32], new_number: &[Option<u32>]) -> Result<()> {
-        let kept = |row: &u32| new_number[self.key_of[*row as usize] as usize];
+    /// Keeps only the rows of `keys`. `new_id` maps old key ids to new ones.
+    fn keep_keys(&mut self, keys: &[u32], new_id: &[Option<u32>]) -> Result<()> {
+        let kept = |row: &u32| new_id[self.key_of[*row as usize] as usize];
         let rows: Vec<u32> = self.live_rows().into_iter().filter(|row| kept(row).is_some()).collect();
         for key in &mut self.key_of {
-            *key = new_number[*key as usize].unwrap_or_default();
+            *key = new_id[*key as usize].unwrap_or_default();
         }
         self.totals = keys.iter().map(|key| self.totals[*key as usize]).collect();
-        self.renamed(keys.len());
-        if let Some(cold) = &mut self.cold {
-            cold.keep_keys(keys);
+        self.reset_lists(keys.len());
+        if let Some(spilled) = &mut self.spilled {
+            spilled.keep_keys(keys);
         }
         self.keep(&rows)?;
         let count = self.rows.count();
-        self.cold.iter_mut().for_each(|cold| cold.loaded(count));
+        self.spilled.iter_mut().for_each(|spilled| spilled.mark_loaded(count));
         Ok(())
     }
 
     /// Marks a row for flushing after its match count has changed.
-    pub(super) fn partners_changed(&mut self, row: u32) {
-        if let Some(cold) = &mut self.cold {
-            cold.unsaved.mark(row as usize);
+    pub(super) fn mark_matches_changed(&mut self, row: u32) {
+        if let Some(spilled) = &mut self.spilled {
+            spilled.unflushed.mark(row as usize);
         }
     }
 }

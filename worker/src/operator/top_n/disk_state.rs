@@ -3,7 +3,7 @@
 use crate::operator::{cold_rows::ColdRows, hot_keys::HotKeys, marks::Marks};
 
 /// The spilled partitions, with the load and flush status of the partitions and rows in memory.
-pub struct ColdPartitions {
+pub struct SpilledPartitions {
     pub rows: ColdRows,
     pub hot: HotKeys,
     /// For each interned partition, the number of rows still to load. A partition is loaded completely or not
@@ -15,14 +15,14 @@ pub struct ColdPartitions {
     /// For each row in memory, whether the disk has a copy.
     pub on_disk: Vec<bool>,
     /// Rows added or removed since the last flush.
-    pub unsaved: Marks,
-    pub unsaved_partitions: Marks,
+    pub unflushed: Marks,
+    pub unflushed_partitions: Marks,
     /// The number of rows that are only on disk.
-    pub away: usize,
-    next_number: u64,
+    pub disk_only_rows: usize,
+    next_id: u64,
 }
 
-impl ColdPartitions {
+impl SpilledPartitions {
     /// Creates the state for an operator that spills to `rows`.
     pub fn new(rows: ColdRows, hot: HotKeys) -> Self {
         Self {
@@ -32,26 +32,26 @@ impl ColdPartitions {
             numbers: Vec::new(),
             partition_of: Vec::new(),
             on_disk: Vec::new(),
-            unsaved: Marks::default(),
-            unsaved_partitions: Marks::default(),
-            away: 0,
-            next_number: 0,
+            unflushed: Marks::default(),
+            unflushed_partitions: Marks::default(),
+            disk_only_rows: 0,
+            next_id: 0,
         }
     }
 
     /// Records that a new row of `partition` was stored in memory.
-    pub fn added(&mut self, partition: usize) {
-        self.unsaved.mark(self.numbers.len());
-        self.numbers.push(self.next_number);
-        self.next_number += 1;
+    pub fn mark_added(&mut self, partition: usize) {
+        self.unflushed.mark(self.numbers.len());
+        self.numbers.push(self.next_id);
+        self.next_id += 1;
         self.partition_of.push(partition as u32);
         self.on_disk.push(false);
     }
 
     /// Records that one occurrence of a row was removed from its partition.
-    pub fn left(&mut self, row: u32) {
+    pub fn mark_removed(&mut self, row: u32) {
         if (row as usize) < self.numbers.len() {
-            self.unsaved.mark(row as usize);
+            self.unflushed.mark(row as usize);
         }
     }
 
@@ -60,7 +60,7 @@ impl ColdPartitions {
         self.numbers = rows.iter().map(|row| self.numbers[*row as usize]).collect();
         self.partition_of = rows.iter().map(|row| self.partition_of[*row as usize]).collect();
         self.on_disk = vec![true; rows.len()];
-        self.unsaved.reset();
+        self.unflushed.reset();
     }
 
     /// Returns the memory used, excluding the LSM block cache.
@@ -68,8 +68,8 @@ impl ColdPartitions {
         (self.missing.capacity() + self.numbers.capacity()) * size_of::<u64>()
             + self.partition_of.capacity() * size_of::<u32>()
             + self.on_disk.capacity()
-            + self.unsaved.bytes()
-            + self.unsaved_partitions.bytes()
+            + self.unflushed.bytes()
+            + self.unflushed_partitions.bytes()
             + self.hot.bytes()
     }
 }

@@ -9,41 +9,41 @@ use crate::{
 };
 
 /// The LSM table, and the recency and flush status of the groups in memory.
-pub struct ColdGroups {
+pub struct SpilledGroups {
     /// May be stale for groups that are also in memory.
     pub table: LsmTable,
     /// Groups that have changed since the last flush.
-    pub unsaved: Marks,
+    pub unflushed: Marks,
     /// True until the first flush.
     pub is_empty: bool,
     /// The next snapshot must be a full one, because the state log is incomplete.
-    pub all_wanted: bool,
+    pub needs_full_snapshot: bool,
     pub hot: HotKeys,
 }
 
-impl ColdGroups {
+impl SpilledGroups {
     /// Creates an empty table keyed by the first `keys` columns. With `is_timed`, each group also stores its
     /// last update time.
     pub fn create(hot: HotKeys, schema: SchemaRef, keys: usize, is_timed: bool) -> Result<Self> {
         Ok(Self {
             table: LsmTable::create(&hot.disk, schema, keys, is_timed)?,
-            unsaved: Marks::default(),
+            unflushed: Marks::default(),
             is_empty: true,
-            all_wanted: false,
+            needs_full_snapshot: false,
             hot,
         })
     }
 
     /// Marks a group as recently used and in need of a flush.
-    pub fn changed(&mut self, group: usize) {
+    pub fn mark_changed(&mut self, group: usize) {
         self.hot.asked(group);
-        self.unsaved.mark(group);
+        self.unflushed.mark(group);
     }
 
     /// Tracks only `groups` after an eviction, renumbered by their position in the slice.
     pub fn keep(&mut self, groups: &[u32]) {
         self.hot.keep(groups);
-        self.unsaved.reset();
+        self.unflushed.reset();
     }
 
     /// Returns the memory used, excluding the LSM block cache.

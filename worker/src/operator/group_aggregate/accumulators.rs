@@ -54,7 +54,7 @@ impl Rows<'_> {
 
 /// The state of one aggregate function for all groups, indexed by group id. Unlike DataFusion's
 /// `GroupsAccumulator`, it takes weighted rows and can read any group without consuming it.
-pub trait Values: Send {
+pub trait Accumulators: Send {
     /// Grows the state to hold `groups` groups.
     fn resize(&mut self, groups: usize);
 
@@ -85,7 +85,7 @@ pub trait Values: Send {
     }
 
     /// Resets `groups` to the empty state.
-    fn forget(&mut self, groups: &[u32]) -> Result<()>;
+    fn clear_groups(&mut self, groups: &[u32]) -> Result<()>;
 
     /// Keeps only `groups`, renumbered by their position in the slice.
     fn keep(&mut self, groups: &[u32]) -> Result<()>;
@@ -116,6 +116,6 @@ pub fn gather<T: Copy>(values: &[T], places: &[u32]) -> Vec<T> {
 }
 
 /// Iterates over the per-value counts of the aggregates that have them.
-pub fn entries_of(values: &mut [Box<dyn Values>]) -> impl Iterator<Item = &mut Entries> {
+pub fn entries_of(values: &mut [Box<dyn Accumulators>]) -> impl Iterator<Item = &mut Entries> {
     values.iter_mut().filter_map(|values| values.entries())
 }

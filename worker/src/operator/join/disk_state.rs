@@ -3,67 +3,67 @@
 use crate::operator::{cold_rows::ColdRows, marks::Marks};
 
 /// A side's spilled rows, with the load and flush status of the keys and rows in memory.
-pub struct ColdSide {
+pub struct SpilledSide {
     pub rows: ColdRows,
     /// The number of rows of each key, in memory or on disk.
     pub counts: Vec<i64>,
     /// For each key, whether all its rows are in memory.
-    pub is_whole: Vec<bool>,
+    pub is_fully_loaded: Vec<bool>,
     /// Keys whose header has changed since the last flush.
-    pub unsaved_keys: Marks,
+    pub unflushed_keys: Marks,
     /// Rows inserted, updated or deleted since the last flush.
-    pub unsaved: Marks,
+    pub unflushed: Marks,
     /// For each row in memory, whether the disk has a copy, which may be stale.
     pub on_disk: Vec<bool>,
-    next_number: u64,
+    next_id: u64,
 }
 
-impl ColdSide {
+impl SpilledSide {
     /// Creates the state for a side that spills to `rows`.
     pub fn new(rows: ColdRows) -> Self {
         Self {
             rows,
             counts: Vec::new(),
-            is_whole: Vec::new(),
-            unsaved_keys: Marks::default(),
-            unsaved: Marks::default(),
+            is_fully_loaded: Vec::new(),
+            unflushed_keys: Marks::default(),
+            unflushed: Marks::default(),
             on_disk: Vec::new(),
-            next_number: 0,
+            next_id: 0,
         }
     }
 
     /// Grows the per-key vectors to hold `keys` keys.
     pub fn resize(&mut self, keys: usize) {
         self.counts.resize(keys, 0);
-        self.is_whole.resize(keys, true);
+        self.is_fully_loaded.resize(keys, true);
     }
 
     /// Allocates unique ids for insert-only rows, which are not identified by their hash.
-    pub fn numbers(&mut self, rows: usize) -> Vec<u64> {
-        let first = self.next_number;
-        self.next_number += rows as u64;
-        (first..self.next_number).collect()
+    pub fn allocate_ids(&mut self, rows: usize) -> Vec<u64> {
+        let first = self.next_id;
+        self.next_id += rows as u64;
+        (first..self.next_id).collect()
     }
 
     /// Records that a new row was added in memory.
-    pub fn added(&mut self, row: usize, key: usize) {
+    pub fn mark_added(&mut self, row: usize, key: usize) {
         self.on_disk.resize(row + 1, false);
         self.counts[key] += 1;
-        self.unsaved.mark(row);
-        self.unsaved_keys.mark(key);
+        self.unflushed.mark(row);
+        self.unflushed_keys.mark(key);
     }
 
     /// Records a change of a row's weight, and returns whether the row must stay linked. A deleted row stays
     /// as a tombstone while the disk has a copy.
-    pub fn changed(&mut self, row: usize, key: usize, was_there: bool, is_there: bool) -> bool {
-        self.counts[key] += i64::from(is_there) - i64::from(was_there);
-        self.unsaved.mark(row);
-        self.unsaved_keys.mark(key);
-        is_there || self.on_disk[row]
+    pub fn mark_changed(&mut self, row: usize, key: usize, was_live: bool, is_live: bool) -> bool {
+        self.counts[key] += i64::from(is_live) - i64::from(was_live);
+        self.unflushed.mark(row);
+        self.unflushed_keys.mark(key);
+        is_live || self.on_disk[row]
     }
 
     /// Records that the rows just appended came from disk. `rows` is the new total in memory.
-    pub fn loaded(&mut self, rows: usize) {
+    pub fn mark_loaded(&mut self, rows: usize) {
         self.on_disk.resize(rows, true);
     }
 
@@ -75,22 +75,22 @@ impl ColdSide {
     /// Keeps only `keys`, renumbered by their position in the slice.
     pub fn keep_keys(&mut self, keys: &[u32]) {
         self.counts = keys.iter().map(|key| self.counts[*key as usize]).collect();
-        self.is_whole = keys.iter().map(|key| self.is_whole[*key as usize]).collect();
-        self.unsaved_keys.reset();
+        self.is_fully_loaded = keys.iter().map(|key| self.is_fully_loaded[*key as usize]).collect();
+        self.unflushed_keys.reset();
     }
 
     /// Resets the per-row status after rows were renumbered. Requires a preceding flush.
-    pub fn kept(&mut self) {
-        self.unsaved.reset();
+    pub fn reset_rows(&mut self) {
+        self.unflushed.reset();
         self.on_disk.clear();
     }
 
     /// Returns the memory used, in bytes.
     pub fn bytes(&self) -> usize {
         self.counts.capacity() * size_of::<i64>()
-            + self.is_whole.capacity()
+            + self.is_fully_loaded.capacity()
             + self.on_disk.capacity()
-            + self.unsaved.bytes()
-            + self.unsaved_keys.bytes()
+            + self.unflushed.bytes()
+            + self.unflushed_keys.bytes()
     }
 }

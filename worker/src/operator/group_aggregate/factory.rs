@@ -9,23 +9,23 @@ use arrow::{
 use datafusion::{error::Result, physical_expr::aggregate::AggregateFunctionExpr};
 
 use super::{
-    by_group::ByGroup, count::Count, distinct::Distinct, entries::Entries, extreme::Extreme,
-    ordered::Ordered, sum::Sum, values::Values,
+    accumulators::Accumulators, by_group::ByGroup, count::Count, distinct::Distinct, entries::Entries,
+    extreme::MinMax, ordered::RetractableMinMax, sum::Sum,
 };
 
 /// Creates the accumulators for the operator's aggregate at index `at`. `types` are the argument types, and
 /// `updating` is true if the input has retractions.
-pub fn values_of(
+pub fn create_accumulators(
     function: &Arc<AggregateFunctionExpr>,
     types: &[DataType],
     at: usize,
     keys: &Schema,
     updating: bool,
-) -> Result<Box<dyn Values>> {
+) -> Result<Box<dyn Accumulators>> {
     // State table 0 holds the groups.
     let entries = || Entries::new(at as u16 + 1, keys, types);
     let name = function.fun().name();
-    let own: Option<Box<dyn Values>> = match (name, types.first()) {
+    let columnar: Option<Box<dyn Accumulators>> = match (name, types.first()) {
         ("count", _) => Some(Box::new(Count::default())),
         ("sum", Some(DataType::Int64)) => Some(Box::new(Sum::<Int64Type>::new(DataType::Int64, updating))),
         ("sum", Some(DataType::Float64)) => {
@@ -35,25 +35,25 @@ pub fn values_of(
             Some(Box::new(Sum::<Decimal128Type>::new(function.field().data_type().clone(), updating)))
         }
         ("min" | "max", Some(data_type)) if updating => {
-            Some(Box::new(Ordered::new(entries()?, data_type.clone(), name == "max")?))
+            Some(Box::new(RetractableMinMax::new(entries()?, data_type.clone(), name == "max")?))
         }
         ("min" | "max", Some(data_type)) => extreme(data_type, name == "max"),
         _ => None,
     };
-    match own {
+    match columnar {
         // `DISTINCT` makes no difference to `MIN` and `MAX`.
-        Some(own) if function.is_distinct() && name != "min" && name != "max" => {
-            Ok(Box::new(Distinct { entries: entries()?, inner: own }))
+        Some(columnar) if function.is_distinct() && name != "min" && name != "max" => {
+            Ok(Box::new(Distinct { entries: entries()?, inner: columnar }))
         }
-        Some(own) => Ok(own),
+        Some(columnar) => Ok(columnar),
         None => Ok(Box::new(ByGroup::new(Arc::clone(function))?)),
     }
 }
 
-fn extreme(data_type: &DataType, is_max: bool) -> Option<Box<dyn Values>> {
+fn extreme(data_type: &DataType, is_max: bool) -> Option<Box<dyn Accumulators>> {
     macro_rules! of {
         ($kind:ty) => {
-            Some(Box::new(Extreme::<$kind>::new(data_type.clone(), is_max)))
+            Some(Box::new(MinMax::<$kind>::new(data_type.clone(), is_max)))
         };
     }
     downcast_primitive! {

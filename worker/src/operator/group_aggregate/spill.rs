@@ -9,9 +9,9 @@ use arrow::{
 use datafusion::error::Result;
 
 use super::{
-    cold::ColdGroups,
+    accumulators::{entries_of, gather},
+    disk_state::SpilledGroups,
     operator::GroupAggregate,
-    values::{entries_of, gather},
 };
 use crate::{
     operator::{expiry::Expiry, hot_keys::HotKeys},
@@ -19,7 +19,7 @@ use crate::{
 };
 
 /// While spilling, the size of the state log is checked after each batch of this many groups.
-const SPILLED_ROWS: usize = 256 << 10;
+const LOG_CHECK_ROWS: usize = 256 << 10;
 
 impl GroupAggregate {
     /// Sets the state TTL. Call it before [`Self::keep_on_disk`].
@@ -33,18 +33,17 @@ impl GroupAggregate {
     pub fn keep_on_disk(&mut self, disk: &LocalDisk) -> Result<bool> {
         let is_timed = self.expiry.is_some();
         let keys = &self.keys;
-        let can_be_on_disk =
-            entries_of(&mut self.values).all(|entries| !is_timed && entries.can_be_on_disk(keys));
-        if self.is_keyless() || !can_be_on_disk {
+        let can_spill = entries_of(&mut self.aggregates).all(|entries| !is_timed && entries.can_spill(keys));
+        if self.is_keyless() || !can_spill {
             return Ok(false);
         }
         let keys = self.kernel.key_schema().fields().len();
         let hot = HotKeys::new(disk)?;
-        for entries in entries_of(&mut self.values) {
+        for entries in entries_of(&mut self.aggregates) {
             entries.keep_on_disk(&hot.disk, &self.keys)?;
         }
         let schema = Arc::clone(&self.state_schema);
-        self.cold = Some(ColdGroups::create(hot, schema, keys, is_timed)?);
+        self.spilled = Some(SpilledGroups::create(hot, schema, keys, is_timed)?);
         Ok(true)
     }
 
@@ -53,27 +52,27 @@ impl GroupAggregate {
         let known = self.keys.count();
         let groups = self.keys.intern(keys, rows)?.to_vec();
         self.resize();
-        let Some(cold) = &mut self.cold else { return Ok(groups) };
+        let Some(spilled) = &mut self.spilled else { return Ok(groups) };
         let new: Vec<u32> = (known as u32..self.keys.count() as u32).collect();
-        cold.hot.begin(self.keys.count());
-        if !cold.is_empty && !new.is_empty() {
+        spilled.hot.begin(self.keys.count());
+        if !spilled.is_empty && !new.is_empty() {
             let keys = self.keys.take(&new)?;
-            let found = cold.table.get(&keys)?;
-            for values in &mut self.values {
-                let Some(entries) = values.entries() else { continue };
+            let found = spilled.table.get(&keys)?;
+            for aggregate in &mut self.aggregates {
+                let Some(entries) = aggregate.entries() else { continue };
                 if let Some(changes) = entries.load(&new, &keys)? {
-                    values.entries_changed(&changes)?;
+                    aggregate.entries_changed(&changes)?;
                 }
             }
-            let warm: Vec<usize> = found.places.iter().map(|place| new[*place as usize] as usize).collect();
-            self.set(&warm, &found.values)?;
+            let loaded: Vec<usize> = found.places.iter().map(|place| new[*place as usize] as usize).collect();
+            self.set(&loaded, &found.values)?;
             if let (Some(expiry), Some(times)) = (&self.expiry, found.values.last()) {
                 let times = times.as_primitive::<Int64Type>().values();
-                warm.iter().zip(times).for_each(|(group, time)| self.changed_ms[*group] = *time);
+                loaded.iter().zip(times).for_each(|(group, time)| self.changed_ms[*group] = *time);
                 let oldest_ms = expiry.oldest_ms();
-                let old = warm.iter().filter(|group| self.changed_ms[**group] <= oldest_ms);
+                let old = loaded.iter().filter(|group| self.changed_ms[**group] <= oldest_ms);
                 let old: Vec<u32> = old.map(|group| *group as u32).collect();
-                self.forget(&old)?;
+                self.expire(&old)?;
             }
         }
         Ok(groups)
@@ -85,119 +84,123 @@ impl GroupAggregate {
         let groups =
             self.intern(&chunk.rows.columns()[..keys.min(chunk.rows.num_columns())], chunk.rows.num_rows())?;
         let at = usize::from(chunk.table).saturating_sub(1);
-        let Some(values) = self.values.get_mut(at) else { return Ok(()) };
-        if let Some(entries) = values.entries() {
+        let Some(aggregate) = self.aggregates.get_mut(at) else { return Ok(()) };
+        if let Some(entries) = aggregate.entries() {
             let changes = entries.restore_part(chunk, &groups)?;
-            values.entries_changed(&changes)?;
+            aggregate.entries_changed(&changes)?;
         }
-        if let Some(cold) = &mut self.cold {
-            groups.iter().for_each(|group| cold.changed(*group));
-            cold.all_wanted |= unstored;
+        if let Some(spilled) = &mut self.spilled {
+            groups.iter().for_each(|group| spilled.mark_changed(*group));
+            spilled.needs_full_snapshot |= unstored;
         }
-        self.fit()
+        self.reserve_or_spill()
     }
 
     /// Clears the expired groups in memory, if a sweep is due.
-    pub(super) fn forget_old(&mut self) -> Result<()> {
+    pub(super) fn sweep_expired(&mut self) -> Result<()> {
         let Some(oldest_ms) = self.expiry.as_mut().and_then(Expiry::look) else { return Ok(()) };
         let old =
             self.live_groups().into_iter().filter(|group| self.changed_ms[*group as usize] <= oldest_ms);
         let old: Vec<u32> = old.collect();
-        self.forget(&old)
+        self.expire(&old)
     }
 
     /// Clears the state of `groups` without retracting their results.
-    fn forget(&mut self, groups: &[u32]) -> Result<()> {
+    fn expire(&mut self, groups: &[u32]) -> Result<()> {
         for group in groups {
             let group = *group as usize;
             if std::mem::take(&mut self.weights[group]) > 0 {
                 self.live = self.live.saturating_sub(1);
             }
             self.dirty.mark(group);
-            if let Some(cold) = &mut self.cold {
-                cold.unsaved.mark(group);
+            if let Some(spilled) = &mut self.spilled {
+                spilled.unflushed.mark(group);
             }
         }
-        self.values.iter_mut().try_for_each(|values| values.forget(groups))
+        self.aggregates.iter_mut().try_for_each(|aggregate| aggregate.clear_groups(groups))
     }
 
     /// Resizes the memory reservation to fit the state, spilling first if necessary.
-    pub(super) fn fit(&mut self) -> Result<()> {
+    pub(super) fn reserve_or_spill(&mut self) -> Result<()> {
         let bytes = self.bytes();
-        let Some(cold) = &self.cold else { return self.memory.try_resize(bytes) };
-        if !cold.hot.takes(&self.memory, bytes) {
-            self.make_room()?;
+        let Some(spilled) = &self.spilled else { return self.memory.try_resize(bytes) };
+        if !spilled.hot.takes(&self.memory, bytes) {
+            self.spill()?;
             self.memory.try_resize(self.bytes())?;
         }
         Ok(())
     }
 
     /// Flushes, then evicts the least recently used groups, or all groups if that frees too little.
-    fn make_room(&mut self) -> Result<()> {
+    fn spill(&mut self) -> Result<()> {
         let changed = self.dirty.take();
-        let Some(cold) = &mut self.cold else { return Ok(()) };
+        let Some(spilled) = &mut self.spilled else { return Ok(()) };
         // Once the log is more than twice the live state, a full snapshot is cheaper than keeping it.
-        cold.all_wanted |= self.log.is_long(self.live);
-        for entries in entries_of(&mut self.values) {
-            cold.all_wanted |= entries.is_long();
+        spilled.needs_full_snapshot |= self.log.is_long(self.live);
+        for entries in entries_of(&mut self.aggregates) {
+            spilled.needs_full_snapshot |= entries.is_long();
         }
-        let all_wanted = cold.all_wanted;
-        for entries in entries_of(&mut self.values) {
-            entries.note_changes(&self.keys, all_wanted)?;
-            cold.all_wanted |= !entries.spill_changes(&cold.hot, self.key_groups)?;
+        let needs_full_snapshot = spilled.needs_full_snapshot;
+        for entries in entries_of(&mut self.aggregates) {
+            entries.log_dirty(&self.keys, needs_full_snapshot)?;
+            spilled.needs_full_snapshot |= !entries.spill_log(&spilled.hot, self.key_groups)?;
         }
-        if all_wanted {
+        if needs_full_snapshot {
             self.log.clear();
         } else {
-            for part in changed.chunks(SPILLED_ROWS) {
-                self.push_changes(part)?;
-                self.spill_changes()?;
+            for part in changed.chunks(LOG_CHECK_ROWS) {
+                self.append_to_log(part)?;
+                self.spill_log()?;
             }
         }
-        self.save()?;
-        let Some(cold) = &self.cold else { return Ok(()) };
-        let mut hot = cold.hot.hot();
+        self.flush()?;
+        let Some(spilled) = &self.spilled else { return Ok(()) };
+        let mut hot = spilled.hot.hot();
         hot.retain(|group| self.weights[*group as usize] > 0);
-        self.keep_in_memory(&hot)?;
+        self.evict_all_but(&hot)?;
         let bytes = self.bytes();
-        if self.cold.as_ref().is_some_and(|cold| !cold.hot.has_room(bytes)) {
-            self.keep_in_memory(&[])?;
+        if self.spilled.as_ref().is_some_and(|spilled| !spilled.hot.has_room(bytes)) {
+            self.evict_all_but(&[])?;
         }
         Ok(())
     }
 
     /// Evicts all groups except `hot`. Requires a preceding flush.
-    fn keep_in_memory(&mut self, hot: &[u32]) -> Result<()> {
+    fn evict_all_but(&mut self, hot: &[u32]) -> Result<()> {
         let before = self.keys.count();
         let groups = self.keys.keep(hot)?;
-        for entries in entries_of(&mut self.values) {
+        for entries in entries_of(&mut self.aggregates) {
             entries.keep(&groups, before)?;
         }
-        self.cold.iter_mut().for_each(|cold| cold.keep(&groups));
+        self.spilled.iter_mut().for_each(|spilled| spilled.keep(&groups));
         self.keep_groups(&groups)
     }
 
     /// Spills the state log if it uses too much memory.
-    fn spill_changes(&mut self) -> Result<()> {
-        let Some(cold) = &self.cold else { return Ok(()) };
+    fn spill_log(&mut self) -> Result<()> {
+        let Some(spilled) = &self.spilled else { return Ok(()) };
         let keys = self.kernel.key_schema().fields().len();
-        cold.hot.spill_waiting(&mut self.log, self.key_groups, |batch| Ok(batch.columns()[..keys].to_vec()))
+        spilled.hot.spill_waiting(
+            &mut self.log,
+            self.key_groups,
+            |batch| Ok(batch.columns()[..keys].to_vec()),
+        )
     }
 
     /// Writes changed groups and their entries to the LSM tables.
-    pub(super) fn save(&mut self) -> Result<()> {
-        let Some(cold) = &mut self.cold else { return Ok(()) };
-        let groups = cold.unsaved.take();
+    pub(super) fn flush(&mut self) -> Result<()> {
+        let Some(spilled) = &mut self.spilled else { return Ok(()) };
+        let groups = spilled.unflushed.take();
         if groups.is_empty() {
             return Ok(());
         }
-        let (weights, values) = (&self.weights, &mut self.values);
+        let (weights, aggregates) = (&self.weights, &mut self.aggregates);
         let changed_ms = self.expiry.is_some().then_some(&self.changed_ms);
-        cold.table.put(&self.keys.take(&groups)?, |places| {
+        spilled.table.put(&self.keys.take(&groups)?, |places| {
             let part = gather(&groups, places);
             let mut states: Vec<ArrayRef> = vec![Arc::new(Int64Array::from(gather(weights, &part)))];
-            for values in values.iter_mut() {
-                states.extend(values.states(&part)?);
+            for aggregate in aggregates.iter_mut() {
+                states.extend(aggregate.states(&part)?);
             }
             if let Some(changed_ms) = changed_ms {
                 states.push(Arc::new(Int64Array::from(gather(changed_ms, &part))));
@@ -205,9 +208,9 @@ impl GroupAggregate {
             let gone = part.iter().map(|group| weights[*group as usize] <= 0).collect();
             Ok(Known { values: states, gone })
         })?;
-        cold.is_empty = false;
-        for entries in entries_of(&mut self.values) {
-            entries.save(&groups, &self.keys)?;
+        spilled.is_empty = false;
+        for entries in entries_of(&mut self.aggregates) {
+            entries.flush(&groups, &self.keys)?;
         }
         Ok(())
     }

@@ -15,30 +15,30 @@ use crate::{
 };
 
 /// The LSM table, and the in-memory changes that have not been flushed to it.
-pub struct ColdRow {
+pub struct SpilledRows {
     /// May be stale for keys that are also in memory.
     pub table: LsmTable,
     /// Rows in memory that have not been flushed.
-    pub unsaved: Marks,
+    pub unflushed: Marks,
     /// Keys deleted since the last flush, each with the index of the row that deleted it.
-    pub ended: HashMap<Box<[u8]>, u32>,
+    pub deleted: HashMap<Box<[u8]>, u32>,
     /// The number of keys that have a row, in memory or on disk.
     pub live: usize,
     /// True until the first flush.
     pub is_empty: bool,
     /// The next snapshot must be a full one, because the state log is incomplete.
-    pub all_wanted: bool,
+    pub needs_full_snapshot: bool,
     /// Used only for the memory budget and the disk. Row indices already show which keys are recent.
-    pub share: HotKeys,
+    pub budget: HotKeys,
     keys: usize,
 }
 
-impl ColdRow {
+impl SpilledRows {
     /// Creates an empty table keyed by the columns at `keys`. Returns `None` if a column type cannot be
     /// stored.
     pub fn create(disk: &LocalDisk, columns: &Schema, keys: &[usize]) -> Result<Option<Self>> {
-        let of_key = keys.iter().map(|key| columns.field(*key));
-        let fields = of_key.chain(columns.fields().iter().map(Arc::as_ref)).enumerate();
+        let key_fields = keys.iter().map(|key| columns.field(*key));
+        let fields = key_fields.chain(columns.fields().iter().map(Arc::as_ref)).enumerate();
         let fields: Vec<Field> = fields
             .map(|(at, field)| {
                 Field::new(format!("column{at}"), field.data_type().clone(), field.is_nullable())
@@ -48,29 +48,29 @@ impl ColdRow {
         if !RowConverter::supports_fields(&sorted) {
             return Ok(None);
         }
-        let (share, schema) = (HotKeys::new(disk)?, Arc::new(Schema::new(fields)));
+        let (budget, schema) = (HotKeys::new(disk)?, Arc::new(Schema::new(fields)));
         Ok(Some(Self {
-            table: LsmTable::create(&share.disk, schema, keys.len(), false)?,
-            unsaved: Marks::default(),
-            ended: HashMap::new(),
+            table: LsmTable::create(&budget.disk, schema, keys.len(), false)?,
+            unflushed: Marks::default(),
+            deleted: HashMap::new(),
             live: 0,
             is_empty: true,
-            all_wanted: false,
-            share,
+            needs_full_snapshot: false,
+            budget,
             keys: keys.len(),
         }))
     }
 
     /// Records that `row` is the latest row of `key`. `is_new` means that the key had no row.
-    pub fn changed(&mut self, key: &[u8], row: u32, is_new: bool) {
+    pub fn mark_changed(&mut self, key: &[u8], row: u32, is_new: bool) {
         self.live += usize::from(is_new);
-        self.ended.remove(key);
-        self.unsaved.mark(row as usize);
+        self.deleted.remove(key);
+        self.unflushed.mark(row as usize);
     }
 
     /// Records that `row` deleted `key`. Does nothing unless the key had a row.
-    pub fn ended(&mut self, key: &[u8], row: u32, had_one: bool) {
-        if had_one && self.ended.insert(key.into(), row).is_none() {
+    pub fn mark_deleted(&mut self, key: &[u8], row: u32, had_row: bool) {
+        if had_row && self.deleted.insert(key.into(), row).is_none() {
             self.live -= 1;
         }
     }
@@ -83,8 +83,8 @@ impl ColdRow {
 
     /// Returns the memory used, excluding the LSM block cache.
     pub fn bytes(&self) -> usize {
-        let ended = self.ended.keys().map(|key| key.len() + size_of::<(Box<[u8]>, u32)>());
-        self.unsaved.bytes() + ended.sum::<usize>()
+        let deleted = self.deleted.keys().map(|key| key.len() + size_of::<(Box<[u8]>, u32)>());
+        self.unflushed.bytes() + deleted.sum::<usize>()
     }
 }
 

@@ -23,15 +23,15 @@ use crate::{
 };
 
 /// The spilled entries, and the flush status of those in memory.
-pub struct ColdEntries {
+pub struct SpilledEntries {
     rows: ColdRows,
     /// Entries changed since the last flush. Entries that are still in `Entries::dirty` may be missing here.
-    unsaved: Marks,
+    unflushed: Marks,
     /// The number of entries of each group in memory.
-    of_group: Vec<i64>,
+    group_sizes: Vec<i64>,
 }
 
-impl ColdEntries {
+impl SpilledEntries {
     /// Updates the per-group entry counts for values that appeared or disappeared.
     pub fn count(&mut self, changes: &Changes) {
         for (group, weight) in changes.groups.iter().zip(changes.weights.values()) {
@@ -40,33 +40,34 @@ impl ColdEntries {
     }
 
     fn count_one(&mut self, group: usize, weight: i64) {
-        if group >= self.of_group.len() {
-            self.of_group.resize(group + 1, 0);
+        if group >= self.group_sizes.len() {
+            self.group_sizes.resize(group + 1, 0);
         }
-        self.of_group[group] += weight;
+        self.group_sizes[group] += weight;
     }
 
     /// Marks entries as in need of a flush.
-    pub fn changed(&mut self, numbers: &[u32]) {
-        numbers.iter().for_each(|number| _ = self.unsaved.mark(*number as usize));
+    pub fn mark_changed(&mut self, numbers: &[u32]) {
+        numbers.iter().for_each(|number| _ = self.unflushed.mark(*number as usize));
     }
 
     /// Tracks only `groups`, renumbered by their position in the slice. Requires a preceding flush.
     pub fn keep(&mut self, groups: &[u32]) {
-        let of_group = groups.iter().map(|group| self.of_group.get(*group as usize).copied().unwrap_or(0));
-        self.of_group = of_group.collect();
-        self.unsaved.reset();
+        let group_sizes =
+            groups.iter().map(|group| self.group_sizes.get(*group as usize).copied().unwrap_or(0));
+        self.group_sizes = group_sizes.collect();
+        self.unflushed.reset();
     }
 
     /// Returns the memory used, excluding the LSM block cache.
     pub fn bytes(&self) -> usize {
-        self.unsaved.bytes() + self.of_group.capacity() * size_of::<i64>()
+        self.unflushed.bytes() + self.group_sizes.capacity() * size_of::<i64>()
     }
 }
 
 impl Entries {
     /// Returns whether the key and value types can be stored on disk.
-    pub fn can_be_on_disk(&self, keys: &KeyTable) -> bool {
+    pub fn can_spill(&self, keys: &KeyTable) -> bool {
         ColdRows::supports(keys.schema(), &self.schema)
     }
 
@@ -75,25 +76,27 @@ impl Entries {
         let values = &self.schema.fields()[self.key_columns..self.schema.fields().len() - 1];
         let values = Schema::new(values.to_vec());
         let rows = ColdRows::create(disk, keys.schema(), &values, false)?;
-        self.cold = Some(ColdEntries { rows, unsaved: Marks::default(), of_group: Vec::new() });
+        self.spilled = Some(SpilledEntries { rows, unflushed: Marks::default(), group_sizes: Vec::new() });
         Ok(())
     }
 
     /// Loads all spilled entries of `groups`, whose keys are `keys`, and returns them as insertions.
     pub fn load(&mut self, groups: &[u32], keys: &[ArrayRef]) -> Result<Option<Changes>> {
-        let Some(cold) = self.cold.as_mut().filter(|cold| !cold.rows.is_empty) else { return Ok(None) };
-        let heads = cold.rows.heads(keys)?;
+        let Some(spilled) = self.spilled.as_mut().filter(|spilled| !spilled.rows.is_empty) else {
+            return Ok(None);
+        };
+        let heads = spilled.rows.heads(keys)?;
         if heads.places.is_empty() {
             return Ok(None);
         }
-        let there: Vec<u32> = heads.places.iter().map(|place| groups[*place as usize]).collect();
-        there.iter().zip(heads.rows).for_each(|(group, rows)| cold.count_one(*group as usize, rows));
+        let present: Vec<u32> = heads.places.iter().map(|place| groups[*place as usize]).collect();
+        present.iter().zip(heads.rows).for_each(|(group, rows)| spilled.count_one(*group as usize, rows));
         let places = UInt32Array::from(heads.places);
         let keys = keys.iter().map(|key| Ok(take(key, &places, None)?)).collect::<Result<Vec<_>>>()?;
-        let found = cold.rows.all_of(&keys)?;
-        let of_group: Vec<u32> = found.places.iter().map(|place| there[*place as usize]).collect();
-        let groups: Vec<usize> = of_group.iter().map(|group| *group as usize).collect();
-        let mut columns: Vec<ArrayRef> = vec![Arc::new(UInt32Array::from(of_group))];
+        let found = spilled.rows.all_of(&keys)?;
+        let group_ids: Vec<u32> = found.places.iter().map(|place| present[*place as usize]).collect();
+        let groups: Vec<usize> = group_ids.iter().map(|group| *group as usize).collect();
+        let mut columns: Vec<ArrayRef> = vec![Arc::new(UInt32Array::from(group_ids))];
         columns.extend(found.rows.columns.iter().cloned());
         let numbers = self.table.intern(&columns, groups.len())?.to_vec();
         self.counts.resize(self.table.count(), 0);
@@ -104,18 +107,18 @@ impl Entries {
 
     /// Marks the dirty entries for flushing. Also appends them to the state log, unless the next snapshot is
     /// a full one.
-    pub fn note_changes(&mut self, keys: &KeyTable, all_wanted: bool) -> Result<()> {
+    pub fn log_dirty(&mut self, keys: &KeyTable, needs_full_snapshot: bool) -> Result<()> {
         let dirty = self.dirty.take();
-        if all_wanted {
+        if needs_full_snapshot {
             self.log.clear();
-            self.cold.iter_mut().for_each(|cold| cold.changed(&dirty));
+            self.spilled.iter_mut().for_each(|spilled| spilled.mark_changed(&dirty));
             return Ok(());
         }
-        self.push_changes(&dirty, keys)
+        self.append_to_log(&dirty, keys)
     }
 
     /// Spills the state log if it uses too much memory. Returns `false` if the log was dropped instead.
-    pub fn spill_changes(&mut self, hot: &HotKeys, key_groups: u16) -> Result<bool> {
+    pub fn spill_log(&mut self, hot: &HotKeys, key_groups: u16) -> Result<bool> {
         let width = self.key_columns;
         hot.spill(&mut self.log, self.live, key_groups, |batch| Ok(batch.columns()[..width].to_vec()))
     }
@@ -126,16 +129,16 @@ impl Entries {
     }
 
     /// Writes changed entries to disk. `groups` must list every group that has changed since the last flush.
-    pub fn save(&mut self, groups: &[u32], keys: &KeyTable) -> Result<()> {
+    pub fn flush(&mut self, groups: &[u32], keys: &KeyTable) -> Result<()> {
         let dirty = self.dirty.list().to_vec();
-        let Some(cold) = &mut self.cold else { return Ok(()) };
-        cold.changed(&dirty);
-        let numbers = cold.unsaved.take();
+        let Some(spilled) = &mut self.spilled else { return Ok(()) };
+        spilled.mark_changed(&dirty);
+        let numbers = spilled.unflushed.take();
         if numbers.is_empty() {
             return Ok(());
         }
         let mut columns = self.table.take(&numbers)?;
-        let of_rows: Vec<u32> =
+        let row_groups: Vec<u32> =
             group_numbers(&columns.remove(0)).into_iter().map(|group| group as u32).collect();
         let kept = Kept {
             numbers: hashes(&columns, numbers.len())?,
@@ -143,17 +146,19 @@ impl Entries {
             weights: numbers.iter().map(|number| self.counts[*number as usize].max(0)).collect(),
             ..Kept::default()
         };
-        let rows: Vec<i64> =
-            groups.iter().map(|group| cold.of_group.get(*group as usize).copied().unwrap_or(0)).collect();
+        let rows: Vec<i64> = groups
+            .iter()
+            .map(|group| spilled.group_sizes.get(*group as usize).copied().unwrap_or(0))
+            .collect();
         let heads = Heads { places: Vec::new(), totals: rows.clone(), rows };
-        cold.rows.put((&keys.take(&of_rows)?, &kept), (&keys.take(groups)?, &heads))
+        spilled.rows.put((&keys.take(&row_groups)?, &kept), (&keys.take(groups)?, &heads))
     }
 
     /// Adds a full copy of the entries to `snapshot`. Requires a preceding flush.
-    pub fn snapshot_all(&mut self, snapshot: &mut Snapshot, key_groups: u16) -> Result<()> {
-        let Some(cold) = &self.cold else { return Ok(()) };
-        let of_chunk = ChunkColumns { keys: true, weight: true };
-        let all = cold.rows.all(self.log.table(), key_groups, None, &self.schema, of_chunk)?;
+    pub fn snapshot_full(&mut self, snapshot: &mut Snapshot, key_groups: u16) -> Result<()> {
+        let Some(spilled) = &self.spilled else { return Ok(()) };
+        let chunk_columns = ChunkColumns { keys: true, weight: true };
+        let all = spilled.rows.all(self.log.table(), key_groups, None, &self.schema, chunk_columns)?;
         self.dirty.take();
         self.log.replace(all, self.live, snapshot);
         Ok(())
@@ -164,8 +169,8 @@ impl Entries {
     pub fn restore_part(&mut self, chunk: Arc<StateChunk>, groups: &[usize]) -> Result<Changes> {
         let rows = check_schema(&chunk.rows, &self.schema)?;
         let last = rows.num_columns() - 1;
-        let of_group = UInt32Array::from_iter_values(groups.iter().map(|group| *group as u32));
-        let mut columns: Vec<ArrayRef> = vec![Arc::new(of_group)];
+        let group_ids = UInt32Array::from_iter_values(groups.iter().map(|group| *group as u32));
+        let mut columns: Vec<ArrayRef> = vec![Arc::new(group_ids)];
         columns.extend(rows.columns()[self.key_columns..last].iter().cloned());
         let counts = rows.column(last).as_primitive::<Int64Type>().values();
         let numbers = self.table.intern(&columns, rows.num_rows())?.to_vec();
@@ -179,14 +184,14 @@ impl Entries {
                 signs.push(sign);
                 self.live = self.live.saturating_add_signed(sign as isize);
             }
-            self.cold.iter_mut().for_each(|cold| cold.changed(&[number as u32]));
+            self.spilled.iter_mut().for_each(|spilled| spilled.mark_changed(&[number as u32]));
         }
         let groups = changed.iter().map(|row| groups[*row as usize]).collect();
         let changed = UInt32Array::from(changed);
         let columns = columns[1..].iter().map(|column| Ok(take(column, &changed, None)?));
         let columns = columns.collect::<Result<_>>()?;
         let changes = Changes { groups, columns, weights: Int64Array::from(signs) };
-        self.cold.iter_mut().for_each(|cold| cold.count(&changes));
+        self.spilled.iter_mut().for_each(|spilled| spilled.count(&changes));
         self.log.restore(chunk);
         Ok(changes)
     }

@@ -1,0 +1,196 @@
+//! Spills the versions of a temporal join when they exceed the memory budget, and loads them by key on
+//! demand.
+
+use std::{
+    collections::{HashMap, HashSet},
+    sync::Arc,
+};
+
+use arrow::{
+    array::{ArrayRef, RecordBatch, UInt32Array, new_null_array},
+    compute::{concat, take},
+    datatypes::{Field, Schema},
+};
+use datafusion::{error::Result, execution::memory_pool::MemoryReservation};
+use thalweg_plan::stream::changelog::with_weight;
+
+use super::versions::{Version, Versions};
+use crate::{
+    operator::{
+        cold_rows::{ChunkColumns, ColdRows, Heads, Kept},
+        hot_keys::HotKeys,
+        keys::evaluated,
+        row_store::RowStore,
+        state_log::StateLog,
+        times::times,
+    },
+    state::{Snapshot, key_group::hashes, local_disk::LocalDisk},
+};
+
+/// The spilled versions. On disk, a version is identified by its key and its position in the key's list.
+pub struct SpilledVersions {
+    rows: ColdRows,
+    budget: HotKeys,
+    /// For each key that was loaded, the number of its versions on disk.
+    on_disk: HashMap<Box<[u8]>, usize>,
+    /// The number of versions that are only on disk.
+    disk_only_rows: usize,
+}
+
+impl Versions {
+    /// Enables spilling to `disk`. Returns `false`, and keeps all versions in memory, if there are no keys or
+    /// a column type cannot be stored.
+    pub fn keep_on_disk(&mut self, disk: &LocalDisk) -> Result<bool> {
+        let columns = Arc::clone(self.rows.schema());
+        let mut keys = Vec::new();
+        for (at, key) in self.keys.iter().enumerate() {
+            keys.push(Field::new(format!("key{at}"), key.data_type(&columns)?, true));
+        }
+        let keys = Schema::new(keys);
+        if keys.fields().is_empty() || !ColdRows::supports(&keys, &columns) {
+            return Ok(false);
+        }
+        let budget = HotKeys::new(disk)?;
+        let rows = ColdRows::create(&budget.disk, &keys, &columns, false)?;
+        self.spilled = Some(SpilledVersions { rows, budget, on_disk: HashMap::new(), disk_only_rows: 0 });
+        self.log = StateLog::outside(self.log.table());
+        Ok(true)
+    }
+
+    /// Loads the spilled versions of `keys`, which are the key columns of `rows`.
+    pub fn load(&mut self, rows: &RecordBatch, keys: &[ArrayRef]) -> Result<()> {
+        let Some(spilled) = self.spilled.as_mut().filter(|spilled| !spilled.rows.is_empty) else {
+            return Ok(());
+        };
+        let converted = self.converter.convert_columns(keys)?;
+        let mut requested = HashSet::new();
+        let missing = (0..rows.num_rows()).filter(|row| {
+            let key = converted.row(*row).data();
+            !self.by_key.contains_key(key) && !spilled.on_disk.contains_key(key) && requested.insert(key)
+        });
+        let missing: Vec<u32> = missing.map(|row| row as u32).collect();
+        if missing.is_empty() {
+            return Ok(());
+        }
+        let taken = |rows: &[u32]| -> Result<Vec<ArrayRef>> {
+            let rows = UInt32Array::from(rows.to_vec());
+            keys.iter().map(|key| Ok(take(key, &rows, None)?)).collect()
+        };
+        let heads = spilled.rows.heads(&taken(&missing)?)?;
+        let present: Vec<u32> = heads.places.iter().map(|place| missing[*place as usize]).collect();
+        if present.is_empty() {
+            return Ok(());
+        }
+        let found = spilled.rows.all_of(&taken(&present)?)?;
+        let (count, first) = (found.places.len(), self.rows.count() as u32);
+        let own = if self.updating { hashes(&found.rows.columns, count)? } else { vec![0; count] };
+        let starts = times(&found.rows.columns[self.time])?.clone();
+        self.rows.push(found.rows.columns, count)?;
+        spilled.disk_only_rows -= count;
+        self.live += count;
+        for (at, place) in found.places.iter().enumerate() {
+            let key = converted.row(present[*place as usize] as usize).data();
+            let (start_ms, row, weight) = (starts.value(at), first + at as u32, found.rows.weights[at]);
+            *spilled.on_disk.entry(key.into()).or_default() += 1;
+            let versions = self.by_key.entry(key.into()).or_default();
+            versions.push(Version { start_ms, row, hash: own[at], weight });
+            match versions.len() {
+                1 => self.key_bytes += key.len(),
+                2 => self.prunable.push(key.into()),
+                _ => {}
+            }
+        }
+        Ok(())
+    }
+
+    /// If spilling is enabled, tries to reserve memory for the versions plus `others` bytes, and spills if
+    /// that fails.
+    pub fn fit(&mut self, memory: &MemoryReservation, others: usize) -> Result<()> {
+        let Some(spilled) = &self.spilled else { return Ok(()) };
+        if spilled.budget.disk.disk().takes(memory, self.bytes(), others) {
+            return Ok(());
+        }
+        let keys = &self.keys;
+        spilled.budget.spill_waiting(&mut self.log, self.key_groups, |batch| evaluated(keys, batch))?;
+        self.spill()
+    }
+
+    /// Spills all keys except those with a retracted version. The disk cannot represent one, because weight
+    /// zero deletes a row.
+    fn spill(&mut self) -> Result<()> {
+        let Some(spilled) = &mut self.spilled else { return Ok(()) };
+        let (retained, evicted): (HashMap<_, _>, HashMap<_, _>) = self
+            .by_key
+            .drain()
+            .partition(|(_, versions): &(_, Vec<Version>)| versions.iter().any(Version::is_retracted));
+        self.by_key = retained;
+        // Delete the disk copies of loaded keys that have since been dropped or that stay in memory.
+        let mut on_disk = std::mem::take(&mut spilled.on_disk);
+        let evicted = evicted
+            .into_iter()
+            .map(|(key, versions)| (on_disk.remove(&key).unwrap_or_default(), key, versions));
+        let mut evicted: Vec<KeyToSpill> = evicted.collect();
+        evicted.extend(on_disk.into_iter().map(|(key, on_disk)| (on_disk, key, Vec::new())));
+        if !evicted.is_empty() {
+            let parser = self.converter.parser();
+            let keys = self.converter.convert_rows(evicted.iter().map(|(_, key, _)| parser.parse(key)))?;
+            spilled.disk_only_rows += evicted.iter().map(|(.., versions)| versions.len()).sum::<usize>();
+            put(&mut spilled.rows, &self.rows, &keys, &evicted)?;
+        }
+        self.live = self.by_key.values().map(Vec::len).sum();
+        self.key_bytes = self.by_key.keys().map(|key| key.len()).sum();
+        self.keep_live_rows()
+    }
+
+    /// Returns whether the state log is too long for an incremental snapshot.
+    pub(super) fn needs_full_snapshot(&self) -> bool {
+        self.spilled.as_ref().is_some_and(|spilled| self.log.is_long(self.live + spilled.disk_only_rows))
+    }
+
+    /// Adds the spilled versions to `snapshot` and restarts the state log with those that stay in memory.
+    pub(super) fn snapshot_full(&mut self, snapshot: &mut Snapshot) -> Result<()> {
+        self.spill()?;
+        if let Some(spilled) = &self.spilled {
+            let columns = self.rows.schema();
+            let schema = if self.updating { with_weight(columns) } else { Arc::clone(columns) };
+            let chunk_columns = ChunkColumns { keys: false, weight: self.updating };
+            let all = spilled.rows.all(self.log.table(), self.key_groups, None, &schema, chunk_columns)?;
+            self.log.replace(all, spilled.disk_only_rows, snapshot);
+        }
+        self.log_all_versions()
+    }
+}
+
+/// The number of a key's versions already on disk, the key, and the versions that replace them.
+type KeyToSpill = (usize, Box<[u8]>, Vec<Version>);
+
+/// Overwrites the versions of each key, deleting any surplus ones on disk.
+fn put(spilled: &mut ColdRows, rows: &RowStore, keys: &[ArrayRef], evicted: &[KeyToSpill]) -> Result<()> {
+    let (mut key_indices, mut numbers, mut weights, mut present) =
+        (Vec::new(), Vec::new(), Vec::new(), Vec::new());
+    for (key, (.., versions)) in evicted.iter().enumerate() {
+        for (number, version) in versions.iter().enumerate() {
+            key_indices.push(key as u32);
+            numbers.push(number as u64);
+            weights.push(version.weight);
+            present.push(version.row);
+        }
+    }
+    for (key, (on_disk, _, versions)) in evicted.iter().enumerate() {
+        for number in versions.len()..*on_disk {
+            key_indices.push(key as u32);
+            numbers.push(number as u64);
+            weights.push(0);
+        }
+    }
+    let deleted = weights.len() - present.len();
+    let columns = rows.take(&present)?.into_iter().map(|column| -> Result<ArrayRef> {
+        Ok(concat(&[column.as_ref(), new_null_array(column.data_type(), deleted).as_ref()])?)
+    });
+    let kept = Kept { numbers, columns: columns.collect::<Result<_>>()?, weights, ..Kept::default() };
+    let key_indices = UInt32Array::from(key_indices);
+    let row_keys = keys.iter().map(|key| Ok(take(key, &key_indices, None)?)).collect::<Result<Vec<_>>>()?;
+    let counts: Vec<i64> = evicted.iter().map(|(.., versions)| versions.len() as i64).collect();
+    let heads = Heads { places: Vec::new(), totals: counts.clone(), rows: counts };
+    spilled.put((&row_keys, &kept), (keys, &heads))
+}
