@@ -36,7 +36,7 @@ pub struct Container {
 pub enum Error {
     #[error("cannot start a worker from `{program}`")]
     Start { program: String, source: io::Error },
-    #[error("cannot end the worker of container `{container}`")]
+    #[error("cannot stop the worker in container `{container}`")]
     Stop { container: String, source: io::Error },
     #[error("container `{0}` was not started by this deployment")]
     UnknownContainer(String),

@@ -67,7 +67,7 @@ impl Process {
         command.stdin(Stdio::null()).kill_on_drop(true);
         let start_error = |source| Error::Start { program: program.clone(), source };
         let child = command.spawn().map_err(start_error)?;
-        let id = child.id().ok_or_else(|| start_error(io::Error::other("it ended at once")))?;
+        let id = child.id().ok_or_else(|| start_error(io::Error::other("the process exited immediately")))?;
         tracing::info!(pid = id, program, "started a worker");
         Ok((Container { id: id.to_string() }, child))
     }
@@ -84,7 +84,7 @@ impl Process {
         let ended = match time::timeout(self.config.stop_timeout, child.wait()).await {
             Ok(ended) => ended.map(drop),
             Err(_) => {
-                tracing::warn!(pid, "the worker does not end in time and is killed");
+                tracing::warn!(pid, "the worker did not stop in time; killing it");
                 child.kill().await
             }
         };
@@ -142,7 +142,7 @@ mod tests {
     }
 
     #[tokio::test]
-    async fn workers_are_started_and_ended_by_their_ids() {
+    async fn workers_are_started_and_stopped_by_their_ids() {
         let process = shell("exec sleep 600", Duration::from_secs(10));
         let containers = process.start_workers("host:1", 2).await.unwrap();
         assert!(containers.iter().all(is_alive));
@@ -154,7 +154,7 @@ mod tests {
     }
 
     #[tokio::test]
-    async fn a_worker_that_does_not_want_to_end_is_killed() {
+    async fn a_worker_that_ignores_sigterm_is_killed() {
         let process = shell("trap '' TERM; while :; do :; done", Duration::from_millis(50));
         let containers = process.start_workers("host:1", 1).await.unwrap();
         process.stop_all().await.unwrap();

@@ -14,7 +14,7 @@ use crate::{
 };
 
 const CALL_TIMEOUT: Duration = Duration::from_secs(30);
-const ANSWER_BYTES_MAX: usize = 1 << 20;
+const RESPONSE_BYTES_MAX: usize = 1 << 20;
 
 /// An HTTP response whose body has been read completely.
 #[derive(Debug, Clone)]
@@ -52,7 +52,7 @@ pub async fn call(
         let request = request.header(header::CONTENT_TYPE, "application/json").body(Full::new(body));
         let request = request.map_err(|_| Error::Path { path: path.to_owned() })?;
         let (head, body) = sender.send_request(request).await.map_err(http_error)?.into_parts();
-        let body = Limited::new(body, ANSWER_BYTES_MAX).collect().await;
+        let body = Limited::new(body, RESPONSE_BYTES_MAX).collect().await;
         let body = body.map_err(|_| Error::Answer { address: address.to_owned() })?.to_bytes();
         Ok(Answer { status: head.status, headers: head.headers, body })
     };

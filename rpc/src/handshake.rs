@@ -28,7 +28,7 @@ use crate::secret::{ClusterSecret, PROOF_BYTES};
 /// The magic bytes that start a handshake. No HTTP request starts with them.
 pub const OPENING: [u8; 8] = *b"THALWEG\x02";
 /// The first byte of a TLS handshake.
-const BEGINS_TLS: u8 = 0x16;
+const TLS_FIRST_BYTE: u8 = 0x16;
 /// The time allowed for the whole handshake.
 pub const HANDSHAKE_TIMEOUT: Duration = Duration::from_secs(5);
 
@@ -63,7 +63,7 @@ pub enum Purpose {
 #[derive(Debug, thiserror::Error)]
 pub enum Error {
     #[error(
-        "the cluster's secret here is another than there: give both processes the same `security.cluster.secret-file`"
+        "the cluster's secret differs between the two sides: give both processes the same `security.cluster.secret-file`"
     )]
     WrongSecret,
     #[error(
@@ -77,21 +77,21 @@ pub enum Error {
     #[error("the other side speaks TLS and this one does not: set `security.ssl.enabled`")]
     NoTlsHere,
     #[error(
-        "the other side asks the cluster's processes for certificates and there is none here: set `security.ssl.certificate`"
+        "the other side requires a client certificate and there is none here: set `security.ssl.certificate`"
     )]
     NoCertificateHere,
     #[error(
-        "this side asks the cluster's processes for certificates and the other side has shown none: set \
+        "this side requires a client certificate and the other side has shown none: set \
          `security.ssl.certificate` there"
     )]
     NoCertificateThere,
     /// The peer uses another protocol, version or [`Purpose`].
-    #[error("the other side is not a process of a cluster of this version")]
+    #[error("the other side is not a Thalweg process of this version, or this is the wrong port")]
     Strange,
     /// The handshake timed out.
-    #[error("the other side did not prove itself within {} s", HANDSHAKE_TIMEOUT.as_secs())]
+    #[error("the other side did not authenticate within {} s", HANDSHAKE_TIMEOUT.as_secs())]
     Silent,
-    #[error("the connection broke before the other side had proven itself")]
+    #[error("the connection broke before the other side had authenticated")]
     Broken(#[from] io::Error),
 }
 
@@ -112,7 +112,7 @@ pub async fn dial<S>(
 where
     S: AsyncRead + AsyncWrite + Unpin,
 {
-    in_time(HANDSHAKE_TIMEOUT, async {
+    with_timeout(HANDSHAKE_TIMEOUT, async {
         let ours = nonce()?;
         let mut opening = OPENING.to_vec();
         opening.extend([purpose as u8, u8::from(secret.is_some())]);
@@ -125,7 +125,7 @@ where
             (REFUSED, _) => return Err(refusal(stream.read_u8().await?)),
             _ => return Err(Error::Strange),
         };
-        stream.write_all(&secret.proof(&said(DIALS, purpose, &ours, &theirs, &binding))).await?;
+        stream.write_all(&secret.proof(&transcript(CLIENT_ROLE, purpose, &ours, &theirs, &binding))).await?;
         stream.flush().await?;
         match stream.read_u8().await? {
             PROVEN => {}
@@ -133,7 +133,7 @@ where
             _ => return Err(Error::Strange),
         }
         let proof = read_nonce(stream).await?;
-        let proven = secret.proves(&said(IS_DIALLED, purpose, &ours, &theirs, &binding), &proof);
+        let proven = secret.proves(&transcript(SERVER_ROLE, purpose, &ours, &theirs, &binding), &proof);
         if proven { Ok(()) } else { Err(Error::WrongSecret) }
     })
     .await
@@ -149,12 +149,12 @@ pub async fn accept<S>(
 where
     S: AsyncRead + AsyncWrite + Unpin,
 {
-    in_time(HANDSHAKE_TIMEOUT, async {
+    with_timeout(HANDSHAKE_TIMEOUT, async {
         let mut opening = [0; OPENING.len()];
         stream.read_exact(&mut opening).await?;
         match opening {
-            OPENING => answer(stream, purpose, secret, binding).await,
-            [BEGINS_TLS, ..] => Err(Error::NoTlsHere),
+            OPENING => respond(stream, purpose, secret, binding).await,
+            [TLS_FIRST_BYTE, ..] => Err(Error::NoTlsHere),
             _ => Err(Error::Strange),
         }
     })
@@ -171,7 +171,7 @@ pub async fn accept_opened<S>(
 where
     S: AsyncRead + AsyncWrite + Unpin,
 {
-    in_time(HANDSHAKE_TIMEOUT, answer(stream, purpose, secret, binding)).await
+    with_timeout(HANDSHAKE_TIMEOUT, respond(stream, purpose, secret, binding)).await
 }
 
 /// Rejects a client that connected without TLS. The caller has already read [`OPENING`].
@@ -188,21 +188,21 @@ pub async fn refuse_uncertified<S>(stream: &mut S) -> Result<(), Error>
 where
     S: AsyncRead + AsyncWrite + Unpin,
 {
-    in_time(HANDSHAKE_TIMEOUT, async {
+    with_timeout(HANDSHAKE_TIMEOUT, async {
         refuse_opened(stream, NO_CERTIFICATE_THERE).await?;
         Err(Error::NoCertificateThere)
     })
     .await
 }
 
-async fn refuse_opened<S>(stream: &mut S, why: u8) -> io::Result<()>
+async fn refuse_opened<S>(stream: &mut S, reason: u8) -> io::Result<()>
 where
     S: AsyncRead + AsyncWrite + Unpin,
 {
     // Read the rest first: closing with unread data could reset the connection before the peer sees the
     // reason.
     read_opening(stream).await?;
-    tell(stream, &[REFUSED, why]).await?;
+    send(stream, &[REFUSED, reason]).await?;
     stream.shutdown().await
 }
 
@@ -211,7 +211,7 @@ async fn read_opening(stream: &mut (impl AsyncRead + Unpin)) -> io::Result<(u8, 
     Ok((stream.read_u8().await?, stream.read_u8().await? == 1, read_nonce(stream).await?))
 }
 
-async fn answer<S>(
+async fn respond<S>(
     stream: &mut S,
     purpose: Purpose,
     secret: Option<&ClusterSecret>,
@@ -220,62 +220,62 @@ async fn answer<S>(
 where
     S: AsyncRead + AsyncWrite + Unpin,
 {
-    let (asked, knows, theirs) = read_opening(stream).await?;
-    let for_this = asked == purpose as u8;
-    if !for_this {
+    let (peer_purpose, peer_has_secret, theirs) = read_opening(stream).await?;
+    let purpose_matches = peer_purpose == purpose as u8;
+    if !purpose_matches {
         return refuse(stream, OTHER_PURPOSE, Error::Strange).await;
     }
-    let secret = match (secret, knows) {
-        (None, false) => return Ok(tell(stream, &[OPEN]).await?),
+    let secret = match (secret, peer_has_secret) {
+        (None, false) => return Ok(send(stream, &[OPEN]).await?),
         (None, true) => return refuse(stream, NO_SECRET_THERE, Error::NoSecretHere).await,
         (Some(_), false) => return refuse(stream, NO_SECRET_HERE, Error::NoSecretThere).await,
         (Some(secret), true) => secret,
     };
     let ours = nonce()?;
-    tell(stream, &[&[CHALLENGE][..], &ours].concat()).await?;
+    send(stream, &[&[CHALLENGE][..], &ours].concat()).await?;
     let proof = read_nonce(stream).await?;
-    if !secret.proves(&said(DIALS, purpose, &theirs, &ours, &binding), &proof) {
+    if !secret.proves(&transcript(CLIENT_ROLE, purpose, &theirs, &ours, &binding), &proof) {
         return refuse(stream, WRONG_SECRET, Error::WrongSecret).await;
     }
-    let proof = secret.proof(&said(IS_DIALLED, purpose, &theirs, &ours, &binding));
-    Ok(tell(stream, &[&[PROVEN][..], &proof].concat()).await?)
+    let proof = secret.proof(&transcript(SERVER_ROLE, purpose, &theirs, &ours, &binding));
+    Ok(send(stream, &[&[PROVEN][..], &proof].concat()).await?)
 }
 
-const DIALS: &[u8] = b"thalweg handshake: dials";
-const IS_DIALLED: &[u8] = b"thalweg handshake: is dialled";
+const CLIENT_ROLE: &[u8] = b"thalweg handshake: dials";
+const SERVER_ROLE: &[u8] = b"thalweg handshake: is dialled";
 
 /// Returns the data that a proof covers: the sender's role, the purpose, both nonces and the channel binding.
 /// A proof therefore cannot be reflected to its sender or used on another connection.
-fn said<'a>(
-    part: &'a [u8],
+fn transcript<'a>(
+    role: &'a [u8],
     purpose: Purpose,
-    dials: &'a Nonce,
-    is_dialled: &'a Nonce,
+    client_nonce: &'a Nonce,
+    server_nonce: &'a Nonce,
     binding: &'a Binding,
 ) -> Vec<&'a [u8]> {
     let purpose: &[u8] = match purpose {
         Purpose::Control => b"control",
         Purpose::Data => b"data",
     };
-    let mut said = vec![part, purpose, dials, is_dialled];
-    said.extend(binding.as_ref().map(|binding| &binding[..]));
-    said
+    let mut transcript = vec![role, purpose, client_nonce, server_nonce];
+    transcript.extend(binding.as_ref().map(|binding| &binding[..]));
+    transcript
 }
 
-async fn in_time(time: Duration, opening: impl Future<Output = Result<(), Error>>) -> Result<(), Error> {
+async fn with_timeout(time: Duration, opening: impl Future<Output = Result<(), Error>>) -> Result<(), Error> {
     timeout(time, opening).await.unwrap_or(Err(Error::Silent))
 }
 
 /// Sends the reason code, shuts the stream down and returns `error`. Returns an I/O error instead if the peer
 /// is gone.
-async fn refuse(stream: &mut (impl AsyncWrite + Unpin), why: u8, error: Error) -> Result<(), Error> {
-    tell(stream, &[REFUSED, why]).await?;
+async fn refuse(stream: &mut (impl AsyncWrite + Unpin), reason: u8, error: Error) -> Result<(), Error> {
+    send(stream, &[REFUSED, reason]).await?;
     stream.shutdown().await?;
     Err(error)
 }
 
-fn refusal(why: u8) -> Error {
-    match why {
+fn refusal(reason: u8) -> Error {
+    match reason {
         WRONG_SECRET => Error::WrongSecret,
         NO_SECRET_THERE => Error::NoSecretThere,
         NO_SECRET_HERE => Error::NoSecretHere,
@@ -285,7 +285,7 @@ fn refusal(why: u8) -> Error {
     }
 }
 
-async fn tell(stream: &mut (impl AsyncWrite + Unpin), bytes: &[u8]) -> io::Result<()> {
+async fn send(stream: &mut (impl AsyncWrite + Unpin), bytes: &[u8]) -> io::Result<()> {
     stream.write_all(bytes).await?;
     stream.flush().await
 }
@@ -300,7 +300,9 @@ async fn read_nonce(stream: &mut (impl AsyncRead + Unpin)) -> io::Result<Nonce> 
 
 fn nonce() -> io::Result<Nonce> {
     let mut nonce = [0; NONCE_BYTES];
-    SystemRandom::new().fill(&mut nonce).map_err(|_| io::Error::other("the system gives no random bytes"))?;
+    SystemRandom::new()
+        .fill(&mut nonce)
+        .map_err(|_| io::Error::other("cannot get random bytes from the system"))?;
     Ok(nonce)
 }
 
@@ -314,7 +316,10 @@ mod tests {
         Some(ClusterSecret::new(text).unwrap())
     }
 
-    async fn meet(ours: Option<ClusterSecret>, theirs: Option<ClusterSecret>) -> [Result<(), Error>; 2] {
+    async fn connect_pair(
+        ours: Option<ClusterSecret>,
+        theirs: Option<ClusterSecret>,
+    ) -> [Result<(), Error>; 2] {
         let (mut left, mut right) = duplex(1024);
         let (dialled, accepted) = tokio::join!(
             dial(&mut left, Purpose::Data, ours.as_ref(), None),
@@ -324,14 +329,20 @@ mod tests {
     }
 
     #[tokio::test]
-    async fn only_the_same_secret_opens_and_both_sides_say_why_not() {
+    async fn only_equal_secrets_pass_and_both_sides_learn_the_reason() {
         let a = || secret("0123456789abcdef");
-        assert!(matches!(meet(a(), a()).await, [Ok(()), Ok(())]));
-        assert!(matches!(meet(None, None).await, [Ok(()), Ok(())]));
+        assert!(matches!(connect_pair(a(), a()).await, [Ok(()), Ok(())]));
+        assert!(matches!(connect_pair(None, None).await, [Ok(()), Ok(())]));
         let other = secret("0123456789abcdeg");
-        assert!(matches!(meet(a(), other).await, [Err(Error::WrongSecret), Err(Error::WrongSecret)]));
-        assert!(matches!(meet(None, a()).await, [Err(Error::NoSecretHere), Err(Error::NoSecretThere)]));
-        assert!(matches!(meet(a(), None).await, [Err(Error::NoSecretThere), Err(Error::NoSecretHere)]));
+        assert!(matches!(connect_pair(a(), other).await, [Err(Error::WrongSecret), Err(Error::WrongSecret)]));
+        assert!(matches!(
+            connect_pair(None, a()).await,
+            [Err(Error::NoSecretHere), Err(Error::NoSecretThere)]
+        ));
+        assert!(matches!(
+            connect_pair(a(), None).await,
+            [Err(Error::NoSecretThere), Err(Error::NoSecretHere)]
+        ));
         let (mut left, mut right) = duplex(1024);
         let a = a();
         let (dialled, accepted) = tokio::join!(
@@ -342,7 +353,7 @@ mod tests {
     }
 
     #[tokio::test]
-    async fn proofs_are_of_one_connection() {
+    async fn proofs_are_bound_to_one_connection() {
         let secret = secret("0123456789abcdef");
         let (mut left, mut right) = duplex(1024);
         let (dialled, accepted) = tokio::join!(
@@ -353,7 +364,7 @@ mod tests {
     }
 
     #[tokio::test]
-    async fn who_dials_without_tls_or_a_certificate_hears_why_it_is_refused() {
+    async fn a_client_without_tls_or_a_certificate_learns_why_it_is_rejected() {
         let secret = secret("0123456789abcdef");
         let (mut left, mut right) = duplex(1024);
         let refusing = async {
@@ -384,7 +395,7 @@ mod tests {
     }
 
     #[tokio::test]
-    async fn what_was_overheard_opens_nothing() {
+    async fn replayed_and_reflected_proofs_are_rejected() {
         let secret = secret("0123456789abcdef");
         let ((mut left, mut tap_left), (mut tap_right, mut right)) = (duplex(1024), duplex(1024));
         let listening = async {
@@ -406,14 +417,14 @@ mod tests {
             replays.write_all(&opening).await.unwrap();
             replays.read_exact(&mut [0; 33]).await.unwrap();
             replays.write_all(&proof).await.unwrap();
-            let mut answer = Vec::new();
-            replays.read_to_end(&mut answer).await.unwrap();
-            answer
+            let mut response = Vec::new();
+            replays.read_to_end(&mut response).await.unwrap();
+            response
         };
-        let (accepted, answer) =
+        let (accepted, response) =
             tokio::join!(accept(&mut right, Purpose::Control, secret.as_ref(), None), replaying);
         assert!(matches!(accepted, Err(Error::WrongSecret)));
-        assert_eq!(answer, [REFUSED, WRONG_SECRET]);
+        assert_eq!(response, [REFUSED, WRONG_SECRET]);
 
         // A proof that is reflected to its sender is rejected too.
         let (mut left, mut mirrors) = duplex(1024);
@@ -434,7 +445,7 @@ mod tests {
         let secret = secret("0123456789abcdef");
         let (mut left, _right) = duplex(1024);
         let silent =
-            in_time(Duration::from_millis(10), answer(&mut left, Purpose::Data, secret.as_ref(), None));
+            with_timeout(Duration::from_millis(10), respond(&mut left, Purpose::Data, secret.as_ref(), None));
         assert!(matches!(silent.await, Err(Error::Silent)));
         let (mut left, mut right) = duplex(1024);
         left.write_all(b"GET / HTTP/1.1\r\n").await.unwrap();

@@ -30,7 +30,7 @@ pub enum Error {
     #[error("cannot read the cluster's secret from `{}`", path.display())]
     File { path: PathBuf, source: io::Error },
     /// The file is world-readable.
-    #[error("`{}` may be read by others than its owner; run `chmod 600` on it", path.display())]
+    #[error("`{}` is readable by other users; run `chmod 600` on it", path.display())]
     Open { path: PathBuf },
     #[error(
         "the cluster's secret is given twice: set either `{}` or `{}`",
@@ -73,16 +73,16 @@ impl ClusterSecret {
 
     /// Checks in constant time whether `proof` is the HMAC of `parts`.
     pub fn proves(&self, parts: &[&[u8]], proof: &[u8]) -> bool {
-        hmac::verify(&self.0, &joined(parts), proof).is_ok()
+        hmac::verify(&self.0, &length_prefixed(parts), proof).is_ok()
     }
 
     fn tag(&self, parts: &[&[u8]]) -> Tag {
-        hmac::sign(&self.0, &joined(parts))
+        hmac::sign(&self.0, &length_prefixed(parts))
     }
 }
 
 /// Concatenates the parts with length prefixes, so that `["ab", "c"]` differs from `["a", "bc"]`.
-fn joined(parts: &[&[u8]]) -> Vec<u8> {
+fn length_prefixed(parts: &[&[u8]]) -> Vec<u8> {
     let mut all = Vec::new();
     for part in parts {
         all.extend_from_slice(&(part.len() as u64).to_le_bytes());
@@ -122,7 +122,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_secret_is_long_enough_and_in_one_place_that_others_do_not_read() {
+    fn a_secret_must_be_long_given_once_and_not_world_readable() {
         let folder = tempfile::tempdir().unwrap();
         let path = folder.path().join("secret");
         let name = path.display().to_string();
@@ -144,7 +144,7 @@ mod tests {
     }
 
     #[test]
-    fn a_proof_is_of_its_parts_and_of_one_secret() {
+    fn a_proof_depends_on_the_parts_and_the_secret() {
         let ours = ClusterSecret::new("0123456789abcdef").unwrap();
         let theirs = ClusterSecret::new("0123456789abcdeg").unwrap();
         let proof = ours.proof(&[b"ab", b"c"]);

@@ -20,7 +20,7 @@ const QUEUE_MESSAGES: usize = 64;
 const MESSAGE_BYTES_MAX: usize = 256 << 20;
 /// The largest initial buffer for a message. The length prefix is untrusted, so the buffer grows only as
 /// bytes arrive.
-const ROOM_BYTES: usize = 64 << 10;
+const INITIAL_BUFFER_BYTES: usize = 64 << 10;
 
 /// One end of a session. Messages put into `sender` arrive at the other end's `receiver`. The session has
 /// ended when `receiver` yields `None` or `sender` is closed.
@@ -59,7 +59,7 @@ where
         let (incoming, receiver) = mpsc::channel(QUEUE_MESSAGES);
         let writer = tokio::spawn(write_messages(write, outgoing));
         tokio::spawn(async move {
-            if read_messages(read, incoming).await == ReadEnd::OtherSideGone {
+            if read_messages(read, incoming).await == ReadEnd::PeerClosed {
                 // This closes the outgoing channel, so that senders notice too.
                 writer.abort();
             }
@@ -94,7 +94,7 @@ async fn write_messages<Out: Serialize>(write: impl AsyncWrite + Unpin, mut outg
 
 #[derive(PartialEq, Eq)]
 enum ReadEnd {
-    OtherSideGone,
+    PeerClosed,
     /// The local receiver was dropped. Queued outgoing messages are still sent.
     ReceiverDropped,
 }
@@ -110,10 +110,10 @@ async fn read_messages<In: DeserializeOwned>(
             () = incoming.closed() => return ReadEnd::ReceiverDropped,
         };
         let message = match frame {
-            Ok(None) => return ReadEnd::OtherSideGone,
+            Ok(None) => return ReadEnd::PeerClosed,
             Err(error) => {
                 tracing::debug!(%error, "the session's connection broke while reading");
-                return ReadEnd::OtherSideGone;
+                return ReadEnd::PeerClosed;
             }
             Ok(Some(frame)) => postcard::from_bytes(&frame),
         };
@@ -125,7 +125,7 @@ async fn read_messages<In: DeserializeOwned>(
             }
             Err(error) => {
                 tracing::error!(%error, "cannot decode a message; closing the session");
-                return ReadEnd::OtherSideGone;
+                return ReadEnd::PeerClosed;
             }
         }
     }
@@ -140,10 +140,10 @@ async fn read_frame(read: &mut (impl AsyncRead + Unpin)) -> io::Result<Option<Ve
     };
     let length = u32::from_be_bytes(length) as usize;
     if length > MESSAGE_BYTES_MAX {
-        let text = format!("a message has {length} bytes; at most {MESSAGE_BYTES_MAX} are taken");
+        let text = format!("a message has {length} bytes; at most {MESSAGE_BYTES_MAX} are allowed");
         return Err(io::Error::new(io::ErrorKind::InvalidData, text));
     }
-    let mut frame = Vec::with_capacity(length.min(ROOM_BYTES));
+    let mut frame = Vec::with_capacity(length.min(INITIAL_BUFFER_BYTES));
     let read = read.take(length as u64).read_to_end(&mut frame).await?;
     if read < length { Err(io::ErrorKind::UnexpectedEof.into()) } else { Ok(Some(frame)) }
 }
@@ -161,13 +161,13 @@ mod tests {
 
     /// A reader that yields `bytes` and then stalls. It records by how much the offered buffer ever exceeded
     /// the bytes delivered so far.
-    struct Stalls<'a> {
+    struct StallingReader<'a> {
         bytes: &'a [u8],
         given: usize,
         room: usize,
     }
 
-    impl AsyncRead for Stalls<'_> {
+    impl AsyncRead for StallingReader<'_> {
         fn poll_read(
             mut self: Pin<&mut Self>,
             _: &mut Context<'_>,
@@ -187,12 +187,12 @@ mod tests {
     }
 
     #[tokio::test]
-    async fn a_length_that_is_only_claimed_takes_no_memory() {
+    async fn a_large_length_prefix_alone_allocates_little() {
         for given in [0, 100, 1 << 20] {
             let bytes = [&(MESSAGE_BYTES_MAX as u32).to_be_bytes()[..], &vec![7; given]].concat();
-            let mut stalls = Stalls { bytes: &bytes, given: 0, room: 0 };
+            let mut stalls = StallingReader { bytes: &bytes, given: 0, room: 0 };
             assert!(futures::poll!(std::pin::pin!(read_frame(&mut stalls))).is_pending());
-            assert!(stalls.bytes.is_empty() && stalls.room <= 2 * ROOM_BYTES, "{}", stalls.room);
+            assert!(stalls.bytes.is_empty() && stalls.room <= 2 * INITIAL_BUFFER_BYTES, "{}", stalls.room);
         }
         let too_long = (MESSAGE_BYTES_MAX as u32 + 1).to_be_bytes();
         let error = read_frame(&mut too_long.as_slice()).await.unwrap_err();

@@ -18,16 +18,16 @@ use tokio::{
 };
 use tokio_rustls::{TlsAcceptor, TlsConnector, TlsStream};
 
-mod any_name;
+mod any_hostname;
 mod configs;
 mod failed;
-mod material;
+mod settings;
 
 pub use failed::Failed;
-pub use material::Error;
+pub use settings::Error;
 
 use configs::Configs;
-use material::{Settings, Versions};
+use settings::{Settings, Versions};
 
 use crate::{farewell, handshake::Binding};
 
@@ -36,7 +36,7 @@ pub const TLS_TIMEOUT: Duration = Duration::from_secs(10);
 /// The first byte that a TLS client sends: the content type of a handshake record.
 pub const FIRST_BYTE: u8 = 0x16;
 /// The minimum time between two checks for changed files. A check happens only when a connection is opened.
-const LOOK_INTERVAL: Duration = Duration::from_secs(5);
+const RELOAD_CHECK_INTERVAL: Duration = Duration::from_secs(5);
 /// The TLS exporter label for the channel binding of the cluster handshake.
 const BINDING_LABEL: &[u8] = b"EXPORTER-thalweg-cluster-secret";
 
@@ -53,7 +53,7 @@ struct Shared {
 struct Current {
     configs: Configs,
     versions: Versions,
-    looked: Instant,
+    last_checked: Instant,
 }
 
 impl fmt::Debug for Tls {
@@ -69,7 +69,7 @@ impl Tls {
         // Take the versions first, so that the next check notices a file that changes while it is being read.
         let versions = settings.versions();
         let configs = Configs::new(&settings)?;
-        let current = Mutex::new(Current { configs, versions, looked: Instant::now() });
+        let current = Mutex::new(Current { configs, versions, last_checked: Instant::now() });
         Ok(Some(Self(Arc::new(Shared { settings, current }))))
     }
 
@@ -92,7 +92,7 @@ impl Tls {
         let name = ServerName::try_from(host.to_owned());
         let name = name.map_err(|_| Failed::Name { host: host.to_owned() })?;
         let connector = TlsConnector::from(self.configs().client);
-        in_time(async { Ok(TlsStream::Client(connector.connect(name, stream).await?)) }).await
+        with_timeout(async { Ok(TlsStream::Client(connector.connect(name, stream).await?)) }).await
     }
 
     /// Performs the server handshake for the control port.
@@ -114,9 +114,9 @@ impl Tls {
     /// Returns the current configurations, after checking for changed files if that is due.
     fn configs(&self) -> Configs {
         let mut current = self.0.current.lock().unwrap_or_else(PoisonError::into_inner);
-        if current.looked.elapsed() >= LOOK_INTERVAL {
-            current.looked = Instant::now();
-            current.look(&self.0.settings);
+        if current.last_checked.elapsed() >= RELOAD_CHECK_INTERVAL {
+            current.last_checked = Instant::now();
+            current.reload_if_changed(&self.0.settings);
         }
         current.configs.clone()
     }
@@ -125,7 +125,7 @@ impl Tls {
 impl Current {
     /// Reloads the files if they have changed. Blocking I/O is acceptable, because they are few, small and
     /// local.
-    fn look(&mut self, settings: &Settings) {
+    fn reload_if_changed(&mut self, settings: &Settings) {
         let versions = settings.versions();
         if versions == self.versions {
             return;
@@ -138,7 +138,7 @@ impl Current {
             // For example, the certificate has been replaced but the key not yet.
             Err(error) => tracing::warn!(
                 error = chain(&error),
-                "the files of `security.ssl.*` have changed and cannot be used: those from before still hold"
+                "the files of `security.ssl.*` have changed and cannot be used: the previous ones stay in use"
             ),
         }
     }
@@ -159,10 +159,10 @@ where
             }
         }
     };
-    in_time(accepting).await
+    with_timeout(accepting).await
 }
 
-async fn in_time<T>(opening: impl Future<Output = io::Result<T>>) -> Result<T, Failed> {
+async fn with_timeout<T>(opening: impl Future<Output = io::Result<T>>) -> Result<T, Failed> {
     match timeout(TLS_TIMEOUT, opening).await {
         Ok(opened) => opened.map_err(Failed::from),
         Err(_) => Err(Failed::Silent),

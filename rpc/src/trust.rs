@@ -151,9 +151,9 @@ impl Trust {
     /// caller.
     pub async fn accept(&self, mut stream: Box<dyn Stream>) -> Result<Accepted, tls::Failed> {
         let Some(tls) = &self.tls else { return Ok(Accepted { stream, is_certified: false, binding: None }) };
-        let first = in_time(stream.read_u8()).await?;
+        let first = with_timeout(stream.read_u8()).await?;
         if first != FIRST_BYTE {
-            in_time(plain::turn_away(&mut stream, first)).await?;
+            with_timeout(plain::turn_away(&mut stream, first)).await?;
             return Err(tls::Failed::Plain);
         }
         let stream = tls.accept_control(Unread { first: Bytes::copy_from_slice(&[first]), stream }).await?;
@@ -183,8 +183,8 @@ impl Trust {
             return Ok(DataStream::Plain(stream));
         };
         let mut first = [0];
-        if in_time(stream.peek(&mut first)).await? == 1 && first != [FIRST_BYTE] {
-            in_time(async {
+        if with_timeout(stream.peek(&mut first)).await? == 1 && first != [FIRST_BYTE] {
+            with_timeout(async {
                 let first = stream.read_u8().await?;
                 plain::turn_away(&mut stream, first).await
             })
@@ -198,9 +198,9 @@ impl Trust {
     }
 }
 
-async fn in_time<T>(saying: impl Future<Output = io::Result<T>>) -> Result<T, tls::Failed> {
-    match timeout(TLS_TIMEOUT, saying).await {
-        Ok(said) => said.map_err(tls::Failed::Broken),
+async fn with_timeout<T>(future: impl Future<Output = io::Result<T>>) -> Result<T, tls::Failed> {
+    match timeout(TLS_TIMEOUT, future).await {
+        Ok(result) => result.map_err(tls::Failed::Broken),
         Err(_) => Err(tls::Failed::Silent),
     }
 }

@@ -31,7 +31,7 @@ pub enum Error {
     /// The response body was too long or truncated.
     #[error("the answer of the JobManager at `{address}` cannot be read")]
     Answer { address: String },
-    #[error("`{path}` cannot be asked for")]
+    #[error("`{path}` is not a valid request path")]
     Path { path: String },
     /// The server responded with something other than an upgrade or a redirect.
     #[error("the server at `{address}` refused the worker session with status {status}: {body}")]

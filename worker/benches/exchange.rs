@@ -73,7 +73,7 @@ fn batches() -> Vec<RecordBatch> {
 }
 
 /// Sets up TLS with a self-signed certificate.
-fn by_tls(folder: &Path) -> Trust {
+fn tls_trust(folder: &Path) -> Trust {
     let generated = rcgen::generate_simple_self_signed(["127.0.0.1".to_owned()]).expect("a name");
     let file = |name: &str, text: String| {
         let path = folder.join(name);
@@ -93,7 +93,7 @@ fn by_tls(folder: &Path) -> Trust {
 }
 
 /// Starts a data server for the exchange and returns it with its address.
-async fn served(exchange: &Exchange, trust: Trust) -> (DataServer, String) {
+async fn start_server(exchange: &Exchange, trust: Trust) -> (DataServer, String) {
     let listener = TcpListener::bind("127.0.0.1:0").await.expect("a free port");
     let address = listener.local_addr().expect("it is bound").to_string();
     (DataServer::start(listener, Arc::clone(&exchange.store), Handle::current(), trust), address)
@@ -211,12 +211,12 @@ async fn main() {
     let bytes = batches.iter().map(batch_bytes).sum::<usize>() * ROUNDS;
     let rows = ROWS * BATCHES * ROUNDS;
     let folder = tempfile::tempdir().expect("a temporary folder");
-    let tls = by_tls(folder.path());
+    let tls = tls_trust(folder.path());
     let here = exchange_of("here", &folder, Trust::default());
     let there = exchange_of("there", &folder, Trust::default());
     let far = exchange_of("far", &folder, tls.clone());
-    let (_server, address) = served(&here, Trust::default()).await;
-    let (_tls_server, tls_address) = served(&here, tls).await;
+    let (_server, address) = start_server(&here, Trust::default()).await;
+    let (_tls_server, tls_address) = start_server(&here, tls).await;
     let ways = [
         ("queues in one worker", &here, &address, ExchangeKind::Pipelined),
         ("a connection between two", &there, &address, ExchangeKind::Pipelined),

@@ -38,10 +38,10 @@ pub struct Attempts<T> {
 
 struct Job<T> {
     epoch: JobEpoch,
-    attempts: BTreeMap<Attempt, Known<T>>,
+    attempts: BTreeMap<Attempt, AttemptState<T>>,
 }
 
-enum Known<T> {
+enum AttemptState<T> {
     Running { task: Arc<T>, state: TaskState },
     Ended { update: TaskUpdate, sent_rows: bool },
 }
@@ -57,7 +57,7 @@ impl<T: Task> Attempts<T> {
     /// command must be ignored.
     pub fn admits(&mut self, term: Term) -> bool {
         if self.term.is_some_and(|seen| term < seen) {
-            tracing::warn!(term = term.0, "refused the order of a leader that was replaced");
+            tracing::warn!(term = term.0, "ignored a command from a leader with a stale term");
             return false;
         }
         self.term = Some(term);
@@ -75,19 +75,19 @@ impl<T: Task> Attempts<T> {
         let new = || Job { epoch, attempts: BTreeMap::new() };
         let job = self.jobs.entry(attempt.job).or_insert_with(new);
         if epoch < job.epoch {
-            tracing::warn!(%attempt, "refused a task of an overtaken restart");
+            tracing::warn!(%attempt, "ignored a task with a stale job epoch");
             return None;
         }
         job.epoch = epoch;
         let Entry::Vacant(vacant) = job.attempts.entry(attempt) else { return None };
         let task = Arc::new(make(descriptor));
-        vacant.insert(Known::Running { task: Arc::clone(&task), state: TaskState::Initializing });
+        vacant.insert(AttemptState::Running { task: Arc::clone(&task), state: TaskState::Initializing });
         Some(task)
     }
 
     /// Marks an attempt as running, once its operators are built.
     pub fn begun(&mut self, attempt: Attempt) {
-        if let Some(Known::Running { state, .. }) =
+        if let Some(AttemptState::Running { state, .. }) =
             self.jobs.get_mut(&attempt.job).and_then(|job| job.attempts.get_mut(&attempt))
         {
             *state = TaskState::Running;
@@ -98,7 +98,7 @@ impl<T: Task> Attempts<T> {
     /// nothing to report.
     pub fn ended(&mut self, task: &TaskDescriptor, update: &TaskUpdate) -> bool {
         let Some(job) = self.jobs.get_mut(&task.attempt.job) else { return false };
-        let ended = Known::Ended { update: update.clone(), sent_rows: task.output.is_result() };
+        let ended = AttemptState::Ended { update: update.clone(), sent_rows: task.output.is_result() };
         job.attempts.insert(task.attempt, ended);
         true
     }
@@ -106,10 +106,10 @@ impl<T: Task> Attempts<T> {
     /// Cancels a running attempt, which then reports its own end. For an unknown attempt, returns the
     /// `Canceled` reply to send.
     pub fn cancel(&self, attempt: Attempt) -> Option<ToLeader> {
-        match self.known(attempt) {
+        match self.record(attempt) {
             None => Some(ToLeader::Task { attempt, update: TaskUpdate::Canceled }),
-            Some(Known::Ended { .. }) => None,
-            Some(Known::Running { task, .. }) => {
+            Some(AttemptState::Ended { .. }) => None,
+            Some(AttemptState::Running { task, .. }) => {
                 task.cancel();
                 None
             }
@@ -122,7 +122,7 @@ impl<T: Task> Attempts<T> {
         forgotten
             .iter()
             .flat_map(|job| job.attempts.values())
-            .filter_map(Known::task)
+            .filter_map(AttemptState::task)
             .for_each(|t| t.cancel());
     }
 
@@ -133,26 +133,26 @@ impl<T: Task> Attempts<T> {
 
     /// Returns the tasks of those `attempts` that are still running.
     pub fn running(&self, attempts: &[Attempt]) -> Vec<Arc<T>> {
-        let known = attempts.iter().filter_map(|attempt| self.known(*attempt)?.task());
-        known.cloned().collect()
+        let record = attempts.iter().filter_map(|attempt| self.record(*attempt)?.task());
+        record.cloned().collect()
     }
 
     /// Returns the running tasks of all jobs.
     pub fn all_running(&self) -> Vec<Arc<T>> {
-        let known = self.jobs.values().flat_map(|job| job.attempts.values());
-        known.filter_map(Known::task).cloned().collect()
+        let record = self.jobs.values().flat_map(|job| job.attempts.values());
+        record.filter_map(AttemptState::task).cloned().collect()
     }
 
     /// Returns the running tasks of one job.
     pub fn running_of(&self, job: JobId) -> impl Iterator<Item = &Arc<T>> {
-        self.jobs.get(&job).into_iter().flat_map(|job| job.attempts.values()).filter_map(Known::task)
+        self.jobs.get(&job).into_iter().flat_map(|job| job.attempts.values()).filter_map(AttemptState::task)
     }
 
     /// Describes the running tasks for a registration.
     pub fn running_tasks(&self) -> Vec<RunningTask> {
-        let known = self.jobs.values().flat_map(|job| &job.attempts);
-        let running = known.filter_map(|(attempt, known)| {
-            let Known::Running { task, state } = known else { return None };
+        let record = self.jobs.values().flat_map(|job| &job.attempts);
+        let running = record.filter_map(|(attempt, record)| {
+            let AttemptState::Running { task, state } = record else { return None };
             let TaskDescriptor { epoch, slot, .. } = *task.descriptor();
             let (attempt, state, barrier) = (*attempt, *state, task.newest_barrier());
             Some(RunningTask { attempt, epoch, state, slot, barrier })
@@ -163,36 +163,36 @@ impl<T: Task> Attempts<T> {
     /// Returns the final states of all ended attempts, for a registration.
     pub fn ended_tasks(&self) -> Vec<(Attempt, TaskUpdate)> {
         let attempts = self.jobs.values().flat_map(|job| &job.attempts);
-        attempts.filter_map(|(attempt, known)| Some((*attempt, known.end()?))).collect()
+        attempts.filter_map(|(attempt, record)| Some((*attempt, record.final_update()?))).collect()
     }
 
     /// Returns updates for the tasks that a registration listed as running and that have ended since.
     pub fn ended_since(&self, registered: &[RunningTask]) -> Vec<ToLeader> {
         let ended = registered.iter().filter_map(|task| {
-            Some(ToLeader::Task { attempt: task.attempt, update: self.known(task.attempt)?.end()? })
+            Some(ToLeader::Task { attempt: task.attempt, update: self.record(task.attempt)?.final_update()? })
         });
         ended.collect()
     }
 
-    fn known(&self, attempt: Attempt) -> Option<&Known<T>> {
+    fn record(&self, attempt: Attempt) -> Option<&AttemptState<T>> {
         self.jobs.get(&attempt.job)?.attempts.get(&attempt)
     }
 }
 
-impl<T> Known<T> {
+impl<T> AttemptState<T> {
     fn task(&self) -> Option<&Arc<T>> {
         match self {
-            Known::Running { task, .. } => Some(task),
-            Known::Ended { .. } => None,
+            AttemptState::Running { task, .. } => Some(task),
+            AttemptState::Ended { .. } => None,
         }
     }
 
     /// Returns the final state to report on a new session, or `None` while the task runs.
-    fn end(&self) -> Option<TaskUpdate> {
+    fn final_update(&self) -> Option<TaskUpdate> {
         match self {
-            Known::Running { .. } => None,
-            Known::Ended { update, sent_rows } => {
-                Some(if *sent_rows { unsure(update) } else { update.clone() })
+            AttemptState::Running { .. } => None,
+            AttemptState::Ended { update, sent_rows } => {
+                Some(if *sent_rows { fail_unconfirmed_result(update) } else { update.clone() })
             }
         }
     }
@@ -200,7 +200,7 @@ impl<T> Known<T> {
 
 /// Turns `Finished` into `Failed` for a task that sent result rows over a session that then broke, because
 /// some of the rows may have been lost.
-fn unsure(update: &TaskUpdate) -> TaskUpdate {
+fn fail_unconfirmed_result(update: &TaskUpdate) -> TaskUpdate {
     let TaskUpdate::Finished { metrics, .. } = update else { return update.clone() };
     let message = "the connection to the JobManager broke before it was known whether all rows had arrived";
     TaskUpdate::Failed { failure: Failure::new(FailureKind::Io, message), metrics: *metrics }

@@ -87,7 +87,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn options_become_a_configuration_or_say_what_is_wrong() {
+    fn options_are_parsed_and_invalid_ones_are_explained() {
         let options: Options = [
             ("taskmanager.numberOfTaskSlots", "3"),
             ("io.tmp.dirs", "/a, /b"),

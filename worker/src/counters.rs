@@ -40,10 +40,10 @@ impl Counter {
 /// Sums the lengths of time intervals, including those still in progress. Overlapping intervals each count in
 /// full.
 #[derive(Debug, Default)]
-pub struct Stopwatch(Mutex<Passed>);
+pub struct Stopwatch(Mutex<StopwatchState>);
 
 #[derive(Debug, Default)]
-struct Passed {
+struct StopwatchState {
     total: Duration,
     /// The number of intervals in progress. `total` includes them up to `since`.
     running: u32,
@@ -59,13 +59,13 @@ impl Stopwatch {
 
     /// Returns the total time so far.
     pub fn get(&self) -> Duration {
-        let mut passed = self.0.lock();
-        passed.change(0);
-        passed.total
+        let mut state = self.0.lock();
+        state.change(0);
+        state.total
     }
 }
 
-impl Passed {
+impl StopwatchState {
     fn change(&mut self, by: i32) {
         let now = Instant::now();
         if let Some(since) = self.since {
@@ -88,7 +88,7 @@ impl Drop for Running<'_> {
 /// All counters of one task attempt.
 #[derive(Debug, Default)]
 pub struct TaskCounters {
-    /// Rows read from other tasks.
+    /// Rows read from other tasks or from a streaming source.
     pub records_in: Counter,
     /// Bytes read from other tasks.
     pub bytes_in: Counter,
@@ -207,11 +207,11 @@ impl EventTime {
     }
 
     /// Returns a limited number of splits, lowest watermark first and idle splits last.
-    pub fn slowest_splits(&self, most: usize) -> Vec<SplitProgress> {
+    pub fn slowest_splits(&self, limit: usize) -> Vec<SplitProgress> {
         let splits = self.splits.lock();
         let mut order: Vec<&SplitProgress> = splits.values().collect();
         order.sort_by_key(|split| (split.is_idle, split.watermark_ms));
-        order.into_iter().take(most).cloned().collect()
+        order.into_iter().take(limit).cloned().collect()
     }
 }
 
@@ -220,7 +220,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_wait_counts_while_it_lasts_and_each_of_several() {
+    fn a_stopwatch_counts_only_while_an_interval_is_open() {
         let watch = Stopwatch::default();
         let first = watch.start();
         while watch.get().is_zero() {

@@ -7,7 +7,7 @@ use thalweg_rpc::ToLeader;
 use tokio::sync::mpsc;
 
 /// A message that cannot be queued in this time is dropped. Task states are resent at the next registration.
-const TELL_TIMEOUT: Duration = Duration::from_secs(10);
+const SEND_TIMEOUT: Duration = Duration::from_secs(10);
 
 /// The sender of the current session with the leader, if there is one.
 #[derive(Debug, Default)]
@@ -32,8 +32,8 @@ impl Leader {
     /// Sends a message on a best-effort basis. It is dropped if there is no session or the queue stays full.
     pub async fn tell(&self, message: ToLeader) {
         let Some(session) = self.session() else { return };
-        if session.send_timeout(message, TELL_TIMEOUT).await.is_err() {
-            tracing::debug!("the leader does not listen; it will be told when it is back");
+        if session.send_timeout(message, SEND_TIMEOUT).await.is_err() {
+            tracing::debug!("dropped a message: the session with the leader is closed or stalled");
         }
     }
 }

@@ -15,16 +15,16 @@ const WELCOME_TIMEOUT: Duration = Duration::from_secs(10);
 const GOODBYE_TIMEOUT: Duration = Duration::from_secs(1);
 const BACKOFF_MIN: Duration = Duration::from_millis(50);
 const BACKOFF_MAX: Duration = Duration::from_secs(3);
-/// The maximum backoff during the first `SEARCH_EAGERLY` after losing the leader.
+/// The maximum backoff during the first `EAGER_SEARCH_DURATION` after losing the leader.
 const BACKOFF_EAGER_MAX: Duration = Duration::from_millis(200);
-const SEARCH_EAGERLY: Duration = Duration::from_secs(15);
+const EAGER_SEARCH_DURATION: Duration = Duration::from_secs(15);
 /// The timeout for connecting to a JobManager and opening the session.
 const OPEN_TIMEOUT: Duration = Duration::from_secs(2);
 /// Once the leader's heartbeat is this overdue, the worker asks the other JobManagers whether there is a new
 /// leader.
-const ASK_AFTER: Duration = Duration::from_millis(500);
-const ASK_INTERVAL: Duration = Duration::from_millis(500);
-const ASK_TIMEOUT: Duration = Duration::from_millis(500);
+const PROBE_AFTER: Duration = Duration::from_millis(500);
+const PROBE_INTERVAL: Duration = Duration::from_millis(500);
+const PROBE_TIMEOUT: Duration = Duration::from_millis(500);
 
 /// How a worker reaches its leader.
 pub enum LeaderLink {
@@ -61,10 +61,12 @@ pub async fn run(
     stop: CancellationToken,
 ) -> Stopped {
     match link {
-        LeaderLink::InProcess(session) => match converse(session, &registration, &tasks, &stop, None).await {
-            SessionEnd::Stopped(stopped) => stopped,
-            SessionEnd::Broken(why) => Stopped::InOrder(why),
-        },
+        LeaderLink::InProcess(session) => {
+            match run_session(session, &registration, &tasks, &stop, None).await {
+                SessionEnd::Stopped(stopped) => stopped,
+                SessionEnd::Broken(why) => Stopped::InOrder(why),
+            }
+        }
         LeaderLink::Remote { addresses } => {
             stay_connected(Members::new(addresses, trust), registration, &tasks, &stop).await
         }
@@ -84,7 +86,7 @@ async fn stay_connected(
         let mut refused = false;
         let connecting = tokio::select! {
             connecting = timeout(OPEN_TIMEOUT, upgrade::connect(&address, &members.trust)) => connecting,
-            () = stop.cancelled() => return stopped_here(),
+            () = stop.cancelled() => return stopped_locally(),
         };
         let why = match connecting {
             Err(_) => format!("`{address}` did not answer within {} ms", OPEN_TIMEOUT.as_millis()),
@@ -94,8 +96,8 @@ async fn stay_connected(
                 thalweg_graph::failure::chain(&error)
             }
             Ok(Ok(session)) => {
-                members.leader(&address);
-                match converse(session, &registration, tasks, stop, Some(&mut members)).await {
+                members.set_leader(&address);
+                match run_session(session, &registration, tasks, stop, Some(&mut members)).await {
                     SessionEnd::Stopped(stopped) => return stopped,
                     SessionEnd::Broken(why) => {
                         (backoff, lost) = (BACKOFF_MIN, Instant::now());
@@ -111,10 +113,11 @@ async fn stay_connected(
         tracing::warn!(%why, retry_ms = backoff.as_millis() as u64, "no session with the JobManager");
         tokio::select! {
             () = sleep(backoff) => {}
-            () = stop.cancelled() => return stopped_here(),
+            () = stop.cancelled() => return stopped_locally(),
         }
         // Retry quickly at first, because a quorum elects a new leader within a second or two.
-        let max = if lost.elapsed() < SEARCH_EAGERLY && !refused { BACKOFF_EAGER_MAX } else { BACKOFF_MAX };
+        let max =
+            if lost.elapsed() < EAGER_SEARCH_DURATION && !refused { BACKOFF_EAGER_MAX } else { BACKOFF_MAX };
         backoff = (backoff * 2).min(max);
     }
 }
@@ -124,9 +127,9 @@ struct Members {
     known: Vec<String>,
     turn: usize,
     /// The target of a redirect, to be tried next.
-    named: Option<String>,
+    redirect: Option<String>,
     /// The number of consecutive redirects.
-    hops: usize,
+    redirects: usize,
     /// The address of the latest session.
     leader: String,
     trust: Trust,
@@ -134,10 +137,10 @@ struct Members {
 
 impl Members {
     fn new(known: Vec<String>, trust: Trust) -> Self {
-        Self { known, turn: 0, named: None, hops: 0, leader: String::new(), trust }
+        Self { known, turn: 0, redirect: None, redirects: 0, leader: String::new(), trust }
     }
 
-    fn leader(&mut self, address: &str) {
+    fn set_leader(&mut self, address: &str) {
         address.clone_into(&mut self.leader);
     }
 
@@ -149,10 +152,10 @@ impl Members {
     }
 
     fn next(&mut self) -> String {
-        if let Some(named) = self.named.take() {
-            return named;
+        if let Some(redirect) = self.redirect.take() {
+            return redirect;
         }
-        self.hops = 0;
+        self.redirects = 0;
         self.turn += 1;
         self.known.get((self.turn - 1) % self.known.len().max(1)).cloned().unwrap_or_default()
     }
@@ -160,9 +163,9 @@ impl Members {
     /// Makes `leader` the next address to try. Returns `false` after too many redirects, so that a redirect
     /// loop backs off.
     fn follow(&mut self, leader: &str) -> bool {
-        self.hops += 1;
-        self.named = Some(leader.to_owned());
-        self.hops <= self.known.len() + 1
+        self.redirects += 1;
+        self.redirect = Some(leader.to_owned());
+        self.redirects <= self.known.len() + 1
     }
 
     /// Returns all members except the leader.
@@ -171,12 +174,12 @@ impl Members {
     }
 }
 
-fn stopped_here() -> Stopped {
+fn stopped_locally() -> Stopped {
     Stopped::InOrder("the worker was asked to stop".to_owned())
 }
 
 /// Runs one session, from the registration to its end.
-async fn converse(
+async fn run_session(
     mut session: Session<ToLeader, ToWorker>,
     registration: &Registration,
     tasks: &Arc<TaskTable>,
@@ -193,11 +196,11 @@ async fn converse(
     if session.sender.send(ToLeader::Register(registration)).await.is_err() {
         return SessionEnd::Broken("the session ended before the registration".to_owned());
     }
-    let answer = tokio::select! {
-        answer = timeout(WELCOME_TIMEOUT, session.receiver.recv()) => answer,
-        () = stop.cancelled() => return SessionEnd::Stopped(stopped_here()),
+    let response = tokio::select! {
+        response = timeout(WELCOME_TIMEOUT, session.receiver.recv()) => response,
+        () = stop.cancelled() => return SessionEnd::Stopped(stopped_locally()),
     };
-    let (term, every, silence_max) = match answer {
+    let (term, every, silence_max) = match response {
         Ok(Some(ToWorker::Welcome { term, heartbeat_interval, heartbeat_timeout, job_managers })) => {
             if let Some(members) = &mut members {
                 members.replace(job_managers);
@@ -206,7 +209,7 @@ async fn converse(
         }
         Ok(Some(ToWorker::Refused { reason })) => return SessionEnd::Stopped(Stopped::Refused(reason)),
         Ok(Some(_)) => {
-            return SessionEnd::Broken("the registration was answered by something else".to_owned());
+            return SessionEnd::Broken("unexpected reply to the registration".to_owned());
         }
         Ok(None) => return SessionEnd::Broken("the session ended during the registration".to_owned()),
         Err(_) => return SessionEnd::Broken("the registration was not answered".to_owned()),
@@ -220,8 +223,8 @@ async fn converse(
         }
     }
     tracing::info!(term = term.0, "registered with the JobManager");
-    let mut watch = LeaderWatch { max: silence_max, ask_after: every + ASK_AFTER, members, term };
-    let end = obey(&mut session, tasks, stop, every, &mut watch).await;
+    let mut watch = LeaderWatch { max: silence_max, probe_after: every + PROBE_AFTER, members, term };
+    let end = serve_commands(&mut session, tasks, stop, every, &mut watch).await;
     tasks.disconnect();
     if let SessionEnd::Stopped(Stopped::InOrder(reason)) = &end {
         let goodbye = ToLeader::Goodbye { reason: reason.clone() };
@@ -236,33 +239,36 @@ struct LeaderWatch<'a> {
     /// The session is abandoned after this long without a message.
     max: Duration,
     /// After this long without a message, the other members are asked for a new leader.
-    ask_after: Duration,
+    probe_after: Duration,
     /// `None` for an in-process JobManager, which never times out.
     members: Option<&'a mut Members>,
     term: Term,
 }
 
 impl LeaderWatch<'_> {
-    fn gives_up_after(&self, silent: Duration) -> bool {
+    fn has_timed_out(&self, silent: Duration) -> bool {
         self.members.is_some() && silent > self.max
     }
 
-    fn asks_after(&self, silent: Duration) -> bool {
-        silent > self.ask_after
+    fn should_probe(&self, silent: Duration) -> bool {
+        silent > self.probe_after
             && self.members.as_ref().is_some_and(|members| members.others().next().is_some())
     }
 
     /// Asks the other members, and returns whether any knows a leader with a higher term.
     async fn is_replaced(&self) -> bool {
         let Some(members) = &self.members else { return false };
-        let asking = members.others().map(|other| timeout(ASK_TIMEOUT, call::leader(other, &members.trust)));
-        let answers = futures::future::join_all(asking).await;
-        answers.into_iter().any(|answer| matches!(answer, Ok(Ok(Some((term, _)))) if Term(term) > self.term))
+        let probes =
+            members.others().map(|other| timeout(PROBE_TIMEOUT, call::leader(other, &members.trust)));
+        let responses = futures::future::join_all(probes).await;
+        responses
+            .into_iter()
+            .any(|response| matches!(response, Ok(Ok(Some((term, _)))) if Term(term) > self.term))
     }
 }
 
 /// Sends heartbeats and handles the leader's commands until the session ends.
-async fn obey(
+async fn serve_commands(
     session: &mut Session<ToLeader, ToWorker>,
     tasks: &Arc<TaskTable>,
     stop: &CancellationToken,
@@ -271,14 +277,14 @@ async fn obey(
 ) -> SessionEnd {
     let mut heartbeat = interval(heartbeat_interval.max(Duration::from_millis(1)));
     heartbeat.set_missed_tick_behavior(MissedTickBehavior::Delay);
-    let mut ask = interval(ASK_INTERVAL);
-    ask.set_missed_tick_behavior(MissedTickBehavior::Delay);
-    let mut heard = Instant::now();
+    let mut probe = interval(PROBE_INTERVAL);
+    probe.set_missed_tick_behavior(MissedTickBehavior::Delay);
+    let mut last_received = Instant::now();
     loop {
         tokio::select! {
-            () = stop.cancelled() => return SessionEnd::Stopped(stopped_here()),
+            () = stop.cancelled() => return SessionEnd::Stopped(stopped_locally()),
             _ = heartbeat.tick() => {
-                if watch.gives_up_after(heard.elapsed()) {
+                if watch.has_timed_out(last_received.elapsed()) {
                     return SessionEnd::Broken(format!("silent for {} ms", watch.max.as_millis()));
                 }
                 let (sample, memory_used_bytes) = (tasks.reports(), tasks.memory_used_bytes());
@@ -286,18 +292,18 @@ async fn obey(
                 // be skipped.
                 let _ = session.sender.try_send(ToLeader::Heartbeat { tasks: sample, memory_used_bytes });
             }
-            _ = ask.tick(), if watch.asks_after(heard.elapsed()) => {
+            _ = probe.tick(), if watch.should_probe(last_received.elapsed()) => {
                 if watch.is_replaced().await {
-                    return SessionEnd::Broken("it is silent, and another JobManager leads".to_owned());
+                    return SessionEnd::Broken("the leader is silent and has been replaced".to_owned());
                 }
             }
-            order = session.receiver.recv() => {
-                heard = Instant::now();
-                let Some(order) = order else { return SessionEnd::Broken("the session ended".to_owned()) };
-                if let (ToWorker::JobManagers { addresses }, Some(members)) = (&order, &mut watch.members) {
+            command = session.receiver.recv() => {
+                last_received = Instant::now();
+                let Some(command) = command else { return SessionEnd::Broken("the session ended".to_owned()) };
+                if let (ToWorker::JobManagers { addresses }, Some(members)) = (&command, &mut watch.members) {
                     members.replace(addresses.clone());
                 }
-                if let Some(end) = carry_out(order, session, tasks).await {
+                if let Some(end) = handle_command(command, session, tasks).await {
                     return end;
                 }
             }
@@ -305,12 +311,12 @@ async fn obey(
     }
 }
 
-async fn carry_out(
-    order: ToWorker,
+async fn handle_command(
+    command: ToWorker,
     session: &Session<ToLeader, ToWorker>,
     tasks: &Arc<TaskTable>,
 ) -> Option<SessionEnd> {
-    match order {
+    match command {
         ToWorker::Welcome { .. } | ToWorker::Heartbeat | ToWorker::JobManagers { .. } => {}
         ToWorker::Refused { reason } => return Some(SessionEnd::Stopped(Stopped::Refused(reason))),
         ToWorker::Stop { reason } => return Some(SessionEnd::Stopped(Stopped::InOrder(reason))),
@@ -321,10 +327,10 @@ async fn carry_out(
         }
         ToWorker::Cancel { term, attempt } => {
             if tasks.admits(term)
-                && let Some(answer) = tasks.cancel(attempt)
+                && let Some(response) = tasks.cancel(attempt)
             {
                 // A closed session is noticed at the next receive.
-                let _ = session.sender.send(answer).await;
+                let _ = session.sender.send(response).await;
             }
         }
         ToWorker::Checkpoint { term, attempts, barrier } => {

@@ -12,7 +12,7 @@ use thalweg_graph::{Attempt, JobId, VertexOutput};
 use crate::task::attempt::TaskAttempt;
 
 /// The cleanup runs in the background, so its timeout can be generous.
-const PATIENCE: Duration = Duration::from_secs(300);
+const CLEANUP_TIMEOUT: Duration = Duration::from_secs(300);
 
 /// The locations in which this worker's tasks of one job may have left files.
 #[derive(Default)]
@@ -38,13 +38,13 @@ impl Leftovers {
 
     /// Removes the files, unless the job could still be restored from them. Failures are only logged.
     pub async fn remove(self, job: JobId, connectors: &BuiltinConnectors) {
-        match tokio::time::timeout(PATIENCE, self.try_remove(connectors)).await {
+        match tokio::time::timeout(CLEANUP_TIMEOUT, self.try_remove(connectors)).await {
             Ok(Ok(())) => {}
             Ok(Err(error)) => {
-                tracing::warn!(%job, error = error.chain(), "files of a job that is over are left behind");
+                tracing::warn!(%job, error = error.chain(), "cannot remove the files of an ended job; they are left behind");
             }
             Err(_) => {
-                tracing::warn!(%job, "removing files of a job that is over takes too long; they are left behind")
+                tracing::warn!(%job, "timed out removing the files of an ended job; they are left behind")
             }
         }
     }

@@ -18,18 +18,18 @@ use thalweg_plan::memory::pool_bytes;
 use crate::spill_pool::SpillPool;
 
 /// How many of the largest consumers an out-of-memory error lists.
-const CONSUMERS_NAMED: NonZeroUsize = NonZeroUsize::new(3).expect("3 is not zero");
+const TOP_CONSUMERS: NonZeroUsize = NonZeroUsize::new(3).expect("3 is not zero");
 
 /// A spilled sort may merge one run at a time per this many bytes of pool. With unlimited fan-in it would
 /// reserve all free memory and starve a concurrent sort, such as the other side of a join.
 const MERGE_SHARE_BYTES: usize = 16 << 20;
-const MERGED_RUNS_MIN: usize = 2;
+const MERGE_FAN_IN_MIN: usize = 2;
 
 /// Creates the pool for a worker whose total budget is `memory_bytes`. Pass it to the process's connectors
 /// too.
 pub fn pool(memory_bytes: u64) -> Arc<dyn MemoryPool> {
     let bytes = usize::try_from(pool_bytes(memory_bytes)).unwrap_or(usize::MAX);
-    Arc::new(TrackConsumersPool::new(SpillPool::new(bytes), CONSUMERS_NAMED))
+    Arc::new(TrackConsumersPool::new(SpillPool::new(bytes), TOP_CONSUMERS))
 }
 
 /// Returns the connectors' pool, so that sinks and operators share one budget. Creates a new pool if that one
@@ -48,13 +48,13 @@ pub fn runtime_env(
     pool: Arc<dyn MemoryPool>,
     spill_dirs: Vec<PathBuf>,
 ) -> Result<Arc<RuntimeEnv>> {
-    let merged_runs = match pool.memory_limit() {
-        MemoryLimit::Finite(bytes) => (bytes / MERGE_SHARE_BYTES).max(MERGED_RUNS_MIN),
+    let fan_in = match pool.memory_limit() {
+        MemoryLimit::Finite(bytes) => (bytes / MERGE_SHARE_BYTES).max(MERGE_FAN_IN_MIN),
         MemoryLimit::Infinite | MemoryLimit::Unknown => 0,
     };
     let disk_manager = DiskManagerBuilder::default()
         .with_mode(DiskManagerMode::Directories(spill_dirs))
-        .with_max_spill_merge_fan_in(merged_runs);
+        .with_max_spill_merge_fan_in(fan_in);
     RuntimeEnvBuilder::from_runtime_env(base)
         .with_memory_pool(pool)
         .with_disk_manager_builder(disk_manager)

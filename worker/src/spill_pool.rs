@@ -16,7 +16,7 @@ use datafusion::{
 use parking_lot::Mutex;
 
 /// A third of the pool is available only to consumers that cannot spill.
-const HEADROOM_PARTS: usize = 3;
+const HEADROOM_DIVISOR: usize = 3;
 
 /// The name prefix of the consumers in DataFusion's exchange between threads.
 const EXCHANGE: &str = "RepartitionExec";
@@ -36,7 +36,7 @@ struct State {
 }
 
 impl State {
-    fn of(&mut self, reservation: &MemoryReservation) -> &mut usize {
+    fn reserved_mut(&mut self, reservation: &MemoryReservation) -> &mut usize {
         match reservation.consumer().can_spill() {
             true => &mut self.spillable,
             false => &mut self.unspillable,
@@ -65,11 +65,11 @@ impl MemoryPool for SpillPool {
     }
 
     fn grow(&self, reservation: &MemoryReservation, additional: usize) {
-        *self.state.lock().of(reservation) += additional;
+        *self.state.lock().reserved_mut(reservation) += additional;
     }
 
     fn shrink(&self, reservation: &MemoryReservation, shrink: usize) {
-        *self.state.lock().of(reservation) -= shrink;
+        *self.state.lock().reserved_mut(reservation) -= shrink;
     }
 
     fn try_grow(&self, reservation: &MemoryReservation, additional: usize) -> Result<()> {
@@ -83,7 +83,7 @@ impl MemoryPool for SpillPool {
         let mut state = self.state.lock();
         let (wanted, available) = match reservation.consumer().can_spill() {
             true => {
-                let shared = self.bytes - self.bytes / HEADROOM_PARTS;
+                let shared = self.bytes - self.bytes / HEADROOM_DIVISOR;
                 let share = shared.saturating_sub(state.unspillable) / state.spillers.max(1);
                 (reservation.size() + additional, share)
             }
@@ -91,7 +91,7 @@ impl MemoryPool for SpillPool {
         };
         if wanted > available {
             return Err(DataFusionError::ResourcesExhausted(format!(
-                "{} needs {} more beside {}, of which {} are left to it in a pool of {}",
+                "{} needs {} more on top of {}, but only {} is available to it in a pool of {}",
                 reservation.consumer().name(),
                 human_readable_size(additional),
                 human_readable_size(reservation.size()),
@@ -99,7 +99,7 @@ impl MemoryPool for SpillPool {
                 human_readable_size(self.bytes),
             )));
         }
-        *state.of(reservation) += additional;
+        *state.reserved_mut(reservation) += additional;
         Ok(())
     }
 
@@ -126,7 +126,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn spillers_share_what_others_leave_and_leave_some_themselves() {
+    fn spilling_consumers_share_the_free_memory_minus_headroom() {
         let pool: Arc<dyn MemoryPool> = Arc::new(SpillPool::new(900));
         let other = MemoryConsumer::new("other").register(&pool);
         let spiller = || MemoryConsumer::new("spiller").with_can_spill(true).register(&pool);

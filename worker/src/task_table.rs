@@ -54,7 +54,7 @@ struct State {
     /// The jobs that have not been forgotten.
     jobs: HashMap<JobId, Job>,
     /// The context of the most recent job. It is cached because the next job usually has the same options.
-    newest: Option<(Arc<Options>, Arc<TaskContext>)>,
+    cached_context: Option<(Arc<Options>, Arc<TaskContext>)>,
 }
 
 /// A job that has or had tasks on this worker.
@@ -125,7 +125,7 @@ impl TaskTable {
         let context = match state.jobs.entry(job) {
             Entry::Occupied(known) => Arc::clone(&known.get().context),
             Entry::Vacant(vacant) => {
-                let context = self.context(&descriptor.options, &mut state.newest);
+                let context = self.context(&descriptor.options, &mut state.cached_context);
                 self.exchange.store.open_job(job);
                 let job = Job { context, leftovers: Leftovers::default() };
                 Arc::clone(&vacant.insert(job).context)
@@ -146,14 +146,14 @@ impl TaskTable {
     fn context(
         &self,
         options: &Arc<Options>,
-        newest: &mut Option<(Arc<Options>, Arc<TaskContext>)>,
+        cached_context: &mut Option<(Arc<Options>, Arc<TaskContext>)>,
     ) -> Arc<TaskContext> {
-        if let Some((_, context)) = newest.as_ref().filter(|(known, _)| known == options) {
+        if let Some((_, context)) = cached_context.as_ref().filter(|(known, _)| known == options) {
             return Arc::clone(context);
         }
         let state = session_config::session_state(options, Arc::clone(&self.runtime_env), self.slots);
         let context = SessionContext::new_with_state(state).task_ctx();
-        *newest = Some((Arc::clone(options), Arc::clone(&context)));
+        *cached_context = Some((Arc::clone(options), Arc::clone(&context)));
         context
     }
 
@@ -203,14 +203,14 @@ impl TaskTable {
     }
 
     async fn ended(&self, task: &TaskAttempt, update: TaskUpdate) {
-        let is_asked_for = {
+        let should_report = {
             let mut state = self.state.lock();
             if let Some(job) = state.jobs.get_mut(&task.descriptor.attempt.job) {
                 job.leftovers.note(task);
             }
             state.attempts.ended(&task.descriptor, &update)
         };
-        if is_asked_for {
+        if should_report {
             self.report(task.descriptor.attempt, update).await;
         }
     }
@@ -272,13 +272,13 @@ impl TaskTable {
         self.exchange.store.forget_job(job);
     }
 
-    /// Cancels all tasks and waits up to `patience` for them to end.
-    pub async fn stop(&self, patience: Duration) {
+    /// Cancels all tasks and waits up to `timeout` for them to end.
+    pub async fn stop(&self, timeout: Duration) {
         let jobs = self.state.lock().attempts.jobs();
         jobs.into_iter().for_each(|job| self.forget(job));
         self.tracker.close();
-        if tokio::time::timeout(patience, self.tracker.wait()).await.is_err() {
-            tracing::warn!("tasks did not stop within {} s", patience.as_secs());
+        if tokio::time::timeout(timeout, self.tracker.wait()).await.is_err() {
+            tracing::warn!("tasks did not stop within {} s", timeout.as_secs());
         }
     }
 

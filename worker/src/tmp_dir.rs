@@ -19,11 +19,11 @@ const TRIES: usize = 8;
 /// The worker's temporary directories, removed on drop.
 #[derive(Debug)]
 pub struct TmpDirs {
-    folders: Vec<Folder>,
+    dirs: Vec<LockedDir>,
 }
 
 #[derive(Debug)]
-struct Folder {
+struct LockedDir {
     path: PathBuf,
     /// Kept open to hold the lock.
     _lock: File,
@@ -43,23 +43,23 @@ impl TmpDirs {
     pub fn create(parents: &[PathBuf]) -> Result<Self, Error> {
         let system = [std::env::temp_dir()];
         let parents = if parents.is_empty() { &system } else { parents };
-        let folders = parents
+        let dirs = parents
             .iter()
             .map(|parent| {
                 remove_leftovers(parent);
-                Folder::create(parent).map_err(|source| Error { path: parent.clone(), source })
+                LockedDir::create(parent).map_err(|source| Error { path: parent.clone(), source })
             })
             .collect::<Result<_, _>>()?;
-        Ok(Self { folders })
+        Ok(Self { dirs })
     }
 
     /// Returns the directories. There is always at least one.
     pub fn paths(&self) -> Vec<PathBuf> {
-        self.folders.iter().map(|folder| folder.path.clone()).collect()
+        self.dirs.iter().map(|dir| dir.path.clone()).collect()
     }
 }
 
-impl Folder {
+impl LockedDir {
     fn create(parent: &Path) -> io::Result<Self> {
         fs::create_dir_all(parent)?;
         for number in 0..TRIES {
@@ -77,7 +77,7 @@ impl Folder {
     }
 }
 
-impl Drop for Folder {
+impl Drop for LockedDir {
     fn drop(&mut self) {
         if let Err(error) = fs::remove_dir_all(&self.path) {
             tracing::warn!(path = %self.path.display(), %error, "cannot remove a temporary folder");
@@ -91,9 +91,9 @@ fn remove_leftovers(parent: &Path) {
         let is_ours = entry.file_name().to_str().is_some_and(|name| name.starts_with(PREFIX));
         if is_ours && is_abandoned(&entry.path()) {
             match fs::remove_dir_all(entry.path()) {
-                Ok(()) => tracing::info!(path = %entry.path().display(), "removed what a dead worker left"),
+                Ok(()) => tracing::info!(path = %entry.path().display(), "removed a dead worker's directory"),
                 Err(error) => {
-                    tracing::warn!(path = %entry.path().display(), %error, "cannot remove what a dead worker left");
+                    tracing::warn!(path = %entry.path().display(), %error, "cannot remove a dead worker's directory");
                 }
             }
         }
@@ -102,8 +102,8 @@ fn remove_leftovers(parent: &Path) {
 
 /// Returns whether the directory's lock is free. A directory without a lock file is still being created by
 /// another worker.
-fn is_abandoned(folder: &Path) -> bool {
-    match File::open(folder.join(LOCK)) {
+fn is_abandoned(dir: &Path) -> bool {
+    match File::open(dir.join(LOCK)) {
         Ok(lock) => !matches!(lock.try_lock(), Err(TryLockError::WouldBlock | TryLockError::Error(_))),
         Err(_) => false,
     }
@@ -114,7 +114,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_folder_lives_with_its_worker_and_leftovers_go() {
+    fn only_directories_of_dead_workers_are_removed() {
         let parent = tempfile::tempdir().unwrap();
         let dead = parent.path().join("thalweg-worker-1-0");
         fs::create_dir(&dead).unwrap();
@@ -134,7 +134,7 @@ mod tests {
     }
 
     #[test]
-    fn a_folder_that_cannot_be_made_is_named() {
+    fn a_directory_that_cannot_be_created_is_named() {
         let parent = tempfile::tempdir().unwrap();
         let file = parent.path().join("file");
         fs::write(&file, "").unwrap();

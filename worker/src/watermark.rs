@@ -105,7 +105,7 @@ mod tests {
     #[test]
     fn the_slowest_input_decides() {
         let mut aligned = AlignedWatermark::new(2);
-        assert_eq!(aligned.advance(0, Watermark(10)), None, "the other has said nothing");
+        assert_eq!(aligned.advance(0, Watermark(10)), None, "the other input has no watermark yet");
         assert_eq!(aligned.advance(1, Watermark(5)), to(5));
         assert_eq!(aligned.advance(1, Watermark(3)), None, "it never goes back");
         assert_eq!(aligned.advance(1, Watermark::END), to(10));
@@ -115,13 +115,17 @@ mod tests {
     #[test]
     fn nobody_waits_for_an_idle_input() {
         let mut aligned = AlignedWatermark::new(2);
-        assert_eq!(aligned.idle(1), None, "the other one has said nothing and is not idle");
+        assert_eq!(aligned.idle(1), None, "the other input is active and has no watermark");
         assert_eq!(aligned.advance(0, Watermark(7)), to(7));
-        assert_eq!(aligned.advance(1, Watermark(3)), None, "it is back, and late: time does not go back");
-        assert_eq!(aligned.advance(0, Watermark(9)), None, "it is waited for again");
+        assert_eq!(
+            aligned.advance(1, Watermark(3)),
+            None,
+            "an input that resumes cannot lower the watermark"
+        );
+        assert_eq!(aligned.advance(0, Watermark(9)), None, "the resumed input holds the watermark back");
         assert_eq!(aligned.idle(1), to(9));
         assert_eq!(aligned.idle(0), Some(TimeChange::Idle));
-        assert_eq!(aligned.idle(0), None, "that was said");
+        assert_eq!(aligned.idle(0), None, "idleness is reported once");
         assert_eq!(aligned.advance(0, Watermark(11)), to(11));
         assert_eq!(aligned.advance(0, Watermark::END), Some(TimeChange::Idle), "only an idle one is left");
         assert_eq!(aligned.advance(1, Watermark::END), Some(TimeChange::Advanced(Watermark::END)));

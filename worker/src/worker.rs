@@ -29,7 +29,7 @@ use crate::{
 };
 
 /// How long cancelled tasks get at shutdown to discard their staged output.
-const STOP_PATIENCE: Duration = Duration::from_secs(5);
+const STOP_TIMEOUT: Duration = Duration::from_secs(5);
 
 /// A running worker. It stops on request, when the leader rejects it, or when this handle is dropped.
 pub struct Worker {
@@ -106,19 +106,20 @@ impl Worker {
             compute.handle().clone(),
             config.slots,
         ));
-        let announced = data_address.map_or(String::new(), |address| announce(&config.host, address));
+        let advertised =
+            data_address.map_or(String::new(), |address| advertised_address(&config.host, address));
         let registration =
-            leader_link::introduction(id.clone(), config.host, announced, config.slots, config.memory_bytes);
+            leader_link::introduction(id.clone(), config.host, advertised, config.slots, config.memory_bytes);
         let stop = CancellationToken::new();
-        let living = (server, compute, tmp_dirs);
+        let resources = (server, compute, tmp_dirs);
         let running = tokio::spawn({
             let (tasks, stop) = (Arc::clone(&tasks), stop.clone());
             async move {
                 let stopped =
                     leader_link::run(link, config.trust, registration, Arc::clone(&tasks), stop).await;
-                tasks.stop(STOP_PATIENCE).await;
+                tasks.stop(STOP_TIMEOUT).await;
                 // Drop the data server, threads and directories only after the tasks have stopped.
-                drop(living);
+                drop(resources);
                 stopped
             }
         });
@@ -168,7 +169,7 @@ impl Drop for Worker {
 
 /// Returns the data address to advertise. It uses the host name, unless the port is bound to loopback and
 /// reachable only there.
-fn announce(host: &str, bound: SocketAddr) -> String {
+fn advertised_address(host: &str, bound: SocketAddr) -> String {
     if bound.ip().is_loopback() { bound.to_string() } else { format!("{host}:{}", bound.port()) }
 }
 

@@ -15,7 +15,7 @@ use tokio::time::Instant;
 use turmoil::net::TcpStream;
 
 use crate::{
-    event::{Event, Meddling},
+    event::{Event, JobOperation},
     hosts,
     world::World,
 };
@@ -38,7 +38,7 @@ pub struct Submission {
     /// Whether two clients send it concurrently, with the same key.
     pub twice: bool,
     /// Operations on the script's first job, each with its delay after the previous step.
-    pub meddling: Vec<(Duration, Meddling)>,
+    pub operations: Vec<(Duration, JobOperation)>,
 }
 
 /// Makes the submissions, waits for every job to end, and checks that their checkpoints are removed.
@@ -50,7 +50,10 @@ pub async fn run(world: World, submissions: Vec<Submission>) -> turmoil::Result 
         || world.manifests(|kept| kept.keys().find(|url| url.starts_with(hosts::CHECKPOINTS)).cloned());
     while let Some(left) = left() {
         if ended.elapsed() > REMOVAL_MAX {
-            world.breaks("checkpoints go with their jobs", format!("`{left}` is left behind"));
+            world.report_violation(
+                "checkpoints are removed when their job ends",
+                format!("`{left}` is left behind"),
+            );
             break;
         }
         tokio::time::sleep(Duration::from_millis(PAUSE_MS_MAX)).await;
@@ -59,7 +62,7 @@ pub async fn run(world: World, submissions: Vec<Submission>) -> turmoil::Result 
 }
 
 async fn follow(world: World, submission: Submission) {
-    let Submission { key, script, after, twice, meddling } = submission;
+    let Submission { key, script, after, twice, operations } = submission;
     tokio::time::sleep(after).await;
     let mut client = Client::new(world.generator(&key));
     let submit = || async {
@@ -71,11 +74,11 @@ async fn follow(world: World, submission: Submission) {
         true => futures::join!(client.submit(&world, &key, &script), submit()).0,
     };
     if let Some(job) = jobs.first() {
-        for (after, meddling) in meddling {
+        for (after, operation) in operations {
             tokio::time::sleep(after).await;
-            world.tell(Event::Meddled { job: *job, meddling });
-            if client.meddle(*job, meddling).await {
-                world.tell(Event::Granted { job: *job, meddling });
+            world.record(Event::OperationRequested { job: *job, operation });
+            if client.request_operation(*job, operation).await {
+                world.record(Event::OperationGranted { job: *job, operation });
             }
         }
     }
@@ -83,8 +86,8 @@ async fn follow(world: World, submission: Submission) {
         client.pause().await;
     }
     for job in jobs {
-        let status = client.end_of(job).await;
-        world.tell(Event::Found { job, status });
+        let status = client.final_status(job).await;
+        world.record(Event::FinalStatus { job, status });
     }
 }
 
@@ -110,9 +113,9 @@ impl Client {
     async fn submit(&mut self, world: &World, key: &str, script: &str) -> Vec<JobId> {
         let body = json!({ "script": script, "idempotencyKey": key }).to_string();
         loop {
-            if let Ok((202, answer)) = self.call(Method::POST, "/v1/sql/jobs", &body).await {
-                let jobs: Vec<JobId> = jobs(&answer);
-                world.tell(Event::Accepted { key: key.to_owned(), jobs: jobs.clone() });
+            if let Ok((202, response)) = self.call(Method::POST, "/v1/sql/jobs", &body).await {
+                let jobs: Vec<JobId> = jobs(&response);
+                world.record(Event::Accepted { key: key.to_owned(), jobs: jobs.clone() });
                 return jobs;
             }
             self.pause().await;
@@ -120,19 +123,19 @@ impl Client {
     }
 
     /// Requests an operation on a job, with retries. Returns whether it was accepted.
-    async fn meddle(&mut self, job: JobId, meddling: Meddling) -> bool {
+    async fn request_operation(&mut self, job: JobId, operation: JobOperation) -> bool {
         for _ in 0..TRIES {
-            let answer = match meddling {
-                Meddling::Cancel => {
+            let response = match operation {
+                JobOperation::Cancel => {
                     self.call(Method::PATCH, &format!("/v1/jobs/{job}?mode=cancel"), "").await
                 }
-                Meddling::Stop => {
+                JobOperation::Stop => {
                     let body = json!({ "targetDirectory": "sim:///savepoints" }).to_string();
                     self.call(Method::POST, &format!("/v1/jobs/{job}/stop"), &body).await
                 }
-                Meddling::Rescale(parallelism) => self.rescale(job, parallelism).await,
+                JobOperation::Rescale(parallelism) => self.rescale(job, parallelism).await,
             };
-            match answer {
+            match response {
                 Ok((200..300, _)) => return true,
                 // 409 means that the job is not running yet, or has ended.
                 Ok((409 | 500.., _)) | Err(_) => self.pause().await,
@@ -155,11 +158,11 @@ impl Client {
     }
 
     /// Waits for a job to end and returns its final status, or `None` if the cluster does not know the job.
-    pub(crate) async fn end_of(&mut self, job: JobId) -> Option<String> {
+    pub(crate) async fn final_status(&mut self, job: JobId) -> Option<String> {
         loop {
             match self.call(Method::GET, &format!("/v1/jobs/{job}/status"), "").await {
-                Ok((200, answer)) => {
-                    let status = answer["status"].as_str().unwrap_or_default();
+                Ok((200, response)) => {
+                    let status = response["status"].as_str().unwrap_or_default();
                     if matches!(status, "FINISHED" | "FAILED" | "CANCELED") {
                         return Some(status.to_owned());
                     }
@@ -183,11 +186,11 @@ impl Client {
         let called = tokio::time::timeout(CALL_TIMEOUT, call(&asked, method, path, body)).await;
         let next = self.random.random_range(1..=hosts::MEMBERS);
         match called {
-            Ok(Ok(Answer { status: 307, location: Some(member), .. })) => {
+            Ok(Ok(Response { status: 307, location: Some(member), .. })) => {
                 self.member = member;
-                bail!("another leads")
+                bail!("redirected to the leader")
             }
-            Ok(Ok(Answer { status, body, .. })) => {
+            Ok(Ok(Response { status, body, .. })) => {
                 if status >= 500 {
                     self.member = next;
                 }
@@ -199,24 +202,24 @@ impl Client {
             }
             Err(_) => {
                 self.member = next;
-                bail!("no answer")
+                bail!("the request timed out")
             }
         }
     }
 }
 
-fn jobs(answer: &Value) -> Vec<JobId> {
-    let each = answer["jobs"].as_array().into_iter().flatten();
+fn jobs(response: &Value) -> Vec<JobId> {
+    let each = response["jobs"].as_array().into_iter().flatten();
     each.filter_map(|job| job["jobid"].as_str()?.parse().ok()).collect()
 }
 
-struct Answer {
+struct Response {
     status: u16,
     location: Option<u64>,
     body: Value,
 }
 
-async fn call(address: &str, method: Method, path: &str, body: &str) -> anyhow::Result<Answer> {
+async fn call(address: &str, method: Method, path: &str, body: &str) -> anyhow::Result<Response> {
     let stream = TcpStream::connect(address).await?;
     let (mut sender, connection) = hyper::client::conn::http1::handshake(TokioIo::new(stream)).await?;
     let connection = tokio::spawn(connection);
@@ -225,13 +228,13 @@ async fn call(address: &str, method: Method, path: &str, body: &str) -> anyhow::
         .uri(path)
         .header(header::HOST, address)
         .body(Full::new(Bytes::from(body.to_owned())))?;
-    let answer = sender.send_request(request).await?;
-    let status = answer.status().as_u16();
-    let location = answer.headers().get(header::LOCATION).and_then(|location| {
+    let response = sender.send_request(request).await?;
+    let status = response.status().as_u16();
+    let location = response.headers().get(header::LOCATION).and_then(|location| {
         let uri: http::Uri = location.to_str().ok()?.parse().ok()?;
         Some(hosts::member_at(uri.authority()?.as_str())).filter(|member| *member > 0)
     });
-    let body = answer.into_body().collect().await.context("the answer broke")?.to_bytes();
+    let body = response.into_body().collect().await.context("cannot read the response body")?.to_bytes();
     connection.abort();
-    Ok(Answer { status, location, body: serde_json::from_slice(&body).unwrap_or(Value::Null) })
+    Ok(Response { status, location, body: serde_json::from_slice(&body).unwrap_or(Value::Null) })
 }

@@ -24,9 +24,9 @@ use tokio::time::Sleep;
 
 /// A shared handle to one host's disk. Its contents outlive the host's process.
 #[derive(Clone)]
-pub struct SimDisk(Arc<Mutex<Platter>>);
+pub struct SimDisk(Arc<Mutex<DiskState>>);
 
-struct Platter {
+struct DiskState {
     files: BTreeMap<PathBuf, File>,
     /// The number of crashes so far. Files opened before the latest crash reject all I/O.
     crashes: u32,
@@ -69,7 +69,7 @@ impl Write {
 impl SimDisk {
     /// Creates an empty disk without faults.
     pub fn new(random: StdRng) -> Self {
-        Self(Arc::new(Mutex::new(Platter {
+        Self(Arc::new(Mutex::new(DiskState {
             files: BTreeMap::new(),
             crashes: 0,
             failing_syncs: 0,
@@ -81,13 +81,13 @@ impl SimDisk {
 
     /// Simulates a power loss: each unsynced write may or may not survive.
     pub fn crash(&self) {
-        let platter = &mut *self.0.lock();
-        platter.crashes += 1;
+        let state = &mut *self.0.lock();
+        state.crashes += 1;
         // The probability that a write survives.
-        let share = *[0.0, 0.5, 1.0].get(platter.random.random_range(0..3)).unwrap_or(&0.5);
-        for file in platter.files.values_mut() {
+        let share = *[0.0, 0.5, 1.0].get(state.random.random_range(0..3)).unwrap_or(&0.5);
+        for file in state.files.values_mut() {
             for write in std::mem::take(&mut file.unsynced) {
-                if platter.random.random_bool(share) {
+                if state.random.random_bool(share) {
                     write.apply(&mut file.synced);
                 }
             }
@@ -111,7 +111,7 @@ impl SimDisk {
     }
 
     /// Clears all injected faults.
-    pub fn mend(&self) {
+    pub fn repair(&self) {
         self.fail_syncs(0);
         self.set_full(false);
         self.set_latency(Duration::from_millis(2));
@@ -124,7 +124,7 @@ impl fmt::Debug for SimDisk {
     }
 }
 
-fn no_room() -> io::Error {
+fn disk_full() -> io::Error {
     io::Error::new(io::ErrorKind::StorageFull, "the simulated disk is full")
 }
 
@@ -135,15 +135,15 @@ fn crashed() -> io::Error {
 impl Disk for SimDisk {
     fn open(&self, builder: &Builder, file: &Path) -> Result<Database, DatabaseError> {
         let crashes = {
-            let mut platter = self.0.lock();
-            platter.files.entry(file.to_owned()).or_default();
-            platter.crashes
+            let mut state = self.0.lock();
+            state.files.entry(file.to_owned()).or_default();
+            state.crashes
         };
         builder.create_with_backend(Backend { disk: self.clone(), file: file.to_owned(), crashes })
     }
 
     fn run_writer(&self, writer: BoxFuture<'static, ()>) -> io::Result<()> {
-        tokio::spawn(Slow { disk: self.clone(), writer, waiting: None });
+        tokio::spawn(DelayedWriter { disk: self.clone(), writer, waiting: None });
         Ok(())
     }
 
@@ -152,31 +152,31 @@ impl Disk for SimDisk {
     }
 
     fn replace(&self, file: &Path, bytes: &[u8]) -> io::Result<()> {
-        let mut platter = self.0.lock();
-        if platter.full {
-            return Err(no_room());
+        let mut state = self.0.lock();
+        if state.full {
+            return Err(disk_full());
         }
-        let file = platter.files.entry(file.to_owned()).or_default();
+        let file = state.files.entry(file.to_owned()).or_default();
         *file = File { current: bytes.to_vec(), synced: bytes.to_vec(), unsynced: Vec::new() };
         Ok(())
     }
 }
 
 /// Simulates disk latency by delaying every poll of the writer.
-struct Slow {
+struct DelayedWriter {
     disk: SimDisk,
     writer: BoxFuture<'static, ()>,
     waiting: Option<Pin<Box<Sleep>>>,
 }
 
-impl Future for Slow {
+impl Future for DelayedWriter {
     type Output = ();
 
     fn poll(mut self: Pin<&mut Self>, context: &mut Context<'_>) -> Poll<()> {
         let this = &mut *self;
         let waiting = this.waiting.get_or_insert_with(|| {
-            let platter = &mut *this.disk.0.lock();
-            let latency = platter.random.random_range(0..=platter.latency_max.as_micros() as u64);
+            let state = &mut *this.disk.0.lock();
+            let latency = state.random.random_range(0..=state.latency_max.as_micros() as u64);
             Box::pin(tokio::time::sleep(Duration::from_micros(latency)))
         });
         ready!(waiting.as_mut().poll(context));
@@ -195,18 +195,18 @@ struct Backend {
 
 impl Backend {
     fn with<T>(&self, work: impl FnOnce(&mut File, bool) -> io::Result<T>) -> io::Result<T> {
-        let platter = &mut *self.disk.0.lock();
-        if platter.crashes != self.crashes {
+        let state = &mut *self.disk.0.lock();
+        if state.crashes != self.crashes {
             return Err(crashed());
         }
-        let file = platter.files.get_mut(&self.file).ok_or_else(crashed)?;
-        work(file, platter.full)
+        let file = state.files.get_mut(&self.file).ok_or_else(crashed)?;
+        work(file, state.full)
     }
 
     fn write(&self, write: Write) -> io::Result<()> {
         self.with(|file, full| {
             if full {
-                return Err(no_room());
+                return Err(disk_full());
             }
             write.apply(&mut file.current);
             file.unsynced.push(write);
@@ -235,9 +235,9 @@ impl StorageBackend for Backend {
 
     fn sync_data(&self) -> io::Result<()> {
         {
-            let platter = &mut *self.disk.0.lock();
-            if platter.crashes == self.crashes && platter.failing_syncs > 0 {
-                platter.failing_syncs -= 1;
+            let state = &mut *self.disk.0.lock();
+            if state.crashes == self.crashes && state.failing_syncs > 0 {
+                state.failing_syncs -= 1;
                 return Err(io::Error::other("the simulated disk could not sync"));
             }
         }
@@ -262,15 +262,15 @@ mod tests {
     fn backend(disk: &SimDisk) -> Backend {
         let file = PathBuf::from("a");
         let crashes = {
-            let mut platter = disk.0.lock();
-            platter.files.entry(file.clone()).or_default();
-            platter.crashes
+            let mut state = disk.0.lock();
+            state.files.entry(file.clone()).or_default();
+            state.crashes
         };
         Backend { disk: disk.clone(), file, crashes }
     }
 
     #[test]
-    fn only_what_was_synced_is_sure_to_be_there_after_a_crash() {
+    fn only_synced_writes_are_sure_to_survive_a_crash() {
         let mut lost = 0;
         for seed in 0..20 {
             let disk = SimDisk::new(randomness::generator(seed, "disk"));
@@ -279,7 +279,7 @@ mod tests {
             file.sync_data().expect("it works");
             StorageBackend::write(&file, 4, b"lost").expect("there is room");
             disk.crash();
-            assert!(file.len().is_err(), "a process of before the crash is gone");
+            assert!(file.len().is_err(), "a file opened before the crash is invalid");
             let file = backend(&disk);
             let mut bytes = vec![0; file.len().expect("it works") as usize];
             file.read(0, &mut bytes).expect("it works");

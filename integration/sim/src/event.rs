@@ -8,7 +8,7 @@ use crate::rows::Rows;
 
 /// An operation that the client requests on an accepted job.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub enum Meddling {
+pub enum JobOperation {
     Cancel,
     /// Stop with a savepoint.
     Stop,
@@ -37,7 +37,7 @@ pub enum Event {
         term: Term,
     },
     /// A worker accepted its first message from this leader in this term.
-    Obeys {
+    Follows {
         worker: WorkerId,
         member: u64,
         term: Term,
@@ -51,7 +51,7 @@ pub enum Event {
         worker: WorkerId,
         running: Vec<Attempt>,
     },
-    TaskBegan {
+    TaskStarted {
         worker: WorkerId,
         attempt: Attempt,
         epoch: JobEpoch,
@@ -78,14 +78,14 @@ pub enum Event {
         jobs: Vec<JobId>,
     },
     /// The client requested an operation. It may take effect even if no response arrives.
-    Meddled {
+    OperationRequested {
         job: JobId,
-        meddling: Meddling,
+        operation: JobOperation,
     },
     /// The cluster acknowledged the operation.
-    Granted {
+    OperationGranted {
         job: JobId,
-        meddling: Meddling,
+        operation: JobOperation,
     },
     /// A checkpoint manifest was written. `manifest` is its fingerprint.
     Stored {
@@ -101,12 +101,12 @@ pub enum Event {
         rows: Vec<Rows>,
     },
     /// Rows committed by a corrupt checkpoint were rolled back.
-    TakenBack {
+    RolledBack {
         member: u64,
         rows: Vec<Rows>,
     },
     /// A job's staged output was discarded.
-    Withdrawn {
+    Aborted {
         member: u64,
         job: JobId,
     },
@@ -117,12 +117,12 @@ pub enum Event {
         time: u64,
     },
     /// The client saw that a schedule has ended. It should have fired at `times`.
-    ScheduleOver {
+    ScheduleEnded {
         schedule: String,
         times: Vec<u64>,
     },
     /// The client fetched a job's final status. `None` means that the cluster does not know the job.
-    Found {
+    FinalStatus {
         job: JobId,
         status: Option<String>,
     },
@@ -132,49 +132,51 @@ impl fmt::Display for Event {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         match self {
             Event::Fault(what) => write!(f, "FAULT {what}"),
-            Event::Healed => write!(f, "HEALED nothing is broken any more"),
+            Event::Healed => write!(f, "HEALED all faults are repaired"),
             Event::Started { host } => write!(f, "{host} starts"),
             Event::Stopped { host, why } => write!(f, "{host} stops: {why}"),
             Event::Leads { member, term } => write!(f, "jm-{member} leads in term {}", term.0),
-            Event::Obeys { worker, member, term } => {
-                write!(f, "{worker} obeys jm-{member} of term {}", term.0)
+            Event::Follows { worker, member, term } => {
+                write!(f, "{worker} follows jm-{member} of term {}", term.0)
             }
             Event::Offers { worker, slots } => write!(f, "{worker} offers {slots} slots"),
             Event::Registers { worker, running } => {
                 write!(f, "{worker} registers with")?;
                 running.iter().try_for_each(|attempt| write!(f, " {attempt}"))
             }
-            Event::TaskBegan { worker, attempt, epoch, slot } => {
-                write!(f, "{worker} begins {attempt} of epoch {} in slot {slot}", epoch.0)
+            Event::TaskStarted { worker, attempt, epoch, slot } => {
+                write!(f, "{worker} starts {attempt} of epoch {} in slot {slot}", epoch.0)
             }
             Event::TaskEnded { worker, attempt, how } => write!(f, "{worker} ends {attempt}: {how}"),
             Event::WorkerGone { worker } => write!(f, "{worker} is gone"),
             Event::Completed { worker, job, checkpoint } => {
-                write!(f, "{worker} hears that checkpoint {checkpoint} of {job} is complete")
+                write!(f, "{worker} is notified that checkpoint {checkpoint} of {job} is complete")
             }
             Event::Accepted { key, jobs } => {
                 write!(f, "client is told that `{key}` was accepted:")?;
                 jobs.iter().try_for_each(|job| write!(f, " {job}"))
             }
-            Event::Meddled { job, meddling } => write!(f, "client asks for {job}: {meddling:?}"),
-            Event::Granted { job, meddling } => write!(f, "client is granted for {job}: {meddling:?}"),
+            Event::OperationRequested { job, operation } => write!(f, "client asks for {job}: {operation:?}"),
+            Event::OperationGranted { job, operation } => {
+                write!(f, "client is granted for {job}: {operation:?}")
+            }
             Event::Stored { member, job, checkpoint, manifest } => {
                 write!(f, "jm-{member} stores checkpoint {checkpoint} of {job} ({manifest:016x})")
             }
             Event::Committed { member, job, rows } => {
-                write!(f, "jm-{member} makes visible of {job}:")?;
+                write!(f, "jm-{member} commits for {job}:")?;
                 rows.iter().try_for_each(|rows| write!(f, " [{rows}]"))
             }
-            Event::TakenBack { member, rows } => {
-                write!(f, "jm-{member} takes back")?;
+            Event::RolledBack { member, rows } => {
+                write!(f, "jm-{member} rolls back")?;
                 rows.iter().try_for_each(|rows| write!(f, " [{rows}]"))
             }
-            Event::Withdrawn { member, job } => write!(f, "jm-{member} withdraws what {job} has staged"),
+            Event::Aborted { member, job } => write!(f, "jm-{member} discards the staged output of {job}"),
             Event::Planned { job, schedule, time } => write!(f, "{job} is planned for {time} of {schedule}"),
-            Event::ScheduleOver { schedule, times } => {
-                write!(f, "client finds that {schedule} is over, which had {} times", times.len())
+            Event::ScheduleEnded { schedule, times } => {
+                write!(f, "client finds that {schedule} has ended after {} fire times", times.len())
             }
-            Event::Found { job, status } => {
+            Event::FinalStatus { job, status } => {
                 write!(f, "client finds {job}: {}", status.as_deref().unwrap_or("unknown"))
             }
         }

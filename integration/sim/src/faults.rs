@@ -20,15 +20,15 @@ const LATENCY_MAX: Duration = Duration::from_millis(10);
 /// The time between two faults.
 const PAUSE_MS: std::ops::Range<u64> = 100..1500;
 /// The duration of a fault.
-const LASTS_MS: std::ops::Range<u64> = 50..3000;
+const DURATION_MS: std::ops::Range<u64> = 50..3000;
 /// The delay before a process that exited on its own is restarted, as a supervisor would do.
-const RESTART: Duration = Duration::from_millis(300);
+const RESTART_DELAY: Duration = Duration::from_millis(300);
 
 /// A fault in a host, in the link between two hosts, or in a JobManager's disk.
 #[derive(Debug, Clone, PartialEq, Eq)]
 enum Fault {
     Crashed(String),
-    Apart(String, String),
+    Partitioned(String, String),
     OneWay(String, String),
     Held(String, String),
     Slow(String, String),
@@ -41,7 +41,7 @@ pub struct Faults {
     random: StdRng,
     disks: Vec<SimDisk>,
     /// The active faults, each with the time at which it is repaired.
-    broken: Vec<(Duration, Fault)>,
+    active: Vec<(Duration, Fault)>,
     next: Duration,
     heal: Duration,
     is_healed: bool,
@@ -56,7 +56,7 @@ impl Faults {
             world,
             random,
             disks,
-            broken: Vec::new(),
+            active: Vec::new(),
             next: Duration::from_millis(700),
             heal,
             is_healed: false,
@@ -67,25 +67,25 @@ impl Faults {
     pub fn step(&mut self, sim: &mut Sim<'_>) {
         let now = sim.elapsed();
         for host in self.world.take_stopped() {
-            self.broken.push((now + RESTART, Fault::Crashed(host)));
+            self.active.push((now + RESTART_DELAY, Fault::Crashed(host)));
         }
-        while let Some(at) = self.broken.iter().position(|(until, _)| *until <= now) {
-            let (_, fault) = self.broken.remove(at);
-            self.mend(sim, fault);
+        while let Some(at) = self.active.iter().position(|(until, _)| *until <= now) {
+            let (_, fault) = self.active.remove(at);
+            self.repair(sim, fault);
         }
         if self.is_healed {
             return;
         }
         if now >= self.heal {
-            for (_, fault) in std::mem::take(&mut self.broken) {
-                self.mend(sim, fault);
+            for (_, fault) in std::mem::take(&mut self.active) {
+                self.repair(sim, fault);
             }
-            self.disks.iter().for_each(SimDisk::mend);
+            self.disks.iter().for_each(SimDisk::repair);
             self.is_healed = true;
-            self.world.tell(Event::Healed);
+            self.world.record(Event::Healed);
         } else if now >= self.next {
             self.next = now + Duration::from_millis(self.random.random_range(PAUSE_MS));
-            self.break_something(sim, now);
+            self.inject(sim, now);
         }
     }
 
@@ -94,36 +94,36 @@ impl Faults {
         members.chain((1..=WORKERS).map(hosts::worker_host)).collect()
     }
 
-    fn break_something(&mut self, sim: &mut Sim<'_>, now: Duration) {
-        let until = now + Duration::from_millis(self.random.random_range(LASTS_MS));
+    fn inject(&mut self, sim: &mut Sim<'_>, now: Duration) {
+        let until = now + Duration::from_millis(self.random.random_range(DURATION_MS));
         let hosts = Self::hosts();
         let one = hosts[self.random.random_range(0..hosts.len())].clone();
         // One end is always a JobManager, because workers use the simulated network only to reach those.
         let other = hosts[self.random.random_range(0..MEMBERS as usize)].clone();
         let fault = match self.random.random_range(0..110) {
             0..25 => Fault::Crashed(one),
-            25..45 if one != other => Fault::Apart(one, other),
+            25..45 if one != other => Fault::Partitioned(one, other),
             45..60 if one != other => Fault::OneWay(one, other),
             60..72 if one != other => Fault::Held(one, other),
             72..84 if one != other => Fault::Slow(one, other),
             84..100 => Fault::Disk(self.random.random_range(0..self.disks.len())),
             100..110 => {
                 // This fault is never repaired.
-                if let Some((job, checkpoint)) = self.world.damage_checkpoint(&mut self.random) {
-                    self.world.tell(Event::Fault(format!("Damaged checkpoint {checkpoint} of {job}")));
+                if let Some((job, checkpoint)) = self.world.corrupt_checkpoint(&mut self.random) {
+                    self.world.record(Event::Fault(format!("Corrupted checkpoint {checkpoint} of {job}")));
                 }
                 return;
             }
             _ => return,
         };
         // Skip a second fault on the same target, because repairing one would repair both.
-        if self.broken.iter().any(|(_, known)| known.touches(&fault)) {
+        if self.active.iter().any(|(_, known)| known.has_same_target(&fault)) {
             return;
         }
-        self.world.tell(Event::Fault(format!("{fault:?} for {} ms", (until - now).as_millis())));
+        self.world.record(Event::Fault(format!("{fault:?} for {} ms", (until - now).as_millis())));
         match &fault {
             Fault::Crashed(host) => self.crash(sim, host),
-            Fault::Apart(a, b) => sim.partition(a.as_str(), b.as_str()),
+            Fault::Partitioned(a, b) => sim.partition(a.as_str(), b.as_str()),
             Fault::OneWay(a, b) => sim.partition_oneway(a.as_str(), b.as_str()),
             Fault::Held(a, b) => sim.hold(a.as_str(), b.as_str()),
             Fault::Slow(a, b) => {
@@ -139,7 +139,7 @@ impl Faults {
                 }
             }
         }
-        self.broken.push((until, fault));
+        self.active.push((until, fault));
     }
 
     fn crash(&mut self, sim: &mut Sim<'_>, host: &str) {
@@ -150,25 +150,25 @@ impl Faults {
         sim.crash(host);
         if let Some(number) = (1..=WORKERS).find(|number| hosts::worker_host(*number) == host) {
             let worker = hosts::worker_id(number, self.world.incarnation(host));
-            self.world.tell(Event::WorkerGone { worker });
+            self.world.record(Event::WorkerGone { worker });
         }
     }
 
-    fn mend(&mut self, sim: &mut Sim<'_>, fault: Fault) {
-        self.world.tell(Event::Fault(format!("{fault:?} is over")));
+    fn repair(&mut self, sim: &mut Sim<'_>, fault: Fault) {
+        self.world.record(Event::Fault(format!("{fault:?} is over")));
         match fault {
             Fault::Crashed(host) => sim.bounce(host.as_str()),
-            Fault::Apart(a, b) => sim.repair(a.as_str(), b.as_str()),
+            Fault::Partitioned(a, b) => sim.repair(a.as_str(), b.as_str()),
             Fault::OneWay(a, b) => sim.repair_oneway(a.as_str(), b.as_str()),
             Fault::Held(a, b) => sim.release(a.as_str(), b.as_str()),
             Fault::Slow(a, b) => sim.set_link_max_message_latency(a.as_str(), b.as_str(), LATENCY_MAX),
-            Fault::Disk(disk) => self.disks[disk].mend(),
+            Fault::Disk(disk) => self.disks[disk].repair(),
         }
     }
 }
 
 impl Fault {
-    fn touches(&self, other: &Fault) -> bool {
+    fn has_same_target(&self, other: &Fault) -> bool {
         match (self, other) {
             (Fault::Crashed(a), Fault::Crashed(b)) => a == b,
             (Fault::Disk(a), Fault::Disk(b)) => a == b,
@@ -181,7 +181,9 @@ impl Fault {
 
     fn link(&self) -> Option<(&String, &String)> {
         match self {
-            Fault::Apart(a, b) | Fault::OneWay(a, b) | Fault::Held(a, b) | Fault::Slow(a, b) => Some((a, b)),
+            Fault::Partitioned(a, b) | Fault::OneWay(a, b) | Fault::Held(a, b) | Fault::Slow(a, b) => {
+                Some((a, b))
+            }
             Fault::Crashed(_) | Fault::Disk(_) => None,
         }
     }

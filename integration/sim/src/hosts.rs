@@ -83,12 +83,12 @@ fn members() -> Vec<MemberAddress> {
 pub async fn job_manager(world: World, member: u64, disk: SimDisk) -> turmoil::Result {
     let host = job_manager_host(member);
     let incarnation = world.next_incarnation(&host);
-    world.tell(Event::Started { host: host.clone() });
+    world.record(Event::Started { host: host.clone() });
     let why = match serve(&world, member, incarnation, disk).await {
-        Ok(()) => "it was told to".to_owned(),
+        Ok(()) => "shutdown was requested".to_owned(),
         Err(error) => format!("{error:#}"),
     };
-    world.tell(Event::Stopped { host, why });
+    world.record(Event::Stopped { host, why });
     Ok(())
 }
 
@@ -114,12 +114,12 @@ async fn serve(world: &World, member: u64, incarnation: u32, disk: SimDisk) -> a
     if let Some(quorum) = manager.quorum() {
         let (world, mut leadership) = (world.clone(), quorum.leadership());
         tokio::spawn(async move {
-            let mut told = None;
+            let mut recorded = None;
             loop {
                 let seen = leadership.borrow_and_update().clone();
-                if seen.leads && told != Some(seen.term) {
-                    told = Some(seen.term);
-                    world.tell(Event::Leads { member, term: Term(seen.term) });
+                if seen.leads && recorded != Some(seen.term) {
+                    recorded = Some(seen.term);
+                    world.record(Event::Leads { member, term: Term(seen.term) });
                 }
                 if leadership.changed().await.is_err() {
                     return;
@@ -136,9 +136,9 @@ async fn serve(world: &World, member: u64, incarnation: u32, disk: SimDisk) -> a
 pub async fn worker(world: World, number: u32) -> turmoil::Result {
     let host = worker_host(number);
     let incarnation = world.next_incarnation(&host);
-    world.tell(Event::Started { host: host.clone() });
+    world.record(Event::Started { host: host.clone() });
     let worker = worker_id(number, incarnation);
-    world.tell(Event::Offers { worker: worker.clone(), slots: SLOTS });
+    world.record(Event::Offers { worker: worker.clone(), slots: SLOTS });
     let network = Arc::new(SimNetwork::default());
     let tasks = Arc::new(TaskTable::new(world.clone(), worker.clone(), network.clone()));
     let registration =
@@ -157,8 +157,8 @@ pub async fn worker(world: World, number: u32) -> turmoil::Result {
         CancellationToken::new(),
     )
     .await;
-    world.tell(Event::WorkerGone { worker });
-    world.tell(Event::Stopped { host, why: format!("{stopped:?}") });
+    world.record(Event::WorkerGone { worker });
+    world.record(Event::Stopped { host, why: format!("{stopped:?}") });
     Ok(())
 }
 

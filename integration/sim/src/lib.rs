@@ -33,4 +33,4 @@ pub mod schedules;
 pub mod faults;
 pub mod run;
 
-pub use run::{Life, run};
+pub use run::{RunResult, run};

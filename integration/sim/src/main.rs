@@ -50,8 +50,8 @@ fn main() -> ExitCode {
         .init();
     let args = Args::parse();
     match args.alone {
-        Some(seed) => live(seed),
-        None => live_all(&args),
+        Some(seed) => run_one(seed),
+        None => run_all(&args),
     }
 }
 
@@ -60,16 +60,16 @@ fn main() -> ExitCode {
 /// Each seed needs its own process: tokio's task ids are process-wide, and they determine the order in which
 /// a crashed host's tasks are dropped.
 #[allow(clippy::print_stdout, reason = "it is a command")]
-fn live(seed: u64) -> ExitCode {
-    let life = thalweg_sim::run(seed);
-    println!("{}{life}", life.trace);
-    if life.broken.is_some() { ExitCode::FAILURE } else { ExitCode::SUCCESS }
+fn run_one(seed: u64) -> ExitCode {
+    let result = thalweg_sim::run(seed);
+    println!("{}{result}", result.trace);
+    if result.violation.is_some() { ExitCode::FAILURE } else { ExitCode::SUCCESS }
 }
 
 #[allow(clippy::print_stdout, reason = "it is a command")]
-fn live_all(args: &Args) -> ExitCode {
-    let began = Instant::now();
-    let (next, broken) = (AtomicU64::new(args.seeds.start), Mutex::new(Vec::<(u64, String)>::new()));
+fn run_all(args: &Args) -> ExitCode {
+    let start = Instant::now();
+    let (next, failures) = (AtomicU64::new(args.seeds.start), Mutex::new(Vec::<(u64, String)>::new()));
     thread::scope(|scope| {
         for _ in 0..args.threads {
             scope.spawn(|| {
@@ -78,36 +78,36 @@ fn live_all(args: &Args) -> ExitCode {
                     if seed >= args.seeds.end {
                         return;
                     }
-                    let (well, text) = live_elsewhere(seed);
-                    if args.trace || !well {
+                    let (passed, text) = run_in_child(seed);
+                    if args.trace || !passed {
                         println!("{text}");
                     }
-                    if !well && let Ok(mut broken) = broken.lock() {
-                        broken.push((seed, text));
+                    if !passed && let Ok(mut failures) = failures.lock() {
+                        failures.push((seed, text));
                     }
                 }
             });
         }
     });
-    let mut broken = broken.into_inner().unwrap_or_default();
-    broken.sort();
-    for (_, text) in &broken {
+    let mut failures = failures.into_inner().unwrap_or_default();
+    failures.sort();
+    for (_, text) in &failures {
         // The verdict follows the trace.
         let verdict: Vec<&str> = text.lines().skip_while(|line| !line.starts_with("seed ")).collect();
         println!("{}", verdict.join("\n"));
     }
-    let lives = args.seeds.end.saturating_sub(args.seeds.start);
-    println!("{lives} lives in {:.1} s, {} broken", began.elapsed().as_secs_f64(), broken.len());
-    if broken.is_empty() { ExitCode::SUCCESS } else { ExitCode::FAILURE }
+    let runs = args.seeds.end.saturating_sub(args.seeds.start);
+    println!("{runs} runs in {:.1} s, {} failed", start.elapsed().as_secs_f64(), failures.len());
+    if failures.is_empty() { ExitCode::SUCCESS } else { ExitCode::FAILURE }
 }
 
 /// Runs one seed in a child process. Returns whether it passed, and its output.
-fn live_elsewhere(seed: u64) -> (bool, String) {
+fn run_in_child(seed: u64) -> (bool, String) {
     let process = std::env::current_exe().and_then(|own| {
         Command::new(own).arg("--alone").arg(seed.to_string()).stderr(Stdio::inherit()).output()
     });
     match process {
         Ok(output) => (output.status.success(), String::from_utf8_lossy(&output.stdout).into_owned()),
-        Err(error) => (false, format!("seed {seed}: no process could be started for it: {error}")),
+        Err(error) => (false, format!("seed {seed}: cannot start a child process: {error}")),
     }
 }

@@ -28,7 +28,7 @@ pub enum Work {
 }
 
 impl Work {
-    fn of(statement: &str) -> Option<Self> {
+    fn parse(statement: &str) -> Option<Self> {
         let mut words = statement.split(' ');
         let kind = words.next()?;
         let mut number = || words.next()?.parse::<u64>().ok();
@@ -122,23 +122,23 @@ pub struct SimPlanner(pub World);
 impl Planner for SimPlanner {
     fn open(&self, script: &str, options: &Options, _: u32) -> Result<Box<dyn Script>, SqlError> {
         let statements = script.lines().zip(1..).map(|(text, line)| {
-            Work::of(text)
+            Work::parse(text)
                 .ok_or_else(|| SqlError::new(SqlErrorCode::Syntax, format!("not a job: {text}")))?;
             Ok(ScriptStatement { text: text.to_owned(), makes_job: true, is_query: false, line })
         });
         let statements = statements.collect::<Result<_, SqlError>>()?;
-        Ok(Box::new(Opened { world: self.0.clone(), statements, options: options.clone() }))
+        Ok(Box::new(SimScript { world: self.0.clone(), statements, options: options.clone() }))
     }
 }
 
-struct Opened {
+struct SimScript {
     world: World,
     statements: Vec<ScriptStatement>,
     options: Options,
 }
 
 #[async_trait]
-impl Script for Opened {
+impl Script for SimScript {
     fn statements(&self) -> &[ScriptStatement] {
         &self.statements
     }
@@ -149,11 +149,11 @@ impl Script for Opened {
 
     async fn run(&mut self, index: usize, job: JobId) -> Result<StatementOutcome, SqlError> {
         let text = &self.statements[index].text;
-        let work = Work::of(text).ok_or_else(|| SqlError::new(SqlErrorCode::Internal, "it was parsed"))?;
+        let work = Work::parse(text).ok_or_else(|| SqlError::new(SqlErrorCode::Internal, "it was parsed"))?;
         let mut of_schedule = text.split(' ').skip(4);
         if let (Some(schedule), Some(time)) = (of_schedule.next(), of_schedule.next()) {
             let (schedule, time) = (schedule.to_owned(), time.parse().unwrap_or_default());
-            self.world.tell(Event::Planned { job, schedule, time });
+            self.world.record(Event::Planned { job, schedule, time });
         }
         Ok(StatementOutcome::Job(Box::new(work.graph(job, text, &self.options))))
     }

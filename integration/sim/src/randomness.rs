@@ -6,27 +6,27 @@ use std::{cell::RefCell, fs::File, io::Read as _};
 use rand::{RngCore as _, SeedableRng as _, rngs::StdRng};
 
 thread_local! {
-    static OF_THREAD: RefCell<Option<StdRng>> = const { RefCell::new(None) };
+    static THREAD_RNG: RefCell<Option<StdRng>> = const { RefCell::new(None) };
 }
 
 /// Derives all of this thread's randomness from `seed`, including hash map keys and generators created later.
 /// Those are initialised once per thread, so every run needs a new thread.
 pub fn seed_thread(seed: u64) {
-    OF_THREAD.set(Some(StdRng::seed_from_u64(seed)));
+    THREAD_RNG.set(Some(StdRng::seed_from_u64(seed)));
 }
 
 /// Returns an independent generator for a named component, so that one component's draws do not affect
 /// another's.
-pub fn generator(seed: u64, of: &str) -> StdRng {
+pub fn generator(seed: u64, name: &str) -> StdRng {
     // FNV-1a, because it is the same on every machine.
-    let hash = of.bytes().fold(0xcbf2_9ce4_8422_2325, |hash: u64, byte| {
+    let hash = name.bytes().fold(0xcbf2_9ce4_8422_2325, |hash: u64, byte| {
         (hash ^ u64::from(byte)).wrapping_mul(0x0100_0000_01b3)
     });
     StdRng::seed_from_u64(seed ^ hash)
 }
 
 fn fill(bytes: &mut [u8]) -> bool {
-    let seeded = OF_THREAD.try_with(|generator| {
+    let seeded = THREAD_RNG.try_with(|generator| {
         let mut generator = generator.try_borrow_mut().ok()?;
         generator.as_mut()?.fill_bytes(bytes);
         Some(())

@@ -34,7 +34,7 @@ impl Rows {
     }
 
     /// Decodes a committable, or returns `None` if it is malformed.
-    pub fn of(committable: &Committable) -> Option<Self> {
+    pub fn decode(committable: &Committable) -> Option<Self> {
         let text = std::str::from_utf8(&committable.0).ok()?;
         let mut parts = text.split(' ');
         let job = JobId(u128::from_str_radix(parts.next()?, 16).ok()?);

@@ -11,12 +11,12 @@ use rand::Rng as _;
 use crate::{
     client::{self, Submission},
     disk::SimDisk,
-    event::Meddling,
+    event::JobOperation,
     faults::Faults,
     hosts::{self, MEMBERS, WORKERS},
     randomness,
     schedules::{self, Scheduled},
-    world::{Broken, World},
+    world::{Violation, World},
 };
 
 /// The simulated time per step.
@@ -30,43 +30,43 @@ const EPOCH: Duration = Duration::from_secs(1_600_000_000);
 
 /// The outcome of one run.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub struct Life {
+pub struct RunResult {
     pub seed: u64,
     /// All events, one per line.
     pub trace: String,
     /// The first violated invariant, if any.
-    pub broken: Option<Broken>,
+    pub violation: Option<Violation>,
     /// The duration in simulated time.
     pub elapsed: Duration,
 }
 
-impl fmt::Display for Life {
+impl fmt::Display for RunResult {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        match &self.broken {
-            None => write!(f, "seed {}: well, after {} ms", self.seed, self.elapsed.as_millis()),
-            Some(Broken { invariant, why }) => {
-                writeln!(f, "seed {}: broken: {invariant}: {why}", self.seed)?;
-                write!(f, "to see it again: make sim SEEDS={}..{}", self.seed, self.seed + 1)
+        match &self.violation {
+            None => write!(f, "seed {}: passed after {} ms", self.seed, self.elapsed.as_millis()),
+            Some(Violation { invariant, why }) => {
+                writeln!(f, "seed {}: violated: {invariant}: {why}", self.seed)?;
+                write!(f, "to reproduce: make sim SEEDS={}..{}", self.seed, self.seed + 1)
             }
         }
     }
 }
 
 /// Runs the simulation for `seed` on a new thread. A panic is reported as a violation.
-pub fn run(seed: u64) -> Life {
-    let living = thread::spawn(move || {
+pub fn run(seed: u64) -> RunResult {
+    let handle = thread::spawn(move || {
         randomness::seed_thread(seed);
-        live(seed)
+        simulate(seed)
     });
-    living.join().unwrap_or_else(|panic| {
+    handle.join().unwrap_or_else(|panic| {
         let why = panic.downcast_ref::<String>().cloned();
         let why = why.or_else(|| panic.downcast_ref::<&str>().map(ToString::to_string));
-        let broken = Some(Broken { invariant: "nothing panics", why: why.unwrap_or_default() });
-        Life { seed, trace: String::new(), broken, elapsed: Duration::ZERO }
+        let violation = Some(Violation { invariant: "nothing panics", why: why.unwrap_or_default() });
+        RunResult { seed, trace: String::new(), violation, elapsed: Duration::ZERO }
     })
 }
 
-fn live(seed: u64) -> Life {
+fn simulate(seed: u64) -> RunResult {
     let world = World::new(seed);
     let mut random = world.generator("run");
     let heal = Duration::from_millis(random.random_range(FAULTS_MS));
@@ -103,19 +103,19 @@ fn live(seed: u64) -> Life {
         world.set_now(sim.elapsed().as_millis());
         faults.step(&mut sim);
         match sim.step() {
-            Ok(false) if world.broken().is_none() => {}
+            Ok(false) if world.violation().is_none() => {}
             Ok(false) => break,
             Ok(true) => {
                 world.end();
                 break;
             }
             Err(error) => {
-                world.breaks("the cluster heals", error.to_string());
+                world.report_violation("the cluster heals", error.to_string());
                 break;
             }
         }
     }
-    Life { seed, trace: world.trace(), broken: world.broken(), elapsed: sim.elapsed() }
+    RunResult { seed, trace: world.trace(), violation: world.violation(), elapsed: sim.elapsed() }
 }
 
 /// Generates the scripts that the client submits.
@@ -139,7 +139,7 @@ fn submissions(random: &mut rand::rngs::StdRng, heal: Duration) -> Vec<Submissio
             script: statements.join("\n"),
             after: Duration::from_millis(random.random_range(0..heal.as_millis() as u64)),
             twice: random.random_bool(0.3),
-            meddling: meddling(random),
+            operations: operations(random),
         }
     });
     each.collect()
@@ -147,17 +147,17 @@ fn submissions(random: &mut rand::rngs::StdRng, heal: Duration) -> Vec<Submissio
 
 /// Generates the operations on a job. Half of the jobs are rescaled one to three times, one in ten is
 /// cancelled, and one in ten is stopped.
-fn meddling(random: &mut rand::rngs::StdRng) -> Vec<(Duration, Meddling)> {
+fn operations(random: &mut rand::rngs::StdRng) -> Vec<(Duration, JobOperation)> {
     let mut all = Vec::new();
     let after = |random: &mut rand::rngs::StdRng| Duration::from_millis(random.random_range(0..2_000));
     if random.random_bool(0.5) {
         for _ in 0..random.random_range(1..4) {
-            all.push((after(random), Meddling::Rescale(random.random_range(1..5))));
+            all.push((after(random), JobOperation::Rescale(random.random_range(1..5))));
         }
     }
     match random.random_range(0..10) {
-        0 => all.push((after(random), Meddling::Cancel)),
-        1 => all.push((after(random), Meddling::Stop)),
+        0 => all.push((after(random), JobOperation::Cancel)),
+        1 => all.push((after(random), JobOperation::Stop)),
         _ => {}
     }
     all

@@ -51,37 +51,37 @@ pub async fn run(world: World, schedules: Vec<Scheduled>) -> turmoil::Result {
 async fn follow(world: World, scheduled: Scheduled) {
     let mut client = Client::new(world.generator(&scheduled.name));
     tokio::time::sleep(scheduled.after).await;
-    make(&mut client, &scheduled).await;
+    create(&mut client, &scheduled).await;
     let path = format!("/v1/schedules/{}", scheduled.name);
     if let Some((after, pause)) = scheduled.pause {
         tokio::time::sleep(after).await;
-        until(&mut client, Method::POST, &format!("{path}/pause"), |_| true).await;
+        poll_until(&mut client, Method::POST, &format!("{path}/pause"), |_| true).await;
         tokio::time::sleep(pause).await;
-        until(&mut client, Method::POST, &format!("{path}/resume"), |_| true).await;
+        poll_until(&mut client, Method::POST, &format!("{path}/resume"), |_| true).await;
     }
     while !world.is_healed() {
         client.pause().await;
     }
     let is_over =
         |shown: &Value| shown["next"] == json!([]) && shown["running"] == 0 && shown["waiting"] == 0;
-    let shown = until(&mut client, Method::GET, &path, is_over).await;
-    let runs = until(&mut client, Method::GET, &format!("{path}/runs"), |_| true).await;
+    let shown = poll_until(&mut client, Method::GET, &path, is_over).await;
+    let runs = poll_until(&mut client, Method::GET, &format!("{path}/runs"), |_| true).await;
     for job in runs["runs"].as_array().into_iter().flatten().flat_map(|run| run["jobs"].as_array()).flatten()
     {
         let Some(job) = job.as_str().and_then(|job| job.parse::<JobId>().ok()) else { continue };
-        let status = client.end_of(job).await;
-        world.tell(Event::Found { job, status });
+        let status = client.final_status(job).await;
+        world.record(Event::FinalStatus { job, status });
     }
     let (created, end) = (shown["created"].as_u64(), shown["schedule"]["end"].as_u64());
     let (created, end) = (created.unwrap_or_default(), end.unwrap_or_default());
     let first = created / scheduled.every_ms + 1;
     let times = (first..).map(|number| number * scheduled.every_ms).take_while(|time| *time <= end).collect();
-    world.tell(Event::ScheduleOver { schedule: scheduled.name, times });
+    world.record(Event::ScheduleEnded { schedule: scheduled.name, times });
 }
 
 /// Creates the schedule, with retries. A 409 counts as success, because an earlier response may have been
 /// lost.
-async fn make(client: &mut Client, scheduled: &Scheduled) {
+async fn create(client: &mut Client, scheduled: &Scheduled) {
     loop {
         let now_ms = turmoil::since_epoch().unwrap_or_default().as_millis() as u64;
         let body = json!({
@@ -100,10 +100,15 @@ async fn make(client: &mut Client, scheduled: &Scheduled) {
 }
 
 /// Repeats a request until it returns 200 with a body that satisfies `is_good`.
-async fn until(client: &mut Client, method: Method, path: &str, is_good: impl Fn(&Value) -> bool) -> Value {
+async fn poll_until(
+    client: &mut Client,
+    method: Method,
+    path: &str,
+    is_good: impl Fn(&Value) -> bool,
+) -> Value {
     loop {
         match client.call(method.clone(), path, "").await {
-            Ok((200, answer)) if is_good(&answer) => return answer,
+            Ok((200, response)) if is_good(&response) => return response,
             _ => client.pause().await,
         }
     }

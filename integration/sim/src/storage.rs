@@ -18,10 +18,10 @@ use thalweg_scheduler::{CheckpointStorage, Committer};
 use crate::{event::Event, rows::Rows, world::World};
 
 /// The randomly chosen outcome of one call.
-enum Fate {
+enum Outcome {
     Done,
     Refused,
-    AnswerLost,
+    ResponseLost,
 }
 
 /// The committer and checkpoint storage of one JobManager process.
@@ -38,46 +38,46 @@ impl Storage {
         Self { world, member, random }
     }
 
-    async fn fate(&self) -> Fate {
-        let (wait, fate) = {
+    async fn outcome(&self) -> Outcome {
+        let (wait, outcome) = {
             let random = &mut *self.random.lock();
             let wait = if random.random_bool(0.1) {
                 random.random_range(50..400)
             } else {
                 random.random_range(1..20)
             };
-            let fate = match random.random_range(0..100) {
-                _ if self.world.is_healed() => Fate::Done,
-                0..5 => Fate::Refused,
-                5..10 => Fate::AnswerLost,
-                _ => Fate::Done,
+            let outcome = match random.random_range(0..100) {
+                _ if self.world.is_healed() => Outcome::Done,
+                0..5 => Outcome::Refused,
+                5..10 => Outcome::ResponseLost,
+                _ => Outcome::Done,
             };
-            (wait, fate)
+            (wait, outcome)
         };
         tokio::time::sleep(Duration::from_millis(wait)).await;
-        fate
+        outcome
     }
 
     /// Runs `work` with a random delay and injected failures.
     async fn call<T>(&self, work: impl FnOnce() -> Result<T, Failure>) -> Result<T, Failure> {
-        match self.fate().await {
-            Fate::Refused => Err(Failure::new(FailureKind::Io, "the simulated storage refused")),
-            Fate::AnswerLost => {
+        match self.outcome().await {
+            Outcome::Refused => Err(Failure::new(FailureKind::Io, "the simulated storage refused")),
+            Outcome::ResponseLost => {
                 work()?;
                 Err(Failure::new(FailureKind::Io, "the answer of the simulated storage was lost"))
             }
-            Fate::Done => work(),
+            Outcome::Done => work(),
         }
     }
 
-    async fn make_visible(&self, job: JobId, committables: &[Committable]) -> Result<(), Failure> {
+    async fn commit_rows(&self, job: JobId, committables: &[Committable]) -> Result<(), Failure> {
         let member = self.member;
         // Rolled-back rows are not staged any more, so a deposed leader that repeats its commit finds nothing
         // to commit.
-        let taken_back = |rows: &Rows| self.world.taken_back(|known| known.contains(rows));
-        let rows = committables.iter().filter_map(Rows::of).filter(|rows| !taken_back(rows)).collect();
+        let rolled_back = |rows: &Rows| self.world.rolled_back(|known| known.contains(rows));
+        let rows = committables.iter().filter_map(Rows::decode).filter(|rows| !rolled_back(rows)).collect();
         self.call(|| {
-            self.world.tell(Event::Committed { member, job, rows });
+            self.world.record(Event::Committed { member, job, rows });
             Ok(())
         })
         .await
@@ -87,7 +87,7 @@ impl Storage {
 #[async_trait]
 impl Committer for Storage {
     async fn commit(&self, job: JobId, _: &SinkDescriptor, staged: &[Committable]) -> Result<(), Failure> {
-        self.make_visible(job, staged).await
+        self.commit_rows(job, staged).await
     }
 
     async fn commit_checkpoint(
@@ -96,14 +96,14 @@ impl Committer for Storage {
         _: &SinkDescriptor,
         prepared: &[Committable],
     ) -> Result<(), Failure> {
-        self.make_visible(job, prepared).await
+        self.commit_rows(job, prepared).await
     }
 
     async fn withdraw(&self, _: &SinkDescriptor, committables: &[Committable]) -> Result<bool, Failure> {
-        let (member, rows) = (self.member, committables.iter().filter_map(Rows::of).collect::<Vec<_>>());
+        let (member, rows) = (self.member, committables.iter().filter_map(Rows::decode).collect::<Vec<_>>());
         self.call(|| {
-            self.world.taken_back(|known| known.extend(&rows));
-            self.world.tell(Event::TakenBack { member, rows });
+            self.world.rolled_back(|known| known.extend(&rows));
+            self.world.record(Event::RolledBack { member, rows });
             Ok(true)
         })
         .await
@@ -112,7 +112,7 @@ impl Committer for Storage {
     async fn abort(&self, job: JobId, _: &SinkDescriptor) -> Result<(), Failure> {
         let member = self.member;
         self.call(|| {
-            self.world.tell(Event::Withdrawn { member, job });
+            self.world.record(Event::Aborted { member, job });
             Ok(())
         })
         .await
@@ -136,7 +136,7 @@ impl CheckpointStorage for Storage {
     async fn write(&self, url: &str, manifest: &Manifest) -> Result<(), Failure> {
         let (member, job, checkpoint) = (self.member, manifest.job, manifest.checkpoint);
         self.call(|| {
-            self.world.tell(Event::Stored { member, job, checkpoint, manifest: fingerprint(manifest) });
+            self.world.record(Event::Stored { member, job, checkpoint, manifest: fingerprint(manifest) });
             self.world.manifests(|kept| drop(kept.insert(url.to_owned(), manifest.clone())));
             Ok(())
         })

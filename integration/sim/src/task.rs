@@ -31,7 +31,7 @@ const UID: &str = "all";
 
 /// A command for a running task.
 #[derive(Debug, Clone)]
-pub enum Order {
+pub enum Command {
     /// Take a snapshot and forward the barrier.
     Barrier(Barrier),
     /// This checkpoint is complete.
@@ -42,8 +42,8 @@ pub enum Order {
 pub struct SimTask {
     descriptor: Arc<TaskDescriptor>,
     cancel: CancellationToken,
-    orders: mpsc::UnboundedSender<Order>,
-    inbox: Mutex<Option<mpsc::UnboundedReceiver<Order>>>,
+    commands: mpsc::UnboundedSender<Command>,
+    inbox: Mutex<Option<mpsc::UnboundedReceiver<Command>>>,
     barrier: Mutex<Option<CheckpointId>>,
 }
 
@@ -70,7 +70,7 @@ pub enum End {
 }
 
 /// The environment in which a task runs.
-pub struct Surroundings {
+pub struct Environment {
     pub world: World,
     pub worker: WorkerId,
     pub leader: Arc<Leader>,
@@ -80,26 +80,26 @@ pub struct Surroundings {
 impl SimTask {
     /// Creates the task without starting it.
     pub fn new(descriptor: Arc<TaskDescriptor>) -> Self {
-        let (orders, inbox) = mpsc::unbounded_channel();
+        let (commands, inbox) = mpsc::unbounded_channel();
         let inbox = Mutex::new(Some(inbox));
-        Self { descriptor, cancel: CancellationToken::new(), orders, inbox, barrier: Mutex::new(None) }
+        Self { descriptor, cancel: CancellationToken::new(), commands, inbox, barrier: Mutex::new(None) }
     }
 
     /// Sends a command to the task. A task that has ended ignores it.
-    pub fn order(&self, order: Order) {
-        let _ = self.orders.send(order);
+    pub fn command(&self, command: Command) {
+        let _ = self.commands.send(command);
     }
 
     /// Runs the task to its end. `begun` is awaited after the simulated startup delay.
-    pub async fn run(&self, mut surroundings: Surroundings, begun: impl Future<Output = ()>) -> End {
-        let starting = Duration::from_millis(surroundings.random.random_range(1..60));
-        let (attempt, world) = (self.descriptor.attempt, surroundings.world.clone());
+    pub async fn run(&self, mut environment: Environment, begun: impl Future<Output = ()>) -> End {
+        let starting = Duration::from_millis(environment.random.random_range(1..60));
+        let (attempt, world) = (self.descriptor.attempt, environment.world.clone());
         let running = async {
             tokio::time::sleep(starting).await;
             begun.await;
             match self.descriptor.fragment.mode {
-                RuntimeMode::Batch => self.batch(&mut surroundings).await,
-                RuntimeMode::Streaming => self.stream(&mut surroundings).await,
+                RuntimeMode::Batch => self.batch(&mut environment).await,
+                RuntimeMode::Streaming => self.stream(&mut environment).await,
             }
         };
         let end = tokio::select! {
@@ -119,7 +119,7 @@ impl SimTask {
 
     /// Returns the number in the fragment's `display`: milliseconds of work for a batch task, or rows per
     /// shard for a streaming task.
-    fn number(&self) -> u64 {
+    fn work_amount(&self) -> u64 {
         let words = self.descriptor.fragment.display.split(' ');
         words.filter_map(|word| word.parse().ok()).next().unwrap_or(1)
     }
@@ -138,12 +138,12 @@ impl SimTask {
         rows.collect()
     }
 
-    async fn batch(&self, surroundings: &mut Surroundings) -> End {
-        let Surroundings { world, worker, random, .. } = surroundings;
+    async fn batch(&self, environment: &mut Environment) -> End {
+        let Environment { world, worker, random, .. } = environment;
         for gate in &self.descriptor.inputs {
             for producer in gate.producers.iter() {
-                let there = world.partitions(|all| all.contains(&(producer.worker.clone(), producer.id)));
-                if !there {
+                let exists = world.partitions(|all| all.contains(&(producer.worker.clone(), producer.id)));
+                if !exists {
                     let kind = FailureKind::FetchFailed { edge: gate.edge, producer: producer.id.producer };
                     return End::Failed(Failure::new(
                         kind,
@@ -152,7 +152,7 @@ impl SimTask {
                 }
             }
         }
-        let work_ms = self.number();
+        let work_ms = self.work_amount();
         tokio::time::sleep(Duration::from_millis(random.random_range(work_ms / 2..=work_ms * 2))).await;
         if !world.is_healed() && random.random_bool(0.03) {
             return End::Failed(Failure::new(FailureKind::Io, "a simulated disk did not answer"));
@@ -165,56 +165,56 @@ impl SimTask {
         End::Finished(self.is_sink().then(|| rows.committable()).into_iter().collect(), None)
     }
 
-    async fn stream(&self, surroundings: &mut Surroundings) -> End {
+    async fn stream(&self, environment: &mut Environment) -> End {
         let attempt = self.descriptor.attempt;
-        let total = self.number();
-        let mut part = match self.restored(&surroundings.world) {
-            Ok(shards) => Part { shards, prepared: BTreeMap::new() },
+        let total = self.work_amount();
+        let mut state = match self.restored(&environment.world) {
+            Ok(shards) => StreamState { shards, prepared: BTreeMap::new() },
             Err(failure) => return End::Failed(failure),
         };
         let output =
-            Output { worker: surroundings.worker.clone(), barrier: None, ended: false, failed: false };
-        surroundings.world.outputs(|outputs| outputs.insert(attempt, output));
-        let Some(mut orders) = self.inbox.lock().take() else { return End::Canceled };
+            Output { worker: environment.worker.clone(), barrier: None, ended: false, failed: false };
+        environment.world.outputs(|outputs| outputs.insert(attempt, output));
+        let Some(mut commands) = self.inbox.lock().take() else { return End::Canceled };
         // Snapshots are stored in order in the background while processing continues.
         let (storing, to_store) = mpsc::unbounded_channel();
         let storer = tokio::spawn(store(
             to_store,
-            Arc::clone(&surroundings.leader),
-            surroundings.world.generator(&format!("storing of {attempt}")),
+            Arc::clone(&environment.leader),
+            environment.world.generator(&format!("storing of {attempt}")),
         ));
         let began = Instant::now();
         let end = loop {
             tokio::select! {
                 biased;
-                order = orders.recv() => match order {
-                    Some(Order::Barrier(barrier)) => {
+                command = commands.recv() => match command {
+                    Some(Command::Barrier(barrier)) => {
                         let ends = barrier.then != AfterBarrier::GoOn;
-                        self.pass(barrier, total, &mut part, surroundings, &storing);
+                        self.checkpoint(barrier, total, &mut state, environment, &storing);
                         if ends {
                             break Ok(());
                         }
                     }
-                    Some(Order::Completed(checkpoint)) => {
-                        part.prepared = part.prepared.split_off(&CheckpointId(checkpoint.0 + 1));
+                    Some(Command::Completed(checkpoint)) => {
+                        state.prepared = state.prepared.split_off(&CheckpointId(checkpoint.0 + 1));
                     }
                     None => break Ok(()),
                 },
                 () = tokio::time::sleep(STEP) => {}
             }
-            for shard in &mut part.shards {
-                shard.position = total.min(shard.position + surroundings.random.random_range(0..4));
+            for shard in &mut state.shards {
+                shard.position = total.min(shard.position + environment.random.random_range(0..4));
             }
-            let producers = match self.producers(surroundings, began) {
+            let producers = match self.producers(environment, began) {
                 Ok(producers) => producers,
                 Err(failure) => break Err(failure),
             };
             if let Some(barrier) = producers.barrier
                 && self.newest_barrier().is_none_or(|newest| newest < barrier.checkpoint)
             {
-                self.pass(barrier, total, &mut part, surroundings, &storing);
+                self.checkpoint(barrier, total, &mut state, environment, &storing);
             }
-            if part.shards.iter().all(|shard| shard.position == total) && producers.ended {
+            if state.shards.iter().all(|shard| shard.position == total) && producers.ended {
                 break Ok(());
             }
         };
@@ -224,11 +224,11 @@ impl SimTask {
         }
         // Pending checkpoint acknowledgements must reach the leader before the task's final state.
         let _ = storer.await;
-        let committables = self.staged(&part.shards, total);
+        let committables = self.staged(&state.shards, total);
         let last = SubtaskSnapshot {
-            earlier: part.earlier(),
+            earlier: state.earlier(),
             finished: [UID.to_owned()].into(),
-            ..self.snapshot(&part.shards)
+            ..self.snapshot(&state.shards)
         };
         End::Finished(committables, Some(Box::new(last)))
     }
@@ -245,7 +245,7 @@ impl SimTask {
         let Some(manifest) = world.manifests(|kept| kept.get(url).cloned()) else {
             return Err(Failure::new(FailureKind::StateLost, format!("there is no `{url}`")));
         };
-        if world.is_damaged(&manifest) {
+        if world.is_corrupt(&manifest) {
             return Err(Failure::new(FailureKind::StateLost, format!("`{url}` is damaged")));
         }
         let of_vertex = manifest.subtasks.iter().filter(|(id, _)| id.vertex == attempt.subtask.vertex);
@@ -270,24 +270,24 @@ impl SimTask {
     }
 
     /// Takes a snapshot and forwards the barrier.
-    fn pass(
+    fn checkpoint(
         &self,
         barrier: Barrier,
         total: u64,
-        part: &mut Part,
-        surroundings: &mut Surroundings,
+        state: &mut StreamState,
+        environment: &mut Environment,
         storing: &mpsc::UnboundedSender<ToLeader>,
     ) {
         let (attempt, checkpoint) = (self.descriptor.attempt, barrier.checkpoint);
         *self.barrier.lock() = Some(checkpoint);
-        let earlier = part.earlier();
-        let committables = self.staged(&part.shards, total);
-        for shard in &mut part.shards {
+        let earlier = state.earlier();
+        let committables = self.staged(&state.shards, total);
+        for shard in &mut state.shards {
             shard.staged_from = shard.position;
         }
-        part.prepared.entry(checkpoint).or_default().extend(committables.clone());
-        let snapshot = SubtaskSnapshot { committables, earlier, ..self.snapshot(&part.shards) };
-        surroundings.world.outputs(|outputs| {
+        state.prepared.entry(checkpoint).or_default().extend(committables.clone());
+        let snapshot = SubtaskSnapshot { committables, earlier, ..self.snapshot(&state.shards) };
+        environment.world.outputs(|outputs| {
             if let Some(output) = outputs.get_mut(&attempt) {
                 output.barrier = Some(barrier);
             }
@@ -297,10 +297,10 @@ impl SimTask {
     }
 
     /// Returns the combined progress of the task's producers. A source has none, so they count as ended.
-    fn producers(&self, surroundings: &Surroundings, began: Instant) -> Result<Producers, Failure> {
+    fn producers(&self, environment: &Environment, began: Instant) -> Result<Producers, Failure> {
         let mut all = Producers { barrier: None, ended: true };
         for gate in &self.descriptor.inputs {
-            let outputs: Vec<_> = surroundings.world.outputs(|outputs| {
+            let outputs: Vec<_> = environment.world.outputs(|outputs| {
                 let each = gate.producers.iter();
                 each.map(|producer| (producer.id.producer, outputs.get(&producer.id.producer).cloned()))
                     .collect()
@@ -333,7 +333,7 @@ struct Producers {
 }
 
 /// The state of a streaming task.
-struct Part {
+struct StreamState {
     shards: Vec<Shard>,
     /// Committables of checkpoints that are not yet known to be complete.
     prepared: BTreeMap<CheckpointId, Vec<Committable>>,
@@ -348,7 +348,7 @@ struct Shard {
     staged_from: u64,
 }
 
-impl Part {
+impl StreamState {
     fn earlier(&self) -> Vec<(CheckpointId, Vec<Committable>)> {
         let prepared = self.prepared.iter().filter(|(_, prepared)| !prepared.is_empty());
         prepared.map(|(checkpoint, prepared)| (*checkpoint, prepared.clone())).collect()

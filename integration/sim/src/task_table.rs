@@ -18,7 +18,7 @@ use crate::{
     hosts,
     leader::Leader,
     network::SimNetwork,
-    task::{End, Order, SimTask, Surroundings},
+    task::{Command, End, Environment, SimTask},
     world::World,
 };
 
@@ -36,7 +36,7 @@ pub struct TaskTable {
 #[derive(Default)]
 struct Session {
     member: u64,
-    told: Option<(u64, Term)>,
+    recorded: Option<(u64, Term)>,
 }
 
 impl TaskTable {
@@ -51,9 +51,9 @@ impl TaskTable {
         let admitted = self.attempts.lock().admits(term);
         let session = &mut *self.session.lock();
         let now = Some((session.member, term));
-        if admitted && session.told != now {
-            session.told = now;
-            self.world.tell(Event::Obeys { worker: self.worker.clone(), member: session.member, term });
+        if admitted && session.recorded != now {
+            session.recorded = now;
+            self.world.record(Event::Follows { worker: self.worker.clone(), member: session.member, term });
         }
         admitted
     }
@@ -80,13 +80,13 @@ impl TaskTable {
         self.session.lock().member = hosts::member_at(&self.network.dialled());
         let tasks = self.attempts.lock().running_tasks();
         let running = tasks.iter().map(|task| task.attempt).collect();
-        self.world.tell(Event::Registers { worker: self.worker.clone(), running });
+        self.world.record(Event::Registers { worker: self.worker.clone(), running });
         tasks
     }
 
     /// Returns the finished blocking partitions on this worker.
     pub fn partitions(&self) -> Vec<ResultPartitionId> {
-        let own = |(of, id): &(WorkerId, ResultPartitionId)| (*of == self.worker).then_some(*id);
+        let own = |(owner, id): &(WorkerId, ResultPartitionId)| (*owner == self.worker).then_some(*id);
         self.world.partitions(|all| all.iter().filter_map(own).collect())
     }
 
@@ -97,13 +97,13 @@ impl TaskTable {
         }
         let TaskDescriptor { attempt, epoch, slot, .. } = *descriptor;
         let Some(task) = self.attempts.lock().take(descriptor, SimTask::new) else { return };
-        self.world.tell(Event::TaskBegan { worker: self.worker.clone(), attempt, epoch, slot });
+        self.world.record(Event::TaskStarted { worker: self.worker.clone(), attempt, epoch, slot });
         tokio::spawn(Arc::clone(self).run(task));
     }
 
     async fn run(self: Arc<Self>, task: Arc<SimTask>) {
         let attempt = task.descriptor().attempt;
-        let surroundings = Surroundings {
+        let environment = Environment {
             world: self.world.clone(),
             worker: self.worker.clone(),
             leader: Arc::clone(&self.leader),
@@ -114,7 +114,7 @@ impl TaskTable {
             self.leader.tell(ToLeader::Task { attempt, update: TaskUpdate::Running }).await;
         };
         let metrics = TaskMetrics::default();
-        let (how, update) = match task.run(surroundings, begun).await {
+        let (how, update) = match task.run(environment, begun).await {
             End::Finished(committables, last) => {
                 ("finished", TaskUpdate::Finished { metrics, committables, last })
             }
@@ -124,7 +124,7 @@ impl TaskTable {
             }
             End::Canceled => ("cancelled", TaskUpdate::Canceled),
         };
-        self.world.tell(Event::TaskEnded { worker: self.worker.clone(), attempt, how });
+        self.world.record(Event::TaskEnded { worker: self.worker.clone(), attempt, how });
         if self.attempts.lock().ended(task.descriptor(), &update) {
             self.leader.tell(ToLeader::Task { attempt, update }).await;
         }
@@ -138,16 +138,16 @@ impl TaskTable {
     /// Injects a barrier into the given source tasks.
     pub fn checkpoint(&self, attempts: &[Attempt], barrier: &Barrier) {
         let running = self.attempts.lock().running(attempts);
-        running.iter().for_each(|task| task.order(Order::Barrier(barrier.clone())));
+        running.iter().for_each(|task| task.command(Command::Barrier(barrier.clone())));
     }
 
     /// Notifies the given tasks that a checkpoint is complete.
     pub fn checkpoint_completed(&self, attempts: &[Attempt], checkpoint: CheckpointId) {
         if let Some(Attempt { job, .. }) = attempts.first() {
-            self.world.tell(Event::Completed { worker: self.worker.clone(), job: *job, checkpoint });
+            self.world.record(Event::Completed { worker: self.worker.clone(), job: *job, checkpoint });
         }
         let running = self.attempts.lock().running(attempts);
-        running.iter().for_each(|task| task.order(Order::Completed(checkpoint)));
+        running.iter().for_each(|task| task.command(Command::Completed(checkpoint)));
     }
 
     /// Does nothing: simulated sources do not use watermark alignment.
@@ -159,7 +159,7 @@ impl TaskTable {
     /// Drops the given blocking partitions.
     pub fn release(&self, partitions: &[ResultPartitionId]) {
         self.world.partitions(|all| {
-            all.retain(|(of, id)| *of != self.worker || !partitions.contains(id));
+            all.retain(|(owner, id)| *owner != self.worker || !partitions.contains(id));
         });
     }
 
@@ -169,7 +169,8 @@ impl TaskTable {
     /// Cancels a job's tasks and drops its partitions.
     pub fn forget(&self, job: JobId) {
         self.attempts.lock().forget(job);
-        self.world.partitions(|all| all.retain(|(of, id)| *of != self.worker || id.producer.job != job));
+        self.world
+            .partitions(|all| all.retain(|(owner, id)| *owner != self.worker || id.producer.job != job));
     }
 
     /// Returns an empty heartbeat report for each running task.

@@ -24,7 +24,7 @@ use crate::{
 
 /// A violated invariant and the explanation.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub struct Broken {
+pub struct Violation {
     pub invariant: &'static str,
     pub why: String,
 }
@@ -40,7 +40,7 @@ struct Inner {
     trace: String,
     now_ms: u128,
     invariants: Vec<Box<dyn Invariant>>,
-    broken: Option<Broken>,
+    violation: Option<Violation>,
     healed: bool,
     /// Hosts whose process exited on its own and is waiting to be restarted.
     stopped: BTreeSet<String>,
@@ -48,8 +48,8 @@ struct Inner {
     manifests: BTreeMap<String, Manifest>,
     /// Checkpoints whose completion was announced to a worker.
     complete: BTreeSet<(JobId, CheckpointId)>,
-    damaged: BTreeSet<(JobId, CheckpointId)>,
-    taken_back: Vec<Rows>,
+    corrupt: BTreeSet<(JobId, CheckpointId)>,
+    rolled_back: Vec<Rows>,
     partitions: BTreeSet<(WorkerId, ResultPartitionId)>,
     outputs: BTreeMap<Attempt, Output>,
 }
@@ -71,14 +71,14 @@ impl World {
             trace: String::new(),
             now_ms: 0,
             invariants: invariants::all(),
-            broken: None,
+            violation: None,
             healed: false,
             stopped: BTreeSet::new(),
             incarnations: BTreeMap::new(),
             manifests: BTreeMap::new(),
             complete: BTreeSet::new(),
-            damaged: BTreeSet::new(),
-            taken_back: Vec::new(),
+            corrupt: BTreeSet::new(),
+            rolled_back: Vec::new(),
             partitions: BTreeSet::new(),
             outputs: BTreeMap::new(),
         };
@@ -86,12 +86,12 @@ impl World {
     }
 
     /// Returns an independent random generator for a named component.
-    pub fn generator(&self, of: &str) -> StdRng {
-        randomness::generator(self.seed, of)
+    pub fn generator(&self, name: &str) -> StdRng {
+        randomness::generator(self.seed, name)
     }
 
     /// Appends an event to the trace and checks it against every invariant.
-    pub fn tell(&self, event: Event) {
+    pub fn record(&self, event: Event) {
         let now_ms = turmoil::sim_elapsed().map(|elapsed| elapsed.as_millis());
         let inner = &mut *self.inner.lock();
         inner.now_ms = now_ms.unwrap_or(inner.now_ms);
@@ -102,15 +102,15 @@ impl World {
             Event::Stopped { host, .. } => drop(inner.stopped.insert(host.clone())),
             Event::Completed { job, checkpoint, .. } => drop(inner.complete.insert((*job, *checkpoint))),
             Event::WorkerGone { worker } => {
-                inner.partitions.retain(|(of, _)| of != worker);
+                inner.partitions.retain(|(owner, _)| owner != worker);
                 let lost = inner.outputs.values_mut().filter(|output| output.worker == *worker);
                 lost.for_each(|output| output.failed |= !output.ended);
             }
             _ => {}
         }
         for invariant in &mut inner.invariants {
-            if let Err(why) = invariant.see(&event) {
-                inner.broken.get_or_insert(Broken { invariant: invariant.name(), why });
+            if let Err(why) = invariant.observe(&event) {
+                inner.violation.get_or_insert(Violation { invariant: invariant.name(), why });
             }
         }
     }
@@ -121,13 +121,13 @@ impl World {
     }
 
     /// Returns the first violation, if any.
-    pub fn broken(&self) -> Option<Broken> {
-        self.inner.lock().broken.clone()
+    pub fn violation(&self) -> Option<Violation> {
+        self.inner.lock().violation.clone()
     }
 
     /// Reports a violation that was detected outside the event-based invariants.
-    pub fn breaks(&self, invariant: &'static str, why: String) {
-        self.inner.lock().broken.get_or_insert(Broken { invariant, why });
+    pub fn report_violation(&self, invariant: &'static str, why: String) {
+        self.inner.lock().violation.get_or_insert(Violation { invariant, why });
     }
 
     /// Runs the final check of every invariant.
@@ -135,7 +135,7 @@ impl World {
         let inner = &mut *self.inner.lock();
         for invariant in &mut inner.invariants {
             if let Err(why) = invariant.end() {
-                inner.broken.get_or_insert(Broken { invariant: invariant.name(), why });
+                inner.violation.get_or_insert(Violation { invariant: invariant.name(), why });
             }
         }
     }
@@ -174,13 +174,13 @@ impl World {
     }
 
     /// Gives access to the rows that were committed and then rolled back.
-    pub fn taken_back<T>(&self, with: impl FnOnce(&mut Vec<Rows>) -> T) -> T {
-        with(&mut self.inner.lock().taken_back)
+    pub fn rolled_back<T>(&self, with: impl FnOnce(&mut Vec<Rows>) -> T) -> T {
+        with(&mut self.inner.lock().rolled_back)
     }
 
     /// Corrupts the newest checkpoint of a random job and returns it. Only jobs that can fall back to an
     /// intact previous checkpoint are eligible.
-    pub fn damage_checkpoint(&self, random: &mut StdRng) -> Option<(JobId, CheckpointId)> {
+    pub fn corrupt_checkpoint(&self, random: &mut StdRng) -> Option<(JobId, CheckpointId)> {
         let inner = &mut *self.inner.lock();
         let checkpoints = inner.manifests.values().filter(|manifest| !manifest.savepoint);
         let stored: BTreeSet<_> = checkpoints.map(|manifest| (manifest.job, manifest.checkpoint)).collect();
@@ -188,18 +188,18 @@ impl World {
         let newest = jobs.into_iter().filter_map(|job| {
             let complete = inner.complete.range((job, CheckpointId(0))..=(job, CheckpointId(u64::MAX)));
             let [newest, before] = complete.rev().take(2).copied().collect::<Vec<_>>().try_into().ok()?;
-            let is_whole = |one| stored.contains(one) && !inner.damaged.contains(one);
+            let is_whole = |one| stored.contains(one) && !inner.corrupt.contains(one);
             (is_whole(&newest) && is_whole(&before)).then_some(newest)
         });
         let newest: Vec<_> = newest.collect();
-        let damaged = *newest.get(random.random_range(0..newest.len().max(1)))?;
-        inner.damaged.insert(damaged);
-        Some(damaged)
+        let corrupt = *newest.get(random.random_range(0..newest.len().max(1)))?;
+        inner.corrupt.insert(corrupt);
+        Some(corrupt)
     }
 
     /// Returns whether the checkpoint's state has been corrupted.
-    pub fn is_damaged(&self, manifest: &Manifest) -> bool {
-        self.inner.lock().damaged.contains(&(manifest.job, manifest.checkpoint))
+    pub fn is_corrupt(&self, manifest: &Manifest) -> bool {
+        self.inner.lock().corrupt.contains(&(manifest.job, manifest.checkpoint))
     }
 
     /// Gives access to the finished blocking partitions of all workers.

@@ -12,14 +12,14 @@ use rustls::{
 use thalweg_graph::options::ClientAuthentication;
 
 use super::{
-    any_name::AnyName,
-    material::{Error, Identity, Settings},
+    any_hostname::AnyHostname,
+    settings::{Error, Identity, Settings},
 };
 
 /// Connections between Thalweg processes always use TLS 1.3.
-const OURS: &[&SupportedProtocolVersion] = &[&TLS13];
+const INTERNAL_VERSIONS: &[&SupportedProtocolVersion] = &[&TLS13];
 /// The control port also accepts TLS 1.2, for older REST clients.
-const OF_REST: &[&SupportedProtocolVersion] = &[&TLS13, &TLS12];
+const REST_VERSIONS: &[&SupportedProtocolVersion] = &[&TLS13, &TLS12];
 
 /// The rustls configurations of one process.
 #[derive(Clone)]
@@ -33,12 +33,12 @@ pub(super) struct Configs {
 
 /// Whether a port requires client certificates.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-enum Asks {
-    Nobody,
+enum ClientAuth {
+    Disabled,
     /// A certificate is verified if presented. It is demanded later if the peer turns out to be a cluster
     /// process.
-    WhoeverCan,
-    Everybody,
+    Optional,
+    Required,
 }
 
 impl Configs {
@@ -49,18 +49,21 @@ impl Configs {
         let identity = settings.identity()?;
         let client = client(&provider, &roots, identity.as_ref(), settings.verifies_names)?;
         let (at_control, at_data) = match settings.authentication {
-            ClientAuthentication::None => (Asks::Nobody, Asks::Nobody),
-            ClientAuthentication::Cluster => (Asks::WhoeverCan, Asks::Everybody),
-            ClientAuthentication::All => (Asks::Everybody, Asks::Everybody),
+            ClientAuthentication::None => (ClientAuth::Disabled, ClientAuth::Disabled),
+            ClientAuthentication::Cluster => (ClientAuth::Optional, ClientAuth::Required),
+            ClientAuthentication::All => (ClientAuth::Required, ClientAuth::Required),
         };
-        let server = |versions, asks| {
-            identity.as_ref().map(|identity| server(&provider, versions, &roots, identity, asks)).transpose()
+        let server = |versions, client_auth| {
+            identity
+                .as_ref()
+                .map(|identity| server(&provider, versions, &roots, identity, client_auth))
+                .transpose()
         };
-        let mut control = server(OF_REST, at_control)?;
+        let mut control = server(REST_VERSIONS, at_control)?;
         if let Some(control) = &mut control {
             control.alpn_protocols = vec![b"h2".to_vec(), b"http/1.1".to_vec()];
         }
-        let data = server(OURS, at_data)?;
+        let data = server(INTERNAL_VERSIONS, at_data)?;
         Ok(Self { client: Arc::new(client), control: control.map(Arc::new), data: data.map(Arc::new) })
     }
 }
@@ -72,12 +75,12 @@ fn client(
     verifies_names: bool,
 ) -> Result<ClientConfig, Error> {
     let builder = ClientConfig::builder_with_provider(Arc::clone(provider));
-    let builder = builder.with_protocol_versions(OURS).map_err(Error::Identity)?;
+    let builder = builder.with_protocol_versions(INTERNAL_VERSIONS).map_err(Error::Identity)?;
     let builder = match verifies_names {
         true => builder.with_root_certificates(Arc::clone(roots)),
         false => {
-            let any_name = AnyName::new(Arc::clone(roots), provider);
-            builder.dangerous().with_custom_certificate_verifier(Arc::new(any_name))
+            let any_hostname = AnyHostname::new(Arc::clone(roots), provider);
+            builder.dangerous().with_custom_certificate_verifier(Arc::new(any_hostname))
         }
     };
     let mut config = match identity {
@@ -95,15 +98,15 @@ fn server(
     versions: &[&'static SupportedProtocolVersion],
     roots: &Arc<RootCertStore>,
     Identity { chain, key }: &Identity,
-    asks: Asks,
+    client_auth: ClientAuth,
 ) -> Result<ServerConfig, Error> {
     let builder = ServerConfig::builder_with_provider(Arc::clone(provider));
     let builder = builder.with_protocol_versions(versions).map_err(Error::Identity)?;
     let verifier = WebPkiClientVerifier::builder_with_provider(Arc::clone(roots), Arc::clone(provider));
-    let verifier = match asks {
-        Asks::Nobody => None,
-        Asks::WhoeverCan => Some(verifier.allow_unauthenticated()),
-        Asks::Everybody => Some(verifier),
+    let verifier = match client_auth {
+        ClientAuth::Disabled => None,
+        ClientAuth::Optional => Some(verifier.allow_unauthenticated()),
+        ClientAuth::Required => Some(verifier),
     };
     let builder = match verifier {
         None => builder.with_no_client_auth(),

@@ -11,7 +11,7 @@ use super::TLS_TIMEOUT;
 #[derive(Debug, thiserror::Error)]
 pub enum Failed {
     /// One side rejected the other's certificate or protocol.
-    #[error("no TLS with the other side: {}", hint(.0))]
+    #[error("cannot establish TLS with the other side: {}", hint(.0))]
     Tls(#[source] rustls::Error),
     #[error("the other side does not speak TLS: set `{}` there, or call by `https://`", options::SSL_ENABLED.name)]
     Plain,
@@ -59,7 +59,7 @@ fn hint(error: &rustls::Error) -> &'static str {
         }
         rustls::Error::InvalidCertificate(error) => match error {
             CertificateError::UnknownIssuer | CertificateError::BadSignature => {
-                "its certificate is of no authority in the file of `security.ssl.ca` here"
+                "its certificate is not signed by a CA in `security.ssl.ca` here"
             }
             CertificateError::NotValidForName | CertificateError::NotValidForNameContext { .. } => {
                 "its certificate names another host; give it the names and addresses by which it is dialled, or turn \
@@ -72,7 +72,7 @@ fn hint(error: &rustls::Error) -> &'static str {
                 "its certificate is not valid yet, or the clock here is behind"
             }
             CertificateError::InvalidPurpose | CertificateError::InvalidPurposeContext { .. } => {
-                "its certificate is for another purpose; processes of a cluster both call and are called"
+                "its certificate is for another purpose; a cluster process needs both server and client authentication"
             }
             _ => "its certificate is refused here",
         },
@@ -83,7 +83,7 @@ fn hint(error: &rustls::Error) -> &'static str {
             "it asks for a certificate; set `security.ssl.certificate` here"
         }
         rustls::Error::AlertReceived(AlertDescription::UnknownCA | AlertDescription::DecryptError) => {
-            "the certificate of this process is of no authority in the file of `security.ssl.ca` there"
+            "the certificate of this process is not signed by a CA in `security.ssl.ca` there"
         }
         rustls::Error::AlertReceived(AlertDescription::CertificateExpired) => {
             "the certificate of this process has expired"
@@ -91,7 +91,7 @@ fn hint(error: &rustls::Error) -> &'static str {
         rustls::Error::AlertReceived(AlertDescription::BadCertificate) => {
             "it refuses the certificate of this process"
         }
-        rustls::Error::AlertReceived(_) => "it has given up",
+        rustls::Error::AlertReceived(_) => "it aborted the handshake",
         _ => "the handshake failed",
     }
 }

@@ -28,21 +28,21 @@ impl Authority {
     }
 
     /// Writes a certificate for `names`, its key and the CA certificate.
-    fn issue(&self, folder: &Path, names: &[&str]) {
+    fn issue(&self, dir: &Path, names: &[&str]) {
         let names: Vec<String> = names.iter().copied().map(str::to_owned).collect();
         let key = KeyPair::generate().unwrap();
         let certificate = CertificateParams::new(names).unwrap().signed_by(&key, &self.issuer).unwrap();
-        fs::write(folder.join("ca.pem"), self.issuer.pem()).unwrap();
-        fs::write(folder.join("certificate.pem"), certificate.pem()).unwrap();
-        let path = folder.join("key.pem");
+        fs::write(dir.join("ca.pem"), self.issuer.pem()).unwrap();
+        fs::write(dir.join("certificate.pem"), certificate.pem()).unwrap();
+        let path = dir.join("key.pem");
         fs::write(&path, key.serialize_pem()).unwrap();
         fs::set_permissions(&path, fs::Permissions::from_mode(0o600)).unwrap();
     }
 }
 
 /// Returns options that enable TLS with the files in the given directory.
-fn options(folder: &Path, more: &[(&str, &str)]) -> Options {
-    let file = |name: &str| folder.join(name).display().to_string();
+fn options(dir: &Path, more: &[(&str, &str)]) -> Options {
+    let file = |name: &str| dir.join(name).display().to_string();
     let (ca, certificate, key) = (file("ca.pem"), file("certificate.pem"), file("key.pem"));
     let files = [
         ("security.ssl.enabled", "true"),
@@ -54,22 +54,22 @@ fn options(folder: &Path, more: &[(&str, &str)]) -> Options {
 }
 
 fn process(authority: &Authority, names: &[&str], more: &[(&str, &str)]) -> (TempDir, Trust) {
-    let folder = tempfile::tempdir().unwrap();
-    authority.issue(folder.path(), names);
-    let trust = trust(folder.path(), more);
-    (folder, trust)
+    let dir = tempfile::tempdir().unwrap();
+    authority.issue(dir.path(), names);
+    let trust = trust(dir.path(), more);
+    (dir, trust)
 }
 
-fn trust(folder: &Path, more: &[(&str, &str)]) -> Trust {
-    Trust::from_options(&options(folder, more)).unwrap()
+fn trust(dir: &Path, more: &[(&str, &str)]) -> Trust {
+    Trust::from_options(&options(dir, more)).unwrap()
 }
 
 /// Connects to a control port. Returns the client's outcome and the server's.
-async fn meet(dials: &Trust, is_dialled: &Trust, host: &str) -> [Result<Accepted, String>; 2] {
+async fn connect_pair(client: &Trust, server: &Trust, host: &str) -> [Result<Accepted, String>; 2] {
     let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
     let port = listener.local_addr().unwrap().port();
     let dialling = async {
-        let mut stream = dials.connect(&format!("{host}:{port}")).await?;
+        let mut stream = client.connect(&format!("{host}:{port}")).await?;
         // The client learns that its certificate was rejected only on its first read.
         stream.write_all(b"GET").await.map_err(trust::Error::Connect)?;
         let read = stream.read_u8().await.map_err(|error| {
@@ -79,7 +79,7 @@ async fn meet(dials: &Trust, is_dialled: &Trust, host: &str) -> [Result<Accepted
     };
     let accepting = async {
         let (stream, _) = listener.accept().await.unwrap();
-        let mut accepted = is_dialled.accept(Box::new(stream)).await?;
+        let mut accepted = server.accept(Box::new(stream)).await?;
         accepted.stream.write_all(b"!").await.map_err(Failed::Broken)?;
         accepted.stream.flush().await.map_err(Failed::Broken)?;
         Ok(accepted)
@@ -88,65 +88,67 @@ async fn meet(dials: &Trust, is_dialled: &Trust, host: &str) -> [Result<Accepted
     [dialled.map_err(|error| error.to_string()), accepted.map_err(|error| error.to_string())]
 }
 
-fn told(met: &Result<Accepted, String>) -> &str {
-    met.as_ref().err().map_or("opened", String::as_str)
+fn message(outcome: &Result<Accepted, String>) -> &str {
+    outcome.as_ref().err().map_or("opened", String::as_str)
 }
 
 #[tokio::test]
-async fn only_certificates_of_the_authorities_pass_for_the_names_that_they_have() {
+async fn a_certificate_needs_a_trusted_ca_and_a_matching_name() {
     let (ours, theirs) = (Authority::new(), Authority::new());
     let (_a, a) = process(&ours, &["127.0.0.1"], &[]);
     let (_b, b) = process(&ours, &["localhost"], &[]);
     let (_c, stranger) = process(&theirs, &["127.0.0.1"], &[]);
-    assert!(matches!(&meet(&a, &a, "127.0.0.1").await, [Ok(_), Ok(accepted)] if !accepted.is_certified));
-    assert_eq!(told(&meet(&a, &b, "localhost").await[0]), "opened");
-    let [dialled, accepted] = meet(&a, &b, "127.0.0.1").await;
-    assert!(told(&dialled).contains("names another host"), "{}", told(&dialled));
-    assert!(told(&accepted).contains("it refuses the certificate"), "{}", told(&accepted));
-    let (_d, any_name) = process(&ours, &["nobody"], &[("security.ssl.verify-hostname", "false")]);
-    assert_eq!(told(&meet(&any_name, &b, "127.0.0.1").await[0]), "opened");
-    let [dialled, accepted] = meet(&a, &stranger, "127.0.0.1").await;
-    assert!(told(&dialled).contains("`security.ssl.ca` here"), "{}", told(&dialled));
-    assert!(told(&accepted).contains("`security.ssl.ca` there"), "{}", told(&accepted));
-    let [dialled, _] = meet(&any_name, &stranger, "127.0.0.1").await;
-    assert!(told(&dialled).contains("`security.ssl.ca` here"), "{}", told(&dialled));
+    assert!(
+        matches!(&connect_pair(&a, &a, "127.0.0.1").await, [Ok(_), Ok(accepted)] if !accepted.is_certified)
+    );
+    assert_eq!(message(&connect_pair(&a, &b, "localhost").await[0]), "opened");
+    let [dialled, accepted] = connect_pair(&a, &b, "127.0.0.1").await;
+    assert!(message(&dialled).contains("names another host"), "{}", message(&dialled));
+    assert!(message(&accepted).contains("it refuses the certificate"), "{}", message(&accepted));
+    let (_d, any_hostname) = process(&ours, &["nobody"], &[("security.ssl.verify-hostname", "false")]);
+    assert_eq!(message(&connect_pair(&any_hostname, &b, "127.0.0.1").await[0]), "opened");
+    let [dialled, accepted] = connect_pair(&a, &stranger, "127.0.0.1").await;
+    assert!(message(&dialled).contains("`security.ssl.ca` here"), "{}", message(&dialled));
+    assert!(message(&accepted).contains("`security.ssl.ca` there"), "{}", message(&accepted));
+    let [dialled, _] = connect_pair(&any_hostname, &stranger, "127.0.0.1").await;
+    assert!(message(&dialled).contains("`security.ssl.ca` here"), "{}", message(&dialled));
 }
 
 #[tokio::test]
-async fn callers_show_certificates_where_they_are_asked() {
+async fn client_certificates_are_checked_as_configured() {
     let (ours, theirs) = (Authority::new(), Authority::new());
     let cluster = [("security.ssl.client-authentication", "cluster")];
     let all = [("security.ssl.client-authentication", "all")];
-    let folder = tempfile::tempdir().unwrap();
-    ours.issue(folder.path(), &["127.0.0.1"]);
-    let (asks_processes, asks_all) = (trust(folder.path(), &cluster), trust(folder.path(), &all));
+    let dir = tempfile::tempdir().unwrap();
+    ours.issue(dir.path(), &["127.0.0.1"]);
+    let (asks_processes, asks_all) = (trust(dir.path(), &cluster), trust(dir.path(), &all));
     let anonymous = [("security.ssl.certificate", ""), ("security.ssl.key", "")];
-    let anonymous = trust(folder.path(), &anonymous);
-    let met = meet(&asks_all, &asks_processes, "127.0.0.1").await;
-    assert!(matches!(&met, [Ok(_), Ok(accepted)] if accepted.is_certified), "{}", told(&met[0]));
-    let met = meet(&anonymous, &asks_processes, "127.0.0.1").await;
-    assert!(matches!(&met, [Ok(_), Ok(accepted)] if !accepted.is_certified), "{}", told(&met[0]));
-    let [dialled, accepted] = meet(&anonymous, &asks_all, "127.0.0.1").await;
-    assert!(told(&dialled).contains("it asks for a certificate"), "{}", told(&dialled));
-    assert!(told(&accepted).contains("it has shown no certificate"), "{}", told(&accepted));
+    let anonymous = trust(dir.path(), &anonymous);
+    let outcome = connect_pair(&asks_all, &asks_processes, "127.0.0.1").await;
+    assert!(matches!(&outcome, [Ok(_), Ok(accepted)] if accepted.is_certified), "{}", message(&outcome[0]));
+    let outcome = connect_pair(&anonymous, &asks_processes, "127.0.0.1").await;
+    assert!(matches!(&outcome, [Ok(_), Ok(accepted)] if !accepted.is_certified), "{}", message(&outcome[0]));
+    let [dialled, accepted] = connect_pair(&anonymous, &asks_all, "127.0.0.1").await;
+    assert!(message(&dialled).contains("it asks for a certificate"), "{}", message(&dialled));
+    assert!(message(&accepted).contains("it has shown no certificate"), "{}", message(&accepted));
     // A client that trusts our CA but has a certificate from another.
     let other = tempfile::tempdir().unwrap();
     theirs.issue(other.path(), &["127.0.0.1"]);
     fs::write(other.path().join("ca.pem"), ours.issuer.pem()).unwrap();
-    let [dialled, accepted] = meet(&trust(other.path(), &[]), &asks_processes, "127.0.0.1").await;
-    assert!(told(&accepted).contains("`security.ssl.ca` here"), "{}", told(&accepted));
+    let [dialled, accepted] = connect_pair(&trust(other.path(), &[]), &asks_processes, "127.0.0.1").await;
+    assert!(message(&accepted).contains("`security.ssl.ca` here"), "{}", message(&accepted));
     assert!(dialled.is_err());
     assert!(anonymous.check_serves().is_err() && asks_all.check_serves().is_ok());
 }
 
 #[tokio::test]
-async fn without_tls_on_both_sides_each_is_told() {
+async fn a_tls_mismatch_is_reported_on_both_sides() {
     let (_a, tls) = process(&Authority::new(), &["127.0.0.1"], &[]);
     let secret = Some(ClusterSecret::new("0123456789abcdef").unwrap());
     let plain = Trust { secret: secret.clone(), ..Trust::default() };
-    let [dialled, accepted] = meet(&plain, &tls, "127.0.0.1").await;
-    assert!(told(&dialled).contains("speaks TLS and this one does not"), "{}", told(&dialled));
-    assert!(told(&accepted).contains("does not speak TLS"), "{}", told(&accepted));
+    let [dialled, accepted] = connect_pair(&plain, &tls, "127.0.0.1").await;
+    assert!(message(&dialled).contains("speaks TLS and this one does not"), "{}", message(&dialled));
+    assert!(message(&accepted).contains("does not speak TLS"), "{}", message(&accepted));
 
     let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
     let address = listener.local_addr().unwrap();
@@ -163,31 +165,34 @@ async fn without_tls_on_both_sides_each_is_told() {
     assert!(matches!(accepted, Err(Failed::Plain)));
 }
 
-async fn meet_data(dials: &Trust, is_dialled: &Trust) -> [Result<DataStream, trust::Error>; 2] {
+async fn connect_data_pair(client: &Trust, server: &Trust) -> [Result<DataStream, trust::Error>; 2] {
     let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
     let address: SocketAddr = listener.local_addr().unwrap();
-    let accepting = async { is_dialled.accept_data(listener.accept().await.unwrap().0).await };
+    let accepting = async { server.accept_data(listener.accept().await.unwrap().0).await };
     let address = address.to_string();
-    let (dialled, accepted) = tokio::join!(dials.connect_data(&address), accepting);
+    let (dialled, accepted) = tokio::join!(client.connect_data(&address), accepting);
     [dialled, accepted]
 }
 
 #[tokio::test]
-async fn data_ports_are_held_to_the_same() {
+async fn data_ports_enforce_the_same_rules() {
     let ours = Authority::new();
     let more =
         [("security.ssl.client-authentication", "cluster"), ("security.cluster.secret", "0123456789abcdef")];
-    let (folder, knowing) = process(&ours, &["127.0.0.1"], &more);
-    assert!(matches!(meet_data(&knowing, &knowing).await, [Ok(DataStream::Tls(_)), Ok(DataStream::Tls(_))]));
+    let (dir, with_secret) = process(&ours, &["127.0.0.1"], &more);
+    assert!(matches!(
+        connect_data_pair(&with_secret, &with_secret).await,
+        [Ok(DataStream::Tls(_)), Ok(DataStream::Tls(_))]
+    ));
     let anonymous = [more[1], ("security.ssl.certificate", ""), ("security.ssl.key", "")];
-    let [dialled, accepted] = meet_data(&trust(folder.path(), &anonymous), &knowing).await;
+    let [dialled, accepted] = connect_data_pair(&trust(dir.path(), &anonymous), &with_secret).await;
     assert!(dialled.is_err() && matches!(accepted, Err(trust::Error::Tls(Failed::Tls(_)))));
     let other = [more[0], ("security.cluster.secret", "another than that one")];
-    let [dialled, accepted] = meet_data(&trust(folder.path(), &other), &knowing).await;
-    let wrong = |met| matches!(met, Err(trust::Error::Handshake(handshake::Error::WrongSecret)));
+    let [dialled, accepted] = connect_data_pair(&trust(dir.path(), &other), &with_secret).await;
+    let wrong = |outcome| matches!(outcome, Err(trust::Error::Handshake(handshake::Error::WrongSecret)));
     assert!(wrong(dialled) && wrong(accepted));
-    let plain = Trust { secret: knowing.secret.clone(), ..Trust::default() };
-    let [dialled, accepted] = meet_data(&plain, &knowing).await;
+    let plain = Trust { secret: with_secret.secret.clone(), ..Trust::default() };
+    let [dialled, accepted] = connect_data_pair(&plain, &with_secret).await;
     assert!(matches!(dialled, Err(trust::Error::Handshake(handshake::Error::NoTlsHere))));
     assert!(matches!(accepted, Err(trust::Error::Tls(Failed::Plain))));
 }
@@ -195,10 +200,10 @@ async fn data_ports_are_held_to_the_same() {
 #[tokio::test]
 async fn proofs_of_the_secret_cannot_be_carried_from_one_connection_to_another() {
     let more = [("security.cluster.secret", "0123456789abcdef")];
-    let (_folder, knowing) = process(&Authority::new(), &["127.0.0.1"], &more);
+    let (_folder, with_secret) = process(&Authority::new(), &["127.0.0.1"], &more);
     let ([outer, inner], tls) = (
         [TcpListener::bind("127.0.0.1:0").await.unwrap(), TcpListener::bind("127.0.0.1:0").await.unwrap()],
-        knowing.clone().without_secret(),
+        with_secret.clone().without_secret(),
     );
     let (outer_address, inner_address) =
         (outer.local_addr().unwrap().to_string(), inner.local_addr().unwrap().to_string());
@@ -211,10 +216,11 @@ async fn proofs_of_the_secret_cannot_be_carried_from_one_connection_to_another()
     };
     let accepting = async {
         let Accepted { mut stream, binding, .. } =
-            knowing.accept(Box::new(inner.accept().await.unwrap().0)).await.unwrap();
-        handshake::accept(&mut stream, handshake::Purpose::Control, knowing.secret.as_ref(), binding).await
+            with_secret.accept(Box::new(inner.accept().await.unwrap().0)).await.unwrap();
+        handshake::accept(&mut stream, handshake::Purpose::Control, with_secret.secret.as_ref(), binding)
+            .await
     };
-    let (dialled, accepted, ()) = tokio::join!(knowing.connect(&outer_address), accepting, carrying);
+    let (dialled, accepted, ()) = tokio::join!(with_secret.connect(&outer_address), accepting, carrying);
     assert!(matches!(accepted, Err(handshake::Error::WrongSecret)), "{accepted:?}");
     assert!(matches!(dialled, Err(trust::Error::Handshake(handshake::Error::WrongSecret))));
 }
@@ -222,34 +228,34 @@ async fn proofs_of_the_secret_cannot_be_carried_from_one_connection_to_another()
 #[tokio::test]
 async fn files_that_have_changed_are_read_again_and_broken_ones_change_nothing() {
     let authority = Authority::new();
-    let (folder, trust) = process(&authority, &["127.0.0.1"], &[]);
+    let (dir, trust) = process(&authority, &["127.0.0.1"], &[]);
     let tls = trust.tls.unwrap();
-    let look = || {
+    let reload_if_changed = || {
         let mut current = tls.0.current.lock().unwrap();
-        current.look(&tls.0.settings);
+        current.reload_if_changed(&tls.0.settings);
         Arc::clone(&current.configs.client)
     };
-    let before = look();
-    authority.issue(folder.path(), &["127.0.0.1"]);
+    let before = reload_if_changed();
+    authority.issue(dir.path(), &["127.0.0.1"]);
     // The certificate has been replaced, but the key is not written yet.
-    let path = folder.path().join("key.pem");
+    let path = dir.path().join("key.pem");
     let key = fs::read(&path).unwrap();
     fs::write(&path, "not yet").unwrap();
-    assert!(Arc::ptr_eq(&before, &look()));
+    assert!(Arc::ptr_eq(&before, &reload_if_changed()));
     fs::write(&path, key).unwrap();
-    let after = look();
+    let after = reload_if_changed();
     assert!(!Arc::ptr_eq(&before, &after));
-    assert!(Arc::ptr_eq(&after, &look()));
+    assert!(Arc::ptr_eq(&after, &reload_if_changed()));
     assert!(Arc::ptr_eq(&after, &tls.configs().client));
 }
 
 #[test]
-fn options_make_tls_or_say_what_is_missing() {
-    let folder = tempfile::tempdir().unwrap();
+fn invalid_tls_options_are_explained() {
+    let dir = tempfile::tempdir().unwrap();
     let authority = Authority::new();
-    authority.issue(folder.path(), &["127.0.0.1"]);
+    authority.issue(dir.path(), &["127.0.0.1"]);
     let why = |more: &[(&str, &str)]| {
-        let made = Tls::from_options(&options(folder.path(), more));
+        let made = Tls::from_options(&options(dir.path(), more));
         made.map(drop).map_err(|error| chain(&error)).err().unwrap_or_default()
     };
     assert_eq!(why(&[]), "");
@@ -258,7 +264,7 @@ fn options_make_tls_or_say_what_is_missing() {
     assert!(why(&[("security.ssl.key", "")]).contains("set `security.ssl.key`"));
     assert!(why(&[("security.ssl.certificate", "")]).contains("set `security.ssl.certificate`"));
     assert!(why(&[("security.ssl.ca", "/nowhere")]).contains("cannot read `/nowhere`"));
-    let key = folder.path().join("key.pem").display().to_string();
+    let key = dir.path().join("key.pem").display().to_string();
     assert!(why(&[("security.ssl.certificate", &key)]).contains("no certificate in PEM"));
     fs::set_permissions(&key, fs::Permissions::from_mode(0o644)).unwrap();
     assert!(why(&[]).contains("chmod 600"));

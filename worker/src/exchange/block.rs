@@ -62,7 +62,7 @@ impl BlockEncoder {
 
     /// Encodes a batch as one block, or as several if it is very large. An empty batch yields none.
     pub fn encode(&mut self, batch: &RecordBatch) -> Result<Vec<EncodedBlock>, ArrowError> {
-        let batch = &counted(batch)?;
+        let batch = &encode_row_count(batch)?;
         let parts = (batch_bytes(batch) / BATCH_BYTES_MAX + 1).min(batch.num_rows().max(1));
         let rows = batch.num_rows().div_ceil(parts).max(1);
         let mut blocks = Vec::with_capacity(parts);
@@ -106,7 +106,7 @@ impl BlockDecoder {
         let mut batches = Vec::with_capacity(1);
         while !block.is_empty() {
             if let Some(batch) = self.decoder.decode(&mut block)? {
-                batches.push(with_schema(&uncounted(batch, &self.schema)?, &self.schema)?);
+                batches.push(with_schema(&decode_row_count(batch, &self.schema)?, &self.schema)?);
             }
         }
         self.decoder.finish()?;
@@ -116,24 +116,24 @@ impl BlockDecoder {
 
 /// A batch without columns is sent as a row count with this schema. Its own IPC message would have no body,
 /// and Arrow's decoder emits such a message only when the next one arrives.
-static COUNT: LazyLock<SchemaRef> =
+static ROW_COUNT_SCHEMA: LazyLock<SchemaRef> =
     LazyLock::new(|| Arc::new(Schema::new(vec![Field::new("rows", DataType::UInt64, false)])));
 
 fn encoded_schema(schema: &Schema) -> &Schema {
-    if schema.fields().is_empty() { &COUNT } else { schema }
+    if schema.fields().is_empty() { &ROW_COUNT_SCHEMA } else { schema }
 }
 
-fn counted(batch: &RecordBatch) -> Result<RecordBatch, ArrowError> {
+fn encode_row_count(batch: &RecordBatch) -> Result<RecordBatch, ArrowError> {
     match (batch.num_columns(), batch.num_rows()) {
         (0, 1..) => {
             let rows = UInt64Array::from(vec![batch.num_rows() as u64]);
-            RecordBatch::try_new(Arc::clone(&COUNT), vec![Arc::new(rows)])
+            RecordBatch::try_new(Arc::clone(&ROW_COUNT_SCHEMA), vec![Arc::new(rows)])
         }
         _ => Ok(batch.clone()),
     }
 }
 
-fn uncounted(batch: RecordBatch, schema: &SchemaRef) -> Result<RecordBatch, ArrowError> {
+fn decode_row_count(batch: RecordBatch, schema: &SchemaRef) -> Result<RecordBatch, ArrowError> {
     if !schema.fields().is_empty() {
         return Ok(batch);
     }

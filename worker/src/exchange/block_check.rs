@@ -19,19 +19,19 @@ pub fn check(block: &[u8]) -> Result<(), ArrowError> {
     let mut rest = block;
     while let Some(length) = take_u32(&mut rest) {
         let length = if length == CONTINUATION { take_u32(&mut rest) } else { Some(length) };
-        let Some((header, behind)) = length.and_then(|length| rest.split_at_checked(length as usize)) else {
+        let Some((header, after)) = length.and_then(|length| rest.split_at_checked(length as usize)) else {
             return Ok(());
         };
         if header.is_empty() {
             return Ok(());
         }
-        let message = root_as_message(header).map_err(|error| wrong(&error.to_string()))?;
-        let length = usize::try_from(message.bodyLength()).map_err(|_| wrong("a length below zero"))?;
-        let Some((body, behind)) = behind.split_at_checked(length) else { return Ok(()) };
+        let message = root_as_message(header).map_err(|error| corrupt(&error.to_string()))?;
+        let length = usize::try_from(message.bodyLength()).map_err(|_| corrupt("a negative body length"))?;
+        let Some((body, after)) = after.split_at_checked(length) else { return Ok(()) };
         if let Some(batch) = rows(&message) {
             check_buffers(&batch, body)?;
         }
-        rest = behind;
+        rest = after;
     }
     Ok(())
 }
@@ -51,13 +51,13 @@ fn check_buffers(batch: &RecordBatch<'_>, body: &[u8]) -> Result<(), ArrowError>
             (Ok(offset), Ok(length)) => body.get(offset..).and_then(|bytes| bytes.get(..length)),
             _ => None,
         };
-        let bytes = bytes.ok_or_else(|| wrong("a buffer outside of its message"))?;
+        let bytes = bytes.ok_or_else(|| corrupt("a buffer outside of its message"))?;
         if batch.compression().is_some()
             && let Some((length, compressed)) = bytes.split_first_chunk::<LENGTH_BYTES>()
         {
             let length = i64::from_le_bytes(*length);
             if length < -1 || length > EXPANSION_MAX.saturating_mul(compressed.len() as i64) {
-                return Err(wrong("a buffer that cannot be so long"));
+                return Err(corrupt("an impossible uncompressed length"));
             }
         }
     }
@@ -70,6 +70,6 @@ fn take_u32(bytes: &mut &[u8]) -> Option<u32> {
     Some(u32::from_le_bytes(*number))
 }
 
-fn wrong(what: &str) -> ArrowError {
-    ArrowError::IpcError(format!("the block is damaged: {what}"))
+fn corrupt(reason: &str) -> ArrowError {
+    ArrowError::IpcError(format!("the block is damaged: {reason}"))
 }

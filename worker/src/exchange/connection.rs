@@ -24,7 +24,7 @@ pub const CONNECT_TIMEOUT: Duration = Duration::from_secs(10);
 /// A ping is sent after this long without an outgoing frame.
 const PING_INTERVAL: Duration = Duration::from_secs(10);
 /// The peer is considered dead if reading or writing a frame takes this long.
-const SILENCE_MAX: Duration = Duration::from_secs(40);
+const IO_TIMEOUT: Duration = Duration::from_secs(40);
 /// The maximum number of frames in one vectored write.
 const FRAMES_PER_WRITE: usize = 16;
 
@@ -64,14 +64,14 @@ pub async fn greet(
         }
         Err(io::Error::new(io::ErrorKind::InvalidData, "the other side does not speak our data protocol"))
     };
-    timeout(CONNECT_TIMEOUT, exchange).await.unwrap_or_else(|_| Err(silent(CONNECT_TIMEOUT)))
+    timeout(CONNECT_TIMEOUT, exchange).await.unwrap_or_else(|_| Err(timed_out(CONNECT_TIMEOUT)))
 }
 
 /// Reads the next frame, skipping pings. Returns `None` if the connection was closed cleanly.
 pub async fn read_frame<R: AsyncRead + Unpin>(reader: &mut R, role: Role) -> io::Result<Option<Frame>> {
     loop {
-        match timeout(SILENCE_MAX, frame::read(reader, role)).await {
-            Err(_) => return Err(silent(SILENCE_MAX)),
+        match timeout(IO_TIMEOUT, frame::read(reader, role)).await {
+            Err(_) => return Err(timed_out(IO_TIMEOUT)),
             Ok(Ok(Some(Frame::Ping))) => {}
             Ok(result) => return result,
         }
@@ -90,9 +90,9 @@ pub async fn write_frames(
             Ok(None) => return writer.shutdown().await,
             Err(_) => vec![Frame::Ping.into()],
         };
-        match timeout(SILENCE_MAX, write_all(&mut writer, &ready)).await {
+        match timeout(IO_TIMEOUT, write_all(&mut writer, &ready)).await {
             Ok(result) => result?,
-            Err(_) => return Err(silent(SILENCE_MAX)),
+            Err(_) => return Err(timed_out(IO_TIMEOUT)),
         }
     }
 }
@@ -115,6 +115,6 @@ async fn write_all(writer: &mut (impl AsyncWrite + Unpin), frames: &[Outgoing]) 
     writer.flush().await
 }
 
-fn silent(time: Duration) -> io::Error {
+fn timed_out(time: Duration) -> io::Error {
     io::Error::new(io::ErrorKind::TimedOut, format!("the other side was silent for {} s", time.as_secs()))
 }

@@ -46,8 +46,8 @@ impl Credit {
         self.owed_bytes += block_bytes;
         self.largest_bytes = self.largest_bytes.max(block_bytes);
         // Allow two blocks, so that one can be in flight while the consumer works on the other.
-        let least = WINDOW_BYTES_MIN.max(2 * self.largest_bytes).min(self.window_bytes);
-        let window_bytes = self.pace.limit(least..=self.window_bytes);
+        let min_bytes = WINDOW_BYTES_MIN.max(2 * self.largest_bytes).min(self.window_bytes);
+        let window_bytes = self.pace.limit(min_bytes..=self.window_bytes);
         let due_bytes = self.owed_bytes.saturating_sub(self.window_bytes - window_bytes);
         let is_due = due_bytes >= window_bytes / 4 || is_last;
         self.give(if is_due { due_bytes } else { 0 })
@@ -82,36 +82,36 @@ mod tests {
 
     /// Consumes 100 blocks, spending `work` on each. Returns the bytes then in flight if the producer uses
     /// all its credit.
-    fn under_way(credit: &mut Credit, work: Duration, is_last: bool) -> usize {
+    fn in_flight(credit: &mut Credit, work: Duration, is_last: bool) -> usize {
         let mut now = Instant::now();
-        let mut under_way = WINDOW as usize;
+        let mut in_flight = WINDOW as usize;
         for _ in 0..100 {
             credit.asked(now);
-            under_way -= BLOCK;
-            under_way += credit.taken(BLOCK, is_last, now) as usize;
+            in_flight -= BLOCK;
+            in_flight += credit.taken(BLOCK, is_last, now) as usize;
             now += work;
         }
-        under_way
+        in_flight
     }
 
     #[test]
-    fn as_much_is_under_way_as_is_taken_in_the_target_time() {
+    fn bytes_in_flight_follow_the_consumers_throughput() {
         let mut fast = Credit::new(WINDOW);
-        assert!(under_way(&mut fast, Duration::from_micros(10), false) > WINDOW as usize / 2);
+        assert!(in_flight(&mut fast, Duration::from_micros(10), false) > WINDOW as usize / 2);
         // At 200 KiB/s, half a second is 100 KiB. Credit is returned in steps of a quarter of that.
         let mut slow = Credit::new(WINDOW);
-        let bytes = under_way(&mut slow, Duration::from_millis(100), false);
+        let bytes = in_flight(&mut slow, Duration::from_millis(100), false);
         assert!((60 << 10..=110 << 10).contains(&bytes), "{bytes}");
         assert!(slow.is_held_back());
     }
 
     #[test]
-    fn all_is_given_back_at_once_to_one_who_has_waited() {
+    fn a_waiting_consumer_returns_all_credit() {
         let mut fast = Credit::new(WINDOW);
-        assert_eq!(under_way(&mut fast, Duration::from_micros(10), true), WINDOW as usize);
+        assert_eq!(in_flight(&mut fast, Duration::from_micros(10), true), WINDOW as usize);
         assert!(!fast.is_held_back());
         let mut slow = Credit::new(WINDOW);
-        let bytes = under_way(&mut slow, Duration::from_secs(1), false);
+        let bytes = in_flight(&mut slow, Duration::from_secs(1), false);
         // Without this, a block larger than the effective window could never be sent.
         assert_eq!(bytes + slow.all() as usize, WINDOW as usize);
         assert!(!slow.is_held_back());

@@ -34,7 +34,7 @@ use super::{
 
 /// Withheld credit is released after waiting this long for a block, because the producer may need it to send
 /// a large one.
-const HOLD_BACK_MAX: Duration = Duration::from_millis(50);
+const WITHHELD_CREDIT_TIMEOUT: Duration = Duration::from_millis(50);
 
 /// Opens channels to other workers, connecting on demand.
 pub struct DataClient {
@@ -183,7 +183,7 @@ async fn read_frames(
             Frame::End(id) => (id, Incoming::End),
             Frame::Failed(id, why) => (id, Incoming::Failed(why)),
             frame => {
-                let why = format!("{frame:?} came to a consumer");
+                let why = format!("a consumer received the unexpected frame {frame:?}");
                 return Err(io::Error::new(io::ErrorKind::InvalidData, why));
             }
         };
@@ -225,7 +225,7 @@ impl RemoteChannel {
                 return Ok(Some((Event::Rows(batch), bytes)));
             }
             self.credit.asked(Instant::now());
-            match self.received().await {
+            match self.receive().await {
                 Some(Incoming::Block(block, held)) => {
                     bytes += block.len();
                     let credit = self.credit.taken(block.len(), self.incoming.is_empty(), Instant::now());
@@ -241,9 +241,10 @@ impl RemoteChannel {
         }
     }
 
-    async fn received(&mut self) -> Option<Incoming> {
+    /// Waits for the next frame, and releases withheld credit if none arrives soon.
+    async fn receive(&mut self) -> Option<Incoming> {
         if self.credit.is_held_back() && self.incoming.is_empty() {
-            if let Ok(incoming) = timeout(HOLD_BACK_MAX, self.incoming.recv()).await {
+            if let Ok(incoming) = timeout(WITHHELD_CREDIT_TIMEOUT, self.incoming.recv()).await {
                 return incoming;
             }
             let bytes = self.credit.all();

@@ -33,10 +33,10 @@ use super::{
 };
 
 /// The capacity of a connection's outgoing frame queue, which all its channels share.
-const WAITING_FRAMES: usize = 8;
+const OUTGOING_FRAMES_MAX: usize = 8;
 /// The maximum number of concurrent handshakes. Each times out after a few seconds, and further connections
 /// wait. This is far below the usual limit of 1,024 file descriptors, so that tasks can still open files.
-const OPENING_MAX: usize = 256;
+const HANDSHAKES_MAX: usize = 256;
 /// The maximum number of open channels per connection.
 const CHANNELS_MAX: usize = 1 << 16;
 
@@ -53,18 +53,18 @@ impl DataServer {
 }
 
 async fn accept(listener: TcpListener, store: Arc<PartitionStore>, compute: Handle, trust: Trust) {
-    let openings = Arc::new(Semaphore::new(OPENING_MAX));
+    let handshakes = Arc::new(Semaphore::new(HANDSHAKES_MAX));
     let mut connections = JoinSet::new();
     loop {
         // The semaphore is never closed.
-        let opening = Arc::clone(&openings).acquire_owned().await;
+        let permit = Arc::clone(&handshakes).acquire_owned().await;
         tokio::select! {
             accepted = listener.accept() => match accepted {
                 Ok((stream, peer)) => {
                     let (store, compute, trust) = (Arc::clone(&store), compute.clone(), trust.clone());
                     connections.spawn(async move {
                         let stream = trust.accept_data(stream).await;
-                        drop(opening);
+                        drop(permit);
                         match stream {
                             Ok(stream) => serve_opened(stream, peer, store, compute).await,
                             Err(error) => {
@@ -113,7 +113,7 @@ async fn serve(
     compute: Handle,
 ) -> io::Result<()> {
     connection::greet(&mut read, &mut write).await?;
-    let (sender, mut receiver) = mpsc::channel(WAITING_FRAMES);
+    let (sender, mut receiver) = mpsc::channel(OUTGOING_FRAMES_MAX);
     let frames = stream::poll_fn(move |context| receiver.poll_recv(context));
     let mut writing = AbortOnDropHandle::new(tokio::spawn(connection::write_frames(write, frames)));
     let mut read = BufReader::new(read);
@@ -127,10 +127,10 @@ async fn serve(
             None => return Ok(()),
             Some(Frame::Open(id, request)) => {
                 if channels.len() >= CHANNELS_MAX {
-                    return Err(refused("too many channels"));
+                    return Err(protocol_error("too many channels"));
                 }
                 let Entry::Vacant(entry) = channels.entry(id) else {
-                    return Err(refused("a channel was opened twice"));
+                    return Err(protocol_error("a channel was opened twice"));
                 };
                 let credit = Arc::new(Semaphore::new(request.window_bytes as usize));
                 let pump = Pump { channel: id, request, credit: Arc::clone(&credit), frames: sender.clone() };
@@ -141,7 +141,7 @@ async fn serve(
                 if let Some(channel) = channels.get(&id) {
                     let bytes = bytes as usize;
                     if channel.credit.available_permits() + bytes > u32::MAX as usize {
-                        return Err(refused("a channel was given more credit than it took"));
+                        return Err(protocol_error("a channel was given more credit than it took"));
                     }
                     channel.credit.add_permits(bytes);
                 }
@@ -149,12 +149,14 @@ async fn serve(
             Some(Frame::Close(id)) => {
                 channels.remove(&id);
             }
-            Some(frame) => return Err(refused(&format!("{frame:?} came to a producer"))),
+            Some(frame) => {
+                return Err(protocol_error(&format!("a producer received the unexpected frame {frame:?}")));
+            }
         }
     }
 }
 
-fn refused(why: &str) -> io::Error {
+fn protocol_error(why: &str) -> io::Error {
     io::Error::new(io::ErrorKind::InvalidData, why)
 }
 
@@ -169,8 +171,8 @@ struct Pump {
 impl Pump {
     async fn run(self, store: Arc<PartitionStore>) {
         let moved = match store.take(&self.request).await {
-            Ok(Taken::Queue(queue)) => self.move_queue(queue).await,
-            Ok(Taken::File(file)) => self.move_file(file).await,
+            Ok(Taken::Queue(queue)) => self.send_queue(queue).await,
+            Ok(Taken::File(file)) => self.send_file(file).await,
             Err(failed) => Err(failed.why),
         };
         let last = match moved {
@@ -180,7 +182,7 @@ impl Pump {
         self.send(last.into()).await;
     }
 
-    async fn move_queue(&self, mut queue: QueueReader) -> Result<(), String> {
+    async fn send_queue(&self, mut queue: QueueReader) -> Result<(), String> {
         let mut encoder = None;
         loop {
             let queued = match queue.next().await {
@@ -208,7 +210,7 @@ impl Pump {
         }
     }
 
-    async fn move_file(&self, mut file: ShuffleReader) -> Result<(), String> {
+    async fn send_file(&self, mut file: ShuffleReader) -> Result<(), String> {
         while let Some(length) = file.next_length() {
             self.take_credit(length as usize).await;
             let block;

@@ -24,7 +24,7 @@ const CONTROL_BYTES_MAX: usize = 64 << 10;
 pub const BLOCK_BYTES_MAX: usize = 1 << 30;
 
 /// The largest initial buffer for a body. Most blocks fit into it.
-const ROOM_BYTES: usize = 8 << 20;
+const INITIAL_BUFFER_BYTES: usize = 8 << 20;
 
 /// The local side of a connection, which determines the frames that it may receive.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -81,7 +81,7 @@ const SIGNAL: u8 = 16;
 /// Encodes a header: the kind, three zero bytes, then the channel id and the body length as little-endian
 /// `u32`s.
 fn header(kind: u8, channel: ChannelId, body_bytes: usize) -> [u8; HEADER_BYTES] {
-    let body_bytes = u32::try_from(body_bytes).expect("bodies are cut below their limit");
+    let body_bytes = u32::try_from(body_bytes).expect("frame bodies are far smaller than 4 GiB");
     let mut header = [0; HEADER_BYTES];
     header[0] = kind;
     header[4..8].copy_from_slice(&channel.to_le_bytes());
@@ -110,7 +110,7 @@ impl Frame {
                 (SIGNAL, *channel, body)
             }
             Frame::End(channel) => (END, *channel, Vec::new()),
-            Frame::Failed(channel, why) => (FAILED, *channel, shortened(why).as_bytes().to_vec()),
+            Frame::Failed(channel, why) => (FAILED, *channel, truncated(why).as_bytes().to_vec()),
             Frame::Ping => (PING, 0, Vec::new()),
         };
         let mut bytes = Vec::with_capacity(HEADER_BYTES + body.len());
@@ -120,7 +120,7 @@ impl Frame {
     }
 }
 
-fn shortened(text: &str) -> &str {
+fn truncated(text: &str) -> &str {
     &text[..text.floor_char_boundary(CONTROL_BYTES_MAX)]
 }
 
@@ -136,11 +136,11 @@ pub async fn read<R: AsyncRead + Unpin>(reader: &mut R, role: Role) -> io::Resul
     let (kind, channel, body_bytes) = (header[0], word(4), word(8) as usize);
     check(kind, role, body_bytes)?;
     if header[1..4] != [0; 3] {
-        return Err(invalid("a frame's header has bits that mean nothing here"));
+        return Err(invalid("the reserved bytes of a frame header are not zero"));
     }
     // Use one Arrow-aligned buffer, so that the batch can be decoded in place. The length is untrusted, so
     // the buffer for a very large body grows only as bytes arrive.
-    let mut body = MutableBuffer::from_len_zeroed(body_bytes.min(ROOM_BYTES));
+    let mut body = MutableBuffer::from_len_zeroed(body_bytes.min(INITIAL_BUFFER_BYTES));
     reader.read_exact(body.as_slice_mut()).await?;
     while body.len() < body_bytes {
         let read = body.len();
@@ -278,8 +278,13 @@ mod tests {
     }
 
     #[test]
-    fn a_block_longer_than_the_room_that_is_made_at_first_comes_whole() {
-        for bytes in [ROOM_BYTES - 1, ROOM_BYTES, ROOM_BYTES + 1, 3 * ROOM_BYTES + 5] {
+    fn a_block_larger_than_the_initial_buffer_is_read_completely() {
+        for bytes in [
+            INITIAL_BUFFER_BYTES - 1,
+            INITIAL_BUFFER_BYTES,
+            INITIAL_BUFFER_BYTES + 1,
+            3 * INITIAL_BUFFER_BYTES + 5,
+        ] {
             let body: Vec<u8> = (0..bytes).map(|at| (at % 251) as u8).collect();
             let frame = Frame::Block(1, Buffer::from(body));
             let read_back = block_on(read(&mut frame.encode().as_slice(), Role::Consumer)).unwrap();
@@ -288,7 +293,7 @@ mod tests {
     }
 
     #[test]
-    fn an_endless_block_is_not_believed() {
+    fn an_oversized_block_is_rejected() {
         let mut bytes = header(BLOCK, 1, 0);
         bytes[8..].fill(0xff);
         let error = block_on(read(&mut bytes.as_slice(), Role::Consumer)).unwrap_err();

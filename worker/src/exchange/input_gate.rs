@@ -36,12 +36,12 @@ use super::{
 use crate::{counters::TaskCounters, with_schema::with_schema};
 
 /// The bytes that may be in flight to one gate. They are divided among its channels, within the limits below.
-const WINDOWS_BYTES: usize = 16 << 20;
+const GATE_WINDOW_BYTES: usize = 16 << 20;
 const WINDOW_BYTES_MIN: usize = 64 << 10;
 const WINDOW_BYTES_MAX: usize = 1 << 20;
 /// How many blocking partitions are read concurrently. Pipelined partitions must all be read at once, or
 /// their producers could deadlock.
-const FILES_AT_ONCE: usize = 8;
+const CONCURRENT_FILES_MAX: usize = 8;
 
 /// The input gates of one task, one per input edge.
 pub struct InputGates {
@@ -62,11 +62,11 @@ impl OpenExchange for InputGates {
         let streams =
             self.producers(gate, producers, &schema).map(|events| events.try_filter_map(only_rows).boxed());
         let streams: Vec<_> = streams.collect();
-        let at_once = match gate.kind {
+        let concurrency = match gate.kind {
             ExchangeKind::Pipelined => None,
-            ExchangeKind::Blocking => Some(FILES_AT_ONCE),
+            ExchangeKind::Blocking => Some(CONCURRENT_FILES_MAX),
         };
-        let merged = stream::iter(streams).flatten_unordered(at_once);
+        let merged = stream::iter(streams).flatten_unordered(concurrency);
         Ok(Box::pin(RecordBatchStreamAdapter::new(schema, merged)))
     }
 }
@@ -98,7 +98,8 @@ impl InputGates {
     ) -> impl Iterator<Item = BoxStream<'static, Result<Event>>> + 'a {
         // Divide by all of the gate's producers: a sorted merge opens them separately, but they share the
         // budget.
-        let window = (WINDOWS_BYTES / gate.producers.len().max(1)).clamp(WINDOW_BYTES_MIN, WINDOW_BYTES_MAX);
+        let window =
+            (GATE_WINDOW_BYTES / gate.producers.len().max(1)).clamp(WINDOW_BYTES_MIN, WINDOW_BYTES_MAX);
         producers.iter().map(move |location| {
             let request = OpenRequest {
                 partition: location.id,

@@ -55,12 +55,12 @@ pub struct Exchange {
 const QUEUED_BYTES_MAX: usize = 16 << 20;
 /// One output gets 1/32 of the pool, because a worker has several tasks with several edges, and operators
 /// need memory too.
-const QUEUED_SHARE_PARTS: usize = 32;
+const QUEUED_POOL_DIVISOR: usize = 32;
 
 /// Computes [`Exchange::queued_bytes`] from the size of the pool.
 pub fn queued_bytes(pool: &Arc<dyn MemoryPool>) -> usize {
     match pool.memory_limit() {
-        MemoryLimit::Finite(bytes) => (bytes / QUEUED_SHARE_PARTS).min(QUEUED_BYTES_MAX),
+        MemoryLimit::Finite(bytes) => (bytes / QUEUED_POOL_DIVISOR).min(QUEUED_BYTES_MAX),
         _ => QUEUED_BYTES_MAX,
     }
 }

@@ -10,9 +10,9 @@ use std::{
 };
 
 /// The consumer should be able to drain a full buffer in about this time.
-const TARGET: Duration = Duration::from_millis(500);
+const TARGET_DRAIN_TIME: Duration = Duration::from_millis(500);
 /// Throughput is averaged over roughly this much busy time. Older samples decay by halving.
-const MEMORY: Duration = Duration::from_secs(1);
+const AVERAGING_WINDOW: Duration = Duration::from_secs(1);
 
 /// Estimates a consumer's throughput from the time between receiving an item and asking for the next.
 #[derive(Debug, Default)]
@@ -21,9 +21,9 @@ pub struct Pace {
     handed_out: Option<Instant>,
     /// The size of that item.
     last_bytes: usize,
-    /// Recently consumed bytes. `worked` is the time that they took.
+    /// Recently consumed bytes. `busy_time` is the time that they took.
     bytes: f64,
-    worked: Duration,
+    busy_time: Duration,
 }
 
 impl Pace {
@@ -31,10 +31,10 @@ impl Pace {
     pub fn asked(&mut self, now: Instant) {
         let Some(handed_out) = self.handed_out.take() else { return };
         self.bytes += self.last_bytes as f64;
-        self.worked += now.saturating_duration_since(handed_out);
-        while self.worked > MEMORY {
+        self.busy_time += now.saturating_duration_since(handed_out);
+        while self.busy_time > AVERAGING_WINDOW {
             self.bytes /= 2.0;
-            self.worked /= 2;
+            self.busy_time /= 2;
         }
     }
 
@@ -46,10 +46,10 @@ impl Pace {
     /// Returns how many bytes may be buffered, clamped to `within`. Returns the maximum until there is a
     /// measurement.
     pub fn limit(&self, within: RangeInclusive<usize>) -> usize {
-        if self.worked.is_zero() {
+        if self.busy_time.is_zero() {
             return *within.end();
         }
-        let taken = self.bytes / self.worked.as_secs_f64() * TARGET.as_secs_f64();
+        let taken = self.bytes / self.busy_time.as_secs_f64() * TARGET_DRAIN_TIME.as_secs_f64();
         // The cast saturates.
         (taken as usize).clamp(*within.start(), *within.end())
     }
@@ -73,7 +73,7 @@ mod tests {
     }
 
     #[test]
-    fn as_much_waits_as_is_taken_in_the_target_time() {
+    fn the_limit_follows_the_consumers_throughput() {
         let (mut pace, mut now) = (Pace::default(), Instant::now());
         assert_eq!(pace.limit(WITHIN), 1_000_000);
         // 100,000 bytes a second.
@@ -92,7 +92,7 @@ mod tests {
     }
 
     #[test]
-    fn one_that_takes_next_to_nothing_still_has_something_to_take() {
+    fn a_very_slow_consumer_gets_the_minimum_limit() {
         let (mut pace, mut now) = (Pace::default(), Instant::now());
         take(&mut pace, &mut now, 10, Duration::from_secs(10), Duration::ZERO, 10);
         assert_eq!(pace.limit(WITHIN), 1_000);

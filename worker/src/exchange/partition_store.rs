@@ -52,14 +52,14 @@ enum Stored {
     /// One queue per subpartition, set to `None` once a consumer has taken it.
     Pipelined {
         queues: Vec<Option<QueueReader>>,
-        same: bool,
+        is_broadcast: bool,
     },
     Blocking {
         file: Arc<ShuffleFile>,
-        same: bool,
+        is_broadcast: bool,
     },
     /// The producer failed with this message. A late consumer gets the error at once instead of timing out.
-    GivenUp(String),
+    Failed(String),
 }
 
 /// A reader for the requested subpartition.
@@ -94,27 +94,32 @@ impl PartitionStore {
         });
     }
 
-    /// Registers the queues of a starting producer. With `same` set, all carry the same rows, so a consumer
-    /// may take any free queue.
+    /// Registers the queues of a starting producer. With `is_broadcast` set, all carry the same rows, so a
+    /// consumer may take any free queue.
     pub fn register_queues(
         &self,
         id: ResultPartitionId,
         queues: Vec<QueueReader>,
-        same: bool,
+        is_broadcast: bool,
     ) -> Result<(), JobOver> {
-        self.register(id, Stored::Pipelined { queues: queues.into_iter().map(Some).collect(), same })
+        self.register(id, Stored::Pipelined { queues: queues.into_iter().map(Some).collect(), is_broadcast })
     }
 
-    /// Registers the file of a finished producer. With `same` set, all consumers read its single
+    /// Registers the file of a finished producer. With `is_broadcast` set, all consumers read its single
     /// subpartition.
-    pub fn register_file(&self, id: ResultPartitionId, file: ShuffleFile, same: bool) -> Result<(), JobOver> {
-        self.register(id, Stored::Blocking { file: Arc::new(file), same })
+    pub fn register_file(
+        &self,
+        id: ResultPartitionId,
+        file: ShuffleFile,
+        is_broadcast: bool,
+    ) -> Result<(), JobOver> {
+        self.register(id, Stored::Blocking { file: Arc::new(file), is_broadcast })
     }
 
     /// Marks a partition as failed. Consumers that have already taken a queue must be notified through its
     /// writer.
     pub fn give_up(&self, id: ResultPartitionId, why: String) -> Result<(), JobOver> {
-        self.register(id, Stored::GivenUp(why))
+        self.register(id, Stored::Failed(why))
     }
 
     fn register(&self, id: ResultPartitionId, stored: Stored) -> Result<(), JobOver> {
@@ -187,10 +192,10 @@ impl PartitionStore {
         let mut state = self.state.lock();
         let subpartition = request.subpartition as usize;
         match state.partitions.get_mut(&request.partition)? {
-            Stored::GivenUp(why) => Some(Err(why.clone())),
-            Stored::Blocking { file, same } => {
+            Stored::Failed(why) => Some(Err(why.clone())),
+            Stored::Blocking { file, is_broadcast } => {
                 let file = Arc::clone(file);
-                let subpartition = if *same { 0 } else { subpartition };
+                let subpartition = if *is_broadcast { 0 } else { subpartition };
                 drop(state);
                 Some(match ShuffleReader::open(file, subpartition) {
                     Ok(Some(reader)) => Ok(Taken::File(reader)),
@@ -198,9 +203,9 @@ impl PartitionStore {
                     Err(error) => Err(chain(&error)),
                 })
             }
-            Stored::Pipelined { queues, same } => {
+            Stored::Pipelined { queues, is_broadcast } => {
                 let mut queue = queues.get_mut(subpartition).and_then(Option::take);
-                if *same && queue.is_none() {
+                if *is_broadcast && queue.is_none() {
                     queue = queues.iter_mut().find_map(Option::take);
                 }
                 if queues.iter().all(Option::is_none) {
@@ -261,7 +266,7 @@ mod tests {
     }
 
     #[tokio::test]
-    async fn what_was_read_or_forgotten_is_refused_at_once() {
+    async fn consumed_or_forgotten_partitions_fail_at_once() {
         let store = PartitionStore::default();
         store.open_job(JOB);
         let first = request(ExchangeKind::Pipelined, 0);

@@ -91,7 +91,7 @@ impl Partitioner {
                     let group = key_group::of_hash(hash, *groups);
                     key_group::subtask_of(group, *groups, *lanes as u32) as usize
                 };
-                grouped(&batch, hashes.into_iter().map(lane_of), *lanes)
+                group_by_lane(&batch, hashes.into_iter().map(lane_of), *lanes)
             }
         }
     }
@@ -106,7 +106,7 @@ fn decode(
 }
 
 /// Groups rows by lane with a counting sort and a single `take`, then returns one slice per non-empty lane.
-fn grouped(
+fn group_by_lane(
     batch: &RecordBatch,
     lane_of_row: impl Iterator<Item = usize>,
     lanes: usize,

@@ -29,12 +29,12 @@ use super::{
 };
 use crate::{counters::TaskCounters, own_bytes::batch_bytes};
 
-/// The smallest target batch size, even if the buffers then exceed `GATHERED_BYTES_MAX`.
+/// The smallest target batch size, even if the buffers then exceed `BUFFERED_BYTES_MAX`.
 const BATCH_ROWS_MIN: usize = 256;
 /// The smallest slice into which a batch is split for a slow consumer.
 const PIECE_ROWS_MIN: usize = 1024;
 /// The bytes that one writer may buffer for coalescing, across all lanes.
-const GATHERED_BYTES_MAX: usize = 16 << 20;
+const BUFFERED_BYTES_MAX: usize = 16 << 20;
 /// The limits on one queue's capacity, whatever the edge's total budget is.
 const QUEUE_BYTES_MIN: usize = 256 << 10;
 const QUEUE_BYTES_MAX: usize = 4 << 20;
@@ -116,7 +116,7 @@ impl ResultPartition {
             partitioner,
             lanes: Lanes::Unsized(lanes),
             batch_rows: context.session_config().batch_size().max(BATCH_ROWS_MIN),
-            gathered: self.exchange.memory.new_empty(),
+            buffered: self.exchange.memory.new_empty(),
         })
     }
 
@@ -129,8 +129,8 @@ impl ResultPartition {
             }
             Target::File(writer) => {
                 let file = writer.into_inner().finish().map_err(external)?;
-                let same = self.descriptor.partitioning == Partitioning::Broadcast;
-                self.exchange.store.register_file(self.descriptor.id, file, same).map_err(external)
+                let is_broadcast = self.descriptor.partitioning == Partitioning::Broadcast;
+                self.exchange.store.register_file(self.descriptor.id, file, is_broadcast).map_err(external)
             }
         }
     }
@@ -227,7 +227,7 @@ pub struct PartitionWriter {
     /// The number of rows in a full batch.
     batch_rows: usize,
     /// Accounts for the rows buffered in the lanes.
-    gathered: MemoryReservation,
+    buffered: MemoryReservation,
 }
 
 enum Lanes {
@@ -254,7 +254,7 @@ impl PartitionWriter {
             }
         }
         let rows: usize = lanes.iter().map(BatchCoalescer::get_buffered_rows).sum();
-        self.gathered.resize(rows * row_bytes);
+        self.buffered.resize(rows * row_bytes);
         Ok(self.partition.demand())
     }
 
@@ -267,7 +267,7 @@ impl PartitionWriter {
                 self.partition.send(lane, rest).await?;
             }
         }
-        self.gathered.free();
+        self.buffered.free();
         Ok(())
     }
 
@@ -280,7 +280,7 @@ impl PartitionWriter {
 
     /// Returns whether rows are buffered that a pipelined consumer may be waiting for.
     pub fn holds_back(&self) -> bool {
-        self.gathered.size() > 0 && matches!(self.partition.target, Target::Queues(_))
+        self.buffered.size() > 0 && matches!(self.partition.target, Target::Queues(_))
     }
 }
 
@@ -288,7 +288,7 @@ impl Lanes {
     fn sized(&mut self, first: &RecordBatch, batch_rows: usize) -> (&mut Vec<BatchCoalescer>, usize) {
         if let Lanes::Unsized(count) = *self {
             let row_bytes = (batch_bytes(first) / first.num_rows()).max(1);
-            let rows = (GATHERED_BYTES_MAX / (count * row_bytes)).clamp(BATCH_ROWS_MIN, batch_rows);
+            let rows = (BUFFERED_BYTES_MAX / (count * row_bytes)).clamp(BATCH_ROWS_MIN, batch_rows);
             let lane = || {
                 // Parts that are already large pass through without copying.
                 BatchCoalescer::new(first.schema(), rows).with_biggest_coalesce_batch_size(Some(rows / 4))
@@ -312,7 +312,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_batch_for_a_slow_consumer_is_cut() {
+    fn a_batch_for_a_slow_consumer_is_split() {
         let column = Arc::new(Int64Array::from_iter_values(0..10_000)) as ArrayRef;
         let batch = RecordBatch::try_from_iter([("n", column)]).unwrap();
         let bytes = batch_bytes(&batch);

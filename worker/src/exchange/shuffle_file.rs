@@ -117,7 +117,7 @@ impl ShuffleWriter {
                 checksum.update(buffer);
                 self.file.write_all(buffer).map_err(|source| Error::write(&self.path.0, source))?;
             }
-            let length = u32::try_from(block.bytes).expect("batches are cut far below 4 GiB");
+            let length = u32::try_from(block.bytes).expect("blocks are far smaller than 4 GiB");
             let entry = BlockEntry { offset: self.offset, length, checksum: checksum.digest() };
             self.subpartitions[subpartition].push(entry);
             self.offset += u64::from(length);
@@ -241,7 +241,7 @@ mod tests {
     }
 
     #[test]
-    fn the_file_goes_with_its_last_user_and_a_full_disk_names_the_folder() {
+    fn the_last_reference_deletes_the_file_and_a_full_disk_names_the_directory() {
         let folder = tempfile::tempdir().unwrap();
         let file = written(folder.path());
         let reader = ShuffleReader::open(Arc::clone(&file), 0).unwrap().unwrap();

@@ -7,14 +7,14 @@ use tokio::sync::Notify;
 
 /// A budget of bytes from which queued items reserve shares.
 pub struct Space {
-    room: Mutex<Room>,
+    usage: Mutex<Usage>,
     /// Notified when bytes are released, the limit is raised, or the space is closed.
     changed: Notify,
 }
 
 #[derive(Debug)]
-struct Room {
-    taken: usize,
+struct Usage {
+    reserved: usize,
     limit: usize,
     closed: bool,
 }
@@ -32,20 +32,23 @@ pub struct Closed;
 impl Space {
     /// Creates an empty space with a limit in bytes.
     pub fn new(limit: usize) -> Arc<Self> {
-        Arc::new(Self { room: Mutex::new(Room { taken: 0, limit, closed: false }), changed: Notify::new() })
+        Arc::new(Self {
+            usage: Mutex::new(Usage { reserved: 0, limit, closed: false }),
+            changed: Notify::new(),
+        })
     }
 
     /// Reserves `bytes` without waiting, or returns `None` if they do not fit. An empty space grants any
     /// request, so that an oversized batch can pass.
     pub fn try_take(self: &Arc<Self>, bytes: usize) -> Result<Option<Share>, Closed> {
-        let mut room = self.room.lock();
-        if room.closed {
+        let mut usage = self.usage.lock();
+        if usage.closed {
             return Err(Closed);
         }
-        if room.taken > 0 && room.taken.saturating_add(bytes) > room.limit {
+        if usage.reserved > 0 && usage.reserved.saturating_add(bytes) > usage.limit {
             return Ok(None);
         }
-        room.taken += bytes;
+        usage.reserved += bytes;
         Ok(Some(Share { space: Arc::clone(self), bytes }))
     }
 
@@ -63,12 +66,12 @@ impl Space {
 
     /// Returns the current limit in bytes.
     pub fn limit(&self) -> usize {
-        self.room.lock().limit
+        self.usage.lock().limit
     }
 
     /// Changes the limit. Existing shares stay valid even if they exceed it.
     pub fn set_limit(&self, limit: usize) {
-        let before = std::mem::replace(&mut self.room.lock().limit, limit);
+        let before = std::mem::replace(&mut self.usage.lock().limit, limit);
         if limit > before {
             self.changed.notify_waiters();
         }
@@ -76,14 +79,14 @@ impl Space {
 
     /// Makes all pending and future reservations fail.
     pub fn close(&self) {
-        self.room.lock().closed = true;
+        self.usage.lock().closed = true;
         self.changed.notify_waiters();
     }
 }
 
 impl Drop for Share {
     fn drop(&mut self) {
-        self.space.room.lock().taken -= self.bytes;
+        self.space.usage.lock().reserved -= self.bytes;
         self.space.changed.notify_waiters();
     }
 }
@@ -95,7 +98,7 @@ mod tests {
     use super::*;
 
     #[tokio::test]
-    async fn a_bound_may_change_while_somebody_waits() {
+    async fn the_limit_may_change_while_a_reservation_waits() {
         let space = Space::new(100);
         let first = space.take(80).await.unwrap();
         let mut second = Box::pin(space.take(80));

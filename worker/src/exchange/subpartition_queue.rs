@@ -81,21 +81,21 @@ pub fn queue(capacity_bytes: usize, memory: &MemoryReservation) -> (QueueWriter,
 
 impl QueueWriter {
     /// Enqueues a batch of size `bytes`, waiting for space if necessary. The waiting time is added to
-    /// `waits`.
-    pub async fn push(&self, batch: RecordBatch, bytes: usize, waits: &Stopwatch) -> Demand {
-        self.put(bytes, waits, |held| Item::Batch(QueuedBatch { batch, bytes, held })).await
+    /// `backpressure`.
+    pub async fn push(&self, batch: RecordBatch, bytes: usize, backpressure: &Stopwatch) -> Demand {
+        self.put(bytes, backpressure, |held| Item::Batch(QueuedBatch { batch, bytes, held })).await
     }
 
     /// Enqueues a signal, which takes up space and waits like a small batch.
-    pub async fn signal(&self, signal: Signal, waits: &Stopwatch) -> Demand {
-        self.put(SIGNAL_BYTES, waits, |held| Item::Signal(signal, held)).await
+    pub async fn signal(&self, signal: Signal, backpressure: &Stopwatch) -> Demand {
+        self.put(SIGNAL_BYTES, backpressure, |held| Item::Signal(signal, held)).await
     }
 
-    async fn put(&self, bytes: usize, waits: &Stopwatch, item: impl FnOnce(Held) -> Item) -> Demand {
+    async fn put(&self, bytes: usize, backpressure: &Stopwatch, item: impl FnOnce(Held) -> Item) -> Demand {
         let space = match self.space.try_take(bytes) {
             Ok(Some(space)) => Ok(space),
             Ok(None) => {
-                let _waiting = waits.start();
+                let _waiting = backpressure.start();
                 self.space.take(bytes).await
             }
             Err(Closed) => Err(Closed),
@@ -141,8 +141,8 @@ impl QueueReader {
         let item = self.items.recv().await?;
         let bytes = if let Item::Batch(queued) = &item { queued.bytes } else { 0 };
         self.pace.handed_out(bytes, Instant::now());
-        let least = CAPACITY_BYTES_MIN.min(self.capacity_bytes);
-        self.space.set_limit(self.pace.limit(least..=self.capacity_bytes));
+        let min_bytes = CAPACITY_BYTES_MIN.min(self.capacity_bytes);
+        self.space.set_limit(self.pace.limit(min_bytes..=self.capacity_bytes));
         Some(item)
     }
 }
@@ -176,11 +176,11 @@ mod tests {
     #[tokio::test]
     async fn a_slow_consumer_stops_its_producer_at_the_bound() {
         let (pool, reservation) = pool();
-        let waits = Stopwatch::default();
+        let backpressure = Stopwatch::default();
         let (writer, mut reader) = queue(200, &reservation);
-        assert_eq!(writer.push(batch(), 80, &waits).await, Demand::Wanted);
-        assert_eq!(writer.push(batch(), 80, &waits).await, Demand::Wanted);
-        let mut third = Box::pin(writer.push(batch(), 80, &waits));
+        assert_eq!(writer.push(batch(), 80, &backpressure).await, Demand::Wanted);
+        assert_eq!(writer.push(batch(), 80, &backpressure).await, Demand::Wanted);
+        let mut third = Box::pin(writer.push(batch(), 80, &backpressure));
         assert!(poll!(third.as_mut()).is_pending());
         assert_eq!(pool.reserved(), 160);
         assert!(matches!(reader.next().await, Some(Item::Batch(_))));
@@ -193,19 +193,19 @@ mod tests {
     }
 
     #[tokio::test]
-    async fn less_waits_for_a_consumer_that_needs_long() {
+    async fn the_capacity_shrinks_for_a_slow_consumer() {
         let (_pool, reservation) = pool();
-        let waits = Stopwatch::default();
+        let backpressure = Stopwatch::default();
         let (writer, mut reader) = queue(1 << 20, &reservation);
-        writer.push(batch(), 100, &waits).await;
+        writer.push(batch(), 100, &backpressure).await;
         assert!(matches!(reader.next().await, Some(Item::Batch(_))));
         // Pretend that the consumer spent a second on 100 bytes.
         let second_ago = Instant::now().checked_sub(Duration::from_secs(1)).unwrap();
         reader.pace.handed_out(100, second_ago);
-        writer.push(batch(), 100, &waits).await;
+        writer.push(batch(), 100, &backpressure).await;
         assert!(matches!(reader.next().await, Some(Item::Batch(_))));
-        writer.push(batch(), CAPACITY_BYTES_MIN, &waits).await;
-        let mut next = Box::pin(writer.push(batch(), 100, &waits));
+        writer.push(batch(), CAPACITY_BYTES_MIN, &backpressure).await;
+        let mut next = Box::pin(writer.push(batch(), 100, &backpressure));
         assert!(poll!(next.as_mut()).is_pending());
         assert!(matches!(reader.next().await, Some(Item::Batch(_))));
         assert_eq!(next.await, Demand::Wanted);
@@ -214,21 +214,21 @@ mod tests {
     #[tokio::test]
     async fn a_batch_above_the_bound_passes_alone() {
         let (_pool, reservation) = pool();
-        let waits = Stopwatch::default();
+        let backpressure = Stopwatch::default();
         let (writer, mut reader) = queue(100, &reservation);
-        assert_eq!(writer.push(batch(), 5_000, &waits).await, Demand::Wanted);
-        assert!(poll!(Box::pin(writer.push(batch(), 1, &waits))).is_pending());
+        assert_eq!(writer.push(batch(), 5_000, &backpressure).await, Demand::Wanted);
+        assert!(poll!(Box::pin(writer.push(batch(), 1, &backpressure))).is_pending());
         assert!(matches!(reader.next().await, Some(Item::Batch(_))));
-        assert_eq!(writer.push(batch(), 1, &waits).await, Demand::Wanted);
+        assert_eq!(writer.push(batch(), 1, &backpressure).await, Demand::Wanted);
     }
 
     #[tokio::test]
     async fn a_consumer_that_leaves_frees_its_producer_and_the_memory() {
         let (pool, reservation) = pool();
-        let waits = Stopwatch::default();
+        let backpressure = Stopwatch::default();
         let (writer, reader) = queue(100, &reservation);
-        writer.push(batch(), 100, &waits).await;
-        let mut waiting = Box::pin(writer.push(batch(), 100, &waits));
+        writer.push(batch(), 100, &backpressure).await;
+        let mut waiting = Box::pin(writer.push(batch(), 100, &backpressure));
         assert!(poll!(waiting.as_mut()).is_pending());
         drop(reader);
         assert_eq!(waiting.await, Demand::Over);

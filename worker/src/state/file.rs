@@ -34,7 +34,7 @@ const CHECKSUM_BYTES: usize = 8;
 #[derive(Debug, thiserror::Error)]
 pub enum Error {
     /// The block is corrupt or truncated.
-    #[error("`{file}` is damaged: the state at byte {offset} does not have its checksum")]
+    #[error("`{file}` is damaged: the state at byte {offset} does not match its checksum")]
     Checksum { file: String, offset: u64 },
     /// The checksum matches, but the contents cannot be decoded.
     #[error("the state in `{file}` at byte {offset} cannot be decoded")]
@@ -64,10 +64,10 @@ pub fn encode(chunk: &StateChunk, compression: Option<CompressionType>) -> Resul
 
 /// Verifies and decodes the block that `stored` describes.
 pub fn decode(stored: &StoredChunk, block: Bytes) -> Result<Arc<StateChunk>, Error> {
-    let damaged = || Error::Checksum { file: stored.file.clone(), offset: stored.offset };
-    let (checksum, stream) = block.split_at_checked(CHECKSUM_BYTES).ok_or_else(damaged)?;
+    let corrupt = || Error::Checksum { file: stored.file.clone(), offset: stored.offset };
+    let (checksum, stream) = block.split_at_checked(CHECKSUM_BYTES).ok_or_else(corrupt)?;
     if block.len() as u64 != stored.bytes || checksum != xxh3_64(stream).to_le_bytes() {
-        return Err(damaged());
+        return Err(corrupt());
     }
     let undecodable = |source| Error::Decode { file: stored.file.clone(), offset: stored.offset, source };
     let mut decoder = StreamDecoder::new();
@@ -76,10 +76,10 @@ pub fn decode(stored: &StoredChunk, block: Bytes) -> Result<Arc<StateChunk>, Err
     while !stream.is_empty() {
         batches.extend(decoder.decode(&mut stream).map_err(undecodable)?);
     }
-    let schema = decoder.schema().ok_or_else(damaged)?;
+    let schema = decoder.schema().ok_or_else(corrupt)?;
     let rows = concat_batches(&schema, &batches).map_err(undecodable)?;
-    let last = rows.num_columns().checked_sub(1).ok_or_else(damaged)?;
-    let groups = rows.column(last).as_primitive_opt::<UInt16Type>().ok_or_else(damaged)?;
+    let last = rows.num_columns().checked_sub(1).ok_or_else(corrupt)?;
+    let groups = rows.column(last).as_primitive_opt::<UInt16Type>().ok_or_else(corrupt)?;
     let key_groups = groups.values().to_vec();
     let kept: Vec<usize> = (0..last).collect();
     let rows = owned(&rows.project(&kept).map_err(undecodable)?).map_err(undecodable)?;
@@ -175,7 +175,7 @@ mod tests {
     }
 
     #[test]
-    fn what_came_back_counts_once() {
+    fn decoded_columns_do_not_each_count_the_whole_block() {
         let numbers: ArrayRef = Arc::new(Int64Array::from_iter_values(0..10_000));
         let columns = ["a", "b", "c", "d"].map(|name| (name, Arc::clone(&numbers)));
         let rows = RecordBatch::try_from_iter(columns).unwrap();

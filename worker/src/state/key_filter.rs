@@ -15,7 +15,7 @@ const BITS_PER_KEY: usize = 12;
 const BLOCK_BITS: usize = 512;
 const LAYER_KEYS_MIN: usize = 64;
 /// The filter may use up to half of an operator's memory share.
-const SHARE_PARTS: usize = 2;
+const SHARE_DIVISOR: usize = 2;
 /// Random odd multipliers that derive one bit position per word from a single hash.
 const SALTS: [u32; 8] =
     [0x96fc_4d0b, 0x5852_94f5, 0xdc6a_2bc3, 0x9805_366d, 0xb5ee_0fc7, 0x86ff_7d3f, 0x82da_a89b, 0x514c_3cf5];
@@ -26,7 +26,7 @@ pub struct KeyFilter {
     /// The number of distinct keys added, not counting false positives.
     keys: usize,
     /// How many more keys fit into the last layer.
-    room: usize,
+    free_keys: usize,
     /// The memory limit for all layers.
     bytes_max: usize,
     /// `None` once the filter has run out of memory. It then reports every key as possibly present.
@@ -39,39 +39,40 @@ impl KeyFilter {
     /// Creates an empty filter that reserves memory from the pool of `disk`.
     pub fn new(disk: &LocalDisk) -> Self {
         let memory = MemoryConsumer::new("filter of keys on disk").register(disk.pool());
-        let bytes_max = disk.share_bytes() / SHARE_PARTS;
-        Self { layers: Vec::new(), keys: 0, room: 0, bytes_max, memory: Some(memory) }
+        let bytes_max = disk.share_bytes() / SHARE_DIVISOR;
+        Self { layers: Vec::new(), keys: 0, free_keys: 0, bytes_max, memory: Some(memory) }
     }
 
     /// Returns `false` only if the key was never added.
-    pub fn may_have(&self, key: &[u8]) -> bool {
-        self.memory.is_none() || self.has(xxh3_64(key))
+    pub fn may_contain(&self, key: &[u8]) -> bool {
+        self.memory.is_none() || self.contains(xxh3_64(key))
     }
 
-    fn has(&self, hash: u64) -> bool {
+    fn contains(&self, hash: u64) -> bool {
         // The newest layers hold the most keys.
-        self.layers.iter().rev().any(|layer| layer.has(hash))
+        self.layers.iter().rev().any(|layer| layer.contains(hash))
     }
 
-    /// Adds a key. `more` is the number of keys being added together, which is used to size a new layer.
-    pub fn add(&mut self, key: &[u8], more: usize) {
+    /// Adds a key. `batch_keys` is the number of keys being added together, which is used to size a new
+    /// layer.
+    pub fn add(&mut self, key: &[u8], batch_keys: usize) {
         let hash = xxh3_64(key);
-        if self.memory.is_none() || self.has(hash) {
+        if self.memory.is_none() || self.contains(hash) {
             return;
         }
-        if self.room == 0 && !self.begin_layer(more) {
+        if self.free_keys == 0 && !self.add_layer(batch_keys) {
             return;
         }
         if let Some(layer) = self.layers.last_mut() {
             layer.add(hash);
             self.keys += 1;
-            self.room -= 1;
+            self.free_keys -= 1;
         }
     }
 
     /// Adds a layer and returns `true` if there is memory for it. Otherwise disables the filter, because an
     /// incomplete filter is useless.
-    fn begin_layer(&mut self, keys: usize) -> bool {
+    fn add_layer(&mut self, keys: usize) -> bool {
         let keys = keys.max(self.keys).max(LAYER_KEYS_MIN);
         let blocks = (keys * BITS_PER_KEY).div_ceil(BLOCK_BITS);
         let bytes = blocks * BLOCK_BITS / 8;
@@ -81,7 +82,7 @@ impl KeyFilter {
             .is_some_and(|memory| memory.size() + bytes <= self.bytes_max && memory.try_grow(bytes).is_ok());
         if has_memory {
             self.layers.push(Layer(vec![[0; 8]; blocks]));
-            self.room = keys;
+            self.free_keys = keys;
         } else {
             self.layers.clear();
             self.memory = None;
@@ -91,7 +92,7 @@ impl KeyFilter {
 }
 
 impl Layer {
-    fn has(&self, hash: u64) -> bool {
+    fn contains(&self, hash: u64) -> bool {
         let block = &self.0[self.block(hash)];
         block.iter().zip(bits(hash)).all(|(word, bit)| word & bit != 0)
     }
@@ -125,18 +126,18 @@ mod tests {
     }
 
     #[test]
-    fn keys_that_are_there_are_found_and_few_others() {
+    fn added_keys_are_found_with_few_false_positives() {
         let (mut filter, pool) = filter(16 << 20);
         let key = |number: u64| number.to_be_bytes();
         // Add every key twice. It must count only once.
         for _ in 0..2 {
             (0..100_000).for_each(|number| filter.add(&key(number), 1000));
         }
-        assert!((0..100_000).all(|number| filter.may_have(&key(number))));
+        assert!((0..100_000).all(|number| filter.may_contain(&key(number))));
         // False positives in the eight layers make the count a little low.
         assert!((96_000..=100_000).contains(&filter.keys), "{} keys", filter.keys);
-        let wrong = (100_000..200_000).filter(|number| filter.may_have(&key(*number))).count();
-        assert!(wrong < 4000, "{wrong} of 100,000 in {} layers", filter.layers.len());
+        let false_positives = (100_000..200_000).filter(|number| filter.may_contain(&key(*number))).count();
+        assert!(false_positives < 4000, "{false_positives} of 100,000 in {} layers", filter.layers.len());
         assert!(pool.reserved() < 100_000 * BITS_PER_KEY / 8 * 2);
     }
 
@@ -144,7 +145,7 @@ mod tests {
     fn without_memory_every_key_may_be_there() {
         let (mut filter, pool) = filter(64 << 10);
         (0u64..10_000).for_each(|number| filter.add(&number.to_be_bytes(), 1));
-        assert!(filter.may_have(b"another"));
+        assert!(filter.may_contain(b"another"));
         assert_eq!(pool.reserved(), 0);
     }
 }

@@ -56,7 +56,7 @@ pub fn of_subtask(subtask: u32, groups: u16, parallelism: u32) -> Range<KeyGroup
 /// Returns the hash of each row's key columns.
 pub fn hashes(keys: &[ArrayRef], rows: usize) -> Result<Vec<u64>> {
     let mut hashes = vec![SEED; rows];
-    keys.iter().try_for_each(|column| add(column.as_ref(), &mut hashes))?;
+    keys.iter().try_for_each(|column| hash_column(column.as_ref(), &mut hashes))?;
     Ok(hashes)
 }
 
@@ -67,104 +67,116 @@ fn mix(value: u64) -> u64 {
 }
 
 /// Mixes one column into the hash of each row.
-fn add(column: &dyn Array, hashes: &mut [u64]) -> Result<()> {
+fn hash_column(column: &dyn Array, hashes: &mut [u64]) -> Result<()> {
     match column.data_type() {
         DataType::Null => hashes.iter_mut().for_each(|hash| *hash = mix(*hash ^ NULL)),
         DataType::Boolean => {
             let values = column.as_boolean();
-            each(column.nulls(), hashes, |row| u64::from(values.value(row)));
+            hash_rows(column.nulls(), hashes, |row| u64::from(values.value(row)));
         }
-        DataType::Int8 => whole::<Int8Type>(column, hashes, |value| value as u64),
-        DataType::Int16 => whole::<Int16Type>(column, hashes, |value| value as u64),
-        DataType::Int32 => whole::<Int32Type>(column, hashes, |value| value as u64),
-        DataType::Int64 => whole::<Int64Type>(column, hashes, |value| value as u64),
-        DataType::UInt8 => whole::<UInt8Type>(column, hashes, u64::from),
-        DataType::UInt16 => whole::<UInt16Type>(column, hashes, u64::from),
-        DataType::UInt32 => whole::<UInt32Type>(column, hashes, u64::from),
-        DataType::UInt64 => whole::<UInt64Type>(column, hashes, |value| value),
+        DataType::Int8 => hash_primitive::<Int8Type>(column, hashes, |value| value as u64),
+        DataType::Int16 => hash_primitive::<Int16Type>(column, hashes, |value| value as u64),
+        DataType::Int32 => hash_primitive::<Int32Type>(column, hashes, |value| value as u64),
+        DataType::Int64 => hash_primitive::<Int64Type>(column, hashes, |value| value as u64),
+        DataType::UInt8 => hash_primitive::<UInt8Type>(column, hashes, u64::from),
+        DataType::UInt16 => hash_primitive::<UInt16Type>(column, hashes, u64::from),
+        DataType::UInt32 => hash_primitive::<UInt32Type>(column, hashes, u64::from),
+        DataType::UInt64 => hash_primitive::<UInt64Type>(column, hashes, |value| value),
         // Positive and negative zero hash alike, and so do all NaNs.
-        DataType::Float32 => whole::<Float32Type>(column, hashes, |value| float(f64::from(value))),
-        DataType::Float64 => whole::<Float64Type>(column, hashes, float),
-        DataType::Decimal128(..) => {
-            whole::<Decimal128Type>(column, hashes, |value| mix(value as u64) ^ ((value >> 64) as u64))
+        DataType::Float32 => {
+            hash_primitive::<Float32Type>(column, hashes, |value| float_bits(f64::from(value)))
         }
-        DataType::Date32 => whole::<Date32Type>(column, hashes, |value| value as u64),
-        DataType::Date64 => whole::<Date64Type>(column, hashes, |value| value as u64),
-        DataType::Time32(TimeUnit::Second) => whole::<Time32SecondType>(column, hashes, |value| value as u64),
-        DataType::Time32(_) => whole::<Time32MillisecondType>(column, hashes, |value| value as u64),
+        DataType::Float64 => hash_primitive::<Float64Type>(column, hashes, float_bits),
+        DataType::Decimal128(..) => hash_primitive::<Decimal128Type>(column, hashes, |value| {
+            mix(value as u64) ^ ((value >> 64) as u64)
+        }),
+        DataType::Date32 => hash_primitive::<Date32Type>(column, hashes, |value| value as u64),
+        DataType::Date64 => hash_primitive::<Date64Type>(column, hashes, |value| value as u64),
+        DataType::Time32(TimeUnit::Second) => {
+            hash_primitive::<Time32SecondType>(column, hashes, |value| value as u64)
+        }
+        DataType::Time32(_) => hash_primitive::<Time32MillisecondType>(column, hashes, |value| value as u64),
         DataType::Time64(TimeUnit::Microsecond) => {
-            whole::<Time64MicrosecondType>(column, hashes, |value| value as u64);
+            hash_primitive::<Time64MicrosecondType>(column, hashes, |value| value as u64);
         }
-        DataType::Time64(_) => whole::<Time64NanosecondType>(column, hashes, |value| value as u64),
+        DataType::Time64(_) => hash_primitive::<Time64NanosecondType>(column, hashes, |value| value as u64),
         DataType::Timestamp(TimeUnit::Second, _) => {
-            whole::<TimestampSecondType>(column, hashes, |value| value as u64);
+            hash_primitive::<TimestampSecondType>(column, hashes, |value| value as u64);
         }
         DataType::Timestamp(TimeUnit::Millisecond, _) => {
-            whole::<TimestampMillisecondType>(column, hashes, |value| value as u64);
+            hash_primitive::<TimestampMillisecondType>(column, hashes, |value| value as u64);
         }
         DataType::Timestamp(TimeUnit::Microsecond, _) => {
-            whole::<TimestampMicrosecondType>(column, hashes, |value| value as u64);
+            hash_primitive::<TimestampMicrosecondType>(column, hashes, |value| value as u64);
         }
         DataType::Timestamp(TimeUnit::Nanosecond, _) => {
-            whole::<TimestampNanosecondType>(column, hashes, |value| value as u64);
+            hash_primitive::<TimestampNanosecondType>(column, hashes, |value| value as u64);
         }
         DataType::Duration(unit) => match unit {
-            TimeUnit::Second => whole::<DurationSecondType>(column, hashes, |value| value as u64),
-            TimeUnit::Millisecond => whole::<DurationMillisecondType>(column, hashes, |value| value as u64),
-            TimeUnit::Microsecond => whole::<DurationMicrosecondType>(column, hashes, |value| value as u64),
-            TimeUnit::Nanosecond => whole::<DurationNanosecondType>(column, hashes, |value| value as u64),
+            TimeUnit::Second => hash_primitive::<DurationSecondType>(column, hashes, |value| value as u64),
+            TimeUnit::Millisecond => {
+                hash_primitive::<DurationMillisecondType>(column, hashes, |value| value as u64)
+            }
+            TimeUnit::Microsecond => {
+                hash_primitive::<DurationMicrosecondType>(column, hashes, |value| value as u64)
+            }
+            TimeUnit::Nanosecond => {
+                hash_primitive::<DurationNanosecondType>(column, hashes, |value| value as u64)
+            }
         },
         DataType::Interval(unit) => match unit {
             IntervalUnit::YearMonth => {
-                whole::<IntervalYearMonthType>(column, hashes, |value| value as u64);
+                hash_primitive::<IntervalYearMonthType>(column, hashes, |value| value as u64);
             }
-            IntervalUnit::DayTime => whole::<IntervalDayTimeType>(column, hashes, |value| {
+            IntervalUnit::DayTime => hash_primitive::<IntervalDayTimeType>(column, hashes, |value| {
                 mix(value.days as u64) ^ (value.milliseconds as u64)
             }),
-            IntervalUnit::MonthDayNano => whole::<IntervalMonthDayNanoType>(column, hashes, |value| {
-                mix(mix(value.months as u64) ^ (value.days as u64)) ^ (value.nanoseconds as u64)
-            }),
+            IntervalUnit::MonthDayNano => {
+                hash_primitive::<IntervalMonthDayNanoType>(column, hashes, |value| {
+                    mix(mix(value.months as u64) ^ (value.days as u64)) ^ (value.nanoseconds as u64)
+                })
+            }
         },
         DataType::Utf8 => {
             let values = column.as_string::<i32>();
-            each(column.nulls(), hashes, |row| xxh3_64(values.value(row).as_bytes()));
+            hash_rows(column.nulls(), hashes, |row| xxh3_64(values.value(row).as_bytes()));
         }
         DataType::LargeUtf8 => {
             let values = column.as_string::<i64>();
-            each(column.nulls(), hashes, |row| xxh3_64(values.value(row).as_bytes()));
+            hash_rows(column.nulls(), hashes, |row| xxh3_64(values.value(row).as_bytes()));
         }
         DataType::Utf8View => {
             let values = column.as_string_view();
-            each(column.nulls(), hashes, |row| xxh3_64(values.value(row).as_bytes()));
+            hash_rows(column.nulls(), hashes, |row| xxh3_64(values.value(row).as_bytes()));
         }
         DataType::Binary => {
             let values = column.as_binary::<i32>();
-            each(column.nulls(), hashes, |row| xxh3_64(values.value(row)));
+            hash_rows(column.nulls(), hashes, |row| xxh3_64(values.value(row)));
         }
         DataType::LargeBinary => {
             let values = column.as_binary::<i64>();
-            each(column.nulls(), hashes, |row| xxh3_64(values.value(row)));
+            hash_rows(column.nulls(), hashes, |row| xxh3_64(values.value(row)));
         }
         DataType::BinaryView => {
             let values = column.as_binary_view();
-            each(column.nulls(), hashes, |row| xxh3_64(values.value(row)));
+            hash_rows(column.nulls(), hashes, |row| xxh3_64(values.value(row)));
         }
         DataType::FixedSizeBinary(_) => {
             let values = column.as_fixed_size_binary();
-            each(column.nulls(), hashes, |row| xxh3_64(values.value(row)));
+            hash_rows(column.nulls(), hashes, |row| xxh3_64(values.value(row)));
         }
         DataType::Struct(_) => {
             let values = column.as_struct();
             let inner = self::hashes(values.columns(), column.len())?;
-            each(column.nulls(), hashes, |row| inner[row]);
+            hash_rows(column.nulls(), hashes, |row| inner[row]);
         }
-        DataType::List(_) => lists::<i32>(column, hashes)?,
-        DataType::LargeList(_) => lists::<i64>(column, hashes)?,
+        DataType::List(_) => hash_lists::<i32>(column, hashes)?,
+        DataType::LargeList(_) => hash_lists::<i64>(column, hashes)?,
         DataType::Map(..) => {
             let entries = column.as_map();
             let inner = self::hashes(entries.entries().columns(), entries.entries().len())?;
             let offsets = entries.value_offsets();
-            each(column.nulls(), hashes, |row| {
+            hash_rows(column.nulls(), hashes, |row| {
                 // Sum the hashes, so that the order of entries does not matter.
                 let range = offsets[row] as usize..offsets[row + 1] as usize;
                 inner[range].iter().fold(0, |sum: u64, hash| sum.wrapping_add(*hash))
@@ -179,28 +191,32 @@ fn add(column: &dyn Array, hashes: &mut [u64]) -> Result<()> {
     Ok(())
 }
 
-fn float(value: f64) -> u64 {
+fn float_bits(value: f64) -> u64 {
     if value.is_nan() { f64::NAN.to_bits() } else { (value + 0.0).to_bits() }
 }
 
-fn whole<T: ArrowPrimitiveType>(column: &dyn Array, hashes: &mut [u64], bits: impl Fn(T::Native) -> u64) {
+fn hash_primitive<T: ArrowPrimitiveType>(
+    column: &dyn Array,
+    hashes: &mut [u64],
+    bits: impl Fn(T::Native) -> u64,
+) {
     let values = column.as_primitive::<T>();
     let plain = values.values();
-    each(column.nulls(), hashes, |row| bits(plain[row]));
+    hash_rows(column.nulls(), hashes, |row| bits(plain[row]));
 }
 
-fn lists<O: OffsetSizeTrait>(column: &dyn Array, hashes: &mut [u64]) -> Result<()> {
+fn hash_lists<O: OffsetSizeTrait>(column: &dyn Array, hashes: &mut [u64]) -> Result<()> {
     let values = column.as_list::<O>();
     let inner = self::hashes(std::slice::from_ref(values.values()), values.values().len())?;
     let offsets = values.value_offsets();
-    each(column.nulls(), hashes, |row| {
+    hash_rows(column.nulls(), hashes, |row| {
         let range = offsets[row].as_usize()..offsets[row + 1].as_usize();
         inner[range].iter().fold(SEED, |hash, item| mix(hash ^ item))
     });
     Ok(())
 }
 
-fn each(nulls: Option<&NullBuffer>, hashes: &mut [u64], value: impl Fn(usize) -> u64) {
+fn hash_rows(nulls: Option<&NullBuffer>, hashes: &mut [u64], value: impl Fn(usize) -> u64) {
     match nulls.filter(|nulls| nulls.null_count() > 0) {
         None => hashes.iter_mut().enumerate().for_each(|(row, hash)| *hash = mix(*hash ^ mix(value(row)))),
         Some(nulls) => hashes.iter_mut().enumerate().for_each(|(row, hash)| {
@@ -231,7 +247,7 @@ mod tests {
     const EXPECTED: [KeyGroup; 4] = [90, 125, 10, 85];
 
     #[test]
-    fn what_is_equal_hashes_alike_in_every_layout() {
+    fn equal_values_hash_alike_in_every_layout() {
         let narrow: ArrayRef = Arc::new(Int32Array::from(vec![-7, 8]));
         let wide: ArrayRef = Arc::new(Int64Array::from(vec![-7, 8]));
         assert_eq!(hashes(&[narrow], 2).unwrap(), hashes(&[wide], 2).unwrap());
@@ -260,7 +276,7 @@ mod tests {
         }
 
         #[test]
-        fn a_key_group_is_one_of_them(hash in any::<u64>(), groups in 1u16..=u16::MAX) {
+        fn a_key_group_is_in_range(hash in any::<u64>(), groups in 1u16..=u16::MAX) {
             prop_assert!(of_hash(hash, groups) < groups);
         }
     }

@@ -10,7 +10,7 @@ use datafusion::execution::memory_pool::{MemoryLimit, MemoryPool, MemoryReservat
 use crate::counters::TaskCounters;
 
 /// An operator may use an eighth of the memory pool before it spills.
-const SHARE_PARTS: usize = 8;
+const SHARE_DIVISOR: usize = 8;
 /// The assumed size of an unbounded pool.
 const MEMORY_BYTES_DEFAULT: usize = 1 << 30;
 
@@ -48,7 +48,7 @@ impl LocalDisk {
 
     /// Returns the bytes that one operator may keep in memory before it spills.
     pub fn share_bytes(&self) -> usize {
-        self.memory_bytes() / SHARE_PARTS
+        self.memory_bytes() / SHARE_DIVISOR
     }
 
     /// Tries to resize `memory` to `bytes` of state plus `others`. Returns `false` if `bytes` exceeds the

@@ -100,10 +100,10 @@ impl LsmTable {
     pub fn get(&self, keys: &[ArrayRef]) -> Result<Found> {
         let rows = self.keys.convert_columns(keys)?;
         let (mut places, mut found) = (Vec::new(), Vec::new());
-        let may_be_there = |row: &u32| self.filter.may_have(rows.row(*row as usize).data());
-        for place in in_order(&rows, (0..rows.num_rows() as u32).filter(may_be_there)) {
-            if let Some(value) = self.tree.get(rows.row(place as usize).data()).map_err(failed)? {
-                places.push(place);
+        let may_be_there = |row: &u32| self.filter.may_contain(rows.row(*row as usize).data());
+        for index in sorted_indices(&rows, (0..rows.num_rows() as u32).filter(may_be_there)) {
+            if let Some(value) = self.tree.get(rows.row(index as usize).data()).map_err(failed)? {
+                places.push(index);
                 found.push(value);
             }
         }
@@ -115,20 +115,20 @@ impl LsmTable {
     /// Returns all entries whose leading key columns match one of the given prefixes.
     pub fn scan(&self, first: &[ArrayRef]) -> Result<Scanned> {
         let types = self.layout.schema.fields()[..self.layout.keys].iter();
-        let mut begins: Vec<_> = types.map(|field| SortField::new(field.data_type().clone())).collect();
-        let rest = RowConverter::new(begins.split_off(first.len()))?;
-        let begins = RowConverter::new(begins)?.convert_columns(first)?;
+        let mut prefixes: Vec<_> = types.map(|field| SortField::new(field.data_type().clone())).collect();
+        let rest = RowConverter::new(prefixes.split_off(first.len()))?;
+        let prefixes = RowConverter::new(prefixes)?.convert_columns(first)?;
         let (mut places, mut found) = (Vec::new(), Vec::new());
-        for place in in_order(&begins, 0..begins.num_rows() as u32) {
-            let begin = begins.row(place as usize).data();
-            for entry in self.tree.prefix(begin) {
+        for index in sorted_indices(&prefixes, 0..prefixes.num_rows() as u32) {
+            let prefix = prefixes.row(index as usize).data();
+            for entry in self.tree.prefix(prefix) {
                 let (key, value) = entry.into_inner().map_err(failed)?;
-                places.push(place);
-                found.push((key, begin.len(), value));
+                places.push(index);
+                found.push((key, prefix.len(), value));
             }
         }
         let parser = rest.parser();
-        let rest = rest.convert_rows(found.iter().map(|(key, begin, _)| parser.parse(&key[*begin..])))?;
+        let rest = rest.convert_rows(found.iter().map(|(key, prefix, _)| parser.parse(&key[*prefix..])))?;
         let parser = self.values.parser();
         let values = self.values.convert_rows(found.iter().map(|(.., value)| parser.parse(value)))?;
         Ok(Scanned { places, rest, values })
@@ -136,13 +136,17 @@ impl LsmTable {
 
     /// Writes or deletes a batch of distinct keys. The callback supplies the values: it is called repeatedly
     /// with row indices into `keys`, in key order.
-    pub fn put(&mut self, keys: &[ArrayRef], mut of: impl FnMut(&[u32]) -> Result<Known>) -> Result<()> {
+    pub fn put(
+        &mut self,
+        keys: &[ArrayRef],
+        mut values_for: impl FnMut(&[u32]) -> Result<Known>,
+    ) -> Result<()> {
         let keys = self.keys.convert_columns(keys)?;
-        let order = in_order(&keys, 0..keys.num_rows() as u32);
+        let order = sorted_indices(&keys, 0..keys.num_rows() as u32);
         let mut writing = self.tree.start_ingestion().map_err(failed)?;
         let mut bytes = 0;
         for part in order.chunks(PUT_ROWS) {
-            let Known { values, gone } = of(part)?;
+            let Known { values, gone } = values_for(part)?;
             let values = self.values.convert_columns(&values)?;
             for (at, row) in part.iter().enumerate() {
                 let key = keys.row(*row as usize).data();
@@ -166,7 +170,7 @@ impl LsmTable {
     /// `oldest_ms`.
     pub fn all(&self, table: u16, groups: u16, oldest_ms: Option<i64>) -> Result<Arc<dyn StoredRows>> {
         let (keys, values) = self.layout.converters()?;
-        Ok(Arc::new(AllRows {
+        Ok(Arc::new(TableSnapshot {
             id: ChunkId::next(),
             tree: self.tree.clone(),
             _disk: Arc::clone(&self.disk),
@@ -182,7 +186,7 @@ impl LsmTable {
 }
 
 /// Sorts the given row indices by the rows' bytes.
-fn in_order(rows: &Rows, some: impl Iterator<Item = u32>) -> Vec<u32> {
+fn sorted_indices(rows: &Rows, indices: impl Iterator<Item = u32>) -> Vec<u32> {
     // Sort on an inline 16-byte prefix, which decides most comparisons without touching the rows.
     let first = |row: usize| {
         let data = rows.row(row).data();
@@ -192,7 +196,7 @@ fn in_order(rows: &Rows, some: impl Iterator<Item = u32>) -> Vec<u32> {
         let (high, low) = bytes.split_at(8);
         [high, low].map(|part| part.iter().fold(0, |number, byte| number << 8 | u64::from(*byte)))
     };
-    let mut order: Vec<([u64; 2], u32)> = some.map(|row| (first(row as usize), row)).collect();
+    let mut order: Vec<([u64; 2], u32)> = indices.map(|row| (first(row as usize), row)).collect();
     order.sort_unstable_by(|(one, row), (other, other_row)| {
         one.cmp(other).then_with(|| rows.row(*row as usize).cmp(&rows.row(*other_row as usize)))
     });
@@ -206,7 +210,7 @@ impl Drop for LsmTable {
 }
 
 /// A point-in-time snapshot of a table.
-struct AllRows {
+struct TableSnapshot {
     id: ChunkId,
     tree: Keyspace,
     /// Keeps the database's files alive while the snapshot is read.
@@ -220,7 +224,7 @@ struct AllRows {
     groups: u16,
 }
 
-impl AllRows {
+impl TableSnapshot {
     fn chunk(&self, rows: &[(UserKey, UserValue)]) -> Result<Arc<StateChunk>> {
         let (keys, values) = (self.keys.parser(), self.values.parser());
         let mut columns = self.keys.convert_rows(rows.iter().map(|(key, _)| keys.parse(key)))?;
@@ -231,15 +235,15 @@ impl AllRows {
             RecordBatch::try_new_with_options(Arc::clone(&self.layout.schema), columns, &options)?;
         if let (Some(times), Some(oldest_ms)) = (times, self.oldest_ms) {
             let times = times.as_primitive::<Int64Type>().values().iter();
-            let is_young: BooleanArray = times.map(|time| Some(*time > oldest_ms)).collect();
-            batch = filter_record_batch(&batch, &is_young)?;
+            let is_live: BooleanArray = times.map(|time| Some(*time > oldest_ms)).collect();
+            batch = filter_record_batch(&batch, &is_live)?;
         }
         let key_groups = key_groups(&batch.columns()[..self.layout.keys], batch.num_rows(), self.groups)?;
         Ok(StateChunk::new(self.table, batch, key_groups))
     }
 }
 
-impl StoredRows for AllRows {
+impl StoredRows for TableSnapshot {
     fn id(&self) -> ChunkId {
         self.id
     }
@@ -270,7 +274,8 @@ mod tests {
         let rows = RowConverter::new(vec![SortField::new(DataType::Utf8)]).unwrap();
         let rows = rows.convert_columns(&[Arc::new(StringArray::from(texts.to_vec()))]).unwrap();
         let all = 0..rows.num_rows() as u32;
-        let order: Vec<&str> = in_order(&rows, all).into_iter().map(|row| texts[row as usize]).collect();
+        let order: Vec<&str> =
+            sorted_indices(&rows, all).into_iter().map(|row| texts[row as usize]).collect();
         let mut expected = texts.to_vec();
         expected.sort_unstable();
         assert_eq!(order, expected);

@@ -159,7 +159,7 @@ mod tests {
     }
 
     #[test]
-    fn chunks_come_back_as_often_as_they_are_read_and_the_file_goes_with_them() {
+    fn chunks_can_be_read_repeatedly_and_dropping_them_deletes_the_file() {
         let folder = tempfile::tempdir().unwrap();
         let chunks = [chunk(&[1, 2, 3]), chunk(&[4])];
         let spilled = SpilledChunks::write(&disk(folder.path()), &chunks).unwrap();

@@ -20,7 +20,7 @@ use parking_lot::Mutex;
 use super::local_disk::LocalDisk;
 
 /// The cache may use an eighth of the memory pool.
-const CACHE_PARTS: usize = 8;
+const CACHE_DIVISOR: usize = 8;
 /// If the pool is short of memory, the cache size is halved until it fits or reaches this minimum.
 const CACHE_BYTES_MIN: usize = 1 << 10;
 const COMPACTION_THREADS: usize = 1;
@@ -55,7 +55,7 @@ impl SharedDatabase {
     fn open(disk: &LocalDisk) -> Result<Self> {
         static NEXT: AtomicU64 = AtomicU64::new(0);
         let cache = MemoryConsumer::new("cache of state on disk").register(disk.pool());
-        let mut cache_bytes = disk.memory_bytes() / CACHE_PARTS;
+        let mut cache_bytes = disk.memory_bytes() / CACHE_DIVISOR;
         while let Err(error) = cache.try_grow(cache_bytes) {
             if cache_bytes <= CACHE_BYTES_MIN {
                 return Err(error);
@@ -100,7 +100,7 @@ impl StateDisk {
     /// Deletes a table. Its files are removed after the last reader is done.
     pub fn drop_table(&self, table: &Keyspace) {
         if let Err(error) = self.shared.database.delete_keyspace(table.clone()) {
-            tracing::warn!(%error, "state on the local disk cannot be removed; it goes with the worker");
+            tracing::warn!(%error, "cannot remove spilled state; it will be removed when the worker stops");
         }
     }
 
@@ -131,7 +131,7 @@ mod tests {
         let disk = LocalDisk::new(folder.path(), &pool, &Arc::default());
         let (first, second) = (StateDisk::of(&disk).unwrap(), StateDisk::of(&disk).unwrap());
         assert!(Arc::ptr_eq(&first.shared, &second.shared));
-        assert_eq!(pool.reserved(), (1 << 20) / CACHE_PARTS);
+        assert_eq!(pool.reserved(), (1 << 20) / CACHE_DIVISOR);
         let table = first.new_table().unwrap();
         table.insert("a", "b").unwrap();
         first.drop_table(&table);
@@ -141,7 +141,7 @@ mod tests {
     }
 
     #[test]
-    fn a_cache_makes_do_with_what_is_left() {
+    fn the_cache_shrinks_to_fit_the_free_memory() {
         let folder = tempfile::tempdir().unwrap();
         let pool: Arc<dyn MemoryPool> = Arc::new(GreedyMemoryPool::new(1 << 20));
         let taken = MemoryConsumer::new("others").register(&pool);

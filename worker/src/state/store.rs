@@ -28,7 +28,7 @@ use super::{
 };
 
 /// How many chunks a restore reads ahead.
-const CHUNKS_AHEAD: usize = 3;
+const READ_AHEAD_CHUNKS: usize = 3;
 
 /// A failure to store or restore state.
 #[derive(Debug, thiserror::Error)]
@@ -40,9 +40,9 @@ pub enum Error {
     #[error(transparent)]
     Block(#[from] file::Error),
     /// An operator's snapshot refers to a chunk id that the store does not know.
-    #[error("a part of the state of `{uid}` is neither stored nor at hand")]
+    #[error("a part of the state of `{uid}` is missing from both checkpoint storage and the snapshot")]
     Lost { uid: String },
-    #[error("a state cannot be written")]
+    #[error("cannot encode the state")]
     Encode(#[from] arrow::error::ArrowError),
     /// Reading spilled rows or filtering rows by key group failed.
     #[error(transparent)]
@@ -93,7 +93,7 @@ impl SnapshotStore {
         savepoint: Option<&str>,
         states: Vec<(String, Snapshot)>,
     ) -> Result<(Vec<OperatorState>, StoredBytes), Error> {
-        let states = self.take(states);
+        let states = self.register_parts(states);
         let mut bytes = StoredBytes::default();
         let url = state_file(savepoint.unwrap_or(&self.folder), checkpoint, self.attempt);
         let mut file = StateFile { file_systems: &self.file_systems, url, writer: None, bytes: 0 };
@@ -132,7 +132,7 @@ impl SnapshotStore {
 
     /// Registers the parts of the snapshots. Each part is held until a checkpoint has stored it, because the
     /// operator may drop its own copy even if this checkpoint fails.
-    fn take(&mut self, states: Vec<(String, Snapshot)>) -> Vec<OperatorParts> {
+    fn register_parts(&mut self, states: Vec<(String, Snapshot)>) -> Vec<OperatorParts> {
         let mut given = HashMap::new();
         let mut operators = Vec::with_capacity(states.len());
         for (uid, Snapshot { kept, on_disk, chunks, value }) in states {
@@ -165,7 +165,7 @@ impl SnapshotStore {
         groups: &Range<KeyGroup>,
         wanted: &BTreeSet<String>,
         in_parts: &BTreeSet<String>,
-        mut take: impl FnMut(&str, Restored) -> Result<(), DataFusionError>,
+        mut restore_part: impl FnMut(&str, Restored) -> Result<(), DataFusionError>,
     ) -> Result<BTreeMap<String, Restored>, Error> {
         let mut restored = BTreeMap::<String, Restored>::new();
         let mut wanted_chunks = Vec::new();
@@ -179,7 +179,7 @@ impl SnapshotStore {
                 continue;
             }
             let state = restored.entry(operator.uid.clone()).or_default();
-            if !operator.value.is_empty() && had_some_of(manifest, id, groups) {
+            if !operator.value.is_empty() && overlaps_key_groups(manifest, id, groups) {
                 state.values.push(operator.value.clone());
             }
             let chunks = operator.chunks.iter().filter(|stored| {
@@ -192,7 +192,7 @@ impl SnapshotStore {
         let (file_systems, groups) = (Arc::clone(&self.file_systems), groups.clone());
         let reading = stream::iter(wanted_chunks)
             .map(|(uid, stored)| read_chunk(Arc::clone(&file_systems), uid, stored, groups.clone()));
-        let mut reading = reading.buffered(CHUNKS_AHEAD);
+        let mut reading = reading.buffered(READ_AHEAD_CHUNKS);
         while let Some(read) = reading.next().await {
             let ReadChunk { uid, stored, chunk, is_whole } = read?;
             // Later checkpoints can reuse a stored chunk if it was not filtered and its file belongs to this
@@ -203,7 +203,7 @@ impl SnapshotStore {
             }
             if in_parts.contains(&uid) {
                 let part = Restored { chunks: vec![chunk], unstored, values: Vec::new() };
-                take(&uid, part).map_err(Error::Refused)?;
+                restore_part(&uid, part).map_err(Error::Refused)?;
             } else if let Some(state) = restored.get_mut(&uid) {
                 state.chunks.push(chunk);
                 state.unstored |= unstored;
@@ -243,7 +243,7 @@ async fn read_chunk(
 }
 
 /// Returns whether a subtask in the manifest owned any of `groups`.
-fn had_some_of(manifest: &Manifest, id: SubtaskId, groups: &Range<KeyGroup>) -> bool {
+fn overlaps_key_groups(manifest: &Manifest, id: SubtaskId, groups: &Range<KeyGroup>) -> bool {
     let parallelism = manifest.subtasks.iter().filter(|(other, _)| other.vertex == id.vertex).count() as u32;
     let had = key_group::of_subtask(id.index, manifest.key_groups, parallelism);
     had.start < groups.end && groups.start < had.end

@@ -103,7 +103,7 @@ impl Job {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn what_is_stored_once_comes_along() {
+async fn stored_chunks_are_reused_by_checkpoints_and_copied_to_savepoints() {
     let mut job = Job::new();
     let (first, second) = (chunk(&[1, 2]), chunk(&[3]));
     let snapshot = Snapshot { chunks: vec![Arc::clone(&first)], ..Snapshot::default() };
@@ -132,7 +132,7 @@ async fn what_is_stored_once_comes_along() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn what_could_not_be_stored_is_stored_with_the_next_checkpoint() {
+async fn chunks_of_a_failed_checkpoint_are_stored_by_the_next() {
     let mut job = Job::new();
     let in_the_way = job.folder.path().join("job");
     std::fs::write(&in_the_way, "a file where a folder is to be").unwrap();

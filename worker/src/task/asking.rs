@@ -29,25 +29,30 @@ impl Asker {
     /// Spawns the background task and returns its request and response queues, sized for `capacity`
     /// concurrent lookups. Dropping them ends the task and cancels pending lookups.
     pub fn listen(self, capacity: u32, woken: &Arc<Notify>) -> Line {
-        let (questions, asked) = mpsc::channel(capacity as usize);
-        let (answered, answers) = mpsc::channel(capacity as usize);
-        tokio::spawn(self.serve(asked, answered, Wakes(Arc::clone(woken))));
+        let (questions, requests) = mpsc::channel(capacity as usize);
+        let (responses, answers) = mpsc::channel(capacity as usize);
+        tokio::spawn(self.serve(requests, responses, WakeOnDrop(Arc::clone(woken))));
         Line { questions, answers, woken: Arc::clone(woken) }
     }
 
-    async fn serve(self, mut asked: mpsc::Receiver<Question>, answered: mpsc::Sender<Answer>, wakes: Wakes) {
-        let mut open = FuturesUnordered::new();
+    async fn serve(
+        self,
+        mut requests: mpsc::Receiver<Question>,
+        responses: mpsc::Sender<Answer>,
+        waker: WakeOnDrop,
+    ) {
+        let mut in_flight = FuturesUnordered::new();
         loop {
             tokio::select! {
-                question = asked.recv() => match question {
-                    Some(question) => open.push(self.answer(question)),
+                question = requests.recv() => match question {
+                    Some(question) => in_flight.push(self.answer(question)),
                     None => return,
                 },
-                Some(answer) = open.next() => {
-                    if answered.send(answer).await.is_err() {
+                Some(answer) = in_flight.next() => {
+                    if responses.send(answer).await.is_err() {
                         return;
                     }
-                    wakes.0.notify_one();
+                    waker.0.notify_one();
                 }
             }
         }
@@ -56,12 +61,12 @@ impl Asker {
     async fn answer(&self, question: Question) -> Answer {
         let Question { number, keys, delay, deadline } = question;
         sleep(delay).await;
-        let begun = Instant::now();
-        let rows = timeout_at(deadline, self.ask(&keys)).await.unwrap_or_else(|_| {
-            let waited = begun.elapsed().as_secs();
+        let start = Instant::now();
+        let rows = timeout_at(deadline, self.fetch_with_retries(&keys)).await.unwrap_or_else(|_| {
+            let waited = start.elapsed().as_secs();
             Err(DataFusionError::Execution(format!(
-                "table {} did not give the rows of {} keys within {waited} s; `timeout` of the hint `LOOKUP` says how long they are waited \
-                 for",
+                "table {} did not return the rows of {} keys within {waited} s; to wait longer, raise `timeout` \
+                 in the `LOOKUP` hint",
                 self.table,
                 keys.first().map_or(0, |keys| keys.len())
             )))
@@ -69,7 +74,7 @@ impl Asker {
         Answer { number, rows }
     }
 
-    async fn ask(&self, keys: &[ArrayRef]) -> Result<Vec<RecordBatch>> {
+    async fn fetch_with_retries(&self, keys: &[ArrayRef]) -> Result<Vec<RecordBatch>> {
         let mut delay = RETRY_DELAY;
         let mut retries_left = self.max_retries;
         loop {
@@ -80,7 +85,7 @@ impl Asker {
                 }
                 Err(error) => {
                     let (table, error) = (&self.table, error.chain());
-                    tracing::warn!(table, error, "the rows of keys cannot be read: trying again");
+                    tracing::warn!(table, error, "a lookup by key failed; retrying");
                     retries_left -= 1;
                     sleep(delay).await;
                     delay *= 2;
@@ -91,9 +96,9 @@ impl Asker {
 }
 
 /// Wakes the streaming task on drop, so that it notices if the background task ends or panics.
-struct Wakes(Arc<Notify>);
+struct WakeOnDrop(Arc<Notify>);
 
-impl Drop for Wakes {
+impl Drop for WakeOnDrop {
     fn drop(&mut self) {
         self.0.notify_one();
     }

@@ -55,20 +55,20 @@ pub struct TaskAttempt {
     counters: Arc<TaskCounters>,
     plan: OnceLock<Arc<dyn ExecutionPlan>>,
     /// Set once a streaming task has been built.
-    orders: OnceLock<SourceOrders>,
+    commands: OnceLock<CommandSenders>,
     /// The final snapshot, set when a streaming task finishes.
     last: Arc<OnceLock<SubtaskSnapshot>>,
     /// One permit for each live result chunk that the task may still send.
     credit: Arc<Semaphore>,
     /// The newest checkpoint that the leader has triggered on this task, or 0.
-    ordered: AtomicU64,
+    triggered: AtomicU64,
 }
 
 /// How many barriers, and how many completion notices, may be queued for a task.
-const ORDERS: usize = 4;
+const COMMAND_QUEUE_CAPACITY: usize = 4;
 
 /// The channels that carry the leader's commands to a running streaming task.
-struct SourceOrders {
+struct CommandSenders {
     barriers: mpsc::Sender<Barrier>,
     completed: mpsc::Sender<CheckpointId>,
     /// The highest watermark that watermark alignment allows.
@@ -110,7 +110,7 @@ impl TaskWork {
     }
 
     /// Returns the schema of the rows sent over `edge`.
-    fn schema_over(&self, edge: EdgeId) -> SchemaRef {
+    fn edge_schema(&self, edge: EdgeId) -> SchemaRef {
         if self.late() == Some(edge) { late_columns() } else { self.schema() }
     }
 
@@ -165,9 +165,9 @@ impl TaskAttempt {
     /// Creates the attempt without starting it.
     pub fn new(descriptor: Arc<TaskDescriptor>) -> Self {
         let cancel = CancellationToken::new();
-        let (counters, plan, orders, last) = Default::default();
+        let (counters, plan, commands, last) = Default::default();
         let credit = Arc::new(Semaphore::new(LIVE_CHUNKS_MAX));
-        Self { descriptor, cancel, counters, plan, orders, last, credit, ordered: AtomicU64::new(0) }
+        Self { descriptor, cancel, counters, plan, commands, last, credit, triggered: AtomicU64::new(0) }
     }
 
     /// Grants credit for live result chunks that the client has consumed.
@@ -180,30 +180,30 @@ impl TaskAttempt {
     /// Injects a barrier at the task's source. If several are already queued, the barrier is dropped and the
     /// leader abandons that checkpoint.
     pub fn checkpoint(&self, barrier: Barrier) {
-        self.ordered.fetch_max(barrier.checkpoint.0, Ordering::Relaxed);
-        if let Some(orders) = self.orders.get() {
-            let _ = orders.barriers.try_send(barrier);
+        self.triggered.fetch_max(barrier.checkpoint.0, Ordering::Relaxed);
+        if let Some(commands) = self.commands.get() {
+            let _ = commands.barriers.try_send(barrier);
         }
     }
 
     /// Returns the newest checkpoint that was triggered on this task or whose barrier has reached it.
     pub fn newest_barrier(&self) -> Option<CheckpointId> {
-        let newest = self.ordered.load(Ordering::Relaxed).max(self.counters.barrier.get());
+        let newest = self.triggered.load(Ordering::Relaxed).max(self.counters.barrier.get());
         (newest > 0).then_some(CheckpointId(newest))
     }
 
     /// Notifies the task of a completed checkpoint. If the queue is full the notice is dropped, and a later
     /// one subsumes it.
     pub fn checkpoint_completed(&self, checkpoint: CheckpointId) {
-        if let Some(orders) = self.orders.get() {
-            let _ = orders.completed.try_send(checkpoint);
+        if let Some(commands) = self.commands.get() {
+            let _ = commands.completed.try_send(checkpoint);
         }
     }
 
     /// Sets the highest watermark up to which the source may read.
     pub fn align(&self, allowed_ms: i64) {
-        if let Some(orders) = self.orders.get() {
-            orders.allowed.send_if_modified(|allowed| std::mem::replace(allowed, allowed_ms) != allowed_ms);
+        if let Some(commands) = self.commands.get() {
+            commands.allowed.send_if_modified(|allowed| std::mem::replace(allowed, allowed_ms) != allowed_ms);
         }
     }
 
@@ -261,7 +261,7 @@ impl TaskAttempt {
         };
         let schema = work.schema();
         for output in &self.descriptor.outputs {
-            let columns = work.schema_over(output.id.edge);
+            let columns = work.edge_schema(output.id.edge);
             let edge = ResultPartition::create(output, &columns, &environment.exchange, &self.counters)?;
             edges.push(Arc::new(edge));
         }
@@ -317,22 +317,22 @@ impl TaskAttempt {
         let work = match self.descriptor.fragment.mode {
             RuntimeMode::Batch => TaskWork::Batch(Arc::new(fragment::build(&self.descriptor, context)?)),
             RuntimeMode::Streaming => {
-                let (barriers, barriers_taken) = mpsc::channel(ORDERS);
-                let (completed, completed_taken) = mpsc::channel(ORDERS);
-                let (allowed, allowed_taken) = watch::channel(i64::MAX);
+                let (barriers, barriers_receiver) = mpsc::channel(COMMAND_QUEUE_CAPACITY);
+                let (completed, completed_receiver) = mpsc::channel(COMMAND_QUEUE_CAPACITY);
+                let (allowed, allowed_receiver) = watch::channel(i64::MAX);
                 let parts = StreamingParts {
                     descriptor: &self.descriptor,
                     context,
                     gates,
                     connectors: &environment.connectors,
                     leader: Arc::clone(&environment.leader),
-                    barriers: barriers_taken,
-                    completed: completed_taken,
-                    allowed: allowed_taken,
+                    barriers: barriers_receiver,
+                    completed: completed_receiver,
+                    allowed: allowed_receiver,
                     last: Arc::clone(&self.last),
                 };
                 let task = parts.build().await?;
-                self.orders.get_or_init(|| SourceOrders { barriers, completed, allowed });
+                self.commands.get_or_init(|| CommandSenders { barriers, completed, allowed });
                 TaskWork::Streaming(Box::new(task))
             }
         };
@@ -373,7 +373,7 @@ impl TaskAttempt {
             streams.spawn(stream::drive(work, output, buffer_timeout, counters, cancel.clone()));
         }
         let mut committables = Vec::new();
-        let mut first_end = None;
+        let mut first_error = None;
         while let Some(joined) = streams.join_next().await {
             let ended = match joined {
                 Ok(Ok(committable)) => {
@@ -383,10 +383,10 @@ impl TaskAttempt {
                 Ok(Err(ended)) => ended,
                 Err(error) => Ended::failed(FailureKind::Internal, format!("a stream was lost: {error}")),
             };
-            first_end.get_or_insert(ended);
+            first_error.get_or_insert(ended);
             cancel.cancel();
         }
-        match first_end {
+        match first_error {
             Some(ended) => Err(ended),
             None => Ok(committables),
         }

@@ -100,13 +100,13 @@ impl StreamingParts<'_> {
             let own = key_group::of_subtask(share.subtask, groups, share.parallelism);
             let wanted = chain.uids().map(str::to_owned).collect();
             let in_parts = chain.uids_in_parts().map(str::to_owned).collect();
-            let take = |uid: &str, part| chain.restore_part(uid, part);
-            let restoring = store.restore(manifest, &own, &wanted, &in_parts, take);
+            let restore_part = |uid: &str, part| chain.restore_part(uid, part);
+            let restoring = store.restore(manifest, &own, &wanted, &in_parts, restore_part);
             let mut restored = restoring.await.map_err(cannot_restore)?;
             let given = chain.restore(|uid| restored.remove(uid).unwrap_or_default());
             given.map_err(|error| Ended::rejected(&error))?;
             let (attempt, took_ms) = (self.descriptor.attempt, start.elapsed().as_millis() as u64);
-            tracing::info!(%attempt, checkpoint = %manifest.checkpoint, took_ms, "the state is back");
+            tracing::info!(%attempt, checkpoint = %manifest.checkpoint, took_ms, "restored the task's state");
         }
         let chain_is_over = chain.uids().next().is_none();
         let sink = fragment.sink.as_ref().map(|uid| self.sink(uid, manifest.as_ref())).transpose()?;
@@ -118,28 +118,24 @@ impl StreamingParts<'_> {
             self.completed,
             Arc::clone(&self.last),
         );
-        let opening = Opening { descriptor: self.descriptor, context: self.context, connectors: &connectors };
+        let opener =
+            InputOpener { descriptor: self.descriptor, context: self.context, connectors: &connectors };
         let input = match &fragment.head {
             Head::Source { uid, plan, .. } => {
                 let restored = manifest.as_ref().map(|manifest| positions(manifest, uid));
                 let counters = Arc::clone(&self.gates.counters);
-                let source = opening.source(uid, plan, restored.as_deref(), self.barriers, counters).await?;
+                let source = opener.source(uid, plan, restored.as_deref(), self.barriers, counters).await?;
                 let alignment = alignment_of(&fragment.chain)
                     .map(|spec| Alignment::new(spec, self.descriptor.attempt, self.leader, self.allowed));
                 TaskInput::Source(source.aligned(alignment))
             }
             Head::Edges { edges, columns } => {
-                let producers = opening.producers(&self.gates, Side::Left, edges, columns)?;
+                let producers = opener.producers(&self.gates, Side::Left, edges, columns)?;
                 TaskInput::Edges(EdgeInput::new(producers))
             }
             Head::Pair { left, right, .. } => {
-                let mut producers = opening.producers(&self.gates, Side::Left, &left.edges, &left.columns)?;
-                producers.extend(opening.producers(
-                    &self.gates,
-                    Side::Right,
-                    &right.edges,
-                    &right.columns,
-                )?);
+                let mut producers = opener.producers(&self.gates, Side::Left, &left.edges, &left.columns)?;
+                producers.extend(opener.producers(&self.gates, Side::Right, &right.edges, &right.columns)?);
                 TaskInput::Edges(EdgeInput::new(producers))
             }
         };
@@ -260,13 +256,13 @@ fn positions(manifest: &Manifest, uid: &str) -> Vec<SplitPosition> {
 }
 
 /// Opens a streaming task's source or input edges.
-struct Opening<'a> {
+struct InputOpener<'a> {
     descriptor: &'a TaskDescriptor,
     context: Arc<TaskContext>,
     connectors: &'a Arc<BuiltinConnectors>,
 }
 
-impl Opening<'_> {
+impl InputOpener<'_> {
     async fn source(
         self,
         uid: &str,
@@ -304,10 +300,11 @@ impl Opening<'_> {
         let leaf = plan.downcast_ref::<CooperativeExec>().map_or(plan, |cooperative| cooperative.input());
         let Some(source) = leaf.downcast_ref::<ConnectorSourceExec>() else { return Ok(None) };
         let own = self.descriptor.attempt.subtask.index;
-        let dealt = self.descriptor.splits.iter().flat_map(|scan| &scan.partitions);
-        let dealt =
-            dealt.filter(|(partition, _)| *partition == own).flat_map(|(_, splits)| splits.iter().cloned());
-        let splits: Vec<_> = dealt.collect();
+        let assigned = self.descriptor.splits.iter().flat_map(|scan| &scan.partitions);
+        let assigned = assigned
+            .filter(|(partition, _)| *partition == own)
+            .flat_map(|(_, splits)| splits.iter().cloned());
+        let splits: Vec<_> = assigned.collect();
         let request = OpenReader {
             scan: &source.scan,
             schema: plan.schema(),
@@ -326,13 +323,13 @@ impl Opening<'_> {
         let count = plan.output_partitioning().partition_count();
         if own as usize >= count {
             return Err(DataFusionError::Plan(format!(
-                "the scan has {count} partitions and no number {own}"
+                "the scan has {count} partitions, so there is none for subtask {own}"
             )));
         }
         let mut planned = Vec::new();
         for scan in &self.descriptor.splits {
-            let dealt = scan.partitions.iter().filter(|(partition, _)| *partition == own);
-            for split in dealt.flat_map(|(_, splits)| splits) {
+            let assigned = scan.partitions.iter().filter(|(partition, _)| *partition == own);
+            for split in assigned.flat_map(|(_, splits)| splits) {
                 let alone = TaskSplits { scan: scan.scan, partitions: vec![(own, vec![split.clone()])] };
                 let plan = put_splits(Arc::clone(plan), &[alone])?;
                 planned.push(planned_split(split.display.clone(), plan, own as usize)?);

@@ -88,7 +88,7 @@ impl Checkpointing {
         let (attempt, leader, store) = (self.attempt, Arc::clone(&self.leader), Arc::clone(&self.store));
         self.storing = Some(tokio::spawn(async move {
             let checkpoint = part.barrier.checkpoint;
-            let snapshot = stored(part, earlier, &mut *store.lock().await).await;
+            let snapshot = store_snapshot(part, earlier, &mut *store.lock().await).await;
             leader.tell(ToLeader::Snapshot { attempt, checkpoint, snapshot: snapshot.map(Box::new) }).await;
         }));
     }
@@ -138,7 +138,7 @@ impl Drop for Checkpointing {
     }
 }
 
-async fn stored(
+async fn store_snapshot(
     part: SyncPart,
     earlier: Vec<(CheckpointId, Vec<Committable>)>,
     store: &mut SnapshotStore,

@@ -32,14 +32,14 @@ impl Ended {
 
     /// Converts an operator error. If the disk is full, the message names the spill directories, which the
     /// operating system's error does not.
-    pub fn of_operators(error: DataFusionError, folders: &[PathBuf]) -> Self {
+    pub fn of_operators(error: DataFusionError, dirs: &[PathBuf]) -> Self {
         if !is_disk_full(&error) {
             return Ended::from(error);
         }
-        let folders: Vec<String> = folders.iter().map(|folder| format!("`{}`", folder.display())).collect();
-        let (folders, option) = (folders.join(", "), options::TMP_DIRS.name);
+        let dirs: Vec<String> = dirs.iter().map(|dir| format!("`{}`", dir.display())).collect();
+        let (dirs, option) = (dirs.join(", "), options::TMP_DIRS.name);
         let message = format!(
-            "no space is left in {folders} for spilled data; free some or set `{option}` to a larger disk"
+            "no space is left in {dirs} for spilled data; free some or set `{option}` to a larger disk"
         );
         Ended::failed(FailureKind::ResourceExhausted, message)
     }
@@ -238,21 +238,21 @@ mod tests {
     }
 
     #[test]
-    fn a_full_disk_names_the_folders_that_operators_spill_into() {
+    fn a_full_disk_names_the_spill_directories() {
         let full = io::Error::from(io::ErrorKind::StorageFull);
         // This is how DataFusion's spill writer wraps it.
         let full = io::Error::other(DataFusionError::from(full));
         let error = DataFusionError::from(ArrowError::from(full)).context("in a sort");
-        let folders = [PathBuf::from("/a"), PathBuf::from("/b")];
+        let dirs = [PathBuf::from("/a"), PathBuf::from("/b")];
         assert_eq!(
-            Ended::of_operators(error, &folders),
+            Ended::of_operators(error, &dirs),
             Ended::failed(
                 FailureKind::ResourceExhausted,
                 "no space is left in `/a`, `/b` for spilled data; free some or set `io.tmp.dirs` to a larger disk"
             )
         );
         let other = DataFusionError::from(io::Error::from(io::ErrorKind::ConnectionReset));
-        assert!(matches!(Ended::of_operators(other, &folders), Ended::Failed { kind: FailureKind::Io, .. }));
+        assert!(matches!(Ended::of_operators(other, &dirs), Ended::Failed { kind: FailureKind::Io, .. }));
     }
 
     #[test]

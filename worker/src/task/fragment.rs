@@ -57,7 +57,7 @@ pub fn build(descriptor: &TaskDescriptor, context: Arc<TaskContext>) -> Result<R
     // Switching to sort-merge joins may add partitions if a single subtask runs the whole plan.
     if (count != expected as usize && !(is_whole && descriptor.spills_joins)) || descriptor.parallelism == 0 {
         let message = format!(
-            "the fragment has {count} partitions where {expected} are announced for {} subtasks",
+            "the fragment has {count} partitions, but its descriptor expects {expected} for {} subtasks",
             descriptor.parallelism
         );
         return Err(Ended::failed(FailureKind::PlanRejected, message));

@@ -44,22 +44,22 @@ pub async fn open(
     for operator in chain {
         let OperatorKind::LookupJoin(spec) = &operator.kind else { continue };
         if let Some(by_key) = &spec.by_key {
-            let line = line(spec, by_key, connectors, &lookups.answers)?;
-            lookups.by_key.get_mut().insert(operator.uid.clone(), line);
+            let queues = open_by_key(spec, by_key, connectors, &lookups.answers)?;
+            lookups.by_key.get_mut().insert(operator.uid.clone(), queues);
             continue;
         }
         let loader = Loader::new(spec, connectors, context).await?;
-        let (hand_over, table) = watch::channel(Arc::new(loader.load().await?));
+        let (sender, table) = watch::channel(Arc::new(loader.load().await?));
         lookups.whole.insert(operator.uid.clone(), table);
         if let Some(interval) = loader.cache.reload_interval {
-            tokio::spawn(loader.reload(interval, hand_over));
+            tokio::spawn(loader.reload(interval, sender));
         }
     }
     Ok(lookups)
 }
 
 /// Opens a table for lookups by key. Returns its request queues and its cache settings.
-fn line(
+fn open_by_key(
     spec: &LookupJoinSpec,
     by_key: &LookupByKey,
     connectors: &Arc<BuiltinConnectors>,
@@ -104,19 +104,19 @@ impl Loader {
         let mut delay = RETRY_DELAY;
         for retries_left in (0..=self.cache.max_retries).rev() {
             match self.source.rows().await {
-                Ok(rows) => return self.table_of(rows),
+                Ok(rows) => return self.build_table(rows),
                 Err(error) if retries_left == 0 => return Err(error.into()),
                 Err(error) => {
-                    tracing::warn!(table = self.table, %error, "the table cannot be read to be looked up: trying again");
+                    tracing::warn!(table = self.table, %error, "cannot load the lookup table; retrying");
                     sleep(delay).await;
                     delay *= 2;
                 }
             }
         }
-        Err(DataFusionError::Internal("a table is never read".to_owned()))
+        Err(DataFusionError::Internal("no attempt was made to load the lookup table".to_owned()))
     }
 
-    fn table_of(&self, batches: Vec<RecordBatch>) -> Result<LookupTable> {
+    fn build_table(&self, batches: Vec<RecordBatch>) -> Result<LookupTable> {
         let mut rows = Vec::with_capacity(batches.len());
         for batch in batches {
             rows.extend(self.calc.apply(batch)?);
@@ -126,23 +126,23 @@ impl Loader {
 
     /// Publishes a fresh copy after each interval, until the join drops its receiver. If a reload fails, the
     /// previous copy stays in use.
-    async fn reload(self, interval: Duration, hand_over: watch::Sender<Arc<LookupTable>>) {
-        let mut begun = Instant::now();
+    async fn reload(self, interval: Duration, sender: watch::Sender<Arc<LookupTable>>) {
+        let mut interval_start = Instant::now();
         loop {
             tokio::select! {
-                () = hand_over.closed() => return,
-                () = sleep_until(begun + interval) => {}
+                () = sender.closed() => return,
+                () = sleep_until(interval_start + interval) => {}
             }
             let start = Instant::now();
             match self.load().await {
                 Ok(table) => {
-                    hand_over.send_replace(Arc::new(table));
+                    sender.send_replace(Arc::new(table));
                 }
                 Err(error) => {
-                    tracing::warn!(table = self.table, %error, "the table cannot be read again: its old rows are looked up");
+                    tracing::warn!(table = self.table, %error, "cannot reload the lookup table; keeping the previous rows");
                 }
             }
-            begun = if self.cache.at_fixed_rate { start } else { Instant::now() };
+            interval_start = if self.cache.at_fixed_rate { start } else { Instant::now() };
         }
     }
 }

@@ -11,7 +11,7 @@ use std::{
 use parking_lot::Mutex;
 
 /// How many recent panics are kept. A few suffice, because a panic is looked up as soon as it is caught.
-const REMEMBERED: usize = 32;
+const RECENT_MAX: usize = 32;
 
 static RECENT: Mutex<VecDeque<(String, String)>> = Mutex::new(VecDeque::new());
 
@@ -21,16 +21,16 @@ pub fn note_locations() {
     INSTALLED.call_once(|| {
         let before = panic::take_hook();
         panic::set_hook(Box::new(move |info| {
-            note(info);
+            record(info);
             before(info);
         }));
     });
 }
 
-fn note(info: &PanicHookInfo<'_>) {
+fn record(info: &PanicHookInfo<'_>) {
     let Some(location) = info.location() else { return };
     let mut recent = RECENT.lock();
-    recent.truncate(REMEMBERED - 1);
+    recent.truncate(RECENT_MAX - 1);
     recent.push_front((text(info.payload()).to_owned(), format!("{}:{}", location.file(), location.line())));
 }
 
@@ -39,7 +39,7 @@ pub fn message(payload: &(dyn Any + Send)) -> String {
     let text = text(payload);
     let recent = RECENT.lock();
     match recent.iter().find(|(noted, _)| noted == text) {
-        Some((_, place)) => format!("the task panicked at `{place}`: {text}"),
+        Some((_, location)) => format!("the task panicked at `{location}`: {text}"),
         None => format!("the task panicked: {text}"),
     }
 }
@@ -48,7 +48,7 @@ fn text(payload: &(dyn Any + Send)) -> &str {
     if let Some(text) = payload.downcast_ref::<&str>() {
         return text;
     }
-    payload.downcast_ref::<String>().map_or("(without a text)", String::as_str)
+    payload.downcast_ref::<String>().map_or("(no message)", String::as_str)
 }
 
 #[cfg(test)]
@@ -56,7 +56,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_panic_is_told_with_its_place_even_when_another_thread_passes_it_on() {
+    fn a_panic_from_another_thread_is_reported_with_its_location() {
         note_locations();
         let payload = std::thread::spawn(|| panic!("value {} is odd", 3)).join().unwrap_err();
         let text = message(payload.as_ref());

@@ -26,7 +26,7 @@ const CHUNK_BYTES: usize = 256 << 10;
 /// The result stream of one task. The task's partitions share it, and their batches are sent whole, in
 /// arrival order.
 pub struct ResultOutput {
-    state: Mutex<(BlockEncoder, Chunks)>,
+    state: Mutex<(BlockEncoder, ChunkSender)>,
 }
 
 /// The flow control of a live result.
@@ -41,7 +41,7 @@ impl ResultOutput {
     /// Creates an output for rows of `schema`. `leader` must be the session in which the task was deployed,
     /// because switching sessions could leave a gap in the stream.
     pub fn new(attempt: Attempt, leader: mpsc::Sender<ToLeader>, schema: &SchemaRef) -> Result<Self, Ended> {
-        Self::over(Chunks { attempt, leader, unsent: Vec::new(), credit: None }, schema)
+        Self::over(ChunkSender { attempt, leader, unsent: Vec::new(), credit: None }, schema)
     }
 
     /// Creates the output for a live result and sends the schema immediately.
@@ -52,17 +52,17 @@ impl ResultOutput {
         credit: Credit,
     ) -> Result<Self, Ended> {
         let output =
-            Self::over(Chunks { attempt, leader, unsent: Vec::new(), credit: Some(credit) }, schema)?;
-        output.send_columns(schema).await?;
+            Self::over(ChunkSender { attempt, leader, unsent: Vec::new(), credit: Some(credit) }, schema)?;
+        output.send_schema(schema).await?;
         Ok(output)
     }
 
-    fn over(chunks: Chunks, schema: &Schema) -> Result<Self, Ended> {
+    fn over(chunks: ChunkSender, schema: &Schema) -> Result<Self, Ended> {
         let encoder = BlockEncoder::plain(schema).map_err(unencodable)?;
         Ok(Self { state: Mutex::new((encoder, chunks)) })
     }
 
-    async fn send_columns(&self, schema: &SchemaRef) -> Result<(), Ended> {
+    async fn send_schema(&self, schema: &SchemaRef) -> Result<(), Ended> {
         let mut state = self.state.lock().await;
         let (encoder, chunks) = &mut *state;
         chunks.write(&encoder.begin(schema).map_err(unencodable)?).await?;
@@ -105,7 +105,7 @@ fn unencodable(error: ArrowError) -> Ended {
 }
 
 /// Buffers bytes and sends them as chunks.
-struct Chunks {
+struct ChunkSender {
     attempt: Attempt,
     leader: mpsc::Sender<ToLeader>,
     unsent: Vec<u8>,
@@ -113,7 +113,7 @@ struct Chunks {
     credit: Option<Credit>,
 }
 
-impl Chunks {
+impl ChunkSender {
     async fn write(&mut self, buffers: &[Buffer]) -> Result<(), Ended> {
         for buffer in buffers {
             let mut rest = buffer.as_slice();

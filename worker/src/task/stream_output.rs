@@ -171,7 +171,7 @@ impl StreamOutput {
     pub async fn abort(self) {
         let LastOutput::Sink(writer) = self.last else { return };
         if tokio::time::timeout(ABORT_TIMEOUT, writer.abort()).await.is_err() {
-            tracing::warn!("a sink did not withdraw its output within {} s", ABORT_TIMEOUT.as_secs());
+            tracing::warn!("a sink did not discard its staged output within {} s", ABORT_TIMEOUT.as_secs());
         }
     }
 }

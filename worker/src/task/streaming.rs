@@ -56,13 +56,13 @@ pub struct StreamingTask {
 }
 
 /// The minimum time between two warnings about late rows.
-const LATE_TOLD_INTERVAL: Duration = Duration::from_secs(60);
+const LATE_WARNING_INTERVAL: Duration = Duration::from_secs(60);
 
 /// Whether the event loop continues.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 enum Flow {
-    GoesOn,
-    Over,
+    Continue,
+    Stop,
 }
 
 impl StreamingTask {
@@ -106,8 +106,8 @@ impl StreamingTask {
                 () = until(wake_at) => {
                     let woken = self.chain.wake(now_ms(), &mut out);
                     self.explain(woken).await?;
-                    if self.emit(&mut out, output, counters).await? == Flow::Over {
-                        return self.leave().await;
+                    if self.emit(&mut out, output, counters).await? == Flow::Stop {
+                        return self.close().await;
                     }
                     continue;
                 }
@@ -116,17 +116,17 @@ impl StreamingTask {
                     continue;
                 }
                 () = self.answers.notified() => {
-                    if self.take_answers(&mut out, output, counters).await? == Flow::Over {
-                        return self.leave().await;
+                    if self.emit_lookup_results(&mut out, output, counters).await? == Flow::Stop {
+                        return self.close().await;
                     }
                     continue;
                 }
                 arrival = self.input.next(), if !self.chain.is_full() => arrival?,
             };
             let Some(arrival) = arrival else { return self.finish(&mut out, output, counters).await };
-            let taken = match arrival {
+            let processed = match arrival {
                 Arrival::Barrier { barrier, alignment } => {
-                    if self.barrier(barrier, alignment, &mut out, output, counters).await? == Flow::Over {
+                    if self.barrier(barrier, alignment, &mut out, output, counters).await? == Flow::Stop {
                         return Ok(());
                     }
                     continue;
@@ -135,20 +135,20 @@ impl StreamingTask {
                     if let Arrival::Time(TimeChange::Advanced(watermark)) = &arrival {
                         counters.event_time.note_input(*watermark);
                     }
-                    self.take(arrival, &mut out)
+                    self.process(arrival, &mut out)
                 }
             };
-            self.explain(taken).await?;
-            self.note_late(counters);
-            if self.emit(&mut out, output, counters).await? == Flow::Over {
-                return self.leave().await;
+            self.explain(processed).await?;
+            self.count_late_rows(counters);
+            if self.emit(&mut out, output, counters).await? == Flow::Stop {
+                return self.close().await;
             }
         }
     }
 
     /// Waits for a pending snapshot, then records the final one, so that a restore does not read the input
     /// again.
-    async fn leave(&mut self) -> Result<(), Ended> {
+    async fn close(&mut self) -> Result<(), Ended> {
         self.checkpointing.stored().await;
         let mut finished = std::mem::take(&mut self.over);
         finished.extend(self.chain.uids().filter(|_| self.at_end).map(str::to_owned));
@@ -157,7 +157,7 @@ impl StreamingTask {
     }
 
     /// Feeds one input element to the chain.
-    fn take(&mut self, arrival: Arrival, out: &mut Vec<Element>) -> Result<(), DataFusionError> {
+    fn process(&mut self, arrival: Arrival, out: &mut Vec<Element>) -> Result<(), DataFusionError> {
         match arrival {
             Arrival::Rows(side, batch) => {
                 self.at_end = false;
@@ -190,14 +190,14 @@ impl StreamingTask {
             let ended = self.advance(Watermark::END, out);
             self.explain(ended).await?;
             self.emit(out, output, counters).await?;
-            self.settle(out, output, counters).await?;
+            self.drain_lookups(out, output, counters).await?;
         }
-        self.leave().await
+        self.close().await
     }
 
     /// Waits for all pending lookups and emits their results. This terminates because each lookup has a
     /// deadline.
-    async fn settle(
+    async fn drain_lookups(
         &mut self,
         out: &mut Vec<Element>,
         output: &mut StreamOutput,
@@ -205,35 +205,35 @@ impl StreamingTask {
     ) -> Result<(), Ended> {
         while self.chain.is_waiting() {
             self.answers.notified().await;
-            self.take_answers(out, output, counters).await?;
+            self.emit_lookup_results(out, output, counters).await?;
         }
         Ok(())
     }
 
-    async fn take_answers(
+    async fn emit_lookup_results(
         &mut self,
         out: &mut Vec<Element>,
         output: &mut StreamOutput,
         counters: &TaskCounters,
     ) -> Result<Flow, Ended> {
-        let taken = self.chain.answers(out);
-        self.explain(taken).await?;
-        self.note_late(counters);
+        let processed = self.chain.answers(out);
+        self.explain(processed).await?;
+        self.count_late_rows(counters);
         self.emit(out, output, counters).await
     }
 
     /// Updates the count of late rows and logs a rate-limited warning.
-    fn note_late(&mut self, counters: &TaskCounters) {
+    fn count_late_rows(&mut self, counters: &TaskCounters) {
         let late = self.chain.late_rows();
         let new = late.saturating_sub(counters.records_late.get());
         if new == 0 {
             return;
         }
         counters.records_late.raise_to(late);
-        if self.late_told.is_none_or(|told| told.elapsed() >= LATE_TOLD_INTERVAL) {
+        if self.late_told.is_none_or(|warned| warned.elapsed() >= LATE_WARNING_INTERVAL) {
             self.late_told = Some(Instant::now());
             let watermark_ms = counters.event_time.get().0;
-            tracing::warn!(attempt = %self.checkpointing.attempt(), late, watermark_ms, "rows came after their windows were complete and are left out");
+            tracing::warn!(attempt = %self.checkpointing.attempt(), late, watermark_ms, "dropped late rows whose windows had already fired");
         }
     }
 
@@ -255,13 +255,13 @@ impl StreamingTask {
             self.explain(ended).await?;
             self.emit(out, output, counters).await?;
         }
-        let handed_on = self.chain.before_barrier(out);
-        self.explain(handed_on).await?;
+        let flushed = self.chain.before_barrier(out);
+        self.explain(flushed).await?;
         self.emit(out, output, counters).await?;
         if barrier.then != AfterBarrier::GoOn && self.at_end {
             // A job restored from this savepoint treats the operators as finished, so pending lookups must
             // complete first.
-            self.settle(out, output, counters).await?;
+            self.drain_lookups(out, output, counters).await?;
         }
         let source = self.source_state()?;
         let states = self.chain.snapshot();
@@ -271,11 +271,11 @@ impl StreamingTask {
         let sync_time = start.elapsed();
         self.checkpointing.store(SyncPart { barrier, source, states, prepared, alignment, sync_time }).await;
         if then == AfterBarrier::GoOn {
-            return Ok(Flow::GoesOn);
+            return Ok(Flow::Continue);
         }
         // The leader must receive the acknowledgement before the task's final state.
-        self.leave().await?;
-        Ok(Flow::Over)
+        self.close().await?;
+        Ok(Flow::Stop)
     }
 
     /// Sends the chain's output, and resumes the chain until it has nothing more to emit.
@@ -286,12 +286,12 @@ impl StreamingTask {
         counters: &TaskCounters,
     ) -> Result<Flow, Ended> {
         loop {
-            if self.send(out, output, counters).await? == Flow::Over {
-                return Ok(Flow::Over);
+            if self.send(out, output, counters).await? == Flow::Stop {
+                return Ok(Flow::Stop);
             }
-            let went_on = self.chain.go_on(out);
-            if !self.explain(went_on).await? {
-                return Ok(Flow::GoesOn);
+            let resumed = self.chain.go_on(out);
+            if !self.explain(resumed).await? {
+                return Ok(Flow::Continue);
             }
             tokio::task::consume_budget().await;
         }
@@ -310,7 +310,7 @@ impl StreamingTask {
             match element {
                 Element::Rows(batch) => {
                     if output.write(batch).await? == Demand::Over {
-                        return Ok(Flow::Over);
+                        return Ok(Flow::Stop);
                     }
                 }
                 Element::Watermark(watermark) => {
@@ -323,7 +323,7 @@ impl StreamingTask {
                 }
             }
         }
-        Ok(Flow::GoesOn)
+        Ok(Flow::Continue)
     }
 
     fn source_state(&self) -> Result<Option<SourceState>, Ended> {

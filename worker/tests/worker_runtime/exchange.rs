@@ -100,12 +100,12 @@ async fn by_hash(kind: ExchangeKind) {
 }
 
 #[tokio::test]
-async fn equal_keys_meet_while_both_ends_run() {
+async fn a_pipelined_hash_exchange_groups_equal_keys() {
     by_hash(ExchangeKind::Pipelined).await;
 }
 
 #[tokio::test]
-async fn equal_keys_meet_after_the_producers_finished() {
+async fn a_blocking_hash_exchange_groups_equal_keys() {
     by_hash(ExchangeKind::Blocking).await;
 }
 
@@ -169,14 +169,14 @@ async fn a_slow_consumer_stops_its_producer() {
         })
         .await;
     assert!(before <= 8 << 20, "{before} bytes are queued");
-    worker.order(ToWorker::Cancel { term: TERM, attempt: producer }).await;
-    assert_eq!(worker.end_of(producer).await, TaskUpdate::Canceled);
+    worker.command(ToWorker::Cancel { term: TERM, attempt: producer }).await;
+    assert_eq!(worker.final_state(producer).await, TaskUpdate::Canceled);
     worker.until("the queue is gone", |worker| worker.memory_used_bytes() == 0).await;
     worker.forget().await;
 }
 
 #[tokio::test]
-async fn released_partitions_go_and_others_stay() {
+async fn only_released_partitions_are_dropped() {
     let mut worker = TestWorker::start("release").await;
     let producer = fragment(&producer().await);
     for index in 0..2 {
@@ -186,7 +186,7 @@ async fn released_partitions_go_and_others_stay() {
     }
     assert_eq!(worker.worker.partitions_held(), 2);
     let released = ResultPartitionId { producer: attempt(0, 0), edge: EDGE };
-    worker.order(ToWorker::ReleasePartitions { term: TERM, partitions: vec![released] }).await;
+    worker.command(ToWorker::ReleasePartitions { term: TERM, partitions: vec![released] }).await;
     worker.until("one is left", |worker| worker.partitions_held() == 1).await;
     assert_eq!(released.producer.job, JOB);
     worker.forget().await;

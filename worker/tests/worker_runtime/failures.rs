@@ -10,7 +10,7 @@ use thalweg_graph::{
 use thalweg_rpc::{TaskUpdate, ToWorker, Trust};
 
 use crate::{
-    leader::{TERM, TestWorker, Wired as _, attempt, knowing, shuffle_files, task},
+    leader::{TERM, TestWorker, Wired as _, attempt, shuffle_files, task, trust_with_secret},
     plans::{EDGE, Input, fragment, plan},
 };
 
@@ -28,7 +28,7 @@ async fn a_value_that_cannot_be_computed_fails_for_good() {
 }
 
 #[tokio::test]
-async fn bytes_that_are_no_plan_are_refused() {
+async fn an_invalid_fragment_is_rejected() {
     let mut worker = TestWorker::start("garbage").await;
     let garbage = Fragment {
         mode: RuntimeMode::Batch,
@@ -52,12 +52,12 @@ async fn a_cancelled_task_stops_and_says_so_once() {
     let sql = "SELECT max(value) AS v FROM generate_series(1, 1000000000000)";
     worker.deploy([task(attempt(0, 0), &fragment(&plan(sql, 1, None).await), 1)]).await;
     for _ in 0..2 {
-        worker.order(ToWorker::Cancel { term: TERM, attempt: attempt(0, 0) }).await;
+        worker.command(ToWorker::Cancel { term: TERM, attempt: attempt(0, 0) }).await;
     }
-    assert_eq!(worker.end_of(attempt(0, 0)).await, TaskUpdate::Canceled);
+    assert_eq!(worker.final_state(attempt(0, 0)).await, TaskUpdate::Canceled);
     // An unknown attempt is reported as cancelled.
-    worker.order(ToWorker::Cancel { term: TERM, attempt: attempt(5, 5) }).await;
-    assert_eq!(worker.end_of(attempt(5, 5)).await, TaskUpdate::Canceled);
+    worker.command(ToWorker::Cancel { term: TERM, attempt: attempt(5, 5) }).await;
+    assert_eq!(worker.final_state(attempt(5, 5)).await, TaskUpdate::Canceled);
     worker.forget().await;
 }
 
@@ -111,7 +111,7 @@ async fn a_worker_that_cannot_be_reached_is_a_lost_producer() {
 async fn a_worker_with_another_secret_gets_no_rows() {
     let producer = TestWorker::start("knowing").await;
     for (trust, expected) in [
-        (knowing("another secret than theirs"), "is another than there"),
+        (trust_with_secret("another secret than theirs"), "differs between the two sides"),
         (Trust::default(), "set `security.cluster.secret-file`"),
     ] {
         let mut stranger = TestWorker::start_with("stranger", |config| config.trust = trust).await;
@@ -167,8 +167,8 @@ async fn no_file_is_left_once_a_producer_has_said_that_it_failed_or_stopped() {
         worker.deploy([produce.writing(EDGE, ExchangeKind::Blocking, &Partitioning::Single, 1)]).await;
     }
     worker.failure(attempt(0, 0)).await;
-    worker.order(ToWorker::Cancel { term: TERM, attempt: attempt(1, 0) }).await;
-    assert_eq!(worker.end_of(attempt(1, 0)).await, TaskUpdate::Canceled);
+    worker.command(ToWorker::Cancel { term: TERM, attempt: attempt(1, 0) }).await;
+    assert_eq!(worker.final_state(attempt(1, 0)).await, TaskUpdate::Canceled);
     assert_eq!(shuffle_files(worker.tmp.path()), Vec::<PathBuf>::new());
     worker.forget().await;
 }

@@ -25,7 +25,7 @@ use tokio::time::timeout;
 pub const JOB: JobId = JobId(7);
 pub const TERM: Term = Term(1);
 /// Far longer than any of these tests should take.
-const PATIENCE: Duration = Duration::from_secs(60);
+const TIMEOUT: Duration = Duration::from_secs(60);
 
 /// One worker and the leader's end of its session.
 pub struct TestWorker {
@@ -47,12 +47,12 @@ pub fn config(name: &str, tmp: &Path) -> WorkerConfig {
         slots: 2,
         memory_bytes: 512 << 20,
         tmp_dirs: vec![tmp.to_owned()],
-        trust: knowing("the secret of all workers"),
+        trust: trust_with_secret("the secret of all workers"),
     }
 }
 
 /// Returns credentials with the given cluster secret.
-pub fn knowing(secret: &str) -> Trust {
+pub fn trust_with_secret(secret: &str) -> Trust {
     Trust { secret: Some(ClusterSecret::new(secret).unwrap()), ..Trust::default() }
 }
 
@@ -90,17 +90,17 @@ impl TestWorker {
         Self { worker, registration, session, results, ended, heartbeats: 0, tmp }
     }
 
-    pub async fn order(&self, order: ToWorker) {
-        self.session.sender.send(order).await.unwrap();
+    pub async fn command(&self, command: ToWorker) {
+        self.session.sender.send(command).await.unwrap();
     }
 
     pub async fn deploy(&self, tasks: impl IntoIterator<Item = TaskDescriptor>) {
-        self.order(ToWorker::Deploy { term: TERM, tasks: tasks.into_iter().map(Arc::new).collect() }).await;
+        self.command(ToWorker::Deploy { term: TERM, tasks: tasks.into_iter().map(Arc::new).collect() }).await;
     }
 
     /// Receives and records the next message.
     pub async fn step(&mut self) {
-        match timeout(PATIENCE, self.session.receiver.recv()).await.expect("the worker went silent") {
+        match timeout(TIMEOUT, self.session.receiver.recv()).await.expect("the worker went silent") {
             Some(ToLeader::Heartbeat { .. }) => self.heartbeats += 1,
             Some(ToLeader::ResultChunk { attempt, bytes }) => {
                 assert!(bytes.len() <= 256 << 10);
@@ -116,7 +116,7 @@ impl TestWorker {
     }
 
     /// Waits for a task's final state.
-    pub async fn end_of(&mut self, attempt: Attempt) -> TaskUpdate {
+    pub async fn final_state(&mut self, attempt: Attempt) -> TaskUpdate {
         let waiting = async {
             loop {
                 if let Some(update) = self.ended.get(&attempt) {
@@ -125,18 +125,18 @@ impl TestWorker {
                 self.step().await;
             }
         };
-        timeout(PATIENCE, waiting).await.expect("the task did not end")
+        timeout(TIMEOUT, waiting).await.expect("the task did not end")
     }
 
     pub async fn finished(&mut self, attempt: Attempt) -> TaskMetrics {
-        match self.end_of(attempt).await {
+        match self.final_state(attempt).await {
             TaskUpdate::Finished { metrics, .. } => metrics,
             other => panic!("expected the task to finish, got {other:?}"),
         }
     }
 
     pub async fn failure(&mut self, attempt: Attempt) -> (FailureKind, String) {
-        match self.end_of(attempt).await {
+        match self.final_state(attempt).await {
             TaskUpdate::Failed { failure, .. } => {
                 assert_eq!(failure.attempt, Some(attempt));
                 assert_eq!(failure.worker.as_ref(), Some(&self.registration.worker));
@@ -154,13 +154,13 @@ impl TestWorker {
     }
 
     /// Processes messages until the condition holds. Heartbeats ensure that it is checked regularly.
-    pub async fn until(&mut self, what: &str, mut holds: impl FnMut(&Worker) -> bool) {
+    pub async fn until(&mut self, description: &str, mut holds: impl FnMut(&Worker) -> bool) {
         let waiting = async {
             while !holds(&self.worker) {
                 self.step().await;
             }
         };
-        timeout(PATIENCE, waiting).await.unwrap_or_else(|_| panic!("never came true: {what}"));
+        timeout(TIMEOUT, waiting).await.unwrap_or_else(|_| panic!("never came true: {description}"));
     }
 
     /// Ends the job and checks that it leaves no memory, partitions or files.
@@ -174,7 +174,7 @@ impl TestWorker {
     }
 
     async fn end_job(&mut self, abandoned: bool) {
-        self.order(ToWorker::ForgetJob { term: TERM, job: JOB, abandoned }).await;
+        self.command(ToWorker::ForgetJob { term: TERM, job: JOB, abandoned }).await;
         self.until("all memory is given back", |worker| worker.memory_used_bytes() == 0).await;
         self.until("no partition is held", |worker| worker.partitions_held() == 0).await;
         let tmp = self.tmp.path().to_owned();

@@ -20,7 +20,7 @@ use tokio::{
 };
 
 use crate::{
-    leader::{TERM, TestWorker, Wired as _, attempt, config, connectors, knowing, task, welcome},
+    leader::{TERM, TestWorker, Wired as _, attempt, config, connectors, task, trust_with_secret, welcome},
     plans::{EDGE, fragment, plan},
 };
 
@@ -43,21 +43,21 @@ async fn a_refused_worker_stops_with_the_reason() {
 #[tokio::test]
 async fn a_worker_told_to_stop_does() {
     let mut worker = TestWorker::start("stopping").await;
-    worker.order(ToWorker::Stop { reason: "maintenance".to_owned() }).await;
+    worker.command(ToWorker::Stop { reason: "maintenance".to_owned() }).await;
     assert_eq!(worker.worker.stopped().await.unwrap(), "maintenance");
 }
 
 #[tokio::test]
-async fn orders_of_a_replaced_leader_are_refused() {
+async fn commands_with_a_stale_term_are_ignored() {
     let mut worker = TestWorker::start("fenced").await;
     let fragment = fragment(&plan("SELECT value AS v FROM generate_series(1, 10)", 1, None).await);
     let tasks = |index| vec![Arc::new(task(attempt(0, index), &fragment, 4))];
-    worker.order(ToWorker::Deploy { term: Term(TERM.0 + 1), tasks: tasks(0) }).await;
-    worker.order(ToWorker::Deploy { term: TERM, tasks: tasks(0) }).await;
-    worker.order(ToWorker::Cancel { term: TERM, attempt: attempt(9, 9) }).await;
-    worker.order(ToWorker::Cancel { term: Term(TERM.0 + 1), attempt: attempt(8, 8) }).await;
+    worker.command(ToWorker::Deploy { term: Term(TERM.0 + 1), tasks: tasks(0) }).await;
+    worker.command(ToWorker::Deploy { term: TERM, tasks: tasks(0) }).await;
+    worker.command(ToWorker::Cancel { term: TERM, attempt: attempt(9, 9) }).await;
+    worker.command(ToWorker::Cancel { term: Term(TERM.0 + 1), attempt: attempt(8, 8) }).await;
     // Commands are handled in order, so a reply to the old leader's `Cancel` would have arrived first.
-    assert_eq!(worker.end_of(attempt(8, 8)).await, TaskUpdate::Canceled);
+    assert_eq!(worker.final_state(attempt(8, 8)).await, TaskUpdate::Canceled);
     assert!(!worker.has_ended(attempt(9, 9)));
     worker.finished(attempt(0, 0)).await;
 }
@@ -106,7 +106,7 @@ async fn ends(session: &mut Session<ToWorker, ToLeader>, count: usize) -> Vec<(u
 }
 
 #[tokio::test]
-async fn a_worker_finds_its_leader_again_and_tells_what_it_runs_and_holds() {
+async fn a_worker_reconnects_and_reports_its_tasks_and_partitions() {
     let control = TcpListener::bind("127.0.0.1:0").await.unwrap();
     let tmp = tempfile::tempdir().unwrap();
     let address = control.local_addr().unwrap().to_string();
@@ -136,12 +136,15 @@ async fn a_worker_finds_its_leader_again_and_tells_what_it_runs_and_holds() {
     let [task] = registration.running.as_slice() else { panic!("{:?}", registration.running) };
     assert_eq!((task.attempt, task.state), (attempt(2, 0), TaskState::Running));
     assert_eq!(registration.partitions, [ResultPartitionId { producer: attempt(0, 0), edge: EDGE }]);
-    let mut told = registration.ended;
-    told.sort_by_key(|(attempt, _)| attempt.subtask);
-    assert_eq!(told.iter().map(|(attempt, _)| *attempt).collect::<Vec<_>>(), [attempt(0, 0), attempt(1, 0)]);
-    assert!(matches!(&told[0].1, TaskUpdate::Finished { .. }), "{told:?}");
+    let mut reported = registration.ended;
+    reported.sort_by_key(|(attempt, _)| attempt.subtask);
+    assert_eq!(
+        reported.iter().map(|(attempt, _)| *attempt).collect::<Vec<_>>(),
+        [attempt(0, 0), attempt(1, 0)]
+    );
+    assert!(matches!(&reported[0].1, TaskUpdate::Finished { .. }), "{reported:?}");
     // Result rows sent in the first session may have been lost.
-    let TaskUpdate::Failed { failure, .. } = &told[1].1 else { panic!("{told:?}") };
+    let TaskUpdate::Failed { failure, .. } = &reported[1].1 else { panic!("{reported:?}") };
     assert_eq!(failure.kind, FailureKind::Io);
     second.sender.send(welcome()).await.unwrap();
 
@@ -150,12 +153,12 @@ async fn a_worker_finds_its_leader_again_and_tells_what_it_runs_and_holds() {
 }
 
 #[tokio::test]
-async fn a_worker_with_another_secret_asks_again_and_not_without_pause() {
+async fn a_worker_with_the_wrong_secret_retries_with_backoff() {
     let control = TcpListener::bind("127.0.0.1:0").await.unwrap();
     let tmp = tempfile::tempdir().unwrap();
     let link = LeaderLink::Remote { addresses: vec![control.local_addr().unwrap().to_string()] };
     let worker = Worker::start(config("stranger", tmp.path()), connectors(), link).await.unwrap();
-    let theirs = knowing("another secret than theirs");
+    let theirs = trust_with_secret("another secret than theirs");
     let mut asked = Vec::new();
     for _ in 0..2 {
         let (mut stream, _) = control.accept().await.unwrap();

@@ -15,10 +15,11 @@ use crate::{
 };
 
 /// A process budget that results in the minimum pool size, 32 MiB.
-const LITTLE: u64 = 160 << 20;
+const SMALL_MEMORY_BYTES: u64 = 160 << 20;
 
 async fn spilling(sql: &str) -> (Vec<i64>, u64) {
-    let mut worker = TestWorker::start_with("little memory", |config| config.memory_bytes = LITTLE).await;
+    let mut worker =
+        TestWorker::start_with("little memory", |config| config.memory_bytes = SMALL_MEMORY_BYTES).await;
     let pool = Arc::new(FairSpillPool::new(32 << 20));
     let environment = RuntimeEnvBuilder::new().with_memory_pool(pool).build().unwrap();
     let planned = plan_for(environment, sql, 1, None).await;
@@ -65,7 +66,8 @@ const JOIN: &str = "SELECT count(a.v) AS n FROM (SELECT value * 7919 AS v FROM g
 
 #[tokio::test]
 async fn a_join_that_ran_out_of_memory_says_so_and_spills_when_it_is_told_to() {
-    let mut worker = TestWorker::start_with("little memory", |config| config.memory_bytes = LITTLE).await;
+    let mut worker =
+        TestWorker::start_with("little memory", |config| config.memory_bytes = SMALL_MEMORY_BYTES).await;
     let planned = plan(JOIN, 2, None).await;
     let text = displayable(planned.as_ref()).indent(false).to_string();
     assert!(text.contains("HashJoinExec"), "{text}");

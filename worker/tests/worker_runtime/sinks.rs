@@ -40,7 +40,7 @@ async fn each_partition_leaves_a_committable() {
     let options = [("connector", "filesystem"), ("path", path.as_str()), ("format", "csv")];
     let numbers = fragment(&plan(NUMBERS, 1, None).await);
     worker.deploy([into_table(task(attempt(0, 0), &numbers, 1), &options)]).await;
-    let TaskUpdate::Finished { metrics, committables, .. } = worker.end_of(attempt(0, 0)).await else {
+    let TaskUpdate::Finished { metrics, committables, .. } = worker.final_state(attempt(0, 0)).await else {
         panic!("the task did not finish");
     };
     assert_eq!(committables.len(), 2);
@@ -50,7 +50,7 @@ async fn each_partition_leaves_a_committable() {
 }
 
 #[tokio::test]
-async fn what_is_staged_for_a_job_that_nobody_knows_goes() {
+async fn staged_output_of_an_abandoned_job_is_removed() {
     let mut worker = TestWorker::start("abandoned").await;
     let folder = tempfile::tempdir().unwrap();
     let path = format!("file://{}", folder.path().display());
@@ -65,11 +65,11 @@ async fn what_is_staged_for_a_job_that_nobody_knows_goes() {
 }
 
 #[tokio::test]
-async fn rows_into_nowhere_need_no_commit() {
+async fn a_blackhole_sink_needs_no_commit() {
     let mut worker = TestWorker::start("nowhere").await;
     let numbers = fragment(&plan(NUMBERS, 1, None).await);
     worker.deploy([into_table(task(attempt(0, 0), &numbers, 1), &[("connector", "blackhole")])]).await;
-    let TaskUpdate::Finished { committables, .. } = worker.end_of(attempt(0, 0)).await else {
+    let TaskUpdate::Finished { committables, .. } = worker.final_state(attempt(0, 0)).await else {
         panic!("the task did not finish");
     };
     assert_eq!(committables, []);

@@ -18,8 +18,8 @@ impl Invariant for AttemptOnce {
         "no attempt is given to two workers"
     }
 
-    fn see(&mut self, event: &Event) -> Result<(), String> {
-        let Event::TaskBegan { worker, attempt, .. } = event else { return Ok(()) };
+    fn observe(&mut self, event: &Event) -> Result<(), String> {
+        let Event::TaskStarted { worker, attempt, .. } = event else { return Ok(()) };
         match self.given.entry(*attempt).or_insert_with(|| worker.clone()) {
             first if first == worker => Ok(()),
             first => Err(format!("{attempt} began on {first} and on {worker}")),

@@ -22,12 +22,12 @@ impl Invariant for CheckpointOnce {
         "a checkpoint completes once or is dropped"
     }
 
-    fn see(&mut self, event: &Event) -> Result<(), String> {
+    fn observe(&mut self, event: &Event) -> Result<(), String> {
         match event {
             Event::Stored { job, checkpoint, manifest, .. } => {
                 let first = *self.stored.entry((*job, *checkpoint)).or_insert(*manifest);
                 if first != *manifest {
-                    return Err(format!("checkpoint {checkpoint} of {job} was stored as two things"));
+                    return Err(format!("checkpoint {checkpoint} of {job} has two different manifests"));
                 }
             }
             Event::Completed { worker, job, checkpoint } => {
@@ -36,7 +36,7 @@ impl Invariant for CheckpointOnce {
                 }
                 let newest = self.completed.entry((worker.clone(), *job)).or_insert(*checkpoint);
                 if *checkpoint < *newest {
-                    return Err(format!("checkpoint {checkpoint} of {job} completes behind {newest}"));
+                    return Err(format!("checkpoint {checkpoint} of {job} completes after {newest}"));
                 }
                 *newest = *checkpoint;
             }

@@ -21,7 +21,7 @@ pub trait Invariant: Send {
     fn name(&self) -> &'static str;
 
     /// Records an event, and returns an error if it violates the invariant.
-    fn see(&mut self, event: &Event) -> Result<(), String>;
+    fn observe(&mut self, event: &Event) -> Result<(), String>;
 
     /// Runs the final checks, after every job has ended and the clients have exited.
     fn end(&mut self) -> Result<(), String> {

@@ -23,9 +23,9 @@ impl Invariant for NoOldEpoch {
         "no task of an old epoch survives"
     }
 
-    fn see(&mut self, event: &Event) -> Result<(), String> {
+    fn observe(&mut self, event: &Event) -> Result<(), String> {
         match event {
-            Event::TaskBegan { worker, attempt, epoch, .. } => {
+            Event::TaskStarted { worker, attempt, epoch, .. } => {
                 let newest = self.epochs.entry((worker.clone(), attempt.job)).or_insert(*epoch);
                 if *epoch < *newest {
                     return Err(format!("{worker} begins {attempt} of epoch {} after {}", epoch.0, newest.0));
@@ -42,7 +42,7 @@ impl Invariant for NoOldEpoch {
             Event::TaskEnded { worker, attempt, .. } => {
                 self.running.remove(&(worker.clone(), *attempt));
             }
-            Event::WorkerGone { worker } => self.running.retain(|(of, _), _| of != worker),
+            Event::WorkerGone { worker } => self.running.retain(|(owner, _), _| owner != worker),
             _ => {}
         }
         Ok(())

@@ -6,7 +6,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use thalweg_graph::JobId;
 
 use super::Invariant;
-use crate::event::{Event, Meddling};
+use crate::event::{Event, JobOperation};
 
 /// Tracks acknowledged jobs until the client reports their final status.
 #[derive(Default)]
@@ -14,7 +14,7 @@ pub struct NoSubmissionLost {
     /// The final status of each acknowledged job, once the client has fetched it.
     found: BTreeMap<JobId, Option<String>>,
     /// The jobs of each submission.
-    together: Vec<Vec<JobId>>,
+    submissions: Vec<Vec<JobId>>,
     /// The jobs that the client tried to cancel, and the later jobs of their scripts, which then never run.
     may_fail: BTreeSet<JobId>,
 }
@@ -24,22 +24,22 @@ impl Invariant for NoSubmissionLost {
         "no acknowledged submission is lost"
     }
 
-    fn see(&mut self, event: &Event) -> Result<(), String> {
+    fn observe(&mut self, event: &Event) -> Result<(), String> {
         match event {
             Event::Accepted { jobs, .. } => {
                 for job in jobs {
                     self.found.entry(*job).or_default();
                 }
-                self.together.push(jobs.clone());
+                self.submissions.push(jobs.clone());
             }
-            Event::Meddled { job, meddling: Meddling::Cancel } => {
-                let with = self.together.iter().find(|jobs| jobs.contains(job));
+            Event::OperationRequested { job, operation: JobOperation::Cancel } => {
+                let with = self.submissions.iter().find(|jobs| jobs.contains(job));
                 self.may_fail.extend(with.into_iter().flatten());
             }
-            Event::Found { job, status: None } => {
+            Event::FinalStatus { job, status: None } => {
                 return Err(format!("{job} was acknowledged and is unknown"));
             }
-            Event::Found { job, status } => drop(self.found.insert(*job, status.clone())),
+            Event::FinalStatus { job, status } => drop(self.found.insert(*job, status.clone())),
             _ => {}
         }
         Ok(())
@@ -47,15 +47,17 @@ impl Invariant for NoSubmissionLost {
 
     fn end(&mut self) -> Result<(), String> {
         let may_fail = |job: &JobId| self.may_fail.contains(job);
-        let is_well = |job: &JobId, status: &Option<String>| match status.as_deref() {
+        let is_expected = |job: &JobId, status: &Option<String>| match status.as_deref() {
             Some("FINISHED") => true,
             Some("CANCELED" | "FAILED") => may_fail(job),
             _ => false,
         };
-        let mut wrong = self.found.iter().filter(|(job, status)| !is_well(job, status));
+        let mut wrong = self.found.iter().filter(|(job, status)| !is_expected(job, status));
         match wrong.next() {
             None => Ok(()),
-            Some((job, None)) => Err(format!("{job} was acknowledged and never asked for")),
+            Some((job, None)) => {
+                Err(format!("{job} was acknowledged but its final status was never fetched"))
+            }
             Some((job, Some(status))) => Err(format!("{job} was acknowledged and ended as {status}")),
         }
     }

@@ -11,7 +11,7 @@ use crate::event::Event;
 #[derive(Default)]
 pub struct OneLeaderPerTerm {
     leaders: BTreeMap<Term, u64>,
-    obeyed: BTreeMap<WorkerId, Term>,
+    worker_terms: BTreeMap<WorkerId, Term>,
 }
 
 impl Invariant for OneLeaderPerTerm {
@@ -19,11 +19,11 @@ impl Invariant for OneLeaderPerTerm {
         "one leader per term acts"
     }
 
-    fn see(&mut self, event: &Event) -> Result<(), String> {
+    fn observe(&mut self, event: &Event) -> Result<(), String> {
         let (member, term) = match event {
             Event::Leads { member, term } => (*member, *term),
-            Event::Obeys { worker, member, term } => {
-                let newest = self.obeyed.entry(worker.clone()).or_insert(*term);
+            Event::Follows { worker, member, term } => {
+                let newest = self.worker_terms.entry(worker.clone()).or_insert(*term);
                 if *term < *newest {
                     return Err(format!("{worker} obeys term {} after term {}", term.0, newest.0));
                 }

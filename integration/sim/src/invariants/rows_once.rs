@@ -8,7 +8,7 @@ use thalweg_graph::{Attempt, JobId, VertexId};
 
 use super::Invariant;
 use crate::{
-    event::{Event, Meddling},
+    event::{Event, JobOperation},
     rows::Rows,
 };
 
@@ -39,7 +39,7 @@ impl RowsOnce {
 }
 
 impl RowsOnce {
-    fn take_back(&mut self, rows: &Rows) {
+    fn roll_back(&mut self, rows: &Rows) {
         let Attempt { job, subtask, .. } = rows.attempt;
         if let Some(visible) = self.visible.get_mut(&(job, subtask.vertex, rows.shard))
             && visible.get(&rows.from) == Some(rows)
@@ -54,18 +54,18 @@ impl Invariant for RowsOnce {
         "every row is visible once"
     }
 
-    fn see(&mut self, event: &Event) -> Result<(), String> {
+    fn observe(&mut self, event: &Event) -> Result<(), String> {
         match event {
             Event::Committed { rows, .. } => rows.iter().try_for_each(|rows| self.commit(*rows)),
-            Event::TakenBack { rows, .. } => {
-                rows.iter().for_each(|rows| self.take_back(rows));
+            Event::RolledBack { rows, .. } => {
+                rows.iter().for_each(|rows| self.roll_back(rows));
                 Ok(())
             }
-            Event::Meddled { job, meddling: Meddling::Stop } => {
+            Event::OperationRequested { job, operation: JobOperation::Stop } => {
                 self.stopped.insert(*job);
                 Ok(())
             }
-            Event::Found { job, status } if status.as_deref() == Some("FINISHED") => {
+            Event::FinalStatus { job, status } if status.as_deref() == Some("FINISHED") => {
                 self.finished.push(*job);
                 Ok(())
             }
@@ -76,11 +76,11 @@ impl Invariant for RowsOnce {
     fn end(&mut self) -> Result<(), String> {
         for job in &self.finished {
             let is_whole = !self.stopped.contains(job);
-            let shards: Vec<_> = self.visible.iter().filter(|((of, _, _), _)| of == job).collect();
+            let shards: Vec<_> = self.visible.iter().filter(|((owner, _, _), _)| owner == job).collect();
             let expected = shards.first().and_then(|(_, rows)| Some(rows.values().next()?.shards as usize));
             if is_whole && expected != Some(shards.len()) {
                 return Err(format!(
-                    "{job} has finished, and of {} of {expected:?} shards rows are visible",
+                    "{job} has finished, but only {} of {expected:?} shards have committed rows",
                     shards.len()
                 ));
             }

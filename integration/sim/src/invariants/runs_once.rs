@@ -19,7 +19,7 @@ impl Invariant for RunsOnce {
         "no job runs twice"
     }
 
-    fn see(&mut self, event: &Event) -> Result<(), String> {
+    fn observe(&mut self, event: &Event) -> Result<(), String> {
         let Event::Accepted { key, jobs } = event else { return Ok(()) };
         let known = self.by_key.entry(key.clone()).or_insert_with(|| jobs.clone());
         if known != jobs {
@@ -28,7 +28,7 @@ impl Invariant for RunsOnce {
         for job in jobs {
             let first = self.by_job.entry(*job).or_insert_with(|| key.clone());
             if first != key {
-                return Err(format!("{job} is of `{first}` and of `{key}`"));
+                return Err(format!("{job} belongs to both `{first}` and `{key}`"));
             }
         }
         Ok(())

@@ -20,17 +20,17 @@ impl Invariant for ScheduleFiresOnce {
         "every schedule fires once"
     }
 
-    fn see(&mut self, event: &Event) -> Result<(), String> {
+    fn observe(&mut self, event: &Event) -> Result<(), String> {
         match event {
             Event::Planned { job, schedule, time } => {
                 let jobs = self.planned.entry(schedule.clone()).or_default();
                 let first = jobs.entry(*time).or_insert(*job);
                 if first != job {
-                    return Err(format!("{time} of {schedule} has {first} and {job}"));
+                    return Err(format!("{schedule} has two jobs for {time}: {first} and {job}"));
                 }
             }
             Event::Committed { job, .. } => drop(self.committed.insert(*job)),
-            Event::ScheduleOver { schedule, times } => {
+            Event::ScheduleEnded { schedule, times } => {
                 self.over.insert(schedule.clone(), times.clone());
             }
             _ => {}
@@ -41,17 +41,17 @@ impl Invariant for ScheduleFiresOnce {
     fn end(&mut self) -> Result<(), String> {
         for (schedule, jobs) in &self.planned {
             let Some(times) = self.over.get(schedule) else {
-                return Err(format!("{schedule} fires, and nobody has seen its end"));
+                return Err(format!("{schedule} fired, but the client never saw it end"));
             };
             if let Some((time, job)) = jobs.iter().find(|(time, _)| !times.contains(time)) {
-                return Err(format!("{schedule} has no time {time}, for which there is {job}"));
+                return Err(format!("{schedule} planned {job} for {time}, which is not a fire time"));
             }
         }
         for (schedule, times) in &self.over {
             for time in times {
                 let job = self.planned.get(schedule).and_then(|jobs| jobs.get(time));
                 if !job.is_some_and(|job| self.committed.contains(job)) {
-                    return Err(format!("{time} of {schedule} has left nothing: {job:?}"));
+                    return Err(format!("{schedule} committed nothing for {time}: {job:?}"));
                 }
             }
         }

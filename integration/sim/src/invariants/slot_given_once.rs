@@ -21,16 +21,16 @@ impl Invariant for SlotGivenOnce {
         "no slot is given twice"
     }
 
-    fn see(&mut self, event: &Event) -> Result<(), String> {
+    fn observe(&mut self, event: &Event) -> Result<(), String> {
         match event {
             Event::Offers { worker, slots } => drop(self.offered.insert(worker.clone(), *slots)),
-            Event::TaskBegan { worker, attempt, slot, .. } => {
+            Event::TaskStarted { worker, attempt, slot, .. } => {
                 let running = self.running.entry(worker.clone()).or_default();
                 running.insert(*attempt, *slot);
                 let jobs: BTreeSet<JobId> =
                     running.iter().filter(|(_, taken)| *taken == slot).map(|(task, _)| task.job).collect();
                 if jobs.len() > 1 {
-                    return Err(format!("slot {slot} of {worker} is of several jobs: {jobs:?}"));
+                    return Err(format!("slot {slot} of {worker} is used by several jobs: {jobs:?}"));
                 }
                 let taken = running.values().collect::<BTreeSet<_>>().len();
                 let offered = self.offered.get(worker).copied().unwrap_or(0) as usize;

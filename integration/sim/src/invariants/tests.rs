@@ -19,8 +19,8 @@ fn offers(slots: u32) -> Event {
     Event::Offers { worker: worker(), slots }
 }
 
-fn began(attempt: Attempt, epoch: u64, slot: u64) -> Event {
-    Event::TaskBegan { worker: worker(), attempt, epoch: JobEpoch(epoch), slot }
+fn started(attempt: Attempt, epoch: u64, slot: u64) -> Event {
+    Event::TaskStarted { worker: worker(), attempt, epoch: JobEpoch(epoch), slot }
 }
 
 fn ended(attempt: Attempt) -> Event {
@@ -32,7 +32,7 @@ fn accepted(key: &str, job: u128) -> Event {
 }
 
 fn found(status: Option<&str>) -> Event {
-    Event::Found { job: JOB, status: status.map(str::to_owned) }
+    Event::FinalStatus { job: JOB, status: status.map(str::to_owned) }
 }
 
 fn committed(number: u32, from: u64, to: u64) -> Event {
@@ -49,35 +49,35 @@ fn completed(checkpoint: u64) -> Event {
 }
 
 /// Returns the names of the invariants that a complete run with these events violates.
-fn broken(events: &[Event]) -> Vec<&'static str> {
+fn violations(events: &[Event]) -> Vec<&'static str> {
     let mut invariants = all();
-    let mut broken = Vec::new();
+    let mut violations = Vec::new();
     for invariant in &mut invariants {
-        let seen = events.iter().try_for_each(|event| invariant.see(event));
+        let seen = events.iter().try_for_each(|event| invariant.observe(event));
         if seen.and_then(|()| invariant.end()).is_err() {
-            broken.push(invariant.name());
+            violations.push(invariant.name());
         }
     }
-    broken
+    violations
 }
 
 fn planned(job: u128, time: u64) -> Event {
     Event::Planned { job: JobId(job), schedule: "s".to_owned(), time }
 }
 
-fn schedule_over(times: &[u64]) -> Event {
-    Event::ScheduleOver { schedule: "s".to_owned(), times: times.to_vec() }
+fn schedule_ended(times: &[u64]) -> Event {
+    Event::ScheduleEnded { schedule: "s".to_owned(), times: times.to_vec() }
 }
 
 #[test]
-fn a_good_life_breaks_none() {
-    let life = [
+fn a_correct_run_violates_no_invariant() {
+    let events = [
         offers(1),
         Event::Leads { member: 1, term: Term(1) },
-        Event::Obeys { worker: worker(), member: 1, term: Term(1) },
+        Event::Follows { worker: worker(), member: 1, term: Term(1) },
         accepted("a", 1),
         accepted("a", 1),
-        began(attempt(1, 0, 0), 0, 5),
+        started(attempt(1, 0, 0), 0, 5),
         planned(1, 1_000),
         planned(1, 1_000),
         stored(1, 7),
@@ -86,72 +86,83 @@ fn a_good_life_breaks_none() {
         committed(0, 0, 4),
         completed(1),
         Event::Leads { member: 2, term: Term(2) },
-        Event::Obeys { worker: worker(), member: 2, term: Term(2) },
+        Event::Follows { worker: worker(), member: 2, term: Term(2) },
         committed(0, 4, 10),
         ended(attempt(1, 0, 0)),
         found(Some("FINISHED")),
-        schedule_over(&[1_000]),
+        schedule_ended(&[1_000]),
     ];
-    assert_eq!(broken(&life), Vec::<&str>::new());
+    assert_eq!(violations(&events), Vec::<&str>::new());
 }
 
 #[test]
 fn two_leaders_in_a_term() {
     let both = [Event::Leads { member: 1, term: Term(3) }, Event::Leads { member: 2, term: Term(3) }];
-    assert_eq!(broken(&both), ["one leader per term acts"]);
-    let obeys = |member, term| Event::Obeys { worker: worker(), member, term: Term(term) };
+    assert_eq!(violations(&both), ["one leader per term acts"]);
+    let follows = |member, term| Event::Follows { worker: worker(), member, term: Term(term) };
     assert_eq!(
-        broken(&[Event::Leads { member: 1, term: Term(3) }, obeys(2, 3)]),
+        violations(&[Event::Leads { member: 1, term: Term(3) }, follows(2, 3)]),
         ["one leader per term acts"]
     );
-    assert_eq!(broken(&[obeys(1, 3), obeys(2, 2)]), ["one leader per term acts"]);
+    assert_eq!(violations(&[follows(1, 3), follows(2, 2)]), ["one leader per term acts"]);
 }
 
 #[test]
 fn a_submission_that_is_lost() {
-    assert_eq!(broken(&[accepted("a", 1)]), ["no acknowledged submission is lost"]);
-    assert_eq!(broken(&[accepted("a", 1), found(None)]), ["no acknowledged submission is lost"]);
-    assert_eq!(broken(&[accepted("a", 1), found(Some("FAILED"))]), ["no acknowledged submission is lost"]);
+    assert_eq!(violations(&[accepted("a", 1)]), ["no acknowledged submission is lost"]);
+    assert_eq!(violations(&[accepted("a", 1), found(None)]), ["no acknowledged submission is lost"]);
+    assert_eq!(
+        violations(&[accepted("a", 1), found(Some("FAILED"))]),
+        ["no acknowledged submission is lost"]
+    );
 }
 
 #[test]
 fn a_job_that_runs_twice() {
     let both = [accepted("a", 1), accepted("a", 2), found(Some("FINISHED"))];
-    assert!(broken(&both).contains(&"no job runs twice"));
+    assert!(violations(&both).contains(&"no job runs twice"));
     let shared = [accepted("a", 1), accepted("b", 1)];
-    assert!(broken(&shared).contains(&"no job runs twice"));
+    assert!(violations(&shared).contains(&"no job runs twice"));
 }
 
 #[test]
 fn rows_that_are_visible_twice_or_not_at_all() {
     let name = "every row is visible once";
-    assert_eq!(broken(&[committed(0, 0, 5), committed(1, 4, 10)]), [name], "of two attempts");
-    assert_eq!(broken(&[committed(0, 0, 5), committed(1, 0, 5)]), [name], "the same of two attempts");
-    assert_eq!(broken(&[committed(0, 0, 5), found(Some("FINISHED"))]), [name], "the end is missing");
-    assert_eq!(broken(&[committed(0, 5, 10), found(Some("FINISHED"))]), [name], "the beginning is missing");
-    assert_eq!(broken(&[found(Some("FINISHED"))]), [name], "all are missing");
-    let Event::Committed { rows, .. } = committed(0, 5, 10) else { panic!("they are committed") };
-    let taken_back = [committed(0, 0, 5), committed(0, 5, 10), Event::TakenBack { member: 1, rows }];
+    assert_eq!(violations(&[committed(0, 0, 5), committed(1, 4, 10)]), [name], "overlapping ranges");
+    assert_eq!(violations(&[committed(0, 0, 5), committed(1, 0, 5)]), [name], "the same range twice");
+    assert_eq!(violations(&[committed(0, 0, 5), found(Some("FINISHED"))]), [name], "the end is missing");
     assert_eq!(
-        broken(&[&taken_back[..], &[found(Some("FINISHED"))]].concat()),
+        violations(&[committed(0, 5, 10), found(Some("FINISHED"))]),
         [name],
-        "they do not come again"
+        "the beginning is missing"
+    );
+    assert_eq!(violations(&[found(Some("FINISHED"))]), [name], "all are missing");
+    let Event::Committed { rows, .. } = committed(0, 5, 10) else { panic!("they are committed") };
+    let rolled_back = [committed(0, 0, 5), committed(0, 5, 10), Event::RolledBack { member: 1, rows }];
+    assert_eq!(
+        violations(&[&rolled_back[..], &[found(Some("FINISHED"))]].concat()),
+        [name],
+        "rolled-back rows are not committed again"
     );
     let again = [committed(1, 5, 10), found(Some("FINISHED"))];
-    assert_eq!(broken(&[&taken_back[..], &again].concat()), ["no acknowledged submission is lost"; 0]);
+    assert_eq!(violations(&[&rolled_back[..], &again].concat()), ["no acknowledged submission is lost"; 0]);
 }
 
 #[test]
 fn a_slot_that_is_given_twice() {
     let ends = [ended(attempt(1, 0, 0)), ended(attempt(2, 0, 0))];
-    let same = [offers(2), began(attempt(1, 0, 0), 0, 5), began(attempt(2, 0, 0), 0, 5)];
-    assert_eq!(broken(&[&same[..], &ends].concat()), ["no slot is given twice"]);
-    let too_many = [offers(1), began(attempt(1, 0, 0), 0, 5), began(attempt(2, 0, 0), 0, 6)];
-    assert_eq!(broken(&[&too_many[..], &ends].concat()), ["no slot is given twice"]);
+    let same = [offers(2), started(attempt(1, 0, 0), 0, 5), started(attempt(2, 0, 0), 0, 5)];
+    assert_eq!(violations(&[&same[..], &ends].concat()), ["no slot is given twice"]);
+    let too_many = [offers(1), started(attempt(1, 0, 0), 0, 5), started(attempt(2, 0, 0), 0, 6)];
+    assert_eq!(violations(&[&too_many[..], &ends].concat()), ["no slot is given twice"]);
     let registers = Event::Registers { worker: worker(), running: vec![attempt(1, 0, 0)] };
     let [offers, brought, given] = too_many;
     let returned = [offers, brought, registers, given];
-    assert_eq!(broken(&[&returned[..], &ends].concat()), ["no slot is given twice"], "what it brings counts");
+    assert_eq!(
+        violations(&[&returned[..], &ends].concat()),
+        ["no slot is given twice"],
+        "surviving tasks count"
+    );
 }
 
 #[test]
@@ -161,45 +172,45 @@ fn an_attempt_that_two_workers_run() {
     let twice = [
         offers(1),
         Event::Offers { worker: other.clone(), slots: 1 },
-        began(given, 0, 5),
-        Event::TaskBegan { worker: other.clone(), attempt: given, epoch: JobEpoch(0), slot: 6 },
+        started(given, 0, 5),
+        Event::TaskStarted { worker: other.clone(), attempt: given, epoch: JobEpoch(0), slot: 6 },
         ended(given),
         Event::TaskEnded { worker: other, attempt: given, how: "finished" },
     ];
-    assert_eq!(broken(&twice), ["no attempt is given to two workers"]);
+    assert_eq!(violations(&twice), ["no attempt is given to two workers"]);
 }
 
 #[test]
 fn a_task_of_an_old_epoch() {
     let name = "no task of an old epoch survives";
     let (old, new) = (attempt(1, 0, 0), attempt(1, 1, 1));
-    let older = [offers(2), began(new, 2, 5), began(old, 1, 5), ended(old), ended(new)];
-    assert_eq!(broken(&older), [name]);
-    let twice = [offers(1), began(new, 1, 5), ended(new), began(new, 1, 5), ended(new)];
-    assert_eq!(broken(&twice), [name]);
-    assert_eq!(broken(&[offers(1), began(old, 1, 5)]), [name], "it runs when all is over");
+    let older = [offers(2), started(new, 2, 5), started(old, 1, 5), ended(old), ended(new)];
+    assert_eq!(violations(&older), [name]);
+    let twice = [offers(1), started(new, 1, 5), ended(new), started(new, 1, 5), ended(new)];
+    assert_eq!(violations(&twice), [name]);
+    assert_eq!(violations(&[offers(1), started(old, 1, 5)]), [name], "it outlives its job");
 }
 
 #[test]
-fn a_checkpoint_that_completes_twice_or_never_was() {
+fn a_checkpoint_that_completes_twice_or_was_never_stored() {
     let name = "a checkpoint completes once or is dropped";
-    assert_eq!(broken(&[stored(1, 7), stored(1, 8)]), [name]);
-    assert_eq!(broken(&[completed(1)]), [name]);
-    assert_eq!(broken(&[stored(1, 7), stored(2, 8), completed(2), completed(1)]), [name]);
+    assert_eq!(violations(&[stored(1, 7), stored(1, 8)]), [name]);
+    assert_eq!(violations(&[completed(1)]), [name]);
+    assert_eq!(violations(&[stored(1, 7), stored(2, 8), completed(2), completed(1)]), [name]);
 }
 
 #[test]
 fn a_schedule_that_fires_twice_or_not_at_all() {
     let name = "every schedule fires once";
     let whole = committed(0, 0, 10);
-    let twice = [planned(1, 1_000), planned(2, 1_000), whole.clone(), schedule_over(&[1_000])];
-    assert_eq!(broken(&twice), [name]);
-    assert_eq!(broken(&[schedule_over(&[1_000])]), [name], "it has not fired");
-    assert_eq!(broken(&[planned(1, 1_000), schedule_over(&[1_000])]), [name], "nothing is visible");
+    let twice = [planned(1, 1_000), planned(2, 1_000), whole.clone(), schedule_ended(&[1_000])];
+    assert_eq!(violations(&twice), [name]);
+    assert_eq!(violations(&[schedule_ended(&[1_000])]), [name], "it has not fired");
+    assert_eq!(violations(&[planned(1, 1_000), schedule_ended(&[1_000])]), [name], "nothing is visible");
     assert_eq!(
-        broken(&[planned(1, 1_000), whole.clone(), schedule_over(&[])]),
+        violations(&[planned(1, 1_000), whole.clone(), schedule_ended(&[])]),
         [name],
         "there is no such time"
     );
-    assert_eq!(broken(&[planned(1, 1_000), whole]), [name], "nobody knows it");
+    assert_eq!(violations(&[planned(1, 1_000), whole]), [name], "its end was never seen");
 }

@@ -48,12 +48,12 @@ pub struct EdgeInput {
     /// The producers that are being polled.
     reading: FuturesUnordered<StreamFuture<Producer>>,
     /// The producers that are blocked for barrier alignment.
-    waiting: Vec<Producer>,
+    blocked: Vec<Producer>,
     ended: usize,
     time: AlignedWatermark,
     alignment: Option<Alignment>,
     /// The newest fully aligned checkpoint. Older barriers are ignored.
-    passed: Option<CheckpointId>,
+    last_aligned: Option<CheckpointId>,
     /// A time change to return after the barrier, if the end of an input caused both.
     next: Option<Arrival>,
 }
@@ -75,11 +75,11 @@ impl EdgeInput {
         Self {
             sides,
             reading,
-            waiting: Vec::new(),
+            blocked: Vec::new(),
             ended: 0,
             time,
             alignment: None,
-            passed: None,
+            last_aligned: None,
             next: None,
         }
     }
@@ -133,37 +133,37 @@ impl EdgeInput {
     }
 
     fn barrier(&mut self, barrier: Barrier, producer: Producer) -> Option<Arrival> {
-        let begun = self.alignment.as_ref().map(|alignment| alignment.barrier.checkpoint);
-        let newest = begun.max(self.passed);
+        let aligning = self.alignment.as_ref().map(|alignment| alignment.barrier.checkpoint);
+        let newest = aligning.max(self.last_aligned);
         if newest.is_some_and(|newest| barrier.checkpoint < newest) {
             self.reading.push(producer.into_future());
             return None;
         }
-        if begun != Some(barrier.checkpoint) {
+        if aligning != Some(barrier.checkpoint) {
             // A newer barrier means that the checkpoint being aligned, if any, was aborted.
-            self.read_on();
+            self.unblock_all();
             self.alignment = Some(Alignment { barrier, since: Instant::now(), arrived: BTreeSet::new() });
         }
         if let Some(alignment) = &mut self.alignment {
             alignment.arrived.insert(producer.input);
         }
-        self.waiting.push(producer);
+        self.blocked.push(producer);
         self.aligned()
     }
 
     fn aligned(&mut self) -> Option<Arrival> {
         let alignment =
             self.alignment.take_if(|alignment| alignment.arrived.len() + self.ended >= self.sides.len())?;
-        self.read_on();
-        self.passed = Some(alignment.barrier.checkpoint);
+        self.unblock_all();
+        self.last_aligned = Some(alignment.barrier.checkpoint);
         let waited = alignment.since.elapsed();
         let alignment_time = if self.sides.len() > 1 { waited } else { Duration::ZERO };
         Some(Arrival::Barrier { barrier: alignment.barrier, alignment: alignment_time })
     }
 
-    fn read_on(&mut self) {
-        let waiting = std::mem::take(&mut self.waiting);
-        waiting.into_iter().for_each(|producer| self.reading.push(producer.into_future()));
+    fn unblock_all(&mut self) {
+        let blocked = std::mem::take(&mut self.blocked);
+        blocked.into_iter().for_each(|producer| self.reading.push(producer.into_future()));
     }
 }
 
@@ -224,7 +224,7 @@ mod tests {
     }
 
     #[test]
-    fn rows_behind_a_barrier_wait_for_the_other_barrier() {
+    fn rows_after_a_barrier_wait_for_the_other_barrier() {
         let (senders, mut input) = inputs(2);
         for event in [rows(1), barrier(1), rows(2)] {
             senders[0].unbounded_send(event).unwrap();
@@ -258,11 +258,11 @@ mod tests {
         assert_eq!(arrived(&mut input), ["1", "barrier 2", "2"]);
         senders[1].unbounded_send(barrier(1)).unwrap();
         senders[1].unbounded_send(rows(3)).unwrap();
-        assert_eq!(arrived(&mut input), ["3"], "what is older than what is through means nothing");
+        assert_eq!(arrived(&mut input), ["3"], "a stale barrier is ignored");
     }
 
     #[test]
-    fn time_follows_the_slowest_and_the_end_of_one_frees_the_others() {
+    fn the_watermark_follows_the_slowest_unfinished_input() {
         let (mut senders, mut input) = inputs(2);
         senders[0].unbounded_send(watermark(5)).unwrap();
         assert!(arrived(&mut input).is_empty());

@@ -35,9 +35,9 @@ pub struct PlanReader {
     splits: Vec<PlannedSplit>,
     context: Arc<TaskContext>,
     /// The progress of each started split, by name.
-    given: BTreeMap<String, Progress>,
+    emitted: BTreeMap<String, Progress>,
     /// How many splits have been announced with `SourceEvent::Begin`.
-    begun: usize,
+    announced: usize,
     /// The index of the split being read.
     current: usize,
     /// The current split's stream, and how many of its rows must still be skipped.
@@ -62,17 +62,17 @@ impl PlanReader {
         context: Arc<TaskContext>,
         restored: Option<&[SplitPosition]>,
     ) -> Result<Self> {
-        let mut given = BTreeMap::new();
+        let mut emitted = BTreeMap::new();
         for at in restored.into_iter().flatten() {
             if splits.iter().any(|split| split.name == at.split) {
-                given.insert(at.split.clone(), Progress::decode(&at.position)?);
+                emitted.insert(at.split.clone(), Progress::decode(&at.position)?);
             }
         }
-        Ok(Self { splits, context, given, begun: 0, current: 0, rows: None, batch_rows, rest: None })
+        Ok(Self { splits, context, emitted, announced: 0, current: 0, rows: None, batch_rows, rest: None })
     }
 
     /// Emits up to `batch_rows` rows and keeps the rest for the next call.
-    fn give(&mut self, batch: RecordBatch) -> SourceEvent {
+    fn emit(&mut self, batch: RecordBatch) -> SourceEvent {
         let rows = batch.num_rows().min(self.batch_rows);
         self.rest = (rows < batch.num_rows()).then(|| batch.slice(rows, batch.num_rows() - rows));
         self.progress().rows += rows as u64;
@@ -80,7 +80,7 @@ impl PlanReader {
     }
 
     fn progress(&mut self) -> &mut Progress {
-        self.given.entry(self.splits[self.current].name.clone()).or_default()
+        self.emitted.entry(self.splits[self.current].name.clone()).or_default()
     }
 }
 
@@ -89,13 +89,13 @@ impl SourceReader for PlanReader {
     async fn next(&mut self) -> Result<Option<SourceEvent>> {
         loop {
             if let Some(rest) = self.rest.take() {
-                return Ok(Some(self.give(rest)));
+                return Ok(Some(self.emit(rest)));
             }
             // Announce all splits first, so that the watermark cannot pass the rows of splits that are still
             // unread.
-            if let Some(split) = self.splits.get(self.begun) {
-                let event = SourceEvent::Begin { split: self.begun as u32, name: split.name.clone() };
-                self.begun += 1;
+            if let Some(split) = self.splits.get(self.announced) {
+                let event = SourceEvent::Begin { split: self.announced as u32, name: split.name.clone() };
+                self.announced += 1;
                 return Ok(Some(event));
             }
             let number = self.current as u32;
@@ -121,11 +121,11 @@ impl SourceReader for PlanReader {
                 return Ok(Some(SourceEvent::End { split: number }));
             };
             let batch = batch.map_err(Error::Rows)?;
-            let left_out = (*skip).min(batch.num_rows() as u64);
-            *skip -= left_out;
-            let batch = batch.slice(left_out as usize, batch.num_rows() - left_out as usize);
+            let skipped = (*skip).min(batch.num_rows() as u64);
+            *skip -= skipped;
+            let batch = batch.slice(skipped as usize, batch.num_rows() - skipped as usize);
             if batch.num_rows() > 0 {
-                return Ok(Some(self.give(batch)));
+                return Ok(Some(self.emit(batch)));
             }
         }
     }
@@ -135,7 +135,7 @@ impl SourceReader for PlanReader {
             split: split.clone(),
             position: progress.encode(),
         };
-        Ok(self.given.iter().map(position).collect())
+        Ok(self.emitted.iter().map(position).collect())
     }
 }
 
@@ -151,7 +151,8 @@ impl Progress {
             Some(rows) => (rows, true),
             None => (text, false),
         };
-        let rows = rows.parse().map_err(|_| Error::Invalid(format!("`{text}` is no position in a file")))?;
+        let rows =
+            rows.parse().map_err(|_| Error::Invalid(format!("`{text}` is not a valid file position")))?;
         Ok(Self { rows, ended })
     }
 }

@@ -36,7 +36,7 @@ pub struct SourceInput {
     barriers: mpsc::Receiver<Barrier>,
     idle_timeout: Option<Duration>,
     opened: Instant,
-    pace: Option<Pace>,
+    rate_limiter: Option<RateLimiter>,
     splits: BTreeMap<u32, Activity>,
     queued: VecDeque<Arrival>,
     /// The reader's scan plan, if it has one. Used to add context to errors.
@@ -73,23 +73,23 @@ impl Timing {
 
 /// Enforces the rate limit by computing when the next read is due.
 #[derive(Debug, Clone, Copy)]
-struct Pace {
-    each: Duration,
+struct RateLimiter {
+    per_row: Duration,
     due: Instant,
 }
 
-impl Pace {
+impl RateLimiter {
     fn new(rows_per_second: u64) -> Self {
         Self {
-            each: Duration::from_secs(1) / u32::try_from(rows_per_second).unwrap_or(u32::MAX).max(1),
+            per_row: Duration::from_secs(1) / u32::try_from(rows_per_second).unwrap_or(u32::MAX).max(1),
             due: Instant::now(),
         }
     }
 
     /// Delays the next read by the time budget of `rows`. Unused time is not saved up for a burst.
-    fn took(&mut self, rows: usize) {
+    fn consume(&mut self, rows: usize) {
         let rows = u32::try_from(rows).unwrap_or(u32::MAX);
-        self.due = self.due.max(Instant::now()) + self.each.saturating_mul(rows);
+        self.due = self.due.max(Instant::now()) + self.per_row.saturating_mul(rows);
     }
 }
 
@@ -105,7 +105,7 @@ impl SourceInput {
     ) -> Self {
         let (splits, queued) = Default::default();
         let Timing { idle_timeout, rows_per_second } = timing;
-        let pace = rows_per_second.map(Pace::new);
+        let rate_limiter = rows_per_second.map(RateLimiter::new);
         let (opened, stopped) = (Instant::now(), false);
         Self {
             uid,
@@ -113,7 +113,7 @@ impl SourceInput {
             barriers,
             idle_timeout,
             opened,
-            pace,
+            rate_limiter,
             splits,
             queued,
             plan,
@@ -163,10 +163,10 @@ impl SourceInput {
             if self.stopped {
                 return Ok(None);
             }
-            let silence = self.next_silence();
+            let idle_deadline = self.next_idle_deadline();
             let watermark_ms = self.counters.event_time.get().1;
             let is_ahead = self.alignment.as_ref().is_some_and(|alignment| alignment.is_ahead(watermark_ms));
-            let due = self.pace.map(|pace| pace.due);
+            let due = self.rate_limiter.map(|rate_limiter| rate_limiter.due);
             let reader = &mut self.reader;
             let next_event = async {
                 if let Some(due) = due {
@@ -177,7 +177,7 @@ impl SourceInput {
             tokio::select! {
                 biased;
                 Some(barrier) = self.barriers.recv() => return Ok(Some(self.barrier(barrier))),
-                () = until(silence) => self.note_silence(),
+                () = until(idle_deadline) => self.mark_idle(),
                 () = keep_pace(&mut self.alignment, &self.counters) => {}
                 event = next_event, if !is_ahead => match event {
                     Ok(Some(event)) => self.event(event),
@@ -206,8 +206,8 @@ impl SourceInput {
             }
             SourceEvent::Rows { split, batch } => {
                 self.counters.records_in.add(batch.num_rows() as u64);
-                if let Some(pace) = &mut self.pace {
-                    pace.took(batch.num_rows());
+                if let Some(rate_limiter) = &mut self.rate_limiter {
+                    rate_limiter.consume(batch.num_rows());
                 }
                 if self.idle_timeout.is_some() {
                     self.splits.insert(split, Activity { last: Instant::now(), idle: false });
@@ -229,7 +229,7 @@ impl SourceInput {
     }
 
     /// Returns the next time at which a split, or a subtask without splits, would become idle.
-    fn next_silence(&self) -> Option<Instant> {
+    fn next_idle_deadline(&self) -> Option<Instant> {
         if self.splits.is_empty() {
             return (!self.stopped && self.opened.elapsed() < NO_SPLIT_TIMEOUT)
                 .then(|| self.opened + NO_SPLIT_TIMEOUT);
@@ -238,7 +238,7 @@ impl SourceInput {
         self.splits.values().filter(|split| !split.idle).map(|split| split.last + timeout).min()
     }
 
-    fn note_silence(&mut self) {
+    fn mark_idle(&mut self) {
         if self.splits.is_empty() {
             return self.queued.push_back(Arrival::Time(TimeChange::Idle));
         }

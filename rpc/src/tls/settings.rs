@@ -32,7 +32,7 @@ pub enum Error {
     #[error("cannot read `{}` of `{option}`", path.display())]
     File { path: PathBuf, option: &'static str, source: io::Error },
     /// The private key file is world-readable.
-    #[error("`{}` may be read by others than its owner; run `chmod 600` on it", path.display())]
+    #[error("`{}` is readable by other users; run `chmod 600` on it", path.display())]
     Open { path: PathBuf },
     #[error("`{}` of `{option}` has no {expected} in PEM", path.display())]
     Pem {
@@ -44,7 +44,7 @@ pub enum Error {
     },
     #[error("the certificate of `{}` cannot be used with the key of `{}`", options::SSL_CERTIFICATE.name, options::SSL_KEY.name)]
     Identity(#[source] rustls::Error),
-    #[error("the certificates of `{}` cannot be those of authorities", options::SSL_CA.name)]
+    #[error("the certificates of `{}` cannot be used as CA certificates", options::SSL_CA.name)]
     Authorities(#[source] Box<dyn std::error::Error + Send + Sync>),
 }
 

@@ -16,18 +16,18 @@ use rustls::{
 
 /// Verifies everything about a server certificate except the host name.
 #[derive(Debug)]
-pub(super) struct AnyName {
+pub(super) struct AnyHostname {
     roots: Arc<RootCertStore>,
     algorithms: WebPkiSupportedAlgorithms,
 }
 
-impl AnyName {
+impl AnyHostname {
     pub fn new(roots: Arc<RootCertStore>, provider: &CryptoProvider) -> Self {
         Self { roots, algorithms: provider.signature_verification_algorithms }
     }
 }
 
-impl ServerCertVerifier for AnyName {
+impl ServerCertVerifier for AnyHostname {
     fn verify_server_cert(
         &self,
         certificate: &CertificateDer<'_>,
