@@ -24,7 +24,7 @@ use crate::{
     dispatcher::{
         DispatcherHandle,
         cluster::{Cluster, WorkerSettings},
-        driver::Driver,
+        driver::{self, Driver},
         input::Input,
     },
     graph_store::GraphStore,
@@ -115,7 +115,7 @@ impl JobManager {
         let (inputs, inbox) = mpsc::channel(INBOX);
         let member = quorum.as_ref().map_or(MemberId::default(), |quorum| quorum.member);
         let cluster = Cluster::new(workers, member, ended_max);
-        let (decides, proposals) = match &quorum {
+        let (to_quorum, proposals) = match &quorum {
             None => (Quorum::Alone, None),
             Some(_) => {
                 let (proposer, proposals) = Proposer::pair();
@@ -123,24 +123,22 @@ impl JobManager {
             }
         };
         let (to_access, tokens) = watch::channel(Arc::default());
-        let to_itself = inputs.downgrade();
-        let driver = Driver::new(
-            cluster,
+        let settings = driver::Settings {
+            options: options.clone(),
+            open_jobs_max: options.get(&options::OPEN_JOBS_MAX)? as usize,
             clock,
-            ground.wall_clock,
-            options.clone(),
-            planner.clone(),
+            wall_clock: ground.wall_clock,
+        };
+        let services = driver::Services {
+            planner: planner.clone(),
             committer,
-            storage.clone(),
+            storage: storage.clone(),
             graphs,
-            history.clone(),
-            results.clone(),
-            to_itself,
-            decides,
-            to_access,
-            options.get(&options::OPEN_JOBS_MAX)? as usize,
-        );
-        tokio::spawn(driver.run(inbox));
+            history: history.clone(),
+            results: results.clone(),
+        };
+        let channels = driver::Channels { inbox: inputs.downgrade(), quorum: to_quorum, tokens: to_access };
+        tokio::spawn(Driver::new(cluster, settings, services, channels).run(inbox));
         let quorum = match quorum.zip(proposals) {
             None => None,
             Some((config, proposals)) => {

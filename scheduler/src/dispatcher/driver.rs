@@ -83,23 +83,36 @@ struct Watcher {
     published: Timestamp,
 }
 
+/// The options and clocks that a driver runs with.
+pub(crate) struct Settings {
+    pub(crate) options: Options,
+    pub(crate) open_jobs_max: usize,
+    pub(crate) clock: Clock,
+    pub(crate) wall_clock: fn() -> Timestamp,
+}
+
+/// The components that plan, commit and store on a driver's behalf.
+pub(crate) struct Services {
+    pub(crate) planner: Arc<dyn Planner>,
+    pub(crate) committer: Arc<dyn Committer>,
+    pub(crate) storage: Arc<dyn CheckpointStorage>,
+    pub(crate) graphs: Option<Arc<GraphStore>>,
+    pub(crate) history: Option<History>,
+    pub(crate) results: Arc<ResultStore>,
+}
+
+/// The channels that a driver sends on: to its own inbox, to the quorum and to the REST server.
+pub(crate) struct Channels {
+    pub(crate) inbox: mpsc::WeakSender<Input>,
+    pub(crate) quorum: Quorum,
+    pub(crate) tokens: watch::Sender<Arc<Tokens>>,
+}
+
 impl Driver {
-    pub(crate) fn new(
-        cluster: Cluster,
-        clock: Clock,
-        wall_clock: fn() -> Timestamp,
-        options: Options,
-        planner: Arc<dyn Planner>,
-        committer: Arc<dyn Committer>,
-        storage: Arc<dyn CheckpointStorage>,
-        graphs: Option<Arc<GraphStore>>,
-        history: Option<History>,
-        results: Arc<ResultStore>,
-        inbox: mpsc::WeakSender<Input>,
-        quorum: Quorum,
-        tokens: watch::Sender<Arc<Tokens>>,
-        open_jobs_max: usize,
-    ) -> Self {
+    pub(crate) fn new(cluster: Cluster, settings: Settings, services: Services, channels: Channels) -> Self {
+        let Settings { options, open_jobs_max, clock, wall_clock } = settings;
+        let Services { planner, committer, storage, graphs, history, results } = services;
+        let Channels { inbox, quorum, tokens } = channels;
         let cores = std::thread::available_parallelism().map_or(1, NonZeroUsize::get);
         Self {
             planning: Arc::new(Semaphore::new(cores.saturating_sub(1).max(1))),

@@ -23,7 +23,7 @@ use std::{
 use thalweg_graph::{Attempt, JobId, Term, WorkerId, job_queues::JobQueues};
 use thalweg_rpc::Registration;
 
-use self::queue::Queue;
+use self::queue::{Queue, Request};
 pub use self::{
     shortfall::{QueueFull, Shortfall},
     worker::{Location, Worker},
@@ -208,7 +208,7 @@ impl ResourceManager {
         timeout: Duration,
         now: Timestamp,
     ) {
-        self.queue.push(job, region, wishes, may_shrink, timeout, self.slots_total, now);
+        self.queue.push(Request::new(job, region, wishes, may_shrink, timeout), self.slots_total, now);
     }
 
     /// Cancels the region's pending request, if there is one.

@@ -33,6 +33,16 @@ pub(super) struct Request {
 }
 
 impl Request {
+    pub(super) fn new(
+        job: JobId,
+        region: RegionId,
+        wishes: Vec<SlotWish>,
+        may_shrink: bool,
+        timeout: Duration,
+    ) -> Self {
+        Self { job, region, wishes, may_shrink, timeout, expires: None }
+    }
+
     /// Returns whether the request could be granted if all `slots_total` slots were free.
     fn fits(&self, slots_total: u32) -> bool {
         slots_total > 0 && (self.may_shrink || self.wishes.len() <= slots_total as usize)
@@ -117,20 +127,13 @@ impl Queue {
         self.limits_of(job).slots.map_or(slots_total, |slots| slots.min(slots_total))
     }
 
-    pub(super) fn push(
-        &mut self,
-        job: JobId,
-        region: RegionId,
-        wishes: Vec<SlotWish>,
-        may_shrink: bool,
-        timeout: Duration,
-        slots_total: u32,
-        now: Timestamp,
-    ) {
+    /// Adds a request, replacing any pending one for the same region.
+    pub(super) fn push(&mut self, request: Request, slots_total: u32, now: Timestamp) {
+        let (job, region) = (request.job, request.region);
         self.remove(job, region);
         self.tickets_made += 1;
         let ticket = self.tickets_made;
-        self.requests.insert(ticket, Request { job, region, wishes, may_shrink, timeout, expires: None });
+        self.requests.insert(ticket, request);
         self.jobs.entry(job).or_default().tickets.insert(region, ticket);
         self.sort_in(ticket, slots_total, now);
     }
