@@ -344,7 +344,7 @@ impl ColdRuns {
 
 /// Takes the start and size of each block, and returns split points that keep each part within `bytes_max`. A
 /// part always includes all blocks at its first position, even if they exceed the limit.
-fn points<P: Ord + Copy>(mut starts: Vec<(P, usize)>, bytes_max: usize) -> Vec<P> {
+fn split_points<P: Ord + Copy>(mut starts: Vec<(P, usize)>, bytes_max: usize) -> Vec<P> {
     starts.sort_unstable();
     let (mut points, mut part, mut bytes) = (Vec::new(), None, 0);
     for (start, block_bytes) in starts {
