@@ -51,7 +51,7 @@ use crate::{
 };
 
 /// The maximum number of concurrent block location requests.
-const LOCATIONS_AT_ONCE: usize = 8;
+const LOCATION_CONCURRENCY: usize = 8;
 /// The time allowed for fetching a plan's block locations. On timeout the plan gets no locality hints.
 const LOCATE_TIMEOUT: Duration = Duration::from_secs(10);
 
@@ -155,10 +155,10 @@ impl BuiltinConnectors {
         key: &[usize],
     ) -> Result<(Arc<dyn KeyedSource>, KeyedLookup)> {
         let (Some(lookup), "jdbc") = (KeyedLookup::of(table), table.connector()) else {
-            return Err(Error::Internal(format!("table {} finds no rows by key", table.path)));
+            return Err(Error::Internal(format!("table {} does not support lookups by key", table.path)));
         };
         let schema = readable_schema(table)?;
-        let columns = |places: &[usize]| schema.project(places).map_err(|error| Error::Rows(error.into()));
+        let columns = |indices: &[usize]| schema.project(indices).map_err(|error| Error::Rows(error.into()));
         let source = JdbcLookup::new(table, Arc::new(columns(projection)?), columns(key)?)?;
         Ok((Arc::new(source), lookup))
     }
@@ -169,7 +169,7 @@ impl BuiltinConnectors {
             ("kafka" | "upsert-kafka", _) => kafka::check(table)?,
             (connector, Some(metadata)) if CONNECTORS.contains(&connector) => {
                 return Err(Error::Invalid(format!(
-                    "connector `{connector}` knows no metadata: column `{}` cannot be METADATA",
+                    "connector `{connector}` has no metadata columns: column `{}` cannot be METADATA",
                     metadata.column.name
                 )));
             }
@@ -207,7 +207,7 @@ pub(crate) fn unknown_connector(name: &str) -> Error {
     Error::InvalidOption(match (name, nearest(name, CONNECTORS.iter().copied())) {
         ("", _) => format!("the table needs the option `connector`: one of `{known}`"),
         (name, Some(near)) => format!("there is no connector `{name}`; did you mean `{near}`?"),
-        (name, None) => format!("there is no connector `{name}`; there are `{known}`"),
+        (name, None) => format!("there is no connector `{name}`; expected one of `{known}`"),
     })
 }
 
@@ -271,8 +271,7 @@ impl Connectors for BuiltinConnectors {
             "jdbc" => Ok(Arc::new(JdbcTable::new(table.clone(), schema)?)),
             "print" | "blackhole" => {
                 let connector = table.connector();
-                Err(Error::Unsupported(format!("connector `{connector}` can be written and not be read"))
-                    .into())
+                Err(Error::Unsupported(format!("connector `{connector}` can be written but not read")).into())
             }
             other => Err(unknown_connector(other).into()),
         }
@@ -285,8 +284,7 @@ impl Connectors for BuiltinConnectors {
             "kafka" | "upsert-kafka" => Ok(kafka::sink::validate(sink, schema)?),
             "jdbc" => Ok(jdbc::sink::validate(sink, schema)?),
             connector @ ("datagen" | "nexmark") => {
-                Err(Error::Unsupported(format!("connector `{connector}` can be read and not be written"))
-                    .into())
+                Err(Error::Unsupported(format!("connector `{connector}` can be read but not written")).into())
             }
             connector if sink.overwrite => Err(Error::Unsupported(format!(
                 "connector `{connector}` has nothing to overwrite; use INSERT INTO"
@@ -322,7 +320,7 @@ impl Connectors for BuiltinConnectors {
 
     async fn locate(&self, ranges: &[FileRange]) -> Vec<Vec<String>> {
         let urls: BTreeSet<&str> = ranges.iter().map(|range| range.url.as_str()).collect();
-        let ask = |url: &str| {
+        let fetch_blocks = |url: &str| {
             let location = self.file_systems.locate(url);
             let url = url.to_owned();
             async move {
@@ -335,9 +333,10 @@ impl Connectors for BuiltinConnectors {
                 (url, blocks)
             }
         };
-        let questions: Vec<_> = urls.into_iter().map(ask).collect();
-        let answers = stream::iter(questions).buffer_unordered(LOCATIONS_AT_ONCE).collect::<BTreeMap<_, _>>();
-        let blocks_by_url = timeout(LOCATE_TIMEOUT, answers).await.unwrap_or_default();
+        let requests: Vec<_> = urls.into_iter().map(fetch_blocks).collect();
+        let responses =
+            stream::iter(requests).buffer_unordered(LOCATION_CONCURRENCY).collect::<BTreeMap<_, _>>();
+        let blocks_by_url = timeout(LOCATE_TIMEOUT, responses).await.unwrap_or_default();
         let hosts = |range: &FileRange| match blocks_by_url.get(&range.url) {
             Some(blocks) => hosts_of_range(blocks, range.start, range.end),
             None => Vec::new(),
@@ -361,8 +360,8 @@ impl OpenSource for BuiltinConnectors {
     ) -> datafusion::error::Result<SendableRecordBatchStream> {
         match scan.table.connector() {
             "filesystem" if is_watched(&scan.table) => Err(Error::Unsupported(format!(
-                "table {} never ends, and a batch reads it to its end; leave `source.monitor-interval` out, for instance by \
-                 `/*+ OPTIONS(...) */`",
+                "table {} never ends, so a batch job cannot read it; unset `source.monitor-interval`, for \
+                 instance with `/*+ OPTIONS(...) */`",
                 scan.table.path
             ))
             .into()),

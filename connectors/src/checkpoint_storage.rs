@@ -106,7 +106,7 @@ pub async fn dispose(file_systems: &FileSystems, url: &str) -> Result<()> {
     let manifest = read(file_systems, url).await?;
     if !manifest.savepoint {
         return Err(Error::Invalid(format!(
-            "`{url}` is a checkpoint of job `{}` and no savepoint: it goes with its job",
+            "`{url}` is a checkpoint of job `{}` and not a savepoint: its job owns and deletes it",
             manifest.job
         )));
     }
@@ -160,13 +160,13 @@ mod tests {
     use super::*;
 
     #[test]
-    fn the_newest_checkpoint_is_the_last_to_go() {
+    fn the_newest_checkpoint_is_deleted_last() {
         let folders = ["/c/job/chk-10", "/c/job/chk-9", "/c/job/shared", "/c/job/chk-11", "/c/job/chk-x"];
         assert_eq!(oldest_first(folders.into_iter()), ["/c/job/chk-9", "/c/job/chk-10", "/c/job/chk-11"]);
     }
 
     #[tokio::test]
-    async fn a_folder_goes_with_all_that_is_in_it_and_may_be_gone() {
+    async fn removing_a_checkpoint_directory_is_recursive_and_idempotent() {
         let folder = tempfile::tempdir().unwrap();
         let job = folder.path().join("job");
         for name in ["chk-1", "chk-2", "taskowned"] {
@@ -178,7 +178,7 @@ mod tests {
         let url = format!("file://{}", job.display());
         assert!(has_checkpoints(&file_systems, &url).await.unwrap());
         std::fs::remove_file(job.join("chk-2").join(MANIFEST)).unwrap();
-        assert!(!has_checkpoints(&file_systems, &url).await.unwrap(), "one without a manifest is none");
+        assert!(!has_checkpoints(&file_systems, &url).await.unwrap(), "a checkpoint needs a manifest");
         for _ in 0..2 {
             remove_folder(&file_systems, &url).await.unwrap();
             assert!(!job.exists());

@@ -48,8 +48,8 @@ pub enum Error {
     DiskFull { path: String, source: Cause },
     /// A file system stayed unavailable for the whole retry timeout.
     #[error(
-        "cannot reach `{service}` to {action} `{path}`: gave up after {seconds} s; is it running? `fs.hdfs.retry-timeout` sets \
-         how long it is waited for"
+        "cannot reach `{service}` to {action} `{path}`: gave up after {seconds} s; is it running? \
+         `fs.hdfs.retry-timeout` sets how long to retry"
     )]
     Unreachable {
         /// The file system's root, such as `hdfs://nn:8020`.
@@ -80,8 +80,8 @@ pub enum Error {
     },
     /// A Kafka record cannot be parsed with the table's schema.
     #[error(
-        "topic `{topic}`, partition {partition}, offset {offset}: not a valid {format} record: {reason}; correct what writes \
-         the topic, or set `scan.malformed-records` to `skip` or `dead-letter`"
+        "topic `{topic}`, partition {partition}, offset {offset}: not a valid {format} record: {reason}; \
+         fix the producer, or set `scan.malformed-records` to `skip` or `dead-letter`"
     )]
     MalformedRecord { topic: String, partition: i32, offset: i64, format: &'static str, reason: String },
     /// No Kafka broker responded before the timeout.
@@ -105,8 +105,8 @@ pub enum Error {
     },
     /// The database stayed unreachable for the whole retry timeout.
     #[error(
-        "cannot reach PostgreSQL at `{server}`: gave up after {seconds} s; is it running? `connection.max-retry-timeout` sets how long it \
-         is waited for"
+        "cannot reach PostgreSQL at `{server}`: gave up after {seconds} s; is it running? \
+         `connection.max-retry-timeout` sets how long to retry"
     )]
     NoDatabase {
         /// The address as `host:port`.
@@ -224,7 +224,7 @@ impl Error {
         if let object_store::Error::NotFound { .. } = error {
             return Error::NotFound { path: path.to_owned() };
         }
-        match own_cause(Box::new(error)) {
+        match unwrap_connector_error(Box::new(error)) {
             Ok(own) => own,
             Err(error) => match io_kind(error.as_ref()) {
                 Some(kind) => Error::from_io(action, path, io::Error::new(kind, error)),
@@ -235,7 +235,7 @@ impl Error {
 }
 
 /// Unwraps an error of this crate from object store wrappers. Any other error is returned as `Err`.
-fn own_cause(error: Cause) -> std::result::Result<Error, Cause> {
+fn unwrap_connector_error(error: Cause) -> std::result::Result<Error, Cause> {
     let error = match error.downcast::<Error>() {
         Ok(own) => return Ok(*own),
         Err(error) => error,
@@ -244,7 +244,7 @@ fn own_cause(error: Cause) -> std::result::Result<Error, Cause> {
         Ok(
             object_store::Error::Generic { source, .. }
             | object_store::Error::PermissionDenied { source, .. },
-        ) => own_cause(source),
+        ) => unwrap_connector_error(source),
         Ok(other) => Err(Box::new(other)),
         Err(error) => Err(error),
     }
@@ -316,14 +316,14 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_chain_says_each_thing_once() {
+    fn an_error_chain_does_not_repeat_causes() {
         let error = Error::from_io("write", "/a", io::Error::other("broken pipe"));
         assert_eq!(error.chain(), "cannot write `/a`: broken pipe");
         assert_eq!(error.kind(), FailureKind::Io);
     }
 
     #[test]
-    fn an_own_error_survives_the_object_store() {
+    fn a_connector_error_survives_the_object_store() {
         let error = Error::DiskFull { path: "/a".into(), source: "full".into() };
         let back = Error::from_store("read", "/b", error.into());
         assert!(matches!(back, Error::DiskFull { path, .. } if path == "/a"));

@@ -33,9 +33,9 @@ pub fn last_of_each_key<K: Hash + Eq, V: PartialEq>(
     let mut last = Vec::with_capacity(order.len());
     for key in order {
         let rows = &rows_by_key[key];
-        let there = rows.iter().rfind(|(_, weight)| *weight > 0);
-        let gone = rows.iter().rfind(|(_, weight)| *weight < 0);
-        match (there, gone) {
+        let inserted = rows.iter().rfind(|(_, weight)| *weight > 0);
+        let retracted = rows.iter().rfind(|(_, weight)| *weight < 0);
+        match (inserted, retracted) {
             (Some((row, _)), _) => last.push((*row, true)),
             (None, Some((row, _))) => last.push((*row, false)),
             (None, None) => {}
@@ -57,7 +57,7 @@ mod tests {
     }
 
     #[test]
-    fn of_rows_that_only_come_the_last_one_counts() {
+    fn without_weights_the_last_row_wins() {
         let last = last_of_each_key(&["a", "b", "a", "a"], &["1", "1", "2", "1"], None);
         assert_eq!(last, [(3, true), (1, true)]);
     }

@@ -57,9 +57,9 @@ pub const KEYED_OPTIONS: &[Known] = &[
 const CACHED_ROWS: u64 = 100_000;
 
 const PERIODIC_ONLY: &str = "set `lookup.full-cache.periodic-reload.interval`";
-const FULL_ONLY: &str = "no row is found by its key without reading all: set `lookup.cache` to `FULL`";
+const FULL_ONLY: &str = "this connector cannot fetch rows by key: set `lookup.cache` to `FULL`";
 
-/// The default `lookup.max-retries`.
+/// The default value of `lookup.max-retries`.
 const RETRIES: u64 = 3;
 
 /// A lookup table that is loaded completely into the join's cache.
@@ -210,7 +210,7 @@ mod tests {
     }
 
     #[test]
-    fn a_cache_has_its_new_and_its_old_names() {
+    fn legacy_cache_options_equal_the_current_ones() {
         assert_eq!(keyed(&[]), Some(KeyedLookup { cache: None, max_retries: RETRIES }));
         assert_eq!(keyed(&[("lookup.cache", "full")]), None);
         let new = keyed(&[

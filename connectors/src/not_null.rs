@@ -94,7 +94,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_null_names_its_column_and_the_way_out() {
+    fn the_error_names_the_column_and_a_fix() {
         let column =
             |name: &str, nullable| Column { name: name.to_owned(), data_type: "INT".to_owned(), nullable };
         let text = |text: &str| text.to_owned();

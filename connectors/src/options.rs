@@ -47,7 +47,7 @@ pub const fn known(name: &'static str, takes: Takes) -> Known {
 }
 
 /// Options that every connector accepts.
-const OF_ANY_TABLE: &[Known] = &[
+const COMMON_OPTIONS: &[Known] = &[
     known(watermark::MAX_AHEAD, Takes::Duration),
     known(watermark::ALIGNMENT_GROUP, Takes::Text),
     known(watermark::ALIGNMENT_MAX_DRIFT, Takes::Duration),
@@ -57,7 +57,7 @@ const OF_ANY_TABLE: &[Known] = &[
 /// Validates each option's name and value against `known`. `connector` is used in errors.
 pub fn check(connector: &str, options: &BTreeMap<String, String>, known: &[Known]) -> Result<()> {
     for (name, value) in options {
-        let Some(option) = known.iter().chain(OF_ANY_TABLE).find(|option| option.name == name.as_str())
+        let Some(option) = known.iter().chain(COMMON_OPTIONS).find(|option| option.name == name.as_str())
         else {
             return Err(Error::InvalidOption(unknown(connector, name, known)));
         };
@@ -97,11 +97,11 @@ impl Takes {
         }
         Err(Error::InvalidOption(format!(
             "option `{name}` cannot be `{value}`: expected {}",
-            self.in_words()
+            self.expected()
         )))
     }
 
-    fn in_words(self) -> String {
+    fn expected(self) -> String {
         match self {
             Takes::Text => String::EXPECTED.to_owned(),
             Takes::Bool => bool::EXPECTED.to_owned(),

@@ -59,7 +59,7 @@ mod tests {
     }
 
     #[test]
-    fn numbers_below_a_bound_reach_all_of_them_and_no_more() {
+    fn bounded_numbers_are_uniform_and_in_range() {
         assert_eq!(below(u32::MAX, 10), 9);
         assert_eq!(below(0, 10), 0);
         let numbers = Sequence::named(3, "x");

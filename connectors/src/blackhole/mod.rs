@@ -23,13 +23,16 @@ pub struct Blackhole {
     /// Rows per second for this subtask. `None` means unlimited.
     rate: Option<u64>,
     /// When the rate limit admits the next batch.
-    next: Instant,
+    next_write_at: Instant,
 }
 
 impl Blackhole {
     /// Creates the writer. A `sink.rows-per-second` of 0 means unlimited.
     pub fn new(options: TableOptions<'_>) -> Self {
-        Self { rate: options.value("sink.rows-per-second").filter(|rate| *rate > 0), next: Instant::now() }
+        Self {
+            rate: options.value("sink.rows-per-second").filter(|rate| *rate > 0),
+            next_write_at: Instant::now(),
+        }
     }
 }
 
@@ -37,9 +40,9 @@ impl Blackhole {
 impl SinkWriter for Blackhole {
     async fn write(&mut self, batch: RecordBatch) -> Result<()> {
         let Some(rate) = self.rate else { return Ok(()) };
-        let took = Duration::from_secs_f64(batch.num_rows() as f64 / rate as f64);
-        self.next = self.next.max(Instant::now()) + took;
-        sleep_until(self.next).await;
+        let delay = Duration::from_secs_f64(batch.num_rows() as f64 / rate as f64);
+        self.next_write_at = self.next_write_at.max(Instant::now()) + delay;
+        sleep_until(self.next_write_at).await;
         Ok(())
     }
 

@@ -33,9 +33,9 @@ pub(super) const OPTIONS: &[Known] = &[
 ];
 
 /// The default string length, the same as in Flink.
-const LENGTH: u64 = 100;
+const DEFAULT_LENGTH: u64 = 100;
 /// The default `max-past`: how far before 2024-01-01 (`BASE_MS`) a timestamp may be.
-const PAST_MS: u64 = 365 * 86_400_000;
+const DEFAULT_PAST_MS: u64 = 365 * 86_400_000;
 const BASE_MS: i64 = 1_704_067_200_000;
 
 #[derive(Debug, Clone)]
@@ -66,19 +66,19 @@ enum Values {
         scale: i32,
     },
     Booleans,
-    Texts {
+    Strings {
         length: u64,
-        varies: bool,
+        var_len: bool,
     },
-    Times {
+    Timestamps {
         past_ms: u64,
     },
-    Days,
+    Dates,
 }
 
 impl Generator {
     pub(super) fn of(field: &Field, options: TableOptions<'_>) -> Result<Self> {
-        let column = Column { name: field.name(), options };
+        let column = ColumnOptions { name: field.name(), options };
         let values = match column.text("kind").unwrap_or("random") {
             kind if kind.eq_ignore_ascii_case("sequence") => column.sequence(field.data_type())?,
             _ => column.random(field.data_type())?,
@@ -134,17 +134,17 @@ impl Generator {
             Values::Booleans => {
                 Arc::new(rows().map(|row| row.map(|row| random(row) & 1 == 1)).collect::<BooleanArray>())
             }
-            Values::Texts { length, varies } => {
-                let value = |row| text(random(row), *length, *varies);
+            Values::Strings { length, var_len } => {
+                let value = |row| text(random(row), *length, *var_len);
                 Arc::new(rows().map(|row| row.map(value)).collect::<StringArray>())
             }
-            Values::Times { past_ms } => {
+            Values::Timestamps { past_ms } => {
                 let value = |row| BASE_MS - (random(row) % past_ms.max(&1)) as i64;
                 let milliseconds = rows().map(|row| row.map(value)).collect::<Int64Array>();
                 let instants = DataType::Timestamp(arrow::datatypes::TimeUnit::Millisecond, None);
                 cast(field, &(Arc::new(milliseconds) as ArrayRef), &instants)?
             }
-            Values::Days => {
+            Values::Dates => {
                 let value = |row| (BASE_MS / 86_400_000 - (random(row) % 365) as i64) as i32;
                 let days = rows().map(|row| row.map(value)).collect::<arrow::array::Date32Array>();
                 Arc::new(days)
@@ -163,8 +163,8 @@ fn cast(field: &Field, values: &ArrayRef, to: &DataType) -> Result<ArrayRef> {
 
 const LETTERS: &[u8] = b"0123456789abcdef";
 
-fn text(mut random: u64, length: u64, varies: bool) -> String {
-    let length = if varies { random % length.max(1) + 1 } else { length };
+fn text(mut random: u64, length: u64, var_len: bool) -> String {
+    let length = if var_len { random % length.max(1) + 1 } else { length };
     let letter = |position: u64| {
         if position.is_multiple_of(16) {
             random = mix(random);
@@ -175,12 +175,12 @@ fn text(mut random: u64, length: u64, varies: bool) -> String {
 }
 
 /// Reads the `fields.<name>.*` options of one column.
-struct Column<'a> {
+struct ColumnOptions<'a> {
     name: &'a str,
     options: TableOptions<'a>,
 }
 
-impl Column<'_> {
+impl ColumnOptions<'_> {
     fn text(&self, option: &str) -> Option<&str> {
         self.options.text(&format!("fields.{}.{option}", self.name))
     }
@@ -204,7 +204,7 @@ impl Column<'_> {
 
     fn sequence(&self, data_type: &DataType) -> Result<Values> {
         if !(data_type.is_numeric() || matches!(data_type, DataType::Utf8 | DataType::Utf8View)) {
-            return Err(self.invalid("kind", "`random`: only numbers and texts can be a sequence"));
+            return Err(self.invalid("kind", "`random`: only numbers and strings can be a sequence"));
         }
         let missing =
             |option| self.text(option).ok_or_else(|| self.invalid(option, "a number: a sequence needs it"));
@@ -220,7 +220,7 @@ impl Column<'_> {
     fn integers(&self, min: i64, max: i64) -> Result<Values> {
         let (low, high) = (self.number("min", min)?, self.number("max", max)?);
         if low < min || low > high || high > max {
-            return Err(self.invalid("max", "bounds in order that fit the column"));
+            return Err(self.invalid("max", "`min` <= `max`, both within the range of the column's type"));
         }
         Ok(Values::Integers { min: low, max: high })
     }
@@ -246,16 +246,18 @@ impl Column<'_> {
             | DataType::Utf8View
             | DataType::Binary
             | DataType::BinaryView => {
-                let varies = self.text("var-len").and_then(bool::parse).unwrap_or(false);
-                Ok(Values::Texts { length: self.number("length", LENGTH)?, varies })
+                let var_len = self.text("var-len").and_then(bool::parse).unwrap_or(false);
+                Ok(Values::Strings { length: self.number("length", DEFAULT_LENGTH)?, var_len })
             }
             DataType::Timestamp(..) => {
                 let past = self.text("max-past").and_then(std::time::Duration::parse);
-                Ok(Values::Times { past_ms: past.map_or(PAST_MS, |past| past.as_millis() as u64 + 1) })
+                Ok(Values::Timestamps {
+                    past_ms: past.map_or(DEFAULT_PAST_MS, |past| past.as_millis() as u64 + 1),
+                })
             }
-            DataType::Date32 => Ok(Values::Days),
+            DataType::Date32 => Ok(Values::Dates),
             other => Err(Error::Unsupported(format!(
-                "connector `datagen` cannot make values for column `{}` of type {}",
+                "connector `datagen` cannot generate values for column `{}` of type {}",
                 self.name,
                 crate::format::schema::type_text(other)
             ))),

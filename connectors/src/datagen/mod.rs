@@ -229,7 +229,7 @@ mod tests {
     }
 
     #[test]
-    fn a_seed_makes_other_rows() {
+    fn another_seed_gives_other_rows() {
         let other = [("number-of-rows", "9"), ("fields.name.seed", "7")];
         assert_ne!(rows(&[("number-of-rows", "9")], 0, 9), rows(&other, 0, 9));
     }
@@ -248,7 +248,7 @@ mod tests {
     }
 
     #[test]
-    fn a_table_without_an_end_has_a_rate() {
+    fn an_unbounded_table_has_a_default_rate() {
         let rate = |options: &[(&str, &str)]| Datagen::of(&table(options)).unwrap().numbering.rate;
         assert_eq!(rate(&[]), Some(ROWS_PER_SECOND));
         assert_eq!(rate(&[("number-of-rows", "5")]), None);

@@ -57,10 +57,13 @@ const LOCAL: &str = "file://";
 
 impl Allowed {
     /// Fails with `NotAllowed` unless the location is allowed for this purpose.
-    pub fn check(&self, location: &Location, used: Use) -> Result<()> {
+    pub fn check(&self, location: &Location, purpose: Use) -> Result<()> {
         let root = location.file_system.root();
-        let really = || root != LOCAL || self.is_really_below(&location.path, used);
-        if has_hidden_dots(&location.path) || !self.covers(root, &location.path, used) || !really() {
+        let resolves_inside = || root != LOCAL || self.resolves_below_prefix(&location.path, purpose);
+        if has_encoded_dots(&location.path)
+            || !self.covers(root, &location.path, purpose)
+            || !resolves_inside()
+        {
             return Err(Error::NotAllowed { path: location.url(), allowed: self.shown() });
         }
         Ok(())
@@ -68,7 +71,7 @@ impl Allowed {
 
     /// Returns whether a symbolic link found in a local listing resolves to an allowed path.
     pub fn admits_link(&self, path: &str) -> bool {
-        self.is_really_below(path, Use::State)
+        self.resolves_below_prefix(path, Use::State)
     }
 
     /// Formats the table prefixes for an error message.
@@ -77,24 +80,26 @@ impl Allowed {
         allowed.join("`, `")
     }
 
-    fn prefixes(&self, used: Use) -> impl Iterator<Item = &Prefix> {
-        let state = self.state.iter().filter(move |_| used == Use::State);
+    fn prefixes(&self, purpose: Use) -> impl Iterator<Item = &Prefix> {
+        let state = self.state.iter().filter(move |_| purpose == Use::State);
         self.tables.iter().chain(state)
     }
 
-    fn covers(&self, root: &str, path: &str, used: Use) -> bool {
-        self.prefixes(used).any(|prefix| match prefix {
+    fn covers(&self, root: &str, path: &str, purpose: Use) -> bool {
+        self.prefixes(purpose).any(|prefix| match prefix {
             Prefix::Hdfs => root.starts_with("hdfs://"),
-            Prefix::Below { root: of, path: above } => root == of && is_below(path.as_ref(), above.as_ref()),
+            Prefix::Below { root: prefix_root, path: prefix_path } => {
+                root == prefix_root && is_below(path.as_ref(), prefix_path.as_ref())
+            }
         })
     }
 
-    fn is_really_below(&self, path: &str, used: Use) -> bool {
+    fn resolves_below_prefix(&self, path: &str, purpose: Use) -> bool {
         // Fail closed: a path that cannot be resolved could point anywhere.
-        let Ok(real) = followed(path.as_ref()) else { return false };
-        self.prefixes(used).any(|prefix| match prefix {
+        let Ok(real) = resolve_links(path.as_ref()) else { return false };
+        self.prefixes(purpose).any(|prefix| match prefix {
             Prefix::Below { root, path } if root == LOCAL => {
-                followed(path.as_ref()).is_ok_and(|above| is_below(&real, &above))
+                resolve_links(path.as_ref()).is_ok_and(|prefix_path| is_below(&real, &prefix_path))
             }
             _ => false,
         })
@@ -102,31 +107,33 @@ impl Allowed {
 }
 
 /// Compares whole components, so `/ab` is not below `/a`.
-fn is_below(path: &Path, above: &Path) -> bool {
-    path.starts_with(above)
+fn is_below(path: &Path, prefix_path: &Path) -> bool {
+    path.starts_with(prefix_path)
 }
 
 /// Returns whether a component becomes `.` or `..` when percent-decoded, as `%2e%2e` does.
-fn has_hidden_dots(path: &str) -> bool {
+fn has_encoded_dots(path: &str) -> bool {
     path.split('/').any(|part| matches!(part.to_ascii_lowercase().replace("%2e", ".").as_str(), "." | ".."))
 }
 
 /// Resolves symbolic links in the part of the path that exists, then appends the rest.
-fn followed(path: &Path) -> io::Result<PathBuf> {
+fn resolve_links(path: &Path) -> io::Result<PathBuf> {
     let mut missing = Vec::new();
-    let mut there = path;
+    let mut existing = path;
     loop {
-        match there.canonicalize() {
+        match existing.canonicalize() {
             Ok(mut real) => {
                 real.extend(missing.into_iter().rev());
                 return Ok(real);
             }
             // Reject a dangling link: a file created through it would end up somewhere else.
-            Err(error) if error.kind() != io::ErrorKind::NotFound || there.is_symlink() => return Err(error),
-            Err(error) => match (there.parent(), there.file_name()) {
+            Err(error) if error.kind() != io::ErrorKind::NotFound || existing.is_symlink() => {
+                return Err(error);
+            }
+            Err(error) => match (existing.parent(), existing.file_name()) {
                 (Some(parent), Some(name)) => {
                     missing.push(name);
-                    there = parent;
+                    existing = parent;
                 }
                 _ => return Err(error),
             },
@@ -146,14 +153,14 @@ mod tests {
     }
 
     #[test]
-    fn a_folder_of_the_operators_is_nobody_elses() {
+    fn only_administrator_paths_skip_the_allowlist() {
         let all = restricted(&["/data".to_owned()], &["/state".to_owned()]);
         assert!(all.locate("/history").is_err() && all.locate_state("/history").is_err());
         assert_eq!(all.locate_operators("/history").unwrap().path, "/history");
     }
 
     #[test]
-    fn only_what_is_below_a_prefix_may_be_named_however_it_is_written() {
+    fn only_paths_under_a_prefix_are_allowed_in_any_spelling() {
         let folder = tempfile::tempdir().unwrap();
         let root = folder.path().canonicalize().unwrap();
         let root = root.to_str().unwrap();
@@ -194,7 +201,7 @@ mod tests {
     }
 
     #[test]
-    fn the_whole_of_a_file_system_may_be_allowed_and_state_has_places_of_its_own() {
+    fn a_prefix_may_cover_a_file_system_and_state_has_extra_prefixes() {
         let everything = restricted(&["/".to_owned(), "hdfs://".to_owned()], &[]);
         assert!(everything.locate("/etc/passwd").is_ok() && everything.locate("hdfs://any:1/x").is_ok());
         let all = restricted(&["hdfs://".to_owned()], &["/var/checkpoints".to_owned()]);
@@ -209,7 +216,7 @@ mod tests {
     }
 
     #[tokio::test]
-    async fn symbolic_links_lead_nowhere_else() {
+    async fn symbolic_links_cannot_escape_the_allowlist() {
         let folder = tempfile::tempdir().unwrap();
         let root = folder.path().to_str().unwrap();
         std::fs::create_dir_all(format!("{root}/in/links")).unwrap();

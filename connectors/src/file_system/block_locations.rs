@@ -40,26 +40,26 @@ impl BlockLocations {
     ///
     /// Only the first failure is logged. Locality is a hint, so callers continue without it.
     pub async fn of(&self, path: &str) -> Result<Vec<BlockHosts>> {
-        let mut last: Cause = "no NameNode HTTP address is configured".into();
+        let mut last_error: Cause = "no NameNode HTTP address is configured".into();
         for address in &self.addresses {
-            match self.ask(address, path).await {
+            match self.fetch(address, path).await {
                 Ok(blocks) => return Ok(blocks),
-                Err(cause) => last = cause,
+                Err(cause) => last_error = cause,
             }
         }
         if !self.warned.swap(true, Ordering::Relaxed) {
             let addresses = self.addresses.join(", ");
             tracing::warn!(
                 addresses,
-                error = %last,
-                "cannot learn block locations, so tasks are placed without regard to them; \
-                 is dfs.namenode.http-address right and WebHDFS on?"
+                error = %last_error,
+                "cannot fetch block locations, so tasks are placed without data locality; is \
+                 dfs.namenode.http-address right and WebHDFS on?"
             );
         }
-        Err(Error::Io { action: "locate the blocks of", path: path.to_owned(), source: last })
+        Err(Error::Io { action: "locate the blocks of", path: path.to_owned(), source: last_error })
     }
 
-    async fn ask(&self, address: &str, path: &str) -> Result<Vec<BlockHosts>, Cause> {
+    async fn fetch(&self, address: &str, path: &str) -> Result<Vec<BlockHosts>, Cause> {
         // The public operation needs Hadoop 3.3. Older versions have only the private one.
         let public = self.get(address, path, "GETFILEBLOCKLOCATIONS").await?;
         if let Some(blocks) = public_blocks(&public) {
@@ -79,13 +79,13 @@ impl BlockLocations {
     }
 }
 
-fn remote_exception(answer: &Value) -> String {
-    let message = answer.pointer("/RemoteException/message").and_then(Value::as_str);
-    message.unwrap_or("an answer of an unknown shape").to_owned()
+fn remote_exception(response: &Value) -> String {
+    let message = response.pointer("/RemoteException/message").and_then(Value::as_str);
+    message.unwrap_or("unexpected response format").to_owned()
 }
 
-fn public_blocks(answer: &Value) -> Option<Vec<BlockHosts>> {
-    let blocks = answer.pointer("/BlockLocations/BlockLocation")?.as_array()?;
+fn public_blocks(response: &Value) -> Option<Vec<BlockHosts>> {
+    let blocks = response.pointer("/BlockLocations/BlockLocation")?.as_array()?;
     let block = |block: &Value| {
         let start = block.get("offset")?.as_u64()?;
         let end = start + block.get("length")?.as_u64()?;
@@ -95,8 +95,8 @@ fn public_blocks(answer: &Value) -> Option<Vec<BlockHosts>> {
     blocks.iter().map(block).collect()
 }
 
-fn private_blocks(answer: &Value) -> Option<Vec<BlockHosts>> {
-    let blocks = answer.pointer("/LocatedBlocks/locatedBlocks")?.as_array()?;
+fn private_blocks(response: &Value) -> Option<Vec<BlockHosts>> {
+    let blocks = response.pointer("/LocatedBlocks/locatedBlocks")?.as_array()?;
     let block = |block: &Value| {
         let start = block.get("startOffset")?.as_u64()?;
         let end = start + block.pointer("/block/numBytes")?.as_u64()?;
@@ -130,7 +130,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn both_answers_are_understood() {
+    fn both_response_formats_are_parsed() {
         let public = serde_json::json!({"BlockLocations": {"BlockLocation": [
             {"offset": 0, "length": 10, "hosts": ["a", "b"], "names": ["1:1"]}]}});
         let private = serde_json::json!({"LocatedBlocks": {"fileLength": 10, "locatedBlocks": [

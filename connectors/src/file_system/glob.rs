@@ -72,7 +72,7 @@ fn characters_match(pattern: &[char], text: &[char]) -> bool {
             at += 1;
             continue;
         }
-        match one_matches(&pattern[at..], text[read]) {
+        match match_one(&pattern[at..], text[read]) {
             Some(width) => {
                 at += width;
                 read += 1;
@@ -89,7 +89,7 @@ fn characters_match(pattern: &[char], text: &[char]) -> bool {
 }
 
 /// Matches `c` against the first element of the pattern, and returns that element's length.
-fn one_matches(pattern: &[char], c: char) -> Option<usize> {
+fn match_one(pattern: &[char], c: char) -> Option<usize> {
     match pattern.first()? {
         '?' => Some(1),
         '[' => {
@@ -156,7 +156,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn wildcards_stay_within_their_part() {
+    fn wildcards_match_within_one_component() {
         let glob = Glob::new("/data/2024-*/part-?.csv");
         assert_eq!(glob.base, "/data");
         assert!(glob.matches("/data/2024-01/part-1.csv"));
@@ -184,7 +184,7 @@ mod tests {
     }
 
     #[test]
-    fn a_file_below_a_matched_folder_is_meant() {
+    fn files_under_a_matching_directory_match() {
         let glob = Glob::new("/d/y=*");
         assert!(glob.matches("/d/y=1/m=2/f.csv"));
         assert_eq!(glob.matched_parts("/d/y=1/m=2/f.csv"), Some(2));

@@ -20,7 +20,7 @@ impl HadoopConf {
     /// Loads the configuration from the given directory, `HADOOP_CONF_DIR` or `HADOOP_HOME/etc/hadoop`,
     /// whichever is set first. If none is set, the configuration is empty.
     pub fn load(folder: Option<&Path>) -> Result<Self> {
-        let Some(folder) = folder.map(Path::to_owned).or_else(folder_from_environment) else {
+        let Some(folder) = folder.map(Path::to_owned).or_else(dir_from_environment) else {
             return Ok(Self::default());
         };
         let mut properties = BTreeMap::new();
@@ -68,7 +68,7 @@ impl HadoopConf {
     }
 }
 
-fn folder_from_environment() -> Option<PathBuf> {
+fn dir_from_environment() -> Option<PathBuf> {
     let set = |name: &str| env::var_os(name).filter(|value| !value.is_empty()).map(PathBuf::from);
     set("HADOOP_CONF_DIR").or_else(|| set("HADOOP_HOME").map(|home| home.join("etc/hadoop")))
 }

@@ -19,7 +19,7 @@ use super::{
 };
 use crate::error::{Error, Result};
 
-const FOLDER_PERMISSION: u32 = 0o755;
+const DIRECTORY_MODE: u32 = 0o755;
 
 /// The file system of one HDFS name service.
 #[derive(Debug, Clone)]
@@ -75,7 +75,7 @@ impl Connection {
         };
         let client = builder.build().map_err(|error| match error {
             HdfsError::InvalidArgument(reason) => Error::InvalidOption(format!(
-                "`{}` is not the address of an HDFS: {reason}; give `host:port`, or a name service that the \
+                "`{}` is not a valid HDFS address: {reason}; give `host:port`, or a name service that the \
                  `hdfs-site.xml` in HADOOP_CONF_DIR defines",
                 self.root
             )),
@@ -101,7 +101,7 @@ impl Connection {
     {
         self.client()?;
         let stalled = || self.reset();
-        let again = || {
+        let try_once = || {
             let attempt = self.client().map(&attempt);
             async move {
                 match attempt {
@@ -110,16 +110,16 @@ impl Connection {
                 }
             }
         };
-        retry(self.patience, self.call(action, path), stalled, again).await
+        retry(self.patience, self.call(action, path), stalled, try_once).await
     }
 
     pub(super) async fn status(&self, path: &str) -> Result<Option<client::FileStatus>> {
         let owned = path.to_owned();
-        let look = move |client: Client| {
+        let get_status = move |client: Client| {
             let path = owned.clone();
             async move { client.get_file_info(&path).await }
         };
-        match self.run("look at", path, look).await {
+        match self.run("look at", path, get_status).await {
             Ok(status) => Ok(Some(status)),
             Err(Error::NotFound { .. }) => Ok(None),
             Err(error) => Err(error),
@@ -177,7 +177,7 @@ impl FileSystem for Hdfs {
     }
 
     async fn create_dirs(&self, path: &str) -> Result<()> {
-        let create = on_client!(client, [path], client.mkdirs(&path, FOLDER_PERMISSION, true));
+        let create = on_client!(client, [path], client.mkdirs(&path, DIRECTORY_MODE, true));
         self.connection.run("create folder", path, create).await
     }
 
@@ -217,7 +217,7 @@ struct HdfsWriter {
 impl HdfsWriter {
     /// Converts a write failure. Writes are never retried, because an unknown part of the data may have
     /// arrived.
-    fn failed(&self, outcome: std::result::Result<HdfsError, tokio::time::error::Elapsed>) -> Error {
+    fn write_error(&self, outcome: std::result::Result<HdfsError, tokio::time::error::Elapsed>) -> Error {
         match outcome {
             Ok(error) => final_error(self.connection.call("write", &self.path), error),
             Err(_) => Error::Unreachable {
@@ -236,16 +236,16 @@ impl FileWriter for HdfsWriter {
     async fn write(&mut self, bytes: Bytes) -> Result<()> {
         match timeout(self.connection.patience().total, self.writer.write(bytes)).await {
             Ok(Ok(_)) => Ok(()),
-            Ok(Err(error)) => Err(self.failed(Ok(error))),
-            Err(elapsed) => Err(self.failed(Err(elapsed))),
+            Ok(Err(error)) => Err(self.write_error(Ok(error))),
+            Err(elapsed) => Err(self.write_error(Err(elapsed))),
         }
     }
 
     async fn close(&mut self) -> Result<()> {
         match timeout(self.connection.patience().total, self.writer.close()).await {
             Ok(Ok(())) => Ok(()),
-            Ok(Err(error)) => Err(self.failed(Ok(error))),
-            Err(elapsed) => Err(self.failed(Err(elapsed))),
+            Ok(Err(error)) => Err(self.write_error(Ok(error))),
+            Err(elapsed) => Err(self.write_error(Err(elapsed))),
         }
     }
 }

@@ -28,15 +28,15 @@ use super::{
 };
 use crate::error::Error;
 
-const KEPT_FILES_MAX: usize = 256;
-const KEPT_FOR: Duration = Duration::from_secs(30);
-const FIRST_PAUSE: Duration = Duration::from_millis(200);
-const LONGEST_PAUSE: Duration = Duration::from_secs(3);
+const CACHED_FILES_MAX: usize = 256;
+const CACHE_TTL: Duration = Duration::from_secs(30);
+const BACKOFF_MIN: Duration = Duration::from_millis(200);
+const BACKOFF_MAX: Duration = Duration::from_secs(3);
 
 /// The read-only object store of one name service.
 pub struct HdfsStore {
     connection: Arc<Connection>,
-    kept: Mutex<HashMap<String, (Instant, Arc<OpenFile>)>>,
+    cached: Mutex<HashMap<String, (Instant, Arc<OpenFile>)>>,
 }
 
 struct OpenFile {
@@ -48,11 +48,11 @@ type Chunks = BoxStream<'static, Result<Bytes, Error>>;
 
 impl HdfsStore {
     pub(super) fn new(connection: Arc<Connection>) -> Self {
-        Self { connection, kept: Mutex::new(HashMap::new()) }
+        Self { connection, cached: Mutex::new(HashMap::new()) }
     }
 
     async fn open(&self, path: &str) -> Result<Arc<OpenFile>, Error> {
-        if let Some(file) = self.kept(path) {
+        if let Some(file) = self.cached(path) {
             return Ok(file);
         }
         let missing = || Error::NotFound { path: format!("{}{path}", self.connection.root()) };
@@ -76,30 +76,30 @@ impl HdfsStore {
         let file = Arc::new(OpenFile { reader, meta });
         // Do not cache a file that is still being closed: its readable length is about to grow.
         if file.meta.size >= status.length as u64 {
-            self.keep(path, &file);
+            self.cache(path, &file);
         }
         Ok(file)
     }
 
-    fn kept(&self, path: &str) -> Option<Arc<OpenFile>> {
-        let kept = self.kept.lock().unwrap_or_else(PoisonError::into_inner);
-        let (since, file) = kept.get(path)?;
-        (since.elapsed() < KEPT_FOR).then(|| Arc::clone(file))
+    fn cached(&self, path: &str) -> Option<Arc<OpenFile>> {
+        let cached = self.cached.lock().unwrap_or_else(PoisonError::into_inner);
+        let (since, file) = cached.get(path)?;
+        (since.elapsed() < CACHE_TTL).then(|| Arc::clone(file))
     }
 
-    fn keep(&self, path: &str, file: &Arc<OpenFile>) {
-        let mut kept = self.kept.lock().unwrap_or_else(PoisonError::into_inner);
-        if kept.len() >= KEPT_FILES_MAX {
-            kept.retain(|_, (since, _)| since.elapsed() < KEPT_FOR);
+    fn cache(&self, path: &str, file: &Arc<OpenFile>) {
+        let mut cached = self.cached.lock().unwrap_or_else(PoisonError::into_inner);
+        if cached.len() >= CACHED_FILES_MAX {
+            cached.retain(|_, (since, _)| since.elapsed() < CACHE_TTL);
         }
-        if kept.len() >= KEPT_FILES_MAX {
-            kept.clear();
+        if cached.len() >= CACHED_FILES_MAX {
+            cached.clear();
         }
-        kept.insert(path.to_owned(), (Instant::now(), Arc::clone(file)));
+        cached.insert(path.to_owned(), (Instant::now(), Arc::clone(file)));
     }
 
-    fn forget(&self, path: &str) {
-        self.kept.lock().unwrap_or_else(PoisonError::into_inner).remove(path);
+    fn evict(&self, path: &str) {
+        self.cached.lock().unwrap_or_else(PoisonError::into_inner).remove(path);
     }
 
     /// Opens a byte range and waits for its first chunk, retrying transient failures with backoff.
@@ -110,7 +110,7 @@ impl HdfsStore {
     ) -> object_store::Result<(Arc<OpenFile>, Range<u64>, Chunks)> {
         let patience = self.connection.patience();
         let start = Instant::now();
-        let mut pause = FIRST_PAUSE;
+        let mut backoff = BACKOFF_MIN;
         loop {
             let file = self.open(path).await?;
             options.check_preconditions(&file.meta)?;
@@ -126,13 +126,13 @@ impl HdfsStore {
                 Err(_) => Some(Err(HdfsError::IOError(std::io::ErrorKind::TimedOut.into()))),
             };
             match first {
-                Some(Err(error)) if is_transient(&error) && start.elapsed() + pause < patience.total => {
-                    self.forget(path);
-                    sleep(pause).await;
-                    pause = (pause * 2).min(LONGEST_PAUSE);
+                Some(Err(error)) if is_transient(&error) && start.elapsed() + backoff < patience.total => {
+                    self.evict(path);
+                    sleep(backoff).await;
+                    backoff = (backoff * 2).min(BACKOFF_MAX);
                 }
                 Some(Err(error)) => {
-                    self.forget(path);
+                    self.evict(path);
                     return Err(final_error(self.connection.call("read", path), error).into());
                 }
                 first => {
@@ -151,11 +151,11 @@ impl HdfsStore {
 /// Fails the stream if any single chunk takes too long to arrive.
 fn with_timeouts(
     chunks: BoxStream<'static, hdfs_native::Result<Bytes>>,
-    longest: Duration,
+    chunk_timeout: Duration,
 ) -> BoxStream<'static, hdfs_native::Result<Bytes>> {
     stream::unfold(Some(chunks), move |chunks| async move {
         let mut chunks = chunks?;
-        match timeout(longest, chunks.next()).await {
+        match timeout(chunk_timeout, chunks.next()).await {
             Ok(item) => item.map(|item| (item, Some(chunks))),
             Err(_) => Some((Err(HdfsError::IOError(std::io::ErrorKind::TimedOut.into())), None)),
         }

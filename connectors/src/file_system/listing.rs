@@ -9,7 +9,7 @@ use super::{
 use crate::error::{Error, Result};
 
 /// The maximum number of directories listed concurrently.
-const LISTINGS_AT_ONCE: usize = 16;
+const LISTING_CONCURRENCY: usize = 16;
 
 /// Returns whether readers skip this name. Staging directories, success files and checksums are hidden.
 pub fn is_hidden(name: &str) -> bool {
@@ -33,7 +33,7 @@ pub async fn list_files(location: &Location) -> Result<Vec<FileStatus>> {
     if !start.is_dir {
         return Ok(vec![start]);
     }
-    let mut files = list_below(location, base).await?;
+    let mut files = list_recursively(location, base).await?;
     if let Some(glob) = glob {
         files.retain(|file| glob.matches(&file.path));
         if files.is_empty() {
@@ -44,7 +44,7 @@ pub async fn list_files(location: &Location) -> Result<Vec<FileStatus>> {
     Ok(files)
 }
 
-async fn list_below(location: &Location, base: &str) -> Result<Vec<FileStatus>> {
+async fn list_recursively(location: &Location, base: &str) -> Result<Vec<FileStatus>> {
     let mut files = Vec::new();
     let mut folders = vec![base.to_owned()];
     while !folders.is_empty() {
@@ -55,7 +55,7 @@ async fn list_below(location: &Location, base: &str) -> Result<Vec<FileStatus>> 
                 listing => listing,
             }
         });
-        let levels: Vec<Vec<FileStatus>> = listings.buffered(LISTINGS_AT_ONCE).try_collect().await?;
+        let levels: Vec<Vec<FileStatus>> = listings.buffered(LISTING_CONCURRENCY).try_collect().await?;
         for status in levels.into_iter().flatten().filter(|status| !is_hidden(status.name())) {
             match status.is_dir {
                 true => folders.push(status.path),
@@ -89,7 +89,7 @@ mod tests {
     }
 
     #[tokio::test]
-    async fn hidden_names_are_left_out_at_every_depth() {
+    async fn hidden_names_are_skipped_at_every_depth() {
         let folder = folder_of(&["a/1", "a/_SUCCESS", ".staging-1/0/2", "b/.x", "b/c/3"]);
         assert_eq!(names(&folder, "").await.unwrap(), ["a/1", "b/c/3"]);
     }

@@ -255,7 +255,7 @@ mod tests {
     }
 
     #[tokio::test]
-    async fn a_folder_goes_while_others_remove_what_is_in_it() {
+    async fn concurrent_deletes_of_a_directory_succeed() {
         let folder = tempfile::tempdir().unwrap();
         let path = |name: &str| format!("{}/a/{name}", folder.path().display());
         for number in 0..300 {

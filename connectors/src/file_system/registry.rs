@@ -30,7 +30,7 @@ pub struct FileSystems {
     /// The path allowlist. `None` allows every path.
     allowed: Option<Arc<Allowed>>,
     hdfs_by_authority: Mutex<HashMap<String, Arc<dyn FileSystem>>>,
-    others: Mutex<HashMap<String, Arc<dyn ObjectStore>>>,
+    registered_stores: Mutex<HashMap<String, Arc<dyn ObjectStore>>>,
     hadoop_conf: HadoopConf,
     patience: Patience,
     io_runtime: Option<Handle>,
@@ -70,7 +70,7 @@ impl FileSystems {
             local: Arc::new(Local::default()),
             allowed: None,
             hdfs_by_authority: Mutex::default(),
-            others: Mutex::default(),
+            registered_stores: Mutex::default(),
             hadoop_conf: HadoopConf::load(conf_dir.as_deref())?,
             patience,
             io_runtime,
@@ -79,7 +79,7 @@ impl FileSystems {
 
     fn prefix(&self, text: &str) -> Result<Prefix> {
         match text.trim() {
-            "" => Err(Error::InvalidOption("a path that jobs may name cannot be empty".to_owned())),
+            "" => Err(Error::InvalidOption("an allowed path prefix cannot be empty".to_owned())),
             "hdfs://" => Ok(Prefix::Hdfs),
             text => {
                 let Location { file_system, path } = self.find(text)?;
@@ -115,10 +115,10 @@ impl FileSystems {
         if self.allowed.is_some() { self.locate_state(path).map(drop) } else { Ok(()) }
     }
 
-    fn locate_for(&self, text: &str, used: Use) -> Result<Location> {
+    fn locate_for(&self, text: &str, purpose: Use) -> Result<Location> {
         let location = self.find(text)?;
         if let Some(allowed) = &self.allowed {
-            allowed.check(&location, used)?;
+            allowed.check(&location, purpose)?;
         }
         Ok(location)
     }
@@ -192,12 +192,12 @@ fn key(url: &Url) -> String {
 
 impl ObjectStoreRegistry for FileSystems {
     fn register_store(&self, url: &Url, store: Arc<dyn ObjectStore>) -> Option<Arc<dyn ObjectStore>> {
-        self.others.lock().unwrap_or_else(PoisonError::into_inner).insert(key(url), store)
+        self.registered_stores.lock().unwrap_or_else(PoisonError::into_inner).insert(key(url), store)
     }
 
     fn get_store(&self, url: &Url) -> Result<Arc<dyn ObjectStore>, DataFusionError> {
         let key = key(url);
-        if let Some(store) = self.others.lock().unwrap_or_else(PoisonError::into_inner).get(&key) {
+        if let Some(store) = self.registered_stores.lock().unwrap_or_else(PoisonError::into_inner).get(&key) {
             return Ok(Arc::clone(store));
         }
         Ok(self.find(&key)?.file_system.object_store())

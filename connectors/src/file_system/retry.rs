@@ -27,15 +27,15 @@ impl Default for Patience {
 impl Patience {
     /// Retries for `total`, with a per-call timeout of at most 20 s.
     pub fn of(total: Duration) -> Self {
-        Self { call: LONGEST_CALL.min(total), total }
+        Self { call: CALL_TIMEOUT_MAX.min(total), total }
     }
 }
 
 /// A live NameNode responds within this time, even during garbage collection.
-const LONGEST_CALL: Duration = Duration::from_secs(20);
+const CALL_TIMEOUT_MAX: Duration = Duration::from_secs(20);
 
-const FIRST_PAUSE: Duration = Duration::from_millis(100);
-const LONGEST_PAUSE: Duration = Duration::from_secs(3);
+const BACKOFF_MIN: Duration = Duration::from_millis(100);
+const BACKOFF_MAX: Duration = Duration::from_secs(3);
 
 /// Describes an HDFS call for error messages.
 #[derive(Debug, Clone, Copy)]
@@ -56,7 +56,7 @@ impl Call<'_> {
 /// Runs `attempt` until it succeeds, fails permanently or exceeds the total timeout. Calls `stalled` each
 /// time a single call times out.
 pub async fn retry<T, F>(
-    patience: Patience,
+    timeouts: Patience,
     call: Call<'_>,
     stalled: impl Fn() + Send,
     attempt: impl Fn() -> F + Send,
@@ -65,10 +65,10 @@ where
     F: Future<Output = hdfs_native::Result<T>> + Send,
 {
     let start = Instant::now();
-    let mut pause = FIRST_PAUSE;
+    let mut backoff = BACKOFF_MIN;
     loop {
-        let left = patience.total.saturating_sub(start.elapsed());
-        let error = match timeout(patience.call.min(left), attempt()).await {
+        let remaining = timeouts.total.saturating_sub(start.elapsed());
+        let error = match timeout(timeouts.call.min(remaining), attempt()).await {
             Ok(Ok(value)) => return Ok(value),
             Ok(Err(error)) if !is_transient(&error) => return Err(final_error(call, error)),
             Ok(Err(error)) => error,
@@ -77,7 +77,7 @@ where
                 HdfsError::IOError(std::io::Error::new(std::io::ErrorKind::TimedOut, "no answer in time"))
             }
         };
-        if start.elapsed() + pause >= patience.total {
+        if start.elapsed() + backoff >= timeouts.total {
             return Err(Error::Unreachable {
                 service: call.service.to_owned(),
                 action: call.action,
@@ -87,8 +87,8 @@ where
             });
         }
         tracing::debug!(service = call.service, path = call.path, %error, "trying again");
-        sleep(pause).await;
-        pause = (pause * 2).min(LONGEST_PAUSE);
+        sleep(backoff).await;
+        backoff = (backoff * 2).min(BACKOFF_MAX);
     }
 }
 
@@ -158,8 +158,8 @@ mod tests {
     #[tokio::test]
     async fn a_service_that_stays_down_gives_one_error_in_bounded_time() {
         let start = Instant::now();
-        let patience = Patience { call: Duration::from_millis(50), total: Duration::from_millis(500) };
-        let error = retry::<(), _>(patience, CALL, || (), || async { Err(refused()) }).await.unwrap_err();
+        let timeouts = Patience { call: Duration::from_millis(50), total: Duration::from_millis(500) };
+        let error = retry::<(), _>(timeouts, CALL, || (), || async { Err(refused()) }).await.unwrap_err();
         assert!(start.elapsed() < Duration::from_secs(10));
         assert!(
             error.to_string().starts_with("cannot reach `hdfs://nn:8020` to read `/a`: gave up after "),
@@ -169,14 +169,14 @@ mod tests {
 
     #[tokio::test]
     async fn a_service_that_hangs_gives_one_error_in_bounded_time() {
-        let patience = Patience { call: Duration::from_millis(50), total: Duration::from_millis(500) };
+        let timeouts = Patience { call: Duration::from_millis(50), total: Duration::from_millis(500) };
         let start = Instant::now();
         let stalls = AtomicU32::new(0);
         let stalled = || {
             stalls.fetch_add(1, Ordering::Relaxed);
         };
         let hang = || std::future::pending::<hdfs_native::Result<()>>();
-        assert!(matches!(retry(patience, CALL, stalled, hang).await, Err(Error::Unreachable { .. })));
+        assert!(matches!(retry(timeouts, CALL, stalled, hang).await, Err(Error::Unreachable { .. })));
         assert!(start.elapsed() < Duration::from_secs(10));
         assert!(stalls.load(Ordering::Relaxed) >= 2);
     }

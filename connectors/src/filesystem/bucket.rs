@@ -88,9 +88,9 @@ impl Bucket {
     }
 
     /// Forgets the files that are missing from the latest listing.
-    pub fn retain(&mut self, there: &HashSet<FileId>) {
+    pub fn retain(&mut self, listed: &HashSet<FileId>) {
         let known = self.done.len();
-        self.done.retain(|file| there.contains(file));
+        self.done.retain(|file| listed.contains(file));
         if self.done.len() < known {
             self.encoded.take();
         }
@@ -128,17 +128,17 @@ impl Bucket {
 
     /// Restores a bucket from a checkpoint, and returns it with its index.
     pub fn decode(position: &SplitPosition) -> Result<(u8, Self)> {
-        let unreadable = |why: String| {
-            Error::Internal(format!("the position of split `{}` cannot be read: {why}", position.split))
+        let unreadable = |reason: String| {
+            Error::Internal(format!("the position of split `{}` cannot be read: {reason}", position.split))
         };
         let mut bytes = position.position.clone();
         if bytes.len() < 6 || bytes.get_u8() != VERSION {
-            return Err(unreadable("it is of another version".to_owned()));
+            return Err(unreadable("its format version is unknown".to_owned()));
         }
         let number = bytes.get_u8();
         let count = bytes.get_u32_le() as usize;
         if number >= BUCKETS || bytes.len() / 8 < count {
-            return Err(unreadable("it is cut off".to_owned()));
+            return Err(unreadable("it is truncated".to_owned()));
         }
         let done = (0..count).map(|_| FileId(bytes.get_u64_le())).collect();
         let under_way = match bytes.is_empty() {
@@ -154,7 +154,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_position_tells_what_is_done_and_how_far_the_rest_is() {
+    fn a_position_restores_finished_and_partly_read_files() {
         let mut bucket = Bucket::default();
         assert_eq!(bucket.position("t", 7).unwrap(), None);
         let (a, b) = (FileId::of("/t/a"), FileId::of("/t/b"));
@@ -173,7 +173,7 @@ mod tests {
     }
 
     #[test]
-    fn a_damaged_position_is_an_error() {
+    fn a_corrupt_position_is_an_error() {
         for bytes in
             [&b""[..], b"\x01\x07\x01\0\0\0", b"\x02\x07\0\0\0\0", b"\x01\xff\0\0\0\0", b"\x01\x07\0\0\0\0{"]
         {

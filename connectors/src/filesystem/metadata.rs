@@ -35,7 +35,8 @@ pub fn check(table: &TableDescriptor) -> Result<()> {
         let expected = sql_type_of(key).ok_or_else(|| unknown_key(&column.name, key))?;
         if column.data_type != expected.to_string() {
             return Err(Error::Invalid(format!(
-                "metadata column `{}` is {}: `{key}` of a file is {expected}, declare it so and CAST where it is used",
+                "metadata column `{}` is {}: `{key}` of a file is {expected}; declare that type and CAST \
+                 in the query",
                 column.name, column.data_type
             )));
         }
@@ -46,7 +47,7 @@ pub fn check(table: &TableDescriptor) -> Result<()> {
 fn unknown_key(column: &str, key: &str) -> Error {
     let advice = match nearest(key, KEYS) {
         Some(near) => format!("did you mean `{near}`?"),
-        None => format!("there are `{}`", KEYS.join("`, `")),
+        None => format!("expected one of `{}`", KEYS.join("`, `")),
     };
     Error::Invalid(format!("a file has no metadata `{key}` for the column `{column}`; {advice}"))
 }

@@ -117,8 +117,8 @@ fn partition_commit(
 fn monitor_interval(given: TableOptions<'_>) -> Result<Option<Duration>> {
     match given.value("source.monitor-interval") {
         Some(Duration::ZERO) => Err(Error::InvalidOption(
-            "option `source.monitor-interval` cannot be 0: expected how often the folder is looked at, such as `10 s`; \
-             leave it out to read the files that are there"
+            "option `source.monitor-interval` cannot be 0: expected a listing interval such as `10 s`; \
+             omit the option to read the existing files once"
                 .to_owned(),
         )),
         interval => Ok(interval),

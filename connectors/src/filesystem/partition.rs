@@ -149,7 +149,7 @@ mod tests {
     }
 
     #[test]
-    fn what_is_escaped_comes_back() {
+    fn escaping_round_trips() {
         for text in ["a/b", "100%", "ä:ö", "%41", "=", "'\"", "{x}[y]"] {
             assert_eq!(unescape(&escape(text)), text);
         }

@@ -39,7 +39,7 @@ impl PartitionTime {
         let pattern = given.text(PATTERN).map(str::to_owned);
         if let Some(name) = pattern.as_deref().and_then(|pattern| unknown_column(pattern, &keys)) {
             return Err(Error::InvalidOption(format!(
-                "option `{PATTERN}` names `${name}`, and the table is partitioned by `{}`",
+                "option `{PATTERN}` refers to `${name}`, but the table is partitioned by `{}`",
                 keys.join("`, `")
             )));
         }
@@ -67,8 +67,9 @@ impl PartitionTime {
         match self.parse(&text) {
             Some(time) => Ok(Some(time.and_utc().timestamp_millis())),
             None => Err(Error::Invalid(format!(
-                "the partition `{folder}` stands for `{text}`, which is no time like `2026-01-31 07:00:00` or `2026-01-31`; say how its \
-                 columns make one by `{PATTERN}`, such as `$day $hour:00:00`, and how that is written by `{FORMATTER}`"
+                "the partition `{folder}` gives `{text}`, which is not a time like `2026-01-31 07:00:00` \
+                 or `2026-01-31`; set `{PATTERN}` to a template such as `$day $hour:00:00`, and \
+                 `{FORMATTER}` to its format"
             ))),
         }
     }
@@ -132,9 +133,10 @@ fn chrono_format(java: &str) -> Result<String> {
     Ok(format)
 }
 
-fn unknown_format(java: &str, what: &str) -> Error {
+fn unknown_format(java: &str, unsupported: &str) -> Error {
     Error::InvalidOption(format!(
-        "option `{FORMATTER}` cannot be `{java}`: `{what}`; there are `yyyy`, `MM`, `dd`, `HH`, `mm`, `ss`, `SSS` and text in quotes"
+        "option `{FORMATTER}` cannot be `{java}`: `{unsupported}`; the supported patterns are `yyyy`, \
+         `MM`, `dd`, `HH`, `mm`, `ss`, `SSS` and text in quotes"
     ))
 }
 
@@ -165,7 +167,7 @@ mod tests {
     const HOUR: i64 = 3_600_000;
 
     #[test]
-    fn a_partition_stands_for_a_time() {
+    fn the_time_is_extracted_from_partition_values() {
         assert_eq!(time_of(&["day"], &[], "day=2026-01-31").unwrap(), Some(DAY));
         assert_eq!(
             time_of(&["at", "k"], &[], "at=2026-01-31 07%3A00%3A00/k=x").unwrap(),
@@ -185,11 +187,11 @@ mod tests {
             Some(DAY + 7 * HOUR)
         );
         assert_eq!(time_of(&["day"], &[(FORMATTER, "yyyyMMdd")], "day=20260131").unwrap(), Some(DAY));
-        assert_eq!(time_of(&["day"], &[], "day=none").unwrap(), None, "NULL stands for no time");
+        assert_eq!(time_of(&["day"], &[], "day=none").unwrap(), None, "a NULL partition has no time");
     }
 
     #[test]
-    fn what_is_no_time_is_told_with_what_to_do() {
+    fn an_unparsable_partition_time_gives_advice() {
         let error = time_of(&["day"], &[], "day=monday").unwrap_err().to_string();
         assert!(error.contains("`day=monday`") && error.contains(PATTERN), "{error}");
         let error = time_of(&["day"], &[(PATTERN, "$dya")], "day=2026-01-31").unwrap_err().to_string();

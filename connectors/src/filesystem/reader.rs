@@ -38,8 +38,8 @@ struct Scan {
     /// The columns stored in the files, in table order.
     file_schema: SchemaRef,
     /// The indices in `file_schema` of the columns to read, in ascending order.
-    wanted: Vec<usize>,
-    wanted_schema: SchemaRef,
+    projection: Vec<usize>,
+    projected_schema: SchemaRef,
     /// The names of the partition and metadata columns.
     constant_columns: Vec<String>,
     /// The schema of the emitted batches.
@@ -66,15 +66,15 @@ pub fn open(
         schema.project(positions).map(Arc::new).map_err(|error| Error::Rows(error.into()))
     };
     let file_schema = project(&table_schema, &in_files)?;
-    let is_wanted = |position: &usize| schema.index_of(file_schema.field(*position).name()).is_ok();
-    let wanted: Vec<usize> = (0..file_schema.fields().len()).filter(is_wanted).collect();
+    let is_projected = |position: &usize| schema.index_of(file_schema.field(*position).name()).is_ok();
+    let projection: Vec<usize> = (0..file_schema.fields().len()).filter(is_projected).collect();
     let scan_parts = Arc::new(Scan {
         file_systems: Arc::clone(file_systems),
         format: FilesystemOptions::of(&scan.table)?.format,
         options: scan.table.options.clone(),
-        wanted_schema: project(&file_schema, &wanted)?,
+        projected_schema: project(&file_schema, &projection)?,
         file_schema,
-        wanted,
+        projection,
         constant_columns,
         schema: Arc::clone(&schema),
         batch_size: context.session_config().batch_size(),
@@ -109,16 +109,16 @@ fn limited(
 
 /// Slices a batch and compacts its string views. Otherwise memory accounting would charge each slice for the
 /// string buffers of the whole batch.
-fn part(batch: &RecordBatch, start: usize, rows: usize) -> RecordBatch {
+fn compact_slice(batch: &RecordBatch, start: usize, rows: usize) -> RecordBatch {
     let slice = batch.slice(start, rows);
-    let own = |column: &ArrayRef| match column.as_string_view_opt() {
-        Some(texts) => Arc::new(texts.gc()) as ArrayRef,
+    let compact = |column: &ArrayRef| match column.as_string_view_opt() {
+        Some(strings) => Arc::new(strings.gc()) as ArrayRef,
         None => Arc::clone(column),
     };
-    let columns = slice.columns().iter().map(own).collect();
+    let columns = slice.columns().iter().map(compact).collect();
     let options = RecordBatchOptions::new().with_row_count(Some(rows));
     RecordBatch::try_new_with_options(slice.schema(), columns, &options)
-        .expect("the columns are those of a batch")
+        .expect("the columns come from a valid batch")
 }
 
 impl Scan {
@@ -130,7 +130,7 @@ impl Scan {
         };
         batches
             .and_then(move |batch| {
-                std::future::ready(scan.complete(&split, &batch).map(|batch| scan.sliced(batch)))
+                std::future::ready(scan.add_constants(&split, &batch).map(|batch| scan.sliced(batch)))
             })
             .map_ok(|batches| stream::iter(batches.into_iter().map(Ok)))
             .try_flatten()
@@ -138,27 +138,29 @@ impl Scan {
     }
 
     fn file_rows(&self, split: &FileSplit) -> Result<BoxStream<'static, Result<RecordBatch>>> {
-        let place = self.file_systems.locate(&split.url)?;
-        let store = place.file_system.object_store();
-        let location =
-            Path::parse(&place.path).map_err(|error| Error::from_store("read", &split.url, error.into()))?;
+        let resolved = self.file_systems.locate(&split.url)?;
+        let store = resolved.file_system.object_store();
+        let location = Path::parse(&resolved.path)
+            .map_err(|error| Error::from_store("read", &split.url, error.into()))?;
         let (url, file_bytes, range) = (split.url.clone(), split.file_bytes, split.start..split.end);
         if self.format == FileFormat::Orc {
             let file = orc::OrcFile { store, location, url, file_bytes };
-            return Ok(orc::read(file, range, Arc::clone(&self.wanted_schema), self.batch_size));
+            return Ok(orc::read(file, range, Arc::clone(&self.projected_schema), self.batch_size));
         }
         let options = TableOptions(&self.options);
         let decoder: Box<dyn text::DecodeRecords> = match self.format {
-            FileFormat::Csv => {
-                Box::new(CsvDecoder::new(CsvOptions::of(options), &self.file_schema, self.wanted.clone())?)
-            }
-            _ => Box::new(JsonDecoder::new(JsonOptions::of(options), Arc::clone(&self.wanted_schema))),
+            FileFormat::Csv => Box::new(CsvDecoder::new(
+                CsvOptions::of(options),
+                &self.file_schema,
+                self.projection.clone(),
+            )?),
+            _ => Box::new(JsonDecoder::new(JsonOptions::of(options), Arc::clone(&self.projected_schema))),
         };
         Ok(text::read(TextRange { store, location, url, range, file_bytes }, decoder, self.skipped.clone()))
     }
 
     /// Adds the split's partition and metadata values, and puts the columns in output order.
-    fn complete(&self, split: &FileSplit, batch: &RecordBatch) -> Result<RecordBatch> {
+    fn add_constants(&self, split: &FileSplit, batch: &RecordBatch) -> Result<RecordBatch> {
         let mut columns = Vec::with_capacity(self.schema.fields().len());
         for field in self.schema.fields() {
             columns.push(match self.constant_columns.iter().position(|key| key == field.name()) {
@@ -183,6 +185,8 @@ impl Scan {
             return vec![batch];
         }
         let starts = (0..batch.num_rows()).step_by(self.batch_size.max(1));
-        starts.map(|start| part(&batch, start, self.batch_size.min(batch.num_rows() - start))).collect()
+        starts
+            .map(|start| compact_slice(&batch, start, self.batch_size.min(batch.num_rows() - start)))
+            .collect()
     }
 }

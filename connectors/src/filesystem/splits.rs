@@ -19,7 +19,7 @@ use crate::{
 /// The maximum split size for splittable files.
 const SPLIT_BYTES_MAX: u64 = 64 << 20;
 /// The maximum number of concurrent block location requests.
-const LOCATIONS_AT_ONCE: usize = 8;
+const LOCATION_CONCURRENCY: usize = 8;
 /// A scan of more files than this skips locality, which costs one request per file.
 const LOCATED_FILES_MAX: usize = 2048;
 
@@ -62,15 +62,15 @@ pub async fn deal(
     partitions: usize,
 ) -> Result<Vec<Vec<Split>>> {
     let total: u64 = files.iter().map(|file| file.status.bytes).sum();
-    let longest = (total / partitions.max(1) as u64 + 1).clamp(1 << 20, SPLIT_BYTES_MAX);
+    let bytes_max = (total / partitions.max(1) as u64 + 1).clamp(1 << 20, SPLIT_BYTES_MAX);
     let locate = files.len() <= LOCATED_FILES_MAX;
-    let cut = |file: TableFile| async move {
+    let split_file = |file: TableFile| async move {
         let blocks = match locate {
             true => location.file_system.block_hosts(&file.status.path).await.unwrap_or_default(),
             false => Vec::new(),
         };
         let ranges = match is_splittable(options.format, &file.status.path, TableOptions(&table.options)) {
-            true => ranges(file.status.bytes, longest),
+            true => ranges(file.status.bytes, bytes_max),
             false => vec![(0, file.status.bytes)],
         };
         let split = |(start, end): (u64, u64)| {
@@ -87,18 +87,18 @@ pub async fn deal(
         ranges.into_iter().map(split).collect::<Result<Vec<_>>>()
     };
     let splits: Vec<Result<Vec<Split>>> =
-        stream::iter(files).map(cut).buffered(LOCATIONS_AT_ONCE).collect().await;
+        stream::iter(files).map(split_file).buffered(LOCATION_CONCURRENCY).collect().await;
     let mut splits: Vec<Split> =
         splits.into_iter().collect::<Result<Vec<_>>>()?.into_iter().flatten().collect();
     splits.sort_by_key(|split| std::cmp::Reverse(split.size_bytes));
-    let mut dealt = vec![(0, Vec::new()); partitions.clamp(1, splits.len().max(1))];
+    let mut assigned = vec![(0, Vec::new()); partitions.clamp(1, splits.len().max(1))];
     for split in splits {
-        if let Some((bytes, least)) = dealt.iter_mut().min_by_key(|(bytes, _)| *bytes) {
+        if let Some((bytes, lightest)) = assigned.iter_mut().min_by_key(|(bytes, _)| *bytes) {
             *bytes += split.size_bytes;
-            least.push(split);
+            lightest.push(split);
         }
     }
-    Ok(dealt.into_iter().map(|(_, splits)| splits).collect())
+    Ok(assigned.into_iter().map(|(_, splits)| splits).collect())
 }
 
 fn is_splittable(format: FileFormat, path: &str, options: TableOptions<'_>) -> bool {
@@ -110,9 +110,9 @@ fn is_splittable(format: FileFormat, path: &str, options: TableOptions<'_>) -> b
     }
 }
 
-/// Divides a file into ranges of nearly equal length, none longer than `longest`.
-fn ranges(bytes: u64, longest: u64) -> Vec<(u64, u64)> {
-    let count = bytes.div_ceil(longest).max(1);
+/// Divides a file into ranges of nearly equal length, none longer than `bytes_max`.
+fn ranges(bytes: u64, bytes_max: u64) -> Vec<(u64, u64)> {
+    let count = bytes.div_ceil(bytes_max).max(1);
     (0..count).map(|i| (bytes * i / count, bytes * (i + 1) / count)).collect()
 }
 

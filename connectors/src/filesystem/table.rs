@@ -301,11 +301,11 @@ impl TableProvider for FilesystemTable {
         if self.options.monitor_interval.is_some() {
             return Ok(vec![TableProviderFilterPushDown::Unsupported; filters.len()]);
         }
-        let answer = |filter: &&Expr| match self.is_on_constants(filter) {
+        let support = |filter: &&Expr| match self.is_on_constants(filter) {
             true => TableProviderFilterPushDown::Exact,
             false => TableProviderFilterPushDown::Inexact,
         };
-        Ok(filters.iter().map(answer).collect())
+        Ok(filters.iter().map(support).collect())
     }
 
     async fn scan(

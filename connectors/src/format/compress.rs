@@ -29,7 +29,7 @@ impl Compressed {
 const XZ_LEVEL: u32 = 2;
 
 fn failed(error: io::Error) -> Error {
-    Error::Internal(format!("bytes in memory were not compressed: {error}"))
+    Error::Internal(format!("in-memory compression failed: {error}"))
 }
 
 impl EncodeFile for Compressed {
@@ -86,7 +86,7 @@ impl Compressor {
 
     /// Takes the compressed bytes produced since the last call.
     pub fn take(&mut self) -> Bytes {
-        std::mem::take(self.0.made()).into()
+        std::mem::take(self.0.output()).into()
     }
 
     fn held_bytes(&self) -> usize {
@@ -121,7 +121,7 @@ impl Algorithm {
     }
 
     /// Returns the buffer of compressed output.
-    fn made(&mut self) -> &mut Vec<u8> {
+    fn output(&mut self) -> &mut Vec<u8> {
         match self {
             Algorithm::Gzip(encoder) => encoder.get_mut(),
             Algorithm::Deflate(encoder) => encoder.get_mut(),

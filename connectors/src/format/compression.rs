@@ -79,7 +79,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn what_is_written_under_a_name_is_read_by_it() {
+    fn each_codec_is_detected_from_its_own_extension() {
         for name in COMPRESSIONS {
             let compression = Compression::named(name);
             assert_eq!(

@@ -19,7 +19,7 @@ use crate::{
 #[derive(Debug, Clone)]
 pub struct CsvOptions {
     pub delimiter: u8,
-    /// `None` disables quoting.
+    /// The quote character. `None` disables quoting.
     pub quote: Option<u8>,
     /// Makes the next byte in a quoted field literal.
     pub escape: Option<u8>,
@@ -59,7 +59,7 @@ pub fn check_columns(schema: &Schema) -> Result<()> {
     match schema.fields().iter().find(|field| field.data_type().is_nested()) {
         None => Ok(()),
         Some(field) => Err(Error::Unsupported(format!(
-            "column `{}` of type {} cannot stand in a CSV file; use the format `json` or `parquet`",
+            "column `{}` of type {} cannot be stored in a CSV file; use the format `json` or `parquet`",
             field.name(),
             super::schema::type_text(field.data_type())
         ))),
@@ -103,7 +103,11 @@ impl CsvDecoder {
         };
         let strict = CastOptions { safe: false, ..Default::default() };
         cast_with_options(&values, field.data_type(), &strict).map_err(|error| {
-            format!("column `{}`: {}", field.name(), not_of(&error.to_string(), field.data_type()))
+            format!(
+                "column `{}`: {}",
+                field.name(),
+                cast_error_message(&error.to_string(), field.data_type())
+            )
         })
     }
 }
@@ -113,18 +117,18 @@ fn is_text(data_type: &DataType) -> bool {
 }
 
 /// Rewrites Arrow's cast error to show the offending value and the SQL type.
-fn not_of(message: &str, wanted: &DataType) -> String {
+fn cast_error_message(message: &str, wanted: &DataType) -> String {
     let wanted = super::schema::type_text(wanted);
     match (message.find('\''), message.rfind('\'')) {
         (Some(start), Some(end)) if start < end => {
             format!("{} is not a value of {wanted}", &message[start..=end])
         }
-        _ => format!("{} (wanted: {wanted})", plain(message)),
+        _ => format!("{} (wanted: {wanted})", strip_error_prefix(message)),
     }
 }
 
 /// Strips a prefix such as `Parser error: ` from an Arrow message.
-fn plain(message: &str) -> &str {
+fn strip_error_prefix(message: &str) -> &str {
     message.split_once(" error: ").map_or(message, |(_, reason)| reason)
 }
 
@@ -165,7 +169,7 @@ impl DecodeRecords for CsvDecoder {
             builder = builder.with_comment(b'#');
         }
         let mut decoder = builder.build_decoder();
-        let reason = |error: arrow::error::ArrowError| without_line(plain(&error.to_string()));
+        let reason = |error: arrow::error::ArrowError| without_line(strip_error_prefix(&error.to_string()));
         let mut read = 0;
         while read < block.len() {
             match decoder.decode(&block[read..]).map_err(reason)? {
@@ -182,7 +186,7 @@ impl DecodeRecords for CsvDecoder {
         let columns = columns.collect::<std::result::Result<Vec<_>, _>>()?;
         let options = RecordBatchOptions::new().with_row_count(Some(text.num_rows()));
         RecordBatch::try_new_with_options(Arc::clone(&self.schema), columns, &options)
-            .map_err(|error| plain(&error.to_string()).to_owned())
+            .map_err(|error| strip_error_prefix(&error.to_string()).to_owned())
     }
 }
 
@@ -238,7 +242,7 @@ mod tests {
     }
 
     #[test]
-    fn reasons_are_told() {
+    fn errors_give_the_reason() {
         assert_eq!(decoder(&[]).decode(b"x,a,1\n").unwrap_err(), "column `i`: 'x' is not a value of INT");
         assert_eq!(
             decoder(&[]).decode(b"1,a\n").unwrap_err(),

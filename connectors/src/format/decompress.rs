@@ -9,23 +9,23 @@ use super::{compression::Compression, hadoop_snappy};
 use crate::error::{Cause, Error, Result};
 
 /// The output space reserved for each inflate call.
-const PLAIN_BYTES: usize = 256 << 10;
+const OUTPUT_BYTES: usize = 256 << 10;
 
-type Pieces = BoxStream<'static, Result<Bytes>>;
+type Chunks = BoxStream<'static, Result<Bytes>>;
 
 /// Decompresses a stream of file chunks. `url` is used in errors.
-pub fn plain(compression: Compression, url: &str, pieces: Pieces) -> Result<Pieces> {
+pub fn plain(compression: Compression, url: &str, chunks: Chunks) -> Result<Chunks> {
     let Some(file_type) = compression.file_type() else {
         let decoder: Box<dyn Decode> = match compression {
             Compression::Snappy => Box::new(hadoop_snappy::Decoder::default()),
             _ => Box::new(Zlib::default()),
         };
-        return Ok(decoded(url.to_owned(), pieces, decoder));
+        return Ok(decoded(url.to_owned(), chunks, decoder));
     };
     if compression == Compression::None {
-        return Ok(pieces);
+        return Ok(chunks);
     }
-    let plain = file_type.convert_stream(pieces.map_err(DataFusionError::from).boxed())?;
+    let plain = file_type.convert_stream(chunks.map_err(DataFusionError::from).boxed())?;
     let url = url.to_owned();
     Ok(plain
         .map_err(move |error| match Error::from(error) {
@@ -46,18 +46,18 @@ trait Decode: Send {
     fn is_complete(&self) -> bool;
 }
 
-fn decoded(url: String, pieces: Pieces, decoder: Box<dyn Decode>) -> Pieces {
-    let step = |(url, mut pieces, mut decoder): (String, Pieces, Box<dyn Decode>)| async move {
-        let Some(piece) = pieces.try_next().await? else {
+fn decoded(url: String, chunks: Chunks, decoder: Box<dyn Decode>) -> Chunks {
+    let step = |(url, mut chunks, mut decoder): (String, Chunks, Box<dyn Decode>)| async move {
+        let Some(chunk) = chunks.try_next().await? else {
             return match decoder.is_complete() {
                 true => Ok(None),
                 false => Err(corrupt(&url, "it ends in the middle".into())),
             };
         };
-        let plain = decoder.push(&piece).map_err(|reason| corrupt(&url, reason.into()))?;
-        Ok(Some((plain, (url, pieces, decoder))))
+        let plain = decoder.push(&chunk).map_err(|reason| corrupt(&url, reason.into()))?;
+        Ok(Some((plain, (url, chunks, decoder))))
     };
-    stream::try_unfold((url, pieces, decoder), step).boxed()
+    stream::try_unfold((url, chunks, decoder), step).boxed()
 }
 
 impl Decode for hadoop_snappy::Decoder {
@@ -88,8 +88,8 @@ impl Decode for Zlib {
         let mut plain = Vec::new();
         while !bytes.is_empty() {
             self.in_stream = true;
-            let (read, made) = (self.inflate.total_in(), plain.len());
-            plain.reserve(PLAIN_BYTES);
+            let (read, produced) = (self.inflate.total_in(), plain.len());
+            plain.reserve(OUTPUT_BYTES);
             let status = self
                 .inflate
                 .decompress_vec(bytes, &mut plain, FlushDecompress::None)
@@ -99,8 +99,8 @@ impl Decode for Zlib {
             if status == Status::StreamEnd {
                 self.inflate.reset(true);
                 self.in_stream = false;
-            } else if read == 0 && plain.len() == made {
-                return Err("no progress is made in a stream of zlib's format".to_owned());
+            } else if read == 0 && plain.len() == produced {
+                return Err("the zlib decoder makes no progress".to_owned());
             }
         }
         Ok(plain.into())

@@ -61,7 +61,7 @@ pub fn encoder(
 /// Returns the error for writing a read-only format.
 pub fn not_written(format: FileFormat) -> Error {
     Error::Unsupported(format!(
-        "format `{}` can be read and not be written; write `parquet`, `csv` or `json`",
+        "format `{}` can be read but not written; write `parquet`, `csv` or `json`",
         format.name()
     ))
 }

@@ -29,17 +29,17 @@ pub struct Decoder {
     buffer: BytesMut,
     /// The uncompressed bytes remaining in the current block.
     block_left: usize,
-    is_begun: bool,
+    magic_checked: bool,
 }
 
 impl Decoder {
     /// Adds input and returns the data of every chunk it completes. The error describes corrupt input.
     pub fn push(&mut self, bytes: &[u8]) -> Result<Bytes, String> {
         self.buffer.extend_from_slice(bytes);
-        if !self.is_begun && self.buffer.len() >= FRAMING_MAGIC.len() {
-            self.is_begun = true;
+        if !self.magic_checked && self.buffer.len() >= FRAMING_MAGIC.len() {
+            self.magic_checked = true;
             if self.buffer.starts_with(FRAMING_MAGIC) {
-                return Err("it is in Snappy's framing format; Hadoop's blocks are read".to_owned());
+                return Err("it is in Snappy's framing format; only Hadoop's blocks are supported".to_owned());
             }
         }
         let mut plain = Vec::new();
@@ -70,7 +70,10 @@ impl Decoder {
         let chunk = self.buffer.split_to(length);
         let bytes = snap::raw::decompress_len(&chunk).map_err(|error| error.to_string())?;
         if bytes == 0 || bytes > self.block_left {
-            return Err(format!("a chunk of {bytes} plain bytes in a block that lacks {}", self.block_left));
+            return Err(format!(
+                "a chunk decompresses to {bytes} bytes but its block has {} left",
+                self.block_left
+            ));
         }
         let start = plain.len();
         plain.resize(start + bytes, 0);
@@ -92,7 +95,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn pieces_and_several_chunks_in_a_block_make_no_difference() {
+    fn split_input_and_multi_chunk_blocks_are_decoded() {
         let chunk = |plain: &[u8]| {
             let chunk = snap::raw::Encoder::new().compress_vec(plain).unwrap();
             [&u32::try_from(chunk.len()).unwrap().to_be_bytes()[..], &chunk].concat()

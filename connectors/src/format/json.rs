@@ -130,7 +130,7 @@ mod tests {
     }
 
     #[test]
-    fn what_is_no_object_or_does_not_end_is_malformed() {
+    fn non_objects_and_truncated_objects_are_malformed() {
         for line in ["[1]\n", "{\"i\":\"x\"}\n", "{\"i\":1", "{]\n"] {
             assert!(decoder(false).decode(line.as_bytes()).is_err(), "{line}");
         }

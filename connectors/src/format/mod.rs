@@ -54,7 +54,7 @@ impl FileFormat {
         let names: Vec<_> = NAMES.iter().map(|(name, _)| *name).collect();
         Err(Error::InvalidOption(match nearest(name, names.iter().copied()) {
             Some(near) => format!("there is no format `{name}`; did you mean `{near}`?"),
-            None => format!("there is no format `{name}`; there are `{}`", names.join("`, `")),
+            None => format!("there is no format `{name}`; expected one of `{}`", names.join("`, `")),
         }))
     }
 

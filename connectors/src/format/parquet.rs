@@ -19,7 +19,7 @@ use super::schema;
 use crate::error::{Error, Result};
 
 /// The maximum number of footers fetched concurrently.
-const FOOTERS_AT_ONCE: usize = 32;
+const FOOTER_CONCURRENCY: usize = 32;
 /// For more files than this, planning samples the footers and extrapolates by file size.
 const FOOTERS_MAX: usize = 1024;
 
@@ -60,7 +60,7 @@ pub async fn footers(
         schema::check(&path, &footer.schema, table)?;
         Ok(footer)
     };
-    stream::iter(files).map(read).buffered(FOOTERS_AT_ONCE).try_collect().await
+    stream::iter(files).map(read).buffered(FOOTER_CONCURRENCY).try_collect().await
 }
 
 /// Reads the files' schemas and merges them.
@@ -75,7 +75,7 @@ pub async fn infer(
         let footer = footer(session, store.as_ref(), &path, &meta, None).await?;
         Ok::<_, Error>((path, footer.schema))
     };
-    let mut footers = stream::iter(files).map(read).buffered(FOOTERS_AT_ONCE);
+    let mut footers = stream::iter(files).map(read).buffered(FOOTER_CONCURRENCY);
     let mut union = schema::Union::default();
     while let Some((path, schema)) = footers.try_next().await? {
         union.add(&path, &schema)?;

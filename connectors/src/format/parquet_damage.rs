@@ -38,11 +38,11 @@ const SEARCH_TIMEOUT: Duration = Duration::from_secs(30);
 
 /// The likely cause of a scan error.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-enum Suspicion {
+enum LikelyCause {
     /// A file is not valid Parquet.
-    Damage,
+    Corruption,
     /// A column has an incompatible type, in a file whose footer was not sampled during planning.
-    Types,
+    TypeMismatch,
 }
 
 /// Returns a more precise error that names the first corrupt or mismatched Parquet file in `plan`.
@@ -53,7 +53,7 @@ pub async fn explain(
     plan: &Arc<dyn ExecutionPlan>,
     runtime: &RuntimeEnv,
 ) -> Option<Error> {
-    let suspicion = suspicion(error)?;
+    let likely_cause = likely_cause(error)?;
     let mut scans = Vec::new();
     let collected = plan.apply(|node| {
         let source = node.downcast_ref::<DataSourceExec>().map(|scan| scan.data_source());
@@ -65,17 +65,17 @@ pub async fn explain(
         Ok(TreeNodeRecursion::Continue)
     });
     collected.ok()?;
-    tokio::time::timeout(SEARCH_TIMEOUT, search(suspicion, &scans, runtime)).await.ok()?
+    tokio::time::timeout(SEARCH_TIMEOUT, search(likely_cause, &scans, runtime)).await.ok()?
 }
 
-fn suspicion(error: &DataFusionError) -> Option<Suspicion> {
+fn likely_cause(error: &DataFusionError) -> Option<LikelyCause> {
     let of_parquet = |error: &ParquetError| match error {
         ParquetError::External(_) => None,
-        _ => Some(Suspicion::Damage),
+        _ => Some(LikelyCause::Corruption),
     };
     let of_arrow = |error: &ArrowError| match error {
-        ArrowError::ParquetError(_) => Some(Suspicion::Damage),
-        ArrowError::CastError(_) | ArrowError::ParseError(_) => Some(Suspicion::Types),
+        ArrowError::ParquetError(_) => Some(LikelyCause::Corruption),
+        ArrowError::CastError(_) | ArrowError::ParseError(_) => Some(LikelyCause::TypeMismatch),
         _ => None,
     };
     let mut next: Option<&(dyn StdError + 'static)> = Some(error);
@@ -83,7 +83,7 @@ fn suspicion(error: &DataFusionError) -> Option<Suspicion> {
         let found = match error.downcast_ref::<DataFusionError>() {
             Some(DataFusionError::ParquetError(error)) => of_parquet(error),
             Some(DataFusionError::ArrowError(error, _)) => of_arrow(error),
-            Some(DataFusionError::Plan(_) | DataFusionError::Execution(_)) => Some(Suspicion::Types),
+            Some(DataFusionError::Plan(_) | DataFusionError::Execution(_)) => Some(LikelyCause::TypeMismatch),
             _ => {
                 let parquet = error.downcast_ref::<ParquetError>().and_then(of_parquet);
                 parquet.or_else(|| error.downcast_ref::<ArrowError>().and_then(of_arrow))
@@ -97,20 +97,18 @@ fn suspicion(error: &DataFusionError) -> Option<Suspicion> {
     None
 }
 
-async fn search(suspicion: Suspicion, scans: &[FileScanConfig], runtime: &RuntimeEnv) -> Option<Error> {
+async fn search(likely_cause: LikelyCause, scans: &[FileScanConfig], runtime: &RuntimeEnv) -> Option<Error> {
     for scan in scans {
         let store = runtime.object_store(&scan.object_store_url).ok()?;
         let root = scan.object_store_url.as_str().trim_end_matches('/');
         let table = scan.file_source().table_schema().file_schema();
         for file in scan.file_groups.iter().flat_map(|group| group.iter()) {
             let path = format!("{root}/{}", file.object_meta.location);
-            let found = match suspicion {
-                Suspicion::Damage => read_through(&store, file).await.map_err(|source| Error::Corrupt {
-                    path,
-                    format: "Parquet",
-                    source,
-                }),
-                Suspicion::Types => match open(&store, file).await {
+            let found = match likely_cause {
+                LikelyCause::Corruption => read_through(&store, file)
+                    .await
+                    .map_err(|source| Error::Corrupt { path, format: "Parquet", source }),
+                LikelyCause::TypeMismatch => match open(&store, file).await {
                     Ok((_, metadata)) => schema::check(&path, metadata.schema(), table),
                     Err(_) => Ok(()),
                 },
@@ -140,7 +138,7 @@ async fn read_through(store: &Arc<dyn ObjectStore>, file: &PartitionedFile) -> R
     let (_, metadata) = open(store, file).await?;
     for row_group in 0..metadata.metadata().num_row_groups() {
         for (column, field) in metadata.schema().fields().iter().enumerate() {
-            decoded(decode(store, file, row_group, column)).await.map_err(|reason| {
+            catch_panic(decode(store, file, row_group, column)).await.map_err(|reason| {
                 Cause::from(format!("row group {row_group}, column `{}`: {reason}", field.name()))
             })?;
         }
@@ -163,7 +161,7 @@ async fn decode(
 }
 
 /// Turns a panic into an error, because corrupt input can make the Parquet decoder panic.
-async fn decoded(decoding: impl Future<Output = Result<(), Cause>>) -> Result<(), String> {
+async fn catch_panic(decoding: impl Future<Output = Result<(), Cause>>) -> Result<(), String> {
     match AssertUnwindSafe(decoding).catch_unwind().await {
         Ok(outcome) => outcome.map_err(|error| error.to_string()),
         Err(_) => Err("its pages cannot be decoded".to_owned()),

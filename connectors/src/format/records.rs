@@ -82,7 +82,7 @@ mod tests {
     }
 
     #[test]
-    fn quoted_newlines_end_nothing() {
+    fn a_quoted_newline_does_not_end_a_record() {
         assert_eq!(ends(CSV, "a,\"b\nc\"\nd\n"), [8, 10]);
         assert_eq!(ends(CSV, "\"a\"\"\n\"\nb\n"), [7, 9]);
         assert_eq!(ends(Quoting::default(), "\"a\nb\"\n"), [3, 6]);
@@ -105,7 +105,7 @@ mod tests {
     }
 
     #[test]
-    fn pieces_make_no_difference() {
+    fn chunk_boundaries_make_no_difference() {
         let text = b"a,\"b\nc\"\nd\n";
         for cut in 0..text.len() {
             let mut scanner = Scanner::new(CSV);

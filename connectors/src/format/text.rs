@@ -19,7 +19,7 @@ use super::{
 use crate::error::{Error, Result};
 
 /// The size of each fetch. The next chunk is prefetched while one is decoded.
-const PIECE_BYTES: u64 = 2 << 20;
+const CHUNK_BYTES: u64 = 2 << 20;
 /// A longer record is an error: it suggests an unclosed quote or another format.
 const RECORD_BYTES_MAX: usize = 64 << 20;
 const BYTE_ORDER_MARK: &[u8] = &[0xef, 0xbb, 0xbf];
@@ -56,16 +56,16 @@ impl TextRange {
     /// reader can tell whether a record starts exactly at the range's start.
     pub fn bytes(&self) -> Result<BoxStream<'static, Result<Bytes>>> {
         let first = self.range.start.saturating_sub(1);
-        let starts = (first..self.file_bytes).step_by(PIECE_BYTES as usize);
+        let starts = (first..self.file_bytes).step_by(CHUNK_BYTES as usize);
         let (store, location, file_bytes) = (Arc::clone(&self.store), self.location.clone(), self.file_bytes);
-        let pieces = stream::iter(starts).map(move |start| {
+        let chunks = stream::iter(starts).map(move |start| {
             let (store, location) = (Arc::clone(&store), location.clone());
-            async move { store.get_range(&location, start..file_bytes.min(start + PIECE_BYTES)).await }
+            async move { store.get_range(&location, start..file_bytes.min(start + CHUNK_BYTES)).await }
         });
         let url = self.url.clone();
-        let pieces =
-            pieces.buffered(2).map_err(move |error| vanished(Error::from_store("read", &url, error)));
-        decompress::plain(Compression::of(&self.url), &self.url, pieces.boxed())
+        let chunks =
+            chunks.buffered(2).map_err(move |error| vanished(Error::from_store("read", &url, error)));
+        decompress::plain(Compression::of(&self.url), &self.url, chunks.boxed())
     }
 }
 
@@ -83,8 +83,8 @@ pub fn read(
     decoder: Box<dyn DecodeRecords>,
     skipped: Count,
 ) -> BoxStream<'static, Result<RecordBatch>> {
-    let pieces = match range.bytes() {
-        Ok(pieces) => pieces,
+    let chunks = match range.bytes() {
+        Ok(chunks) => chunks,
         Err(error) => return stream::iter([Err(error)]).boxed(),
     };
     let scanner = Scanner::new(decoder.quoting());
@@ -99,7 +99,7 @@ pub fn read(
         skipped,
         done: range.range.is_empty(),
         range,
-        pieces,
+        chunks,
         scanner,
         decoder,
     };
@@ -112,7 +112,7 @@ pub fn read(
 
 struct Reader {
     range: TextRange,
-    pieces: BoxStream<'static, Result<Bytes>>,
+    chunks: BoxStream<'static, Result<Bytes>>,
     scanner: Scanner,
     decoder: Box<dyn DecodeRecords>,
     /// Bytes that were fetched but not yet decoded.
@@ -155,13 +155,13 @@ impl Reader {
     /// Fetches until the buffer has at least one complete record, and returns all complete ones.
     async fn next_block(&mut self) -> Result<Option<Bytes>> {
         while !self.done {
-            let Some(piece) = self.pieces.try_next().await? else {
+            let Some(chunk) = self.chunks.try_next().await? else {
                 self.done = true;
                 let rest = std::mem::take(&mut self.buffer).freeze();
                 return Ok(Some(rest).filter(|rest| !rest.is_empty() && !self.in_first_record));
             };
             let mut scanned = self.buffer.len();
-            self.buffer.extend_from_slice(&piece);
+            self.buffer.extend_from_slice(&chunk);
             if self.buffer_start == 0
                 && scanned == 0
                 && self.line == 1

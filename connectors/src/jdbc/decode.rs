@@ -47,7 +47,7 @@ pub fn batch(rows: &[Row], schema: &SchemaRef) -> Result<RecordBatch> {
             )));
         }
         array(field.data_type(), &values)
-            .map_err(|why| Error::Invalid(format!("column `{}` cannot be read: {why}", field.name())))
+            .map_err(|reason| Error::Invalid(format!("column `{}` cannot be read: {reason}", field.name())))
     };
     let columns = schema.fields().iter().enumerate().map(column).collect::<Result<Vec<_>>>()?;
     let options = RecordBatchOptions::new().with_row_count(Some(rows.len()));
@@ -90,7 +90,7 @@ fn array(data_type: &DataType, values: &[Option<&[u8]>]) -> Result<ArrayRef, Str
             in_unit(each(values, since_1970)?, &micros, data_type)?
         }
         DataType::List(element) => lists(element, values)?,
-        other => return Err(format!("there is no value of type {other}")),
+        other => return Err(format!("type {other} is not supported")),
     })
 }
 
@@ -110,12 +110,11 @@ fn int8(bytes: &[u8]) -> Result<i64, String> {
 }
 
 fn text(bytes: &[u8]) -> Result<&str, String> {
-    std::str::from_utf8(bytes).map_err(|_| "a text is not UTF-8".to_owned())
+    std::str::from_utf8(bytes).map_err(|_| "a string is not UTF-8".to_owned())
 }
 
 fn infinite() -> String {
-    "`infinity` is no time that can be calculated with; leave such rows out by a view of the database"
-        .to_owned()
+    "`infinity` is not a supported date or timestamp; filter such rows out in a database view".to_owned()
 }
 
 /// Converts microsecond values to the time unit of `data_type`.
@@ -134,7 +133,7 @@ fn converted(values: &dyn arrow::array::Array, data_type: &DataType) -> Result<A
 fn lists(element: &Arc<Field>, values: &[Option<&[u8]>]) -> Result<ArrayRef, String> {
     let (mut items, mut lengths) = (Vec::new(), Vec::with_capacity(values.len()));
     for value in values {
-        let begun = items.len();
+        let start = items.len();
         if let Some(mut rest) = *value {
             let (dimensions, _has_nulls, _type) = (int4(&mut rest)?, int4(&mut rest)?, int4(&mut rest)?);
             let (count, _first) = match dimensions {
@@ -149,7 +148,7 @@ fn lists(element: &Arc<Field>, values: &[Option<&[u8]>]) -> Result<ArrayRef, Str
                 });
             }
         }
-        lengths.push(items.len() - begun);
+        lengths.push(items.len() - start);
     }
     let nulls = NullBuffer::from_iter(values.iter().map(Option::is_some));
     let items = array(element.data_type(), &items)?;
@@ -163,7 +162,7 @@ fn int4(rest: &mut &[u8]) -> Result<i32, String> {
 }
 
 fn take<'a>(rest: &mut &'a [u8], length: usize) -> Result<&'a [u8], String> {
-    let (taken, left) = rest.split_at_checked(length).ok_or("an array is cut off")?;
+    let (taken, left) = rest.split_at_checked(length).ok_or("an array is truncated")?;
     *rest = left;
     Ok(taken)
 }
@@ -181,7 +180,7 @@ mod tests {
     }
 
     #[test]
-    fn values_are_those_of_the_server() {
+    fn binary_values_are_decoded() {
         assert_eq!(shown(&DataType::Date32, &(-1i32).to_be_bytes()), "1999-12-31");
         let early = (-1i64).to_be_bytes();
         assert_eq!(

@@ -12,7 +12,7 @@ use arrow::{
 use bytes::{BufMut as _, BytesMut};
 use tokio_postgres::types::{IsNull, ToSql, Type, to_sql_checked};
 
-use super::types::{EPOCH_DAYS, EPOCH_US, in_sql};
+use super::types::{EPOCH_DAYS, EPOCH_US, sql_name};
 use crate::error::{Cause, Error, Result};
 
 /// A column encoded as a parameter of type `x[]`, where `x` is given by [`super::types::wire_type`].
@@ -113,7 +113,7 @@ fn put_items(values: &ArrayRef, out: &mut BytesMut) -> Result<()> {
         other => {
             return Err(Error::Unsupported(format!(
                 "values of type {} cannot be written to PostgreSQL yet",
-                in_sql(other)
+                sql_name(other)
             )));
         }
     }
@@ -159,7 +159,7 @@ mod tests {
     }
 
     #[test]
-    fn exact_numbers_travel_as_text() {
+    fn decimals_are_sent_as_text() {
         let numbers = Decimal128Array::from(vec![-5]).with_precision_and_scale(10, 2).unwrap();
         let column = Column::of(&(Arc::new(numbers) as ArrayRef)).unwrap();
         assert!(column.0.ends_with(b"-0.05"));

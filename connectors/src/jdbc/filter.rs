@@ -17,16 +17,16 @@ use crate::error::Result;
 type Compared<'a> = &'a dyn Fn(&str) -> Result<String>;
 
 /// Returns whether the filter can be pushed down.
-pub fn is_known(filter: &Expr, schema: &Schema) -> bool {
+pub fn can_push_down(filter: &Expr, schema: &Schema) -> bool {
     condition(filter, schema, &|name| Ok(quoted(name))).is_ok_and(|condition| condition.is_some())
 }
 
 /// Joins the supported filters into one SQL condition. Returns `None` if there are none.
 pub fn conditions(filters: &[Expr], schema: &Schema, relation: &Relation) -> Result<Option<String>> {
     let compared = |name: &str| relation.compared(name);
-    let known = filters.iter().filter_map(|filter| condition(filter, schema, &compared).transpose());
-    let known = known.collect::<Result<Vec<_>>>()?;
-    Ok((!known.is_empty()).then(|| known.join(" AND ")))
+    let supported = filters.iter().filter_map(|filter| condition(filter, schema, &compared).transpose());
+    let supported = supported.collect::<Result<Vec<_>>>()?;
+    Ok((!supported.is_empty()).then(|| supported.join(" AND ")))
 }
 
 fn condition(filter: &Expr, schema: &Schema, compared: Compared<'_>) -> Result<Option<String>> {
@@ -42,7 +42,7 @@ fn condition(filter: &Expr, schema: &Schema, compared: Compared<'_>) -> Result<O
                 (None, Some(found)) => (found, op.swap(), literal(left)),
                 (None, None) => return Ok(None),
             };
-            let (Some(op), Some(value)) = (op.filter(|op| is_same(*op, column.1)), value) else {
+            let (Some(op), Some(value)) = (op.filter(|op| compares_identically(*op, column.1)), value) else {
                 return Ok(None);
             };
             Some(format!("{} {op} {value}", compared(column.0)?))
@@ -50,7 +50,8 @@ fn condition(filter: &Expr, schema: &Schema, compared: Compared<'_>) -> Result<O
         Expr::InList(InList { expr, list, negated: false }) => {
             let values: Option<Vec<String>> = list.iter().map(literal).collect();
             let values = values.filter(|values| !values.is_empty());
-            let found = column(expr, schema).filter(|(_, data_type)| is_same(Operator::Eq, data_type));
+            let found =
+                column(expr, schema).filter(|(_, data_type)| compares_identically(Operator::Eq, data_type));
             let (Some((name, _)), Some(values)) = (found, values) else { return Ok(None) };
             Some(format!("{} IN ({})", compared(name)?, values.join(", ")))
         }
@@ -72,7 +73,7 @@ fn column<'a>(expr: &'a Expr, schema: &'a Schema) -> Option<(&'a str, &'a DataTy
 }
 
 /// Returns whether PostgreSQL and the engine evaluate this comparison identically.
-fn is_same(op: Operator, data_type: &DataType) -> bool {
+fn compares_identically(op: Operator, data_type: &DataType) -> bool {
     use Operator::{Eq, Gt, GtEq, Lt, LtEq, NotEq};
     match data_type {
         DataType::Int16 | DataType::Int32 | DataType::Int64 | DataType::Date32 => {
@@ -108,7 +109,7 @@ mod tests {
 
     use super::*;
 
-    fn asked(filter: &Expr) -> Option<String> {
+    fn to_sql(filter: &Expr) -> Option<String> {
         let schema = Schema::new(vec![
             Field::new("n", DataType::Int64, true),
             Field::new("s", DataType::Utf8View, true),
@@ -118,13 +119,13 @@ mod tests {
     }
 
     #[test]
-    fn a_condition_lets_no_row_out_that_the_filter_keeps() {
-        assert_eq!(asked(&lit(5i64).lt(col("n"))).as_deref(), Some("\"n\" > '5'::int8"));
-        assert_eq!(asked(&col("s").eq(lit("it's"))).as_deref(), Some("\"s\" = 'it''s'"));
-        assert_eq!(asked(&col("s").lt(lit("a"))), None);
-        assert_eq!(asked(&col("f").eq(lit(1.0))), None);
-        assert_eq!(asked(&col("n").eq(lit(1i64)).or(col("f").eq(lit(1.0)))), None);
+    fn a_pushed_condition_never_drops_a_matching_row() {
+        assert_eq!(to_sql(&lit(5i64).lt(col("n"))).as_deref(), Some("\"n\" > '5'::int8"));
+        assert_eq!(to_sql(&col("s").eq(lit("it's"))).as_deref(), Some("\"s\" = 'it''s'"));
+        assert_eq!(to_sql(&col("s").lt(lit("a"))), None);
+        assert_eq!(to_sql(&col("f").eq(lit(1.0))), None);
+        assert_eq!(to_sql(&col("n").eq(lit(1i64)).or(col("f").eq(lit(1.0)))), None);
         let either = col("n").is_null().or(col("n").in_list(vec![lit(1i64), lit(2i64)], false));
-        assert_eq!(asked(&either).as_deref(), Some("(\"n\" IS NULL OR \"n\" IN ('1'::int8, '2'::int8))"));
+        assert_eq!(to_sql(&either).as_deref(), Some("(\"n\" IS NULL OR \"n\" IN ('1'::int8, '2'::int8))"));
     }
 }

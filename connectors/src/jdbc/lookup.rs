@@ -27,53 +27,54 @@ pub struct JdbcLookup {
     schema: SchemaRef,
     key: Schema,
     /// `None` until the first lookup.
-    asking: Mutex<Option<Arc<Asking>>>,
+    connection: Mutex<Option<Arc<LookupConnection>>>,
 }
 
-struct Asking {
+struct LookupConnection {
     session: Session,
-    question: Statement,
+    lookup_query: Statement,
 }
 
 impl JdbcLookup {
     /// Creates a lookup that returns the `schema` columns for values of the `key` columns. It connects on
     /// first use.
     pub fn new(table: &TableDescriptor, schema: SchemaRef, key: Schema) -> Result<Self> {
-        Ok(Self { options: JdbcOptions::of(table)?, schema, key, asking: Mutex::default() })
+        Ok(Self { options: JdbcOptions::of(table)?, schema, key, connection: Mutex::default() })
     }
 
     /// Returns the connection, opening a new one if it is missing or closed.
-    async fn asking(&self) -> Result<Arc<Asking>> {
-        let mut known = self.asking.lock().await;
-        if let Some(asking) = known.as_ref().filter(|asking| !asking.session.client.is_closed()) {
-            return Ok(Arc::clone(asking));
+    async fn connection(&self) -> Result<Arc<LookupConnection>> {
+        let mut current = self.connection.lock().await;
+        if let Some(connection) = current.as_ref().filter(|connection| !connection.session.client.is_closed())
+        {
+            return Ok(Arc::clone(connection));
         }
         let session = Session::open(&self.options).await?;
         let relation = Relation::of(&session, &self.options).await?;
-        let question = question(&relation, &self.schema, &self.key)?;
-        let question =
-            session.client.prepare(&question).await.map_err(|error| session.failed("read", error))?;
-        let asking = Arc::new(Asking { session, question });
-        *known = Some(Arc::clone(&asking));
-        Ok(asking)
+        let lookup_query = lookup_query(&relation, &self.schema, &self.key)?;
+        let lookup_query =
+            session.client.prepare(&lookup_query).await.map_err(|error| session.failed("read", error))?;
+        let connection = Arc::new(LookupConnection { session, lookup_query });
+        *current = Some(Arc::clone(&connection));
+        Ok(connection)
     }
 }
 
 #[async_trait]
 impl KeyedSource for JdbcLookup {
     async fn rows_of(&self, keys: &[ArrayRef]) -> Result<Vec<RecordBatch>> {
-        let asking = self.asking().await?;
+        let connection = self.connection().await?;
         let columns = keys.iter().map(Column::of).collect::<Result<Vec<_>>>()?;
         let columns: Vec<&(dyn ToSql + Sync)> = columns.iter().map(|column| column as _).collect();
-        let rows = asking.session.client.query(&asking.question, &columns).await;
-        let rows = rows.map_err(|error| asking.session.failed("read", error))?;
+        let rows = connection.session.client.query(&connection.lookup_query, &columns).await;
+        let rows = rows.map_err(|error| connection.session.failed("read", error))?;
         Ok(vec![decode::batch(&rows, &self.schema)?])
     }
 }
 
 /// Builds the lookup query. A single-column key uses `= ANY($1)`, for which PostgreSQL picks an index
 /// regardless of statistics. A composite key joins with `unnest` of the key arrays.
-fn question(relation: &Relation, schema: &SchemaRef, key: &Schema) -> Result<String> {
+fn lookup_query(relation: &Relation, schema: &SchemaRef, key: &Schema) -> Result<String> {
     let columns = schema.fields().iter().map(|field| relation.read(field)).collect::<Result<Vec<_>>>()?;
     let mut arrays = Vec::with_capacity(key.fields().len());
     for (position, field) in key.fields().iter().enumerate() {

@@ -34,8 +34,8 @@ const OPTIONS: &[Known] = &[
     known("sink.parallelism", Takes::Number),
 ];
 
-/// The default `connection.max-retry-timeout`.
-const PATIENCE: Duration = Duration::from_secs(60);
+/// The default value of `connection.max-retry-timeout`.
+const RETRY_TIMEOUT: Duration = Duration::from_secs(60);
 
 /// The default `scan.fetch-size`. Flink leaves it to the driver, which loads the whole table into memory.
 const FETCH_ROWS: u64 = 10_000;
@@ -43,10 +43,10 @@ const FETCH_ROWS: u64 = 10_000;
 /// The default `sink.buffer-flush.max-rows`. Flink's is 100, but it runs one statement per row.
 const FLUSH_ROWS: u64 = 5_000;
 
-/// The default `sink.buffer-flush.interval`.
+/// The default value of `sink.buffer-flush.interval`.
 const FLUSH_INTERVAL: Duration = Duration::from_secs(1);
 
-/// The default `sink.max-retries`.
+/// The default value of `sink.max-retries`.
 const SINK_RETRIES: u64 = 3;
 
 /// The parsed options of a `jdbc` table.
@@ -102,7 +102,7 @@ impl JdbcOptions {
         Ok(Self {
             url,
             table: given.required(CONNECTOR, "table-name")?.to_owned(),
-            patience: given.value("connection.max-retry-timeout").unwrap_or(PATIENCE),
+            patience: given.value("connection.max-retry-timeout").unwrap_or(RETRY_TIMEOUT),
             partitions: partitions(given)?,
             fetch_rows: i32::try_from(rows("scan.fetch-size", FETCH_ROWS)).unwrap_or(i32::MAX),
             flush_rows: rows("sink.buffer-flush.max-rows", FLUSH_ROWS) as usize,
@@ -125,14 +125,14 @@ fn partitions(given: TableOptions<'_>) -> Result<Option<Partitions>> {
     }
     if let Some(missing) = NAMES.iter().find(|name| given.text(name).is_none()) {
         return Err(Error::InvalidOption(format!(
-            "option `{missing}` is missing: `{}` are given together",
+            "option `{missing}` is missing: `{}` must be set together",
             NAMES.join("`, `")
         )));
     }
     let bound = |name: &str| {
         let text = given.text(name).unwrap_or_default();
         text.trim().parse::<i64>().map_err(|_| {
-            Error::InvalidOption(format!("option `{name}` cannot be `{text}`: expected a whole number"))
+            Error::InvalidOption(format!("option `{name}` cannot be `{text}`: expected an integer"))
         })
     };
     let (lower, upper) = (bound(NAMES[2])?, bound(NAMES[3])?);

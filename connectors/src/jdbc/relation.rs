@@ -35,9 +35,13 @@ impl Relation {
         if let Some((name, column)) = exact.or_else(folded) {
             return Ok((name, column));
         }
-        let meant = nearest(name, self.columns.iter().map(|(known, _)| known.as_str()));
-        let meant = meant.map(|meant| format!("; did you mean `{meant}`?")).unwrap_or_default();
-        Err(Error::Invalid(format!("table `{}` in PostgreSQL has no column `{name}`{meant}", self.written)))
+        let suggestion = nearest(name, self.columns.iter().map(|(known, _)| known.as_str()));
+        let suggestion =
+            suggestion.map(|suggestion| format!("; did you mean `{suggestion}`?")).unwrap_or_default();
+        Err(Error::Invalid(format!(
+            "table `{}` in PostgreSQL has no column `{name}`{suggestion}",
+            self.written
+        )))
     }
 
     /// Resolves a column and returns its quoted name.
@@ -49,12 +53,12 @@ impl Relation {
     /// incompatible.
     pub fn read(&self, field: &Field) -> Result<String> {
         let (name, column) = self.column(field.name())?;
-        if !types::fits(field.data_type(), column) {
+        if !types::can_read(field.data_type(), column) {
             return Err(Error::SchemaMismatch {
                 path: self.written.clone(),
                 column: field.name().clone(),
                 found: format!("{} (here {})", column.name(), types::declared_as(column)),
-                expected: types::in_sql(field.data_type()),
+                expected: types::sql_name(field.data_type()),
                 advice: "declare the column with the type that the database has",
             });
         }
@@ -115,13 +119,13 @@ mod tests {
     use super::*;
 
     #[test]
-    fn names_are_quoted_as_they_are_meant() {
+    fn only_unquoted_names_are_folded_to_lower_case() {
         assert_eq!(quoted_path("Orders"), "\"orders\"");
         assert_eq!(quoted_path("Shop.\"My.\"\"Orders\"\"\""), "\"shop\".\"My.\"\"Orders\"\"\"");
     }
 
     #[test]
-    fn a_column_is_found_in_the_case_that_it_has() {
+    fn a_column_is_found_by_exact_or_lower_case_name() {
         let columns = vec![("userid".to_owned(), Type::INT4), ("Name".to_owned(), Type::UUID)];
         let relation = Relation { name: quoted("t"), written: "t".to_owned(), columns };
         assert_eq!(relation.read(&Field::new("userId", DataType::Int64, true)).unwrap(), "\"userid\"::int8");

@@ -20,7 +20,7 @@ use super::{
 use crate::error::{Cause, Error, Result};
 
 /// The delay between connection attempts.
-const RETRY_PAUSE: Duration = Duration::from_millis(250);
+const RETRY_DELAY: Duration = Duration::from_millis(250);
 
 /// The timeout of one attempt, unless the URL sets `connectTimeout`.
 const CONNECT_TIMEOUT: Duration = Duration::from_secs(10);
@@ -31,13 +31,13 @@ const KEEPALIVE_AFTER: Duration = Duration::from_secs(30);
 /// An open connection. Dropping it closes the socket, even while a query is running.
 pub struct Session {
     pub client: Client,
-    place: Place,
+    context: ErrorContext,
     _connection: JoinSet<()>,
 }
 
 /// The server, user and table that error messages mention.
 #[derive(Debug, Clone)]
-pub struct Place {
+pub struct ErrorContext {
     server: String,
     database: String,
     user: String,
@@ -47,38 +47,38 @@ pub struct Place {
 impl Session {
     /// Connects, retrying transient failures for up to `connection.max-retry-timeout`.
     pub async fn open(options: &JdbcOptions) -> Result<Self> {
-        let place = Place::of(options);
+        let context = ErrorContext::of(options);
         let (config, tls) = (config(options), Tls::of(&options.url)?);
         let started = Instant::now();
         loop {
             let source: Cause = match timeout(options.patience, config.connect(tls.clone())).await {
                 Ok(Ok((client, connection))) => {
-                    let mut driving = JoinSet::new();
-                    driving.spawn(async move {
+                    let mut driver = JoinSet::new();
+                    driver.spawn(async move {
                         // A connection error also fails the client's requests, which report it.
                         let _ = connection.await;
                     });
-                    return Ok(Self { client, place, _connection: driving });
+                    return Ok(Self { client, context, _connection: driver });
                 }
-                Ok(Err(error)) if !may_pass(&error) => return Err(place.failed("reach", error)),
+                Ok(Err(error)) if !is_transient(&error) => return Err(context.failed("reach", error)),
                 Ok(Err(error)) => Box::new(error),
                 Err(elapsed) => Box::new(elapsed),
             };
-            if started.elapsed() + RETRY_PAUSE >= options.patience {
+            if started.elapsed() + RETRY_DELAY >= options.patience {
                 let seconds = options.patience.as_secs();
-                return Err(Error::NoDatabase { server: place.server, seconds, source });
+                return Err(Error::NoDatabase { server: context.server, seconds, source });
             }
-            sleep(RETRY_PAUSE).await;
+            sleep(RETRY_DELAY).await;
         }
     }
 
     /// Converts a request's error. `action` is a verb such as `read` or `write to`.
     pub fn failed(&self, action: &'static str, error: tokio_postgres::Error) -> Error {
-        self.place.failed(action, error)
+        self.context.failed(action, error)
     }
 }
 
-impl Place {
+impl ErrorContext {
     /// Copies the names from a table's options.
     pub fn of(options: &JdbcOptions) -> Self {
         Self {
@@ -107,12 +107,12 @@ impl Place {
             "42501" => {
                 denied(action, table.clone(), "grant it in the database, or log in as another user", error)
             }
-            _ if may_pass(&error) => {
+            _ if is_transient(&error) => {
                 Error::Database { action, table: table.clone(), server: server.clone(), source: cause(error) }
             }
             _ => Error::Invalid(format!(
                 "cannot {action} table `{table}` in PostgreSQL at `{server}`: {}",
-                said(&error)
+                server_message(&error)
             )),
         }
     }
@@ -120,7 +120,7 @@ impl Place {
 
 /// Returns whether a retry may succeed: the server is unreachable, starting, stopping or out of resources, or
 /// the transaction lost a conflict.
-pub fn may_pass(error: &tokio_postgres::Error) -> bool {
+pub fn is_transient(error: &tokio_postgres::Error) -> bool {
     match error.code() {
         Some(code) => ["08", "40", "53", "55", "57", "58"].iter().any(|class| code.code().starts_with(class)),
         // Certificate errors arrive as `InvalidData` and are permanent.
@@ -132,15 +132,15 @@ pub fn may_pass(error: &tokio_postgres::Error) -> bool {
 }
 
 /// Returns the server's message, detail and hint, without the client library's prefix.
-fn said(error: &tokio_postgres::Error) -> String {
-    let Some(told) = error.as_db_error() else { return error.to_string() };
-    let more = [told.detail(), told.hint()].into_iter().flatten();
-    more.fold(told.message().to_owned(), |text, more| format!("{text}; {}", more.trim_end_matches('.')))
+fn server_message(error: &tokio_postgres::Error) -> String {
+    let Some(db_error) = error.as_db_error() else { return error.to_string() };
+    let more = [db_error.detail(), db_error.hint()].into_iter().flatten();
+    more.fold(db_error.message().to_owned(), |text, more| format!("{text}; {}", more.trim_end_matches('.')))
 }
 
 fn cause(error: tokio_postgres::Error) -> Cause {
     match error.as_db_error() {
-        Some(_) => said(&error).into(),
+        Some(_) => server_message(&error).into(),
         None => Box::new(error),
     }
 }

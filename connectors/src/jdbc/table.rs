@@ -95,7 +95,7 @@ impl JdbcTable {
                 Ok(column)
             }
             Ok(_) => Err(Error::InvalidOption(format!(
-                "option `scan.partition.column` names `{}`, which is not a column of numbers",
+                "option `scan.partition.column` names `{}`, which is not a numeric column",
                 ranges.column
             ))),
         }
@@ -104,8 +104,8 @@ impl JdbcTable {
 
 /// Returns the row count from PostgreSQL's last `ANALYZE`, if there was one.
 async fn estimated_rows(session: &Session, relation: &Relation) -> Result<Precision<usize>> {
-    let question = "SELECT reltuples::float8 FROM pg_catalog.pg_class WHERE oid = to_regclass($1::text)";
-    let found = session.client.query_opt(question, &[&relation.name]).await;
+    let sql = "SELECT reltuples::float8 FROM pg_catalog.pg_class WHERE oid = to_regclass($1::text)";
+    let found = session.client.query_opt(sql, &[&relation.name]).await;
     let found = found.map_err(|error| session.failed("read", error))?;
     let rows: Option<f64> = found.and_then(|row| row.try_get(0).ok());
     Ok(rows.filter(|rows| *rows >= 0.0).map_or(Precision::Absent, |rows| Precision::Inexact(rows as usize)))
@@ -125,11 +125,11 @@ impl TableProvider for JdbcTable {
         &self,
         filters: &[&Expr],
     ) -> DataFusionResult<Vec<TableProviderFilterPushDown>> {
-        let answer = |filter: &&Expr| match filter::is_known(filter, &self.schema) {
+        let support = |filter: &&Expr| match filter::can_push_down(filter, &self.schema) {
             true => TableProviderFilterPushDown::Inexact,
             false => TableProviderFilterPushDown::Unsupported,
         };
-        Ok(filters.iter().map(answer).collect())
+        Ok(filters.iter().map(support).collect())
     }
 
     async fn scan(

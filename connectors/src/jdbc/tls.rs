@@ -51,8 +51,8 @@ impl Tls {
                 builder.with_root_certificates(roots).with_no_client_auth()
             }
             _ => {
-                let anybody = Arc::new(Anybody(provider.signature_verification_algorithms));
-                builder.dangerous().with_custom_certificate_verifier(anybody).with_no_client_auth()
+                let verifier = Arc::new(AcceptAnyCertificate(provider.signature_verification_algorithms));
+                builder.dangerous().with_custom_certificate_verifier(verifier).with_no_client_auth()
             }
         };
         Ok(Self(Arc::new(config)))
@@ -76,9 +76,9 @@ fn certificates(file: &str) -> Result<Vec<CertificateDer<'static>>> {
 /// Accepts any certificate, like `sslmode=require` without a root certificate. This prevents passive
 /// eavesdropping but not impersonation.
 #[derive(Debug)]
-struct Anybody(WebPkiSupportedAlgorithms);
+struct AcceptAnyCertificate(WebPkiSupportedAlgorithms);
 
-impl ServerCertVerifier for Anybody {
+impl ServerCertVerifier for AcceptAnyCertificate {
     fn verify_server_cert(
         &self,
         _certificate: &CertificateDer<'_>,

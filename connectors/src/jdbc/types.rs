@@ -45,7 +45,7 @@ pub fn check(table: &TableDescriptor) -> Result<()> {
         if wire_type(data_type).is_none() {
             let advice = match data_type {
                 DataType::Int8 => "SMALLINT",
-                _ => "STRING, of what the database writes as text",
+                _ => "STRING to read its text form",
             };
             return Err(Error::Unsupported(format!(
                 "column `{}` of table {} is {}, which PostgreSQL does not have: declare it {advice}",
@@ -57,7 +57,7 @@ pub fn check(table: &TableDescriptor) -> Result<()> {
 }
 
 /// Returns whether a PostgreSQL column can be read as `data_type`.
-pub fn fits(data_type: &DataType, column: &Type) -> bool {
+pub fn can_read(data_type: &DataType, column: &Type) -> bool {
     match data_type {
         DataType::Boolean => *column == Type::BOOL,
         DataType::Int16 => *column == Type::INT2,
@@ -73,7 +73,7 @@ pub fn fits(data_type: &DataType, column: &Type) -> bool {
         DataType::Timestamp(_, None) => *column == Type::TIMESTAMP,
         DataType::Timestamp(_, Some(_)) => *column == Type::TIMESTAMPTZ,
         DataType::List(element) => match column.kind() {
-            Kind::Array(column) => fits(element.data_type(), column),
+            Kind::Array(column) => can_read(element.data_type(), column),
             _ => false,
         },
         _ => false,
@@ -125,7 +125,7 @@ pub fn declared_as(column: &Type) -> String {
 }
 
 /// Returns the SQL name of an Arrow type, for messages.
-pub fn in_sql(data_type: &DataType) -> String {
+pub fn sql_name(data_type: &DataType) -> String {
     SqlType::from_arrow(data_type).map_or_else(|_| data_type.to_string(), |sql_type| sql_type.to_string())
 }
 
@@ -134,20 +134,23 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_column_is_read_as_what_holds_all_of_its_values() {
-        assert!(fits(&DataType::Int64, &Type::INT4) && !fits(&DataType::Int32, &Type::INT8));
-        assert!(fits(&DataType::Decimal128(10, 2), &Type::INT8) && !fits(&DataType::Float64, &Type::NUMERIC));
-        assert!(fits(&DataType::Utf8View, &Type::UUID) && !fits(&DataType::Utf8View, &Type::INT4));
+    fn a_column_can_be_read_as_a_wider_type() {
+        assert!(can_read(&DataType::Int64, &Type::INT4) && !can_read(&DataType::Int32, &Type::INT8));
+        assert!(
+            can_read(&DataType::Decimal128(10, 2), &Type::INT8)
+                && !can_read(&DataType::Float64, &Type::NUMERIC)
+        );
+        assert!(can_read(&DataType::Utf8View, &Type::UUID) && !can_read(&DataType::Utf8View, &Type::INT4));
         let list = SqlType::Array(Box::new(sql_type::Element { sql_type: SqlType::Int, nullable: true }));
-        assert!(fits(&list.to_arrow(), &Type::INT4_ARRAY) && !fits(&list.to_arrow(), &Type::INT4));
+        assert!(can_read(&list.to_arrow(), &Type::INT4_ARRAY) && !can_read(&list.to_arrow(), &Type::INT4));
         assert_eq!(wire_type(&list.to_arrow()).as_deref(), Some("int4[]"));
     }
 
     #[test]
-    fn what_is_declared_as_advised_fits() {
+    fn the_suggested_type_can_read_the_column() {
         for column in [Type::BOOL, Type::INT2, Type::FLOAT8, Type::BYTEA, Type::TIMESTAMPTZ, Type::JSONB] {
             let declared: SqlType = declared_as(&column).parse().unwrap();
-            assert!(fits(&declared.to_arrow(), &column), "{column}");
+            assert!(can_read(&declared.to_arrow(), &column), "{column}");
         }
     }
 }

@@ -68,8 +68,9 @@ impl JdbcUrl {
             "options" => self.options = Some(value),
             other => {
                 return Err(Error::Unsupported(format!(
-                    "the parameter `{other}` in `url` is not supported; there are `user`, `password`, `ssl`, `sslmode`, \
-                     `sslrootcert`, `connectTimeout`, `currentSchema`, `ApplicationName` and `options`"
+                    "the parameter `{other}` in `url` is not supported; expected one of `user`, \
+                     `password`, `ssl`, `sslmode`, `sslrootcert`, `connectTimeout`, `currentSchema`, \
+                     `ApplicationName` and `options`"
                 )));
             }
         }
@@ -108,11 +109,12 @@ impl FromStr for JdbcUrl {
         let (system, rest) = rest.split_once(':').unwrap_or((rest, ""));
         if system != "postgresql" {
             return Err(Error::Unsupported(format!(
-                "connector `jdbc` does not know databases of `{system}` yet: it reads and writes PostgreSQL, {FORM}"
+                "connector `jdbc` does not support `{system}` databases: it reads and writes PostgreSQL, \
+                 {FORM}"
             )));
         }
-        let (place, parameters) = rest.split_once('?').unwrap_or((rest, ""));
-        let found = place.strip_prefix("//").and_then(|place| place.split_once('/'));
+        let (address, parameters) = rest.split_once('?').unwrap_or((rest, ""));
+        let found = address.strip_prefix("//").and_then(|address| address.split_once('/'));
         let Some((hosts, database)) = found.filter(|(_, database)| !database.is_empty()) else {
             return Err(Error::InvalidOption(format!(
                 "option `url` names no host or no database: expected {FORM}"
@@ -124,7 +126,8 @@ impl FromStr for JdbcUrl {
             url.parameter(&name, value.into_owned())?;
         }
         if url.encryption == Encryption::Verified && url.authorities.is_none() {
-            let message = "`sslmode=verify-full` in `url` needs `sslrootcert`: the PEM file of the authorities that are believed";
+            let message =
+                "`sslmode=verify-full` in `url` needs `sslrootcert`: a PEM file of trusted CA certificates";
             return Err(Error::InvalidOption(message.to_owned()));
         }
         Ok(url)
@@ -156,7 +159,7 @@ fn decoded(text: &str) -> String {
 mod tests {
     use super::*;
 
-    fn refusal(text: &str) -> String {
+    fn parse_error(text: &str) -> String {
         text.parse::<JdbcUrl>().unwrap_err().to_string()
     }
 
@@ -175,12 +178,12 @@ mod tests {
     }
 
     #[test]
-    fn what_is_no_such_url_is_refused() {
-        assert!(refusal("jdbc:mysql://h/db").contains("databases of `mysql`"));
-        assert!(refusal("postgres://h/db").contains("must begin with `jdbc:`"));
-        assert!(refusal("jdbc:postgresql://h").contains("no database"));
-        assert!(refusal("jdbc:postgresql://h:port/db").contains("`port`"));
-        assert!(refusal("jdbc:postgresql://h/db?loglevel=1").contains("`loglevel`"));
-        assert!(refusal("jdbc:postgresql://h/db?sslmode=verify-full").contains("`sslrootcert`"));
+    fn invalid_urls_are_rejected() {
+        assert!(parse_error("jdbc:mysql://h/db").contains("`mysql` databases"));
+        assert!(parse_error("postgres://h/db").contains("must begin with `jdbc:`"));
+        assert!(parse_error("jdbc:postgresql://h").contains("no database"));
+        assert!(parse_error("jdbc:postgresql://h:port/db").contains("`port`"));
+        assert!(parse_error("jdbc:postgresql://h/db?loglevel=1").contains("`loglevel`"));
+        assert!(parse_error("jdbc:postgresql://h/db?sslmode=verify-full").contains("`sslrootcert`"));
     }
 }

@@ -9,10 +9,10 @@ use super::{options::KafkaOptions, properties::Properties};
 use crate::error::{Error, Result};
 
 /// The delay between retries of a failed request.
-pub const RETRY_PAUSE: Duration = Duration::from_millis(250);
+pub const RETRY_DELAY: Duration = Duration::from_millis(250);
 
 /// The timeout of auxiliary requests, which neither fetch nor produce the table's rows.
-pub const QUESTION_TIMEOUT: Duration = Duration::from_secs(30);
+pub const ADMIN_TIMEOUT: Duration = Duration::from_secs(30);
 
 /// A connected Kafka client and its settings.
 #[derive(Debug, Clone)]
@@ -45,7 +45,7 @@ impl Client {
             if !error.is_retriable() {
                 return Err(failed("connect to", servers, error));
             }
-            if started.elapsed() + RETRY_PAUSE >= patience {
+            if started.elapsed() + RETRY_DELAY >= patience {
                 let seconds = patience.as_secs();
                 return Err(Error::NoBroker {
                     servers: servers.to_owned(),
@@ -53,7 +53,7 @@ impl Client {
                     source: Box::new(error),
                 });
             }
-            sleep(RETRY_PAUSE).await;
+            sleep(RETRY_DELAY).await;
         }
     }
 
@@ -66,7 +66,7 @@ impl Client {
 /// Converts a client error, distinguishing authorization and configuration errors from other failures.
 pub fn failed(action: &'static str, subject: &str, error: KrafkaError) -> Error {
     let subject = subject.to_owned();
-    let is_refused = match &error {
+    let is_denied = match &error {
         KrafkaError::Auth { .. } => true,
         KrafkaError::Broker { code, .. } => matches!(
             code,
@@ -81,7 +81,7 @@ pub fn failed(action: &'static str, subject: &str, error: KrafkaError) -> Error 
         }
         _ => false,
     };
-    match is_refused {
+    match is_denied {
         true => Error::PermissionDenied {
             user: "the user of `properties.sasl.*`".to_owned(),
             action,

@@ -15,17 +15,17 @@ use crate::{
 
 /// The key and value schemas of a table's records.
 #[derive(Debug, Clone)]
-pub struct Sides {
+pub struct RecordSchemas {
     /// The key's fields, with `key.fields-prefix` removed from their names.
     pub key: SchemaRef,
     pub value: SchemaRef,
     /// The source of each physical column, in table order.
-    pub physical: Vec<Place>,
+    pub physical: Vec<ColumnSource>,
 }
 
 /// The part of a record that a column is read from.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub enum Place {
+pub enum ColumnSource {
     /// An index into the key schema.
     Key(usize),
     /// An index into the value schema.
@@ -33,7 +33,7 @@ pub enum Place {
     Metadata(Metadata),
 }
 
-impl Sides {
+impl RecordSchemas {
     /// Derives the key and value schemas, and checks that the formats support them.
     pub fn of(table: &TableDescriptor, options: &KafkaOptions) -> Result<Self> {
         let schema = schema(&table.columns)?;
@@ -55,17 +55,17 @@ impl Sides {
         for field in schema.fields() {
             let in_key = options.key_fields.iter().position(|name| name == field.name());
             match in_key {
-                Some(position) if !options.value_has_key => physical.push(Place::Key(position)),
+                Some(position) if !options.value_has_key => physical.push(ColumnSource::Key(position)),
                 _ => {
-                    physical.push(Place::Value(value.len()));
+                    physical.push(ColumnSource::Value(value.len()));
                     value.push(field.as_ref().clone());
                 }
             }
         }
         // A column that is in both is read from the value, under its full name. A tombstone has only the key.
-        let sides = Self { key: Arc::new(Schema::new(key)), value: Arc::new(Schema::new(value)), physical };
-        sides.check(options)?;
-        Ok(sides)
+        let schemas = Self { key: Arc::new(Schema::new(key)), value: Arc::new(Schema::new(value)), physical };
+        schemas.check(options)?;
+        Ok(schemas)
     }
 
     fn check(&self, options: &KafkaOptions) -> Result<()> {
@@ -76,12 +76,12 @@ impl Sides {
     }
 
     /// Returns the source of each readable column: physical columns first, then metadata columns.
-    pub fn readable(&self, table: &TableDescriptor) -> Result<Vec<Place>> {
-        let mut places = self.physical.clone();
+    pub fn readable(&self, table: &TableDescriptor) -> Result<Vec<ColumnSource>> {
+        let mut sources = self.physical.clone();
         for column in &table.metadata {
-            places.push(Place::Metadata(Metadata::parse(column)?));
+            sources.push(ColumnSource::Metadata(Metadata::parse(column)?));
         }
-        Ok(places)
+        Ok(sources)
     }
 }
 

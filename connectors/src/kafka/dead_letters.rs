@@ -33,13 +33,13 @@ impl DeadLetters {
     /// Sends the queued records and waits for acknowledgement. Cancelling it may duplicate records, but loses
     /// none.
     pub async fn deliver(&mut self) -> Result<()> {
-        let unsent = |error| failed("write dead letters to", &self.topic, error);
+        let send_error = |error| failed("write dead letters to", &self.topic, error);
         let mut deliveries = Vec::with_capacity(self.waiting.len());
         for record in &self.waiting {
-            deliveries.push(self.producer.enqueue(letter(&self.topic, record)).await.map_err(unsent)?);
+            deliveries.push(self.producer.enqueue(letter(&self.topic, record)).await.map_err(send_error)?);
         }
         for delivery in deliveries {
-            let _written = delivery.await.map_err(unsent)?;
+            let _written = delivery.await.map_err(send_error)?;
         }
         self.waiting.clear();
         Ok(())

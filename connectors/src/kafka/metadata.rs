@@ -51,7 +51,7 @@ impl Metadata {
         let names: Vec<&str> = KEYS.iter().map(|(name, _)| *name).collect();
         let advice = match nearest(key, names.iter().copied()) {
             Some(near) => format!("did you mean `{near}`?"),
-            None => format!("there are `{}`", names.join("`, `")),
+            None => format!("expected one of `{}`", names.join("`, `")),
         };
         Err(Error::Invalid(format!("a record has no metadata `{key}` for the column `{name}`; {advice}")))
     }
@@ -138,7 +138,7 @@ pub fn check(table: &TableDescriptor) -> Result<()> {
         let schema = schema.map_err(|error| Error::Invalid(error.message))?;
         if !can_cast_types(&metadata.arrow_type(), schema.field(0).data_type()) {
             return Err(Error::Invalid(format!(
-                "metadata column `{}` is {}: `{}` of a record is {}, declare it so",
+                "metadata column `{}` is {}: `{}` of a record is {}; declare that type",
                 column.column.name,
                 column.column.data_type,
                 column.key,
@@ -157,7 +157,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn of_headers_with_one_name_the_last_is_kept() {
+    fn the_last_of_repeated_headers_wins() {
         let mut record = ConsumerRecord::new("t", 0, 0, None, None);
         record.headers = vec![
             ("a".to_owned(), Some(Bytes::from_static(b"1"))),

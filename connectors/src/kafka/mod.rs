@@ -24,7 +24,7 @@ pub use self::{
 use thalweg_graph::table::TableDescriptor;
 use thalweg_plan::changes::Changes;
 
-use self::{columns::Sides, options::KafkaOptions};
+use self::{columns::RecordSchemas, options::KafkaOptions};
 use crate::error::Result;
 
 /// Returns the local TLS files that the table references, for the path allowlist check.
@@ -39,7 +39,7 @@ const FILES: [&str; 3] =
 pub fn check(table: &TableDescriptor) -> Result<()> {
     let options = KafkaOptions::of(table)?;
     metadata::check(table)?;
-    Sides::of(table, &options).map(|_| ())
+    RecordSchemas::of(table, &options).map(|_| ())
 }
 
 /// Returns the table's changelog mode, which is the same for reading and writing.

@@ -27,13 +27,13 @@ pub struct Range {
 /// Checks that each start offset exists. If one does not, applies `auto.offset.reset` or fails.
 ///
 /// Without this check, the client would silently reset an offset that is past the end of the log.
-pub async fn within_bounds(client: &Client, mut ranges: Vec<Range>) -> Result<Vec<Range>> {
+pub async fn check_start_offsets(client: &Client, mut ranges: Vec<Range>) -> Result<Vec<Range>> {
     let partitions: Vec<_> = ranges.iter().map(|range| range.partition.clone()).collect();
-    let earliest = listed_up_to(client, &partitions, OffsetSpec::Earliest, false).await?;
-    let latest = listed_up_to(client, &partitions, OffsetSpec::Latest, false).await?;
+    let earliest = list_offsets_with_isolation(client, &partitions, OffsetSpec::Earliest, false).await?;
+    let latest = list_offsets_with_isolation(client, &partitions, OffsetSpec::Latest, false).await?;
     for range in &mut ranges {
-        let of = |offsets: &Offsets| offsets.get(&range.partition).copied();
-        let (Some(first), Some(end)) = (of(&earliest), of(&latest)) else { continue };
+        let offset_in = |offsets: &Offsets| offsets.get(&range.partition).copied();
+        let (Some(first), Some(end)) = (offset_in(&earliest), offset_in(&latest)) else { continue };
         if (first..=end).contains(&range.start) {
             continue;
         }
@@ -48,7 +48,7 @@ pub async fn within_bounds(client: &Client, mut ranges: Vec<Range>) -> Result<Ve
             partition,
             wanted = range.start,
             start,
-            "the wanted offset is not there: reset"
+            "the start offset is out of range; resetting it"
         );
         range.start = start;
     }
@@ -58,8 +58,9 @@ pub async fn within_bounds(client: &Client, mut ranges: Vec<Range>) -> Result<Ve
 /// Returns the error for an offset that the partition does not have.
 pub fn out_of_range(topic: &str, partition: i32, offset: i64) -> Error {
     Error::Invalid(format!(
-        "partition {partition} of topic `{topic}` does not have offset {offset}: its records were deleted, or the topic was made \
-         anew. Set `properties.auto.offset.reset` to `earliest` or `latest` to go on elsewhere and lose what is between"
+        "partition {partition} of topic `{topic}` does not have offset {offset}: its records were deleted, \
+         or the topic was recreated. Set `properties.auto.offset.reset` to `earliest` or `latest` to resume \
+         there and skip the missing records"
     ))
 }
 
@@ -71,16 +72,16 @@ pub async fn ranges(
     options: &KafkaOptions,
     partitions: Vec<TopicPartition>,
 ) -> Result<Vec<Range>> {
-    let starts = resolve(client, options, &options.startup, &partitions, Side::Start).await?;
+    let starts = resolve(client, options, &options.startup, &partitions, Bound::Start).await?;
     let stops = match &options.bounded {
-        Some(mode) => Some(resolve(client, options, mode, &partitions, Side::Stop).await?),
+        Some(mode) => Some(resolve(client, options, mode, &partitions, Bound::Stop).await?),
         None => None,
     };
     let range = |partition: TopicPartition| {
-        let of = |offsets: &Offsets| offsets.get(&partition).copied();
-        let start = of(&starts).ok_or_else(|| unknown_offset(&partition))?;
+        let offset_in = |offsets: &Offsets| offsets.get(&partition).copied();
+        let start = offset_in(&starts).ok_or_else(|| unknown_offset(&partition))?;
         let stop = match &stops {
-            Some(stops) => Some(of(stops).ok_or_else(|| unknown_offset(&partition))?),
+            Some(stops) => Some(offset_in(stops).ok_or_else(|| unknown_offset(&partition))?),
             None => None,
         };
         Ok(Range { partition, start, stop })
@@ -89,8 +90,8 @@ pub async fn ranges(
 }
 
 /// Returns unbounded ranges from the earliest offset, for newly discovered partitions.
-pub async fn from_the_beginning(client: &Client, partitions: Vec<TopicPartition>) -> Result<Vec<Range>> {
-    let starts = listed(client, &partitions, OffsetSpec::Earliest).await?;
+pub async fn from_earliest(client: &Client, partitions: Vec<TopicPartition>) -> Result<Vec<Range>> {
+    let starts = list_offsets(client, &partitions, OffsetSpec::Earliest).await?;
     let range = |partition: TopicPartition| {
         let start = starts.get(&partition).copied().ok_or_else(|| unknown_offset(&partition))?;
         Ok(Range { partition, start, stop: None })
@@ -99,7 +100,7 @@ pub async fn from_the_beginning(client: &Client, partitions: Vec<TopicPartition>
 }
 
 #[derive(Clone, Copy, PartialEq, Eq)]
-enum Side {
+enum Bound {
     Start,
     Stop,
 }
@@ -109,11 +110,11 @@ async fn resolve(
     options: &KafkaOptions,
     mode: &OffsetMode,
     partitions: &[TopicPartition],
-    side: Side,
+    bound: Bound,
 ) -> Result<Offsets> {
     match mode {
-        OffsetMode::Earliest => listed(client, partitions, OffsetSpec::Earliest).await,
-        OffsetMode::Latest => listed(client, partitions, OffsetSpec::Latest).await,
+        OffsetMode::Earliest => list_offsets(client, partitions, OffsetSpec::Earliest).await,
+        OffsetMode::Latest => list_offsets(client, partitions, OffsetSpec::Latest).await,
         OffsetMode::Timestamp(time) => {
             let mut offsets = at_time(client, partitions, *time).await?;
             // Partitions with no record at or after the timestamp use their latest offset.
@@ -122,7 +123,7 @@ async fn resolve(
                 .filter(|partition| offsets.get(partition).is_none_or(|offset| *offset < 0))
                 .cloned()
                 .collect();
-            offsets.extend(listed(client, &newer, OffsetSpec::Latest).await?);
+            offsets.extend(list_offsets(client, &newer, OffsetSpec::Latest).await?);
             Ok(offsets)
         }
         OffsetMode::Group => committed(client, options, partitions).await,
@@ -136,8 +137,8 @@ async fn resolve(
             match others.first() {
                 None => {}
                 // As in Flink, unlisted partitions start at their earliest offset.
-                Some(_) if side == Side::Start => {
-                    offsets.extend(listed(client, &others, OffsetSpec::Earliest).await?);
+                Some(_) if bound == Bound::Start => {
+                    offsets.extend(list_offsets(client, &others, OffsetSpec::Earliest).await?);
                 }
                 Some(other) => {
                     return Err(Error::InvalidOption(format!(
@@ -151,12 +152,12 @@ async fn resolve(
     }
 }
 
-async fn listed(client: &Client, partitions: &[TopicPartition], spec: OffsetSpec) -> Result<Offsets> {
-    listed_up_to(client, partitions, spec, client.properties.reads_committed()).await
+async fn list_offsets(client: &Client, partitions: &[TopicPartition], spec: OffsetSpec) -> Result<Offsets> {
+    list_offsets_with_isolation(client, partitions, spec, client.properties.reads_committed()).await
 }
 
 /// Lists offsets. With `read_committed`, the latest offset is where the first open transaction starts.
-async fn listed_up_to(
+async fn list_offsets_with_isolation(
     client: &Client,
     partitions: &[TopicPartition],
     spec: OffsetSpec,
@@ -167,8 +168,8 @@ async fn listed_up_to(
     }
     let options =
         ListOffsetsOptions::default().timeout(client.properties.patience()).read_committed(read_committed);
-    let asked = partitions.iter().map(|partition| (partition.clone(), spec));
-    let found = client.admin().list_offsets(asked, options).await;
+    let request = partitions.iter().map(|partition| (partition.clone(), spec));
+    let found = client.admin().list_offsets(request, options).await;
     let found = found.map_err(|error| failed("look for offsets at", &client.servers, error))?;
     let mut offsets = Offsets::new();
     for (partition, offset) in found {
@@ -184,16 +185,16 @@ async fn listed_up_to(
 /// Returns the offset of the first record at or after `time`, or -1 if there is none. It uses a consumer,
 /// because the admin client would keep retrying on -1.
 async fn at_time(client: &Client, partitions: &[TopicPartition], time: i64) -> Result<Offsets> {
-    let unanswered = |error| failed("look for offsets at", &client.servers, error);
-    let consumer = client.properties.consumer(&client.kafka, 1).build().await.map_err(unanswered)?;
-    let asked: Vec<(&str, i32)> =
+    let request_error = |error| failed("look for offsets at", &client.servers, error);
+    let consumer = client.properties.consumer(&client.kafka, 1).build().await.map_err(request_error)?;
+    let request: Vec<(&str, i32)> =
         partitions.iter().map(|partition| (partition.topic.as_str(), partition.partition)).collect();
     let mut offsets = Offsets::new();
-    for ((topic, partition), offset) in consumer.offsets_for_times(&asked, time).await {
+    for ((topic, partition), offset) in consumer.offsets_for_times(&request, time).await {
         let offset = offset.map_err(|error| failed("look for the offsets of", &topic, error))?;
         offsets.insert(TopicPartition::new(topic, partition), offset);
     }
-    consumer.close().await.map_err(unanswered)?;
+    consumer.close().await.map_err(request_error)?;
     Ok(offsets)
 }
 
@@ -204,10 +205,10 @@ async fn committed(
     partitions: &[TopicPartition],
 ) -> Result<Offsets> {
     let group = options.properties.text("group.id").unwrap_or_default();
-    let asked = ListConsumerGroupOffsetsOptions::default()
+    let request = ListConsumerGroupOffsetsOptions::default()
         .timeout(client.properties.patience())
         .partitions(partitions.to_vec());
-    let found = client.admin().list_consumer_group_offsets(group, asked).await;
+    let found = client.admin().list_consumer_group_offsets(group, request).await;
     let found = found.map_err(|error| failed("look for the offsets of group", group, error))?;
     let mut offsets = Offsets::new();
     for (partition, offset) in found {
@@ -230,13 +231,13 @@ async fn committed(
             )));
         }
     };
-    offsets.extend(listed(client, &unknown, spec).await?);
+    offsets.extend(list_offsets(client, &unknown, spec).await?);
     Ok(offsets)
 }
 
 fn unknown_offset(partition: &TopicPartition) -> Error {
     Error::Internal(format!(
-        "Kafka told no offset for partition {} of topic `{}`",
+        "Kafka returned no offset for partition {} of topic `{}`",
         partition.partition, partition.topic
     ))
 }

@@ -12,7 +12,7 @@ use crate::{
     options::{self, Known, TableOptions, Takes, known},
 };
 
-/// The default `scan.topic-partition-discovery.interval`.
+/// The default value of `scan.topic-partition-discovery.interval`.
 const DISCOVERY_INTERVAL: Duration = Duration::from_secs(5 * 60);
 
 const STARTUP_MODES: &[&str] =
@@ -182,7 +182,8 @@ impl KafkaOptions {
         }
         if is_upsert && value_format.is_changelog() {
             return Err(Error::InvalidOption(format!(
-                "`{}` is a format of changes, which connector `upsert-kafka` makes by itself; use `json`, or connector `kafka`",
+                "`{}` is a changelog format, but connector `upsert-kafka` derives changes from the record \
+                 keys; use `json`, or connector `kafka`",
                 value_format.name()
             )));
         }
@@ -237,8 +238,8 @@ impl KafkaOptions {
         let invalid = |text: &str| Err(Error::InvalidOption(text.to_owned()));
         if self.guarantee == Guarantee::ExactlyOnce && self.transactional_id_prefix.trim().is_empty() {
             return invalid(
-                "`sink.delivery-guarantee` = `exactly-once` needs `sink.transactional-id-prefix`: a text that no other job \
-                 on the cluster uses",
+                "`sink.delivery-guarantee` = `exactly-once` needs `sink.transactional-id-prefix`: a prefix \
+                 that no other job on the cluster uses",
             );
         }
         Ok(())
@@ -362,7 +363,7 @@ fn key_fields(
     let fields: Vec<String> = list.filter(|field| !field.is_empty()).map(str::to_owned).collect();
     match (key, fields.is_empty()) {
         (Some(_), true) => Err(Error::InvalidOption(
-            "`key.format` needs `key.fields`: the columns that stand in the key, separated by `;`".to_owned(),
+            "`key.format` needs `key.fields`: the key columns, separated by `;`".to_owned(),
         )),
         (None, false) => {
             Err(Error::InvalidOption("`key.fields` needs `key.format`: how the key is written".to_owned()))
@@ -490,7 +491,7 @@ mod tests {
     }
 
     #[test]
-    fn options_of_formats_may_carry_their_side() {
+    fn format_options_may_have_a_key_or_value_prefix() {
         let options = of(
             "kafka",
             &[
@@ -510,7 +511,7 @@ mod tests {
     }
 
     #[test]
-    fn mistakes_name_the_way_out() {
+    fn option_errors_suggest_a_fix() {
         refused(&[("properties.bootstap.servers", "x")], "did you mean `properties.bootstrap.servers`");
         refused(&[("json.ignore-parse-error", "true")], "did you mean `json.ignore-parse-errors`");
         refused(&[("scan.startup.mode", "")], "needs `properties.group.id`");

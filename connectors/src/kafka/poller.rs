@@ -15,11 +15,11 @@ use krafka::{
 };
 use tokio::{
     sync::mpsc,
-    time::{Instant as Moment, sleep, sleep_until},
+    time::{Instant as TokioInstant, sleep, sleep_until},
 };
 
 use super::{
-    client::{Client, RETRY_PAUSE, failed, is_missing},
+    client::{Client, RETRY_DELAY, failed, is_missing},
     offsets::{self, Range},
     options::KafkaOptions,
     topics,
@@ -32,14 +32,14 @@ use crate::{
 /// How long one poll waits for records.
 const POLL_TIMEOUT: Duration = Duration::from_millis(500);
 /// After this long without records, the poller checks that the brokers still respond.
-const SILENCE: Duration = Duration::from_secs(10);
+const PROBE_AFTER: Duration = Duration::from_secs(10);
 /// The number of poll results that can wait for the reader.
-const FETCHED_AHEAD: usize = 2;
+const PREFETCHED_POLLS: usize = 2;
 
 /// A message from the poller to the reader.
 pub enum Fetched {
     /// Newly discovered partitions, whose records will follow.
-    Found(Vec<Range>),
+    Discovered(Vec<Range>),
     /// The result of one poll. `positions` lists the partitions whose offset moved beyond their last record,
     /// by skipping transaction markers or aborted records.
     Records { records: Vec<ConsumerRecord>, positions: Vec<(TopicPartition, i64)> },
@@ -53,12 +53,12 @@ pub struct Poller {
     share: Option<Share>,
     consumer: Consumer,
     partitions: BTreeMap<(String, i32), Progress>,
-    last_heard: Instant,
+    last_response: Instant,
 }
 
 struct Progress {
     /// The next offset, as last reported to the reader.
-    told: i64,
+    reported: i64,
     stop: Option<i64>,
     done: bool,
 }
@@ -76,9 +76,9 @@ impl Poller {
         let consumer = consumer.map_err(|error| failed("read from", &client.servers, error))?;
         let share = share.filter(|_| options.bounded.is_none());
         let partitions = BTreeMap::new();
-        let mut poller = Self { client, options, share, consumer, partitions, last_heard: Instant::now() };
-        poller.begin(ranges).await?;
-        let (sender, receiver) = mpsc::channel(FETCHED_AHEAD);
+        let mut poller = Self { client, options, share, consumer, partitions, last_response: Instant::now() };
+        poller.add_ranges(ranges).await?;
+        let (sender, receiver) = mpsc::channel(PREFETCHED_POLLS);
         tokio::spawn(async move {
             if let Err(error) = poller.run(&sender).await {
                 // The send fails only if the reader was dropped.
@@ -91,10 +91,10 @@ impl Poller {
         Ok(receiver)
     }
 
-    async fn begin(&mut self, ranges: &[Range]) -> Result<()> {
+    async fn add_ranges(&mut self, ranges: &[Range]) -> Result<()> {
         for Range { partition, start, stop } in ranges {
             let key = (partition.topic.clone(), partition.partition);
-            self.partitions.insert(key, Progress { told: *start, stop: *stop, done: false });
+            self.partitions.insert(key, Progress { reported: *start, stop: *stop, done: false });
         }
         let mut by_topic: HashMap<&str, Vec<i32>> = HashMap::new();
         for (topic, partition) in self.partitions.keys() {
@@ -114,9 +114,9 @@ impl Poller {
 
     async fn run(&mut self, sender: &mpsc::Sender<Result<Fetched>>) -> Result<()> {
         let interval = self.options.discovery_interval.filter(|_| self.share.is_some());
-        let mut discover_at = interval.map(|interval| Moment::now() + interval);
+        let mut discover_at = interval.map(|interval| TokioInstant::now() + interval);
         loop {
-            self.rest_where_done().await;
+            self.pause_finished().await;
             if self.options.bounded.is_some() && self.partitions.values().all(|progress| progress.done) {
                 return Ok(());
             }
@@ -125,10 +125,10 @@ impl Poller {
                 () = sender.closed() => return Ok(()),
                 () = until(discover_at) => {
                     let found = self.discover().await?;
-                    if !found.is_empty() && sender.send(Ok(Fetched::Found(found))).await.is_err() {
+                    if !found.is_empty() && sender.send(Ok(Fetched::Discovered(found))).await.is_err() {
                         return Ok(());
                     }
-                    discover_at = interval.map(|interval| Moment::now() + interval);
+                    discover_at = interval.map(|interval| TokioInstant::now() + interval);
                     continue;
                 }
                 polled = self.consumer.poll(POLL_TIMEOUT) => polled,
@@ -136,13 +136,13 @@ impl Poller {
             let records = match polled {
                 Ok(records) => records,
                 Err(error) => {
-                    self.endure(error).await?;
+                    self.retry_or_fail(error).await?;
                     continue;
                 }
             };
             match records.is_empty() {
                 true => self.probe().await?,
-                false => self.last_heard = Instant::now(),
+                false => self.last_response = Instant::now(),
             }
             let positions = self.positions(&records).await?;
             if records.is_empty() && positions.is_empty() {
@@ -158,30 +158,30 @@ impl Poller {
     async fn positions(&mut self, records: &[ConsumerRecord]) -> Result<Vec<(TopicPartition, i64)>> {
         for record in records {
             if let Some(progress) = self.partitions.get_mut(&(record.topic.to_string(), record.partition)) {
-                progress.told = record.offset + 1;
+                progress.reported = record.offset + 1;
             }
         }
-        let mut news = Vec::new();
+        let mut advanced = Vec::new();
         for ((topic, partition), progress) in
             self.partitions.iter_mut().filter(|(_, progress)| !progress.done)
         {
             let Some(position) = self.consumer.position(topic, *partition).await else { continue };
-            if position < progress.told && self.client.properties.offset_reset().is_none() {
+            if position < progress.reported && self.client.properties.offset_reset().is_none() {
                 // The client silently rewinds if the log was truncated.
-                return Err(offsets::out_of_range(topic, *partition, progress.told));
+                return Err(offsets::out_of_range(topic, *partition, progress.reported));
             }
-            if position > progress.told {
-                progress.told = position;
-                news.push((TopicPartition::new(topic.clone(), *partition), position));
+            if position > progress.reported {
+                progress.reported = position;
+                advanced.push((TopicPartition::new(topic.clone(), *partition), position));
             }
         }
-        Ok(news)
+        Ok(advanced)
     }
 
     /// Pauses the partitions that reached their stop offset.
-    async fn rest_where_done(&mut self) {
+    async fn pause_finished(&mut self) {
         for ((topic, partition), progress) in &mut self.partitions {
-            if !progress.done && progress.stop.is_some_and(|stop| progress.told >= stop) {
+            if !progress.done && progress.stop.is_some_and(|stop| progress.reported >= stop) {
                 progress.done = true;
                 self.consumer.pause(topic, &[*partition]).await;
             }
@@ -202,34 +202,35 @@ impl Poller {
         own.retain(|partition| topics::is_own(partition, share));
         for (topic, partition) in self.partitions.keys() {
             if !own.iter().any(|own| own.topic == *topic && own.partition == *partition) {
-                return Err(lost(topic, *partition));
+                return Err(missing_partition(topic, *partition));
             }
         }
         own.retain(|own| !self.partitions.contains_key(&(own.topic.clone(), own.partition)));
         if own.is_empty() {
             return Ok(Vec::new());
         }
-        let found = offsets::from_the_beginning(&self.client, own).await?;
+        let found = offsets::from_earliest(&self.client, own).await?;
         // Refresh the client's metadata, which does not have the new partitions yet.
         let listed = self.client.admin().list_topics(Default::default()).await;
         listed.map_err(|error| failed("list the topics of", &self.client.servers, error))?;
-        self.begin(&found).await?;
+        self.add_ranges(&found).await?;
         Ok(found)
     }
 
     /// Handles a fetch error: backs off if it is transient and the API timeout has not expired, and fails
     /// otherwise.
-    async fn endure(&mut self, error: KrafkaError) -> Result<()> {
+    async fn retry_or_fail(&mut self, error: KrafkaError) -> Result<()> {
         if let KrafkaError::NoOffset { partitions } = &error
             && let Some((topic, partition)) = partitions.first()
         {
-            let next = self.partitions.get(&(topic.clone(), *partition)).map_or(0, |progress| progress.told);
+            let next =
+                self.partitions.get(&(topic.clone(), *partition)).map_or(0, |progress| progress.reported);
             return Err(offsets::out_of_range(topic, *partition, next));
         }
-        let may_pass = error.is_retriable() || is_missing(&error);
-        if may_pass && self.last_heard.elapsed() < self.client.properties.patience() {
-            tracing::debug!(%error, "reading from Kafka is tried again");
-            sleep(RETRY_PAUSE).await;
+        let is_transient = error.is_retriable() || is_missing(&error);
+        if is_transient && self.last_response.elapsed() < self.client.properties.patience() {
+            tracing::debug!(%error, "retrying a read from Kafka");
+            sleep(RETRY_DELAY).await;
             return Ok(());
         }
         if is_missing(&error) {
@@ -241,35 +242,35 @@ impl Poller {
     /// After a long time without records, tells an idle topic from an outage by listing offsets.
     async fn probe(&mut self) -> Result<()> {
         let patience = self.client.properties.patience();
-        if self.last_heard.elapsed() < SILENCE.min(patience / 2) || self.partitions.is_empty() {
+        if self.last_response.elapsed() < PROBE_AFTER.min(patience / 2) || self.partitions.is_empty() {
             return Ok(());
         }
         let partition = |(topic, partition): &(String, i32)| TopicPartition::new(topic.clone(), *partition);
-        let asked = self.partitions.keys().map(|key| (partition(key), OffsetSpec::Latest));
-        let options = ListOffsetsOptions::default().timeout(SILENCE.min(patience));
-        let failure = match self.client.admin().list_offsets(asked, options).await {
+        let request = self.partitions.keys().map(|key| (partition(key), OffsetSpec::Latest));
+        let options = ListOffsetsOptions::default().timeout(PROBE_AFTER.min(patience));
+        let failure = match self.client.admin().list_offsets(request, options).await {
             Ok(offsets) => offsets.into_values().find_map(|offset| offset.err()),
             Err(error) => Some(error),
         };
         match failure {
-            None => self.last_heard = Instant::now(),
-            Some(error) => self.endure(error).await?,
+            None => self.last_response = Instant::now(),
+            Some(error) => self.retry_or_fail(error).await?,
         }
         Ok(())
     }
 }
 
 /// Returns the error for a previously read partition that has disappeared.
-pub fn lost(topic: &str, partition: i32) -> Error {
+pub fn missing_partition(topic: &str, partition: i32) -> Error {
     Error::Invalid(format!(
-        "partition {partition} of topic `{topic}` was read before and is gone; was the topic deleted or made anew? Start the job \
-         without its old state, or bring the partition back"
+        "partition {partition} of topic `{topic}` was read before and is gone; was the topic deleted or \
+         recreated? Start the job without its old state, or bring the partition back"
     ))
 }
 
-async fn until(moment: Option<Moment>) {
-    match moment {
-        Some(moment) => sleep_until(moment).await,
+async fn until(deadline: Option<TokioInstant>) {
+    match deadline {
+        Some(deadline) => sleep_until(deadline).await,
         None => std::future::pending().await,
     }
 }

@@ -14,7 +14,7 @@ use crate::{
     options::{Known, Takes, known},
 };
 
-/// The default `properties.default.api.timeout.ms`.
+/// The default value of `properties.default.api.timeout.ms`.
 const API_TIMEOUT_MS: u64 = 60_000;
 /// The default `properties.transaction.timeout.ms`, equal to the brokers' default
 /// `transaction.max.timeout.ms`. A job must recover and commit its checkpoint's transactions within this
@@ -26,7 +26,7 @@ const GROUPS: Takes = Takes::Refused(
     "readers own their partitions and join no consumer group; `properties.group.id` names where offsets are committed",
 );
 const STORES: Takes = Takes::Refused(
-    "Java key stores are not read; give PEM files by `properties.ssl.ca.location` and its like",
+    "Java key stores are not read; set PEM files with `properties.ssl.ca.location` and the related options",
 );
 
 /// The recognized `properties.*` options. Any other is an error.
@@ -50,7 +50,9 @@ pub const KNOWN: &[Known] = &[
     known("properties.ssl.key.location", Takes::Text),
     known(
         "properties.ssl.key.password",
-        Takes::Refused("encrypted keys are not read; give one that only this user may read"),
+        Takes::Refused(
+            "encrypted keys are not supported; use an unencrypted key that only this user can read",
+        ),
     ),
     known("properties.ssl.truststore.location", STORES),
     known("properties.ssl.truststore.password", STORES),
@@ -188,8 +190,8 @@ impl Properties {
             let text = self.text(name).map(str::to_owned).or_else(|| quoted(jaas, in_jaas));
             text.ok_or_else(|| {
                 Error::InvalidOption(format!(
-                    "`properties.security.protocol` asks for a login: set `properties.sasl.jaas.config`, or \
-                     `properties.{name}`"
+                    "`properties.security.protocol` requires credentials: set \
+                     `properties.sasl.jaas.config`, or `properties.{name}`"
                 ))
             })
         };

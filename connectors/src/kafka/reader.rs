@@ -12,11 +12,11 @@ use serde::{Deserialize, Serialize};
 use tokio::sync::mpsc;
 
 use super::{
-    client::{Client, QUESTION_TIMEOUT},
+    client::{ADMIN_TIMEOUT, Client},
     dead_letters::DeadLetters,
     offsets::{self, Range},
     options::{KafkaOptions, Malformed},
-    poller::{Fetched, Poller, lost},
+    poller::{Fetched, Poller, missing_partition},
     rows::{MalformedRecord, RowDecoder},
     topics,
 };
@@ -26,7 +26,7 @@ use crate::{
 };
 
 /// Each reader logs only this many malformed records individually.
-const REASONS_LOGGED: u64 = 10;
+const MALFORMED_LOGGED_MAX: u64 = 10;
 
 /// The checkpointed state of one partition, stored as JSON.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
@@ -106,7 +106,7 @@ pub async fn open_reader(request: OpenReader<'_>) -> Result<Box<dyn SourceReader
         None => offsets::ranges(&client, &options, own).await?,
         Some(positions) => restored(&client, &options, own, positions, request.share).await?,
     };
-    let ranges = offsets::within_bounds(&client, ranges).await?;
+    let ranges = offsets::check_start_offsets(&client, ranges).await?;
     let rows = RowDecoder::new(table, &options, request.scan.projection.as_deref(), &request.schema)?;
     let share = Some(request.share);
     Ok(Box::new(KafkaReader::open(client, options, rows, ranges, share, request.batch_rows).await?))
@@ -129,7 +129,7 @@ async fn restored(
             continue;
         }
         if !own.contains(&partition) {
-            return Err(lost(&partition.topic, partition.partition));
+            return Err(missing_partition(&partition.topic, partition.partition));
         }
         ranges.push(Range { partition, start: next, stop });
     }
@@ -138,7 +138,7 @@ async fn restored(
     }
     let is_new = |partition: &TopicPartition| !ranges.iter().any(|range| range.partition == *partition);
     let new: Vec<_> = own.into_iter().filter(is_new).collect();
-    ranges.extend(offsets::from_the_beginning(client, new).await?);
+    ranges.extend(offsets::from_earliest(client, new).await?);
     Ok(ranges)
 }
 
@@ -168,11 +168,11 @@ impl KafkaReader {
             dead_letters,
             malformed_count: 0,
         };
-        reader.begin(ranges);
+        reader.add_ranges(ranges);
         Ok(reader)
     }
 
-    fn begin(&mut self, ranges: Vec<Range>) {
+    fn add_ranges(&mut self, ranges: Vec<Range>) {
         for Range { partition, start, stop } in ranges {
             let number = self.splits.len();
             self.by_partition.insert(partition.clone(), number);
@@ -182,28 +182,28 @@ impl KafkaReader {
     }
 
     /// Decodes a poll result into pending events. It is synchronous, which keeps `next` cancel safe.
-    fn take(&mut self, fetched: Fetched) -> Result<()> {
+    fn enqueue(&mut self, fetched: Fetched) -> Result<()> {
         let (records, positions) = match fetched {
-            Fetched::Found(ranges) => {
-                self.begin(ranges);
+            Fetched::Discovered(ranges) => {
+                self.add_ranges(ranges);
                 return Ok(());
             }
             Fetched::Records { records, positions } => (records, positions),
         };
         let mut malformed = Vec::new();
         for run in records.chunk_by(|a, b| a.partition == b.partition && a.topic == b.topic) {
-            self.take_run(run, &mut malformed)?;
+            self.decode_run(run, &mut malformed)?;
         }
         for (partition, next) in positions {
             if let Some(&split) = self.by_partition.get(&partition) {
                 self.pending.push_back(Pending::Advance { split, next });
             }
         }
-        self.put_aside(malformed)
+        self.handle_malformed(malformed)
     }
 
     /// Decodes consecutive records of one partition, up to its stop offset.
-    fn take_run(&mut self, run: &[ConsumerRecord], malformed: &mut Vec<MalformedRecord>) -> Result<()> {
+    fn decode_run(&mut self, run: &[ConsumerRecord], malformed: &mut Vec<MalformedRecord>) -> Result<()> {
         let partition = TopicPartition::new(run[0].topic.to_string(), run[0].partition);
         let Some(&split) = self.by_partition.get(&partition) else { return Ok(()) };
         let stop = self.splits[split].stop.unwrap_or(i64::MAX);
@@ -217,7 +217,7 @@ impl KafkaReader {
         Ok(())
     }
 
-    fn put_aside(&mut self, malformed: Vec<MalformedRecord>) -> Result<()> {
+    fn handle_malformed(&mut self, malformed: Vec<MalformedRecord>) -> Result<()> {
         for MalformedRecord { record, format, reason } in &malformed {
             if self.options.malformed == Malformed::Fail {
                 return Err(Error::MalformedRecord {
@@ -229,13 +229,13 @@ impl KafkaReader {
                 });
             }
             self.malformed_count += 1;
-            if self.malformed_count <= REASONS_LOGGED {
+            if self.malformed_count <= MALFORMED_LOGGED_MAX {
                 tracing::warn!(
                     topic = &*record.topic,
                     partition = record.partition,
                     offset = record.offset,
                     reason,
-                    "put a malformed {format} record aside, as `scan.malformed-records` says"
+                    "skipped a malformed {format} record (see `scan.malformed-records`)"
                 );
             }
         }
@@ -245,7 +245,7 @@ impl KafkaReader {
         Ok(())
     }
 
-    fn hand_out(&mut self, pending: Pending) -> Option<SourceEvent> {
+    fn emit(&mut self, pending: Pending) -> Option<SourceEvent> {
         match pending {
             Pending::Begin(number) => {
                 Some(SourceEvent::Begin { split: number as u32, name: self.splits[number].name() })
@@ -262,7 +262,7 @@ impl KafkaReader {
     }
 
     /// Returns an `End` event for a split that reached its stop offset, once per split.
-    fn end_next(&mut self) -> Option<SourceEvent> {
+    fn next_end_event(&mut self) -> Option<SourceEvent> {
         let number = self.splits.iter().position(|split| !split.ended && split.is_done())?;
         self.splits[number].ended = true;
         Some(SourceEvent::End { split: number as u32 })
@@ -278,19 +278,19 @@ impl SourceReader for KafkaReader {
                 letters.deliver().await?;
             }
             if let Some(pending) = self.pending.pop_front() {
-                match self.hand_out(pending) {
+                match self.emit(pending) {
                     Some(event) => return Ok(Some(event)),
                     None => continue,
                 }
             }
-            if let Some(event) = self.end_next() {
+            if let Some(event) = self.next_end_event() {
                 return Ok(Some(event));
             }
             if self.options.bounded.is_some() && self.splits.iter().all(|split| split.ended) {
                 return Ok(None);
             }
             match self.fetched.recv().await {
-                Some(fetched) => self.take(fetched?)?,
+                Some(fetched) => self.enqueue(fetched?)?,
                 None => return Err(Error::Internal("fetching from Kafka has ended too early".to_owned())),
             }
         }
@@ -318,13 +318,13 @@ impl SourceReader for KafkaReader {
                 offsets.push((partition, next));
             }
         }
-        let options = AlterConsumerGroupOffsetsOptions::default().timeout(QUESTION_TIMEOUT);
+        let options = AlterConsumerGroupOffsetsOptions::default().timeout(ADMIN_TIMEOUT);
         let failure = match self.client.admin().alter_consumer_group_offsets(group, offsets, options).await {
             Ok(results) => results.into_values().find_map(|result| result.err()),
             Err(error) => Some(error),
         };
         if let Some(error) = failure {
-            tracing::warn!(group, %error, "could not tell the consumer group where reading has come to");
+            tracing::warn!(group, %error, "could not commit offsets to the consumer group");
         }
         Ok(())
     }
@@ -335,7 +335,7 @@ impl Drop for KafkaReader {
         if self.malformed_count > 0 {
             tracing::warn!(
                 records = self.malformed_count,
-                "put malformed records aside, as `scan.malformed-records` says"
+                "skipped malformed records (see `scan.malformed-records`)"
             );
         }
     }

@@ -12,7 +12,7 @@ use thalweg_graph::table::TableDescriptor;
 use thalweg_plan::stream::changelog::with_weight;
 
 use super::{
-    columns::{Place, Sides},
+    columns::{ColumnSource, RecordSchemas},
     options::{KafkaOptions, SideFormat},
 };
 use crate::{
@@ -32,14 +32,14 @@ pub struct MalformedRecord {
 
 /// Decodes Kafka records into batches of the projected columns.
 pub struct RowDecoder {
-    key: Option<Side>,
-    value: Side,
+    key: Option<FieldDecoder>,
+    value: FieldDecoder,
     /// The source of each output column.
-    places: Vec<Place>,
+    sources: Vec<ColumnSource>,
     schema: SchemaRef,
     kind: Kind,
     /// For `upsert-kafka`: `(output column, key field)` for each key column that is also in the value.
-    deleted_keys: Vec<(usize, usize)>,
+    key_columns: Vec<(usize, usize)>,
 }
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -53,13 +53,13 @@ enum Kind {
 }
 
 /// The decoder of a record's key or value.
-struct Side {
+struct FieldDecoder {
     decoder: Box<dyn DecodeRecords>,
     /// The indices of the decoded fields, in ascending order.
     wanted: Vec<usize>,
 }
 
-impl Side {
+impl FieldDecoder {
     fn new(format: &SideFormat, fields: &SchemaRef, mut wanted: Vec<usize>) -> Result<Self> {
         wanted.sort_unstable();
         wanted.dedup();
@@ -82,14 +82,14 @@ impl RowDecoder {
         projection: Option<&[usize]>,
         schema: &SchemaRef,
     ) -> Result<Self> {
-        let sides = Sides::of(table, options)?;
-        let readable = sides.readable(table)?;
-        let place = |position: &usize| {
-            let place = readable.get(*position).copied();
-            place.ok_or_else(|| Error::Internal(format!("column {position} is not in the table")))
+        let schemas = RecordSchemas::of(table, options)?;
+        let readable = schemas.readable(table)?;
+        let source = |position: &usize| {
+            let source = readable.get(*position).copied();
+            source.ok_or_else(|| Error::Internal(format!("column {position} is not in the table")))
         };
-        let places = match projection {
-            Some(projection) => projection.iter().map(place).collect::<Result<Vec<_>>>()?,
+        let sources = match projection {
+            Some(projection) => projection.iter().map(source).collect::<Result<Vec<_>>>()?,
             None => readable.clone(),
         };
         let kind = match options.value.format.is_changelog() {
@@ -97,40 +97,43 @@ impl RowDecoder {
             false if options.is_upsert() => Kind::Upserts,
             false => Kind::Rows,
         };
-        let fields = |pick: fn(&Place) -> Option<usize>| places.iter().filter_map(pick).collect::<Vec<_>>();
-        let mut key_fields = fields(|place| match place {
-            Place::Key(field) => Some(*field),
+        let fields =
+            |pick: fn(&ColumnSource) -> Option<usize>| sources.iter().filter_map(pick).collect::<Vec<_>>();
+        let mut key_fields = fields(|source| match source {
+            ColumnSource::Key(field) => Some(*field),
             _ => None,
         });
-        let mut value_fields = fields(|place| match place {
-            Place::Value(field) => Some(*field),
+        let mut value_fields = fields(|source| match source {
+            ColumnSource::Value(field) => Some(*field),
             _ => None,
         });
-        if value_fields.is_empty() && !sides.value.fields().is_empty() {
+        if value_fields.is_empty() && !schemas.value.fields().is_empty() {
             // Decode at least one field, so that `COUNT(*)` does not count malformed records.
             value_fields.push(0);
         }
-        let mut deleted_keys = Vec::new();
+        let mut key_columns = Vec::new();
         if kind == Kind::Upserts {
-            for (column, place) in places.iter().enumerate() {
-                let Place::Value(field) = place else { continue };
-                let name = sides.value.field(*field).name();
+            for (column, source) in sources.iter().enumerate() {
+                let ColumnSource::Value(field) = source else { continue };
+                let name = schemas.value.field(*field).name();
                 if let Some(field) = options.key_fields.iter().position(|key| key == name) {
-                    deleted_keys.push((column, field));
+                    key_columns.push((column, field));
                     key_fields.push(field);
                 }
             }
         }
         let key = match &options.key {
-            Some(format) if !key_fields.is_empty() => Some(Side::new(format, &sides.key, key_fields)?),
+            Some(format) if !key_fields.is_empty() => {
+                Some(FieldDecoder::new(format, &schemas.key, key_fields)?)
+            }
             _ => None,
         };
-        let value = Side::new(&options.value, &sides.value, value_fields)?;
+        let value = FieldDecoder::new(&options.value, &schemas.value, value_fields)?;
         let schema = match kind {
             Kind::Rows => Arc::clone(schema),
             Kind::Changes | Kind::Upserts => with_weight(schema),
         };
-        Ok(Self { key, value, places, schema, kind, deleted_keys })
+        Ok(Self { key, value, sources, schema, kind, key_columns })
     }
 
     /// Decodes records and appends the malformed ones to `malformed`. Tombstones are skipped, except in
@@ -140,9 +143,9 @@ impl RowDecoder {
         records: &[ConsumerRecord],
         malformed: &mut Vec<MalformedRecord>,
     ) -> Result<RecordBatch> {
-        let put_aside = |format, failures: Vec<record::Malformed>, of: &[u32]| {
+        let to_malformed = |format, failures: Vec<record::Malformed>, record_indices: &[u32]| {
             let failure = |failure: record::Malformed| MalformedRecord {
-                record: records[of[failure.record] as usize].clone(),
+                record: records[record_indices[failure.record] as usize].clone(),
                 format,
                 reason: failure.reason,
             };
@@ -153,37 +156,42 @@ impl RowDecoder {
         let mut key_rows: Vec<Option<u32>> = vec![None; records.len()];
         let mut keys = None;
         if let Some(side) = &mut self.key {
-            let of = positions(records, |record| record.key.is_some());
-            let bytes: Vec<&[u8]> =
-                of.iter().filter_map(|position| records[*position as usize].key.as_deref()).collect();
+            let record_indices = positions(records, |record| record.key.is_some());
+            let bytes: Vec<&[u8]> = record_indices
+                .iter()
+                .filter_map(|position| records[*position as usize].key.as_deref())
+                .collect();
             let Salvaged { decoded, origins, malformed: failures } = salvage(side.decoder.as_mut(), &bytes)?;
             for failure in &failures {
-                readable[of[failure.record] as usize] = false;
+                readable[record_indices[failure.record] as usize] = false;
             }
-            malformed.extend(put_aside(side.decoder.format(), failures, &of));
+            malformed.extend(to_malformed(side.decoder.format(), failures, &record_indices));
             if let Some(decoded) = decoded {
                 for row in 0..decoded.rows.num_rows() {
                     let origin = origins.as_ref().map_or(row, |origins| origins[row] as usize);
-                    key_rows[of[origin] as usize] = Some(row as u32);
+                    key_rows[record_indices[origin] as usize] = Some(row as u32);
                 }
                 keys = Some(decoded.rows);
             }
         }
-        let of = positions(records, |record| record.value.is_some());
-        let of: Vec<u32> = of.into_iter().filter(|position| readable[*position as usize]).collect();
-        let bytes: Vec<&[u8]> =
-            of.iter().filter_map(|position| records[*position as usize].value.as_deref()).collect();
+        let record_indices = positions(records, |record| record.value.is_some());
+        let record_indices: Vec<u32> =
+            record_indices.into_iter().filter(|position| readable[*position as usize]).collect();
+        let bytes: Vec<&[u8]> = record_indices
+            .iter()
+            .filter_map(|position| records[*position as usize].value.as_deref())
+            .collect();
         let Salvaged { decoded, origins, malformed: failures } =
             salvage(self.value.decoder.as_mut(), &bytes)?;
-        malformed.extend(put_aside(self.value.decoder.format(), failures, &of));
+        malformed.extend(to_malformed(self.value.decoder.format(), failures, &record_indices));
         // List the output rows, each with its record, decoded value and weight.
-        let mut rows = Picked::default();
+        let mut rows = OutputRows::default();
         let values = decoded.as_ref().map(|decoded| &decoded.rows);
         let weights = decoded.as_ref().and_then(|decoded| decoded.changes.as_ref());
         for row in 0..values.map_or(0, RecordBatch::num_rows) {
             let origin = origins.as_ref().map_or(row, |origins| origins[row] as usize);
             let weight = weights.map_or(1, |changes| changes.weights[row]);
-            rows.push(of[origin], Some(row as u32), weight);
+            rows.push(record_indices[origin], Some(row as u32), weight);
         }
         if self.kind == Kind::Upserts {
             for position in positions(records, |record| record.value.is_none() && record.key.is_some()) {
@@ -199,7 +207,7 @@ impl RowDecoder {
     fn assemble(
         &self,
         records: &[ConsumerRecord],
-        rows: &Picked,
+        rows: &OutputRows,
         keys: Option<&RecordBatch>,
         key_rows: &[Option<u32>],
         values: Option<&RecordBatch>,
@@ -209,29 +217,30 @@ impl RowDecoder {
         let values_of = UInt32Array::from(rows.values.clone());
         let keys_of: UInt32Array = rows.records.iter().map(|record| key_rows[*record as usize]).collect();
         let mut columns = Vec::with_capacity(self.schema.fields().len());
-        for (position, place) in self.places.iter().enumerate() {
+        for (position, source) in self.sources.iter().enumerate() {
             let field = self.schema.field(position);
             let nulls = || new_null_array(field.data_type(), rows.records.len());
             let key = |field: usize| match (&self.key, keys) {
                 (Some(side), Some(keys)) => take(&side.column(keys, field)?, &keys_of, None).map_err(failed),
                 _ => Ok(nulls()),
             };
-            let column = match place {
-                Place::Metadata(metadata) => {
+            let column = match source {
+                ColumnSource::Metadata(metadata) => {
                     take(&metadata.column(records, field.data_type())?, &records_of, None).map_err(failed)?
                 }
-                Place::Key(field) => key(*field)?,
-                Place::Value(field) => match self.deleted_keys.iter().find(|(column, _)| *column == position)
-                {
-                    // Read key columns from the key, because a tombstone has no value.
-                    Some((_, field)) => key(*field)?,
-                    None => match values {
-                        Some(values) => {
-                            take(&self.value.column(values, *field)?, &values_of, None).map_err(failed)?
-                        }
-                        None => nulls(),
-                    },
-                },
+                ColumnSource::Key(field) => key(*field)?,
+                ColumnSource::Value(field) => {
+                    match self.key_columns.iter().find(|(column, _)| *column == position) {
+                        // Read key columns from the key, because a tombstone has no value.
+                        Some((_, field)) => key(*field)?,
+                        None => match values {
+                            Some(values) => {
+                                take(&self.value.column(values, *field)?, &values_of, None).map_err(failed)?
+                            }
+                            None => nulls(),
+                        },
+                    }
+                }
             };
             columns.push(column);
         }
@@ -241,19 +250,19 @@ impl RowDecoder {
         }
         if self.kind == Kind::Upserts {
             // A deletion has only its key, so its other columns are NULL even if declared NOT NULL.
-            schema = Arc::new(nullable_but_key(&schema, &self.deleted_keys));
+            schema = Arc::new(nullable_except_key(&schema, &self.key_columns));
         }
         let options = RecordBatchOptions::new().with_row_count(Some(rows.records.len()));
         RecordBatch::try_new_with_options(schema, columns, &options).map_err(|error| {
             Error::Invalid(format!(
-                "a record lacks what the table says is NOT NULL: {}",
+                "a record has no value for a NOT NULL column: {}",
                 error.to_string().split_once("error: ").map_or("", |(_, reason)| reason)
             ))
         })
     }
 }
 
-fn nullable_but_key(schema: &Schema, keys: &[(usize, usize)]) -> Schema {
+fn nullable_except_key(schema: &Schema, keys: &[(usize, usize)]) -> Schema {
     let last = schema.fields().len() - 1;
     let fields = schema.fields().iter().enumerate().map(|(position, field)| {
         let is_key = position == last || keys.iter().any(|(column, _)| *column == position);
@@ -269,13 +278,13 @@ fn positions(records: &[ConsumerRecord], wanted: impl Fn(&ConsumerRecord) -> boo
 /// For each output row: its record's index, its decoded value's index (`None` for a tombstone) and its
 /// weight.
 #[derive(Default)]
-struct Picked {
+struct OutputRows {
     records: Vec<u32>,
     values: Vec<Option<u32>>,
     weights: Vec<i64>,
 }
 
-impl Picked {
+impl OutputRows {
     fn push(&mut self, record: u32, value: Option<u32>, weight: i64) {
         self.records.push(record);
         self.values.push(value);

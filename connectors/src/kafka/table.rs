@@ -36,7 +36,7 @@ use crate::{
 
 /// A split descriptor: an offset range of one partition, with an exclusive `stop`.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
-struct Part {
+struct KafkaSplit {
     topic: String,
     partition: i32,
     start: i64,
@@ -59,14 +59,14 @@ impl KafkaTable {
         Ok(Self { descriptor, options, schema })
     }
 
-    async fn parts(&self) -> Result<Vec<Part>> {
+    async fn kafka_splits(&self) -> Result<Vec<KafkaSplit>> {
         let client = Client::connect(&self.options).await?;
         let partitions = topics::partitions(&client, &self.options.topics).await?;
         let ranges = offsets::ranges(&client, &self.options, partitions).await?;
-        let ranges = offsets::within_bounds(&client, ranges).await?;
+        let ranges = offsets::check_start_offsets(&client, ranges).await?;
         let part = |range: Range| {
             let Range { partition: TopicPartition { topic, partition, .. }, start, stop } = range;
-            Part { topic, partition, start, stop: stop.unwrap_or(i64::MAX) }
+            KafkaSplit { topic, partition, start, stop: stop.unwrap_or(i64::MAX) }
         };
         Ok(ranges.into_iter().map(part).filter(|part| part.start < part.stop).collect())
     }
@@ -74,8 +74,8 @@ impl KafkaTable {
     async fn splits(&self, partitions: usize) -> Result<(Vec<Vec<Split>>, usize)> {
         let mut splits = vec![Vec::new(); partitions.max(1)];
         let mut rows = 0;
-        for (position, part) in self.parts().await?.into_iter().enumerate() {
-            let Part { topic, partition, start, stop } = &part;
+        for (position, part) in self.kafka_splits().await?.into_iter().enumerate() {
+            let KafkaSplit { topic, partition, start, stop } = &part;
             let records = stop - start;
             rows += records as usize;
             let descriptor = serde_json::to_vec(&part).map_err(|error| Error::Internal(error.to_string()))?;
@@ -138,19 +138,20 @@ pub fn open(
     let options = KafkaOptions::of(&scan.table)?;
     if options.bounded.is_none() {
         return Err(Error::Unsupported(format!(
-            "table {} never ends, and a batch reads it to its end; set `scan.bounded.mode`, for instance to `latest-offset`, or \
-             `execution.runtime-mode` to `streaming`",
+            "table {} never ends, so a batch job cannot read it; set `scan.bounded.mode`, for instance to \
+             `latest-offset`, or `execution.runtime-mode` to `streaming`",
             scan.table.path
         )));
     }
     if options.is_upsert() || options.value.format.is_changelog() {
         return Err(Error::Unsupported(format!(
-            "table {} is a changelog, which a batch cannot read; set `execution.runtime-mode` to `streaming`",
+            "table {} is a changelog, which a batch job cannot read; set `execution.runtime-mode` to \
+             `streaming`",
             scan.table.path
         )));
     }
     let decode = |split: &Split| {
-        let part: Part =
+        let part: KafkaSplit =
             serde_json::from_slice(&split.descriptor).map_err(|error| Error::Internal(error.to_string()))?;
         let partition = TopicPartition::new(part.topic, part.partition);
         Ok(Range { partition, start: part.start, stop: Some(part.stop) })

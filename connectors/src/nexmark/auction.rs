@@ -3,7 +3,7 @@
 use super::{
     events::{Events, FIRST_ID, HOT_EVERY, OPEN_AUCTIONS, Values},
     run::{Run, each, events},
-    texts::Letters,
+    strings::Letters,
 };
 use crate::random::{Sequence, below};
 
@@ -33,8 +33,8 @@ impl Auctions {
         let randoms = events(runs).map(|event| random.at(event));
         match field {
             "id" => Values::Numbers(ids(auctions, runs)),
-            "itemName" => Values::Texts(self.words.column(randoms, 3, 17)),
-            "description" => Values::Texts(self.words.column(randoms, 3, 97)),
+            "itemName" => Values::Strings(self.words.column(randoms, 3, 17)),
+            "description" => Values::Strings(self.words.column(randoms, 3, 97)),
             "initialBid" => Values::Numbers(each(runs, |_| |event| auctions.price(initial.at(event)))),
             "reserve" => Values::Numbers(each(runs, |_| {
                 |event| auctions.price(initial.at(event)) + auctions.price(random.at(event))
@@ -47,16 +47,16 @@ impl Auctions {
             })),
             _ => {
                 let average = auctions.options.bytes[1];
-                Values::Texts(auctions.extra("auction.extra", average, FIXED_BYTES, runs))
+                Values::Strings(auctions.extra("auction.extra", average, FIXED_BYTES, runs))
             }
         }
     }
 }
 
 fn ids(auctions: &Events, runs: &[Run]) -> Vec<i64> {
-    let of_round = auctions.options.proportions.of[1];
+    let per_round = auctions.options.proportions.of[1];
     each(runs, |run| {
-        let first = (run.round * of_round + run.place) as i64 + FIRST_ID;
+        let first = (run.round * per_round + run.position) as i64 + FIRST_ID;
         let event_first = run.event;
         move |event| first + (event - event_first) as i64
     })
@@ -86,8 +86,9 @@ fn expiries(auctions: &Events, random: Sequence, runs: &[Run]) -> Vec<i64> {
         |event| {
             let time = auctions.time(event);
             let horizon = auctions.time(event + ahead) - time;
-            let lasts = below(random.at(event) as u32, u32::try_from(horizon * 2).unwrap_or(u32::MAX).max(1));
-            time + 1 + i64::from(lasts)
+            let duration =
+                below(random.at(event) as u32, u32::try_from(horizon * 2).unwrap_or(u32::MAX).max(1));
+            time + 1 + i64::from(duration)
         }
     })
 }

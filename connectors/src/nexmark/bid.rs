@@ -1,9 +1,9 @@
 //! Generates the fields of Nexmark bid events.
 
 use super::{
-    events::{Events, FIRST_ID, HOT_EVERY, LEAD, OPEN_AUCTIONS, Values},
+    events::{Events, FIRST_ID, HOT_EVERY, ID_LEAD, OPEN_AUCTIONS, Values},
     run::{Run, each, events},
-    texts::Texts,
+    strings::Strings,
 };
 use crate::random::{Sequence, below};
 
@@ -18,9 +18,9 @@ const FIXED_BYTES: u32 = 32;
 #[derive(Debug, Clone)]
 pub struct Bids {
     /// The channel names, starting with the hot ones.
-    channels: Texts,
+    channels: Strings,
     /// The URL of each channel, in the same order.
-    urls: Texts,
+    urls: Strings,
 }
 
 impl Bids {
@@ -36,7 +36,7 @@ impl Bids {
             let id = (number.reverse_bits() as i32).unsigned_abs();
             if known { format!("{address}&channel_id={id}") } else { address }
         });
-        Self { channels: Texts::of(hot.chain(numbered)), urls: Texts::of(hot_urls.chain(urls)) }
+        Self { channels: Strings::of(hot.chain(numbered)), urls: Strings::of(hot_urls.chain(urls)) }
     }
 
     /// Generates one field for all events in `runs`.
@@ -46,22 +46,22 @@ impl Bids {
             "auction" => Values::Numbers(auctions(bids, random, runs)),
             "bidder" => Values::Numbers(bidders(bids, random, runs)),
             "price" => Values::Numbers(each(runs, |_| |event| bids.price(random.at(event)))),
-            "channel" => Values::Texts(self.channels.column(channels(bids, runs))),
-            "url" => Values::Texts(self.urls.column(channels(bids, runs))),
+            "channel" => Values::Strings(self.channels.column(channels(bids, runs))),
+            "url" => Values::Strings(self.urls.column(channels(bids, runs))),
             "dateTime" => Values::Times(bids.times(runs)),
-            _ => Values::Texts(bids.extra("bid.extra", bids.options.bytes[2], FIXED_BYTES, runs)),
+            _ => Values::Strings(bids.extra("bid.extra", bids.options.bytes[2], FIXED_BYTES, runs)),
         }
     }
 }
 
 /// Picks either the hot auction, or a random one that is open or about to open.
 fn auctions(bids: &Events, random: Sequence, runs: &[Run]) -> Vec<i64> {
-    let (of_round, ratio) = (bids.options.proportions.of[1], bids.options.hot_auctions);
+    let (per_round, ratio) = (bids.options.proportions.of[1], bids.options.hot_auctions);
     each(runs, |run| {
-        let last = (run.round + 1) * of_round - 1;
+        let last = (run.round + 1) * per_round - 1;
         let hot = (last / HOT_EVERY * HOT_EVERY) as i64 + FIRST_ID;
         let first = last.saturating_sub(OPEN_AUCTIONS);
-        let count = (last - first + 1 + LEAD) as u32;
+        let count = (last - first + 1 + ID_LEAD) as u32;
         move |event| {
             let random = random.at(event);
             match below((random >> 32) as u32, ratio) > 0 {

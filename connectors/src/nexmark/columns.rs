@@ -46,13 +46,13 @@ pub fn columns(schema: &Schema, only: Option<Kind>) -> Result<Vec<Column>> {
             return Err(unknown(
                 name,
                 [EVENT_TYPE, "person", "auction", "bid"],
-                "; the option `table` makes it a table of one kind of events",
+                "; set the option `table` to read one event kind with its fields as columns",
             ));
         };
         let DataType::Struct(fields) = data_type else { return Err(wrong_type(name, "ROW<...>")) };
         if !field.is_nullable() {
             return Err(Error::Invalid(format!(
-                "column `{name}` cannot be NOT NULL: events of other kinds have none"
+                "column `{name}` cannot be NOT NULL: it is NULL for other event kinds"
             )));
         }
         Ok(Column::Row(kind, row(kind, fields)?))
@@ -65,7 +65,7 @@ fn row(kind: Kind, fields: &Fields) -> Result<Vec<FieldColumn>> {
         let path = format!("{}.{}", kind.name(), field.name());
         if !field.is_nullable() {
             return Err(Error::Invalid(format!(
-                "field `{path}` cannot be NOT NULL: events of other kinds have none"
+                "field `{path}` cannot be NOT NULL: it is NULL for other event kinds"
             )));
         }
         of_kind(kind, field.name(), field.data_type(), &path)
@@ -88,11 +88,14 @@ fn unknown(name: &str, known: impl IntoIterator<Item = &'static str> + Clone, hi
     let last = name.rsplit('.').next().unwrap_or(name);
     let names: Vec<&str> = known.clone().into_iter().collect();
     Error::Invalid(match nearest(last, known) {
-        Some(near) => format!("connector `nexmark` makes no `{name}`; did you mean `{near}`?"),
-        None => format!("connector `nexmark` makes no `{name}`; it makes `{}`{hint}", names.join("`, `")),
+        Some(near) => format!("connector `nexmark` has no field `{name}`; did you mean `{near}`?"),
+        None => format!(
+            "connector `nexmark` has no field `{name}`; expected one of `{}`{hint}",
+            names.join("`, `")
+        ),
     })
 }
 
 fn wrong_type(name: &str, expected: &str) -> Error {
-    Error::Invalid(format!("connector `nexmark` makes `{name}` as {expected}: declare it so"))
+    Error::Invalid(format!("connector `nexmark` generates `{name}` as {expected}: declare that type"))
 }

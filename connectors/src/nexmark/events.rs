@@ -3,7 +3,7 @@
 use super::{
     options::NexmarkOptions,
     run::{Run, each},
-    texts::{Letters, TextColumn, filling},
+    strings::{Letters, StringColumn, padding_bounds},
 };
 use crate::random::{Sequence, below, fraction};
 
@@ -16,7 +16,7 @@ pub const OPEN_AUCTIONS: u64 = 100;
 /// The number of most recent persons who bid and sell.
 const ACTIVE_PERSONS: u64 = 1_000;
 /// Events may refer to this many ids that do not exist yet, which simulates out-of-order arrival.
-pub const LEAD: u64 = 10;
+pub const ID_LEAD: u64 = 10;
 
 /// The ratio between adjacent entries of the price table: `10^(6 / 1024)`.
 const PRICE_STEP: f64 = 1.013_583_133_334_065_8;
@@ -37,7 +37,7 @@ pub enum Values {
     Numbers(Vec<i64>),
     /// Timestamps in epoch milliseconds.
     Times(Vec<i64>),
-    Texts(TextColumn),
+    Strings(StringColumn),
 }
 
 impl Events {
@@ -83,9 +83,9 @@ impl Events {
     /// Returns a price in cents, log-uniform between one dollar and a million dollars.
     #[inline]
     pub fn price(&self, random: u64) -> i64 {
-        let place = fraction(random) * PRICE_STEPS as f64;
-        let (low, high) = (self.prices[place as usize], self.prices[place as usize + 1]);
-        (low + (high - low) * place.fract() + 0.5) as i64
+        let position = fraction(random) * PRICE_STEPS as f64;
+        let (low, high) = (self.prices[position as usize], self.prices[position as usize + 1]);
+        (low + (high - low) * position.fract() + 0.5) as i64
     }
 
     /// Returns the zero-based index of the last person created before a run of auctions or bids.
@@ -97,13 +97,13 @@ impl Events {
     #[inline]
     pub fn any_person(last: u64, random: u32) -> i64 {
         let active = (last + 1).min(ACTIVE_PERSONS);
-        let chosen = u64::from(below(random, (active + LEAD) as u32));
+        let chosen = u64::from(below(random, (active + ID_LEAD) as u32));
         (last + 1 - active + chosen) as i64 + FIRST_ID
     }
 
     /// Generates the `extra` strings that pad events from `used` bytes to about `average` bytes.
-    pub fn extra(&self, field: &str, average: u32, used: u32, runs: &[Run]) -> TextColumn {
-        let (random, (min, span)) = (self.random(field), filling(average, used));
+    pub fn extra(&self, field: &str, average: u32, used: u32, runs: &[Run]) -> StringColumn {
+        let (random, (min, span)) = (self.random(field), padding_bounds(average, used));
         self.letters.column(super::run::events(runs).map(|event| random.at(event)), min, span)
     }
 }

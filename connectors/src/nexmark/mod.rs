@@ -16,10 +16,10 @@ mod options;
 mod person;
 mod rows;
 mod run;
+mod strings;
 mod table;
 #[cfg(test)]
 mod tests;
-mod texts;
 
 use arrow::datatypes::SchemaRef;
 use datafusion::execution::{SendableRecordBatchStream, TaskContext};

@@ -135,7 +135,7 @@ fn ratio(options: TableOptions<'_>, name: &str, default: u32) -> Result<u32> {
 fn end(options: TableOptions<'_>) -> Result<Option<u64>> {
     let stop = options.text("stop-at").unwrap_or("-1");
     let stop: i64 = stop.trim().parse().map_err(|_| {
-        Error::InvalidOption(format!("option `stop-at` cannot be `{stop}`: expected a whole number"))
+        Error::InvalidOption(format!("option `stop-at` cannot be `{stop}`: expected an integer"))
     })?;
     let events = options.value::<u64>("events.num").filter(|events| *events > 0);
     Ok(events.into_iter().chain(u64::try_from(stop).ok()).min())

@@ -3,7 +3,7 @@
 use super::{
     events::{Events, FIRST_ID, Values},
     run::{Run, each, events},
-    texts::{TextBuilder, TextColumn, Texts},
+    strings::{StringColumn, StringColumnBuilder, Strings},
 };
 use crate::random::{Sequence, below, mix};
 
@@ -30,9 +30,9 @@ const FIXED_BYTES: u32 = 8 + 12 + 14 + 19 + 8 + 2;
 /// The column generator for person events.
 #[derive(Debug, Clone)]
 pub struct Persons {
-    names: Texts,
-    cities: Texts,
-    states: Texts,
+    names: Strings,
+    cities: Strings,
+    states: Strings,
 }
 
 impl Persons {
@@ -40,42 +40,42 @@ impl Persons {
     pub fn new() -> Self {
         let names =
             FIRST_NAMES.iter().flat_map(|first| LAST_NAMES.iter().map(move |last| format!("{first} {last}")));
-        let owned = |texts: &[&str]| Texts::of(texts.iter().map(|text| (*text).to_owned()));
-        Self { names: Texts::of(names), cities: owned(&CITIES), states: owned(&STATES) }
+        let owned = |strings: &[&str]| Strings::of(strings.iter().map(|text| (*text).to_owned()));
+        Self { names: Strings::of(names), cities: owned(&CITIES), states: owned(&STATES) }
     }
 
     /// Generates one field for all events in `runs`.
     pub fn values(&self, persons: &Events, field: &str, runs: &[Run]) -> Values {
         let random = persons.random(&format!("person.{field}"));
-        let one_of = |texts: &Texts| {
-            let count = texts.len();
-            texts.column(events(runs).map(|event| below(random.at(event) as u32, count)))
+        let one_of = |strings: &Strings| {
+            let count = strings.len();
+            strings.column(events(runs).map(|event| below(random.at(event) as u32, count)))
         };
         match field {
             "id" => Values::Numbers(ids(persons, runs)),
-            "name" => Values::Texts(one_of(&self.names)),
-            "emailAddress" => Values::Texts(emails(random, runs)),
-            "creditCard" => Values::Texts(credit_cards(random, runs)),
-            "city" => Values::Texts(one_of(&self.cities)),
-            "state" => Values::Texts(one_of(&self.states)),
+            "name" => Values::Strings(one_of(&self.names)),
+            "emailAddress" => Values::Strings(emails(random, runs)),
+            "creditCard" => Values::Strings(credit_cards(random, runs)),
+            "city" => Values::Strings(one_of(&self.cities)),
+            "state" => Values::Strings(one_of(&self.states)),
             "dateTime" => Values::Times(persons.times(runs)),
-            _ => Values::Texts(persons.extra("person.extra", persons.options.bytes[0], FIXED_BYTES, runs)),
+            _ => Values::Strings(persons.extra("person.extra", persons.options.bytes[0], FIXED_BYTES, runs)),
         }
     }
 }
 
 fn ids(persons: &Events, runs: &[Run]) -> Vec<i64> {
-    let of_round = persons.options.proportions.of[0];
+    let per_round = persons.options.proportions.of[0];
     each(runs, |run| {
-        let first = (run.round * of_round + run.place) as i64 + FIRST_ID;
+        let first = (run.round * per_round + run.position) as i64 + FIRST_ID;
         let event_first = run.event;
         move |event| first + (event - event_first) as i64
     })
 }
 
 /// Generates addresses such as `abcd@efg.com`.
-fn emails(random: Sequence, runs: &[Run]) -> TextColumn {
-    let mut texts = TextBuilder::default();
+fn emails(random: Sequence, runs: &[Run]) -> StringColumn {
+    let mut strings = StringColumnBuilder::default();
     let mut text = Vec::new();
     for event in events(runs) {
         text.clear();
@@ -90,14 +90,14 @@ fn emails(random: Sequence, runs: &[Run]) -> TextColumn {
         text.push(b'@');
         word(&mut text, 2);
         text.extend_from_slice(b".com");
-        texts.push(&text);
+        strings.push(&text);
     }
-    texts.finish()
+    strings.finish()
 }
 
 /// Generates numbers such as `1234 5678 9012 3456`.
-fn credit_cards(random: Sequence, runs: &[Run]) -> TextColumn {
-    let mut texts = TextBuilder::default();
+fn credit_cards(random: Sequence, runs: &[Run]) -> StringColumn {
+    let mut strings = StringColumnBuilder::default();
     for event in events(runs) {
         let mut digits = random.at(event);
         let mut text = *b"0000 0000 0000 0000";
@@ -105,7 +105,7 @@ fn credit_cards(random: Sequence, runs: &[Run]) -> TextColumn {
             *digit = b'0' + (digits % 10) as u8;
             digits /= 10;
         }
-        texts.push(&text);
+        strings.push(&text);
     }
-    texts.finish()
+    strings.finish()
 }

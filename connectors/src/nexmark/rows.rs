@@ -156,7 +156,7 @@ impl Presence {
     fn array(&self, values: Values, data_type: &DataType, runs: &Runs) -> ArrayRef {
         let nulls = self.nulls();
         let values = match self {
-            Self::Sometimes(kind, _) => spread(values, *kind, runs),
+            Self::Sometimes(kind, _) => scatter(values, *kind, runs),
             Self::Always | Self::Never => values,
         };
         match values {
@@ -168,21 +168,23 @@ impl Presence {
                     _ => times,
                 })
             }
-            Values::Texts(texts) => Arc::new(texts.into_array(nulls)),
+            Values::Strings(strings) => Arc::new(strings.into_array(nulls)),
         }
     }
 }
 
 /// Scatters one kind's values to their rows in the mixed batch.
-fn spread(values: Values, kind: Kind, runs: &Runs) -> Values {
+fn scatter(values: Values, kind: Kind, runs: &Runs) -> Values {
     match values {
-        Values::Numbers(numbers) => Values::Numbers(spread_out(&numbers, kind, runs)),
-        Values::Times(times) => Values::Times(spread_out(&times, kind, runs)),
-        Values::Texts(texts) => Values::Texts(texts.with_views(spread_out(&texts.views, kind, runs))),
+        Values::Numbers(numbers) => Values::Numbers(scatter_slice(&numbers, kind, runs)),
+        Values::Times(times) => Values::Times(scatter_slice(&times, kind, runs)),
+        Values::Strings(strings) => {
+            Values::Strings(strings.with_views(scatter_slice(&strings.views, kind, runs)))
+        }
     }
 }
 
-fn spread_out<T: Copy + Default>(values: &[T], kind: Kind, runs: &Runs) -> Vec<T> {
+fn scatter_slice<T: Copy + Default>(values: &[T], kind: Kind, runs: &Runs) -> Vec<T> {
     let mut all = Vec::with_capacity(runs.rows);
     let mut left = values;
     for (other, len) in &runs.order {

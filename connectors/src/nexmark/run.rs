@@ -16,7 +16,7 @@ pub struct Run {
     pub len: u64,
     pub round: u64,
     /// The first event's index among the events of its kind in the round.
-    pub place: u64,
+    pub position: u64,
 }
 
 /// The runs that make up one batch.
@@ -61,7 +61,7 @@ impl Runs {
                 let len = (begin + count - within).min(most);
                 if kinds[kind as usize] {
                     let event = round * proportions.total + within;
-                    self.of[kind as usize].push(Run { event, len, round, place: within - begin });
+                    self.of[kind as usize].push(Run { event, len, round, position: within - begin });
                     self.order.push((kind, len as usize));
                     self.rows += len as usize;
                 }
@@ -97,13 +97,13 @@ mod tests {
     fn a_round_has_its_kinds_in_order() {
         let runs = Runs::new(&ALL, &[48..55], [true; 3]);
         assert_eq!(runs.order, [(Kind::Bid, 2), (Kind::Person, 1), (Kind::Auction, 3), (Kind::Bid, 1)]);
-        assert_eq!(runs.of[2][0], Run { event: 48, len: 2, round: 0, place: 44 });
-        assert_eq!(runs.of[1], [Run { event: 51, len: 3, round: 1, place: 0 }]);
+        assert_eq!(runs.of[2][0], Run { event: 48, len: 2, round: 0, position: 44 });
+        assert_eq!(runs.of[1], [Run { event: 51, len: 3, round: 1, position: 0 }]);
         assert_eq!(runs.rows, 7);
     }
 
     #[test]
-    fn other_kinds_are_left_out() {
+    fn unselected_kinds_are_skipped() {
         let runs = Runs::new(&ALL, &[0..100, 200..202], [true, false, false]);
         let persons: Vec<u64> = events(&runs.of[0]).collect();
         assert_eq!(persons, [0, 50, 200]);

@@ -59,7 +59,7 @@ impl NexmarkTable {
     }
 
     /// Returns whether the filter is deterministic and refers only to `event_type`.
-    fn is_about_kinds(&self, filter: &Expr) -> bool {
+    fn is_on_event_type(&self, filter: &Expr) -> bool {
         let mut columns = filter.column_refs().into_iter().peekable();
         self.options.only.is_none()
             && columns.peek().is_some()
@@ -79,13 +79,13 @@ impl NexmarkTable {
             vec![Arc::new(Int32Array::from_iter_values(0..wanted.len() as i32))],
         )?;
         let schema = DFSchema::try_from(schema)?;
-        for filter in filters.iter().filter(|filter| self.is_about_kinds(filter)) {
+        for filter in filters.iter().filter(|filter| self.is_on_event_type(filter)) {
             let filter = session.create_physical_expr(filter.clone(), &schema)?;
-            let answers = filter.evaluate(&kinds)?.into_array(wanted.len())?;
-            let answers = answers
+            let results = filter.evaluate(&kinds)?.into_array(wanted.len())?;
+            let results = results
                 .as_boolean_opt()
                 .ok_or_else(|| Error::Internal(format!("the filter {filter} is not of type BOOLEAN")))?;
-            wanted.iter_mut().zip(answers).for_each(|(wanted, answer)| *wanted &= answer == Some(true));
+            wanted.iter_mut().zip(results).for_each(|(wanted, result)| *wanted &= result == Some(true));
         }
         Ok(WantedKinds(wanted))
     }
@@ -121,7 +121,7 @@ impl TableProvider for NexmarkTable {
         &self,
         filters: &[&Expr],
     ) -> DataFusionResult<Vec<TableProviderFilterPushDown>> {
-        let support = |filter: &&Expr| match self.is_about_kinds(filter) {
+        let support = |filter: &&Expr| match self.is_on_event_type(filter) {
             true => TableProviderFilterPushDown::Exact,
             false => TableProviderFilterPushDown::Unsupported,
         };

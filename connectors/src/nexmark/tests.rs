@@ -61,7 +61,7 @@ fn numbers<'a>(batch: &'a RecordBatch, row: &str, field: &str) -> &'a [i64] {
 }
 
 #[test]
-fn a_row_is_the_same_however_it_is_asked_for() {
+fn rows_depend_only_on_seed_and_event_number() {
     let table = events(&[]);
     let all = rows_of(&table, [true; 3], 0, 3_000);
     assert_eq!(all.num_rows(), 3_000);
@@ -82,7 +82,7 @@ fn of_fifty_events_one_is_a_person_three_are_auctions_and_the_others_bids() {
 }
 
 #[test]
-fn events_of_one_kind_are_those_among_all() {
+fn generating_one_kind_equals_filtering_all_events() {
     let table = events(&[]);
     let all = rows_of(&table, [true; 3], 0, 5_000);
     for (kind, name) in ["person", "auction", "bid"].into_iter().enumerate() {
@@ -112,7 +112,7 @@ fn events_of_one_kind_are_those_among_all() {
 }
 
 #[test]
-fn ids_follow_each_other_and_references_lead_to_what_is_or_will_soon_be_there() {
+fn ids_are_consecutive_and_references_stay_in_range() {
     let table = events(&[]);
     let persons = rows_of(&table, [true, false, false], 0, 100_000);
     assert_eq!(numbers(&persons, "person", "id"), (1_000..3_000).collect::<Vec<i64>>());
@@ -189,7 +189,7 @@ fn texts_look_like_those_of_the_public_generator() {
 }
 
 #[test]
-fn fields_that_nobody_reads_are_not_made() {
+fn unread_fields_are_not_generated() {
     let table = events(&[]);
     let mut scan = ConnectorScan::new(table.clone(), Some(vec![3]), None);
     scan.read_fields = vec![Some(vec!["price".to_owned()])];
@@ -202,18 +202,21 @@ fn fields_that_nobody_reads_are_not_made() {
 }
 
 #[test]
-fn what_does_not_fit_is_refused_by_name() {
+fn invalid_columns_and_options_are_named() {
     let refused = |table: &TableDescriptor| check(table).unwrap_err().to_string();
     let one = |name: &str, data_type: &str| refused(&table(&[(name, data_type)], &[]));
-    assert_eq!(one("event_type", "BIGINT"), "connector `nexmark` makes `event_type` as INT: declare it so");
-    assert_eq!(one("bids", "INT"), "connector `nexmark` makes no `bids`; did you mean `bid`?");
+    assert_eq!(
+        one("event_type", "BIGINT"),
+        "connector `nexmark` generates `event_type` as INT: declare that type"
+    );
+    assert_eq!(one("bids", "INT"), "connector `nexmark` has no field `bids`; did you mean `bid`?");
     assert_eq!(
         one("bid", "ROW<pric BIGINT>"),
-        "connector `nexmark` makes no `bid.pric`; did you mean `price`?"
+        "connector `nexmark` has no field `bid.pric`; did you mean `price`?"
     );
     assert_eq!(
         one("bid", "ROW<price INT>"),
-        "connector `nexmark` makes `bid.price` as BIGINT: declare it so"
+        "connector `nexmark` generates `bid.price` as BIGINT: declare that type"
     );
     assert!(refused(&events(&[("next-event.rate", "5")])).contains("a rate that changes"));
     assert!(refused(&events(&[("bid.hot-ratio.bidders", "0")])).contains("cannot be 0"));
@@ -239,13 +242,13 @@ async fn read(
 ) -> (Vec<RecordBatch>, Vec<SplitPosition>) {
     let scan = ConnectorScan::new(table.clone(), None, None);
     let options = NexmarkOptions::of(table).unwrap();
-    let dealt = options.numbering.deal(share.parallelism as usize);
+    let assigned = options.numbering.deal(share.parallelism as usize);
     let request = OpenReader {
         scan: &scan,
         schema: schema_of(table),
         batch_rows: 700,
         share,
-        splits: &dealt[share.subtask as usize],
+        splits: &assigned[share.subtask as usize],
         restored,
     };
     let mut reader = open_reader(request).unwrap();
@@ -277,7 +280,7 @@ fn sorted(batches: &[RecordBatch]) -> Vec<String> {
 }
 
 #[tokio::test]
-async fn a_stream_goes_on_exactly_where_it_was_at_another_parallelism() {
+async fn a_restore_at_another_parallelism_emits_each_event_once() {
     let table = events(&[("events.num", "20123")]);
     let (whole, _) = read(&table, Share { subtask: 0, parallelism: 1 }, None, usize::MAX).await;
     let expected = sorted(&whole);
@@ -313,11 +316,11 @@ async fn the_subtasks_of_a_stream_advance_side_by_side() {
 }
 
 #[tokio::test]
-async fn a_paced_stream_gives_no_event_before_its_time() {
+async fn a_rate_limited_source_emits_no_event_early() {
     let table = events(&[("first-event.rate", "1000"), ("max-emit-speed", "false"), ("events.num", "300")]);
-    let begun = tokio::time::Instant::now();
+    let started = tokio::time::Instant::now();
     let (rows, _) = read(&table, Share { subtask: 0, parallelism: 1 }, None, usize::MAX).await;
     assert_eq!(rows.iter().map(RecordBatch::num_rows).sum::<usize>(), 300);
-    let took = begun.elapsed().as_millis();
+    let took = started.elapsed().as_millis();
     assert!(took >= 299, "{took} ms");
 }

@@ -25,7 +25,7 @@ use self::strands::STRANDS;
 const BLOCK: u64 = 1_000;
 /// With a rate limit, blocks shrink to give at least this many per second, so no subtask waits long for its
 /// turn.
-const BLOCKS_A_SECOND: u64 = 100;
+const BLOCKS_PER_SECOND: u64 = 100;
 /// The maximum row count, which keeps millisecond arithmetic within 64 bits.
 const ROWS_MAX: u64 = 1 << 53;
 
@@ -57,22 +57,22 @@ impl Numbering {
     }
 
     fn block(&self) -> u64 {
-        self.rate.map_or(BLOCK, |rate| (rate / BLOCKS_A_SECOND).clamp(1, BLOCK))
+        self.rate.map_or(BLOCK, |rate| (rate / BLOCKS_PER_SECOND).clamp(1, BLOCK))
     }
 
     /// Assigns the strands round-robin to at most `partitions` plan partitions.
     pub fn deal(&self, partitions: usize) -> Vec<Vec<Split>> {
         let count = partitions.clamp(1, STRANDS as usize);
-        let mut dealt = vec![Vec::new(); count];
+        let mut assigned = vec![Vec::new(); count];
         for strand in 0..STRANDS {
-            dealt[strand as usize % count].push(Split {
+            assigned[strand as usize % count].push(Split {
                 display: format!("strand {strand} of {STRANDS}"),
                 descriptor: strand.to_le_bytes().to_vec().into(),
                 size_bytes: self.limit().div_ceil(STRANDS.into()),
                 hosts: Vec::new(),
             });
         }
-        dealt
+        assigned
     }
 }
 
@@ -80,7 +80,10 @@ impl Numbering {
 fn strands_of(splits: &[Split]) -> Result<Vec<u32>> {
     let strand = |split: &Split| match <[u8; 4]>::try_from(split.descriptor.as_ref()) {
         Ok(bytes) if u32::from_le_bytes(bytes) < STRANDS => Ok(u32::from_le_bytes(bytes)),
-        _ => Err(Error::Internal(format!("the split `{}` is none of a numbered source", split.display))),
+        _ => Err(Error::Internal(format!(
+            "the split `{}` is not a strand of a generated source",
+            split.display
+        ))),
     };
     splits.iter().map(strand).collect()
 }

@@ -11,7 +11,7 @@ const TICK: Duration = Duration::from_millis(5);
 #[derive(Debug, Clone, Copy)]
 pub struct Pace {
     rate: u64,
-    begun: Instant,
+    started: Instant,
     first: u64,
     woken: Instant,
 }
@@ -20,12 +20,12 @@ impl Pace {
     /// Starts a schedule of `rate` rows per second, in which row `first` is due immediately.
     pub fn new(rate: u64, first: u64) -> Self {
         let now = Instant::now();
-        Self { rate: rate.max(1), begun: now, first, woken: now }
+        Self { rate: rate.max(1), started: now, first, woken: now }
     }
 
     /// Returns the first row number that is not due yet.
     pub fn due(&self) -> u64 {
-        let passed = self.begun.elapsed().as_nanos() * u128::from(self.rate) / 1_000_000_000;
+        let passed = self.started.elapsed().as_nanos() * u128::from(self.rate) / 1_000_000_000;
         self.first.saturating_add(u64::try_from(passed).unwrap_or(u64::MAX)).saturating_add(1)
     }
 
@@ -33,8 +33,8 @@ impl Pace {
     pub async fn wait(&mut self, number: u64) {
         let after = u128::from(number.saturating_sub(self.first)) * 1_000_000_000 / u128::from(self.rate);
         let after = Duration::from_nanos(u64::try_from(after).unwrap_or(u64::MAX));
-        if after > self.begun.elapsed() {
-            tokio::time::sleep_until((self.begun + after).max(self.woken + TICK)).await;
+        if after > self.started.elapsed() {
+            tokio::time::sleep_until((self.started + after).max(self.woken + TICK)).await;
             self.woken = Instant::now();
         }
     }

@@ -48,7 +48,7 @@ pub struct NumberedReader<M> {
 enum Stage {
     New,
     Reading,
-    Over,
+    Finished,
 }
 
 impl<M: MakeRows> NumberedReader<M> {
@@ -96,7 +96,7 @@ impl<M: MakeRows> SourceReader for NumberedReader<M> {
                 return Ok(Some(SourceEvent::Begin { split: 0, name: self.table.clone() }));
             }
             Stage::Reading => {}
-            Stage::Over => return Ok(None),
+            Stage::Finished => return Ok(None),
         }
         let count = self.rows.numbers_for(self.batch_rows).clamp(1, NUMBERS_MAX);
         while let Some(next) = self.strands.next() {
@@ -114,7 +114,7 @@ impl<M: MakeRows> SourceReader for NumberedReader<M> {
         if self.stays {
             pending::<()>().await;
         }
-        self.stage = Stage::Over;
+        self.stage = Stage::Finished;
         Ok(Some(SourceEvent::End { split: 0 }))
     }
 

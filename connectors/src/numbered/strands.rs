@@ -52,14 +52,14 @@ impl Strands {
         let mut taken: Vec<Range<u64>> = Vec::new();
         while count > 0 {
             let Some(Reverse((start, strand))) = self.heads.peek().copied() else { break };
-            let of_block = (start / self.block + 1) * self.block;
-            let end = of_block.min(self.limit).min(bound).min(start.saturating_add(count));
+            let block_end = (start / self.block + 1) * self.block;
+            let end = block_end.min(self.limit).min(bound).min(start.saturating_add(count));
             if end <= start {
                 break;
             }
             count -= end - start;
             self.heads.pop();
-            let next = if end == of_block { end + u64::from(STRANDS - 1) * self.block } else { end };
+            let next = if end == block_end { end + u64::from(STRANDS - 1) * self.block } else { end };
             self.put(next, strand);
             match taken.last_mut() {
                 Some(last) if last.end == start => last.end = end,

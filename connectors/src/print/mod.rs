@@ -99,7 +99,7 @@ fn line(
         if position > 0 {
             text.push_str(", ");
         }
-        column.value(row).write(text).map_err(|_| Error::Internal("a value has no text".to_owned()))?;
+        column.value(row).write(text).map_err(|_| Error::Internal("cannot format a value".to_owned()))?;
     }
     text.push_str("]\n");
     Ok(())

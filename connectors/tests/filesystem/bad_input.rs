@@ -69,14 +69,14 @@ async fn an_empty_folder_has_no_rows_and_no_columns() {
 #[tokio::test]
 async fn corrupt_and_truncated_parquet_is_named() {
     let whole = parquet("a", numbers(10_000));
-    for (what, bytes) in
+    for (case, bytes) in
         [("text", b"PAR1 this is no parquet".to_vec()), ("cut", whole[..whole.len() - 9].to_vec())]
     {
         let t = fixture(&["a INT"], &[], &[("format", "parquet")]);
         t.file("good.parquet", &whole);
         t.file("bad.parquet", bytes);
         let error = t.query("SELECT a FROM t").await.unwrap_err();
-        assert!(error.contains("/bad.parquet`: not a valid Parquet file"), "{what}: {error}");
+        assert!(error.contains("/bad.parquet`: not a valid Parquet file"), "{case}: {error}");
     }
 }
 
@@ -92,7 +92,7 @@ async fn corrupt_pages_fail_the_task_and_do_not_panic() {
 }
 
 #[tokio::test]
-async fn other_formats_are_told_apart() {
+async fn files_of_another_format_are_an_error() {
     for format in ["orc", "avro"] {
         let t = fixture(&["a INT"], &[], &[("format", format)]);
         t.file(&format!("bad.{format}"), "this is none");
@@ -162,14 +162,12 @@ async fn malformed_rows_name_file_and_line_or_are_skipped() {
 }
 
 #[tokio::test]
-async fn what_cannot_be_written_is_refused_when_planned() {
+async fn unwritable_tables_are_rejected_during_planning() {
     let check = |t: &crate::harness::Fixture| {
         let schema = thalweg_plan::sql_type::schema(&t.table.columns).unwrap();
         t.connectors.validate_sink(&t.sink(), &schema).unwrap_err().to_string()
     };
-    assert!(
-        check(&fixture(&["a INT"], &[], &[("format", "orc")])).contains("can be read and not be written")
-    );
+    assert!(check(&fixture(&["a INT"], &[], &[("format", "orc")])).contains("can be read but not written"));
     assert!(
         check(&fixture(&["a ARRAY<INT>"], &[], &[("format", "csv")]))
             .contains("column `a` of type ARRAY<INT>")
@@ -205,7 +203,7 @@ impl Drop for SmallDisk {
 }
 
 #[tokio::test]
-async fn a_full_disk_is_told_and_nothing_is_left() {
+async fn a_full_disk_is_reported_and_leaves_no_files() {
     let disk = SmallDisk::mount();
     let mut t = fixture(&["a INT", "b STRING"], &[], &[("format", "csv")]);
     t.table.options.insert("path".to_owned(), disk.0.path().join("t").to_str().unwrap().to_owned());
@@ -221,7 +219,7 @@ async fn a_full_disk_is_told_and_nothing_is_left() {
 
 /// Uses a path under `/proc`, because file permissions do not stop root.
 #[tokio::test]
-async fn a_folder_that_cannot_be_written_is_named_before_rows_are_made() {
+async fn an_unwritable_directory_is_reported_early() {
     let mut t = fixture(&["a INT", "b STRING"], &[], &[("format", "csv")]);
     t.table.options.insert("path".to_owned(), "/proc/thalweg/t".to_owned());
     let error = t.stage(&t.sink(), attempt(job(1), 0, 0), &[batch(&[(1, None)])]).await.unwrap_err();

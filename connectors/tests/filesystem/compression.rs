@@ -43,7 +43,7 @@ async fn a_file_that_ends_early_or_holds_something_else_is_named() {
 }
 
 #[tokio::test]
-async fn what_is_written_compressed_is_read_again() {
+async fn every_codec_round_trips() {
     for format in ["csv", "json"] {
         for (compression, ending) in [
             ("none", ""),
@@ -73,7 +73,7 @@ async fn what_is_written_compressed_is_read_again() {
 }
 
 #[tokio::test]
-async fn another_compression_is_refused() {
+async fn an_unknown_codec_is_rejected() {
     let t = fixture(&["a INT"], &[], &[("format", "csv"), ("csv.compression", "lzo")]);
     let error = t.query("SELECT a FROM t").await.unwrap_err();
     assert!(error.contains("`csv.compression` cannot be `lzo`: expected one of `none`"), "{error}");

@@ -20,7 +20,7 @@ fn staged(table: &Fixture) -> Vec<String> {
 }
 
 #[tokio::test]
-async fn each_attempt_removes_its_own_and_the_last_one_the_folder() {
+async fn each_attempt_removes_its_files_and_the_last_removes_the_directory() {
     let table = fixture(&["a INT"], &[], &[("format", "json")]);
     for (index, number) in [(0, 0), (0, 2), (1, 1)] {
         stage(&table, index, number).await;
@@ -34,17 +34,17 @@ async fn each_attempt_removes_its_own_and_the_last_one_the_folder() {
     assert_eq!(
         staged(&table),
         ["0_2-0", "1_1-1", "announced"],
-        "earlier attempts of the same subtask go too"
+        "earlier attempts of the same subtask are removed too"
     );
     remove(0, 2).await;
     assert_eq!(staged(&table), ["1_1-1", "announced"]);
     remove(1, 1).await;
-    assert_eq!(table.files(), [""; 0], "notes mean nothing without files");
+    assert_eq!(table.files(), [""; 0], "markers alone do not keep the directory");
     remove(1, 1).await;
 }
 
 #[tokio::test]
-async fn a_commit_that_was_decided_keeps_all_that_it_has_to_move() {
+async fn staged_files_are_kept_once_a_manifest_exists() {
     let table = fixture(&["a INT"], &[], &[("format", "json")]);
     let numbers: ArrayRef = Arc::new(Int32Array::from(vec![1]));
     let batch = RecordBatch::try_from_iter([("a", numbers)]).unwrap();

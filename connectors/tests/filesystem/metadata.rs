@@ -36,7 +36,7 @@ fn parquet(values: Vec<i32>) -> Vec<u8> {
 }
 
 #[tokio::test]
-async fn rows_know_their_file_in_every_reader() {
+async fn metadata_columns_work_in_every_reader() {
     let contents: [(&str, [Vec<u8>; 2]); 3] = [
         ("csv", [b"1\n2\n".to_vec(), b"30\n".to_vec()]),
         ("json", [b"{\"a\":1}\n{\"a\":2}\n".to_vec(), b"{\"a\":30}\n".to_vec()]),
@@ -90,5 +90,5 @@ async fn unknown_keys_and_other_types_are_refused() {
     let mut t = with_metadata(&["a INT"], &[], "csv");
     t.table.options = [("connector".to_owned(), "datagen".to_owned())].into();
     let other = t.connectors.validate(&t.table).unwrap_err().message;
-    assert!(other.contains("connector `datagen` knows no metadata"), "{other}");
+    assert!(other.contains("connector `datagen` has no metadata columns"), "{other}");
 }

@@ -19,7 +19,7 @@ async fn a_table_is_replaced_whole() {
 }
 
 #[tokio::test]
-async fn only_partitions_that_rows_come_into_are_replaced() {
+async fn only_partitions_that_receive_rows_are_replaced() {
     let t = fixture(&["a INT", "b STRING"], &["b"], &[("format", "json")]);
     t.insert(&t.sink(), job(1), &[batch(&[(1, Some("x")), (2, Some("y"))])]).await;
     t.insert(&t.overwrite(), job(2), &[batch(&[(3, Some("y")), (4, Some("z"))])]).await;
@@ -28,7 +28,7 @@ async fn only_partitions_that_rows_come_into_are_replaced() {
 }
 
 #[tokio::test]
-async fn a_named_partition_is_replaced_even_by_nothing() {
+async fn a_static_partition_is_overwritten_even_without_rows() {
     let t = fixture(&["a INT", "b STRING"], &["b"], &[("format", "json")]);
     t.insert(&t.sink(), job(1), &[batch(&[(1, Some("x")), (2, Some("y"))])]).await;
     let mut sink = t.overwrite();

@@ -64,7 +64,7 @@ async fn large_files_are_split_and_every_row_is_read_once() {
 }
 
 #[tokio::test]
-async fn partitions_are_columns_and_others_are_not_read() {
+async fn partition_values_become_columns_and_filters_prune_partitions() {
     let t = fixture(&["day STRING", "a INT", "n INT"], &["day", "n"], &[("format", "csv")]);
     t.file("day=2024-01-01 10%3A00/n=1/f.csv", "1\n");
     t.file("day=2024-01-01 10%3A00/n=2/f.csv", "2\n");

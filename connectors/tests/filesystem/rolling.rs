@@ -124,7 +124,7 @@ async fn rows_of_many_checkpoints_become_one_file_of_each_partition() {
 }
 
 #[tokio::test]
-async fn rows_are_visible_when_there_are_enough_of_them_or_they_have_waited() {
+async fn rows_are_committed_at_the_target_size_or_rollover_interval() {
     let large = Stream::new(&[("format", "json"), ("sink.rolling-policy.file-size", "40 b")]);
     let mut writer = large.open(0, Vec::new()).await;
     for n in 0..3 {
@@ -149,12 +149,12 @@ async fn rows_are_visible_when_there_are_enough_of_them_or_they_have_waited() {
     assert_eq!(old.table.query("SELECT a FROM t").await.unwrap(), ["1"]);
     assert!(
         !old.folder.path().join("checkpoints").exists(),
-        "a file that is visible at once was never a part"
+        "rows committed at their first barrier never become a part"
     );
 }
 
 #[tokio::test]
-async fn a_checkpoint_names_few_parts_however_many_there_were() {
+async fn the_number_of_parts_in_a_checkpoint_is_bounded() {
     let stream = Stream::new(&[("format", "parquet")]);
     let mut writer = stream.open(0, Vec::new()).await;
     let mut most = 0;
@@ -171,7 +171,7 @@ async fn a_checkpoint_names_few_parts_however_many_there_were() {
 }
 
 #[tokio::test]
-async fn a_savepoint_has_its_own_copies_and_makes_nothing_visible() {
+async fn a_savepoint_copies_the_parts_and_commits_nothing() {
     let stream = Stream::new(&[("format", "json"), ("sink.rolling-policy.file-size", "100 b")]);
     let mut writer = stream.open(0, Vec::new()).await;
     writer.write(rows(&[(1, "x")])).await.unwrap();
@@ -187,10 +187,7 @@ async fn a_savepoint_has_its_own_copies_and_makes_nothing_visible() {
     let saved = state.unwrap();
     assert!(saved.files.iter().all(|file| local(&file.file).starts_with(&folder)), "{saved:?}");
     let next = writer.barrier(&barrier(3)).await.unwrap();
-    assert!(
-        next.committable.is_some(),
-        "the job itself goes on: what is large is visible with its next checkpoint"
-    );
+    assert!(next.committable.is_some(), "the running job commits the full file with its next checkpoint");
     let kept = next.state.unwrap();
     assert!(!kept.files.iter().any(|file| local(&file.file).starts_with(&folder)), "{kept:?}");
     // Delete everything that the job wrote, then restore from the savepoint alone.
@@ -202,7 +199,10 @@ async fn a_savepoint_has_its_own_copies_and_makes_nothing_visible() {
     stream.commit(committable).await;
     let state = state.unwrap();
     fs::remove_dir_all(&folder).unwrap();
-    assert!(state.files.iter().all(|file| local(&file.file).exists()), "what was saved is the job's own now");
+    assert!(
+        state.files.iter().all(|file| local(&file.file).exists()),
+        "the job copied the savepoint's parts"
+    );
     let committable = writer.finish().await.unwrap().committable;
     stream.commit(committable).await;
     let found = stream.table.query("SELECT b, count(*), sum(a) FROM t GROUP BY b ORDER BY b").await.unwrap();
@@ -210,7 +210,7 @@ async fn a_savepoint_has_its_own_copies_and_makes_nothing_visible() {
 }
 
 #[tokio::test]
-async fn without_checkpoints_what_was_kept_becomes_visible_with_the_rest() {
+async fn without_checkpoints_restored_parts_are_committed_at_the_end() {
     let stream = Stream::new(&[("format", "parquet")]);
     let mut writer = stream.open(0, Vec::new()).await;
     writer.write(rows(&[(1, "x")])).await.unwrap();
@@ -223,13 +223,13 @@ async fn without_checkpoints_what_was_kept_becomes_visible_with_the_rest() {
 }
 
 #[tokio::test]
-async fn rows_that_were_written_otherwise_are_refused() {
+async fn restoring_parts_of_another_format_fails() {
     let mut stream = Stream::new(&[("format", "json")]);
     let mut writer = stream.open(0, Vec::new()).await;
     writer.write(rows(&[(1, "x")])).await.unwrap();
     let kept = writer.barrier(&barrier(1)).await.unwrap().state.unwrap();
     stream.table.table.options.insert("format".to_owned(), "csv".to_owned());
-    let Err(error) = stream.try_open(1, None, vec![kept]).await else { panic!("the format is another one") };
+    let Err(error) = stream.try_open(1, None, vec![kept]).await else { panic!("the format has changed") };
     let error = error.to_string();
     assert!(
         error.contains("written as `json (a Int32)`") && error.contains("stop the job with a savepoint"),
@@ -299,7 +299,7 @@ impl Stream {
 }
 
 #[tokio::test]
-async fn a_partition_is_marked_once_event_time_has_passed_it_in_all_writers() {
+async fn a_success_file_waits_for_the_watermarks_of_all_writers() {
     let mut days = Days::new().await;
     days.write(0, 1, "1970-01-01").await;
     days.write(1, 2, "1970-01-01").await;
@@ -318,7 +318,7 @@ async fn a_partition_is_marked_once_event_time_has_passed_it_in_all_writers() {
         days.stream.open_subtask(0, 1, days.states[0].clone()).await,
         days.stream.open_subtask(1, 1, days.states[1].clone()).await,
     ];
-    assert_eq!(days.checkpoint(AfterBarrier::GoOn).await, ["b=1970-01-01"], "nobody has said how late it is");
+    assert_eq!(days.checkpoint(AfterBarrier::GoOn).await, ["b=1970-01-01"], "there is no watermark yet");
     days.writers[0].event_time(Some(DAY_MS + 1));
     days.writers[1].event_time(Some(DAY_MS + 1));
     let complete = ["b=1970-01-01", "b=1970-01-01", "b=1970-01-01 is complete"];
@@ -331,7 +331,7 @@ async fn a_partition_is_marked_once_event_time_has_passed_it_in_all_writers() {
     assert_eq!(sorted(days.checkpoint(AfterBarrier::GoOn).await), complete, "late rows wait like any others");
     let stopped = sorted(days.checkpoint(AfterBarrier::Stop).await);
     let all = ["b=1970-01-01", "b=1970-01-01", "b=1970-01-01", "b=1970-01-01 is complete", "b=1970-01-02"];
-    assert_eq!(stopped, all, "all rows are visible when a job stops, and what more may come into stays open");
+    assert_eq!(stopped, all, "a stop commits all rows but does not complete open partitions");
     let kept = days.states[1].clone().unwrap();
     days.writers =
         vec![days.stream.open_subtask(0, 2, None).await, days.stream.open_subtask(1, 2, Some(kept)).await];
@@ -342,11 +342,11 @@ async fn a_partition_is_marked_once_event_time_has_passed_it_in_all_writers() {
 }
 
 #[tokio::test]
-async fn what_a_damaged_checkpoint_has_made_visible_is_taken_back_and_comes_again() {
+async fn the_commit_of_a_corrupt_checkpoint_is_rolled_back_and_replayed() {
     let mut days = Days::new().await;
     days.write(0, 1, "1970-01-01").await;
     days.writers.iter_mut().for_each(|writer| writer.event_time(Some(DAY_MS + 1)));
-    assert_eq!(days.checkpoint(AfterBarrier::GoOn).await.len(), 2, "a day with its mark");
+    assert_eq!(days.checkpoint(AfterBarrier::GoOn).await.len(), 2, "a data file and a success file");
     days.write(0, 2, "1970-01-02").await;
     days.checkpoint(AfterBarrier::GoOn).await;
     let before = days.states.clone();
@@ -373,7 +373,7 @@ async fn what_a_damaged_checkpoint_has_made_visible_is_taken_back_and_comes_agai
 }
 
 #[tokio::test]
-async fn a_partition_is_marked_though_its_writer_has_ended() {
+async fn a_success_file_is_written_after_the_announcing_writer_finished() {
     let mut days = Days::new().await;
     days.write(0, 1, "1970-01-01").await;
     days.write(1, 2, "1970-01-02").await;
@@ -395,14 +395,14 @@ async fn a_partition_is_marked_though_its_writer_has_ended() {
 }
 
 #[tokio::test]
-async fn a_partition_without_a_time_is_told_at_its_first_row() {
+async fn an_unparsable_partition_time_fails_at_the_first_row() {
     let mut days = Days::new().await;
     let error = days.writers[0].write(rows(&[(1, "monday")])).await.unwrap_err().to_string();
     assert!(error.contains("`b=monday`") && error.contains("timestamp-pattern"), "{error}");
 }
 
 #[tokio::test]
-async fn by_the_clock_a_partition_is_marked_when_no_writer_keeps_rows_of_it() {
+async fn the_process_time_trigger_waits_for_its_delay_or_the_end_of_input() {
     let by_clock = |delay: &'static str| {
         [
             ("format", "json"),
@@ -418,6 +418,11 @@ async fn by_the_clock_a_partition_is_marked_when_no_writer_keeps_rows_of_it() {
     assert_eq!(stream.visible(), [""; 0]);
     let committable = writer.finish().await.unwrap().committable;
     stream.commit(committable).await;
-    assert_eq!(stream.visible().len(), 2, "a stream that ends completes all: {:?}", stream.visible());
+    assert_eq!(
+        stream.visible().len(),
+        2,
+        "the end of input completes all partitions: {:?}",
+        stream.visible()
+    );
     assert!(stream.visible().contains(&"b=x/_SUCCESS".to_owned()));
 }

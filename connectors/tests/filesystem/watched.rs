@@ -13,7 +13,7 @@ use tokio::time::timeout;
 
 use crate::harness::{Fixture, fixture, job, rows};
 
-const PATIENCE: Duration = Duration::from_secs(60);
+const READ_TIMEOUT: Duration = Duration::from_secs(60);
 
 fn watched(columns: &[&str], partition_keys: &[&str], format: &str) -> Fixture {
     fixture(columns, partition_keys, &[("format", format), ("source.monitor-interval", "20 ms")])
@@ -36,7 +36,7 @@ async fn open(
 async fn take(reader: &mut dyn SourceReader, count: usize) -> Vec<String> {
     let mut taken = Vec::new();
     while taken.len() < count {
-        match timeout(PATIENCE, reader.next()).await.unwrap().unwrap().unwrap() {
+        match timeout(READ_TIMEOUT, reader.next()).await.unwrap().unwrap().unwrap() {
             SourceEvent::Rows { split: 0, batch } => taken.extend(rows(Ok(vec![batch])).unwrap()),
             SourceEvent::Begin { split: 0, .. } => {}
             SourceEvent::Idle { split: 0 } if count == usize::MAX || !taken.is_empty() => break,
@@ -48,7 +48,7 @@ async fn take(reader: &mut dyn SourceReader, count: usize) -> Vec<String> {
 }
 
 /// Sets a file's modification time, in seconds after a fixed instant.
-fn modified(fixture: &Fixture, name: &str, seconds: u64) {
+fn set_mtime(fixture: &Fixture, name: &str, seconds: u64) {
     let file = File::options().append(true).open(fixture.path().join(name)).unwrap();
     file.set_modified(SystemTime::UNIX_EPOCH + Duration::from_secs(1_700_000_000 + seconds)).unwrap();
 }
@@ -60,7 +60,7 @@ async fn each_file_is_read_once_in_the_order_of_modification() {
     let mut reader = open(&folder, (0, 1), 100, None).await;
     assert!(
         timeout(Duration::from_millis(100), reader.next()).await.is_err(),
-        "a folder that is not there yet is waited for"
+        "the reader waits for a missing directory"
     );
     folder.file(".first", "0\n");
     fs::rename(folder.path().join(".first"), folder.path().join("first")).unwrap();
@@ -68,7 +68,7 @@ async fn each_file_is_read_once_in_the_order_of_modification() {
     fs::remove_file(folder.path().join("first")).unwrap();
     for (name, rows, seconds) in [("new", "3\n4\n", 20), ("old", "1\n2\n", 10), (".part", "9\n", 5)] {
         folder.file(name, rows);
-        modified(&folder, name, seconds);
+        set_mtime(&folder, name, seconds);
     }
     folder.file("empty", "");
     let mut reader = open(&folder, (0, 1), 100, None).await;
@@ -78,21 +78,18 @@ async fn each_file_is_read_once_in_the_order_of_modification() {
     assert_eq!(
         take(&mut *reader, 1).await,
         ["5"],
-        "what had no bytes has some, what is done is not read again"
+        "a file is read once it has data, and a finished file is not read again"
     );
     fs::remove_file(folder.path().join("old")).unwrap();
     folder.file("next", "6\n");
     assert_eq!(take(&mut *reader, 1).await, ["6"]);
     let done = |position: &SplitPosition| u32::from_le_bytes(position.position[2..6].try_into().unwrap());
     let kept: u32 = reader.positions().unwrap().iter().map(done).sum();
-    assert_eq!(
-        kept, 2,
-        "`new` and `empty` are done, `next` is under way, and those that are gone are forgotten"
-    );
+    assert_eq!(kept, 2, "`new` and `empty` are done, `next` is in progress, and deleted files are forgotten");
 }
 
 #[tokio::test]
-async fn readers_of_any_number_go_on_where_others_were() {
+async fn readers_restore_at_any_parallelism() {
     for format in ["parquet", "json", "csv"] {
         let folder = watched(&["a INT", "b STRING"], &["b"], format);
         let sink = folder.sink();
@@ -132,7 +129,7 @@ async fn a_file_that_was_half_read_must_stay_as_it_is() {
     let mut reader = open(&folder, (0, 1), 2, Some(&positions)).await;
     reader.next().await.unwrap();
     let error = reader.next().await.unwrap_err().to_string();
-    assert!(error.contains("/f` was replaced: 2 rows of 6 bytes were read of it"), "{error}");
+    assert!(error.contains("/f` was replaced: 2 rows were read when it had 6 bytes"), "{error}");
     fs::remove_file(folder.path().join("f")).unwrap();
     folder.file("g", "5\n");
     let scan = ConnectorScan::new(folder.table.clone(), None, None);
@@ -153,7 +150,7 @@ async fn a_file_that_vanishes_before_it_is_read_is_named() {
         fs::remove_file(folder.path().join("f")).unwrap();
         reader.next().await.unwrap();
         let error = reader.next().await.unwrap_err().to_string();
-        assert!(error.contains("/f` was found in the watched folder and is gone"), "{error}");
+        assert!(error.contains("/f` was deleted from the watched directory"), "{error}");
     }
 }
 

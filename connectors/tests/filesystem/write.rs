@@ -15,7 +15,7 @@ pub fn batch(rows: &[(i32, Option<&str>)]) -> RecordBatch {
 }
 
 #[tokio::test]
-async fn what_is_written_is_read_in_every_format() {
+async fn every_writable_format_round_trips() {
     for format in ["parquet", "csv", "json"] {
         let null = [("format", format), ("csv.null-literal", "NULL")];
         let options = if format == "csv" { &null[..] } else { &null[..1] };
@@ -28,7 +28,7 @@ async fn what_is_written_is_read_in_every_format() {
 }
 
 #[tokio::test]
-async fn times_survive_text() {
+async fn timestamps_round_trip_in_text_formats() {
     for options in
         [vec![("format", "csv")], vec![("format", "json"), ("json.timestamp-format.standard", "ISO-8601")]]
     {
@@ -61,7 +61,7 @@ async fn the_partition_clause_gives_values_that_rows_lack() {
 }
 
 #[tokio::test]
-async fn files_are_ended_at_the_target_size() {
+async fn files_roll_at_the_target_size() {
     let options = [("format", "csv"), ("sink.rolling-policy.file-size", "1kb")];
     let t = fixture(&["a INT", "b STRING"], &[], &options);
     let text = "x".repeat(100);
@@ -86,7 +86,7 @@ async fn many_partitions_need_few_open_files_and_little_memory() {
 }
 
 #[tokio::test]
-async fn nothing_is_visible_before_the_commit_and_a_doubled_attempt_never_shows() {
+async fn only_the_committed_attempt_becomes_visible() {
     let t = fixture(&["a INT", "b STRING"], &[], &[("format", "json")]);
     let sink = t.sink();
     let lost = t.stage(&sink, attempt(job(1), 0, 0), &[batch(&[(1, None)])]).await.unwrap();

@@ -22,8 +22,8 @@ use thalweg_graph::{
 use super::{
     committable::StagedFiles,
     manifest::{Manifest, Replace, folder_of},
-    marks::{mark, mark_complete},
     staging,
+    success_files::{commit_partitions, write_success_file},
 };
 use crate::{
     error::{Error, Result},
@@ -33,7 +33,7 @@ use crate::{
 };
 
 /// The maximum number of concurrent renames.
-const MOVES_AT_ONCE: usize = 16;
+const RENAME_CONCURRENCY: usize = 16;
 
 /// Commits the staged files at the end of a job, or resumes a commit that was interrupted.
 pub async fn commit(
@@ -56,10 +56,10 @@ pub async fn commit(
             if is_done(file_system, &staging, &planned).await? {
                 return Ok(outcome(&planned));
             }
-            planned.decide(file_system, &staging).await?
+            planned.write_or_load(file_system, &staging).await?
         }
     };
-    carry_out(file_system, &staging, &manifest).await?;
+    apply_manifest(file_system, &staging, &manifest).await?;
     remove_staging(file_system, &location.path, job, &staging).await?;
     Ok(outcome(&manifest))
 }
@@ -80,8 +80,8 @@ pub async fn commit_checkpoint(
     let (mut progress, mut staging) = (Vec::new(), None);
     for committable in committables {
         let staged = StagedFiles::decode(committable)?;
-        if let Some(said) = staged.progress {
-            progress.push(said);
+        if let Some(reported) = staged.progress {
+            progress.push(reported);
             staging = Some(staged.staging);
         }
         for file in staged.files {
@@ -104,9 +104,9 @@ pub async fn commit_checkpoint(
             moves.push(async move { move_once(file_system, &file.staged, &to).await });
         }
     }
-    stream::iter(moves).buffer_unordered(MOVES_AT_ONCE).try_collect::<Vec<()>>().await?;
+    stream::iter(moves).buffer_unordered(RENAME_CONCURRENCY).try_collect::<Vec<()>>().await?;
     if let (Some(success_file), Some(staging)) = (&options.success_file, staging) {
-        mark_complete(&location, &staging, &options.partition_commit, success_file, &progress).await?;
+        commit_partitions(&location, &staging, &options.partition_commit, success_file, &progress).await?;
     }
     Ok(outcome)
 }
@@ -156,7 +156,7 @@ pub async fn abort(file_systems: &FileSystems, job: JobId, sink: &SinkDescriptor
     for sink in sinks.into_iter().filter(|sink| sink.is_dir) {
         if let Some(manifest) = Manifest::find(file_system, &sink.path).await? {
             tracing::warn!(%job, table = location.path, "finishing a commit that was decided before the job was aborted");
-            carry_out(file_system, &sink.path, &manifest).await?;
+            apply_manifest(file_system, &sink.path, &manifest).await?;
         }
     }
     file_system.delete(&folder).await
@@ -216,13 +216,13 @@ async fn is_done(file_system: &dyn FileSystem, staging: &str, manifest: &Manifes
     for (partition, file) in manifest.files() {
         let path = manifest.final_path(partition, file);
         if file_system.status(&path).await?.is_none() {
-            return Err(lost(file_system, &file.staged));
+            return Err(missing_staged_file(file_system, &file.staged));
         }
     }
     Ok(true)
 }
 
-fn lost(file_system: &dyn FileSystem, staged: &str) -> Error {
+fn missing_staged_file(file_system: &dyn FileSystem, staged: &str) -> Error {
     Error::Invalid(format!(
         "the staged file `{}` is gone and was not moved into the table; did something else delete it? Nothing can be \
          committed without it: run the statement again",
@@ -240,7 +240,7 @@ fn outcome(manifest: &Manifest) -> CommitOutcome {
     outcome
 }
 
-async fn carry_out(file_system: &dyn FileSystem, staging: &str, manifest: &Manifest) -> Result<()> {
+async fn apply_manifest(file_system: &dyn FileSystem, staging: &str, manifest: &Manifest) -> Result<()> {
     file_system.create_dirs(&manifest.table_path).await?;
     match &manifest.replace {
         Replace::Nothing => move_into_place(file_system, manifest).await?,
@@ -261,7 +261,7 @@ async fn carry_out(file_system: &dyn FileSystem, staging: &str, manifest: &Manif
     }
     let Some(success_file) = &manifest.success_file else { return Ok(()) };
     for partition in manifest.files_by_partition.keys() {
-        mark(file_system, &manifest.folder(partition), success_file).await?;
+        write_success_file(file_system, &manifest.folder(partition), success_file).await?;
     }
     Ok(())
 }
@@ -274,7 +274,7 @@ async fn move_into_place(file_system: &dyn FileSystem, manifest: &Manifest) -> R
         move_once(file_system, &file.staged, &manifest.final_path(partition, file)).await
     });
     let moves: Vec<_> = moves.collect();
-    stream::iter(moves).buffer_unordered(MOVES_AT_ONCE).try_collect::<Vec<()>>().await?;
+    stream::iter(moves).buffer_unordered(RENAME_CONCURRENCY).try_collect::<Vec<()>>().await?;
     Ok(())
 }
 
@@ -283,10 +283,10 @@ async fn move_once(file_system: &dyn FileSystem, from: &str, to: &str) -> Result
     match file_system.rename(from, to).await {
         Ok(()) => Ok(()),
         Err(error @ (Error::NotFound { .. } | Error::AlreadyExists { .. })) => {
-            let is_at = (file_system.status(from).await?.is_some(), file_system.status(to).await?.is_some());
-            match is_at {
+            let exists = (file_system.status(from).await?.is_some(), file_system.status(to).await?.is_some());
+            match exists {
                 (false, true) => Ok(()),
-                (false, false) => Err(lost(file_system, from)),
+                (false, false) => Err(missing_staged_file(file_system, from)),
                 _ => Err(error),
             }
         }
@@ -314,11 +314,11 @@ async fn replace_partition(
     for file in files {
         move_once(file_system, &file.staged, &format!("{new}/{}", file_name(&file.staged))).await?;
     }
-    let was_there = file_system.status(&folder).await?.is_some();
-    if was_there && !files.is_empty() && file_system.exchange(&new, &folder).await? {
+    let existed = file_system.status(&folder).await?.is_some();
+    if existed && !files.is_empty() && file_system.exchange(&new, &folder).await? {
         return Ok(());
     }
-    if was_there && file_system.status(&old).await?.is_none() {
+    if existed && file_system.status(&old).await?.is_none() {
         file_system.create_dirs(parent(&old)).await?;
         file_system.rename(&folder, &old).await?;
     }

@@ -62,7 +62,7 @@ impl Manifest {
     }
 
     /// Writes the manifest atomically. If another committer wrote one first, returns that one instead.
-    pub async fn decide(self, file_system: &dyn FileSystem, staging: &str) -> Result<Self> {
+    pub async fn write_or_load(self, file_system: &dyn FileSystem, staging: &str) -> Result<Self> {
         let content = serde_json::to_vec_pretty(&self).map_err(|error| Error::Internal(error.to_string()))?;
         match file_system.create_atomically(&Self::path(staging), Bytes::from(content)).await {
             Ok(()) => Ok(self),

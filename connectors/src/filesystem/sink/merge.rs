@@ -32,30 +32,30 @@ const BATCH_ROWS: usize = 8192;
 /// One input of a merge. Its bytes form a complete file in the table's format.
 #[derive(Debug, Clone)]
 pub enum Piece {
-    Held(Bytes),
-    Stored(Slice),
+    InMemory(Bytes),
+    InFile(Slice),
 }
 
 impl Piece {
     fn len(&self) -> u64 {
         match self {
-            Piece::Held(bytes) => bytes.len() as u64,
-            Piece::Stored(slice) => slice.bytes,
+            Piece::InMemory(bytes) => bytes.len() as u64,
+            Piece::InFile(slice) => slice.bytes,
         }
     }
 
     /// Streams the piece's bytes in chunks.
     pub fn pieces(self) -> BoxStream<'static, Result<Bytes>> {
         match self {
-            Piece::Held(bytes) => stream::iter([Ok(bytes)]).boxed(),
-            Piece::Stored(slice) => slice.pieces(),
+            Piece::InMemory(bytes) => stream::iter([Ok(bytes)]).boxed(),
+            Piece::InFile(slice) => slice.pieces(),
         }
     }
 
     fn url(&self) -> String {
         match self {
-            Piece::Held(_) => "rows in memory".to_owned(),
-            Piece::Stored(slice) => slice.location.url(),
+            Piece::InMemory(_) => "rows in memory".to_owned(),
+            Piece::InFile(slice) => slice.location.url(),
         }
     }
 }
@@ -81,14 +81,14 @@ async fn merge_parquet(layout: &Layout<'_>, pieces: Vec<Piece>, output: &mut Out
     let mut encoder = encoder(layout.format, layout.options, layout.schema)?;
     for piece in pieces {
         let url = piece.url();
-        let damaged = |error: ParquetError| Error::Corrupt {
+        let corrupt = |error: ParquetError| Error::Corrupt {
             path: url.clone(),
             format: "Parquet",
             source: Box::new(error),
         };
-        let rows = ParquetRecordBatchStreamBuilder::new(ParquetPiece(piece)).await.map_err(damaged)?;
-        let mut rows = rows.with_batch_size(BATCH_ROWS).build().map_err(damaged)?;
-        while let Some(batch) = rows.try_next().await.map_err(damaged)? {
+        let rows = ParquetRecordBatchStreamBuilder::new(ParquetPiece(piece)).await.map_err(corrupt)?;
+        let mut rows = rows.with_batch_size(BATCH_ROWS).build().map_err(corrupt)?;
+        while let Some(batch) = rows.try_next().await.map_err(corrupt)? {
             encoder.write(&batch)?;
             output.write(encoder.take()).await?;
         }
@@ -103,8 +103,8 @@ impl AsyncFileReader for ParquetPiece {
     fn get_bytes(&mut self, range: Range<u64>) -> BoxFuture<'_, parquet::errors::Result<Bytes>> {
         async move {
             match &self.0 {
-                Piece::Held(bytes) => Ok(bytes.slice(range.start as usize..range.end as usize)),
-                Piece::Stored(slice) => {
+                Piece::InMemory(bytes) => Ok(bytes.slice(range.start as usize..range.end as usize)),
+                Piece::InFile(slice) => {
                     slice.range(range).await.map_err(|error| ParquetError::External(Box::new(error)))
                 }
             }
@@ -131,17 +131,17 @@ async fn merge_text(layout: &Layout<'_>, pieces: Vec<Piece>, output: &mut Output
         let url = piece.url();
         let mut plain = decompress::plain(layout.compression, &url, piece.pieces())?;
         // Every piece starts with the header. Keep only the first piece's.
-        let mut begun = number == 0 || header.is_empty();
+        let mut past_header = number == 0 || header.is_empty();
         let mut start = BytesMut::new();
         while let Some(bytes) = plain.try_next().await? {
-            let bytes = match begun {
+            let bytes = match past_header {
                 true => bytes,
                 false => {
                     start.extend_from_slice(&bytes);
                     if start.len() < header.len() {
                         continue;
                     }
-                    begun = true;
+                    past_header = true;
                     without_header(std::mem::take(&mut start).freeze(), &header)
                 }
             };

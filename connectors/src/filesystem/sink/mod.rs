@@ -13,7 +13,7 @@ mod part;
 mod merge;
 mod rolling;
 mod partition_commits;
-mod marks;
+mod success_files;
 pub mod writer;
 pub mod commit;
 pub mod leftovers;

@@ -16,27 +16,35 @@ use crate::{
 pub struct Output {
     path: String,
     file_system: Arc<dyn FileSystem>,
-    held: Vec<Bytes>,
+    buffered: Vec<Bytes>,
     held_bytes: u64,
     /// The file is created once the buffer would exceed this size.
-    held_bytes_max: u64,
+    buffer_bytes_max: u64,
     writer: Option<Box<dyn FileWriter>>,
     bytes: u64,
 }
 
 /// A closed output, either still in memory or in a file.
-pub struct Written {
+pub struct ClosedOutput {
     /// The file's path. The file exists only if the content is not in memory.
     pub path: String,
     /// The content, if no file was created.
-    pub held: Option<Vec<Bytes>>,
+    pub buffered: Option<Vec<Bytes>>,
     pub bytes: u64,
 }
 
 impl Output {
     /// Creates an output for `path` without touching the file system.
-    pub fn new(file_system: Arc<dyn FileSystem>, path: String, held_bytes_max: u64) -> Self {
-        Self { path, file_system, held: Vec::new(), held_bytes: 0, held_bytes_max, writer: None, bytes: 0 }
+    pub fn new(file_system: Arc<dyn FileSystem>, path: String, buffer_bytes_max: u64) -> Self {
+        Self {
+            path,
+            file_system,
+            buffered: Vec::new(),
+            held_bytes: 0,
+            buffer_bytes_max,
+            writer: None,
+            bytes: 0,
+        }
     }
 
     /// Appends bytes, creating the file if they do not fit in the buffer.
@@ -45,17 +53,17 @@ impl Output {
             return Ok(());
         }
         self.bytes += bytes.len() as u64;
-        if self.writer.is_none() && self.held_bytes + bytes.len() as u64 <= self.held_bytes_max {
+        if self.writer.is_none() && self.held_bytes + bytes.len() as u64 <= self.buffer_bytes_max {
             self.held_bytes += bytes.len() as u64;
-            self.held.push(bytes);
+            self.buffered.push(bytes);
             return Ok(());
         }
         if self.writer.is_none() {
             self.writer = Some(self.file_system.create(&self.path).await?);
         }
-        self.held.push(bytes);
+        self.buffered.push(bytes);
         self.held_bytes = 0;
-        for bytes in std::mem::take(&mut self.held) {
+        for bytes in std::mem::take(&mut self.buffered) {
             if let Some(writer) = &mut self.writer {
                 writer.write(bytes).await?;
             }
@@ -79,24 +87,24 @@ impl Output {
     }
 
     /// Closes the output. If a file was created, it is durable on return.
-    pub async fn close(self) -> Result<Written> {
-        let Self { path, held, writer, bytes, .. } = self;
+    pub async fn close(self) -> Result<ClosedOutput> {
+        let Self { path, buffered, writer, bytes, .. } = self;
         match writer {
-            None => Ok(Written { path, held: Some(held), bytes }),
+            None => Ok(ClosedOutput { path, buffered: Some(buffered), bytes }),
             Some(mut writer) => {
                 writer.close().await?;
-                Ok(Written { path, held: None, bytes })
+                Ok(ClosedOutput { path, buffered: None, bytes })
             }
         }
     }
 }
 
-impl Written {
+impl ClosedOutput {
     /// Writes the content to its file if it is still in memory.
     pub async fn into_file(mut self, file_system: &dyn FileSystem) -> Result<Self> {
-        let Some(held) = self.held.take() else { return Ok(self) };
+        let Some(buffered) = self.buffered.take() else { return Ok(self) };
         let mut writer = file_system.create(&self.path).await?;
-        for bytes in held {
+        for bytes in buffered {
             writer.write(bytes).await?;
         }
         writer.close().await?;

@@ -20,7 +20,7 @@ use crate::{
 };
 
 /// The chunk size for reading a part.
-const PIECE_BYTES: u64 = 4 << 20;
+const CHUNK_BYTES: u64 = 4 << 20;
 
 /// A reference to encoded rows of one table partition.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
@@ -102,12 +102,12 @@ impl Slice {
 
     /// Streams the whole slice in chunks.
     pub fn pieces(self) -> BoxStream<'static, Result<Bytes>> {
-        let starts: Vec<u64> = (0..self.bytes).step_by(PIECE_BYTES as usize).collect();
+        let starts: Vec<u64> = (0..self.bytes).step_by(CHUNK_BYTES as usize).collect();
         let slice = Arc::new(self);
         stream::iter(starts)
             .then(move |start| {
                 let slice = Arc::clone(&slice);
-                async move { slice.range(start..slice.bytes.min(start + PIECE_BYTES)).await }
+                async move { slice.range(start..slice.bytes.min(start + CHUNK_BYTES)).await }
             })
             .boxed()
     }
@@ -146,7 +146,7 @@ impl PartFile {
 
     /// Renames the file at `path` to become this part file, which avoids a copy. That file must hold exactly
     /// this part and be on the same file system.
-    pub async fn take_over(self, part: Part, path: &str) -> Result<Part> {
+    pub async fn rename_from(self, part: Part, path: &str) -> Result<Part> {
         let file_system = &self.location.file_system;
         file_system.create_dirs(parent(&self.location.path)).await?;
         file_system.rename(path, &self.location.path).await?;

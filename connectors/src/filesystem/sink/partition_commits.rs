@@ -26,10 +26,10 @@ impl PartitionCommits {
     }
 
     /// Starts tracking a partition that received rows, unless it is already tracked.
-    pub fn note(&mut self, partition: &str) -> Result<()> {
+    pub fn track(&mut self, partition: &str) -> Result<()> {
         if !self.open.contains_key(partition) {
             // Fail at the first row if the partition's time cannot be parsed, rather than at a later barrier.
-            self.commit.ends_at_ms(partition, 0)?;
+            self.commit.fires_at_ms(partition, 0)?;
             self.open.insert(partition.to_owned(), now_ms());
         }
         Ok(())
@@ -51,7 +51,7 @@ impl PartitionCommits {
     ) -> Result<Vec<String>> {
         let mut complete = Vec::new();
         for (partition, since_ms) in self.open.clone() {
-            if !all && !self.commit.is_past(&partition, since_ms, self.reached_ms)? {
+            if !all && !self.commit.has_fired(&partition, since_ms, self.reached_ms)? {
                 continue;
             }
             let folder = folder_of(table_path, &partition);
@@ -73,20 +73,20 @@ impl PartitionCommits {
 impl PartitionCommit {
     /// Returns when the trigger fires: the delay after the partition's time, or after its first row's
     /// arrival.
-    fn ends_at_ms(&self, partition: &str, since_ms: i64) -> Result<Option<i64>> {
-        let begins_ms = match &self.time {
+    fn fires_at_ms(&self, partition: &str, since_ms: i64) -> Result<Option<i64>> {
+        let start_ms = match &self.time {
             Some(time) => time.of_folder(partition)?,
             None => Some(since_ms),
         };
-        Ok(begins_ms.map(|begins_ms| begins_ms.saturating_add(self.delay.as_millis() as i64)))
+        Ok(start_ms.map(|start_ms| start_ms.saturating_add(self.delay.as_millis() as i64)))
     }
 
-    fn is_past(&self, partition: &str, since_ms: i64, reached_ms: Option<i64>) -> Result<bool> {
-        let ends_at_ms = self.ends_at_ms(partition, since_ms)?;
+    fn has_fired(&self, partition: &str, since_ms: i64, reached_ms: Option<i64>) -> Result<bool> {
+        let fires_at_ms = self.fires_at_ms(partition, since_ms)?;
         // A NULL partition has no time, so only the final watermark completes it.
         let now_ms = if self.time.is_some() { reached_ms } else { Some(now_ms()) };
-        Ok(match (ends_at_ms, now_ms) {
-            (Some(ends_at_ms), Some(now_ms)) => now_ms > ends_at_ms,
+        Ok(match (fires_at_ms, now_ms) {
+            (Some(fires_at_ms), Some(now_ms)) => now_ms > fires_at_ms,
             (None, Some(now_ms)) => now_ms == i64::MAX,
             (_, None) => false,
         })
@@ -95,10 +95,10 @@ impl PartitionCommit {
 
 /// Returns whether an announced partition is complete, given the progress of all writers.
 pub fn is_complete(commit: &PartitionCommit, partition: &str, progress: &[Progress]) -> Result<bool> {
-    let awaited = progress.iter().filter(|writer| !writer.idle).map(|writer| writer.reached_ms);
-    let reached_ms = awaited.min().unwrap_or(Some(i64::MAX));
-    let is_kept = progress.iter().any(|writer| writer.kept.contains(partition));
-    Ok(!is_kept && (commit.time.is_none() || commit.is_past(partition, 0, reached_ms)?))
+    let active = progress.iter().filter(|writer| !writer.idle).map(|writer| writer.reached_ms);
+    let reached_ms = active.min().unwrap_or(Some(i64::MAX));
+    let has_pending_rows = progress.iter().any(|writer| writer.kept.contains(partition));
+    Ok(!has_pending_rows && (commit.time.is_none() || commit.has_fired(partition, 0, reached_ms)?))
 }
 
 #[cfg(test)]
@@ -135,7 +135,7 @@ mod tests {
     }
 
     #[test]
-    fn a_partition_is_complete_when_it_is_for_all_writers() {
+    fn a_partition_is_complete_when_all_writers_have_passed_it() {
         const DAY: &str = "day=1970-01-02";
         // One millisecond into the third day.
         let past = Some(2 * 86_400_000 + 1);
@@ -145,10 +145,10 @@ mod tests {
         assert!(is_complete(writer(&[], &[], past, false)));
         assert!(
             !is_complete(writer(&[], &[], Some(2 * 86_400_000), false)),
-            "event time is not past it there"
+            "the other watermark has not passed the partition"
         );
-        assert!(!is_complete(writer(&[], &[], None, false)), "nothing is known of event time there");
-        assert!(is_complete(writer(&[], &[], Some(5), true)), "nobody waits for one that is idle");
-        assert!(!is_complete(writer(&[], &[DAY], past, false)), "rows of it are not visible");
+        assert!(!is_complete(writer(&[], &[], None, false)), "the other writer has no watermark");
+        assert!(is_complete(writer(&[], &[], Some(5), true)), "an idle writer is ignored");
+        assert!(!is_complete(writer(&[], &[DAY], past, false)), "the other writer has uncommitted rows");
     }
 }

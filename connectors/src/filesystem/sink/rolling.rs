@@ -12,7 +12,7 @@ use thalweg_graph::{Attempt, checkpoint::SinkState};
 
 use super::{
     committable::StagedFile,
-    output::Written,
+    output::ClosedOutput,
     part::{Part, PartFile, Slice, WriterState},
 };
 use crate::{
@@ -25,17 +25,17 @@ use crate::{
 const PARTS_MAX: usize = 64;
 
 /// A closed output of one partition, about to be staged or kept as a part.
-pub struct Closed {
+pub struct ClosedFile {
     /// The partition directory relative to the table.
     pub partition: String,
-    pub written: Written,
+    pub written: ClosedOutput,
     pub rows: u64,
     /// When the first row arrived, in epoch milliseconds.
     pub since_ms: i64,
 }
 
 /// A writer's uncommitted parts, by partition.
-pub struct Rolling {
+pub struct PendingParts {
     file_systems: Arc<FileSystems>,
     uid: String,
     folder: String,
@@ -45,7 +45,7 @@ pub struct Rolling {
     next_file: u64,
 }
 
-impl Rolling {
+impl PendingParts {
     /// Opens the writer's parts in the job's checkpoint directory, starting with the restored ones.
     pub async fn open(
         file_systems: &Arc<FileSystems>,
@@ -93,7 +93,7 @@ impl Rolling {
     }
 
     /// Returns the total size of a partition's parts and the arrival time of their oldest row.
-    pub fn extent(&self, partition: &str) -> Option<(u64, i64)> {
+    pub fn size_and_start(&self, partition: &str) -> Option<(u64, i64)> {
         let parts = self.parts.get(partition)?;
         let since_ms = parts.iter().map(|part| part.since_ms).min()?;
         Some((parts.iter().map(|part| part.bytes).sum(), since_ms))
@@ -121,20 +121,20 @@ impl Rolling {
     ///
     /// An output that is already a file on the checkpoint file system is renamed. Any other is appended to
     /// `file`.
-    pub async fn keep(&mut self, closed: Closed, file: &mut PartFile, staging: &Location) -> Result<()> {
-        let Closed { partition, written, rows, since_ms } = closed;
-        let Written { path, held, bytes } = written;
+    pub async fn keep(&mut self, closed: ClosedFile, file: &mut PartFile, staging: &Location) -> Result<()> {
+        let ClosedFile { partition, written, rows, since_ms } = closed;
+        let ClosedOutput { path, buffered, bytes } = written;
         let part = Part { file: String::new(), offset: 0, bytes, rows, partition, since_ms };
-        let part = match held {
-            Some(held) => file.append(part, stream::iter(held.into_iter().map(Ok)).boxed()).await?,
+        let part = match buffered {
+            Some(buffered) => file.append(part, stream::iter(buffered.into_iter().map(Ok)).boxed()).await?,
             None => {
                 let own = self.next_file()?;
                 match own.location().file_system.root() == staging.file_system.root() {
-                    true => own.take_over(part, &path).await?,
+                    true => own.rename_from(part, &path).await?,
                     false => {
                         let location = Location { path, ..staging.clone() };
-                        let copied = Slice { location: location.clone(), offset: 0, bytes };
-                        let part = file.append(part, copied.pieces()).await?;
+                        let source = Slice { location: location.clone(), offset: 0, bytes };
+                        let part = file.append(part, source.pieces()).await?;
                         location.file_system.delete(&location.path).await?;
                         part
                     }
@@ -152,7 +152,7 @@ impl Rolling {
 
     /// Returns the state for a savepoint after which the job keeps running. Copies all parts and all
     /// uncommitted staged files into the savepoint's directory.
-    pub async fn copied(
+    pub async fn savepoint_state(
         &mut self,
         folder: &str,
         finished: &[StagedFile],
@@ -197,8 +197,9 @@ pub fn restored(states: &[SinkState], layout: String) -> Result<WriterState> {
         let layout = &all.layout;
         if restored.layout != *layout && !restored.parts.is_empty() {
             return Err(Error::Invalid(format!(
-                "the checkpoint keeps rows of `{}` that are not visible yet, written as `{}`, and the table is written as `{layout}` now; \
-                 stop the job with a savepoint before the table is changed: then all rows are visible",
+                "the checkpoint holds uncommitted rows of `{}` written as `{}`, but the table's layout is \
+                 `{layout}`; stop the job with a savepoint before changing the table, which commits all \
+                 rows",
                 state.uid, restored.layout
             )));
         }

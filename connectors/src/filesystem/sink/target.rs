@@ -34,7 +34,7 @@ impl Target {
         }
         if is_glob(&options.path) {
             return Err(Error::InvalidOption(format!(
-                "the path `{}` is a pattern; a table that is written needs one folder",
+                "the path `{}` is a pattern; a sink table needs a single directory",
                 options.path
             )));
         }
@@ -76,7 +76,7 @@ fn row_schema(sink: &SinkDescriptor, table: &SchemaRef, arriving: &Schema) -> Re
         return Ok(Arc::new(Schema::new(dynamic)));
     }
     Err(Error::Invalid(format!(
-        "table `{}` takes {} columns and the rows have {}",
+        "table `{}` expects {} columns but the rows have {}",
         sink.table.path,
         dynamic.len(),
         arriving.fields().len()

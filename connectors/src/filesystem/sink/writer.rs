@@ -29,10 +29,10 @@ use thalweg_graph::{
 use super::{
     committable::{StagedFile, StagedFiles},
     merge::{Layout, Piece, merge},
-    output::{Output, Written},
+    output::{ClosedOutput, Output},
     part::{Part, Slice},
     partition_commits::PartitionCommits,
-    rolling::{self, Closed, Rolling, now_ms},
+    rolling::{self, ClosedFile, PendingParts, now_ms},
     staging,
     target::Target,
 };
@@ -54,7 +54,7 @@ use crate::{
 const OPEN_FILES_MAX: usize = 64;
 /// A streaming job buffers this many bytes before it creates a file, because the next barrier may turn them
 /// into a part instead.
-const HELD_BYTES_MAX: u64 = 8 << 20;
+const BUFFER_BYTES_MAX: u64 = 8 << 20;
 
 /// Writes one plan partition of one attempt into staged files.
 pub struct FilesystemWriter {
@@ -71,7 +71,7 @@ pub struct FilesystemWriter {
     open: HashMap<String, OpenFile>,
     finished: Vec<StagedFile>,
     /// The uncommitted parts. Set only in streaming jobs with checkpoints.
-    rolling: Option<Rolling>,
+    rolling: Option<PendingParts>,
     /// Set only in streaming jobs that write success files into partitions.
     commits: Option<PartitionCommits>,
     /// Whether a committable was handed out. If so, `abort` must not delete the whole staging directory.
@@ -162,7 +162,7 @@ impl FilesystemWriter {
         let fields = self.file_schema.fields().iter();
         let columns: Vec<String> =
             fields.map(|field| format!("{} {}", field.name(), field.data_type())).collect();
-        let layout = format!("{} ({})", self.ending(), columns.join(", "));
+        let layout = format!("{} ({})", self.extension(), columns.join(", "));
         let restored = rolling::restored(&stream.restored, layout)?;
         if let Some(folder) = stream.checkpoints {
             let options = &self.target.options;
@@ -171,12 +171,12 @@ impl FilesystemWriter {
                 commits.open.clone_from(&restored.open);
                 self.commits = Some(commits);
             }
-            let rolling = Rolling::open(file_systems, stream.uid, &folder, self.attempt, restored);
+            let rolling = PendingParts::open(file_systems, stream.uid, &folder, self.attempt, restored);
             self.rolling = Some(rolling.await?);
             return Ok(());
         }
         for part in restored.parts {
-            let piece = Piece::Stored(Slice::of(file_systems, &part)?);
+            let piece = Piece::InFile(Slice::of(file_systems, &part)?);
             let merged = self.merged(part.partition, vec![piece], part.rows, part.since_ms).await?;
             self.stage(merged).await?;
         }
@@ -230,9 +230,9 @@ impl FilesystemWriter {
     /// Returns the partition directory for a row's partition values plus those of the PARTITION clause.
     fn folder_of(&self, values: &[Option<String>]) -> String {
         let keys = &self.target.sink.table.partition_keys;
-        let mut brought = values.iter();
+        let mut row_values = values.iter();
         let value = |key: &String| match self.target.row_schema.index_of(key) {
-            Ok(_) => brought.next().cloned().flatten(),
+            Ok(_) => row_values.next().cloned().flatten(),
             Err(_) => self.target.sink.static_partition.get(key).cloned().flatten(),
         };
         let values: Vec<Option<String>> = keys.iter().map(value).collect();
@@ -241,7 +241,7 @@ impl FilesystemWriter {
 
     async fn append(&mut self, folder: String, rows: &RecordBatch) -> Result<()> {
         if let Some(commits) = &mut self.commits {
-            commits.note(&folder)?;
+            commits.track(&folder)?;
         }
         if !self.open.contains_key(&folder) {
             self.make_room().await?;
@@ -256,32 +256,32 @@ impl FilesystemWriter {
         file.rows += rows.num_rows() as u64;
         file.output.write(file.encoder.take()).await?;
         if file.bytes() >= self.target.options.target_file_bytes
-            && let Some(full) = self.end(&folder).await?
+            && let Some(full) = self.close_file(&folder).await?
         {
             self.stage(full).await?;
         }
-        self.account().await
+        self.reserve_memory().await
     }
 
     async fn make_room(&mut self) -> Result<()> {
         while self.open.len() >= OPEN_FILES_MAX {
             let oldest = self.open.iter().min_by_key(|(_, file)| file.last_written);
             let Some(folder) = oldest.map(|(folder, _)| folder.clone()) else { break };
-            self.end_early(&folder).await?;
+            self.close_early(&folder).await?;
         }
         Ok(())
     }
 
     /// Resizes the memory reservation. While the pool refuses, closes the file that buffers the most.
-    async fn account(&mut self) -> Result<()> {
+    async fn reserve_memory(&mut self) -> Result<()> {
         loop {
-            let held: usize = self.open.values().map(OpenFile::held_bytes).sum();
-            if self.memory.try_resize(held).is_ok() {
+            let buffered: usize = self.open.values().map(OpenFile::held_bytes).sum();
+            if self.memory.try_resize(buffered).is_ok() {
                 return Ok(());
             }
             let largest = self.open.iter().max_by_key(|(_, file)| file.held_bytes());
             let Some(folder) = largest.map(|(folder, _)| folder.clone()) else { return Ok(()) };
-            self.end_early(&folder).await?;
+            self.close_early(&folder).await?;
         }
     }
 
@@ -300,13 +300,13 @@ impl FilesystemWriter {
     }
 
     /// Returns the file extension, such as `csv.gz`.
-    fn ending(&self) -> String {
+    fn extension(&self) -> String {
         let Layout { format, compression, .. } = self.layout();
         format!("{}{}", format.name(), compression.suffix())
     }
 
     fn next_path(&mut self) -> String {
-        let name = staging::file_name(self.attempt, self.partition, self.next_file, &self.ending());
+        let name = staging::file_name(self.attempt, self.partition, self.next_file, &self.extension());
         self.next_file += 1;
         format!("{}/{name}", self.folder)
     }
@@ -315,26 +315,26 @@ impl FilesystemWriter {
         let path = self.next_path();
         let Layout { format, compression, options, schema } = self.layout();
         let encoder = Compressed::of(encoder(format, options, schema)?, compression)?;
-        let held_bytes_max = if self.rolling.is_some() { HELD_BYTES_MAX } else { 0 };
-        let output = Output::new(Arc::clone(self.file_system()), path, held_bytes_max);
+        let buffer_bytes_max = if self.rolling.is_some() { BUFFER_BYTES_MAX } else { 0 };
+        let output = Output::new(Arc::clone(self.file_system()), path, buffer_bytes_max);
         Ok(OpenFile { encoder, output, rows: 0, since_ms: now_ms(), last_written: self.clock })
     }
 
     /// Closes the partition's open file, if it has one.
-    async fn end(&mut self, folder: &str) -> Result<Option<Closed>> {
+    async fn close_file(&mut self, folder: &str) -> Result<Option<ClosedFile>> {
         let Some(OpenFile { encoder, mut output, rows, since_ms, .. }) = self.open.remove(folder) else {
             return Ok(None);
         };
         output.write(encoder.finish()?).await?;
         let written = output.close().await?;
         self.bytes_written += written.bytes;
-        Ok(Some(Closed { partition: folder.to_owned(), written, rows, since_ms }))
+        Ok(Some(ClosedFile { partition: folder.to_owned(), written, rows, since_ms }))
     }
 
     /// Closes a file below the target size. It becomes a part if the job takes checkpoints, else a staged
     /// file.
-    async fn end_early(&mut self, folder: &str) -> Result<()> {
-        let Some(closed) = self.end(folder).await? else { return Ok(()) };
+    async fn close_early(&mut self, folder: &str) -> Result<()> {
+        let Some(closed) = self.close_file(folder).await? else { return Ok(()) };
         let Some(rolling) = &mut self.rolling else { return self.stage(closed).await };
         let mut file = rolling.next_file()?;
         rolling.keep(closed, &mut file, &self.target.location).await?;
@@ -342,9 +342,9 @@ impl FilesystemWriter {
     }
 
     /// Writes a closed output to the staging directory and queues it for the next commit.
-    async fn stage(&mut self, closed: Closed) -> Result<()> {
-        let Closed { partition, written, rows, .. } = closed;
-        let Written { path, bytes, .. } = written.into_file(self.file_system().as_ref()).await?;
+    async fn stage(&mut self, closed: ClosedFile) -> Result<()> {
+        let ClosedFile { partition, written, rows, .. } = closed;
+        let ClosedOutput { path, bytes, .. } = written.into_file(self.file_system().as_ref()).await?;
         self.finished.push(StagedFile { staged: path, partition, rows, bytes });
         Ok(())
     }
@@ -356,51 +356,51 @@ impl FilesystemWriter {
         pieces: Vec<Piece>,
         rows: u64,
         since_ms: i64,
-    ) -> Result<Closed> {
+    ) -> Result<ClosedFile> {
         let path = self.next_path();
-        let mut output = Output::new(Arc::clone(self.file_system()), path, HELD_BYTES_MAX);
+        let mut output = Output::new(Arc::clone(self.file_system()), path, BUFFER_BYTES_MAX);
         match <[Piece; 1]>::try_from(pieces) {
-            Ok([alone]) => {
-                let mut pieces = alone.pieces();
+            Ok([only]) => {
+                let mut pieces = only.pieces();
                 while let Some(piece) = pieces.try_next().await? {
                     output.write(piece).await?;
                 }
             }
             Err(pieces) => merge(&self.layout(), pieces, &mut output).await?,
         }
-        Ok(Closed { partition, written: output.close().await?, rows, since_ms })
+        Ok(ClosedFile { partition, written: output.close().await?, rows, since_ms })
     }
 
     /// Merges a partition's parts and `last`, the output written after them.
-    async fn merged_parts(
+    async fn merge_parts(
         &mut self,
         partition: &str,
         parts: Vec<Part>,
-        last: Option<Closed>,
-    ) -> Result<Option<Closed>> {
+        last: Option<ClosedFile>,
+    ) -> Result<Option<ClosedFile>> {
         if parts.is_empty() {
             return Ok(last);
         }
         let Some(rolling) = &self.rolling else { return Ok(last) };
         let mut rows = parts.iter().map(|part| part.rows).sum();
         let mut since_ms = parts.iter().map(|part| part.since_ms).min().unwrap_or_else(now_ms);
-        let slices = parts.iter().map(|part| rolling.slice(part).map(Piece::Stored));
+        let slices = parts.iter().map(|part| rolling.slice(part).map(Piece::InFile));
         let mut pieces = slices.collect::<Result<Vec<_>>>()?;
-        let mut begun = None;
-        if let Some(Closed { written, rows: last_rows, since_ms: last_since_ms, .. }) = last {
+        let mut temporary_file = None;
+        if let Some(ClosedFile { written, rows: last_rows, since_ms: last_since_ms, .. }) = last {
             rows += last_rows;
             since_ms = since_ms.min(last_since_ms);
-            pieces.push(match written.held {
-                Some(held) => Piece::Held(held.concat().into()),
+            pieces.push(match written.buffered {
+                Some(buffered) => Piece::InMemory(buffered.concat().into()),
                 None => {
-                    begun = Some(written.path.clone());
+                    temporary_file = Some(written.path.clone());
                     let location = Location { path: written.path, ..self.target.location.clone() };
-                    Piece::Stored(Slice { location, offset: 0, bytes: written.bytes })
+                    Piece::InFile(Slice { location, offset: 0, bytes: written.bytes })
                 }
             });
         }
         let merged = self.merged(partition.to_owned(), pieces, rows, since_ms).await?;
-        if let Some(path) = begun {
+        if let Some(path) = temporary_file {
             self.file_system().delete(&path).await?;
         }
         Ok(Some(merged))
@@ -418,27 +418,27 @@ impl FilesystemWriter {
             _ => Vec::new(),
         };
         let Some(rolling) = &mut self.rolling else {
-            self.end_all().await?;
+            self.close_all().await?;
             return Ok(complete);
         };
         let mut file = rolling.next_file()?;
         let folders: BTreeSet<String> = rolling.partitions().chain(self.open.keys()).cloned().collect();
         for folder in folders {
-            let ended = self.end(&folder).await?;
-            let is_due = complete.contains(&folder) || self.is_due(&folder, ended.as_ref(), due);
+            let just_closed = self.close_file(&folder).await?;
+            let is_due = complete.contains(&folder) || self.is_due(&folder, just_closed.as_ref(), due);
             let Some(rolling) = &mut self.rolling else { continue };
             if is_due {
                 let parts = rolling.take(&folder);
-                if let Some(merged) = self.merged_parts(&folder, parts, ended).await? {
+                if let Some(merged) = self.merge_parts(&folder, parts, just_closed).await? {
                     self.stage(merged).await?;
                 }
                 continue;
             }
-            if let Some(ended) = ended {
-                rolling.keep(ended, &mut file, &self.target.location).await?;
+            if let Some(just_closed) = just_closed {
+                rolling.keep(just_closed, &mut file, &self.target.location).await?;
             }
             let surplus = rolling.take_surplus(&folder);
-            if let Some(merged) = self.merged_parts(&folder, surplus, None).await?
+            if let Some(merged) = self.merge_parts(&folder, surplus, None).await?
                 && let Some(rolling) = &mut self.rolling
             {
                 rolling.keep(merged, &mut file, &self.target.location).await?;
@@ -449,13 +449,13 @@ impl FilesystemWriter {
     }
 
     /// Applies the rolling policy: returns whether the partition's uncommitted rows should become a file.
-    fn is_due(&self, partition: &str, ended: Option<&Closed>, due: Due) -> bool {
+    fn is_due(&self, partition: &str, just_closed: Option<&ClosedFile>, due: Due) -> bool {
         if due != Due::LargeOrOld {
             return due == Due::All;
         }
-        let kept = self.rolling.as_ref().and_then(|rolling| rolling.extent(partition));
-        let ended = ended.map(|ended| (ended.written.bytes, ended.since_ms));
-        let extents = kept.into_iter().chain(ended);
+        let kept = self.rolling.as_ref().and_then(|rolling| rolling.size_and_start(partition));
+        let just_closed = just_closed.map(|just_closed| (just_closed.written.bytes, just_closed.since_ms));
+        let extents = kept.into_iter().chain(just_closed);
         let Some((bytes, since_ms)) = extents.reduce(|one, other| (one.0 + other.0, one.1.min(other.1)))
         else {
             return false;
@@ -465,11 +465,11 @@ impl FilesystemWriter {
             || now_ms().saturating_sub(since_ms) >= options.rollover_interval.as_millis() as i64
     }
 
-    async fn end_all(&mut self) -> Result<()> {
+    async fn close_all(&mut self) -> Result<()> {
         let mut folders: Vec<String> = self.open.keys().cloned().collect();
         folders.sort();
         for folder in folders {
-            if let Some(closed) = self.end(&folder).await? {
+            if let Some(closed) = self.close_file(&folder).await? {
                 self.stage(closed).await?;
             }
         }
@@ -480,7 +480,7 @@ impl FilesystemWriter {
     fn staged(&mut self, complete: Vec<String>) -> StagedFiles {
         self.handed_out = true;
         let staging = staging::of_sink(&self.target.location.path, self.attempt);
-        let kept = self.rolling.iter().flat_map(Rolling::partitions).cloned().collect();
+        let kept = self.rolling.iter().flat_map(PendingParts::partitions).cloned().collect();
         let progress = self.commits.as_ref().map(|commits| commits.progress(complete, kept));
         StagedFiles { staging, files: std::mem::take(&mut self.finished), progress }
     }
@@ -559,7 +559,7 @@ impl SinkWriter for FilesystemWriter {
         };
         let location = &self.target.location;
         if let (Due::Nothing, Some(folder)) = (due, &barrier.savepoint) {
-            let state = rolling.copied(folder, &self.finished, location, open).await?;
+            let state = rolling.savepoint_state(folder, &self.finished, location, open).await?;
             return Ok(Prepared { committable: None, state });
         }
         let state = rolling.state(open)?;

@@ -14,33 +14,33 @@ use crate::{
     filesystem::files::TableFile,
 };
 
-const FIRST_PAUSE: Duration = Duration::from_millis(20);
-const LONGEST_PAUSE: Duration = Duration::from_secs(10);
+const BACKOFF_MIN: Duration = Duration::from_millis(20);
+const BACKOFF_MAX: Duration = Duration::from_secs(10);
 /// Warn once the backoff reaches this. A DataNode normally reports a block within milliseconds.
-const LONG_PAUSE: Duration = Duration::from_secs(1);
+const BACKOFF_WARNING: Duration = Duration::from_secs(1);
 /// The read fails if the file stays incomplete for this long.
-const PATIENCE: Duration = Duration::from_secs(600);
+const READABLE_TIMEOUT: Duration = Duration::from_secs(600);
 
 /// Waits until the file is readable up to the size it had in the listing.
 pub async fn wait_until_readable(location: &Location, file: &TableFile) -> Result<()> {
     let url = location.file_system.url(&file.status.path);
     let listed = file.status.bytes;
     let since = Instant::now();
-    let mut pause = FIRST_PAUSE;
-    while let Some(readable) = lacking(location, file).await? {
-        if since.elapsed() + pause > PATIENCE {
-            let why = format!(
-                "{readable} of its {listed} bytes can be read since {} s: its writer has not closed it, or the DataNodes are gone \
-                 that have the rest",
+    let mut backoff = BACKOFF_MIN;
+    while let Some(readable) = incomplete_size(location, file).await? {
+        if since.elapsed() + backoff > READABLE_TIMEOUT {
+            let reason = format!(
+                "only {readable} of its {listed} bytes are readable after {} s: its writer has not closed \
+                 it, or the DataNodes that store the rest are down",
                 since.elapsed().as_secs()
             );
-            return Err(Error::Io { action: "read", path: url, source: why.into() });
+            return Err(Error::Io { action: "read", path: url, source: reason.into() });
         }
-        if pause >= LONG_PAUSE {
+        if backoff >= BACKOFF_WARNING {
             tracing::warn!(file = url, readable, listed, "waiting for a file that is being closed");
         }
-        sleep(pause).await;
-        pause = (pause * 2).min(LONGEST_PAUSE);
+        sleep(backoff).await;
+        backoff = (backoff * 2).min(BACKOFF_MAX);
     }
     Ok(())
 }
@@ -49,7 +49,7 @@ pub async fn wait_until_readable(location: &Location, file: &TableFile) -> Resul
 ///
 /// Returns `None` for a file that has shrunk since the listing: waiting would not help, and the read detects
 /// it.
-async fn lacking(location: &Location, file: &TableFile) -> Result<Option<u64>> {
+async fn incomplete_size(location: &Location, file: &TableFile) -> Result<Option<u64>> {
     let (file_system, status) = (&location.file_system, &file.status);
     let head = file_system.object_store().head(&file.object_meta()?.location).await;
     let readable =

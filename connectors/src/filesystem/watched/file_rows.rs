@@ -82,14 +82,14 @@ impl FileRows {
     /// Waits until a listed file is fully readable, then opens it.
     pub async fn open(&self, file: TableFile) -> Result<Rows> {
         let path = self.table.location.file_system.url(&file.status.path);
-        let read = move |error| told(error, &path);
-        wait_until_readable(&self.table.location, &file).await.map_err(&read)?;
+        let with_context = move |error| explain_deleted_file(error, &path);
+        wait_until_readable(&self.table.location, &file).await.map_err(&with_context)?;
         let opened = match self.format {
             FileFormat::Parquet | FileFormat::Avro => self.open_planned(file).await,
             FileFormat::Csv | FileFormat::Json | FileFormat::Orc => self.open_split(file),
         };
-        let rows = opened.map_err(&read)?;
-        Ok(rows.map(move |batch| batch.map_err(&read)).boxed())
+        let rows = opened.map_err(&with_context)?;
+        Ok(rows.map(move |batch| batch.map_err(&with_context)).boxed())
     }
 
     async fn open_planned(&self, file: TableFile) -> Result<Rows> {
@@ -130,16 +130,16 @@ async fn explain(
     runtime: &RuntimeEnv,
 ) -> Error {
     match parquet_damage::explain(&error, plan, runtime).await {
-        Some(damage) => damage,
+        Some(precise) => precise,
         None => error.into(),
     }
 }
 
-fn told(error: Error, path: &str) -> Error {
+fn explain_deleted_file(error: Error, path: &str) -> Error {
     match error {
         Error::NotFound { .. } | Error::Vanished { .. } => Error::Invalid(format!(
-            "`{path}` was found in the watched folder and is gone before all of it was read: files must stay until the job has \
-             read them"
+            "`{path}` was deleted from the watched directory before it was fully read: files must stay \
+             until the job has read them"
         )),
         other => other,
     }

@@ -28,10 +28,10 @@ use crate::{
 
 /// The reader fails if listings keep failing for this long. Each listing also has the file system's own
 /// retries.
-const LISTING_PATIENCE: Duration = Duration::from_secs(600);
+const LISTING_RETRY_TIMEOUT: Duration = Duration::from_secs(600);
 
 /// Reads one subtask's files of a watched directory, and presents them to the task as a single split.
-pub struct WatchedFolder {
+pub struct WatchedDirectoryReader {
     table: String,
     files: Arc<FileRows>,
     share: Share,
@@ -42,7 +42,7 @@ pub struct WatchedFolder {
     queue: VecDeque<TableFile>,
     step: Step,
     /// Whether `SourceEvent::Begin` was emitted, which happens at the first file.
-    begun: bool,
+    started: bool,
     /// Whether `SourceEvent::Idle` was emitted since the last rows.
     idle: bool,
     failing_since: Option<Instant>,
@@ -70,9 +70,9 @@ pub async fn open_reader(
     request: OpenReader<'_>,
 ) -> Result<Box<dyn SourceReader>> {
     let options = FilesystemOptions::of(&request.scan.table)?;
-    let interval = options
-        .monitor_interval
-        .ok_or_else(|| Error::Internal("a folder that is not watched is read through its plan".to_owned()))?;
+    let interval = options.monitor_interval.ok_or_else(|| {
+        Error::Internal("a streaming file reader needs `source.monitor-interval`".to_owned())
+    })?;
     let mut buckets = BTreeMap::new();
     for position in request.restored.into_iter().flatten() {
         let (number, bucket) = Bucket::decode(position)?;
@@ -80,7 +80,7 @@ pub async fn open_reader(
             buckets.insert(number, bucket);
         }
     }
-    let mut reader = WatchedFolder {
+    let mut reader = WatchedDirectoryReader {
         table: request.scan.table.path.table.clone(),
         files: Arc::new(FileRows::new(file_systems, runtime, &request)?),
         share: request.share,
@@ -88,27 +88,27 @@ pub async fn open_reader(
         buckets,
         queue: VecDeque::new(),
         step: Step::Waiting(Box::pin(sleep(interval))),
-        begun: false,
+        started: false,
         idle: false,
         failing_since: None,
     };
     // List at once, so that existing files hold back the watermark from the start in every subtask.
     if let Some(listed) = reader.files.list().await? {
-        reader.take(listed)?;
+        reader.apply_listing(listed)?;
     }
-    reader.go_on();
+    reader.advance();
     Ok(Box::new(reader))
 }
 
-impl WatchedFolder {
+impl WatchedDirectoryReader {
     /// Queues the new files of a listing and forgets the deleted ones.
-    fn take(&mut self, listed: Vec<TableFile>) -> Result<()> {
-        let mut there = HashSet::with_capacity(listed.len());
+    fn apply_listing(&mut self, listed: Vec<TableFile>) -> Result<()> {
+        let mut existing = HashSet::with_capacity(listed.len());
         let mut new = Vec::new();
         for file in listed {
             let id = FileId::of(&file.status.path);
             if is_own(id.bucket(), self.share) {
-                there.insert(id);
+                existing.insert(id);
                 let known = self.buckets.get(&id.bucket());
                 if !known.is_some_and(|bucket| bucket.is_done(id)) {
                     new.push(file);
@@ -116,27 +116,30 @@ impl WatchedFolder {
             }
         }
         for bucket in self.buckets.values_mut() {
-            bucket.retain(&there);
+            bucket.retain(&existing);
             if let Some(UnderWay { path, rows, .. }) = bucket.under_way()
-                && !there.contains(&FileId::of(path))
+                && !existing.contains(&FileId::of(path))
             {
                 return Err(Error::Invalid(format!(
-                    "`{path}` is gone and only {rows} of its rows were read: put it back, for the job cannot go on without it"
+                    "`{path}` is gone and only {rows} of its rows were read: put the file back so that the \
+                     job can resume"
                 )));
             }
         }
         // Resume partly read files first, because a bucket can track only one of them.
-        let was_begun = |file: &TableFile| {
+        let is_partly_read = |file: &TableFile| {
             let bucket = self.buckets.get(&FileId::of(&file.status.path).bucket());
-            bucket.and_then(Bucket::under_way).is_some_and(|begun| begun.path == file.status.path)
+            bucket.and_then(Bucket::under_way).is_some_and(|started| started.path == file.status.path)
         };
-        new.sort_by_cached_key(|file| (!was_begun(file), file.status.modified_ms, file.status.path.clone()));
+        new.sort_by_cached_key(|file| {
+            (!is_partly_read(file), file.status.modified_ms, file.status.path.clone())
+        });
         self.queue = new.into();
         Ok(())
     }
 
     /// Starts opening the next queued file, or schedules the next listing.
-    fn go_on(&mut self) {
+    fn advance(&mut self) {
         let Some(file) = self.queue.pop_front() else {
             self.step = Step::Waiting(Box::pin(sleep(until_next(self.interval))));
             return;
@@ -148,14 +151,14 @@ impl WatchedFolder {
     }
 
     /// Starts reading a file, resuming after any rows that were already emitted.
-    fn begin(&mut self, mut file: UnderWay, rows: Rows) -> Result<()> {
+    fn start_file(&mut self, mut file: UnderWay, rows: Rows) -> Result<()> {
         let bucket = self.buckets.entry(FileId::of(&file.path).bucket()).or_default();
-        let begun = bucket.under_way().filter(|begun| begun.path == file.path);
-        if let Some(begun) = begun {
-            if begun.bytes != file.bytes {
-                return Err(replaced(begun, &format!("it has {} bytes", file.bytes)));
+        let started = bucket.under_way().filter(|started| started.path == file.path);
+        if let Some(started) = started {
+            if started.bytes != file.bytes {
+                return Err(replaced(started, &format!("it has {} bytes", file.bytes)));
             }
-            file.rows = begun.rows;
+            file.rows = started.rows;
         }
         self.step = Step::Reading(Reading { skip: file.rows, file, rows });
         Ok(())
@@ -166,29 +169,29 @@ impl WatchedFolder {
             Ok(listed) => {
                 self.failing_since = None;
                 if let Some(listed) = listed {
-                    self.take(listed)?;
+                    self.apply_listing(listed)?;
                 }
             }
             Err(error) => {
-                let may_pass = matches!(error.kind(), FailureKind::Io | FailureKind::Unreachable);
+                let is_transient = matches!(error.kind(), FailureKind::Io | FailureKind::Unreachable);
                 let since = *self.failing_since.get_or_insert_with(Instant::now);
-                if !may_pass || since.elapsed() > LISTING_PATIENCE {
+                if !is_transient || since.elapsed() > LISTING_RETRY_TIMEOUT {
                     return Err(error);
                 }
                 let table = &self.table;
                 tracing::warn!(table, error = error.chain(), "cannot list a watched folder; trying again");
             }
         }
-        self.go_on();
+        self.advance();
         Ok(())
     }
 
     /// Records a batch's progress and returns its event. Returns `None` if all its rows were already emitted.
     fn read(&mut self, batch: RecordBatch) -> Option<SourceEvent> {
         let Step::Reading(reading) = &mut self.step else { return None };
-        let left_out = reading.skip.min(batch.num_rows() as u64);
-        reading.skip -= left_out;
-        let batch = batch.slice(left_out as usize, batch.num_rows() - left_out as usize);
+        let skipped = reading.skip.min(batch.num_rows() as u64);
+        reading.skip -= skipped;
+        let batch = batch.slice(skipped as usize, batch.num_rows() - skipped as usize);
         if batch.num_rows() == 0 {
             return None;
         }
@@ -203,31 +206,31 @@ impl WatchedFolder {
     fn finish(&mut self) -> Result<()> {
         if let Step::Reading(Reading { file, skip, .. }) = &self.step {
             if *skip > 0 {
-                return Err(replaced(file, "it has fewer"));
+                return Err(replaced(file, "it has fewer rows"));
             }
             let id = FileId::of(&file.path);
             self.buckets.entry(id.bucket()).or_default().finish(id);
         }
-        self.go_on();
+        self.advance();
         Ok(())
     }
 
     /// Returns a `Begin` or `Idle` event if one is due.
-    fn announce(&mut self) -> Option<SourceEvent> {
+    fn status_event(&mut self) -> Option<SourceEvent> {
         let waits = matches!(self.step, Step::Waiting(_));
-        if !waits && !std::mem::replace(&mut self.begun, true) {
+        if !waits && !std::mem::replace(&mut self.started, true) {
             return Some(SourceEvent::Begin { split: 0, name: self.table.clone() });
         }
-        let has_nothing = waits && self.begun && self.failing_since.is_none();
-        (has_nothing && !std::mem::replace(&mut self.idle, true)).then_some(SourceEvent::Idle { split: 0 })
+        let is_caught_up = waits && self.started && self.failing_since.is_none();
+        (is_caught_up && !std::mem::replace(&mut self.idle, true)).then_some(SourceEvent::Idle { split: 0 })
     }
 }
 
 fn replaced(file: &UnderWay, found: &str) -> Error {
     let UnderWay { path, bytes, rows } = file;
     Error::Invalid(format!(
-        "`{path}` was replaced: {rows} rows of {bytes} bytes were read of it, and now {found}; a watched folder takes files that \
-         never change, put the old one back"
+        "`{path}` was replaced: {rows} rows were read when it had {bytes} bytes, and now {found}; files in \
+         a watched directory must not change, so put the original back"
     ))
 }
 
@@ -240,11 +243,11 @@ fn until_next(interval: Duration) -> Duration {
 }
 
 #[async_trait]
-impl SourceReader for WatchedFolder {
+impl SourceReader for WatchedDirectoryReader {
     async fn next(&mut self) -> Result<Option<SourceEvent>> {
         loop {
             if let Step::Opening(..) | Step::Waiting(_) = self.step
-                && let Some(event) = self.announce()
+                && let Some(event) = self.status_event()
             {
                 return Ok(Some(event));
             }
@@ -261,7 +264,7 @@ impl SourceReader for WatchedFolder {
                 Step::Opening(file, opening) => {
                     let rows = opening.await?;
                     let file = file.clone();
-                    self.begin(file, rows)?;
+                    self.start_file(file, rows)?;
                 }
                 Step::Reading(reading) => match reading.rows.next().await.transpose()? {
                     Some(batch) => {

@@ -17,7 +17,7 @@ use arrow_avro::{
 };
 use bytes::Bytes;
 
-use super::{DecodeRecords, Decoded, EncodeRecords, plain, project};
+use super::{DecodeRecords, Decoded, EncodeRecords, error_reason, project};
 use crate::error::{Error, Result};
 
 /// Decodes Avro datums into batches.
@@ -44,7 +44,10 @@ fn avro_columns(schema: &SchemaRef) -> SchemaRef {
 
 fn avro_schema(schema: &SchemaRef) -> Result<AvroSchema> {
     AvroSchema::try_from(avro_columns(schema).as_ref()).map_err(|error| {
-        Error::Unsupported(format!("the table's columns cannot stand in Avro records: {}", plain(error)))
+        Error::Unsupported(format!(
+            "the table's columns cannot be represented in Avro: {}",
+            error_reason(error)
+        ))
     })
 }
 
@@ -52,10 +55,11 @@ impl AvroRecords {
     /// Creates a decoder for records with the schema `file`, projected to the columns in `wanted`.
     pub fn new(file: &SchemaRef, wanted: &[usize]) -> Result<Self> {
         let schema = avro_schema(file)?;
-        let fingerprint =
-            schema.fingerprint(FingerprintAlgorithm::Rabin).map_err(|error| Error::Internal(plain(error)))?;
+        let fingerprint = schema
+            .fingerprint(FingerprintAlgorithm::Rabin)
+            .map_err(|error| Error::Internal(error_reason(error)))?;
         let Fingerprint::Rabin(number) = fingerprint else {
-            return Err(Error::Internal("a fingerprint of another kind than asked for".to_owned()));
+            return Err(Error::Internal("expected a Rabin fingerprint".to_owned()));
         };
         let mut prefix = SINGLE_OBJECT_MAGIC.to_vec();
         prefix.extend_from_slice(&number.to_le_bytes());
@@ -67,7 +71,7 @@ impl AvroRecords {
 
     fn decoder(&self, batch_rows: usize) -> Result<Decoder, String> {
         let mut store = SchemaStore::new();
-        store.register(self.schema.clone()).map_err(plain)?;
+        store.register(self.schema.clone()).map_err(error_reason)?;
         ReaderBuilder::new()
             .with_batch_size(batch_rows)
             // arrow-avro 59.3 loses NULLs in string views, so read plain strings and cast them later.
@@ -75,7 +79,7 @@ impl AvroRecords {
             .with_writer_schema_store(store)
             .with_active_fingerprint(self.fingerprint)
             .build_decoder()
-            .map_err(plain)
+            .map_err(error_reason)
     }
 }
 
@@ -93,25 +97,25 @@ impl DecodeRecords for AvroRecords {
             self.buffer.clear();
             self.buffer.extend_from_slice(&self.prefix);
             self.buffer.extend_from_slice(record);
-            let read = decoder.decode(&self.buffer).map_err(plain)?;
+            let read = decoder.decode(&self.buffer).map_err(error_reason)?;
             // Unconsumed bytes mean that the datum is truncated or has trailing data.
             if read < self.buffer.len() {
-                let of = record.len();
+                let length = record.len();
                 let read = read.saturating_sub(self.prefix.len());
-                return Err(format!("only {read} of its {of} bytes are of the table's columns"));
+                return Err(format!("only {read} of its {length} bytes match the table's columns"));
             }
         }
-        let rows = decoder.flush().map_err(plain)?.filter(|rows| rows.num_rows() == records.len());
+        let rows = decoder.flush().map_err(error_reason)?.filter(|rows| rows.num_rows() == records.len());
         let rows = rows.ok_or_else(|| "the record ends too early".to_owned())?;
         let strict = CastOptions { safe: false, ..Default::default() };
         let column = |(position, field): (&usize, &Arc<Field>)| {
-            cast_with_options(rows.column(*position), field.data_type(), &strict).map_err(plain)
+            cast_with_options(rows.column(*position), field.data_type(), &strict).map_err(error_reason)
         };
         let columns =
             self.wanted.iter().zip(self.rows.fields()).map(column).collect::<Result<Vec<_>, _>>()?;
         let options = arrow::array::RecordBatchOptions::new().with_row_count(Some(records.len()));
         let rows = RecordBatch::try_new_with_options(Arc::clone(&self.rows), columns, &options);
-        Ok(Decoded { rows: rows.map_err(plain)?, changes: None })
+        Ok(Decoded { rows: rows.map_err(error_reason)?, changes: None })
     }
 }
 
@@ -127,7 +131,7 @@ impl AvroRecordEncoder {
         avro_schema(schema)?;
         let columns = avro_columns(schema);
         let encoder = WriterBuilder::new(columns.as_ref().clone()).build_encoder::<AvroBinaryFormat>();
-        let encoder = encoder.map_err(|error| Error::Unsupported(plain(error)))?;
+        let encoder = encoder.map_err(|error| Error::Unsupported(error_reason(error)))?;
         Ok(Self { encoder, columns })
     }
 }
@@ -140,7 +144,7 @@ impl EncodeRecords for AvroRecordEncoder {
         let columns = columns.collect::<Result<Vec<_>, _>>().map_err(|error| Error::Rows(error.into()))?;
         let rows = RecordBatch::try_new(Arc::clone(&self.columns), columns)
             .map_err(|error| Error::Rows(error.into()))?;
-        self.encoder.encode(&rows).map_err(|error| Error::Invalid(plain(error)))?;
+        self.encoder.encode(&rows).map_err(|error| Error::Invalid(error_reason(error)))?;
         Ok(self.encoder.flush().iter().collect())
     }
 }
@@ -178,7 +182,7 @@ mod tests {
     }
 
     #[test]
-    fn data_are_as_the_specification_says() {
+    fn the_encoding_follows_the_avro_specification() {
         let rows = rows();
         let records = AvroRecordEncoder::new(&rows.schema()).unwrap().encode(&rows, None).unwrap();
         // Integers are zigzag-encoded. A union starts with its branch (0 is null) and a string with its

@@ -47,7 +47,7 @@ impl DecodeRecords for CsvRecords {
         let rows = self.decoder.decode(&lines)?;
         match rows.num_rows() == records.len() {
             true => Ok(Decoded { rows, changes: None }),
-            false => Err(format!("{} lines, where a record is one line", rows.num_rows())),
+            false => Err(format!("found {} lines, but a record must be one line", rows.num_rows())),
         }
     }
 }
@@ -83,7 +83,8 @@ impl EncodeRecords for CsvRecordEncoder {
         match records.len() == rows.num_rows() {
             true => Ok(records),
             false => Err(Error::Invalid(
-                "a text with a newline cannot stand in a CSV record while `csv.disable-quote-character` is set"
+                "a string with a newline cannot be written to a CSV record while \
+                 `csv.disable-quote-character` is set"
                     .to_owned(),
             )),
         }

@@ -17,9 +17,9 @@ use arrow::{
 use bytes::Bytes;
 
 use super::{
-    DecodeRecords, Decoded, EncodeRecords, RowChanges,
+    DecodeRecords, Decoded, EncodeRecords, RowChanges, error_reason,
     json::{JsonRecordEncoder, objects},
-    plain, project,
+    project,
 };
 use crate::{
     error::{Error, Result},
@@ -64,12 +64,12 @@ impl DebeziumRecords {
 
 /// The rows to emit, as indices into all `before` rows followed by all `after` rows.
 #[derive(Default)]
-struct Picked {
+struct OutputRows {
     positions: Vec<u32>,
     changes: RowChanges,
 }
 
-impl Picked {
+impl OutputRows {
     fn push(&mut self, record: usize, position: usize, weight: i64) {
         self.positions.push(position as u32);
         self.changes.origins.push(record as u32);
@@ -77,8 +77,8 @@ impl Picked {
     }
 }
 
-fn pick(before: &StructArray, after: &StructArray, ops: &StringArray) -> Result<Picked, String> {
-    let mut picked = Picked::default();
+fn pick(before: &StructArray, after: &StructArray, ops: &StringArray) -> Result<OutputRows, String> {
+    let mut picked = OutputRows::default();
     let count = ops.len();
     for record in 0..count {
         let op = if ops.is_null(record) { "" } else { ops.value(record) };
@@ -118,7 +118,7 @@ impl DecodeRecords for DebeziumRecords {
             true => envelopes.column(0).as_struct().columns().to_vec(),
         };
         let [before, after, op] = &columns[..] else {
-            return Err("the envelope has other fields than asked for".to_owned());
+            return Err("the envelope has unexpected fields".to_owned());
         };
         let (before, after) = (before.as_struct(), after.as_struct());
         let picked = pick(before, after, op.as_string::<i32>())?;
@@ -126,10 +126,10 @@ impl DecodeRecords for DebeziumRecords {
         let columns = before.columns().iter().zip(after.columns());
         let columns = columns
             .map(|(before, after)| take(&concat(&[before.as_ref(), after.as_ref()])?, &positions, None));
-        let columns = columns.collect::<Result<Vec<_>, _>>().map_err(plain)?;
+        let columns = columns.collect::<Result<Vec<_>, _>>().map_err(error_reason)?;
         let options = RecordBatchOptions::new().with_row_count(Some(positions.len()));
         let rows = RecordBatch::try_new_with_options(Arc::clone(&self.rows), columns, &options);
-        Ok(Decoded { rows: rows.map_err(plain)?, changes: Some(picked.changes) })
+        Ok(Decoded { rows: rows.map_err(error_reason)?, changes: Some(picked.changes) })
     }
 }
 
@@ -168,8 +168,8 @@ impl EncodeRecords for DebeziumEncoder {
             positions.values().iter().map(|position| weight(*position as usize) > 0).collect();
         let columns = rows.columns().iter().map(|column| take(column, &positions, None));
         let columns = columns.collect::<Result<Vec<_>, _>>().map_err(failed)?;
-        let side = |is_there: Vec<bool>| {
-            let nulls = Some(NullBuffer::from(is_there));
+        let side = |exists: Vec<bool>| {
+            let nulls = Some(NullBuffer::from(exists));
             StructArray::try_new_with_length(self.rows.clone(), columns.clone(), nulls, positions.len())
         };
         let before = side(is_new.iter().map(|new| !new).collect()).map_err(failed)?;
@@ -227,7 +227,7 @@ mod tests {
     }
 
     #[test]
-    fn what_cannot_be_applied_is_malformed() {
+    fn incomplete_envelopes_are_malformed() {
         assert!(decode(&[r#"{"after":{"id":1},"op":"u"}"#]).unwrap_err().contains("REPLICA IDENTITY"));
         assert!(decode(&[r#"{"before":{"id":1},"op":"x"}"#]).unwrap_err().contains("`x`"));
         assert!(decode(&[r#"{"op":"c"}"#]).unwrap_err().contains("`after` is null"));

@@ -11,7 +11,7 @@ use arrow::{
 use bytes::Bytes;
 use serde_json::{Map, Value};
 
-use super::{DecodeRecords, Decoded, EncodeRecords, plain, project};
+use super::{DecodeRecords, Decoded, EncodeRecords, error_reason, project};
 use crate::{
     error::{Error, Result},
     format::encode::json_timestamp_format,
@@ -45,7 +45,7 @@ pub fn objects(schema: &SchemaRef, records: &[&[u8]]) -> Result<RecordBatch, Str
     if records.is_empty() {
         return Ok(RecordBatch::new_empty(Arc::clone(schema)));
     }
-    let reason = |error: ArrowError| plain(error);
+    let reason = |error: ArrowError| error_reason(error);
     let mut decoder = ReaderBuilder::new(Arc::clone(schema))
         // Leave room for one extra row, or a second object in the last record would go unnoticed.
         .with_batch_size(records.len() + 1)
@@ -123,7 +123,7 @@ impl EncodeRecords for JsonRecordEncoder {
         }
         match records.len() == rows.num_rows() {
             true => Ok(records),
-            false => Err(Error::Internal("the JSON writer left out rows".to_owned())),
+            false => Err(Error::Internal("the JSON writer dropped rows".to_owned())),
         }
     }
 }
@@ -163,7 +163,7 @@ mod tests {
     }
 
     #[test]
-    fn what_is_encoded_is_decoded() {
+    fn encoding_round_trips() {
         let rows = decode(false, &["{\"i\":1,\"t\":\"2024-01-02T03:04:05.6\"}", "{\"i\":null}"]).unwrap();
         let records = JsonRecordEncoder::with("%Y-%m-%d %H:%M:%S%.f", true).encode(&rows, None).unwrap();
         assert_eq!(&records[0][..], b"{\"i\":1,\"t\":\"2024-01-02 03:04:05.600\"}");

@@ -57,8 +57,8 @@ impl RecordFormat {
         }
         let names: Vec<_> = NAMES.iter().map(|(name, _)| *name).collect();
         Err(Error::InvalidOption(match nearest(name, names.iter().copied()) {
-            Some(near) => format!("there is no format `{name}` of records; did you mean `{near}`?"),
-            None => format!("there is no format `{name}` of records; there are `{}`", names.join("`, `")),
+            Some(near) => format!("there is no record format `{name}`; did you mean `{near}`?"),
+            None => format!("there is no record format `{name}`; expected one of `{}`", names.join("`, `")),
         }))
     }
 
@@ -148,7 +148,7 @@ fn project(schema: &SchemaRef, wanted: &[usize]) -> Result<SchemaRef> {
 }
 
 /// Strips a prefix such as `Json error: ` from an Arrow message.
-fn plain(error: impl std::fmt::Display) -> String {
+fn error_reason(error: impl std::fmt::Display) -> String {
     let text = error.to_string();
     text.split_once("error: ").map_or(text.clone(), |(_, reason)| reason.to_owned())
 }

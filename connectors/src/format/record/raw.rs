@@ -22,18 +22,18 @@ use crate::{
 };
 
 #[derive(Debug, Clone, Copy)]
-struct Layout {
+struct ByteOrder {
     is_little_endian: bool,
 }
 
-impl Layout {
+impl ByteOrder {
     fn of(options: TableOptions<'_>) -> Self {
         let endianness = options.text("raw.endianness").unwrap_or("big-endian");
         Self { is_little_endian: endianness.eq_ignore_ascii_case("little-endian") }
     }
 
     /// Converts between native and configured byte order, in either direction.
-    fn ordered(self, bytes: &mut [u8]) {
+    fn convert(self, bytes: &mut [u8]) {
         if self.is_little_endian != cfg!(target_endian = "little") {
             bytes.reverse();
         }
@@ -43,7 +43,8 @@ impl Layout {
 fn check(schema: &SchemaRef) -> Result<()> {
     let [field] = &schema.fields()[..] else {
         return Err(Error::Unsupported(format!(
-            "format `raw` holds one column, and there are {}; use `json`, or `value.fields-include` and `key.fields`",
+            "format `raw` holds one column, but there are {}; use `json`, or `value.fields-include` and \
+             `key.fields`",
             schema.fields().len()
         )));
     };
@@ -52,7 +53,8 @@ fn check(schema: &SchemaRef) -> Result<()> {
         DataType::Int8 | DataType::Int16 | DataType::Int32 | DataType::Int64 => Ok(()),
         DataType::Float32 | DataType::Float64 => Ok(()),
         other => Err(Error::Unsupported(format!(
-            "format `raw` cannot hold column `{}` of type {}; it holds texts, bytes, whole numbers, FLOAT, DOUBLE and BOOLEAN",
+            "format `raw` cannot hold column `{}` of type {}; it supports strings, bytes, integers, FLOAT, \
+             DOUBLE and BOOLEAN",
             field.name(),
             type_text(other)
         ))),
@@ -61,7 +63,7 @@ fn check(schema: &SchemaRef) -> Result<()> {
 
 /// Decodes raw records into a single column.
 pub struct RawRecords {
-    layout: Layout,
+    byte_order: ByteOrder,
     value: DataType,
     rows: SchemaRef,
 }
@@ -71,7 +73,7 @@ impl RawRecords {
     pub fn new(options: TableOptions<'_>, file: &SchemaRef, wanted: &[usize]) -> Result<Self> {
         check(file)?;
         let value = file.field(0).data_type().clone();
-        Ok(Self { layout: Layout::of(options), value, rows: project(file, wanted)? })
+        Ok(Self { byte_order: ByteOrder::of(options), value, rows: project(file, wanted)? })
     }
 
     fn numbers<T: ArrowPrimitiveType, const N: usize>(
@@ -83,8 +85,8 @@ impl RawRecords {
         for record in records {
             let mut bytes: [u8; N] = (*record)
                 .try_into()
-                .map_err(|_| format!("{} bytes, and {} takes {N}", record.len(), type_text(&self.value)))?;
-            self.layout.ordered(&mut bytes);
+                .map_err(|_| format!("{} bytes, but {} needs {N}", record.len(), type_text(&self.value)))?;
+            self.byte_order.convert(&mut bytes);
             values.push(from_ne_bytes(bytes));
         }
         Ok(Arc::new(PrimitiveArray::<T>::from_iter_values(values)))
@@ -101,11 +103,11 @@ impl RawRecords {
             }
             DataType::Binary => Arc::new(BinaryArray::from_iter_values(records)),
             DataType::Boolean => {
-                let truth = |record: &&[u8]| match record {
+                let boolean = |record: &&[u8]| match record {
                     [byte] => Ok(Some(*byte != 0)),
-                    _ => Err(format!("{} bytes, and BOOLEAN takes 1", record.len())),
+                    _ => Err(format!("{} bytes, but BOOLEAN needs 1", record.len())),
                 };
-                Arc::new(records.iter().map(truth).collect::<Result<BooleanArray, _>>()?)
+                Arc::new(records.iter().map(boolean).collect::<Result<BooleanArray, _>>()?)
             }
             DataType::Int8 => self.numbers::<Int8Type, 1>(records, i8::from_ne_bytes)?,
             DataType::Int16 => self.numbers::<Int16Type, 2>(records, i16::from_ne_bytes)?,
@@ -133,20 +135,20 @@ impl DecodeRecords for RawRecords {
 
 /// Encodes a single column as raw records. NULL is an error.
 pub struct RawRecordEncoder {
-    layout: Layout,
+    byte_order: ByteOrder,
 }
 
 impl RawRecordEncoder {
     /// Creates the encoder. `schema` must have exactly one column of a supported type.
     pub fn new(options: TableOptions<'_>, schema: &SchemaRef) -> Result<Self> {
         check(schema)?;
-        Ok(Self { layout: Layout::of(options) })
+        Ok(Self { byte_order: ByteOrder::of(options) })
     }
 
     fn numbers<T: ArrowPrimitiveType>(&self, column: &ArrayRef) -> Vec<Bytes> {
         let number = |value: &T::Native| {
             let mut bytes = value.to_byte_slice().to_vec();
-            self.layout.ordered(&mut bytes);
+            self.byte_order.convert(&mut bytes);
             Bytes::from(bytes)
         };
         column.as_primitive::<T>().values().iter().map(number).collect()
@@ -174,8 +176,9 @@ impl EncodeRecords for RawRecordEncoder {
                 .map(|bytes| Bytes::copy_from_slice(bytes.unwrap_or_default()))
                 .collect(),
             DataType::Boolean => {
-                let truth = |truth: Option<bool>| Bytes::from(vec![u8::from(truth.unwrap_or_default())]);
-                column.as_boolean().iter().map(truth).collect()
+                let boolean =
+                    |boolean: Option<bool>| Bytes::from(vec![u8::from(boolean.unwrap_or_default())]);
+                column.as_boolean().iter().map(boolean).collect()
             }
             DataType::Int8 => self.numbers::<Int8Type>(column),
             DataType::Int16 => self.numbers::<Int16Type>(column),
@@ -212,12 +215,12 @@ mod tests {
             let mut decoder = RawRecords::new(TableOptions(&options), &schema, &[0]).unwrap();
             let bytes: Vec<&[u8]> = records.iter().map(|record| &record[..]).collect();
             assert_eq!(decoder.decode(&bytes).unwrap().rows, rows);
-            assert_eq!(decoder.decode(&[b"abc"]).unwrap_err(), "3 bytes, and SMALLINT takes 2");
+            assert_eq!(decoder.decode(&[b"abc"]).unwrap_err(), "3 bytes, but SMALLINT needs 2");
         }
     }
 
     #[test]
-    fn texts_must_be_utf8_and_columns_one() {
+    fn raw_requires_utf8_and_a_single_column() {
         let options = BTreeMap::new();
         let text = Arc::new(Schema::new(vec![Field::new("s", DataType::Utf8View, true)]));
         let mut decoder = RawRecords::new(TableOptions(&options), &text, &[0]).unwrap();

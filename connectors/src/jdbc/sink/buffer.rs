@@ -16,10 +16,10 @@ use crate::error::{Error, Result};
 const RETRY_DELAY: Duration = Duration::from_millis(200);
 
 /// The length at which a rejected row is truncated in the error.
-const SHOWN_CHARACTERS: usize = 300;
+const ROW_CHARACTERS_MAX: usize = 300;
 
 /// A command from the writer to its buffer.
-pub enum Order {
+pub enum Command {
     Rows(RecordBatch),
     /// Writes all buffered rows, then signals the sender.
     Flush(oneshot::Sender<()>),
@@ -49,12 +49,12 @@ impl Buffer {
     }
 
     /// Handles commands until the channel closes, then flushes and returns the number of bytes written.
-    pub async fn run(mut self, mut orders: mpsc::Receiver<Order>) -> Result<u64> {
+    pub async fn run(mut self, mut commands: mpsc::Receiver<Command>) -> Result<u64> {
         loop {
             let due = self.since.zip(self.options.flush_interval).map(|(since, interval)| since + interval);
             tokio::select! {
-                order = orders.recv() => match order {
-                    Some(Order::Rows(batch)) => {
+                command = commands.recv() => match command {
+                    Some(Command::Rows(batch)) => {
                         self.rows += batch.num_rows();
                         self.batches.push(batch);
                         self.since.get_or_insert_with(Instant::now);
@@ -62,7 +62,7 @@ impl Buffer {
                             self.flush().await?;
                         }
                     }
-                    Some(Order::Flush(done)) => {
+                    Some(Command::Flush(done)) => {
                         self.flush().await?;
                         // The writer may have stopped waiting.
                         let _ = done.send(());
@@ -88,7 +88,7 @@ impl Buffer {
         for retries_left in (0..=self.options.sink_retries).rev() {
             let Err(error) = self.write(&changes).await else { return Ok(()) };
             if error.kind() == FailureKind::Deterministic {
-                return Err(self.with_row(error, changes.put).await);
+                return Err(self.add_rejected_row(error, changes.upserts).await);
             }
             if retries_left == 0 {
                 return Err(error);
@@ -111,38 +111,38 @@ impl Buffer {
             none => none.insert(Target::open(&self.options, &self.schema, &self.key).await?),
         };
         // Delete first: that may free a value which a new row needs in another unique column.
-        if changes.gone.num_rows() > 0 {
-            self.bytes_written += target.delete(&changes.gone).await?;
+        if changes.deletes.num_rows() > 0 {
+            self.bytes_written += target.delete(&changes.deletes).await?;
         }
-        if changes.put.num_rows() > 0 {
-            self.bytes_written += target.insert(&changes.put).await?;
+        if changes.upserts.num_rows() > 0 {
+            self.bytes_written += target.insert(&changes.upserts).await?;
         }
         Ok(())
     }
 
     /// Adds the offending row to the error, since PostgreSQL rarely names it. Finds the row by bisection, in
     /// transactions that are rolled back.
-    async fn with_row(&mut self, error: Error, mut rows: RecordBatch) -> Error {
+    async fn add_rejected_row(&mut self, error: Error, mut rows: RecordBatch) -> Error {
         let Some(target) = &mut self.target else { return error };
-        if rows.num_rows() == 0 || !target.refuses(&rows).await {
+        if rows.num_rows() == 0 || !target.rejects(&rows).await {
             return error;
         }
         while rows.num_rows() > 1 {
             let half = rows.num_rows() / 2;
             let (first, second) = (rows.slice(0, half), rows.slice(half, rows.num_rows() - half));
-            rows = match target.refuses(&first).await {
+            rows = match target.rejects(&first).await {
                 true => first,
-                false if target.refuses(&second).await => second,
+                false if target.rejects(&second).await => second,
                 // Each half succeeds alone, so no single row is at fault.
                 false => return error,
             };
         }
-        Error::Invalid(format!("{}; the row is {}", error.chain(), shown(&rows)))
+        Error::Invalid(format!("{}; the row is {}", error.chain(), format_row(&rows)))
     }
 }
 
 /// Formats the first row as `(name = value, ...)`.
-fn shown(rows: &RecordBatch) -> String {
+fn format_row(rows: &RecordBatch) -> String {
     let schema = rows.schema();
     let cells = schema.fields().iter().zip(rows.columns()).map(|(field, column)| {
         let value = match column.is_null(0) {
@@ -152,7 +152,7 @@ fn shown(rows: &RecordBatch) -> String {
         format!("{} = {value}", field.name())
     });
     let text = cells.collect::<Vec<_>>().join(", ");
-    match text.char_indices().nth(SHOWN_CHARACTERS) {
+    match text.char_indices().nth(ROW_CHARACTERS_MAX) {
         Some((end, _)) => format!("({}...)", &text[..end]),
         None => format!("({text})"),
     }

@@ -19,9 +19,9 @@ use crate::{
 #[derive(Debug)]
 pub struct Changes {
     /// The rows to insert or upsert.
-    pub put: RecordBatch,
+    pub upserts: RecordBatch,
     /// The keys to delete. None of them is also upserted.
-    pub gone: RecordBatch,
+    pub deletes: RecordBatch,
 }
 
 impl Changes {
@@ -35,7 +35,7 @@ impl Changes {
         let rows = all.project(&own).map_err(arrow)?;
         let keys = rows.project(key).map_err(arrow)?;
         if key.is_empty() {
-            return Ok(Self { put: rows, gone: keys.slice(0, 0) });
+            return Ok(Self { upserts: rows, deletes: keys.slice(0, 0) });
         }
         let weights = is_updating(&given).then(|| all.column(own.len()).as_primitive::<Int64Type>());
         let (key_rows, value_rows) = (encoded(keys.columns())?, encoded(rows.columns())?);
@@ -43,12 +43,12 @@ impl Changes {
         let value_rows: Vec<Row<'_>> = value_rows.iter().collect();
         let mut last = last_of_each_key(&key_rows, &value_rows, weights);
         last.sort_unstable_by_key(|(row, _)| key_rows[*row]);
-        let places = |wanted: bool| -> UInt32Array {
-            last.iter().filter(|(_, is_there)| *is_there == wanted).map(|(row, _)| *row as u32).collect()
+        let indices = |wanted: bool| -> UInt32Array {
+            last.iter().filter(|(_, exists)| *exists == wanted).map(|(row, _)| *row as u32).collect()
         };
         Ok(Self {
-            put: take_record_batch(&rows, &places(true)).map_err(arrow)?,
-            gone: take_record_batch(&keys, &places(false)).map_err(arrow)?,
+            upserts: take_record_batch(&rows, &indices(true)).map_err(arrow)?,
+            deletes: take_record_batch(&keys, &indices(false)).map_err(arrow)?,
         })
     }
 }
@@ -92,10 +92,10 @@ mod tests {
             batch(&weighted, &[[1, 11, 1], [3, 30, -1], [4, 40, 1], [4, 40, -1]]),
         ];
         let changes = Changes::of(&batches, &schema, &[0]).unwrap();
-        assert_eq!(pairs(&changes.put), [[1, 11], [3, 31]]);
-        assert_eq!(pairs(&changes.gone), [[2]]);
+        assert_eq!(pairs(&changes.upserts), [[1, 11], [3, 31]]);
+        assert_eq!(pairs(&changes.deletes), [[2]]);
         let added = [batch(&schema, &[[1, 10, 0], [1, 11, 0]])];
-        assert_eq!(pairs(&Changes::of(&added, &schema, &[0]).unwrap().put), [[1, 11]]);
-        assert_eq!(pairs(&Changes::of(&added, &schema, &[]).unwrap().put), [[1, 10], [1, 11]]);
+        assert_eq!(pairs(&Changes::of(&added, &schema, &[0]).unwrap().upserts), [[1, 11]]);
+        assert_eq!(pairs(&Changes::of(&added, &schema, &[]).unwrap().upserts), [[1, 10], [1, 11]]);
     }
 }

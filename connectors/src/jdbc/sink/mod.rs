@@ -23,7 +23,7 @@ pub fn validate(sink: &SinkDescriptor, schema: &Schema) -> Result<()> {
     JdbcOptions::of(&sink.table)?;
     if sink.overwrite {
         return Err(Error::Unsupported(
-            "connector `jdbc` cannot overwrite: use INSERT INTO, and empty the table in the database before"
+            "connector `jdbc` cannot overwrite: use INSERT INTO, and empty the table in the database first"
                 .to_owned(),
         ));
     }
@@ -31,9 +31,9 @@ pub fn validate(sink: &SinkDescriptor, schema: &Schema) -> Result<()> {
     match list {
         None => Ok(()),
         Some(field) => Err(Error::Unsupported(format!(
-            "column `{}` is {}, which connector `jdbc` reads and does not write yet",
+            "column `{}` is {}, which connector `jdbc` can read but not write",
             field.name(),
-            types::in_sql(field.data_type())
+            types::sql_name(field.data_type())
         ))),
     }
 }

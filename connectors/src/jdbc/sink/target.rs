@@ -41,16 +41,16 @@ impl Target {
     pub async fn delete(&self, keys: &RecordBatch) -> Result<u64> {
         match &self.delete {
             Some(delete) => self.run(delete, keys).await,
-            None => Err(Error::Internal("rows are taken out of a table without a key".to_owned())),
+            None => Err(Error::Internal("cannot delete rows from a table without a primary key".to_owned())),
         }
     }
 
     /// Returns whether the database rejects the rows. The trial insert is always rolled back.
-    pub async fn refuses(&mut self, rows: &RecordBatch) -> bool {
+    pub async fn rejects(&mut self, rows: &RecordBatch) -> bool {
         let Ok(columns) = columns(rows) else { return true };
-        let Ok(tried) = self.session.client.transaction().await else { return false };
-        let outcome = tried.execute(&self.insert, &parameters(&columns)).await;
-        let _ = tried.rollback().await;
+        let Ok(trial) = self.session.client.transaction().await else { return false };
+        let outcome = trial.execute(&self.insert, &parameters(&columns)).await;
+        let _ = trial.rollback().await;
         outcome.is_err()
     }
 

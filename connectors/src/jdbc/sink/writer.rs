@@ -16,7 +16,7 @@ use tokio::{
 
 use super::{
     super::options::JdbcOptions,
-    buffer::{Buffer, Order},
+    buffer::{Buffer, Command},
 };
 use crate::{
     error::{Error, Result},
@@ -24,13 +24,13 @@ use crate::{
 };
 
 /// The number of batches that can queue during a flush before the task is backpressured.
-const WAITING_BATCHES: usize = 2;
+const QUEUED_BATCHES_MAX: usize = 2;
 
 /// Writes rows to PostgreSQL. They become visible when flushed, without waiting for a checkpoint.
 pub struct JdbcWriter {
-    orders: mpsc::Sender<Order>,
+    commands: mpsc::Sender<Command>,
     /// The buffer's task, which is aborted when the writer is dropped.
-    writing: JoinSet<Result<u64>>,
+    buffer_task: JoinSet<Result<u64>>,
 }
 
 impl JdbcWriter {
@@ -38,25 +38,25 @@ impl JdbcWriter {
     pub async fn open(sink: &SinkDescriptor, schema: &Schema) -> Result<Self> {
         let options = JdbcOptions::of(&sink.table)?;
         let schema = without_weight(&Arc::new(schema.clone()));
-        let place = |name: &String| schema.index_of(name).map_err(|error| Error::Rows(error.into()));
-        let key = sink.table.primary_key.iter().map(place).collect::<Result<Vec<_>>>()?;
+        let index = |name: &String| schema.index_of(name).map_err(|error| Error::Rows(error.into()));
+        let key = sink.table.primary_key.iter().map(index).collect::<Result<Vec<_>>>()?;
         let buffer = Buffer::open(options, schema, key).await?;
-        let (orders, taken) = mpsc::channel(WAITING_BATCHES);
-        let mut writing = JoinSet::new();
-        writing.spawn(buffer.run(taken));
-        Ok(Self { orders, writing })
+        let (commands, receiver) = mpsc::channel(QUEUED_BATCHES_MAX);
+        let mut buffer_task = JoinSet::new();
+        buffer_task.spawn(buffer.run(receiver));
+        Ok(Self { commands, buffer_task })
     }
 
     /// Returns the error that stopped the buffer's task.
     async fn failure(&mut self) -> Error {
-        match self.writing.join_next().await {
+        match self.buffer_task.join_next().await {
             Some(Ok(Err(error))) => error,
-            _ => Error::Internal("rows are no longer written".to_owned()),
+            _ => Error::Internal("the JDBC writer task has stopped".to_owned()),
         }
     }
 
-    async fn order(&mut self, order: Order) -> Result<()> {
-        match self.orders.send(order).await {
+    async fn command(&mut self, command: Command) -> Result<()> {
+        match self.commands.send(command).await {
             Ok(()) => Ok(()),
             Err(_) => Err(self.failure().await),
         }
@@ -66,12 +66,12 @@ impl JdbcWriter {
 #[async_trait]
 impl SinkWriter for JdbcWriter {
     async fn write(&mut self, batch: RecordBatch) -> Result<()> {
-        self.order(Order::Rows(batch)).await
+        self.command(Command::Rows(batch)).await
     }
 
     async fn prepare(&mut self, _checkpoint: CheckpointId) -> Result<Option<Committable>> {
         let (done, written) = oneshot::channel();
-        self.order(Order::Flush(done)).await?;
+        self.command(Command::Flush(done)).await?;
         match written.await {
             Ok(()) => Ok(None),
             Err(_) => Err(self.failure().await),
@@ -79,11 +79,11 @@ impl SinkWriter for JdbcWriter {
     }
 
     async fn finish(self: Box<Self>) -> Result<SinkOutcome> {
-        let Self { orders, mut writing } = *self;
-        drop(orders);
-        match writing.join_next().await {
+        let Self { commands, mut buffer_task } = *self;
+        drop(commands);
+        match buffer_task.join_next().await {
             Some(Ok(written)) => Ok(SinkOutcome { committable: None, bytes_written: written? }),
-            _ => Err(Error::Internal("rows are no longer written".to_owned())),
+            _ => Err(Error::Internal("the JDBC writer task has stopped".to_owned())),
         }
     }
 

@@ -30,12 +30,12 @@ use tokio::time::sleep;
 
 use super::{
     super::{
-        client::{Client, QUESTION_TIMEOUT, RETRY_PAUSE, failed},
+        client::{ADMIN_TIMEOUT, Client, RETRY_DELAY, failed},
         options::{Guarantee, KafkaOptions},
     },
     committable::{Transaction, Witness},
     ids,
-    transactions::{OPEN_STATES, list, take_over},
+    transactions::{OPEN_STATES, fence, list},
 };
 use crate::{
     error::{Error, Result},
@@ -43,7 +43,7 @@ use crate::{
 };
 
 /// The poll interval while brokers complete a commit, which normally takes milliseconds.
-const ENDING_PAUSE: Duration = Duration::from_millis(10);
+const COMMIT_POLL_INTERVAL: Duration = Duration::from_millis(10);
 /// Request versions. Version 3 is the first with compact strings, and `EndTxn` 5 selects transaction protocol
 /// v2.
 const FIND_COORDINATOR: i16 = 3;
@@ -59,31 +59,31 @@ pub async fn commit(sink: &SinkDescriptor, committables: &[Committable]) -> Resu
     let options = KafkaOptions::of(&sink.table)?;
     let client = Client::connect(&options).await?;
     let patience = client.properties.patience();
-    let (mut forgotten, mut committed) = (Vec::new(), Vec::new());
+    let (mut unresolved, mut committed) = (Vec::new(), Vec::new());
     for committable in committables {
         let transaction = Transaction::decode(committable)?;
         outcome.rows += transaction.rows;
         outcome.bytes += transaction.bytes;
         committed.extend(ids::owner(&options.transactional_id_prefix, &transaction.id));
-        if let Known::No = commit_known(&client, &transaction, patience).await? {
-            forgotten.push(transaction);
+        if let Resolution::Unknown = commit_with_retries(&client, &transaction, patience).await? {
+            unresolved.push(transaction);
         }
     }
     // Check witnesses last, because any open transaction hides later records from a `read_committed`
     // consumer.
-    for transaction in forgotten {
-        look_for_witness(&client, &transaction, patience).await?;
+    for transaction in unresolved {
+        check_witness(&client, &transaction, patience).await?;
     }
     abort_superseded(&client, &options.transactional_id_prefix, &committed).await;
     Ok(outcome)
 }
 
 /// The outcome of a commit, as far as the transaction coordinator knows it.
-enum Known {
+enum Resolution {
     /// The rows are visible, or will be.
-    Yes,
+    Committed,
     /// The id has moved on, so the witness record must decide.
-    No,
+    Unknown,
 }
 
 /// Aborts every open transaction that has the sink's transactional id prefix.
@@ -97,7 +97,7 @@ pub async fn abort(_job: JobId, sink: &SinkDescriptor) -> Result<()> {
 
 /// Aborts the open transactions with this prefix, and returns their ids.
 pub async fn abort_open(client: &Client, prefix: &str) -> Result<Vec<String>> {
-    abort_those(client, |id| ids::owner(prefix, id).is_some()).await
+    abort_matching(client, |id| ids::owner(prefix, id).is_some()).await
 }
 
 /// Aborts the open transactions of these subtasks' earlier attempts.
@@ -112,53 +112,61 @@ async fn abort_superseded(client: &Client, prefix: &str, committed: &[Attempt]) 
             })
         })
     };
-    match abort_those(client, is_superseded).await {
+    match abort_matching(client, is_superseded).await {
         Ok(aborted) if aborted.is_empty() => {}
-        Ok(aborted) => tracing::info!(?aborted, "transactions of attempts that are over are aborted"),
+        Ok(aborted) => tracing::info!(?aborted, "aborted the transactions of earlier attempts"),
         // The next commit retries, and Kafka aborts them on timeout anyway.
-        Err(error) => tracing::warn!(%error, "transactions of attempts that are over are not aborted"),
+        Err(error) => tracing::warn!(%error, "could not abort the transactions of earlier attempts"),
     }
 }
 
-async fn abort_those(client: &Client, which: impl Fn(&str) -> bool) -> Result<Vec<String>> {
+async fn abort_matching(client: &Client, should_abort: impl Fn(&str) -> bool) -> Result<Vec<String>> {
     let mut aborted = Vec::new();
     for (id, state) in list(client).await? {
-        if OPEN_STATES.contains(&state.as_str()) && which(&id) {
-            take_over(client, &id).await?;
+        if OPEN_STATES.contains(&state.as_str()) && should_abort(&id) {
+            fence(client, &id).await?;
             aborted.push(id);
         }
     }
     Ok(aborted)
 }
 
-async fn commit_known(client: &Client, transaction: &Transaction, patience: Duration) -> Result<Known> {
+async fn commit_with_retries(
+    client: &Client,
+    transaction: &Transaction,
+    retry_timeout: Duration,
+) -> Result<Resolution> {
     let started = Instant::now();
     loop {
         match try_commit(client, transaction).await {
-            Ok(Ended::Committed) => return Ok(Known::Yes),
-            Ok(Ended::Ending) if started.elapsed() < patience => sleep(ENDING_PAUSE).await,
+            Ok(CommitStatus::Committed) => return Ok(Resolution::Committed),
+            Ok(CommitStatus::Committing) if started.elapsed() < retry_timeout => {
+                sleep(COMMIT_POLL_INTERVAL).await
+            }
             // The commit is decided, and the brokers will complete it.
-            Ok(Ended::Ending) => return Ok(Known::Yes),
-            Ok(Ended::Unknown) => return Ok(Known::No),
-            Err(error) if error.is_retriable() && started.elapsed() < patience => {
-                tracing::debug!(transaction = transaction.id, %error, "committing is tried again");
-                sleep(RETRY_PAUSE).await;
+            Ok(CommitStatus::Committing) => return Ok(Resolution::Committed),
+            Ok(CommitStatus::Unknown) => return Ok(Resolution::Unknown),
+            Err(error) if error.is_retriable() && started.elapsed() < retry_timeout => {
+                tracing::debug!(transaction = transaction.id, %error, "retrying a commit");
+                sleep(RETRY_DELAY).await;
             }
             Err(error) => return Err(failed("commit transaction", &transaction.id, error)),
         }
     }
 }
 
-enum Ended {
+enum CommitStatus {
     Committed,
     /// The commit is decided, and the brokers are writing its markers to the partitions.
-    Ending,
+    Committing,
     /// The id is at a later transaction, or this one was aborted.
     Unknown,
 }
 
-async fn try_commit(client: &Client, transaction: &Transaction) -> Result<Ended, KrafkaError> {
-    let Some(description) = describe(client, &transaction.id).await? else { return Ok(Ended::Unknown) };
+async fn try_commit(client: &Client, transaction: &Transaction) -> Result<CommitStatus, KrafkaError> {
+    let Some(description) = describe(client, &transaction.id).await? else {
+        return Ok(CommitStatus::Unknown);
+    };
     let is_this = description.producer_id == transaction.producer_id
         && description.producer_epoch == transaction.producer_epoch;
     // In protocol v2 a commit bumps the epoch by one, and the writer continues in the new epoch. Fencing the
@@ -167,12 +175,12 @@ async fn try_commit(client: &Client, transaction: &Transaction) -> Result<Ended,
         && description.producer_id == transaction.producer_id
         && Some(description.producer_epoch) == transaction.producer_epoch.checked_add(1);
     match description.state.as_str() {
-        "CompleteCommit" if is_this || is_next => Ok(Ended::Committed),
-        "PrepareCommit" if is_this || is_next => Ok(Ended::Ending),
-        "Ongoing" if is_this => end(client, transaction).await,
-        "Ongoing" if is_next => Ok(Ended::Committed),
+        "CompleteCommit" if is_this || is_next => Ok(CommitStatus::Committed),
+        "PrepareCommit" if is_this || is_next => Ok(CommitStatus::Committing),
+        "Ongoing" if is_this => send_end_txn(client, transaction).await,
+        "Ongoing" if is_next => Ok(CommitStatus::Committed),
         "PrepareAbort" | "PrepareEpochFence" => Err(concurrent(&transaction.id)),
-        _ => Ok(Ended::Unknown),
+        _ => Ok(CommitStatus::Unknown),
     }
 }
 
@@ -181,7 +189,7 @@ fn concurrent(id: &str) -> KrafkaError {
 }
 
 async fn describe(client: &Client, id: &str) -> Result<Option<TransactionDescription>, KrafkaError> {
-    let options = DescribeTransactionsOptions::default().timeout(QUESTION_TIMEOUT);
+    let options = DescribeTransactionsOptions::default().timeout(ADMIN_TIMEOUT);
     match client.admin().describe_transactions([id], options).await?.remove(id) {
         Some(Ok(description)) => Ok(Some(description)),
         Some(Err(KrafkaError::Broker { code: ErrorCode::TransactionalIdNotFound, .. })) | None => Ok(None),
@@ -189,23 +197,23 @@ async fn describe(client: &Client, id: &str) -> Result<Option<TransactionDescrip
     }
 }
 
-async fn end(client: &Client, transaction: &Transaction) -> Result<Ended, KrafkaError> {
+async fn send_end_txn(client: &Client, transaction: &Transaction) -> Result<CommitStatus, KrafkaError> {
     let coordinator = coordinator(&client.kafka, &transaction.id).await?;
     let version = if transaction.is_v2 { END_V2 } else { END_V1 };
     let request = EndTxnRequest::commit(&transaction.id, transaction.producer_id, transaction.producer_epoch);
-    let mut answer = coordinator
+    let mut response = coordinator
         .send_request(ApiKey::EndTxn, version, |buffer: &mut BytesMut| request.encode_v3(buffer))
         .await?;
-    let answer = match transaction.is_v2 {
-        true => EndTxnResponse::decode_v5(&mut answer)?,
-        false => EndTxnResponse::decode_v3(&mut answer)?,
+    let response = match transaction.is_v2 {
+        true => EndTxnResponse::decode_v5(&mut response)?,
+        false => EndTxnResponse::decode_v3(&mut response)?,
     };
-    match answer.error_code {
-        ErrorCode::None => Ok(Ended::Ending),
+    match response.error_code {
+        ErrorCode::None => Ok(CommitStatus::Committing),
         ErrorCode::InvalidProducerEpoch
         | ErrorCode::ProducerFenced
         | ErrorCode::InvalidTxnState
-        | ErrorCode::InvalidProducerIdMapping => Ok(Ended::Unknown),
+        | ErrorCode::InvalidProducerIdMapping => Ok(CommitStatus::Unknown),
         code => Err(KrafkaError::broker(code, "EndTxn was refused")),
     }
 }
@@ -215,13 +223,13 @@ async fn coordinator(kafka: &Kafka, id: &str) -> Result<Arc<BrokerConnection>, K
     let pool = kafka_pool(kafka);
     let mut failure = KrafkaError::broker(ErrorCode::CoordinatorNotAvailable, "no broker is known");
     for broker in kafka_metadata(kafka).brokers() {
-        let asked = async {
+        let lookup = async {
             let connection = pool.get_connection_by_id(broker.id(), broker.address()).await?;
             let request = FindCoordinatorRequest::for_transaction(id);
             let encode = |buffer: &mut BytesMut| request.encode_v3(buffer);
-            let mut answer: Bytes =
+            let mut response: Bytes =
                 connection.send_request(ApiKey::FindCoordinator, FIND_COORDINATOR, encode).await?;
-            let found = FindCoordinatorResponse::decode_v3(&mut answer)?;
+            let found = FindCoordinatorResponse::decode_v3(&mut response)?;
             match found.error_code {
                 ErrorCode::None => {
                     let address = format!("{}:{}", found.host, found.port);
@@ -230,7 +238,7 @@ async fn coordinator(kafka: &Kafka, id: &str) -> Result<Arc<BrokerConnection>, K
                 code => Err(KrafkaError::broker(code, "no coordinator was found")),
             }
         };
-        match asked.await {
+        match lookup.await {
             Ok(connection) => return Ok(connection),
             Err(error) => failure = error,
         }
@@ -240,10 +248,10 @@ async fn coordinator(kafka: &Kafka, id: &str) -> Result<Arc<BrokerConnection>, K
 
 /// Determines a transaction's outcome when the coordinator cannot, by reading its witness record. A
 /// `read_committed` consumer sees that record only if the transaction was committed.
-async fn look_for_witness(client: &Client, transaction: &Transaction, patience: Duration) -> Result<()> {
+async fn check_witness(client: &Client, transaction: &Transaction, retry_timeout: Duration) -> Result<()> {
     let lost = || Error::LostTransaction { transaction: transaction.id.clone(), rows: transaction.rows };
     let Some(Witness { topic, partition, offset }) = &transaction.witness else { return Err(lost()) };
-    let unread = |error| failed("look for the rows of a transaction in", topic, error);
+    let read_error = |error| failed("look for the rows of a transaction in", topic, error);
     let consumer = client
         .kafka
         .consumer_without_group()
@@ -253,12 +261,12 @@ async fn look_for_witness(client: &Client, transaction: &Transaction, patience: 
         .metrics_push(false)
         .build()
         .await
-        .map_err(unread)?;
-    consumer.assign(topic, vec![*partition]).await.map_err(unread)?;
-    consumer.seek(topic, *partition, *offset).await.map_err(unread)?;
+        .map_err(read_error)?;
+    consumer.assign(topic, vec![*partition]).await.map_err(read_error)?;
+    consumer.seek(topic, *partition, *offset).await.map_err(read_error)?;
     let started = Instant::now();
     loop {
-        let outcome = match consumer.poll(RETRY_PAUSE).await {
+        let outcome = match consumer.poll(RETRY_DELAY).await {
             Ok(records) => match records.first() {
                 Some(record) if record.offset == *offset => Some(Ok(())),
                 Some(_) => Some(Err(lost())),
@@ -268,15 +276,15 @@ async fn look_for_witness(client: &Client, transaction: &Transaction, patience: 
                 }
             },
             Err(error) if error.is_retriable() => None,
-            Err(error) => Some(Err(unread(error))),
+            Err(error) => Some(Err(read_error(error))),
         };
         match outcome {
             Some(outcome) => {
                 let _ = consumer.close().await;
                 return outcome;
             }
-            None if started.elapsed() < patience => {}
-            None => return Err(unread(KrafkaError::timeout("read"))),
+            None if started.elapsed() < retry_timeout => {}
+            None => return Err(read_error(KrafkaError::timeout("read"))),
         }
     }
 }

@@ -12,7 +12,7 @@ use crate::error::Result;
 /// The pending acknowledgements, in send order.
 #[derive(Default)]
 pub struct Deliveries {
-    waiting: VecDeque<DeliveryHandle>,
+    in_flight: VecDeque<DeliveryHandle>,
     /// The position of the last acknowledged record.
     pub witness: Option<Witness>,
 }
@@ -20,30 +20,30 @@ pub struct Deliveries {
 impl Deliveries {
     /// Tracks a record that was passed to the producer.
     pub fn push(&mut self, delivery: DeliveryHandle) {
-        self.waiting.push_back(delivery);
+        self.in_flight.push_back(delivery);
     }
 
     /// Collects the acknowledgements that have arrived, without waiting.
-    pub fn settle(&mut self, topic: &str) -> Result<()> {
-        while let Some(delivery) = self.waiting.front_mut() {
+    pub fn poll_acks(&mut self, topic: &str) -> Result<()> {
+        while let Some(delivery) = self.in_flight.front_mut() {
             let Some(outcome) = delivery.now_or_never() else { return Ok(()) };
-            self.waiting.pop_front();
-            self.note(outcome.map_err(|error| failed("write to", topic, error))?);
+            self.in_flight.pop_front();
+            self.record_witness(outcome.map_err(|error| failed("write to", topic, error))?);
         }
         Ok(())
     }
 
     /// Waits for all acknowledgements. The client's delivery timeout bounds the wait.
-    pub async fn settle_all(&mut self, topic: &str) -> Result<()> {
-        while let Some(delivery) = self.waiting.front_mut() {
+    pub async fn wait_for_acks(&mut self, topic: &str) -> Result<()> {
+        while let Some(delivery) = self.in_flight.front_mut() {
             let outcome = delivery.await;
-            self.waiting.pop_front();
-            self.note(outcome.map_err(|error| failed("write to", topic, error))?);
+            self.in_flight.pop_front();
+            self.record_witness(outcome.map_err(|error| failed("write to", topic, error))?);
         }
         Ok(())
     }
 
-    fn note(&mut self, record: RecordMetadata) {
+    fn record_witness(&mut self, record: RecordMetadata) {
         if record.is_success() {
             let RecordMetadata { topic, partition, offset, .. } = record;
             self.witness = Some(Witness { topic, partition, offset });

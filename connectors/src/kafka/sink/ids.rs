@@ -25,13 +25,13 @@ impl IdSpace {
     }
 
     /// Classifies an id's owner relative to this attempt. Returns `None` for another prefix or subtask.
-    pub fn kin(&self, id: &str) -> Option<Kin> {
+    pub fn classify(&self, id: &str) -> Option<IdOwner> {
         let owner = owner(&self.prefix, id).filter(|owner| owner.subtask == self.attempt.subtask)?;
         Some(match owner.job == self.attempt.job {
-            false => Kin::OfAnotherJob,
-            true if owner.number < self.attempt.number => Kin::Earlier(owner.number),
-            true if owner.number > self.attempt.number => Kin::Later(owner.number),
-            true => Kin::Own,
+            false => IdOwner::OtherJob,
+            true if owner.number < self.attempt.number => IdOwner::Earlier(owner.number),
+            true if owner.number > self.attempt.number => IdOwner::Later(owner.number),
+            true => IdOwner::Own,
         })
     }
 
@@ -43,14 +43,14 @@ impl IdSpace {
 
 /// The owner of a transactional id of the same subtask, relative to the current attempt.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub enum Kin {
+pub enum IdOwner {
     Own,
     /// An earlier attempt, with its number.
     Earlier(u32),
     /// A later attempt, with its number.
     Later(u32),
     /// Another job that uses the same prefix.
-    OfAnotherJob,
+    OtherJob,
 }
 
 /// Parses the attempt from a transactional id. Returns `None` unless the id has exactly this prefix.
@@ -72,7 +72,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn ids_are_told_apart() {
+    fn ids_identify_their_attempt() {
         let attempt = |number| Attempt {
             job: JobId(0xab),
             subtask: SubtaskId { vertex: VertexId(2), index: 1 },
@@ -84,11 +84,11 @@ mod tests {
         assert_eq!(owner("etl", &ids.id(3)), Some(attempt(4)));
         let of = |number| IdSpace::new("etl", attempt(number)).id(0);
         assert_eq!(
-            [of(3), of(4), of(5)].map(|id| ids.kin(&id)),
-            [Kin::Earlier(3), Kin::Own, Kin::Later(5)].map(Some)
+            [of(3), of(4), of(5)].map(|id| ids.classify(&id)),
+            [IdOwner::Earlier(3), IdOwner::Own, IdOwner::Later(5)].map(Some)
         );
-        assert_eq!(ids.kin(&format!("etl-{job}-2-11-5-3")), None);
-        assert_eq!(ids.kin(&format!("etl-{}-2-1-5-3", JobId(0xac))), Some(Kin::OfAnotherJob));
+        assert_eq!(ids.classify(&format!("etl-{job}-2-11-5-3")), None);
+        assert_eq!(ids.classify(&format!("etl-{}-2-1-5-3", JobId(0xac))), Some(IdOwner::OtherJob));
         let others = ["etl-x-2-1-4-3", "etl-2-1-4-3", "etl-2-1-3", "etl2-{job}-2-1-4-3", "etl-{job}-2-1-4-x"];
         let more = ["etl-{job}-2-1-4", "etl-{job}-2-1-4-3-5", "etl-1-{job}-2-1-4-3", "etl-{job}-2-1-4-+3"];
         for other in others.iter().chain(&more).map(|other| other.replace("{job}", &job)) {

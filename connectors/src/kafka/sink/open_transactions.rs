@@ -6,7 +6,7 @@ use krafka::admin::DescribeTransactionsOptions;
 
 use super::{
     super::{
-        client::{Client, QUESTION_TIMEOUT, failed},
+        client::{ADMIN_TIMEOUT, Client, failed},
         properties::Properties,
     },
     commit::abort_open,
@@ -55,10 +55,10 @@ impl Operator {
         if ids.is_empty() {
             return Ok(Vec::new());
         }
-        let options = DescribeTransactionsOptions::default().timeout(QUESTION_TIMEOUT);
+        let options = DescribeTransactionsOptions::default().timeout(ADMIN_TIMEOUT);
         let described = self.client.admin().describe_transactions(&ids, options).await;
         let described =
-            described.map_err(|error| failed("ask for transactions at", &self.client.servers, error))?;
+            described.map_err(|error| failed("describe the transactions at", &self.client.servers, error))?;
         let mut open: Vec<OpenTransaction> = described
             .into_iter()
             .filter_map(|(id, description)| Some((id, description.ok()?)))

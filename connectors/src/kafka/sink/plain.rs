@@ -17,7 +17,7 @@ pub struct PlainWriter {
     pub encoder: RecordEncoder,
     pub topic: String,
     /// Whether a checkpoint waits for acknowledgements. If not, a failure may lose rows.
-    pub waits: bool,
+    pub flush_on_checkpoint: bool,
     pub deliveries: Deliveries,
     pub bytes_written: u64,
 }
@@ -25,7 +25,7 @@ pub struct PlainWriter {
 impl PlainWriter {
     async fn flush(&mut self) -> Result<()> {
         self.producer.flush().await.map_err(|error| failed("write to", &self.topic, error))?;
-        self.deliveries.settle_all(&self.topic).await
+        self.deliveries.wait_for_acks(&self.topic).await
     }
 }
 
@@ -37,11 +37,11 @@ impl SinkWriter for PlainWriter {
             let delivery = self.producer.enqueue(record).await;
             self.deliveries.push(delivery.map_err(|error| failed("write to", &self.topic, error))?);
         }
-        self.deliveries.settle(&self.topic)
+        self.deliveries.poll_acks(&self.topic)
     }
 
     async fn prepare(&mut self, _checkpoint: CheckpointId) -> Result<Option<Committable>> {
-        if self.waits {
+        if self.flush_on_checkpoint {
             self.flush().await?;
         }
         Ok(None)

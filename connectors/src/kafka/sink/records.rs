@@ -10,7 +10,7 @@ use thalweg_graph::table::SinkDescriptor;
 use thalweg_plan::stream::changelog::is_updating;
 
 use super::super::{
-    columns::{Place, Sides},
+    columns::{ColumnSource, RecordSchemas},
     options::KafkaOptions,
 };
 use crate::{
@@ -39,7 +39,7 @@ enum Kind {
 impl RecordEncoder {
     /// Creates an encoder for rows with the sink's physical columns.
     pub fn new(sink: &SinkDescriptor, options: &KafkaOptions) -> Result<Self> {
-        let sides = Sides::of(&sink.table, options)?;
+        let schemas = RecordSchemas::of(&sink.table, options)?;
         let column = |name: &str| {
             let position = sink.table.columns.iter().position(|column| column.name == name);
             position.ok_or_else(|| Error::Internal(format!("column `{name}` is not in the table")))
@@ -49,15 +49,16 @@ impl RecordEncoder {
             Some(format) => {
                 let columns =
                     options.key_fields.iter().map(|name| column(name)).collect::<Result<Vec<_>>>()?;
-                let encoder = record::encoder(format.format, TableOptions(&format.options), &sides.key)?;
+                let encoder = record::encoder(format.format, TableOptions(&format.options), &schemas.key)?;
                 Some((columns, encoder))
             }
         };
-        let in_value =
-            |(position, place): (usize, &Place)| matches!(place, Place::Value(_)).then_some(position);
-        let columns = sides.physical.iter().enumerate().filter_map(in_value).collect();
+        let in_value = |(position, source): (usize, &ColumnSource)| {
+            matches!(source, ColumnSource::Value(_)).then_some(position)
+        };
+        let columns = schemas.physical.iter().enumerate().filter_map(in_value).collect();
         let value = &options.value;
-        let encoder = record::encoder(value.format, TableOptions(&value.options), &sides.value)?;
+        let encoder = record::encoder(value.format, TableOptions(&value.options), &schemas.value)?;
         let kind = match value.format.is_changelog() {
             true => Kind::Changes,
             false if options.is_upsert() => Kind::Upserts,
@@ -89,8 +90,8 @@ impl RecordEncoder {
     fn rows(&mut self, rows: &RecordBatch, weights: Option<&Int64Array>) -> Result<Vec<Record>> {
         if weights.is_some_and(|weights| weights.values().iter().any(|weight| *weight < 0)) {
             return Err(Error::Invalid(
-                "the query takes rows back that it gave, which a table of connector `kafka` with this format cannot; write to \
-                 `upsert-kafka`, or in the format `debezium-json`"
+                "the query retracts rows, which connector `kafka` cannot write in this format; use \
+                 `upsert-kafka` or the format `debezium-json`"
                     .to_owned(),
             ));
         }
@@ -120,7 +121,7 @@ impl RecordEncoder {
         };
         let last = last_of_each_key(&keys, &values, Some(weights));
         let keys: Vec<Bytes> = last.iter().map(|(row, _)| keys[*row].clone()).collect();
-        let values = last.iter().map(|(row, is_there)| is_there.then(|| values[*row].clone()));
+        let values = last.iter().map(|(row, exists)| exists.then(|| values[*row].clone()));
         Ok(self.records(Some(keys), values))
     }
 

@@ -7,7 +7,7 @@ use thalweg_graph::{Attempt, SubtaskId, table::SinkDescriptor};
 use super::{
     super::{
         client::{Client, failed},
-        columns::Sides,
+        columns::RecordSchemas,
         options::{Guarantee, KafkaOptions, SinkPartitioner, Topics},
         topics,
     },
@@ -36,7 +36,7 @@ impl Partitioner for Fixed {
 pub fn validate(sink: &SinkDescriptor, schema: &Schema) -> Result<()> {
     let options = KafkaOptions::of(&sink.table)?;
     options.sink_topic()?;
-    Sides::of(&sink.table, &options)?;
+    RecordSchemas::of(&sink.table, &options)?;
     if sink.overwrite {
         return Err(Error::Unsupported(format!(
             "connector `{}` has nothing to overwrite; use INSERT INTO",
@@ -75,7 +75,7 @@ pub async fn open(sink: &SinkDescriptor, attempt: Attempt, partition: u32) -> Re
         producer,
         encoder,
         topic,
-        waits: options.guarantee != Guarantee::None,
+        flush_on_checkpoint: options.guarantee != Guarantee::None,
         deliveries: Deliveries::default(),
         bytes_written: 0,
     }))

@@ -8,7 +8,7 @@ use super::{
     super::client::failed,
     deliveries::Deliveries,
     records::RecordEncoder,
-    transactions::{Numbered, Transactions},
+    transactions::{NumberedProducer, Transactions},
 };
 use crate::{
     error::Result,
@@ -16,8 +16,8 @@ use crate::{
 };
 
 /// The transaction that is currently receiving rows.
-struct Open {
-    transaction: Numbered,
+struct ActiveTransaction {
+    transaction: NumberedProducer,
     deliveries: Deliveries,
     rows: u64,
     bytes: u64,
@@ -28,7 +28,7 @@ pub struct TransactionalWriter {
     transactions: Transactions,
     encoder: RecordEncoder,
     topic: String,
-    open: Option<Open>,
+    open: Option<ActiveTransaction>,
     bytes_written: u64,
 }
 
@@ -38,10 +38,11 @@ impl TransactionalWriter {
         Self { transactions, encoder, topic, open: None, bytes_written: 0 }
     }
 
-    async fn opened(&mut self) -> Result<&mut Open> {
+    async fn ensure_open(&mut self) -> Result<&mut ActiveTransaction> {
         if self.open.is_none() {
             let transaction = self.transactions.begin().await?;
-            self.open = Some(Open { transaction, deliveries: Deliveries::default(), rows: 0, bytes: 0 });
+            self.open =
+                Some(ActiveTransaction { transaction, deliveries: Deliveries::default(), rows: 0, bytes: 0 });
         }
         self.open.as_mut().ok_or_else(|| crate::Error::Internal("no transaction is open".to_owned()))
     }
@@ -50,11 +51,11 @@ impl TransactionalWriter {
     ///
     /// The transaction stays in `self.open` until the flush succeeds, so that `abort` finds it after an error
     /// or a cancellation.
-    async fn seal(&mut self) -> Result<Option<Committable>> {
+    async fn pre_commit(&mut self) -> Result<Option<Committable>> {
         let topic = &self.topic;
         if let Some(open) = &mut self.open {
             open.transaction.producer.flush().await.map_err(|error| failed("write to", topic, error))?;
-            open.deliveries.settle_all(topic).await?;
+            open.deliveries.wait_for_acks(topic).await?;
         }
         let Some(mut open) = self.open.take() else { return Ok(None) };
         let mut transaction = self.transactions.prepared(open.transaction);
@@ -73,7 +74,7 @@ impl SinkWriter for TransactionalWriter {
         }
         let topic = self.topic.clone();
         let mut written = 0;
-        let open = self.opened().await?;
+        let open = self.ensure_open().await?;
         for record in records {
             written += record.estimated_size() as u64;
             let delivery = open.transaction.producer.enqueue(record).await;
@@ -81,17 +82,17 @@ impl SinkWriter for TransactionalWriter {
             open.rows += 1;
         }
         open.bytes += written;
-        open.deliveries.settle(&topic)?;
+        open.deliveries.poll_acks(&topic)?;
         self.bytes_written += written;
         Ok(())
     }
 
     async fn prepare(&mut self, _checkpoint: CheckpointId) -> Result<Option<Committable>> {
-        self.seal().await
+        self.pre_commit().await
     }
 
     async fn finish(mut self: Box<Self>) -> Result<SinkOutcome> {
-        let committable = self.seal().await?;
+        let committable = self.pre_commit().await?;
         Ok(SinkOutcome { committable, bytes_written: self.bytes_written })
     }
 
@@ -100,7 +101,7 @@ impl SinkWriter for TransactionalWriter {
         let producer = open.transaction.producer;
         if let Err(error) = producer.abort().await {
             let transaction = producer.transactional_id();
-            tracing::warn!(transaction, %error, "could not abort; the next attempt does, or Kafka when its time is up");
+            tracing::warn!(transaction, %error, "could not abort a transaction; the next attempt or its timeout will");
         }
     }
 }

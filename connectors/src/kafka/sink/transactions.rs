@@ -13,9 +13,9 @@ use krafka::{
 };
 
 use super::{
-    super::client::{Client, QUESTION_TIMEOUT, failed},
+    super::client::{ADMIN_TIMEOUT, Client, failed},
     committable::Transaction,
-    ids::{IdSpace, Kin},
+    ids::{IdOwner, IdSpace},
 };
 use crate::error::{Error, Result};
 
@@ -23,7 +23,7 @@ use crate::error::{Error, Result};
 pub const OPEN_STATES: [&str; 2] = ["Ongoing", "PrepareEpochFence"];
 
 /// A producer, with the sequence number of its transactional id.
-pub struct Numbered {
+pub struct NumberedProducer {
     number: u32,
     pub producer: TransactionalProducer,
 }
@@ -36,9 +36,9 @@ pub struct Transactions {
     ids: IdSpace,
     configure: Box<dyn Fn(&Client) -> ProducerBuilder + Send + Sync>,
     /// Producers whose transaction is waiting for the JobManager's commit.
-    prepared: Vec<Numbered>,
+    prepared: Vec<NumberedProducer>,
     /// Producers that can start a new transaction.
-    free: Vec<Numbered>,
+    free: Vec<NumberedProducer>,
     /// The next unused sequence number.
     next: u32,
 }
@@ -58,28 +58,30 @@ impl Transactions {
         // meantime.
         let opened = SystemTime::now().duration_since(UNIX_EPOCH).unwrap_or_default();
         let known = list(&client).await?;
-        let kin = |id: &str| ids.kin(id);
-        let earlier = known.iter().filter_map(|(id, _)| match kin(id) {
-            Some(Kin::Earlier(attempt)) => Some(attempt),
+        let classify = |id: &str| ids.classify(id);
+        let earlier = known.iter().filter_map(|(id, _)| match classify(id) {
+            Some(IdOwner::Earlier(attempt)) => Some(attempt),
             _ => None,
         });
         // The previous attempt may still be running, so fence its idle ids too.
         let last = earlier.max();
         for (id, state) in known {
             let is_open = OPEN_STATES.contains(&state.as_str());
-            let is_left = match kin(&id) {
-                Some(Kin::Later(later)) => {
-                    let why =
-                        format!("attempt {later} of this subtask has begun, and this is {}", ids.attempt());
-                    let fenced = KrafkaError::broker(ErrorCode::ProducerFenced, why);
+            let must_fence = match classify(&id) {
+                Some(IdOwner::Later(later)) => {
+                    let reason = format!(
+                        "attempt {later} of this subtask has begun and supersedes attempt {}",
+                        ids.attempt()
+                    );
+                    let fenced = KrafkaError::broker(ErrorCode::ProducerFenced, reason);
                     return Err(failed("begin transactions at", &client.servers, fenced));
                 }
-                Some(Kin::Earlier(attempt)) => is_open || Some(attempt) == last,
-                Some(Kin::OfAnotherJob) => is_open && began_before(&client, &id, opened).await?,
-                Some(Kin::Own) | None => false,
+                Some(IdOwner::Earlier(attempt)) => is_open || Some(attempt) == last,
+                Some(IdOwner::OtherJob) => is_open && started_before(&client, &id, opened).await?,
+                Some(IdOwner::Own) | None => false,
             };
-            if is_left {
-                take_over(&client, &id).await?;
+            if must_fence {
+                fence(&client, &id).await?;
             }
         }
         Ok(Self { client, ids, configure, prepared: Vec::new(), free: Vec::new(), next: 0 })
@@ -103,7 +105,7 @@ impl Transactions {
     }
 
     /// Starts a transaction on a free producer, or on a new one if none is free.
-    pub async fn begin(&mut self) -> Result<Numbered> {
+    pub async fn begin(&mut self) -> Result<NumberedProducer> {
         self.reclaim().await?;
         let numbered = match self.free.pop() {
             Some(numbered) => numbered,
@@ -111,17 +113,17 @@ impl Transactions {
                 let number = self.next;
                 let producer = self.producer(number).await?;
                 self.next += 1;
-                Numbered { number, producer }
+                NumberedProducer { number, producer }
             }
         };
-        let begun = numbered.producer.begin();
-        begun.map_err(|error| failed("begin a transaction as", &self.ids.id(numbered.number), error))?;
+        let started = numbered.producer.begin();
+        started.map_err(|error| failed("begin a transaction as", &self.ids.id(numbered.number), error))?;
         Ok(numbered)
     }
 
     /// Parks the producer of a flushed transaction, and returns the identity that the JobManager needs to
     /// commit it.
-    pub fn prepared(&mut self, numbered: Numbered) -> Transaction {
+    pub fn prepared(&mut self, numbered: NumberedProducer) -> Transaction {
         let producer = &numbered.producer;
         let transaction = Transaction {
             id: producer.transactional_id().to_owned(),
@@ -142,36 +144,37 @@ impl Transactions {
             return Ok(());
         }
         let ids: Vec<String> = self.prepared.iter().map(|numbered| self.ids.id(numbered.number)).collect();
-        let options = DescribeTransactionsOptions::default().timeout(QUESTION_TIMEOUT);
+        let options = DescribeTransactionsOptions::default().timeout(ADMIN_TIMEOUT);
         let described = self.client.admin().describe_transactions(&ids, options).await;
         let described =
-            described.map_err(|error| failed("ask for transactions at", &self.client.servers, error))?;
+            described.map_err(|error| failed("describe the transactions at", &self.client.servers, error))?;
         for numbered in std::mem::take(&mut self.prepared) {
             let id = self.ids.id(numbered.number);
-            let Some(Ok(now)) = described.get(&id) else {
+            let Some(Ok(description)) = described.get(&id) else {
                 self.prepared.push(numbered);
                 continue;
             };
             let producer = &numbered.producer;
-            let is_own = now.producer_id == producer.producer_id();
-            match now.state.as_str() {
+            let is_own = description.producer_id == producer.producer_id();
+            match description.state.as_str() {
                 "CompleteCommit" if is_own && producer.transaction_version().is_v2() => {
                     // Repeat the commit to update the producer's local state. This fails if it was fenced.
                     let committed = producer.commit().await;
-                    committed.map_err(|error| failed("go on after transaction", &id, error))?;
+                    committed.map_err(|error| failed("continue after transaction", &id, error))?;
                     self.free.push(numbered);
                 }
                 // Protocol v1 would reuse the epoch, so a repeated commit after a failover could commit the
                 // next transaction half-written. A new producer bumps the epoch.
-                "CompleteCommit" if is_own && now.producer_epoch == producer.producer_epoch() => {
+                "CompleteCommit" if is_own && description.producer_epoch == producer.producer_epoch() => {
                     let number = numbered.number;
                     drop(numbered);
-                    self.free.push(Numbered { number, producer: self.producer(number).await? });
+                    self.free.push(NumberedProducer { number, producer: self.producer(number).await? });
                 }
                 "CompleteCommit" | "CompleteAbort" | "Empty" | "Dead" => {
-                    let why = format!("its id is in state {} and no longer this subtask's", now.state);
-                    let fenced = KrafkaError::broker(ErrorCode::ProducerFenced, why);
-                    return Err(failed("go on after transaction", &id, fenced));
+                    let reason =
+                        format!("its id is in state {} and no longer this subtask's", description.state);
+                    let fenced = KrafkaError::broker(ErrorCode::ProducerFenced, reason);
+                    return Err(failed("continue after transaction", &id, fenced));
                 }
                 _ => self.prepared.push(numbered),
             }
@@ -181,29 +184,29 @@ impl Transactions {
 }
 
 /// Returns whether the id's transaction started before `time`, measured from the Unix epoch.
-async fn began_before(client: &Client, id: &str, time: Duration) -> Result<bool> {
-    let options = DescribeTransactionsOptions::default().timeout(QUESTION_TIMEOUT);
+async fn started_before(client: &Client, id: &str, time: Duration) -> Result<bool> {
+    let options = DescribeTransactionsOptions::default().timeout(ADMIN_TIMEOUT);
     let described = client.admin().describe_transactions([id], options).await;
     let mut described =
-        described.map_err(|error| failed("ask for transactions at", &client.servers, error))?;
+        described.map_err(|error| failed("describe the transactions at", &client.servers, error))?;
     // An id that Kafka cannot describe has no open transaction.
     let Some(Ok(description)) = described.remove(id) else { return Ok(false) };
-    let begun = u64::try_from(description.start_time_ms).map(Duration::from_millis);
-    Ok(begun.is_ok_and(|begun| begun < time))
+    let started = u64::try_from(description.start_time_ms).map(Duration::from_millis);
+    Ok(started.is_ok_and(|started| started < time))
 }
 
 /// Initializes a producer with this id, which aborts its open transaction and fences the previous producer.
-pub async fn take_over(client: &Client, id: &str) -> Result<()> {
+pub async fn fence(client: &Client, id: &str) -> Result<()> {
     let builder = client.properties.producer(&client.kafka);
     let builder = builder.transaction_timeout(client.properties.transaction_timeout());
-    let taken = builder.build_transactional(id).await;
-    let taken = taken.map_err(|error| failed("abort transaction", id, error))?;
-    taken.close().await.map_err(|error| failed("abort transaction", id, error))
+    let producer = builder.build_transactional(id).await;
+    let producer = producer.map_err(|error| failed("abort transaction", id, error))?;
+    producer.close().await.map_err(|error| failed("abort transaction", id, error))
 }
 
 /// Lists every transactional id in the cluster, with its state.
 pub async fn list(client: &Client) -> Result<Vec<(String, String)>> {
-    let options = ListTransactionsOptions::default().timeout(QUESTION_TIMEOUT);
+    let options = ListTransactionsOptions::default().timeout(ADMIN_TIMEOUT);
     let by_broker = client.admin().list_transactions(options).await;
     let by_broker = by_broker.map_err(|error| failed("list the transactions at", &client.servers, error))?;
     let mut transactions = Vec::new();

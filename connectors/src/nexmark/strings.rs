@@ -13,25 +13,25 @@ const LETTERS: usize = 1 << 16;
 
 /// A fixed dictionary of strings, addressed by index.
 #[derive(Debug, Clone)]
-pub struct Texts {
+pub struct Strings {
     /// Backs the strings that are too long to be inlined in a view.
     buffer: Buffer,
     views: Vec<u128>,
 }
 
-impl Texts {
+impl Strings {
     /// Builds the dictionary. The strings must be ASCII.
-    pub fn of(texts: impl IntoIterator<Item = String>) -> Self {
-        let mut builder = TextBuilder::default();
-        texts.into_iter().for_each(|text| builder.push(text.as_bytes()));
-        let TextBuilder { bytes, views } = builder;
+    pub fn of(strings: impl IntoIterator<Item = String>) -> Self {
+        let mut builder = StringColumnBuilder::default();
+        strings.into_iter().for_each(|text| builder.push(text.as_bytes()));
+        let StringColumnBuilder { bytes, views } = builder;
         Self { buffer: bytes.into(), views }
     }
 
     /// Builds a column from dictionary indices.
-    pub fn column(&self, numbers: impl Iterator<Item = u32>) -> TextColumn {
+    pub fn column(&self, numbers: impl Iterator<Item = u32>) -> StringColumn {
         let views = numbers.map(|number| self.views[number as usize]).collect();
-        TextColumn { views, buffer: self.buffer.clone() }
+        StringColumn { views, buffer: self.buffer.clone() }
     }
 
     /// Returns the number of strings in the dictionary.
@@ -42,13 +42,13 @@ impl Texts {
 
 /// A non-null string column whose views all point into one buffer.
 #[derive(Debug, Clone)]
-pub struct TextColumn {
+pub struct StringColumn {
     /// One Arrow string view per row.
     pub views: Vec<u128>,
     buffer: Buffer,
 }
 
-impl TextColumn {
+impl StringColumn {
     /// Returns a column with other views into the same buffer.
     pub fn with_views(&self, views: Vec<u128>) -> Self {
         Self { views, buffer: self.buffer.clone() }
@@ -57,7 +57,7 @@ impl TextColumn {
     /// Converts the column to an Arrow array without validating it.
     pub fn into_array(self, nulls: Option<NullBuffer>) -> StringViewArray {
         let views = ScalarBuffer::from(self.views);
-        // SAFETY: `TextBuilder` and `Letters` create only views into their own buffer, which holds only
+        // SAFETY: `StringColumnBuilder` and `Letters` create only views into their own buffer, which holds only
         // ASCII. Rows of other event kinds have the empty view. Validation is too slow at millions of rows
         // per second.
         unsafe { StringViewArray::new_unchecked(views, [self.buffer], nulls) }
@@ -66,23 +66,23 @@ impl TextColumn {
 
 /// Builds a column by copying strings into a new buffer.
 #[derive(Debug, Default)]
-pub struct TextBuilder {
+pub struct StringColumnBuilder {
     bytes: Vec<u8>,
     views: Vec<u128>,
 }
 
-impl TextBuilder {
+impl StringColumnBuilder {
     /// Appends a string. Panics unless it is ASCII.
     pub fn push(&mut self, text: &[u8]) {
-        assert!(text.is_ascii(), "texts are made of ASCII characters");
-        let start = u32::try_from(self.bytes.len()).expect("the texts of a column are far below 4 GB");
+        assert!(text.is_ascii(), "generated strings must be ASCII");
+        let start = u32::try_from(self.bytes.len()).expect("the strings of a column are far below 4 GB");
         self.bytes.extend_from_slice(text);
         self.views.push(make_view(text, 0, start));
     }
 
     /// Returns the column of all appended strings.
-    pub fn finish(self) -> TextColumn {
-        TextColumn { views: self.views, buffer: self.bytes.into() }
+    pub fn finish(self) -> StringColumn {
+        StringColumn { views: self.views, buffer: self.bytes.into() }
     }
 }
 
@@ -107,7 +107,7 @@ impl Letters {
     }
 
     /// Cuts one string per random number, with a length in `min..min + span`, and trims its spaces.
-    pub fn column(&self, randoms: impl Iterator<Item = u64>, min: u32, span: u32) -> TextColumn {
+    pub fn column(&self, randoms: impl Iterator<Item = u64>, min: u32, span: u32) -> StringColumn {
         let min = min.min(LETTERS as u32 / 2);
         let span = span.min(LETTERS as u32 / 2).max(1);
         let views = randoms.map(|random| {
@@ -115,7 +115,7 @@ impl Letters {
             let start = below((random >> 32) as u32, LETTERS as u32 - length) as usize;
             self.view(start, start + length as usize)
         });
-        TextColumn { views: views.collect(), buffer: self.buffer.clone() }
+        StringColumn { views: views.collect(), buffer: self.buffer.clone() }
     }
 
     #[inline]
@@ -132,7 +132,7 @@ impl Letters {
 }
 
 /// Returns `(min, span)` for the length of the padding: `average - used` bytes, plus or minus 20%.
-pub fn filling(average: u32, used: u32) -> (u32, u32) {
+pub fn padding_bounds(average: u32, used: u32) -> (u32, u32) {
     let missing = average.saturating_sub(used);
     let fifth = (f64::from(missing) * 0.2).round() as u32;
     (missing - fifth, 2 * fifth)
@@ -145,10 +145,10 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_column_of_texts_is_what_was_put_in() {
-        let texts =
-            Texts::of(["short".to_owned(), "one that is longer than a view".to_owned(), String::new()]);
-        let column = texts.column([1, 0, 2, 1].into_iter()).into_array(None);
+    fn a_dictionary_column_returns_its_strings() {
+        let strings =
+            Strings::of(["short".to_owned(), "one that is longer than a view".to_owned(), String::new()]);
+        let column = strings.column([1, 0, 2, 1].into_iter()).into_array(None);
         assert_eq!(
             column.iter().flatten().collect::<Vec<_>>(),
             ["one that is longer than a view", "short", "", "one that is longer than a view"]
@@ -157,7 +157,7 @@ mod tests {
     }
 
     #[test]
-    fn cut_texts_have_the_length_that_was_asked_for() {
+    fn random_strings_have_the_requested_length() {
         let randoms = Sequence::named(0, "test");
         let column =
             Letters::new(0, 0).column((0..1_000).map(|row| randoms.at(row)), 54, 28).into_array(None);
@@ -171,8 +171,8 @@ mod tests {
     }
 
     #[test]
-    fn what_fills_an_event_is_long_enough_on_average() {
-        assert_eq!(filling(100, 32), (54, 28));
-        assert_eq!(filling(100, 120), (0, 0));
+    fn padding_reaches_the_average_event_size() {
+        assert_eq!(padding_bounds(100, 32), (54, 28));
+        assert_eq!(padding_bounds(100, 120), (0, 0));
     }
 }
