@@ -5,7 +5,7 @@ use thalweg_integration::{
     hadoop::Hdfs,
 };
 
-use crate::storage::cluster_config;
+use crate::place::cluster_config;
 
 async fn drill(files: u32, kills: usize, storage: Storage) -> Outcome {
     let drill = FolderDrill { files, kills, seed: rand::random(), storage };
