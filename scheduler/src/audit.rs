@@ -23,7 +23,7 @@ use thalweg_graph::{
 /// Longer request paths are truncated.
 const PATH_LENGTH_MAX: usize = 512;
 /// Rate limit for logging denied requests, so that a flood of them cannot rotate useful entries away.
-const REFUSED_PER_SECOND: u32 = 20;
+const DENIALS_PER_SECOND: u32 = 20;
 
 /// One REST request to be logged.
 #[derive(Debug, Clone)]
@@ -52,11 +52,11 @@ struct Line<'a> {
     jobs: &'a [JobId],
     status: u16,
     /// Denied requests that the rate limit suppressed since the previous line.
-    #[serde(skip_serializing_if = "is_none")]
+    #[serde(skip_serializing_if = "is_zero")]
     unlisted: u64,
 }
 
-fn is_none(count: &u64) -> bool {
+fn is_zero(count: &u64) -> bool {
     *count == 0
 }
 
@@ -75,17 +75,17 @@ pub struct AuditLog {
     bytes_max: u64,
     /// Includes the current file.
     files_max: u32,
-    open: Mutex<Open>,
+    open: Mutex<CurrentFile>,
 }
 
-struct Open {
+struct CurrentFile {
     file: File,
     bytes: u64,
-    refused: Refused,
+    denials: DenialLimiter,
 }
 
 /// Limits how many denied requests are logged per second.
-struct Refused {
+struct DenialLimiter {
     since: Instant,
     written: u32,
     unlisted: u64,
@@ -102,15 +102,15 @@ impl AuditLog {
         let files_max = options.get(&options::AUDIT_MAX_FILES)?.max(1);
         let opened = append(&path).and_then(|file| Ok((file.metadata()?.len(), file)));
         let (bytes, file) = opened.map_err(|source| Error::Open { path: path.clone(), source })?;
-        let refused = Refused { since: Instant::now(), written: 0, unlisted: 0 };
-        Ok(Some(Self { path, bytes_max, files_max, open: Mutex::new(Open { file, bytes, refused }) }))
+        let denials = DenialLimiter { since: Instant::now(), written: 0, unlisted: 0 };
+        Ok(Some(Self { path, bytes_max, files_max, open: Mutex::new(CurrentFile { file, bytes, denials }) }))
     }
 
     /// Logs a request. A denied request (401 or 403) above the rate limit is only counted.
     pub fn note(&self, entry: &Entry<'_>) {
         let mut open = self.open.lock();
-        let is_refused = matches!(entry.status, 401 | 403);
-        if is_refused && !open.refused.admits(Instant::now()) {
+        let is_denied = matches!(entry.status, 401 | 403);
+        if is_denied && !open.denials.admits(Instant::now()) {
             return;
         }
         let line = Line {
@@ -118,22 +118,22 @@ impl AuditLog {
             who: entry.who.as_deref().unwrap_or("unknown"),
             from: entry.from,
             method: entry.method,
-            path: shortened(entry.path),
+            path: truncated(entry.path),
             jobs: &entry.jobs,
             status: entry.status,
-            unlisted: open.refused.unlisted,
+            unlisted: open.denials.unlisted,
         };
         let mut line = serde_json::to_vec(&line).expect("a line is plain data");
         line.push(b'\n');
         match self.write(&mut open, &line) {
-            Ok(()) => open.refused.unlisted = 0,
+            Ok(()) => open.denials.unlisted = 0,
             Err(error) => {
                 tracing::error!(%error, path = %self.path.display(), "cannot write the audit log");
             }
         }
     }
 
-    fn write(&self, open: &mut Open, line: &[u8]) -> io::Result<()> {
+    fn write(&self, open: &mut CurrentFile, line: &[u8]) -> io::Result<()> {
         if open.bytes > 0 && open.bytes + line.len() as u64 > self.bytes_max {
             open.file = self.rotate()?;
             open.bytes = 0;
@@ -162,12 +162,12 @@ impl AuditLog {
     }
 }
 
-impl Refused {
+impl DenialLimiter {
     fn admits(&mut self, now: Instant) -> bool {
         if now.duration_since(self.since) >= Duration::from_secs(1) {
             (self.since, self.written) = (now, 0);
         }
-        let admits = self.written < REFUSED_PER_SECOND;
+        let admits = self.written < DENIALS_PER_SECOND;
         if admits {
             self.written += 1
         } else {
@@ -182,7 +182,7 @@ fn append(path: &Path) -> io::Result<File> {
     OpenOptions::new().create(true).append(true).mode(0o600).open(path)
 }
 
-fn shortened(path: &str) -> &str {
+fn truncated(path: &str) -> &str {
     // HTTP paths are ASCII, so any index is a character boundary.
     path.get(..PATH_LENGTH_MAX).unwrap_or(path)
 }
@@ -210,7 +210,7 @@ mod tests {
     }
 
     #[test]
-    fn a_line_says_who_where_from_and_what_and_the_file_goes_on_after_a_restart() {
+    fn a_line_records_caller_and_request_and_a_restart_appends() {
         let folder = tempfile::tempdir().unwrap();
         let path = folder.path().join("audit.log");
         open(&path, &[]).note(&entry("/v1/sql/jobs", 202));
@@ -258,9 +258,9 @@ mod tests {
     #[test]
     fn refused_calls_are_written_again_a_second_later() {
         let start = Instant::now();
-        let mut refused = Refused { since: start, written: 0, unlisted: 0 };
-        let admitted = (0..100).filter(|_| refused.admits(start)).count();
-        assert_eq!((admitted, refused.unlisted), (REFUSED_PER_SECOND as usize, 80));
-        assert!(refused.admits(start + Duration::from_secs(1)));
+        let mut denials = DenialLimiter { since: start, written: 0, unlisted: 0 };
+        let admitted = (0..100).filter(|_| denials.admits(start)).count();
+        assert_eq!((admitted, denials.unlisted), (DENIALS_PER_SECOND as usize, 80));
+        assert!(denials.admits(start + Duration::from_secs(1)));
     }
 }

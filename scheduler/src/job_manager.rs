@@ -44,7 +44,7 @@ use crate::{
 };
 
 /// Capacity of the driver's inbox. Senders wait while it is full.
-const INBOX: usize = 4096;
+const INBOX_CAPACITY: usize = 4096;
 /// How long a disconnected worker has to reconnect before its tasks restart elsewhere. It is short because a
 /// live worker reconnects within milliseconds, and a killed one never does.
 const SESSION_GRACE: Duration = Duration::from_millis(50);
@@ -112,7 +112,7 @@ impl JobManager {
         let clock = Clock::start_at((ground.wall_clock)());
         let results =
             Arc::new(ResultStore::new(clock, options.get(&options::RESULT_TTL)?, tmp_dir(&options)?));
-        let (inputs, inbox) = mpsc::channel(INBOX);
+        let (inputs, inbox) = mpsc::channel(INBOX_CAPACITY);
         let member = quorum.as_ref().map_or(MemberId::default(), |quorum| quorum.member);
         let cluster = Cluster::new(workers, member, ended_max);
         let (to_quorum, proposals) = match &quorum {
@@ -142,7 +142,7 @@ impl JobManager {
         let quorum = match quorum.zip(proposals) {
             None => None,
             Some((config, proposals)) => {
-                Some(join(config, trust.clone(), &ground, proposals, inputs.clone()).await?)
+                Some(join_quorum(config, trust.clone(), &ground, proposals, inputs.clone()).await?)
             }
         };
         let gateway = WorkerGateway::new(inputs.clone(), results.clone());
@@ -248,18 +248,18 @@ impl JobManager {
 }
 
 /// Starts the quorum member, and forwards its state requests and leadership changes to the driver.
-async fn join(
+async fn join_quorum(
     config: MemberConfig,
     trust: Trust,
     ground: &Ground,
     proposals: Proposals,
     inputs: mpsc::Sender<Input>,
 ) -> Result<QuorumMember, quorum::member::Error> {
-    let (to_state, mut of_quorum) = mpsc::channel(1);
+    let (to_state, mut from_quorum) = mpsc::channel(1);
     let to_dispatcher = inputs.clone();
     tokio::spawn(async move {
-        while let Some(question) = of_quorum.recv().await {
-            if to_dispatcher.send(Input::Quorum(question)).await.is_err() {
+        while let Some(request) = from_quorum.recv().await {
+            if to_dispatcher.send(Input::Quorum(request)).await.is_err() {
                 return;
             }
         }

@@ -6,9 +6,9 @@
 //!
 //! A follower holds only the replicated state. `cluster/leadership.rs` shows how it becomes the leader.
 
-mod alarms;
+mod timers;
 mod late_manifests;
-mod leading;
+mod leadership;
 mod rescaling;
 mod scheduling;
 mod workers;
@@ -27,7 +27,7 @@ use thalweg_graph::{
 };
 use thalweg_rpc::ToWorker;
 
-use self::{alarms::Alarms, late_manifests::LateManifests, leading::Leading};
+use self::{late_manifests::LateManifests, leadership::Role, timers::Timers};
 use super::Error;
 use crate::{
     clock::Timestamp,
@@ -107,7 +107,7 @@ pub struct Cluster {
     settings: WorkerSettings,
     member: MemberId,
     ended_max: u32,
-    leading: Leading,
+    role: Role,
     /// Addresses of the quorum's voting members.
     job_managers: Vec<String>,
     /// The current Raft term, if this member won its election.
@@ -117,7 +117,7 @@ pub struct Cluster {
     pub(super) resources: ResourceManager,
     pub(super) masters: BTreeMap<JobId, JobMaster>,
     /// The next deadline of each job master.
-    alarms: Alarms,
+    timers: Timers,
     /// Details of the jobs that ended while this member was the leader.
     pub(super) archive: BTreeMap<JobId, Arc<EndedJob>>,
     /// Cache of job plans in Flink's JSON format.
@@ -126,7 +126,7 @@ pub struct Cluster {
     /// When each schedule next needs attention.
     agenda: Agenda,
     /// Task deployments, buffered per worker so that they go out in few messages.
-    orders: BTreeMap<WorkerId, Vec<Arc<TaskDescriptor>>>,
+    deployments: BTreeMap<WorkerId, Vec<Arc<TaskDescriptor>>>,
     /// Survives a loss of leadership, because a manifest write may still be in flight.
     manifests: LateManifests,
     effects: Vec<Effect>,
@@ -139,19 +139,19 @@ impl Cluster {
             settings: settings.clone(),
             member,
             ended_max,
-            leading: Leading::No,
+            role: Role::Follower,
             job_managers: Vec::new(),
             elected: None,
             proposals: Vec::new(),
             state: quorum::State::default(),
             resources: ResourceManager::new(settings, Term::default()),
             masters: BTreeMap::new(),
-            alarms: Alarms::default(),
+            timers: Timers::default(),
             archive: BTreeMap::new(),
             plans: BTreeMap::new(),
             sessions: BTreeMap::new(),
             agenda: Agenda::default(),
-            orders: BTreeMap::new(),
+            deployments: BTreeMap::new(),
             manifests: LateManifests::default(),
             effects: Vec::new(),
         }
@@ -164,35 +164,35 @@ impl Cluster {
 
     /// Flushes buffered deployments and takes the effects to perform, in order.
     pub fn take_effects(&mut self) -> Vec<Effect> {
-        let workers: Vec<_> = self.orders.keys().cloned().collect();
-        workers.iter().for_each(|worker| self.send_orders(worker));
+        let workers: Vec<_> = self.deployments.keys().cloned().collect();
+        workers.iter().for_each(|worker| self.flush_deployments(worker));
         std::mem::take(&mut self.effects)
     }
 
     /// Returns when [`tick`](Self::tick) must be called next.
     pub fn deadline(&self) -> Option<Timestamp> {
-        self.alarms.next().into_iter().chain(self.resources.deadline()).chain(self.reconcile_deadline()).min()
+        self.timers.next().into_iter().chain(self.resources.deadline()).chain(self.reconcile_deadline()).min()
     }
 
     /// Fires all timers that are due at `now`.
     pub fn tick(&mut self, now: Timestamp) {
         let mut actions = Vec::new();
         self.resources.tick(now, &mut actions);
-        self.manage(actions, now);
-        for job in self.alarms.due(now) {
-            self.tell(job, Event::Tick, now);
+        self.execute_resource_actions(actions, now);
+        for job in self.timers.due(now) {
+            self.dispatch_event(job, Event::Tick, now);
         }
         self.end_reconciliation_if_due(now);
-        self.settle(now);
+        self.grant_slots(now);
     }
 
     /// Validates a planned job and returns the command that submits it.
     pub fn submission(&self, graph: JobGraph, now: Timestamp) -> Result<Command, Error> {
-        Ok(Command::SubmitJob { graph: self.runnable(graph)?, at: now })
+        Ok(Command::SubmitJob { graph: self.validate_graph(graph)?, at: now })
     }
 
     /// Checks that this cluster can run the graph, and breaks any cycles between its regions.
-    fn runnable(&self, mut graph: JobGraph) -> Result<Arc<JobGraph>, Error> {
+    fn validate_graph(&self, mut graph: JobGraph) -> Result<Arc<JobGraph>, Error> {
         graph.validate()?;
         if graph.build_id != BUILD_ID {
             return Err(Error::OtherBuild { planned: graph.build_id, ours: BUILD_ID.to_owned() });
@@ -204,7 +204,7 @@ impl Cluster {
     }
 
     /// Returns the master of a running streaming job, or an error for any other job.
-    fn stream(&self, job: JobId) -> Result<&JobMaster, Error> {
+    fn streaming_master(&self, job: JobId) -> Result<&JobMaster, Error> {
         match self.masters.get(&job) {
             Some(master) if master.is_stream() => Ok(master),
             Some(_) => Err(Error::NoStream(job)),
@@ -232,14 +232,14 @@ impl Cluster {
 
     /// Handles the result of [`Effect::Commit`].
     pub fn committed(&mut self, job: JobId, outcome: Result<(), Failure>, now: Timestamp) {
-        self.tell(job, Event::Committed(outcome), now);
-        self.settle(now);
+        self.dispatch_event(job, Event::Committed(outcome), now);
+        self.grant_slots(now);
     }
 
     /// Handles the completion of [`Effect::Abort`], which is best effort.
     pub fn aborted(&mut self, job: JobId, now: Timestamp) {
-        self.tell(job, Event::Aborted, now);
-        self.settle(now);
+        self.dispatch_event(job, Event::Aborted, now);
+        self.grant_slots(now);
     }
 
     /// Handles the result of [`Effect::StoreCheckpoint`].
@@ -250,10 +250,10 @@ impl Cluster {
         outcome: Result<(), Failure>,
         now: Timestamp,
     ) {
-        self.manifests.through(job, checkpoint);
-        self.tell(job, Event::CheckpointStored { checkpoint, outcome }, now);
+        self.manifests.write_ended(job, checkpoint);
+        self.dispatch_event(job, Event::CheckpointStored { checkpoint, outcome }, now);
         self.remove_late_manifests();
-        self.settle(now);
+        self.grant_slots(now);
     }
 
     /// Handles the result of [`Effect::CommitCheckpoint`].
@@ -267,8 +267,8 @@ impl Cluster {
         if outcome.is_ok() {
             self.propose(Command::CheckpointVisible { job, checkpoint });
         }
-        self.tell(job, Event::CheckpointCommitted { checkpoint, outcome }, now);
-        self.settle(now);
+        self.dispatch_event(job, Event::CheckpointCommitted { checkpoint, outcome }, now);
+        self.grant_slots(now);
     }
 
     /// Handles the result of [`Effect::LoadGraph`].
@@ -279,8 +279,8 @@ impl Cluster {
         loaded: Result<Arc<JobGraph>, Failure>,
         now: Timestamp,
     ) {
-        self.tell(job, Event::GraphLoaded { stored, loaded }, now);
-        self.settle(now);
+        self.dispatch_event(job, Event::GraphLoaded { stored, loaded }, now);
+        self.grant_slots(now);
     }
 
     /// Handles the completion of [`Effect::WithdrawOutput`], which is best effort. Deletes the corrupt
@@ -291,19 +291,19 @@ impl Cluster {
         let kept = self.state.job(job).into_iter().flat_map(|record| &record.checkpoints);
         let kept = kept.map(|kept| kept.manifest.clone()).collect();
         self.effects.push(Effect::RemoveCheckpoint(job, damaged.manifest.clone(), kept));
-        self.tell(job, Event::OutputWithdrawn(checkpoint), now);
-        self.settle(now);
+        self.dispatch_event(job, Event::OutputWithdrawn(checkpoint), now);
+        self.grant_slots(now);
     }
 
     /// Handles the result of [`Effect::RecoverOutput`].
     pub fn output_recovered(&mut self, job: JobId, outcome: Result<(), Failure>, now: Timestamp) {
-        self.tell(job, Event::OutputRecovered(outcome), now);
-        self.settle(now);
+        self.dispatch_event(job, Event::OutputRecovered(outcome), now);
+        self.grant_slots(now);
     }
 
     /// Validates a savepoint request and returns the command that records it.
     pub fn savepoint_order(&self, job: JobId, order: SavepointOrder) -> Result<Command, Error> {
-        self.stream(job)?;
+        self.streaming_master(job)?;
         Ok(Command::OrderSavepoint { job, order })
     }
 
@@ -339,7 +339,7 @@ impl Cluster {
             match effect {
                 // The term check skips this member's old `Lead` entries, which are replayed when it restarts.
                 quorum::Effect::Led(member) if member == self.member && self.elected == Some(term) => {
-                    self.lead(now);
+                    self.become_leader(now);
                 }
                 quorum::Effect::Led(_) => self.step_down(),
                 quorum::Effect::Forgotten(job) => {
@@ -347,44 +347,46 @@ impl Cluster {
                     self.plans.remove(&job);
                     self.effects.push(Effect::Forgotten(job));
                 }
-                effect if self.leads() => self.carry_out(effect, now),
+                effect if self.leads() => self.execute_quorum_effect(effect, now),
                 // Followers ignore all other effects.
                 _ => {}
             }
         }
-        self.settle(now);
+        self.grant_slots(now);
         Ok(())
     }
 
     /// Deletes manifests that this member wrote too late for a job that has ended. Followers do this too.
     fn remove_late_manifests(&mut self) {
-        let lost = self.manifests.take_lost(&self.state);
-        self.effects.extend(lost.into_iter().map(|(job, folder)| Effect::RemoveCheckpoints(job, folder)));
+        let orphans = self.manifests.take_orphans(&self.state);
+        self.effects.extend(orphans.into_iter().map(|(job, folder)| Effect::RemoveCheckpoints(job, folder)));
     }
 
-    fn carry_out(&mut self, effect: quorum::Effect, now: Timestamp) {
+    fn execute_quorum_effect(&mut self, effect: quorum::Effect, now: Timestamp) {
         match effect {
             quorum::Effect::Expect(queries) => {
                 self.effects.extend(queries.into_iter().map(Effect::ExpectResult));
             }
             quorum::Effect::Run(graph) => self.run(graph, now),
             quorum::Effect::Cancel(job) if self.masters.contains_key(&job) => {
-                self.tell(job, Event::Cancel, now);
+                self.dispatch_event(job, Event::Cancel, now);
             }
             quorum::Effect::Cancel(job) => {
                 self.end(job, JobEnd { status: JobStatus::Canceled, failure: None }, now);
             }
             quorum::Effect::Restarted(job, generation) => {
-                self.tell(job, Event::RestartNoted(generation), now);
+                self.dispatch_event(job, Event::RestartNoted(generation), now);
             }
             quorum::Effect::Rescale(graph, generation) => {
                 let job = graph.job;
                 let stored = self.stored_graph(job);
                 self.plans.remove(&job);
-                self.tell(job, Event::Rescaled { graph, stored, generation }, now);
+                self.dispatch_event(job, Event::Rescaled { graph, stored, generation }, now);
             }
-            quorum::Effect::EndDecided(job) => self.tell(job, Event::EndDecided, now),
-            quorum::Effect::TakeSavepoint(job, order) => self.tell(job, Event::Savepoint(order), now),
+            quorum::Effect::EndDecided(job) => self.dispatch_event(job, Event::EndDecided, now),
+            quorum::Effect::TakeSavepoint(job, order) => {
+                self.dispatch_event(job, Event::Savepoint(order), now)
+            }
             quorum::Effect::Commit(job, sinks) => self.effects.push(Effect::Commit(job, sinks)),
             quorum::Effect::CommitCheckpoint(job, checkpoint, sinks) => {
                 self.effects.push(Effect::CommitCheckpoint(job, checkpoint, sinks));
@@ -406,7 +408,7 @@ impl Cluster {
         self.resources.introduce(job, settings.class.clone());
         let master = JobMaster::new(graph, JobEpoch::default(), settings, now);
         self.masters.insert(job, master.with_stored(self.stored_graph(job)));
-        self.tell(job, Event::Start, now);
+        self.dispatch_event(job, Event::Start, now);
     }
 
     /// Returns the job's entry in the graph store, if the replicated state holds only an outline.
@@ -436,17 +438,17 @@ impl Cluster {
     }
 
     /// Passes an event to the job's master and executes the resulting actions.
-    fn tell(&mut self, job: JobId, event: Event, now: Timestamp) {
+    fn dispatch_event(&mut self, job: JobId, event: Event, now: Timestamp) {
         let Some(master) = self.masters.get_mut(&job) else { return };
         let actions = master.handle(event, now);
-        self.alarms.set(job, master.deadline());
+        self.timers.set(job, master.deadline());
         self.effects.push(Effect::Changed(job));
         for action in actions {
-            self.act(job, action, now);
+            self.execute_job_action(job, action, now);
         }
     }
 
-    fn act(&mut self, job: JobId, action: job_master::Action, now: Timestamp) {
+    fn execute_job_action(&mut self, job: JobId, action: job_master::Action, now: Timestamp) {
         use job_master::Action;
         let term = self.state.term();
         match action {
@@ -458,7 +460,7 @@ impl Cluster {
             Action::LoadGraph(stored) => self.effects.push(Effect::LoadGraph(job, stored)),
             Action::CancelRequest(region) => self.resources.cancel_request(job, region),
             Action::ReleaseSlot(allocation) => self.resources.release(allocation),
-            Action::Deploy { worker, tasks } => self.orders.entry(worker).or_default().extend(tasks),
+            Action::Deploy { worker, tasks } => self.deployments.entry(worker).or_default().extend(tasks),
             Action::CancelTask { worker, attempt } => self.send(&worker, ToWorker::Cancel { term, attempt }),
             Action::ReleasePartitions { worker, partitions } => {
                 self.send(&worker, ToWorker::ReleasePartitions { term, partitions });
@@ -485,7 +487,7 @@ impl Cluster {
             }
             Action::StoreCheckpoint { url, manifest } => {
                 if !manifest.savepoint {
-                    self.manifests.ordered(job, manifest.checkpoint, url.clone());
+                    self.manifests.write_started(job, manifest.checkpoint, url.clone());
                 }
                 self.effects.push(Effect::StoreCheckpoint(job, url, manifest));
             }
@@ -544,21 +546,21 @@ impl Cluster {
         }
         self.plans.remove(&job);
         self.masters.remove(&job);
-        self.alarms.set(job, None);
+        self.timers.set(job, None);
         let record = self.state.job(job).and_then(|record| record.end.clone());
         self.effects.extend(record.map(|(end, _)| Effect::Ended(job, end)));
     }
 
-    fn manage(&mut self, actions: Vec<resource_manager::Action>, now: Timestamp) {
+    fn execute_resource_actions(&mut self, actions: Vec<resource_manager::Action>, now: Timestamp) {
         use resource_manager::Action;
         for action in actions {
             match action {
                 Action::Grant { job, region, slots } => {
-                    self.tell(job, Event::SlotsGranted { region, slots }, now);
+                    self.dispatch_event(job, Event::SlotsGranted { region, slots }, now);
                 }
                 Action::TimedOut { job, region, shortfall } => {
                     let reason = shortfall.to_string();
-                    self.tell(job, Event::SlotsRefused { region, reason }, now);
+                    self.dispatch_event(job, Event::SlotsRefused { region, reason }, now);
                 }
                 Action::Heartbeat(worker) => self.send(&worker, ToWorker::Heartbeat),
                 Action::Lost { worker, reason } => self.worker_lost(worker, reason, now),
@@ -567,7 +569,7 @@ impl Cluster {
     }
 
     /// Grants slot requests until no more can be satisfied.
-    fn settle(&mut self, now: Timestamp) {
+    fn grant_slots(&mut self, now: Timestamp) {
         if self.is_reconciling() {
             // It is not known yet which slots the running jobs occupy.
             return;
@@ -578,7 +580,7 @@ impl Cluster {
             if actions.is_empty() {
                 return;
             }
-            self.manage(actions, now);
+            self.execute_resource_actions(actions, now);
         }
     }
 

@@ -33,7 +33,7 @@ pub(super) fn spawn_commit(
     inbox: mpsc::WeakSender<Input>,
 ) {
     tokio::spawn(async move {
-        let committing = guarded("the commit", async move {
+        let committing = catch_panic("the commit", async move {
             for SinkOutput { sink, committables } in &sinks {
                 retry(job, "commit", || committer.commit(job, sink, committables)).await?;
             }
@@ -44,7 +44,7 @@ pub(super) fn spawn_commit(
             }
             Ok(())
         });
-        answer(&inbox, Input::Committed(job, committing.await)).await;
+        report(&inbox, Input::Committed(job, committing.await)).await;
     });
 }
 
@@ -57,9 +57,10 @@ pub(super) fn spawn_commit_checkpoint(
     inbox: mpsc::WeakSender<Input>,
 ) {
     tokio::spawn(async move {
-        let what = format!("the commit of checkpoint {checkpoint}");
-        let committing = guarded(&what, async move { commit_prepared(job, job, &sinks, &*committer).await });
-        answer(&inbox, Input::CheckpointCommitted(job, checkpoint, committing.await)).await;
+        let operation = format!("the commit of checkpoint {checkpoint}");
+        let committing =
+            catch_panic(&operation, async move { commit_prepared(job, job, &sinks, &*committer).await });
+        report(&inbox, Input::CheckpointCommitted(job, checkpoint, committing.await)).await;
     });
 }
 
@@ -68,13 +69,13 @@ pub(super) fn spawn_commit_checkpoint(
 /// The commits run concurrently, because sinks that share a topic wait for each other.
 pub(super) async fn commit_prepared(
     job: JobId,
-    of: JobId,
+    owner: JobId,
     sinks: &[SinkOutput],
     committer: &dyn Committer,
 ) -> Result<(), Failure> {
     let prepared = sinks.iter().filter(|output| !output.committables.is_empty());
     let commits = prepared.map(|SinkOutput { sink, committables }| {
-        retry(job, "commit of a checkpoint", || committer.commit_checkpoint(of, sink, committables))
+        retry(job, "commit of a checkpoint", || committer.commit_checkpoint(owner, sink, committables))
     });
     join_all(commits).await.into_iter().collect()
 }
@@ -89,10 +90,11 @@ pub(super) fn spawn_store(
 ) {
     let checkpoint = manifest.checkpoint;
     tokio::spawn(async move {
-        let what = format!("writing the manifest of checkpoint {checkpoint}");
-        let storing =
-            guarded(&what, async move { retry(job, "manifest", || storage.write(&url, &manifest)).await });
-        answer(&inbox, Input::CheckpointStored(job, checkpoint, storing.await)).await;
+        let operation = format!("writing the manifest of checkpoint {checkpoint}");
+        let storing = catch_panic(&operation, async move {
+            retry(job, "manifest", || storage.write(&url, &manifest)).await
+        });
+        report(&inbox, Input::CheckpointStored(job, checkpoint, storing.await)).await;
     });
 }
 
@@ -106,7 +108,7 @@ pub(super) fn spawn_removal(job: JobId, removal: Removal, storage: Arc<dyn Check
             Removal::Folder(folder) => retry(job, "removal", || storage.remove_folder(folder)).await,
         };
         if let Err(failure) = removed {
-            tracing::warn!(%job, ?removal, %failure, "files of a checkpoint are left behind");
+            tracing::warn!(%job, ?removal, %failure, "cannot delete the files of a checkpoint");
         }
     });
 }
@@ -139,9 +141,9 @@ pub(super) fn spawn_abort(
         match time::timeout(ABORT_WAIT, &mut aborting).await {
             Ok(Ok(())) => {}
             Ok(Err(error)) => tracing::warn!(%job, %error, "staged output may be left behind"),
-            Err(_) => tracing::warn!(%job, "removing staged output takes long; the job ends before it"),
+            Err(_) => tracing::warn!(%job, "deleting staged output is slow; ending the job without waiting"),
         }
-        answer(&inbox, Input::Aborted(job)).await;
+        report(&inbox, Input::Aborted(job)).await;
     });
 }
 
@@ -153,12 +155,14 @@ pub(super) async fn abort(job: JobId, sink: &SinkDescriptor, committer: &dyn Com
 }
 
 /// Runs `work` in its own task, so that a panic in a connector becomes a `Failure`.
-pub(super) async fn guarded(
-    what: &str,
+pub(super) async fn catch_panic(
+    operation: &str,
     work: impl Future<Output = Result<(), Failure>> + Send + 'static,
 ) -> Result<(), Failure> {
     let ended = tokio::spawn(work).await;
-    ended.unwrap_or_else(|error| Err(Failure::new(FailureKind::Internal, format!("{what} stopped: {error}"))))
+    ended.unwrap_or_else(|error| {
+        Err(Failure::new(FailureKind::Internal, format!("{operation} stopped: {error}")))
+    })
 }
 
 /// Retries `call` with exponential backoff while it fails transiently, at most `TRIES` times in all.
@@ -173,7 +177,7 @@ where
             Err(Failure::new(FailureKind::Io, message))
         });
         match outcome {
-            Err(failure) if may_pass(&failure) && left > 0 => {
+            Err(failure) if is_transient(&failure) && left > 0 => {
                 tracing::warn!(%job, what, %failure, left, "trying again");
                 time::sleep(delay).await;
                 delay = (delay * 2).min(DELAY_MAX);
@@ -184,11 +188,11 @@ where
     unreachable!("the last try returns")
 }
 
-fn may_pass(failure: &Failure) -> bool {
+fn is_transient(failure: &Failure) -> bool {
     matches!(failure.kind, FailureKind::Io | FailureKind::Unreachable)
 }
 
-pub(super) async fn answer(inbox: &mpsc::WeakSender<Input>, input: Input) {
+pub(super) async fn report(inbox: &mpsc::WeakSender<Input>, input: Input) {
     if let Some(inbox) = inbox.upgrade() {
         // Sending fails only if the driver has stopped.
         let _ = inbox.send(input).await;

@@ -24,7 +24,7 @@ use super::{
     input::{Input, Outbox},
     large_graphs, recover,
     request::Request,
-    rescale, schedule_runs, script, withdraw,
+    rescale, rollback, schedule_runs, script,
 };
 use crate::{
     access::Tokens,
@@ -40,14 +40,14 @@ use crate::{
 };
 
 /// The fixed term of a JobManager without a quorum.
-const ALONE: Term = Term(1);
+const STANDALONE_TERM: Term = Term(1);
 /// Most inputs handled in one iteration of the loop.
-const BATCH: usize = 512;
+const INPUT_BATCH_MAX: usize = 512;
 /// Minimum time between two progress updates of a job, unless its status changes.
 const PROGRESS_INTERVAL: Duration = Duration::from_millis(50);
 
 /// Longest sleep while waiting for a schedule, because the wall clock may be adjusted meanwhile.
-const CLOCK_LOOK_INTERVAL: Duration = Duration::from_secs(10);
+const WALL_CLOCK_POLL_INTERVAL: Duration = Duration::from_secs(10);
 
 /// The state owned by the dispatcher's task.
 pub(crate) struct Driver {
@@ -139,16 +139,16 @@ impl Driver {
 
     /// Runs until `Input::Stop` arrives or all senders are dropped.
     pub(crate) async fn run(mut self, mut inputs: mpsc::Receiver<Input>) {
-        let mut batch = Vec::with_capacity(BATCH);
+        let mut batch = Vec::with_capacity(INPUT_BATCH_MAX);
         if let Quorum::Alone = self.quorum {
-            self.cluster.elected(Some(ALONE));
+            self.cluster.elected(Some(STANDALONE_TERM));
             self.propose(Command::Lead { member: MemberId::default() }, Box::new(|_| {}), self.clock.now());
         }
         loop {
             let deadline = self.deadline().map(|time| self.clock.instant_of(time));
             let deadline = deadline.into_iter().chain(self.schedules_deadline()).min();
             tokio::select! {
-                count = inputs.recv_many(&mut batch, BATCH) => if count == 0 { return },
+                count = inputs.recv_many(&mut batch, INPUT_BATCH_MAX) => if count == 0 { return },
                 () = sleep_until(deadline) => {}
             }
             let now = self.clock.now();
@@ -158,27 +158,27 @@ impl Driver {
                     let _ = stopped.send(());
                     return;
                 }
-                self.take(input, now);
+                self.handle_input(input, now);
             }
             if self.cluster.deadline().is_some_and(|at| at <= now) {
                 self.cluster.tick(now);
             }
             if self.results.deadline().is_some_and(|at| at <= now) {
                 let unread = self.results.expire(now);
-                unread.into_iter().for_each(|job| self.end_unread(job, now));
+                unread.into_iter().for_each(|job| self.cancel_unread(job, now));
             }
             let wall = (self.wall_clock)();
             if self.cluster.schedules_deadline().is_some_and(|at| at <= wall) {
                 self.cluster.attend_schedules(wall);
             }
-            self.decide(now);
-            self.carry_out();
+            self.propose_pending(now);
+            self.perform_effects();
             self.publish_progress(now);
         }
     }
 
     /// Proposes the cluster's pending commands. Without a quorum they apply immediately and may produce more.
-    fn decide(&mut self, now: Timestamp) {
+    fn propose_pending(&mut self, now: Timestamp) {
         loop {
             let proposals = self.cluster.take_proposals();
             if proposals.is_empty() {
@@ -196,8 +196,8 @@ impl Driver {
     pub(super) fn propose(&mut self, command: Command, decided: Decided, now: Timestamp) {
         match &self.quorum {
             Quorum::Alone => {
-                let outcome = self.cluster.apply(command, ALONE, now);
-                self.share_tokens();
+                let outcome = self.cluster.apply(command, STANDALONE_TERM, now);
+                self.publish_tokens();
                 decided(outcome.map_err(Undecided::Refused));
             }
             Quorum::Member(proposer) => {
@@ -208,49 +208,49 @@ impl Driver {
     }
 
     fn deadline(&self) -> Option<Timestamp> {
-        let pictures = self.changed.iter().filter_map(|job| self.watchers.get(job));
-        let pictures = pictures.map(|watcher| watcher.published.after(PROGRESS_INTERVAL)).min();
-        self.cluster.deadline().into_iter().chain(self.results.deadline()).chain(pictures).min()
+        let updates = self.changed.iter().filter_map(|job| self.watchers.get(job));
+        let updates = updates.map(|watcher| watcher.published.after(PROGRESS_INTERVAL)).min();
+        self.cluster.deadline().into_iter().chain(self.results.deadline()).chain(updates).min()
     }
 
     fn schedules_deadline(&self) -> Option<Instant> {
         let at = self.cluster.schedules_deadline()?;
         let wait = Duration::from_millis(at.since_ms((self.wall_clock)()));
-        Some(Instant::now() + wait.min(CLOCK_LOOK_INTERVAL))
+        Some(Instant::now() + wait.min(WALL_CLOCK_POLL_INTERVAL))
     }
 
-    fn take(&mut self, input: Input, now: Timestamp) {
+    fn handle_input(&mut self, input: Input, now: Timestamp) {
         match input {
             Input::Request(request) if !self.cluster.leads() => {
                 request.refuse(Error::NotLeader { leader: self.leadership.leader.clone() });
             }
-            Input::Request(request) => self.answer(request, now),
+            Input::Request(request) => self.handle_request(request, now),
             Input::Quorum(ToState::Apply(commands, applied)) => {
                 let outcomes =
                     commands.into_iter().map(|(command, term)| self.cluster.apply(command, term, now));
                 let outcomes = outcomes.collect();
-                self.share_tokens();
+                self.publish_tokens();
                 // The receiver is gone if the member is shutting down.
                 let _ = applied.send(outcomes);
             }
             Input::Quorum(ToState::Copy(reply)) => drop(reply.send(self.cluster.copy_state())),
             Input::Quorum(ToState::Replace(state, reply)) => {
-                self.forget_all();
+                self.step_down();
                 self.cluster.replace_state(*state);
-                self.share_tokens();
+                self.publish_tokens();
                 let _ = reply.send(());
             }
-            Input::Leadership(leadership) => self.led_by(leadership),
+            Input::Leadership(leadership) => self.leadership_changed(leadership),
             Input::ScriptOpened { request, script, reply } => {
                 script::start(self, *request, script, reply, now);
             }
             // The next leader starts this run again.
             Input::RunOpened { .. } if !self.cluster.leads() => {}
             Input::RunOpened { start, opened } => schedule_runs::accept(self, *start, opened, now),
-            Input::PlannedAgain { reply, .. } if !self.cluster.leads() => {
+            Input::Replanned { reply, .. } if !self.cluster.leads() => {
                 drop(reply.send(Err(Error::NotLeader { leader: self.leadership.leader.clone() })));
             }
-            Input::PlannedAgain { graph, reply } => rescale::decide(self, *graph, reply, now),
+            Input::Replanned { graph, reply } => rescale::propose_graph(self, *graph, reply, now),
             // The next leader resumes the job's script.
             Input::EndUnplanned(..) if !self.cluster.leads() => {}
             Input::EndUnplanned(job, end) => self.cluster.end_unplanned(job, end, now),
@@ -260,7 +260,7 @@ impl Driver {
                 self.outboxes.insert(session, outbox);
                 self.cluster.worker_registered(session, *registration, now);
             }
-            Input::Said { session, worker, message } => {
+            Input::WorkerMessage { session, worker, message } => {
                 self.cluster.worker_said(session, &worker, message, now);
             }
             Input::SessionEnded { session, worker } => {
@@ -280,14 +280,14 @@ impl Driver {
             // The next leader repeats the rollback.
             Input::OutputWithdrawn(..) if !self.cluster.leads() => {}
             Input::OutputWithdrawn(job, damaged) => self.cluster.output_withdrawn(job, &damaged, now),
-            Input::ResultAbandoned(job) => self.end_unread(job, now),
-            Input::Stop(_) => unreachable!("taken before"),
+            Input::ResultAbandoned(job) => self.cancel_unread(job, now),
+            Input::Stop(_) => unreachable!("`run` handles `Stop`"),
         }
     }
 
     /// Publishes the tokens to the REST server. Called before a command is acknowledged, so that a token
     /// change is in force by the time its caller gets the response.
-    fn share_tokens(&self) {
+    fn publish_tokens(&self) {
         let tokens = self.cluster.state.tokens();
         self.tokens.send_if_modified(|shared| {
             let changed = !Arc::ptr_eq(shared, tokens);
@@ -297,14 +297,14 @@ impl Driver {
     }
 
     /// Cancels a query whose live result has no reader.
-    fn end_unread(&mut self, job: JobId, now: Timestamp) {
+    fn cancel_unread(&mut self, job: JobId, now: Timestamp) {
         tracing::warn!(%job, "nobody reads the query's rows any more; it is cancelled");
         // This does nothing if the job has already ended.
         self.propose(Command::CancelJob { job }, Box::new(|_| {}), now);
     }
 
     /// Handles a request. The reply is dropped if the caller has stopped waiting.
-    fn answer(&mut self, request: Request, now: Timestamp) {
+    fn handle_request(&mut self, request: Request, now: Timestamp) {
         match request {
             Request::Submit(graph, reply) => {
                 let job = graph.job;
@@ -365,26 +365,27 @@ impl Driver {
     ///
     /// A newly elected member proposes `Lead` and acts as the leader only when that command is applied. By
     /// then it has applied every earlier entry of the log.
-    fn led_by(&mut self, leadership: Leadership) {
+    fn leadership_changed(&mut self, leadership: Leadership) {
         let Quorum::Member(proposer) = &self.quorum else { return };
-        let began = leadership.leads && (!self.leadership.leads || self.leadership.term != leadership.term);
+        let newly_elected =
+            leadership.leads && (!self.leadership.leads || self.leadership.term != leadership.term);
         self.cluster.elected(leadership.leads.then_some(Term(leadership.term)));
         self.cluster.set_job_managers(&leadership.members);
-        if began {
+        if newly_elected {
             proposer.propose(Command::Lead { member: leadership.member }, Box::new(|_| {}));
         }
         // The cluster may already have stepped down on another member's `Lead` entry. Waiting clients must
         // still be released.
-        let led = self.cluster.leads() || self.leadership.leads;
-        if led && (began || !leadership.leads) {
-            tracing::warn!(leader = leadership.leader, "this JobManager leads no more");
-            self.forget_all();
+        let was_leader = self.cluster.leads() || self.leadership.leads;
+        if was_leader && (newly_elected || !leadership.leads) {
+            tracing::warn!(leader = leadership.leader, "this JobManager lost leadership");
+            self.step_down();
         }
         self.leadership = leadership;
     }
 
     /// Drops all leader-only state. Clients that wait for progress or results must ask the next leader.
-    fn forget_all(&mut self) {
+    fn step_down(&mut self) {
         self.cluster.step_down();
         self.results.forget_all();
         self.watchers.clear();
@@ -404,7 +405,7 @@ impl Driver {
         Ok(receiver)
     }
 
-    fn carry_out(&mut self) {
+    fn perform_effects(&mut self) {
         for effect in self.cluster.take_effects() {
             match effect {
                 Effect::Send(session, message) => self.send(session, message),
@@ -424,7 +425,7 @@ impl Driver {
                 }
                 Effect::WithdrawOutput(job, damaged) => {
                     let (committer, storage) = (self.committer.clone(), self.storage.clone());
-                    withdraw::spawn(job, damaged, committer, storage, self.inbox.clone());
+                    rollback::spawn(job, damaged, committer, storage, self.inbox.clone());
                 }
                 Effect::RecoverOutput(job, manifest, sinks, running) => {
                     let (committer, storage) = (self.committer.clone(), self.storage.clone());
@@ -474,7 +475,7 @@ impl Driver {
                     }
                     if let Some(graphs) = self.graphs.clone() {
                         let jobs = self.cluster.state.jobs().map(|(job, record)| (job, record.stored));
-                        large_graphs::spawn_tidying(graphs, jobs.collect(), self.cluster.state.term());
+                        large_graphs::spawn_cleanup(graphs, jobs.collect(), self.cluster.state.term());
                     }
                 }
                 Effect::ResumeScript(accepted) => script::resume(self, *accepted),
@@ -488,7 +489,7 @@ impl Driver {
         if let Err(error) = outbox.messages.try_send(message) {
             // The outbox is full because the worker reads too slowly, or it is already closed. Either way,
             // dropping it ends the session.
-            tracing::warn!(%error, "a worker does not take its messages");
+            tracing::warn!(%error, "cannot queue a message for a worker; closing its session");
             self.outboxes.remove(&session);
         }
     }

@@ -37,14 +37,18 @@ pub enum Error {
     NoResult(JobId),
     /// The result expired, or was lost in a leader change.
     #[error(
-        "the result of job `{0}` is gone: it was not read in time, or another JobManager leads since; run the query again"
+        "the result of job `{0}` is gone: it was not read in time, or the leader has changed; run the query again"
     )]
     ResultGone(JobId),
     /// A live result can have only one reader.
-    #[error("the rows of job `{0}` are read by another reader, or were: a live result can be read once")]
+    #[error(
+        "the rows of job `{0}` have already been claimed by another reader: a live result can be read once"
+    )]
     ResultTaken(JobId),
     /// The pages of a live result must be read in order.
-    #[error("the live result of job `{job}` has no page {token} any more or yet: the next one is {next}")]
+    #[error(
+        "the live result of job `{job}` must be read in order: page {token} was requested, but the next one is {next}"
+    )]
     PageOutOfTurn {
         job: JobId,
         /// The number of the requested page.
@@ -52,7 +56,7 @@ pub enum Error {
         next: u64,
     },
     /// The requested page is past the end of the result.
-    #[error("the result of job `{job}` has no page {token}: it ends before")]
+    #[error("the result of job `{job}` has no page {token}: that is past its end")]
     NoPage { job: JobId, token: u64 },
     #[error("cannot read the result of job `{job}`: {reason}")]
     ResultUnreadable { job: JobId, reason: String },
@@ -61,18 +65,18 @@ pub enum Error {
     #[error("job `{0}` was cancelled")]
     JobCanceled(JobId),
     /// Savepoints and rescaling need a running job.
-    #[error("job `{0}` does not run")]
+    #[error("job `{0}` is not running")]
     NotRunning(JobId),
     /// Savepoints and rescaling need a streaming job.
-    #[error("job `{0}` is a batch job: it has no state to keep or to go on from")]
+    #[error("job `{0}` is a batch job: only streaming jobs support savepoints and rescaling")]
     NoStream(JobId),
     #[error("job `{job}` cannot be rescaled: {why}")]
     CannotRescale { job: JobId, why: String },
     /// The savepoint was never requested, or its record was evicted.
-    #[error("job `{job}` knows no trigger `{trigger}`")]
+    #[error("job `{job}` has no savepoint request with trigger id `{trigger}`")]
     UnknownTrigger { job: JobId, trigger: String },
     /// The job may be in the history, but the history cannot be read.
-    #[error("jobs that have ended cannot be looked at: {0}")]
+    #[error("cannot read the history of ended jobs: {0}")]
     HistoryUnreadable(Failure),
     /// The script could not be parsed or planned.
     #[error(transparent)]
@@ -85,12 +89,12 @@ pub enum Error {
     UnknownToken(String),
     #[error("{}", Refusal::TooManyTokens(*.0))]
     TooManyTokens(usize),
-    #[error("{0} jobs wait or run already, as many as `{name}` allows; send the script again later", name = options::OPEN_JOBS_MAX.name)]
+    #[error("{0} jobs are already waiting or running, the most that `{name}` allows; send the script again later", name = options::OPEN_JOBS_MAX.name)]
     TooManyJobs(usize),
     #[error(transparent)]
     Schedule(#[from] schedules::Refusal),
     /// This JobManager is a follower, or no leader is elected.
-    #[error("this JobManager does not lead{}", of_leader(.leader.as_deref()))]
+    #[error("this JobManager does not lead{}", leader_hint(.leader.as_deref()))]
     NotLeader {
         /// The leader's address, if known.
         leader: Option<String>,
@@ -99,7 +103,7 @@ pub enum Error {
     Stopped,
 }
 
-fn of_leader(leader: Option<&str>) -> String {
+fn leader_hint(leader: Option<&str>) -> String {
     match leader {
         Some(address) => format!("; the one at {address} does"),
         None => ", and no other does yet; try again".to_owned(),

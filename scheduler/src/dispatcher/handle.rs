@@ -49,55 +49,55 @@ impl DispatcherHandle {
     /// Submits a planned job and returns once it is accepted. Use [`watch`](Self::watch) or
     /// [`wait`](Self::wait) to follow it.
     pub async fn submit(&self, graph: JobGraph) -> Result<JobId, Error> {
-        self.ask(|reply| Request::Submit(Box::new(graph), reply)).await
+        self.call(|reply| Request::Submit(Box::new(graph), reply)).await
     }
 
     /// Submits a script and returns the ids of all its jobs. The jobs then run one after another.
     pub async fn submit_script(&self, script: ScriptRequest) -> Result<ScriptAccepted, Error> {
-        self.ask(|reply| Request::Script(Box::new(script), reply)).await
+        self.call(|reply| Request::Script(Box::new(script), reply)).await
     }
 
     /// Requests that a job be cancelled. Has no effect if the job has ended or has started its final commit.
     pub async fn cancel(&self, job: JobId) -> Result<(), Error> {
-        self.ask(|reply| Request::Cancel(job, reply)).await
+        self.call(|reply| Request::Cancel(job, reply)).await
     }
 
     /// Requests a savepoint of a streaming job. Poll [`savepoint_status`](Self::savepoint_status) for the
     /// result.
     pub async fn savepoint(&self, job: JobId, order: SavepointOrder) -> Result<(), Error> {
-        self.ask(|reply| Request::Savepoint(job, order, reply)).await
+        self.call(|reply| Request::Savepoint(job, order, reply)).await
     }
 
     /// Returns the status of the savepoint request with this trigger id.
     pub async fn savepoint_status(&self, job: JobId, trigger: &str) -> Result<SavepointStatus, Error> {
-        let asked = self.ask(|reply| Request::SavepointStatus(job, trigger.to_owned(), reply)).await;
-        self.or_in_history(job, asked, |ended| ended.savepoints.get(trigger).cloned()).await
+        let response = self.call(|reply| Request::SavepointStatus(job, trigger.to_owned(), reply)).await;
+        self.or_in_history(job, response, |ended| ended.savepoints.get(trigger).cloned()).await
     }
 
     /// Restarts a streaming job from its latest checkpoint with a new parallelism. Returns once the quorum
     /// has recorded the change, without waiting for the new tasks.
     pub async fn rescale(&self, job: JobId, parallelism: u32) -> Result<(), Error> {
-        self.ask(|reply| Request::Rescale(job, parallelism, reply)).await
+        self.call(|reply| Request::Rescale(job, parallelism, reply)).await
     }
 
     /// Adds an access token to the replicated state.
     pub async fn create_token(&self, token: TokenRecord) -> Result<(), Error> {
-        self.ask(|reply| Request::CreateToken(token, reply)).await
+        self.call(|reply| Request::CreateToken(token, reply)).await
     }
 
     /// Revokes the access token with this name.
     pub async fn revoke_token(&self, name: String) -> Result<(), Error> {
-        self.ask(|reply| Request::RevokeToken(name, reply)).await
+        self.call(|reply| Request::RevokeToken(name, reply)).await
     }
 
     /// Proposes a change to a schedule. Does not validate the schedule's script.
     pub(crate) async fn change_schedule(&self, command: schedules::Command) -> Result<(), Error> {
-        self.ask(|reply| Request::ChangeSchedule(command, reply)).await
+        self.call(|reply| Request::ChangeSchedule(command, reply)).await
     }
 
     /// Returns all schedules with their runs, sorted by name.
     pub async fn schedules(&self) -> Result<Vec<Arc<ScheduleRecord>>, Error> {
-        self.ask(Request::Schedules).await
+        self.call(Request::Schedules).await
     }
 
     /// Returns the schedule with this name, including its runs.
@@ -108,7 +108,7 @@ impl DispatcherHandle {
 
     /// Returns all known jobs, including those in the history, newest first.
     pub async fn jobs(&self) -> Result<Vec<JobSummary>, Error> {
-        let mut jobs = self.ask(Request::Jobs).await?;
+        let mut jobs = self.call(Request::Jobs).await?;
         let Some(history) = &self.history else { return Ok(jobs) };
         let ended = history.summaries().await.map_err(Error::HistoryUnreadable)?;
         // Prefer the history's entry. It is more complete for a job that ended under another leader, and more
@@ -122,14 +122,14 @@ impl DispatcherHandle {
 
     /// Returns a job's details, from the history if necessary.
     pub async fn job(&self, job: JobId) -> Result<Arc<JobDetails>, Error> {
-        let asked = self.ask(|reply| Request::Job(job, reply)).await;
-        match asked {
+        let response = self.call(|reply| Request::Job(job, reply)).await;
+        match response {
             // The job was never planned, or it ended under another leader. The history may know more.
-            Ok(line) if line.mode.is_none() && line.summary.status.is_terminal() => {
-                let ended = self.ended(job).await?;
-                Ok(ended.map_or(line, |ended| ended.details.clone()))
+            Ok(details) if details.mode.is_none() && details.summary.status.is_terminal() => {
+                let ended = self.find_in_history(job).await?;
+                Ok(ended.map_or(details, |ended| ended.details.clone()))
             }
-            asked => self.or_in_history(job, asked, |ended| Some(ended.details.clone())).await,
+            response => self.or_in_history(job, response, |ended| Some(ended.details.clone())).await,
         }
     }
 
@@ -139,28 +139,28 @@ impl DispatcherHandle {
         job: JobId,
         vertex: VertexId,
     ) -> Result<(VertexDetails, Vec<SubtaskDetails>), Error> {
-        let asked = self.ask(|reply| Request::Vertex(job, vertex, reply)).await;
-        self.or_in_history(job, asked, |ended| ended.vertex(vertex)).await
+        let response = self.call(|reply| Request::Vertex(job, vertex, reply)).await;
+        self.or_in_history(job, response, |ended| ended.vertex(vertex)).await
     }
 
     /// Returns the watermark of each vertex and the source that holds it back.
     pub async fn event_time(&self, job: JobId) -> Result<Vec<VertexEventTime>, Error> {
-        let asked = self.ask(|reply| Request::EventTime(job, reply)).await;
-        match asked {
+        let response = self.call(|reply| Request::EventTime(job, reply)).await;
+        match response {
             // The job was never planned, or it ended under another leader. The history may know more.
             Ok(vertices) if vertices.is_empty() => {
-                Ok(self.ended(job).await?.map_or(vertices, |ended| ended.event_time()))
+                Ok(self.find_in_history(job).await?.map_or(vertices, |ended| ended.event_time()))
             }
-            asked => self.or_in_history(job, asked, |ended| Some(ended.event_time())).await,
+            response => self.or_in_history(job, response, |ended| Some(ended.event_time())).await,
         }
     }
 
     /// Subscribes to a job's progress. The channel closes after the terminal status, or when this JobManager
     /// loses leadership.
     pub async fn watch(&self, job: JobId) -> Result<watch::Receiver<Arc<JobProgress>>, Error> {
-        let asked = self.ask(|reply| Request::Watch(job, reply)).await;
-        let of_ended = |ended: &EndedJob| Some(watch::channel(Arc::new(ended.progress())).1);
-        self.or_in_history(job, asked, of_ended).await
+        let response = self.call(|reply| Request::Watch(job, reply)).await;
+        let from_history = |ended: &EndedJob| Some(watch::channel(Arc::new(ended.progress())).1);
+        self.or_in_history(job, response, from_history).await
     }
 
     /// Returns the dispatcher's response, falling back to the history if the job, vertex or trigger is
@@ -168,18 +168,18 @@ impl DispatcherHandle {
     async fn or_in_history<T>(
         &self,
         job: JobId,
-        asked: Result<T, Error>,
-        of: impl FnOnce(&EndedJob) -> Option<T>,
+        response: Result<T, Error>,
+        extract: impl FnOnce(&EndedJob) -> Option<T>,
     ) -> Result<T, Error> {
-        match asked {
+        match response {
             Err(
                 unknown @ (Error::UnknownJob(_) | Error::UnknownVertex { .. } | Error::UnknownTrigger { .. }),
-            ) => self.ended(job).await?.and_then(|ended| of(&ended)).ok_or(unknown),
-            asked => asked,
+            ) => self.find_in_history(job).await?.and_then(|ended| extract(&ended)).ok_or(unknown),
+            response => response,
         }
     }
 
-    async fn ended(&self, job: JobId) -> Result<Option<Arc<EndedJob>>, Error> {
+    async fn find_in_history(&self, job: JobId) -> Result<Option<Arc<EndedJob>>, Error> {
         match &self.history {
             Some(history) => history.job(job).await.map_err(Error::HistoryUnreadable),
             None => Ok(None),
@@ -188,7 +188,7 @@ impl DispatcherHandle {
 
     /// Returns the status of an accepted job, or `None` if it has ended and been evicted.
     pub(crate) async fn status(&self, job: JobId) -> Result<Option<JobStatus>, Error> {
-        match self.ask(|reply| Request::Status(job, reply)).await {
+        match self.call(|reply| Request::Status(job, reply)).await {
             Err(Error::UnknownJob(_)) => Ok(None),
             status => status.map(Some),
         }
@@ -247,19 +247,19 @@ impl DispatcherHandle {
                 Ok(Readable::Finished(finished.clone()))
             }
             JobResult::Live(live) => Ok(Readable::Live(live.clone())),
-            JobResult::Ended(end) => Err(ended(job, end)),
+            JobResult::Ended(end) => Err(no_result_error(job, end)),
             JobResult::Pending | JobResult::Gone => Err(Error::ResultGone(job)),
         }
     }
 
     /// Returns the cluster's worker, slot and job counts.
     pub async fn overview(&self) -> Result<Overview, Error> {
-        self.ask(Request::Overview).await
+        self.call(Request::Overview).await
     }
 
     /// Returns all registered workers.
     pub async fn workers(&self) -> Result<Vec<WorkerDetails>, Error> {
-        self.ask(Request::Workers).await
+        self.call(Request::Workers).await
     }
 
     /// Returns the registered worker with this id.
@@ -269,7 +269,7 @@ impl DispatcherHandle {
         found.ok_or_else(|| Error::UnknownWorker(worker.0.clone()))
     }
 
-    async fn ask<T>(&self, request: impl FnOnce(Reply<T>) -> Request) -> Result<T, Error> {
+    async fn call<T>(&self, request: impl FnOnce(Reply<T>) -> Request) -> Result<T, Error> {
         let (reply, answer) = oneshot::channel();
         self.inputs.send(Input::Request(request(reply))).await.map_err(|_| Error::Stopped)?;
         answer.await.map_err(|_| Error::Stopped)?
@@ -277,7 +277,7 @@ impl DispatcherHandle {
 }
 
 /// Returns the error that explains why an ended job has no rows to read.
-fn ended(job: JobId, end: &JobEnd) -> Error {
+fn no_result_error(job: JobId, end: &JobEnd) -> Error {
     match end {
         JobEnd { failure: Some(failure), .. } => Error::JobFailed { job, failure: failure.clone() },
         JobEnd { status: JobStatus::Canceled, .. } => Error::JobCanceled(job),
@@ -293,7 +293,7 @@ async fn live_page(live: &Live, job: JobId, token: u64) -> Result<Page, Error> {
     let page = live.pages.lock().await.page(&live.result, token, PAGE_WAIT).await;
     page.map_err(|why| match why {
         NoPage::OutOfTurn { asked, next } => Error::PageOutOfTurn { job, token: asked, next },
-        NoPage::Broken(end) => ended(job, &end),
+        NoPage::Broken(end) => no_result_error(job, &end),
         NoPage::Unreadable(error) => Error::ResultUnreadable { job, reason: error.to_string() },
     })
 }
@@ -317,7 +317,7 @@ impl LiveReader {
             }
             Err(End::Broken(end)) => {
                 self.live = None;
-                Err(io::Error::other(ended(self.job, &end)))
+                Err(io::Error::other(no_result_error(self.job, &end)))
             }
         };
         Some((item, self))

@@ -34,7 +34,7 @@ pub(crate) enum Input {
         opened: Result<OpenedRun, String>,
     },
     /// A job was replanned for a new parallelism.
-    PlannedAgain {
+    Replanned {
         graph: Box<JobGraph>,
         reply: Reply<()>,
     },
@@ -45,7 +45,7 @@ pub(crate) enum Input {
         registration: Box<Registration>,
         outbox: Outbox,
     },
-    Said {
+    WorkerMessage {
         session: SessionId,
         worker: WorkerId,
         message: ToLeader,

@@ -7,7 +7,7 @@ use thalweg_graph::{Failure, FailureKind, JobGraph, JobId, Term};
 use tokio::{sync::mpsc, time::timeout};
 
 use super::{
-    commit::{answer, retry},
+    commit::{report, retry},
     input::Input,
 };
 use crate::{
@@ -46,7 +46,7 @@ pub(super) fn propose(
                 proposer.propose(command.with_outline(stored), decided);
             }
             Err(failure) => {
-                tracing::warn!(%job, %failure, "a large graph goes into the quorum's log");
+                tracing::warn!(%job, %failure, "cannot store a large graph; putting it in the quorum's log");
                 proposer.propose(command, decided);
             }
         }
@@ -65,11 +65,11 @@ pub(super) fn spawn_load(
             Some(graphs) => retry(job, "reading the graph", || graphs.load(job, stored)).await,
             None => Err(Failure::new(
                 FailureKind::PlanRejected,
-                "the job's graph lies in a folder that this JobManager was not told: set `high-availability.storageDir` as \
-                 it is for the others",
+                "the job's graph is in a shared directory, but this JobManager has none: set `high-availability.storageDir` to \
+                 the same value as on the other members",
             )),
         };
-        answer(&inbox, Input::GraphLoaded(job, stored, loaded)).await;
+        report(&inbox, Input::GraphLoaded(job, stored, loaded)).await;
     });
 }
 
@@ -77,16 +77,16 @@ pub(super) fn spawn_load(
 pub(super) fn spawn_removal(graphs: Arc<GraphStore>, job: JobId, stored: StoredGraph) {
     tokio::spawn(async move {
         if let Err(failure) = retry(job, "removing the graph", || graphs.remove(job, stored)).await {
-            tracing::warn!(%job, %failure, "the graph of a job that has ended is left behind");
+            tracing::warn!(%job, %failure, "cannot delete an unused job graph");
         }
     });
 }
 
 /// Deletes the stale graph files that earlier leaders left behind for these jobs.
-pub(super) fn spawn_tidying(graphs: Arc<GraphStore>, jobs: BTreeMap<JobId, Option<StoredGraph>>, term: Term) {
+pub(super) fn spawn_cleanup(graphs: Arc<GraphStore>, jobs: BTreeMap<JobId, Option<StoredGraph>>, term: Term) {
     tokio::spawn(async move {
         if let Err(failure) = graphs.tidy(&jobs, term).await {
-            tracing::warn!(%failure, "graphs of jobs that have ended may be left behind");
+            tracing::warn!(%failure, "cannot delete stale job graphs");
         }
     });
 }

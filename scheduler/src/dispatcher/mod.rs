@@ -6,13 +6,13 @@
 pub mod error;
 pub mod request;
 pub mod cluster;
-mod reading;
+mod views;
 pub(crate) mod input;
 pub mod handle;
 mod commit;
 mod large_graphs;
 mod recover;
-mod withdraw;
+mod rollback;
 mod rescale;
 mod script;
 mod schedule_runs;

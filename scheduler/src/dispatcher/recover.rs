@@ -7,7 +7,7 @@ use thalweg_graph::{Failure, FailureKind, JobId, checkpoint::Manifest, table::Si
 use tokio::sync::mpsc;
 
 use super::{
-    commit::{abort, answer, commit_prepared, guarded, retry},
+    commit::{abort, catch_panic, commit_prepared, report, retry},
     input::Input,
 };
 use crate::{checkpoint_storage::CheckpointStorage, committer::Committer};
@@ -32,9 +32,10 @@ pub(super) fn spawn(
 ) {
     tokio::spawn(async move {
         let job = recovery.job;
-        let what = "making visible what a checkpoint has left";
-        let outcome = guarded(what, async move { recover(recovery, &*committer, &*storage).await }).await;
-        answer(&inbox, Input::OutputRecovered(job, outcome)).await;
+        let operation = "committing the restored checkpoint's output";
+        let outcome =
+            catch_panic(operation, async move { recover(recovery, &*committer, &*storage).await }).await;
+        report(&inbox, Input::OutputRecovered(job, outcome)).await;
     });
 }
 
@@ -71,7 +72,7 @@ async fn recover(
 /// Returns the sink outputs in the manifest. Manifests hold no secrets, so missing options are filled in from
 /// the new job's sink for the same table.
 fn outputs(manifest: &Manifest, sinks: &[SinkOutput]) -> Vec<SinkOutput> {
-    let reached = manifest.sinks.iter().map(|output| {
+    let with_secrets = manifest.sinks.iter().map(|output| {
         let same = |new: &&SinkOutput| {
             let (old, new) = (&output.sink.table, &new.sink.table);
             old.path == new.path && old.connector() == new.connector()
@@ -85,7 +86,7 @@ fn outputs(manifest: &Manifest, sinks: &[SinkOutput]) -> Vec<SinkOutput> {
         }
         output
     });
-    reached.collect()
+    with_secrets.collect()
 }
 
 #[cfg(test)]
@@ -102,7 +103,7 @@ mod tests {
     use crate::testing::sink;
 
     #[derive(Debug, Clone, PartialEq, Eq)]
-    enum Asked {
+    enum Call {
         Commit(String),
         Abort(String),
     }
@@ -110,7 +111,7 @@ mod tests {
     /// A fake storage with one checkpoint, and a fake committer that records its calls.
     struct World {
         manifest: Manifest,
-        asked: Mutex<Vec<Asked>>,
+        calls: Mutex<Vec<Call>>,
     }
 
     #[async_trait]
@@ -125,7 +126,7 @@ mod tests {
             sink: &SinkDescriptor,
             _: &[Committable],
         ) -> Result<(), Failure> {
-            self.asked.lock().push(Asked::Commit(sink.table.path.table.clone()));
+            self.calls.lock().push(Call::Commit(sink.table.path.table.clone()));
             Ok(())
         }
 
@@ -134,7 +135,7 @@ mod tests {
         }
 
         async fn abort(&self, _: JobId, sink: &SinkDescriptor) -> Result<(), Failure> {
-            self.asked.lock().push(Asked::Abort(sink.table.path.table.clone()));
+            self.calls.lock().push(Call::Abort(sink.table.path.table.clone()));
             Ok(())
         }
     }
@@ -168,7 +169,7 @@ mod tests {
 
     /// Recovers a checkpoint in which sinks `a` and `c` have committables and `b` has none. Returns the
     /// committer's calls.
-    async fn asked(savepoint: bool, running: &[u128], job: u128) -> Result<Vec<Asked>, Failure> {
+    async fn calls(savepoint: bool, running: &[u128], job: u128) -> Result<Vec<Call>, Failure> {
         let output = |name: &str, count: usize| {
             let mut sink = sink();
             sink.table.path.table = name.to_owned();
@@ -186,32 +187,32 @@ mod tests {
             subtasks: Vec::new(),
             sinks: vec![output("a", 1), output("b", 0), output("c", 2)],
         };
-        let world = World { manifest, asked: Mutex::default() };
+        let world = World { manifest, calls: Mutex::default() };
         let (job, running) = (JobId(job), running.iter().copied().map(JobId).collect());
         let recovery = Recovery { job, manifest: "file:///chk-3".to_owned(), sinks: Vec::new(), running };
         recover(recovery, &world, &world).await?;
-        Ok(world.asked.into_inner())
+        Ok(world.calls.into_inner())
     }
 
     #[tokio::test]
-    async fn nothing_is_withdrawn_before_all_that_was_prepared_is_visible() {
-        let commit = |name: &str| Asked::Commit(name.to_owned());
-        let abort = |name: &str| Asked::Abort(name.to_owned());
+    async fn all_sinks_commit_before_any_aborts() {
+        let commit = |name: &str| Call::Commit(name.to_owned());
+        let abort = |name: &str| Call::Abort(name.to_owned());
         let committed = [commit("a"), commit("c")];
         let withdrawn = [abort("a"), abort("b"), abort("c")];
-        assert_eq!(asked(false, &[], 2).await.unwrap(), [&committed[..], &withdrawn[..]].concat());
-        assert_eq!(asked(true, &[1], 2).await.unwrap(), committed, "a savepoint's job may go on");
+        assert_eq!(calls(false, &[], 2).await.unwrap(), [&committed[..], &withdrawn[..]].concat());
+        assert_eq!(calls(true, &[1], 2).await.unwrap(), committed, "a savepoint's job may go on");
     }
 
     #[tokio::test]
     async fn a_checkpoint_of_a_job_that_runs_is_left_alone() {
-        let failure = asked(false, &[1, 2], 2).await.unwrap_err();
+        let failure = calls(false, &[1, 2], 2).await.unwrap_err();
         assert!(failure.message.contains("still runs"), "{failure}");
     }
 
     #[tokio::test]
-    async fn a_job_goes_on_from_a_checkpoint_of_its_own() {
-        let asked = asked(false, &[1], 1).await.unwrap();
-        assert_eq!(asked[..2], [Asked::Commit("a".to_owned()), Asked::Commit("c".to_owned())]);
+    async fn a_job_can_restore_from_its_own_checkpoint() {
+        let calls = calls(false, &[1], 1).await.unwrap();
+        assert_eq!(calls[..2], [Call::Commit("a".to_owned()), Call::Commit("c".to_owned())]);
     }
 }

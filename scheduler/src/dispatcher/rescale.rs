@@ -20,7 +20,7 @@ pub(super) fn start(driver: &Driver, job: JobId, parallelism: u32, reply: Reply<
         Ok(None) => return drop(reply.send(Ok(()))),
         Err(error) => return drop(reply.send(Err(error))),
     };
-    let again = Again {
+    let replanner = Replanner {
         planner: driver.planner.clone(),
         planning: driver.planning.clone(),
         slots: driver.cluster.slots_total(),
@@ -29,14 +29,14 @@ pub(super) fn start(driver: &Driver, job: JobId, parallelism: u32, reply: Reply<
     };
     let inbox = driver.inbox.clone();
     tokio::spawn(async move {
-        let planned = tokio::spawn(again.plan(accepted)).await;
+        let planned = tokio::spawn(replanner.plan(accepted)).await;
         let planned = planned.unwrap_or_else(|error| {
             Err(SqlError::new(SqlErrorCode::Internal, format!("the job could not be planned: {error}")))
         });
         match (planned, inbox.upgrade()) {
             (Ok(graph), Some(inbox)) => {
                 let graph = Box::new(graph);
-                drop(inbox.send(Input::PlannedAgain { graph, reply }).await);
+                drop(inbox.send(Input::Replanned { graph, reply }).await);
             }
             (Ok(_), None) => drop(reply.send(Err(Error::Stopped))),
             (Err(error), _) => drop(reply.send(Err(error.into()))),
@@ -45,7 +45,7 @@ pub(super) fn start(driver: &Driver, job: JobId, parallelism: u32, reply: Reply<
 }
 
 /// Proposes that the job switch to the replanned graph.
-pub(super) fn decide(driver: &mut Driver, graph: JobGraph, reply: Reply<()>, now: Timestamp) {
+pub(super) fn propose_graph(driver: &mut Driver, graph: JobGraph, reply: Reply<()>, now: Timestamp) {
     match driver.cluster.rescaling(graph) {
         Ok(command) => {
             let decided = |outcome: Result<(), Undecided>| drop(reply.send(outcome.map_err(Error::from)));
@@ -56,7 +56,7 @@ pub(super) fn decide(driver: &mut Driver, graph: JobGraph, reply: Reply<()>, now
 }
 
 /// Everything needed to replan a job outside the driver.
-struct Again {
+struct Replanner {
     planner: Arc<dyn Planner>,
     planning: Arc<Semaphore>,
     slots: u32,
@@ -64,15 +64,15 @@ struct Again {
     parallelism: u32,
 }
 
-impl Again {
+impl Replanner {
     /// Replays the script in a new session up to the job's statement. The earlier statements define the
     /// tables and options that it needs. Their jobs are not submitted.
     async fn plan(self, accepted: AcceptedScript) -> Result<JobGraph, SqlError> {
         // This cannot fail: the semaphore is never closed.
-        let _turn = self.planning.acquire_owned().await;
+        let _permit = self.planning.acquire_owned().await;
         let record = *accepted.script;
         let mut script = runner::open(self.planner, record.text, record.options, self.slots).await?;
-        let mut jobs = accepted.jobs.iter().map(|later| later.job);
+        let mut jobs = accepted.jobs.iter().map(|entry| entry.job);
         for index in 0..script.statements().len() {
             let job = if script.statements()[index].makes_job { jobs.next() } else { None };
             if job == Some(self.job) {
@@ -83,7 +83,8 @@ impl Again {
                 _ => {}
             }
         }
-        let gone = format!("the script of job `{}` does not make it any more", self.job);
-        Err(SqlError::new(SqlErrorCode::Internal, gone))
+        let message =
+            format!("the script of job `{}` did not produce the job when it was replanned", self.job);
+        Err(SqlError::new(SqlErrorCode::Internal, message))
     }
 }

@@ -32,7 +32,7 @@ pub(super) fn open(driver: &mut Driver, start: Start) {
     tokio::spawn(async move {
         // Thousands of runs may be due together, so parsing takes a planning permit too. The semaphore is
         // never closed.
-        let _turn = planning.acquire_owned().await;
+        let _permit = planning.acquire_owned().await;
         let opened = match record_of(&start, &cluster) {
             Ok(record) => {
                 let opened = runner::open(planner, record.text.clone(), record.options.clone(), slots).await;
@@ -49,7 +49,7 @@ pub(super) fn open(driver: &mut Driver, start: Start) {
 /// Builds the run's script, job name and session options.
 fn record_of(start: &Start, cluster: &Options) -> Result<Box<ScriptRecord>, String> {
     let schedule = start.schedule.as_ref();
-    let (text, name) = for_time(schedule, start.time).map_err(|error| error.to_string())?;
+    let (text, name) = script_and_name(schedule, start.time).map_err(|error| error.to_string())?;
     let options =
         ScriptRequest::of_schedule(schedule).session_options(cluster).map_err(|error| error.to_string())?;
     Ok(Box::new(ScriptRecord { text, name: Some(name), options }))
@@ -57,7 +57,7 @@ fn record_of(start: &Start, cluster: &Options) -> Result<Box<ScriptRecord>, Stri
 
 /// Returns the script with its variables substituted, and the name for its jobs. The name contains the
 /// schedule and the time, so that the jobs can be found after the run's record is evicted.
-fn for_time(schedule: &Schedule, time: Timestamp) -> Result<(String, String), schedules::Error> {
+fn script_and_name(schedule: &Schedule, time: Timestamp) -> Result<(String, String), schedules::Error> {
     let timing = Timing::of(schedule)?;
     let shown = timing.local(time).map(|time| time.format(" %Y-%m-%d %H:%M:%S").to_string());
     let name = format!("{}{}", schedule.name, shown.unwrap_or_default());

@@ -24,8 +24,8 @@ const NAME_CHARS: usize = 80;
 
 /// Validates the request and starts parsing the script. A known idempotency key is answered immediately.
 pub(super) fn open(driver: &mut Driver, request: Box<ScriptRequest>, reply: Reply<ScriptAccepted>) {
-    if let Some(answer) = answer_by_key(driver, &request) {
-        return drop(reply.send(answer));
+    if let Some(response) = stored_response(driver, &request) {
+        return drop(reply.send(response));
     }
     if driver.cluster.open_jobs() >= driver.open_jobs_max {
         return drop(reply.send(Err(Error::TooManyJobs(driver.open_jobs_max))));
@@ -51,7 +51,7 @@ pub(super) fn open(driver: &mut Driver, request: Box<ScriptRequest>, reply: Repl
     });
 }
 
-fn answer_by_key(driver: &Driver, request: &ScriptRequest) -> Option<Result<ScriptAccepted, Error>> {
+fn stored_response(driver: &Driver, request: &ScriptRequest) -> Option<Result<ScriptAccepted, Error>> {
     let key = request.idempotency_key.as_ref()?;
     let used = driver.cluster.used_key(key)?;
     Some(match used.fingerprint == fingerprint(request) {
@@ -71,11 +71,11 @@ fn fingerprint(request: &ScriptRequest) -> u64 {
 fn accepted(jobs: &[PlannedLater]) -> ScriptAccepted {
     let jobs: Vec<_> = jobs
         .iter()
-        .map(|later| ScriptJob {
-            jobid: later.job,
-            statement: later.statement.clone(),
-            line: later.line,
-            is_query: later.is_query,
+        .map(|entry| ScriptJob {
+            jobid: entry.job,
+            statement: entry.statement.clone(),
+            line: entry.line,
+            is_query: entry.is_query,
         })
         .collect();
     ScriptAccepted { jobid: jobs.first().map(|job| job.jobid), jobs }
@@ -89,8 +89,8 @@ pub(super) fn start(
     reply: Reply<ScriptAccepted>,
     now: Timestamp,
 ) {
-    if let Some(answer) = answer_by_key(driver, &request) {
-        return drop(reply.send(answer));
+    if let Some(response) = stored_response(driver, &request) {
+        return drop(reply.send(response));
     }
     let jobs = jobs_of(script.as_ref(), request.name.as_deref());
     let key = request.idempotency_key.clone().map(|key| (key, fingerprint(&request)));

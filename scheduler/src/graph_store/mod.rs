@@ -23,12 +23,12 @@ use crate::{beside::beside, shared_folder::SharedFolder};
 /// member within one heartbeat interval.
 const LOGGED_BYTES_MAX: usize = 64 << 10;
 /// Newly written graphs kept in memory, because the leader that submits a job loads its graph right after.
-const AT_HAND: usize = 8;
+const CACHED_GRAPHS_MAX: usize = 8;
 
 /// Encrypted job graphs in a shared directory. Every call may be retried.
 pub struct GraphStore {
     folder: Arc<dyn SharedFolder>,
-    at_hand: Mutex<VecDeque<(StoredGraph, Arc<JobGraph>)>>,
+    cache: Mutex<VecDeque<(StoredGraph, Arc<JobGraph>)>>,
 }
 
 impl fmt::Debug for GraphStore {
@@ -40,7 +40,7 @@ impl fmt::Debug for GraphStore {
 impl GraphStore {
     /// Creates a store in `folder`, which other clusters may use too.
     pub fn new(folder: Arc<dyn SharedFolder>) -> Self {
-        Self { folder, at_hand: Mutex::default() }
+        Self { folder, cache: Mutex::default() }
     }
 
     /// Returns whether the graph is too large for the log and belongs in this store.
@@ -55,15 +55,15 @@ impl GraphStore {
             beside(move || sealed::seal(&whole, term)).await.map_err(|error| unwritable(job, &error))?;
         let (stored, file) = sealed.map_err(|error| unwritable(job, &error))?;
         self.folder.write(&stored.file(job), file).await?;
-        let mut at_hand = self.at_hand.lock();
-        at_hand.push_front((stored, graph));
-        at_hand.truncate(AT_HAND);
+        let mut cache = self.cache.lock();
+        cache.push_front((stored, graph));
+        cache.truncate(CACHED_GRAPHS_MAX);
         Ok(stored)
     }
 
     /// Reads a job's graph. A missing or corrupt file is a permanent failure.
     pub async fn load(&self, job: JobId, stored: StoredGraph) -> Result<Arc<JobGraph>, Failure> {
-        if let Some(graph) = self.take_from_hand(stored) {
+        if let Some(graph) = self.take_cached(stored) {
             return Ok(graph);
         }
         let name = stored.file(job);
@@ -75,15 +75,15 @@ impl GraphStore {
         opened.map(Arc::new).map_err(|error| damaged(&error))
     }
 
-    fn take_from_hand(&self, stored: StoredGraph) -> Option<Arc<JobGraph>> {
-        let mut at_hand = self.at_hand.lock();
-        let position = at_hand.iter().position(|(kept, _)| *kept == stored)?;
-        at_hand.remove(position).map(|(_, graph)| graph)
+    fn take_cached(&self, stored: StoredGraph) -> Option<Arc<JobGraph>> {
+        let mut cache = self.cache.lock();
+        let position = cache.iter().position(|(kept, _)| *kept == stored)?;
+        cache.remove(position).map(|(_, graph)| graph)
     }
 
     /// Deletes a job's graph, if it exists.
     pub async fn remove(&self, job: JobId, stored: StoredGraph) -> Result<(), Failure> {
-        self.take_from_hand(stored);
+        self.take_cached(stored);
         self.folder.remove(&stored.file(job)).await
     }
 
@@ -92,11 +92,11 @@ impl GraphStore {
     pub async fn tidy(&self, jobs: &BTreeMap<JobId, Option<StoredGraph>>, term: Term) -> Result<(), Failure> {
         for name in self.folder.list().await? {
             let Some((job, written)) = sealed::parse(&name) else { continue };
-            let is_left = |current: &Option<StoredGraph>| {
+            let is_stale = |current: &Option<StoredGraph>| {
                 written < term && current.is_none_or(|current| current.file(job) != name)
             };
-            if jobs.get(&job).is_some_and(is_left) {
-                tracing::info!(%job, name, "removes a graph that a leader before has left behind");
+            if jobs.get(&job).is_some_and(is_stale) {
+                tracing::info!(%job, name, "deleting a stale graph of an earlier leader");
                 self.folder.remove(&name).await?;
             }
         }
@@ -143,12 +143,12 @@ mod tests {
         assert!(folder.files.lock().is_empty());
         let failure = other.load(JobId(1), stored).await.unwrap_err();
         assert!(failure.message.contains("there is no file"), "{failure}");
-        assert!(Arc::ptr_eq(&one.load(JobId(1), stored).await.unwrap(), &graph), "it has it at hand, once");
+        assert!(Arc::ptr_eq(&one.load(JobId(1), stored).await.unwrap(), &graph), "the first load is cached");
         assert!(one.load(JobId(1), stored).await.is_err());
     }
 
     #[tokio::test]
-    async fn a_damaged_graph_is_told_from_one_that_cannot_be_read_now() {
+    async fn a_corrupt_graph_is_a_permanent_failure_and_an_io_error_is_not() {
         let folder = Arc::new(FolderInMemory::default());
         let stored = GraphStore::new(folder.clone()).keep(large(1, 9), Term(1)).await.unwrap();
         *folder.files.lock().values_mut().next().unwrap() = Bytes::from_static(b"something else");
@@ -160,7 +160,7 @@ mod tests {
     }
 
     #[tokio::test]
-    async fn a_leader_removes_what_those_before_have_left_of_its_own_jobs() {
+    async fn a_leader_deletes_only_stale_graphs_of_known_jobs() {
         let folder = Arc::new(FolderInMemory::default());
         let store = GraphStore::new(folder.clone());
         let keep = async |job: u128, term: u64| store.keep(large(job, 9), Term(term)).await.unwrap();

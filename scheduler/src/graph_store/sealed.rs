@@ -52,13 +52,13 @@ pub enum Error {
     #[error("it cannot be encoded")]
     Encode(#[from] rmp_serde::encode::Error),
     /// The file does not match its digest.
-    #[error("it is not what was written")]
+    #[error("its digest does not match")]
     Damaged,
     /// Encryption or decryption failed, for example with a wrong key.
-    #[error("it cannot be opened")]
+    #[error("encryption or decryption failed")]
     Sealed,
     /// The file is intact, but an incompatible build wrote it.
-    #[error("it cannot be understood")]
+    #[error("it cannot be decoded")]
     Decode(#[from] rmp_serde::decode::Error),
 }
 

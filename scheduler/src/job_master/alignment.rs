@@ -58,7 +58,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn the_slowest_that_says_something_counts_until_it_is_gone() {
+    fn the_minimum_ignores_idle_and_stopped_sources() {
         let source = |index| SubtaskId { vertex: VertexId(0), index };
         let mut groups = AlignmentGroups::default();
         assert_eq!(groups.note("a", source(0), Some(50)), Some(50));

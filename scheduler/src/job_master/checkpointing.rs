@@ -55,7 +55,7 @@ impl JobMaster {
         match outcome {
             Ok(()) => self.request_ready(),
             Err(failure) => {
-                self.record(&failure, now);
+                self.record_failure(&failure, now);
                 self.fail(failure, now);
             }
         }
@@ -69,25 +69,25 @@ impl JobMaster {
         }
         if checkpoints.pending.is_some() {
             let timeout = humantime::format_duration(checkpoints.settings.timeout);
-            let why = format!("it was not complete within {timeout}; {}", self.who_is_missing());
+            let why = format!("it was not complete within {timeout}; {}", self.describe_missing_acks());
             return self.checkpoint_failed(why, false, now);
         }
-        self.begin_checkpoint(None, now);
+        self.trigger_checkpoint(None, now);
     }
 
     /// Once all subtasks are running, schedules the first checkpoint and starts any queued savepoint.
-    pub(super) fn plan_checkpoints(&mut self, now: Timestamp) {
-        if !self.runs_whole() {
+    pub(super) fn schedule_checkpoints(&mut self, now: Timestamp) {
+        if !self.is_fully_running() {
             return;
         }
         let Some(checkpoints) = &mut self.checkpoints else { return };
         if checkpoints.next_at.is_none() && checkpoints.pending.is_none() {
             checkpoints.next_at = checkpoints.settings.interval.map(|interval| now.after(interval));
         }
-        self.begin_ordered(now);
+        self.start_queued_savepoint(now);
     }
 
-    fn runs_whole(&self) -> bool {
+    fn is_fully_running(&self) -> bool {
         let vertices = &self.execution.vertices;
         self.stage == Stage::Executing
             && vertices.iter().all(|vertex| {
@@ -105,19 +105,19 @@ impl JobMaster {
         subtasks.filter(|id| self.execution.subtask(*id).state() == TaskState::Running).collect()
     }
 
-    fn begin_ordered(&mut self, now: Timestamp) {
-        let ready = self.runs_whole();
+    fn start_queued_savepoint(&mut self, now: Timestamp) {
+        let ready = self.is_fully_running();
         let Some(checkpoints) = &mut self.checkpoints else { return };
         if ready
             && checkpoints.pending.is_none()
-            && let Some(order) = checkpoints.orders.pop_front()
+            && let Some(order) = checkpoints.queued_savepoints.pop_front()
         {
-            self.begin_checkpoint(Some(order), now);
+            self.trigger_checkpoint(Some(order), now);
         }
     }
 
-    fn begin_checkpoint(&mut self, order: Option<SavepointOrder>, now: Timestamp) {
-        if !self.runs_whole() {
+    fn trigger_checkpoint(&mut self, order: Option<SavepointOrder>, now: Timestamp) {
+        if !self.is_fully_running() {
             if let Some(checkpoints) = &mut self.checkpoints {
                 checkpoints.next_at = None;
             }
@@ -135,7 +135,7 @@ impl JobMaster {
             barrier: barrier.clone(),
             triggered: now,
             waiting: live,
-            snapshots: checkpoints.last.clone(),
+            snapshots: checkpoints.final_snapshots.clone(),
             step: Step::Collecting,
             trigger,
         };
@@ -150,21 +150,23 @@ impl JobMaster {
     /// whether one was started.
     ///
     /// If the JobManager dies during the commit, a job restored from this checkpoint writes no row twice.
-    pub(super) fn begin_last_checkpoint(&mut self, now: Timestamp) -> bool {
+    pub(super) fn start_final_checkpoint(&mut self, now: Timestamp) -> bool {
         let Some(checkpoints) = &mut self.checkpoints else { return false };
-        let is_staged =
-            checkpoints.last.values().any(|snapshot| checkpoints.prepared(snapshot).next().is_some());
-        if checkpoints.settings.interval.is_none() || checkpoints.last_taken || !is_staged {
+        let is_staged = checkpoints
+            .final_snapshots
+            .values()
+            .any(|snapshot| checkpoints.prepared(snapshot).next().is_some());
+        if checkpoints.settings.interval.is_none() || checkpoints.final_started || !is_staged {
             return false;
         }
-        checkpoints.last_taken = true;
+        checkpoints.final_started = true;
         let barrier =
             Barrier { checkpoint: checkpoints.next_id(), savepoint: None, then: AfterBarrier::GoOn };
         let pending = Pending {
             barrier,
             triggered: now,
             waiting: BTreeSet::new(),
-            snapshots: checkpoints.last.clone(),
+            snapshots: checkpoints.final_snapshots.clone(),
             step: Step::Collecting,
             trigger: None,
         };
@@ -185,19 +187,19 @@ impl JobMaster {
     }
 
     /// Queues a savepoint or a manually triggered checkpoint, and starts it if possible.
-    pub(super) fn order_savepoint(&mut self, order: SavepointOrder, now: Timestamp) {
+    pub(super) fn request_savepoint(&mut self, order: SavepointOrder, now: Timestamp) {
         let ended = !matches!(self.stage, Stage::Executing | Stage::Reconciling);
         let Some(checkpoints) = &mut self.checkpoints else { return };
-        checkpoints.order(order);
+        checkpoints.queue_savepoint(order);
         match ended {
-            true => self.refuse_savepoints("the job is ending"),
-            false => self.begin_ordered(now),
+            true => self.fail_savepoints("the job is ending"),
+            false => self.start_queued_savepoint(now),
         }
     }
 
-    pub(super) fn refuse_savepoints(&mut self, why: &str) {
+    pub(super) fn fail_savepoints(&mut self, why: &str) {
         if let Some(checkpoints) = &mut self.checkpoints {
-            checkpoints.refuse_orders(&Failure::new(FailureKind::Io, why));
+            checkpoints.fail_queued_savepoints(&Failure::new(FailureKind::Io, why));
         }
     }
 
@@ -228,7 +230,7 @@ impl JobMaster {
             // again.
             (Some(_), Err(failure)) => self.checkpoint_failed(failure.message, is_sink, now),
             (None, Err(failure)) if is_sink && executing => {
-                self.record(&failure, now);
+                self.record_failure(&failure, now);
                 let regions = self.regions.ids().collect();
                 self.recover(regions, failure, false, now);
             }
@@ -246,7 +248,7 @@ impl JobMaster {
     }
 
     /// Records a finished subtask's final snapshot, which stands in for it in all later checkpoints.
-    pub(super) fn note_last_snapshot(&mut self, subtask: SubtaskId, last: SubtaskSnapshot) {
+    pub(super) fn record_final_snapshot(&mut self, subtask: SubtaskId, last: SubtaskSnapshot) {
         let Some(checkpoints) = &mut self.checkpoints else { return };
         if let Some(pending) = &mut checkpoints.pending
             && pending.step == Step::Collecting
@@ -254,7 +256,7 @@ impl JobMaster {
         {
             pending.snapshots.insert(subtask, last.clone());
         }
-        checkpoints.last.insert(subtask, last);
+        checkpoints.final_snapshots.insert(subtask, last);
         self.store_if_collected();
     }
 
@@ -326,7 +328,7 @@ impl JobMaster {
     fn forget_committed(&mut self, snapshots: &BTreeMap<SubtaskId, SubtaskSnapshot>) {
         let Some(checkpoints) = &mut self.checkpoints else { return };
         for (id, snapshot) in snapshots.iter().filter(|(_, snapshot)| !snapshot.committables.is_empty()) {
-            if let Some(last) = checkpoints.last.get_mut(id)
+            if let Some(last) = checkpoints.final_snapshots.get_mut(id)
                 && last.committables == snapshot.committables
             {
                 last.committables.clear();
@@ -344,24 +346,22 @@ impl JobMaster {
         now: Timestamp,
     ) {
         let Some(checkpoints) = &mut self.checkpoints else { return };
-        let is_it = |pending: &mut Pending| {
+        let is_expected = |pending: &mut Pending| {
             pending.barrier.checkpoint == checkpoint && pending.step == Step::Committing
         };
-        let Some(pending) = checkpoints.pending.take_if(is_it) else { return };
+        let Some(pending) = checkpoints.pending.take_if(is_expected) else { return };
         if let Err(failure) = outcome {
-            let message = format!(
-                "the output of checkpoint {checkpoint} could not be made visible: {}",
-                failure.message
-            );
+            let message =
+                format!("the output of checkpoint {checkpoint} could not be committed: {}", failure.message);
             checkpoints.record(&pending, CheckpointStatus::Failed(message.clone()), Some(now));
             checkpoints.keeps_staged = checkpoints.settings.retention.keeps_after(JobStatus::Failed);
             let failure = Failure { kind: FailureKind::CommitFailed, message, ..failure };
-            self.record(&failure, now);
+            self.record_failure(&failure, now);
             self.fail(failure, now);
             return self.end_if_stopped(now);
         }
         checkpoints.record(&pending, CheckpointStatus::Completed, Some(now));
-        checkpoints.failed_in_row = 0;
+        checkpoints.consecutive_failures = 0;
         if let Some(trigger) = &pending.trigger {
             let folder = checkpoints.manifest_url(&pending.barrier).trim_end_matches("/_metadata").to_owned();
             checkpoints.set_outcome(trigger, SavepointStatus::Completed(folder));
@@ -372,32 +372,34 @@ impl JobMaster {
             self.actions.push(Action::RemoveCheckpoint { manifest: old.manifest, kept });
         }
         let savepoint = pending.barrier.savepoint.is_some();
-        let mut told = if savepoint { Vec::new() } else { self.live_sources() };
-        let of_sinks = self.execution.subtask_ids().filter(|id| self.is_sink(*id) && !told.contains(id));
-        let of_sinks: Vec<_> = of_sinks.filter(|id| self.execution.subtask(*id).is_live()).collect();
-        told.extend(of_sinks);
-        for (worker, attempts) in self.by_worker(&told) {
+        let mut to_notify = if savepoint { Vec::new() } else { self.live_sources() };
+        let sink_subtasks =
+            self.execution.subtask_ids().filter(|id| self.is_sink(*id) && !to_notify.contains(id));
+        let sink_subtasks: Vec<_> =
+            sink_subtasks.filter(|id| self.execution.subtask(*id).is_live()).collect();
+        to_notify.extend(sink_subtasks);
+        for (worker, attempts) in self.by_worker(&to_notify) {
             self.actions.push(Action::NotifyCheckpoint { worker, attempts, checkpoint });
         }
-        self.plan_next(pending.triggered, now);
-        self.go_on_after_checkpoint(now);
+        self.schedule_next_checkpoint(pending.triggered, now);
+        self.resume_after_checkpoint(now);
         self.end_if_stopped(now);
     }
 
-    fn plan_next(&mut self, begun: Timestamp, now: Timestamp) {
-        let runs = self.runs_whole();
+    fn schedule_next_checkpoint(&mut self, begun: Timestamp, now: Timestamp) {
+        let runs = self.is_fully_running();
         let Some(checkpoints) = &mut self.checkpoints else { return };
         let settings = &checkpoints.settings;
-        let next = settings.interval.map(|interval| match checkpoints.hurries {
+        let next = settings.interval.map(|interval| match checkpoints.next_is_immediate {
             true => now,
             false => begun.after(interval).max(now.after(settings.min_pause)),
         });
         checkpoints.next_at = next.filter(|_| runs);
-        checkpoints.hurries = false;
+        checkpoints.next_is_immediate = false;
     }
 
     /// Resumes the work that waited for the pending checkpoint: finishing, restarting or a queued savepoint.
-    fn go_on_after_checkpoint(&mut self, now: Timestamp) {
+    fn resume_after_checkpoint(&mut self, now: Timestamp) {
         if self.stage != Stage::Executing {
             return;
         }
@@ -405,7 +407,7 @@ impl JobMaster {
             return self.output_complete(now);
         }
         self.restart_delayed(now);
-        self.begin_ordered(now);
+        self.start_queued_savepoint(now);
     }
 
     /// Aborts the pending checkpoint. Restarts the job if `restarts` is set or too many failed in a row.
@@ -416,30 +418,30 @@ impl JobMaster {
         tracing::warn!(job = %self.execution.graph.job, "{message}");
         abandon(checkpoints, &pending, &message, now);
         let ends = pending.barrier.then != AfterBarrier::GoOn;
-        checkpoints.failed_in_row += u32::from(pending.trigger.is_none());
-        let too_many = restarts || checkpoints.failed_in_row > checkpoints.settings.tolerable_failures;
-        self.plan_next(pending.triggered, now);
+        checkpoints.consecutive_failures += u32::from(pending.trigger.is_none());
+        let too_many = restarts || checkpoints.consecutive_failures > checkpoints.settings.tolerable_failures;
+        self.schedule_next_checkpoint(pending.triggered, now);
         // After a stop-with-savepoint barrier the sources have stopped, and only a restart resumes them.
         if too_many || ends {
             if let Some(checkpoints) = &mut self.checkpoints {
-                checkpoints.failed_in_row = 0;
+                checkpoints.consecutive_failures = 0;
             }
             let failure = Failure::new(FailureKind::Io, message);
-            self.record(&failure, now);
+            self.record_failure(&failure, now);
             let regions = self.regions.ids().collect();
             return self.recover(regions, failure, false, now);
         }
-        self.go_on_after_checkpoint(now);
+        self.resume_after_checkpoint(now);
     }
 
     /// Aborts the pending checkpoint before tasks restart or stop, unless it is already committing.
     pub(super) fn interrupt_checkpoint(&mut self, why: &str, now: Timestamp) {
         let Some(checkpoints) = &mut self.checkpoints else { return };
         checkpoints.next_at = None;
-        checkpoints.last_taken = false;
+        checkpoints.final_started = false;
         let open = |pending: &mut Pending| pending.step != Step::Committing;
         if let Some(pending) = checkpoints.pending.take_if(open) {
-            let message = format!("checkpoint {} was given up: {why}", pending.barrier.checkpoint);
+            let message = format!("checkpoint {} was aborted: {why}", pending.barrier.checkpoint);
             abandon(checkpoints, &pending, &message, now);
         }
     }
@@ -455,7 +457,7 @@ impl JobMaster {
     /// none.
     pub(super) fn fall_back(&mut self) -> bool {
         let Some(checkpoints) = &mut self.checkpoints else { return false };
-        if checkpoints.changes_output() {
+        if checkpoints.is_committing_or_rolling_back() {
             // A commit or rollback inherited from the previous leader must finish first. Just restart: if the
             // restore fails again, the fallback happens then.
             return true;
@@ -467,7 +469,7 @@ impl JobMaster {
             tracing::warn!(
                 damaged = checkpoints.restored,
                 newest = newest.manifest,
-                "a savepoint is damaged; going on from the newest checkpoint: what was made visible with the savepoint comes once more"
+                "a savepoint is damaged; restoring from the latest checkpoint, so the rows committed with the savepoint are written again"
             );
             checkpoints.restored = Some(newest.manifest.clone());
             return true;
@@ -480,7 +482,7 @@ impl JobMaster {
         tracing::warn!(
             damaged = damaged.manifest,
             older = older.manifest,
-            "a checkpoint is damaged; going on from the one before: what was made visible since then comes once more"
+            "a checkpoint is damaged; restoring from the previous one, so the rows committed since then are written again"
         );
         let restored = older.manifest.clone();
         checkpoints.restored = Some(restored.clone());
@@ -492,15 +494,15 @@ impl JobMaster {
     /// Resumes the job after a corrupt checkpoint's output was rolled back.
     pub(super) fn output_withdrawn(&mut self, checkpoint: CheckpointId, now: Timestamp) {
         let Some(checkpoints) = &mut self.checkpoints else { return };
-        let is_it = |withdrawing: &mut CheckpointId| *withdrawing == checkpoint;
-        if checkpoints.withdrawing.take_if(is_it).is_none() || self.stage == Stage::Reconciling {
+        let is_expected = |withdrawing: &mut CheckpointId| *withdrawing == checkpoint;
+        if checkpoints.withdrawing.take_if(is_expected).is_none() || self.stage == Stage::Reconciling {
             return;
         }
         match self.status {
             JobStatus::Created => self.start(now),
             _ => self.request_ready(),
         }
-        self.go_on_after_checkpoint(now);
+        self.resume_after_checkpoint(now);
         self.end_if_stopped(now);
     }
 
@@ -522,7 +524,7 @@ impl JobMaster {
         self.actions.extend(folder.map(|folder| Action::RemoveCheckpoints { folder }));
     }
 
-    fn who_is_missing(&self) -> String {
+    fn describe_missing_acks(&self) -> String {
         let pending = self.checkpoints.as_ref().and_then(|checkpoints| checkpoints.pending.as_ref());
         let mut missing = pending.iter().flat_map(|pending| &pending.waiting);
         let Some(first) = missing.next() else { return "its manifest was not written".to_owned() };
@@ -543,7 +545,7 @@ impl JobMaster {
 
     /// Returns the counts of completed checkpoints, failed checkpoints and restores.
     pub fn checkpoint_counts(&self) -> CheckpointCounts {
-        self.checkpoints.as_ref().map(Checkpoints::ended).unwrap_or_default()
+        self.checkpoints.as_ref().map(Checkpoints::counts).unwrap_or_default()
     }
 
     /// Returns the checkpoint or savepoint that the job last restored from.

@@ -159,7 +159,7 @@ pub struct Checkpoints {
     pub next_at: Option<Timestamp>,
     /// Whether to trigger the next checkpoint right after the pending one, to make up for a checkpoint lost
     /// in a leader change.
-    pub hurries: bool,
+    pub next_is_immediate: bool,
     pub pending: Option<Pending>,
     /// The retained checkpoints, oldest first, without savepoints.
     pub completed: VecDeque<CompletedCheckpoint>,
@@ -168,19 +168,19 @@ pub struct Checkpoints {
     /// Whether the output of the checkpoint that the job starts from is being committed.
     pub recovering: bool,
     /// The final snapshot of each finished subtask.
-    pub last: BTreeMap<SubtaskId, SubtaskSnapshot>,
+    pub final_snapshots: BTreeMap<SubtaskId, SubtaskSnapshot>,
     /// Savepoint requests that have not started yet.
-    pub orders: VecDeque<SavepointOrder>,
+    pub queued_savepoints: VecDeque<SavepointOrder>,
     /// Set if the commit of a retained checkpoint failed. The staged output then survives the job, so that a
     /// restore can commit it.
     pub keeps_staged: bool,
     /// Whether the job's final checkpoint has been started.
-    pub last_taken: bool,
+    pub final_started: bool,
     /// The latest completed checkpoint or savepoint. Output prepared up to it is committed, or will be.
     pub complete_upto: Option<CheckpointId>,
-    pub failed_in_row: u32,
+    pub consecutive_failures: u32,
     records: VecDeque<CheckpointRecord>,
-    ended: CheckpointCounts,
+    counts: CheckpointCounts,
     last_restored: Option<RestoredCheckpoint>,
     outcomes: BTreeMap<String, SavepointStatus>,
     /// Failed savepoint requests, as trigger id and reason, that must still be reported to the quorum.
@@ -221,19 +221,19 @@ impl Checkpoints {
             restored: settings.recovery.clone(),
             settings,
             next_at: None,
-            hurries: false,
+            next_is_immediate: false,
             pending: None,
             completed: VecDeque::new(),
             withdrawing: None,
             recovering: false,
-            last: BTreeMap::new(),
-            orders: VecDeque::new(),
+            final_snapshots: BTreeMap::new(),
+            queued_savepoints: VecDeque::new(),
             keeps_staged: false,
-            last_taken: false,
+            final_started: false,
             complete_upto: None,
-            failed_in_row: 0,
+            consecutive_failures: 0,
             records: VecDeque::new(),
-            ended: CheckpointCounts::default(),
+            counts: CheckpointCounts::default(),
             last_restored: None,
             outcomes: BTreeMap::new(),
             refused: Vec::new(),
@@ -260,7 +260,7 @@ impl Checkpoints {
     }
 
     /// Makes sure that the next id is greater than `newest`.
-    pub fn go_on_behind(&mut self, newest: Option<CheckpointId>) {
+    pub fn resume_after(&mut self, newest: Option<CheckpointId>) {
         self.next = self.next.max(newest.map_or(1, |newest| newest.0 + 1));
     }
 
@@ -292,7 +292,7 @@ impl Checkpoints {
 
     /// Returns whether a checkpoint's output is being committed or rolled back. Tasks must not restart
     /// meanwhile.
-    pub fn changes_output(&self) -> bool {
+    pub fn is_committing_or_rolling_back(&self) -> bool {
         self.withdrawing.is_some() || self.is_committing()
     }
 
@@ -302,9 +302,9 @@ impl Checkpoints {
     }
 
     /// Queues a savepoint request and marks it as in progress.
-    pub fn order(&mut self, order: SavepointOrder) {
+    pub fn queue_savepoint(&mut self, order: SavepointOrder) {
         self.set_outcome(&order.trigger, SavepointStatus::InProgress);
-        self.orders.push_back(order);
+        self.queued_savepoints.push_back(order);
     }
 
     /// Returns the status of the savepoint request with this trigger id.
@@ -333,8 +333,8 @@ impl Checkpoints {
     }
 
     /// Fails all queued savepoint requests.
-    pub fn refuse_orders(&mut self, why: &Failure) {
-        for order in std::mem::take(&mut self.orders) {
+    pub fn fail_queued_savepoints(&mut self, why: &Failure) {
+        for order in std::mem::take(&mut self.queued_savepoints) {
             self.set_outcome(&order.trigger, SavepointStatus::Failed(why.message.clone()));
         }
     }
@@ -360,8 +360,8 @@ impl Checkpoints {
         };
         match record.status {
             CheckpointStatus::InProgress => {}
-            CheckpointStatus::Completed => self.ended.completed += 1,
-            CheckpointStatus::Failed(_) => self.ended.failed += 1,
+            CheckpointStatus::Completed => self.counts.completed += 1,
+            CheckpointStatus::Failed(_) => self.counts.failed += 1,
         }
         let known = self.records.iter_mut().find(|known| known.checkpoint == record.checkpoint);
         match known {
@@ -375,7 +375,7 @@ impl Checkpoints {
 
     /// Counts a start or restart as a restore, if there is a checkpoint or savepoint to restore from.
     pub fn count_restore(&mut self, now: Timestamp) {
-        self.ended.restored += u64::from(self.restored.is_some() || self.changes_output());
+        self.counts.restored += u64::from(self.restored.is_some() || self.is_committing_or_rolling_back());
         if let Some(manifest) = &self.restored {
             self.last_restored = Some(self.restored_from(manifest, now));
         }
@@ -411,8 +411,8 @@ impl Checkpoints {
     }
 
     /// Returns the counts of completed checkpoints, failed checkpoints and restores.
-    pub fn ended(&self) -> CheckpointCounts {
-        self.ended
+    pub fn counts(&self) -> CheckpointCounts {
+        self.counts
     }
 
     /// Returns the statistics of the most recent checkpoints, oldest first.

@@ -106,7 +106,7 @@ impl ExecutionGraph {
     pub(super) fn slot_wish(&self, vertices: &[thalweg_graph::VertexId], index: u32) -> SlotWish {
         let hosts = vertices.iter().flat_map(|vertex| {
             let vertex = &self.graph.vertices[vertex.index()];
-            let sources = vertex.sources.iter().filter(|source| is_dealt(vertex, source));
+            let sources = vertex.sources.iter().filter(|source| is_partitioned_like_fragment(vertex, source));
             sources.map(move |source| source.preferred_hosts(index as usize))
         });
         SlotWish { preferred_hosts: hosts.into_iter().find(|hosts| !hosts.is_empty()).unwrap_or_default() }
@@ -115,14 +115,14 @@ impl ExecutionGraph {
 
 /// Returns whether the scan is partitioned like its fragment. A scan below a union is not, and only the plan
 /// knows which of its partitions each fragment partition reads.
-fn is_dealt(vertex: &JobVertex, source: &SourceSplits) -> bool {
+fn is_partitioned_like_fragment(vertex: &JobVertex, source: &SourceSplits) -> bool {
     source.partitions.len() == vertex.fragment.partitions as usize
 }
 
 /// Returns a subtask's splits for one scan. Partitions are assigned round-robin: at parallelism 3, subtask 1
 /// gets 1, 4, 7 and so on. If the scan is partitioned unlike its fragment, every subtask gets all of them.
 fn task_splits(vertex: &JobVertex, source: &SourceSplits, index: u32) -> TaskSplits {
-    let (first, step) = match is_dealt(vertex, source) {
+    let (first, step) = match is_partitioned_like_fragment(vertex, source) {
         true => (index as usize, vertex.parallelism as usize),
         false => (0, 1),
     };

@@ -29,7 +29,7 @@ impl JobMaster {
             FailureKind::FetchFailed { edge, producer } => self.output_unreadable(edge, producer),
             _ => false,
         };
-        self.record(&failure, now);
+        self.record_failure(&failure, now);
         if self.stage != Stage::Executing {
             return self.end_if_stopped(now);
         }
@@ -90,13 +90,13 @@ impl JobMaster {
         let is_fetch = |failure: &Failure| matches!(failure.kind, FailureKind::FetchFailed { .. });
         match self.stage {
             Stage::Executing if failure.kind.is_final() || failure.kind == FailureKind::Panic => {
-                self.record(&failure, now);
+                self.record_failure(&failure, now);
                 if let Some(failure) = self.is_final(&failure) {
                     self.fail(failure, now);
                 }
             }
             Stage::Stopping { .. } if self.failure.as_ref().is_some_and(is_fetch) && !is_fetch(&failure) => {
-                self.record(&failure, now);
+                self.record_failure(&failure, now);
                 self.failure = Some(failure);
             }
             _ => {}
@@ -128,7 +128,7 @@ impl JobMaster {
     ) {
         if self.execution.graph.has_live_result() {
             let message = format!(
-                "{}; rows that were shown cannot be taken back, so a query whose rows are shown as they come does not run again: \
+                "{}; rows that were shown cannot be taken back, so a query with a live result is not restarted: \
                  submit it again",
                 failure.message
             );
@@ -156,12 +156,12 @@ impl JobMaster {
     /// Starts a new generation of attempts. They are deployed only after the quorum has recorded it.
     pub(super) fn begin_generation(&mut self) {
         self.generation += 1;
-        self.note_restart();
+        self.record_restart();
     }
 
     /// Records the generation, restart count and last restore in the quorum. A new leader cannot learn them
     /// from workers.
-    pub(super) fn note_restart(&mut self) {
+    pub(super) fn record_restart(&mut self) {
         let (generation, restarts, restored) = (self.generation, self.restarts, self.restored());
         self.actions.push(Action::NoteRestart { generation, restarts, restored });
     }
@@ -180,15 +180,15 @@ impl JobMaster {
         let mut open: Vec<RegionId> = regions.into_iter().collect();
         let mut reset = BTreeSet::new();
         // Regions whose input may differ from that of their previous attempt.
-        let mut misled = BTreeSet::new();
+        let mut input_changed = BTreeSet::new();
         while let Some(id) = open.pop() {
             if reset.insert(id) {
                 self.reset_region(id, until);
                 open.extend(self.missing_producers(id));
             }
-            if misled.contains(&id) || !self.is_deterministic(id) {
+            if input_changed.contains(&id) || !self.is_deterministic(id) {
                 let consumers = self.consumers(id).into_iter().map(|(consumer, _)| consumer);
-                open.extend(consumers.filter(|consumer| misled.insert(*consumer)));
+                open.extend(consumers.filter(|consumer| input_changed.insert(*consumer)));
             }
             open.extend(self.consumers_to_reset(id));
         }
@@ -237,7 +237,7 @@ impl JobMaster {
         subtask.committables.clear();
         subtask.output_lost = false;
         if let Some(checkpoints) = &mut self.checkpoints {
-            checkpoints.last.remove(&id);
+            checkpoints.final_snapshots.remove(&id);
         }
         for edge in outputs {
             self.execution.edges[edge.index()].producers = None;
@@ -284,10 +284,10 @@ impl JobMaster {
     /// input has become incomplete.
     fn consumers_to_reset(&mut self, id: RegionId) -> Vec<RegionId> {
         let mut reset = Vec::new();
-        for (consumer, dealt) in self.consumers(id) {
+        for (consumer, round_robin) in self.consumers(id) {
             match self.regions[consumer].phase {
-                Phase::Requested => self.take_back_request(consumer),
-                Phase::Running | Phase::Finished if dealt => reset.push(consumer),
+                Phase::Requested => self.cancel_request(consumer),
+                Phase::Running | Phase::Finished if round_robin => reset.push(consumer),
                 _ => {}
             }
         }
@@ -307,14 +307,14 @@ impl JobMaster {
             .map(|edge| &graph.edges[edge.index()]);
         blocking
             .flat_map(|edge| {
-                let dealt = edge.partitioning == Partitioning::RoundRobin;
+                let round_robin = edge.partitioning == Partitioning::RoundRobin;
                 let parallelism = graph.vertices[edge.target.index()].parallelism;
-                self.regions.of_vertex(edge.target, parallelism).map(move |consumer| (consumer, dealt))
+                self.regions.of_vertex(edge.target, parallelism).map(move |consumer| (consumer, round_robin))
             })
             .collect()
     }
 
-    fn take_back_request(&mut self, id: RegionId) {
+    fn cancel_request(&mut self, id: RegionId) {
         self.actions.push(Action::CancelRequest(id));
         self.regions[id].phase = Phase::Waiting;
         for subtask in self.subtasks_of(id) {
@@ -324,8 +324,8 @@ impl JobMaster {
 
     /// Schedules the regions whose restart delay has expired.
     pub(super) fn restart_delayed(&mut self, now: Timestamp) {
-        if self.checkpoints.as_ref().is_some_and(Checkpoints::changes_output)
-            || self.generation_noted < self.generation
+        if self.checkpoints.as_ref().is_some_and(Checkpoints::is_committing_or_rolling_back)
+            || self.recorded_generation < self.generation
         {
             return;
         }
@@ -356,7 +356,7 @@ impl JobMaster {
             self.stray_ended(attempt, now);
         }
         let on_worker = self.subtasks_on(worker);
-        let failed = self.lose(&on_worker, now);
+        let failed = self.mark_lost(&on_worker, now);
         let message = format!("worker `{worker}` is lost: {reason}");
         let mut failure = Failure::new(FailureKind::WorkerLost, message);
         failure.worker = Some(worker.clone());
@@ -378,7 +378,7 @@ impl JobMaster {
                 debug_assert!(self.slots.contains_key(allocation));
                 self.actions.push(Action::CancelTask { worker: worker.clone(), attempt: task.attempt });
                 kept.insert(task.attempt);
-            } else if task.epoch == self.epoch && self.adopts(worker, task.attempt) {
+            } else if task.epoch == self.epoch && self.can_keep(worker, task.attempt) {
                 self.execution.set_state(task.attempt.subtask, TaskState::Running);
                 kept.insert(task.attempt);
             } else {
@@ -388,14 +388,14 @@ impl JobMaster {
         self.forget_missing_strays(worker, &kept, now);
         let mut gone = self.subtasks_on(worker);
         gone.retain(|id| !kept.contains(&self.execution.attempt(*id)) && !self.holds(*id, partitions));
-        let failed = self.lose(&gone, now);
+        let failed = self.mark_lost(&gone, now);
         let message = format!("worker `{worker}` lost its connection and came back without all of its tasks");
         let mut failure = Failure::new(FailureKind::WorkerLost, message);
         failure.worker = Some(worker.clone());
         self.recover_if_needed(failed, failure, now);
     }
 
-    fn adopts(&self, worker: &WorkerId, attempt: Attempt) -> bool {
+    fn can_keep(&self, worker: &WorkerId, attempt: Attempt) -> bool {
         let vertex = self.execution.vertices.get(attempt.subtask.vertex.index());
         let sends_result = vertex.is_some_and(|vertex| vertex.output.is_result());
         let subtask = self.execution.current(attempt).filter(|subtask| subtask.is_live());
@@ -441,7 +441,7 @@ impl JobMaster {
 
     /// Marks live subtasks as failed, and the output of finished ones as lost. Returns the regions to
     /// restart.
-    fn lose(&mut self, subtasks: &[SubtaskId], now: Timestamp) -> BTreeSet<RegionId> {
+    fn mark_lost(&mut self, subtasks: &[SubtaskId], now: Timestamp) -> BTreeSet<RegionId> {
         let mut failed = BTreeSet::new();
         for id in subtasks {
             let subtask = self.execution.subtask(*id);
@@ -475,13 +475,13 @@ impl JobMaster {
             return self.end_if_stopped(now);
         }
         if !failed.is_empty() {
-            self.record(&failure, now);
+            self.record_failure(&failure, now);
             self.recover(failed, failure, false, now);
         }
     }
 
     /// Adds a failure to the job's exception history.
-    pub(super) fn record(&mut self, failure: &Failure, now: Timestamp) {
+    pub(super) fn record_failure(&mut self, failure: &Failure, now: Timestamp) {
         let task = failure.attempt.map(|Attempt { subtask, .. }| {
             // After rescaling, the vertex of an old attempt may not exist in the current graph.
             let vertex = self.execution.graph.vertices.get(subtask.vertex.index());

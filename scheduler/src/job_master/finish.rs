@@ -19,7 +19,7 @@ impl JobMaster {
         if self.checkpoints.as_ref().is_some_and(|checkpoints| checkpoints.pending.is_some()) {
             return;
         }
-        if self.begin_last_checkpoint(now) {
+        if self.start_final_checkpoint(now) {
             return;
         }
         // Producers may still be running if a consumer finished early, for example at a `LIMIT`.
@@ -42,7 +42,8 @@ impl JobMaster {
                 let staged: Vec<_> = match &self.checkpoints {
                     None => vertex.subtasks.iter().flat_map(|subtask| &subtask.committables).collect(),
                     Some(checkpoints) => {
-                        let last = checkpoints.last.iter().filter(|(id, _)| id.vertex == vertex.id);
+                        let last =
+                            checkpoints.final_snapshots.iter().filter(|(id, _)| id.vertex == vertex.id);
                         last.flat_map(|(_, last)| checkpoints.prepared(last)).collect()
                     }
                 };
@@ -60,9 +61,9 @@ impl JobMaster {
         match outcome {
             Ok(()) => self.drain(now),
             Err(failure) => {
-                let message = format!("the output could not be made visible: {}", failure.message);
+                let message = format!("the output could not be committed: {}", failure.message);
                 let failure = Failure { kind: FailureKind::CommitFailed, message, ..failure };
-                self.record(&failure, now);
+                self.record_failure(&failure, now);
                 self.fail(failure, now);
             }
         }
@@ -104,13 +105,13 @@ impl JobMaster {
         };
         let message = format!("the job got no slots within {waited}: it {reason}; {advice}");
         let failure = Failure::new(FailureKind::NoSlots, message);
-        self.record(&failure, now);
+        self.record_failure(&failure, now);
         self.fail(failure, now);
     }
 
     fn stop(&mut self, status: JobStatus, now: Timestamp) {
         self.interrupt_checkpoint("the job is ending", now);
-        self.refuse_savepoints("the job is ending");
+        self.fail_savepoints("the job is ending");
         self.set_status(status, now);
         self.stage = Stage::Stopping { until: now.after(STOP_TIMEOUT) };
         self.stop_everything();
@@ -152,7 +153,7 @@ impl JobMaster {
     /// Continues ending the job once all tasks have stopped or `STOP_TIMEOUT` has expired.
     pub(super) fn end_if_stopped(&mut self, now: Timestamp) {
         // An abort must not race with a checkpoint's commit or rollback.
-        if self.checkpoints.as_ref().is_some_and(Checkpoints::changes_output) {
+        if self.checkpoints.as_ref().is_some_and(Checkpoints::is_committing_or_rolling_back) {
             return;
         }
         match self.stage {
@@ -168,7 +169,7 @@ impl JobMaster {
                     return self.aborted(now);
                 }
                 self.stage = Stage::Deciding;
-                let (status, failure) = (self.status_without_output(), self.failure.clone());
+                let (status, failure) = (self.unsuccessful_status(), self.failure.clone());
                 self.actions.push(Action::DecideEnd { status, failure });
             }
             _ => {}
@@ -183,20 +184,20 @@ impl JobMaster {
         }
     }
 
-    pub(super) fn status_without_output(&self) -> JobStatus {
+    pub(super) fn unsuccessful_status(&self) -> JobStatus {
         if self.failure.is_some() { JobStatus::Failed } else { JobStatus::Canceled }
     }
 
     pub(super) fn aborted(&mut self, now: Timestamp) {
         if self.stage == Stage::Aborting {
-            self.end(self.status_without_output(), now);
+            self.end(self.unsuccessful_status(), now);
         }
     }
 
     fn end(&mut self, status: JobStatus, now: Timestamp) {
         self.stage = Stage::Ended;
         self.set_status(status, now);
-        self.refuse_savepoints("the job has ended");
+        self.fail_savepoints("the job has ended");
         self.clean_checkpoints(status);
         let (failure, workers) = (self.failure.clone(), std::mem::take(&mut self.workers));
         self.actions.push(Action::Ended { status, failure, workers });

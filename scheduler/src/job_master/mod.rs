@@ -134,7 +134,7 @@ pub struct JobMaster {
     /// number is reused.
     generation: u32,
     /// The latest generation that the quorum has recorded. Deployment waits until it equals `generation`.
-    generation_noted: u32,
+    recorded_generation: u32,
     /// Set during the stage `Reconciling`.
     take_over: Option<TakeOver>,
     settings: Settings,
@@ -182,7 +182,7 @@ impl JobMaster {
             outline: None,
             epoch,
             generation: 0,
-            generation_noted: 0,
+            recorded_generation: 0,
             take_over: None,
             settings,
             stage: Stage::Executing,
@@ -214,7 +214,7 @@ impl JobMaster {
             Event::SlotsGranted { region, slots } => self.slots_granted(region, slots, now),
             Event::SlotsRefused { region, reason } => self.slots_refused(region, reason, now),
             Event::Task { worker, attempt, update } => self.task_changed(&worker, attempt, update, now),
-            Event::Reports(tasks) => self.note_reports(tasks, now),
+            Event::Reports(tasks) => self.record_reports(tasks, now),
             Event::WorkerLost { worker, reason } => {
                 self.worker_lost(&worker, &reason, now);
                 self.renew_requests();
@@ -228,7 +228,7 @@ impl JobMaster {
                 self.worker_returned(&location.worker, &running, &partitions, now);
             }
             Event::RestartNoted(generation) => {
-                self.generation_noted = self.generation_noted.max(generation);
+                self.recorded_generation = self.recorded_generation.max(generation);
                 self.restart_delayed(now);
                 self.request_ready();
             }
@@ -253,7 +253,7 @@ impl JobMaster {
             Event::SourceTime { attempt, group, watermark_ms, max_drift_ms } => {
                 self.align_source(attempt, &group, watermark_ms, max_drift_ms);
             }
-            Event::Savepoint(order) => self.order_savepoint(order, now),
+            Event::Savepoint(order) => self.request_savepoint(order, now),
             Event::Tick => self.tick(now),
         }
         let refused = self.checkpoints.iter_mut().flat_map(|checkpoints| checkpoints.refused.drain(..));
@@ -270,14 +270,14 @@ impl JobMaster {
     pub fn deadline(&self) -> Option<Timestamp> {
         let checkpoints = self.checkpoints.as_ref();
         // No timer is needed while waiting for a commit or for the quorum: an event ends those waits.
-        let changes_output = checkpoints.is_some_and(Checkpoints::changes_output);
+        let output_busy = checkpoints.is_some_and(Checkpoints::is_committing_or_rolling_back);
         match self.stage {
             Stage::Executing => {
                 let restart = self.delayed.first().map(|(until, _)| *until);
-                let restart = restart.filter(|_| !changes_output && self.generation_noted == self.generation);
+                let restart = restart.filter(|_| !output_busy && self.recorded_generation == self.generation);
                 restart.into_iter().chain(checkpoints.and_then(Checkpoints::deadline)).min()
             }
-            Stage::Stopping { until } | Stage::Draining { until } => Some(until).filter(|_| !changes_output),
+            Stage::Stopping { until } | Stage::Draining { until } => Some(until).filter(|_| !output_busy),
             Stage::Reconciling | Stage::Committing | Stage::Deciding | Stage::Aborting | Stage::Ended => None,
         }
     }
@@ -304,7 +304,7 @@ impl JobMaster {
         let region = &self.regions[id];
         if region.phase != Phase::Waiting
             || self.stage != Stage::Executing
-            || self.generation_noted < self.generation
+            || self.recorded_generation < self.generation
             || self.waits_for_output()
         {
             return;
@@ -376,15 +376,15 @@ impl JobMaster {
             subtask.started = Some(now);
         }
         // Descriptors list the producers' locations, so they are built after every subtask has its slot.
-        let mut orders = BTreeMap::<&WorkerId, Vec<_>>::new();
+        let mut by_worker = BTreeMap::<&WorkerId, Vec<_>>::new();
         let (epoch, spills_joins) = (self.epoch, self.spills_joins);
         let deployment = Deployment { epoch, spills_joins, checkpoints: self.checkpoint_folder() };
         for subtask in subtasks {
-            let order = self.execution.descriptor(subtask, deployment.clone(), &self.options);
+            let descriptor = self.execution.descriptor(subtask, deployment.clone(), &self.options);
             let location = &slots[(subtask.index - first) as usize % slots.len()].location;
-            orders.entry(&location.worker).or_default().push(order);
+            by_worker.entry(&location.worker).or_default().push(descriptor);
         }
-        for (worker, tasks) in orders {
+        for (worker, tasks) in by_worker {
             self.actions.push(Action::Deploy { worker: worker.clone(), tasks });
         }
     }
@@ -420,13 +420,13 @@ impl JobMaster {
         match update {
             TaskUpdate::Running => {
                 self.execution.set_state(attempt.subtask, TaskState::Running);
-                self.plan_checkpoints(now);
+                self.schedule_checkpoints(now);
             }
             TaskUpdate::Finished { metrics, committables, last } => {
                 self.execution.subtask_mut(attempt.subtask).committables = committables.clone();
                 self.attempt_ended(attempt, TaskState::Finished, metrics, now);
                 let last = last.map(|last| *last).unwrap_or_default();
-                self.note_last_snapshot(attempt.subtask, SubtaskSnapshot { committables, ..last });
+                self.record_final_snapshot(attempt.subtask, SubtaskSnapshot { committables, ..last });
                 self.task_finished(attempt, now);
             }
             TaskUpdate::Failed { failure, metrics } => {
@@ -493,7 +493,7 @@ impl JobMaster {
         self.release_inputs(vertex);
     }
 
-    fn note_reports(&mut self, tasks: Vec<TaskReport>, now: Timestamp) {
+    fn record_reports(&mut self, tasks: Vec<TaskReport>, now: Timestamp) {
         for TaskReport { attempt, metrics, splits } in tasks {
             if self.execution.current(attempt).is_some_and(|subtask| subtask.is_live()) {
                 let subtask = self.execution.subtask_mut(attempt.subtask);

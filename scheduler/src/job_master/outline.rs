@@ -14,12 +14,12 @@ use crate::{clock::Timestamp, graph_store::StoredGraph};
 #[derive(Debug, Clone, Copy)]
 pub(super) struct Outline {
     stored: StoredGraph,
-    is_asked_for: bool,
+    load_requested: bool,
 }
 
 impl Outline {
     pub(super) fn of(stored: StoredGraph) -> Self {
-        Self { stored, is_asked_for: false }
+        Self { stored, load_requested: false }
     }
 }
 
@@ -33,7 +33,7 @@ impl JobMaster {
     /// Returns whether the full graph is loaded. If not, requests it once.
     pub(super) fn has_graph(&mut self) -> bool {
         let Some(outline) = &mut self.outline else { return true };
-        if !std::mem::replace(&mut outline.is_asked_for, true) {
+        if !std::mem::replace(&mut outline.load_requested, true) {
             self.actions.push(Action::LoadGraph(outline.stored));
         }
         false
@@ -57,7 +57,7 @@ impl JobMaster {
                 self.request_ready();
             }
             Err(failure) => {
-                self.record(&failure, now);
+                self.record_failure(&failure, now);
                 self.fail(failure, now);
             }
         }
@@ -78,7 +78,7 @@ mod tests {
     }
 
     /// Returns a master that has only an outline, and the full graph.
-    fn outlined() -> (JobMaster, Arc<JobGraph>) {
+    fn master_with_outline() -> (JobMaster, Arc<JobGraph>) {
         let mut graph = graph(7, &[2], &[], &[]);
         graph.vertices[0].fragment.plan = Bytes::from_static(b"plan");
         let settings = Settings::read(&graph.options).unwrap();
@@ -88,19 +88,19 @@ mod tests {
 
     #[test]
     fn nothing_asks_for_slots_before_the_graph_is_there() {
-        let (mut master, graph) = outlined();
-        let asked = master.handle(Event::Start, Timestamp(0));
-        assert!(matches!(asked[..], [Action::LoadGraph(found)] if found == stored()), "{asked:?}");
+        let (mut master, graph) = master_with_outline();
+        let actions = master.handle(Event::Start, Timestamp(0));
+        assert!(matches!(actions[..], [Action::LoadGraph(found)] if found == stored()), "{actions:?}");
         let loaded = Event::GraphLoaded { stored: stored(), loaded: Ok(graph) };
-        let asked = master.handle(loaded.clone(), Timestamp(1));
-        assert!(asked.iter().all(|action| matches!(action, Action::RequestSlots { .. })), "{asked:?}");
-        assert_eq!((asked.len(), &*master.execution.vertices[0].fragment.plan), (2, &b"plan"[..]));
+        let actions = master.handle(loaded.clone(), Timestamp(1));
+        assert!(actions.iter().all(|action| matches!(action, Action::RequestSlots { .. })), "{actions:?}");
+        assert_eq!((actions.len(), &*master.execution.vertices[0].fragment.plan), (2, &b"plan"[..]));
         assert!(master.handle(loaded, Timestamp(2)).is_empty(), "it is there already");
     }
 
     #[test]
     fn a_job_that_needs_a_lost_graph_fails() {
-        let (mut master, _) = outlined();
+        let (mut master, _) = master_with_outline();
         master.handle(Event::Start, Timestamp(0));
         let failure = Failure::new(FailureKind::PlanRejected, "the job's graph is lost");
         let actions = master

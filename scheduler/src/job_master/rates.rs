@@ -23,15 +23,16 @@ impl RateMeter {
             return;
         }
         let rate = |now: u64, before: u64| now.saturating_sub(before) as f64 * 1_000.0 / passed_ms as f64;
-        let of = |what: fn(&TaskMetrics) -> u64| rate(what(metrics), what(&before));
-        let (busy, idle, backpressured) = (of(|m| m.busy_ms), of(|m| m.idle_ms), of(|m| m.backpressured_ms));
+        let rate_of = |counter: fn(&TaskMetrics) -> u64| rate(counter(metrics), counter(&before));
+        let (busy, idle, backpressured) =
+            (rate_of(|m| m.busy_ms), rate_of(|m| m.idle_ms), rate_of(|m| m.backpressured_ms));
         // A task with several threads can spend more than 1,000 ms per second. Scale the three times to fit.
         let share = 1_000.0 / (busy + idle + backpressured).max(1_000.0);
         self.rates = TaskRates {
-            records_in: of(|m| m.records_in),
-            records_out: of(|m| m.records_out),
-            bytes_in: of(|m| m.bytes_in),
-            bytes_out: of(|m| m.bytes_out),
+            records_in: rate_of(|m| m.records_in),
+            records_out: rate_of(|m| m.records_out),
+            bytes_in: rate_of(|m| m.bytes_in),
+            bytes_out: rate_of(|m| m.bytes_out),
             busy_ms: busy * share,
             idle_ms: idle * share,
             backpressured_ms: backpressured * share,
@@ -56,7 +57,7 @@ mod tests {
             |records_in, busy_ms, idle_ms| TaskMetrics { records_in, busy_ms, idle_ms, ..Default::default() };
         meter.note(&at(0, 0, 0), Timestamp(10_000));
         meter.note(&at(900, 100, 100), Timestamp(10_500));
-        assert_eq!(meter.rates(), TaskRates::default(), "half a second says nothing");
+        assert_eq!(meter.rates(), TaskRates::default(), "the interval is too short");
         meter.note(&at(4_000, 500, 1_500), Timestamp(12_000));
         let rates = meter.rates();
         assert_eq!((rates.records_in, rates.busy_ms, rates.idle_ms), (2_000.0, 250.0, 750.0));

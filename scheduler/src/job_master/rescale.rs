@@ -23,7 +23,7 @@ impl JobMaster {
         now: Timestamp,
     ) {
         self.generation = self.generation.max(generation);
-        self.generation_noted = self.generation_noted.max(generation);
+        self.recorded_generation = self.recorded_generation.max(generation);
         if self.stage != Stage::Executing {
             // The job is already ending, so it keeps the graph that ran.
             return;
@@ -43,7 +43,7 @@ impl JobMaster {
             return self.request_ready();
         }
         self.count_restore(now);
-        self.note_restart();
+        self.record_restart();
         for region in self.regions.ids() {
             self.regions[region].phase = Phase::Delayed(now);
             self.delayed.insert((now, region));
@@ -63,7 +63,7 @@ impl JobMaster {
         }
         self.alignment = AlignmentGroups::default();
         if let Some(checkpoints) = &mut self.checkpoints {
-            checkpoints.last.clear();
+            checkpoints.final_snapshots.clear();
         }
     }
 }

@@ -2,11 +2,11 @@
 
 use thalweg_graph::{CheckpointId, exchange::ExchangeKind::Pipelined};
 
-use super::{stream_testing::Stream, take_over::Remembered, *};
+use super::{stream_testing::StreamingJob, take_over::Remembered, *};
 use crate::{testing::graph, view::CheckpointStatus};
 
 /// Returns the job's graph with these source and sink parallelisms.
-fn planned(stream: &Stream, parallelisms: &[u32; 2]) -> Arc<JobGraph> {
+fn planned(stream: &StreamingJob, parallelisms: &[u32; 2]) -> Arc<JobGraph> {
     let before = &stream.master.execution.graph;
     let options: Vec<_> =
         before.options.0.iter().map(|(name, value)| (name.as_str(), value.as_str())).collect();
@@ -15,15 +15,15 @@ fn planned(stream: &Stream, parallelisms: &[u32; 2]) -> Arc<JobGraph> {
     Arc::new(graph)
 }
 
-fn rescale(stream: &mut Stream, parallelisms: &[u32; 2], generation: u32) {
+fn rescale(stream: &mut StreamingJob, parallelisms: &[u32; 2], generation: u32) {
     let graph = planned(stream, parallelisms);
     stream.tasks.clear();
-    stream.tell(Event::Rescaled { graph, stored: None, generation });
+    stream.send(Event::Rescaled { graph, stored: None, generation });
 }
 
 #[test]
-fn all_tasks_stop_and_those_of_the_new_graph_go_on_from_the_newest_checkpoint() {
-    let mut stream = Stream::start(&[]);
+fn rescaling_restarts_all_tasks_from_the_latest_checkpoint() {
+    let mut stream = StreamingJob::start(&[]);
     stream.checkpoint(1, None);
     rescale(&mut stream, &[3, 3], 1);
     assert_eq!(stream.tasks.len(), 6);
@@ -31,7 +31,7 @@ fn all_tasks_stop_and_those_of_the_new_graph_go_on_from_the_newest_checkpoint() 
     assert!(stream.restored().iter().all(|url| url.as_ref().is_some_and(|url| url.contains("chk-1/"))));
     assert_eq!((stream.master.status().0, stream.master.restarts()), (JobStatus::Running, 0));
     stream.run();
-    stream.pass(1_000);
+    stream.advance(1_000);
     let barriers = stream.barriers();
     assert_eq!((barriers[0].0.len(), barriers[0].1.checkpoint), (3, CheckpointId(2)));
     // Scale down while checkpoint 2 is pending.
@@ -39,13 +39,13 @@ fn all_tasks_stop_and_those_of_the_new_graph_go_on_from_the_newest_checkpoint() 
     assert_eq!(stream.tasks.len(), 2);
     let record = stream.master.checkpoint_records().pop().unwrap();
     let CheckpointStatus::Failed(why) = &record.status else { panic!("{record:?}") };
-    assert!(why.contains("checkpoint 2 was given up: the job is rescaled"), "{why}");
+    assert!(why.contains("checkpoint 2 was aborted: the job is rescaled"), "{why}");
 }
 
 #[test]
-fn nothing_starts_before_what_is_being_made_visible_is() {
-    let mut stream = Stream::start(&[]);
-    stream.pass(1_000);
+fn rescaling_waits_for_the_pending_commit() {
+    let mut stream = StreamingJob::start(&[]);
+    stream.advance(1_000);
     stream.all_snapshots(1, Some("file"));
     stream.store(1);
     rescale(&mut stream, &[2, 2], 1);
@@ -56,16 +56,16 @@ fn nothing_starts_before_what_is_being_made_visible_is() {
 }
 
 #[test]
-fn the_last_word_of_a_task_that_has_no_place_any_more_does_no_harm() {
-    let mut stream = Stream::start(&[]);
+fn a_late_failure_of_a_removed_subtask_is_harmless() {
+    let mut stream = StreamingJob::start(&[]);
     stream.checkpoint(1, None);
     let graph = planned(&stream, &[1, 1]);
     let (first, last) = (stream.attempt(0, 0), stream.attempt(0, 1));
     // Call the master directly, so that the cancellations stay unanswered.
     let actions = stream.master.handle(Event::Rescaled { graph, stored: None, generation: 1 }, stream.now);
-    let told = actions.iter().filter(|action| matches!(action, Action::CancelTask { .. })).count();
-    assert_eq!(told, 3);
-    let mut say = |attempt, update| {
+    let cancelled = actions.iter().filter(|action| matches!(action, Action::CancelTask { .. })).count();
+    assert_eq!(cancelled, 3);
+    let mut report = |attempt, update| {
         let worker = WorkerId("w".to_owned());
         stream.master.handle(Event::Task { worker, attempt, update }, stream.now)
     };
@@ -73,15 +73,15 @@ fn the_last_word_of_a_task_that_has_no_place_any_more_does_no_harm() {
     let released = |actions: Vec<Action>| {
         actions.iter().filter(|action| matches!(action, Action::ReleaseSlot(_))).count()
     };
-    say(first, TaskUpdate::Canceled);
+    report(first, TaskUpdate::Canceled);
     let metrics = TaskMetrics::default();
-    assert_eq!(released(say(last, TaskUpdate::Failed { failure, metrics })), 1, "its slot is free");
+    assert_eq!(released(report(last, TaskUpdate::Failed { failure, metrics })), 1, "its slot is free");
     assert_eq!(stream.master.status().0, JobStatus::Running);
 }
 
 #[test]
-fn what_has_ended_under_the_old_graph_is_not_committed_with_the_new_one() {
-    let mut stream = Stream::start(&[]);
+fn final_snapshots_of_the_old_graph_are_discarded() {
+    let mut stream = StreamingJob::start(&[]);
     stream.finish(0, 0, None);
     stream.finish(0, 1, None);
     rescale(&mut stream, &[1, 1], 1);
@@ -95,8 +95,8 @@ fn what_has_ended_under_the_old_graph_is_not_committed_with_the_new_one() {
 
 #[test]
 fn a_job_that_ends_is_not_rescaled() {
-    let mut stream = Stream::start(&[]);
-    stream.tell(Event::Cancel);
+    let mut stream = StreamingJob::start(&[]);
+    stream.send(Event::Cancel);
     rescale(&mut stream, &[3, 3], 1);
     assert!(stream.tasks.is_empty());
     assert_eq!(stream.master.execution.graph.vertices[0].parallelism, 2);
@@ -104,7 +104,7 @@ fn a_job_that_ends_is_not_rescaled() {
 
 #[test]
 fn the_next_leader_adopts_no_task_of_the_old_graph() {
-    let stream = Stream::start(&[]);
+    let stream = StreamingJob::start(&[]);
     let new = planned(&stream, &[1, 1]);
     let settings = Settings::read(&new.options).unwrap();
     let remembered = Remembered { generation: 1, graph_since: 1, ..Remembered::default() };

@@ -66,7 +66,7 @@ impl RestartStrategy {
 
     /// Accounts for the restarts under previous leaders. Their times are not recorded, so `failure-rate`
     /// starts afresh.
-    pub fn go_on_behind(&mut self, restarts: u32) {
+    pub fn resume_after(&mut self, restarts: u32) {
         match self {
             RestartStrategy::None | RestartStrategy::FailureRate { .. } => {}
             RestartStrategy::FixedDelay { left, .. } => *left = left.saturating_sub(restarts),
@@ -157,7 +157,7 @@ mod tests {
         for (kind, delays) in [("fixed-delay", 3), ("exponential-delay", 20)] {
             let (mut first, mut next) = (strategy(&options(kind)), strategy(&options(kind)));
             (0..2).for_each(|at| _ = first.on_failure(Timestamp(at)));
-            next.go_on_behind(2);
+            next.resume_after(2);
             for at in 2..delays + 2 {
                 assert_eq!(next.on_failure(Timestamp(at)), first.on_failure(Timestamp(at)), "{kind} {at}");
             }

@@ -15,7 +15,7 @@ use crate::testing::graph;
 pub(super) const INTERVAL_MS: u64 = 1_000;
 
 /// A job master under test, with its deployed tasks.
-pub(super) struct Stream {
+pub(super) struct StreamingJob {
     pub(super) master: JobMaster,
     pub(super) now: Timestamp,
     slots_made: u64,
@@ -24,14 +24,14 @@ pub(super) struct Stream {
     pub(super) actions: Vec<Action>,
 }
 
-impl Stream {
+impl StreamingJob {
     /// Starts the job and reports all its tasks as running.
-    pub(super) fn start(options: &[(&str, &str)]) -> Stream {
+    pub(super) fn start(options: &[(&str, &str)]) -> StreamingJob {
         Self::start_with(options, |_| {})
     }
 
     /// Like `start`, but applies `change` to the graph first.
-    pub(super) fn start_with(options: &[(&str, &str)], change: impl FnOnce(&mut JobGraph)) -> Stream {
+    pub(super) fn start_with(options: &[(&str, &str)], change: impl FnOnce(&mut JobGraph)) -> StreamingJob {
         let mut all = vec![
             ("execution.checkpointing.interval", "1 s"),
             ("execution.checkpointing.dir", "file:///c"),
@@ -44,13 +44,13 @@ impl Stream {
         let settings = Settings::read(&graph.options).unwrap();
         let master = JobMaster::new(Arc::new(graph), JobEpoch(0), settings, Timestamp(0));
         let (tasks, actions) = Default::default();
-        let mut stream = Stream { master, now: Timestamp(0), slots_made: 0, tasks, actions };
-        stream.tell(Event::Start);
+        let mut stream = StreamingJob { master, now: Timestamp(0), slots_made: 0, tasks, actions };
+        stream.send(Event::Start);
         stream.run();
         stream
     }
 
-    pub(super) fn tell(&mut self, event: Event) {
+    pub(super) fn send(&mut self, event: Event) {
         let mut decided = Vec::new();
         for action in self.master.handle(event, self.now) {
             match action {
@@ -65,7 +65,7 @@ impl Stream {
                 other => self.actions.push(other),
             }
         }
-        decided.into_iter().for_each(|event| self.tell(event));
+        decided.into_iter().for_each(|event| self.send(event));
     }
 
     pub(super) fn grant(&mut self, region: RegionId, slots: usize) {
@@ -78,11 +78,11 @@ impl Stream {
             slot(self.slots_made)
         });
         let slots = slots.collect();
-        self.tell(Event::SlotsGranted { region, slots });
+        self.send(Event::SlotsGranted { region, slots });
     }
 
     pub(super) fn update(&mut self, attempt: Attempt, update: TaskUpdate) {
-        self.tell(Event::Task { worker: WorkerId("w".to_owned()), attempt, update });
+        self.send(Event::Task { worker: WorkerId("w".to_owned()), attempt, update });
     }
 
     /// Reports every deployed task as running.
@@ -96,12 +96,12 @@ impl Stream {
     }
 
     /// Advances the clock and sends a tick.
-    pub(super) fn pass(&mut self, ms: u64) {
+    pub(super) fn advance(&mut self, ms: u64) {
         self.now = self.now.after(Duration::from_millis(ms));
-        self.tell(Event::Tick);
+        self.send(Event::Tick);
     }
 
-    pub(super) fn taken<T>(&mut self, wanted: impl Fn(&Action) -> Option<T>) -> Vec<T> {
+    pub(super) fn take_actions<T>(&mut self, wanted: impl Fn(&Action) -> Option<T>) -> Vec<T> {
         let found = self.actions.iter().filter_map(&wanted).collect();
         self.actions.retain(|action| wanted(action).is_none());
         found
@@ -109,7 +109,7 @@ impl Stream {
 
     /// Takes the triggered barriers, each with the sources that it was sent to.
     pub(super) fn barriers(&mut self) -> Vec<(Vec<Attempt>, Barrier)> {
-        self.taken(|action| match action {
+        self.take_actions(|action| match action {
             Action::TriggerCheckpoint { attempts, barrier, .. } => Some((attempts.clone(), barrier.clone())),
             _ => None,
         })
@@ -119,7 +119,7 @@ impl Stream {
         let committables = committable.iter().map(|text| Committable(text.to_string().into())).collect();
         let snapshot = SubtaskSnapshot { committables, ..SubtaskSnapshot::default() };
         let (attempt, checkpoint) = (self.attempt(vertex, index), CheckpointId(checkpoint));
-        self.tell(Event::Snapshot { attempt, checkpoint, snapshot: Ok(Box::new(snapshot)) });
+        self.send(Event::Snapshot { attempt, checkpoint, snapshot: Ok(Box::new(snapshot)) });
     }
 
     /// Acknowledges a checkpoint for a sink, repeating the committables of `earlier` checkpoints.
@@ -136,7 +136,7 @@ impl Stream {
         let snapshot =
             SubtaskSnapshot { committables: committable(own), earlier, ..SubtaskSnapshot::default() };
         let (attempt, checkpoint) = (self.attempt(vertex, index), CheckpointId(checkpoint));
-        self.tell(Event::Snapshot { attempt, checkpoint, snapshot: Ok(Box::new(snapshot)) });
+        self.send(Event::Snapshot { attempt, checkpoint, snapshot: Ok(Box::new(snapshot)) });
     }
 
     pub(super) fn all_snapshots(&mut self, checkpoint: u64, committable: Option<&str>) {
@@ -147,7 +147,7 @@ impl Stream {
 
     /// Takes the URLs of the requested manifest writes.
     pub(super) fn stored(&mut self) -> Vec<String> {
-        self.taken(|action| match action {
+        self.take_actions(|action| match action {
             Action::StoreCheckpoint { url, .. } => Some(url.clone()),
             _ => None,
         })
@@ -155,7 +155,7 @@ impl Stream {
 
     /// Takes the completed checkpoints, each with its committables.
     pub(super) fn completed(&mut self) -> Vec<(u64, Vec<String>)> {
-        self.taken(|action| match action {
+        self.take_actions(|action| match action {
             Action::CompleteCheckpoint { completed, sinks, .. } => {
                 Some((completed.checkpoint.0, texts(sinks)))
             }
@@ -164,16 +164,16 @@ impl Stream {
     }
 
     pub(super) fn store(&mut self, checkpoint: u64) {
-        self.tell(Event::CheckpointStored { checkpoint: CheckpointId(checkpoint), outcome: Ok(()) });
+        self.send(Event::CheckpointStored { checkpoint: CheckpointId(checkpoint), outcome: Ok(()) });
     }
 
     pub(super) fn commit(&mut self, checkpoint: u64) {
-        self.tell(Event::CheckpointCommitted { checkpoint: CheckpointId(checkpoint), outcome: Ok(()) });
+        self.send(Event::CheckpointCommitted { checkpoint: CheckpointId(checkpoint), outcome: Ok(()) });
     }
 
     /// Runs one successful checkpoint from trigger to commit.
     pub(super) fn checkpoint(&mut self, checkpoint: u64, committable: Option<&str>) {
-        self.pass(INTERVAL_MS);
+        self.advance(INTERVAL_MS);
         self.all_snapshots(checkpoint, committable);
         self.store(checkpoint);
         self.commit(checkpoint);
@@ -185,7 +185,7 @@ impl Stream {
     pub(super) fn fail(&mut self, attempt: Attempt, kind: FailureKind) {
         let failure = Failure::new(kind, "it broke");
         self.update(attempt, TaskUpdate::Failed { failure, metrics: TaskMetrics::default() });
-        self.pass(0);
+        self.advance(0);
     }
 
     pub(super) fn finish(&mut self, vertex: u32, index: u32, committable: Option<&str>) {
@@ -201,7 +201,7 @@ impl Stream {
     }
 
     pub(super) fn final_commit(&mut self) -> Vec<Vec<String>> {
-        self.taken(|action| match action {
+        self.take_actions(|action| match action {
             Action::Commit(sinks) => Some(texts(sinks)),
             _ => None,
         })

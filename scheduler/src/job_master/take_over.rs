@@ -32,7 +32,7 @@ use crate::{
 
 /// Checkpoint ids to skip if some tasks are missing or have ended. They may have seen barriers that no worker
 /// reports.
-const BARRIERS_UNKNOWN: u64 = 16;
+const CHECKPOINT_ID_GAP: u64 = 16;
 
 /// The part of a job's replicated state that a new leader needs to take the job over.
 #[derive(Debug, Clone, Default)]
@@ -70,19 +70,19 @@ pub struct Remembered {
 #[derive(Debug)]
 pub(super) struct TakeOver {
     remembered: Remembered,
-    found: BTreeMap<SubtaskId, BTreeMap<u32, Found>>,
+    found: BTreeMap<SubtaskId, BTreeMap<u32, ReportedTask>>,
     partitions: BTreeSet<ResultPartitionId>,
 }
 
 /// A task attempt that a worker reported.
 #[derive(Debug)]
-struct Found {
+struct ReportedTask {
     location: Arc<Location>,
-    what: What,
+    state: ReportedState,
 }
 
 #[derive(Debug)]
-enum What {
+enum ReportedState {
     Running(RunningTask),
     /// Ended before its worker registered. The registration lists the partitions that still exist.
     Ended(TaskUpdate),
@@ -90,17 +90,17 @@ enum What {
     EndedSince(TaskUpdate),
 }
 
-impl What {
+impl ReportedState {
     fn end(&self) -> Option<&TaskUpdate> {
         match self {
-            What::Running(_) => None,
-            What::Ended(update) | What::EndedSince(update) => Some(update),
+            ReportedState::Running(_) => None,
+            ReportedState::Ended(update) | ReportedState::EndedSince(update) => Some(update),
         }
     }
 }
 
 impl TakeOver {
-    fn note_worker(
+    fn record_worker(
         &mut self,
         location: Arc<Location>,
         running: Vec<RunningTask>,
@@ -109,21 +109,21 @@ impl TakeOver {
     ) {
         self.forget_worker(&location.worker);
         self.partitions.extend(partitions);
-        let running = running.into_iter().map(|task| (task.attempt, What::Running(task)));
-        let ended = ended.into_iter().map(|(attempt, update)| (attempt, What::Ended(update)));
-        for (Attempt { subtask, number, .. }, what) in running.chain(ended) {
-            let found = Found { location: location.clone(), what };
+        let running = running.into_iter().map(|task| (task.attempt, ReportedState::Running(task)));
+        let ended = ended.into_iter().map(|(attempt, update)| (attempt, ReportedState::Ended(update)));
+        for (Attempt { subtask, number, .. }, state) in running.chain(ended) {
+            let found = ReportedTask { location: location.clone(), state };
             self.found.entry(subtask).or_default().insert(number, found);
         }
     }
 
-    fn note_update(&mut self, worker: &WorkerId, attempt: Attempt, update: TaskUpdate) {
+    fn record_update(&mut self, worker: &WorkerId, attempt: Attempt, update: TaskUpdate) {
         let attempts = self.found.get_mut(&attempt.subtask);
         let found = attempts.and_then(|attempts| attempts.get_mut(&attempt.number));
         let Some(found) = found.filter(|found| found.location.worker == *worker) else { return };
-        match (&mut found.what, update) {
-            (What::Running(task), TaskUpdate::Running) => task.state = TaskState::Running,
-            (_, update) => found.what = What::EndedSince(update),
+        match (&mut found.state, update) {
+            (ReportedState::Running(task), TaskUpdate::Running) => task.state = TaskState::Running,
+            (_, update) => found.state = ReportedState::EndedSince(update),
         }
     }
 
@@ -139,23 +139,23 @@ impl TakeOver {
         newest.filter(|number| *number >= self.remembered.graph_since)
     }
 
-    fn get(&self, subtask: SubtaskId, number: u32) -> Option<&Found> {
+    fn get(&self, subtask: SubtaskId, number: u32) -> Option<&ReportedTask> {
         self.found.get(&subtask)?.get(&number)
     }
 
     /// Returns whether any reported task has ended.
     fn has_ended(&self) -> bool {
         let mut found = self.found.values().flat_map(BTreeMap::values);
-        found.any(|found| matches!(found.what, What::Ended(_) | What::EndedSince(_)))
+        found.any(|found| matches!(found.state, ReportedState::Ended(_) | ReportedState::EndedSince(_)))
     }
 
     /// Returns the latest barrier that any running task has seen.
     fn newest_barrier(&self) -> Option<CheckpointId> {
         let found = self.found.values().flat_map(BTreeMap::values);
         found
-            .filter_map(|found| match &found.what {
-                What::Running(task) => task.barrier,
-                What::Ended(_) | What::EndedSince(_) => None,
+            .filter_map(|found| match &found.state {
+                ReportedState::Running(task) => task.barrier,
+                ReportedState::Ended(_) | ReportedState::EndedSince(_) => None,
             })
             .max()
     }
@@ -175,9 +175,9 @@ impl JobMaster {
         master.stage = Stage::Reconciling;
         master.set_status(JobStatus::Reconciling, now);
         master.generation = remembered.generation;
-        master.generation_noted = remembered.generation;
+        master.recorded_generation = remembered.generation;
         master.restarts = remembered.restarts;
-        master.settings.strategy.go_on_behind(remembered.restarts);
+        master.settings.strategy.resume_after(remembered.restarts);
         if let Some(checkpoints) = &mut master.checkpoints {
             checkpoints.completed = remembered.checkpoints.clone();
             checkpoints.complete_upto = remembered.complete_upto;
@@ -194,24 +194,24 @@ impl JobMaster {
 
     /// Handles an event during the stage `Reconciling`.
     pub(super) fn reconcile(&mut self, event: Event, now: Timestamp) {
-        let Some(over) = &mut self.take_over else { return };
+        let Some(take_over) = &mut self.take_over else { return };
         match event {
             Event::WorkerReturned { location, running, ended, partitions } => {
                 if !running.is_empty() || !ended.is_empty() || !partitions.is_empty() {
                     self.workers.insert(location.worker.clone());
                 }
-                over.note_worker(location, running, ended, partitions);
+                take_over.record_worker(location, running, ended, partitions);
             }
-            Event::Task { worker, attempt, update } => over.note_update(&worker, attempt, update),
-            Event::WorkerLost { worker, .. } => over.forget_worker(&worker),
-            Event::Cancel => over.remembered.cancel_wished = true,
+            Event::Task { worker, attempt, update } => take_over.record_update(&worker, attempt, update),
+            Event::WorkerLost { worker, .. } => take_over.forget_worker(&worker),
+            Event::Cancel => take_over.remembered.cancel_wished = true,
             Event::Rescaled { graph, stored, generation } => {
-                over.remembered.graph_since = generation;
+                take_over.remembered.graph_since = generation;
                 self.generation = generation;
-                self.generation_noted = generation;
+                self.recorded_generation = generation;
                 self.replace_graph(graph, stored);
             }
-            Event::Savepoint(order) => self.order_savepoint(order, now),
+            Event::Savepoint(order) => self.request_savepoint(order, now),
             Event::OutputWithdrawn(checkpoint) => self.output_withdrawn(checkpoint, now),
             Event::Reconciled => self.reconciled(now),
             // All other events were meant for the previous leader's master.
@@ -220,17 +220,17 @@ impl JobMaster {
     }
 
     fn reconciled(&mut self, now: Timestamp) {
-        let Some(mut over) = self.take_over.take() else { return };
+        let Some(mut take_over) = self.take_over.take() else { return };
         self.stage = Stage::Executing;
-        self.number_checkpoints(over.newest_barrier(), over.has_ended());
-        if let Some(sinks) = over.remembered.commit.take() {
-            self.stop_strays(&over);
+        self.resume_checkpoint_ids(take_over.newest_barrier(), take_over.has_ended());
+        if let Some(sinks) = take_over.remembered.commit.take() {
+            self.stop_strays(&take_over);
             self.set_status(JobStatus::Running, now);
             self.stage = Stage::Committing;
             return self.actions.push(Action::Commit(sinks));
         }
-        if let Some((status, failure)) = over.remembered.ending.take() {
-            self.stop_strays(&over);
+        if let Some((status, failure)) = take_over.remembered.ending.take() {
+            self.stop_strays(&take_over);
             self.failure = failure;
             let failing = status == JobStatus::Failed;
             self.set_status(if failing { JobStatus::Failing } else { JobStatus::Cancelling }, now);
@@ -238,44 +238,44 @@ impl JobMaster {
             self.stage = Stage::Stopping { until: now.after(STOP_TIMEOUT) };
             return self.end_if_stopped(now);
         }
-        if let Some((checkpoint, sinks)) = over.remembered.open_commit.take() {
+        if let Some((checkpoint, sinks)) = take_over.remembered.open_commit.take() {
             self.commit_again(checkpoint, sinks, now);
         }
         // A completed checkpoint proves that tasks ran, even if none was found.
-        self.deployed = over.remembered.generation > 0
-            || !over.found.is_empty()
-            || !over.remembered.checkpoints.is_empty();
-        let (mut broken, missing) = self.adopt_regions(&over);
-        self.stop_strays(&over);
-        let orders = std::mem::take(&mut over.remembered.savepoints);
+        self.deployed = take_over.remembered.generation > 0
+            || !take_over.found.is_empty()
+            || !take_over.remembered.checkpoints.is_empty();
+        let (mut broken, missing) = self.adopt_regions(&take_over);
+        self.stop_strays(&take_over);
+        let orders = std::mem::take(&mut take_over.remembered.savepoints);
         // After a stop-with-savepoint barrier the sources have stopped, and only a restart resumes them.
         let has_stopped =
             orders.iter().any(|order| order.then != AfterBarrier::GoOn) && self.has_stopped_source();
         // During a rollback, the running tasks were restored from the corrupt checkpoint and must restart
         // too.
-        if has_stopped || over.remembered.withdrawing.is_some() {
+        if has_stopped || take_over.remembered.withdrawing.is_some() {
             broken.extend(self.regions.ids().filter(|id| !missing.contains(id)));
         }
-        self.go_on(broken, missing, now);
-        orders.into_iter().for_each(|order| self.order_savepoint(order, now));
-        if over.remembered.cancel_wished {
+        self.resume(broken, missing, now);
+        orders.into_iter().for_each(|order| self.request_savepoint(order, now));
+        if take_over.remembered.cancel_wished {
             self.cancel(now);
         }
     }
 
     /// Adopts every region that was found intact. Returns the regions found only in part, and those not found
     /// at all.
-    fn adopt_regions(&mut self, over: &TakeOver) -> (BTreeSet<RegionId>, BTreeSet<RegionId>) {
+    fn adopt_regions(&mut self, take_over: &TakeOver) -> (BTreeSet<RegionId>, BTreeSet<RegionId>) {
         let (mut broken, mut missing) = (BTreeSet::new(), BTreeSet::new());
         for id in self.regions.ids() {
             let subtasks = self.subtasks_of(id);
-            let newest = subtasks.iter().filter_map(|subtask| over.newest(*subtask)).max();
+            let newest = subtasks.iter().filter_map(|subtask| take_over.newest(*subtask)).max();
             let Some(number) = newest else {
                 missing.insert(id);
                 continue;
             };
             let found: Option<Vec<_>> =
-                subtasks.iter().map(|subtask| Some((*subtask, over.get(*subtask, number)?))).collect();
+                subtasks.iter().map(|subtask| Some((*subtask, take_over.get(*subtask, number)?))).collect();
             let found = found.filter(|found| found.iter().all(|(id, found)| self.can_adopt(*id, found)));
             let Some(found) = found else {
                 broken.insert(id);
@@ -290,9 +290,10 @@ impl JobMaster {
         }
         for id in self.execution.subtask_ids().collect::<Vec<_>>() {
             let number = self.execution.subtask(id).attempt;
-            let ended = over.get(id, number).is_some_and(|found| matches!(found.what, What::Ended(_)));
+            let ended =
+                take_over.get(id, number).is_some_and(|found| matches!(found.state, ReportedState::Ended(_)));
             let finished = self.execution.subtask(id).state() == TaskState::Finished && ended;
-            if finished && !self.holds(id, &over.partitions) {
+            if finished && !self.holds(id, &take_over.partitions) {
                 self.execution.subtask_mut(id).output_lost = true;
                 if self.output_needed(id) {
                     broken.insert(self.regions.of_subtask(id));
@@ -309,20 +310,20 @@ impl JobMaster {
 
     /// Returns whether a task can be kept. One that sends a result cannot, because its rows went to the
     /// previous leader.
-    fn can_adopt(&self, id: SubtaskId, found: &Found) -> bool {
+    fn can_adopt(&self, id: SubtaskId, found: &ReportedTask) -> bool {
         let sends_result = self.execution.vertices[id.vertex.index()].output.is_result();
         !sends_result
-            && match &found.what {
-                What::Running(task) => task.epoch == self.epoch,
+            && match &found.state {
+                ReportedState::Running(task) => task.epoch == self.epoch,
                 ended => matches!(ended.end(), Some(TaskUpdate::Finished { .. })),
             }
     }
 
     /// Makes a reported task the current attempt of its subtask. Returns whether it is still running.
-    fn adopt(&mut self, id: SubtaskId, number: u32, found: &Found) -> bool {
+    fn adopt(&mut self, id: SubtaskId, number: u32, found: &ReportedTask) -> bool {
         self.execution.subtask_mut(id).attempt = number;
-        match &found.what {
-            What::Running(task) => {
+        match &found.state {
+            ReportedState::Running(task) => {
                 let allocation = self.hold(AllocationId(task.slot), &found.location);
                 self.execution.set_state(id, task.state);
                 self.execution.subtask_mut(id).slot = Some((allocation, found.location.clone()));
@@ -339,7 +340,7 @@ impl JobMaster {
                     if let Some(checkpoints) = &mut self.checkpoints {
                         let mut last = last.as_deref().cloned().unwrap_or_default();
                         last.committables = committables.clone();
-                        checkpoints.last.insert(id, last);
+                        checkpoints.final_snapshots.insert(id, last);
                     }
                 }
                 false
@@ -359,10 +360,10 @@ impl JobMaster {
     }
 
     /// Cancels every running task that was not adopted.
-    fn stop_strays(&mut self, over: &TakeOver) {
-        for attempts in over.found.values() {
+    fn stop_strays(&mut self, take_over: &TakeOver) {
+        for attempts in take_over.found.values() {
             for found in attempts.values() {
-                let What::Running(task) = &found.what else { continue };
+                let ReportedState::Running(task) = &found.state else { continue };
                 // Only adopted tasks are current attempts at this point.
                 if self.execution.current(task.attempt).is_some() {
                     continue;
@@ -376,7 +377,7 @@ impl JobMaster {
     }
 
     /// Resumes the job: restarts the `broken` regions and schedules the `missing` ones.
-    fn go_on(&mut self, broken: BTreeSet<RegionId>, missing: BTreeSet<RegionId>, now: Timestamp) {
+    fn resume(&mut self, broken: BTreeSet<RegionId>, missing: BTreeSet<RegionId>, now: Timestamp) {
         let any_adopted = broken.len() + missing.len() < self.regions.ids().count();
         let begun = any_adopted || !broken.is_empty();
         self.set_status(if begun { JobStatus::Running } else { JobStatus::Created }, now);
@@ -389,12 +390,12 @@ impl JobMaster {
         if let Some(checkpoints) = &mut self.checkpoints
             && !(broken.is_empty() && missing.is_empty())
         {
-            checkpoints.skip(BARRIERS_UNKNOWN);
+            checkpoints.skip(CHECKPOINT_ID_GAP);
         }
         if !broken.is_empty() {
-            let message = "another JobManager leads, and not every task of the job was found again";
+            let message = "the leader changed, and the new leader could not adopt every task of the job";
             let failure = Failure::new(FailureKind::WorkerLost, message);
-            self.record(&failure, now);
+            self.record_failure(&failure, now);
             self.recover(broken, failure, false, now);
         }
         if !begun {
@@ -412,21 +413,21 @@ impl JobMaster {
         if self.execution.output_complete() {
             return self.output_complete(now);
         }
-        self.plan_checkpoints(now);
+        self.schedule_checkpoints(now);
         if let Some(checkpoints) = &mut self.checkpoints {
             // Checkpoint immediately, because the leader change aborted any pending checkpoint.
             checkpoints.next_at = checkpoints.next_at.map(|_| now);
-            checkpoints.hurries = checkpoints.is_committing();
+            checkpoints.next_is_immediate = checkpoints.is_committing();
         }
     }
 
     /// Continues the checkpoint ids after the latest known barrier. Leaves a gap if a task has ended, because
     /// ended tasks do not report their last barrier.
-    fn number_checkpoints(&mut self, newest_barrier: Option<CheckpointId>, has_ended: bool) {
+    fn resume_checkpoint_ids(&mut self, newest_barrier: Option<CheckpointId>, has_ended: bool) {
         if let Some(checkpoints) = &mut self.checkpoints {
-            checkpoints.go_on_behind(newest_barrier.max(checkpoints.complete_upto));
+            checkpoints.resume_after(newest_barrier.max(checkpoints.complete_upto));
             if has_ended {
-                checkpoints.skip(BARRIERS_UNKNOWN);
+                checkpoints.skip(CHECKPOINT_ID_GAP);
             }
         }
     }

@@ -66,11 +66,11 @@ impl World {
             end: None,
             workers,
         };
-        world.tell(Event::Start);
+        world.send(Event::Start);
         world
     }
 
-    fn tell(&mut self, event: Event) {
+    fn send(&mut self, event: Event) {
         let mut decided = Vec::new();
         for action in self.master.handle(event, self.now) {
             assert!(self.end.is_none(), "an action after the end: {action:?}");
@@ -80,7 +80,7 @@ impl World {
                 action => self.act(action),
             }
         }
-        decided.into_iter().for_each(|event| self.tell(event));
+        decided.into_iter().for_each(|event| self.send(event));
     }
 
     fn act(&mut self, action: Action) {
@@ -141,7 +141,7 @@ impl World {
                     GrantedSlot { allocation, location: Arc::new(location) }
                 })
                 .collect();
-            self.tell(Event::SlotsGranted { region, slots });
+            self.send(Event::SlotsGranted { region, slots });
         }
     }
 
@@ -171,7 +171,7 @@ impl World {
             self.running.remove(&attempt);
             self.canceling.remove(&attempt);
         }
-        self.tell(Event::Task { worker, attempt, update });
+        self.send(Event::Task { worker, attempt, update });
     }
 
     fn finish(&mut self, attempt: Attempt) {
@@ -198,14 +198,14 @@ impl World {
             stays
         });
         self.slots.retain(|_, on| *on != worker);
-        self.tell(Event::WorkerLost { worker, reason: "killed".to_owned() });
+        self.send(Event::WorkerLost { worker, reason: "killed".to_owned() });
     }
 
     /// Advances the clock until the master has no deadline.
     fn wait(&mut self) {
         while let Some(at) = self.master.deadline() {
             self.now = self.now.max(at);
-            self.tell(Event::Tick);
+            self.send(Event::Tick);
         }
     }
 
@@ -219,10 +219,10 @@ impl World {
 
     fn answer_sinks(&mut self) {
         if std::mem::take(&mut self.committing) {
-            self.tell(Event::Committed(Ok(())));
+            self.send(Event::Committed(Ok(())));
         }
         if std::mem::take(&mut self.aborting) {
-            self.tell(Event::Aborted);
+            self.send(Event::Aborted);
         }
     }
 
@@ -448,23 +448,23 @@ fn a_worker_that_returns_keeps_its_tasks() {
     let partitions = [ResultPartitionId { producer: finished, edge }].into();
     let location = Arc::new(Location { worker: WorkerId("w0".to_owned()), data_address: "w0:1".to_owned() });
     let ended = Vec::new();
-    world.tell(Event::WorkerReturned { location: location.clone(), running, ended, partitions });
+    world.send(Event::WorkerReturned { location: location.clone(), running, ended, partitions });
     assert_eq!(world.canceling, [Attempt { number: 7, ..kept }].into());
     world.canceling.clear();
     assert_eq!(world.master.restarts(), 0);
     // If the worker returns with nothing, both subtasks rerun.
     let (running, ended, partitions) = Default::default();
-    world.tell(Event::WorkerReturned { location, running, ended, partitions });
+    world.send(Event::WorkerReturned { location, running, ended, partitions });
     world.running.clear();
     assert_eq!(world.run_to_end(), JobStatus::Finished);
     assert_eq!(world.deployed.len(), 2 + 2 + 1);
 }
 
 #[test]
-fn cancel_stops_tasks_withdraws_output_and_is_too_late_for_a_commit() {
+fn cancel_stops_tasks_and_discards_output_unless_the_commit_has_started() {
     let mut world = World::start(graph(1, &[2], &[], &[]), 1);
     world.grant();
-    world.tell(Event::Cancel);
+    world.send(Event::Cancel);
     assert_eq!((world.master.status().0, world.canceling.len()), (JobStatus::Cancelling, 2));
     world.answer_cancels();
     assert!(world.aborting);
@@ -473,20 +473,20 @@ fn cancel_stops_tasks_withdraws_output_and_is_too_late_for_a_commit() {
     let mut world = World::start(graph(1, &[1], &[], &[]), 1);
     world.grant();
     world.finish(world.attempt(0, 0));
-    world.tell(Event::Cancel);
+    world.send(Event::Cancel);
     assert_eq!(world.run_to_end(), JobStatus::Finished);
 }
 
 #[test]
 fn a_job_that_never_ran_ends_at_once() {
     let mut world = World::start(graph(1, &[2], &[], &[]), 1);
-    world.tell(Event::Cancel);
+    world.send(Event::Cancel);
     assert_eq!(world.end.unwrap().0, JobStatus::Canceled);
     assert_eq!(world.aborts, 0);
 
     let mut world = World::start(graph(1, &[2, 2], &[(0, 1, Pipelined)], &[]), 1);
     let reason = "needs 2 slots, 0 are free on 0 workers".to_owned();
-    world.tell(Event::SlotsRefused { region: RegionId(0), reason });
+    world.send(Event::SlotsRefused { region: RegionId(0), reason });
     let (status, failure) = world.end.unwrap();
     let failure = failure.unwrap();
     assert_eq!((status, failure.kind), (JobStatus::Failed, FailureKind::NoSlots));
@@ -494,12 +494,12 @@ fn a_job_that_never_ran_ends_at_once() {
 }
 
 #[test]
-fn a_failed_commit_fails_the_job_and_withdraws() {
+fn a_failed_commit_fails_the_job_and_discards_staged_output() {
     let mut world = World::start(graph(1, &[1], &[], &[]), 1);
     world.grant();
     world.finish(world.attempt(0, 0));
     world.committing = false;
-    world.tell(Event::Committed(Err(Failure::new(FailureKind::Io, "name node is down"))));
+    world.send(Event::Committed(Err(Failure::new(FailureKind::Io, "name node is down"))));
     assert_eq!(world.run_to_end(), JobStatus::Failed);
     let failure = world.end.unwrap().1.unwrap();
     assert_eq!(failure.kind, FailureKind::CommitFailed);
@@ -510,7 +510,7 @@ fn a_failed_commit_fails_the_job_and_withdraws() {
 fn a_task_that_does_not_stop_does_not_hold_the_job_for_ever() {
     let mut world = World::start(graph(1, &[1], &[], &[]), 1);
     world.grant();
-    world.tell(Event::Cancel);
+    world.send(Event::Cancel);
     world.wait();
     world.answer_sinks();
     assert_eq!(world.end.unwrap().0, JobStatus::Canceled);
@@ -529,7 +529,7 @@ fn a_consumer_that_has_seen_enough_ends_its_producers() {
 }
 
 #[test]
-fn a_subtask_gets_its_splits_and_wishes_for_their_host() {
+fn a_subtask_gets_its_splits_and_prefers_their_host() {
     let graph = with_splits(graph(1, &[2, 1], &[(0, 1, Blocking)], &[]), 0, &["a", "b"]);
     let (parallelism, split) = (2, |task: &TaskDescriptor| task.splits[0].partitions.clone());
     let mut master = JobMaster::new(
@@ -556,16 +556,16 @@ fn a_subtask_gets_its_splits_and_wishes_for_their_host() {
 }
 
 /// Marks these vertices as nondeterministic.
-fn varying(mut graph: JobGraph, vertices: &[usize]) -> JobGraph {
+fn nondeterministic(mut graph: JobGraph, vertices: &[usize]) -> JobGraph {
     vertices.iter().for_each(|vertex| graph.vertices[*vertex].deterministic = false);
     graph
 }
 
 #[test]
-fn what_has_read_rows_that_will_not_come_again_runs_again() {
+fn consumers_restart_with_a_nondeterministic_producer() {
     let run = |vertices: &[usize]| {
         let graph = graph(1, &[2, 2, 2], &[(0, 1, Blocking), (1, 2, Blocking)], &[]);
-        let mut world = World::start(varying(graph, vertices), 9);
+        let mut world = World::start(nondeterministic(graph, vertices), 9);
         world.grant();
         (0..2).for_each(|index| world.finish(world.attempt(0, index)));
         world.grant();
@@ -583,9 +583,9 @@ fn what_has_read_rows_that_will_not_come_again_runs_again() {
 }
 
 #[test]
-fn rows_that_differ_make_what_is_computed_of_them_differ() {
+fn nondeterminism_restarts_indirect_consumers_too() {
     let graph = graph(1, &[1, 1, 2], &[(0, 1, Blocking), (1, 2, Blocking)], &[]);
-    let mut world = World::start(varying(graph, &[0]), 9);
+    let mut world = World::start(nondeterministic(graph, &[0]), 9);
     for vertex in [0, 1] {
         world.grant();
         world.finish(world.attempt(vertex, 0));
@@ -599,7 +599,7 @@ fn rows_that_differ_make_what_is_computed_of_them_differ() {
     assert_eq!(
         world.attempt_of(2, 0).number,
         1,
-        "the finished consumer had read what came of the older rows"
+        "the finished consumer read rows derived from the old output"
     );
 }
 
@@ -641,7 +641,7 @@ fn job() -> impl Strategy<Value = JobGraph> {
                 .map(|(a, b, pipelined)| (a % count, b % count, if pipelined { Pipelined } else { Blocking }))
                 .filter(|(a, b, _)| a < b)
                 .collect();
-            varying(graph(1, &parallelisms, &edges, &[]), &vary)
+            nondeterministic(graph(1, &parallelisms, &edges, &[]), &vary)
         },
     )
 }
@@ -669,7 +669,7 @@ fn check(world: &World) {
 
 proptest! {
     #[test]
-    fn every_job_ends_with_its_books_in_order(graph in job(), steps in steps()) {
+    fn every_job_ends_with_consistent_counters_and_slots(graph in job(), steps in steps()) {
         let mut world = World::start(graph, 3);
         for step in steps {
             if world.end.is_some() {
@@ -695,9 +695,9 @@ proptest! {
                 Step::AnswerCancels => world.answer_cancels(),
                 Step::Wait => if let Some(at) = world.master.deadline() {
                     world.now = world.now.max(at);
-                    world.tell(Event::Tick);
+                    world.send(Event::Tick);
                 },
-                Step::Cancel => world.tell(Event::Cancel),
+                Step::Cancel => world.send(Event::Cancel),
             }
             if world.end.is_none() {
                 check(&world);

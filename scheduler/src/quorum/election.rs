@@ -30,13 +30,13 @@ use super::{
 };
 
 /// Extra wait after the lease expires. Other members may have heard from the leader slightly later.
-const MARGIN: Duration = Duration::from_millis(30);
+const LEASE_MARGIN: Duration = Duration::from_millis(30);
 /// Time between the turns of two members. It is enough for an election with two disk syncs.
-const TURN: Duration = Duration::from_millis(100);
+const TURN_LENGTH: Duration = Duration::from_millis(100);
 /// Delay before retrying a failed pre-vote.
-const ASK_AGAIN: Duration = Duration::from_millis(50);
+const PRE_VOTE_RETRY_DELAY: Duration = Duration::from_millis(50);
 /// How often a leader or a learner checks whether it has become eligible to campaign.
-const LOOK_AGAIN: Duration = Duration::from_secs(1);
+const ELIGIBILITY_POLL_INTERVAL: Duration = Duration::from_secs(1);
 
 /// A request that asks a member whether it would vote for `candidate`.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
@@ -48,47 +48,47 @@ pub struct PreVote {
 
 /// Tracks when this member last heard from a leader.
 #[derive(Debug)]
-pub struct Silence {
+pub struct LeaderLease {
     started: Instant,
-    heard: Mutex<Option<Instant>>,
-    lease: Duration,
+    renewed: Mutex<Option<Instant>>,
+    duration: Duration,
 }
 
-impl Silence {
-    /// Starts with no known leader. A leader is considered alive for `lease` after each contact.
-    pub fn new(lease: Duration) -> Self {
-        Self { started: Instant::now(), heard: Mutex::new(None), lease }
+impl LeaderLease {
+    /// Starts with no known leader. A leader is considered alive for `duration` after each contact.
+    pub fn new(duration: Duration) -> Self {
+        Self { started: Instant::now(), renewed: Mutex::new(None), duration }
     }
 
     /// Renews the lease, after hearing from the leader or granting a vote.
-    pub fn broken(&self, now: Instant) {
-        *self.heard.lock() = Some(now);
+    pub fn renew(&self, now: Instant) {
+        *self.renewed.lock() = Some(now);
     }
 
     /// Returns whether the lease has not expired yet.
-    pub fn hears(&self, now: Instant) -> bool {
-        self.heard.lock().is_some_and(|heard| now.duration_since(heard) < self.lease)
+    pub fn is_valid(&self, now: Instant) -> bool {
+        self.renewed.lock().is_some_and(|renewed| now.duration_since(renewed) < self.duration)
     }
 
     /// Returns whether to grant a pre-vote: the lease has expired, and the candidate's log is at least as
     /// recent as this member's.
     pub fn would_vote(&self, other: Option<LogId>, own: Option<LogId>, now: Instant) -> bool {
-        !self.hears(now) && other >= own
+        !self.is_valid(now) && other >= own
     }
 
     /// Returns when this member may campaign, if `rank` others go first.
     fn turn(&self, rank: u32) -> Instant {
-        let since = self.heard.lock().unwrap_or(self.started);
-        since + self.lease + MARGIN + TURN * rank
+        let since = self.renewed.lock().unwrap_or(self.started);
+        since + self.duration + LEASE_MARGIN + TURN_LENGTH * rank
     }
 }
 
 /// Returns how many voters take their turn before `member`, or `None` if it is not a voter. Turns go by id,
 /// starting after the last leader: with voters 1, 2, 3 and last leader 2, the order is 3, 1, 2.
 fn rank(member: MemberId, last_leader: Option<MemberId>, voters: &BTreeSet<MemberId>) -> Option<u32> {
-    let behind = |leader: MemberId| voters.range(leader + 1..).chain(voters.range(..=leader));
+    let after = |leader: MemberId| voters.range(leader + 1..).chain(voters.range(..=leader));
     let position = match last_leader {
-        Some(leader) => behind(leader).position(|voter| *voter == member),
+        Some(leader) => after(leader).position(|voter| *voter == member),
         None => voters.iter().position(|voter| *voter == member),
     };
     position.map(|position| position as u32)
@@ -100,7 +100,7 @@ pub(super) struct Candidate {
     pub(super) member: MemberId,
     pub(super) log: LogStore,
     pub(super) calls: Calls,
-    pub(super) silence: Arc<Silence>,
+    pub(super) leader_lease: Arc<LeaderLease>,
 }
 
 impl Candidate {
@@ -118,7 +118,7 @@ impl Candidate {
             let rank = rank(self.member, last_leader, &voters).filter(|_| seen.state != ServerState::Leader);
             let turn = rank.map(|rank| match voters.len() {
                 1 => not_before,
-                _ => self.silence.turn(rank).max(not_before),
+                _ => self.leader_lease.turn(rank).max(not_before),
             });
             let now = Instant::now();
             if turn.is_some_and(|turn| turn <= now) {
@@ -130,13 +130,13 @@ impl Candidate {
                         if self.raft.trigger().elect().await.is_err() {
                             return;
                         }
-                        Instant::now() + TURN * voters.len() as u32
+                        Instant::now() + TURN_LENGTH * voters.len() as u32
                     }
-                    false => Instant::now() + ASK_AGAIN,
+                    false => Instant::now() + PRE_VOTE_RETRY_DELAY,
                 };
                 continue;
             }
-            let until = turn.unwrap_or(now + LOOK_AGAIN);
+            let until = turn.unwrap_or(now + ELIGIBILITY_POLL_INTERVAL);
             if let Ok(Err(_)) = tokio::time::timeout_at(until, metrics.changed()).await {
                 return;
             }
@@ -152,18 +152,18 @@ impl Candidate {
                 return false;
             }
         };
-        let question = PreVote { candidate: self.member, last_log_id };
+        let request = PreVote { candidate: self.member, last_log_id };
         let (needed, mut votes) = (others.len().div_ceil(2), 0);
-        let mut answers: FuturesUnordered<_> = others
+        let mut responses: FuturesUnordered<_> = others
             .into_iter()
             .map(|(id, node)| self.calls.peer(id, &node))
             .map(|peer| {
-                let question = &question;
-                async move { peer.would_vote(question, self.silence.lease).await }
+                let request = &request;
+                async move { peer.would_vote(request, self.leader_lease.duration).await }
             })
             .collect();
         while votes < needed {
-            match answers.next().await {
+            match responses.next().await {
                 Some(vote) => votes += usize::from(vote),
                 None => return false,
             }
@@ -183,7 +183,7 @@ mod tests {
     }
 
     #[test]
-    fn everybody_has_another_turn_and_the_last_leader_the_last() {
+    fn voters_take_turns_and_the_last_leader_goes_last() {
         let voters = BTreeSet::from([1, 2, 3, 7]);
         let ranks = |leader| [1, 2, 3, 7].map(|member| rank(member, leader, &voters).unwrap());
         assert_eq!(ranks(None), [0, 1, 2, 3]);
@@ -191,37 +191,35 @@ mod tests {
         assert_eq!(ranks(Some(7)), [0, 1, 2, 3]);
         // The last leader has been removed from the quorum.
         assert_eq!(ranks(Some(5)), [1, 2, 3, 0]);
-        assert_eq!(rank(4, Some(2), &voters), None, "one that does not vote does not stand");
+        assert_eq!(rank(4, Some(2), &voters), None, "a learner never campaigns");
     }
 
     #[test]
-    fn a_vote_is_promised_in_silence_and_to_those_who_know_as_much() {
+    fn a_pre_vote_needs_an_expired_lease_and_an_up_to_date_log() {
         let lease = Duration::from_millis(500);
-        let silence = Silence::new(lease);
+        let leader_lease = LeaderLease::new(lease);
         let start = Instant::now();
-        assert!(
-            silence.would_vote(log(2, 5), log(2, 5), start),
-            "one that has just started has heard nobody"
-        );
-        silence.broken(start);
+        assert!(leader_lease.would_vote(log(2, 5), log(2, 5), start), "there is no lease after startup");
+        leader_lease.renew(start);
         let nearly = start + lease - Duration::from_millis(1);
-        assert!(!silence.would_vote(log(9, 9), log(1, 1), start));
-        assert!(!silence.would_vote(log(9, 9), log(1, 1), nearly));
+        assert!(!leader_lease.would_vote(log(9, 9), log(1, 1), start));
+        assert!(!leader_lease.would_vote(log(9, 9), log(1, 1), nearly));
         let over = start + lease;
-        assert!(silence.would_vote(log(2, 5), log(2, 5), over));
-        assert!(silence.would_vote(log(3, 1), log(2, 5), over));
+        assert!(leader_lease.would_vote(log(2, 5), log(2, 5), over));
+        assert!(leader_lease.would_vote(log(3, 1), log(2, 5), over));
         assert!(
-            !silence.would_vote(log(2, 4), log(2, 5), over) && !silence.would_vote(None, log(1, 0), over)
+            !leader_lease.would_vote(log(2, 4), log(2, 5), over)
+                && !leader_lease.would_vote(None, log(1, 0), over)
         );
     }
 
     #[test]
-    fn turns_are_counted_from_what_was_heard_last() {
+    fn turns_are_counted_from_the_last_lease_renewal() {
         let lease = Duration::from_millis(500);
-        let silence = Silence::new(lease);
-        assert_eq!(silence.turn(0), silence.started + lease + MARGIN);
-        let heard = silence.started + Duration::from_millis(200);
-        silence.broken(heard);
-        assert_eq!(silence.turn(2), heard + lease + MARGIN + TURN * 2);
+        let leader_lease = LeaderLease::new(lease);
+        assert_eq!(leader_lease.turn(0), leader_lease.started + lease + LEASE_MARGIN);
+        let renewed = leader_lease.started + Duration::from_millis(200);
+        leader_lease.renew(renewed);
+        assert_eq!(leader_lease.turn(2), renewed + lease + LEASE_MARGIN + TURN_LENGTH * 2);
     }
 }

@@ -16,7 +16,7 @@ pub enum Error {
     /// The data is truncated or fails its checksum.
     #[error("it is damaged: its checksum is wrong")]
     Damaged,
-    #[error("it is of version {0}, which a later build wrote; this one reads up to {VERSION}")]
+    #[error("a newer build wrote it in format version {0}; this build reads up to version {VERSION}")]
     Newer(u8),
     /// The checksum matches, but the body is not a value of the expected type.
     #[error("it cannot be read")]
@@ -66,7 +66,7 @@ mod tests {
     }
 
     #[test]
-    fn damage_and_later_versions_are_told() {
+    fn corruption_and_newer_versions_are_detected() {
         let mut bytes = encode(&Command::Lead { member: 3 }).unwrap();
         bytes[0] = VERSION + 1;
         assert!(matches!(decode::<Command>(&bytes), Err(Error::Newer(_))));

@@ -26,7 +26,7 @@ use tokio::{
 
 use super::{
     encoding,
-    newest_entries::NewestEntries,
+    log_tail::LogTail,
     types::{Entry, LogId, StorageError, TypeConfig, Vote},
 };
 use crate::disk::Disk;
@@ -36,9 +36,9 @@ const META: TableDefinition<&str, &[u8]> = TableDefinition::new("meta");
 const VOTE: &str = "vote";
 const PURGED: &str = "purged";
 /// How often to retry opening a log that another process has locked.
-const RELEASE_PAUSE: Duration = Duration::from_millis(50);
+const LOCK_RETRY_INTERVAL: Duration = Duration::from_millis(50);
 /// Capacity of the writer's queue.
-const QUEUE: usize = 4096;
+const WRITE_QUEUE_CAPACITY: usize = 4096;
 /// Size of redb's page cache.
 const CACHE_BYTES: usize = 32 << 20;
 /// Limit on the bytes replicated in one request, which must complete within a heartbeat interval. A larger
@@ -65,22 +65,22 @@ pub enum Error {
 
 /// The failure of one read or write.
 #[derive(Debug, thiserror::Error)]
-pub(super) enum Broken {
+pub(super) enum OperationError {
     #[error(transparent)]
     Database(#[from] redb::Error),
     #[error("entry {index} of the log: {source}")]
     Entry { index: u64, source: encoding::Error },
-    #[error("the log's {what}: {source}")]
-    Meta { what: &'static str, source: encoding::Error },
-    #[error("whoever writes the log is gone")]
-    Gone,
+    #[error("the log's {key}: {source}")]
+    Meta { key: &'static str, source: encoding::Error },
+    #[error("the log writer has stopped")]
+    WriterStopped,
 }
 
 macro_rules! from_redb {
     ($($error:ident),*) => {$(
-        impl From<redb::$error> for Broken {
+        impl From<redb::$error> for OperationError {
             fn from(error: redb::$error) -> Self {
-                Broken::Database(error.into())
+                OperationError::Database(error.into())
             }
         }
     )*};
@@ -90,7 +90,7 @@ from_redb!(TransactionError, TableError, StorageError, CommitError);
 /// A request to the writer.
 enum Write {
     Append { entries: Vec<(u64, Vec<u8>)>, flushed: LogFlushed<TypeConfig> },
-    Change { change: Change, done: oneshot::Sender<Result<(), Broken>> },
+    Change { change: Change, done: oneshot::Sender<Result<(), OperationError>> },
 }
 
 enum Change {
@@ -104,23 +104,23 @@ enum Change {
 pub struct LogStore {
     database: Arc<Database>,
     /// Entries that are not synced yet, and a cache of the latest synced ones.
-    newest: Arc<Mutex<NewestEntries>>,
+    tail: Arc<Mutex<LogTail>>,
     writes: mpsc::Sender<Write>,
 }
 
 impl LogStore {
     /// Like [`open`](Self::open), but waits a limited time for another process to release the log. After a
     /// restart, the old process may still be shutting down.
-    pub async fn open_once_free(disk: &dyn Disk, folder: &Path, patience: Duration) -> Result<Self, Error> {
-        let (since, mut told) = (Instant::now(), false);
+    pub async fn open_once_free(disk: &dyn Disk, folder: &Path, timeout: Duration) -> Result<Self, Error> {
+        let (since, mut warned) = (Instant::now(), false);
         loop {
             match Self::open(disk, folder) {
-                Err(Error::InUse { file }) if since.elapsed() < patience => {
-                    if !std::mem::replace(&mut told, true) {
-                        let (file, patience_s) = (file.display(), patience.as_secs());
-                        tracing::warn!(%file, patience_s, "waiting for another process to let go of the quorum's log");
+                Err(Error::InUse { file }) if since.elapsed() < timeout => {
+                    if !std::mem::replace(&mut warned, true) {
+                        let (file, patience_s) = (file.display(), timeout.as_secs());
+                        tracing::warn!(%file, patience_s, "waiting for another process to release the quorum's log");
                     }
-                    sleep(RELEASE_PAUSE).await;
+                    sleep(LOCK_RETRY_INTERVAL).await;
                 }
                 opened => return opened,
             }
@@ -138,16 +138,16 @@ impl LogStore {
             DatabaseError::DatabaseAlreadyOpen => Error::InUse { file: file.clone() },
             error => database_error(error.into()),
         })?;
-        create_tables(&database).map_err(|broken| match broken {
-            Broken::Database(source) => database_error(source),
+        create_tables(&database).map_err(|error| match error {
+            OperationError::Database(source) => database_error(source),
             other => Error::Folder { folder: folder.to_owned(), source: io::Error::other(other) },
         })?;
         let database = Arc::new(database);
-        let newest = Arc::<Mutex<NewestEntries>>::default();
-        let (writes, queue) = mpsc::channel(QUEUE);
-        let writer = Writer { database: database.clone(), newest: newest.clone(), queue };
+        let tail = Arc::<Mutex<LogTail>>::default();
+        let (writes, queue) = mpsc::channel(WRITE_QUEUE_CAPACITY);
+        let writer = Writer { database: database.clone(), tail: tail.clone(), queue };
         disk.run_writer(Box::pin(writer.run())).map_err(folder_error)?;
-        Ok(Self { database, newest, writes })
+        Ok(Self { database, tail, writes })
     }
 
     /// Forces a new election if this member was the leader when its process ended. Returns whether it was.
@@ -156,44 +156,44 @@ impl LogStore {
     /// process's commands, and slot allocation ids would be reused. The vote is kept, but marked as
     /// uncommitted.
     pub fn stand_down(&self, member: u64) -> Result<bool, Error> {
-        let standing_down = || -> Result<bool, Broken> {
+        let standing_down = || -> Result<bool, OperationError> {
             let Some(vote) = self.meta::<Vote>(VOTE)? else { return Ok(false) };
             if !vote.committed || vote.leader_id.node_id != member {
                 return Ok(false);
             }
             let bytes = encoding::encode(&Vote::new(vote.leader_id.term, member));
-            let bytes = bytes.map_err(|source| Broken::Meta { what: VOTE, source })?;
+            let bytes = bytes.map_err(|source| OperationError::Meta { key: VOTE, source })?;
             let transaction = self.database.begin_write()?;
             transaction.open_table(META)?.insert(VOTE, bytes.as_slice())?;
             transaction.commit()?;
             Ok(true)
         };
-        standing_down().map_err(|broken| Error::Vote(io::Error::other(broken)))
+        standing_down().map_err(|error| Error::Vote(io::Error::other(error)))
     }
 
     /// Returns the id of the last entry, even if it was purged or is not synced yet.
-    pub(super) fn last_log_id(&self) -> Result<Option<LogId>, Broken> {
+    pub(super) fn last_log_id(&self) -> Result<Option<LogId>, OperationError> {
         Ok(self.state()?.last_log_id)
     }
 
-    async fn change(&self, change: Change) -> Result<(), Broken> {
-        let (done, answer) = oneshot::channel();
-        self.writes.send(Write::Change { change, done }).await.map_err(|_| Broken::Gone)?;
-        answer.await.map_err(|_| Broken::Gone)?
+    async fn change(&self, change: Change) -> Result<(), OperationError> {
+        let (done, result) = oneshot::channel();
+        self.writes.send(Write::Change { change, done }).await.map_err(|_| OperationError::WriterStopped)?;
+        result.await.map_err(|_| OperationError::WriterStopped)?
     }
 
-    fn meta<T: serde::de::DeserializeOwned>(&self, what: &'static str) -> Result<Option<T>, Broken> {
+    fn meta<T: serde::de::DeserializeOwned>(&self, key: &'static str) -> Result<Option<T>, OperationError> {
         let transaction = self.database.begin_read()?;
         let table = transaction.open_table(META)?;
-        let Some(bytes) = table.get(what)? else { return Ok(None) };
-        encoding::decode(bytes.value()).map(Some).map_err(|source| Broken::Meta { what, source })
+        let Some(bytes) = table.get(key)? else { return Ok(None) };
+        encoding::decode(bytes.value()).map(Some).map_err(|source| OperationError::Meta { key, source })
     }
 
-    fn entries(&self, range: impl RangeBounds<u64>, bytes_max: usize) -> Result<Vec<Entry>, Broken> {
+    fn entries(&self, range: impl RangeBounds<u64>, bytes_max: usize) -> Result<Vec<Entry>, OperationError> {
         let (start, end) = half_open(&range);
         // Read memory before the disk. An entry may be evicted meanwhile, but only after it is on disk.
-        let newest = self.newest.lock().range(start, end);
-        let on_disk = start..newest.first().map_or(end, |(first, _)| first.log_id.index);
+        let tail = self.tail.lock().range(start, end);
+        let on_disk = start..tail.first().map_or(end, |(first, _)| first.log_id.index);
         let (mut entries, mut bytes_read) = (Vec::<Entry>::new(), 0);
         let mut is_full = |entries: &[Entry], bytes: usize| {
             bytes_read += bytes;
@@ -208,10 +208,11 @@ impl LogStore {
                     return Ok(entries);
                 }
                 let decoded = encoding::decode(bytes.value());
-                entries.push(decoded.map_err(|source| Broken::Entry { index: index.value(), source })?);
+                entries
+                    .push(decoded.map_err(|source| OperationError::Entry { index: index.value(), source })?);
             }
         }
-        for (entry, bytes) in newest {
+        for (entry, bytes) in tail {
             if is_full(&entries, bytes) {
                 break;
             }
@@ -220,20 +221,20 @@ impl LogStore {
         Ok(entries)
     }
 
-    fn state(&self) -> Result<LogState<TypeConfig>, Broken> {
+    fn state(&self) -> Result<LogState<TypeConfig>, OperationError> {
         let last_purged_log_id = self.meta::<LogId>(PURGED)?;
-        let newest = self.newest.lock().last();
+        let tail = self.tail.lock().last();
         let transaction = self.database.begin_read()?;
         let table = transaction.open_table(LOG)?;
         let stored = match table.last()? {
             Some((index, bytes)) => {
                 let index = index.value();
                 let entry: Result<Entry, _> = encoding::decode(bytes.value());
-                Some(entry.map_err(|source| Broken::Entry { index, source })?.log_id)
+                Some(entry.map_err(|source| OperationError::Entry { index, source })?.log_id)
             }
             None => None,
         };
-        Ok(LogState { last_purged_log_id, last_log_id: newest.max(stored).or(last_purged_log_id) })
+        Ok(LogState { last_purged_log_id, last_log_id: tail.max(stored).or(last_purged_log_id) })
     }
 }
 
@@ -251,7 +252,7 @@ fn half_open(range: &impl RangeBounds<u64>) -> (u64, u64) {
     (start, end)
 }
 
-fn create_tables(database: &Database) -> Result<(), Broken> {
+fn create_tables(database: &Database) -> Result<(), OperationError> {
     let transaction = database.begin_write()?;
     transaction.open_table(LOG)?;
     transaction.open_table(META)?;
@@ -261,7 +262,7 @@ fn create_tables(database: &Database) -> Result<(), Broken> {
 /// Performs the queued writes in order.
 struct Writer {
     database: Arc<Database>,
-    newest: Arc<Mutex<NewestEntries>>,
+    tail: Arc<Mutex<LogTail>>,
     queue: mpsc::Receiver<Write>,
 }
 
@@ -273,18 +274,20 @@ impl Writer {
                 writes.push(next);
             }
             let outcome = self.write(&writes);
-            if let Err(broken) = &outcome {
-                tracing::error!(error = %broken, "the quorum's log cannot be written");
+            if let Err(error) = &outcome {
+                tracing::error!(%error, "the quorum's log cannot be written");
             }
-            self.answer(writes, outcome);
+            self.acknowledge(writes, outcome);
         }
     }
 
     /// Applies all `writes` in one transaction, with one sync.
-    fn write(&self, writes: &[Write]) -> Result<(), Broken> {
+    fn write(&self, writes: &[Write]) -> Result<(), OperationError> {
         let mut transaction = self.database.begin_write()?;
         // This is redb's default. It is explicit because Raft's safety depends on it.
-        transaction.set_durability(Durability::Immediate).map_err(|error| Broken::Database(error.into()))?;
+        transaction
+            .set_durability(Durability::Immediate)
+            .map_err(|error| OperationError::Database(error.into()))?;
         {
             let mut log = transaction.open_table(LOG)?;
             let mut meta = transaction.open_table(META)?;
@@ -297,7 +300,7 @@ impl Writer {
                     }
                     Write::Change { change: Change::Vote(vote), .. } => {
                         let bytes = encoding::encode(vote);
-                        let bytes = bytes.map_err(|source| Broken::Meta { what: VOTE, source })?;
+                        let bytes = bytes.map_err(|source| OperationError::Meta { key: VOTE, source })?;
                         meta.insert(VOTE, bytes.as_slice())?;
                     }
                     Write::Change { change: Change::Truncate(from), .. } => {
@@ -305,7 +308,7 @@ impl Writer {
                     }
                     Write::Change { change: Change::Purge(upto), .. } => {
                         let bytes = encoding::encode(upto);
-                        let bytes = bytes.map_err(|source| Broken::Meta { what: PURGED, source })?;
+                        let bytes = bytes.map_err(|source| OperationError::Meta { key: PURGED, source })?;
                         meta.insert(PURGED, bytes.as_slice())?;
                         log.retain_in(..=upto.index, |_, _| false)?;
                     }
@@ -315,14 +318,14 @@ impl Writer {
         Ok(transaction.commit()?)
     }
 
-    fn answer(&self, writes: Vec<Write>, outcome: Result<(), Broken>) {
-        let text = outcome.err().map(|broken| broken.to_string());
+    fn acknowledge(&self, writes: Vec<Write>, outcome: Result<(), OperationError>) {
+        let text = outcome.err().map(|error| error.to_string());
         for write in writes {
             match (write, &text) {
                 (Write::Append { entries, flushed }, None) => {
                     {
-                        let mut newest = self.newest.lock();
-                        entries.iter().for_each(|(index, _)| newest.note_synced(*index));
+                        let mut tail = self.tail.lock();
+                        entries.iter().for_each(|(index, _)| tail.mark_synced(*index));
                     }
                     flushed.log_io_completed(Ok(()));
                 }
@@ -331,7 +334,9 @@ impl Writer {
                 }
                 (Write::Change { done, .. }, None) => drop(done.send(Ok(()))),
                 (Write::Change { done, .. }, Some(text)) => {
-                    drop(done.send(Err(Broken::Database(redb::Error::Io(io::Error::other(text.clone()))))));
+                    drop(done.send(Err(OperationError::Database(redb::Error::Io(io::Error::other(
+                        text.clone(),
+                    ))))));
                 }
             }
         }
@@ -343,12 +348,12 @@ impl RaftLogReader<TypeConfig> for LogStore {
         &mut self,
         range: RB,
     ) -> Result<Vec<Entry>, StorageError> {
-        Ok(self.entries(range, usize::MAX).map_err(|broken| StorageIOError::read_logs(&broken))?)
+        Ok(self.entries(range, usize::MAX).map_err(|error| StorageIOError::read_logs(&error))?)
     }
 
     async fn limited_get_log_entries(&mut self, start: u64, end: u64) -> Result<Vec<Entry>, StorageError> {
         let entries = self.entries(start..end, READ_BYTES_MAX);
-        Ok(entries.map_err(|broken| StorageIOError::read_logs(&broken))?)
+        Ok(entries.map_err(|error| StorageIOError::read_logs(&error))?)
     }
 }
 
@@ -356,7 +361,7 @@ impl RaftLogStorage<TypeConfig> for LogStore {
     type LogReader = Self;
 
     async fn get_log_state(&mut self) -> Result<LogState<TypeConfig>, StorageError> {
-        Ok(self.state().map_err(|broken| StorageIOError::read_logs(&broken))?)
+        Ok(self.state().map_err(|error| StorageIOError::read_logs(&error))?)
     }
 
     async fn get_log_reader(&mut self) -> Self {
@@ -365,11 +370,11 @@ impl RaftLogStorage<TypeConfig> for LogStore {
 
     async fn save_vote(&mut self, vote: &Vote) -> Result<(), StorageError> {
         let saved = self.change(Change::Vote(*vote)).await;
-        Ok(saved.map_err(|broken| StorageIOError::write_vote(&broken))?)
+        Ok(saved.map_err(|error| StorageIOError::write_vote(&error))?)
     }
 
     async fn read_vote(&mut self) -> Result<Option<Vote>, StorageError> {
-        Ok(self.meta(VOTE).map_err(|broken| StorageIOError::read_vote(&broken))?)
+        Ok(self.meta(VOTE).map_err(|error| StorageIOError::read_vote(&error))?)
     }
 
     async fn append<I>(&mut self, entries: I, flushed: LogFlushed<TypeConfig>) -> Result<(), StorageError>
@@ -380,24 +385,24 @@ impl RaftLogStorage<TypeConfig> for LogStore {
         let mut encoded = Vec::new();
         for entry in entries {
             let index = entry.log_id.index;
-            let bytes = encoding::encode(&entry).map_err(|source| Broken::Entry { index, source });
-            let bytes = bytes.map_err(|broken| StorageIOError::write_log_entry(entry.log_id, &broken))?;
-            self.newest.lock().push(entry, bytes.len());
+            let bytes = encoding::encode(&entry).map_err(|source| OperationError::Entry { index, source });
+            let bytes = bytes.map_err(|error| StorageIOError::write_log_entry(entry.log_id, &error))?;
+            self.tail.lock().push(entry, bytes.len());
             encoded.push((index, bytes));
         }
         let sent = self.writes.send(Write::Append { entries: encoded, flushed }).await;
-        Ok(sent.map_err(|_| StorageIOError::write_logs(&Broken::Gone))?)
+        Ok(sent.map_err(|_| StorageIOError::write_logs(&OperationError::WriterStopped))?)
     }
 
     async fn truncate(&mut self, log_id: LogId) -> Result<(), StorageError> {
-        self.newest.lock().truncate(log_id.index);
+        self.tail.lock().truncate(log_id.index);
         let done = self.change(Change::Truncate(log_id.index)).await;
-        Ok(done.map_err(|broken| StorageIOError::write_logs(&broken))?)
+        Ok(done.map_err(|error| StorageIOError::write_logs(&error))?)
     }
 
     async fn purge(&mut self, log_id: LogId) -> Result<(), StorageError> {
-        self.newest.lock().purge(log_id.index);
+        self.tail.lock().purge(log_id.index);
         let done = self.change(Change::Purge(log_id)).await;
-        Ok(done.map_err(|broken| StorageIOError::write_logs(&broken))?)
+        Ok(done.map_err(|error| StorageIOError::write_logs(&error))?)
     }
 }

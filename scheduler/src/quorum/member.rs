@@ -27,7 +27,7 @@ use tokio::{
 
 use super::{
     command::MemberId,
-    election::{Candidate, PreVote, Silence},
+    election::{Candidate, LeaderLease, PreVote},
     encoding,
     log_store::{self, LogStore},
     network::Calls,
@@ -41,15 +41,15 @@ use crate::ground::Ground;
 /// Lower limit of the leader lease. It must cover several heartbeats and disk syncs.
 const LEASE_MS_MIN: u64 = 50;
 /// Heartbeats that the leader sends per lease.
-const HEARTBEATS: u64 = 6;
+const HEARTBEATS_PER_LEASE: u64 = 6;
 /// Election timeouts to wait for the first member before initializing a new quorum without it.
-const FIRST_IS_LATE: u32 = 10;
+const BOOTSTRAP_WAIT_TIMEOUTS: u32 = 10;
 /// Longest time between two checks of leadership.
 const WATCH_INTERVAL: Duration = Duration::from_millis(50);
 /// Timeout for sending and writing one chunk of a snapshot.
 const SNAPSHOT_TIMEOUT_MS: u64 = 10_000;
 /// How long to wait for the previous process to release the log. A graceful shutdown can take seconds.
-const RELEASE_PATIENCE: Duration = Duration::from_secs(30);
+const LOG_LOCK_TIMEOUT: Duration = Duration::from_secs(30);
 /// Timeout for adding or removing a member.
 const CHANGE_TIMEOUT: Duration = Duration::from_secs(30);
 
@@ -133,17 +133,17 @@ impl Default for LogLimits {
 
 /// The Raft timings derived from the election timeout.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-struct Patience {
+struct Timeouts {
     heartbeat_ms: u64,
     /// A follower votes for no other member for this long after hearing from the leader. A leader steps down
     /// after this long without hearing from a majority.
     lease_ms: u64,
 }
 
-impl Patience {
+impl Timeouts {
     fn of(election_timeout: Duration) -> Self {
         let lease_ms = (election_timeout.as_millis() as u64).max(LEASE_MS_MIN);
-        Self { heartbeat_ms: lease_ms / HEARTBEATS, lease_ms }
+        Self { heartbeat_ms: lease_ms / HEARTBEATS_PER_LEASE, lease_ms }
     }
 
     fn lease(self) -> Duration {
@@ -169,13 +169,13 @@ pub enum Error {
         leader: Option<String>,
     },
     /// A membership change was rejected.
-    #[error("the members cannot be changed so: {0}")]
+    #[error("cannot change the members: {0}")]
     Change(String),
     /// A membership change timed out.
-    #[error("the members were not changed within {} s: is a majority of them there, and the new one?", CHANGE_TIMEOUT.as_secs())]
+    #[error("the members were not changed within {} s: check that a majority and any new member are reachable", CHANGE_TIMEOUT.as_secs())]
     Timeout,
     /// Another member's request could not be decoded, or the response could not be encoded.
-    #[error("a call of another member: {0}")]
+    #[error("cannot handle another member's request: {0}")]
     Call(#[from] encoding::Error),
 }
 
@@ -230,9 +230,9 @@ pub struct QuorumMember {
     raft: Raft<TypeConfig>,
     config: MemberConfig,
     log: LogStore,
-    silence: Arc<Silence>,
+    leader_lease: Arc<LeaderLease>,
     /// The highest commit index plus one that a leader has sent since startup, or 0 if none has.
-    told: Arc<AtomicU64>,
+    leader_committed: Arc<AtomicU64>,
     leadership: watch::Receiver<Leadership>,
     failure: watch::Receiver<Option<String>>,
 }
@@ -247,17 +247,17 @@ impl QuorumMember {
         to_state: mpsc::Sender<ToState>,
         proposals: Proposals,
     ) -> Result<Self, Error> {
-        let log = LogStore::open_once_free(&*ground.disk, &config.folder, RELEASE_PATIENCE).await?;
+        let log = LogStore::open_once_free(&*ground.disk, &config.folder, LOG_LOCK_TIMEOUT).await?;
         log.stand_down(config.member)?;
         let machine = StateMachine::open(ground.disk.clone(), &config.folder, to_state).await?;
-        let patience = Patience::of(config.election_timeout);
+        let timeouts = Timeouts::of(config.election_timeout);
         let raft_config = Config {
             cluster_name: "thalweg".to_owned(),
-            heartbeat_interval: patience.heartbeat_ms,
+            heartbeat_interval: timeouts.heartbeat_ms,
             // openraft uses the maximum as the leader lease. The minimum has no effect, because `election.rs`
             // triggers the elections.
-            election_timeout_min: patience.lease_ms / 2,
-            election_timeout_max: patience.lease_ms,
+            election_timeout_min: timeouts.lease_ms / 2,
+            election_timeout_max: timeouts.lease_ms,
             enable_elect: false,
             install_snapshot_timeout: SNAPSHOT_TIMEOUT_MS,
             snapshot_policy: SnapshotPolicy::LogsSinceLast(config.log.snapshot_every),
@@ -270,18 +270,23 @@ impl QuorumMember {
         let (member, calls) = (config.member, Calls::new(trust));
         let raft = Raft::new(member, Arc::new(raft_config), calls.clone(), log.clone(), machine).await;
         let raft = raft.map_err(|error| Error::Start(error.to_string()))?;
-        begin(&raft, &config).await?;
+        bootstrap(&raft, &config).await?;
         let (leadership, seen) =
             watch::channel(Leadership { member: config.member, ..Leadership::default() });
         let (failure, failed) = watch::channel(None);
         tokio::spawn(proposer::propose(raft.clone(), proposals));
-        tokio::spawn(look_after(raft.clone(), member, patience, leadership, failure));
-        let silence = Arc::new(Silence::new(patience.lease()));
-        let candidate =
-            Candidate { raft: raft.clone(), member, log: log.clone(), calls, silence: silence.clone() };
+        tokio::spawn(monitor(raft.clone(), member, timeouts, leadership, failure));
+        let leader_lease = Arc::new(LeaderLease::new(timeouts.lease()));
+        let candidate = Candidate {
+            raft: raft.clone(),
+            member,
+            log: log.clone(),
+            calls,
+            leader_lease: leader_lease.clone(),
+        };
         tokio::spawn(candidate.run());
-        let told = Arc::default();
-        Ok(Self { raft, config, log, silence, told, leadership: seen, failure: failed })
+        let leader_committed = Arc::default();
+        Ok(Self { raft, config, log, leader_lease, leader_committed, leadership: seen, failure: failed })
     }
 
     /// Returns the configuration that the member was started with.
@@ -325,8 +330,8 @@ impl QuorumMember {
             // Each term starts with a blank entry. Once that is applied, so is every earlier entry.
             return applied.leader_id.term == metrics.current_term;
         }
-        let told = self.told.load(Relaxed);
-        self.silence.hears(Instant::now()) && (1..=applied.index + 1).contains(&told)
+        let leader_committed = self.leader_committed.load(Relaxed);
+        self.leader_lease.is_valid(Instant::now()) && (1..=applied.index + 1).contains(&leader_committed)
     }
 
     /// Returns this member's view of the quorum, without contacting the others.
@@ -357,6 +362,7 @@ impl QuorumMember {
     }
 
     /// Adds a member as a learner, and makes it a voter once it has caught up.
+    /// An existing member keeps its old address.
     pub async fn add(&self, new: MemberAddress) -> Result<(), Error> {
         let node = BasicNode { addr: new.address };
         let adding = async {
@@ -364,7 +370,7 @@ impl QuorumMember {
             let voters = openraft::ChangeMembers::AddVoterIds([new.member].into());
             self.raft.change_membership(voters, false).await.map_err(change_failed)
         };
-        within_time(adding).await
+        with_change_timeout(adding).await
     }
 
     /// Removes a voting member. This member must be the leader.
@@ -377,58 +383,59 @@ impl QuorumMember {
             let voters = openraft::ChangeMembers::RemoveVoters([member].into());
             self.raft.change_membership(voters, false).await.map_err(change_failed)
         };
-        within_time(removing).await
+        with_change_timeout(removing).await
     }
 
     /// Handles an encoded RPC from another member. Returns `None` if `call` is not a known RPC.
-    pub async fn answer(&self, call: &str, question: &[u8]) -> Option<Result<Vec<u8>, Error>> {
+    pub async fn answer(&self, call: &str, body: &[u8]) -> Option<Result<Vec<u8>, Error>> {
         Some(match call {
-            "append" => self.append(question).await,
-            "vote" => self.vote(question).await,
-            "would-vote" => self.would_vote(question),
-            "snapshot" => self.snapshot(question).await,
+            "append" => self.append(body).await,
+            "vote" => self.vote(body).await,
+            "would-vote" => self.would_vote(body),
+            "snapshot" => self.snapshot(body).await,
             _ => return None,
         })
     }
 
-    async fn append(&self, question: &[u8]) -> Result<Vec<u8>, Error> {
-        let request: AppendEntriesRequest<TypeConfig> = encoding::decode(question)?;
-        self.heard(&request.vote);
-        let decided = request.leader_commit.map_or(0, |log_id| log_id.index + 1);
-        let answer = self.raft.append_entries(request).await;
-        self.told.fetch_max(decided, Relaxed);
-        Ok(encoding::encode(&answer)?)
+    async fn append(&self, body: &[u8]) -> Result<Vec<u8>, Error> {
+        let request: AppendEntriesRequest<TypeConfig> = encoding::decode(body)?;
+        self.renew_lease(&request.vote);
+        let committed = request.leader_commit.map_or(0, |log_id| log_id.index + 1);
+        let response = self.raft.append_entries(request).await;
+        self.leader_committed.fetch_max(committed, Relaxed);
+        Ok(encoding::encode(&response)?)
     }
 
-    async fn vote(&self, question: &[u8]) -> Result<Vec<u8>, Error> {
-        let request: VoteRequest<u64> = encoding::decode(question)?;
-        let answer = self.raft.vote(request).await;
-        if answer.as_ref().is_ok_and(|answer| answer.vote_granted) {
-            self.silence.broken(Instant::now());
+    async fn vote(&self, body: &[u8]) -> Result<Vec<u8>, Error> {
+        let request: VoteRequest<u64> = encoding::decode(body)?;
+        let response = self.raft.vote(request).await;
+        if response.as_ref().is_ok_and(|response| response.vote_granted) {
+            self.leader_lease.renew(Instant::now());
         }
-        Ok(encoding::encode(&answer)?)
+        Ok(encoding::encode(&response)?)
     }
 
-    fn would_vote(&self, question: &[u8]) -> Result<Vec<u8>, Error> {
-        let PreVote { last_log_id, .. } = encoding::decode(question)?;
+    fn would_vote(&self, body: &[u8]) -> Result<Vec<u8>, Error> {
+        let PreVote { last_log_id, .. } = encoding::decode(body)?;
         let leads = self.leadership.borrow().leads;
         // A member that cannot read its log denies the pre-vote.
         let own = self.log.last_log_id();
-        let would = !leads && own.is_ok_and(|own| self.silence.would_vote(last_log_id, own, Instant::now()));
+        let would =
+            !leads && own.is_ok_and(|own| self.leader_lease.would_vote(last_log_id, own, Instant::now()));
         Ok(encoding::encode(&would)?)
     }
 
     /// Renews the leader's lease, unless the request is from a stale leader. Called on arrival, so that a
     /// slow disk does not cause an election.
-    fn heard(&self, of: &Vote) {
-        if *of >= self.raft.metrics().borrow().vote {
-            self.silence.broken(Instant::now());
+    fn renew_lease(&self, vote: &Vote) {
+        if *vote >= self.raft.metrics().borrow().vote {
+            self.leader_lease.renew(Instant::now());
         }
     }
 
-    async fn snapshot(&self, question: &[u8]) -> Result<Vec<u8>, Error> {
-        let request: InstallSnapshotRequest<TypeConfig> = encoding::decode(question)?;
-        self.heard(&request.vote);
+    async fn snapshot(&self, body: &[u8]) -> Result<Vec<u8>, Error> {
+        let request: InstallSnapshotRequest<TypeConfig> = encoding::decode(body)?;
+        self.renew_lease(&request.vote);
         Ok(encoding::encode(&self.raft.install_snapshot(request).await)?)
     }
 
@@ -443,7 +450,7 @@ impl QuorumMember {
 ///
 /// Initializing starts an election, so only the member with the lowest id does it right away. The others do
 /// it after a delay, if no member has contacted them by then.
-async fn begin(raft: &Raft<TypeConfig>, config: &MemberConfig) -> Result<(), Error> {
+async fn bootstrap(raft: &Raft<TypeConfig>, config: &MemberConfig) -> Result<(), Error> {
     let members = config.members.iter();
     let members: BTreeMap<_, _> =
         members.map(|member| (member.member, BasicNode { addr: member.address.clone() })).collect();
@@ -452,14 +459,14 @@ async fn begin(raft: &Raft<TypeConfig>, config: &MemberConfig) -> Result<(), Err
         None => Ok(()),
         Some(first) if *first == config.member => initialize(raft, members).await,
         Some(_) => {
-            let (raft, wait) = (raft.clone(), config.election_timeout * FIRST_IS_LATE);
+            let (raft, wait) = (raft.clone(), config.election_timeout * BOOTSTRAP_WAIT_TIMEOUTS);
             tokio::spawn(async move {
                 tokio::time::sleep(wait).await;
-                // If Raft has failed by now, `look_after` reports that.
+                // If Raft has failed by now, `monitor` reports that.
                 if matches!(raft.is_initialized().await, Ok(false))
                     && let Err(error) = initialize(&raft, members).await
                 {
-                    tracing::error!(%error, "the quorum cannot begin");
+                    tracing::error!(%error, "cannot initialize the quorum");
                 }
             });
             Ok(())
@@ -475,10 +482,10 @@ async fn initialize(raft: &Raft<TypeConfig>, members: BTreeMap<u64, BasicNode>) 
 }
 
 /// Publishes leadership changes and fatal errors from openraft's metrics, until Raft stops.
-async fn look_after(
+async fn monitor(
     raft: Raft<TypeConfig>,
     member: MemberId,
-    patience: Patience,
+    timeouts: Timeouts,
     leadership: watch::Sender<Leadership>,
     failure: watch::Sender<Option<String>>,
 ) {
@@ -492,12 +499,12 @@ async fn look_after(
             return;
         }
         let alone = seen.membership_config.membership().voter_ids().count() == 1;
-        let is_heard =
-            alone || seen.millis_since_quorum_ack.is_some_and(|silent| silent <= patience.lease_ms);
+        let has_majority =
+            alone || seen.millis_since_quorum_ack.is_some_and(|silent| silent <= timeouts.lease_ms);
         let leader = seen.current_leader.and_then(|leader| {
             seen.membership_config.membership().get_node(&leader).map(|node| node.addr.clone())
         });
-        let leads = seen.state == ServerState::Leader && is_heard;
+        let leads = seen.state == ServerState::Leader && has_majority;
         let leader = leader.filter(|_| leads || seen.current_leader != Some(member));
         let membership = seen.membership_config.membership();
         let members =
@@ -517,7 +524,7 @@ async fn look_after(
     }
 }
 
-async fn within_time<T>(change: impl Future<Output = Result<T, Error>>) -> Result<(), Error> {
+async fn with_change_timeout<T>(change: impl Future<Output = Result<T, Error>>) -> Result<(), Error> {
     tokio::time::timeout(CHANGE_TIMEOUT, change).await.map_err(|_| Error::Timeout)?.map(|_| ())
 }
 
@@ -544,9 +551,9 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_leader_is_heard_several_times_in_its_lease() {
+    fn a_lease_covers_several_heartbeats() {
         for ms in [0, 50, 500, 10_000] {
-            let Patience { heartbeat_ms, lease_ms } = Patience::of(Duration::from_millis(ms));
+            let Timeouts { heartbeat_ms, lease_ms } = Timeouts::of(Duration::from_millis(ms));
             assert!(0 < heartbeat_ms && heartbeat_ms * 5 < lease_ms);
         }
     }

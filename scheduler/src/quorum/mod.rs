@@ -16,7 +16,7 @@ mod state;
 mod runtime;
 pub mod types;
 pub mod encoding;
-mod newest_entries;
+mod log_tail;
 pub mod log_store;
 pub mod snapshot;
 mod state_machine;

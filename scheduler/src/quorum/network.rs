@@ -23,7 +23,7 @@ use thalweg_rpc::trust::{self, Connector, Trust};
 
 use super::{election::PreVote, encoding, types::TypeConfig};
 
-const ANSWER_BYTES_MAX: usize = 1 << 20;
+const RESPONSE_BYTES_MAX: usize = 1 << 20;
 const CONNECT_TIMEOUT: Duration = Duration::from_millis(500);
 /// Delay before retrying an unreachable member.
 const RETRY_DELAY: Duration = Duration::from_millis(100);
@@ -42,7 +42,7 @@ enum CallError {
     Status { address: String, status: StatusCode, text: String },
     #[error("the answer of {address} cannot be read")]
     Body { address: String, source: Box<dyn std::error::Error + Send + Sync> },
-    #[error("a call or its answer: {0}")]
+    #[error("invalid request or response: {0}")]
     Encoding(#[from] encoding::Error),
 }
 
@@ -83,7 +83,7 @@ impl Calls {
             client: self.client.clone(),
             target,
             address: node.addr.clone(),
-            is_refused: AtomicBool::new(false),
+            auth_failed: AtomicBool::new(false),
         }
     }
 }
@@ -102,20 +102,20 @@ pub struct Peer {
     target: u64,
     address: String,
     /// Whether the last RPC failed authentication.
-    is_refused: AtomicBool,
+    auth_failed: AtomicBool,
 }
 
 type Rpc<E> = RPCError<u64, BasicNode, RaftError<u64, E>>;
 
 impl Peer {
     /// Sends a pre-vote request. No response counts as a denial.
-    pub async fn would_vote(&self, question: &PreVote, timeout: Duration) -> bool {
-        match self.ask("would-vote", question, timeout).await {
-            Ok(answer) => answer,
+    pub async fn would_vote(&self, message: &PreVote, timeout: Duration) -> bool {
+        match self.post("would-vote", message, timeout).await {
+            Ok(response) => response,
             // The peer runs a build without pre-vote. Let the real election decide.
             Err(CallError::Status { status: StatusCode::NOT_FOUND, .. }) => true,
             Err(error) => {
-                tracing::debug!(%error, "a member was not asked whether it would vote");
+                tracing::debug!(%error, "a pre-vote request failed");
                 false
             }
         }
@@ -124,40 +124,40 @@ impl Peer {
     async fn call<Q: Serialize, A: DeserializeOwned, E>(
         &self,
         call: &str,
-        question: &Q,
+        message: &Q,
         timeout: Duration,
     ) -> Result<A, Rpc<E>>
     where
         E: std::error::Error + DeserializeOwned,
         RaftError<u64, E>: DeserializeOwned,
     {
-        let called = self.ask(call, question, timeout).await;
-        self.note(called.as_ref().err());
-        let answer: Result<A, RaftError<u64, E>> = called.map_err(|error| match error {
+        let called = self.post(call, message, timeout).await;
+        self.log_auth_failure(called.as_ref().err());
+        let response: Result<A, RaftError<u64, E>> = called.map_err(|error| match error {
             CallError::Connect { .. } => RPCError::Unreachable(Unreachable::new(&error)),
             error => RPCError::Network(NetworkError::new(&error)),
         })?;
-        answer.map_err(|error| RPCError::RemoteError(RemoteError::new(self.target, error)))
+        response.map_err(|error| RPCError::RemoteError(RemoteError::new(self.target, error)))
     }
 
     /// Logs only the first of a series of authentication failures, because RPCs are frequent.
-    fn note(&self, error: Option<&CallError>) {
+    fn log_auth_failure(&self, error: Option<&CallError>) {
         let why = error.and_then(CallError::refusal);
-        let was_refused = self.is_refused.swap(why.is_some(), Relaxed);
-        if let Some(why) = why.filter(|_| !was_refused) {
+        let already_logged = self.auth_failed.swap(why.is_some(), Relaxed);
+        if let Some(why) = why.filter(|_| !already_logged) {
             tracing::warn!(
                 member = self.target,
                 address = self.address,
                 why,
-                "no call reaches a member of the quorum"
+                "authentication with a quorum member failed"
             );
         }
     }
 
-    async fn ask<A: DeserializeOwned>(
+    async fn post<A: DeserializeOwned>(
         &self,
         call: &str,
-        question: &impl Serialize,
+        message: &impl Serialize,
         timeout: Duration,
     ) -> Result<A, CallError> {
         let address = || self.address.clone();
@@ -165,13 +165,13 @@ impl Peer {
             .method(Method::POST)
             .uri(format!("http://{}{CALL_PATH}/{call}", self.address))
             .header(header::CONTENT_TYPE, "application/octet-stream")
-            .body(Full::new(Bytes::from(encoding::encode(question)?)))
+            .body(Full::new(Bytes::from(encoding::encode(message)?)))
             .map_err(|source| CallError::Body { address: address(), source: Box::new(source) })?;
         let calling = async {
-            let answer = self.client.request(request).await;
-            let answer = answer.map_err(|source| CallError::Connect { address: address(), source })?;
-            let status = answer.status();
-            let body = Limited::new(answer.into_body(), ANSWER_BYTES_MAX).collect().await;
+            let response = self.client.request(request).await;
+            let response = response.map_err(|source| CallError::Connect { address: address(), source })?;
+            let status = response.status();
+            let body = Limited::new(response.into_body(), RESPONSE_BYTES_MAX).collect().await;
             let body = body.map_err(|source| CallError::Body { address: address(), source })?.to_bytes();
             match status {
                 StatusCode::OK => Ok(encoding::decode(&body)?),
@@ -181,8 +181,8 @@ impl Peer {
                 }
             }
         };
-        let answer = tokio::time::timeout(timeout, calling).await;
-        answer.unwrap_or_else(|_| Err(CallError::Timeout { address: address(), timeout }))
+        let response = tokio::time::timeout(timeout, calling).await;
+        response.unwrap_or_else(|_| Err(CallError::Timeout { address: address(), timeout }))
     }
 }
 

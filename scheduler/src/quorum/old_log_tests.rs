@@ -73,7 +73,7 @@ fn commands() -> Vec<Command> {
         then,
     };
     let end = JobEnd { status: JobStatus::Failed, failure: failure.clone() };
-    let of_jobs = vec![
+    let job_commands = vec![
         Command::Lead { member: 2 },
         Command::WorkerCame { worker: WorkerId("w:1-a".to_owned()) },
         Command::AcceptScript { key: Some(("k".to_owned(), u64::MAX)), script, jobs, at: Timestamp(1) },
@@ -113,7 +113,7 @@ fn commands() -> Vec<Command> {
         Command::RevokeToken { name: "ci".to_owned() },
         Command::RescaleJob { graph: Arc::new(wider) },
     ];
-    let of_large_graphs = [
+    let large_graph_commands = [
         Command::SubmitLargeJob { outline: Arc::new(large.outline()), stored: stored(1), at: Timestamp(7) },
         Command::RescaleLargeJob { outline: Arc::new(large.outline()), stored: stored(2) },
     ];
@@ -123,15 +123,20 @@ fn commands() -> Vec<Command> {
         savepoint: false,
     };
     let (job, restored) = (JobId(8), "file:///s/savepoint-b/_metadata".to_owned());
-    let of_damage = [
+    let fallback_commands = [
         Command::FallBack { job, damaged, restored },
         Command::OutputWithdrawn { job, checkpoint: CheckpointId(6) },
     ];
-    of_jobs.into_iter().chain(of_schedules()).chain(of_large_graphs).chain(of_damage).collect()
+    job_commands
+        .into_iter()
+        .chain(schedule_commands())
+        .chain(large_graph_commands)
+        .chain(fallback_commands)
+        .collect()
 }
 
 /// Returns every kind of schedule command, in an order that can be applied.
-fn of_schedules() -> Vec<Command> {
+fn schedule_commands() -> Vec<Command> {
     let schedule = |name: &str| {
         Box::new(Schedule {
             name: name.to_owned(),

@@ -22,7 +22,7 @@ pub enum Undecided {
         leader: Option<String>,
     },
     /// The member is stopping. The command may or may not have been committed.
-    #[error("this member stops")]
+    #[error("this member is stopping")]
     Stopped,
 }
 

@@ -68,11 +68,11 @@ pub enum Refusal {
     /// A concurrent request with the same idempotency key was accepted first.
     #[error("the idempotency key `{0}` was used")]
     KeyUsed(String),
-    #[error("there is a token `{0}` already: revoke it, or name the new one otherwise")]
+    #[error("there is a token `{0}` already: revoke it, or choose another name")]
     TokenExists(String),
     #[error("there is no token `{0}`")]
     UnknownToken(String),
-    #[error("there are {0} tokens, which is as many as are kept: revoke some")]
+    #[error("there are {0} tokens, which is the limit: revoke some")]
     TooManyTokens(usize),
     #[error(transparent)]
     Schedule(#[from] schedules::Refusal),
@@ -205,7 +205,7 @@ impl State {
             Command::SubmitLargeJob { outline, stored, at } => self.submit(outline, Some(stored), at),
             Command::CancelJob { job } => self.cancel(job),
             Command::RestartJob { job, generation, restarts, restored } => {
-                let record = self.running(job)?;
+                let record = self.open_job_mut(job)?;
                 record.generation = record.generation.max(generation);
                 record.restarts = record.restarts.max(restarts);
                 record.last_restored = restored.or(record.last_restored.take());
@@ -214,28 +214,28 @@ impl State {
             Command::RescaleJob { graph } => self.rescale(graph, None),
             Command::RescaleLargeJob { outline, stored } => self.rescale(outline, Some(stored)),
             Command::DecideCommit { job, sinks } => {
-                self.running(job)?.commit = Some(sinks.clone());
+                self.open_job_mut(job)?.commit = Some(sinks.clone());
                 Ok(vec![Effect::Commit(job, sinks)])
             }
             Command::DecideEnd { job, status, failure } => {
-                self.running(job)?.ending = Some(JobEnd { status, failure });
+                self.open_job_mut(job)?.ending = Some(JobEnd { status, failure });
                 Ok(vec![Effect::EndDecided(job)])
             }
             Command::CompleteCheckpoint { job, completed, sinks, trigger } => {
                 self.complete_checkpoint(job, completed, sinks, trigger)
             }
             Command::OrderSavepoint { job, order } => {
-                self.running(job)?.order_savepoint(&order);
+                self.open_job_mut(job)?.order_savepoint(&order);
                 Ok(vec![Effect::TakeSavepoint(job, order)])
             }
             Command::RefuseSavepoint { job, trigger, why } => {
-                if let Some(savepoint) = self.running(job)?.savepoints.get_mut(&trigger) {
+                if let Some(savepoint) = self.open_job_mut(job)?.savepoints.get_mut(&trigger) {
                     savepoint.outcome = Some(Err(why));
                 }
                 Ok(Vec::new())
             }
             Command::FallBack { job, damaged, restored } => {
-                let record = self.running(job)?;
+                let record = self.open_job_mut(job)?;
                 record.checkpoints.retain(|kept| kept.checkpoint != damaged.checkpoint);
                 record.restored = Some(restored);
                 // A new leader must not commit this output again.
@@ -244,12 +244,12 @@ impl State {
                 Ok(vec![Effect::WithdrawOutput(job, damaged)])
             }
             Command::OutputWithdrawn { job, checkpoint } => {
-                let record = self.running(job)?;
+                let record = self.open_job_mut(job)?;
                 record.withdrawing.take_if(|withdrawing| withdrawing.checkpoint == checkpoint);
                 Ok(Vec::new())
             }
             Command::CheckpointVisible { job, checkpoint } => {
-                self.running(job)?.open_commits.remove(&checkpoint);
+                self.open_job_mut(job)?.open_commits.remove(&checkpoint);
                 Ok(Vec::new())
             }
             Command::EndJob { job, end, at, ended_max } => self.end(job, end, at, ended_max as usize),
@@ -285,7 +285,7 @@ impl State {
         at: Timestamp,
     ) -> Result<Vec<Effect>, Refusal> {
         self.schedules.check_awaited(&run, attempt)?;
-        let ids: Vec<_> = jobs.iter().map(|later| later.job).collect();
+        let ids: Vec<_> = jobs.iter().map(|script_job| script_job.job).collect();
         let mut effects = self.accept_script(None, script, jobs, at)?;
         let changed = self.schedules.accepted(run, ids.into_iter(), at);
         effects.extend(changed.map(|changed| Effect::LookAtSchedule(changed.schedule)));
@@ -397,7 +397,7 @@ impl State {
 
     fn rescale(&mut self, graph: Arc<JobGraph>, stored: Option<StoredGraph>) -> Result<Vec<Effect>, Refusal> {
         let job = graph.job;
-        let record = self.running(job)?;
+        let record = self.open_job_mut(job)?;
         if record.commit.is_some() || record.ending.is_some() || record.cancel_wished {
             return Err(Refusal::JobEnded(job));
         }
@@ -427,7 +427,7 @@ impl State {
         sinks: Vec<SinkOutput>,
         trigger: Option<String>,
     ) -> Result<Vec<Effect>, Refusal> {
-        let record = self.running(job)?;
+        let record = self.open_job_mut(job)?;
         if let Some(savepoint) = trigger.and_then(|trigger| record.savepoints.get_mut(&trigger)) {
             savepoint.outcome = Some(Ok(completed.folder().to_owned()));
         }
@@ -453,7 +453,7 @@ impl State {
         at: Timestamp,
         ended_max: usize,
     ) -> Result<Vec<Effect>, Refusal> {
-        let record = self.running(job)?;
+        let record = self.open_job_mut(job)?;
         let graph = record.graph.take();
         record.removable = graph.and_then(|graph| removable_checkpoints(&graph, end.status));
         record.end = Some((end.clone(), at));
@@ -468,7 +468,8 @@ impl State {
         effects.extend(of_run.map(|changed| Effect::LookAtSchedule(changed.schedule)));
         effects.extend(graph.map(|graph| Effect::DropGraph(job, graph)));
         while self.ended.len() > ended_max {
-            let oldest = self.ended.pop_front().expect("it is longer than a length");
+            let oldest =
+                self.ended.pop_front().expect("the queue is longer than `ended_max`, so it is not empty");
             let forgotten = self.jobs.remove(&oldest);
             self.drop_key(forgotten.and_then(|record| record.key));
             effects.push(Effect::Forgotten(oldest));
@@ -479,7 +480,8 @@ impl State {
     /// Drops the script whose first job is `first`, if all its jobs have ended.
     fn drop_script(&mut self, first: Option<JobId>) {
         let jobs = &self.jobs;
-        let has_ended = |later: &PlannedLater| jobs.get(&later.job).is_none_or(|record| record.end.is_some());
+        let has_ended =
+            |script_job: &PlannedLater| jobs.get(&script_job.job).is_none_or(|record| record.end.is_some());
         let is_over = |accepted: &AcceptedScript| accepted.jobs.iter().all(has_ended);
         match first {
             Some(first) if self.scripts.get(&first).is_some_and(is_over) => drop(self.scripts.remove(&first)),
@@ -503,7 +505,7 @@ impl State {
         }
     }
 
-    fn running(&mut self, job: JobId) -> Result<&mut JobRecord, Refusal> {
+    fn open_job_mut(&mut self, job: JobId) -> Result<&mut JobRecord, Refusal> {
         let record = self.jobs.get_mut(&job).ok_or(Refusal::UnknownJob(job))?;
         if record.end.is_some() { Err(Refusal::JobEnded(job)) } else { Ok(record) }
     }
@@ -599,13 +601,13 @@ mod tests {
 
     const TERM: Term = Term(1);
 
-    fn later(job: u128) -> PlannedLater {
+    fn script_job(job: u128) -> PlannedLater {
         let (name, statement) = ("j".to_owned(), "INSERT".to_owned());
         PlannedLater { job: JobId(job), name, statement, line: 1, is_query: false }
     }
 
     fn accept(state: &mut State, key: &str, job: u128) -> Result<Vec<Effect>, Refusal> {
-        let (key, jobs) = (Some((key.to_owned(), 7)), vec![later(job)]);
+        let (key, jobs) = (Some((key.to_owned(), 7)), vec![script_job(job)]);
         let script = ScriptRecord { text: "INSERT".to_owned(), name: None, options: Default::default() };
         state.apply(Command::AcceptScript { key, script: Box::new(script), jobs, at: Timestamp(1) }, TERM)
     }
@@ -623,14 +625,14 @@ mod tests {
         assert_eq!(state.scripts().count(), 2);
         assert_eq!(end(&mut state, 1, 1), Ok(vec![Effect::Ended(JobId(1))]));
         assert!(state.key("a").is_some());
-        assert_eq!(state.scripts().count(), 1, "nobody goes on with a script that is through");
+        assert_eq!(state.scripts().count(), 1, "a finished script is dropped");
         assert_eq!(end(&mut state, 2, 1), Ok(vec![Effect::Ended(JobId(2)), Effect::Forgotten(JobId(1))]));
         assert!(state.job(JobId(1)).is_none() && state.key("a").is_none());
         assert_eq!(state.key("b").map(|key| key.fingerprint), Some(7));
     }
 
     #[test]
-    fn tokens_have_names_of_their_own_and_are_not_without_number() {
+    fn token_names_are_unique_and_their_number_is_limited() {
         let mut state = State::default();
         let token = |name: &str| TokenRecord {
             name: name.to_owned(),
@@ -655,7 +657,7 @@ mod tests {
     }
 
     #[test]
-    fn a_replaced_graph_has_attempts_of_a_number_of_its_own_and_none_comes_behind_the_decision_to_end() {
+    fn rescaling_starts_a_generation_and_is_rejected_once_the_job_is_ending() {
         let mut state = State::default();
         let plan = |parallelism| Arc::new(crate::testing::graph(1, &[parallelism], &[], &[]));
         state.apply(Command::SubmitJob { graph: plan(2), at: Timestamp(1) }, TERM).unwrap();

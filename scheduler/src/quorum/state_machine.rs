@@ -31,7 +31,7 @@ pub enum ToState {
 
 #[derive(Debug, thiserror::Error)]
 #[error("the dispatcher has stopped")]
-struct Gone;
+struct DispatcherStopped;
 
 #[derive(Debug, Default, Clone)]
 struct Applied {
@@ -65,14 +65,17 @@ impl StateMachine {
         Ok(machine)
     }
 
-    async fn ask<T>(&self, question: impl FnOnce(oneshot::Sender<T>) -> ToState) -> Result<T, Gone> {
-        let (reply, answer) = oneshot::channel();
-        self.to_state.send(question(reply)).await.map_err(|_| Gone)?;
-        answer.await.map_err(|_| Gone)
+    async fn call<T>(
+        &self,
+        request: impl FnOnce(oneshot::Sender<T>) -> ToState,
+    ) -> Result<T, DispatcherStopped> {
+        let (reply, response) = oneshot::channel();
+        self.to_state.send(request(reply)).await.map_err(|_| DispatcherStopped)?;
+        response.await.map_err(|_| DispatcherStopped)
     }
 
-    async fn replace(&self, state: State) -> Result<(), Gone> {
-        self.ask(|reply| ToState::Replace(Box::new(state), reply)).await
+    async fn replace(&self, state: State) -> Result<(), DispatcherStopped> {
+        self.call(|reply| ToState::Replace(Box::new(state), reply)).await
     }
 }
 
@@ -81,8 +84,8 @@ impl RaftSnapshotBuilder<TypeConfig> for StateMachine {
         // Hold the lock while copying, so that the state matches the last applied entry.
         let (applied, state) = {
             let applied = self.applied.lock().await;
-            let state = self.ask(ToState::Copy).await;
-            (applied.clone(), state.map_err(|gone| StorageIOError::read_state_machine(&gone))?)
+            let state = self.call(ToState::Copy).await;
+            (applied.clone(), state.map_err(|stopped| StorageIOError::read_state_machine(&stopped))?)
         };
         let index = applied.last.map_or(0, |last| last.index);
         let meta = SnapshotMeta {
@@ -134,8 +137,8 @@ impl RaftStateMachine<TypeConfig> for StateMachine {
         let mut decisions = match commands.is_empty() {
             true => Vec::new(),
             false => {
-                let applied = self.ask(|reply| ToState::Apply(commands, reply)).await;
-                applied.map_err(|gone| StorageIOError::write_state_machine(&gone))?
+                let applied = self.call(|reply| ToState::Apply(commands, reply)).await;
+                applied.map_err(|stopped| StorageIOError::write_state_machine(&stopped))?
             }
         }
         .into_iter();
@@ -160,13 +163,14 @@ impl RaftStateMachine<TypeConfig> for StateMachine {
         snapshot: Box<Cursor<Vec<u8>>>,
     ) -> Result<(), StorageError> {
         let signature = Some(meta.signature());
-        let broken = |error: snapshot::Error| StorageIOError::write_snapshot(signature.clone(), &error);
+        let storage_error =
+            |error: snapshot::Error| StorageIOError::write_snapshot(signature.clone(), &error);
         let bytes = snapshot.into_inner();
-        let decoded = self.file.decode(&bytes).map_err(broken)?;
-        self.file.write(&bytes).map_err(broken)?;
+        let decoded = self.file.decode(&bytes).map_err(storage_error)?;
+        self.file.write(&bytes).map_err(storage_error)?;
         let mut applied = self.applied.lock().await;
         let replaced = self.replace(decoded.state).await;
-        replaced.map_err(|gone| StorageIOError::write_state_machine(&gone))?;
+        replaced.map_err(|stopped| StorageIOError::write_state_machine(&stopped))?;
         *applied = Applied { last: meta.last_log_id, membership: meta.last_membership.clone() };
         Ok(())
     }

@@ -20,10 +20,10 @@ use super::{
 use crate::disk::Files;
 
 /// Owns the replicated state in place of the dispatcher.
-async fn hold(mut questions: mpsc::Receiver<ToState>) {
+async fn serve_state(mut requests: mpsc::Receiver<ToState>) {
     let mut state = State::default();
-    while let Some(question) = questions.recv().await {
-        match question {
+    while let Some(request) = requests.recv().await {
+        match request {
             ToState::Apply(commands, reply) => {
                 let decisions =
                     commands.into_iter().map(|(command, term)| state.apply(command, term).map(|_| ()));
@@ -43,8 +43,8 @@ struct Builder;
 impl StoreBuilder<TypeConfig, LogStore, StateMachine, TempDir> for Builder {
     async fn build(&self) -> Result<(TempDir, LogStore, StateMachine), StorageError> {
         let folder = tempfile::tempdir().unwrap();
-        let (to_state, questions) = mpsc::channel(1);
-        tokio::spawn(hold(questions));
+        let (to_state, requests) = mpsc::channel(1);
+        tokio::spawn(serve_state(requests));
         let log = LogStore::open(&Files, folder.path()).unwrap();
         let machine = StateMachine::open(Arc::new(Files), folder.path(), to_state).await.unwrap();
         Ok((folder, log, machine))
@@ -61,7 +61,7 @@ fn id(term: u64, index: u64) -> LogId {
 }
 
 #[tokio::test]
-async fn what_was_acknowledged_is_there_after_the_process_was_killed() {
+async fn acknowledged_writes_survive_a_crash() {
     let folder = tempfile::tempdir().unwrap();
     let mut log = LogStore::open(&Files, folder.path()).unwrap();
     log.save_vote(&Vote::new(3, 1)).await.unwrap();
@@ -83,7 +83,7 @@ async fn what_was_acknowledged_is_there_after_the_process_was_killed() {
 }
 
 #[tokio::test]
-async fn a_member_that_led_keeps_its_vote_and_leads_no_more() {
+async fn a_restarted_leader_keeps_its_vote_but_not_its_leadership() {
     let folder = tempfile::tempdir().unwrap();
     let mut log = LogStore::open(&Files, folder.path()).unwrap();
     log.save_vote(&Vote::new_committed(3, 1)).await.unwrap();
@@ -105,18 +105,18 @@ async fn closed(file: &Path) -> Database {
 }
 
 #[tokio::test]
-async fn a_log_that_another_process_lets_go_of_is_waited_for() {
+async fn opening_waits_for_another_process_to_release_the_log() {
     let folder = tempfile::tempdir().unwrap();
     let held = LogStore::open(&Files, folder.path()).unwrap();
-    let patience = Duration::from_secs(60);
-    let mut opening = std::pin::pin!(LogStore::open_once_free(&Files, folder.path(), patience));
+    let timeout = Duration::from_secs(60);
+    let mut opening = std::pin::pin!(LogStore::open_once_free(&Files, folder.path(), timeout));
     assert!(futures::poll!(&mut opening).is_pending());
     drop(held);
     opening.await.unwrap();
 }
 
 #[tokio::test]
-async fn a_log_that_another_process_keeps_is_told_with_what_to_do() {
+async fn a_log_that_stays_locked_gives_a_helpful_error() {
     let folder = tempfile::tempdir().unwrap();
     let _held = LogStore::open(&Files, folder.path()).unwrap();
     let opening = LogStore::open_once_free(&Files, folder.path(), Duration::from_millis(100));
@@ -125,7 +125,7 @@ async fn a_log_that_another_process_keeps_is_told_with_what_to_do() {
 }
 
 #[tokio::test]
-async fn a_damaged_entry_is_told_and_not_used() {
+async fn reading_a_corrupt_entry_fails() {
     let folder = tempfile::tempdir().unwrap();
     let mut log = LogStore::open(&Files, folder.path()).unwrap();
     log.blocking_append((1..=3).map(|index| blank_ent::<TypeConfig>(1, 1, index))).await.unwrap();

@@ -9,8 +9,8 @@
 //! - A request larger than the whole cluster, or than its queue's limit, blocks no others. It times out
 //!   unless the cluster grows enough.
 
-mod line;
-mod queue;
+mod job_queue;
+mod pending;
 mod shortfall;
 mod worker;
 
@@ -23,7 +23,7 @@ use std::{
 use thalweg_graph::{Attempt, JobId, Term, WorkerId, job_queues::JobQueues};
 use thalweg_rpc::Registration;
 
-use self::queue::{Queue, Request};
+use self::pending::{PendingRequests, Request};
 pub use self::{
     shortfall::{QueueFull, Shortfall},
     worker::{Location, Worker},
@@ -104,7 +104,7 @@ pub struct ResourceManager {
     by_host: BTreeMap<String, BTreeSet<WorkerId>>,
     allocations: BTreeMap<AllocationId, Allocation>,
     allocations_made: u64,
-    queue: Queue,
+    pending: PendingRequests,
     slots_total: u32,
     slots_free: u32,
     next_heartbeat: Option<Timestamp>,
@@ -114,7 +114,7 @@ impl ResourceManager {
     /// Creates a resource manager with no workers. Allocation ids have `term` in their upper 32 bits, so they
     /// differ between leaders.
     pub fn new(settings: Settings, term: Term) -> Self {
-        let queue = Queue::new(settings.queues.clone());
+        let pending = PendingRequests::new(settings.queues.clone());
         Self {
             settings,
             workers: BTreeMap::new(),
@@ -122,7 +122,7 @@ impl ResourceManager {
             by_host: BTreeMap::new(),
             allocations: BTreeMap::new(),
             allocations_made: term.0 << 32,
-            queue,
+            pending,
             slots_total: 0,
             slots_free: 0,
             next_heartbeat: None,
@@ -148,10 +148,10 @@ impl ResourceManager {
         if let Some(worker) = self.workers.get_mut(id)
             && worker.slots == registration.slots
         {
-            worker.came_back(registration, now);
+            worker.reconnected(registration, now);
             return true;
         }
-        self.remove(id, "it registered anew with other slots", actions);
+        self.remove(id, "it registered again with a different number of slots", actions);
         let worker = Worker::new(registration, now);
         self.by_host.entry(worker.host.clone()).or_default().insert(id.clone());
         if worker.slots > 0 {
@@ -161,7 +161,7 @@ impl ResourceManager {
         self.slots_free += worker.slots;
         self.workers.insert(id.clone(), worker);
         self.next_heartbeat.get_or_insert(now.after(self.settings.heartbeat_interval));
-        self.queue.slots_changed(self.slots_total, now);
+        self.pending.slots_changed(self.slots_total, now);
         false
     }
 
@@ -189,12 +189,12 @@ impl ResourceManager {
         now: Timestamp,
     ) {
         self.remove(worker, reason, actions);
-        self.queue.slots_changed(self.slots_total, now);
+        self.pending.slots_changed(self.slots_total, now);
     }
 
     /// Sets a job's queue and priority. Must be called before its first request.
     pub fn introduce(&mut self, job: JobId, class: JobClass) {
-        self.queue.introduce(job, class);
+        self.pending.introduce(job, class);
     }
 
     /// Requests all slots of a region. Unless it is cancelled, the request ends in `Grant` or `TimedOut`.
@@ -208,12 +208,12 @@ impl ResourceManager {
         timeout: Duration,
         now: Timestamp,
     ) {
-        self.queue.push(Request::new(job, region, wishes, may_shrink, timeout), self.slots_total, now);
+        self.pending.push(Request::new(job, region, wishes, may_shrink, timeout), self.slots_total, now);
     }
 
     /// Cancels the region's pending request, if there is one.
     pub fn cancel_request(&mut self, job: JobId, region: RegionId) {
-        self.queue.remove(job, region);
+        self.pending.remove(job, region);
     }
 
     /// Marks a slot that a previous leader granted as occupied. If the worker has no free slot, the
@@ -224,14 +224,14 @@ impl ResourceManager {
             return;
         }
         self.change(worker, |worker| _ = worker.allocations.insert(allocation, job));
-        self.queue.adopted(job);
+        self.pending.adopted(job);
         self.allocations.insert(allocation, Allocation { job, worker: worker.clone() });
     }
 
     /// Frees a slot. Does nothing if the slot was lost with its worker.
     pub fn release(&mut self, allocation: AllocationId) {
         let Some(Allocation { job, worker }) = self.allocations.remove(&allocation) else { return };
-        self.queue.released(job);
+        self.pending.released(job);
         self.change(&worker, |worker| _ = worker.allocations.remove(&allocation));
     }
 
@@ -269,20 +269,22 @@ impl ResourceManager {
 
     /// Cancels all of a job's requests and frees all its slots.
     pub fn forget_job(&mut self, job: JobId) {
-        if !self.queue.knows(job) {
+        if !self.pending.knows(job) {
             return;
         }
         let held: Vec<_> =
             self.allocations.iter().filter(|(_, held)| held.job == job).map(|(id, _)| *id).collect();
         held.into_iter().for_each(|allocation| self.release(allocation));
-        self.queue.forget(job);
+        self.pending.forget(job);
     }
 
     /// Grants pending requests while slots are free. Call this after requests, releases and registrations.
     pub fn grant(&mut self, actions: &mut Vec<Action>) {
         while self.slots_free > 0 {
             let free_hosts = self.by_free.iter().rev().map(|(_, worker)| self.workers[worker].host.as_str());
-            let Some(request) = self.queue.pop(self.slots_free, self.slots_total, free_hosts) else { return };
+            let Some(request) = self.pending.pop(self.slots_free, self.slots_total, free_hosts) else {
+                return;
+            };
             let slots = request.wishes.iter().map(|wish| self.allocate(request.job, wish)).collect();
             actions.push(Action::Grant { job: request.job, region: request.region, slots });
         }
@@ -292,7 +294,7 @@ impl ResourceManager {
         let local = wish.preferred_hosts.iter().find_map(|host| self.most_free_on(host));
         let (free, id) = local
             .or_else(|| self.by_free.last().cloned())
-            .expect("the queue gives out requests that fit into the free slots");
+            .expect("a request is granted only if enough slots are free");
         self.by_free.remove(&(free, id.clone()));
         if free > 1 {
             self.by_free.insert((free - 1, id.clone()));
@@ -320,7 +322,7 @@ impl ResourceManager {
             let next = now.after(self.settings.heartbeat_interval);
             self.next_heartbeat = (!self.workers.is_empty()).then_some(next);
         }
-        while let Some(request) = self.queue.pop_expired(now) {
+        while let Some(request) = self.pending.pop_expired(now) {
             let shortfall = self.shortfall_of(request.job, request.wishes.len());
             actions.push(Action::TimedOut { job: request.job, region: request.region, shortfall });
         }
@@ -348,7 +350,7 @@ impl ResourceManager {
         self.slots_free -= worker.free();
         for allocation in worker.allocations.keys() {
             let held = self.allocations.remove(allocation).expect("each worker's allocations are listed");
-            self.queue.released(held.job);
+            self.pending.released(held.job);
         }
         let on_host = self.by_host.get_mut(&worker.host).expect("every worker is listed under its host");
         on_host.remove(id);
@@ -364,17 +366,17 @@ impl ResourceManager {
             let silent = worker.last_heard.after(self.settings.heartbeat_timeout);
             worker.lost_at.map_or(silent, |at| at.min(silent))
         });
-        silent.chain(self.next_heartbeat).chain(self.queue.next_expiry()).min()
+        silent.chain(self.next_heartbeat).chain(self.pending.next_expiry()).min()
     }
 
     /// Explains why the job is waiting for slots. Returns `None` if it has no pending request.
     pub fn shortfall(&self, job: JobId) -> Option<Shortfall> {
-        self.queue.first_width(job, self.slots_total).map(|width| self.shortfall_of(job, width))
+        self.pending.first_width(job, self.slots_total).map(|width| self.shortfall_of(job, width))
     }
 
     fn shortfall_of(&self, job: JobId, width: usize) -> Shortfall {
         let (free, total) = (self.slots_free, self.slots_total);
-        let queue = self.queue.full(job, width as u32);
+        let queue = self.pending.full(job, width as u32);
         Shortfall { needed: width as u32, free, total, workers: self.workers.len() as u32, queue }
     }
 

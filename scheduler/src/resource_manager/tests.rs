@@ -73,7 +73,7 @@ fn slots_are_spread_and_local_ones_preferred() {
 }
 
 #[test]
-fn of_a_jobs_single_requests_the_local_one_goes_first() {
+fn a_local_single_slot_request_goes_first() {
     let mut manager = manager();
     register(&mut manager, "a", 1);
     for (region, host) in ["b", "a"].into_iter().enumerate() {
@@ -84,7 +84,7 @@ fn of_a_jobs_single_requests_the_local_one_goes_first() {
 }
 
 #[test]
-fn a_wide_request_is_not_passed_by_narrow_ones_but_by_those_it_can_never_stop() {
+fn a_wide_request_blocks_narrow_ones_unless_it_exceeds_the_cluster() {
     let mut manager = manager();
     register(&mut manager, "a", 2);
     manager.request(JobId(1), RegionId(0), wishes(1), false, TIMEOUT, Timestamp(0));
@@ -141,7 +141,7 @@ fn a_request_that_only_waits_for_its_turn_never_times_out() {
 }
 
 #[test]
-fn silence_and_a_broken_connection_lose_a_worker_and_coming_back_in_time_does_not() {
+fn a_worker_is_lost_after_the_heartbeat_timeout_or_the_grace_period() {
     let (a, b) = (WorkerId("a".to_owned()), WorkerId("b".to_owned()));
     let lost = |manager: &mut ResourceManager, at| {
         let mut actions = Vec::new();
@@ -194,7 +194,7 @@ fn a_job_of_a_higher_priority_goes_first_whatever_it_holds() {
 }
 
 #[test]
-fn a_queue_has_no_more_slots_than_it_may_and_stops_nobody_else() {
+fn a_queue_at_its_slot_limit_does_not_block_other_queues() {
     let mut manager = with_queues("etl: slots=3");
     register(&mut manager, "a", 8);
     for (job, queue, width) in [(1, "etl", 2), (2, "etl", 2), (3, "etl", 1), (4, "default", 4)] {
@@ -302,7 +302,7 @@ fn in_queue(JobId(job): JobId) -> bool {
     job % 2 == 1
 }
 
-fn classed(manager: &mut ResourceManager, JobId(job): JobId) {
+fn assign_queue(manager: &mut ResourceManager, JobId(job): JobId) {
     let queue = if in_queue(JobId(job)) { "etl" } else { "default" };
     introduce(manager, job, queue, (job / 4) as i32);
 }
@@ -311,7 +311,7 @@ proptest! {
     #[test]
     fn slots_are_neither_lost_nor_made_whatever_the_order(steps in steps()) {
         let mut manager = with_queues(&format!("etl: slots={QUEUE_SLOTS}, jobs={QUEUE_JOBS}"));
-        (0..8).for_each(|job| classed(&mut manager, JobId(job)));
+        (0..8).for_each(|job| assign_queue(&mut manager, JobId(job)));
         let mut outstanding = BTreeSet::new();
         for step in steps {
             let mut actions = Vec::new();
@@ -342,7 +342,7 @@ proptest! {
                 Step::Forget { job } => {
                     outstanding.retain(|(owner, _)| *owner != JobId(job.into()));
                     manager.forget_job(JobId(job.into()));
-                    classed(&mut manager, JobId(job.into()));
+                    assign_queue(&mut manager, JobId(job.into()));
                 }
             }
             manager.grant(&mut actions);
@@ -368,7 +368,7 @@ proptest! {
 }
 
 #[test]
-fn who_leads_twice_in_a_term_gives_no_number_twice() {
+fn allocation_ids_are_not_reused_after_regaining_leadership() {
     let mut manager = manager();
     let allocation = |manager: &mut ResourceManager, worker: &str| {
         request(manager, 1, 1);

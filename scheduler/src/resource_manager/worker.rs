@@ -59,7 +59,7 @@ impl Worker {
     }
 
     /// Updates a worker that reconnected. Its data port may have changed.
-    pub(super) fn came_back(&mut self, registration: &Registration, now: Timestamp) {
+    pub(super) fn reconnected(&mut self, registration: &Registration, now: Timestamp) {
         self.last_heard = now;
         self.lost_at = None;
         if self.location.data_address != registration.data_address {

@@ -92,13 +92,13 @@ impl WorkerGateway {
                 ToLeader::ResultChunk { attempt, bytes } => {
                     match self.results.append(attempt, bytes, sender).await {
                         Ok(()) => continue,
-                        Err(error) => cannot_keep(attempt, &error),
+                        Err(error) => storage_failure(attempt, &error),
                     }
                 }
                 message => message,
             };
-            let said = Input::Said { session: id, worker: worker.clone(), message };
-            if self.inputs.send(said).await.is_err() {
+            let input = Input::WorkerMessage { session: id, worker: worker.clone(), message };
+            if self.inputs.send(input).await.is_err() {
                 return;
             }
         }
@@ -130,7 +130,7 @@ async fn forward(mut queue: mpsc::Receiver<ToWorker>, sender: mpsc::Sender<ToWor
 }
 
 /// Builds the update that fails a task whose result rows could not be stored.
-fn cannot_keep(attempt: Attempt, error: &CannotKeep) -> ToLeader {
+fn storage_failure(attempt: Attempt, error: &CannotKeep) -> ToLeader {
     let failure = Failure::new(error.kind(), error.to_string());
     ToLeader::Task { attempt, update: TaskUpdate::Failed { failure, metrics: TaskMetrics::default() } }
 }

@@ -12,48 +12,49 @@ use crate::quorum::State;
 
 /// The manifest writes that this member started and may have to clean up, even as a follower.
 #[derive(Debug, Default)]
-pub struct LateManifests(BTreeMap<(JobId, CheckpointId), Ordered>);
+pub struct LateManifests(BTreeMap<(JobId, CheckpointId), ManifestWrite>);
 
 #[derive(Debug)]
-struct Ordered {
+struct ManifestWrite {
     url: String,
     /// Whether the write has succeeded or failed.
-    is_through: bool,
+    has_ended: bool,
 }
 
 impl LateManifests {
     /// Records that a write to `url` is starting.
-    pub fn ordered(&mut self, job: JobId, checkpoint: CheckpointId, url: String) {
-        self.0.insert((job, checkpoint), Ordered { url, is_through: false });
+    pub fn write_started(&mut self, job: JobId, checkpoint: CheckpointId, url: String) {
+        self.0.insert((job, checkpoint), ManifestWrite { url, has_ended: false });
     }
 
     /// Records that a write is over. A failed write may have left part of a file.
-    pub fn through(&mut self, job: JobId, checkpoint: CheckpointId) {
-        if let Some(ordered) = self.0.get_mut(&(job, checkpoint)) {
-            ordered.is_through = true;
+    pub fn write_ended(&mut self, job: JobId, checkpoint: CheckpointId) {
+        if let Some(write) = self.0.get_mut(&(job, checkpoint)) {
+            write.has_ended = true;
         }
     }
 
     /// Stops tracking the finished writes up to a completed checkpoint. The job was still running after they
     /// were written, so its normal cleanup finds them.
     pub fn completed(&mut self, job: JobId, upto: CheckpointId) {
-        self.0.retain(|(of, checkpoint), ordered| *of != job || *checkpoint > upto || !ordered.is_through);
+        self.0.retain(|(owner, checkpoint), write| *owner != job || *checkpoint > upto || !write.has_ended);
     }
 
     /// Takes the directories to delete for jobs that have ended. That is the job's whole directory if it
     /// retains no checkpoints, and otherwise only that of the late checkpoint.
-    pub fn take_lost(&mut self, state: &State) -> Vec<(JobId, String)> {
+    pub fn take_orphans(&mut self, state: &State) -> Vec<(JobId, String)> {
         let is_over = |job: JobId| state.job(job).is_none_or(|record| record.end.is_some());
-        let lost = self.0.extract_if(.., |(job, _), ordered| ordered.is_through && is_over(*job));
-        lost.filter_map(|((job, checkpoint), ordered)| {
-            let record = state.job(job);
-            let all = record.and_then(|record| record.removable.clone());
-            let mut kept = record.iter().flat_map(|record| &record.checkpoints);
-            let is_kept = kept.any(|kept| kept.checkpoint == checkpoint);
-            let own = ordered.url.rsplit_once('/').map(|(folder, _)| folder.to_owned());
-            Some((job, all.or(own.filter(|_| !is_kept))?))
-        })
-        .collect()
+        let orphans = self.0.extract_if(.., |(job, _), write| write.has_ended && is_over(*job));
+        orphans
+            .filter_map(|((job, checkpoint), write)| {
+                let record = state.job(job);
+                let all = record.and_then(|record| record.removable.clone());
+                let mut kept = record.iter().flat_map(|record| &record.checkpoints);
+                let is_kept = kept.any(|kept| kept.checkpoint == checkpoint);
+                let own = write.url.rsplit_once('/').map(|(folder, _)| folder.to_owned());
+                Some((job, all.or(own.filter(|_| !is_kept))?))
+            })
+            .collect()
     }
 }
 
@@ -78,7 +79,7 @@ mod tests {
 
     /// Returns a job whose checkpoint 1 is complete while the manifest of checkpoint 2 is still being
     /// written.
-    fn ordered(retention: &str) -> (State, LateManifests) {
+    fn job_with_late_write(retention: &str) -> (State, LateManifests) {
         let mut state = State::default();
         let mut graph = graph(1, &[1], &[], &[]);
         graph.mode = RuntimeMode::Streaming;
@@ -91,11 +92,11 @@ mod tests {
         apply(&mut state, Command::SubmitJob { graph: Arc::new(graph), at: Timestamp(1) });
         let mut manifests = LateManifests::default();
         for checkpoint in 1..3 {
-            manifests.ordered(JOB, CheckpointId(checkpoint), manifest(checkpoint));
+            manifests.write_started(JOB, CheckpointId(checkpoint), manifest(checkpoint));
         }
         let completed =
             CompletedCheckpoint { checkpoint: CheckpointId(1), manifest: manifest(1), savepoint: false };
-        manifests.through(JOB, CheckpointId(1));
+        manifests.write_ended(JOB, CheckpointId(1));
         manifests.completed(JOB, CheckpointId(1));
         apply(
             &mut state,
@@ -110,7 +111,7 @@ mod tests {
     }
 
     #[test]
-    fn what_is_written_behind_the_jobs_end_is_removed_by_whoever_wrote_it() {
+    fn a_manifest_written_after_the_job_ends_is_deleted_by_its_writer() {
         let (all, late) = (format!("file:///c/{JOB}"), format!("file:///c/{JOB}/chk-2"));
         for (retention, status, folder) in [
             ("NO_EXTERNALIZED_CHECKPOINTS", JobStatus::Canceled, &all),
@@ -119,20 +120,20 @@ mod tests {
             ("DELETE_ON_CANCELLATION", JobStatus::Canceled, &all),
             ("DELETE_ON_CANCELLATION", JobStatus::Failed, &late),
         ] {
-            let (mut state, mut manifests) = ordered(retention);
+            let (mut state, mut manifests) = job_with_late_write(retention);
             end(&mut state, status);
-            assert_eq!(manifests.take_lost(&state), [], "the write is under way");
-            manifests.through(JOB, CheckpointId(2));
-            assert_eq!(manifests.take_lost(&state), [(JOB, folder.clone())], "{retention}, {status}");
-            assert_eq!(manifests.take_lost(&state), [], "once is enough");
+            assert_eq!(manifests.take_orphans(&state), [], "the write is under way");
+            manifests.write_ended(JOB, CheckpointId(2));
+            assert_eq!(manifests.take_orphans(&state), [(JOB, folder.clone())], "{retention}, {status}");
+            assert_eq!(manifests.take_orphans(&state), [], "once is enough");
         }
     }
 
     #[test]
-    fn what_is_written_while_the_job_runs_is_left_to_whoever_ends_it() {
-        let (state, mut manifests) = ordered("NO_EXTERNALIZED_CHECKPOINTS");
-        manifests.through(JOB, CheckpointId(2));
-        assert_eq!(manifests.take_lost(&state), []);
+    fn a_manifest_written_while_the_job_runs_is_left_to_normal_cleanup() {
+        let (state, mut manifests) = job_with_late_write("NO_EXTERNALIZED_CHECKPOINTS");
+        manifests.write_ended(JOB, CheckpointId(2));
+        assert_eq!(manifests.take_orphans(&state), []);
         manifests.completed(JOB, CheckpointId(3));
         assert!(manifests.0.is_empty());
     }

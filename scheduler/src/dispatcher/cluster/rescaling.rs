@@ -12,25 +12,25 @@ impl Cluster {
     /// Checks that a job can be rescaled and returns the script to replan. Returns `None` if the job already
     /// has this parallelism.
     pub fn rescalable(&self, job: JobId, parallelism: u32) -> Result<Option<AcceptedScript>, Error> {
-        let master = self.stream(job)?;
+        let master = self.streaming_master(job)?;
         if !matches!(master.status().0, JobStatus::Running | JobStatus::Restarting) {
             return Err(Error::NotRunning(job));
         }
         let cannot = |why: &str| Err(Error::CannotRescale { job, why: why.to_owned() });
         let graph = &master.execution().graph;
         if graph.result_columns.is_some() {
-            return cannot("it is a query, whose rows were shown already");
+            return cannot("it is a query, and its rows have already been sent to the client");
         }
         let interval = graph.options.get(&options::CHECKPOINT_INTERVAL)?;
         if interval.is_zero() {
-            return cannot("it takes no checkpoints to go on from: set `execution.checkpointing.interval`");
+            return cannot("it takes no checkpoints to restore from: set `execution.checkpointing.interval`");
         }
-        let asked = graph.options.get(&options::PARALLELISM_DEFAULT)?;
-        if asked == parallelism || (asked == 0 && graph.max_parallelism() == parallelism) {
+        let configured = graph.options.get(&options::PARALLELISM_DEFAULT)?;
+        if configured == parallelism || (configured == 0 && graph.max_parallelism() == parallelism) {
             return Ok(None);
         }
-        let of_job = |accepted: &&AcceptedScript| accepted.jobs.iter().any(|later| later.job == job);
-        match self.state.scripts().find(of_job) {
+        let contains_job = |accepted: &&AcceptedScript| accepted.jobs.iter().any(|entry| entry.job == job);
+        match self.state.scripts().find(contains_job) {
             Some(accepted) => Ok(Some(accepted.clone())),
             None => cannot("it was submitted as a graph, without its script"),
         }
@@ -40,6 +40,6 @@ impl Cluster {
     pub fn rescaling(&self, mut graph: JobGraph) -> Result<Command, Error> {
         let Some(record) = self.state.job(graph.job) else { return Err(Error::UnknownJob(graph.job)) };
         graph.name.clone_from(&record.name);
-        Ok(Command::RescaleJob { graph: self.runnable(graph)? })
+        Ok(Command::RescaleJob { graph: self.validate_graph(graph)? })
     }
 }

@@ -29,7 +29,7 @@ struct World {
     cluster: Cluster,
     term: u64,
     /// While set, proposals queue up and are not applied.
-    holds: bool,
+    quorum_stalled: bool,
     undecided: Vec<Command>,
     now: Timestamp,
     workers: BTreeMap<String, FakeWorker>,
@@ -52,7 +52,7 @@ impl World {
         let mut world = World {
             cluster: Cluster::new(settings, 0, 100),
             term: 0,
-            holds: false,
+            quorum_stalled: false,
             undecided: Vec::new(),
             now: Timestamp(0),
             workers: BTreeMap::new(),
@@ -107,7 +107,7 @@ impl World {
     }
 
     fn settle(&mut self) {
-        if self.holds {
+        if self.quorum_stalled {
             self.undecided.extend(self.cluster.take_proposals());
         } else {
             self.decide_all();
@@ -149,7 +149,7 @@ impl World {
             ToWorker::Deploy { tasks, term } => {
                 assert_eq!(term, Term(self.term));
                 for task in tasks {
-                    assert!(self.deployed.insert(task.attempt), "{} is ordered twice", task.attempt);
+                    assert!(self.deployed.insert(task.attempt), "{} is deployed twice", task.attempt);
                     worker.running.insert(task.attempt, task);
                 }
             }
@@ -198,7 +198,7 @@ impl World {
         }
     }
 
-    fn say(&mut self, name: &str, message: ToLeader) {
+    fn send(&mut self, name: &str, message: ToLeader) {
         let Some(session) = self.workers.get(name).and_then(|worker| worker.session) else { return };
         self.cluster.worker_said(session, &WorkerId(name.to_owned()), message, self.now);
         self.settle();
@@ -219,7 +219,7 @@ impl World {
         if update != TaskUpdate::Running {
             worker.ended.insert(attempt, update.clone());
         }
-        self.say(name, ToLeader::Task { attempt, update });
+        self.send(name, ToLeader::Task { attempt, update });
     }
 
     fn nth_running(&self, n: usize) -> Option<(String, Attempt)> {
@@ -234,7 +234,7 @@ impl World {
     fn advance(&mut self, ms: u64) {
         self.now = Timestamp(self.now.0 + ms);
         for name in self.workers.keys().cloned().collect::<Vec<_>>() {
-            self.say(&name, ToLeader::Heartbeat { tasks: Vec::new(), memory_used_bytes: 0 });
+            self.send(&name, ToLeader::Heartbeat { tasks: Vec::new(), memory_used_bytes: 0 });
         }
         self.cluster.tick(self.now);
         self.settle();
@@ -268,7 +268,7 @@ impl World {
 
     /// Stops all faults and runs every job to its end.
     fn heal(&mut self, jobs: usize) {
-        self.holds = false;
+        self.quorum_stalled = false;
         self.settle();
         for name in ["w0", "w1", "w2"] {
             if self.workers.get(name).is_none_or(|worker| worker.session.is_none()) {
@@ -318,7 +318,7 @@ enum Step {
     AnswerSinks,
     Advance(u64),
     /// Stalls or resumes the quorum.
-    Hold(bool),
+    StallQuorum(bool),
     Elect,
 }
 
@@ -336,7 +336,7 @@ fn steps() -> impl Strategy<Value = Vec<Step>> {
         3 => Just(Step::AnswerCancels),
         3 => Just(Step::AnswerSinks),
         4 => prop_oneof![Just(1_u64), Just(60), Just(1_000), Just(4_000)].prop_map(Step::Advance),
-        3 => any::<bool>().prop_map(Step::Hold),
+        3 => any::<bool>().prop_map(Step::StallQuorum),
         2 => Just(Step::Elect),
     ];
     proptest::collection::vec(step, 0..100)
@@ -360,7 +360,7 @@ fn take(world: &mut World, step: Step, jobs: &mut u128) {
         Step::Disconnect(worker, killed) => world.disconnect(&format!("w{worker}"), killed),
         Step::Goodbye(worker) => {
             let name = format!("w{worker}");
-            world.say(&name, ToLeader::Goodbye { reason: "drained".to_owned() });
+            world.send(&name, ToLeader::Goodbye { reason: "drained".to_owned() });
             world.workers.remove(&name);
         }
         Step::Finish(n) => {
@@ -388,8 +388,8 @@ fn take(world: &mut World, step: Step, jobs: &mut u128) {
         Step::AnswerCancels => world.answer_cancels(),
         Step::AnswerSinks => world.answer_sinks(),
         Step::Advance(ms) => world.advance(ms),
-        Step::Hold(holds) => {
-            world.holds = holds;
+        Step::StallQuorum(quorum_stalled) => {
+            world.quorum_stalled = quorum_stalled;
             world.settle();
         }
         Step::Elect => world.elect(),
@@ -447,7 +447,7 @@ fn a_job_goes_on_with_fewer_slots_after_it_lost_a_worker() {
 }
 
 #[test]
-fn what_a_job_asked_for_before_it_began_shrinks_with_the_cluster() {
+fn slot_requests_made_before_a_job_started_shrink_with_the_cluster() {
     let mut world = World::new();
     world.register("w0");
     world.register("w1");
@@ -479,7 +479,7 @@ fn a_leader_change_restarts_nothing() {
     assert_eq!(world.cluster.job_status(JobId(0)), Some(JobStatus::Reconciling));
     world.submit(graph(1, &[1], &[], &[]));
     world.register("w0");
-    assert_eq!(running(&world).len(), 3, "nothing is given out before everything is known");
+    assert_eq!(running(&world).len(), 3, "no slots are granted during reconciliation");
     // A second task finishes while the new leader is still reconciling.
     let (name, second) = world.nth_running(0).unwrap();
     world.finish(&name, second);
@@ -498,7 +498,7 @@ fn a_leader_change_restarts_nothing() {
 }
 
 #[test]
-fn what_runs_on_a_worker_that_does_not_find_the_next_leader_runs_again() {
+fn tasks_restart_if_their_worker_misses_reconciliation() {
     let mut world = World::new();
     world.register("w0");
     world.register("w1");
@@ -507,7 +507,7 @@ fn what_runs_on_a_worker_that_does_not_find_the_next_leader_runs_again() {
     world.elect();
     world.register("w0");
     world.advance(9_000);
-    assert_eq!(running(&world), before, "it has its time");
+    assert_eq!(running(&world), before, "the reconciliation timeout has not expired");
     world.advance(1_000);
     world.advance(1_000);
     world.answer_cancels();
@@ -521,25 +521,25 @@ fn what_runs_on_a_worker_that_does_not_find_the_next_leader_runs_again() {
 }
 
 #[test]
-fn a_worker_that_comes_back_is_given_nothing_before_what_it_brings_has_stopped() {
+fn orphaned_tasks_occupy_their_slots_until_they_stop() {
     let mut world = World::new();
     world.register("w0");
     world.submit(graph(0, &[2], &[], &[]));
-    let brought = running(&world);
+    let orphans = running(&world);
     world.disconnect("w0", false);
     world.advance(60);
     world.register("w0");
     world.advance(1_000);
-    assert_eq!(running(&world), brought, "its slots are taken");
+    assert_eq!(running(&world), orphans, "its slots are taken");
     assert_eq!(world.cluster.resources.slots(), (2, 0));
-    world.update("w0", *brought.first().unwrap(), TaskUpdate::Canceled);
-    assert_eq!(running(&world).difference(&brought).count(), 1, "one slot is free, and given out again");
+    world.update("w0", *orphans.first().unwrap(), TaskUpdate::Canceled);
+    assert_eq!(running(&world).difference(&orphans).count(), 1, "one slot is free, and given out again");
     world.finish_all(1);
     assert_eq!(world.cluster.resources.slots(), (2, 2));
 }
 
 #[test]
-fn a_worker_hears_of_a_jobs_end_that_has_come_back_behind_it() {
+fn a_worker_that_returns_after_a_job_ended_is_told_to_forget_it() {
     let mut world = World::new();
     world.register("w0");
     world.register("w1");
@@ -558,7 +558,7 @@ fn a_worker_hears_of_a_jobs_end_that_has_come_back_behind_it() {
 }
 
 #[test]
-fn the_next_leader_knows_how_often_a_stream_has_gone_on_and_from_what() {
+fn the_next_leader_keeps_the_restart_count_and_the_last_restore() {
     let mut world = World::new();
     world.register("w0");
     let savepoint = "file:///s/savepoint-1";
@@ -582,7 +582,7 @@ fn the_next_leader_knows_how_often_a_stream_has_gone_on_and_from_what() {
 }
 
 #[test]
-fn what_was_decided_is_done_by_the_next_leader() {
+fn the_next_leader_repeats_a_recorded_commit_or_abort() {
     for cancel in [false, true] {
         let mut world = World::new();
         world.register("w0");
@@ -598,10 +598,10 @@ fn what_was_decided_is_done_by_the_next_leader() {
         }
         world.elect();
         world.register("w0");
-        let asked = (std::mem::take(&mut world.commits), std::mem::take(&mut world.aborts));
+        let requested = (std::mem::take(&mut world.commits), std::mem::take(&mut world.aborts));
         let job = vec![JobId(0)];
-        assert_eq!(asked, if cancel { (vec![], job) } else { (job, vec![]) });
-        (world.commits, world.aborts) = asked;
+        assert_eq!(requested, if cancel { (vec![], job) } else { (job, vec![]) });
+        (world.commits, world.aborts) = requested;
         world.answer_sinks();
         let expected = if cancel { JobStatus::Canceled } else { JobStatus::Finished };
         assert_eq!(world.ended[&JobId(0)], expected);
@@ -613,15 +613,15 @@ fn nothing_is_deployed_again_before_the_quorum_knows_of_the_restart() {
     let mut world = World::new();
     world.register("w0");
     world.submit(graph(0, &[1], &[], &[]));
-    world.holds = true;
+    world.quorum_stalled = true;
     let (name, attempt) = world.nth_running(0).unwrap();
     let update =
         TaskUpdate::Failed { failure: Failure::new(FailureKind::Io, "io"), metrics: TaskMetrics::default() };
     world.update(&name, attempt, update);
     world.advance(60_000);
     assert!(running(&world).is_empty());
-    assert!(world.cluster.deadline().is_none_or(|at| at > world.now), "nobody waits by going round");
-    world.holds = false;
+    assert!(world.cluster.deadline().is_none_or(|at| at > world.now), "the driver must not busy-loop");
+    world.quorum_stalled = false;
     world.settle();
     assert_eq!(running(&world), [Attempt { number: 1, ..attempt }].into());
 }
@@ -645,13 +645,13 @@ fn a_job_that_is_cancelled_while_it_is_planned_is_not_begun() {
     let mut world = World::new();
     world.register("w0");
     accept(&mut world, 0);
-    world.holds = true;
+    world.quorum_stalled = true;
     world.decide(Command::CancelJob { job: JobId(0) }).unwrap();
     // The planner has not seen the cancellation, and `EndJob` is not applied yet.
     let planned = world.cluster.submission(graph(0, &[1], &[], &[]), world.now).unwrap();
     let decided = world.cluster.apply(planned, Term(world.term), world.now);
     assert_eq!(decided, Err(Refusal::JobEnded(JobId(0))));
-    world.holds = false;
+    world.quorum_stalled = false;
     world.settle();
     assert_eq!(world.ended[&JobId(0)], JobStatus::Canceled);
     assert_eq!(world.cluster.resources.slots(), (2, 2));
@@ -662,13 +662,13 @@ fn a_job_whose_end_was_proposed_before_its_graph_leaves_no_slot_behind() {
     let mut world = World::new();
     world.register("w0");
     accept(&mut world, 0);
-    world.holds = true;
+    world.quorum_stalled = true;
     let end = JobEnd { status: JobStatus::Failed, failure: None };
     world.cluster.end_unplanned(JobId(0), end, world.now);
     let planned = world.cluster.submission(graph(0, &[1], &[], &[]), world.now).unwrap();
     world.cluster.apply(planned, Term(world.term), world.now).unwrap();
     assert_eq!(world.cluster.resources.slots(), (2, 1));
-    world.holds = false;
+    world.quorum_stalled = false;
     world.settle();
     assert_eq!(world.ended[&JobId(0)], JobStatus::Failed);
     assert_eq!(world.cluster.resources.slots(), (2, 2));

@@ -16,7 +16,7 @@ impl Cluster {
         if let Some(old) = self.sessions.insert(worker.clone(), session) {
             self.effects.push(Effect::Close(old));
         }
-        self.orders.remove(&worker);
+        self.deployments.remove(&worker);
         if !self.state.workers().contains(&worker) {
             self.propose(Command::WorkerCame { worker: worker.clone() });
         }
@@ -35,10 +35,10 @@ impl Cluster {
         if known || self.is_reconciling() {
             self.worker_returned(&worker, registration, now);
         }
-        self.dismiss(&worker, running, &jobs);
-        self.manage(actions, now);
+        self.cancel_orphans(&worker, running, &jobs);
+        self.execute_resource_actions(actions, now);
         self.reconciled_with(&worker, now);
-        self.settle(now);
+        self.grant_slots(now);
     }
 
     /// Updates the quorum's addresses and sends them to the workers, which use them to find the next leader.
@@ -67,13 +67,13 @@ impl Cluster {
                 ended: ended.extract_if(.., |(attempt, _)| attempt.job == job).collect(),
                 partitions: partitions.extract_if(.., |held| held.producer.job == job).collect(),
             };
-            self.tell(job, event, now);
+            self.dispatch_event(job, event, now);
         }
     }
 
     /// Cancels tasks that run in slots no job owns. Either the worker was declared lost and the tasks were
     /// restarted elsewhere, or their job has ended. The slots stay occupied until the tasks stop.
-    fn dismiss(&mut self, worker: &WorkerId, running: Vec<RunningTask>, jobs: &BTreeSet<JobId>) {
+    fn cancel_orphans(&mut self, worker: &WorkerId, running: Vec<RunningTask>, jobs: &BTreeSet<JobId>) {
         let term = self.state.term();
         let mut leaving = BTreeMap::new();
         for RunningTask { attempt, slot, .. } in running {
@@ -90,14 +90,14 @@ impl Cluster {
         for job in jobs {
             match self.masters.get_mut(job) {
                 Some(master) => master.note_worker(worker),
-                None => self.forget_if_over(worker, *job),
+                None => self.forget_if_ended(worker, *job),
             }
         }
     }
 
     /// Tells a worker to clean up a job that ended in its absence, once the job's last task there has
     /// stopped.
-    fn forget_if_over(&mut self, worker: &WorkerId, job: JobId) {
+    fn forget_if_ended(&mut self, worker: &WorkerId, job: JobId) {
         let is_leaving = self.resources.worker(worker).is_some_and(|worker| worker.runs_out(job));
         if !is_leaving && !self.masters.contains_key(&job) {
             let term = self.state.term();
@@ -111,9 +111,9 @@ impl Cluster {
             self.resources.task_ended(worker, attempt);
         }
         if self.masters.contains_key(&attempt.job) {
-            self.tell(attempt.job, Event::Task { worker: worker.clone(), attempt, update }, now);
+            self.dispatch_event(attempt.job, Event::Task { worker: worker.clone(), attempt, update }, now);
         } else if ends {
-            self.forget_if_over(worker, attempt.job);
+            self.forget_if_ended(worker, attempt.job);
         } else {
             self.send(worker, ToWorker::Cancel { term: self.state.term(), attempt });
         }
@@ -131,33 +131,33 @@ impl Cluster {
         self.resources.heard(worker, memory, now);
         match message {
             ToLeader::Task { attempt, update } => self.task_changed(worker, attempt, update, now),
-            ToLeader::Heartbeat { tasks, .. } => self.note_reports(tasks, now),
+            ToLeader::Heartbeat { tasks, .. } => self.dispatch_reports(tasks, now),
             ToLeader::Goodbye { reason } => {
-                tracing::info!(%worker, reason, "a worker says goodbye");
+                tracing::info!(%worker, reason, "a worker is shutting down");
                 let mut actions = Vec::new();
                 self.resources.worker_left(worker, &reason, &mut actions, now);
-                self.manage(actions, now);
+                self.execute_resource_actions(actions, now);
             }
             ToLeader::Snapshot { attempt, checkpoint, snapshot } => {
-                self.tell(attempt.job, Event::Snapshot { attempt, checkpoint, snapshot }, now);
+                self.dispatch_event(attempt.job, Event::Snapshot { attempt, checkpoint, snapshot }, now);
             }
             ToLeader::SourceTime { attempt, group, watermark_ms, max_drift_ms } => {
                 let event = Event::SourceTime { attempt, group, watermark_ms, max_drift_ms };
-                self.tell(attempt.job, event, now);
+                self.dispatch_event(attempt.job, event, now);
             }
             // The gateway sends result rows straight to the result store, and a session registers only once.
             ToLeader::ResultChunk { .. } | ToLeader::Register(_) => {}
         }
-        self.settle(now);
+        self.grant_slots(now);
     }
 
-    fn note_reports(&mut self, tasks: Vec<TaskReport>, now: Timestamp) {
+    fn dispatch_reports(&mut self, tasks: Vec<TaskReport>, now: Timestamp) {
         let mut by_job = BTreeMap::<JobId, Vec<_>>::new();
         for report in tasks {
             by_job.entry(report.attempt.job).or_default().push(report);
         }
         for (job, tasks) in by_job {
-            self.tell(job, Event::Reports(tasks), now);
+            self.dispatch_event(job, Event::Reports(tasks), now);
         }
     }
 
@@ -172,7 +172,7 @@ impl Cluster {
     pub(super) fn worker_lost(&mut self, worker: WorkerId, reason: String, now: Timestamp) {
         tracing::info!(%worker, reason, "a worker is gone");
         self.propose(Command::WorkerLeft { worker: worker.clone() });
-        self.orders.remove(&worker);
+        self.deployments.remove(&worker);
         // If the worker has just registered again, the session is its new one and must stay open.
         if self.resources.worker(&worker).is_none()
             && let Some(session) = self.sessions.remove(&worker)
@@ -181,20 +181,24 @@ impl Cluster {
         }
         let jobs: Vec<_> = self.masters.keys().copied().collect();
         for job in jobs {
-            self.tell(job, Event::WorkerLost { worker: worker.clone(), reason: reason.clone() }, now);
+            self.dispatch_event(
+                job,
+                Event::WorkerLost { worker: worker.clone(), reason: reason.clone() },
+                now,
+            );
         }
     }
 
     pub(super) fn send(&mut self, worker: &WorkerId, message: ToWorker) {
-        self.send_orders(worker);
+        self.flush_deployments(worker);
         if let Some(session) = self.sessions.get(worker) {
             self.effects.push(Effect::Send(*session, message));
         }
     }
 
     /// Sends the worker's buffered deployments. Called before any other message to it, to preserve the order.
-    pub(super) fn send_orders(&mut self, worker: &WorkerId) {
-        let Some(tasks) = self.orders.remove(worker) else { return };
+    pub(super) fn flush_deployments(&mut self, worker: &WorkerId) {
+        let Some(tasks) = self.deployments.remove(worker) else { return };
         let Some(session) = self.sessions.get(worker).copied() else { return };
         let term = self.state.term();
         for tasks in tasks.chunks(TASKS_PER_MESSAGE) {

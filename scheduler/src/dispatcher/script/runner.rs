@@ -48,14 +48,14 @@ impl Runner {
     /// Runs the script in a new task. If no planning permit is free, the parsed script is dropped and parsed
     /// again later, so that a waiting script holds only its text in memory.
     pub(in crate::dispatcher) fn start(self, accepted: AcceptedScript, opened: Option<Box<dyn Script>>) {
-        let turn = self.planning.clone().try_acquire_owned().ok();
-        let opened = opened.filter(|_| turn.is_some());
-        let ids: Vec<_> = accepted.jobs.iter().map(|later| later.job).collect();
+        let permit = self.planning.clone().try_acquire_owned().ok();
+        let opened = opened.filter(|_| permit.is_some());
+        let ids: Vec<_> = accepted.jobs.iter().map(|entry| entry.job).collect();
         let dispatcher = self.dispatcher.clone();
         tokio::spawn(async move {
-            match tokio::spawn(self.run(accepted, opened, turn)).await {
+            match tokio::spawn(self.run(accepted, opened, permit)).await {
                 Ok(Ok(())) => {}
-                Ok(Err(Abandoned)) => tracing::info!("a script is left to the JobManager that leads next"),
+                Ok(Err(Abandoned)) => tracing::info!("leaving a script for the next leader to resume"),
                 Err(error) => {
                     let message = format!("the script stopped: {error}");
                     fail_all(&dispatcher, ids, Failure::new(FailureKind::Internal, message)).await;
@@ -64,7 +64,7 @@ impl Runner {
         });
     }
 
-    async fn turn(&self) -> Option<OwnedSemaphorePermit> {
+    async fn acquire_permit(&self) -> Option<OwnedSemaphorePermit> {
         // This cannot fail: the semaphore is never closed.
         self.planning.clone().acquire_owned().await.ok()
     }
@@ -73,14 +73,14 @@ impl Runner {
         self,
         accepted: AcceptedScript,
         opened: Option<Box<dyn Script>>,
-        turn: Option<OwnedSemaphorePermit>,
+        permit: Option<OwnedSemaphorePermit>,
     ) -> Result<(), Abandoned> {
         let AcceptedScript { script: record, jobs } = accepted;
-        let mut turn = match turn {
-            Some(turn) => Some(turn),
-            None => self.turn().await,
+        let mut permit = match permit {
+            Some(permit) => Some(permit),
+            None => self.acquire_permit().await,
         };
-        if self.is_through(&jobs).await? {
+        if self.is_fully_planned(&jobs).await? {
             return Ok(());
         }
         let ScriptRecord { text, name, options } = *record;
@@ -91,8 +91,8 @@ impl Runner {
         let script = match opened {
             Ok(script) => script,
             Err(error) => {
-                let ids = jobs.into_iter().map(|later| later.job);
-                fail_all(&self.dispatcher, ids, refusal(&error)).await;
+                let ids = jobs.into_iter().map(|entry| entry.job);
+                fail_all(&self.dispatcher, ids, planning_failure(&error)).await;
                 return Ok(());
             }
         };
@@ -111,9 +111,9 @@ impl Runner {
                 Some(job) => self.is_planned(job).await?,
                 None => false,
             };
-            let held = match turn.take() {
-                Some(turn) => Some(turn),
-                None => self.turn().await,
+            let held = match permit.take() {
+                Some(permit) => Some(permit),
+                None => self.acquire_permit().await,
             };
             let outcome = opened.run(index, job.unwrap_or(JobId(0))).await;
             drop(held);
@@ -121,7 +121,7 @@ impl Runner {
                 // Free the session before waiting for the last job, which may run indefinitely.
                 script = None;
             }
-            let failure = self.follow(outcome, job, planned, &name).await?;
+            let failure = self.await_statement(outcome, job, planned, &name).await?;
             if let Some(failure) = failure {
                 fail_rest(&self.dispatcher, job, jobs, line, failure).await;
                 return Ok(());
@@ -141,10 +141,10 @@ impl Runner {
 
     /// Returns whether nothing is left to plan: a previous leader submitted the last job, or all jobs were
     /// cancelled while they waited.
-    async fn is_through(&self, jobs: &[PlannedLater]) -> Result<bool, Abandoned> {
+    async fn is_fully_planned(&self, jobs: &[PlannedLater]) -> Result<bool, Abandoned> {
         let Some((last, before)) = jobs.split_last() else { return Ok(true) };
-        for later in before {
-            let status = self.dispatcher.status(later.job).await.map_err(|_| Abandoned)?;
+        for entry in before {
+            let status = self.dispatcher.status(entry.job).await.map_err(|_| Abandoned)?;
             if status.is_some_and(|status| !status.is_terminal()) {
                 return Ok(false);
             }
@@ -153,7 +153,7 @@ impl Runner {
     }
 
     /// Runs or awaits the statement's job, if it has one. Returns the failure that stops the script, if any.
-    async fn follow(
+    async fn await_statement(
         &self,
         outcome: Result<StatementOutcome, SqlError>,
         job: Option<JobId>,
@@ -164,15 +164,15 @@ impl Runner {
         match (outcome, job) {
             (outcome, Some(job)) if planned => {
                 if let Err(error) = outcome {
-                    tracing::warn!(%job, %error, "a statement whose job was planned before cannot be planned again");
+                    tracing::warn!(%job, %error, "cannot replay a statement whose job was already submitted");
                 }
                 match dispatcher.wait(job).await {
                     // The job was evicted. It must have finished, because later jobs are still open.
                     Err(Error::UnknownJob(_)) => Ok(None),
-                    ended => end_of(ended),
+                    ended => script_failure(ended),
                 }
             }
-            (Err(error), _) => Ok(Some(refusal(&error))),
+            (Err(error), _) => Ok(Some(planning_failure(&error))),
             (Ok(StatementOutcome::Job(graph)), Some(job)) => run_job(dispatcher, job, *graph, name).await,
             (Ok(StatementOutcome::Done { .. }), Some(job)) => {
                 end(dispatcher, job, JobEnd { status: JobStatus::Finished, failure: None }).await;
@@ -198,11 +198,11 @@ async fn run_job(
         Err(Error::JobCanceled(_)) => Ok(JobEnd { status: JobStatus::Canceled, failure: None }),
         Err(error) => Err(error),
     };
-    end_of(ended)
+    script_failure(ended)
 }
 
 /// Converts a job's end into the failure that stops the script, or `None` if the job finished.
-fn end_of(ended: Result<JobEnd, Error>) -> Result<Option<Failure>, Abandoned> {
+fn script_failure(ended: Result<JobEnd, Error>) -> Result<Option<Failure>, Abandoned> {
     Ok(match ended {
         Ok(JobEnd { status: JobStatus::Finished, .. }) => None,
         Err(Error::Stopped | Error::NotLeader { .. }) => return Err(Abandoned),
@@ -228,7 +228,7 @@ async fn fail_rest(
     }
     let message = format!("not run: the statement on line {line} failed: {}", failure.message);
     let failure = Failure { message, attempt: None, worker: None, ..failure };
-    fail_all(handle, jobs.into_iter().map(|later| later.job), failure).await;
+    fail_all(handle, jobs.into_iter().map(|entry| entry.job), failure).await;
 }
 
 async fn fail_all(handle: &DispatcherHandle, jobs: impl IntoIterator<Item = JobId>, failure: Failure) {
@@ -243,7 +243,7 @@ async fn end(handle: &DispatcherHandle, job: JobId, end: JobEnd) {
     let _ = handle.inputs.send(Input::EndUnplanned(job, end)).await;
 }
 
-fn refusal(error: &SqlError) -> Failure {
+fn planning_failure(error: &SqlError) -> Failure {
     let kind = match error.code {
         SqlErrorCode::Io => FailureKind::Io,
         SqlErrorCode::Internal => FailureKind::Internal,

@@ -11,7 +11,7 @@ use std::{
 
 use thalweg_graph::{JobEpoch, JobId, JobStatus, Term, WorkerId};
 
-use super::{Cluster, Effect, alarms::Alarms};
+use super::{Cluster, Effect, timers::Timers};
 use crate::{
     clock::Timestamp,
     job_master::{Event, JobMaster, Remembered, SavepointOrder},
@@ -22,30 +22,30 @@ use crate::{
 
 /// This member's role in the cluster.
 #[derive(Debug)]
-pub(super) enum Leading {
-    No,
+pub(super) enum Role {
+    Follower,
     /// The leader, still waiting for the `missing` workers to register.
     Reconciling {
         missing: BTreeSet<WorkerId>,
         until: Timestamp,
     },
-    Yes,
+    Leader,
 }
 
 /// How long a new leader waits for the known workers. A worker that takes longer counts as lost.
 const RECONCILE_TIMEOUT: Duration = Duration::from_secs(10);
 
 /// This long after a job's end, its checkpoint cleanup is assumed to have succeeded or been abandoned.
-const REMOVAL_PATIENCE: Duration = Duration::from_secs(600);
+const CLEANUP_WINDOW: Duration = Duration::from_secs(600);
 
 impl Cluster {
     /// Returns whether this member is the leader, even if it is still reconciling.
     pub fn leads(&self) -> bool {
-        !matches!(self.leading, Leading::No)
+        !matches!(self.role, Role::Follower)
     }
 
     pub(super) fn is_reconciling(&self) -> bool {
-        matches!(self.leading, Leading::Reconciling { .. })
+        matches!(self.role, Role::Reconciling { .. })
     }
 
     /// Records the term that this member won, or `None` if it is not the Raft leader. It starts to act as the
@@ -55,16 +55,14 @@ impl Cluster {
     }
 
     /// Takes over all jobs, scripts and schedules in the replicated state, and starts reconciling.
-    pub(super) fn lead(&mut self, now: Timestamp) {
+    pub(super) fn become_leader(&mut self, now: Timestamp) {
         self.step_down();
-        self.leading = Leading::Reconciling {
-            missing: self.state.workers().clone(),
-            until: now.after(RECONCILE_TIMEOUT),
-        };
+        self.role =
+            Role::Reconciling { missing: self.state.workers().clone(), until: now.after(RECONCILE_TIMEOUT) };
         let ended = self.state.jobs().filter(|(_, record)| record.end.is_some()).map(|(job, _)| job);
-        let ended = ended.filter_map(|job| self.remembered_end(job)).collect();
+        let ended = ended.filter_map(|job| self.ended_job(job)).collect();
         self.effects.push(Effect::Leads(ended));
-        self.remove_again(now);
+        self.repeat_checkpoint_cleanup(now);
         let open: Vec<JobId> =
             self.state.jobs().filter(|(_, record)| record.end.is_none()).map(|(job, _)| job).collect();
         open.into_iter().for_each(|job| self.take_over(job, now));
@@ -75,9 +73,9 @@ impl Cluster {
     }
 
     /// Repeats the checkpoint cleanup of recently ended jobs, in case the previous leader died during it.
-    fn remove_again(&mut self, now: Timestamp) {
-        let lately = |end: &(JobEnd, Timestamp)| end.1.after(REMOVAL_PATIENCE) > now;
-        let ended = self.state.jobs().filter(|(_, record)| record.end.as_ref().is_some_and(lately));
+    fn repeat_checkpoint_cleanup(&mut self, now: Timestamp) {
+        let is_recent = |end: &(JobEnd, Timestamp)| end.1.after(CLEANUP_WINDOW) > now;
+        let ended = self.state.jobs().filter(|(_, record)| record.end.as_ref().is_some_and(is_recent));
         let removals =
             ended.filter_map(|(job, record)| Some(Effect::RemoveCheckpoints(job, record.removable.clone()?)));
         self.effects.extend(removals);
@@ -85,7 +83,7 @@ impl Cluster {
 
     /// Returns what this member knows about an ended job. It has the full details only if it was the leader
     /// at the time.
-    fn remembered_end(&self, job: JobId) -> Option<Arc<EndedJob>> {
+    fn ended_job(&self, job: JobId) -> Option<Arc<EndedJob>> {
         if let Some(archived) = self.archive.get(&job) {
             return Some(archived.clone());
         }
@@ -118,11 +116,11 @@ impl Cluster {
 
     /// Becomes a follower: drops all leader-only state and closes the worker sessions.
     pub fn step_down(&mut self) {
-        self.leading = Leading::No;
+        self.role = Role::Follower;
         self.masters.clear();
         self.agenda = Agenda::default();
-        self.alarms = Alarms::default();
-        self.orders.clear();
+        self.timers = Timers::default();
+        self.deployments.clear();
         self.proposals.clear();
         self.resources = self.resources.successor(self.state.term());
         let sessions = std::mem::take(&mut self.sessions);
@@ -144,15 +142,15 @@ impl Cluster {
     }
 
     pub(super) fn reconcile_deadline(&self) -> Option<Timestamp> {
-        match &self.leading {
-            Leading::Reconciling { until, .. } => Some(*until),
-            Leading::No | Leading::Yes => None,
+        match &self.role {
+            Role::Reconciling { until, .. } => Some(*until),
+            Role::Follower | Role::Leader => None,
         }
     }
 
     /// Stops waiting for a worker, which has registered and reported its tasks.
     pub(super) fn reconciled_with(&mut self, worker: &WorkerId, now: Timestamp) {
-        if let Leading::Reconciling { missing, .. } = &mut self.leading {
+        if let Role::Reconciling { missing, .. } = &mut self.role {
             missing.remove(worker);
             self.end_reconciliation_if_due(now);
         }
@@ -160,26 +158,26 @@ impl Cluster {
 
     /// Ends reconciliation once all known workers have registered or the timeout has expired.
     pub(super) fn end_reconciliation_if_due(&mut self, now: Timestamp) {
-        let Leading::Reconciling { missing, until } = &mut self.leading else { return };
+        let Role::Reconciling { missing, until } = &mut self.role else { return };
         if !missing.is_empty() && *until > now {
             return;
         }
         let missing = std::mem::take(missing);
-        self.leading = Leading::Yes;
+        self.role = Role::Leader;
         for worker in missing {
-            tracing::warn!(%worker, "a worker has not found this JobManager; what ran there runs again");
+            tracing::warn!(%worker, "a worker did not register with the new leader in time; restarting its tasks");
             self.propose(Command::WorkerLeft { worker });
         }
         for job in self.masters.keys().copied().collect::<Vec<_>>() {
-            self.tell(job, Event::Reconciled, now);
+            self.dispatch_event(job, Event::Reconciled, now);
         }
-        self.settle(now);
+        self.grant_slots(now);
     }
 }
 
 /// Appends the term to a savepoint's directory. The previous leader may have started writing to the original
 /// one.
-fn elsewhere(order: SavepointOrder, Term(term): Term) -> SavepointOrder {
+fn with_new_directory(order: SavepointOrder, Term(term): Term) -> SavepointOrder {
     let folder = order.folder.map(|folder| format!("{}-{term}", folder.trim_end_matches('/')));
     SavepointOrder { folder, ..order }
 }
@@ -199,6 +197,10 @@ fn remembered(record: &JobRecord, term: Term) -> Remembered {
         commit: record.commit.clone(),
         ending: record.ending.as_ref().map(|end| (end.status, end.failure.clone())),
         cancel_wished: record.cancel_wished,
-        savepoints: record.open_savepoints().into_iter().map(|order| elsewhere(order, term)).collect(),
+        savepoints: record
+            .open_savepoints()
+            .into_iter()
+            .map(|order| with_new_directory(order, term))
+            .collect(),
     }
 }

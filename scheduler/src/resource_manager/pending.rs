@@ -14,7 +14,7 @@ use thalweg_graph::{
 
 use super::{
     JobClass, RegionId, SlotWish,
-    line::{Line, Ticket, Turn},
+    job_queue::{JobQueue, Ticket, Turn},
     shortfall::QueueFull,
 };
 use crate::clock::Timestamp;
@@ -68,7 +68,7 @@ struct Job {
     class: JobClass,
     held: u32,
     /// Whether the job was ever granted a slot.
-    has_begun: bool,
+    has_started: bool,
     tickets: BTreeMap<RegionId, Ticket>,
     /// Requests that the cluster and the queue are large enough for.
     fitting: BTreeSet<Ticket>,
@@ -80,29 +80,29 @@ impl Job {
     /// Returns the job's sort key, if it has a request that fits.
     fn turn(&self, id: JobId) -> Option<Turn> {
         let ticket = *self.fitting.first()?;
-        Some(Turn { before: -i64::from(self.class.priority), held: self.held, ticket, job: id })
+        Some(Turn { negated_priority: -i64::from(self.class.priority), held: self.held, ticket, job: id })
     }
 }
 
 /// All pending requests, indexed by job, by job queue and by expiry.
 #[derive(Debug)]
-pub(super) struct Queue {
+pub(super) struct PendingRequests {
     limits: Arc<JobQueues>,
     requests: BTreeMap<Ticket, Request>,
     jobs: BTreeMap<JobId, Job>,
     /// The job queues, by name.
-    lines: BTreeMap<Arc<str>, Line>,
+    job_queues: BTreeMap<Arc<str>, JobQueue>,
     expiring: BTreeSet<(Timestamp, Ticket)>,
     tickets_made: Ticket,
 }
 
-impl Queue {
+impl PendingRequests {
     pub(super) fn new(limits: Arc<JobQueues>) -> Self {
         Self {
             limits,
             requests: BTreeMap::new(),
             jobs: BTreeMap::new(),
-            lines: BTreeMap::new(),
+            job_queues: BTreeMap::new(),
             expiring: BTreeSet::new(),
             tickets_made: 0,
         }
@@ -123,7 +123,7 @@ impl Queue {
     }
 
     /// Returns the most slots that the job could get: the cluster's size, capped by its queue's limit.
-    fn reach(&self, job: JobId, slots_total: u32) -> u32 {
+    fn slot_limit(&self, job: JobId, slots_total: u32) -> u32 {
         self.limits_of(job).slots.map_or(slots_total, |slots| slots.min(slots_total))
     }
 
@@ -135,14 +135,14 @@ impl Queue {
         let ticket = self.tickets_made;
         self.requests.insert(ticket, request);
         self.jobs.entry(job).or_default().tickets.insert(region, ticket);
-        self.sort_in(ticket, slots_total, now);
+        self.classify(ticket, slots_total, now);
     }
 
     /// Makes a request eligible if it fits, and otherwise starts its timeout.
-    fn sort_in(&mut self, ticket: Ticket, slots_total: u32, now: Timestamp) {
-        let reach = self.reach(self.requests[&ticket].job, slots_total);
+    fn classify(&mut self, ticket: Ticket, slots_total: u32, now: Timestamp) {
+        let slot_limit = self.slot_limit(self.requests[&ticket].job, slots_total);
         let request = self.requests.get_mut(&ticket).expect("the caller has the ticket of a request");
-        if !request.fits(reach) {
+        if !request.fits(slot_limit) {
             let expires = *request.expires.get_or_insert(now.after(request.timeout));
             self.expiring.insert((expires, ticket));
             return;
@@ -162,23 +162,23 @@ impl Queue {
     /// Applies `change` to a job, and updates its position and usage in its queue.
     fn change(&mut self, id: JobId, change: impl FnOnce(&mut Job)) {
         let job = self.jobs.entry(id).or_default();
-        let line = match self.lines.get_mut(&job.class.queue) {
-            Some(line) => line,
+        let job_queue = match self.job_queues.get_mut(&job.class.queue) {
+            Some(job_queue) => job_queue,
             None => {
                 let limits = self.limits.of(&job.class.queue);
-                self.lines.entry(job.class.queue.clone()).or_insert_with(|| Line::new(limits))
+                self.job_queues.entry(job.class.queue.clone()).or_insert_with(|| JobQueue::new(limits))
             }
         };
-        line.remove(job.turn(id), job.has_begun, job.held);
+        job_queue.remove(job.turn(id), job.has_started, job.held);
         change(job);
-        line.add(job.turn(id), job.has_begun, job.held);
+        job_queue.add(job.turn(id), job.has_started, job.held);
     }
 
     /// Counts a slot that a previous leader granted to the job.
     pub(super) fn adopted(&mut self, job: JobId) {
         self.change(job, |job| {
             job.held += 1;
-            job.has_begun = true;
+            job.has_started = true;
         });
     }
 
@@ -195,10 +195,10 @@ impl Queue {
             self.jobs.get(&id).into_iter().flat_map(|job| job.tickets.values().copied()).collect();
         tickets.into_iter().for_each(|ticket| drop(self.take(ticket)));
         let Some(job) = self.jobs.remove(&id) else { return };
-        if let Some(line) = self.lines.get_mut(&job.class.queue) {
-            line.remove(None, job.has_begun, job.held);
-            if line.is_empty() {
-                self.lines.remove(&job.class.queue);
+        if let Some(job_queue) = self.job_queues.get_mut(&job.class.queue) {
+            job_queue.remove(None, job.has_started, job.held);
+            if job_queue.is_empty() {
+                self.job_queues.remove(&job.class.queue);
             }
         }
     }
@@ -233,10 +233,10 @@ impl Queue {
     ) -> Option<Request> {
         let width = |ticket| {
             let request: &Request = &self.requests[&ticket];
-            request.width(self.reach(request.job, slots_total))
+            request.width(self.slot_limit(request.job, slots_total))
         };
         let Turn { ticket: first, job: id, .. } =
-            self.lines.values().filter_map(|line| line.next(width)).min()?;
+            self.job_queues.values().filter_map(|job_queue| job_queue.next(width)).min()?;
         let width = width(first);
         if width > slots_free as usize {
             return None;
@@ -250,7 +250,7 @@ impl Queue {
         request.wishes.truncate(width);
         self.change(id, |job| {
             job.held += width as u32;
-            job.has_begun = true;
+            job.has_started = true;
         });
         Some(request)
     }
@@ -275,7 +275,7 @@ impl Queue {
         let tickets: Vec<_> = self.requests.keys().copied().collect();
         for ticket in tickets {
             let request = &self.requests[&ticket];
-            let (id, too_wide) = (request.job, !request.fits(self.reach(request.job, slots_total)));
+            let (id, too_wide) = (request.job, !request.fits(self.slot_limit(request.job, slots_total)));
             if too_wide && request.expires.is_none() {
                 let hosts = request.hosts().to_vec();
                 self.change(id, |job| {
@@ -285,24 +285,24 @@ impl Queue {
                     }
                 });
             }
-            self.sort_in(ticket, slots_total, now);
+            self.classify(ticket, slots_total, now);
         }
     }
 
     /// Returns the width of the job's oldest request.
     pub(super) fn first_width(&self, job: JobId, slots_total: u32) -> Option<usize> {
         let ticket = self.jobs.get(&job)?.tickets.values().min()?;
-        Some(self.requests[ticket].width(self.reach(job, slots_total)).max(1))
+        Some(self.requests[ticket].width(self.slot_limit(job, slots_total)).max(1))
     }
 
     /// Returns the queue limit that prevents the job from getting `width` more slots, if any.
     pub(super) fn full(&self, job: JobId, width: u32) -> Option<QueueFull> {
         let job = self.jobs.get(&job)?;
         let limits = self.limits.of(&job.class.queue);
-        let (held, begun) = self.lines.get(&job.class.queue).map_or((0, 0), Line::in_use);
+        let (held, running) = self.job_queues.get(&job.class.queue).map_or((0, 0), JobQueue::in_use);
         let queue = job.class.queue.clone();
         match limits {
-            Limits { jobs: Some(max), .. } if !job.has_begun && begun >= max => {
+            Limits { jobs: Some(max), .. } if !job.has_started && running >= max => {
                 Some(QueueFull::Jobs { queue, max })
             }
             Limits { slots: Some(max), .. } if held + width > max => {

@@ -13,7 +13,7 @@ pub(super) type Ticket = u64;
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 pub(super) struct Turn {
     /// The negated priority, so that higher priorities sort first.
-    pub(super) before: i64,
+    pub(super) negated_priority: i64,
     /// Number of slots that the job holds.
     pub(super) held: u32,
     /// The job's oldest request that the cluster is large enough for.
@@ -23,46 +23,46 @@ pub(super) struct Turn {
 
 /// The usage and the waiting jobs of one queue.
 #[derive(Debug)]
-pub(super) struct Line {
+pub(super) struct JobQueue {
     limits: Limits,
     /// Number of slots that the queue's jobs hold.
     held: u32,
     /// Number of jobs that were granted a slot and have not ended.
-    begun: u32,
+    running: u32,
     /// Waiting jobs that have already started.
-    turns: BTreeSet<Turn>,
+    started: BTreeSet<Turn>,
     /// Waiting jobs that have not started. Only these are held back by the job limit.
-    new: BTreeSet<Turn>,
+    not_started: BTreeSet<Turn>,
 }
 
-impl Line {
+impl JobQueue {
     pub(super) fn new(limits: Limits) -> Self {
-        Self { limits, held: 0, begun: 0, turns: BTreeSet::new(), new: BTreeSet::new() }
+        Self { limits, held: 0, running: 0, started: BTreeSet::new(), not_started: BTreeSet::new() }
     }
 
     /// Returns whether no job is waiting or running in this queue.
     pub(super) fn is_empty(&self) -> bool {
-        self.held == 0 && self.begun == 0 && self.turns.is_empty() && self.new.is_empty()
+        self.held == 0 && self.running == 0 && self.started.is_empty() && self.not_started.is_empty()
     }
 
     /// Returns the number of held slots and the number of started jobs.
     pub(super) fn in_use(&self) -> (u32, u32) {
-        (self.held, self.begun)
+        (self.held, self.running)
     }
 
     /// Adds a job's usage, and its turn if it is waiting.
-    pub(super) fn add(&mut self, turn: Option<Turn>, has_begun: bool, held: u32) {
+    pub(super) fn add(&mut self, turn: Option<Turn>, has_started: bool, held: u32) {
         self.held += held;
-        self.begun += u32::from(has_begun);
-        let turns = if has_begun { &mut self.turns } else { &mut self.new };
+        self.running += u32::from(has_started);
+        let turns = if has_started { &mut self.started } else { &mut self.not_started };
         turns.extend(turn);
     }
 
     /// Undoes an `add` with the same arguments.
-    pub(super) fn remove(&mut self, turn: Option<Turn>, has_begun: bool, held: u32) {
+    pub(super) fn remove(&mut self, turn: Option<Turn>, has_started: bool, held: u32) {
         self.held -= held;
-        self.begun -= u32::from(has_begun);
-        let turns = if has_begun { &mut self.turns } else { &mut self.new };
+        self.running -= u32::from(has_started);
+        let turns = if has_started { &mut self.started } else { &mut self.not_started };
         if let Some(turn) = turn {
             turns.remove(&turn);
         }
@@ -71,9 +71,9 @@ impl Line {
     /// Returns the next job, if its request is within the queue's limits. No other job in the queue may
     /// overtake it, so that small requests cannot starve a large one.
     pub(super) fn next(&self, width: impl Fn(Ticket) -> usize) -> Option<Turn> {
-        let may_begin = self.limits.jobs.is_none_or(|max| self.begun < max);
-        let new = self.new.first().filter(|_| may_begin);
-        let turn = self.turns.first().into_iter().chain(new).min()?;
+        let may_start = self.limits.jobs.is_none_or(|max| self.running < max);
+        let new = self.not_started.first().filter(|_| may_start);
+        let turn = self.started.first().into_iter().chain(new).min()?;
         let is_room =
             self.limits.slots.is_none_or(|max| self.held as usize + width(turn.ticket) <= max as usize);
         is_room.then_some(*turn)

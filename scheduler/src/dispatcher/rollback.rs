@@ -7,7 +7,7 @@ use thalweg_graph::{Failure, JobId, checkpoint::CompletedCheckpoint, table::Sink
 use tokio::sync::mpsc;
 
 use super::{
-    commit::{answer, guarded, retry},
+    commit::{catch_panic, report, retry},
     input::Input,
 };
 use crate::{checkpoint_storage::CheckpointStorage, committer::Committer};
@@ -22,17 +22,17 @@ pub(super) fn spawn(
 ) {
     tokio::spawn(async move {
         let url = damaged.manifest.clone();
-        let withdrawing = async move { withdraw(job, &url, &*committer, &*storage).await };
-        if let Err(failure) = guarded("withdrawing the output of a checkpoint", withdrawing).await {
+        let rollback = async move { roll_back(job, &url, &*committer, &*storage).await };
+        if let Err(failure) = catch_panic("rolling back the output of a checkpoint", rollback).await {
             let manifest = &damaged.manifest;
-            tracing::warn!(%job, manifest, %failure, "what a damaged checkpoint has made visible stays, and is written once more");
+            tracing::warn!(%job, manifest, %failure, "cannot roll back the output of a corrupt checkpoint; its rows will be duplicated");
         }
-        answer(&inbox, Input::OutputWithdrawn(job, damaged)).await;
+        report(&inbox, Input::OutputWithdrawn(job, damaged)).await;
     });
 }
 
 /// Rolls back the committables in the manifest, which is often intact even if the state files are not.
-async fn withdraw(
+async fn roll_back(
     job: JobId,
     url: &str,
     committer: &dyn Committer,
@@ -43,9 +43,9 @@ async fn withdraw(
         if committables.is_empty() {
             continue;
         }
-        if !retry(job, "withdrawal", || committer.withdraw(sink, committables)).await? {
+        if !retry(job, "rollback", || committer.withdraw(sink, committables)).await? {
             let (table, connector) = (&sink.table.path, sink.table.connector());
-            tracing::warn!(%job, %table, connector, "rows cannot be taken back from there, and are written once more");
+            tracing::warn!(%job, %table, connector, "this sink cannot roll back committed rows; they will be duplicated");
         }
     }
     Ok(())
