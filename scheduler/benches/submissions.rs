@@ -30,7 +30,7 @@ use hyper_util::{
 use serde_json::{Value, json};
 use thalweg_scheduler::{LogLimits, MemberAddress, MemberConfig, bench::submissions::serve};
 
-type Failed = Box<dyn std::error::Error + Send + Sync>;
+type BoxError = Box<dyn std::error::Error + Send + Sync>;
 type Http = Client<HttpConnector, Full<Bytes>>;
 
 /// Environment variable with a member id. If it is set, the process runs as that member of the quorum.
@@ -38,23 +38,26 @@ const MEMBER: &str = "THALWEG_BENCH_MEMBER";
 const MEMBERS: &str = "THALWEG_BENCH_MEMBERS";
 const FOLDER: &str = "THALWEG_BENCH_FOLDER";
 /// How often the list of all jobs is fetched. The median time is reported.
-const LISTS: usize = 11;
+const LIST_REQUESTS: usize = 11;
 /// Number of progress lines printed during the run.
-const LOOKS: u64 = 10;
-const PAUSE: Duration = Duration::from_millis(20);
+const PROGRESS_LINES: u64 = 10;
+const POLL_INTERVAL: Duration = Duration::from_millis(20);
 
-fn main() -> Result<(), Failed> {
+fn main() -> Result<(), BoxError> {
     let runtime = tokio::runtime::Runtime::new()?;
     match env::var(MEMBER) {
-        Ok(member) => runtime.block_on(be(member.parse()?)),
+        Ok(member) => runtime.block_on(run_member(member.parse()?)),
         Err(_) => runtime.block_on(measure()),
     }
 }
 
-async fn be(member: u64) -> Result<(), Failed> {
+async fn run_member(member: u64) -> Result<(), BoxError> {
     let members: Vec<MemberAddress> =
         env::var(MEMBERS)?.split(',').map(str::parse).collect::<Result<_, _>>()?;
-    let own = members.iter().find(|known| known.member == member).ok_or("it is a member")?;
+    let own = members
+        .iter()
+        .find(|known| known.member == member)
+        .ok_or("this process is not in the member list")?;
     let listener = tokio::net::TcpListener::bind(&own.address).await?;
     let folder = Path::new(&env::var(FOLDER)?).to_owned();
     let config = MemberConfig {
@@ -83,7 +86,7 @@ impl Drop for Quorum {
 }
 
 impl Quorum {
-    fn start(folder: &Path) -> Result<Self, Failed> {
+    fn start(folder: &Path) -> Result<Self, BoxError> {
         fs::create_dir(folder.join("history"))?;
         // Finds three free ports. The listeners are closed before the members start.
         let listeners: Vec<_> = (0..3).map(|_| TcpListener::bind("127.0.0.1:0")).collect::<Result<_, _>>()?;
@@ -103,28 +106,28 @@ impl Quorum {
     async fn leader(&self, http: &Http) -> usize {
         loop {
             for (member, address) in self.addresses.iter().enumerate() {
-                if ask(http, *address, Method::GET, "/v1/overview", &Value::Null).await.is_ok() {
+                if send_request(http, *address, Method::GET, "/v1/overview", &Value::Null).await.is_ok() {
                     return member;
                 }
             }
-            tokio::time::sleep(PAUSE).await;
+            tokio::time::sleep(POLL_INTERVAL).await;
         }
     }
 
     /// Returns the CPU time that each member has used, in seconds.
-    fn cpu(&self) -> Result<Vec<f64>, Failed> {
-        let of = |process: &Child| -> Result<f64, Failed> {
+    fn cpu(&self) -> Result<Vec<f64>, BoxError> {
+        let cpu_seconds = |process: &Child| -> Result<f64, BoxError> {
             let stat = fs::read_to_string(format!("/proc/{}/stat", process.id()))?;
             let fields = stat.rsplit(')').next().unwrap_or_default().split_whitespace();
             let ticks: Vec<u64> = fields.skip(11).take(2).map(str::parse).collect::<Result<_, _>>()?;
             Ok(ticks.iter().sum::<u64>() as f64 / 100.0)
         };
-        self.processes.iter().map(of).collect()
+        self.processes.iter().map(cpu_seconds).collect()
     }
 
-    fn memory_mb(&self, member: usize) -> Result<f64, Failed> {
+    fn memory_mb(&self, member: usize) -> Result<f64, BoxError> {
         let status = fs::read_to_string(format!("/proc/{}/status", self.processes[member].id()))?;
-        let line = status.lines().find_map(|line| line.strip_prefix("VmRSS:")).ok_or("there is memory")?;
+        let line = status.lines().find_map(|line| line.strip_prefix("VmRSS:")).ok_or("VmRSS is missing")?;
         let kb: f64 = line.trim().trim_end_matches(" kB").parse()?;
         Ok(kb / 1000.0)
     }
@@ -136,7 +139,7 @@ fn argument(name: &str, default: u64) -> u64 {
 }
 
 #[expect(clippy::print_stdout)]
-async fn measure() -> Result<(), Failed> {
+async fn measure() -> Result<(), BoxError> {
     let (scripts, clients) = (argument("--scripts", 10_000), argument("--clients", 64));
     let cancel = !env::args().any(|argument| argument == "--keep");
     let folder = tempfile::tempdir()?;
@@ -150,11 +153,11 @@ async fn measure() -> Result<(), Failed> {
         .map(|_| tokio::spawn(submit(http.clone(), address, scripts, cancel, sent.clone(), done.clone())))
         .collect();
     println!("scripts       s  a second  leader's memory MB");
-    for look in 1..=LOOKS {
-        while done.load(Relaxed) < scripts * look / LOOKS
+    for step in 1..=PROGRESS_LINES {
+        while done.load(Relaxed) < scripts * step / PROGRESS_LINES
             && !clients.iter().any(|client| client.is_finished())
         {
-            tokio::time::sleep(PAUSE).await;
+            tokio::time::sleep(POLL_INTERVAL).await;
         }
         let (done, elapsed) = (done.load(Relaxed), start.elapsed().as_secs_f64());
         let memory = quorum.memory_mb(leader)?;
@@ -168,13 +171,13 @@ async fn measure() -> Result<(), Failed> {
     let ms = |seconds: f64| seconds * 1000.0 / scripts as f64;
     println!("processor time a script: leader {:.3} ms, all three {:.3} ms", ms(spent[leader]), ms(all));
     let mut lists = Vec::new();
-    for _ in 0..LISTS {
+    for _ in 0..LIST_REQUESTS {
         let start = Instant::now();
-        let bytes = ask(&http, address, Method::GET, "/v1/jobs/overview", &Value::Null).await?;
+        let bytes = send_request(&http, address, Method::GET, "/v1/jobs/overview", &Value::Null).await?;
         lists.push((start.elapsed(), bytes.len()));
     }
     lists.sort();
-    let (time, bytes) = lists[LISTS / 2];
+    let (time, bytes) = lists[LIST_REQUESTS / 2];
     println!("list of all jobs: {:.1} ms, {bytes} bytes", time.as_secs_f64() * 1000.0);
     Ok(())
 }
@@ -186,7 +189,7 @@ async fn submit(
     cancel: bool,
     sent: Arc<AtomicU64>,
     done: Arc<AtomicU64>,
-) -> Result<(), Failed> {
+) -> Result<(), BoxError> {
     loop {
         let number = sent.fetch_add(1, Relaxed);
         if number >= scripts {
@@ -194,27 +197,27 @@ async fn submit(
         }
         let body =
             json!({ "script": "INSERT INTO t VALUES (1)", "idempotencyKey": format!("script {number}") });
-        let answer = ask(&http, leader, Method::POST, "/v1/sql/jobs", &body).await?;
+        let response = send_request(&http, leader, Method::POST, "/v1/sql/jobs", &body).await?;
         if cancel {
-            let answer: Value = serde_json::from_slice(&answer)?;
-            let job = answer["jobid"].as_str().ok_or("an accepted script has a job")?;
-            ask(&http, leader, Method::PATCH, &format!("/v1/jobs/{job}"), &Value::Null).await?;
+            let response: Value = serde_json::from_slice(&response)?;
+            let job = response["jobid"].as_str().ok_or("an accepted script has a job")?;
+            send_request(&http, leader, Method::PATCH, &format!("/v1/jobs/{job}"), &Value::Null).await?;
         }
         done.fetch_add(1, Relaxed);
     }
 }
 
-async fn ask(
+async fn send_request(
     http: &Http,
     address: SocketAddr,
     method: Method,
     path: &str,
     body: &Value,
-) -> Result<Bytes, Failed> {
+) -> Result<Bytes, BoxError> {
     let body = if body.is_null() { Bytes::new() } else { Bytes::from(serde_json::to_vec(body)?) };
     let request = Request::builder().method(method).uri(format!("http://{address}{path}"));
-    let answer = http.request(request.body(Full::new(body))?).await?;
-    let status = answer.status();
-    let bytes = answer.into_body().collect().await?.to_bytes();
+    let response = http.request(request.body(Full::new(body))?).await?;
+    let status = response.status();
+    let bytes = response.into_body().collect().await?.to_bytes();
     if status.is_success() { Ok(bytes) } else { Err(format!("{path}: {status}").into()) }
 }

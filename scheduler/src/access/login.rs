@@ -76,14 +76,14 @@ pub enum Refused {
     #[error("a token is needed here: send `Authorization: Bearer <token>`; `thalweg token create` makes one")]
     NoToken,
     /// The `Authorization` header is not of the form `Bearer <token>`.
-    #[error("the `Authorization` is not understood: expected `Bearer <token>`")]
+    #[error("the `Authorization` header is malformed: expected `Bearer <token>`")]
     OtherScheme,
     #[error("the token is not known, or was revoked")]
     UnknownToken,
     #[error("the token has expired")]
     ExpiredToken,
     /// A cross-site request from a browser on this host.
-    #[error("a page of another site may not call the JobManager without a token")]
+    #[error("a cross-site request needs a token")]
     OtherSite,
 }
 
@@ -103,20 +103,20 @@ impl Refused {
 impl Access {
     /// Authenticates a request. A token that is sent must be valid even if the caller needs none.
     pub fn identify(&self, call: Credentials<'_>, now: Timestamp) -> Result<Caller, Refused> {
-        let all = |who| Ok(Caller { who, role: Role::Admin });
+        let admin = |who| Ok(Caller { who, role: Role::Admin });
         if call.of_cluster {
-            return all(Who::Cluster);
+            return admin(Who::Cluster);
         }
         if let Some(authorization) = call.authorization {
             return self.bearer(authorization, now);
         }
-        let is_here = call.address.to_canonical().is_loopback();
+        let is_local = call.address.to_canonical().is_loopback();
         match self.login {
-            Login::Nobody => all(Who::Anybody),
-            Login::Others if is_here && call.origin.is_some_and(|origin| !is_of_this_host(origin)) => {
+            Login::Nobody => admin(Who::Anybody),
+            Login::Others if is_local && call.origin.is_some_and(|origin| !is_loopback_origin(origin)) => {
                 Err(Refused::OtherSite)
             }
-            Login::Others if is_here => all(Who::Loopback),
+            Login::Others if is_local => admin(Who::Loopback),
             Login::Others | Login::Everybody => Err(Refused::NoToken),
         }
     }
@@ -137,7 +137,7 @@ impl Access {
 }
 
 /// Returns whether `origin` is a loopback host. Only pages served from there may call without a token.
-fn is_of_this_host(origin: &[u8]) -> bool {
+fn is_loopback_origin(origin: &[u8]) -> bool {
     let Some(uri) = std::str::from_utf8(origin).ok().and_then(|text| text.parse::<http::Uri>().ok()) else {
         return false;
     };
@@ -166,7 +166,7 @@ mod tests {
     }
 
     #[test]
-    fn a_token_says_who_calls_until_it_ends() {
+    fn a_token_identifies_the_caller_until_it_expires() {
         let (access, bearer) = access(Login::Others, Some(Timestamp(10)));
         let caller = access.identify(call("10.0.0.1", Some(&bearer)), Timestamp(9)).unwrap();
         assert_eq!((caller.who.to_string().as_str(), caller.role), ("token ci", Role::Submit));
@@ -188,14 +188,14 @@ mod tests {
     }
 
     #[test]
-    fn without_a_token_the_host_counts_and_the_site_of_a_page() {
+    fn without_a_token_the_address_and_origin_decide() {
         let now = Timestamp(1);
         let (others, _) = access(Login::Others, None);
         for here in ["127.0.0.1", "127.9.9.9", "::1", "::ffff:127.0.0.1"] {
             assert_eq!(others.identify(call(here, None), now).unwrap().who, Who::Loopback);
         }
         assert_eq!(others.identify(call("10.0.0.1", None), now), Err(Refused::NoToken));
-        for (origin, is_let_in) in [
+        for (origin, is_allowed) in [
             ("http://localhost:8081", true),
             ("http://127.0.0.1:3000", true),
             ("http://[::1]:3000", true),
@@ -204,7 +204,7 @@ mod tests {
             ("null", false),
         ] {
             let from_page = Credentials { origin: Some(origin.as_bytes()), ..call("127.0.0.1", None) };
-            assert_eq!(others.identify(from_page, now).is_ok(), is_let_in, "{origin}");
+            assert_eq!(others.identify(from_page, now).is_ok(), is_allowed, "{origin}");
         }
         let (everybody, _) = access(Login::Everybody, None);
         assert_eq!(everybody.identify(call("127.0.0.1", None), now), Err(Refused::NoToken));

@@ -12,17 +12,17 @@ pub enum Error {
     #[error("the file needs a name that ends in `.sql` or `.zip`, of at most {max} characters")]
     NoName { max: usize },
     #[error(
-        "`{0}` holds classes of a JVM, which do not run here: write the job as a SQL script and upload that as `.sql`, or several as `.zip`"
+        "`{0}` contains JVM classes, which Thalweg cannot run: write the job as a SQL script and upload that as `.sql`, or several as `.zip`"
     )]
     Jvm(String),
     /// An unsupported file type. Holds the file name and a hint for the user.
-    #[error("`{0}` is no SQL script: upload a `.sql` file, or a `.zip` that holds some; {1}")]
+    #[error("`{0}` is not a SQL script: upload a `.sql` file or a `.zip` of scripts; {1}")]
     Unsupported(String, &'static str),
-    #[error("`{0}` is not text in UTF-8")]
+    #[error("`{0}` is not UTF-8 text")]
     NotText(String),
-    #[error("`{name}` is longer than a script may be: at most {max} bytes are taken")]
+    #[error("`{name}` is too long: the limit for a script is {max} bytes")]
     LongScript { name: String, max: u64 },
-    #[error("`{0}` holds no script: a name in it must end in `.sql`")]
+    #[error("`{0}` contains no `.sql` file")]
     NoScript(String),
     #[error("`{name}` cannot be read as a zip archive: {reason}")]
     Archive { name: String, reason: String },
@@ -30,12 +30,12 @@ pub enum Error {
     TooLarge { max: u64 },
     /// The upload would exceed the limit on the number or total size of artifacts.
     #[error(
-        "no room: all artifacts together may be {files} files and {bytes} bytes (`web.upload.max-files`, `web.upload.max-total-size`); remove some by `DELETE /jars/:jarid`"
+        "the artifact store is full: the limit is {files} files and {bytes} bytes (`web.upload.max-files`, `web.upload.max-total-size`); remove artifacts with `DELETE /jars/:jarid`"
     )]
     NoRoom { files: u32, bytes: u64 },
-    #[error("there is no artifact `{0}`: `/jars` lists what is")]
+    #[error("there is no artifact `{0}`: `/jars` lists the available ones")]
     Unknown(String),
-    #[error("`{artifact}` has no script `{script}`; it has {scripts}: name one by `entryClass`")]
+    #[error("`{artifact}` has no script `{script}`; it has {scripts}: choose one with `entryClass`")]
     UnknownScript {
         artifact: String,
         script: String,
@@ -43,14 +43,14 @@ pub enum Error {
         scripts: String,
     },
     /// The request names no script, and the archive has no default.
-    #[error("`{artifact}` has {scripts}, and none of them is `main.sql`: name one by `entryClass`")]
+    #[error("`{artifact}` has {scripts}, and none of them is `main.sql`: choose one with `entryClass`")]
     WhichScript {
         artifact: String,
         /// The available scripts, quoted and separated by commas.
         scripts: String,
     },
     /// An I/O error in the local directory.
-    #[error("cannot keep artifacts in `{folder}`: {source}")]
+    #[error("cannot store artifacts in `{folder}`: {source}")]
     Folder { folder: String, source: io::Error },
     /// An error in the quorum's shared directory.
     #[error("the artifacts cannot be reached: {0}")]

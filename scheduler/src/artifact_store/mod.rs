@@ -30,7 +30,7 @@ pub use self::{error::Error, shared::SharedArtifacts};
 use crate::clock::Timestamp;
 
 /// File name prefix of uploads in progress.
-const UNFINISHED: &str = ".upload-";
+const PARTIAL_PREFIX: &str = ".upload-";
 
 /// The metadata of an uploaded file.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -54,19 +54,19 @@ pub struct ArtifactStore {
     folder: Folder,
     /// The shared directory, if this JobManager is a member of a quorum.
     shared: Option<SharedArtifacts>,
-    known: Mutex<Known>,
+    known: Mutex<Index>,
 }
 
 /// The store's local directory.
 enum Folder {
     /// Configured by `web.upload.dir`.
-    Given(PathBuf),
+    Configured(PathBuf),
     /// A temporary directory, created under this path on first use and deleted on drop.
-    Own(PathBuf, OnceLock<TempDir>),
+    Temporary(PathBuf, OnceLock<TempDir>),
 }
 
 #[derive(Default)]
-struct Known {
+struct Index {
     artifacts: BTreeMap<String, Artifact>,
     /// `files` and `bytes` count both stored artifacts and uploads in progress.
     files: u32,
@@ -75,24 +75,24 @@ struct Known {
 
 impl ArtifactStore {
     /// Opens the store and indexes the artifacts in its local directory. A quorum member passes `shared`.
-    pub fn open(of: &Options, shared: Option<SharedArtifacts>) -> Result<Self, InvalidValue> {
-        let given: String = of.get(&options::UPLOAD_DIR)?;
+    pub fn open(config: &Options, shared: Option<SharedArtifacts>) -> Result<Self, InvalidValue> {
+        let given: String = config.get(&options::UPLOAD_DIR)?;
         let folder = if given.is_empty() || shared.is_some() {
-            let folders = of.tmp_dirs()?;
-            Folder::Own(folders.into_iter().next().unwrap_or_else(std::env::temp_dir), OnceLock::new())
+            let folders = config.tmp_dirs()?;
+            Folder::Temporary(folders.into_iter().next().unwrap_or_else(std::env::temp_dir), OnceLock::new())
         } else {
-            Folder::Given(PathBuf::from(given))
+            Folder::Configured(PathBuf::from(given))
         };
         let store = Self {
-            is_open: of.get(&options::SUBMIT_ENABLE)?,
-            file_bytes_max: of.get(&options::UPLOAD_MAX_SIZE)?.0,
-            total_bytes_max: of.get(&options::UPLOAD_MAX_TOTAL_SIZE)?.0,
-            files_max: of.get(&options::UPLOAD_MAX_FILES)?,
+            is_open: config.get(&options::SUBMIT_ENABLE)?,
+            file_bytes_max: config.get(&options::UPLOAD_MAX_SIZE)?.0,
+            total_bytes_max: config.get(&options::UPLOAD_MAX_TOTAL_SIZE)?.0,
+            files_max: config.get(&options::UPLOAD_MAX_FILES)?,
             known: Mutex::default(),
             folder,
             shared,
         };
-        if let Folder::Given(folder) = &store.folder {
+        if let Folder::Configured(folder) = &store.folder {
             store.known.lock().read(folder);
         }
         Ok(store)
@@ -110,7 +110,7 @@ impl ArtifactStore {
 
     /// Returns all artifacts, newest first.
     pub async fn list(&self) -> Result<Vec<Artifact>, Error> {
-        self.look().await?;
+        self.refresh().await?;
         let mut artifacts: Vec<Artifact> = self.known.lock().artifacts.values().cloned().collect();
         artifacts.sort_by_key(|artifact| std::cmp::Reverse(artifact.uploaded));
         Ok(artifacts)
@@ -118,25 +118,25 @@ impl ArtifactStore {
 
     /// Starts an upload. `given` is the client's file name, which is sanitized here.
     pub async fn begin(self: &Arc<Self>, given: &str) -> Result<Upload, Error> {
-        self.check_open()?;
+        self.check_enabled()?;
         let name = name::sanitized(given)?;
-        self.look().await?;
+        self.refresh().await?;
         self.reserve(1, 0)?;
         // Releases the reservation if a later step fails.
-        let room = Room { store: self.clone(), bytes: 0, is_taken: true };
+        let reservation = Reservation { store: self.clone(), bytes: 0, is_held: true };
         let store = self.clone();
         let (file, path) = blocking(move || {
             let folder = store.folder()?;
-            let made = tempfile::Builder::new().prefix(UNFINISHED).tempfile_in(folder);
+            let made = tempfile::Builder::new().prefix(PARTIAL_PREFIX).tempfile_in(folder);
             made.map(|file| file.into_parts()).map_err(|error| folder_error(folder, error))
         })
         .await?;
-        Ok(Upload { name, file: tokio::fs::File::from_std(file), path, room })
+        Ok(Upload { name, file: tokio::fs::File::from_std(file), path, reservation })
     }
 
     /// Deletes an artifact and releases its share of the limits.
     pub async fn remove(&self, id: &str) -> Result<(), Error> {
-        self.look().await?;
+        self.refresh().await?;
         let unknown = || Error::Unknown(id.to_owned());
         let removed = self.known.lock().remove(id).ok_or_else(unknown)?;
         if let Some(shared) = &self.shared {
@@ -146,14 +146,14 @@ impl ArtifactStore {
         let path = self.folder()?.join(&removed.id);
         // Not an error for the client: the file may have been deleted externally.
         if let Err(error) = tokio::fs::remove_file(&path).await {
-            tracing::warn!(path = %path.display(), %error, "an artifact's file may be left");
+            tracing::warn!(path = %path.display(), %error, "cannot delete an artifact's file");
         }
         Ok(())
     }
 
     /// Reads the script `wanted` from an artifact. The default is its only script, or else `main.sql`.
     pub async fn script(&self, id: &str, wanted: Option<&str>) -> Result<String, Error> {
-        self.look().await?;
+        self.refresh().await?;
         let unknown = || Error::Unknown(id.to_owned());
         let Artifact { id, name, scripts, .. } =
             self.known.lock().artifacts.get(id).cloned().ok_or_else(unknown)?;
@@ -168,11 +168,11 @@ impl ArtifactStore {
 
     /// Updates the index with the artifacts that other members have added or removed. Fails if artifacts are
     /// disabled.
-    async fn look(&self) -> Result<(), Error> {
-        self.check_open()?;
+    async fn refresh(&self) -> Result<(), Error> {
+        self.check_enabled()?;
         let Some(shared) = &self.shared else { return Ok(()) };
         let known: Vec<String> = self.known.lock().artifacts.keys().cloned().collect();
-        let (new, gone) = shared.compare(&known).await?;
+        let (new, gone) = shared.diff(&known).await?;
         let mut known = self.known.lock();
         gone.iter().for_each(|id| drop(known.remove(id)));
         new.into_iter().for_each(|artifact| known.add(artifact));
@@ -180,14 +180,14 @@ impl ArtifactStore {
     }
 
     /// Renames a complete upload to its final name and syncs the directory.
-    fn take_in(&self, path: TempPath, id: &str) -> Result<(), Error> {
+    fn persist(&self, path: TempPath, id: &str) -> Result<(), Error> {
         let folder = self.folder()?;
         path.persist_noclobber(folder.join(id)).map_err(|error| folder_error(folder, error.error))?;
         let synced = File::open(folder).and_then(|folder| folder.sync_all());
         synced.map_err(|error| folder_error(folder, error))
     }
 
-    fn check_open(&self) -> Result<(), Error> {
+    fn check_enabled(&self) -> Result<(), Error> {
         if self.is_open { Ok(()) } else { Err(Error::Off) }
     }
 
@@ -195,11 +195,11 @@ impl ArtifactStore {
     /// its owner only.
     fn folder(&self) -> Result<&Path, Error> {
         match &self.folder {
-            Folder::Given(folder) => {
+            Folder::Configured(folder) => {
                 let made = fs::DirBuilder::new().recursive(true).mode(0o700).create(folder);
                 made.map(|()| folder.as_path()).map_err(|error| folder_error(folder, error))
             }
-            Folder::Own(within, own) => {
+            Folder::Temporary(within, own) => {
                 if own.get().is_none() {
                     let made = tempfile::Builder::new().prefix("thalweg-uploads-").tempdir_in(within);
                     // If another thread wins the race, its directory is used and this one is deleted.
@@ -221,13 +221,13 @@ impl ArtifactStore {
     }
 }
 
-impl Known {
+impl Index {
     /// Indexes the artifacts in a directory. Deletes incomplete uploads and ignores unrelated files.
     fn read(&mut self, folder: &Path) {
         for entry in fs::read_dir(folder).into_iter().flatten().flatten() {
             let (path, file) = (entry.path(), entry.file_name());
             let Some(id) = file.to_str() else { continue };
-            if id.starts_with(UNFINISHED) {
+            if id.starts_with(PARTIAL_PREFIX) {
                 // A leftover file does no harm.
                 let _ = fs::remove_file(&path);
                 continue;
@@ -240,7 +240,9 @@ impl Known {
                     let (id, name, bytes) = (id.to_owned(), name.to_owned(), metadata.len());
                     self.add(Artifact { id, name, uploaded, bytes, scripts });
                 }
-                Err(error) => tracing::warn!(path = %path.display(), %error, "left an artifact out"),
+                Err(error) => {
+                    tracing::warn!(path = %path.display(), %error, "skipped an unreadable artifact")
+                }
             }
         }
     }
@@ -256,12 +258,12 @@ impl Known {
 
     fn remove(&mut self, id: &str) -> Option<Artifact> {
         let removed = self.artifacts.remove(id)?;
-        self.give_back(removed.bytes);
+        self.release(removed.bytes);
         Some(removed)
     }
 
     /// Releases the quota of one removed artifact or ended upload.
-    fn give_back(&mut self, bytes: u64) {
+    fn release(&mut self, bytes: u64) {
         self.files -= 1;
         self.bytes -= bytes;
     }
@@ -272,31 +274,31 @@ pub struct Upload {
     name: String,
     file: tokio::fs::File,
     path: TempPath,
-    room: Room,
+    reservation: Reservation,
 }
 
 /// The quota reserved for an upload: one file and the bytes received so far. Released on drop.
-struct Room {
+struct Reservation {
     store: Arc<ArtifactStore>,
     bytes: u64,
-    is_taken: bool,
+    is_held: bool,
 }
 
-impl Room {
+impl Reservation {
     /// Replaces the reservation with the finished artifact, under one lock.
-    fn pass_to(mut self, artifact: Artifact) {
+    fn commit(mut self, artifact: Artifact) {
         let mut known = self.store.known.lock();
-        known.give_back(self.bytes);
+        known.release(self.bytes);
         known.add(artifact);
         drop(known);
-        self.is_taken = false;
+        self.is_held = false;
     }
 }
 
-impl Drop for Room {
+impl Drop for Reservation {
     fn drop(&mut self) {
-        if self.is_taken {
-            self.store.known.lock().give_back(self.bytes);
+        if self.is_held {
+            self.store.known.lock().release(self.bytes);
         }
     }
 }
@@ -304,13 +306,13 @@ impl Drop for Room {
 impl Upload {
     /// Appends a chunk, or fails if it would exceed a size limit.
     pub async fn write(&mut self, bytes: &[u8]) -> Result<(), Error> {
-        let store = &self.room.store;
-        let length = self.room.bytes + bytes.len() as u64;
+        let store = &self.reservation.store;
+        let length = self.reservation.bytes + bytes.len() as u64;
         if length > store.file_bytes_max {
             return Err(Error::TooLarge { max: store.file_bytes_max });
         }
         store.reserve(0, bytes.len() as u64)?;
-        self.room.bytes = length;
+        self.reservation.bytes = length;
         self.file.write_all(bytes).await.map_err(|error| folder_error(&self.path, error))
     }
 
@@ -320,27 +322,27 @@ impl Upload {
         flushed.map_err(|error| folder_error(&self.path, error))?;
         let synced = self.file.sync_all().await;
         synced.map_err(|error| folder_error(&self.path, error))?;
-        let Upload { name, file, path, room } = self;
+        let Upload { name, file, path, reservation } = self;
         drop(file);
-        let store = room.store.clone();
+        let store = reservation.store.clone();
         let (path, name, scripts) = blocking(move || {
             let scripts = scripts::list(open(&path, &name)?, &name)?;
             Ok((path, name, scripts))
         })
         .await?;
-        let (id, uploaded, bytes) = (name::new_id(&name), Timestamp::wall(), room.bytes);
+        let (id, uploaded, bytes) = (name::new_id(&name), Timestamp::wall(), reservation.bytes);
         let artifact = Artifact { id, name, uploaded, bytes, scripts };
         match &store.shared {
             Some(shared) => {
                 let file = tokio::fs::read(&path).await.map_err(|error| folder_error(&path, error))?;
-                shared.keep(&artifact, file.into()).await?;
+                shared.store(&artifact, file.into()).await?;
             }
             None => {
                 let (store, id) = (store.clone(), artifact.id.clone());
-                blocking(move || store.take_in(path, &id)).await?;
+                blocking(move || store.persist(path, &id)).await?;
             }
         }
-        room.pass_to(artifact.clone());
+        reservation.commit(artifact.clone());
         Ok(artifact)
     }
 }

@@ -43,7 +43,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn folders_go_and_odd_characters_are_replaced() {
+    fn directories_are_stripped_and_unsafe_characters_replaced() {
         for (given, kept) in [
             ("report.sql", "report.sql"),
             ("../../etc/report.sql", "report.sql"),
@@ -63,7 +63,7 @@ mod tests {
 
     proptest! {
         #[test]
-        fn whatever_a_name_is_its_id_stays_in_its_folder(given in "\\PC{0,40}(\\.sql)?", prefix in "[./\\\\]{0,6}") {
+        fn no_id_escapes_the_directory(given in "\\PC{0,40}(\\.sql)?", prefix in "[./\\\\]{0,6}") {
             if let Ok(name) = sanitized(&format!("{prefix}{given}")) {
                 let id = new_id(&name);
                 prop_assert_eq!(of_id(&id), Some(name.as_str()));

@@ -31,12 +31,11 @@ pub fn list(file: impl Read + Seek, name: &str) -> Result<Vec<String>, Error> {
         }
         "zip" => list_archive(file, name),
         "jar" | "war" | "class" => Err(Error::Jvm(name.to_owned())),
-        "wasm" => Err(unsupported(name, "functions in WebAssembly are not there yet")),
-        "py" => Err(unsupported(name, "functions in Python are not there yet")),
-        _ => Err(unsupported(
-            name,
-            "a job in Rust is a binary of its own that links `thalweg` and submits itself",
-        )),
+        "wasm" => Err(unsupported(name, "functions in WebAssembly are not supported yet")),
+        "py" => Err(unsupported(name, "functions in Python are not supported yet")),
+        _ => {
+            Err(unsupported(name, "a Rust job is a separate binary that links `thalweg` and submits itself"))
+        }
     }
 }
 
@@ -71,7 +70,7 @@ pub fn read(file: impl Read + Seek, name: &str, script: &str) -> Result<String, 
         return read_text(file, name);
     }
     let mut archive = open_archive(file, name)?;
-    let entry = archive.by_name(script).map_err(|error| broken(name, error))?;
+    let entry = archive.by_name(script).map_err(|error| archive_error(name, error))?;
     read_text(entry, script)
 }
 
@@ -79,14 +78,14 @@ fn list_archive(file: impl Read + Seek, name: &str) -> Result<Vec<String>, Error
     let mut archive = open_archive(file, name)?;
     let mut scripts = Vec::new();
     for index in 0..archive.len() {
-        let entry = archive.by_index_raw(index).map_err(|error| broken(name, error))?;
-        let entry_name = entry.name().map_err(|error| broken(name, error))?.into_owned();
+        let entry = archive.by_index_raw(index).map_err(|error| archive_error(name, error))?;
+        let entry_name = entry.name().map_err(|error| archive_error(name, error))?.into_owned();
         let lower = entry_name.to_ascii_lowercase();
         if lower.ends_with(".class") || lower == "meta-inf/manifest.mf" {
             return Err(Error::Jvm(name.to_owned()));
         }
         if entry.enclosed_name().is_none() {
-            return Err(broken(name, format!("the name `{entry_name}` leads out of it")));
+            return Err(archive_error(name, format!("the entry `{entry_name}` points outside the archive")));
         }
         if entry.is_file() && lower.ends_with(".sql") {
             scripts.push(entry_name);
@@ -94,7 +93,7 @@ fn list_archive(file: impl Read + Seek, name: &str) -> Result<Vec<String>, Error
     }
     // Read every script, so that an unreadable one fails the upload rather than a later run.
     for script in &scripts {
-        let entry = archive.by_name(script).map_err(|error| broken(name, error))?;
+        let entry = archive.by_name(script).map_err(|error| archive_error(name, error))?;
         read_text(entry, script)?;
     }
     match scripts.is_empty() {
@@ -104,18 +103,18 @@ fn list_archive(file: impl Read + Seek, name: &str) -> Result<Vec<String>, Error
 }
 
 fn open_archive<F: Read + Seek>(mut file: F, name: &str) -> Result<ZipArchive<BufReader<F>>, Error> {
-    match entries(&mut file) {
+    match declared_entry_count(&mut file) {
         Ok(Some(count)) if count <= ENTRIES_MAX => {}
-        Ok(Some(_)) => return Err(broken(name, format!("it has more than {ENTRIES_MAX} entries"))),
-        Ok(None) => return Err(broken(name, "it has no end")),
-        Err(error) => return Err(broken(name, error)),
+        Ok(Some(_)) => return Err(archive_error(name, format!("it has more than {ENTRIES_MAX} entries"))),
+        Ok(None) => return Err(archive_error(name, "its end record is missing")),
+        Err(error) => return Err(archive_error(name, error)),
     }
-    ZipArchive::new(BufReader::new(file)).map_err(|error| broken(name, error))
+    ZipArchive::new(BufReader::new(file)).map_err(|error| archive_error(name, error))
 }
 
 /// Returns the entry count that the archive declares, or `None` if it has no end record. This lets the caller
 /// reject a huge archive before `ZipArchive` loads all its entries into memory.
-fn entries(mut file: impl Read + Seek) -> std::io::Result<Option<u16>> {
+fn declared_entry_count(mut file: impl Read + Seek) -> std::io::Result<Option<u16>> {
     let length = file.seek(SeekFrom::End(0))?;
     let tail_bytes = length.min(END_BYTES + COMMENT_BYTES_MAX);
     file.seek(SeekFrom::Start(length - tail_bytes))?;
@@ -129,7 +128,7 @@ fn entries(mut file: impl Read + Seek) -> std::io::Result<Option<u16>> {
 
 fn read_text(from: impl Read, name: &str) -> Result<String, Error> {
     let mut bytes = Vec::new();
-    from.take(SCRIPT_BYTES_MAX + 1).read_to_end(&mut bytes).map_err(|error| broken(name, error))?;
+    from.take(SCRIPT_BYTES_MAX + 1).read_to_end(&mut bytes).map_err(|error| archive_error(name, error))?;
     if bytes.len() as u64 > SCRIPT_BYTES_MAX {
         return Err(Error::LongScript { name: name.to_owned(), max: SCRIPT_BYTES_MAX });
     }
@@ -140,6 +139,6 @@ fn read_text(from: impl Read, name: &str) -> Result<String, Error> {
     }
 }
 
-fn broken(name: &str, reason: impl ToString) -> Error {
+fn archive_error(name: &str, reason: impl ToString) -> Error {
     Error::Archive { name: name.to_owned(), reason: reason.to_string() }
 }

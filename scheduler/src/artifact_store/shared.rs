@@ -11,7 +11,7 @@ use super::{Artifact, name};
 use crate::{clock::Timestamp, shared_folder::SharedFolder};
 
 /// Suffix of metadata files. No artifact has this extension.
-const RECORD: &str = ".json";
+const METADATA_SUFFIX: &str = ".json";
 
 /// The artifacts in a quorum's shared directory. Unrelated files there are ignored.
 #[derive(Clone)]
@@ -39,16 +39,18 @@ impl SharedArtifacts {
 
     /// Compares the directory with the `known` ids. Returns the new artifacts and the ids of the removed
     /// ones.
-    pub(super) async fn compare(&self, known: &[String]) -> Result<(Vec<Artifact>, Vec<String>), Failure> {
+    pub(super) async fn diff(&self, known: &[String]) -> Result<(Vec<Artifact>, Vec<String>), Failure> {
         let names = self.0.list().await?.into_iter();
-        let there: BTreeSet<String> =
-            names.filter(|id| name::of_id(id).is_some() && !id.ends_with(RECORD)).collect();
-        let gone = known.iter().filter(|id| !there.contains(*id)).cloned().collect();
+        let present: BTreeSet<String> =
+            names.filter(|id| name::of_id(id).is_some() && !id.ends_with(METADATA_SUFFIX)).collect();
+        let gone = known.iter().filter(|id| !present.contains(*id)).cloned().collect();
         let mut new = Vec::new();
-        for id in there.into_iter().filter(|id| !known.contains(id)) {
+        for id in present.into_iter().filter(|id| !known.contains(id)) {
             match self.describe(id).await {
                 Ok(artifact) => new.extend(artifact),
-                Err(failure) if failure.kind.is_final() => tracing::warn!(%failure, "left an artifact out"),
+                Err(failure) if failure.kind.is_final() => {
+                    tracing::warn!(%failure, "skipped an unreadable artifact")
+                }
                 Err(failure) => return Err(failure),
             }
         }
@@ -57,29 +59,29 @@ impl SharedArtifacts {
 
     /// Reads an artifact's metadata. Returns `None` if another member has just removed it.
     async fn describe(&self, id: String) -> Result<Option<Artifact>, Failure> {
-        let Some(record) = self.0.read(&record_of(&id)).await? else { return Ok(None) };
+        let Some(record) = self.0.read(&metadata_name(&id)).await? else { return Ok(None) };
         let Some(name) = name::of_id(&id).map(str::to_owned) else { return Ok(None) };
         let read = serde_json::from_slice(&record);
         let Record { uploaded, bytes, scripts } = read.map_err(|error| {
             Failure::new(
                 FailureKind::Deterministic,
-                format!("the record of artifact `{id}` is damaged: {error}"),
+                format!("the metadata of artifact `{id}` is corrupt: {error}"),
             )
         })?;
         Ok(Some(Artifact { id, name, uploaded, bytes, scripts }))
     }
 
     /// Stores a new artifact. The metadata is written first, because the file makes the artifact visible.
-    pub(super) async fn keep(&self, artifact: &Artifact, file: Bytes) -> Result<(), Failure> {
+    pub(super) async fn store(&self, artifact: &Artifact, file: Bytes) -> Result<(), Failure> {
         let Artifact { id, uploaded, bytes, scripts, .. } = artifact;
         let record = Record { uploaded: *uploaded, bytes: *bytes, scripts: scripts.clone() };
         let record = serde_json::to_vec(&record).map_err(|error| {
             Failure::new(
                 FailureKind::Internal,
-                format!("the record of artifact `{id}` cannot be written: {error}"),
+                format!("the metadata of artifact `{id}` cannot be written: {error}"),
             )
         })?;
-        self.0.write(&record_of(id), record.into()).await?;
+        self.0.write(&metadata_name(id), record.into()).await?;
         self.0.write(id, file).await
     }
 
@@ -91,10 +93,10 @@ impl SharedArtifacts {
     /// Deletes an artifact's file, then its metadata.
     pub(super) async fn remove(&self, id: &str) -> Result<(), Failure> {
         self.0.remove(id).await?;
-        self.0.remove(&record_of(id)).await
+        self.0.remove(&metadata_name(id)).await
     }
 }
 
-fn record_of(id: &str) -> String {
-    format!("{id}{RECORD}")
+fn metadata_name(id: &str) -> String {
+    format!("{id}{METADATA_SUFFIX}")
 }

@@ -77,7 +77,7 @@ async fn a_script_of_an_archive_is_found_by_its_name() {
 }
 
 #[tokio::test]
-async fn what_cannot_run_is_refused_and_leaves_nothing() {
+async fn invalid_uploads_are_rejected_and_leave_no_file() {
     let folder = tempfile::tempdir().unwrap();
     let store = open(folder.path(), &[]);
     let jar = zip(&[("META-INF/MANIFEST.MF", b"Main-Class: Job"), ("Job.class", b"\xca\xfe\xba\xbe")]);
@@ -115,7 +115,7 @@ async fn what_cannot_run_is_refused_and_leaves_nothing() {
 }
 
 #[tokio::test]
-async fn what_is_kept_is_bounded() {
+async fn size_and_count_limits_are_enforced() {
     let folder = tempfile::tempdir().unwrap();
     let limits =
         [("web.upload.max-size", "10"), ("web.upload.max-total-size", "16"), ("web.upload.max-files", "3")];
@@ -135,7 +135,7 @@ async fn what_is_kept_is_bounded() {
 }
 
 #[tokio::test]
-async fn an_operator_can_turn_it_off() {
+async fn artifacts_can_be_disabled() {
     let options = [("web.submit.enable", "false")].into_iter().collect();
     let store = Arc::new(ArtifactStore::open(&options, None).unwrap());
     assert!(matches!(store.list().await, Err(Error::Off)));
@@ -143,7 +143,7 @@ async fn an_operator_can_turn_it_off() {
 }
 
 #[tokio::test]
-async fn without_a_folder_they_go_with_the_store() {
+async fn the_temporary_directory_is_deleted_with_the_store() {
     let within = tempfile::tempdir().unwrap();
     let options = [("io.tmp.dirs", within.path().to_str().unwrap())].into_iter().collect();
     let store = Arc::new(ArtifactStore::open(&options, None).unwrap());
@@ -163,7 +163,7 @@ fn member(shared: &Arc<FolderInMemory>, options: &[(&str, &str)]) -> Arc<Artifac
 }
 
 #[tokio::test]
-async fn whichever_member_of_a_quorum_is_asked_has_them_all() {
+async fn every_member_sees_all_artifacts() {
     let shared = Arc::new(FolderInMemory::default());
     let (one, other) = (member(&shared, &[]), member(&shared, &[]));
     shared.files.lock().insert("notes.sql".to_owned(), "mine".into());
@@ -178,7 +178,7 @@ async fn whichever_member_of_a_quorum_is_asked_has_them_all() {
 }
 
 #[tokio::test]
-async fn all_members_together_keep_no_more_than_is_allowed() {
+async fn limits_apply_across_members() {
     let shared = Arc::new(FolderInMemory::default());
     let limits = [("web.upload.max-files", "2"), ("web.upload.max-total-size", "10")];
     let (one, other) = (member(&shared, &limits), member(&shared, &limits));
@@ -191,13 +191,13 @@ async fn all_members_together_keep_no_more_than_is_allowed() {
 }
 
 #[tokio::test]
-async fn a_shared_folder_that_is_away_is_told_and_a_damaged_record_hides_one_artifact() {
+async fn an_outage_is_reported_and_corrupt_metadata_hides_only_its_artifact() {
     let shared = Arc::new(FolderInMemory::default());
     let store = member(&shared, &[]);
     let (a, b) = (upload(&store, "a.sql", b"1").await.unwrap(), upload(&store, "b.sql", b"2").await.unwrap());
     *shared.failing.lock() = true;
-    let told = store.list().await.unwrap_err().to_string();
-    assert!(told.contains("the disk is away"), "{told}");
+    let message = store.list().await.unwrap_err().to_string();
+    assert!(message.contains("the disk is away"), "{message}");
     *shared.failing.lock() = false;
     shared.files.lock().insert(format!("{}.json", a.id), "{".into());
     assert_eq!(member(&shared, &[]).list().await.unwrap(), [b]);

@@ -44,7 +44,7 @@ pub async fn measure(
     for number in 0..workers {
         let (worker, leader) = Session::<ToLeader, ToWorker>::pair();
         manager.attach_worker(leader);
-        tokio::spawn(keep_running(worker, number, parallelism.div_ceil(workers)));
+        tokio::spawn(run_stub_worker(worker, number, parallelism.div_ceil(workers)));
     }
     while dispatcher.overview().await?.workers < workers {
         tokio::task::yield_now().await;
@@ -79,7 +79,7 @@ pub async fn measure(
 }
 
 /// Runs a stub worker whose tasks keep running until they are cancelled.
-async fn keep_running(mut session: Session<ToLeader, ToWorker>, number: u32, slots: u32) {
+async fn run_stub_worker(mut session: Session<ToLeader, ToWorker>, number: u32, slots: u32) {
     if session.sender.send(ToLeader::Register(registration(number, slots))).await.is_err() {
         return;
     }
@@ -87,22 +87,22 @@ async fn keep_running(mut session: Session<ToLeader, ToWorker>, number: u32, slo
     let mut heartbeat = interval(Duration::from_secs(2));
     heartbeat.set_missed_tick_behavior(MissedTickBehavior::Delay);
     loop {
-        let answers = tokio::select! {
-            _ = heartbeat.tick() => vec![sign_of_life(&running)],
+        let replies = tokio::select! {
+            _ = heartbeat.tick() => vec![heartbeat_message(&running)],
             message = session.receiver.recv() => match message {
-                Some(message) => obey(message, &mut running),
+                Some(message) => handle_command(message, &mut running),
                 None => return,
             },
         };
-        for answer in answers {
-            if session.sender.send(answer).await.is_err() {
+        for reply in replies {
+            if session.sender.send(reply).await.is_err() {
                 return;
             }
         }
     }
 }
 
-fn sign_of_life(running: &BTreeSet<Attempt>) -> ToLeader {
+fn heartbeat_message(running: &BTreeSet<Attempt>) -> ToLeader {
     let report = |attempt: &Attempt| TaskReport {
         attempt: *attempt,
         metrics: TaskMetrics::default(),
@@ -111,15 +111,15 @@ fn sign_of_life(running: &BTreeSet<Attempt>) -> ToLeader {
     ToLeader::Heartbeat { tasks: running.iter().map(report).collect(), memory_used_bytes: 0 }
 }
 
-fn obey(message: ToWorker, running: &mut BTreeSet<Attempt>) -> Vec<ToLeader> {
+fn handle_command(message: ToWorker, running: &mut BTreeSet<Attempt>) -> Vec<ToLeader> {
     match message {
         ToWorker::Deploy { tasks, .. } => {
             let attempts = tasks.iter().map(|task| task.attempt);
-            let answers = attempts.map(|attempt| {
+            let replies = attempts.map(|attempt| {
                 running.insert(attempt);
                 ToLeader::Task { attempt, update: TaskUpdate::Running }
             });
-            answers.collect()
+            replies.collect()
         }
         ToWorker::Cancel { attempt, .. } => {
             running.remove(&attempt);

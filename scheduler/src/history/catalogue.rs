@@ -10,7 +10,7 @@ use crate::view::JobSummary;
 
 /// Number of files of one tier that are merged at once. A job is written three or four times before it is in
 /// a file of a few hundred jobs.
-const MERGED_FILES: usize = 8;
+const MERGE_FAN_IN: usize = 8;
 /// Maximum size of a file produced by a merge.
 const FILE_BYTES_MAX: u64 = 4 << 20;
 
@@ -19,7 +19,7 @@ const FILE_BYTES_MAX: u64 = 4 << 20;
 pub struct Catalogue {
     files: BTreeMap<String, File>,
     /// Corrupt files, remembered so that they are not read again.
-    damaged: BTreeSet<String>,
+    corrupt: BTreeSet<String>,
     /// The name of the newest file that contains each job.
     jobs: HashMap<JobId, String>,
 }
@@ -43,13 +43,13 @@ impl Catalogue {
     }
 
     /// Marks a file as corrupt, so that it is not reported as new again.
-    pub fn add_damaged(&mut self, name: String) {
-        self.damaged.insert(name);
+    pub fn add_corrupt(&mut self, name: String) {
+        self.corrupt.insert(name);
     }
 
     /// Removes a file. Jobs that are also in another file stay listed.
     pub fn remove(&mut self, name: &str) {
-        self.damaged.remove(name);
+        self.corrupt.remove(name);
         let Some(file) = self.files.remove(name) else { return };
         for entry in file.entries {
             let job = entry.summary.job;
@@ -64,12 +64,12 @@ impl Catalogue {
     }
 
     /// Reconciles the catalogue with a directory listing: removes missing files and returns the new names.
-    pub fn compare(&mut self, names: &[String]) -> Vec<String> {
-        let there: BTreeSet<&String> = names.iter().collect();
-        let known = self.files.keys().chain(&self.damaged);
-        let gone: Vec<String> = known.filter(|name| !there.contains(name)).cloned().collect();
+    pub fn reconcile(&mut self, names: &[String]) -> Vec<String> {
+        let present: BTreeSet<&String> = names.iter().collect();
+        let known = self.files.keys().chain(&self.corrupt);
+        let gone: Vec<String> = known.filter(|name| !present.contains(name)).cloned().collect();
         gone.iter().for_each(|name| self.remove(name));
-        let is_new = |name: &&String| !self.files.contains_key(*name) && !self.damaged.contains(*name);
+        let is_new = |name: &&String| !self.files.contains_key(*name) && !self.corrupt.contains(*name);
         names.iter().filter(is_new).cloned().collect()
     }
 
@@ -95,7 +95,7 @@ impl Catalogue {
     pub fn to_merge(&self) -> Option<Vec<String>> {
         let mut tiers = BTreeMap::<u32, (u64, Vec<&String>)>::new();
         for (name, file) in &self.files {
-            let tier = file.entries.len().max(1).ilog(MERGED_FILES);
+            let tier = file.entries.len().max(1).ilog(MERGE_FAN_IN);
             let (bytes, names) = tiers.entry(tier).or_default();
             if *bytes + file.bytes > FILE_BYTES_MAX {
                 // The merged file would be too large, so start a new group with this file.
@@ -103,7 +103,7 @@ impl Catalogue {
             }
             *bytes += file.bytes;
             names.push(name);
-            if names.len() == MERGED_FILES {
+            if names.len() == MERGE_FAN_IN {
                 return Some(names.iter().copied().cloned().collect());
             }
         }
@@ -148,7 +148,7 @@ mod tests {
     }
 
     #[test]
-    fn a_job_in_two_files_is_one() {
+    fn a_job_in_two_files_is_listed_once() {
         let mut catalogue = catalogue(&[("b", &[1, 2]), ("a", &[2, 3])]);
         assert_eq!(jobs(&catalogue), [1, 2, 3]);
         assert_eq!(catalogue.find(JobId(2)).unwrap().0, "b");
@@ -161,16 +161,16 @@ mod tests {
     #[test]
     fn files_that_others_write_and_remove_are_noticed() {
         let mut catalogue = catalogue(&[("a", &[1]), ("b", &[2])]);
-        catalogue.add_damaged("c".to_owned());
+        catalogue.add_corrupt("c".to_owned());
         let names = ["b", "c", "d"].map(str::to_owned);
-        assert_eq!(catalogue.compare(&names), ["d"]);
+        assert_eq!(catalogue.reconcile(&names), ["d"]);
         assert_eq!(jobs(&catalogue), [2]);
-        assert_eq!(catalogue.compare(&names[..1]), Vec::<String>::new());
-        assert_eq!(catalogue.compare(&names), ["c", "d"], "one that came back may be another");
+        assert_eq!(catalogue.reconcile(&names[..1]), Vec::<String>::new());
+        assert_eq!(catalogue.reconcile(&names), ["c", "d"], "a file that reappears is read again");
     }
 
     #[test]
-    fn the_oldest_files_go_as_long_as_enough_jobs_are_left() {
+    fn the_oldest_files_are_dropped_while_enough_jobs_remain() {
         let catalogue = catalogue(&[("a", &[1, 2]), ("b", &[3]), ("c", &[4, 5])]);
         let dropped = [(0, 3), (1, 2), (2, 2), (3, 1), (4, 0), (9, 0)];
         for (retained, files) in dropped {
@@ -180,9 +180,9 @@ mod tests {
     }
 
     #[test]
-    fn long_files_are_left_alone() {
+    fn large_files_are_not_merged() {
         let mut catalogue = Catalogue::default();
-        for name in 0..MERGED_FILES as u128 * 3 {
+        for name in 0..MERGE_FAN_IN as u128 * 3 {
             let bytes = if name % 2 == 0 { FILE_BYTES_MAX } else { FILE_BYTES_MAX / 4 };
             catalogue.add(format!("{name:03}"), bytes, vec![entry(name)]);
         }
@@ -212,7 +212,7 @@ mod tests {
                 }
             }
             prop_assert_eq!(catalogue.summaries().len() as u128, number);
-            prop_assert!(catalogue.files.len() <= 5 * (MERGED_FILES - 1) + number as usize / 1000, "{} files", catalogue.files.len());
+            prop_assert!(catalogue.files.len() <= 5 * (MERGE_FAN_IN - 1) + number as usize / 1000, "{} files", catalogue.files.len());
             prop_assert!(written as u128 <= 6 * number);
         }
     }

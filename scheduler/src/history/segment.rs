@@ -39,15 +39,15 @@ pub struct Entry {
 
 /// The reason why a file cannot be decoded as a segment.
 #[derive(Debug, thiserror::Error)]
-pub enum Damaged {
+pub enum Corrupt {
     /// The magic is wrong, or a length points outside the file.
-    #[error("it is no file of jobs, or was cut off")]
-    NoSegment,
+    #[error("it is truncated or not a history file")]
+    NotASegment,
     #[error("the checksum of the bytes {}..{} is wrong", .0.start, .0.end)]
     Checksum(Range<usize>),
-    #[error("it cannot be inflated")]
+    #[error("it cannot be decompressed")]
     Inflate(#[source] io::Error),
-    #[error("it cannot be understood")]
+    #[error("its JSON is invalid")]
     Json(#[source] serde_json::Error),
 }
 
@@ -71,8 +71,8 @@ impl Builder {
     }
 
     /// Copies a job from another segment. Verifies its checksum but does not decode it.
-    pub fn copy(&mut self, file: &[u8], entry: &Entry) -> Result<(), Damaged> {
-        let bytes = part(file, entry)?;
+    pub fn copy(&mut self, file: &[u8], entry: &Entry) -> Result<(), Corrupt> {
+        let bytes = checked_bytes(file, entry)?;
         self.append(entry.summary.clone(), bytes, entry.checksum);
         Ok(())
     }
@@ -94,32 +94,32 @@ impl Builder {
 }
 
 /// Verifies and decodes the index of a segment.
-pub fn entries(file: &[u8]) -> Result<Vec<Entry>, Damaged> {
-    let body = file.strip_prefix(MAGIC).ok_or(Damaged::NoSegment)?;
-    let (body, trailer) = body.split_last_chunk::<TRAILER_BYTES>().ok_or(Damaged::NoSegment)?;
+pub fn entries(file: &[u8]) -> Result<Vec<Entry>, Corrupt> {
+    let body = file.strip_prefix(MAGIC).ok_or(Corrupt::NotASegment)?;
+    let (body, trailer) = body.split_last_chunk::<TRAILER_BYTES>().ok_or(Corrupt::NotASegment)?;
     let (length, checksum) = trailer.split_at(size_of::<u64>());
-    let length = length.try_into().map(u64::from_le_bytes).map_err(|_| Damaged::NoSegment)?;
-    let checksum = checksum.try_into().map(u32::from_le_bytes).map_err(|_| Damaged::NoSegment)?;
+    let length = length.try_into().map(u64::from_le_bytes).map_err(|_| Corrupt::NotASegment)?;
+    let checksum = checksum.try_into().map(u32::from_le_bytes).map_err(|_| Corrupt::NotASegment)?;
     let begin = usize::try_from(length).ok().and_then(|length| body.len().checked_sub(length));
-    let begin = begin.ok_or(Damaged::NoSegment)?;
+    let begin = begin.ok_or(Corrupt::NotASegment)?;
     let index = &body[begin..];
     if crc32fast::hash(index) != checksum {
-        return Err(Damaged::Checksum(MAGIC.len() + begin..MAGIC.len() + body.len()));
+        return Err(Corrupt::Checksum(MAGIC.len() + begin..MAGIC.len() + body.len()));
     }
     inflated(index)
 }
 
 /// Verifies and decodes the job that `entry` points to.
-pub fn job(file: &[u8], entry: &Entry) -> Result<EndedJob, Damaged> {
-    inflated(part(file, entry)?)
+pub fn job(file: &[u8], entry: &Entry) -> Result<EndedJob, Corrupt> {
+    inflated(checked_bytes(file, entry)?)
 }
 
-fn part<'a>(file: &'a [u8], entry: &Entry) -> Result<&'a [u8], Damaged> {
-    let begin = usize::try_from(entry.offset).map_err(|_| Damaged::NoSegment)?;
-    let length = usize::try_from(entry.bytes).map_err(|_| Damaged::NoSegment)?;
-    let range = begin..begin.checked_add(length).ok_or(Damaged::NoSegment)?;
-    let bytes = file.get(range.clone()).ok_or(Damaged::NoSegment)?;
-    if crc32fast::hash(bytes) == entry.checksum { Ok(bytes) } else { Err(Damaged::Checksum(range)) }
+fn checked_bytes<'a>(file: &'a [u8], entry: &Entry) -> Result<&'a [u8], Corrupt> {
+    let begin = usize::try_from(entry.offset).map_err(|_| Corrupt::NotASegment)?;
+    let length = usize::try_from(entry.bytes).map_err(|_| Corrupt::NotASegment)?;
+    let range = begin..begin.checked_add(length).ok_or(Corrupt::NotASegment)?;
+    let bytes = file.get(range.clone()).ok_or(Corrupt::NotASegment)?;
+    if crc32fast::hash(bytes) == entry.checksum { Ok(bytes) } else { Err(Corrupt::Checksum(range)) }
 }
 
 fn deflated(value: &impl Serialize) -> serde_json::Result<Vec<u8>> {
@@ -128,11 +128,11 @@ fn deflated(value: &impl Serialize) -> serde_json::Result<Vec<u8>> {
     encoder.finish().map_err(serde_json::Error::io)
 }
 
-fn inflated<T: DeserializeOwned>(bytes: &[u8]) -> Result<T, Damaged> {
+fn inflated<T: DeserializeOwned>(bytes: &[u8]) -> Result<T, Corrupt> {
     let mut text = Vec::new();
     let mut decoder = DeflateDecoder::new(bytes).take(INFLATED_BYTES_MAX);
-    decoder.read_to_end(&mut text).map_err(Damaged::Inflate)?;
-    serde_json::from_slice(&text).map_err(Damaged::Json)
+    decoder.read_to_end(&mut text).map_err(Corrupt::Inflate)?;
+    serde_json::from_slice(&text).map_err(Corrupt::Json)
 }
 
 #[cfg(test)]

@@ -19,31 +19,31 @@ use crate::{
 };
 
 /// Capacity of the write queue. A job that ends while the queue is full is not archived.
-const WAITING_MAX: usize = 4096;
+const QUEUE_CAPACITY: usize = 4096;
 /// Maximum number of queued requests that are written to one file.
 const BATCH: usize = 512;
 /// How long `stop` waits for the queue to be flushed.
-const FAREWELL: Duration = Duration::from_secs(5);
+const SHUTDOWN_TIMEOUT: Duration = Duration::from_secs(5);
 /// Number of recently written or read jobs that are cached.
-const AT_HAND: usize = 32;
+const CACHED_JOBS_MAX: usize = 32;
 
 /// The store's delays, which tests shorten.
 #[derive(Debug, Clone, Copy)]
-struct Pace {
+struct Delays {
     /// How long the writer waits for more jobs before it writes a batch.
     linger: Duration,
     /// Initial and maximum backoff after a failed write.
     retry: (Duration, Duration),
     /// Minimum age of the catalogue before a lookup miss refreshes it to find other members' files.
-    look_again: Duration,
+    refresh_interval: Duration,
 }
 
-impl Default for Pace {
+impl Default for Delays {
     fn default() -> Self {
         Self {
             linger: Duration::from_millis(300),
             retry: (Duration::from_secs(1), Duration::from_secs(60)),
-            look_again: Duration::from_secs(10),
+            refresh_interval: Duration::from_secs(10),
         }
     }
 }
@@ -51,17 +51,17 @@ impl Default for Pace {
 /// A handle to the archive of ended jobs. Cheap to clone.
 #[derive(Clone)]
 pub struct History {
-    shelf: Arc<Shelf>,
-    ended: mpsc::Sender<Ended>,
+    archive: Arc<Archive>,
+    ended: mpsc::Sender<WriteRequest>,
     stop: CancellationToken,
     writing: Arc<Mutex<Option<JoinHandle<()>>>>,
 }
 
 /// A request to the background writer.
-enum Ended {
+enum WriteRequest {
     Job(Arc<EndedJob>),
     /// Jobs that ended under an earlier leader. Only those that are in no file yet are written.
-    Others(Vec<Arc<EndedJob>>),
+    IfMissing(Vec<Arc<EndedJob>>),
 }
 
 impl fmt::Debug for History {
@@ -74,51 +74,51 @@ impl History {
     /// Opens the history and starts its writer, which keeps at least the newest `retained` jobs. Must be
     /// called inside a tokio runtime.
     pub fn open(storage: Arc<dyn SharedFolder>, retained: usize) -> Self {
-        Self::open_with(storage, retained, Pace::default())
+        Self::open_with(storage, retained, Delays::default())
     }
 
-    fn open_with(storage: Arc<dyn SharedFolder>, retained: usize, pace: Pace) -> Self {
-        let shelf = Arc::new(Shelf {
+    fn open_with(storage: Arc<dyn SharedFolder>, retained: usize, delays: Delays) -> Self {
+        let archive = Arc::new(Archive {
             storage,
             retained,
-            pace,
+            delays,
             catalogue: Mutex::default(),
-            at_hand: Mutex::default(),
-            looked: tokio::sync::Mutex::default(),
+            cache: Mutex::default(),
+            refreshed_at: tokio::sync::Mutex::default(),
         });
-        let (ended, waiting) = mpsc::channel(WAITING_MAX);
+        let (ended, waiting) = mpsc::channel(QUEUE_CAPACITY);
         let stop = CancellationToken::new();
-        let writing = tokio::spawn(write_all(shelf.clone(), waiting, stop.clone()));
-        Self { shelf, ended, stop, writing: Arc::new(Mutex::new(Some(writing))) }
+        let writing = tokio::spawn(run_writer(archive.clone(), waiting, stop.clone()));
+        Self { archive, ended, stop, writing: Arc::new(Mutex::new(Some(writing))) }
     }
 
     /// Queues an ended job for archiving. Never blocks: if the queue is full, the job is skipped with a
     /// warning.
     pub fn keep(&self, job: Arc<EndedJob>) {
-        self.shelf.take_in_hand(job.clone());
-        self.send(Ended::Job(job));
+        self.archive.cache_job(job.clone());
+        self.send(WriteRequest::Job(job));
     }
 
     /// Queues jobs that an earlier leader may have archived. Those that are already in a file are skipped.
     pub fn keep_unknown(&self, jobs: Vec<Arc<EndedJob>>) {
-        self.send(Ended::Others(jobs));
+        self.send(WriteRequest::IfMissing(jobs));
     }
 
-    fn send(&self, ended: Ended) {
+    fn send(&self, ended: WriteRequest) {
         if self.ended.try_send(ended).is_err() {
-            tracing::warn!("jobs end faster than they can be written: the history misses some");
+            tracing::warn!("the history's write queue is full; some ended jobs are not archived");
         }
     }
 
     /// Returns a summary of every archived job, in no particular order.
     pub async fn summaries(&self) -> Result<Vec<JobSummary>, Failure> {
-        self.shelf.look(None).await?;
-        Ok(self.shelf.catalogue.lock().summaries())
+        self.archive.refresh(None).await?;
+        Ok(self.archive.catalogue.lock().summaries())
     }
 
     /// Returns the full record of a job, or `None` if it is not in the history.
     pub async fn job(&self, job: JobId) -> Result<Option<Arc<EndedJob>>, Failure> {
-        self.shelf.job(job).await
+        self.archive.job(job).await
     }
 
     /// Flushes the queue and stops the writer. Gives up after five seconds.
@@ -126,57 +126,57 @@ impl History {
         self.stop.cancel();
         let writing = self.writing.lock().take();
         if let Some(mut writing) = writing
-            && tokio::time::timeout(FAREWELL, &mut writing).await.is_err()
+            && tokio::time::timeout(SHUTDOWN_TIMEOUT, &mut writing).await.is_err()
         {
-            tracing::warn!("the history misses jobs that have just ended: the storage does not answer");
+            tracing::warn!("flushing the history timed out; recently ended jobs are not archived");
             writing.abort();
         }
     }
 }
 
 /// The segment files with their catalogue and a cache, shared by the writer and all readers.
-struct Shelf {
+struct Archive {
     storage: Arc<dyn SharedFolder>,
     retained: usize,
-    pace: Pace,
+    delays: Delays,
     catalogue: Mutex<Catalogue>,
-    at_hand: Mutex<VecDeque<Arc<EndedJob>>>,
+    cache: Mutex<VecDeque<Arc<EndedJob>>>,
     /// When the catalogue was last refreshed. The lock also serializes refreshes.
-    looked: tokio::sync::Mutex<Option<Instant>>,
+    refreshed_at: tokio::sync::Mutex<Option<Instant>>,
 }
 
-impl Shelf {
-    fn take_in_hand(&self, job: Arc<EndedJob>) {
-        let mut at_hand = self.at_hand.lock();
-        at_hand.retain(|other| other.job() != job.job());
-        at_hand.push_front(job);
-        at_hand.truncate(AT_HAND);
+impl Archive {
+    fn cache_job(&self, job: Arc<EndedJob>) {
+        let mut cache = self.cache.lock();
+        cache.retain(|other| other.job() != job.job());
+        cache.push_front(job);
+        cache.truncate(CACHED_JOBS_MAX);
     }
 
     async fn job(&self, job: JobId) -> Result<Option<Arc<EndedJob>>, Failure> {
-        let at_hand = self.at_hand.lock().iter().find(|other| other.job() == job).cloned();
-        if at_hand.is_some() {
-            return Ok(at_hand);
+        let cached = self.cache.lock().iter().find(|other| other.job() == job).cloned();
+        if cached.is_some() {
+            return Ok(cached);
         }
-        self.look(None).await?;
+        self.refresh(None).await?;
         let found = match self.read(job).await? {
             // Another member may have archived the job or merged its file.
-            None if self.look(Some(self.pace.look_again)).await? => self.read(job).await?,
+            None if self.refresh(Some(self.delays.refresh_interval)).await? => self.read(job).await?,
             found => found,
         };
         if let Some(found) = &found {
-            self.take_in_hand(found.clone());
+            self.cache_job(found.clone());
         }
         Ok(found)
     }
 
     async fn read(&self, job: JobId) -> Result<Option<Arc<EndedJob>>, Failure> {
-        let place = self.catalogue.lock().find(job).map(|(name, entry)| (name.to_owned(), entry.clone()));
-        let Some((name, entry)) = place else { return Ok(None) };
+        let location = self.catalogue.lock().find(job).map(|(name, entry)| (name.to_owned(), entry.clone()));
+        let Some((name, entry)) = location else { return Ok(None) };
         let Some(file) = self.storage.read(&name).await? else {
             self.catalogue.lock().remove(&name);
-            *self.looked.lock().await = None;
-            self.look(None).await?;
+            *self.refreshed_at.lock().await = None;
+            self.refresh(None).await?;
             return Ok(None);
         };
         let job = segment::job(&file, &entry).map_err(|error| unreadable(&name, &error))?;
@@ -185,37 +185,37 @@ impl Shelf {
 
     /// Lists the directory and indexes new files, if the catalogue was never loaded or is at least `age` old.
     /// Returns whether it did so.
-    async fn look(&self, age: Option<Duration>) -> Result<bool, Failure> {
-        let mut looked = self.looked.lock().await;
-        let is_new = looked.is_some_and(|at| age.is_none_or(|age| at.elapsed() < age));
-        if is_new {
+    async fn refresh(&self, age: Option<Duration>) -> Result<bool, Failure> {
+        let mut refreshed_at = self.refreshed_at.lock().await;
+        let is_fresh = refreshed_at.is_some_and(|at| age.is_none_or(|age| at.elapsed() < age));
+        if is_fresh {
             return Ok(false);
         }
         let names = self.storage.list().await?;
-        let names: Vec<String> = names.into_iter().filter(|name| FileName::is_one(name)).collect();
-        let new = self.catalogue.lock().compare(&names);
+        let names: Vec<String> = names.into_iter().filter(|name| FileName::is_valid(name)).collect();
+        let new = self.catalogue.lock().reconcile(&names);
         for name in new {
             let Some(file) = self.storage.read(&name).await? else { continue };
             match segment::entries(&file) {
                 Ok(entries) => self.catalogue.lock().add(name, file.len() as u64, entries),
                 Err(error) => {
                     tracing::warn!(failure = %unreadable(&name, &error), "jobs are missing from the history");
-                    self.catalogue.lock().add_damaged(name);
+                    self.catalogue.lock().add_corrupt(name);
                 }
             }
         }
-        *looked = Some(Instant::now());
+        *refreshed_at = Some(Instant::now());
         Ok(true)
     }
 
     async fn write(&self, jobs: &[Arc<EndedJob>]) -> Result<(), Failure> {
         let mut builder = Builder::new();
-        jobs.iter().try_for_each(|job| builder.add(job)).map_err(|error| bug(&error))?;
+        jobs.iter().try_for_each(|job| builder.add(job)).map_err(|error| encode_failure(&error))?;
         self.add(FileName::now(), builder).await
     }
 
     async fn add(&self, name: FileName, builder: Builder) -> Result<(), Failure> {
-        let (file, entries) = builder.finish().map_err(|error| bug(&error))?;
+        let (file, entries) = builder.finish().map_err(|error| encode_failure(&error))?;
         let (name, bytes) = (name.to_string(), file.len() as u64);
         self.storage.write(&name, file).await?;
         self.catalogue.lock().add(name, bytes, entries);
@@ -223,8 +223,8 @@ impl Shelf {
     }
 
     /// Merges small files, then deletes the oldest files beyond the retention limit.
-    async fn tidy(&self) -> Result<(), Failure> {
-        self.look(None).await?;
+    async fn compact(&self) -> Result<(), Failure> {
+        self.refresh(None).await?;
         loop {
             let merged = self.catalogue.lock().to_merge();
             let Some(names) = merged else { break };
@@ -255,7 +255,7 @@ impl Shelf {
                 tracing::warn!(failure = %unreadable(name, &error), "jobs are missing from the history");
                 let mut catalogue = self.catalogue.lock();
                 catalogue.remove(name);
-                catalogue.add_damaged(name.clone());
+                catalogue.add_corrupt(name.clone());
                 return Ok(false);
             }
         }
@@ -270,7 +270,11 @@ impl Shelf {
 }
 
 /// The background writer. Writes batches until `stop` is cancelled, then drains the queue.
-async fn write_all(shelf: Arc<Shelf>, mut waiting: mpsc::Receiver<Ended>, stop: CancellationToken) {
+async fn run_writer(
+    archive: Arc<Archive>,
+    mut waiting: mpsc::Receiver<WriteRequest>,
+    stop: CancellationToken,
+) {
     loop {
         let first = tokio::select! {
             first = waiting.recv() => first,
@@ -278,7 +282,7 @@ async fn write_all(shelf: Arc<Shelf>, mut waiting: mpsc::Receiver<Ended>, stop: 
         };
         let Some(first) = first else { return };
         tokio::select! {
-            () = tokio::time::sleep(shelf.pace.linger) => {}
+            () = tokio::time::sleep(archive.delays.linger) => {}
             () = stop.cancelled() => {}
         }
         let mut batch = vec![first];
@@ -287,8 +291,8 @@ async fn write_all(shelf: Arc<Shelf>, mut waiting: mpsc::Receiver<Ended>, stop: 
         {
             batch.push(next);
         }
-        let (mut pause, longest) = shelf.pace.retry;
-        while let Err(failure) = write_batch(&shelf, &batch).await {
+        let (mut pause, longest) = archive.delays.retry;
+        while let Err(failure) = write_batch(&archive, &batch).await {
             tracing::warn!(%failure, retry_in_s = pause.as_secs(), "the history cannot be written");
             tokio::select! {
                 () = tokio::time::sleep(pause) => {}
@@ -296,28 +300,28 @@ async fn write_all(shelf: Arc<Shelf>, mut waiting: mpsc::Receiver<Ended>, stop: 
             }
             pause = (pause * 2).min(longest);
         }
-        if let Err(failure) = shelf.tidy().await {
-            tracing::warn!(%failure, "files of the history cannot be merged or removed; that is tried again");
+        if let Err(failure) = archive.compact().await {
+            tracing::warn!(%failure, "cannot merge or delete history files; retrying after the next write");
         }
     }
 }
 
-async fn write_batch(shelf: &Shelf, batch: &[Ended]) -> Result<(), Failure> {
+async fn write_batch(archive: &Archive, batch: &[WriteRequest]) -> Result<(), Failure> {
     let mut jobs = Vec::with_capacity(batch.len());
     for ended in batch {
         match ended {
-            Ended::Job(job) => jobs.push(job.clone()),
-            Ended::Others(others) => {
+            WriteRequest::Job(job) => jobs.push(job.clone()),
+            WriteRequest::IfMissing(others) => {
                 // Force a refresh: the previous leader may have written these jobs since the last one.
-                shelf.look(Some(Duration::ZERO)).await?;
-                let catalogue = shelf.catalogue.lock();
+                archive.refresh(Some(Duration::ZERO)).await?;
+                let catalogue = archive.catalogue.lock();
                 jobs.extend(others.iter().filter(|job| catalogue.find(job.job()).is_none()).cloned());
             }
         }
     }
     match jobs.is_empty() {
         true => Ok(()),
-        false => shelf.write(&jobs).await,
+        false => archive.write(&jobs).await,
     }
 }
 
@@ -348,7 +352,7 @@ impl FileName {
         Some(Self { time: time.parse().ok()?, merges: merges.parse().ok()?, random })
     }
 
-    fn is_one(name: &str) -> bool {
+    fn is_valid(name: &str) -> bool {
         Self::parse(name).is_some_and(|parsed| parsed.to_string() == name)
     }
 }
@@ -359,12 +363,12 @@ impl fmt::Display for FileName {
     }
 }
 
-fn unreadable(name: &str, error: &segment::Damaged) -> Failure {
+fn unreadable(name: &str, error: &segment::Corrupt) -> Failure {
     let source = std::error::Error::source(error).map(|source| format!(": {source}")).unwrap_or_default();
     Failure::new(FailureKind::Io, format!("the history's file `{name}` cannot be read: {error}{source}"))
 }
 
-fn bug(error: &serde_json::Error) -> Failure {
+fn encode_failure(error: &serde_json::Error) -> Failure {
     Failure::new(FailureKind::Deterministic, format!("a job cannot be written to the history: {error}"))
 }
 
@@ -387,8 +391,8 @@ mod tests {
     const MS: Duration = Duration::from_millis(1);
 
     fn open(files: &Arc<Files>) -> History {
-        let pace = Pace { linger: MS, retry: (MS, MS), look_again: Duration::ZERO };
-        History::open_with(files.clone(), 100, pace)
+        let delays = Delays { linger: MS, retry: (MS, MS), refresh_interval: Duration::ZERO };
+        History::open_with(files.clone(), 100, delays)
     }
 
     /// Waits until a freshly opened history finds all of `jobs`.
@@ -406,14 +410,14 @@ mod tests {
     }
 
     #[tokio::test]
-    async fn what_was_kept_is_there_for_the_next() {
+    async fn archived_jobs_survive_a_restart() {
         let files = Arc::new(Files::default());
         let history = open(&files);
         for job in 1..=3 {
             history.keep(ended(job));
         }
         history.stop().await;
-        assert_eq!(files.files.lock().len(), 1, "those that end together share a file");
+        assert_eq!(files.files.lock().len(), 1, "jobs that end together share a file");
         let next = open(&files);
         assert_eq!(numbers(&next).await, [1, 2, 3]);
         let job = next.job(JobId(2)).await.unwrap().unwrap();
@@ -422,7 +426,7 @@ mod tests {
     }
 
     #[tokio::test]
-    async fn many_jobs_are_in_few_files_and_the_oldest_go() {
+    async fn files_are_merged_and_the_oldest_are_dropped() {
         let files = Arc::new(Files::default());
         let history = open(&files);
         for job in 1..=300 {
@@ -437,7 +441,7 @@ mod tests {
     }
 
     #[tokio::test]
-    async fn a_storage_that_is_away_for_a_while_loses_nothing() {
+    async fn a_storage_outage_loses_no_job() {
         let files = Arc::new(Files::default());
         let history = open(&files);
         *files.failing.lock() = true;
@@ -456,38 +460,38 @@ mod tests {
         one.keep(ended(1));
         one.stop().await;
         assert!(other.job(JobId(1)).await.unwrap().is_some());
-        let poor = |job| {
+        let incomplete = |job| {
             let mut job = ended_job(job);
             Arc::make_mut(&mut job.details).vertices.clear();
             Arc::new(job)
         };
         let third = open(&files);
-        third.keep_unknown(vec![poor(1), poor(2)]);
+        third.keep_unknown(vec![incomplete(1), incomplete(2)]);
         third.stop().await;
         let next = open(&files);
         assert_eq!(numbers(&next).await, [1, 2]);
         let vertices = |job: Arc<EndedJob>| job.details.vertices.len();
-        assert_eq!(vertices(next.job(JobId(1)).await.unwrap().unwrap()), 1, "that of who knew all");
+        assert_eq!(vertices(next.job(JobId(1)).await.unwrap().unwrap()), 1, "the complete record is kept");
         assert_eq!(vertices(next.job(JobId(2)).await.unwrap().unwrap()), 0);
     }
 
     #[tokio::test]
-    async fn a_file_that_was_damaged_costs_its_own_jobs_only() {
+    async fn a_corrupt_file_loses_only_its_own_jobs() {
         let files = Arc::new(Files::default());
         let history = open(&files);
         history.keep(ended(1));
         wait_for(&files, &[1]).await;
-        let damaged = files.files.lock().keys().next().unwrap().clone();
+        let corrupt = files.files.lock().keys().next().unwrap().clone();
         history.keep(ended(2));
         history.stop().await;
-        let cut = files.files.lock()[&damaged].slice(..20);
-        files.files.lock().insert(damaged, cut);
+        let cut = files.files.lock()[&corrupt].slice(..20);
+        files.files.lock().insert(corrupt, cut);
         let next = open(&files);
         assert_eq!(numbers(&next).await, [2]);
         assert!(next.job(JobId(1)).await.unwrap().is_none());
         // The first history still has the job in its catalogue, so reading it fails instead of returning
         // `None`.
-        let failure = history.shelf.read(JobId(1)).await.unwrap_err();
+        let failure = history.archive.read(JobId(1)).await.unwrap_err();
         assert!(failure.message.contains("cannot be read"), "{}", failure.message);
     }
 }

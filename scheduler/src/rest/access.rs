@@ -20,12 +20,11 @@ use crate::{
 };
 
 /// The error for an unknown token while this member's replicated state may be stale.
-const UNSURE: &str =
-    "this JobManager has just started or does not hear its leader, and may not know the token yet; ask again";
+const TOKEN_MAYBE_UNKNOWN: &str = "this JobManager has just started or cannot reach its leader, and may not know the token yet; retry later";
 
 /// A route and the role that it requires.
 #[derive(Debug, Clone, Copy)]
-pub struct Needs {
+pub struct Permission {
     /// The HTTP method, in lower case.
     pub method: &'static str,
     /// The path template, such as `/jobs/{jobid}`.
@@ -35,9 +34,9 @@ pub struct Needs {
 
 /// A response extension that tells the audit log which jobs the request started.
 #[derive(Debug, Clone)]
-pub struct Started(Vec<JobId>);
+pub struct StartedJobs(Vec<JobId>);
 
-impl Started {
+impl StartedJobs {
     /// Collects the job ids of an accepted script.
     pub fn of(accepted: &ScriptAccepted) -> Self {
         Self(accepted.jobs.iter().map(|job| job.jobid).collect())
@@ -47,66 +46,66 @@ impl Started {
 /// Rejects the request, or passes it on with its [`Caller`] as an extension. Denied requests and all requests
 /// other than `GET` go to the audit log.
 pub async fn check(
-    State((api, needs)): State<(Api, Arc<Needs>)>,
+    State((api, permission)): State<(Api, Arc<Permission>)>,
     mut request: Request,
     next: Next,
 ) -> Response {
-    let called = Called::by(&request);
+    let audited = AuditedRequest::new(&request);
     // Read this before the tokens. If the member caught up in between, a valid token would get a 401.
     let knows_tokens = api.quorum.as_ref().is_none_or(QuorumMember::is_in_step);
     let caller = match identify(&api, &request) {
-        Ok(caller) if caller.role >= needs.role => caller,
+        Ok(caller) if caller.role >= permission.role => caller,
         Ok(caller) => {
-            let answer = too_little(&caller, &needs);
-            called.note(&api, Some(&caller), &answer);
-            return answer;
+            let response = insufficient_role(&caller, &permission);
+            audited.note(&api, Some(&caller), &response);
+            return response;
         }
         Err(refused) => {
-            let answer = match refused {
-                Refused::UnknownToken if !knows_tokens => leader::later(UNSURE),
-                refused => unknown(refused),
+            let response = match refused {
+                Refused::UnknownToken if !knows_tokens => leader::retry_later(TOKEN_MAYBE_UNKNOWN),
+                refused => unauthenticated(refused),
             };
-            called.note(&api, None, &answer);
-            return answer;
+            audited.note(&api, None, &response);
+            return response;
         }
     };
     request.extensions_mut().insert(caller.clone());
-    if needs.method == "get" || api.audit.is_none() {
+    if permission.method == "get" || api.audit.is_none() {
         return next.run(request).await;
     }
     // Run the handler in its own task, so that a client that disconnects cannot leave an unaudited change.
-    let carried_out = tokio::spawn(async move {
-        let answer = next.run(request).await;
+    let handling = tokio::spawn(async move {
+        let response = next.run(request).await;
         // A redirect changes nothing here. The leader audits the request.
-        if answer.status() != StatusCode::TEMPORARY_REDIRECT {
-            called.note(&api, Some(&caller), &answer);
+        if response.status() != StatusCode::TEMPORARY_REDIRECT {
+            audited.note(&api, Some(&caller), &response);
         }
-        answer
+        response
     });
-    carried_out.await.unwrap_or_else(|error| {
-        tracing::error!(%error, "a call panicked");
-        let text = "the call could not be carried out";
+    handling.await.unwrap_or_else(|error| {
+        tracing::error!(%error, "a request handler panicked");
+        let text = "the request failed with an internal error";
         ApiError::new(StatusCode::INTERNAL_SERVER_ERROR, "internal", text).into_response()
     })
 }
 
 /// The parts of a request that the audit log needs, saved before the handler consumes the request.
-pub(super) struct Called {
+pub(super) struct AuditedRequest {
     from: Option<SocketAddr>,
     method: Method,
     /// The path without the optional `/v1` prefix.
     path: String,
 }
 
-impl Called {
-    pub(super) fn by(request: &Request) -> Self {
+impl AuditedRequest {
+    pub(super) fn new(request: &Request) -> Self {
         let from = request.extensions().get::<Peer>().map(|peer| peer.address);
         Self { from, method: request.method().clone(), path: request.uri().path().to_owned() }
     }
 
-    pub(super) fn note(&self, api: &Api, caller: Option<&Caller>, answer: &Response) {
+    pub(super) fn note(&self, api: &Api, caller: Option<&Caller>, response: &Response) {
         let (Some(audit), Some(from)) = (&api.audit, self.from) else { return };
-        let started = answer.extensions().get::<Started>().map(|Started(jobs)| jobs.clone());
+        let started = response.extensions().get::<StartedJobs>().map(|StartedJobs(jobs)| jobs.clone());
         let named = || self.path.split('/').filter_map(|part| part.parse().ok()).take(1).collect();
         audit.note(&Entry {
             who: caller.map(|caller| caller.who.to_string()),
@@ -114,7 +113,7 @@ impl Called {
             method: self.method.as_str(),
             path: &self.path,
             jobs: started.unwrap_or_else(named),
-            status: answer.status().as_u16(),
+            status: response.status().as_u16(),
         });
     }
 }
@@ -135,7 +134,7 @@ fn identify(api: &Api, request: &Request) -> Result<Caller, Refused> {
     api.access.identify(credentials, Timestamp::wall())
 }
 
-fn unknown(refused: Refused) -> Response {
+fn unauthenticated(refused: Refused) -> Response {
     let (status, challenge) = match refused {
         Refused::OtherSite => (StatusCode::FORBIDDEN, None),
         Refused::NoToken | Refused::OtherScheme => {
@@ -145,23 +144,23 @@ fn unknown(refused: Refused) -> Response {
             (StatusCode::UNAUTHORIZED, Some("Bearer realm=\"thalweg\", error=\"invalid_token\""))
         }
     };
-    let mut answer = ApiError::new(status, refused.code(), refused.to_string()).into_response();
+    let mut response = ApiError::new(status, refused.code(), refused.to_string()).into_response();
     if let Some(challenge) = challenge {
-        answer.headers_mut().insert(header::WWW_AUTHENTICATE, HeaderValue::from_static(challenge));
+        response.headers_mut().insert(header::WWW_AUTHENTICATE, HeaderValue::from_static(challenge));
     }
-    answer
+    response
 }
 
-fn too_little(caller: &Caller, needs: &Needs) -> Response {
-    let Needs { method, path, role } = needs;
+fn insufficient_role(caller: &Caller, permission: &Permission) -> Response {
+    let Permission { method, path, role } = permission;
     let method = method.to_uppercase();
     let text = format!("`{method} {path}` needs the role `{role}`; {} has `{}`", caller.who, caller.role);
-    let mut answer = ApiError::new(StatusCode::FORBIDDEN, "role", text).into_response();
+    let mut response = ApiError::new(StatusCode::FORBIDDEN, "role", text).into_response();
     let challenge = match role {
         Role::Read => "Bearer realm=\"thalweg\", error=\"insufficient_scope\", scope=\"read\"",
         Role::Submit => "Bearer realm=\"thalweg\", error=\"insufficient_scope\", scope=\"submit\"",
         Role::Admin => "Bearer realm=\"thalweg\", error=\"insufficient_scope\", scope=\"admin\"",
     };
-    answer.headers_mut().insert(header::WWW_AUTHENTICATE, HeaderValue::from_static(challenge));
-    answer
+    response.headers_mut().insert(header::WWW_AUTHENTICATE, HeaderValue::from_static(challenge));
+    response
 }

@@ -13,16 +13,16 @@ use super::{
     api::Api,
     error::ApiError,
     ids::VertexPath,
-    metrics::{Measured, job_metrics, subtask_metrics},
+    metrics::{MetricValues, job_metrics, subtask_metrics},
     parameters,
     workers::worker_metrics,
 };
 
 /// The values that the `agg` parameter accepts.
-const KINDS: [&str; 5] = ["min", "max", "avg", "sum", "skew"];
+const AGGREGATIONS: [&str; 5] = ["min", "max", "avg", "sum", "skew"];
 
 #[derive(Deserialize)]
-pub struct Wanted {
+pub struct MetricsQuery {
     /// Comma-separated metric names. Without it, the response lists the available names.
     get: Option<String>,
     /// Comma-separated aggregations. Defaults to all.
@@ -38,35 +38,35 @@ pub struct Wanted {
 /// Aggregates over the jobs in the `jobs` parameter, or by default over all jobs that have not ended.
 pub async fn of_jobs(
     State(api): State<Api>,
-    query: Result<Query<Wanted>, QueryRejection>,
+    query: Result<Query<MetricsQuery>, QueryRejection>,
 ) -> Result<Json<Value>, ApiError> {
-    let wanted = parameters::query(query)?;
-    let mut measured = Vec::new();
-    match parameters::list(wanted.jobs.as_deref()) {
+    let selection = parameters::query(query)?;
+    let mut samples = Vec::new();
+    match parameters::list(selection.jobs.as_deref()) {
         Some(ids) => {
             for id in ids {
                 let job: JobId = id
                     .parse()
                     .map_err(|error| ApiError::bad_request("malformed-id", format!("in `jobs`: {error}")))?;
-                measured.push(job_metrics(&*api.dispatcher.job(job).await?));
+                samples.push(job_metrics(&*api.dispatcher.job(job).await?));
             }
         }
         None => {
             for job in api.dispatcher.jobs().await?.iter().filter(|job| !job.status.is_terminal()) {
                 // Skips a job that has disappeared since the listing.
-                measured.extend(api.dispatcher.job(job.job).await.map(|job| job_metrics(&job)));
+                samples.extend(api.dispatcher.job(job.job).await.map(|job| job_metrics(&job)));
             }
         }
     }
-    answer(&measured, &wanted)
+    respond(&samples, &selection)
 }
 
 pub async fn of_workers(
     State(api): State<Api>,
-    query: Result<Query<Wanted>, QueryRejection>,
+    query: Result<Query<MetricsQuery>, QueryRejection>,
 ) -> Result<Json<Value>, ApiError> {
-    let wanted = parameters::query(query)?;
-    let workers = match parameters::list(wanted.taskmanagers.as_deref()) {
+    let selection = parameters::query(query)?;
+    let workers = match parameters::list(selection.taskmanagers.as_deref()) {
         None => api.dispatcher.workers().await?,
         Some(ids) => {
             let mut workers = Vec::new();
@@ -76,21 +76,21 @@ pub async fn of_workers(
             workers
         }
     };
-    answer(&workers.iter().map(worker_metrics).collect::<Vec<_>>(), &wanted)
+    respond(&workers.iter().map(worker_metrics).collect::<Vec<_>>(), &selection)
 }
 
 pub async fn of_subtasks(
     State(api): State<Api>,
     VertexPath(job, vertex): VertexPath,
-    query: Result<Query<Wanted>, QueryRejection>,
+    query: Result<Query<MetricsQuery>, QueryRejection>,
 ) -> Result<Json<Value>, ApiError> {
-    let wanted = parameters::query(query)?;
-    let ranges = ranges(wanted.subtasks.as_deref())?;
+    let selection = parameters::query(query)?;
+    let ranges = ranges(selection.subtasks.as_deref())?;
     let (_, mut subtasks) = api.dispatcher.vertex(job, vertex).await?;
     if let Some(ranges) = ranges {
         subtasks.retain(|subtask| ranges.iter().any(|range| range.contains(&subtask.index)));
     }
-    answer(&subtasks.iter().map(subtask_metrics).collect::<Vec<_>>(), &wanted)
+    respond(&subtasks.iter().map(subtask_metrics).collect::<Vec<_>>(), &selection)
 }
 
 fn ranges(text: Option<&str>) -> Result<Option<Vec<std::ops::RangeInclusive<u32>>>, ApiError> {
@@ -105,31 +105,31 @@ fn ranges(text: Option<&str>) -> Result<Option<Vec<std::ops::RangeInclusive<u32>
     parameters::list(text).map(|ranges| ranges.into_iter().map(read).collect()).transpose()
 }
 
-fn answer(measured: &[Measured], wanted: &Wanted) -> Result<Json<Value>, ApiError> {
-    let kinds = match parameters::list(wanted.agg.as_deref()) {
-        None => KINDS.to_vec(),
+fn respond(samples: &[MetricValues], selection: &MetricsQuery) -> Result<Json<Value>, ApiError> {
+    let kinds = match parameters::list(selection.agg.as_deref()) {
+        None => AGGREGATIONS.to_vec(),
         Some(asked) => asked.into_iter().map(kind).collect::<Result<_, _>>()?,
     };
     let mut names: Vec<&'static str> = Vec::new();
-    for (name, _) in measured.iter().flatten() {
+    for (name, _) in samples.iter().flatten() {
         if !names.contains(name) {
             names.push(name);
         }
     }
-    let Some(get) = parameters::list(wanted.get.as_deref()) else {
+    let Some(get) = parameters::list(selection.get.as_deref()) else {
         return Ok(Json(names.iter().map(|name| json!({ "id": name })).collect()));
     };
     names.retain(|name| get.contains(name));
     let line = |name: &&'static str| {
-        let values = measured.iter().flatten().filter(|(of, _)| of == name).map(|(_, value)| *value);
+        let values = samples.iter().flatten().filter(|(key, _)| key == name).map(|(_, value)| *value);
         aggregated(name, &values.collect::<Vec<_>>(), &kinds)
     };
     Ok(Json(names.iter().map(line).collect()))
 }
 
 fn kind(asked: &str) -> Result<&'static str, ApiError> {
-    KINDS.into_iter().find(|kind| kind.eq_ignore_ascii_case(asked)).ok_or_else(|| {
-        let text = format!("`agg` cannot be `{asked}`: expected some of `{}`", KINDS.join("`, `"));
+    AGGREGATIONS.into_iter().find(|kind| kind.eq_ignore_ascii_case(asked)).ok_or_else(|| {
+        let text = format!("`agg` cannot be `{asked}`: expected some of `{}`", AGGREGATIONS.join("`, `"));
         ApiError::bad_request("malformed-query", text)
     })
 }

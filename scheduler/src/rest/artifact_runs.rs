@@ -11,7 +11,7 @@ use serde::Deserialize;
 use serde_json::{Value, json};
 use thalweg_graph::{JobId, Options, explain, options};
 
-use super::{access::Started, api::Api, error::ApiError, ids::ArtifactPath, parameters};
+use super::{access::StartedJobs, api::Api, error::ApiError, ids::ArtifactPath, parameters};
 use crate::{
     dispatcher::{Error, ScriptRequest},
     planner::StatementOutcome,
@@ -55,11 +55,11 @@ pub async fn run(
     ArtifactPath(id): ArtifactPath,
     query: Result<Query<Parameters>, QueryRejection>,
     body: Bytes,
-) -> Result<(Extension<Started>, Json<Value>), ApiError> {
+) -> Result<(Extension<StartedJobs>, Json<Value>), ApiError> {
     let request =
         script_request(&api, &id, parameters::query(query)?, parameters::optional_body(&body)?).await?;
     let accepted = api.dispatcher.submit_script(request).await?;
-    let started = Extension(Started::of(&accepted));
+    let started = Extension(StartedJobs::of(&accepted));
     Ok((started, Json(json!({ "jobid": accepted.jobid, "jobs": accepted.jobs }))))
 }
 
@@ -95,7 +95,7 @@ pub async fn plan(
     })?;
     match planned.map_err(Error::Sql)? {
         Some(plan) => Ok(Json(json!({ "plan": plan }))),
-        None => Err(ApiError::bad_request("no-job", "no statement of the script makes a job")),
+        None => Err(ApiError::bad_request("no-job", "the script has no statement that starts a job")),
     }
 }
 
@@ -109,14 +109,17 @@ async fn script_request(
         ApiError::bad_request("unsupported-field", format!("`{field}` has no meaning for a script: {why}"))
     };
     if body.job_id.or(query.job_id).is_some() {
-        return Err(unsupported("jobId", "each of its statements is a job, and the answer names them"));
+        return Err(unsupported(
+            "jobId",
+            "each of its statements is a job, and the response lists their ids",
+        ));
     }
     for (field, mode) in [
         ("claimMode", body.claim_mode.or(query.claim_mode)),
         ("restoreMode", body.restore_mode.or(query.restore_mode)),
     ] {
         if mode.is_some_and(|mode| mode != "NO_CLAIM") {
-            return Err(unsupported(field, "a savepoint stays with its owner, which is `NO_CLAIM`"));
+            return Err(unsupported(field, "a job never takes ownership of a savepoint, so use `NO_CLAIM`"));
         }
     }
     let mut arguments = body.program_args_list.unwrap_or_default();
@@ -126,7 +129,7 @@ async fn script_request(
         (entry, []) => entry,
         (None, [script]) => Some(script.clone()),
         _ => {
-            let why = "name the script by `entryClass`, and set what it is to know by `flinkConfiguration`";
+            let why = "choose the script with `entryClass` and pass options in `flinkConfiguration`";
             return Err(unsupported("programArgs", why));
         }
     };

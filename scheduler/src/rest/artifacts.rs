@@ -21,12 +21,12 @@ const FIELD: &str = "jarfile";
 const FORM_BYTES_MAX: u64 = 16 << 10;
 
 pub async fn list(State(api): State<Api>, headers: HeaderMap) -> Result<Json<Value>, ApiError> {
-    let files: Vec<Value> = api.artifacts.list().await?.iter().map(line).collect();
+    let files: Vec<Value> = api.artifacts.list().await?.iter().map(artifact_json).collect();
     let host = headers.get(header::HOST).and_then(|host| host.to_str().ok()).unwrap_or_default();
     Ok(Json(json!({ "address": format!("{}://{host}", api.trust.scheme()), "files": files })))
 }
 
-fn line(artifact: &Artifact) -> Value {
+fn artifact_json(artifact: &Artifact) -> Value {
     let entries = artifact.scripts.iter().map(|script| json!({ "name": script, "description": null }));
     json!({
         "id": artifact.id,
@@ -46,7 +46,7 @@ pub async fn upload(State(api): State<Api>, request: Request) -> Result<Json<Val
     }
     let form = Multipart::from_request(request, &()).await;
     let mut form = form.map_err(|error| malformed(&error.body_text()))?;
-    let Some(mut field) = form.next_field().await.map_err(broken)? else {
+    let Some(mut field) = form.next_field().await.map_err(multipart_error)? else {
         return Err(malformed("the form is empty"));
     };
     let (name, file) = (field.name().map(str::to_owned), field.file_name().map(str::to_owned));
@@ -54,15 +54,15 @@ pub async fn upload(State(api): State<Api>, request: Request) -> Result<Json<Val
         return Err(malformed(&format!("the form's first field is `{}`", name.unwrap_or_default())));
     };
     let mut upload = api.artifacts.begin(&file).await?;
-    while let Some(bytes) = field.chunk().await.map_err(broken)? {
+    while let Some(bytes) = field.chunk().await.map_err(multipart_error)? {
         upload.write(&bytes).await?;
     }
     drop(field);
-    if form.next_field().await.map_err(broken)?.is_some() {
+    if form.next_field().await.map_err(multipart_error)?.is_some() {
         return Err(malformed("the form has more than one field"));
     }
     let artifact = upload.finish().await?;
-    tracing::info!(id = artifact.id, bytes = artifact.bytes, "took an artifact");
+    tracing::info!(id = artifact.id, bytes = artifact.bytes, "stored an artifact");
     Ok(Json(json!({ "filename": artifact.id, "status": "success" })))
 }
 
@@ -71,7 +71,7 @@ fn malformed(found: &str) -> ApiError {
     ApiError::bad_request("malformed-form", text)
 }
 
-fn broken(error: MultipartError) -> ApiError {
+fn multipart_error(error: MultipartError) -> ApiError {
     let mut cause: &dyn std::error::Error = &error;
     while let Some(source) = cause.source() {
         cause = source;

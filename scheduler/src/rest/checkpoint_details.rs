@@ -6,7 +6,7 @@ use thalweg_graph::{CheckpointId, JobId, VertexId, checkpoint::SnapshotStatistic
 
 use super::{
     api::Api,
-    checkpoints::{line, spread},
+    checkpoints::{checkpoint_json, min_max_avg},
     error::ApiError,
     ids::{CheckpointPath, CheckpointVertexPath},
 };
@@ -23,9 +23,9 @@ pub async fn of_checkpoint(
     let record = find(&details, job, checkpoint)?;
     let tasks: Map<String, Value> =
         details.vertices.iter().map(|vertex| (vertex.id.to_string(), task(record, vertex))).collect();
-    let mut answer = line(record);
-    answer["tasks"] = tasks.into();
-    Ok(Json(answer))
+    let mut response = checkpoint_json(record);
+    response["tasks"] = tasks.into();
+    Ok(Json(response))
 }
 
 pub async fn of_vertex(
@@ -36,29 +36,30 @@ pub async fn of_vertex(
     let record = find(&details, job, checkpoint)?;
     let vertex = details.vertices.get(vertex.index()).ok_or(Error::UnknownVertex { job, vertex })?;
     let parts: Vec<(u32, &SnapshotStatistics)> = parts(record, vertex.id).collect();
-    let spread_of = |value: fn(&SnapshotStatistics) -> u64| spread(parts.iter().map(|(_, part)| value(part)));
-    let mut answer = task(record, vertex);
-    answer["summary"] = json!({
-        "state_size": spread_of(|part| part.state_bytes),
-        "checkpointed_size": spread_of(|part| part.stored_bytes),
+    let statistics_of =
+        |value: fn(&SnapshotStatistics) -> u64| min_max_avg(parts.iter().map(|(_, part)| value(part)));
+    let mut response = task(record, vertex);
+    response["summary"] = json!({
+        "state_size": statistics_of(|part| part.state_bytes),
+        "checkpointed_size": statistics_of(|part| part.stored_bytes),
         "checkpoint_duration": {
-            "sync": spread_of(|part| part.sync_ms),
-            "async": spread_of(|part| part.async_ms),
+            "sync": statistics_of(|part| part.sync_ms),
+            "async": statistics_of(|part| part.async_ms),
         },
-        "alignment": { "duration": spread_of(|part| part.alignment_ms) },
+        "alignment": { "duration": statistics_of(|part| part.alignment_ms) },
     });
     let subtasks = (0..vertex.parallelism).map(|index| {
-        let part = parts.iter().find(|(of, _)| *of == index);
+        let part = parts.iter().find(|(id, _)| *id == index);
         subtask(index, part.map(|(_, part)| *part))
     });
-    answer["subtasks"] = subtasks.collect();
-    Ok(Json(answer))
+    response["subtasks"] = subtasks.collect();
+    Ok(Json(response))
 }
 
 fn find(details: &JobDetails, job: JobId, checkpoint: CheckpointId) -> Result<&CheckpointRecord, ApiError> {
     let record = details.checkpoints.iter().find(|record| record.checkpoint == checkpoint);
     record.ok_or_else(|| {
-        let text = format!("job `{job}` has no checkpoint `{checkpoint}` among its newest");
+        let text = format!("job `{job}` has no checkpoint `{checkpoint}` in its recent history");
         ApiError::new(StatusCode::NOT_FOUND, "unknown-checkpoint", text)
     })
 }

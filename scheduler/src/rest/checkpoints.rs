@@ -13,14 +13,15 @@ use crate::view::{CheckpointRecord, CheckpointStatus, RestoredCheckpoint};
 
 pub async fn list(State(api): State<Api>, JobPath(job): JobPath) -> Result<Json<Value>, ApiError> {
     let job = api.dispatcher.job(job).await?;
-    let of = |wanted: fn(&CheckpointStatus) -> bool| {
+    let with_status = |wanted: fn(&CheckpointStatus) -> bool| {
         job.checkpoints.iter().rev().filter(move |record| wanted(&record.status))
     };
     let completed = |status: &CheckpointStatus| *status == CheckpointStatus::Completed;
     let failed = |status: &CheckpointStatus| matches!(status, CheckpointStatus::Failed(_));
-    let in_progress = of(|status: &CheckpointStatus| *status == CheckpointStatus::InProgress).count() as u64;
+    let in_progress =
+        with_status(|status: &CheckpointStatus| *status == CheckpointStatus::InProgress).count() as u64;
     let counts = job.checkpoint_counts;
-    let newest = |record: Option<&CheckpointRecord>| record.map(line);
+    let newest = |record: Option<&CheckpointRecord>| record.map(checkpoint_json);
     Ok(Json(json!({
         "counts": {
             "completed": counts.completed,
@@ -30,17 +31,17 @@ pub async fn list(State(api): State<Api>, JobPath(job): JobPath) -> Result<Json<
             "total": counts.completed + counts.failed + in_progress,
         },
         "latest": {
-            "completed": newest(of(completed).find(|record| !record.savepoint)),
-            "savepoint": newest(of(completed).find(|record| record.savepoint)),
-            "failed": newest(of(failed).next()),
+            "completed": newest(with_status(completed).find(|record| !record.savepoint)),
+            "savepoint": newest(with_status(completed).find(|record| record.savepoint)),
+            "failed": newest(with_status(failed).next()),
             "restored": job.restored.as_ref().map(restored),
         },
-        "summary": summary(of(completed)),
-        "history": job.checkpoints.iter().rev().map(line).collect::<Vec<_>>(),
+        "summary": summary(with_status(completed)),
+        "history": job.checkpoints.iter().rev().map(checkpoint_json).collect::<Vec<_>>(),
     })))
 }
 
-pub(super) fn line(record: &CheckpointRecord) -> Value {
+pub(super) fn checkpoint_json(record: &CheckpointRecord) -> Value {
     let (status, why) = match &record.status {
         CheckpointStatus::InProgress => ("IN_PROGRESS", None),
         CheckpointStatus::Completed => ("COMPLETED", None),
@@ -82,16 +83,17 @@ fn restored(restored: &RestoredCheckpoint) -> Value {
 /// Summarizes the completed checkpoints that are still in the job's recent history.
 fn summary<'a>(completed: impl Iterator<Item = &'a CheckpointRecord>) -> Value {
     let completed: Vec<&CheckpointRecord> = completed.collect();
-    let of = |value: fn(&CheckpointRecord) -> u64| spread(completed.iter().map(|record| value(record)));
+    let statistics_of =
+        |value: fn(&CheckpointRecord) -> u64| min_max_avg(completed.iter().map(|record| value(record)));
     json!({
-        "state_size": of(|record| record.state_bytes),
-        "checkpointed_size": of(|record| record.stored_bytes),
-        "end_to_end_duration": of(|record| record.ended.map_or(0, |at| at.since_ms(record.triggered))),
+        "state_size": statistics_of(|record| record.state_bytes),
+        "checkpointed_size": statistics_of(|record| record.stored_bytes),
+        "end_to_end_duration": statistics_of(|record| record.ended.map_or(0, |at| at.since_ms(record.triggered))),
     })
 }
 
 /// Returns the minimum, maximum and mean. All three are 0 for no values, as in Flink.
-pub(super) fn spread(values: impl Iterator<Item = u64> + Clone) -> Value {
+pub(super) fn min_max_avg(values: impl Iterator<Item = u64> + Clone) -> Value {
     let count = values.clone().count().max(1) as u64;
     json!({
         "min": values.clone().min().unwrap_or(0),
@@ -147,5 +149,5 @@ pub async fn trigger(
             return Err(ApiError::bad_request("unsupported-checkpoint-type", text));
         }
     }
-    savepoints::order(&api, job, None, AfterBarrier::GoOn, body.trigger_id).await
+    savepoints::request_savepoint(&api, job, None, AfterBarrier::GoOn, body.trigger_id).await
 }

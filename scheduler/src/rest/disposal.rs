@@ -11,7 +11,7 @@ use thalweg_graph::Failure;
 /// Number of disposals whose status can be polled.
 const OUTCOMES_MAX: usize = 256;
 /// Maximum number of concurrent disposals.
-pub(super) const UNDER_WAY_MAX: usize = 16;
+pub(super) const IN_PROGRESS_MAX: usize = 16;
 
 /// `None` while the disposal is in progress.
 type Outcome = Option<Result<(), Failure>>;
@@ -24,13 +24,13 @@ impl Disposals {
     /// Registers a new disposal. Returns `false` if too many are in progress.
     pub(super) fn begin(&self, trigger: &str) -> bool {
         let mut known = self.0.lock();
-        if known.iter().filter(|(_, outcome)| outcome.is_none()).count() >= UNDER_WAY_MAX {
+        if known.iter().filter(|(_, outcome)| outcome.is_none()).count() >= IN_PROGRESS_MAX {
             return false;
         }
         known.push_back((trigger.to_owned(), None));
         while known.len() > OUTCOMES_MAX {
             let oldest = known.iter().position(|(_, outcome)| outcome.is_some());
-            // A finished one always exists, because `UNDER_WAY_MAX` is below `OUTCOMES_MAX`.
+            // A finished one always exists, because `IN_PROGRESS_MAX` is below `OUTCOMES_MAX`.
             known.remove(oldest.unwrap_or(0));
         }
         true

@@ -87,11 +87,11 @@ impl Ids {
     }
 
     fn subtask(&self) -> Result<u32, ApiError> {
-        self.subtaskindex.parse().map_err(|_| malformed(&self.subtaskindex, "the number of a subtask"))
+        self.subtaskindex.parse().map_err(|_| malformed(&self.subtaskindex, "a subtask index"))
     }
 
     fn attempt(&self) -> Result<u32, ApiError> {
-        self.attempt.parse().map_err(|_| malformed(&self.attempt, "the number of an attempt"))
+        self.attempt.parse().map_err(|_| malformed(&self.attempt, "an attempt number"))
     }
 
     fn trigger(&self) -> Result<String, ApiError> {
@@ -100,7 +100,7 @@ impl Ids {
 
     fn checkpoint(&self) -> Result<CheckpointId, ApiError> {
         let number = self.checkpointid.parse();
-        number.map(CheckpointId).map_err(|_| malformed(&self.checkpointid, "the number of a checkpoint"))
+        number.map(CheckpointId).map_err(|_| malformed(&self.checkpointid, "a checkpoint id"))
     }
 
     fn worker(&self) -> Result<WorkerId, ApiError> {
@@ -112,7 +112,7 @@ impl Ids {
     }
 
     fn member(&self) -> Result<u64, ApiError> {
-        self.member.parse().map_err(|_| malformed(&self.member, "the number of a member"))
+        self.member.parse().map_err(|_| malformed(&self.member, "a member id"))
     }
 
     fn token(&self) -> Result<String, ApiError> {

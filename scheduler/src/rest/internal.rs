@@ -14,7 +14,7 @@ use axum::{
 use thalweg_rpc::{LEADER_PATH, WORKER_SESSION_PATH, handshake};
 
 use super::{
-    access::Called, api::Api, error::ApiError, leader, limits, limits::Times, opening::Peer, quorum,
+    access::AuditedRequest, api::Api, error::ApiError, leader, limits, limits::Times, opening::Peer, quorum,
     worker_session,
 };
 use crate::quorum::network::CALL_PATH;
@@ -26,17 +26,17 @@ const CALL_BYTES_MAX: usize = 256 << 20;
 pub fn calls(api: &Api, times: Times) -> Router<Api> {
     let sessions = Router::new()
         .route(WORKER_SESSION_PATH, get(worker_session::open))
-        .layer(middleware::from_fn_with_state(api.clone(), leader::only));
+        .layer(middleware::from_fn_with_state(api.clone(), leader::require_leader));
     Router::new()
         .route(LEADER_PATH, get(newest_leader))
         .route(&format!("{CALL_PATH}/{{call}}"), post(call))
         .layer(Extension(times))
         .merge(sessions)
-        .layer(middleware::from_fn_with_state(api.clone(), of_cluster_only))
+        .layer(middleware::from_fn_with_state(api.clone(), require_cluster_peer))
 }
 
 /// Rejects peers that have not proved that they belong to the cluster.
-async fn of_cluster_only(
+async fn require_cluster_peer(
     State(api): State<Api>,
     Extension(peer): Extension<Peer>,
     request: Request,
@@ -51,12 +51,14 @@ async fn of_cluster_only(
     };
     // `why` is worded for the peer. The local log needs this side's point of view.
     let (code, missing) = match why {
-        handshake::Error::NoSecretHere => ("cluster-secret", "it did not prove to know the cluster's secret"),
+        handshake::Error::NoSecretHere => {
+            ("cluster-secret", "the peer did not prove that it knows the cluster's secret")
+        }
         _ => ("cluster-certificate", "it has shown no certificate"),
     };
     tracing::warn!(peer = %peer.address, path = request.uri().path(), why = missing, "refused an internal call");
     let answer = ApiError::new(StatusCode::UNAUTHORIZED, code, why.to_string()).into_response();
-    Called::by(&request).note(&api, None, &answer);
+    AuditedRequest::new(&request).note(&api, None, &answer);
     answer
 }
 
@@ -64,7 +66,7 @@ async fn of_cluster_only(
 async fn newest_leader(State(api): State<Api>) -> Result<String, ApiError> {
     let seen = quorum::member(&api)?.leadership().borrow().clone();
     let leader = seen.leader.ok_or_else(|| {
-        ApiError::new(StatusCode::SERVICE_UNAVAILABLE, "no-leader", "no JobManager leads for the time being")
+        ApiError::new(StatusCode::SERVICE_UNAVAILABLE, "no-leader", "the quorum currently has no leader")
     })?;
     Ok(format!("{} {leader}", seen.term))
 }
@@ -77,15 +79,15 @@ async fn call(
 ) -> Response {
     let answer = async {
         let member = quorum::member(&api)?;
-        let question = limits::read(request.into_body(), CALL_BYTES_MAX, times.body).await?;
-        match member.answer(&call, &question).await {
+        let payload = limits::read(request.into_body(), CALL_BYTES_MAX, times.body).await?;
+        match member.answer(&call, &payload).await {
             Some(Ok(answer)) => Ok(answer.into_response()),
-            Some(Err(error)) => Err(quorum::refusal(error)),
+            Some(Err(error)) => Err(quorum::api_error(error)),
             None => {
                 let text = format!("the quorum knows no call `{call}`");
                 Err(ApiError::new(StatusCode::NOT_FOUND, "unknown-call", text))
             }
         }
     };
-    answer.await.unwrap_or_else(|refusal: ApiError| refusal.into_response())
+    answer.await.unwrap_or_else(|api_error: ApiError| api_error.into_response())
 }

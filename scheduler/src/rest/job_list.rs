@@ -15,8 +15,8 @@ use crate::{
 
 /// The response body of both job lists.
 #[derive(Serialize)]
-pub struct Jobs<Line> {
-    jobs: Vec<Line>,
+pub struct Jobs<T> {
+    jobs: Vec<T>,
 }
 
 #[derive(Serialize)]
@@ -33,7 +33,7 @@ pub async fn ids(State(api): State<Api>) -> Result<Json<Jobs<IdAndStatus>>, ApiE
 
 #[derive(Serialize)]
 #[serde(rename_all = "kebab-case")]
-pub struct Line {
+pub struct Entry {
     jid: JobId,
     name: String,
     start_time: u64,
@@ -47,12 +47,12 @@ pub struct Line {
     pending_operators: u32,
 }
 
-pub async fn overview(State(api): State<Api>) -> Result<Json<Jobs<Line>>, ApiError> {
+pub async fn overview(State(api): State<Api>) -> Result<Json<Jobs<Entry>>, ApiError> {
     let (jobs, now) = (api.dispatcher.jobs().await?, Timestamp::wall());
-    Ok(Json(Jobs { jobs: jobs.into_iter().map(|job| Line::of(job, now)).collect() }))
+    Ok(Json(Jobs { jobs: jobs.into_iter().map(|job| Entry::of(job, now)).collect() }))
 }
 
-impl Line {
+impl Entry {
     fn of(job: JobSummary, now: Timestamp) -> Self {
         Self {
             jid: job.job,

@@ -12,8 +12,8 @@ use super::{
     api::Api,
     error::ApiError,
     ids::{JobPath, LogPath},
-    jobs::shown,
-    metrics::{self, Wanted},
+    jobs::masked_options,
+    metrics::{self, MetricsQuery},
     parameters,
 };
 
@@ -21,7 +21,7 @@ use super::{
 const LOG: &str = "jobmanager.log";
 
 pub async fn config(State(api): State<Api>) -> Json<Value> {
-    Json(shown(&api.options).map(|(key, value)| json!({ "key": key, "value": value })).collect())
+    Json(masked_options(&api.options).map(|(key, value)| json!({ "key": key, "value": value })).collect())
 }
 
 pub async fn config_of_job(state: State<Api>, JobPath(job): JobPath) -> Result<Json<Value>, ApiError> {
@@ -65,7 +65,7 @@ pub async fn log(State(api): State<Api>) -> Response {
 
 pub async fn log_file(state: State<Api>, LogPath(name): LogPath) -> Result<Response, ApiError> {
     if name != LOG {
-        let text = format!("there is no log `{name}`: `/jobmanager/logs` lists what is");
+        let text = format!("there is no log `{name}`: `/jobmanager/logs` lists the available ones");
         return Err(ApiError::new(StatusCode::NOT_FOUND, "unknown-log", text));
     }
     Ok(log(state).await)
@@ -73,18 +73,18 @@ pub async fn log_file(state: State<Api>, LogPath(name): LogPath) -> Result<Respo
 
 pub async fn metrics(
     State(api): State<Api>,
-    query: Result<Query<Wanted>, QueryRejection>,
+    query: Result<Query<MetricsQuery>, QueryRejection>,
 ) -> Result<Json<Value>, ApiError> {
-    let wanted = parameters::query(query)?;
+    let selection = parameters::query(query)?;
     let overview = api.dispatcher.overview().await?;
-    let measured = [
+    let samples = [
         ("numRegisteredTaskManagers", overview.workers),
         ("numRunningJobs", overview.jobs_running),
         ("taskSlotsTotal", overview.slots_total),
         ("taskSlotsAvailable", overview.slots_free),
     ];
-    let measured = measured.into_iter().map(|(name, value)| (name.to_owned(), f64::from(value)));
-    Ok(metrics::answer(measured, &wanted))
+    let samples = samples.into_iter().map(|(name, value)| (name.to_owned(), f64::from(value)));
+    Ok(metrics::respond(samples, &selection))
 }
 
 /// Lists the threads and their states from `/proc`. Unlike a JVM, the process cannot dump its own stacks.

@@ -51,7 +51,7 @@ pub async fn details(State(api): State<Api>, JobPath(job): JobPath) -> Result<Js
         "maxParallelism": job.parallelism,
         "now": now.0,
         "timestamps": timestamps,
-        "vertices": job.vertices.iter().map(|vertex| vertex_line(vertex, now)).collect::<Vec<_>>(),
+        "vertices": job.vertices.iter().map(|vertex| vertex_json(vertex, now)).collect::<Vec<_>>(),
         "status-counts": counts(&states),
         "plan": *job.plan,
         "pending-operators": 0,
@@ -62,7 +62,7 @@ pub async fn details(State(api): State<Api>, JobPath(job): JobPath) -> Result<Js
     })))
 }
 
-fn vertex_line(vertex: &VertexDetails, now: Timestamp) -> Value {
+fn vertex_json(vertex: &VertexDetails, now: Timestamp) -> Value {
     json!({
         "id": vertex.id.to_string(),
         "name": vertex.name,
@@ -114,7 +114,7 @@ pub async fn plan(State(api): State<Api>, JobPath(job): JobPath) -> Result<Json<
 }
 
 /// Returns the options with secret values masked.
-pub(super) fn shown(options: &Options) -> impl Iterator<Item = (&str, &str)> {
+pub(super) fn masked_options(options: &Options) -> impl Iterator<Item = (&str, &str)> {
     options.0.iter().map(|(key, value)| (key.as_str(), if is_secret(key) { "******" } else { value }))
 }
 
@@ -129,7 +129,7 @@ pub async fn config(State(api): State<Api>, JobPath(job): JobPath) -> Result<Jso
             "restart-strategy": strategy,
             "job-parallelism": job.parallelism,
             "object-reuse-mode": false,
-            "user-config": shown(&job.options).collect::<BTreeMap<_, _>>(),
+            "user-config": masked_options(&job.options).collect::<BTreeMap<_, _>>(),
         },
     })))
 }
@@ -156,13 +156,13 @@ pub async fn exceptions(
     let newest_first = job.failures.iter().rev().take(max);
     let entries: Vec<Value> = newest_first
         .clone()
-        .map(|met| {
-            let worker = met.failure.worker.as_ref().map(|worker| worker.0.as_str());
+        .map(|record| {
+            let worker = record.failure.worker.as_ref().map(|worker| worker.0.as_str());
             json!({
-                "exceptionName": met.failure.kind.code(),
-                "stacktrace": met.failure.message,
-                "timestamp": met.at.0,
-                "taskName": met.task,
+                "exceptionName": record.failure.kind.code(),
+                "stacktrace": record.failure.message,
+                "timestamp": record.at.0,
+                "taskName": record.task,
                 "endpoint": worker,
                 "taskManagerId": worker,
                 "failureLabels": {},
@@ -171,13 +171,13 @@ pub async fn exceptions(
         })
         .collect();
     let all: Vec<Value> = newest_first
-        .map(|met| {
-            let location = met.failure.worker.as_ref().map_or("(unassigned)", |worker| worker.0.as_str());
+        .map(|record| {
+            let location = record.failure.worker.as_ref().map_or("(unassigned)", |worker| worker.0.as_str());
             json!({
-                "exception": met.failure.message,
-                "task": met.task,
+                "exception": record.failure.message,
+                "task": record.task,
                 "location": location,
-                "timestamp": met.at.0,
+                "timestamp": record.at.0,
             })
         })
         .collect();

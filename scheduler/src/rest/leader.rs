@@ -19,7 +19,7 @@ const CONFIRM_TIMEOUT: Duration = Duration::from_secs(2);
 const RETRY_AFTER: &str = "1";
 
 /// Passes the request on if this JobManager is the leader or has no quorum.
-pub async fn only(State(api): State<Api>, request: Request, next: Next) -> Response {
+pub async fn require_leader(State(api): State<Api>, request: Request, next: Next) -> Response {
     if let Some(quorum) = &api.quorum {
         let confirmed = match request.method() {
             // Only reads need the confirmation. A write has to be committed by a majority anyway.
@@ -28,7 +28,7 @@ pub async fn only(State(api): State<Api>, request: Request, next: Next) -> Respo
             _ => Err(quorum.leadership().borrow().leader.clone()),
         };
         if let Err(leader) = confirmed {
-            return elsewhere(&request, api.trust.scheme(), leader.as_deref());
+            return redirect(&request, api.trust.scheme(), leader.as_deref());
         }
     }
     next.run(request).await
@@ -47,7 +47,7 @@ async fn confirm(quorum: &QuorumMember) -> Result<(), Option<String>> {
 }
 
 /// Redirects to the leader with 307, or returns 503 if no leader is known.
-fn elsewhere(request: &Request, scheme: &str, leader: Option<&str>) -> Response {
+fn redirect(request: &Request, scheme: &str, leader: Option<&str>) -> Response {
     let location = leader.and_then(|address| {
         let path = request.uri().path_and_query().map_or("/", |path| path.as_str());
         HeaderValue::from_str(&format!("{scheme}://{address}{path}")).ok()
@@ -56,18 +56,18 @@ fn elsewhere(request: &Request, scheme: &str, leader: Option<&str>) -> Response 
         Some(location) => {
             let text =
                 format!("this JobManager does not lead; the one at {} does", leader.unwrap_or_default());
-            let mut answer =
+            let mut response =
                 ApiError::new(StatusCode::TEMPORARY_REDIRECT, "not-leader", text).into_response();
-            answer.headers_mut().insert(header::LOCATION, location);
-            answer
+            response.headers_mut().insert(header::LOCATION, location);
+            response
         }
-        None => later("no JobManager leads for the time being; ask again"),
+        None => retry_later("the quorum currently has no leader; retry later"),
     }
 }
 
 /// Builds a 503 `no-leader` response with `Retry-After`.
-pub(super) fn later(text: &str) -> Response {
-    let mut answer = ApiError::new(StatusCode::SERVICE_UNAVAILABLE, "no-leader", text).into_response();
-    answer.headers_mut().insert(header::RETRY_AFTER, HeaderValue::from_static(RETRY_AFTER));
-    answer
+pub(super) fn retry_later(text: &str) -> Response {
+    let mut response = ApiError::new(StatusCode::SERVICE_UNAVAILABLE, "no-leader", text).into_response();
+    response.headers_mut().insert(header::RETRY_AFTER, HeaderValue::from_static(RETRY_AFTER));
+    response
 }

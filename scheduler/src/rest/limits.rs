@@ -15,7 +15,7 @@ use http_body_util::LengthLimitError;
 
 use super::{
     error::ApiError,
-    route::{Answer, BodyLimit, Route},
+    route::{BodyLimit, Responder, Route},
 };
 
 /// The timeouts of a REST request.
@@ -40,23 +40,23 @@ impl Default for Times {
 }
 
 /// The middleware's state: the route that it guards and the timeouts.
-pub type OfRoute = Arc<(&'static Route, Times)>;
+pub type RouteLimits = Arc<(&'static Route, Times)>;
 
 /// The error for an upload whose next chunk did not arrive in time.
 #[derive(Debug, thiserror::Error)]
-#[error("the body did not go on within {} s", .0.as_secs_f64())]
+#[error("the upload stalled for {} s", .0.as_secs_f64())]
 pub struct Stalled(Duration);
 
 /// Checks the query string and body of a request, then runs its handler with a timeout.
-pub async fn hold(State(of): State<OfRoute>, request: Request, next: Next) -> Response {
-    let (route, times) = *of;
-    let held = match check_query(route, request.uri().query()) {
-        Ok(()) => bounded(route, times, request).await,
-        Err(refusal) => Err(refusal),
+pub async fn enforce(State(limits): State<RouteLimits>, request: Request, next: Next) -> Response {
+    let (route, times) = *limits;
+    let checked = match check_query(route, request.uri().query()) {
+        Ok(()) => limit_body(route, times, request).await,
+        Err(error) => Err(error),
     };
-    let request = match held {
+    let request = match checked {
         Ok(request) => request,
-        Err(refusal) => return refusal.into_response(),
+        Err(error) => return error.into_response(),
     };
     let time = match route.body_max {
         BodyLimit::Bytes(_) => times.answer,
@@ -64,7 +64,7 @@ pub async fn hold(State(of): State<OfRoute>, request: Request, next: Next) -> Re
     };
     let answer = tokio::time::timeout(time, next.run(request)).await;
     answer.unwrap_or_else(|_| {
-        let text = format!("no answer within {} s; ask again", time.as_secs());
+        let text = format!("the request timed out after {} s; retry later", time.as_secs());
         ApiError::new(StatusCode::GATEWAY_TIMEOUT, "timeout", text).into_response()
     })
 }
@@ -73,7 +73,7 @@ pub async fn hold(State(of): State<OfRoute>, request: Request, next: Next) -> Re
 fn check_query(route: &Route, query: Option<&str>) -> Result<(), ApiError> {
     let names = query.unwrap_or_default().split('&').filter(|pair| !pair.is_empty());
     let names = names.map(|pair| pair.split('=').next().unwrap_or_default());
-    for name in names.filter(|_| matches!(route.answer, Answer::By(_))) {
+    for name in names.filter(|_| matches!(route.responder, Responder::Handler(_))) {
         if !route.parameters.contains(&name) {
             let known = match route.parameters {
                 [] => "it takes none".to_owned(),
@@ -86,11 +86,11 @@ fn check_query(route: &Route, query: Option<&str>) -> Result<(), ApiError> {
     Ok(())
 }
 
-async fn bounded(route: &Route, times: Times, request: Request) -> Result<Request, ApiError> {
+async fn limit_body(route: &Route, times: Times, request: Request) -> Result<Request, ApiError> {
     let (parts, body) = request.into_parts();
     let body = match route.body_max {
         BodyLimit::Bytes(max) => Body::from(read(body, max, times.body).await?),
-        BodyLimit::Upload => without_stalls(body, times.body),
+        BodyLimit::Upload => with_stall_timeout(body, times.body),
     };
     Ok(Request::from_parts(parts, body))
 }
@@ -107,7 +107,7 @@ pub(super) async fn read(body: Body, max: usize, time: Duration) -> Result<Bytes
             Err(ApiError::bad_request("unreadable-body", format!("the body cannot be read: {error}")))
         }
         Err(_) => {
-            let text = format!("the body was not there within {} s", time.as_secs_f64());
+            let text = format!("the body did not arrive within {} s", time.as_secs_f64());
             Err(ApiError::new(StatusCode::REQUEST_TIMEOUT, "slow-body", text))
         }
     }
@@ -119,12 +119,12 @@ fn is_too_long(error: &axum::Error) -> bool {
 
 /// Builds the 413 response for a body of more than `max` bytes.
 pub fn too_large(max: u64) -> ApiError {
-    let text = format!("the body is too large: at most {max} bytes are taken here");
+    let text = format!("the body is too large: the limit is {max} bytes");
     ApiError::new(StatusCode::PAYLOAD_TOO_LARGE, "body-too-large", text)
 }
 
 /// Wraps a streamed body so that it fails with `Stalled` if no chunk arrives for `time`.
-fn without_stalls(body: Body, time: Duration) -> Body {
+fn with_stall_timeout(body: Body, time: Duration) -> Body {
     let parts = futures::stream::try_unfold(body.into_data_stream(), move |mut parts| async move {
         match tokio::time::timeout(time, parts.next()).await {
             Ok(part) => {

@@ -20,18 +20,18 @@ use crate::{
 };
 
 /// Pairs of metric name and value.
-pub(super) type Measured = Vec<(&'static str, f64)>;
+pub(super) type MetricValues = Vec<(&'static str, f64)>;
 
 #[derive(Deserialize)]
-pub struct Wanted {
+pub struct MetricsQuery {
     /// Comma-separated metric names. Without it, the response lists the available names.
     get: Option<String>,
 }
 
 /// Returns a subtask's metrics. The final watermark, `i64::MAX`, is the only value that `f64` has to round.
-pub(super) fn subtask_metrics(subtask: &SubtaskDetails) -> Measured {
+pub(super) fn subtask_metrics(subtask: &SubtaskDetails) -> MetricValues {
     let (metrics, rates) = (&subtask.metrics, &subtask.rates);
-    let mut measured = vec![
+    let mut samples = vec![
         ("numRecordsIn", metrics.records_in as f64),
         ("numRecordsInPerSecond", rates.records_in),
         ("numRecordsOut", metrics.records_out as f64),
@@ -52,15 +52,15 @@ pub(super) fn subtask_metrics(subtask: &SubtaskDetails) -> Measured {
         ("numBytesSpilled", metrics.bytes_spilled as f64),
     ];
     if let Some(cache) = metrics.lookup_cache {
-        measured.extend([
+        samples.extend([
             ("hitCount", cache.hits as f64),
             ("missCount", cache.misses as f64),
             ("numCachedRecords", cache.rows as f64),
         ]);
     }
-    measured.extend(metrics.input_watermark_ms.map(|ms| ("currentInputWatermark", ms as f64)));
-    measured.extend(metrics.watermark_ms.map(|ms| ("currentOutputWatermark", ms as f64)));
-    measured
+    samples.extend(metrics.input_watermark_ms.map(|ms| ("currentInputWatermark", ms as f64)));
+    samples.extend(metrics.watermark_ms.map(|ms| ("currentOutputWatermark", ms as f64)));
+    samples
 }
 
 /// Formats a metric value. Flink sends them as strings.
@@ -72,69 +72,69 @@ fn text(value: f64) -> String {
 }
 
 /// Returns the values of the requested metrics, or all names if the request has no `get`.
-pub(super) fn answer(measured: impl Iterator<Item = (String, f64)>, wanted: &Wanted) -> Json<Value> {
-    let get = parameters::list(wanted.get.as_deref());
+pub(super) fn respond(samples: impl Iterator<Item = (String, f64)>, selection: &MetricsQuery) -> Json<Value> {
+    let get = parameters::list(selection.get.as_deref());
     let line = |(id, value): (String, f64)| match &get {
         None => Some(json!({ "id": id })),
         Some(get) if get.contains(&id.as_str()) => Some(json!({ "id": id, "value": text(value) })),
         Some(_) => None,
     };
-    Json(measured.filter_map(line).collect())
+    Json(samples.filter_map(line).collect())
 }
 
 pub async fn of_job(
     State(api): State<Api>,
     JobPath(job): JobPath,
-    query: Result<Query<Wanted>, QueryRejection>,
+    query: Result<Query<MetricsQuery>, QueryRejection>,
 ) -> Result<Json<Value>, ApiError> {
-    let wanted = parameters::query(query)?;
+    let selection = parameters::query(query)?;
     let job = api.dispatcher.job(job).await?;
-    Ok(answer(job_metrics(&job).into_iter().map(|(name, value)| (name.to_owned(), value)), &wanted))
+    Ok(respond(job_metrics(&job).into_iter().map(|(name, value)| (name.to_owned(), value)), &selection))
 }
 
 /// Returns a job's uptime and restarts, and the checkpoint metrics of a streaming job.
-pub(super) fn job_metrics(job: &JobDetails) -> Measured {
+pub(super) fn job_metrics(job: &JobDetails) -> MetricValues {
     let now = job.summary.ended.unwrap_or_else(Timestamp::wall);
-    let mut measured = vec![
+    let mut samples = vec![
         ("uptime", now.since_ms(job.summary.submitted) as f64),
         ("numRestarts", f64::from(job.restarts)),
     ];
     if job.mode == Some(thalweg_graph::RuntimeMode::Streaming) {
         let completed = |record: &&CheckpointRecord| record.status == CheckpointStatus::Completed;
-        measured.push(("numberOfCompletedCheckpoints", job.checkpoint_counts.completed as f64));
-        measured.push(("numberOfFailedCheckpoints", job.checkpoint_counts.failed as f64));
+        samples.push(("numberOfCompletedCheckpoints", job.checkpoint_counts.completed as f64));
+        samples.push(("numberOfFailedCheckpoints", job.checkpoint_counts.failed as f64));
         if let Some(last) = job.checkpoints.iter().rfind(completed) {
             let took = last.ended.unwrap_or(last.triggered).since_ms(last.triggered);
-            measured.push(("lastCheckpointDuration", took as f64));
-            measured.push(("lastCheckpointSize", last.stored_bytes as f64));
-            measured.push(("lastCheckpointFullSize", last.state_bytes as f64));
+            samples.push(("lastCheckpointDuration", took as f64));
+            samples.push(("lastCheckpointSize", last.stored_bytes as f64));
+            samples.push(("lastCheckpointFullSize", last.state_bytes as f64));
         }
     }
-    measured
+    samples
 }
 
 pub async fn of_vertex(
     State(api): State<Api>,
     VertexPath(job, vertex): VertexPath,
-    query: Result<Query<Wanted>, QueryRejection>,
+    query: Result<Query<MetricsQuery>, QueryRejection>,
 ) -> Result<Json<Value>, ApiError> {
-    let wanted = parameters::query(query)?;
+    let selection = parameters::query(query)?;
     let (_, subtasks) = api.dispatcher.vertex(job, vertex).await?;
-    let measured = subtasks.iter().flat_map(|subtask| {
+    let samples = subtasks.iter().flat_map(|subtask| {
         subtask_metrics(subtask).into_iter().map(|(name, value)| (format!("{}.{name}", subtask.index), value))
     });
-    Ok(answer(measured, &wanted))
+    Ok(respond(samples, &selection))
 }
 
 pub async fn of_subtask(
     State(api): State<Api>,
     SubtaskPath(job, vertex, index): SubtaskPath,
-    query: Result<Query<Wanted>, QueryRejection>,
+    query: Result<Query<MetricsQuery>, QueryRejection>,
 ) -> Result<Json<Value>, ApiError> {
-    let wanted = parameters::query(query)?;
+    let selection = parameters::query(query)?;
     let subtask = subtasks::find(&api, job, vertex, index).await?;
-    let measured = subtask_metrics(&subtask).into_iter().map(|(name, value)| (name.to_owned(), value));
-    Ok(answer(measured, &wanted))
+    let samples = subtask_metrics(&subtask).into_iter().map(|(name, value)| (name.to_owned(), value));
+    Ok(respond(samples, &selection))
 }
 
 pub async fn watermarks(
@@ -160,7 +160,7 @@ pub async fn backpressure(
     VertexPath(job, vertex): VertexPath,
 ) -> Result<Json<Value>, ApiError> {
     let (_, subtasks) = api.dispatcher.vertex(job, vertex).await?;
-    let lines: Vec<Value> = subtasks.iter().map(backpressure_line).collect();
+    let lines: Vec<Value> = subtasks.iter().map(backpressure_json).collect();
     let worst = subtasks.iter().map(|subtask| subtask.rates.backpressured_ms).fold(0.0, f64::max);
     let level = level(worst / 1_000.0);
     Ok(Json(json!({
@@ -172,7 +172,7 @@ pub async fn backpressure(
     })))
 }
 
-fn backpressure_line(subtask: &SubtaskDetails) -> Value {
+fn backpressure_json(subtask: &SubtaskDetails) -> Value {
     let rates = &subtask.rates;
     let level = level(rates.backpressured_ms / 1_000.0);
     json!({

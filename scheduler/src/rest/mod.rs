@@ -64,10 +64,10 @@ use axum::{
 
 pub use self::api::Api;
 use self::{
-    access::Needs,
+    access::Permission,
     error::ApiError,
     limits::Times,
-    route::{Answer, Member, Route},
+    route::{Responder, Route, ServedBy},
     routes::ROUTES,
 };
 use crate::access::Role;
@@ -78,13 +78,13 @@ pub fn routes(api: Api, times: Times) -> Router {
     for route in ROUTES {
         public = public.route(route.path, handler(route, &api, times));
     }
-    let metrics = Needs { method: "get", path: "/metrics", role: Role::Read };
-    let measured =
-        get(prometheus::serve).route_layer(middleware::from_fn_with_state(api.clone(), leader::only));
+    let metrics = Permission { method: "get", path: "/metrics", role: Role::Read };
+    let metrics_handler = get(prometheus::serve)
+        .route_layer(middleware::from_fn_with_state(api.clone(), leader::require_leader));
     Router::new()
         .merge(public.clone())
         .nest("/v1", public)
-        .route(metrics.path, guarded(measured, &api, metrics))
+        .route(metrics.path, guarded(metrics_handler, &api, metrics))
         .merge(internal::calls(&api, times))
         .method_not_allowed_fallback(wrong_method)
         .fallback(unknown_path)
@@ -95,21 +95,21 @@ pub fn routes(api: Api, times: Times) -> Router {
 
 /// Wraps a route's handler in its middleware. From the outside in: access check, leader check, limits.
 fn handler(route: &'static Route, api: &Api, times: Times) -> MethodRouter<Api> {
-    let handler = match route.answer {
-        Answer::By(handler) => handler(),
-        Answer::Refusal(why) => on(filter(route.method), async move || unsupported(route, why)),
+    let handler = match route.responder {
+        Responder::Handler(handler) => handler(),
+        Responder::Unsupported(why) => on(filter(route.method), async move || unsupported(route, why)),
     };
     let mut handler =
-        handler.route_layer(middleware::from_fn_with_state(Arc::new((route, times)), limits::hold));
-    if route.by == Member::Leader {
-        handler = handler.route_layer(middleware::from_fn_with_state(api.clone(), leader::only));
+        handler.route_layer(middleware::from_fn_with_state(Arc::new((route, times)), limits::enforce));
+    if route.served_by == ServedBy::Leader {
+        handler = handler.route_layer(middleware::from_fn_with_state(api.clone(), leader::require_leader));
     }
     let Route { method, path, role, .. } = *route;
-    guarded(handler, api, Needs { method, path, role })
+    guarded(handler, api, Permission { method, path, role })
 }
 
-fn guarded(handler: MethodRouter<Api>, api: &Api, needs: Needs) -> MethodRouter<Api> {
-    handler.route_layer(middleware::from_fn_with_state((api.clone(), Arc::new(needs)), access::check))
+fn guarded(handler: MethodRouter<Api>, api: &Api, permission: Permission) -> MethodRouter<Api> {
+    handler.route_layer(middleware::from_fn_with_state((api.clone(), Arc::new(permission)), access::check))
 }
 
 fn filter(method: &str) -> MethodFilter {
@@ -129,7 +129,10 @@ fn unsupported(route: &Route, why: &str) -> ApiError {
 }
 
 async fn unknown_path(request: Request) -> ApiError {
-    let text = format!("there is nothing at `{}`; `/v1/openapi.json` lists what is", request.uri().path());
+    let text = format!(
+        "there is nothing at `{}`; `/v1/openapi.json` lists the available paths",
+        request.uri().path()
+    );
     ApiError::new(StatusCode::NOT_FOUND, "unknown-path", text)
 }
 

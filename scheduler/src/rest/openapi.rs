@@ -2,7 +2,7 @@
 
 use serde_json::{Map, Value, json};
 
-use super::route::{Answer, BodyLimit, Route};
+use super::route::{BodyLimit, Responder, Route};
 
 /// Builds the OpenAPI document.
 pub(super) fn describe(routes: &[Route]) -> Value {
@@ -30,9 +30,9 @@ fn operation(route: &Route) -> Value {
         "" => json!({ route.media: {} }),
         name => json!({ route.media: { "schema": reference(name) } }),
     };
-    let outcome = match route.answer {
-        Answer::By(_) => "The call succeeded.",
-        Answer::Refusal(why) => why,
+    let outcome = match route.responder {
+        Responder::Handler(_) => "The call succeeded.",
+        Responder::Unsupported(why) => why,
     };
     let refusal = json!({
         "description": "The call was refused.",

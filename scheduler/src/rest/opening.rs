@@ -29,7 +29,7 @@ pub struct Peer {
 }
 
 /// Runs the TLS and cluster handshakes. Returns `None` if the peer was rejected, which is logged.
-pub async fn meet(
+pub async fn identify_peer(
     stream: Box<dyn Stream>,
     address: SocketAddr,
     trust: &Trust,

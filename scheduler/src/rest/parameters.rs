@@ -19,7 +19,7 @@ pub fn body<T: DeserializeOwned>(body: &[u8]) -> Result<T, ApiError> {
     };
     // Serde would also accept an array and fill the fields by position.
     if body.trim_ascii_start().first() != Some(&b'{') {
-        return Err(malformed("it is no JSON object"));
+        return Err(malformed("it is not a JSON object"));
     }
     serde_json::from_slice(body).map_err(|error| malformed(&error.to_string()))
 }

@@ -48,14 +48,14 @@ const TASKS: &[Series] = &[
     counter("thalweg_task_busy_seconds_total", "Time spent computing.", |task| Some(seconds(task.metrics.busy_ms))),
     counter("thalweg_task_idle_seconds_total", "Time spent waiting for rows.", |task| Some(seconds(task.metrics.idle_ms))),
     counter("thalweg_task_backpressured_seconds_total", "Time spent waiting for consumers.", |task| Some(seconds(task.metrics.backpressured_ms))),
-    counter("thalweg_task_records_late_total", "Rows left out because their windows were complete.", |task| Some(task.metrics.records_late as f64)),
-    counter("thalweg_task_records_malformed_total", "Rows left out because they could not be read.", |task| Some(task.metrics.records_skipped as f64)),
-    counter("thalweg_task_records_ahead_total", "Rows whose event time was too far ahead of the clock to count.", |task| Some(task.metrics.records_ahead as f64)),
-    counter("thalweg_task_lookup_cache_hits_total", "Keys looked up that were known.", |task| task.metrics.lookup_cache.map(|cache| cache.hits as f64)),
-    counter("thalweg_task_lookup_cache_misses_total", "Keys looked up that had to be asked for.", |task| task.metrics.lookup_cache.map(|cache| cache.misses as f64)),
-    gauge("thalweg_task_lookup_cache_rows", "Rows kept of tables that are looked up by key.", |task| task.metrics.lookup_cache.map(|cache| cache.rows as f64)),
-    gauge("thalweg_task_input_watermark_seconds", "How far event time has come in what is read, since 1970.", |task| watermark(task.metrics.input_watermark_ms)),
-    gauge("thalweg_task_watermark_seconds", "How far event time has come in what is put out, since 1970.", |task| watermark(task.metrics.watermark_ms)),
+    counter("thalweg_task_records_late_total", "Late rows dropped because their windows had closed.", |task| Some(task.metrics.records_late as f64)),
+    counter("thalweg_task_records_malformed_total", "Malformed rows skipped.", |task| Some(task.metrics.records_skipped as f64)),
+    counter("thalweg_task_records_ahead_total", "Rows whose event time was too far ahead of the clock to advance the watermark.", |task| Some(task.metrics.records_ahead as f64)),
+    counter("thalweg_task_lookup_cache_hits_total", "Lookups served from the cache.", |task| task.metrics.lookup_cache.map(|cache| cache.hits as f64)),
+    counter("thalweg_task_lookup_cache_misses_total", "Lookups that missed the cache.", |task| task.metrics.lookup_cache.map(|cache| cache.misses as f64)),
+    gauge("thalweg_task_lookup_cache_rows", "Rows in the lookup cache.", |task| task.metrics.lookup_cache.map(|cache| cache.rows as f64)),
+    gauge("thalweg_task_input_watermark_seconds", "Input watermark, in seconds since the Unix epoch.", |task| watermark(task.metrics.input_watermark_ms)),
+    gauge("thalweg_task_watermark_seconds", "Output watermark, in seconds since the Unix epoch.", |task| watermark(task.metrics.watermark_ms)),
 ];
 
 fn seconds(ms: u64) -> f64 {
@@ -70,21 +70,38 @@ fn watermark(ms: Option<i64>) -> Option<f64> {
 pub async fn serve(State(api): State<Api>) -> Result<Response, ApiError> {
     let overview = api.dispatcher.overview().await?;
     let mut text = String::new();
-    one(&mut text, "thalweg_workers", "gauge", "Registered workers.", f64::from(overview.workers));
-    one(&mut text, "thalweg_slots", "gauge", "Slots of all workers.", f64::from(overview.slots_total));
-    one(&mut text, "thalweg_slots_free", "gauge", "Slots that no job has.", f64::from(overview.slots_free));
-    head(&mut text, "thalweg_worker_memory_used_bytes", "gauge", "Bytes of a worker's memory pool in use.");
+    write_metric(&mut text, "thalweg_workers", "gauge", "Registered workers.", f64::from(overview.workers));
+    write_metric(
+        &mut text,
+        "thalweg_slots",
+        "gauge",
+        "Slots of all workers.",
+        f64::from(overview.slots_total),
+    );
+    write_metric(
+        &mut text,
+        "thalweg_slots_free",
+        "gauge",
+        "Slots not allocated to a job.",
+        f64::from(overview.slots_free),
+    );
+    write_header(
+        &mut text,
+        "thalweg_worker_memory_used_bytes",
+        "gauge",
+        "Bytes of a worker's memory pool in use.",
+    );
     for worker in api.dispatcher.workers().await? {
         let labels = [("worker", worker.worker.0.as_str())];
-        line(&mut text, "thalweg_worker_memory_used_bytes", &labels, worker.memory_used_bytes as f64);
+        write_sample(&mut text, "thalweg_worker_memory_used_bytes", &labels, worker.memory_used_bytes as f64);
     }
     let jobs = api.dispatcher.jobs().await?;
-    head(&mut text, "thalweg_jobs", "gauge", "Jobs that are remembered, by state.");
+    write_header(&mut text, "thalweg_jobs", "gauge", "Known jobs, by state.");
     for status in JobStatus::ALL {
         let count = jobs.iter().filter(|job| job.status == status).count();
-        line(&mut text, "thalweg_jobs", &[("state", &status.to_string())], count as f64);
+        write_sample(&mut text, "thalweg_jobs", &[("state", &status.to_string())], count as f64);
     }
-    schedules_text(&mut text, &api.dispatcher.schedules().await?);
+    write_schedules(&mut text, &api.dispatcher.schedules().await?);
     let mut running = Vec::new();
     for job in jobs.iter().filter(|job| !job.status.is_terminal()) {
         // Skips a job that has disappeared since the listing.
@@ -95,22 +112,22 @@ pub async fn serve(State(api): State<Api>) -> Result<Response, ApiError> {
         }
         running.push((details, vertices));
     }
-    jobs_text(&mut text, running.iter().map(|(details, _)| details.as_ref()));
+    write_jobs(&mut text, running.iter().map(|(details, _)| details.as_ref()));
     for series in TASKS {
-        head(&mut text, series.name, series.kind, series.help);
+        write_header(&mut text, series.name, series.kind, series.help);
         for (details, vertices) in &running {
-            vertices.iter().for_each(|vertex| task_lines(&mut text, series, details, vertex));
+            vertices.iter().for_each(|vertex| write_tasks(&mut text, series, details, vertex));
         }
     }
     Ok(([(header::CONTENT_TYPE, CONTENT_TYPE)], text).into_response())
 }
 
 /// Writes Flink's job metrics under Prometheus names. The format requires samples to be grouped by metric.
-fn jobs_text<'a>(text: &mut String, jobs: impl Iterator<Item = &'a JobDetails> + Clone) {
-    for (measured, name, help) in [
+fn write_jobs<'a>(text: &mut String, jobs: impl Iterator<Item = &'a JobDetails> + Clone) {
+    for (flink_name, name, help) in [
         ("uptime", "thalweg_job_uptime_ms", "Milliseconds since the job was submitted."),
-        ("numRestarts", "thalweg_job_restarts", "How often some part of the job was restarted."),
-        ("numberOfCompletedCheckpoints", "thalweg_job_checkpoints_completed", "Complete checkpoints."),
+        ("numRestarts", "thalweg_job_restarts", "Full and partial restarts of the job."),
+        ("numberOfCompletedCheckpoints", "thalweg_job_checkpoints_completed", "Completed checkpoints."),
         (
             "lastCheckpointDuration",
             "thalweg_job_last_checkpoint_ms",
@@ -124,63 +141,70 @@ fn jobs_text<'a>(text: &mut String, jobs: impl Iterator<Item = &'a JobDetails> +
         (
             "lastCheckpointFullSize",
             "thalweg_job_last_checkpoint_state_bytes",
-            "Bytes of state that the newest checkpoint keeps.",
+            "Full state size of the newest checkpoint.",
         ),
     ] {
-        head(text, name, "gauge", help);
+        write_header(text, name, "gauge", help);
         for job in jobs.clone() {
-            let value = job_metrics(job).into_iter().find(|(of, _)| *of == measured);
+            let value = job_metrics(job).into_iter().find(|(key, _)| *key == flink_name);
             if let Some((_, value)) = value {
                 let id = job.summary.job.to_string();
-                line(text, name, &[("job", &id), ("job_name", &job.summary.name)], value);
+                write_sample(text, name, &[("job", &id), ("job_name", &job.summary.name)], value);
             }
         }
     }
 }
 
 /// Writes the run counts and start delays of each schedule.
-fn schedules_text(text: &mut String, schedules: &[Arc<ScheduleRecord>]) {
-    let of = |record: &ScheduleRecord| record.schedule.name.clone();
-    head(text, "thalweg_schedule_runs_total", "counter", "Runs of a schedule that have ended, by outcome.");
+fn write_schedules(text: &mut String, schedules: &[Arc<ScheduleRecord>]) {
+    let name_of = |record: &ScheduleRecord| record.schedule.name.clone();
+    write_header(
+        text,
+        "thalweg_schedule_runs_total",
+        "counter",
+        "Runs of a schedule that have ended, by outcome.",
+    );
     for record in schedules {
         for end in RunStatus::ENDS {
-            let labels = [("schedule", of(record)), ("outcome", end.name().to_owned())];
+            let labels = [("schedule", name_of(record)), ("outcome", end.name().to_owned())];
             let labels = labels.each_ref().map(|(name, value)| (*name, value.as_str()));
             let count = record.ends.get(&end).copied().unwrap_or_default();
-            line(text, "thalweg_schedule_runs_total", &labels, count as f64);
+            write_sample(text, "thalweg_schedule_runs_total", &labels, count as f64);
         }
     }
     let mut each = |name: &str, kind: &str, help: &str, value: fn(&ScheduleRecord) -> f64| {
-        head(text, name, kind, help);
-        schedules.iter().for_each(|record| line(text, name, &[("schedule", &of(record))], value(record)));
+        write_header(text, name, kind, help);
+        schedules
+            .iter()
+            .for_each(|record| write_sample(text, name, &[("schedule", &name_of(record))], value(record)));
     };
-    each("thalweg_schedule_runs_open", "gauge", "Runs of a schedule that go on.", |record| {
+    each("thalweg_schedule_runs_open", "gauge", "Active runs of a schedule.", |record| {
         record.open_runs().count() as f64
     });
     each(
         "thalweg_schedule_missed_total",
         "counter",
-        "Times of a schedule that began no run: missed, or cancelled while they waited.",
+        "Scheduled times without a run: missed, or cancelled while queued.",
         |record| record.missed_count as f64,
     );
     each(
         "thalweg_schedule_started_total",
         "counter",
-        "Runs of a schedule that began by its time.",
+        "Started runs of a schedule, excluding catch-ups, triggers and backfills.",
         |record| record.lateness.runs as f64,
     );
     each(
         "thalweg_schedule_late_seconds_total",
         "counter",
-        "Seconds from the times of these runs until their jobs were accepted, together.",
+        "Total delay from the scheduled time until a run's jobs were accepted.",
         |record| seconds(record.lateness.total_ms),
     );
-    each("thalweg_schedule_late_seconds", "gauge", "The same of the newest run.", |record| {
+    each("thalweg_schedule_late_seconds", "gauge", "Start delay of the latest scheduled run.", |record| {
         seconds(record.lateness.newest_ms)
     });
 }
 
-fn task_lines(
+fn write_tasks(
     text: &mut String,
     series: &Series,
     job: &JobDetails,
@@ -197,21 +221,21 @@ fn task_lines(
             ("vertex_name", &vertex.name),
             ("subtask", &index),
         ];
-        line(text, series.name, &labels, value);
+        write_sample(text, series.name, &labels, value);
     }
 }
 
-fn one(text: &mut String, name: &str, kind: &str, help: &str, value: f64) {
-    head(text, name, kind, help);
-    line(text, name, &[], value);
+fn write_metric(text: &mut String, name: &str, kind: &str, help: &str, value: f64) {
+    write_header(text, name, kind, help);
+    write_sample(text, name, &[], value);
 }
 
-fn head(text: &mut String, name: &str, kind: &str, help: &str) {
+fn write_header(text: &mut String, name: &str, kind: &str, help: &str) {
     // Writing to a `String` cannot fail.
     let _ = writeln!(text, "# HELP {name} {help}\n# TYPE {name} {kind}");
 }
 
-fn line(text: &mut String, name: &str, labels: &[(&str, &str)], value: f64) {
+fn write_sample(text: &mut String, name: &str, labels: &[(&str, &str)], value: f64) {
     text.push_str(name);
     for (position, (label, value)) in labels.iter().enumerate() {
         let _ = write!(text, "{}{label}=\"{}\"", if position == 0 { '{' } else { ',' }, escaped(value));
@@ -230,8 +254,8 @@ mod tests {
     #[test]
     fn labels_are_escaped_and_numbers_are_as_prometheus_reads_them() {
         let mut text = String::new();
-        line(&mut text, "a", &[("name", "INSERT INTO \"t\"\n\\")], 1_700_000_000.5);
-        one(&mut text, "b", "gauge", "Bees.", 3.0);
+        write_sample(&mut text, "a", &[("name", "INSERT INTO \"t\"\n\\")], 1_700_000_000.5);
+        write_metric(&mut text, "b", "gauge", "Bees.", 3.0);
         assert_eq!(
             text,
             "a{name=\"INSERT INTO \\\"t\\\"\\n\\\\\"} 1700000000.5\n# HELP b Bees.\n# TYPE b gauge\nb 3\n"

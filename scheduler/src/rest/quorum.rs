@@ -12,7 +12,7 @@ pub async fn status(State(api): State<Api>) -> Result<Json<QuorumStatus>, ApiErr
 pub async fn add(State(api): State<Api>, body: Bytes) -> Result<Json<QuorumStatus>, ApiError> {
     let new: MemberAddress = parameters::body(&body)?;
     let member = member(&api)?;
-    member.add(new).await.map_err(refusal)?;
+    member.add(new).await.map_err(api_error)?;
     Ok(Json(member.status()))
 }
 
@@ -21,7 +21,7 @@ pub async fn remove(
     MemberPath(number): MemberPath,
 ) -> Result<Json<QuorumStatus>, ApiError> {
     let member = member(&api)?;
-    member.remove(number).await.map_err(refusal)?;
+    member.remove(number).await.map_err(api_error)?;
     Ok(Json(member.status()))
 }
 
@@ -32,7 +32,7 @@ pub(super) fn member(api: &Api) -> Result<&QuorumMember, ApiError> {
     })
 }
 
-pub(super) fn refusal(error: Error) -> ApiError {
+pub(super) fn api_error(error: Error) -> ApiError {
     let (status, code) = match &error {
         Error::NotLeader { .. } => (StatusCode::SERVICE_UNAVAILABLE, "not-leader"),
         Error::Change(_) => (StatusCode::CONFLICT, "members"),

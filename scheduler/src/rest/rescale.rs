@@ -69,9 +69,9 @@ fn parallelism(
     wanted: &BTreeMap<String, Requirement>,
 ) -> Result<Option<u32>, ApiError> {
     let refused = |text: String| Err(ApiError::bad_request("invalid-requirements", text));
-    let mut asked = BTreeMap::<u32, VertexId>::new();
+    let mut requested = BTreeMap::<u32, VertexId>::new();
     // The unchanged bounds. A vertex that stays at 1 is ignored, because it may be unable to run in parallel.
-    let mut kept = BTreeMap::<u32, VertexId>::new();
+    let mut unchanged = BTreeMap::<u32, VertexId>::new();
     for (name, Requirement { parallelism: Bounds { lower_bound, upper_bound } }) in wanted {
         let vertex = vertices.iter().find(|vertex| vertex.id.to_string() == *name);
         let Some(vertex) = vertex else { return refused(format!("the job has no vertex `{name}`")) };
@@ -82,18 +82,20 @@ fn parallelism(
             ));
         }
         match *upper_bound == vertex.parallelism {
-            false => asked.insert(*upper_bound, vertex.id),
-            true if vertex.parallelism > 1 => kept.insert(*upper_bound, vertex.id),
+            false => requested.insert(*upper_bound, vertex.id),
+            true if vertex.parallelism > 1 => unchanged.insert(*upper_bound, vertex.id),
             true => None,
         };
     }
-    let Some((parallelism, vertex)) = asked.pop_first() else { return Ok(None) };
-    let other = asked.pop_first().or_else(|| kept.into_iter().find(|(kept, _)| *kept < parallelism));
+    let Some((parallelism, vertex)) = requested.pop_first() else { return Ok(None) };
+    let other = requested
+        .pop_first()
+        .or_else(|| unchanged.into_iter().find(|(unchanged, _)| *unchanged < parallelism));
     match other {
         None => Ok(Some(parallelism)),
-        Some((other, of)) => refused(format!(
-            "vertex `{vertex}` is to have {parallelism} subtasks and `{of}` {other}: those of a job that have several have the same \
-             number; give all the same `upperBound`"
+        Some((other, other_vertex)) => refused(format!(
+            "vertex `{vertex}` requests {parallelism} subtasks but `{other_vertex}` requests {other}: all parallel vertices of a job share one \
+             parallelism; give them the same `upperBound`"
         )),
     }
 }
@@ -103,7 +105,7 @@ mod tests {
     use super::*;
     use crate::view::TaskCounts;
 
-    fn asked(now: &[u32], wanted: &[(u32, u32)]) -> Result<Option<u32>, ApiError> {
+    fn requested(now: &[u32], wanted: &[(u32, u32)]) -> Result<Option<u32>, ApiError> {
         let vertices: Vec<_> = now
             .iter()
             .zip(0..)
@@ -126,21 +128,21 @@ mod tests {
 
     #[test]
     fn a_job_has_one_parallelism() {
-        assert_eq!(asked(&[2, 2, 1], &[(0, 4), (1, 4), (2, 1)]).unwrap(), Some(4));
-        assert_eq!(asked(&[2, 2, 1], &[(0, 4), (1, 4), (2, 4)]).unwrap(), Some(4));
-        assert_eq!(asked(&[4, 4, 1], &[(0, 1), (1, 1), (2, 1)]).unwrap(), Some(1));
-        assert_eq!(asked(&[1, 1], &[(1, 3)]).unwrap(), Some(3));
+        assert_eq!(requested(&[2, 2, 1], &[(0, 4), (1, 4), (2, 1)]).unwrap(), Some(4));
+        assert_eq!(requested(&[2, 2, 1], &[(0, 4), (1, 4), (2, 4)]).unwrap(), Some(4));
+        assert_eq!(requested(&[4, 4, 1], &[(0, 1), (1, 1), (2, 1)]).unwrap(), Some(1));
+        assert_eq!(requested(&[1, 1], &[(1, 3)]).unwrap(), Some(3));
         // An unchanged bound above the new parallelism is no conflict.
-        assert_eq!(asked(&[4, 3], &[(0, 2), (1, 3)]).unwrap(), Some(2));
-        assert_eq!(asked(&[2, 2], &[(0, 2), (1, 2)]).unwrap(), None);
-        assert_eq!(asked(&[2, 2], &[]).unwrap(), None);
+        assert_eq!(requested(&[4, 3], &[(0, 2), (1, 3)]).unwrap(), Some(2));
+        assert_eq!(requested(&[2, 2], &[(0, 2), (1, 2)]).unwrap(), None);
+        assert_eq!(requested(&[2, 2], &[]).unwrap(), None);
     }
 
     #[test]
-    fn what_differs_is_refused() {
-        assert!(asked(&[2, 2], &[(0, 4), (1, 3)]).is_err());
-        assert!(asked(&[2, 2], &[(0, 4), (1, 2)]).is_err());
-        assert!(asked(&[2], &[(0, 0)]).is_err());
-        assert!(asked(&[2], &[(7, 3)]).is_err());
+    fn conflicting_or_invalid_bounds_are_rejected() {
+        assert!(requested(&[2, 2], &[(0, 4), (1, 3)]).is_err());
+        assert!(requested(&[2, 2], &[(0, 4), (1, 2)]).is_err());
+        assert!(requested(&[2], &[(0, 0)]).is_err());
+        assert!(requested(&[2], &[(7, 3)]).is_err());
     }
 }

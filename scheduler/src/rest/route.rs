@@ -15,21 +15,21 @@ pub enum BodyLimit {
 }
 
 /// How a route is served.
-pub enum Answer {
+pub enum Responder {
     /// By the handler that this function builds.
-    By(fn() -> MethodRouter<Api>),
+    Handler(fn() -> MethodRouter<Api>),
     /// With 501, for a Flink operation that is not implemented. The string gives the reason and an
     /// alternative.
-    Refusal(&'static str),
+    Unsupported(&'static str),
 }
 
 /// Which members of a quorum serve a route.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub enum Member {
+pub enum ServedBy {
     /// Only the leader. Followers redirect to it.
     Leader,
     /// Every member, without a redirect.
-    Any,
+    AnyMember,
 }
 
 /// One REST operation, with everything needed to serve and document it.
@@ -51,8 +51,8 @@ pub struct Route {
     pub schema: &'static str,
     /// The media type of a successful response.
     pub media: &'static str,
-    pub answer: Answer,
-    pub by: Member,
+    pub responder: Responder,
+    pub served_by: ServedBy,
     /// The lowest role that may call the route.
     pub role: Role,
 }

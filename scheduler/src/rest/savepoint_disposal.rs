@@ -8,11 +8,11 @@ use serde_json::{Value, json};
 use thalweg_graph::{Failure, FailureKind, JobId};
 
 use super::{
-    api::Api, disposal::UNDER_WAY_MAX, error::ApiError, ids::ClusterTriggerPath, parameters, savepoints,
+    api::Api, disposal::IN_PROGRESS_MAX, error::ApiError, ids::ClusterTriggerPath, parameters, savepoints,
 };
 
 /// Timeout of one disposal.
-const TIME_MAX: Duration = Duration::from_secs(600);
+const TIMEOUT: Duration = Duration::from_secs(600);
 
 #[derive(Deserialize)]
 #[serde(rename_all = "kebab-case", deny_unknown_fields)]
@@ -22,18 +22,17 @@ struct DisposalBody {
 
 pub async fn trigger(State(api): State<Api>, body: Bytes) -> Result<Json<Value>, ApiError> {
     let DisposalBody { savepoint_path: path } = parameters::body(&body)?;
-    savepoints::check_place(&api, &path)?;
+    savepoints::check_path(&api, &path)?;
     let trigger = JobId(rand::random()).to_string();
     if !api.disposals.begin(&trigger) {
-        let text =
-            format!("{UNDER_WAY_MAX} savepoints are being removed: ask again when one of them is gone");
+        let text = format!("{IN_PROGRESS_MAX} savepoints are being removed: retry when one has finished");
         return Err(ApiError::new(StatusCode::TOO_MANY_REQUESTS, "too-many-disposals", text));
     }
     let asked = trigger.clone();
     tokio::spawn(async move {
-        let removing = tokio::time::timeout(TIME_MAX, api.storage.dispose(&path));
+        let removing = tokio::time::timeout(TIMEOUT, api.storage.dispose(&path));
         let outcome = removing.await.unwrap_or_else(|_| {
-            let text = format!("the storage has not removed it within {} s", TIME_MAX.as_secs());
+            let text = format!("the storage has not removed it within {} s", TIMEOUT.as_secs());
             Err(Failure::new(FailureKind::Unreachable, text))
         });
         match &outcome {
@@ -50,7 +49,7 @@ pub async fn status(
     ClusterTriggerPath(trigger): ClusterTriggerPath,
 ) -> Result<Json<Value>, ApiError> {
     let Some(outcome) = api.disposals.get(&trigger) else {
-        let text = format!("no removal of a savepoint has the trigger `{trigger}`");
+        let text = format!("no savepoint disposal has the trigger id `{trigger}`");
         return Err(ApiError::new(StatusCode::NOT_FOUND, "unknown-trigger", text));
     };
     Ok(Json(match outcome {

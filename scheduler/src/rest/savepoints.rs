@@ -49,7 +49,7 @@ pub async fn trigger(
     check_format(body.format_type.as_deref())?;
     let then = if body.cancel_job { AfterBarrier::Stop } else { AfterBarrier::GoOn };
     let folder = folder(&api, job, body.target_directory).await?;
-    order(&api, job, Some(folder), then, body.trigger_id).await
+    request_savepoint(&api, job, Some(folder), then, body.trigger_id).await
 }
 
 pub async fn stop(
@@ -61,7 +61,7 @@ pub async fn stop(
     check_format(body.format_type.as_deref())?;
     let then = if body.drain { AfterBarrier::Drain } else { AfterBarrier::Stop };
     let folder = folder(&api, job, body.target_directory).await?;
-    order(&api, job, Some(folder), then, body.trigger_id).await
+    request_savepoint(&api, job, Some(folder), then, body.trigger_id).await
 }
 
 /// Accepts both of Flink's format names. There is only one format, which restores at any parallelism and into
@@ -86,12 +86,12 @@ async fn folder(api: &Api, job: JobId, target: Option<String>) -> Result<String,
         return Err(Error::NotRunning(job).into());
     }
     if let Some(target) = &target {
-        check_place(api, target)?;
+        check_path(api, target)?;
     }
     let folder = savepoint_folder(job, &details.options, target, JobId(rand::random()));
     folder.ok_or_else(|| {
         let text = format!(
-            "the savepoint needs a folder: give `target-directory`, or set `{}`",
+            "the savepoint needs a directory: give `target-directory`, or set `{}`",
             options::SAVEPOINT_DIR.name
         );
         ApiError::bad_request("no-savepoint-folder", text)
@@ -99,14 +99,14 @@ async fn folder(api: &Api, job: JobId, target: Option<String>) -> Result<String,
 }
 
 /// Rejects a path that `security.paths.allow` does not permit for savepoints.
-pub(super) fn check_place(api: &Api, url: &str) -> Result<(), ApiError> {
+pub(super) fn check_path(api: &Api, url: &str) -> Result<(), ApiError> {
     let refused =
         |failure: Failure| ApiError::new(StatusCode::FORBIDDEN, "path-not-allowed", failure.message);
     api.storage.check(url).map_err(refused)
 }
 
 /// Requests a savepoint in `folder`, or a checkpoint if `folder` is `None`. Responds with the trigger id.
-pub(super) async fn order(
+pub(super) async fn request_savepoint(
     api: &Api,
     job: JobId,
     folder: Option<String>,

@@ -27,11 +27,11 @@ const NEXT_SHOWN: usize = 5;
 /// Maximum number of concurrent runs of a backfill.
 const CONCURRENCY_MAX: u32 = 100;
 /// Replaces secret values in responses.
-const HIDDEN: &str = "******";
+const MASK: &str = "******";
 
 #[derive(Deserialize)]
 #[serde(rename_all = "camelCase")]
-pub struct Saving {
+pub struct SaveQuery {
     /// Validates the schedule and returns its next times without storing it.
     #[serde(default)]
     dry_run: bool,
@@ -39,7 +39,7 @@ pub struct Saving {
 
 pub async fn list(State(api): State<Api>) -> Result<Json<Value>, ApiError> {
     let records = api.dispatcher.schedules().await?;
-    let lines: Vec<_> = records.iter().map(|record| line(record.as_ref())).collect();
+    let lines: Vec<_> = records.iter().map(|record| summary_json(record.as_ref())).collect();
     Ok(Json(json!({ "schedules": lines })))
 }
 
@@ -49,74 +49,74 @@ pub async fn details(
     SchedulePath(name): SchedulePath,
 ) -> Result<Json<Value>, ApiError> {
     let record = api.dispatcher.schedule(&name).await?;
-    let mut shown = shown(&record);
+    let mut response = details_json(&record);
     if caller.role < Role::Submit {
         // The script's table options may contain passwords.
-        shown["schedule"]["script"] = json!(HIDDEN);
+        response["schedule"]["script"] = json!(MASK);
     }
-    Ok(Json(shown))
+    Ok(Json(response))
 }
 
 pub async fn create(
     State(api): State<Api>,
     Extension(caller): Extension<Caller>,
-    query: Result<Query<Saving>, QueryRejection>,
+    query: Result<Query<SaveQuery>, QueryRejection>,
     body: Bytes,
 ) -> Result<(StatusCode, Json<Value>), ApiError> {
-    let Saving { dry_run } = parameters::query(query)?;
+    let SaveQuery { dry_run } = parameters::query(query)?;
     let mut body: Map<String, Value> = parameters::body(&body)?;
     let paused = match body.remove("paused") {
         None => false,
         Some(Value::Bool(paused)) => paused,
         Some(other) => return Err(malformed(format!("`paused` cannot be {other}"))),
     };
-    let schedule = read(body)?;
+    let schedule = parse_schedule(body)?;
     let now = (api.wall_clock)();
     check(&api, &schedule, now).await?;
     let by = caller.who.to_string();
     if dry_run {
-        return Ok((StatusCode::OK, Json(shown(&ScheduleRecord::new(schedule, by, paused, now)))));
+        return Ok((StatusCode::OK, Json(details_json(&ScheduleRecord::new(schedule, by, paused, now)))));
     }
     let name = schedule.name.clone();
     let create = Command::Create { schedule: Box::new(schedule), by, paused, at: now };
     api.dispatcher.change_schedule(create).await?;
     let record = api.dispatcher.schedule(&name).await?;
-    Ok((StatusCode::CREATED, Json(shown(&record))))
+    Ok((StatusCode::CREATED, Json(details_json(&record))))
 }
 
 pub async fn replace(
     State(api): State<Api>,
     Extension(caller): Extension<Caller>,
     SchedulePath(name): SchedulePath,
-    query: Result<Query<Saving>, QueryRejection>,
+    query: Result<Query<SaveQuery>, QueryRejection>,
     body: Bytes,
 ) -> Result<Json<Value>, ApiError> {
-    let Saving { dry_run } = parameters::query(query)?;
+    let SaveQuery { dry_run } = parameters::query(query)?;
     let mut body: Map<String, Value> = parameters::optional_body(&body)?;
     let schedule = match body.is_empty() {
         true => None,
         false => {
             body.entry("name").or_insert_with(|| json!(name));
-            Some(read(body)?)
+            Some(parse_schedule(body)?)
         }
     };
     let record = api.dispatcher.schedule(&name).await?;
-    let Some(mut schedule) = schedule else { return Err(malformed("it says nothing".to_owned())) };
+    let Some(mut schedule) = schedule else { return Err(malformed("it is empty".to_owned())) };
     if schedule.name != name {
         return Err(malformed(format!(
             "`{name}` cannot become `{}`: a schedule keeps its name",
             schedule.name
         )));
     }
-    keep_hidden(&mut schedule, &record.schedule);
+    restore_masked_secrets(&mut schedule, &record.schedule);
     let now = (api.wall_clock)();
     check(&api, &schedule, now).await?;
     let by = caller.who.to_string();
     if dry_run {
-        return Ok(Json(shown(&ScheduleRecord::new(schedule, by, record.paused, now))));
+        return Ok(Json(details_json(&ScheduleRecord::new(schedule, by, record.paused, now))));
     }
     api.dispatcher.change_schedule(Command::Replace { schedule: Box::new(schedule), by, at: now }).await?;
-    Ok(Json(shown(api.dispatcher.schedule(&name).await?.as_ref())))
+    Ok(Json(details_json(api.dispatcher.schedule(&name).await?.as_ref())))
 }
 
 pub async fn remove(
@@ -147,7 +147,7 @@ async fn change(api: &Api, command: Command) -> Result<Json<Value>, ApiError> {
 
 #[derive(Default, Deserialize)]
 #[serde(rename_all = "camelCase", deny_unknown_fields)]
-struct Triggering {
+struct TriggerBody {
     time: Option<Moment>,
     idempotency_key: Option<String>,
 }
@@ -157,7 +157,7 @@ pub async fn trigger(
     SchedulePath(name): SchedulePath,
     body: Bytes,
 ) -> Result<(StatusCode, Json<Value>), ApiError> {
-    let Triggering { time, idempotency_key: key } = parameters::optional_body(&body)?;
+    let TriggerBody { time, idempotency_key: key } = parameters::optional_body(&body)?;
     let record = api.dispatcher.schedule(&name).await?;
     let at = (api.wall_clock)();
     let time = match time {
@@ -170,7 +170,7 @@ pub async fn trigger(
 
 #[derive(Default, Deserialize)]
 #[serde(rename_all = "camelCase", deny_unknown_fields)]
-struct Backfilling {
+struct BackfillBody {
     from: Option<Moment>,
     to: Option<Moment>,
     concurrency: Option<u32>,
@@ -182,10 +182,10 @@ pub async fn backfill(
     SchedulePath(name): SchedulePath,
     body: Bytes,
 ) -> Result<(StatusCode, Json<Value>), ApiError> {
-    let Backfilling { from, to, concurrency, idempotency_key: key } = parameters::optional_body(&body)?;
+    let BackfillBody { from, to, concurrency, idempotency_key: key } = parameters::optional_body(&body)?;
     let record = api.dispatcher.schedule(&name).await?;
     let (Some(from), Some(to)) = (from, to) else {
-        return Err(malformed("it has to say `from` and `to`".to_owned()));
+        return Err(malformed("`from` and `to` are required".to_owned()));
     };
     let at_once = concurrency.unwrap_or(1);
     if !(1..=CONCURRENCY_MAX).contains(&at_once) {
@@ -203,7 +203,7 @@ pub async fn backfill(
 
 #[derive(Default, Deserialize)]
 #[serde(rename_all = "camelCase", deny_unknown_fields)]
-struct Canceling {
+struct CancelBody {
     #[serde(default)]
     only_backfill: bool,
 }
@@ -213,14 +213,14 @@ pub async fn cancel(
     SchedulePath(schedule): SchedulePath,
     body: Bytes,
 ) -> Result<(StatusCode, Json<Value>), ApiError> {
-    let Canceling { only_backfill } = parameters::optional_body(&body)?;
+    let CancelBody { only_backfill } = parameters::optional_body(&body)?;
     let at = (api.wall_clock)();
     Ok((StatusCode::ACCEPTED, change(&api, Command::Cancel { schedule, only_backfill, at }).await?))
 }
 
 pub async fn runs(State(api): State<Api>, SchedulePath(name): SchedulePath) -> Result<Json<Value>, ApiError> {
     let record = api.dispatcher.schedule(&name).await?;
-    let runs: Vec<_> = record.runs.iter().rev().map(|(number, run)| run_shown(*number, run)).collect();
+    let runs: Vec<_> = record.runs.iter().rev().map(|(number, run)| run_json(*number, run)).collect();
     Ok(Json(json!({ "runs": runs })))
 }
 
@@ -230,21 +230,21 @@ fn malformed(found: String) -> ApiError {
 
 /// Parses a schedule and rejects unknown fields. `Schedule` cannot use `deny_unknown_fields`, because its
 /// stored form has to tolerate them.
-fn read(body: Map<String, Value>) -> Result<Schedule, ApiError> {
+fn parse_schedule(body: Map<String, Value>) -> Result<Schedule, ApiError> {
     let names: Vec<String> = body.keys().cloned().collect();
     let schedule: Schedule =
         serde_json::from_value(Value::Object(body)).map_err(|error| malformed(error.to_string()))?;
     let known = json!(schedule);
     match names.iter().find(|name| known.get(name.as_str()).is_none()) {
         None => Ok(schedule),
-        Some(name) => Err(malformed(format!("a schedule has no `{name}`"))),
+        Some(name) => Err(malformed(format!("a schedule has no field `{name}`"))),
     }
 }
 
 /// Restores the secrets that the client sent back masked, so a schedule can be fetched, edited and replaced.
-fn keep_hidden(schedule: &mut Schedule, before: &Schedule) {
+fn restore_masked_secrets(schedule: &mut Schedule, before: &Schedule) {
     for (name, value) in &mut schedule.configuration.0 {
-        if value == HIDDEN
+        if value == MASK
             && is_secret(name)
             && let Some(kept) = before.configuration.0.get(name)
         {
@@ -276,12 +276,12 @@ async fn check(api: &Api, schedule: &Schedule, now: Timestamp) -> Result<(), Api
         statements.map_err(|error| Error::Sql(place_in_script(error, schedule, &timing, time)))?;
     let mut jobs = statements.into_iter().filter(|statement| statement.makes_job).peekable();
     if jobs.peek().is_none() {
-        return Err(ApiError::bad_request("no-job", "no statement of the script makes a job"));
+        return Err(ApiError::bad_request("no-job", "the script has no statement that starts a job"));
     }
     match jobs.find(|statement| statement.is_query) {
         None => Ok(()),
         Some(query) => {
-            let text = "nobody reads the rows of a scheduled query: put them into a table by INSERT";
+            let text = "nobody reads the rows of a scheduled query: write them to a table with INSERT";
             Err(ApiError::bad_request("unread-query", format!("line {}: {text}", query.line)))
         }
     }
@@ -294,9 +294,9 @@ fn next(record: &ScheduleRecord, count: usize) -> Vec<Timestamp> {
     timing.iter().flat_map(|timing| timing.following(record.settled).take(count)).collect()
 }
 
-fn line(record: &ScheduleRecord) -> Value {
+fn summary_json(record: &ScheduleRecord) -> Value {
     let Schedule { name, cron, every, time_zone, .. } = record.schedule.as_ref();
-    let newest = record.runs.iter().next_back().map(|(number, run)| run_shown(*number, run));
+    let newest = record.runs.iter().next_back().map(|(number, run)| run_json(*number, run));
     json!({
         "name": name,
         "cron": cron,
@@ -309,11 +309,11 @@ fn line(record: &ScheduleRecord) -> Value {
     })
 }
 
-fn shown(record: &ScheduleRecord) -> Value {
+fn details_json(record: &ScheduleRecord) -> Value {
     let mut schedule = record.schedule.as_ref().clone();
     for (name, value) in &mut schedule.configuration.0 {
         if is_secret(name) {
-            HIDDEN.clone_into(value);
+            MASK.clone_into(value);
         }
     }
     json!({
@@ -330,7 +330,7 @@ fn shown(record: &ScheduleRecord) -> Value {
     })
 }
 
-fn run_shown(number: u64, run: &RunRecord) -> Value {
+fn run_json(number: u64, run: &RunRecord) -> Value {
     json!({
         "run": number,
         "scheduledTime": run.time,

@@ -55,7 +55,7 @@ impl Listener for TcpListener {
         let (stream, address) = TcpListener::accept(self).await?;
         // Commands to workers are small, and Nagle's algorithm would delay them.
         if let Err(error) = stream.set_nodelay(true) {
-            tracing::debug!(%error, "cannot turn off the delay of small packets");
+            tracing::debug!(%error, "cannot set TCP_NODELAY");
         }
         Ok((Box::new(stream), address))
     }
@@ -69,11 +69,11 @@ pub async fn serve(
     trust: Trust,
     stop: CancellationToken,
 ) -> io::Result<()> {
-    let room = Arc::new(Semaphore::new(connections.count_max));
+    let permits = Arc::new(Semaphore::new(connections.count_max));
     let open = TaskTracker::new();
     loop {
         let permit = tokio::select! {
-            permit = room.clone().acquire_owned() => permit.map_err(io::Error::other)?,
+            permit = permits.clone().acquire_owned() => permit.map_err(io::Error::other)?,
             () = stop.cancelled() => break,
         };
         let accepted = tokio::select! {
@@ -84,11 +84,11 @@ pub async fn serve(
             Ok((stream, address)) => {
                 let (routes, trust, stop) = (routes.clone(), trust.clone(), stop.clone());
                 open.spawn(async move {
-                    let met = tokio::select! {
-                        met = tokio::time::timeout(connections.head_time, meet(stream, address, &trust)) => met,
+                    let identified = tokio::select! {
+                        identified = tokio::time::timeout(connections.head_time, identify_peer(stream, address, &trust)) => identified,
                         () = stop.cancelled() => return,
                     };
-                    if let Ok(Some((stream, peer))) = met {
+                    if let Ok(Some((stream, peer))) = identified {
                         serve_connection(stream, peer, routes, connections, stop).await;
                     }
                     drop(permit);
@@ -106,13 +106,13 @@ pub async fn serve(
 }
 
 /// Runs the handshakes of a new connection. Returns `None` if it broke or the peer was rejected.
-async fn meet(
+async fn identify_peer(
     stream: Box<dyn Stream>,
     address: SocketAddr,
     trust: &Trust,
 ) -> Option<(Unread<Box<dyn Stream>>, Peer)> {
-    match opening::meet(stream, address, trust).await {
-        Ok(met) => met,
+    match opening::identify_peer(stream, address, trust).await {
+        Ok(identified) => identified,
         Err(error) => {
             tracing::debug!(%error, "a connection broke");
             None
@@ -127,8 +127,8 @@ async fn serve_connection(
     connections: Connections,
     stop: CancellationToken,
 ) {
-    let spoken = CancellationToken::new();
-    let first = spoken.clone();
+    let got_request = CancellationToken::new();
+    let first = got_request.clone();
     let service = routes.map_request(move |mut request: Request<Incoming>| {
         first.cancel();
         request.extensions_mut().insert(peer.clone());
@@ -151,7 +151,7 @@ async fn serve_connection(
         }
         // hyper's timers start only once it has detected the HTTP version, so the first request needs its
         // own.
-        () = silence(&spoken, connections.head_time) => {}
+        () = first_request_timeout(&got_request, connections.head_time) => {}
         () = stop.cancelled() => {
             connection.as_mut().graceful_shutdown();
             // Responses that outlast the grace period are dropped.
@@ -161,8 +161,8 @@ async fn serve_connection(
 }
 
 /// Resolves after `time` if no request has arrived by then. Otherwise it never resolves.
-async fn silence(spoken: &CancellationToken, time: Duration) {
-    if tokio::time::timeout(time, spoken.cancelled()).await.is_ok() {
+async fn first_request_timeout(got_request: &CancellationToken, time: Duration) {
+    if tokio::time::timeout(time, got_request.cancelled()).await.is_ok() {
         std::future::pending().await
     }
 }

@@ -11,7 +11,7 @@ use serde::Deserialize;
 use serde_json::{Value, json};
 use thalweg_graph::{JobId, table::Column};
 
-use super::{access::Started, api::Api, error::ApiError, ids::JobPath, parameters};
+use super::{access::StartedJobs, api::Api, error::ApiError, ids::JobPath, parameters};
 use crate::{dispatcher::ScriptRequest, result_store::page::Page};
 
 /// The media type of an Arrow IPC stream, the format in which results are stored.
@@ -20,10 +20,10 @@ const ARROW_STREAM: &str = "application/vnd.apache.arrow.stream";
 pub async fn submit(
     State(api): State<Api>,
     body: Bytes,
-) -> Result<(StatusCode, Extension<Started>, Json<Value>), ApiError> {
+) -> Result<(StatusCode, Extension<StartedJobs>, Json<Value>), ApiError> {
     let request: ScriptRequest = parameters::body(&body)?;
     let accepted = api.dispatcher.submit_script(request).await?;
-    Ok((StatusCode::ACCEPTED, Extension(Started::of(&accepted)), Json(json!(accepted))))
+    Ok((StatusCode::ACCEPTED, Extension(StartedJobs::of(&accepted)), Json(json!(accepted))))
 }
 
 #[derive(Deserialize)]

@@ -22,7 +22,7 @@ pub fn host(subtask: &SubtaskDetails) -> &str {
 }
 
 /// Renders a subtask's current attempt in Flink's JSON format.
-pub fn line(subtask: &SubtaskDetails, now: Timestamp) -> Value {
+pub fn subtask_json(subtask: &SubtaskDetails, now: Timestamp) -> Value {
     json!({
         "subtask": subtask.index,
         "status": subtask.state,
@@ -60,7 +60,7 @@ pub async fn find_attempt(
     let subtask = find(api, job, vertex, index).await?;
     if subtask.attempt != number {
         let text = format!(
-            "attempt {number} of the subtask is not kept: the current one is {}; why older ones failed is at \
+            "attempt {number} of the subtask is not kept: the current one is {}; earlier failures are listed at \
              `/jobs/{job}/exceptions`",
             subtask.attempt
         );
@@ -73,12 +73,12 @@ pub async fn current(
     State(api): State<Api>,
     SubtaskPath(job, vertex, index): SubtaskPath,
 ) -> Result<Json<Value>, ApiError> {
-    Ok(Json(line(&find(&api, job, vertex, index).await?, Timestamp::wall())))
+    Ok(Json(subtask_json(&find(&api, job, vertex, index).await?, Timestamp::wall())))
 }
 
 pub async fn attempt(State(api): State<Api>, path: AttemptPath) -> Result<Json<Value>, ApiError> {
     let AttemptPath(job, vertex, index, number) = path;
-    Ok(Json(line(&find_attempt(&api, job, vertex, index, number).await?, Timestamp::wall())))
+    Ok(Json(subtask_json(&find_attempt(&api, job, vertex, index, number).await?, Timestamp::wall())))
 }
 
 pub async fn times(
@@ -86,7 +86,7 @@ pub async fn times(
     VertexPath(job, vertex): VertexPath,
 ) -> Result<Json<Value>, ApiError> {
     let ((vertex, subtasks), now) = (api.dispatcher.vertex(job, vertex).await?, Timestamp::wall());
-    let lines = subtasks.iter().map(|subtask| {
+    let entries = subtasks.iter().map(|subtask| {
         json!({
             "subtask": subtask.index,
             "host": host(subtask),
@@ -99,7 +99,7 @@ pub async fn times(
         "id": vertex.id.to_string(),
         "name": vertex.name,
         "now": now.0,
-        "subtasks": lines.collect::<Vec<_>>(),
+        "subtasks": entries.collect::<Vec<_>>(),
     })))
 }
 

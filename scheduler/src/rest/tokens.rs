@@ -22,7 +22,7 @@ const NAME_DIGITS: usize = 8;
 
 #[derive(Deserialize)]
 #[serde(rename_all = "camelCase", deny_unknown_fields)]
-struct Wanted {
+struct TokenBody {
     role: Role,
     name: Option<String>,
     expires_in_ms: Option<u64>,
@@ -34,9 +34,9 @@ pub async fn create(
     Extension(caller): Extension<Caller>,
     body: Bytes,
 ) -> Result<(StatusCode, Json<Value>), ApiError> {
-    let wanted: Wanted = parameters::body(&body)?;
-    let made = token::make().ok_or_else(no_random)?;
-    let name = match wanted.name {
+    let request: TokenBody = parameters::body(&body)?;
+    let secret = token::make().ok_or_else(no_random)?;
+    let name = match request.name {
         Some(name) if token::is_name(&name) => name,
         Some(_) => {
             let text = "a token's name has 1 to 64 letters, digits, `-`, `_` and `.`";
@@ -50,21 +50,21 @@ pub async fn create(
     let created = Timestamp::wall();
     let record = TokenRecord {
         name,
-        digest: TokenDigest::of(&made),
-        role: wanted.role,
+        digest: TokenDigest::of(&secret),
+        role: request.role,
         created,
-        expires: wanted.expires_in_ms.map(|time| created.after(Duration::from_millis(time))),
+        expires: request.expires_in_ms.map(|time| created.after(Duration::from_millis(time))),
         by: caller.who.to_string(),
     };
     api.dispatcher.create_token(record.clone()).await?;
-    let mut shown = shown(&record);
-    shown["token"] = json!(made);
-    Ok((StatusCode::CREATED, Json(shown)))
+    let mut response = token_json(&record);
+    response["token"] = json!(secret);
+    Ok((StatusCode::CREATED, Json(response)))
 }
 
 pub async fn list(State(api): State<Api>) -> Json<Value> {
     let tokens = api.access.tokens.borrow().clone();
-    Json(json!({ "tokens": tokens.values().map(shown).collect::<Vec<_>>() }))
+    Json(json!({ "tokens": tokens.values().map(token_json).collect::<Vec<_>>() }))
 }
 
 pub async fn revoke(State(api): State<Api>, TokenPath(name): TokenPath) -> Result<Json<Value>, ApiError> {
@@ -72,7 +72,7 @@ pub async fn revoke(State(api): State<Api>, TokenPath(name): TokenPath) -> Resul
     Ok(Json(json!({})))
 }
 
-fn shown(record: &TokenRecord) -> Value {
+fn token_json(record: &TokenRecord) -> Value {
     json!({
         "name": record.name,
         "role": record.role,
@@ -83,5 +83,9 @@ fn shown(record: &TokenRecord) -> Value {
 }
 
 fn no_random() -> ApiError {
-    ApiError::new(StatusCode::INTERNAL_SERVER_ERROR, "internal", "the system gives no random bytes")
+    ApiError::new(
+        StatusCode::INTERNAL_SERVER_ERROR,
+        "internal",
+        "the system's random number generator failed",
+    )
 }

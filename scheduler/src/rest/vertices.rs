@@ -23,7 +23,7 @@ pub async fn details(
     VertexPath(job, vertex): VertexPath,
 ) -> Result<Json<Value>, ApiError> {
     let ((vertex, subtasks), now) = (api.dispatcher.vertex(job, vertex).await?, Timestamp::wall());
-    let subtasks: Vec<Value> = subtasks.iter().map(|subtask| subtasks::line(subtask, now)).collect();
+    let subtasks: Vec<Value> = subtasks.iter().map(|subtask| subtasks::subtask_json(subtask, now)).collect();
     Ok(Json(json!({
         "id": vertex.id.to_string(),
         "name": vertex.name,
@@ -52,33 +52,33 @@ pub async fn by_worker(
         let worker = subtask.worker.as_ref().map_or(UNASSIGNED, |worker| &worker.0);
         workers.entry(worker).or_default().push(subtask);
     }
-    let lines = workers.iter().map(|(worker, subtasks)| worker_line(worker, subtasks, now));
+    let entries = workers.iter().map(|(worker, subtasks)| worker_json(worker, subtasks, now));
     Ok(Json(json!({
         "id": vertex.id.to_string(),
         "name": vertex.name,
         "now": now.0,
-        "taskmanagers": lines.collect::<Vec<_>>(),
+        "taskmanagers": entries.collect::<Vec<_>>(),
     })))
 }
 
-fn worker_line(worker: &str, subtasks: &[&SubtaskDetails], now: Timestamp) -> Value {
-    let together = together(subtasks);
-    let status_counts = counts(&together.tasks);
+fn worker_json(worker: &str, subtasks: &[&SubtaskDetails], now: Timestamp) -> Value {
+    let combined = combined(subtasks);
+    let status_counts = counts(&combined.tasks);
     json!({
         "taskmanager-id": worker,
         "host": subtasks.first().map_or(UNASSIGNED, |subtask| host(subtask)),
         "endpoint": subtasks.first().and_then(|subtask| subtask.endpoint.as_deref()).unwrap_or(UNASSIGNED),
-        "status": together.state(),
-        "start-time": end_time(together.started),
-        "end-time": end_time(together.ended),
-        "duration": duration(together.started, together.ended, now),
-        "metrics": metrics(&together.metrics, together.ended.is_some()),
+        "status": combined.state(),
+        "start-time": end_time(combined.started),
+        "end-time": end_time(combined.ended),
+        "duration": duration(combined.started, combined.ended, now),
+        "metrics": metrics(&combined.metrics, combined.ended.is_some()),
         "status-counts": status_counts,
     })
 }
 
 /// Aggregates some subtasks as if they were a whole vertex. The id and name are placeholders.
-fn together(subtasks: &[&SubtaskDetails]) -> VertexDetails {
+fn combined(subtasks: &[&SubtaskDetails]) -> VertexDetails {
     let (mut tasks, mut metrics) = (TaskCounts::default(), TaskMetrics::default());
     for subtask in subtasks {
         tasks.add(subtask.state);

@@ -10,14 +10,14 @@ use super::{
     api::Api,
     error::ApiError,
     ids::WorkerPath,
-    metrics::{self, Measured, Wanted},
+    metrics::{self, MetricValues, MetricsQuery},
     parameters,
 };
 use crate::view::WorkerDetails;
 
 pub async fn list(State(api): State<Api>) -> Result<Json<Value>, ApiError> {
     let workers = api.dispatcher.workers().await?;
-    Ok(Json(json!({ "taskmanagers": workers.iter().map(line).collect::<Vec<_>>() })))
+    Ok(Json(json!({ "taskmanagers": workers.iter().map(worker_json).collect::<Vec<_>>() })))
 }
 
 pub async fn details(
@@ -25,12 +25,12 @@ pub async fn details(
     WorkerPath(worker): WorkerPath,
 ) -> Result<Json<Value>, ApiError> {
     let worker = api.dispatcher.worker(&worker).await?;
-    let mut details = line(&worker);
+    let mut details = worker_json(&worker);
     details["allocatedSlots"] = worker.allocated.iter().map(|job| json!({ "jobId": job })).collect();
     Ok(Json(details))
 }
 
-fn line(worker: &WorkerDetails) -> Value {
+fn worker_json(worker: &WorkerDetails) -> Value {
     let port = worker.data_address.rsplit_once(':').and_then(|(_, port)| port.parse::<u16>().ok());
     json!({
         "id": worker.worker.0,
@@ -48,7 +48,7 @@ fn line(worker: &WorkerDetails) -> Value {
 }
 
 /// Returns a worker's metrics. Its single memory pool is reported as Flink's managed memory.
-pub(super) fn worker_metrics(worker: &WorkerDetails) -> Measured {
+pub(super) fn worker_metrics(worker: &WorkerDetails) -> MetricValues {
     vec![
         ("Status.Flink.Memory.Managed.Used", worker.memory_used_bytes as f64),
         ("Status.Flink.Memory.Managed.Total", worker.memory_bytes as f64),
@@ -60,10 +60,10 @@ pub(super) fn worker_metrics(worker: &WorkerDetails) -> Measured {
 pub async fn metrics(
     State(api): State<Api>,
     WorkerPath(worker): WorkerPath,
-    query: Result<Query<Wanted>, QueryRejection>,
+    query: Result<Query<MetricsQuery>, QueryRejection>,
 ) -> Result<Json<Value>, ApiError> {
-    let wanted = parameters::query(query)?;
+    let selection = parameters::query(query)?;
     let worker = api.dispatcher.worker(&worker).await?;
-    let measured = worker_metrics(&worker).into_iter().map(|(name, value)| (name.to_owned(), value));
-    Ok(metrics::answer(measured, &wanted))
+    let samples = worker_metrics(&worker).into_iter().map(|(name, value)| (name.to_owned(), value));
+    Ok(metrics::respond(samples, &selection))
 }

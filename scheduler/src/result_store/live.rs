@@ -27,7 +27,7 @@ pub struct LiveResult {
 
 /// The read mode, which the first reader fixes.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-enum Reading {
+enum ReadMode {
     AsStream,
     ByPages,
 }
@@ -39,11 +39,11 @@ struct State {
     sender: Option<(Attempt, mpsc::WeakSender<ToWorker>)>,
     end: Option<End>,
     /// `None` until the first read.
-    reading: Option<Reading>,
+    read_mode: Option<ReadMode>,
     /// Whether a reader is waiting in `next`.
     waiting: bool,
     last_read: Timestamp,
-    given_up: bool,
+    abandoned: bool,
 }
 
 /// The reason why a live result has no more rows.
@@ -67,10 +67,10 @@ impl LiveResult {
             chunks: VecDeque::new(),
             sender: None,
             end: None,
-            reading: None,
+            read_mode: None,
             waiting: false,
             last_read: clock.now(),
-            given_up: false,
+            abandoned: false,
         };
         Self { clock, state: Mutex::new(state), changed: Notify::new() }
     }
@@ -105,20 +105,20 @@ impl LiveResult {
     /// Claims the result for reading as one stream. Returns `false` if it was claimed before, in either mode.
     pub fn claim(&self) -> bool {
         let mut state = self.state.lock();
-        let is_first = state.reading.is_none();
-        state.reading.get_or_insert(Reading::AsStream);
+        let is_first = state.read_mode.is_none();
+        state.read_mode.get_or_insert(ReadMode::AsStream);
         is_first
     }
 
     /// Claims the result for reading in pages. Returns `false` if it was claimed as a stream.
     pub fn is_paged(&self) -> bool {
-        *self.state.lock().reading.get_or_insert(Reading::ByPages) == Reading::ByPages
+        *self.state.lock().read_mode.get_or_insert(ReadMode::ByPages) == ReadMode::ByPages
     }
 
     /// Waits for the next chunk and returns a credit to the worker. Returns the end once all chunks are read.
     /// Cancel safe: dropping the future loses no chunk.
     pub async fn next(&self) -> Result<Bytes, End> {
-        let _waiting = Waiting::begin(self);
+        let _waiting = WaitGuard::begin(self);
         loop {
             let sender = {
                 let state = self.state.lock();
@@ -164,26 +164,26 @@ impl LiveResult {
     /// after [`Self::give_up`].
     pub fn idle_at(&self, ttl: std::time::Duration) -> Option<Timestamp> {
         let state = self.state.lock();
-        (!state.waiting && !state.given_up).then(|| state.last_read.after(ttl))
+        (!state.waiting && !state.abandoned).then(|| state.last_read.after(ttl))
     }
 
     /// Marks the result as abandoned, so that it is not reported as idle again.
     pub fn give_up(&self) {
-        self.state.lock().given_up = true;
+        self.state.lock().abandoned = true;
     }
 }
 
 /// A guard that keeps the result from expiring while a reader waits. Dropping it restarts the idle time.
-struct Waiting<'a>(&'a LiveResult);
+struct WaitGuard<'a>(&'a LiveResult);
 
-impl<'a> Waiting<'a> {
+impl<'a> WaitGuard<'a> {
     fn begin(result: &'a LiveResult) -> Self {
         result.state.lock().waiting = true;
         Self(result)
     }
 }
 
-impl Drop for Waiting<'_> {
+impl Drop for WaitGuard<'_> {
     fn drop(&mut self) {
         let mut state = self.0.state.lock();
         state.waiting = false;
@@ -206,15 +206,15 @@ mod tests {
     }
 
     #[tokio::test]
-    async fn what_is_taken_is_told_to_the_worker_and_no_more_than_that_is_held() {
+    async fn reading_returns_credits_and_the_buffer_is_bounded() {
         let result = LiveResult::new(Clock::start());
-        let (worker, mut orders) = mpsc::channel(64);
+        let (worker, mut commands) = mpsc::channel(64);
         for chunk in 0..LIVE_CHUNKS_MAX {
             result.push(attempt(), vec![chunk as u8].into(), &worker).unwrap();
         }
         assert!(result.push(attempt(), Bytes::new(), &worker).is_err());
         assert_eq!(result.next().await.unwrap(), vec![0]);
-        assert_eq!(orders.recv().await, Some(ToWorker::ResultTaken { attempt: attempt(), chunks: 1 }));
+        assert_eq!(commands.recv().await, Some(ToWorker::ResultTaken { attempt: attempt(), chunks: 1 }));
         result.push(attempt(), vec![99].into(), &worker).unwrap();
         result.end(End::Complete);
         let mut rest = Vec::new();
@@ -227,9 +227,9 @@ mod tests {
     }
 
     #[tokio::test]
-    async fn a_job_that_breaks_ends_its_result_behind_what_has_come() {
+    async fn buffered_chunks_are_read_before_an_early_end() {
         let result = LiveResult::new(Clock::start());
-        let (worker, _orders) = mpsc::channel(64);
+        let (worker, _commands) = mpsc::channel(64);
         assert!(result.next().now_or_never().is_none());
         result.push(attempt(), vec![1].into(), &worker).unwrap();
         let end = End::Broken(JobEnd { status: JobStatus::Canceled, failure: None });
@@ -249,7 +249,7 @@ mod tests {
         drop(next);
         assert!(result.idle_at(ttl).is_some());
         result.give_up();
-        assert_eq!(result.idle_at(ttl), None, "it is idle once");
+        assert_eq!(result.idle_at(ttl), None, "it is reported as idle only once");
         assert!(result.claim() && !result.claim() && !result.is_paged());
     }
 }

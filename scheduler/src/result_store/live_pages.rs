@@ -14,7 +14,7 @@ use tokio::time::{Instant, timeout_at};
 
 use super::{
     live::{End, LiveResult},
-    page::{PAGE_ROWS, Page, json_rows, shown_columns},
+    page::{PAGE_ROWS, Page, json_rows, visible_columns},
 };
 
 /// The paging state of a live result, including rows that are decoded but not yet returned.
@@ -35,7 +35,7 @@ pub struct LivePages {
 #[derive(Debug, thiserror::Error)]
 pub enum NoPage {
     /// The token is that of neither the next page nor the latest.
-    #[error("page {asked} cannot be had: the next one is {next}")]
+    #[error("page {asked} is not available: the next one is {next}")]
     OutOfTurn { asked: u64, next: u64 },
     /// The job ended before the result was complete.
     #[error("the job ended early")]
@@ -104,7 +104,7 @@ impl LivePages {
         }
         let broken = matches!(self.end, Some(End::Broken(_)));
         let none = || SchemaRef::new(Schema::empty());
-        let schema = self.schema.as_ref().map_or_else(none, shown_columns);
+        let schema = self.schema.as_ref().map_or_else(none, visible_columns);
         let page = Page { schema, rows: json_rows(&taken)?, has_next: !ended || broken };
         if !taken.is_empty() || ended {
             self.last = Some((token, page.clone()));
@@ -129,9 +129,9 @@ mod tests {
     use crate::clock::Clock;
 
     #[tokio::test]
-    async fn pages_come_as_their_rows_do_and_the_newest_can_be_had_again() {
+    async fn pages_follow_the_rows_and_the_latest_can_be_repeated() {
         let result = LiveResult::new(Clock::start());
-        let (worker, _orders) = mpsc::channel(64);
+        let (worker, _commands) = mpsc::channel(64);
         let subtask = SubtaskId { vertex: VertexId(0), index: 0 };
         let attempt = Attempt { job: JobId(1), subtask, number: 0 };
         let column = |values: Vec<i64>| Arc::new(Int64Array::from(values)) as ArrayRef;
@@ -147,7 +147,7 @@ mod tests {
         let (head, tail) = bytes.split_at(bytes.len() / 2);
         result.push(attempt, head.to_vec().into(), &worker).unwrap();
         let empty = pages.page(&result, 0, Duration::ZERO).await.unwrap();
-        assert_eq!((empty.rows.as_str(), empty.has_next), ("[]", true), "half a batch is none");
+        assert_eq!((empty.rows.as_str(), empty.has_next), ("[]", true), "a partial batch yields no rows");
         result.push(attempt, tail.to_vec().into(), &worker).unwrap();
         let page = pages.page(&result, 0, Duration::from_secs(60)).await.unwrap();
         assert_eq!(

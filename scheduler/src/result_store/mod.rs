@@ -79,7 +79,7 @@ struct Entry {
 pub enum CannotKeep {
     /// Writing the spool file in `folder` failed.
     #[error(
-        "the JobManager cannot keep the result's rows in `{}`: {source}; free space there or set `{}` to another folder",
+        "the JobManager cannot keep the result's rows in `{}`: {source}; free space there or set `{}` to another directory",
         folder.display(),
         options::TMP_DIRS.name
     )]

@@ -33,13 +33,13 @@ pub struct Page {
 /// A cursor over the pages of one finished result.
 #[derive(Debug, Default)]
 pub struct PageReader {
-    open: Option<Open>,
+    cursor: Option<Cursor>,
     /// The latest page and its token, kept so that a client can retry after a broken connection.
     last: Option<(u64, Page)>,
 }
 
 #[derive(Debug)]
-struct Open {
+struct Cursor {
     reader: StreamReader<SpoolReader>,
     /// The token of the next page.
     token: u64,
@@ -55,33 +55,34 @@ impl PageReader {
         {
             return Ok(Some(page.clone()));
         }
-        let mut open = match self.open.take() {
-            Some(open) if open.token <= token => open,
-            _ => Open::start(spool)?,
+        let mut cursor = match self.cursor.take() {
+            Some(cursor) if cursor.token <= token => cursor,
+            _ => Cursor::start(spool)?,
         };
-        while open.token < token {
-            if open.skip_page()? == 0 {
+        while cursor.token < token {
+            if cursor.skip_page()? == 0 {
                 return Ok(None);
             }
-            open.token += 1;
+            cursor.token += 1;
         }
-        let page = open.read_page()?;
-        open.token += 1;
+        let page = cursor.read_page()?;
+        cursor.token += 1;
         // Page 0 exists even for an empty result.
         if page.rows == "[]" && token > 0 {
             return Ok(None);
         }
         self.last = Some((token, page.clone()));
-        self.open = Some(open);
+        self.cursor = Some(cursor);
         Ok(Some(page))
     }
 }
 
-impl Open {
+impl Cursor {
     fn start(spool: &Spool) -> Result<Self, ArrowError> {
-        let mut open = Open { reader: StreamReader::try_new(spool.reader(), None)?, token: 0, batch: None };
-        open.fill()?;
-        Ok(open)
+        let mut cursor =
+            Cursor { reader: StreamReader::try_new(spool.reader(), None)?, token: 0, batch: None };
+        cursor.fill()?;
+        Ok(cursor)
     }
 
     /// Advances to a batch with unread rows, or sets `batch` to `None` at the end.
@@ -132,7 +133,7 @@ impl Open {
 }
 
 /// Returns the schema without the internal weight column of a changelog.
-pub(super) fn shown_columns(schema: &SchemaRef) -> SchemaRef {
+pub(super) fn visible_columns(schema: &SchemaRef) -> SchemaRef {
     let fields = schema.fields().iter().filter(|field| field.name() != WEIGHT);
     Arc::new(Schema::new(fields.cloned().collect::<Vec<_>>()))
 }

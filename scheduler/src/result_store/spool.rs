@@ -37,18 +37,18 @@ impl Spool {
         }
         let folder = Arc::clone(folder);
         let written = tokio::task::spawn_blocking(move || {
-            let mut at = self.length;
+            let mut offset = self.length;
             if self.file.is_none() {
                 self.file = Some(Arc::new(tempfile::tempfile_in(folder)?));
-                at = 0;
+                offset = 0;
             }
             let file = self.file.as_ref().expect("made above");
             for part in self.memory.drain(..).chain([bytes]) {
-                file.write_all_at(&part, at)?;
-                at += part.len() as u64;
+                file.write_all_at(&part, offset)?;
+                offset += part.len() as u64;
             }
             self.memory.shrink_to_fit();
-            self.length = at;
+            self.length = offset;
             io::Result::Ok(self)
         });
         written.await.map_err(io::Error::other)?
@@ -70,32 +70,32 @@ impl Spool {
             None => stream::iter(self.memory.clone().into_iter().map(Ok)).left_stream(),
             Some(file) => {
                 let length = self.length;
-                let pieces = stream::try_unfold(0, move |at| read_piece(file.clone(), at, length));
-                pieces.right_stream()
+                let chunks = stream::try_unfold(0, move |offset| read_chunk(file.clone(), offset, length));
+                chunks.right_stream()
             }
         }
     }
 
     /// Returns a blocking reader positioned at the start.
     pub fn reader(&self) -> SpoolReader {
-        SpoolReader { spool: self.clone(), at: 0, piece: Bytes::new(), next: 0 }
+        SpoolReader { spool: self.clone(), offset: 0, chunk: Bytes::new(), next: 0 }
     }
 }
 
-async fn read_piece(file: Arc<File>, at: u64, length: u64) -> io::Result<Option<(Bytes, u64)>> {
-    if at >= length {
+async fn read_chunk(file: Arc<File>, offset: u64, length: u64) -> io::Result<Option<(Bytes, u64)>> {
+    if offset >= length {
         return Ok(None);
     }
-    let read = tokio::task::spawn_blocking(move || read_at(&file, at, length));
-    let piece = read.await.map_err(io::Error::other)??;
-    let next = at + piece.len() as u64;
-    Ok(Some((piece, next)))
+    let read = tokio::task::spawn_blocking(move || read_at(&file, offset, length));
+    let chunk = read.await.map_err(io::Error::other)??;
+    let next = offset + chunk.len() as u64;
+    Ok(Some((chunk, next)))
 }
 
-fn read_at(file: &File, at: u64, length: u64) -> io::Result<Bytes> {
-    let mut piece = vec![0; READ_BYTES.min((length - at) as usize)];
-    file.read_exact_at(&mut piece, at)?;
-    Ok(piece.into())
+fn read_at(file: &File, offset: u64, length: u64) -> io::Result<Bytes> {
+    let mut chunk = vec![0; READ_BYTES.min((length - offset) as usize)];
+    file.read_exact_at(&mut chunk, offset)?;
+    Ok(chunk.into())
 }
 
 /// A blocking reader over a spool.
@@ -103,33 +103,33 @@ fn read_at(file: &File, at: u64, length: u64) -> io::Result<Bytes> {
 pub struct SpoolReader {
     spool: Spool,
     /// Offset of the next read from the file.
-    at: u64,
+    offset: u64,
     /// The unread rest of the current chunk.
-    piece: Bytes,
+    chunk: Bytes,
     /// Index of the next in-memory chunk.
     next: usize,
 }
 
 impl Read for SpoolReader {
     fn read(&mut self, out: &mut [u8]) -> io::Result<usize> {
-        while self.piece.is_empty() {
+        while self.chunk.is_empty() {
             match &self.spool.file {
-                Some(_) if self.at >= self.spool.length => return Ok(0),
+                Some(_) if self.offset >= self.spool.length => return Ok(0),
                 Some(file) => {
-                    self.piece = read_at(file, self.at, self.spool.length)?;
-                    self.at += self.piece.len() as u64;
+                    self.chunk = read_at(file, self.offset, self.spool.length)?;
+                    self.offset += self.chunk.len() as u64;
                 }
                 None => match self.spool.memory.get(self.next) {
-                    Some(piece) => {
-                        self.piece = piece.clone();
+                    Some(chunk) => {
+                        self.chunk = chunk.clone();
                         self.next += 1;
                     }
                     None => return Ok(0),
                 },
             }
         }
-        let count = out.len().min(self.piece.len());
-        self.piece.copy_to_slice(&mut out[..count]);
+        let count = out.len().min(self.chunk.len());
+        self.chunk.copy_to_slice(&mut out[..count]);
         Ok(count)
     }
 }
@@ -141,16 +141,16 @@ mod tests {
     use super::*;
 
     #[tokio::test]
-    async fn what_went_in_comes_out_from_memory_and_from_the_file() {
-        for pieces in [3_usize, 20] {
+    async fn bytes_round_trip_through_memory_and_the_file() {
+        for chunks in [3_usize, 20] {
             let mut spool = Spool::default();
             let mut expected = Vec::new();
-            for piece in 0..pieces {
-                let bytes = vec![piece as u8; 1 << 20];
+            for chunk in 0..chunks {
+                let bytes = vec![chunk as u8; 1 << 20];
                 expected.extend_from_slice(&bytes);
                 spool = spool.append(bytes.into(), &Arc::from(std::env::temp_dir())).await.unwrap();
             }
-            assert_eq!(spool.file.is_some(), pieces > 16);
+            assert_eq!(spool.file.is_some(), chunks > 16);
             let mut read = Vec::new();
             spool.reader().read_to_end(&mut read).unwrap();
             assert!(read == expected);

@@ -13,16 +13,16 @@ use super::{
 use crate::clock::Timestamp;
 
 /// How long to wait for a proposal to be applied before repeating it. Duplicates are harmless.
-const PATIENCE: Duration = Duration::from_secs(30);
+const PROPOSAL_TIMEOUT: Duration = Duration::from_secs(30);
 /// Maximum number of schedules checked per call. Thousands can be due at once, and the dispatcher must handle
 /// messages from workers in between.
-const LOOKS_MAX: usize = 500;
+const CHECKS_MAX: usize = 500;
 
 /// Tells the leader which schedules need action, and when.
 #[derive(Debug, Default)]
 pub struct Agenda {
-    looks: BTreeMap<String, Timestamp>,
-    /// The entries of `looks`, ordered by time.
+    next_check: BTreeMap<String, Timestamp>,
+    /// The entries of `next_check`, ordered by time.
     order: BTreeSet<(Timestamp, String)>,
     /// The attempts being started, keyed by run number and attempt. The value is `None` while the script is
     /// being parsed, which may have to queue. Once the jobs are proposed, it is the time at which to retry.
@@ -32,7 +32,7 @@ pub struct Agenda {
 impl Agenda {
     /// Queues a schedule to be checked as soon as possible.
     pub fn look_at(&mut self, schedule: &str) {
-        self.put(schedule, Some(Timestamp::default()));
+        self.set_next_check(schedule, Some(Timestamp::default()));
     }
 
     /// Returns when the next schedule has to be checked.
@@ -43,31 +43,31 @@ impl Agenda {
     /// Defers an attempt that cannot be started yet. Its schedule is checked again at `until`.
     pub fn postpone(&mut self, start: &Start, until: Timestamp) {
         self.starting.remove(&start.key());
-        self.put(&start.run.schedule, Some(until));
+        self.set_next_check(&start.run.schedule, Some(until));
     }
 
     /// Records that an attempt's jobs were proposed to the quorum, and starts the retry timeout.
     pub fn proposed(&mut self, start: &Start, now: Timestamp) {
-        self.starting.insert(start.key(), Some(now.after(PATIENCE)));
+        self.starting.insert(start.key(), Some(now.after(PROPOSAL_TIMEOUT)));
     }
 
     /// Returns the actions that are due at `now`. The work per call is bounded. If some is left,
     /// [`deadline`](Self::deadline) is not later than `now`.
     pub fn due(&mut self, schedules: &Schedules, now: Timestamp) -> Vec<Todo> {
         let mut all = Vec::new();
-        for _ in 0..LOOKS_MAX {
+        for _ in 0..CHECKS_MAX {
             let Some((at, name)) = self.order.first().filter(|(at, _)| *at <= now).cloned() else { break };
             self.order.remove(&(at, name.clone()));
-            self.looks.remove(&name);
+            self.next_check.remove(&name);
             let Some(record) = schedules.get(&name) else { continue };
             let (todo, next) = due(record, now).unwrap_or_else(|error| {
                 // The schedule was valid at creation, so a different build must have accepted it.
-                tracing::error!(schedule = name, %error, "a schedule cannot be understood any more; replace it");
+                tracing::error!(schedule = name, %error, "this build cannot parse a stored schedule; replace it");
                 (Vec::new(), None)
             });
             // An applied proposal triggers a new check at once. This timer covers proposals that get lost.
-            let again = (!todo.is_empty()).then(|| now.after(PATIENCE));
-            self.put(&name, next.into_iter().chain(again).min());
+            let again = (!todo.is_empty()).then(|| now.after(PROPOSAL_TIMEOUT));
+            self.set_next_check(&name, next.into_iter().chain(again).min());
             all.extend(todo.into_iter().filter(|todo| self.is_new(todo, now)));
         }
         self.starting.retain(|_, until| until.is_none_or(|until| until > now));
@@ -85,12 +85,12 @@ impl Agenda {
         true
     }
 
-    fn put(&mut self, schedule: &str, at: Option<Timestamp>) {
-        if let Some(before) = self.looks.remove(schedule) {
+    fn set_next_check(&mut self, schedule: &str, at: Option<Timestamp>) {
+        if let Some(before) = self.next_check.remove(schedule) {
             self.order.remove(&(before, schedule.to_owned()));
         }
         if let Some(at) = at {
-            self.looks.insert(schedule.to_owned(), at);
+            self.next_check.insert(schedule.to_owned(), at);
             self.order.insert((at, schedule.to_owned()));
         }
     }

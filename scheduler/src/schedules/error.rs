@@ -14,17 +14,17 @@ pub enum Error {
     )]
     Name(String),
     /// Neither or both of `cron` and `every` are set.
-    #[error("say when it is to run, by one of `cron`, such as `0 2 * * *`, and `every`, such as `15 min`")]
+    #[error("a schedule needs exactly one of `cron`, such as `0 2 * * *`, and `every`, such as `15 min`")]
     When,
     #[error(
-        "`{line}` is no cron line ({why}): expected minute, hour, day of month, month and day of week, or `@hourly`, `@daily`, `@weekly`, `@monthly` or `@yearly`"
+        "`{line}` is not a valid cron expression ({why}): expected minute, hour, day of month, month and day of week, or `@hourly`, `@daily`, `@weekly`, `@monthly` or `@yearly`"
     )]
     Cron { line: String, why: String },
     /// The cron expression matches no date, for example 30 February.
     #[error("`{0}` names a time that never comes")]
     Never(String),
     #[error(
-        "`every` cannot be `{0}`: expected from `1 s` to `366 d`, such as `15 min`; `cron` names times of the day"
+        "`every` cannot be `{0}`: expected from `1 s` to `366 d`, such as `15 min`; use `cron` for fixed times of day"
     )]
     Interval(String),
     #[error("`{field}` cannot be `{value}`: expected {}", Duration::EXPECTED)]
@@ -40,14 +40,14 @@ pub enum Error {
     )]
     Moment { field: &'static str, value: String },
     /// The schedule's `end` is before its next time.
-    #[error("no time of it is to come: its `end` is before the next one")]
+    #[error("the schedule would never run: its `end` is before its next time")]
     Over,
     #[error("`catchUpMax` cannot be {0}: expected 1 to {CATCH_UP_MAX}")]
     CatchUpMax(u32),
     #[error("`retries` cannot be {0}: expected at most 100")]
     Retries(u32),
     /// The schedule is too large for the replicated state.
-    #[error("with its script it has {bytes} bytes, more than the {max} that are kept of a schedule")]
+    #[error("the schedule and its script take {bytes} bytes, more than the limit of {max}")]
     TooLarge { bytes: usize, max: usize },
     #[error(
         "line {line} of the script: there is no `${{{name}}}`; there are {known}, and `$${{` stands for `${{`"
@@ -69,7 +69,7 @@ pub enum Error {
     NoTimes,
     /// The backfill range contains too many scheduled times.
     #[error(
-        "the schedule has more than {TIMES_MAX} times from `from` to `to`: ask for a part of them, and then for the next"
+        "the schedule has more than {TIMES_MAX} times from `from` to `to`: split the range into several backfills"
     )]
     TooManyTimes,
     #[error("`concurrency` cannot be {0}: expected 1 to 100")]

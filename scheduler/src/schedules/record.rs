@@ -1,8 +1,8 @@
 //! The replicated state of one schedule: its settled time, its queues and its runs. The overlap and retry
 //! policies are applied here.
 //!
-//! In all methods, `at` is the leader's time from the command, and `numbers` is the counter from which all
-//! schedules draw their run numbers.
+//! In all methods, `at` is the leader's time from the command. All schedules draw their run numbers from the
+//! same `run_counter`.
 
 use std::{
     collections::{BTreeMap, VecDeque},
@@ -217,7 +217,7 @@ impl ScheduleRecord {
         settled: Timestamp,
         time: Timestamp,
         at: Timestamp,
-        numbers: &mut u64,
+        run_counter: &mut u64,
     ) -> Result<Vec<JobId>, Refusal> {
         if self.paused || self.settled != settled || time <= settled {
             return Err(Refusal::Settled);
@@ -227,37 +227,37 @@ impl ScheduleRecord {
         let is_free = !catches_up && self.waiting.is_empty() && !self.has_open(Cause::Schedule);
         match self.schedule.overlap {
             Overlap::Allow if self.open_runs().count() < OPEN_MAX => {
-                self.begin(time, Cause::Schedule, None, at, numbers);
+                self.begin(time, Cause::Schedule, None, at, run_counter);
             }
-            Overlap::Allow => self.skip(time, format!("{OPEN_MAX} runs were going on"), at, numbers),
-            _ if is_free => self.begin(time, Cause::Schedule, None, at, numbers),
+            Overlap::Allow => self.skip(time, format!("{OPEN_MAX} runs were going on"), at, run_counter),
+            _ if is_free => self.begin(time, Cause::Schedule, None, at, run_counter),
             Overlap::Queue if self.waiting.len() < WAITING_MAX => self.waiting.push_back(time),
-            Overlap::Queue => self.skip(time, format!("{WAITING_MAX} times were waiting"), at, numbers),
+            Overlap::Queue => self.skip(time, format!("{WAITING_MAX} times were waiting"), at, run_counter),
             Overlap::Skip if !catches_up => {
-                self.skip(time, "the run before was still going".to_owned(), at, numbers);
+                self.skip(time, "the run before was still going".to_owned(), at, run_counter);
             }
             // During a catch-up the newest time is not skipped. It runs afterwards.
-            Overlap::Skip => self.wait_alone(time, at, numbers),
+            Overlap::Skip => self.replace_waiting(time, at, run_counter),
             Overlap::CancelRunning => {
-                self.wait_alone(time, at, numbers);
+                self.replace_waiting(time, at, run_counter);
                 let why = "a later run has taken its place";
-                return Ok(self.cancel_going(|cause| cause == Cause::Schedule, why, at, numbers));
+                return Ok(self.cancel_open_runs(|cause| cause == Cause::Schedule, why, at, run_counter));
             }
         }
         Ok(Vec::new())
     }
 
     /// Makes `time` the only waiting time, and records the others as skipped.
-    fn wait_alone(&mut self, time: Timestamp, at: Timestamp, numbers: &mut u64) {
+    fn replace_waiting(&mut self, time: Timestamp, at: Timestamp, run_counter: &mut u64) {
         for older in std::mem::take(&mut self.waiting) {
-            self.skip(older, "a later time came before its turn".to_owned(), at, numbers);
+            self.skip(older, "a later time came before its turn".to_owned(), at, run_counter);
         }
         self.waiting.push_back(time);
     }
 
     /// Cancels the open runs and drops the queued times, or only those of the backfill. Returns the jobs to
     /// cancel.
-    pub(super) fn cancel(&mut self, only_backfill: bool, at: Timestamp, numbers: &mut u64) -> Vec<JobId> {
+    pub(super) fn cancel(&mut self, only_backfill: bool, at: Timestamp, run_counter: &mut u64) -> Vec<JobId> {
         let why = "somebody has cancelled it";
         self.backfill = None;
         if !only_backfill {
@@ -265,20 +265,20 @@ impl ScheduleRecord {
             self.missed.clear();
             self.waiting.clear();
         }
-        self.cancel_going(|cause| !only_backfill || cause == Cause::Backfill, why, at, numbers)
+        self.cancel_open_runs(|cause| !only_backfill || cause == Cause::Backfill, why, at, run_counter)
     }
 
-    fn cancel_going(
+    fn cancel_open_runs(
         &mut self,
-        is_meant: impl Fn(Cause) -> bool,
+        selects: impl Fn(Cause) -> bool,
         why: &str,
         at: Timestamp,
-        numbers: &mut u64,
+        run_counter: &mut u64,
     ) -> Vec<JobId> {
-        let going: Vec<_> =
-            self.open_runs().filter(|(_, run)| is_meant(run.cause)).map(|(number, _)| number).collect();
+        let active: Vec<_> =
+            self.open_runs().filter(|(_, run)| selects(run.cause)).map(|(number, _)| number).collect();
         let stopped =
-            going.into_iter().map(|number| self.stop(number, why, RunStatus::Canceled, at, numbers));
+            active.into_iter().map(|number| self.stop(number, why, RunStatus::Canceled, at, run_counter));
         stopped.flatten().collect()
     }
 
@@ -289,9 +289,9 @@ impl ScheduleRecord {
         cause: Cause,
         key: Option<String>,
         at: Timestamp,
-        numbers: &mut u64,
+        run_counter: &mut u64,
     ) {
-        *numbers += 1;
+        *run_counter += 1;
         let run = RunRecord {
             time,
             cause,
@@ -304,17 +304,17 @@ impl ScheduleRecord {
             failure: None,
             end: None,
         };
-        self.runs.insert(*numbers, run);
+        self.runs.insert(*run_counter, run);
     }
 
-    fn skip(&mut self, time: Timestamp, why: String, at: Timestamp, numbers: &mut u64) {
-        self.begin(time, Cause::Schedule, None, at, numbers);
-        self.end_run(*numbers, RunStatus::Skipped, Some(why), at);
+    fn skip(&mut self, time: Timestamp, why: String, at: Timestamp, run_counter: &mut u64) {
+        self.begin(time, Cause::Schedule, None, at, run_counter);
+        self.end_run(*run_counter, RunStatus::Skipped, Some(why), at);
     }
 
     /// Starts as many queued runs as the limits allow. Missed times go before waiting ones. A backfill runs
     /// independently of both, even during a pause.
-    pub(super) fn advance(&mut self, at: Timestamp, numbers: &mut u64) {
+    pub(super) fn advance(&mut self, at: Timestamp, run_counter: &mut u64) {
         while !self.paused && !self.is_busy() {
             let (time, cause) = match self.missed.pop_front() {
                 Some(time) => (time, Cause::CatchUp),
@@ -323,14 +323,14 @@ impl ScheduleRecord {
                     None => break,
                 },
             };
-            self.begin(time, cause, None, at, numbers);
+            self.begin(time, cause, None, at, run_counter);
         }
         let Some(mut backfill) = self.backfill.take() else { return };
         let mut open = self.open_runs().filter(|(_, run)| run.cause == Cause::Backfill).count();
         while open < backfill.at_once as usize
             && let Some(time) = backfill.times.pop_front()
         {
-            self.begin(time, Cause::Backfill, backfill.key.clone(), at, numbers);
+            self.begin(time, Cause::Backfill, backfill.key.clone(), at, run_counter);
             open += 1;
         }
         self.backfill = Some(backfill).filter(|_| open > 0);
@@ -351,12 +351,12 @@ impl ScheduleRecord {
         why: &str,
         status: RunStatus,
         at: Timestamp,
-        numbers: &mut u64,
+        run_counter: &mut u64,
     ) -> Vec<JobId> {
         let Some(run) = self.runs.get_mut(&number).filter(|run| run.end.is_none()) else { return Vec::new() };
         if run.jobs.is_empty() {
             self.end_run(number, status, Some(why.to_owned()), at);
-            self.advance(at, numbers);
+            self.advance(at, run_counter);
             return Vec::new();
         }
         run.stopping.get_or_insert((status, why.to_owned()));
@@ -372,11 +372,11 @@ impl ScheduleRecord {
         failure: Option<String>,
     ) -> Option<RunStatus> {
         let run = self.runs.get_mut(&number)?;
-        let is_well = |end: &Option<JobStatus>| end.is_none_or(|end| end == JobStatus::Finished);
-        if run.jobs.iter().all(|(_, end)| is_well(end)) && status != JobStatus::Finished {
-            run.failure = failure.as_deref().map(shortened);
+        let is_ok_so_far = |end: &Option<JobStatus>| end.is_none_or(|end| end == JobStatus::Finished);
+        if run.jobs.iter().all(|(_, end)| is_ok_so_far(end)) && status != JobStatus::Finished {
+            run.failure = failure.as_deref().map(truncated);
         }
-        run.jobs.iter_mut().find(|(of, _)| *of == job)?.1 = Some(status);
+        run.jobs.iter_mut().find(|(id, _)| *id == job)?.1 = Some(status);
         if run.jobs.iter().any(|(_, end)| end.is_none()) {
             return None;
         }
@@ -390,7 +390,13 @@ impl ScheduleRecord {
     }
 
     /// Retries a failed attempt if retries are left. Otherwise ends the run and starts queued ones.
-    pub(super) fn attempt_ended(&mut self, number: u64, status: RunStatus, at: Timestamp, numbers: &mut u64) {
+    pub(super) fn attempt_ended(
+        &mut self,
+        number: u64,
+        status: RunStatus,
+        at: Timestamp,
+        run_counter: &mut u64,
+    ) {
         let retries = self.schedule.retries;
         let Some(run) = self.runs.get_mut(&number) else { return };
         if status == RunStatus::Failed && run.attempt < retries && run.stopping.is_none() {
@@ -403,7 +409,7 @@ impl ScheduleRecord {
             Some((status, why)) => self.end_run(number, status, Some(why), at),
             None => self.end_run(number, status, None, at),
         }
-        self.advance(at, numbers);
+        self.advance(at, run_counter);
     }
 
     fn end_run(&mut self, number: u64, status: RunStatus, why: Option<String>, at: Timestamp) {
@@ -424,7 +430,7 @@ impl ScheduleRecord {
     }
 }
 
-pub(super) fn shortened(failure: &str) -> String {
+pub(super) fn truncated(failure: &str) -> String {
     match failure.char_indices().nth(FAILURE_CHARS) {
         Some((end, _)) => format!("{}...", &failure[..end]),
         None => failure.to_owned(),

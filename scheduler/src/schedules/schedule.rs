@@ -151,7 +151,7 @@ impl Schedule {
     }
 
     /// Returns whether all fields that determine the scheduled times are equal.
-    pub(super) fn has_times_of(&self, other: &Schedule) -> bool {
+    pub(super) fn has_same_timing(&self, other: &Schedule) -> bool {
         let times = |of: &Schedule| {
             (of.cron.clone(), of.every.clone(), of.time_zone.clone(), of.start.clone(), of.end.clone())
         };
@@ -171,7 +171,7 @@ fn duration(field: &'static str, text: &str) -> Result<Duration, Error> {
 impl Moment {
     /// Resolves the moment in `zone`. A plain date means the start of the day. Errors name `field`.
     pub fn first(&self, field: &'static str, zone: Tz) -> Result<Timestamp, Error> {
-        self.read(zone, |day| day.and_time(NaiveTime::MIN)).ok_or_else(|| self.refusal(field))
+        self.read(zone, |day| day.and_time(NaiveTime::MIN)).ok_or_else(|| self.parse_error(field))
     }
 
     /// Resolves the moment in `zone`. A plain date means the last millisecond of the day. Errors name
@@ -180,7 +180,7 @@ impl Moment {
         let is_day = matches!(self, Moment::Text(text) if text.trim().parse::<NaiveDate>().is_ok());
         let next_day =
             |day: NaiveDate| day.checked_add_days(Days::new(1)).unwrap_or(day).and_time(NaiveTime::MIN);
-        let read = self.read(zone, next_day).ok_or_else(|| self.refusal(field))?;
+        let read = self.read(zone, next_day).ok_or_else(|| self.parse_error(field))?;
         Ok(if is_day { Timestamp(read.0.saturating_sub(1)) } else { read })
     }
 
@@ -195,14 +195,14 @@ impl Moment {
             return timestamp(&with_offset);
         }
         if let Ok(day) = text.parse::<NaiveDate>() {
-            return of_wall_clock(of_day(day), zone);
+            return resolve_local_time(of_day(day), zone);
         }
         let formats = ["%Y-%m-%d %H:%M", "%Y-%m-%d %H:%M:%S", "%Y-%m-%dT%H:%M", "%Y-%m-%dT%H:%M:%S"];
         let read = formats.iter().find_map(|format| NaiveDateTime::parse_from_str(text, format).ok());
-        of_wall_clock(read?, zone)
+        resolve_local_time(read?, zone)
     }
 
-    fn refusal(&self, field: &'static str) -> Error {
+    fn parse_error(&self, field: &'static str) -> Error {
         let value = match self {
             Moment::Ms(ms) => ms.to_string(),
             Moment::Text(text) => text.clone(),
@@ -213,7 +213,7 @@ impl Moment {
 
 /// Resolves a local time. At a daylight saving change, an ambiguous time maps to its first occurrence and a
 /// skipped time to the end of the gap.
-fn of_wall_clock(mut shown: NaiveDateTime, zone: Tz) -> Option<Timestamp> {
+fn resolve_local_time(mut shown: NaiveDateTime, zone: Tz) -> Option<Timestamp> {
     /// No time zone has skipped more than a day.
     const GAP_MINUTES_MAX: u32 = 24 * 60;
     for _ in 0..=GAP_MINUTES_MAX {
@@ -244,24 +244,33 @@ mod tests {
     }
 
     #[test]
-    fn what_is_wrong_is_said_with_what_to_do() {
+    fn validation_errors_name_the_problem_and_the_fix() {
         for (fields, expected) in [
             (json!({ "name": "a/b", "every": "1 h" }), "a schedule cannot be called `a/b`: a name has"),
             (json!({ "name": "..", "every": "1 h" }), "a schedule cannot be called `..`"),
-            (json!({}), "say when it is to run, by one of `cron`"),
-            (json!({ "cron": "@daily", "every": "1 h" }), "say when it is to run, by one of `cron`"),
+            (json!({}), "a schedule needs exactly one of `cron`"),
+            (json!({ "cron": "@daily", "every": "1 h" }), "a schedule needs exactly one of `cron`"),
             (json!({ "cron": "31 2 30 2 *" }), "`31 2 30 2 *` names a time that never comes"),
-            (json!({ "cron": "61 2 * * *" }), "`61 2 * * *` is no cron line ("),
-            (json!({ "cron": "0 2 * *" }), "`0 2 * *` is no cron line (it has 4 fields): expected minute"),
-            (json!({ "cron": "0 0 2 * * *" }), "`0 0 2 * * *` is no cron line (it has 6 fields)"),
-            (json!({ "cron": "@reboot" }), "`@reboot` is no cron line (there is no such name)"),
-            (json!({ "cron": "" }), "`` is no cron line (it has 0 fields)"),
+            (json!({ "cron": "61 2 * * *" }), "`61 2 * * *` is not a valid cron expression ("),
+            (
+                json!({ "cron": "0 2 * *" }),
+                "`0 2 * *` is not a valid cron expression (it has 4 fields): expected minute",
+            ),
+            (
+                json!({ "cron": "0 0 2 * * *" }),
+                "`0 0 2 * * *` is not a valid cron expression (it has 6 fields)",
+            ),
+            (
+                json!({ "cron": "@reboot" }),
+                "`@reboot` is not a valid cron expression (there is no such name)",
+            ),
+            (json!({ "cron": "" }), "`` is not a valid cron expression (it has 0 fields)"),
             (json!({ "every": "500 ms" }), "`every` cannot be `500 ms`: expected from `1 s`"),
             (json!({ "every": "often" }), "`every` cannot be `often`"),
             (json!({ "every": "1 h", "timeZone": "Europe/Brelin" }), "there is no time zone `Europe/Brelin`"),
             (json!({ "every": "1 h", "start": "tomorrow" }), "`start` cannot be `tomorrow`: expected a day"),
             (json!({ "every": "1 h", "end": u64::MAX }), "`end` cannot be `18446744073709551615`"),
-            (json!({ "every": "1 h", "end": "2020-01-01" }), "no time of it is to come"),
+            (json!({ "every": "1 h", "end": "2020-01-01" }), "the schedule would never run"),
             (
                 json!({ "every": "1 h", "catchUpMax": 1_000_000 }),
                 "`catchUpMax` cannot be 1000000: expected 1 to 1000",
@@ -272,7 +281,10 @@ mod tests {
                 "`retryDelay` cannot be `soon`: expected a duration",
             ),
             (json!({ "every": "1 h", "deadline": "-1 h" }), "`deadline` cannot be `-1 h`"),
-            (json!({ "every": "1 h", "script": "x".repeat(300_000) }), "with its script it has 3000"),
+            (
+                json!({ "every": "1 h", "script": "x".repeat(300_000) }),
+                "the schedule and its script take 3000",
+            ),
         ] {
             let error = refused(fields.clone());
             assert!(error.starts_with(expected), "{fields}: {error}");

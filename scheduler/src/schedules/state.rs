@@ -7,7 +7,7 @@ use serde::{Deserialize, Serialize};
 use thalweg_graph::JobId;
 
 use super::{
-    record::{Backfill, Cause, RunId, RunRecord, RunStatus, ScheduleRecord, shortened},
+    record::{Backfill, Cause, RunId, RunRecord, RunStatus, ScheduleRecord, truncated},
     schedule::{CatchUp, Schedule},
 };
 use crate::{clock::Timestamp, view::JobEnd};
@@ -91,26 +91,26 @@ pub enum Command {
 /// The reason why a command was rejected without changing the state.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, thiserror::Error)]
 pub enum Refusal {
-    #[error("there is a schedule `{0}` already: replace it, or name the new one otherwise")]
+    #[error("there is a schedule `{0}` already: replace it, or choose another name")]
     Exists(String),
     #[error("there is no schedule `{0}`")]
     Unknown(String),
-    #[error("there are {0} schedules, which is as many as are kept: remove some")]
+    #[error("there are {0} schedules, which is the limit: remove some")]
     TooMany(usize),
     #[error(
-        "the scripts of all schedules would have {bytes} bytes together, more than the {SCRIPTS_BYTES_MAX} that are kept: remove some"
+        "the scripts of all schedules would have {bytes} bytes together, more than the limit of {SCRIPTS_BYTES_MAX}: remove some"
     )]
     LongScripts { bytes: usize },
     /// Another proposal has settled the time, or the schedule is paused.
-    #[error("that time is settled")]
+    #[error("that scheduled time was already handled")]
     Settled,
     /// The attempt already has its jobs, or it has ended.
-    #[error("that run does not wait for its jobs")]
+    #[error("that run has already started or ended")]
     NotAwaited,
     /// A schedule can have only one backfill at a time.
-    #[error("a backfill of `{0}` goes on: wait for its end, or cancel it")]
+    #[error("a backfill of `{0}` is in progress: wait for it to finish, or cancel it")]
     BackfillGoesOn(String),
-    #[error("{count} runs of `{schedule}` go on that were triggered: wait for one to end")]
+    #[error("{count} triggered runs of `{schedule}` are active: wait for one to end")]
     TooManyTriggered { schedule: String, count: usize },
 }
 
@@ -153,10 +153,10 @@ impl Schedules {
         match command {
             Command::Create { schedule, by, paused, at } => self.create(*schedule, by, paused, at),
             Command::Replace { schedule, by, at } => {
-                self.check_room(&schedule)?;
+                self.check_total_size(&schedule)?;
                 let name = schedule.name.clone();
                 self.change(&name, |record, _| {
-                    if !record.schedule.has_times_of(&schedule) {
+                    if !record.schedule.has_same_timing(&schedule) {
                         record.settled = record.settled.max(at);
                     }
                     record.schedule = Arc::new(*schedule);
@@ -172,54 +172,53 @@ impl Schedules {
                 record.paused = true;
                 Ok(Vec::new())
             }),
-            Command::Resume { schedule, at } => self.change(&schedule, |record, numbers| {
+            Command::Resume { schedule, at } => self.change(&schedule, |record, run_counter| {
                 if std::mem::take(&mut record.paused) {
                     record.missed_until = at;
-                    record.advance(at, numbers);
+                    record.advance(at, run_counter);
                 }
                 Ok(Vec::new())
             }),
             Command::Fire { schedule, settled, time, at } => {
-                self.change(&schedule, |record, numbers| record.fire(settled, time, at, numbers))
+                self.change(&schedule, |record, run_counter| record.fire(settled, time, at, run_counter))
             }
             Command::Miss { schedule, settled, upto, times, left_out, at } => {
-                self.change(&schedule, |record, numbers| {
+                self.change(&schedule, |record, run_counter| {
                     miss(record, settled, upto, times, left_out)?;
-                    record.advance(at, numbers);
+                    record.advance(at, run_counter);
                     Ok(Vec::new())
                 })
             }
             Command::Trigger { schedule, time, key, at } => {
-                self.change(&schedule, |record, numbers| trigger(record, time, key, at, numbers))
+                self.change(&schedule, |record, run_counter| trigger(record, time, key, at, run_counter))
             }
             Command::Backfill { schedule, times, at_once, key, at } => {
-                self.change(&schedule, |record, numbers| {
+                self.change(&schedule, |record, run_counter| {
                     match &record.backfill {
-                        Some(going) if key.is_some() && going.key == key => return Ok(Vec::new()),
+                        Some(active) if key.is_some() && active.key == key => return Ok(Vec::new()),
                         Some(_) => return Err(Refusal::BackfillGoesOn(record.schedule.name.clone())),
                         None => {}
                     }
                     record.backfill = Some(Backfill { times: times.into(), at_once, key });
-                    record.advance(at, numbers);
+                    record.advance(at, run_counter);
                     Ok(Vec::new())
                 })
             }
-            Command::Cancel { schedule, only_backfill, at } => {
-                self.change(&schedule, |record, numbers| Ok(record.cancel(only_backfill, at, numbers)))
-            }
+            Command::Cancel { schedule, only_backfill, at } => self
+                .change(&schedule, |record, run_counter| Ok(record.cancel(only_backfill, at, run_counter))),
             Command::Refuse { run, attempt, why, at } => {
                 self.check_awaited(&run, attempt)?;
-                self.change(&run.schedule, |record, numbers| {
+                self.change(&run.schedule, |record, run_counter| {
                     if let Some(refused) = record.runs.get_mut(&run.number) {
-                        refused.failure = Some(shortened(&why));
+                        refused.failure = Some(truncated(&why));
                     }
-                    record.attempt_ended(run.number, RunStatus::Failed, at, numbers);
+                    record.attempt_ended(run.number, RunStatus::Failed, at, run_counter);
                     Ok(Vec::new())
                 })
             }
-            Command::Expire { run, at } => self.change(&run.schedule, |record, numbers| {
+            Command::Expire { run, at } => self.change(&run.schedule, |record, run_counter| {
                 let why = "it has not ended within its deadline";
-                Ok(record.stop(run.number, why, RunStatus::Failed, at, numbers))
+                Ok(record.stop(run.number, why, RunStatus::Failed, at, run_counter))
             }),
         }
     }
@@ -238,7 +237,7 @@ impl Schedules {
             Some(_) => return Err(Refusal::Exists(name)),
             None if self.records.len() >= SCHEDULES_MAX => return Err(Refusal::TooMany(SCHEDULES_MAX)),
             None => {
-                self.check_room(&schedule)?;
+                self.check_total_size(&schedule)?;
                 let record = ScheduleRecord::new(schedule, by, paused, at);
                 self.records.insert(name.clone(), Arc::new(record));
             }
@@ -246,7 +245,7 @@ impl Schedules {
         Ok(Changed { schedule: name, cancel: Vec::new() })
     }
 
-    fn check_room(&self, schedule: &Schedule) -> Result<(), Refusal> {
+    fn check_total_size(&self, schedule: &Schedule) -> Result<(), Refusal> {
         let others = self.records.values().filter(|record| record.schedule.name != schedule.name);
         let bytes = others.map(|record| record.schedule.script.len()).sum::<usize>() + schedule.script.len();
         if bytes > SCRIPTS_BYTES_MAX { Err(Refusal::LongScripts { bytes }) } else { Ok(()) }
@@ -340,16 +339,16 @@ fn trigger(
     time: Timestamp,
     key: Option<String>,
     at: Timestamp,
-    numbers: &mut u64,
+    run_counter: &mut u64,
 ) -> Result<Vec<JobId>, Refusal> {
     let is_triggered = |run: &&RunRecord| run.cause == Cause::Trigger;
     if key.is_some() && record.runs.values().filter(is_triggered).any(|run| run.key == key) {
         return Ok(Vec::new());
     }
-    let going = record.open_runs().filter(|(_, run)| run.cause == Cause::Trigger).count();
-    if going >= TRIGGERED_MAX {
-        return Err(Refusal::TooManyTriggered { schedule: record.schedule.name.clone(), count: going });
+    let active = record.open_runs().filter(|(_, run)| run.cause == Cause::Trigger).count();
+    if active >= TRIGGERED_MAX {
+        return Err(Refusal::TooManyTriggered { schedule: record.schedule.name.clone(), count: active });
     }
-    record.begin(time, Cause::Trigger, key, at, numbers);
+    record.begin(time, Cause::Trigger, key, at, run_counter);
     Ok(Vec::new())
 }

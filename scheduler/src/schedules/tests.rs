@@ -28,12 +28,12 @@ struct World {
     agenda: Agenda,
     now: Timestamp,
     /// While this is `false`, time passes but nothing is proposed.
-    is_led: bool,
+    has_leader: bool,
     /// Proposals that are not applied yet. A new leader does not know about them.
-    underway: Vec<Command>,
+    in_flight: Vec<Command>,
     jobs: u128,
     /// The scheduled and catch-up runs so far, in order of creation.
-    begun: Vec<(Cause, Timestamp)>,
+    started: Vec<(Cause, Timestamp)>,
     newest: u64,
 }
 
@@ -43,13 +43,13 @@ impl World {
             state: Schedules::default(),
             agenda: Agenda::default(),
             now: START,
-            is_led: true,
-            underway: Vec::new(),
+            has_leader: true,
+            in_flight: Vec::new(),
             jobs: 0,
-            begun: Vec::new(),
+            started: Vec::new(),
             newest: 0,
         };
-        world.decide(create(schedule));
+        world.commit(create(schedule));
         world
     }
 
@@ -57,7 +57,7 @@ impl World {
         self.state.get("etl").unwrap()
     }
 
-    fn decide(&mut self, command: Command) {
+    fn commit(&mut self, command: Command) {
         // A stale proposal is rejected and changes nothing.
         if let Ok(changed) = self.state.apply(command) {
             self.agenda.look_at(&changed.schedule);
@@ -74,34 +74,34 @@ impl World {
         for (number, run) in new {
             self.newest = number;
             if matches!(run.cause, Cause::Schedule | Cause::CatchUp) {
-                self.begun.push((run.cause, run.time));
+                self.started.push((run.cause, run.time));
             }
         }
     }
 
     fn elect(&mut self) {
-        self.is_led = true;
+        self.has_leader = true;
         self.agenda = Agenda::default();
         self.agenda.look_at("etl");
     }
 
-    /// Runs the leader until nothing is due. Its proposals are applied if `decides` is set, or else left in
+    /// Runs the leader until nothing is due. Its proposals are applied if `commits` is set, or else left in
     /// flight.
-    fn lead(&mut self, decides: bool) {
+    fn lead(&mut self, commits: bool) {
         for _ in 0..500 {
-            let todo = if self.is_led { self.agenda.due(&self.state, self.now) } else { Vec::new() };
+            let todo = if self.has_leader { self.agenda.due(&self.state, self.now) } else { Vec::new() };
             if todo.is_empty() {
                 return;
             }
             for todo in todo {
                 match todo {
-                    Todo::Propose(command) if decides => self.decide(command),
-                    Todo::Propose(command) => self.underway.push(command),
+                    Todo::Propose(command) if commits => self.commit(command),
+                    Todo::Propose(command) => self.in_flight.push(command),
                     Todo::Start(start) => self.accept(&start),
                 }
             }
         }
-        panic!("the leader finds no rest");
+        panic!("the leader never runs out of due actions");
     }
 
     fn accept(&mut self, start: &Start) {
@@ -122,14 +122,14 @@ impl World {
     }
 
     fn end_oldest(&mut self, status: JobStatus) -> bool {
-        let going = self.record().open_runs().find_map(|(_, run)| run.jobs.first().map(|(job, _)| *job));
-        going.map(|job| self.end(job, status)).is_some()
+        let active = self.record().open_runs().find_map(|(_, run)| run.jobs.first().map(|(job, _)| *job));
+        active.map(|job| self.end(job, status)).is_some()
     }
 
     /// Asserts that each settled time has exactly one run, is queued or is counted as missed.
     fn check(&self) {
         let record = self.record();
-        let mut times: Vec<_> = self.begun.iter().map(|(_, time)| *time).collect();
+        let mut times: Vec<_> = self.started.iter().map(|(_, time)| *time).collect();
         times.extend(record.waiting.iter().chain(&record.missed));
         let accounted = times.len() as u64 + record.missed_count;
         times.sort();
@@ -141,29 +141,29 @@ impl World {
 }
 
 #[derive(Debug, Clone)]
-enum Happening {
-    Passes { seconds: u32, decides: bool },
+enum Event {
+    TimePasses { seconds: u32, commits: bool },
     LeaderDies,
-    LeaderComes,
-    Decided { position: usize, twice: bool },
+    LeaderElected,
+    Committed { position: usize, twice: bool },
     Paused,
     Resumed,
     Canceled { only_backfill: bool },
-    Ends { well: bool },
+    JobEnds { succeeds: bool },
     ClockIsBehind { seconds: u32 },
 }
 
-fn happening() -> impl Strategy<Value = Happening> {
+fn event() -> impl Strategy<Value = Event> {
     prop_oneof![
-        6 => (1..400_u32, any::<bool>()).prop_map(|(seconds, decides)| Happening::Passes { seconds, decides }),
-        1 => Just(Happening::LeaderDies),
-        2 => Just(Happening::LeaderComes),
-        3 => (0..8_usize, any::<bool>()).prop_map(|(position, twice)| Happening::Decided { position, twice }),
-        1 => Just(Happening::Paused),
-        2 => Just(Happening::Resumed),
-        1 => any::<bool>().prop_map(|only_backfill| Happening::Canceled { only_backfill }),
-        4 => any::<bool>().prop_map(|well| Happening::Ends { well }),
-        1 => (1..90_u32).prop_map(|seconds| Happening::ClockIsBehind { seconds }),
+        6 => (1..400_u32, any::<bool>()).prop_map(|(seconds, commits)| Event::TimePasses { seconds, commits }),
+        1 => Just(Event::LeaderDies),
+        2 => Just(Event::LeaderElected),
+        3 => (0..8_usize, any::<bool>()).prop_map(|(position, twice)| Event::Committed { position, twice }),
+        1 => Just(Event::Paused),
+        2 => Just(Event::Resumed),
+        1 => any::<bool>().prop_map(|only_backfill| Event::Canceled { only_backfill }),
+        4 => any::<bool>().prop_map(|succeeds| Event::JobEnds { succeeds }),
+        1 => (1..90_u32).prop_map(|seconds| Event::ClockIsBehind { seconds }),
     ]
 }
 
@@ -177,31 +177,31 @@ fn any_rules() -> impl Strategy<Value = Schedule> {
     })
 }
 
-fn happens(world: &mut World, happening: Happening) {
-    match happening {
-        Happening::Passes { seconds, decides } => {
+fn apply_event(world: &mut World, event: Event) {
+    match event {
+        Event::TimePasses { seconds, commits } => {
             world.now = world.now.after(Duration::from_secs(seconds.into()));
-            world.lead(decides);
+            world.lead(commits);
         }
-        Happening::LeaderDies => world.is_led = false,
-        Happening::LeaderComes => world.elect(),
-        Happening::Decided { position, twice } if position < world.underway.len() => {
-            let command = world.underway.remove(position);
+        Event::LeaderDies => world.has_leader = false,
+        Event::LeaderElected => world.elect(),
+        Event::Committed { position, twice } if position < world.in_flight.len() => {
+            let command = world.in_flight.remove(position);
             if twice {
-                world.decide(command.clone());
+                world.commit(command.clone());
             }
-            world.decide(command);
+            world.commit(command);
         }
-        Happening::Decided { .. } => {}
-        Happening::Paused => world.decide(Command::Pause { schedule: "etl".to_owned() }),
-        Happening::Resumed => world.decide(Command::Resume { schedule: "etl".to_owned(), at: world.now }),
-        Happening::Canceled { only_backfill } => {
-            world.decide(Command::Cancel { schedule: "etl".to_owned(), only_backfill, at: world.now });
+        Event::Committed { .. } => {}
+        Event::Paused => world.commit(Command::Pause { schedule: "etl".to_owned() }),
+        Event::Resumed => world.commit(Command::Resume { schedule: "etl".to_owned(), at: world.now }),
+        Event::Canceled { only_backfill } => {
+            world.commit(Command::Cancel { schedule: "etl".to_owned(), only_backfill, at: world.now });
         }
-        Happening::Ends { well } => {
-            world.end_oldest(if well { JobStatus::Finished } else { JobStatus::Failed });
+        Event::JobEnds { succeeds } => {
+            world.end_oldest(if succeeds { JobStatus::Finished } else { JobStatus::Failed });
         }
-        Happening::ClockIsBehind { seconds } => {
+        Event::ClockIsBehind { seconds } => {
             world.now = Timestamp(world.now.0 - u64::from(seconds) * 1_000).max(START);
         }
     }
@@ -209,20 +209,20 @@ fn happens(world: &mut World, happening: Happening) {
 
 proptest! {
     #[test]
-    fn no_time_begins_twice_and_none_is_left_out(
+    fn no_time_fires_twice_and_none_is_lost(
         schedule in any_rules(),
-        happenings in prop::collection::vec(happening(), 1..60),
+        events in prop::collection::vec(event(), 1..60),
     ) {
         let mut world = World::new(schedule);
-        for happening in happenings {
-            happens(&mut world, happening);
+        for event in events {
+            apply_event(&mut world, event);
             world.check();
         }
         // Stop the faults: deliver the remaining proposals and let a new leader drain the queues.
-        for command in std::mem::take(&mut world.underway) {
-            world.decide(command);
+        for command in std::mem::take(&mut world.in_flight) {
+            world.commit(command);
         }
-        world.decide(Command::Resume { schedule: "etl".to_owned(), at: world.now });
+        world.commit(Command::Resume { schedule: "etl".to_owned(), at: world.now });
         world.now = world.now.after(Duration::from_secs(3_600));
         world.elect();
         // Each round waits out the retry delay of one minute.
@@ -239,13 +239,13 @@ proptest! {
     }
 }
 
-fn led(fields: serde_json::Value) -> World {
+fn world_with_leader(fields: serde_json::Value) -> World {
     let mut world = World::new(schedule(fields));
     world.lead(true);
     world
 }
 
-fn pass(world: &mut World, minutes: u64) {
+fn advance_minutes(world: &mut World, minutes: u64) {
     for _ in 0..minutes {
         world.now = Timestamp(world.now.0 + MINUTE_MS);
         world.lead(true);
@@ -253,21 +253,23 @@ fn pass(world: &mut World, minutes: u64) {
 }
 
 fn minutes(world: &World) -> Vec<(Cause, u64)> {
-    world.begun.iter().map(|(cause, time)| (*cause, time.since_ms(START) / MINUTE_MS)).collect()
+    world.started.iter().map(|(cause, time)| (*cause, time.since_ms(START) / MINUTE_MS)).collect()
 }
 
 #[test]
-fn a_quorum_that_was_away_runs_what_the_rule_says() {
+fn an_outage_follows_the_catch_up_policy() {
     let after_a_pause = |catch_up: &str, max: u32| {
-        let mut world = led(serde_json::json!({ "every": "10 min", "catchUp": catch_up, "catchUpMax": max }));
-        world.is_led = false;
-        pass(&mut world, 45);
+        let mut world = world_with_leader(
+            serde_json::json!({ "every": "10 min", "catchUp": catch_up, "catchUpMax": max }),
+        );
+        world.has_leader = false;
+        advance_minutes(&mut world, 45);
         world.elect();
         world.lead(true);
         while world.end_oldest(JobStatus::Finished) {
             world.lead(true);
         }
-        pass(&mut world, 10);
+        advance_minutes(&mut world, 10);
         world.check();
         (minutes(&world), world.record().missed_count)
     };
@@ -281,8 +283,8 @@ fn a_quorum_that_was_away_runs_what_the_rule_says() {
 
 #[test]
 fn another_leader_within_a_minute_misses_nothing() {
-    let mut world = led(serde_json::json!({ "every": "10 min", "catchUp": "none" }));
-    world.is_led = false;
+    let mut world = world_with_leader(serde_json::json!({ "every": "10 min", "catchUp": "none" }));
+    world.has_leader = false;
     world.now = START.after(Duration::from_secs(10 * 60 + 59));
     world.elect();
     world.lead(true);
@@ -290,10 +292,10 @@ fn another_leader_within_a_minute_misses_nothing() {
 }
 
 #[test]
-fn a_time_that_finds_the_run_before_going_does_what_the_rule_says() {
+fn overlapping_runs_follow_the_overlap_policy() {
     let ends = |overlap: &str| {
-        let mut world = led(serde_json::json!({ "every": "1 min", "overlap": overlap }));
-        (0..3).for_each(|_| pass(&mut world, 1));
+        let mut world = world_with_leader(serde_json::json!({ "every": "1 min", "overlap": overlap }));
+        (0..3).for_each(|_| advance_minutes(&mut world, 1));
         let open = world.record().open_runs().count();
         while world.end_oldest(JobStatus::Finished) {
             world.lead(true);
@@ -308,30 +310,30 @@ fn a_time_that_finds_the_run_before_going_does_what_the_rule_says() {
 }
 
 #[test]
-fn a_failed_run_is_tried_again_after_its_delay_until_its_deadline() {
+fn a_failed_run_is_retried_after_its_delay_until_its_deadline() {
     let fields =
         serde_json::json!({ "every": "1 d", "retries": 5, "retryDelay": "2 min", "deadline": "5 min" });
-    let mut world = led(fields);
+    let mut world = world_with_leader(fields);
     // `START` is 08:00 UTC, so this advances to midnight.
-    pass(&mut world, 16 * 60);
+    advance_minutes(&mut world, 16 * 60);
     let number = *world.record().runs.keys().next().unwrap();
     let run = |world: &World| world.record().runs[&number].clone();
     assert!(world.end_oldest(JobStatus::Failed));
-    pass(&mut world, 1);
+    advance_minutes(&mut world, 1);
     assert_eq!((run(&world).status(), run(&world).attempt), (RunStatus::Waiting, 1));
-    pass(&mut world, 1);
+    advance_minutes(&mut world, 1);
     assert_eq!(run(&world).status(), RunStatus::Running);
     assert_eq!(run(&world).failure.as_deref(), Some("it broke"));
-    pass(&mut world, 3);
+    advance_minutes(&mut world, 3);
     assert_eq!(run(&world).status(), RunStatus::Failed);
     assert_eq!(run(&world).failure.as_deref(), Some("it has not ended within its deadline"));
-    pass(&mut world, 60);
-    assert_eq!(run(&world).attempt, 1, "what is over is not tried again");
+    advance_minutes(&mut world, 60);
+    assert_eq!(run(&world).attempt, 1, "an ended run is not retried");
 }
 
 #[test]
-fn a_backfill_runs_so_many_at_once_and_a_key_counts_once() {
-    let mut world = led(serde_json::json!({ "every": "1 h" }));
+fn a_backfill_limits_concurrency_and_keys_are_idempotent() {
+    let mut world = world_with_leader(serde_json::json!({ "every": "1 h" }));
     let times: Vec<_> = (1..=5).map(|hour| Timestamp(START.0 - hour * 60 * MINUTE_MS)).rev().collect();
     let key = Some("k".to_owned());
     let backfill = |key: &Option<String>| Command::Backfill {
@@ -342,7 +344,7 @@ fn a_backfill_runs_so_many_at_once_and_a_key_counts_once() {
         at: START,
     };
     world.state.apply(backfill(&key)).unwrap();
-    assert!(world.state.apply(backfill(&key)).is_ok(), "the answer was lost");
+    assert!(world.state.apply(backfill(&key)).is_ok(), "a retry succeeds");
     assert_eq!(world.state.apply(backfill(&None)), Err(Refusal::BackfillGoesOn("etl".to_owned())));
     let mut run = 0;
     world.elect();
@@ -354,9 +356,9 @@ fn a_backfill_runs_so_many_at_once_and_a_key_counts_once() {
         world.lead(true);
     }
     assert_eq!(run, 5);
-    assert!(world.state.apply(backfill(&None)).is_ok(), "the one before is over");
+    assert!(world.state.apply(backfill(&None)).is_ok(), "the previous backfill has finished");
     assert_eq!(world.record().open_runs().count(), 2);
-    world.decide(Command::Cancel { schedule: "etl".to_owned(), only_backfill: true, at: START });
+    world.commit(Command::Cancel { schedule: "etl".to_owned(), only_backfill: true, at: START });
     assert_eq!((world.record().open_runs().count(), &world.record().backfill), (0, &None));
     for _ in 0..2 {
         let (schedule, key) = ("etl".to_owned(), key.clone());
@@ -366,9 +368,9 @@ fn a_backfill_runs_so_many_at_once_and_a_key_counts_once() {
 }
 
 #[test]
-fn a_schedule_that_is_another_keeps_its_runs_and_has_other_times_from_then_on() {
-    let mut world = led(serde_json::json!({ "every": "10 min" }));
-    pass(&mut world, 35);
+fn a_replaced_schedule_keeps_its_runs_and_uses_the_new_timing() {
+    let mut world = world_with_leader(serde_json::json!({ "every": "10 min" }));
+    advance_minutes(&mut world, 35);
     let settled = world.record().settled;
     let replace = |world: &mut World, fields| {
         let (schedule, by) = (Box::new(schedule(fields)), "you".to_owned());

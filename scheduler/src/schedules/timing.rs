@@ -29,7 +29,7 @@ const COUNTED_MAX: usize = 10_000;
 const EVERY_MIN: Duration = Duration::from_secs(1);
 const EVERY_MAX: Duration = Duration::from_secs(366 * 24 * 3_600);
 /// Limit of the search for a previous time. Nine years cover the longest gap between two leap days.
-const BACK_MS_MAX: u64 = 9 * 366 * 24 * 3_600_000;
+const LOOKBACK_MS_MAX: u64 = 9 * 366 * 24 * 3_600_000;
 const MINUTE_MS: u64 = 60_000;
 
 /// The parsed timing of a schedule: its rule, time zone, start and end.
@@ -109,7 +109,7 @@ impl Timing {
             let from = Timestamp(before.0.saturating_sub(back));
             match next_in_time(from) {
                 Some(time) => break time,
-                None if back > BACK_MS_MAX || from.0 == 0 => return None,
+                None if back > LOOKBACK_MS_MAX || from.0 == 0 => return None,
                 None => back *= 2,
             }
         };

@@ -11,7 +11,7 @@ use super::{error::Error, schedule::Schedule, timing::Timing};
 use crate::clock::Timestamp;
 
 /// The suffixes of time variables and their `strftime` formats.
-const OF_TIME: [(&str, &str); 9] = [
+const TIME_FORMATS: [(&str, &str); 9] = [
     ("date", "%Y-%m-%d"),
     ("date_nodash", "%Y%m%d"),
     ("time", "%Y-%m-%d %H:%M:%S"),
@@ -30,7 +30,7 @@ const LINE_BYTES_MAX: usize = 1_000;
 
 /// Returns the schedule's script with its variables replaced for the scheduled `time`.
 pub fn substitute(schedule: &Schedule, timing: &Timing, time: Timestamp) -> Result<String, Error> {
-    put_in(&schedule.script, schedule, timing, time)
+    expand(&schedule.script, schedule, timing, time)
 }
 
 /// Maps an error position in the substituted script back to the script as written. The line is the same, but
@@ -42,7 +42,7 @@ pub fn place_in_script(error: SqlError, schedule: &Schedule, timing: &Timing, ti
         return error;
     }
     let is_before = |end: usize| {
-        let before = put_in(&text[..end], schedule, timing, time);
+        let before = expand(&text[..end], schedule, timing, time);
         // A prefix that ends inside a variable fails to substitute and is skipped.
         before.is_ok_and(|before| before.chars().count() as u64 + 1 >= column)
     };
@@ -51,7 +51,7 @@ pub fn place_in_script(error: SqlError, schedule: &Schedule, timing: &Timing, ti
     SqlError { position: Some(Position { line, column }), ..error }
 }
 
-fn put_in(script: &str, schedule: &Schedule, timing: &Timing, time: Timestamp) -> Result<String, Error> {
+fn expand(script: &str, schedule: &Schedule, timing: &Timing, time: Timestamp) -> Result<String, Error> {
     let mut text = String::with_capacity(script.len());
     let mut rest = script;
     while let Some(at) = rest.find("${") {
@@ -69,7 +69,7 @@ fn put_in(script: &str, schedule: &Schedule, timing: &Timing, time: Timestamp) -
         let value = value(name, schedule, timing, time);
         text.push_str(&value.ok_or_else(|| Error::Variable {
             line,
-            name: shortened(name),
+            name: truncated(name),
             known: known(),
         })?);
         rest = &variable[end + 1..];
@@ -82,22 +82,22 @@ fn value(name: &str, schedule: &Schedule, timing: &Timing, time: Timestamp) -> O
     if name == "schedule.name" {
         return Some(schedule.name.clone());
     }
-    let (of, what) = name.split_once('.')?;
-    let time = match of {
+    let (prefix, suffix) = name.split_once('.')?;
+    let time = match prefix {
         "scheduled" => Some(time),
         // Without a previous or next time, fall back to `time` so that the variable is always defined.
         "previous" => Some(timing.previous_ever(time).unwrap_or(time)),
         "next" => Some(timing.next_ever(time).unwrap_or(time)),
         _ => None,
     }?;
-    written(timing.local(time)?, what)
+    format_time(timing.local(time)?, suffix)
 }
 
-fn written(time: DateTime<Tz>, what: &str) -> Option<String> {
-    if what == UTC_TIME {
+fn format_time(time: DateTime<Tz>, suffix: &str) -> Option<String> {
+    if suffix == UTC_TIME {
         return Some(time.with_timezone(&Utc).format("%Y-%m-%d %H:%M:%S").to_string());
     }
-    let (name, format) = OF_TIME.iter().find(|(name, _)| *name == what)?;
+    let (name, format) = TIME_FORMATS.iter().find(|(name, _)| *name == suffix)?;
     Some(match *name {
         "epoch_ms" => time.timestamp_millis().to_string(),
         _ => time.format(format).to_string(),
@@ -105,12 +105,14 @@ fn written(time: DateTime<Tz>, what: &str) -> Option<String> {
 }
 
 fn known() -> String {
-    let names = OF_TIME.iter().map(|(name, _)| *name).chain([UTC_TIME]).collect::<Vec<_>>().join("`, `");
-    format!("`schedule.name` and, behind `scheduled.`, `previous.` and `next.`, `{names}`")
+    let names = TIME_FORMATS.iter().map(|(name, _)| *name).chain([UTC_TIME]).collect::<Vec<_>>().join("`, `");
+    format!(
+        "`schedule.name` and the prefixes `scheduled.`, `previous.` and `next.` followed by one of `{names}`"
+    )
 }
 
 /// Truncates a variable name for an error message. After a missing `}` it can span most of the script.
-fn shortened(name: &str) -> String {
+fn truncated(name: &str) -> String {
     const CHARS_MAX: usize = 40;
     match name.char_indices().nth(CHARS_MAX) {
         Some((end, _)) => format!("{}...", &name[..end]),
@@ -148,7 +150,7 @@ mod tests {
     }
 
     #[test]
-    fn a_mistake_behind_a_variable_is_shown_where_it_was_written() {
+    fn an_error_after_a_variable_has_its_original_column() {
         let script = "-- ä\nSELECT '${scheduled.date}', '${schedule.name}' FRM t";
         let schedule = schedule(json!({ "script": script, "cron": "@daily" }));
         let (timing, time) = (Timing::of(&schedule).unwrap(), Timestamp(0));

@@ -25,14 +25,14 @@ pub(super) const LARGE_PLAN: usize = 100_000;
 
 /// Treats each line as a statement. `insert`, `large` and `query` produce jobs, `broken` fails to plan, and
 /// other words do nothing. A script that contains `syntax` is rejected.
-pub(super) struct Words;
+pub(super) struct FakePlanner;
 
-pub(super) struct OpenWords {
+pub(super) struct FakeScript {
     statements: Vec<ScriptStatement>,
     parallelism: u32,
 }
 
-impl Planner for Words {
+impl Planner for FakePlanner {
     fn open(&self, script: &str, _: &Options, _: u32) -> Result<Box<dyn Script>, SqlError> {
         if script.contains("syntax") {
             return Err(SqlError::new(SqlErrorCode::Syntax, "not a word").at(Position { line: 1, column: 3 }));
@@ -43,12 +43,12 @@ impl Planner for Words {
             is_query: word == "query",
             line,
         });
-        Ok(Box::new(OpenWords { statements: statements.collect(), parallelism: 1 }))
+        Ok(Box::new(FakeScript { statements: statements.collect(), parallelism: 1 }))
     }
 }
 
 #[async_trait]
-impl Script for OpenWords {
+impl Script for FakeScript {
     fn statements(&self) -> &[ScriptStatement] {
         &self.statements
     }
@@ -74,7 +74,7 @@ impl Script for OpenWords {
 
 /// A committer and checkpoint storage that records its calls. Commits fail until `failures` is used up.
 #[derive(Default)]
-pub(super) struct Notes {
+pub(super) struct Recorder {
     pub(super) failures: Mutex<Vec<FailureKind>>,
     pub(super) committed: Mutex<Vec<(JobId, usize)>>,
     pub(super) aborted: Mutex<Vec<JobId>>,
@@ -83,7 +83,7 @@ pub(super) struct Notes {
 }
 
 #[async_trait]
-impl Committer for Notes {
+impl Committer for Recorder {
     async fn commit(&self, job: JobId, _: &SinkDescriptor, staged: &[Committable]) -> Result<(), Failure> {
         if let Some(kind) = self.failures.lock().pop() {
             return Err(Failure::new(kind, "the name node says no"));
@@ -113,7 +113,7 @@ impl Committer for Notes {
 }
 
 #[async_trait]
-impl CheckpointStorage for Notes {
+impl CheckpointStorage for Recorder {
     fn check(&self, url: &str) -> Result<(), Failure> {
         match url.contains("forbidden") {
             true => Err(Failure::new(FailureKind::Deterministic, format!("jobs may not name `{url}` here"))),
@@ -154,23 +154,23 @@ impl FakeWorker {
         let (worker, leader) = Session::pair();
         manager.attach_worker(leader);
         let mut worker = FakeWorker(worker);
-        worker.say(ToLeader::Register(registration(name, slots))).await;
-        assert!(matches!(worker.hear().await, ToWorker::Welcome { .. }));
+        worker.send(ToLeader::Register(registration(name, slots))).await;
+        assert!(matches!(worker.receive().await, ToWorker::Welcome { .. }));
         worker
     }
 
-    pub(super) async fn say(&self, message: ToLeader) {
+    pub(super) async fn send(&self, message: ToLeader) {
         self.0.sender.send(message).await.unwrap();
     }
 
-    pub(super) async fn hear(&mut self) -> ToWorker {
+    pub(super) async fn receive(&mut self) -> ToWorker {
         self.0.receiver.recv().await.expect("the session is open")
     }
 
     /// Waits for the next `Deploy` command and returns its tasks.
     pub(super) async fn tasks(&mut self) -> Vec<Arc<TaskDescriptor>> {
         loop {
-            if let ToWorker::Deploy { tasks, .. } = self.hear().await {
+            if let ToWorker::Deploy { tasks, .. } = self.receive().await {
                 return tasks;
             }
         }
@@ -182,7 +182,7 @@ impl FakeWorker {
     }
 
     pub(super) async fn update(&self, attempt: Attempt, update: TaskUpdate) {
-        self.say(ToLeader::Task { attempt, update }).await;
+        self.send(ToLeader::Task { attempt, update }).await;
     }
 
     pub(super) async fn finish(&self, attempt: Attempt) {
@@ -200,14 +200,15 @@ impl FakeWorker {
     }
 }
 
-pub(super) async fn manager(options: &[(&str, &str)]) -> (JobManager, Arc<Notes>) {
+pub(super) async fn manager(options: &[(&str, &str)]) -> (JobManager, Arc<Recorder>) {
     let at_once = [("restart-strategy.exponential-delay.initial-backoff", "0 ms")];
     let options = at_once.iter().chain(options).copied().collect();
     manager_of(JobManagerConfig { options, ..JobManagerConfig::default() }).await
 }
 
-pub(super) async fn manager_of(config: JobManagerConfig) -> (JobManager, Arc<Notes>) {
-    let notes = Arc::new(Notes::default());
-    let manager = JobManager::start(config, Arc::new(Words), notes.clone(), notes.clone()).await.unwrap();
-    (manager, notes)
+pub(super) async fn manager_of(config: JobManagerConfig) -> (JobManager, Arc<Recorder>) {
+    let recorder = Arc::new(Recorder::default());
+    let manager =
+        JobManager::start(config, Arc::new(FakePlanner), recorder.clone(), recorder.clone()).await.unwrap();
+    (manager, recorder)
 }

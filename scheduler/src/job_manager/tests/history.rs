@@ -9,12 +9,12 @@ use super::{fakes::FakeWorker, server::Server};
 use crate::{
     History,
     history::testing::FolderInMemory,
-    rest::{route::Answer, routes::ROUTES},
+    rest::{route::Responder, routes::ROUTES},
     testing::graph,
 };
 
 /// Paths under a job that describe the JobManager process, not the job.
-const OF_THE_JOB_MANAGER: [&str; 2] = ["jobmanager/config", "jobmanager/environment"];
+const PROCESS_PATHS: [&str; 2] = ["jobmanager/config", "jobmanager/environment"];
 
 /// Runs one job that finishes and one that fails.
 async fn run(server: &Server) -> [JobId; 2] {
@@ -35,48 +35,49 @@ async fn run(server: &Server) -> [JobId; 2] {
 
 /// Returns the response of each `GET` route under these jobs, except routes that need a checkpoint or trigger
 /// id.
-async fn answers(server: &Server, jobs: [JobId; 2]) -> Vec<(String, u16, Value)> {
-    let mut answers = Vec::new();
+async fn responses(server: &Server, jobs: [JobId; 2]) -> Vec<(String, u16, Value)> {
+    let mut responses = Vec::new();
     let vertex = format!("{:032x}", 1);
     for route in ROUTES.iter().filter(|route| route.method == "get" && route.media == "application/json") {
-        let asks = matches!(route.answer, Answer::By(_)) && route.path.starts_with("/jobs/{jobid}");
-        if !asks || OF_THE_JOB_MANAGER.iter().any(|of| route.path.ends_with(of)) {
+        let asks =
+            matches!(route.responder, Responder::Handler(_)) && route.path.starts_with("/jobs/{jobid}");
+        if !asks || PROCESS_PATHS.iter().any(|of| route.path.ends_with(of)) {
             continue;
         }
         for job in jobs {
             let path = route.path.replace("{jobid}", &job.to_string()).replace("{vertexid}", &vertex);
             let path = path.replace("{subtaskindex}", "0").replace("{attempt}", "0");
             if !path.contains('{') {
-                let (status, answer) = server.get(&path).await;
-                answers.push((path, status, without_now(answer)));
+                let (status, response) = server.get(&path).await;
+                responses.push((path, status, without_now(response)));
             }
         }
     }
-    answers
+    responses
 }
 
 /// Removes the fields that hold the time of the request.
-fn without_now(mut answer: Value) -> Value {
-    if let Some(fields) = answer.as_object_mut() {
-        for of_the_answer in ["now", "end-timestamp"] {
-            fields.remove(of_the_answer);
+fn without_now(mut response: Value) -> Value {
+    if let Some(fields) = response.as_object_mut() {
+        for field in ["now", "end-timestamp"] {
+            fields.remove(field);
         }
     }
-    answer
+    response
 }
 
 #[tokio::test]
-async fn jobs_that_have_ended_are_shown_as_before_by_the_next_cluster() {
+async fn ended_jobs_look_the_same_after_a_restart() {
     let storage = Arc::new(FolderInMemory::default());
     let server = Server::with_history(History::open(storage.clone(), 100), &[]).await;
     let jobs = run(&server).await;
-    let before = answers(&server, jobs).await;
+    let before = responses(&server, jobs).await;
     assert!(before.len() > 40, "{} answers", before.len());
     let (_, list_before) = server.get("/jobs/overview").await;
     server.manager.stop().await;
 
     let server = Server::with_history(History::open(storage, 100), &[]).await;
-    for (before, after) in before.into_iter().zip(answers(&server, jobs).await) {
+    for (before, after) in before.into_iter().zip(responses(&server, jobs).await) {
         assert_eq!(before, after);
     }
     let (_, list) = server.get("/jobs/overview").await;
@@ -86,7 +87,7 @@ async fn jobs_that_have_ended_are_shown_as_before_by_the_next_cluster() {
 }
 
 #[tokio::test]
-async fn jobs_that_memory_has_no_place_for_are_shown_too() {
+async fn evicted_jobs_are_served_from_the_history() {
     let storage = Arc::new(FolderInMemory::default());
     let small = [("jobstore.max-capacity", "1")];
     let server = Server::with_history(History::open(storage, 100), &small).await;
@@ -97,11 +98,11 @@ async fn jobs_that_memory_has_no_place_for_are_shown_too() {
 }
 
 #[tokio::test]
-async fn a_history_that_cannot_be_read_is_no_reason_to_say_that_there_is_no_job() {
+async fn an_unreadable_history_returns_503_not_404() {
     let storage = Arc::new(FolderInMemory::default());
     let server = Server::with_history(History::open(storage.clone(), 100), &[]).await;
     *storage.failing.lock() = true;
-    let (status, answer) = server.get(&format!("/jobs/{}", JobId(9))).await;
-    assert_eq!((status, &answer["code"]), (503, &json!("history-unreadable")), "{answer}");
-    assert!(answer["errors"][0].as_str().unwrap().contains("the disk is away"), "{answer}");
+    let (status, response) = server.get(&format!("/jobs/{}", JobId(9))).await;
+    assert_eq!((status, &response["code"]), (503, &json!("history-unreadable")), "{response}");
+    assert!(response["errors"][0].as_str().unwrap().contains("the disk is away"), "{response}");
 }

@@ -19,19 +19,19 @@ use crate::{
     testing::registration,
 };
 
-fn knowing(secret: &str) -> Trust {
+fn trust_with_secret(secret: &str) -> Trust {
     Trust { secret: Some(ClusterSecret::new(secret).unwrap()), ..Trust::default() }
 }
 
 async fn server(trust: Trust) -> Server {
     let config = JobManagerConfig { trust, ..JobManagerConfig::default() };
     let connections = Connections { head_time: Duration::from_millis(300), ..Connections::default() };
-    Server::start_as(config, connections, Times::default()).await
+    Server::start_with_config(config, connections, Times::default()).await
 }
 
 #[tokio::test]
-async fn a_worker_comes_in_by_the_secret_and_by_no_other() {
-    let ours = knowing("0123456789abcdef");
+async fn a_worker_needs_the_right_secret() {
+    let ours = trust_with_secret("0123456789abcdef");
     let server = server(ours.clone()).await;
     let address = server.address.to_string();
     let mut session = upgrade::connect(&address, &ours).await.unwrap();
@@ -39,7 +39,7 @@ async fn a_worker_comes_in_by_the_secret_and_by_no_other() {
     assert!(matches!(session.receiver.recv().await, Some(ToWorker::Welcome { .. })));
 
     for (trust, expected) in [
-        (knowing("0123456789abcdeg"), "is another than there"),
+        (trust_with_secret("0123456789abcdeg"), "is another than there"),
         (Trust::default(), "set `security.cluster.secret-file`"),
     ] {
         let error = upgrade::connect(&address, &trust).await.err().unwrap();
@@ -48,24 +48,26 @@ async fn a_worker_comes_in_by_the_secret_and_by_no_other() {
         assert!(text.contains(expected), "{text}");
     }
     assert!(call::leader(&address, &ours).await.unwrap().is_none());
-    let error = call::leader(&address, &knowing("0123456789abcdeg")).await.unwrap_err();
+    let error = call::leader(&address, &trust_with_secret("0123456789abcdeg")).await.unwrap_err();
     assert!(error.is_refusal(), "{error:?}");
     // The public API does not need the secret.
     assert_eq!(server.get("/v1/overview").await.0, 200);
 }
 
 #[tokio::test]
-async fn a_secret_that_the_jobmanager_does_not_have_is_said_so() {
+async fn a_worker_learns_that_the_jobmanager_has_no_secret() {
     let server = server(Trust::default()).await;
-    let error =
-        upgrade::connect(&server.address.to_string(), &knowing("0123456789abcdef")).await.err().unwrap();
+    let error = upgrade::connect(&server.address.to_string(), &trust_with_secret("0123456789abcdef"))
+        .await
+        .err()
+        .unwrap();
     let cause = std::error::Error::source(&error).unwrap().to_string();
     assert!(error.is_refusal() && cause.contains("the other side has none"), "{cause}");
 }
 
 #[tokio::test]
 async fn every_internal_path_asks_for_the_secret() {
-    let server = server(knowing("0123456789abcdef")).await;
+    let server = server(trust_with_secret("0123456789abcdef")).await;
     for (method, path) in [
         ("GET", WORKER_SESSION_PATH),
         ("GET", LEADER_PATH),
@@ -83,22 +85,22 @@ async fn every_internal_path_asks_for_the_secret() {
 }
 
 #[tokio::test]
-async fn an_opening_that_does_not_go_on_or_is_garbage_ends_in_time() {
-    let server = server(knowing("0123456789abcdef")).await;
+async fn a_stalled_or_malformed_handshake_is_closed() {
+    let server = server(trust_with_secret("0123456789abcdef")).await;
     let garbage = [&OPENING[..], &[1, 1], &[0; 64]].concat();
     for bytes in [&OPENING[..3], &OPENING, &garbage] {
         let began = Instant::now();
         let mut stream = TcpStream::connect(server.address).await.unwrap();
         stream.write_all(bytes).await.unwrap();
-        let mut answer = Vec::new();
-        let _ = stream.read_to_end(&mut answer).await;
+        let mut response = Vec::new();
+        let _ = stream.read_to_end(&mut response).await;
         assert!(began.elapsed() < Duration::from_secs(10), "{bytes:?}");
     }
     assert_eq!(server.get("/v1/overview").await.0, 200);
 }
 
 #[tokio::test]
-async fn a_slow_body_of_an_internal_call_is_given_up() {
+async fn a_slow_body_of_an_internal_call_times_out() {
     let folder = tempfile::tempdir().unwrap();
     let quorum = MemberConfig {
         member: 1,
@@ -109,7 +111,7 @@ async fn a_slow_body_of_an_internal_call_is_given_up() {
     };
     let config = JobManagerConfig { quorum: Some(quorum), ..JobManagerConfig::default() };
     let times = Times { body: Duration::from_millis(200), ..Times::default() };
-    let server = Server::start_as(config, Connections::default(), times).await;
+    let server = Server::start_with_config(config, Connections::default(), times).await;
     let request = "POST /internal/quorum/vote HTTP/1.1\r\nhost: test\r\nconnection: close\r\ncontent-length: 100\r\n\r\nslow";
     let (status, _, body) = server.raw(request.as_bytes()).await.unwrap();
     let body: Value = serde_json::from_slice(&body).unwrap();

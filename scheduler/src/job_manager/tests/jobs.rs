@@ -14,7 +14,7 @@ use crate::{
 
 #[tokio::test]
 async fn a_job_runs_and_is_committed_once() {
-    let (manager, notes) = manager(&[]).await;
+    let (manager, recorder) = manager(&[]).await;
     let mut worker = FakeWorker::attach(&manager, "a", 2).await;
     let job = manager.dispatcher().submit(graph(7, &[2, 1], &[(0, 1, Blocking)], &[])).await.unwrap();
     for count in [2, 1] {
@@ -27,9 +27,9 @@ async fn a_job_runs_and_is_committed_once() {
     }
     let end = manager.dispatcher().wait(job).await.unwrap();
     assert_eq!(end.status, JobStatus::Finished);
-    assert_eq!(*notes.committed.lock(), [(job, 1)]);
+    assert_eq!(*recorder.committed.lock(), [(job, 1)]);
     loop {
-        if matches!(worker.hear().await, ToWorker::ForgetJob { job: over, .. } if over == job) {
+        if matches!(worker.receive().await, ToWorker::ForgetJob { job: over, .. } if over == job) {
             break;
         }
     }
@@ -71,7 +71,7 @@ async fn a_worker_that_registers_again_at_once_keeps_its_tasks() {
         slot: 0,
         barrier: None,
     }];
-    after.say(ToLeader::Register(again)).await;
+    after.send(ToLeader::Register(again)).await;
     after.finish(attempt).await;
     assert_eq!(manager.dispatcher().wait(job).await.unwrap().status, JobStatus::Finished);
     assert_eq!(before.0.receiver.recv().await, None, "the old session is closed");
@@ -79,15 +79,15 @@ async fn a_worker_that_registers_again_at_once_keeps_its_tasks() {
 
 #[tokio::test]
 async fn cancel_stops_the_tasks_and_withdraws_the_output() {
-    let (manager, notes) = manager(&[]).await;
+    let (manager, recorder) = manager(&[]).await;
     let mut worker = FakeWorker::attach(&manager, "a", 1).await;
     let job = manager.dispatcher().submit(graph(7, &[1], &[], &[])).await.unwrap();
     let attempt = worker.deployed().await[0];
     manager.dispatcher().cancel(job).await.unwrap();
-    assert!(matches!(worker.hear().await, ToWorker::Cancel { attempt: told, .. } if told == attempt));
+    assert!(matches!(worker.receive().await, ToWorker::Cancel { attempt: told, .. } if told == attempt));
     worker.update(attempt, TaskUpdate::Canceled).await;
     assert_eq!(manager.dispatcher().wait(job).await.unwrap().status, JobStatus::Canceled);
-    assert_eq!((notes.committed.lock().len(), notes.aborted.lock().as_slice()), (0, [job].as_slice()));
+    assert_eq!((recorder.committed.lock().len(), recorder.aborted.lock().as_slice()), (0, [job].as_slice()));
 }
 
 #[tokio::test]
@@ -107,21 +107,21 @@ async fn a_job_without_slots_says_why_and_fails_with_that() {
 }
 
 #[tokio::test]
-async fn a_commit_is_tried_again_and_a_final_refusal_fails_the_job() {
-    let (manager, notes) = manager(&[]).await;
+async fn a_commit_is_retried_and_a_permanent_error_fails_the_job() {
+    let (manager, recorder) = manager(&[]).await;
     let mut worker = FakeWorker::attach(&manager, "a", 1).await;
     for (job, failures, status) in [
         (1, vec![FailureKind::Io], JobStatus::Finished),
         (2, vec![FailureKind::Deterministic], JobStatus::Failed),
     ] {
-        *notes.failures.lock() = failures;
+        *recorder.failures.lock() = failures;
         let job = manager.dispatcher().submit(graph(job, &[1], &[], &[])).await.unwrap();
         let attempt = worker.deployed().await[0];
         worker.finish(attempt).await;
         assert_eq!(manager.dispatcher().wait(job).await.unwrap().status, status);
     }
-    assert_eq!(*notes.committed.lock(), [(JobId(1), 1)]);
-    assert_eq!(*notes.aborted.lock(), [JobId(2)]);
+    assert_eq!(*recorder.committed.lock(), [(JobId(1), 1)]);
+    assert_eq!(*recorder.aborted.lock(), [JobId(2)]);
 }
 
 #[tokio::test]
@@ -132,11 +132,11 @@ async fn a_retried_query_shows_the_rows_of_its_finished_attempt_only() {
     graph.options = [("restart-strategy.exponential-delay.initial-backoff", "0 ms")].into_iter().collect();
     let job = manager.dispatcher().submit(graph).await.unwrap();
     let first = worker.deployed().await[0];
-    worker.say(ToLeader::ResultChunk { attempt: first, bytes: Bytes::from_static(b"half") }).await;
+    worker.send(ToLeader::ResultChunk { attempt: first, bytes: Bytes::from_static(b"half") }).await;
     worker.fail(first, FailureKind::Io).await;
     let second = worker.deployed().await[0];
     for bytes in [&b"all of"[..], &b" it"[..]] {
-        worker.say(ToLeader::ResultChunk { attempt: second, bytes: Bytes::from_static(bytes) }).await;
+        worker.send(ToLeader::ResultChunk { attempt: second, bytes: Bytes::from_static(bytes) }).await;
     }
     worker.finish(second).await;
     let chunks: Vec<Bytes> = manager.dispatcher().result(job).await.unwrap().try_collect().await.unwrap();
@@ -146,7 +146,7 @@ async fn a_retried_query_shows_the_rows_of_its_finished_attempt_only() {
 }
 
 #[tokio::test]
-async fn an_unread_result_is_freed_after_its_time() {
+async fn an_unread_result_is_freed_after_its_ttl() {
     let (manager, _) = manager(&[("sql-gateway.operation.idle-timeout", "0 ms")]).await;
     let mut worker = FakeWorker::attach(&manager, "a", 1).await;
     let job = manager.dispatcher().submit(query(7)).await.unwrap();
@@ -166,7 +166,9 @@ async fn a_worker_of_another_build_is_refused_with_a_reason() {
     let mut other = registration("a", 1);
     other.build_id = "old".to_owned();
     worker.sender.send(ToLeader::Register(other)).await.unwrap();
-    let Some(ToWorker::Refused { reason }) = worker.receiver.recv().await else { panic!("it was taken") };
+    let Some(ToWorker::Refused { reason }) = worker.receiver.recv().await else {
+        panic!("the worker was accepted")
+    };
     assert!(reason.contains("`old`"), "{reason}");
     assert_eq!(worker.receiver.recv().await, None);
 }
@@ -177,7 +179,7 @@ fn script(text: &str) -> ScriptRequest {
 
 #[tokio::test]
 async fn a_scripts_jobs_run_one_after_another() {
-    let (manager, notes) = manager(&[]).await;
+    let (manager, recorder) = manager(&[]).await;
     let mut worker = FakeWorker::attach(&manager, "a", 2).await;
     let accepted = manager.dispatcher().submit_script(script("set\ninsert\nnothing\ninsert")).await.unwrap();
     let lines: Vec<_> = accepted.jobs.iter().map(|job| (job.line, job.is_query)).collect();
@@ -191,7 +193,7 @@ async fn a_scripts_jobs_run_one_after_another() {
     assert_eq!(next.job, second);
     worker.finish(next).await;
     assert_eq!(manager.dispatcher().wait(second).await.unwrap().status, JobStatus::Finished);
-    assert_eq!(notes.committed.lock().len(), 2);
+    assert_eq!(recorder.committed.lock().len(), 2);
 }
 
 #[tokio::test]
@@ -214,7 +216,7 @@ async fn a_statement_that_cannot_be_planned_fails_its_job_and_the_rest() {
 }
 
 #[tokio::test]
-async fn a_cancelled_job_of_a_script_takes_those_after_it_along() {
+async fn cancelling_a_job_fails_the_rest_of_its_script() {
     let (manager, _) = manager(&[]).await;
     let accepted = manager.dispatcher().submit_script(script("insert\ninsert")).await.unwrap();
     let [first, second] = [0, 1].map(|n: usize| accepted.jobs[n].jobid);

@@ -13,7 +13,7 @@ use thalweg_graph::{JobId, JobStatus, VertexId};
 use thalweg_rpc::{Trust, secret::ClusterSecret};
 use tokio::{net::TcpListener, task::JoinHandle};
 
-use super::fakes::{FakeWorker, LARGE_PLAN, Notes, Words};
+use super::fakes::{FakePlanner, FakeWorker, LARGE_PLAN, Recorder};
 use crate::{
     DispatcherHandle, GraphStore, History, JobManager, JobManagerConfig, Role, ScriptAccepted, ScriptRequest,
     SharedArtifacts,
@@ -24,12 +24,12 @@ use crate::{
     quorum::{LogLimits, MemberAddress, MemberConfig},
 };
 
-const LOOK_INTERVAL: Duration = Duration::from_millis(10);
+const POLL_INTERVAL: Duration = Duration::from_millis(10);
 
 struct Member {
     manager: Arc<JobManager>,
     serving: JoinHandle<()>,
-    notes: Arc<Notes>,
+    recorder: Arc<Recorder>,
     config: MemberConfig,
 }
 
@@ -49,7 +49,7 @@ impl Member {
         trust: Trust,
         shared: Option<Arc<FolderInMemory>>,
     ) -> Member {
-        let notes = Arc::new(Notes::default());
+        let recorder = Arc::new(Recorder::default());
         let options = [("restart-strategy.exponential-delay.initial-backoff", "0 ms")].into_iter().collect();
         let quorum = Some(config.clone());
         let graphs = shared.clone().map(|folder| Arc::new(GraphStore::new(folder)));
@@ -57,34 +57,35 @@ impl Member {
         let history = shared.map(|folder| History::open(folder, 100));
         let manager_config =
             JobManagerConfig { options, quorum, trust, history, graphs, artifacts, ..Default::default() };
-        let starting = JobManager::start(manager_config, Arc::new(Words), notes.clone(), notes.clone());
+        let starting =
+            JobManager::start(manager_config, Arc::new(FakePlanner), recorder.clone(), recorder.clone());
         let manager = Arc::new(starting.await.unwrap());
         let serving = tokio::spawn({
             let manager = manager.clone();
             async move { drop(manager.serve(listener).await) }
         });
-        Member { manager, serving, notes, config }
+        Member { manager, serving, recorder, config }
     }
 
     /// Restarts a member on its old address.
-    async fn again(config: MemberConfig) -> Member {
+    async fn restart(config: MemberConfig) -> Member {
         let own = config.members.iter().find(|known| known.member == config.member).unwrap();
         let listener = TcpListener::bind(&own.address).await.unwrap();
         Self::start(config, listener).await
     }
 
     /// Sends a `GET` with the token, retries on 503, and returns the final status.
-    async fn answer(&self, path: &str, token: &str) -> u16 {
+    async fn status_with_retries(&self, path: &str, token: &str) -> u16 {
         loop {
-            match self.ask(path, token).await {
-                503 => tokio::time::sleep(LOOK_INTERVAL).await,
+            match self.status_of(path, token).await {
+                503 => tokio::time::sleep(POLL_INTERVAL).await,
                 status => return status,
             }
         }
     }
 
     /// Sends one `GET` with the token and returns the status.
-    async fn ask(&self, path: &str, token: &str) -> u16 {
+    async fn status_of(&self, path: &str, token: &str) -> u16 {
         let own = self.config.members.iter().find(|known| known.member == self.config.member).unwrap();
         let client = Client::builder(TokioExecutor::new()).build_http::<Empty<Bytes>>();
         let request = Request::get(format!("http://{}{path}", own.address));
@@ -101,11 +102,11 @@ impl Member {
     }
 }
 
-async fn three(folder: &TempDir) -> Vec<Member> {
-    three_with(folder, [trust(), trust(), trust()], None).await
+async fn start_quorum(folder: &TempDir) -> Vec<Member> {
+    start_quorum_with(folder, [trust(), trust(), trust()], None).await
 }
 
-async fn three_with(
+async fn start_quorum_with(
     folder: &TempDir,
     trusts: [Trust; 3],
     shared: Option<Arc<FolderInMemory>>,
@@ -146,7 +147,7 @@ async fn take_leader(members: &mut Vec<Member>) -> Member {
         // Poll as well: another member may see the election first, and the leader starts serving a moment
         // later.
         let mut leadership = members[0].manager.quorum().unwrap().leadership();
-        let _ = tokio::time::timeout(LOOK_INTERVAL, leadership.changed()).await;
+        let _ = tokio::time::timeout(POLL_INTERVAL, leadership.changed()).await;
     }
 }
 
@@ -169,12 +170,12 @@ async fn submit(members: &mut Vec<Member>, text: &str) -> (Member, ScriptAccepte
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn the_next_leader_goes_on_with_a_script_and_knows_its_key() {
+async fn the_next_leader_resumes_a_script_and_knows_its_key() {
     let folder = tempfile::tempdir().unwrap();
-    let mut members = three(&folder).await;
+    let mut members = start_quorum(&folder).await;
     let (first, accepted) = submit(&mut members, "insert\nset\ninsert").await;
     let refused = members[0].manager.dispatcher().jobs().await;
-    assert!(matches!(refused, Err(Error::NotLeader { .. })), "another than the leader answers nothing");
+    assert!(matches!(refused, Err(Error::NotLeader { .. })), "a follower must reject the request");
     let mut worker = FakeWorker::attach(&first.manager, "a", 1).await;
     let attempt = worker.deployed().await[0];
     worker.finish(attempt).await;
@@ -197,7 +198,7 @@ async fn the_next_leader_goes_on_with_a_script_and_knows_its_key() {
     worker.finish(again).await;
     assert_eq!(dispatcher.wait(again.job).await.unwrap().status, JobStatus::Finished);
     assert_eq!(
-        second.notes.committed.lock().as_slice(),
+        second.recorder.committed.lock().as_slice(),
         [(again.job, 1)],
         "the first job's output is not committed again"
     );
@@ -207,7 +208,7 @@ async fn the_next_leader_goes_on_with_a_script_and_knows_its_key() {
 }
 
 /// Collects the dispatcher's views of a job for comparison.
-async fn told(dispatcher: &DispatcherHandle, job: JobId) -> Value {
+async fn job_views(dispatcher: &DispatcherHandle, job: JobId) -> Value {
     let details = dispatcher.job(job).await.unwrap();
     let (vertex, subtasks) = dispatcher.vertex(job, VertexId(0)).await.unwrap();
     let event_time = dispatcher.event_time(job).await.unwrap();
@@ -216,10 +217,10 @@ async fn told(dispatcher: &DispatcherHandle, job: JobId) -> Value {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn the_next_leader_says_of_a_job_that_has_ended_what_the_one_before_did() {
+async fn an_ended_job_looks_the_same_after_a_failover() {
     let folder = tempfile::tempdir().unwrap();
     let history = Some(Arc::new(FolderInMemory::default()));
-    let mut members = three_with(&folder, [trust(), trust(), trust()], history).await;
+    let mut members = start_quorum_with(&folder, [trust(), trust(), trust()], history).await;
     let (first, accepted) = submit(&mut members, "insert").await;
     let job = accepted.jobs[0].jobid;
     let mut worker = FakeWorker::attach(&first.manager, "a", 1).await;
@@ -229,23 +230,23 @@ async fn the_next_leader_says_of_a_job_that_has_ended_what_the_one_before_did() 
     assert_eq!(dispatcher.wait(job).await.unwrap().status, JobStatus::Finished);
     // The job has finished, but the quorum commits its end a moment later.
     while dispatcher.job(job).await.unwrap().summary.ended.is_none() {
-        tokio::time::sleep(LOOK_INTERVAL).await;
+        tokio::time::sleep(POLL_INTERVAL).await;
     }
-    let before = told(&dispatcher, job).await;
+    let before = job_views(&dispatcher, job).await;
     drop(dispatcher);
     first.crash().await;
 
     let second = take_leader(&mut members).await;
-    assert_eq!(told(&second.manager.dispatcher(), job).await, before);
+    assert_eq!(job_views(&second.manager.dispatcher(), job).await, before);
     second.crash().await;
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn a_graph_that_is_too_large_for_the_log_is_there_for_the_next_leader_and_goes_with_its_job() {
+async fn a_large_graph_survives_a_failover_and_is_deleted_with_its_job() {
     let folder = tempfile::tempdir().unwrap();
     let shared = Arc::new(FolderInMemory::default());
     let graphs = || shared.files.lock().keys().filter(|name| !name.starts_with("jobs-")).count();
-    let mut members = three_with(&folder, [trust(), trust(), trust()], Some(shared.clone())).await;
+    let mut members = start_quorum_with(&folder, [trust(), trust(), trust()], Some(shared.clone())).await;
     let (first, accepted) = submit(&mut members, "large").await;
     let mut worker = FakeWorker::attach(&first.manager, "a", 1).await;
     let task = worker.tasks().await.remove(0);
@@ -261,16 +262,16 @@ async fn a_graph_that_is_too_large_for_the_log_is_there_for_the_next_leader_and_
     let end = second.manager.dispatcher().wait(accepted.jobs[0].jobid).await.unwrap();
     assert_eq!(end.status, JobStatus::Finished);
     while graphs() > 0 {
-        tokio::time::sleep(LOOK_INTERVAL).await;
+        tokio::time::sleep(POLL_INTERVAL).await;
     }
     second.crash().await;
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn an_artifact_is_there_for_the_next_leader() {
+async fn an_artifact_survives_a_failover() {
     let folder = tempfile::tempdir().unwrap();
     let shared = Arc::new(FolderInMemory::default());
-    let mut members = three_with(&folder, [trust(), trust(), trust()], Some(shared)).await;
+    let mut members = start_quorum_with(&folder, [trust(), trust(), trust()], Some(shared)).await;
     let first = take_leader(&mut members).await;
     let mut upload = first.manager.api.artifacts.begin("daily.sql").await.unwrap();
     upload.write(b"insert").await.unwrap();
@@ -288,11 +289,11 @@ async fn an_artifact_is_there_for_the_next_leader() {
 async fn a_job_whose_graph_is_lost_fails_and_nothing_else_does() {
     let folder = tempfile::tempdir().unwrap();
     let shared = Arc::new(FolderInMemory::default());
-    let mut members = three_with(&folder, [trust(), trust(), trust()], Some(shared.clone())).await;
+    let mut members = start_quorum_with(&folder, [trust(), trust(), trust()], Some(shared.clone())).await;
     let (first, accepted) = submit(&mut members, "large").await;
     let job = accepted.jobs[0].jobid;
     while first.manager.dispatcher().job(job).await.unwrap().mode.is_none() {
-        tokio::time::sleep(LOOK_INTERVAL).await;
+        tokio::time::sleep(POLL_INTERVAL).await;
     }
     first.crash().await;
     shared.files.lock().clear();
@@ -307,9 +308,9 @@ async fn a_job_whose_graph_is_lost_fails_and_nothing_else_does() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn what_was_accepted_is_there_after_all_members_have_ended() {
+async fn accepted_jobs_survive_a_restart_of_all_members() {
     let folder = tempfile::tempdir().unwrap();
-    let mut members = three(&folder).await;
+    let mut members = start_quorum(&folder).await;
     let (leader, accepted) = submit(&mut members, "insert").await;
     members.push(leader);
     let mut configs = Vec::new();
@@ -318,7 +319,7 @@ async fn what_was_accepted_is_there_after_all_members_have_ended() {
     }
     let mut members = Vec::new();
     for config in configs {
-        members.push(Member::again(config).await);
+        members.push(Member::restart(config).await);
     }
     let leader = take_leader(&mut members).await;
     let mut worker = FakeWorker::attach(&leader.manager, "a", 1).await;
@@ -334,12 +335,12 @@ async fn what_was_accepted_is_there_after_all_members_have_ended() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn a_member_with_another_secret_takes_no_part_and_the_others_do_without() {
+async fn the_quorum_forms_without_a_member_that_has_the_wrong_secret() {
     let folder = tempfile::tempdir().unwrap();
     let other =
         Trust { secret: Some(ClusterSecret::new("another secret than theirs").unwrap()), ..Trust::default() };
     // Member 1 gets the wrong secret, because it is the one that would bootstrap the quorum.
-    let mut members = three_with(&folder, [other, trust(), trust()], None).await;
+    let mut members = start_quorum_with(&folder, [other, trust(), trust()], None).await;
     let leader = take_leader(&mut members).await;
     assert_ne!(leader.config.member, 1);
     let stranger = members.iter().find(|member| member.config.member == 1).unwrap();
@@ -354,7 +355,7 @@ async fn a_member_with_another_secret_takes_no_part_and_the_others_do_without() 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_token_is_known_at_every_member_and_to_the_next_leader() {
     let folder = tempfile::tempdir().unwrap();
-    let mut members = three(&folder).await;
+    let mut members = start_quorum(&folder).await;
     let made = token::make().unwrap();
     let record = TokenRecord {
         name: "ci".to_owned(),
@@ -374,29 +375,33 @@ async fn a_token_is_known_at_every_member_and_to_the_next_leader() {
     };
     for follower in &members {
         // The follower applies the token on the leader's next heartbeat.
-        while follower.ask("/config", &made).await != 200 {
-            tokio::time::sleep(LOOK_INTERVAL).await;
+        while follower.status_of("/config", &made).await != 200 {
+            tokio::time::sleep(POLL_INTERVAL).await;
         }
-        assert_eq!(follower.answer("/config", "thalweg_00").await, 401);
-        assert_eq!(follower.answer("/jobs", "thalweg_00").await, 401, "strangers are not sent to the leader");
+        assert_eq!(follower.status_with_retries("/config", "thalweg_00").await, 401);
+        assert_eq!(
+            follower.status_with_retries("/jobs", "thalweg_00").await,
+            401,
+            "strangers are not sent to the leader"
+        );
     }
     leader.crash().await;
     let leader = take_leader(&mut members).await;
-    assert_eq!(leader.ask("/jobs", &made).await, 200);
+    assert_eq!(leader.status_of("/jobs", &made).await, 200);
     let mut configs = vec![leader.crash().await];
     for member in members {
         configs.push(member.crash().await);
     }
     // A lone member's state may be stale, so it must not reject a token as unknown.
-    let first = Member::again(configs.remove(0)).await;
+    let first = Member::restart(configs.remove(0)).await;
     for _ in 0..10 {
-        assert_ne!(first.ask("/config", &made).await, 401, "it is not known to be a stranger's");
+        assert_ne!(first.status_of("/config", &made).await, 401, "a valid token must never get a 401");
     }
-    assert_eq!(first.ask("/config", "thalweg_00").await, 503);
-    let second = Member::again(configs.remove(0)).await;
+    assert_eq!(first.status_of("/config", "thalweg_00").await, 503);
+    let second = Member::restart(configs.remove(0)).await;
     for member in [&first, &second] {
-        assert_eq!(member.answer("/config", &made).await, 200);
-        assert_eq!(member.answer("/config", "thalweg_00").await, 401);
+        assert_eq!(member.status_with_retries("/config", &made).await, 200);
+        assert_eq!(member.status_with_retries("/config", "thalweg_00").await, 401);
     }
     first.crash().await;
     second.crash().await;

@@ -29,14 +29,14 @@ fn rows(count: i64) -> Bytes {
 async fn run_query(server: &Server, worker: &mut FakeWorker, count: i64) -> JobId {
     let job = server.manager.dispatcher().submit(query(7)).await.unwrap();
     let attempt = worker.deployed().await[0];
-    worker.say(ToLeader::ResultChunk { attempt, bytes: rows(count) }).await;
+    worker.send(ToLeader::ResultChunk { attempt, bytes: rows(count) }).await;
     worker.finish(attempt).await;
     server.manager.dispatcher().wait(job).await.unwrap();
     job
 }
 
 #[tokio::test]
-async fn every_answer_has_the_shape_that_the_description_says() {
+async fn every_response_matches_its_openapi_schema() {
     let server = Server::start().await;
     let mut worker = FakeWorker::attach(&server.manager, "a", 1).await;
     let finished = run_query(&server, &mut worker, 3).await;
@@ -77,11 +77,11 @@ async fn every_answer_has_the_shape_that_the_description_says() {
             let path = path.replace("{vertexid}", &format!("{:032x}", 1))
                 + if path.ends_with("/wait") { "?timeout=0" } else { "" };
             for prefix in ["", "/v1"] {
-                let (status, answer) = server.get(&format!("{prefix}{path}")).await;
-                assert_eq!(status, 200, "{path}: {answer}");
+                let (status, response) = server.get(&format!("{prefix}{path}")).await;
+                assert_eq!(status, 200, "{path}: {response}");
                 let errors: Vec<_> =
-                    validator.iter_errors(&answer).map(|e| format!("{}: {e}", e.instance_path())).collect();
-                assert!(errors.is_empty(), "{path}: {errors:?} in {answer}");
+                    validator.iter_errors(&response).map(|e| format!("{}: {e}", e.instance_path())).collect();
+                assert!(errors.is_empty(), "{path}: {errors:?} in {response}");
             }
             checked += 1;
         }
@@ -90,7 +90,7 @@ async fn every_answer_has_the_shape_that_the_description_says() {
 }
 
 #[tokio::test]
-async fn every_reference_and_route_of_the_description_leads_somewhere() {
+async fn every_openapi_reference_and_route_exists() {
     let server = Server::start().await;
     let (_, description) = server.get("/openapi.json").await;
     let schemas = description["components"]["schemas"].as_object().unwrap();
@@ -107,15 +107,15 @@ async fn every_reference_and_route_of_the_description_leads_somewhere() {
                 continue;
             }
             let method = method.to_uppercase().parse().unwrap();
-            let (status, answer) = server.send(method, &path, "").await;
+            let (status, response) = server.send(method, &path, "").await;
             assert_ne!(status, StatusCode::METHOD_NOT_ALLOWED, "{path}");
-            assert!(!String::from_utf8_lossy(&answer).contains("unknown-path"), "{path}");
+            assert!(!String::from_utf8_lossy(&response).contains("unknown-path"), "{path}");
         }
     }
 }
 
 #[tokio::test]
-async fn refusals_have_a_status_a_code_and_a_text() {
+async fn errors_have_a_status_a_code_and_a_message() {
     let server = Server::start().await;
     let missing = "0".repeat(32);
     for (method, path, body, status, code) in [
@@ -133,17 +133,17 @@ async fn refusals_have_a_status_a_code_and_a_text() {
         (Method::POST, "/v1/sql/jobs".to_owned(), r#"{"scrip": "a"}"#, 400, "malformed-body"),
         (Method::GET, thalweg_rpc::WORKER_SESSION_PATH.to_owned(), "", 426, "upgrade-required"),
     ] {
-        let (found, answer) = server.json(method, &path, body).await;
-        assert_eq!((found, answer["code"].as_str()), (status, Some(code)), "{path}: {answer}");
-        assert!(answer["errors"][0].as_str().is_some_and(|text| !text.is_empty()));
+        let (found, response) = server.json(method, &path, body).await;
+        assert_eq!((found, response["code"].as_str()), (status, Some(code)), "{path}: {response}");
+        assert!(response["errors"][0].as_str().is_some_and(|text| !text.is_empty()));
     }
     let option = json!({ "script": "set", "configuration": { "rest.port": "high" } });
-    let (status, answer) = server.json(Method::POST, "/v1/sql/jobs", option.to_string()).await;
-    assert_eq!((status, answer["code"].as_str()), (400, Some("invalid-option")));
+    let (status, response) = server.json(Method::POST, "/v1/sql/jobs", option.to_string()).await;
+    assert_eq!((status, response["code"].as_str()), (400, Some("invalid-option")));
 }
 
 #[tokio::test]
-async fn a_script_is_accepted_and_a_refused_one_names_the_place() {
+async fn a_script_is_accepted_and_a_syntax_error_has_a_position() {
     let server = Server::start().await;
     let mut worker = FakeWorker::attach(&server.manager, "a", 1).await;
     let script =
@@ -163,9 +163,9 @@ async fn a_script_is_accepted_and_a_refused_one_names_the_place() {
     let (status, _) = server.get(&format!("/v1/sql/jobs/{job}/result")).await;
     assert_eq!(status, 404);
 
-    let (status, answer) = server.json(Method::POST, "/v1/sql/jobs", r#"{"script": "syntax"}"#).await;
+    let (status, response) = server.json(Method::POST, "/v1/sql/jobs", r#"{"script": "syntax"}"#).await;
     assert_eq!(status, 400);
-    assert_eq!(answer, json!({ "errors": ["not a word"], "code": "sql-syntax", "line": 1, "column": 3 }));
+    assert_eq!(response, json!({ "errors": ["not a word"], "code": "sql-syntax", "line": 1, "column": 3 }));
 }
 
 #[tokio::test]
@@ -206,7 +206,7 @@ async fn cancel_and_progress_go_over_the_wire() {
 }
 
 #[tokio::test]
-async fn a_worker_comes_in_by_the_control_port_and_its_end_is_seen() {
+async fn a_worker_registers_on_the_control_port_and_its_loss_is_detected() {
     let server = Server::start().await;
     let mut session = upgrade::connect(&server.address.to_string(), &Trust::default()).await.unwrap();
     session.sender.send(ToLeader::Register(registration("remote", 3))).await.unwrap();

@@ -7,23 +7,23 @@ use http::Method;
 use serde_json::{Value, json};
 
 use super::{
-    rest_bad_input::{head, unknown},
+    rest_bad_input::{head, with_unknown_ids},
     server::Server,
 };
 use crate::{
     JobManagerConfig, Login, Role,
     access::{TokenDigest, TokenRecord, token},
     clock::Timestamp,
-    rest::{limits::Times, route::Answer, routes::ROUTES, serve::Connections},
+    rest::{limits::Times, route::Responder, routes::ROUTES, serve::Connections},
 };
 
 async fn server(login: Login) -> Server {
     let config = JobManagerConfig { login, ..JobManagerConfig::default() };
-    Server::start_as(config, Connections::default(), Times::default()).await
+    Server::start_with_config(config, Connections::default(), Times::default()).await
 }
 
 /// Creates a token and returns its secret.
-async fn token_of(server: &Server, name: &str, role: Role, expires: Option<Timestamp>) -> String {
+async fn create_token(server: &Server, name: &str, role: Role, expires: Option<Timestamp>) -> String {
     let made = token::make().unwrap();
     let (name, digest, created) = (name.to_owned(), TokenDigest::of(&made), Timestamp::wall());
     let record = TokenRecord { name, digest, role, created, expires, by: "test".to_owned() };
@@ -32,7 +32,12 @@ async fn token_of(server: &Server, name: &str, role: Role, expires: Option<Times
 }
 
 /// Sends a request and returns the status, `WWW-Authenticate` header and body of the response.
-async fn ask(server: &Server, method: &str, path: &str, token: Option<&str>) -> (u16, String, Value) {
+async fn send_with_token(
+    server: &Server,
+    method: &str,
+    path: &str,
+    token: Option<&str>,
+) -> (u16, String, Value) {
     let token = token.map(|token| format!("authorization: Bearer {token}\r\n")).unwrap_or_default();
     let request = format!("{}{token}content-length: 0\r\n\r\n", head(method, path));
     let (status, head, body) = server.raw(request.as_bytes()).await.unwrap();
@@ -41,8 +46,8 @@ async fn ask(server: &Server, method: &str, path: &str, token: Option<&str>) -> 
 }
 
 #[test]
-fn what_changes_something_needs_more_than_to_read() {
-    for route in ROUTES.iter().filter(|route| matches!(route.answer, Answer::By(_))) {
+fn mutating_routes_need_more_than_the_read_role() {
+    for route in ROUTES.iter().filter(|route| matches!(route.responder, Responder::Handler(_))) {
         if route.method != "get" {
             assert!(route.role > Role::Read, "{} {}", route.method, route.path);
         }
@@ -50,12 +55,12 @@ fn what_changes_something_needs_more_than_to_read() {
 }
 
 #[tokio::test]
-async fn every_operation_asks_who_calls_and_whether_that_one_may() {
+async fn every_operation_checks_the_token_and_the_role() {
     let server = server(Login::Everybody).await;
     let tokens = [
-        token_of(&server, "reads", Role::Read, None).await,
-        token_of(&server, "submits", Role::Submit, None).await,
-        token_of(&server, "administers", Role::Admin, None).await,
+        create_token(&server, "reads", Role::Read, None).await,
+        create_token(&server, "submits", Role::Submit, None).await,
+        create_token(&server, "administers", Role::Admin, None).await,
     ];
     let others = [("get", "/metrics", Role::Read)];
     let routes = ROUTES.iter().map(|route| (route.method, route.path, route.role)).chain(others);
@@ -64,42 +69,42 @@ async fn every_operation_asks_who_calls_and_whether_that_one_may() {
             if path == "/metrics" && prefix == "/v1" {
                 continue;
             }
-            let path = format!("{prefix}{}", unknown(path));
-            let what = format!("{method} {path}");
-            let (status, challenge, body) = ask(&server, method, &path, None).await;
-            assert_eq!((status, body["code"].as_str()), (401, Some("no-token")), "{what}: {body}");
-            assert!(challenge.starts_with("bearer realm="), "{what}: {challenge}");
+            let path = format!("{prefix}{}", with_unknown_ids(path));
+            let label = format!("{method} {path}");
+            let (status, challenge, body) = send_with_token(&server, method, &path, None).await;
+            assert_eq!((status, body["code"].as_str()), (401, Some("no-token")), "{label}: {body}");
+            assert!(challenge.starts_with("bearer realm="), "{label}: {challenge}");
             for (has, token) in Role::ALL.into_iter().zip(&tokens) {
                 // An authorized request would shut the server down.
                 if has >= role && path.ends_with("/cluster") {
                     continue;
                 }
-                let (status, challenge, body) = ask(&server, method, &path, Some(token)).await;
+                let (status, challenge, body) = send_with_token(&server, method, &path, Some(token)).await;
                 if has >= role {
-                    assert!(![401, 403].contains(&status), "{what} as {has}: {status} {body}");
+                    assert!(![401, 403].contains(&status), "{label} as {has}: {status} {body}");
                     continue;
                 }
-                assert_eq!((status, body["code"].as_str()), (403, Some("role")), "{what} as {has}: {body}");
-                assert!(challenge.contains(&format!("scope=\"{role}\"")), "{what}: {challenge}");
+                assert_eq!((status, body["code"].as_str()), (403, Some("role")), "{label} as {has}: {body}");
+                assert!(challenge.contains(&format!("scope=\"{role}\"")), "{label}: {challenge}");
                 let text = body["errors"][0].as_str().unwrap();
-                assert!(text.contains(&format!("`{role}`")), "{what}: {text}");
+                assert!(text.contains(&format!("`{role}`")), "{label}: {text}");
             }
         }
     }
 }
 
 #[tokio::test]
-async fn a_scheduled_script_is_shown_to_those_who_could_have_written_it() {
+async fn a_scheduled_script_is_hidden_from_the_read_role() {
     let server = server(Login::Others).await;
     let script = "insert -- 'password' = 's3cret'";
     let nightly = json!({ "name": "nightly", "script": script, "cron": "@daily" }).to_string();
     let (status, made) = server.json(Method::POST, "/schedules", nightly).await;
     assert_eq!((status, &made["by"]), (201, &json!("loopback")), "{made}");
     for (role, expected) in [(Role::Read, "******"), (Role::Submit, script)] {
-        let token = token_of(&server, &role.to_string(), role, None).await;
-        let (_, _, shown) = ask(&server, "get", "/schedules/nightly", Some(&token)).await;
+        let token = create_token(&server, &role.to_string(), role, None).await;
+        let (_, _, shown) = send_with_token(&server, "get", "/schedules/nightly", Some(&token)).await;
         assert_eq!(shown["schedule"]["script"], expected, "{shown}");
-        let (_, _, listed) = ask(&server, "get", "/schedules", Some(&token)).await;
+        let (_, _, listed) = send_with_token(&server, "get", "/schedules", Some(&token)).await;
         assert!(!listed.to_string().contains("s3cret"), "{listed}");
     }
 }
@@ -107,10 +112,10 @@ async fn a_scheduled_script_is_shown_to_those_who_could_have_written_it() {
 #[tokio::test]
 async fn unknown_expired_and_revoked_tokens_are_refused() {
     let server = server(Login::Others).await;
-    let past = token_of(&server, "past", Role::Admin, Some(Timestamp(1))).await;
+    let past = create_token(&server, "past", Role::Admin, Some(Timestamp(1))).await;
     let future = Timestamp::wall().after(Duration::from_secs(600));
-    let good = token_of(&server, "good", Role::Read, Some(future)).await;
-    assert_eq!(ask(&server, "get", "/v1/overview", Some(&good)).await.0, 200);
+    let good = create_token(&server, "good", Role::Read, Some(future)).await;
+    assert_eq!(send_with_token(&server, "get", "/v1/overview", Some(&good)).await.0, 200);
     server.manager.dispatcher().revoke_token("good".to_owned()).await.unwrap();
     let long = "a".repeat(8_000);
     for (token, code) in [
@@ -120,13 +125,13 @@ async fn unknown_expired_and_revoked_tokens_are_refused() {
         ("%00", "unknown-token"),
         (&long, "unknown-token"),
     ] {
-        let (status, challenge, body) = ask(&server, "get", "/v1/overview", Some(token)).await;
+        let (status, challenge, body) = send_with_token(&server, "get", "/v1/overview", Some(token)).await;
         assert_eq!((status, body["code"].as_str()), (401, Some(code)), "{token}: {body}");
         assert!(challenge.contains("error=\"invalid_token\""), "{challenge}");
         assert!(!body.to_string().contains(&good) && !body.to_string().contains(&past));
     }
     // Loopback needs no token, but a cross-site request is rejected.
-    assert_eq!(ask(&server, "get", "/v1/overview", None).await.0, 200);
+    assert_eq!(send_with_token(&server, "get", "/v1/overview", None).await.0, 200);
     let from_page = head("post", "/v1/sql/jobs") + "origin: http://evil.example\r\ncontent-length: 0\r\n\r\n";
     let (status, ..) = server.raw(from_page.as_bytes()).await.unwrap();
     assert_eq!(status, 403);
@@ -139,7 +144,7 @@ async fn tokens_are_made_listed_and_revoked_and_shown_once() {
     let (status, made) = server.json(Method::POST, "/v1/tokens", wanted.clone()).await;
     assert_eq!((status, &made["role"], &made["createdBy"]), (201, &json!("submit"), &json!("loopback")));
     let token = made["token"].as_str().unwrap();
-    assert_eq!(ask(&server, "get", "/v1/jobs", Some(token)).await.0, 200);
+    assert_eq!(send_with_token(&server, "get", "/v1/jobs", Some(token)).await.0, 200);
     let (status, again) = server.json(Method::POST, "/v1/tokens", wanted).await;
     assert_eq!((status, again["code"].as_str()), (409, Some("token-exists")), "{again}");
     let (_, unnamed) = server.json(Method::POST, "/v1/tokens", r#"{"role":"read"}"#).await;
@@ -149,7 +154,7 @@ async fn tokens_are_made_listed_and_revoked_and_shown_once() {
     let digest = serde_json::to_string(&TokenDigest::of(token)).unwrap();
     assert!(!listed.to_string().contains(token) && !listed.to_string().contains(digest.trim_matches('"')));
     assert_eq!(server.json(Method::DELETE, "/v1/tokens/ci", "").await.0, 200);
-    assert_eq!(ask(&server, "get", "/v1/jobs", Some(token)).await.0, 401);
+    assert_eq!(send_with_token(&server, "get", "/v1/jobs", Some(token)).await.0, 401);
     let (status, gone) = server.json(Method::DELETE, "/v1/tokens/ci", "").await;
     assert_eq!((status, gone["code"].as_str()), (404, Some("unknown-token")));
     for wrong in
@@ -161,10 +166,10 @@ async fn tokens_are_made_listed_and_revoked_and_shown_once() {
 }
 
 #[tokio::test]
-async fn a_script_neither_sets_nor_sees_what_is_the_operators() {
+async fn a_script_neither_sets_nor_sees_security_options() {
     let options = [("security.cluster.secret", "0123456789abcdef"), ("rest.token", "t0ken")];
     let config = JobManagerConfig { options: options.into_iter().collect(), ..JobManagerConfig::default() };
-    let server = Server::start_as(config, Connections::default(), Times::default()).await;
+    let server = Server::start_with_config(config, Connections::default(), Times::default()).await;
     let body = json!({ "script": "insert", "configuration": { "security.cluster.secret": "hunter2" } });
     let (status, refused) = server.json(Method::POST, "/v1/sql/jobs", body.to_string()).await;
     assert_eq!((status, refused["code"].as_str()), (400, Some("invalid-option")), "{refused}");
@@ -175,24 +180,24 @@ async fn a_script_neither_sets_nor_sees_what_is_the_operators() {
 }
 
 #[tokio::test]
-async fn changes_and_refusals_are_written_down_without_what_was_sent() {
+async fn changes_and_denials_are_audited_without_request_contents() {
     let folder = tempfile::tempdir().unwrap();
     let path = folder.path().join("audit.log");
     let options = [("security.audit.path", path.to_str().unwrap())].into_iter().collect();
     let config = JobManagerConfig { options, ..JobManagerConfig::default() };
-    let server = Server::start_as(config, Connections::default(), Times::default()).await;
+    let server = Server::start_with_config(config, Connections::default(), Times::default()).await;
     let body = json!({ "script": "set\ninsert", "configuration": { "fs.password": "hunter2" } }).to_string();
     let (_, accepted) = server.json(Method::POST, "/v1/sql/jobs?", body).await;
     let job = accepted["jobs"][0]["jobid"].clone();
-    let reads = token_of(&server, "reads", Role::Read, None).await;
-    ask(&server, "get", "/v1/overview", Some(&reads)).await;
+    let reads = create_token(&server, "reads", Role::Read, None).await;
+    send_with_token(&server, "get", "/v1/overview", Some(&reads)).await;
     let cancel = format!("/v1/jobs/{}?mode=cancel", job.as_str().unwrap());
-    ask(&server, "patch", &cancel, Some(&reads)).await;
-    ask(&server, "get", "/v1/overview", Some("thalweg_00")).await;
-    ask(&server, "patch", &cancel, None).await;
+    send_with_token(&server, "patch", &cancel, Some(&reads)).await;
+    send_with_token(&server, "get", "/v1/overview", Some("thalweg_00")).await;
+    send_with_token(&server, "patch", &cancel, None).await;
     let text = std::fs::read_to_string(&path).unwrap();
     let lines: Vec<Value> = text.lines().map(|line| serde_json::from_str(line).unwrap()).collect();
-    let told: Vec<_> = lines
+    let logged: Vec<_> = lines
         .iter()
         .map(|line| {
             (
@@ -208,7 +213,7 @@ async fn changes_and_refusals_are_written_down_without_what_was_sent() {
         ("unknown", "GET", 401),
         ("loopback", "PATCH", 202),
     ];
-    assert_eq!(told, expected);
+    assert_eq!(logged, expected);
     assert_eq!((&lines[0]["jobs"][0], &lines[3]["jobs"][0]), (&job, &job));
     for secret in ["hunter2", reads.as_str(), "thalweg_00", "mode=", "insert"] {
         assert!(!text.contains(secret), "{text}");

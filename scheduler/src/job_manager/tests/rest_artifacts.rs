@@ -41,9 +41,9 @@ async fn upload_script(server: &Server, name: &str, script: &[u8]) -> (u16, Valu
 async fn a_script_is_uploaded_listed_planned_run_and_removed() {
     let server = Server::start().await;
     let mut worker = FakeWorker::attach(&server.manager, "a", 1).await;
-    let (status, answer) = upload_script(&server, "..\\jobs\\daily.sql", b"set\ninsert").await;
-    assert_eq!((status, &answer["status"]), (200, &json!("success")));
-    let id = answer["filename"].as_str().unwrap();
+    let (status, response) = upload_script(&server, "..\\jobs\\daily.sql", b"set\ninsert").await;
+    assert_eq!((status, &response["status"]), (200, &json!("success")));
+    let id = response["filename"].as_str().unwrap();
     assert!(id.ends_with("_daily.sql"), "{id}");
 
     let (_, listed) = server.get("/jars").await;
@@ -65,13 +65,13 @@ async fn a_script_is_uploaded_listed_planned_run_and_removed() {
     assert_eq!(end["status"], "FINISHED");
 
     for (status, code) in [(200, None), (404, Some("unknown-artifact"))] {
-        let (found, answer) = server.json(Method::DELETE, &format!("/jars/{id}"), "").await;
-        assert_eq!((found, answer["code"].as_str()), (status, code));
+        let (found, response) = server.json(Method::DELETE, &format!("/jars/{id}"), "").await;
+        assert_eq!((found, response["code"].as_str()), (status, code));
     }
 }
 
 #[tokio::test]
-async fn forms_that_are_none_are_refused() {
+async fn malformed_uploads_are_rejected() {
     let server = Server::start().await;
     let multipart = "multipart/form-data; boundary=b";
     let script: &[u8] = b"insert";
@@ -97,17 +97,17 @@ async fn forms_that_are_none_are_refused() {
         (multipart, form(&[("jarfile", Some("a.zip"), b"PK\x05\x06")]), "malformed-archive"),
         (multipart, form(&[("jarfile", Some("a.sql"), b"\xff")]), "malformed-script"),
     ] {
-        let (status, answer) = upload(&server, content_type, &body).await;
-        assert_eq!((status, answer["code"].as_str()), (400, Some(code)), "{answer}");
+        let (status, response) = upload(&server, content_type, &body).await;
+        assert_eq!((status, response["code"].as_str()), (400, Some(code)), "{response}");
     }
     assert_eq!(server.get("/jars").await.1["files"], json!([]));
 }
 
 #[tokio::test]
-async fn what_has_no_meaning_for_a_script_is_refused() {
+async fn invalid_run_and_plan_requests_are_rejected() {
     let server = Server::start().await;
-    let (_, answer) = upload_script(&server, "a.sql", b"insert").await;
-    let id = answer["filename"].as_str().unwrap().to_owned();
+    let (_, response) = upload_script(&server, "a.sql", b"insert").await;
+    let id = response["filename"].as_str().unwrap().to_owned();
     let (_, broken) = upload_script(&server, "b.sql", b"syntax").await;
     let broken = broken["filename"].as_str().unwrap().to_owned();
     let (_, empty) = upload_script(&server, "c.sql", b"set").await;
@@ -131,7 +131,7 @@ async fn what_has_no_meaning_for_a_script_is_refused() {
         (format!("/jars/{broken}/plan"), json!({}), "sql-syntax"),
         (format!("/jars/{empty}/plan"), json!({}), "no-job"),
     ] {
-        let (status, answer) = server.json(Method::POST, &path, Bytes::from(body.to_string())).await;
-        assert_eq!((status, answer["code"].as_str()), (400, Some(code)), "{path}: {answer}");
+        let (status, response) = server.json(Method::POST, &path, Bytes::from(body.to_string())).await;
+        assert_eq!((status, response["code"].as_str()), (400, Some(code)), "{path}: {response}");
     }
 }

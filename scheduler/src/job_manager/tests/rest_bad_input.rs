@@ -8,7 +8,7 @@ use serde_json::Value;
 use super::server::Server;
 use crate::rest::{
     limits::Times,
-    route::{Answer, BodyLimit, Route},
+    route::{BodyLimit, Responder, Route},
     routes::ROUTES,
     serve::Connections,
 };
@@ -19,14 +19,14 @@ const UPLOADS: &[(&str, &str)] = &[("web.upload.max-size", "10kb")];
 
 /// Starts a server with a small upload limit.
 async fn server() -> Server {
-    Server::start_within(Connections::default(), Times::default(), UPLOADS).await
+    Server::start_with_limits(Connections::default(), Times::default(), UPLOADS).await
 }
 
 /// Starts a server with short timeouts for headers and bodies.
-async fn hasty_server() -> Server {
+async fn server_with_short_timeouts() -> Server {
     let times = Times { body: Duration::from_millis(200), ..Times::default() };
     let connections = Connections { head_time: Duration::from_millis(200), ..Connections::default() };
-    Server::start_within(connections, times, UPLOADS).await
+    Server::start_with_limits(connections, times, UPLOADS).await
 }
 
 /// Returns a request line and headers with `connection: close`, without the final blank line.
@@ -35,7 +35,7 @@ pub(super) fn head(method: &str, path: &str) -> String {
 }
 
 /// Fills a route's path parameters with well-formed ids that do not exist.
-pub(super) fn unknown(path: &str) -> String {
+pub(super) fn with_unknown_ids(path: &str) -> String {
     let filled = path.split('/').map(|part| match part {
         "{jobid}" | "{triggerid}" => "f".repeat(32),
         "{vertexid}" => format!("{:032x}", 7),
@@ -51,22 +51,22 @@ fn parameters(path: &str) -> impl Iterator<Item = &str> {
     path.split('/').filter(|part| part.starts_with('{'))
 }
 
-fn is_refused(route: &Route) -> bool {
-    matches!(route.answer, Answer::Refusal(_))
+fn is_unsupported(route: &Route) -> bool {
+    matches!(route.responder, Responder::Unsupported(_))
 }
 
 /// Asserts that a response has an expected status and the standard error body. Returns its `code`.
-fn refusal(answer: Option<(u16, String, Vec<u8>)>, expected: &[u16], what: &str) -> String {
-    let (status, head, body) = answer.unwrap_or_else(|| panic!("{what}: no answer"));
+fn assert_error(response: Option<(u16, String, Vec<u8>)>, expected: &[u16], label: &str) -> String {
+    let (status, head, body) = response.unwrap_or_else(|| panic!("{label}: no answer"));
     let text = String::from_utf8_lossy(&body);
-    assert!(expected.contains(&status), "{what}: {status} {text}");
-    assert!(head.contains("content-type: application/json"), "{what}: {head}");
-    let body: Value = serde_json::from_slice(&body).unwrap_or_else(|_| panic!("{what}: {text}"));
-    assert!(body["errors"][0].as_str().is_some_and(|text| !text.is_empty()), "{what}: {body}");
-    body["code"].as_str().unwrap_or_else(|| panic!("{what}: {body}")).to_owned()
+    assert!(expected.contains(&status), "{label}: {status} {text}");
+    assert!(head.contains("content-type: application/json"), "{label}: {head}");
+    let body: Value = serde_json::from_slice(&body).unwrap_or_else(|_| panic!("{label}: {text}"));
+    assert!(body["errors"][0].as_str().is_some_and(|text| !text.is_empty()), "{label}: {body}");
+    body["code"].as_str().unwrap_or_else(|| panic!("{label}: {body}")).to_owned()
 }
 
-async fn still_serves(server: &Server) {
+async fn assert_still_serving(server: &Server) {
     let (status, _) = server.get("/v1/overview").await;
     assert_eq!(status, 200);
 }
@@ -87,14 +87,14 @@ async fn a_wrong_method_is_refused_and_the_right_ones_are_named() {
                 continue;
             }
             for prefix in ["", "/v1"] {
-                let what = format!("{method} {prefix}{path}");
-                let request = head(method, &format!("{prefix}{}", unknown(path))) + "\r\n";
-                let answer = server.raw(request.as_bytes()).await;
-                let named = answer.as_ref().and_then(|(_, head, _)| {
+                let label = format!("{method} {prefix}{path}");
+                let request = head(method, &format!("{prefix}{}", with_unknown_ids(path))) + "\r\n";
+                let response = server.raw(request.as_bytes()).await;
+                let named = response.as_ref().and_then(|(_, head, _)| {
                     head.lines().find_map(|line| line.strip_prefix("allow: ")).map(str::to_owned)
                 });
-                assert_eq!(refusal(answer, &[405], &what), "wrong-method", "{what}");
-                let named = named.unwrap_or_else(|| panic!("{what} names no method"));
+                assert_eq!(assert_error(response, &[405], &label), "wrong-method", "{label}");
+                let named = named.unwrap_or_else(|| panic!("{label} names no method"));
                 assert_eq!(
                     named.split(',').map(str::trim).map(str::to_owned).collect::<BTreeSet<_>>(),
                     allowed
@@ -105,7 +105,7 @@ async fn a_wrong_method_is_refused_and_the_right_ones_are_named() {
 }
 
 #[tokio::test]
-async fn ids_that_are_none_are_refused() {
+async fn malformed_ids_are_rejected() {
     let server = server().await;
     let long = "a".repeat(5_000);
     let values = [
@@ -128,28 +128,28 @@ async fn ids_that_are_none_are_refused() {
                 // Names have no fixed format, so an odd one may simply not be found.
                 let is_name =
                     ["{jarid}", "{logfile}", "{taskmanagerid}", "{token}", "{schedule}"].contains(&parameter);
-                let expected: &[u16] = match is_refused(route) {
+                let expected: &[u16] = match is_unsupported(route) {
                     true => &[501],
                     false if is_name => &[400, 404],
                     false => &[400],
                 };
-                let path = unknown(&route.path.replace(parameter, "@")).replace('@', value);
+                let path = with_unknown_ids(&route.path.replace(parameter, "@")).replace('@', value);
                 let request = head(route.method, &path) + "\r\n";
-                let what = format!("{} {path:.200}", route.method);
-                refusal(server.raw(request.as_bytes()).await, expected, &what);
+                let label = format!("{} {path:.200}", route.method);
+                assert_error(server.raw(request.as_bytes()).await, expected, &label);
             }
         }
     }
-    still_serves(&server).await;
+    assert_still_serving(&server).await;
 }
 
 #[tokio::test]
-async fn ids_of_nothing_are_not_found() {
+async fn unknown_ids_are_not_found() {
     let server = server().await;
     for route in ROUTES.iter().filter(|route| parameters(route.path).next().is_some()) {
-        let expected = if is_refused(route) { 501 } else { 404 };
-        let request = head(route.method, &unknown(route.path)) + "\r\n";
-        let code = refusal(server.raw(request.as_bytes()).await, &[expected], route.path);
+        let expected = if is_unsupported(route) { 501 } else { 404 };
+        let request = head(route.method, &with_unknown_ids(route.path)) + "\r\n";
+        let code = assert_error(server.raw(request.as_bytes()).await, &[expected], route.path);
         assert!(code.starts_with("un") || code == "no-quorum", "{}: {code}", route.path);
     }
 }
@@ -157,10 +157,10 @@ async fn ids_of_nothing_are_not_found() {
 #[tokio::test]
 async fn a_parameter_that_does_not_exist_is_named() {
     let server = server().await;
-    for route in ROUTES.iter().filter(|route| !is_refused(route)) {
+    for route in ROUTES.iter().filter(|route| !is_unsupported(route)) {
         for query in ["nonsense=1", "%FF=%FF", "=", "get%00=1", "GET=x"] {
-            let request = head(route.method, &format!("{}?{query}", unknown(route.path))) + "\r\n";
-            let code = refusal(server.raw(request.as_bytes()).await, &[400], route.path);
+            let request = head(route.method, &format!("{}?{query}", with_unknown_ids(route.path))) + "\r\n";
+            let code = assert_error(server.raw(request.as_bytes()).await, &[400], route.path);
             assert_eq!(code, "unknown-parameter", "{} {}?{query}", route.method, route.path);
         }
     }
@@ -187,8 +187,8 @@ async fn a_parameter_of_the_wrong_type_is_refused() {
         ("POST", format!("/jars/{job}_x.sql/run?claimMode=CLAIM"), "unsupported-field"),
         ("POST", format!("/jars/{job}_x.sql/plan?jobId={job}"), "unsupported-field"),
     ] {
-        let answer = server.raw((head(method, &path) + "\r\n").as_bytes()).await;
-        assert_eq!(refusal(answer, &[400], &path), code, "{path}");
+        let response = server.raw((head(method, &path) + "\r\n").as_bytes()).await;
+        assert_eq!(assert_error(response, &[400], &path), code, "{path}");
     }
 }
 
@@ -213,14 +213,14 @@ async fn a_body_of_the_wrong_form_is_refused() {
         ROUTES.iter().filter(|route| !route.body.is_empty() && route.body_max != BodyLimit::Upload);
     for route in with_body {
         for body in &bodies {
-            let mut request = head(route.method, &unknown(route.path)).into_bytes();
+            let mut request = head(route.method, &with_unknown_ids(route.path)).into_bytes();
             request.extend(format!("content-length: {}\r\n\r\n", body.len()).into_bytes());
             request.extend(body);
-            let what = format!("{} {:.60}", route.path, String::from_utf8_lossy(body));
-            assert_eq!(refusal(server.raw(&request).await, &[400], &what), "malformed-body", "{what}");
+            let label = format!("{} {:.60}", route.path, String::from_utf8_lossy(body));
+            assert_eq!(assert_error(server.raw(&request).await, &[400], &label), "malformed-body", "{label}");
         }
     }
-    still_serves(&server).await;
+    assert_still_serving(&server).await;
 }
 
 #[tokio::test]
@@ -232,9 +232,9 @@ async fn a_body_that_is_too_long_is_refused_before_it_is_kept() {
             BodyLimit::Upload => (64 << 10, FORM.to_owned()),
         };
         // An excessive `Content-Length` is rejected before any body is sent.
-        let start = head(route.method, &unknown(route.path)) + TYPE;
+        let start = head(route.method, &with_unknown_ids(route.path)) + TYPE;
         let request = format!("{start}content-length: {}\r\n\r\n", max + 1);
-        let code = refusal(server.raw(request.as_bytes()).await, &[413], route.path);
+        let code = assert_error(server.raw(request.as_bytes()).await, &[413], route.path);
         assert_eq!(code, "body-too-large", "{}", route.path);
 
         let mut request = format!("{start}transfer-encoding: chunked\r\n\r\n").into_bytes();
@@ -245,10 +245,10 @@ async fn a_body_that_is_too_long_is_refused_before_it_is_kept() {
         for _ in 0..max / (16 << 10) + 1 {
             request.extend(&filler);
         }
-        let code = refusal(server.raw(&request).await, &[413], route.path);
+        let code = assert_error(server.raw(&request).await, &[413], route.path);
         assert_eq!(code, "body-too-large", "{}", route.path);
     }
-    still_serves(&server).await;
+    assert_still_serving(&server).await;
 }
 
 fn chunk(bytes: &[u8]) -> Vec<u8> {
@@ -259,23 +259,23 @@ const TYPE: &str = "content-type: multipart/form-data; boundary=b\r\n";
 const FORM: &str = "--b\r\ncontent-disposition: form-data; name=\"jarfile\"; filename=\"a.sql\"\r\n\r\n";
 
 #[tokio::test]
-async fn a_body_that_does_not_come_is_not_waited_for() {
-    let server = hasty_server().await;
+async fn a_stalled_body_times_out() {
+    let server = server_with_short_timeouts().await;
     let waiting = ROUTES.iter().map(|route| {
-        let start = head(route.method, &unknown(route.path)) + TYPE;
+        let start = head(route.method, &with_unknown_ids(route.path)) + TYPE;
         let request = format!("{start}content-length: 500\r\n\r\n{FORM}");
         let server = &server;
         async move { (route, server.raw(request.as_bytes()).await) }
     });
-    for (route, answer) in futures::future::join_all(waiting).await {
-        assert_eq!(refusal(answer, &[408], route.path), "slow-body", "{}", route.path);
+    for (route, response) in futures::future::join_all(waiting).await {
+        assert_eq!(assert_error(response, &[408], route.path), "slow-body", "{}", route.path);
     }
-    still_serves(&server).await;
+    assert_still_serving(&server).await;
 }
 
 #[tokio::test]
-async fn a_head_that_does_not_come_ends_the_connection() {
-    let server = hasty_server().await;
+async fn stalled_headers_close_the_connection() {
+    let server = server_with_short_timeouts().await;
     for begun in [
         "",
         "G",
@@ -288,12 +288,12 @@ async fn a_head_that_does_not_come_ends_the_connection() {
         server.raw(begun.as_bytes()).await;
     }
     let kept_alive = server.raw(b"GET /v1/overview HTTP/1.1\r\nhost: test\r\n\r\n").await.unwrap();
-    assert_eq!(kept_alive.0, 200, "and closed when nothing more came");
+    assert_eq!(kept_alive.0, 200, "the request is served before the idle connection closes");
 }
 
 #[tokio::test]
-async fn what_is_no_http_harms_nobody() {
-    let server = hasty_server().await;
+async fn the_server_survives_invalid_http() {
+    let server = server_with_short_timeouts().await;
     let long = format!("GET /v1/{} HTTP/1.1\r\nhost: test\r\n\r\n", "x".repeat(200_000));
     let headers = format!("{}{}\r\n", head("GET", "/v1/overview"), "a: b\r\n".repeat(10_000));
     let mut random = Vec::new();
@@ -317,14 +317,14 @@ async fn what_is_no_http_harms_nobody() {
             assert!((400..500).contains(&status) || status == 505, "{status}");
         }
     }
-    still_serves(&server).await;
+    assert_still_serving(&server).await;
 }
 
 #[tokio::test]
 async fn more_connections_than_are_allowed_wait_for_their_turn() {
     let connections =
         Connections { count_max: 1, head_time: Duration::from_secs(60), ..Connections::default() };
-    let server = Server::start_within(connections, Times::default(), &[]).await;
+    let server = Server::start_with_limits(connections, Times::default(), &[]).await;
     let held = tokio::net::TcpStream::connect(server.address).await.unwrap();
     held.writable().await.unwrap();
     let waiting = server.raw(b"GET /v1/overview HTTP/1.1\r\nhost: test\r\nconnection: close\r\n\r\n");

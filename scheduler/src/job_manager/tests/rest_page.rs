@@ -3,7 +3,7 @@
 use std::{collections::BTreeSet, fs, path::Path};
 
 use super::server::Server;
-use crate::rest::{route::Answer, routes::ROUTES};
+use crate::rest::{route::Responder, routes::ROUTES};
 
 fn served() -> BTreeSet<String> {
     ROUTES.iter().map(|route| format!("{} {}", route.method.to_uppercase(), route.path)).collect()
@@ -44,14 +44,14 @@ async fn the_description_lists_every_operation_and_no_other() {
 }
 
 #[tokio::test]
-async fn what_is_not_served_says_what_to_use() {
+async fn unsupported_operations_name_an_alternative() {
     let server = Server::start().await;
     for route in ROUTES {
-        let Answer::Refusal(why) = route.answer else { continue };
+        let Responder::Unsupported(why) = route.responder else { continue };
         let path = route.path.replace(['{', '}'], "");
-        let (status, answer) = server.json(route.method.to_uppercase().parse().unwrap(), &path, "").await;
-        assert_eq!((status, &answer["code"]), (501, &"unsupported".into()), "{path}");
-        let text = answer["errors"][0].as_str().unwrap();
+        let (status, response) = server.json(route.method.to_uppercase().parse().unwrap(), &path, "").await;
+        assert_eq!((status, &response["code"]), (501, &"unsupported".into()), "{path}");
+        let text = response["errors"][0].as_str().unwrap();
         assert!(text.contains(route.path) && text.contains(why), "{text}");
     }
 }

@@ -47,12 +47,12 @@ async fn a_vertex_is_shown_by_worker_and_by_subtask() {
     let server = Server::start().await;
     let (job, ..) = running(&server).await;
     let base = format!("/jobs/{job}/vertices/{}", vertex(0));
-    let (_, answer) = server.get(&format!("{base}/taskmanagers")).await;
+    let (_, response) = server.get(&format!("{base}/taskmanagers")).await;
     let workers: Vec<_> =
-        answer["taskmanagers"].as_array().unwrap().iter().map(|w| &w["taskmanager-id"]).collect();
+        response["taskmanagers"].as_array().unwrap().iter().map(|w| &w["taskmanager-id"]).collect();
     assert_eq!(workers, ["a", "b"]);
-    assert_eq!(answer["taskmanagers"][0]["host"], "a");
-    let counts = answer["taskmanagers"][0]["status-counts"].as_object().unwrap();
+    assert_eq!(response["taskmanagers"][0]["host"], "a");
+    let counts = response["taskmanagers"][0]["status-counts"].as_object().unwrap();
     assert_eq!(counts.values().filter_map(Value::as_u64).sum::<u64>(), 1, "{counts:?}");
 
     let (_, subtask) = server.get(&format!("{base}/subtasks/1")).await;
@@ -65,8 +65,8 @@ async fn a_vertex_is_shown_by_worker_and_by_subtask() {
         (format!("{base}/subtasks/1/attempts/5/accumulators"), "unknown-attempt"),
         (format!("/jobs/{job}/vertices/{}", vertex(9)), "unknown-vertex"),
     ] {
-        let (status, answer) = server.get(&path).await;
-        assert_eq!((status, answer["code"].as_str()), (404, Some(code)), "{path}: {answer}");
+        let (status, response) = server.get(&path).await;
+        assert_eq!((status, response["code"].as_str()), (404, Some(code)), "{path}: {response}");
     }
     let (_, times) = server.get(&format!("{base}/subtasktimes")).await;
     let stamps = times["subtasks"][0]["timestamps"].as_object().unwrap();
@@ -74,54 +74,54 @@ async fn a_vertex_is_shown_by_worker_and_by_subtask() {
 }
 
 #[tokio::test]
-async fn measurements_of_several_are_put_together() {
+async fn metrics_are_aggregated() {
     let server = Server::start().await;
     let _workers = running(&server).await;
-    let (_, answer) = server.get("/taskmanagers/metrics?get=slotsTotal&agg=sum,max").await;
-    assert_eq!(answer, json!([{ "id": "slotsTotal", "sum": 2.0, "max": 1.0 }]));
-    let (_, answer) = server.get("/taskmanagers/metrics?get=slotsTotal&agg=SUM&taskmanagers=b").await;
-    assert_eq!(answer, json!([{ "id": "slotsTotal", "sum": 1.0 }]));
-    let (_, answer) = server.get("/taskmanagers/metrics").await;
-    assert_eq!(answer.as_array().unwrap().len(), 4, "names: {answer}");
-    let (_, answer) = server.get("/jobs/metrics?get=numRestarts").await;
+    let (_, response) = server.get("/taskmanagers/metrics?get=slotsTotal&agg=sum,max").await;
+    assert_eq!(response, json!([{ "id": "slotsTotal", "sum": 2.0, "max": 1.0 }]));
+    let (_, response) = server.get("/taskmanagers/metrics?get=slotsTotal&agg=SUM&taskmanagers=b").await;
+    assert_eq!(response, json!([{ "id": "slotsTotal", "sum": 1.0 }]));
+    let (_, response) = server.get("/taskmanagers/metrics").await;
+    assert_eq!(response.as_array().unwrap().len(), 4, "names: {response}");
+    let (_, response) = server.get("/jobs/metrics?get=numRestarts").await;
     assert_eq!(
-        answer,
+        response,
         json!([{ "id": "numRestarts", "min": 0.0, "max": 0.0, "avg": 0.0, "sum": 0.0, "skew": 0.0 }])
     );
-    let (_, answer) = server.get("/taskmanagers/a/metrics?get=slotsTotal").await;
-    assert_eq!(answer, json!([{ "id": "slotsTotal", "value": "1" }]));
-    let (_, answer) = server.get("/jobmanager/metrics?get=numRunningJobs,taskSlotsAvailable").await;
+    let (_, response) = server.get("/taskmanagers/a/metrics?get=slotsTotal").await;
+    assert_eq!(response, json!([{ "id": "slotsTotal", "value": "1" }]));
+    let (_, response) = server.get("/jobmanager/metrics?get=numRunningJobs,taskSlotsAvailable").await;
     assert_eq!(
-        answer,
+        response,
         json!([{ "id": "numRunningJobs", "value": "1" }, { "id": "taskSlotsAvailable", "value": "0" }])
     );
-    let (status, answer) = server.get("/taskmanagers/metrics?taskmanagers=c").await;
-    assert_eq!((status, answer["code"].as_str()), (404, Some("unknown-worker")));
+    let (status, response) = server.get("/taskmanagers/metrics?taskmanagers=c").await;
+    assert_eq!((status, response["code"].as_str()), (404, Some("unknown-worker")));
 }
 
 #[tokio::test]
-async fn the_end_of_a_job_is_told_as_flinks_client_asks_for_it() {
+async fn the_outcome_of_a_job_has_flinks_format() {
     let server = Server::start().await;
     let mut worker = FakeWorker::attach(&server.manager, "a", 1).await;
     let dispatcher = server.manager.dispatcher();
     let job = dispatcher.submit(query(7)).await.unwrap();
     let attempt = worker.deployed().await[0];
     let path = format!("/jobs/{job}/execution-result");
-    let (_, answer) = server.get(&path).await;
-    assert_eq!(answer, json!({ "status": { "id": "IN_PROGRESS" }, "job-execution-result": null }));
+    let (_, response) = server.get(&path).await;
+    assert_eq!(response, json!({ "status": { "id": "IN_PROGRESS" }, "job-execution-result": null }));
     worker.fail(attempt, FailureKind::Deterministic).await;
     assert_eq!(dispatcher.wait(job).await.unwrap().status, JobStatus::Failed);
-    let (_, answer) = server.get(&path).await;
-    let result = &answer["job-execution-result"];
+    let (_, response) = server.get(&path).await;
+    let result = &response["job-execution-result"];
     assert_eq!(
         (&result["application-status"], &result["failure-cause"]["class"]),
         (&json!("FAILED"), &json!("deterministic"))
     );
-    let (_, answer) = server.get(&format!("/jobs/{job}/exceptions?maxExceptions=1")).await;
-    assert_eq!(answer["exceptionHistory"]["entries"].as_array().unwrap().len(), 1);
-    let (_, answer) = server.get(&format!("/jobs/{job}/exceptions?maxExceptions=0")).await;
+    let (_, response) = server.get(&format!("/jobs/{job}/exceptions?maxExceptions=1")).await;
+    assert_eq!(response["exceptionHistory"]["entries"].as_array().unwrap().len(), 1);
+    let (_, response) = server.get(&format!("/jobs/{job}/exceptions?maxExceptions=0")).await;
     assert_eq!(
-        (answer["exceptionHistory"]["entries"].as_array().unwrap().len(), &answer["truncated"]),
+        (response["exceptionHistory"]["entries"].as_array().unwrap().len(), &response["truncated"]),
         (0, &json!(true))
     );
 }
@@ -154,30 +154,30 @@ async fn the_newest_lines_of_the_log_are_served() {
 async fn a_savepoint_is_removed_and_the_removal_can_be_polled() {
     let server = Server::start().await;
     let url = "file:///s/savepoint-1/_metadata";
-    server.notes.manifests.lock().insert(url.to_owned(), manifest());
+    server.recorder.manifests.lock().insert(url.to_owned(), manifest());
     let outcome = async |path: &str| {
         let body = json!({ "savepoint-path": path }).to_string();
         let (status, asked) = server.json(Method::POST, "/savepoint-disposal", body).await;
         assert_eq!(status, 200);
         let path = format!("/savepoint-disposal/{}", asked["request-id"].as_str().unwrap());
         loop {
-            let (_, answer) = server.get(&path).await;
-            if answer["status"]["id"] == "COMPLETED" {
-                return answer["operation"].clone();
+            let (_, response) = server.get(&path).await;
+            if response["status"]["id"] == "COMPLETED" {
+                return response["operation"].clone();
             }
             tokio::task::yield_now().await;
         }
     };
     assert_eq!(outcome("file:///s/savepoint-1").await, json!({}));
-    assert!(server.notes.manifests.lock().is_empty());
+    assert!(server.recorder.manifests.lock().is_empty());
     assert_eq!(outcome("file:///s/savepoint-1").await["failure-cause"]["class"], "io");
 }
 
 #[tokio::test]
 async fn the_cluster_can_be_stopped() {
     let server = Server::start().await;
-    let (status, answer) = server.json(Method::DELETE, "/v1/cluster", "").await;
-    assert_eq!((status, answer), (200, json!({})));
+    let (status, response) = server.json(Method::DELETE, "/v1/cluster", "").await;
+    assert_eq!((status, response), (200, json!({})));
     server.serving.await.unwrap().unwrap();
     assert!(tokio::net::TcpStream::connect(server.address).await.is_err());
 }

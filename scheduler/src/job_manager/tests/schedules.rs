@@ -9,8 +9,8 @@ use thalweg_rpc::TaskUpdate;
 
 use super::{fakes::FakeWorker, server::Server};
 
-const LOOK_INTERVAL: Duration = Duration::from_millis(20);
-const PATIENCE: Duration = Duration::from_secs(30);
+const POLL_INTERVAL: Duration = Duration::from_millis(20);
+const TIMEOUT: Duration = Duration::from_secs(30);
 
 fn with(fields: Value) -> Value {
     let mut schedule = json!({ "name": "etl", "script": "insert" });
@@ -23,20 +23,20 @@ async fn create(server: &Server, fields: Value) -> (u16, Value) {
 }
 
 /// Polls the runs of the schedule `etl` until they satisfy the predicate. Returns them oldest first.
-async fn runs(server: &Server, are_there: impl Fn(&[Value]) -> bool) -> Vec<Value> {
-    let looking = async {
+async fn runs(server: &Server, is_expected: impl Fn(&[Value]) -> bool) -> Vec<Value> {
+    let polling = async {
         loop {
-            let (status, mut answer) = server.get("/schedules/etl/runs").await;
-            assert_eq!(status, 200, "{answer}");
-            let Value::Array(mut runs) = answer["runs"].take() else { panic!("{answer}") };
+            let (status, mut response) = server.get("/schedules/etl/runs").await;
+            assert_eq!(status, 200, "{response}");
+            let Value::Array(mut runs) = response["runs"].take() else { panic!("{response}") };
             runs.reverse();
-            if are_there(&runs) {
+            if is_expected(&runs) {
                 return runs;
             }
-            tokio::time::sleep(LOOK_INTERVAL).await;
+            tokio::time::sleep(POLL_INTERVAL).await;
         }
     };
-    tokio::time::timeout(PATIENCE, looking).await.expect("the runs come")
+    tokio::time::timeout(TIMEOUT, polling).await.expect("the runs reach the expected state in time")
 }
 
 fn have_ended(count: usize) -> impl Fn(&[Value]) -> bool {
@@ -69,7 +69,7 @@ async fn a_schedule_runs_its_script_at_each_of_its_times() {
 }
 
 #[tokio::test]
-async fn a_run_that_fails_is_tried_again_and_says_why() {
+async fn a_failed_run_is_retried_and_reports_its_failure() {
     let server = Server::start().await;
     let mut worker = FakeWorker::attach(&server.manager, "a", 1).await;
     create(&server, json!({ "cron": "0 2 29 2 *", "retries": 1, "retryDelay": "10 ms" })).await;
@@ -89,13 +89,13 @@ async fn a_run_that_fails_is_tried_again_and_says_why() {
 }
 
 #[tokio::test]
-async fn a_range_of_times_is_run_again() {
+async fn a_backfill_runs_every_time_in_its_range() {
     let server = Server::start().await;
     let mut worker = FakeWorker::attach(&server.manager, "a", 4).await;
     create(&server, json!({ "cron": "0 2 * * *", "timeZone": "Asia/Tokyo" })).await;
     let range = json!({ "from": "2024-03-01", "to": "2024-03-03", "concurrency": 2 }).to_string();
-    let (status, answer) = server.json(Method::POST, "/schedules/etl/backfill", range).await;
-    assert_eq!((status, &answer), (202, &json!({ "runs": 3 })));
+    let (status, response) = server.json(Method::POST, "/schedules/etl/backfill", range).await;
+    assert_eq!((status, &response), (202, &json!({ "runs": 3 })));
     for _ in 0..3 {
         let attempt = worker.deployed().await[0];
         worker.finish(attempt).await;
@@ -107,7 +107,7 @@ async fn a_range_of_times_is_run_again() {
 }
 
 #[tokio::test]
-async fn what_was_begun_by_mistake_can_be_ended() {
+async fn a_backfill_can_be_cancelled() {
     let server = Server::start().await;
     let mut worker = FakeWorker::attach(&server.manager, "a", 1).await;
     create(&server, json!({ "cron": "@daily", "retries": 9, "retryDelay": "1 d" })).await;
@@ -125,15 +125,15 @@ async fn what_was_begun_by_mistake_can_be_ended() {
 }
 
 #[tokio::test]
-async fn a_schedule_is_made_looked_at_changed_and_removed() {
+async fn a_schedule_is_created_read_replaced_and_removed() {
     let server = Server::start().await;
     let secret = json!({ "cron": "@daily", "paused": true, "configuration": { "my.password": "s3cret" } });
     let dry = with(secret.clone()).to_string();
-    let (status, answer) = server.json(Method::POST, "/schedules?dryRun=true", dry).await;
-    assert_eq!((status, &answer["schedule"]["name"]), (200, &json!("etl")), "{answer}");
+    let (status, response) = server.json(Method::POST, "/schedules?dryRun=true", dry).await;
+    assert_eq!((status, &response["schedule"]["name"]), (200, &json!("etl")), "{response}");
     assert_eq!(server.get("/schedules").await.1, json!({ "schedules": [] }), "nothing is kept");
     assert_eq!(create(&server, secret.clone()).await.0, 201);
-    assert_eq!(create(&server, secret).await.0, 201, "the answer was lost");
+    assert_eq!(create(&server, secret).await.0, 201, "a retry succeeds");
     let (status, refused) = create(&server, json!({ "cron": "@hourly" })).await;
     assert_eq!((status, &refused["code"]), (409, &json!("schedule-exists")));
 
@@ -146,7 +146,7 @@ async fn a_schedule_is_made_looked_at_changed_and_removed() {
     assert_eq!((status, &replaced["schedule"]["cron"]), (200, &json!("@hourly")), "{replaced}");
     let kept = server.manager.dispatcher().schedule("etl").await.unwrap();
     assert_eq!(kept.schedule.configuration.0["my.password"], "s3cret");
-    assert!(kept.paused, "it stays as it was");
+    assert!(kept.paused, "the schedule stays paused");
 
     assert_eq!(server.json(Method::POST, "/schedules/etl/resume", "").await.0, 200);
     let (_, listed) = server.get("/schedules").await;
@@ -157,7 +157,7 @@ async fn a_schedule_is_made_looked_at_changed_and_removed() {
 }
 
 #[tokio::test]
-async fn what_could_not_be_run_is_refused_when_it_is_made() {
+async fn invalid_schedules_and_run_requests_are_rejected() {
     let server = Server::start().await;
     for (fields, code) in [
         (json!({ "cron": "31 2 30 2 *" }), "invalid-schedule"),
@@ -173,12 +173,12 @@ async fn what_could_not_be_run_is_refused_when_it_is_made() {
         (json!({ "every": "1 h", "timezone": "UTC" }), "malformed-body"),
         (json!({ "every": "1 h", "paused": "yes" }), "malformed-body"),
     ] {
-        let (status, answer) = create(&server, fields.clone()).await;
-        assert_eq!((status, &answer["code"]), (400, &json!(code)), "{fields}: {answer}");
+        let (status, response) = create(&server, fields.clone()).await;
+        assert_eq!((status, &response["code"]), (400, &json!(code)), "{fields}: {response}");
     }
     let misspelt = json!({ "every": "1 h", "script": "${scheduled.day}syntax" });
-    let (_, answer) = create(&server, misspelt).await;
-    assert_eq!((&answer["line"], &answer["column"]), (&json!(1), &json!(17)), "{answer}");
+    let (_, response) = create(&server, misspelt).await;
+    assert_eq!((&response["line"], &response["column"]), (&json!(1), &json!(17)), "{response}");
     create(&server, json!({ "every": "1 s", "paused": true })).await;
     for (verb, body, code) in [
         ("backfill", json!({ "from": "2024-01-01", "to": "2024-01-02" }), "invalid-range"),
@@ -188,8 +188,8 @@ async fn what_could_not_be_run_is_refused_when_it_is_made() {
         ("trigger", json!({ "time": "yesterday" }), "invalid-schedule"),
     ] {
         let path = format!("/schedules/etl/{verb}");
-        let (status, answer) = server.json(Method::POST, &path, body.to_string()).await;
-        assert_eq!((status, &answer["code"]), (400, &json!(code)), "{path} {body}: {answer}");
+        let (status, response) = server.json(Method::POST, &path, body.to_string()).await;
+        assert_eq!((status, &response["code"]), (400, &json!(code)), "{path} {body}: {response}");
     }
     let renamed = with(json!({ "every": "1 s", "name": "other" })).to_string();
     assert_eq!(server.json(Method::PUT, "/schedules/etl", renamed).await.0, 400);

@@ -13,19 +13,19 @@ use tokio::{
     task::JoinHandle,
 };
 
-use super::fakes::{Notes, manager_of};
+use super::fakes::{Recorder, manager_of};
 use crate::{
     History, JobManager, JobManagerConfig,
     rest::{limits::Times, serve::Connections},
 };
 
 /// A response that takes longer than this counts as a hang.
-const PATIENCE: Duration = Duration::from_secs(20);
+const TIMEOUT: Duration = Duration::from_secs(20);
 
 pub(super) struct Server {
     pub(super) address: SocketAddr,
     pub(super) manager: Arc<JobManager>,
-    pub(super) notes: Arc<Notes>,
+    pub(super) recorder: Arc<Recorder>,
     /// The server task, which finishes when the port closes.
     pub(super) serving: JoinHandle<std::io::Result<()>>,
 }
@@ -39,31 +39,35 @@ fn config_of(options: &[(&str, &str)]) -> JobManagerConfig {
 
 impl Server {
     pub(super) async fn start() -> Server {
-        Self::start_within(Connections::default(), Times::default(), &[]).await
+        Self::start_with_limits(Connections::default(), Times::default(), &[]).await
     }
 
-    pub(super) async fn start_within(
+    pub(super) async fn start_with_limits(
         connections: Connections,
         times: Times,
         options: &[(&str, &str)],
     ) -> Server {
-        Self::start_as(config_of(options), connections, times).await
+        Self::start_with_config(config_of(options), connections, times).await
     }
 
     /// Starts a server that archives ended jobs in `history`.
     pub(super) async fn with_history(history: History, options: &[(&str, &str)]) -> Server {
         let config = JobManagerConfig { history: Some(history), ..config_of(options) };
-        Self::start_as(config, Connections::default(), Times::default()).await
+        Self::start_with_config(config, Connections::default(), Times::default()).await
     }
 
-    pub(super) async fn start_as(config: JobManagerConfig, connections: Connections, times: Times) -> Server {
-        let (manager, notes) = manager_of(config).await;
+    pub(super) async fn start_with_config(
+        config: JobManagerConfig,
+        connections: Connections,
+        times: Times,
+    ) -> Server {
+        let (manager, recorder) = manager_of(config).await;
         let manager = Arc::new(manager);
         let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
         let address = listener.local_addr().unwrap();
         let server = manager.clone();
         let serving = tokio::spawn(async move { server.serve_within(listener, connections, times).await });
-        Server { address, manager, notes, serving }
+        Server { address, manager, recorder, serving }
     }
 
     /// Sends raw bytes and reads until the server closes. Returns the status, lowercased head and body of the
@@ -72,16 +76,16 @@ impl Server {
         let mut stream = TcpStream::connect(self.address).await.unwrap();
         // The server may reject the request and close before everything is written.
         let _ = stream.write_all(bytes).await;
-        let mut answer = Vec::new();
-        let reading = stream.read_to_end(&mut answer);
+        let mut response = Vec::new();
+        let reading = stream.read_to_end(&mut response);
         // A connection reset is ignored, because the response may have arrived before it.
-        let _ = tokio::time::timeout(PATIENCE, reading).await.unwrap_or_else(|_| {
+        let _ = tokio::time::timeout(TIMEOUT, reading).await.unwrap_or_else(|_| {
             panic!("no end after {:?}", String::from_utf8_lossy(&bytes[..bytes.len().min(200)]))
         });
-        let end = answer.windows(4).position(|window| window == b"\r\n\r\n")?;
-        let head = String::from_utf8(answer[..end].to_vec()).unwrap().to_ascii_lowercase();
+        let end = response.windows(4).position(|window| window == b"\r\n\r\n")?;
+        let head = String::from_utf8(response[..end].to_vec()).unwrap().to_ascii_lowercase();
         let status = head.split(' ').nth(1)?.parse().ok()?;
-        Some((status, head, answer[end + 4..].to_vec()))
+        Some((status, head, response[end + 4..].to_vec()))
     }
 
     pub(super) async fn send(
@@ -92,9 +96,9 @@ impl Server {
     ) -> (StatusCode, Bytes) {
         let client = Client::builder(TokioExecutor::new()).build_http::<Full<Bytes>>();
         let request = Request::builder().method(method).uri(format!("http://{}{path}", self.address));
-        let answer = client.request(request.body(Full::new(body.into())).unwrap()).await.unwrap();
-        let status = answer.status();
-        (status, answer.into_body().collect().await.unwrap().to_bytes())
+        let response = client.request(request.body(Full::new(body.into())).unwrap()).await.unwrap();
+        let status = response.status();
+        (status, response.into_body().collect().await.unwrap().to_bytes())
     }
 
     pub(super) async fn json(&self, method: Method, path: &str, body: impl Into<Bytes>) -> (u16, Value) {

@@ -123,7 +123,7 @@ fn shown(timing: &Timing, from: &str, count: usize) -> Vec<String> {
 
 proptest! {
     #[test]
-    fn the_times_are_those_of_a_search_that_looks_at_every_minute(
+    fn the_times_match_a_brute_force_search(
         line in line(), zone in prop::sample::select(ZONES.to_vec()), from in day()
     ) {
         const DAYS: i64 = 4;
@@ -146,7 +146,7 @@ proptest! {
 }
 
 #[test]
-fn clocks_that_are_changed_cost_no_run_and_make_none_twice() {
+fn daylight_saving_neither_skips_nor_repeats_a_run() {
     let daily = timing("30 2 * * *", "Europe/Berlin");
     let spring = ["03-28 02:30 +0100", "03-29 03:00 +0200", "03-30 02:30 +0200"];
     assert_eq!(shown(&daily, "2026-03-28", 3), spring);
@@ -165,7 +165,7 @@ fn clocks_that_are_changed_cost_no_run_and_make_none_twice() {
 }
 
 #[test]
-fn lines_have_names_ranges_steps_and_nicknames() {
+fn cron_supports_names_ranges_steps_and_aliases() {
     let weekly = shown(&timing("15 6-18/6 * jan-mar Mon", "UTC"), "2026-03-29", 4);
     assert_eq!(weekly, ["03-30 06:15 +0000", "03-30 12:15 +0000", "03-30 18:15 +0000", "01-04 06:15 +0000"]);
     let last_days = ["03-31 03:00 +0000", "04-30 03:00 +0000"];
@@ -187,7 +187,7 @@ fn an_interval_is_counted_from_its_start_and_ends_with_its_last_day() {
 }
 
 #[test]
-fn only_the_newest_missed_times_are_told_and_the_others_counted() {
+fn the_newest_missed_times_are_returned_and_the_others_counted() {
     let seconds = Timing::of(&schedule(json!({ "every": "1 s" }))).unwrap();
     let (newest, older) = seconds.newest(Timestamp(0), Timestamp(5_500), 2);
     assert_eq!((newest, older), ([Timestamp(4_000), Timestamp(5_000)].into(), 3));
