@@ -103,8 +103,9 @@ pub trait Connectors: Debug + Send + Sync {
 /// Returns the error for a lookup join on a connector that does not support lookups.
 pub fn cannot_look_up(table: &TableDescriptor) -> SqlError {
     let message = format!(
-        "`{}` cannot be looked up `FOR SYSTEM_TIME AS OF` processing time: connector `{}` finds no rows by key (`filesystem` and `jdbc` do); join \
-         with it as of event time, or without `FOR SYSTEM_TIME AS OF`",
+        "`{}` cannot be looked up `FOR SYSTEM_TIME AS OF` processing time: connector `{}` does not support \
+         lookups (`filesystem` and `jdbc` do); join with it as of event time, or without `FOR SYSTEM_TIME \
+         AS OF`",
         table.path,
         table.connector()
     );

@@ -74,8 +74,10 @@ fn from_schema(error: &SchemaError) -> PlanError {
     match error {
         SchemaError::FieldNotFound { field, valid_fields } => unknown_column(field, valid_fields),
         SchemaError::AmbiguousReference { field } => {
-            let message =
-                format!("column `{}` is in more than one table: say which, `t.{}`", field.name, field.name);
+            let message = format!(
+                "column `{}` is in more than one table: qualify it, as in `t.{}`",
+                field.name, field.name
+            );
             PlanError::new(SqlErrorCode::Invalid, message).about(&field.name)
         }
         SchemaError::DuplicateQualifiedField { name, .. }
@@ -91,13 +93,13 @@ fn unknown_column(field: &Column, valid: &[Column]) -> PlanError {
         let relations: Vec<&str> =
             valid.iter().filter_map(|column| column.relation.as_ref()).map(|r| r.table()).collect();
         if !relations.contains(&relation.table()) {
-            let meant = did_you_mean(nearest(relation.table(), relations.iter().copied()));
-            let message = format!("`{relation}` is no table or alias of this query{meant}");
+            let suggestion = did_you_mean(nearest(relation.table(), relations.iter().copied()));
+            let message = format!("`{relation}` is not a table or alias in this query{suggestion}");
             return PlanError::new(SqlErrorCode::UnknownTable, message).about(relation.to_string());
         }
     }
-    let meant = did_you_mean(nearest(&field.name, valid.iter().map(|column| column.name.as_str())));
-    PlanError::new(SqlErrorCode::UnknownColumn, format!("column `{}` does not exist{meant}", field.name))
+    let suggestion = did_you_mean(nearest(&field.name, valid.iter().map(|column| column.name.as_str())));
+    PlanError::new(SqlErrorCode::UnknownColumn, format!("column `{}` does not exist{suggestion}", field.name))
         .about(&field.name)
 }
 

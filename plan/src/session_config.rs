@@ -32,7 +32,7 @@ const EMBEDDED_COLLECT_BYTES: usize = 256 << 20;
 const RUNTIME_FILTER_VALUES_MAX: usize = 2_000;
 
 /// The number of concurrent sorts assumed when sizing their reservations.
-const SORTS_AT_ONCE: u64 = 8;
+const CONCURRENT_SORTS: u64 = 8;
 
 /// Creates the session state in which a worker decodes and runs fragments.
 pub fn session_state(options: &Options, runtime: Arc<RuntimeEnv>, threads: u32) -> SessionState {
@@ -59,7 +59,7 @@ pub fn planning_state(options: &Options, runtime: Arc<RuntimeEnv>, target: Targe
         }
     };
     let mut state = builder.with_physical_optimizer_rules(rules).build();
-    functions::register(&mut state).expect("a session's registry takes every function");
+    functions::register(&mut state).expect("registering the built-in functions cannot fail");
     // Fixes the value of `CURRENT_TIMESTAMP` and similar functions for this statement.
     let options = Arc::clone(state.config_options());
     state.execution_props_mut().mark_start_execution(options);
@@ -83,11 +83,11 @@ fn session_config(options: &Options, target: Target, memory_bytes: u64) -> Sessi
     }
     settings.optimizer.hash_join_inlist_pushdown_max_distinct_values = RUNTIME_FILTER_VALUES_MAX;
     // Each partition of each sort reserves this amount up front.
-    let sort_share = memory_bytes / (SORTS_AT_ONCE * target.partitions() as u64);
+    let sort_share = memory_bytes / (CONCURRENT_SORTS * target.partitions() as u64);
     let reserved = &mut settings.execution.sort_spill_reservation_bytes;
     *reserved = (*reserved).min(sort_share as usize);
     match target {
-        Target::Cluster { .. } => forbid_what_cuts_break(settings),
+        Target::Cluster { .. } => disable_single_process_optimizations(settings),
         Target::Embedded { .. } => {
             let threshold = &mut settings.optimizer.hash_join_single_partition_threshold;
             *threshold = (*threshold).max(EMBEDDED_COLLECT_BYTES / target.partitions());
@@ -120,7 +120,7 @@ fn local_time_zone(options: &Options) -> Option<String> {
 
 /// Disables optimizations that assume a single process: dynamic filters, scalar subqueries that all
 /// partitions wait for, and round-robin repartitioning.
-fn forbid_what_cuts_break(settings: &mut ConfigOptions) {
+fn disable_single_process_optimizations(settings: &mut ConfigOptions) {
     settings.optimizer.enable_round_robin_repartition = false;
     settings.optimizer.enable_dynamic_filter_pushdown = false;
     settings.optimizer.enable_join_dynamic_filter_pushdown = false;

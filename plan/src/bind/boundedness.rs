@@ -7,7 +7,7 @@ use thalweg_graph::{SqlError, table::TablePath};
 
 use super::{
     Binder,
-    relations::{self, Hinted},
+    relations::{self, HintedTable},
     tables::VIEW_DEPTH_MAX,
 };
 use crate::{
@@ -20,16 +20,16 @@ impl Binder<'_> {
     /// ignored here and reported by binding.
     pub fn unbounded(&self, query: &Query) -> Result<Option<TablePath>, SqlError> {
         let mut ast = query.ast.clone();
-        let hinted = relations::separate_hinted(&mut ast, &query.hints);
-        for Hinted { name, options, .. } in &hinted {
+        let hinted = relations::extract_hinted(&mut ast, &query.hints);
+        for HintedTable { name, options, .. } in &hinted {
             if let Some(found) = self.unbounded_relation(name, options)? {
                 return Ok(Some(found));
             }
         }
-        let with = relations::with_names(&ast);
+        let with = relations::cte_names(&ast);
         for name in relations::references(&ast) {
-            let is_of_with = name.parts.len() == 1 && with.contains(&name.parts[0]);
-            if !is_of_with && let Some(found) = self.unbounded_relation(&name, &BTreeMap::new())? {
+            let is_cte = name.parts.len() == 1 && with.contains(&name.parts[0]);
+            if !is_cte && let Some(found) = self.unbounded_relation(&name, &BTreeMap::new())? {
                 return Ok(Some(found));
             }
         }

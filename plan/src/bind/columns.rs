@@ -74,7 +74,7 @@ impl Binder<'_> {
             check_physical(table, key, "the distribution")?;
         }
         if !table.partition_keys.is_empty() && table.partition_keys.len() == table.physical_columns().len() {
-            let message = "a table needs a column that it is not partitioned by";
+            let message = "a partitioned table needs at least one non-partition column";
             return Err(PlanError::new(SqlErrorCode::Invalid, message));
         }
         self.check_watermark(table, &columns)
@@ -133,8 +133,7 @@ fn check_physical(table: &Table, name: &str, user: &str) -> Result<(), PlanError
         None => Err(PlanError::from(table.unknown_column(name)).about(name)),
         Some(ColumnKind::Physical { .. }) => Ok(()),
         Some(_) => {
-            let message =
-                format!("column `{name}` cannot be in {user}: its values are not in the table's data");
+            let message = format!("column `{name}` cannot be in {user}: it is not a physical column");
             Err(PlanError::new(SqlErrorCode::Invalid, message).about(name))
         }
     }

@@ -21,18 +21,18 @@ use crate::{error::PlanError, functions::is_callable};
 
 /// The result of resolving a table name. An error is reported only if the planner requests the name, which it
 /// does not do for names defined by a `WITH` clause.
-pub type Found = std::result::Result<Arc<dyn TableSource>, PlanError>;
+pub type ResolvedTable = std::result::Result<Arc<dyn TableSource>, PlanError>;
 
 /// The tables and functions that are visible while one query is planned.
 pub struct Context<'a> {
     state: &'a SessionState,
-    tables: HashMap<TableReference, Found>,
+    tables: HashMap<TableReference, ResolvedTable>,
     relation_planners: [Arc<dyn RelationPlanner>; 1],
 }
 
 impl<'a> Context<'a> {
     /// Creates a context from tables that are already resolved.
-    pub fn new(state: &'a SessionState, tables: HashMap<TableReference, Found>) -> Self {
+    pub fn new(state: &'a SessionState, tables: HashMap<TableReference, ResolvedTable>) -> Self {
         Self { state, tables, relation_planners: [Arc::new(WindowFunctions)] }
     }
 }
@@ -56,7 +56,7 @@ impl ContextProvider for Context<'_> {
     fn get_table_source(&self, name: TableReference) -> Result<Arc<dyn TableSource>> {
         match self.tables.get(&name) {
             Some(Ok(source)) => Ok(Arc::clone(source)),
-            Some(Err(refused)) => Err(refused.clone().into_datafusion()),
+            Some(Err(error)) => Err(error.clone().into_datafusion()),
             None => {
                 let message = format!("table or view `{name}` does not exist");
                 Err(PlanError::new(SqlErrorCode::Invalid, message).about(name.to_string()).into_datafusion())

@@ -19,8 +19,9 @@ pub fn check(query: &ast::Query) -> Result<(), SqlError> {
         ControlFlow::Continue(()) => Ok(()),
         ControlFlow::Break(()) => {
             let message = format!(
-                "an expression nests more than {EXPRESSION_DEPTH_MAX} levels deep (each operator of a chain is one): use IN instead \
-                 of a chain of OR, join a table of the values, or compute it in steps that are written to tables"
+                "an expression nests more than {EXPRESSION_DEPTH_MAX} levels deep (each operator of a chain \
+                 is one): use IN instead of a chain of OR, join a table of the values, or compute it in \
+                 steps that are written to tables"
             );
             Err(SqlError::new(SqlErrorCode::Unsupported, message))
         }

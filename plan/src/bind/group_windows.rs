@@ -25,38 +25,38 @@ use crate::{
 const FUNCTIONS: &[(&str, usize)] = &[("TUMBLE", 1), ("HOP", 2), ("SESSION", 1)];
 
 /// The suffixes of the auxiliary functions, each with the window property that it returns.
-const PARTS: &[(&str, Part)] = &[
-    ("_START", Part::Border(0)),
-    ("_END", Part::Border(1)),
-    ("_ROWTIME", Part::Border(2)),
-    ("_PROCTIME", Part::Clock),
+const PROPERTIES: &[(&str, Property)] = &[
+    ("_START", Property::Column(0)),
+    ("_END", Property::Column(1)),
+    ("_ROWTIME", Property::Column(2)),
+    ("_PROCTIME", Property::ProcessingTime),
 ];
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-enum Part {
+enum Property {
     /// A window column, as an index into [`BORDER_NAMES`].
-    Border(usize),
+    Column(usize),
     /// The processing time of the result.
-    Clock,
+    ProcessingTime,
 }
 
 /// Rewrites the group windows of a query and its subqueries to window table functions.
-pub fn write_out(query: &mut Query) -> Result<(), SqlError> {
-    match query.visit(&mut Writer) {
+pub fn rewrite(query: &mut Query) -> Result<(), SqlError> {
+    match query.visit(&mut Rewriter) {
         ControlFlow::Continue(()) => Ok(()),
-        ControlFlow::Break(refused) => Err(refused),
+        ControlFlow::Break(error) => Err(error),
     }
 }
 
-struct Writer;
+struct Rewriter;
 
-impl VisitorMut for Writer {
+impl VisitorMut for Rewriter {
     type Break = SqlError;
 
     fn post_visit_query(&mut self, query: &mut Query) -> ControlFlow<SqlError> {
         match body(&mut query.body, query.order_by.as_mut()) {
             Ok(()) => ControlFlow::Continue(()),
-            Err(refused) => ControlFlow::Break(refused),
+            Err(error) => ControlFlow::Break(error),
         }
     }
 }
@@ -75,40 +75,40 @@ fn body(tree: &mut SetExpr, order_by: Option<&mut OrderBy>) -> Result<(), SqlErr
 fn select(select: &mut Select, order_by: Option<&mut OrderBy>) -> Result<(), SqlError> {
     let GroupByExpr::Expressions(group_by, _) = &mut select.group_by else { return Ok(()) };
     let is_window = |expr: &Expr| GroupWindow::of(expr).is_some();
-    let Some(at) = group_by.iter().position(is_window) else { return no_window_left(select) };
+    let Some(at) = group_by.iter().position(is_window) else { return reject_unmatched_calls(select) };
     let call = group_by.remove(at);
     if let Some(second) = group_by.iter().find(|expr| is_window(expr)) {
-        return Err(wrong("a query groups by one window".to_owned(), second));
+        return Err(invalid("a query can group by only one window".to_owned(), second));
     }
     let Some(window) = GroupWindow::of(&call) else { return Ok(()) };
     window.check(&call)?;
     let keys = group_by.clone();
     // Always group by `window_start` and `window_end`. `window_time` is added only if the query uses it.
-    let mut borders = vec![0, 1];
-    window.replace(&mut select.projection, &mut borders);
-    window.replace(&mut select.having, &mut borders);
-    window.replace(&mut select.qualify, &mut borders);
+    let mut window_columns = vec![0, 1];
+    window.replace(&mut select.projection, &mut window_columns);
+    window.replace(&mut select.having, &mut window_columns);
+    window.replace(&mut select.qualify, &mut window_columns);
     if let Some(order_by) = order_by {
-        window.replace(order_by, &mut borders);
+        window.replace(order_by, &mut window_columns);
     }
     if let GroupByExpr::Expressions(group_by, _) = &mut select.group_by {
-        group_by.extend(borders.iter().map(|border| Expr::Identifier(quoted(BORDER_NAMES[*border]))));
+        group_by.extend(window_columns.iter().map(|index| Expr::Identifier(quoted(BORDER_NAMES[*index]))));
     }
-    put_into(select, &window, &keys, &call)?;
-    no_window_left(select)
+    wrap_input(select, &window, &keys, &call)?;
+    reject_unmatched_calls(select)
 }
 
 /// Moves the `FROM` and `WHERE` clauses into the table argument of a window table function.
-fn put_into(
+fn wrap_input(
     select: &mut Select,
     window: &GroupWindow<'_>,
     keys: &[Expr],
     call: &Expr,
 ) -> Result<(), SqlError> {
     let inner = select.clone();
-    let [from] = &mut select.from[..] else { return Err(joined(call)) };
+    let [from] = &mut select.from[..] else { return Err(multiple_tables_error(call)) };
     if !from.joins.is_empty() {
-        return Err(joined(call));
+        return Err(multiple_tables_error(call));
     }
     let name = match &from.relation {
         TableFactor::Table { alias: Some(alias), .. }
@@ -117,7 +117,7 @@ fn put_into(
         | TableFactor::Function { alias: Some(alias), .. } => alias.name.clone(),
         TableFactor::Table { name, .. } => match name.0.last().and_then(|part| part.as_ident()) {
             Some(ident) => ident.clone(),
-            None => return Err(joined(call)),
+            None => return Err(multiple_tables_error(call)),
         },
         _ => quoted("__grouped"),
     };
@@ -126,7 +126,7 @@ fn put_into(
     if window.name == "SESSION" {
         // Sessions are per key, so the other grouping keys become `PARTITION BY`.
         for (at, key) in keys.iter().enumerate() {
-            let ident = match last_name(key) {
+            let ident = match column_name(key) {
                 Some(ident) => ident.clone(),
                 None => {
                     let alias = quoted(&format!("__session_key_{at}"));
@@ -150,7 +150,7 @@ fn put_into(
     table.insert(0, Expr::Subquery(Box::new(query_of(inner))));
     let descriptor = dialect::call("DESCRIPTOR", vec![Expr::Identifier(window.time.clone())]);
     let mut arguments = vec![dialect::call(TABLE_ARGUMENT, table), descriptor];
-    arguments.extend(window.lengths.iter().map(|length| (*length).clone()));
+    arguments.extend(window.intervals.iter().map(|interval| (*interval).clone()));
     let alias = TableAlias { explicit: true, name, columns: Vec::new(), at: None };
     from.relation =
         TableFactor::TableFunction { expr: dialect::call(window.name, arguments), alias: Some(alias) };
@@ -175,68 +175,68 @@ fn query_of(select: Select) -> Query {
 /// A `TUMBLE`, `HOP` or `SESSION` call in `GROUP BY`.
 struct GroupWindow<'e> {
     name: &'static str,
-    lengths_wanted: usize,
+    expected_intervals: usize,
     time: Ident,
-    lengths: Vec<&'e Expr>,
+    intervals: Vec<&'e Expr>,
 }
 
 impl<'e> GroupWindow<'e> {
     fn of(expr: &'e Expr) -> Option<Self> {
         let Expr::Function(call) = expr else { return None };
         let name = simple_name(call)?;
-        let (name, lengths_wanted) =
+        let (name, expected_intervals) =
             FUNCTIONS.iter().copied().find(|(known, _)| known.eq_ignore_ascii_case(name))?;
         let mut arguments = arguments_of(call);
         if arguments.is_empty() {
             return None;
         }
-        let time = last_name(arguments.remove(0)).cloned().unwrap_or_else(|| Ident::new(""));
-        Some(Self { name, lengths_wanted, time, lengths: arguments })
+        let time = column_name(arguments.remove(0)).cloned().unwrap_or_else(|| Ident::new(""));
+        Some(Self { name, expected_intervals, time, intervals: arguments })
     }
 
     fn check(&self, call: &Expr) -> Result<(), SqlError> {
         if self.time.value.is_empty() {
-            let message = format!("`{}` groups by the windows of a column, not of an expression", self.name);
-            return Err(wrong(message, call));
+            let message = format!("`{}` needs a column as its time argument, not an expression", self.name);
+            return Err(invalid(message, call));
         }
-        if self.lengths.len() != self.lengths_wanted {
+        if self.intervals.len() != self.expected_intervals {
             let message = format!(
                 "`{}` takes a time column and {} interval{}, and was given {}",
                 self.name,
-                self.lengths_wanted,
-                if self.lengths_wanted == 1 { "" } else { "s" },
-                self.lengths.len()
+                self.expected_intervals,
+                if self.expected_intervals == 1 { "" } else { "s" },
+                self.intervals.len()
             );
-            return Err(wrong(message, call));
+            return Err(invalid(message, call));
         }
         Ok(())
     }
 
     /// Returns the requested property if `call` is an auxiliary function with this window's arguments.
-    fn part(&self, call: &Function) -> Option<Part> {
+    fn part(&self, call: &Function) -> Option<Property> {
         let name = simple_name(call)?.to_ascii_uppercase();
-        let (_, part) = PARTS.iter().find(|(end, _)| name.strip_suffix(end) == Some(self.name))?;
+        let (_, part) = PROPERTIES.iter().find(|(end, _)| name.strip_suffix(end) == Some(self.name))?;
         let mut arguments = arguments_of(call).into_iter();
-        let time = arguments.next().and_then(last_name)?;
-        (time.value == self.time.value && arguments.eq(self.lengths.iter().copied())).then_some(*part)
+        let time = arguments.next().and_then(column_name)?;
+        (time.value == self.time.value && arguments.eq(self.intervals.iter().copied())).then_some(*part)
     }
 
     /// Replaces this window's auxiliary calls in `tree`, and adds the window columns that they use to
-    /// `borders`.
-    fn replace<T: VisitMut>(&self, tree: &mut T, borders: &mut Vec<usize>) {
+    /// `window_columns`.
+    fn replace<T: VisitMut>(&self, tree: &mut T, window_columns: &mut Vec<usize>) {
         let _: ControlFlow<()> = visit_expressions_mut(tree, |expr| {
             let part = match expr {
                 Expr::Function(call) => self.part(call),
                 _ => None,
             };
             match part {
-                Some(Part::Border(border)) => {
-                    if !borders.contains(&border) {
-                        borders.push(border);
+                Some(Property::Column(index)) => {
+                    if !window_columns.contains(&index) {
+                        window_columns.push(index);
                     }
-                    *expr = Expr::Identifier(quoted(BORDER_NAMES[border]));
+                    *expr = Expr::Identifier(quoted(BORDER_NAMES[index]));
                 }
-                Some(Part::Clock) => *expr = dialect::call("PROCTIME", Vec::new()),
+                Some(Property::ProcessingTime) => *expr = dialect::call("PROCTIME", Vec::new()),
                 None => {}
             }
             ControlFlow::Continue(())
@@ -245,12 +245,12 @@ impl<'e> GroupWindow<'e> {
 }
 
 /// Rejects window calls in the select list that match no window in `GROUP BY`.
-fn no_window_left(select: &Select) -> Result<(), SqlError> {
+fn reject_unmatched_calls(select: &Select) -> Result<(), SqlError> {
     let is_part = |name: &str| {
         let name = name.to_ascii_uppercase();
         FUNCTIONS.iter().any(|(function, _)| {
             name.strip_prefix(function)
-                .is_some_and(|end| end.is_empty() || PARTS.iter().any(|(known, _)| *known == end))
+                .is_some_and(|end| end.is_empty() || PROPERTIES.iter().any(|(known, _)| *known == end))
         })
     };
     let found = visit_expressions(&select.projection, |expr| match expr {
@@ -263,21 +263,23 @@ fn no_window_left(select: &Select) -> Result<(), SqlError> {
             let function = call.name.to_string();
             let group = function.split('_').next().unwrap_or_default().to_ascii_uppercase();
             let message = format!(
-                "`{function}` tells of a window that the query groups by: write `GROUP BY {group}(...)` with the same arguments, or use \
-                 the table function `{group}` and its columns `window_start`, `window_end`, `window_time`"
+                "`{function}` needs a matching group window: write `GROUP BY {group}(...)` with the same \
+                 arguments, or use the table function `{group}` and its columns `window_start`, \
+                 `window_end`, `window_time`"
             );
-            Err(wrong(message, &Expr::Function(call)))
+            Err(invalid(message, &Expr::Function(call)))
         }
     }
 }
 
-fn joined(call: &Expr) -> SqlError {
-    let message = "a query that groups by a window reads one table: write the join as a subquery, `FROM (SELECT ...) AS t`";
-    wrong(message.to_owned(), call)
+fn multiple_tables_error(call: &Expr) -> SqlError {
+    let message = "a query that groups by a window must read a single table: write the join as a \
+                   subquery, `FROM (SELECT ...) AS t`";
+    invalid(message.to_owned(), call)
 }
 
-fn wrong(message: String, place: &Expr) -> SqlError {
-    let start = place.span().start;
+fn invalid(message: String, expr: &Expr) -> SqlError {
+    let start = expr.span().start;
     let error = SqlError::new(SqlErrorCode::Invalid, message);
     match start.line {
         0 => error,
@@ -300,7 +302,7 @@ fn arguments_of(call: &Function) -> Vec<&Expr> {
 }
 
 /// Returns the column name if the expression is a plain column reference.
-fn last_name(expr: &Expr) -> Option<&Ident> {
+fn column_name(expr: &Expr) -> Option<&Ident> {
     match expr {
         Expr::Identifier(ident) => Some(ident),
         Expr::CompoundIdentifier(idents) => idents.last(),

@@ -35,9 +35,9 @@ impl InsertInto {
     /// Adds a filter that drops rows with a NULL in a `NOT NULL` column of the table.
     pub fn without_nulls(self) -> Result<Self, SqlError> {
         let schema = self.plan.schema().clone();
-        let filled = |field: &&Field| field.is_nullable() && self.sink.table.is_not_null(field.name());
+        let needs_check = |field: &&Field| field.is_nullable() && self.sink.table.is_not_null(field.name());
         let fields = schema.fields().iter().map(AsRef::as_ref);
-        let conditions = fields.filter(filled).map(|field| ident(field.name()).is_not_null());
+        let conditions = fields.filter(needs_check).map(|field| ident(field.name()).is_not_null());
         let Some(condition) = conditions.reduce(Expr::and) else { return Ok(self) };
         let plan = LogicalPlanBuilder::from(self.plan).filter(condition).and_then(LogicalPlanBuilder::build);
         Ok(Self { plan: plan.map_err(error::from_datafusion)?, sink: self.sink })
@@ -45,7 +45,7 @@ impl InsertInto {
 }
 
 /// The source of a target column's values.
-enum Given {
+enum ColumnSource {
     /// The query column with this index.
     Query(usize),
     /// A value from the `PARTITION` clause. `None` is NULL.
@@ -65,7 +65,7 @@ impl Binder<'_> {
             None => by_position(&path, &table, &partition)?,
         };
         let at = |error: PlanError| error.at(insert.target.position);
-        let plan = aligned(&path, &table, plan, &given).map_err(at)?;
+        let plan = project_to_table(&path, &table, plan, &given).map_err(at)?;
         let descriptor = table.descriptor(&path, &insert.hint);
         self.sink(
             plan,
@@ -83,7 +83,7 @@ impl Binder<'_> {
         overwrite: bool,
     ) -> Result<InsertInto, PlanError> {
         let given = by_position(path, table, &BTreeMap::new())?;
-        let plan = aligned(path, table, plan, &given)?;
+        let plan = project_to_table(path, table, plan, &given)?;
         let descriptor = table.descriptor(path, &BTreeMap::new());
         self.sink(plan, SinkDescriptor { table: descriptor, overwrite, static_partition: BTreeMap::new() })
     }
@@ -120,13 +120,13 @@ fn by_position(
     path: &TablePath,
     table: &Table,
     partition: &BTreeMap<String, Option<String>>,
-) -> Result<Vec<Given>, PlanError> {
+) -> Result<Vec<ColumnSource>, PlanError> {
     let mut next = 0;
     let given = writable(path, table)?.into_iter().map(|(name, ..)| match partition.get(&name) {
-        Some(value) => Given::Static(value.clone()),
+        Some(value) => ColumnSource::Static(value.clone()),
         None => {
             next += 1;
-            Given::Query(next - 1)
+            ColumnSource::Query(next - 1)
         }
     });
     Ok(given.collect())
@@ -137,7 +137,7 @@ fn by_name(
     table: &Table,
     columns: &[Name],
     partition: &BTreeMap<String, Option<String>>,
-) -> Result<Vec<Given>, PlanError> {
+) -> Result<Vec<ColumnSource>, PlanError> {
     let writable = writable(path, table)?;
     for (position, column) in columns.iter().enumerate() {
         let name = column.last();
@@ -151,11 +151,11 @@ fn by_name(
         }
     }
     let given = writable.into_iter().map(|(name, ..)| {
-        let place = columns.iter().position(|column| column.last() == name);
-        match (place, partition.get(&name)) {
-            (Some(place), _) => Given::Query(place),
-            (None, Some(value)) => Given::Static(value.clone()),
-            (None, None) => Given::Missing,
+        let index = columns.iter().position(|column| column.last() == name);
+        match (index, partition.get(&name)) {
+            (Some(index), _) => ColumnSource::Query(index),
+            (None, Some(value)) => ColumnSource::Static(value.clone()),
+            (None, None) => ColumnSource::Missing,
         }
     });
     Ok(given.collect())
@@ -167,9 +167,10 @@ fn not_writable(table: &Table, writable: &[(String, SqlType, bool)], column: &Na
         let message = format!("column `{name}` cannot be written: its values are computed");
         return column.error(SqlErrorCode::Invalid, message);
     }
-    let meant = nearest(name, writable.iter().map(|(known, ..)| known.as_str()));
-    let meant = meant.map(|meant| format!(": did you mean `{meant}`?")).unwrap_or_default();
-    column.error(SqlErrorCode::UnknownColumn, format!("column `{name}` does not exist{meant}"))
+    let suggestion = nearest(name, writable.iter().map(|(known, ..)| known.as_str()));
+    let suggestion =
+        suggestion.map(|suggestion| format!(": did you mean `{suggestion}`?")).unwrap_or_default();
+    column.error(SqlErrorCode::UnknownColumn, format!("column `{name}` does not exist{suggestion}"))
 }
 
 fn static_partition(
@@ -181,9 +182,10 @@ fn static_partition(
     for PartitionValue { column, value } in clause {
         let name = column.last();
         if !table.partition_keys.iter().any(|key| key == name) {
-            let meant = nearest(name, table.partition_keys.iter().map(String::as_str));
-            let meant = meant.map(|meant| format!(": did you mean `{meant}`?")).unwrap_or_default();
-            let message = format!("`{path}` is not partitioned by `{name}`{meant}");
+            let suggestion = nearest(name, table.partition_keys.iter().map(String::as_str));
+            let suggestion =
+                suggestion.map(|suggestion| format!(": did you mean `{suggestion}`?")).unwrap_or_default();
+            let message = format!("`{path}` is not partitioned by `{name}`{suggestion}");
             return Err(column.error(SqlErrorCode::UnknownColumn, message).into());
         }
         let Some(value) = value else { continue };
@@ -219,26 +221,26 @@ fn literal_text(expr: &ast::Expr) -> Option<Option<String>> {
 }
 
 /// Projects the query's output to the table's writable columns.
-fn aligned(
+fn project_to_table(
     path: &TablePath,
     table: &Table,
     plan: LogicalPlan,
-    given: &[Given],
+    given: &[ColumnSource],
 ) -> Result<LogicalPlan, PlanError> {
-    let width = given.iter().filter(|given| matches!(given, Given::Query(_))).count();
+    let width = given.iter().filter(|given| matches!(given, ColumnSource::Query(_))).count();
     let found = plan.schema().fields().len();
     if found != width {
-        let message = format!("the query gives {found} columns, `{path}` takes {width}");
+        let message = format!("the query returns {found} columns, but `{path}` expects {width}");
         return Err(PlanError::new(SqlErrorCode::TypeMismatch, message).about(path.to_string()));
     }
     let mut exprs = Vec::with_capacity(given.len());
     for ((name, sql_type, nullable), given) in writable(path, table)?.into_iter().zip(given) {
         let target = sql_type.to_arrow();
         let expr = match given {
-            Given::Query(position) => from_query(&plan, *position, &name, &sql_type)?,
-            Given::Static(Some(text)) => static_value(text, &name, &sql_type)?,
-            Given::Static(None) | Given::Missing if nullable => null(&target)?,
-            Given::Static(None) | Given::Missing => {
+            ColumnSource::Query(position) => from_query(&plan, *position, &name, &sql_type)?,
+            ColumnSource::Static(Some(text)) => static_value(text, &name, &sql_type)?,
+            ColumnSource::Static(None) | ColumnSource::Missing if nullable => null(&target)?,
+            ColumnSource::Static(None) | ColumnSource::Missing => {
                 let message = format!("column `{name}` of `{path}` is NOT NULL and gets no value");
                 return Err(PlanError::new(SqlErrorCode::Invalid, message).about(name));
             }
@@ -256,9 +258,9 @@ fn from_query(plan: &LogicalPlan, position: usize, name: &str, to: &SqlType) -> 
     if *source == target {
         return Ok(expr);
     }
-    if !fits(source, &target) {
+    if !can_cast_implicitly(source, &target) {
         let message = format!(
-            "column `{name}` is {to}, the query gives {}: say CAST(... AS {to}) if that is meant",
+            "column `{name}` is {to}, but the query returns {}: use CAST(... AS {to}) if that is intended",
             type_name(source)
         );
         return Err(PlanError::new(SqlErrorCode::TypeMismatch, message).about(name));
@@ -269,7 +271,7 @@ fn from_query(plan: &LogicalPlan, position: usize, name: &str, to: &SqlType) -> 
 fn static_value(text: &str, name: &str, to: &SqlType) -> Result<Expr, PlanError> {
     let value = ScalarValue::Utf8(Some(text.to_owned()));
     let value = value.cast_to(&to.to_arrow()).map_err(|_| {
-        let message = format!("the partition value `{text}` of `{name}` is no {to}");
+        let message = format!("the partition value `{text}` of `{name}` is not a valid {to}");
         PlanError::new(SqlErrorCode::TypeMismatch, message).about(text)
     })?;
     Ok(lit(value))
@@ -281,7 +283,7 @@ fn null(data_type: &DataType) -> Result<Expr, PlanError> {
 
 /// Returns whether `source` may be cast implicitly to `target`. Casts that drop fractional digits or narrow
 /// an integer are not allowed. A value that overflows the target fails at run time.
-fn fits(source: &DataType, target: &DataType) -> bool {
+fn can_cast_implicitly(source: &DataType, target: &DataType) -> bool {
     use DataType::{Boolean, Date32, Decimal128, Float32, Float64, Null, Struct, Timestamp};
     match (source, target) {
         _ if source == target => true,
@@ -300,10 +302,10 @@ fn fits(source: &DataType, target: &DataType) -> bool {
                 && fields
                     .iter()
                     .zip(targets)
-                    .all(|(field, target)| fits(field.data_type(), target.data_type()))
+                    .all(|(field, target)| can_cast_implicitly(field.data_type(), target.data_type()))
         }
         _ => match (element(source), element(target)) {
-            (Some(element), Some(target)) => fits(&element, &target),
+            (Some(element), Some(target)) => can_cast_implicitly(&element, &target),
             _ => false,
         },
     }

@@ -13,12 +13,12 @@ impl Binder<'_> {
     pub(crate) fn bind_late_rows(&self, name: &str) -> Result<InsertInto, PlanError> {
         let option = LATE_ROWS_TABLE.name;
         // Discard the error's position: it refers to the option value, not to the script.
-        let of_option = |error: SqlError| {
+        let option_error = |error: SqlError| {
             PlanError::new(error.code, format!("option `{option}` cannot be `{name}`: {}", error.message))
                 .about(option)
         };
-        let name = sql::parse_name(name).map_err(of_option)?;
-        let (path, table) = self.catalogs.get_table(&name).map_err(of_option)?;
+        let name = sql::parse_name(name).map_err(option_error)?;
+        let (path, table) = self.catalogs.get_table(&name).map_err(option_error)?;
         let node = LateRowsNode::try_new()?;
         let plan = LogicalPlan::Extension(Extension { node: Arc::new(node) });
         let columns: Vec<String> = output_columns(&plan)?
@@ -27,11 +27,11 @@ impl Binder<'_> {
             .collect();
         self.bind_fill(&path, &table, plan, false).map_err(|PlanError { sql: error, .. }| {
             let message = format!(
-                "{}; late rows are put into columns for ({}), in this order",
+                "{}; the late rows table needs columns for ({}), in this order",
                 error.message,
                 columns.join(", ")
             );
-            of_option(SqlError::new(error.code, message))
+            option_error(SqlError::new(error.code, message))
         })
     }
 }

@@ -26,48 +26,48 @@ use thalweg_graph::sql_error::SqlErrorCode;
 use crate::{bare_expr::unaliased, error::PlanError, functions::window::row_number, words::NOT_YET};
 
 /// Name prefix of the generated correlation key columns.
-const KEY: &str = "__compared";
+const KEY_PREFIX: &str = "__compared";
 
 /// Rewrites the plan's correlated subqueries so that DataFusion can turn them into joins.
-pub fn partitioned(plan: LogicalPlan, state: &SessionState) -> std::result::Result<LogicalPlan, PlanError> {
+pub fn rewrite(plan: LogicalPlan, state: &SessionState) -> std::result::Result<LogicalPlan, PlanError> {
     let names = &state.execution_props().alias_generator;
-    let made = plan.transform_up_with_subqueries(|node| {
-        node.map_children(|input| in_from(input, names))?.transform_data(|node| {
-            node.map_expressions(|expr| expr.transform_up(|expr| in_expression(expr, names)))
+    let rewritten = plan.transform_up_with_subqueries(|node| {
+        node.map_children(|input| rewrite_lateral(input, names))?.transform_data(|node| {
+            node.map_expressions(|expr| expr.transform_up(|expr| rewrite_subquery_expr(expr, names)))
         })
     });
-    made.data().map_err(PlanError::from)
+    rewritten.data().map_err(PlanError::from)
 }
 
 /// Rewrites a `LATERAL` subquery. An uncorrelated one becomes an ordinary input.
-fn in_from(input: LogicalPlan, names: &AliasGenerator) -> Result<Transformed<LogicalPlan>> {
+fn rewrite_lateral(input: LogicalPlan, names: &AliasGenerator) -> Result<Transformed<LogicalPlan>> {
     match input {
-        LogicalPlan::Subquery(lateral) if !looks_around(&lateral.subquery) => {
+        LogicalPlan::Subquery(lateral) if !is_correlated_deep(&lateral.subquery) => {
             Ok(Transformed::yes(lateral.subquery.as_ref().clone()))
         }
         LogicalPlan::Subquery(lateral) => {
-            Ok(of_all_keys(lateral, false, names)?.update_data(LogicalPlan::Subquery))
+            Ok(pull_up_predicates(lateral, false, names)?.update_data(LogicalPlan::Subquery))
         }
         input => Ok(Transformed::no(input)),
     }
 }
 
-fn in_expression(expr: Expr, names: &AliasGenerator) -> Result<Transformed<Expr>> {
+fn rewrite_subquery_expr(expr: Expr, names: &AliasGenerator) -> Result<Transformed<Expr>> {
     match expr {
         Expr::ScalarSubquery(subquery) => {
-            let made = of_all_keys(subquery, false, names)?;
-            if !made.transformed {
-                return Ok(Transformed::no(Expr::ScalarSubquery(made.data)));
+            let rewritten = pull_up_predicates(subquery, false, names)?;
+            if !rewritten.transformed {
+                return Ok(Transformed::no(Expr::ScalarSubquery(rewritten.data)));
             }
-            Ok(Transformed::yes(Expr::ScalarSubquery(one_value(made.data)?)))
+            Ok(Transformed::yes(Expr::ScalarSubquery(single_row(rewritten.data)?)))
         }
         Expr::InSubquery(InSubquery { expr, subquery, negated }) => {
-            let made = of_all_keys(subquery, false, names)?;
-            Ok(made.update_data(|subquery| Expr::InSubquery(InSubquery { expr, subquery, negated })))
+            let rewritten = pull_up_predicates(subquery, false, names)?;
+            Ok(rewritten.update_data(|subquery| Expr::InSubquery(InSubquery { expr, subquery, negated })))
         }
         Expr::Exists(Exists { subquery, negated }) => {
-            let made = of_all_keys(subquery, true, names)?;
-            Ok(made.update_data(|subquery| Expr::Exists(Exists { subquery, negated })))
+            let rewritten = pull_up_predicates(subquery, true, names)?;
+            Ok(rewritten.update_data(|subquery| Expr::Exists(Exists { subquery, negated })))
         }
         expr => Ok(Transformed::no(expr)),
     }
@@ -75,9 +75,13 @@ fn in_expression(expr: Expr, names: &AliasGenerator) -> Result<Transformed<Expr>
 
 /// Moves the correlated predicates above the subquery's limits and `OVER` windows. In `EXISTS` (`is_exists`)
 /// the row count is irrelevant, so a limit needs this only if it has an `OFFSET`.
-fn of_all_keys(subquery: Subquery, is_exists: bool, names: &AliasGenerator) -> Result<Transformed<Subquery>> {
+fn pull_up_predicates(
+    subquery: Subquery,
+    is_exists: bool,
+    names: &AliasGenerator,
+) -> Result<Transformed<Subquery>> {
     let plan = &subquery.subquery;
-    let is_crossed = plan.exists(|node| {
+    let needs_rewrite = plan.exists(|node| {
         Ok(match node {
             LogicalPlan::Limit(limit) if is_exists => limit.skip.is_some() && is_correlated(&limit.input),
             LogicalPlan::Limit(limit) => is_correlated(&limit.input),
@@ -85,16 +89,16 @@ fn of_all_keys(subquery: Subquery, is_exists: bool, names: &AliasGenerator) -> R
             _ => false,
         })
     })?;
-    if !is_crossed {
+    if !needs_rewrite {
         return Ok(Transformed::no(subquery));
     }
-    let Some(Keyed { plan: keyed, keys }) = Keyed::of(plan, names)? else {
+    let Some(Decorrelated { plan: keyed, keys }) = Decorrelated::of(plan, names)? else {
         let message = format!(
-            "`LIMIT` or a function `OVER` rows in a subquery that compares with the rows around it by anything but `=` in its `WHERE` {NOT_YET}"
+            "`LIMIT` or `OVER` in a subquery that is correlated by anything but `=` in its `WHERE` {NOT_YET}"
         );
         return Err(PlanError::new(SqlErrorCode::Unsupported, message).about("LIMIT").into_datafusion());
     };
-    let equal = keys.into_iter().map(|(column, around)| Expr::Column(column).eq(around));
+    let equal = keys.into_iter().map(|(column, outer)| Expr::Column(column).eq(outer));
     let plan = LogicalPlanBuilder::from(keyed)
         .filter(conjunction(equal).unwrap_or(lit(true)))?
         .project(plan.schema().columns().into_iter().map(Expr::Column))?
@@ -104,7 +108,7 @@ fn of_all_keys(subquery: Subquery, is_exists: bool, names: &AliasGenerator) -> R
 
 /// Wraps a scalar subquery in `MAX`. The rewrite removed its `LIMIT 1`, and DataFusion needs to see that it
 /// returns at most one row.
-fn one_value(subquery: Subquery) -> Result<Subquery> {
+fn single_row(subquery: Subquery) -> Result<Subquery> {
     let value: Column = subquery.subquery.schema().qualified_field(0).into();
     let plan = LogicalPlanBuilder::from(subquery.subquery.as_ref().clone())
         .aggregate(Vec::<Expr>::new(), [max(Expr::Column(value.clone())).alias(value.name)])?
@@ -118,7 +122,7 @@ fn is_correlated(plan: &LogicalPlan) -> bool {
 }
 
 /// Like `is_correlated`, but also searches nested subqueries.
-fn looks_around(plan: &LogicalPlan) -> bool {
+fn is_correlated_deep(plan: &LogicalPlan) -> bool {
     let mut found = false;
     let searched = plan.apply_with_subqueries(|node| {
         found |= node.contains_outer_reference();
@@ -128,14 +132,14 @@ fn looks_around(plan: &LogicalPlan) -> bool {
 }
 
 /// A part of a subquery with its correlated predicates removed.
-struct Keyed {
+struct Decorrelated {
     /// Produces the original columns and the key columns.
     plan: LogicalPlan,
     /// The removed predicates. Each key column must equal its expression over the outer row.
     keys: Vec<(Column, Expr)>,
 }
 
-impl Keyed {
+impl Decorrelated {
     /// Returns `None` unless all outer references are in `=` predicates that can be pulled up.
     fn of(plan: &LogicalPlan, names: &AliasGenerator) -> Result<Option<Self>> {
         if !is_correlated(plan) {
@@ -148,36 +152,36 @@ impl Keyed {
         let Some(below) = Self::of(input, names)? else { return Ok(None) };
         let columns = below.columns();
         let Self { plan: input, keys } = below;
-        let own = LogicalPlanBuilder::from(input);
+        let builder = LogicalPlanBuilder::from(input);
         let keyed = match plan {
-            LogicalPlan::Filter(filter) => return Self::filtered(own, keys, &filter.predicate, names),
+            LogicalPlan::Filter(filter) => return Self::filtered(builder, keys, &filter.predicate, names),
             LogicalPlan::Projection(projection) if !plan.contains_outer_reference() => {
-                own.project(projection.expr.iter().cloned().chain(columns))?
+                builder.project(projection.expr.iter().cloned().chain(columns))?
             }
             LogicalPlan::SubqueryAlias(alias) => {
                 let keys = keys
                     .into_iter()
-                    .map(|(column, around)| (Column::new(Some(alias.alias.clone()), column.name), around));
+                    .map(|(column, outer)| (Column::new(Some(alias.alias.clone()), column.name), outer));
                 return Ok(Some(Self {
-                    plan: own.alias(alias.alias.clone())?.build()?,
+                    plan: builder.alias(alias.alias.clone())?.build()?,
                     keys: keys.collect(),
                 }));
             }
             // The order only matters to a `LIMIT` above, and `limited` handles that case.
-            LogicalPlan::Sort(sort) if sort.fetch.is_none() => own,
-            LogicalPlan::Distinct(Distinct::All(_)) => own.distinct()?,
+            LogicalPlan::Sort(sort) if sort.fetch.is_none() => builder,
+            LogicalPlan::Distinct(Distinct::All(_)) => builder.distinct()?,
             LogicalPlan::Aggregate(aggregate)
                 if !aggregate.group_expr.is_empty()
                     && !matches!(aggregate.group_expr[..], [Expr::GroupingSet(_)])
                     && !plan.contains_outer_reference() =>
             {
-                own.aggregate(
+                builder.aggregate(
                     aggregate.group_expr.iter().cloned().chain(columns),
                     aggregate.aggr_expr.clone(),
                 )?
             }
             LogicalPlan::Window(window) if !plan.contains_outer_reference() => {
-                own.window(window.window_expr.iter().map(|expr| by_keys(expr, &columns)))?
+                builder.window(window.window_expr.iter().map(|expr| add_partition_keys(expr, &columns)))?
             }
             _ => return Ok(None),
         };
@@ -195,16 +199,17 @@ impl Keyed {
         names: &AliasGenerator,
     ) -> Result<Option<Self>> {
         let conditions = split_conjunction_owned(predicate.clone());
-        let (compared, own): (Vec<Expr>, Vec<Expr>) = conditions.into_iter().partition(Expr::contains_outer);
+        let (correlated, local): (Vec<Expr>, Vec<Expr>) =
+            conditions.into_iter().partition(Expr::contains_outer);
         let mut columns: Vec<Expr> = rows.schema().columns().into_iter().map(Expr::Column).collect();
-        for condition in compared {
-            let Some((inner, around)) = equality(condition) else { return Ok(None) };
-            let name = names.next(KEY);
+        for condition in correlated {
+            let Some((inner, outer)) = equality(condition) else { return Ok(None) };
+            let name = names.next(KEY_PREFIX);
             columns.push(inner.alias(&name));
-            keys.push((Column::new_unqualified(name), around));
+            keys.push((Column::new_unqualified(name), outer));
         }
-        let rows = match conjunction(own) {
-            Some(own) => rows.filter(own)?,
+        let rows = match conjunction(local) {
+            Some(local) => rows.filter(local)?,
             None => rows,
         };
         Ok(Some(Self { plan: rows.project(columns)?.build()?, keys }))
@@ -234,11 +239,12 @@ impl Keyed {
         let number = row_number().call(Vec::new()).partition_by(below.columns());
         let number = if order.is_empty() { number } else { number.order_by(order.to_vec()) }.build()?;
         let numbered = LogicalPlanBuilder::from(below.plan.clone()).window([number])?;
-        let place =
-            Expr::Column(numbered.schema().columns().pop().unwrap_or_else(|| Column::new_unqualified(KEY)));
-        let upto = fetch.map(|fetch| place.clone().lt_eq(lit(skip.saturating_add(fetch) as i64)));
-        let behind = (skip > 0).then(|| place.gt(lit(skip as i64)));
-        let wanted = conjunction(upto.into_iter().chain(behind)).unwrap_or(lit(true));
+        let rank = Expr::Column(
+            numbered.schema().columns().pop().unwrap_or_else(|| Column::new_unqualified(KEY_PREFIX)),
+        );
+        let upper = fetch.map(|fetch| rank.clone().lt_eq(lit(skip.saturating_add(fetch) as i64)));
+        let lower = (skip > 0).then(|| rank.gt(lit(skip as i64)));
+        let wanted = conjunction(upper.into_iter().chain(lower)).unwrap_or(lit(true));
         let plan = numbered.filter(wanted)?.project(kept)?.build()?;
         Ok(Some(Self { plan, keys: below.keys }))
     }
@@ -247,8 +253,8 @@ impl Keyed {
 /// Splits an equality into its inner and its outer side, in that order.
 fn equality(condition: Expr) -> Option<(Expr, Expr)> {
     let Expr::BinaryExpr(BinaryExpr { left, op: Operator::Eq, right }) = condition else { return None };
-    let is_around = |expr: &Expr| expr.contains_outer() && expr.column_refs().is_empty();
-    match (is_around(&left), is_around(&right)) {
+    let is_outer = |expr: &Expr| expr.contains_outer() && expr.column_refs().is_empty();
+    match (is_outer(&left), is_outer(&right)) {
         (false, true) if !left.contains_outer() => Some((*left, *right)),
         (true, false) if !right.contains_outer() => Some((*right, *left)),
         _ => None,
@@ -256,7 +262,7 @@ fn equality(condition: Expr) -> Option<(Expr, Expr)> {
 }
 
 /// Adds `keys` to a window function's `PARTITION BY`, keeping its output name.
-fn by_keys(function: &Expr, keys: &[Expr]) -> Expr {
+fn add_partition_keys(function: &Expr, keys: &[Expr]) -> Expr {
     let name = function.schema_name().to_string();
     let Expr::WindowFunction(function) = unaliased(function) else { return function.clone() };
     let mut function: WindowFunction = function.as_ref().clone();

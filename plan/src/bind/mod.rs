@@ -10,11 +10,11 @@ mod context;
 mod depth;
 mod diagnose;
 mod group_windows;
-mod hinted;
+mod query_hints;
 mod insert;
 mod lateral;
 mod late_rows;
-mod marks;
+mod mark_joins;
 mod names;
 mod public;
 mod relations;
@@ -23,7 +23,7 @@ mod tables;
 mod types;
 mod unnest;
 mod versioned_view;
-mod versions;
+mod as_of;
 mod window_functions;
 
 use datafusion::{
@@ -74,12 +74,12 @@ impl<'a> Binder<'a> {
     pub(crate) async fn bind_query(&self, query: &Query) -> Result<LogicalPlan, PlanError> {
         depth::check(&query.ast)?;
         let mut ast = query.ast.clone();
-        names::separate_duplicates(&mut ast);
+        names::alias_duplicates(&mut ast);
         subqueries::name_anonymous(&mut ast);
         let names = names::output_names(&ast);
-        let wishes = hinted::set_apart(&mut ast, &query.hints, self.mode)?;
-        group_windows::write_out(&mut ast)?;
-        let with_options = relations::separate_hinted(&mut ast, &query.hints);
+        let relation_hints = query_hints::wrap_hinted_tables(&mut ast, &query.hints, self.mode)?;
+        group_windows::rewrite(&mut ast)?;
+        let with_options = relations::extract_hinted(&mut ast, &query.hints);
         relations::check_lookup_hints(&query.hints.lookups, &with_options)?;
         functions::syntax::rewrite(&mut ast);
         let references = relations::references(&ast);
@@ -89,19 +89,20 @@ impl<'a> Binder<'a> {
         let statement = ast::Statement::Query(ast);
         let plan =
             planner.sql_statement_to_plan(statement).map_err(PlanError::from).map_err(suggest_function)?;
-        let plan = self.with_final_types(versions::found(hinted::with_wishes(plan, &wishes)?)?)?;
+        let plan =
+            self.analyze(as_of::resolve_times(query_hints::insert_hint_nodes(plan, &relation_hints)?)?)?;
         if self.mode == RuntimeMode::Streaming {
             for hint in &query.hints.joins {
-                tracing::warn!(strategy = hint.strategy, tables = ?hint.tables, "the join hint is not followed: a stream knows one way to join");
+                tracing::warn!(strategy = hint.strategy, tables = ?hint.tables, "ignoring the join hint: strategy hints apply only to batch jobs");
             }
         }
-        let plan = lateral::partitioned(unnest::flatten(plan)?, self.state)?;
-        let plan = marks::marked(plan, self.state, self.mode)?;
-        names::named(in_sql_types(plan)?, &names)
+        let plan = lateral::rewrite(unnest::flatten(plan)?, self.state)?;
+        let plan = mark_joins::rewrite(plan, self.state, self.mode)?;
+        names::rename_output(cast_to_sql_types(plan)?, &names)
     }
 
     /// Runs the analyzer. Some types, such as that of a `CASE`, are only known after type coercion.
-    fn with_final_types(&self, plan: LogicalPlan) -> Result<LogicalPlan, PlanError> {
+    fn analyze(&self, plan: LogicalPlan) -> Result<LogicalPlan, PlanError> {
         let analyzed = self.state.analyzer().execute_and_check(plan, self.state.config_options(), |_, _| {});
         analyzed.map_err(PlanError::from)
     }
@@ -114,7 +115,7 @@ pub fn output_columns(plan: &LogicalPlan) -> Result<Vec<Column>, SqlError> {
 
 /// Casts unsigned output columns to signed types. Row numbers, for example, are unsigned in DataFusion and
 /// `BIGINT` in Flink.
-fn in_sql_types(plan: LogicalPlan) -> Result<LogicalPlan, PlanError> {
+fn cast_to_sql_types(plan: LogicalPlan) -> Result<LogicalPlan, PlanError> {
     use arrow::datatypes::DataType::{self, UInt8, UInt16, UInt32, UInt64};
     let signed = |data_type: &DataType| match data_type {
         UInt8 => Some(DataType::Int16),

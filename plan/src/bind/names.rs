@@ -10,17 +10,17 @@ use sqlparser::ast::{
 use crate::error::PlanError;
 
 /// Adds aliases to duplicate items in each select list: `SELECT a, a` produces `a` and `a0`.
-pub fn separate_duplicates(query: &mut Query) {
-    let _: ControlFlow<()> = query.visit(&mut Separator);
+pub fn alias_duplicates(query: &mut Query) {
+    let _: ControlFlow<()> = query.visit(&mut DuplicateAliaser);
 }
 
-struct Separator;
+struct DuplicateAliaser;
 
-impl VisitorMut for Separator {
+impl VisitorMut for DuplicateAliaser {
     type Break = ();
 
     fn pre_visit_select(&mut self, select: &mut Select) -> ControlFlow<()> {
-        let mut taken: HashSet<String> = select.projection.iter().filter_map(said_name).collect();
+        let mut taken: HashSet<String> = select.projection.iter().filter_map(explicit_alias).collect();
         let mut seen = HashSet::new();
         for (position, item) in select.projection.iter_mut().enumerate() {
             let SelectItem::UnnamedExpr(expr) = item else { continue };
@@ -28,7 +28,7 @@ impl VisitorMut for Separator {
                 && !matches!(&*expr, Expr::Identifier(name) if taken.contains(&name.value));
             // DataFusion's generated names omit casts, array subscripts and subqueries, so different
             // expressions can get the same name.
-            if is_first && !hides_parts(expr) {
+            if is_first && !has_ambiguous_name(expr) {
                 continue;
             }
             let base = match simple_name(expr) {
@@ -43,7 +43,7 @@ impl VisitorMut for Separator {
     }
 }
 
-fn hides_parts(expr: &Expr) -> bool {
+fn has_ambiguous_name(expr: &Expr) -> bool {
     let hiding = |part: &Expr| match part {
         Expr::Cast { .. }
         | Expr::CompoundFieldAccess { .. }
@@ -54,7 +54,7 @@ fn hides_parts(expr: &Expr) -> bool {
     visit_expressions(expr, hiding).is_break()
 }
 
-fn said_name(item: &SelectItem) -> Option<String> {
+fn explicit_alias(item: &SelectItem) -> Option<String> {
     match item {
         SelectItem::ExprWithAlias { alias, .. } => Some(alias.value.clone()),
         _ => None,
@@ -98,7 +98,7 @@ pub fn output_names(query: &Query) -> Vec<String> {
 }
 
 /// Renames the output columns. Does nothing unless `names` has one distinct name for each column.
-pub fn named(plan: LogicalPlan, names: &[String]) -> Result<LogicalPlan, PlanError> {
+pub fn rename_output(plan: LogicalPlan, names: &[String]) -> Result<LogicalPlan, PlanError> {
     let fields = plan.schema().fields();
     let fits = names.len() == fields.len() && names.iter().collect::<HashSet<_>>().len() == names.len();
     if !fits || fields.iter().zip(names).all(|(field, name)| field.name() == name) {

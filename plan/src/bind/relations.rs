@@ -27,9 +27,9 @@ use crate::{
 
 /// A table reference that needs its own provider, because it has an `OPTIONS` hint or
 /// `FOR SYSTEM_TIME AS OF`.
-pub struct Hinted {
+pub struct HintedTable {
     /// The unique name that replaces `name` in the query.
-    pub stand_in: String,
+    pub placeholder: String,
     pub name: Name,
     /// The options from the `OPTIONS` hint.
     pub options: BTreeMap<String, String>,
@@ -45,32 +45,33 @@ pub struct AsOf {
 
 /// Gives a unique name to each reference with a hint or an `AS OF` clause, so that other references to the
 /// same table are not affected.
-pub fn separate_hinted(query: &mut Query, hints: &Hints) -> Vec<Hinted> {
-    let mut separator = Separator { hints, found: Vec::new() };
-    let _: ControlFlow<()> = query.visit(&mut separator);
-    separator.found
+pub fn extract_hinted(query: &mut Query, hints: &Hints) -> Vec<HintedTable> {
+    let mut extractor = HintExtractor { hints, found: Vec::new() };
+    let _: ControlFlow<()> = query.visit(&mut extractor);
+    extractor.found
 }
 
 /// Rejects a `LOOKUP` hint that matches no `FOR SYSTEM_TIME AS OF` table.
-pub fn check_lookup_hints(hints: &[LookupHint], hinted: &[Hinted]) -> Result<(), SqlError> {
+pub fn check_lookup_hints(hints: &[LookupHint], hinted: &[HintedTable]) -> Result<(), SqlError> {
     let is_used = |hint: &LookupHint| {
         hinted.iter().filter_map(|table| table.as_of.as_ref()).any(|as_of| as_of.hint.as_ref() == Some(hint))
     };
     let Some(unused) = hints.iter().find(|hint| !is_used(hint)) else { return Ok(()) };
     let message = format!(
-        "the hint `LOOKUP` is for `{}`, which the query does not join `FOR SYSTEM_TIME AS OF` a time: it takes a table's name, or its alias",
+        "the hint `LOOKUP` is for `{}`, which the query does not join with `FOR SYSTEM_TIME AS OF`: use the \
+         lookup table's name or alias",
         unused.table
     );
     let Location { line, column } = unused.place;
     Err(SqlError::new(SqlErrorCode::Invalid, message).at(Position { line, column }))
 }
 
-struct Separator<'a> {
+struct HintExtractor<'a> {
     hints: &'a Hints,
-    found: Vec<Hinted>,
+    found: Vec<HintedTable>,
 }
 
-impl VisitorMut for Separator<'_> {
+impl VisitorMut for HintExtractor<'_> {
     type Break = ();
 
     fn pre_visit_table_factor(&mut self, factor: &mut TableFactor) -> ControlFlow<()> {
@@ -86,14 +87,14 @@ impl VisitorMut for Separator<'_> {
                 }
             };
             if hint.is_some() || as_of.is_some() {
-                self.separate(name, alias, hint, as_of);
+                self.extract(name, alias, hint, as_of);
             }
         }
         ControlFlow::Continue(())
     }
 }
 
-impl Separator<'_> {
+impl HintExtractor<'_> {
     /// Returns the nearest preceding `LOOKUP` hint that names the table. Each `SELECT` can have its own.
     fn lookup_hint(&self, name: &ObjectName, alias: Option<&TableAlias>) -> Option<LookupHint> {
         let place = name.span().start;
@@ -106,23 +107,23 @@ impl Separator<'_> {
         self.hints.lookups.iter().rfind(known).cloned()
     }
 
-    fn separate(
+    fn extract(
         &mut self,
         name: &mut ObjectName,
         alias: &mut Option<TableAlias>,
         hint: Option<&TableHint>,
         as_of: Option<AsOf>,
     ) {
-        let meant = to_name(name);
+        let original = to_name(name);
         let span = name.span();
         if alias.is_none() {
-            let own = Ident::with_quote_and_span('`', span, meant.last());
+            let own = Ident::with_quote_and_span('`', span, original.last());
             *alias = Some(TableAlias { explicit: true, name: own, columns: Vec::new(), at: None });
         }
-        let stand_in = format!("__hinted_{}", self.found.len());
-        *name = ObjectName::from(vec![Ident::with_quote_and_span('`', span, stand_in.clone())]);
+        let placeholder = format!("__hinted_{}", self.found.len());
+        *name = ObjectName::from(vec![Ident::with_quote_and_span('`', span, placeholder.clone())]);
         let options = hint.map(|hint| hint.options.clone()).unwrap_or_default();
-        self.found.push(Hinted { stand_in, name: meant, options, as_of });
+        self.found.push(HintedTable { placeholder, name: original, options, as_of });
     }
 }
 
@@ -164,17 +165,17 @@ impl Collector {
 }
 
 /// Returns the names defined by `WITH` clauses anywhere in the query.
-pub fn with_names(query: &Query) -> Vec<String> {
-    let mut collector = WithNames { found: Vec::new() };
+pub fn cte_names(query: &Query) -> Vec<String> {
+    let mut collector = CteCollector { found: Vec::new() };
     let _: ControlFlow<()> = query.visit(&mut collector);
     collector.found
 }
 
-struct WithNames {
+struct CteCollector {
     found: Vec<String>,
 }
 
-impl Visitor for WithNames {
+impl Visitor for CteCollector {
     type Break = ();
 
     fn pre_visit_query(&mut self, query: &Query) -> ControlFlow<()> {

@@ -23,7 +23,7 @@ use thalweg_graph::{
     table::{Column, TableDescriptor, TablePath},
 };
 
-use super::{Binder, column, context::Found, relations::Hinted};
+use super::{Binder, column, context::ResolvedTable, relations::HintedTable};
 use crate::{
     catalog::{Catalogs, ColumnKind, Entry, Name, Table, TableColumn, View, Watermark},
     changes::Changes,
@@ -45,15 +45,15 @@ impl Binder<'_> {
     pub(super) async fn table_sources(
         &self,
         references: Vec<Name>,
-        hinted: Vec<Hinted>,
-    ) -> Result<HashMap<TableReference, Found>, PlanError> {
+        hinted: Vec<HintedTable>,
+    ) -> Result<HashMap<TableReference, ResolvedTable>, PlanError> {
         let mut tables = HashMap::new();
-        for Hinted { stand_in, name, options, as_of } in hinted {
+        for HintedTable { placeholder, name, options, as_of } in hinted {
             let mut found = self.provider(&name, &options).await?;
             if let Some(as_of) = as_of {
                 found = self.as_of(&name, &options, &as_of, found)?;
             }
-            tables.insert(TableReference::bare(stand_in), Ok(provider_as_source(found)));
+            tables.insert(TableReference::bare(placeholder), Ok(provider_as_source(found)));
         }
         for name in references {
             let reference = reference(&name);
@@ -97,7 +97,7 @@ impl Binder<'_> {
         let upserts = self.mode == RuntimeMode::Streaming
             && self.connectors.source_changes(&descriptor)? == Changes::Upsert;
         if upserts {
-            schema = nullable_but_key(&schema, &descriptor.primary_key);
+            schema = with_nullable_non_keys(&schema, &descriptor.primary_key);
         }
         let schema = Arc::new(schema);
         let provider = self.connectors.table_provider(&descriptor, schema, self.state).await?;
@@ -141,8 +141,7 @@ impl Binder<'_> {
         provider: Arc<dyn TableProvider>,
     ) -> Result<LogicalPlan, PlanError> {
         let scanned = TableReference::full(&*path.catalog, &*path.database, &*path.table);
-        let scan = LogicalPlanBuilder::scan(scanned, provider_as_source(provider), None);
-        let scan = scan?;
+        let scan = LogicalPlanBuilder::scan(scanned, provider_as_source(provider), None)?;
         let exprs = table.columns.iter().map(|declared| match &declared.kind {
             ColumnKind::Computed { expression } => {
                 let expr = self.expression(&declared.name, expression, scan.schema())?;
@@ -162,8 +161,9 @@ impl Binder<'_> {
     ) -> BoxFuture<'b, Result<Arc<dyn TableProvider>, PlanError>> {
         Box::pin(async move {
             if self.view_depth == VIEW_DEPTH_MAX {
-                let message =
-                    format!("view `{path}` stands on more than {VIEW_DEPTH_MAX} other views, or on itself");
+                let message = format!(
+                    "view `{path}` is nested more than {VIEW_DEPTH_MAX} views deep, or refers to itself"
+                );
                 return Err(PlanError::new(SqlErrorCode::Invalid, message).about(path.to_string()));
             }
             let planned = self.view_plan(view).await;
@@ -194,7 +194,7 @@ impl Binder<'_> {
             .map(|((qualifier, field), name)| Expr::Column((qualifier, field).into()).alias(name))
             .collect();
         if exprs.len() != view.columns.len() || exprs.len() != plan.schema().fields().len() {
-            let message = "the tables that it reads have other columns than when it was made: make it again";
+            let message = "the columns of its tables have changed since it was created: recreate the view";
             return Err(PlanError::new(SqlErrorCode::Invalid, message));
         }
         let plan = LogicalPlanBuilder::from(plan).project(exprs).and_then(LogicalPlanBuilder::build);
@@ -203,7 +203,7 @@ impl Binder<'_> {
 }
 
 /// Makes all non-key columns nullable, because an upsert source's deletes carry only the key.
-fn nullable_but_key(schema: &Schema, keys: &[String]) -> Schema {
+fn with_nullable_non_keys(schema: &Schema, keys: &[String]) -> Schema {
     let fields = schema.fields().iter().map(|field| {
         field.as_ref().clone().with_nullable(field.is_nullable() || !keys.contains(field.name()))
     });

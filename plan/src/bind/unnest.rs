@@ -53,12 +53,12 @@ fn arrays_of(join: &Join) -> Result<Option<(&SubqueryAlias, Vec<Expr>)>> {
     let Some(arrays) = arrays.filter(|arrays| arrays.len() == alias.schema.fields().len()) else {
         return Ok(None);
     };
-    let inner = arrays.into_iter().map(from_inside).collect::<Result<_>>()?;
+    let inner = arrays.into_iter().map(resolve_outer_references).collect::<Result<_>>()?;
     Ok(Some((alias, inner)))
 }
 
 /// Replaces outer references with plain columns of the join's left side.
-fn from_inside(expr: Expr) -> Result<Expr> {
+fn resolve_outer_references(expr: Expr) -> Result<Expr> {
     let inside = expr.unalias().transform(|expr| match expr {
         Expr::OuterReferenceColumn(_, column) => Ok(Transformed::yes(Expr::Column(column))),
         other => Ok(Transformed::no(other)),
@@ -67,7 +67,7 @@ fn from_inside(expr: Expr) -> Result<Expr> {
 }
 
 fn unnested(join: &Join, alias: &SubqueryAlias, arrays: Vec<Expr>) -> Result<LogicalPlan> {
-    let own = || join.left.schema().columns().into_iter().map(Expr::Column);
+    let left_columns = || join.left.schema().columns().into_iter().map(Expr::Column);
     let names: Vec<String> = (0..arrays.len()).map(|number| format!("__unnest_{number}")).collect();
     let carried = arrays.into_iter().zip(&names).map(|(array, name)| array.alias(name));
     let items = names.iter().zip(alias.schema.iter()).map(|(name, (qualifier, field))| {
@@ -76,8 +76,8 @@ fn unnested(join: &Join, alias: &SubqueryAlias, arrays: Vec<Expr>) -> Result<Log
     // A left join keeps rows whose array is NULL.
     let options = UnnestOptions::new().with_preserve_nulls(join.join_type == JoinType::Left);
     LogicalPlanBuilder::new_from_arc(Arc::clone(&join.left))
-        .project(own().chain(carried))?
+        .project(left_columns().chain(carried))?
         .unnest_columns_with_options(names.iter().map(Column::new_unqualified).collect(), options)?
-        .project(own().chain(items))?
+        .project(left_columns().chain(items))?
         .build()
 }

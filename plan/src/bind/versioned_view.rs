@@ -32,30 +32,32 @@ pub struct Versions {
 impl Versions {
     /// Returns the versions if the plan is a deduplication with only projections and aliases above it.
     pub fn of(plan: &LogicalPlan) -> Option<Self> {
-        let found = Found::in_plan(plan)?;
+        let found = PartialMatch::in_plan(plan)?;
         let schema = found.plan.schema();
         let name = |position: &usize| schema.field(*position).name().clone();
         let (keys, time) = (found.keys.iter().map(name).collect(), name(&found.time));
-        (found.place.is_none() && !found.keys.is_empty()).then_some(Self { keys, time, plan: found.plan })
+        (found.rank.is_none() && !found.keys.is_empty()).then_some(Self { keys, time, plan: found.plan })
     }
 }
 
 /// The part of the pattern matched so far, from the `ROW_NUMBER()` upwards.
-struct Found {
+struct PartialMatch {
     plan: LogicalPlan,
     /// Column indices in `plan`, as is `time`.
     keys: Vec<usize>,
     time: usize,
     /// Index of the row number column. `None` once the filter on it has been matched.
-    place: Option<usize>,
+    rank: Option<usize>,
 }
 
-impl Found {
+impl PartialMatch {
     fn in_plan(plan: &LogicalPlan) -> Option<Self> {
         match plan {
-            LogicalPlan::Window(window) => Self::numbered(window),
-            LogicalPlan::Filter(filter) => Self::in_plan(&filter.input)?.chosen(filter),
-            LogicalPlan::Projection(projection) => Self::in_plan(&projection.input)?.projected(projection),
+            LogicalPlan::Window(window) => Self::match_row_number(window),
+            LogicalPlan::Filter(filter) => Self::in_plan(&filter.input)?.match_filter(filter),
+            LogicalPlan::Projection(projection) => {
+                Self::in_plan(&projection.input)?.match_projection(projection)
+            }
             LogicalPlan::SubqueryAlias(alias) => {
                 let found = Self::in_plan(&alias.input)?;
                 let plan = SubqueryAlias::try_new(Arc::new(found.plan), alias.alias.clone()).ok()?;
@@ -66,7 +68,7 @@ impl Found {
     }
 
     /// Matches `ROW_NUMBER()` and replaces it with the constant 1, since every row is kept as a version.
-    fn numbered(window: &Window) -> Option<Self> {
+    fn match_row_number(window: &Window) -> Option<Self> {
         let [expr] = window.window_expr.as_slice() else { return None };
         let Expr::WindowFunction(function) = unaliased(expr) else { return None };
         let WindowFunctionDefinition::WindowUDF(udf) = &function.fun else { return None };
@@ -78,43 +80,43 @@ impl Found {
         let keys: Option<Vec<usize>> =
             function.params.partition_by.iter().map(|key| position(key, schema)).collect();
         let (keys, time) = (keys?, position(&order.expr, schema)?);
-        let place = window.schema.field(schema.fields().len());
-        let first = Expr::Cast(Cast::new(Box::new(lit(1_i64)), place.data_type().clone()));
+        let rank = window.schema.field(schema.fields().len());
+        let first = Expr::Cast(Cast::new(Box::new(lit(1_i64)), rank.data_type().clone()));
         let own = schema.iter().map(|column| Expr::Column(column.into()));
         let plan = LogicalPlanBuilder::new_from_arc(Arc::clone(&window.input))
-            .project(own.chain([first.alias(place.name())]))
+            .project(own.chain([first.alias(rank.name())]))
             .and_then(LogicalPlanBuilder::build);
-        Some(Self { plan: plan.ok()?, keys, time, place: Some(schema.fields().len()) })
+        Some(Self { plan: plan.ok()?, keys, time, rank: Some(schema.fields().len()) })
     }
 
-    fn chosen(self, filter: &Filter) -> Option<Self> {
+    fn match_filter(self, filter: &Filter) -> Option<Self> {
         let Expr::BinaryExpr(BinaryExpr { left, op: Operator::Eq | Operator::LtEq, right }) =
             &filter.predicate
         else {
             return None;
         };
-        let place = position(uncast(left), filter.input.schema());
+        let rank = position(uncast(left), filter.input.schema());
         let Expr::Literal(number, _) = uncast(right) else { return None };
         let is_first =
             number.cast_to(&arrow::datatypes::DataType::Int64).ok()? == ScalarValue::Int64(Some(1));
-        (place.is_some() && place == self.place && is_first).then_some(Self { place: None, ..self })
+        (rank.is_some() && rank == self.rank && is_first).then_some(Self { rank: None, ..self })
     }
 
-    fn projected(self, projection: &Projection) -> Option<Self> {
+    fn match_projection(self, projection: &Projection) -> Option<Self> {
         let schema = projection.input.schema();
         let moved =
             |from: usize| projection.expr.iter().position(|expr| position(expr, schema) == Some(from));
         let keys: Option<Vec<usize>> = self.keys.iter().copied().map(moved).collect();
         let (keys, time) = (keys?, moved(self.time)?);
-        let place = match self.place {
-            Some(place) => {
-                let is_it = |expr: &Expr| position(uncast(expr), schema) == Some(place);
-                Some(projection.expr.iter().position(is_it)?)
+        let rank = match self.rank {
+            Some(rank) => {
+                let is_rank = |expr: &Expr| position(uncast(expr), schema) == Some(rank);
+                Some(projection.expr.iter().position(is_rank)?)
             }
             None => None,
         };
         let plan = Projection::try_new(projection.expr.clone(), Arc::new(self.plan)).ok()?;
-        Some(Self { plan: LogicalPlan::Projection(plan), keys, time, place })
+        Some(Self { plan: LogicalPlan::Projection(plan), keys, time, rank })
     }
 }
 

@@ -53,7 +53,7 @@ impl RelationPlanner for WindowFunctions {
 pub fn table_argument(expr: &SqlExpr) -> Option<ObjectName> {
     let SqlExpr::Function(function) = expr else { return None };
     let is_table = function.name.0.first()?.as_ident()?.value == TABLE_ARGUMENT;
-    match plain_arguments(function).first() {
+    match positional_arguments(function).first() {
         Some(SqlExpr::CompoundIdentifier(idents)) if is_table => Some(ObjectName::from(idents.clone())),
         _ => None,
     }
@@ -77,7 +77,7 @@ fn table_factor(name: ObjectName) -> TableFactor {
 /// Returns the subquery that [`super::group_windows`] passes as the table argument.
 fn subquery_argument(expr: &SqlExpr) -> Option<TableFactor> {
     let SqlExpr::Function(function) = expr else { return None };
-    match plain_arguments(function).first() {
+    match positional_arguments(function).first() {
         Some(SqlExpr::Subquery(subquery)) => {
             let name = Ident::with_quote('`', "__grouped");
             let alias = TableAlias { explicit: true, name, columns: Vec::new(), at: None };
@@ -145,17 +145,17 @@ impl Call {
         let known = ["DATA", "TIMECOL", "OFFSET"];
         for (name, _) in &self.arguments {
             if name.is_empty() {
-                return Err(self.wrong(format!("`{}` was given too many arguments", self.signature.name)));
+                return Err(self.invalid(format!("`{}` was given too many arguments", self.signature.name)));
             }
             if !known.contains(&name.as_str()) && !self.signature.intervals.contains(&name.as_str()) {
-                return Err(self.wrong(format!("`{}` has no argument `{name}`", self.signature.name)));
+                return Err(self.invalid(format!("`{}` has no argument `{name}`", self.signature.name)));
             }
         }
         let data = self.argument("DATA")?;
         let Some(relation) = table_argument(data).map(table_factor).or_else(|| subquery_argument(data))
         else {
             return Err(
-                self.wrong(format!("`{}` needs `TABLE t` as its first argument", self.signature.name))
+                self.invalid(format!("`{}` needs `TABLE t` as its first argument", self.signature.name))
             );
         };
         let input = context.plan(relation)?;
@@ -200,7 +200,7 @@ impl Call {
 
     fn node(&self, input: LogicalPlan, time: Column, kind: WindowKind) -> Result<LogicalPlan> {
         let node = WindowTableFunction::try_new(input, time, kind);
-        let node = node.map_err(|error| self.wrong(error.strip_backtrace()))?;
+        let node = node.map_err(|error| self.invalid(error.strip_backtrace()))?;
         Ok(LogicalPlan::Extension(Extension { node: Arc::new(node) }))
     }
 
@@ -216,7 +216,7 @@ impl Call {
     fn step_and_size(&self, context: &mut dyn RelationPlannerContext, step: &str) -> Result<(i64, i64)> {
         let (step_ms, size_ms) = (self.length(context, step)?, self.length(context, "SIZE")?);
         if size_ms % step_ms != 0 {
-            return Err(self.wrong(format!(
+            return Err(self.invalid(format!(
                 "the `SIZE` of `{}`, {size_ms} ms, must be a multiple of its `{step}`, {step_ms} ms",
                 self.signature.name
             )));
@@ -228,27 +228,27 @@ impl Call {
         let found = self.arguments.iter().find(|(known, _)| known == name);
         found
             .map(|(_, expr)| expr)
-            .ok_or_else(|| self.wrong(format!("`{}` lacks its argument `{name}`", self.signature.name)))
+            .ok_or_else(|| self.invalid(format!("`{}` lacks its argument `{name}`", self.signature.name)))
     }
 
     /// Resolves the `DESCRIPTOR(ts)` argument.
     fn time_column(&self, schema: &DFSchema) -> Result<Column> {
-        let wrong = || {
-            self.wrong(format!("`{}` needs `DESCRIPTOR(column)` for its time column", self.signature.name))
+        let invalid = || {
+            self.invalid(format!("`{}` needs `DESCRIPTOR(column)` for its time column", self.signature.name))
         };
-        let SqlExpr::Function(descriptor) = self.argument("TIMECOL")? else { return Err(wrong()) };
+        let SqlExpr::Function(descriptor) = self.argument("TIMECOL")? else { return Err(invalid()) };
         let named = descriptor.name.0.first().and_then(|part| part.as_ident());
         if !named.is_some_and(|ident| ident.value.eq_ignore_ascii_case("DESCRIPTOR")) {
-            return Err(wrong());
+            return Err(invalid());
         }
-        let arguments = plain_arguments(descriptor);
-        let [SqlExpr::Identifier(ident)] = arguments[..] else { return Err(wrong()) };
+        let arguments = positional_arguments(descriptor);
+        let [SqlExpr::Identifier(ident)] = arguments[..] else { return Err(invalid()) };
         self.column(ident, schema)
     }
 
     fn partition_by(&self, data: &SqlExpr, schema: &DFSchema) -> Result<Vec<Column>> {
         let SqlExpr::Function(table) = data else { return Ok(Vec::new()) };
-        let keys = plain_arguments(table).into_iter().skip(1);
+        let keys = positional_arguments(table).into_iter().skip(1);
         let keys = keys.filter_map(|key| match key {
             SqlExpr::Identifier(ident) => Some(self.column(ident, schema)),
             _ => None,
@@ -261,8 +261,9 @@ impl Call {
             return Ok((qualifier, field).into());
         }
         let names = schema.fields().iter().map(|field| field.name().as_str());
-        let meant = nearest(&ident.value, names).map(|meant| format!("; did you mean `{meant}`?"));
-        let message = format!("there is no column `{}`{}", ident.value, meant.unwrap_or_default());
+        let suggestion =
+            nearest(&ident.value, names).map(|suggestion| format!("; did you mean `{suggestion}`?"));
+        let message = format!("there is no column `{}`{}", ident.value, suggestion.unwrap_or_default());
         let start = ident.span.start;
         let position = Position { line: start.line, column: start.column };
         let error = SqlError::new(SqlErrorCode::UnknownColumn, message).at(position);
@@ -274,7 +275,7 @@ impl Call {
         match self.interval(context, name)? {
             ms if ms > 0 => Ok(ms),
             _ => Err(self
-                .wrong(format!("argument `{name}` of `{}` must be longer than zero", self.signature.name))),
+                .invalid(format!("argument `{name}` of `{}` must be longer than zero", self.signature.name))),
         }
     }
 
@@ -300,13 +301,14 @@ impl Call {
     }
 
     fn not_an_interval(&self, name: &str, found: &str) -> DataFusionError {
-        self.wrong(format!(
-            "argument `{name}` of `{}` must be an interval of days or less, such as `INTERVAL '10' MINUTE`, not `{found}`",
+        self.invalid(format!(
+            "argument `{name}` of `{}` must be an interval of days or less, such as `INTERVAL '10' MINUTE`, \
+             not `{found}`",
             self.signature.name
         ))
     }
 
-    fn wrong(&self, message: String) -> DataFusionError {
+    fn invalid(&self, message: String) -> DataFusionError {
         let error = SqlError::new(SqlErrorCode::Invalid, message).at(self.position);
         DataFusionError::External(Box::new(error))
     }
@@ -315,7 +317,7 @@ impl Call {
 const DAY_MS: i64 = 24 * 60 * 60 * 1000;
 
 /// Returns the positional arguments of a call.
-fn plain_arguments(function: &Function) -> Vec<&SqlExpr> {
+fn positional_arguments(function: &Function) -> Vec<&SqlExpr> {
     let FunctionArguments::List(list) = &function.args else { return Vec::new() };
     let plain = list.args.iter().filter_map(|argument| match argument {
         FunctionArg::Unnamed(FunctionArgExpr::Expr(expr)) => Some(expr),

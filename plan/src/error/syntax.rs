@@ -16,23 +16,23 @@ pub fn from_tokenizer(error: TokenizerError, start: Position) -> SqlError {
         1 => Position { line: start.line, column: start.column + location.column - 1 },
         line => Position { line: start.line + line - 1, column: location.column },
     };
-    SqlError::new(SqlErrorCode::Syntax, sentence(&message)).at(position)
+    SqlError::new(SqlErrorCode::Syntax, reword(&message)).at(position)
 }
 
-/// Converts a parser error. sqlparser embeds the position in the message. If it is missing, `place` is used.
-pub fn from_parser(error: ParserError, place: Position) -> SqlError {
+/// Converts a parser error. The position is parsed from the message, or is `fallback` if there is none.
+pub fn from_parser(error: ParserError, fallback: Position) -> SqlError {
     let text = match error {
         ParserError::TokenizerError(text) | ParserError::ParserError(text) => text,
         ParserError::RecursionLimitExceeded => {
-            return SqlError::new(SqlErrorCode::Invalid, "the statement is nested too deep").at(place);
+            return SqlError::new(SqlErrorCode::Invalid, "the statement is nested too deep").at(fallback);
         }
     };
-    let (message, said) = split_place(&text);
+    let (message, parsed) = split_place(&text);
     let code = match message.split(", found: ").next() {
         Some(own) if own.contains(NOT_YET) => SqlErrorCode::Unsupported,
         _ => SqlErrorCode::Syntax,
     };
-    SqlError::new(code, sentence(message)).at(said.unwrap_or(place))
+    SqlError::new(code, reword(message)).at(parsed.unwrap_or(fallback))
 }
 
 /// Splits `message at Line: 3, Column: 7` into the message and the position.
@@ -47,7 +47,7 @@ pub fn split_place(text: &str) -> (&str, Option<Position>) {
 }
 
 /// Rewrites sqlparser's `Expected: a, found: b` in the style of this project's messages.
-fn sentence(message: &str) -> String {
+fn reword(message: &str) -> String {
     let rest = message.strip_prefix("Expected: ").or_else(|| message.strip_prefix("Expected "));
     let Some(rest) = rest else { return lower_first(message) };
     match rest.rsplit_once(", found: ") {
@@ -75,7 +75,7 @@ mod tests {
     const END: Position = Position { line: 9, column: 9 };
 
     #[test]
-    fn the_parsers_place_moves_out_of_its_text() {
+    fn the_position_is_extracted_from_the_message() {
         let text = "Expected: an expression, found: FROM at Line: 2, Column: 8";
         let error = from_parser(ParserError::ParserError(text.to_owned()), END);
         assert_eq!(error.to_string(), "line 2, column 8: expected an expression, found `FROM`");
@@ -84,7 +84,7 @@ mod tests {
     }
 
     #[test]
-    fn what_is_known_and_not_run_yet_has_its_own_code() {
+    fn unsupported_syntax_has_its_own_code() {
         let text = format!("`CALL` {NOT_YET} at Line: 1, Column: 1");
         assert_eq!(from_parser(ParserError::ParserError(text), END).code, SqlErrorCode::Unsupported);
         let found = format!("Expected: (, found: '{NOT_YET}' at Line: 1, Column: 1");

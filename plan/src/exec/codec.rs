@@ -47,8 +47,8 @@ pub fn encode(plan: &Arc<dyn ExecutionPlan>) -> Result<Bytes> {
     // Try decoding a deep plan, so that it hits the recursion limit here instead of on a worker.
     if depth > DEPTH_SAFE && FragmentMessage::decode(bytes.as_slice()).is_err() {
         return plan_err!(
-            "the query's operators nest {depth} deep, which is more than a task can be sent; write the inner ones, such as half of its \
-             joins, to a table and go on from that"
+            "the query's operators nest {depth} deep, which is too deep to send to a task; write the inner \
+             ones, such as half of its joins, to a table and query that table"
         );
     }
     Ok(bytes.into())

@@ -163,11 +163,11 @@ impl ExecutionPlan for ConnectorSourceExec {
         if count <= self.splits.len() {
             return Ok(None);
         }
-        let mut dealt = vec![Vec::new(); count];
+        let mut assigned = vec![Vec::new(); count];
         for (position, split) in self.splits.iter().flatten().enumerate() {
-            dealt[position % count].push(split.clone());
+            assigned[position % count].push(split.clone());
         }
-        Ok(Some(Arc::new(self.with_splits(dealt))))
+        Ok(Some(Arc::new(self.with_splits(assigned))))
     }
 
     fn metrics(&self) -> Option<MetricsSet> {

@@ -37,7 +37,7 @@ use crate::estimate::value_range;
 
 /// Rows are filtered in the reader if a filter keeps at most this fraction of the key's value range. On
 /// TPC-H, 0.1% (q17) or less (q18) halves the scan time, and 4% (q21) slows the scan down.
-const KEPT_SHARE_MAX: f64 = 0.02;
+const SELECTIVITY_MAX: f64 = 0.02;
 
 /// Wraps a Parquet scan and enables row filtering if a runtime filter turns out to be selective.
 #[derive(Debug, Clone)]
@@ -71,48 +71,49 @@ fn parquet(plan: &Arc<dyn ExecutionPlan>) -> Option<(&FileScanConfig, &ParquetSo
 }
 
 /// Returns the scan with row filtering enabled, or `None` if no runtime filter is selective.
-fn filtering(scan: &Arc<dyn ExecutionPlan>) -> Option<Arc<dyn ExecutionPlan>> {
+fn with_row_filters(scan: &Arc<dyn ExecutionPlan>) -> Option<Arc<dyn ExecutionPlan>> {
     let (config, source) = parquet(scan)?;
     let statistics = config.statistics();
-    let (few, others): (Vec<_>, Vec<_>) = split_conjunction(&source.filter()?)
+    let (selective, others): (Vec<_>, Vec<_>) = split_conjunction(&source.filter()?)
         .into_iter()
         .cloned()
-        .partition(|filter| keeps_few(filter, &statistics));
-    if few.is_empty() {
+        .partition(|filter| is_selective(filter, &statistics));
+    if selective.is_empty() {
         return None;
     }
     // The reader evaluates predicates in order, so the selective ones go first.
     let source =
-        source.with_predicate(conjunction(few.into_iter().chain(others))).with_pushdown_filters(true);
+        source.with_predicate(conjunction(selective.into_iter().chain(others))).with_pushdown_filters(true);
     let config = FileScanConfigBuilder::from(config.clone()).with_source(Arc::new(source)).build();
     Some(DataSourceExec::from_data_source(config))
 }
 
-fn keeps_few(filter: &Arc<dyn PhysicalExpr>, statistics: &Statistics) -> bool {
+fn is_selective(filter: &Arc<dyn PhysicalExpr>, statistics: &Statistics) -> bool {
     let Some(filter) = filter.downcast_ref::<DynamicFilterPhysicalExpr>() else { return false };
-    let Some((column, values)) = filter.current().ok().and_then(|filter| listed(&filter)) else {
+    let Some((column, values)) = filter.current().ok().and_then(|filter| in_list_values(&filter)) else {
         return false;
     };
     let share = || {
         let known = statistics.column_statistics.get(column)?;
         Some(values.len() as f64 / value_range(known.min_value.get_value()?, known.max_value.get_value()?)?)
     };
-    share().is_some_and(|share| share <= KEPT_SHARE_MAX)
+    share().is_some_and(|share| share <= SELECTIVITY_MAX)
 }
 
 /// Finds an `IN` list in a runtime filter and returns its column index and distinct values. The list itself
 /// has one entry per build row.
-fn listed(filter: &Arc<dyn PhysicalExpr>) -> Option<(usize, HashSet<ScalarValue>)> {
+fn in_list_values(filter: &Arc<dyn PhysicalExpr>) -> Option<(usize, HashSet<ScalarValue>)> {
     if let Some(list) = filter.downcast_ref::<InListExpr>().filter(|list| !list.negated()) {
         let values = list.list().iter().map(|value| Some(value.downcast_ref::<Literal>()?.value().clone()));
         return Some((list.expr().downcast_ref::<Column>()?.index(), values.collect::<Option<_>>()?));
     }
     if let Some(both) = filter.downcast_ref::<BinaryExpr>().filter(|both| *both.op() == Operator::And) {
         let sides = [both.left(), both.right()];
-        return sides.into_iter().filter_map(listed).min_by_key(|(_, values)| values.len());
+        return sides.into_iter().filter_map(in_list_values).min_by_key(|(_, values)| values.len());
     }
     // A partitioned join's filter is a `CASE` with one branch per build partition.
-    let branches = filter.downcast_ref::<CaseExpr>()?.when_then_expr().iter().map(|(_, then)| listed(then));
+    let branches =
+        filter.downcast_ref::<CaseExpr>()?.when_then_expr().iter().map(|(_, then)| in_list_values(then));
     branches
         .collect::<Option<Vec<_>>>()?
         .into_iter()
@@ -164,7 +165,7 @@ impl ExecutionPlan for RuntimeFilteredScanExec {
         let Self { scan, chosen } = self.clone();
         // Decide on the first poll. By then the joins above have completed their build sides.
         let open = async move {
-            chosen.get_or_init(|| filtering(&scan).unwrap_or(scan)).execute(partition, context)
+            chosen.get_or_init(|| with_row_filters(&scan).unwrap_or(scan)).execute(partition, context)
         };
         Ok(Box::pin(RecordBatchStreamAdapter::new(self.schema(), stream::once(open).try_flatten())))
     }
@@ -193,7 +194,7 @@ mod tests {
     use super::*;
 
     /// Builds a join's runtime filter for these build keys, and judges it for a column with values 1 to 1000.
-    fn keeps_few_of_a_thousand(keys: impl Iterator<Item = i64>) -> bool {
+    fn is_selective_for_keys(keys: impl Iterator<Item = i64>) -> bool {
         let schema = Schema::new(vec![Field::new("k", DataType::Int64, false)]);
         let column: Arc<dyn PhysicalExpr> = Arc::new(Column::new("k", 0));
         let list = keys.map(lit).collect();
@@ -212,25 +213,25 @@ mod tests {
                 ..ColumnStatistics::new_unknown()
             }],
         };
-        keeps_few(&(Arc::new(filter) as _), &statistics)
+        is_selective(&(Arc::new(filter) as _), &statistics)
     }
 
     #[test]
-    fn a_short_list_of_many_values_keeps_few() {
-        assert!(keeps_few_of_a_thousand(1..=5));
-        assert!(!keeps_few_of_a_thousand(1..=500));
+    fn only_a_short_key_list_is_selective() {
+        assert!(is_selective_for_keys(1..=5));
+        assert!(!is_selective_for_keys(1..=500));
     }
 
     #[test]
-    fn a_key_counts_once() {
-        assert!(keeps_few_of_a_thousand((0..500).map(|row| row % 5 + 1)));
+    fn duplicate_keys_count_once() {
+        assert!(is_selective_for_keys((0..500).map(|row| row % 5 + 1)));
     }
 
     #[test]
-    fn a_filter_that_is_not_complete_keeps_all() {
+    fn an_incomplete_filter_is_not_selective() {
         let column: Arc<dyn PhysicalExpr> = Arc::new(Column::new("k", 0));
         let filter: Arc<dyn PhysicalExpr> = Arc::new(DynamicFilterPhysicalExpr::new(vec![column], lit(true)));
         let schema = Schema::new(vec![Field::new("k", DataType::Int64, false)]);
-        assert!(!keeps_few(&filter, &Statistics::new_unknown(&schema)));
+        assert!(!is_selective(&filter, &Statistics::new_unknown(&schema)));
     }
 }

@@ -82,7 +82,7 @@ impl ExecutionPlan for HintedExec {
         children: Vec<Arc<dyn ExecutionPlan>>,
     ) -> Result<Arc<dyn ExecutionPlan>> {
         let Ok([input]) = <[_; 1]>::try_from(children) else {
-            return internal_err!("a hint is about one relation");
+            return internal_err!("a hint node must have exactly one input");
         };
         Ok(Arc::new(Self { input, wish: self.wish }))
     }
@@ -98,7 +98,7 @@ impl ExecutionPlan for HintedExec {
     ) -> Result<Arc<Statistics>> {
         match inputs {
             [input] => Ok(Arc::clone(input)),
-            _ => internal_err!("a hint is about one relation"),
+            _ => internal_err!("a hint node must have exactly one input"),
         }
     }
 

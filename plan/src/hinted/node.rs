@@ -83,7 +83,7 @@ impl UserDefinedLogicalNodeCore for HintedNode {
 
     fn with_exprs_and_inputs(&self, _: Vec<Expr>, inputs: Vec<LogicalPlan>) -> Result<Self> {
         let Ok([input]) = <[LogicalPlan; 1]>::try_from(inputs) else {
-            return internal_err!("a hint is about one relation");
+            return internal_err!("a hint node must have exactly one input");
         };
         Ok(Self { input, wish: self.wish })
     }

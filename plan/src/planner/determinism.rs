@@ -44,10 +44,10 @@ fn depends_on_order(node: &Arc<dyn ExecutionPlan>) -> bool {
 /// concurrent streams. A sort does not help, because ties stay in arrival order.
 fn inputs_ordered(node: &Arc<dyn ExecutionPlan>) -> bool {
     let children = node.children();
-    children.into_iter().all(|child| !mixes(child) && inputs_ordered(child))
+    children.into_iter().all(|child| !interleaves(child) && inputs_ordered(child))
 }
 
-fn mixes(node: &Arc<dyn ExecutionPlan>) -> bool {
+fn interleaves(node: &Arc<dyn ExecutionPlan>) -> bool {
     matches!(
         node.name(),
         "ExchangeSourceExec"

@@ -29,8 +29,8 @@ pub fn check(plan: &LogicalPlan) -> Result<(), SqlError> {
         return Ok(());
     }
     let message = format!(
-        "the query nests too deep: its filters over computed columns come to {grown} operators, at most {GROWTH_MAX} are planned; \
-         write the inner part to a table and go on from that"
+        "the query nests too deep: its filters over computed columns come to {grown} operators, at most \
+         {GROWTH_MAX} are supported; write the inner part to a table and query that table"
     );
     Err(SqlError::new(SqlErrorCode::Unsupported, message))
 }

@@ -17,7 +17,8 @@ pub fn check(plan: &LogicalPlan) -> Result<(), SqlError> {
         return Ok(());
     }
     let message = format!(
-        "the query has {joins} joins, at most {JOINS_MAX} are planned; write a part of them to a table and go on from that"
+        "the query has {joins} joins, at most {JOINS_MAX} are supported; write a part of them to a table \
+         and query that table"
     );
     Err(SqlError::new(SqlErrorCode::Unsupported, message))
 }

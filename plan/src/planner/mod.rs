@@ -4,8 +4,8 @@
 //! job is translated to this engine's own operators in `streaming`. In both, the sources' splits are then
 //! assigned to subtasks.
 
-mod cut;
-mod deal;
+mod fragmenter;
+mod split_assigner;
 mod determinism;
 mod growth;
 mod joins;
@@ -38,8 +38,8 @@ use thalweg_graph::{
 };
 
 use self::{
-    cut::{Cut, CutVertex},
-    deal::Dealer,
+    fragmenter::{DraftVertex, Fragmenter},
+    split_assigner::SplitAssigner,
 };
 pub use self::{
     recovery::{Fate, fates},
@@ -107,19 +107,19 @@ pub(crate) async fn build_job_graph(request: PlanRequest<'_>) -> Result<JobGraph
     let (vertices, edges) = match request.mode {
         RuntimeMode::Batch => batch(&request).await?,
         RuntimeMode::Streaming => {
-            let dealer = dealer(&request)?;
+            let assigner = assigner(&request)?;
             let parallelism = request.target.partitions() as u32;
             let interval = request.options.get(&options::CHECKPOINT_INTERVAL).map_err(invalid_option)?;
-            let shape = streaming::Shape {
+            let settings = streaming::JobSettings {
                 parallelism,
                 key_groups: key_groups(request.options, parallelism)?,
-                mini_batch: streaming::Gathering::of(request.options).map_err(invalid_option)?,
+                mini_batch: streaming::MiniBatchOptions::of(request.options).map_err(invalid_option)?,
                 asking: Asking::of(request.options).map_err(invalid_option)?,
                 takes_checkpoints: !interval.is_zero(),
                 reuse_sources: request.options.get(&options::REUSE_SOURCE).map_err(invalid_option)?,
             };
             let (roots, late) = (&request.roots, request.late.as_ref());
-            streaming::plan(roots, late, request.state, &dealer, shape).await?
+            streaming::plan(roots, late, request.state, &assigner, settings).await?
         }
     };
     let result_columns = request.roots.iter().find_map(|root| match &root.output {
@@ -148,12 +148,12 @@ pub(crate) async fn build_job_graph(request: PlanRequest<'_>) -> Result<JobGraph
 
 /// Returns the configured number of key groups, which must be at least the parallelism.
 fn key_groups(given: &Options, parallelism: u32) -> Result<u16, PlanError> {
-    let asked = given.get(&options::MAX_PARALLELISM).map_err(invalid_option)?;
-    match u16::try_from(asked) {
+    let requested = given.get(&options::MAX_PARALLELISM).map_err(invalid_option)?;
+    match u16::try_from(requested) {
         Ok(groups @ 1..=32_768) if u32::from(groups) >= parallelism => Ok(groups),
         _ => Err(invalid_option(InvalidValue {
             key: options::MAX_PARALLELISM.name.to_owned(),
-            value: asked.to_string(),
+            value: requested.to_string(),
             expected: format!("a number from the parallelism, {parallelism}, to 32768"),
         })),
     }
@@ -161,29 +161,29 @@ fn key_groups(given: &Options, parallelism: u32) -> Result<u16, PlanError> {
 
 /// Plans the vertices and edges of a batch job.
 async fn batch(request: &PlanRequest<'_>) -> Result<(Vec<JobVertex>, Vec<JobEdge>), PlanError> {
-    let mut cut = Cut::default();
+    let mut fragmenter = Fragmenter::default();
     for root in &request.roots {
         let plan = window::lower(root.plan.clone(), request.state)
             .and_then(|plan| versions::lower(plan, request.state))?;
         let plan = physical(&plan, request.state).await?;
         let (plan, output) = match &root.output {
             RootOutput::Sink(sink) => (plan, VertexOutput::Sink(sink.clone())),
-            RootOutput::Result { .. } => (gathered(plan), VertexOutput::Result),
+            RootOutput::Result { .. } => (single_partition(plan), VertexOutput::Result),
         };
         match request.target {
-            Target::Embedded { .. } => cut.add_whole(plan, output),
-            Target::Cluster { .. } => cut.add_root(&plan, output)?,
+            Target::Embedded { .. } => fragmenter.add_whole(plan, output),
+            Target::Cluster { .. } => fragmenter.add_root(&plan, output)?,
         }
     }
-    let edges = edges(request, &cut)?;
-    Ok((vertices(request, cut.vertices).await?, edges))
+    let edges = edges(request, &fragmenter)?;
+    Ok((vertices(request, fragmenter.vertices).await?, edges))
 }
 
 async fn physical(
     plan: &LogicalPlan,
     state: &SessionState,
 ) -> Result<Arc<dyn ExecutionPlan>, DataFusionError> {
-    let plan = read_fields::tell_scans(state.optimize(plan)?)?;
+    let plan = read_fields::push_into_scans(state.optimize(plan)?)?;
     let planner = DefaultPhysicalPlanner::with_extension_planners(vec![Arc::new(HintPlanner)]);
     planner.create_physical_plan(&plan, state).await
 }
@@ -198,7 +198,7 @@ fn refuse_recursion(plan: &LogicalPlan) -> Result<(), PlanError> {
 }
 
 /// Merges the output into one partition, preserving its ordering if it has one.
-fn gathered(plan: Arc<dyn ExecutionPlan>) -> Arc<dyn ExecutionPlan> {
+fn single_partition(plan: Arc<dyn ExecutionPlan>) -> Arc<dyn ExecutionPlan> {
     if plan.output_partitioning().partition_count() == 1 {
         return plan;
     }
@@ -208,11 +208,11 @@ fn gathered(plan: Arc<dyn ExecutionPlan>) -> Arc<dyn ExecutionPlan> {
     }
 }
 
-async fn vertices(request: &PlanRequest<'_>, cut: Vec<CutVertex>) -> Result<Vec<JobVertex>, PlanError> {
-    let dealer = dealer(request)?;
-    let distributed = dealer.distributed;
-    let mut vertices = Vec::with_capacity(cut.len());
-    for (position, vertex) in cut.into_iter().enumerate() {
+async fn vertices(request: &PlanRequest<'_>, drafts: Vec<DraftVertex>) -> Result<Vec<JobVertex>, PlanError> {
+    let assigner = assigner(request)?;
+    let distributed = assigner.distributed;
+    let mut vertices = Vec::with_capacity(drafts.len());
+    for (position, vertex) in drafts.into_iter().enumerate() {
         let partitions = vertex.plan.output_partitioning().partition_count() as u32;
         vertices.push(JobVertex {
             id: VertexId(position as u32),
@@ -224,7 +224,7 @@ async fn vertices(request: &PlanRequest<'_>, cut: Vec<CutVertex>) -> Result<Vec<
                 display: displayable(vertex.plan.as_ref()).indent(false).to_string(),
                 partitions,
             },
-            sources: dealer.deal(&vertex.plan).await?,
+            sources: assigner.assign_splits(&vertex.plan).await?,
             deterministic: determinism::is_deterministic(&vertex.plan)?,
             output: vertex.output,
             estimated_bytes: vertex.bytes,
@@ -233,26 +233,26 @@ async fn vertices(request: &PlanRequest<'_>, cut: Vec<CutVertex>) -> Result<Vec<
     Ok(vertices)
 }
 
-fn dealer<'a>(request: &PlanRequest<'a>) -> Result<Dealer<'a>, PlanError> {
+fn assigner<'a>(request: &PlanRequest<'a>) -> Result<SplitAssigner<'a>, PlanError> {
     let distributed = matches!(request.target, Target::Cluster { .. });
     let MemorySize(split_max_bytes) =
         request.options.get(&options::SPLIT_MAX_SIZE).map_err(invalid_option)?;
-    Ok(Dealer { connectors: request.connectors, split_max_bytes, distributed })
+    Ok(SplitAssigner { connectors: request.connectors, split_max_bytes, distributed })
 }
 
-fn edges(request: &PlanRequest<'_>, cut: &Cut) -> Result<Vec<JobEdge>, PlanError> {
-    let choice = ExchangeChoice::new(request, cut)?;
-    let edges = cut.edges.iter().enumerate().map(|(position, edge)| JobEdge {
+fn edges(request: &PlanRequest<'_>, fragmenter: &Fragmenter) -> Result<Vec<JobEdge>, PlanError> {
+    let choice = ExchangeChoice::new(request, fragmenter)?;
+    let edges = fragmenter.edges.iter().enumerate().map(|(position, edge)| JobEdge {
         id: EdgeId(position as u32),
         source: edge.source,
         target: edge.target,
         partitioning: edge.partitioning.clone(),
         // One consumer of a shared producer may have to finish before another starts reading, so a pipelined
         // exchange could stall the producer.
-        kind: if cut.is_shared(edge.source) {
+        kind: if fragmenter.is_shared(edge.source) {
             ExchangeKind::Blocking
         } else {
-            choice.kind(cut.vertices[edge.source.index()].bytes)
+            choice.kind(fragmenter.vertices[edge.source.index()].bytes)
         },
     });
     Ok(edges.collect())
@@ -265,14 +265,14 @@ enum ExchangeChoice {
 }
 
 impl ExchangeChoice {
-    fn new(request: &PlanRequest<'_>, cut: &Cut) -> Result<Self, PlanError> {
+    fn new(request: &PlanRequest<'_>, fragmenter: &Fragmenter) -> Result<Self, PlanError> {
         let mode = request.options.get(&options::BATCH_SHUFFLE_MODE).map_err(invalid_option)?;
         let MemorySize(threshold) =
             request.options.get(&options::PIPELINED_THRESHOLD).map_err(invalid_option)?;
         Ok(match mode.as_str() {
             "ALL_EXCHANGES_PIPELINED" => Self::All(ExchangeKind::Pipelined),
             "ALL_EXCHANGES_BLOCKING" => Self::All(ExchangeKind::Blocking),
-            "AUTOMATIC" if too_wide(request.target, cut) => Self::All(ExchangeKind::Blocking),
+            "AUTOMATIC" if too_wide(request.target, fragmenter) => Self::All(ExchangeKind::Blocking),
             "AUTOMATIC" => Self::BlockingAbove(threshold),
             other => {
                 return Err(invalid_option(InvalidValue {
@@ -297,9 +297,9 @@ impl ExchangeChoice {
 
 /// Returns whether a vertex has more subtasks than there are slots. Pipelined exchanges need all subtasks to
 /// run at once.
-fn too_wide(target: Target, cut: &Cut) -> bool {
+fn too_wide(target: Target, fragmenter: &Fragmenter) -> bool {
     let Target::Cluster { max_slots, .. } = target else { return false };
-    let counts = cut.vertices.iter().map(|vertex| vertex.plan.output_partitioning().partition_count());
+    let counts = fragmenter.vertices.iter().map(|vertex| vertex.plan.output_partitioning().partition_count());
     counts.max().unwrap_or(0) > max_slots.max(1) as usize
 }
 

@@ -9,7 +9,7 @@ use datafusion::physical_plan::{
 };
 use thalweg_graph::VertexOutput;
 
-use super::deal::table_name;
+use super::split_assigner::table_name;
 use crate::exec::splits::Scan;
 
 /// Returns the name of the vertex that runs `plan`.

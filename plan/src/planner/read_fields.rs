@@ -42,13 +42,13 @@ impl Read {
 }
 
 /// Pushes the set of read fields into each scan. Must run after all optimizer rules, which could add reads.
-pub(super) fn tell_scans(plan: LogicalPlan) -> Result<LogicalPlan> {
+pub(super) fn push_into_scans(plan: LogicalPlan) -> Result<LogicalPlan> {
     let all = vec![Read::All; plan.schema().fields().len()];
-    told(plan, &all)
+    push_down(plan, &all)
 }
 
 /// Pushes down through one node. `read` has an entry for each of its output columns.
-fn told(plan: LogicalPlan, read: &[Read]) -> Result<LogicalPlan> {
+fn push_down(plan: LogicalPlan, read: &[Read]) -> Result<LogicalPlan> {
     match &plan {
         LogicalPlan::TableScan(_) => scan(plan, read),
         LogicalPlan::Projection(projection) => {
@@ -72,21 +72,21 @@ fn told(plan: LogicalPlan, read: &[Read]) -> Result<LogicalPlan> {
                 add(&Expr::Column(watermark.time.clone()), &Read::All, schema, &mut below);
                 with_input(plan, &below)
             }
-            None if passes_on(node.as_ref()) => with_input(plan, read),
-            None => below_unknown(plan),
+            None if is_pass_through(node.as_ref()) => with_input(plan, read),
+            None => require_all_fields(plan),
         },
-        _ => below_unknown(plan),
+        _ => require_all_fields(plan),
     }
 }
 
 /// Returns whether the node forwards its input without reading any column.
-fn passes_on(node: &dyn UserDefinedLogicalNode) -> bool {
+fn is_pass_through(node: &dyn UserDefinedLogicalNode) -> bool {
     node.expressions().is_empty() && node.necessary_children_exprs(&[]) == Some(vec![Vec::new()])
 }
 
 /// Merges plans that differ only in the fields that their single scan reads. The result reads the union of
 /// those fields.
-pub(super) fn together(plans: Vec<LogicalPlan>) -> Result<Option<LogicalPlan>> {
+pub(super) fn merge_scans(plans: Vec<LogicalPlan>) -> Result<Option<LogicalPlan>> {
     let mut plans = plans.into_iter();
     let Some(first) = plans.next() else { return Ok(None) };
     let mut fields = fields_read(&first)?;
@@ -102,9 +102,12 @@ pub(super) fn together(plans: Vec<LogicalPlan>) -> Result<Option<LogicalPlan>> {
     let plan = first.transform_up(|node| match node {
         LogicalPlan::TableScan(mut scan) => {
             let provider = source_as_provider(&scan.source)?;
-            let inner = provider.downcast_ref::<Narrowed>().map_or(&provider, |narrowed| &narrowed.inner);
+            let inner =
+                provider.downcast_ref::<NarrowedProvider>().map_or(&provider, |narrowed| &narrowed.inner);
             scan.source = provider_as_source(match &fields {
-                Some(fields) => Arc::new(Narrowed { inner: Arc::clone(inner), fields: fields.clone() }),
+                Some(fields) => {
+                    Arc::new(NarrowedProvider { inner: Arc::clone(inner), fields: fields.clone() })
+                }
                 None => Arc::clone(inner),
             });
             Ok(Transformed::yes(LogicalPlan::TableScan(scan)))
@@ -120,7 +123,7 @@ fn fields_read(plan: &LogicalPlan) -> Result<Option<Vec<Option<Vec<String>>>>> {
     plan.apply(|node| {
         if let LogicalPlan::TableScan(scan) = node {
             let provider = source_as_provider(&scan.source)?;
-            fields = provider.downcast_ref::<Narrowed>().map(|narrowed| narrowed.fields.clone());
+            fields = provider.downcast_ref::<NarrowedProvider>().map(|narrowed| narrowed.fields.clone());
         }
         Ok(TreeNodeRecursion::Continue)
     })?;
@@ -139,7 +142,7 @@ fn with_input(plan: LogicalPlan, below: &[Read]) -> Result<LogicalPlan> {
     let inputs: Vec<LogicalPlan> = plan.inputs().into_iter().cloned().collect();
     let [input] =
         <[LogicalPlan; 1]>::try_from(inputs).or_else(|_| internal_err!("one input was expected"))?;
-    let input = told(input, &below)?;
+    let input = push_down(input, &below)?;
     rebuilt(plan, vec![input])
 }
 
@@ -162,8 +165,8 @@ fn has_subquery(plan: &LogicalPlan) -> Result<bool> {
 }
 
 /// Handles an unknown node by assuming that it reads all fields of its inputs.
-fn below_unknown(plan: LogicalPlan) -> Result<LogicalPlan> {
-    let inputs = plan.inputs().into_iter().cloned().map(tell_scans).collect::<Result<Vec<_>>>()?;
+fn require_all_fields(plan: LogicalPlan) -> Result<LogicalPlan> {
+    let inputs = plan.inputs().into_iter().cloned().map(push_into_scans).collect::<Result<Vec<_>>>()?;
     if inputs.is_empty() { Ok(plan) } else { rebuilt(plan, inputs) }
 }
 
@@ -224,20 +227,20 @@ fn scan(plan: LogicalPlan, read: &[Read]) -> Result<LogicalPlan> {
         .collect();
     if fields.iter().any(Option::is_some) {
         let inner = source_as_provider(&scan.source)?;
-        scan.source = provider_as_source(Arc::new(Narrowed { inner, fields }));
+        scan.source = provider_as_source(Arc::new(NarrowedProvider { inner, fields }));
     }
     Ok(LogicalPlan::TableScan(scan))
 }
 
 /// Wraps a table provider to pass the read fields to its scan.
 #[derive(Debug)]
-struct Narrowed {
+struct NarrowedProvider {
     inner: Arc<dyn TableProvider>,
     fields: Vec<Option<Vec<String>>>,
 }
 
 #[async_trait]
-impl TableProvider for Narrowed {
+impl TableProvider for NarrowedProvider {
     fn schema(&self) -> SchemaRef {
         self.inner.schema()
     }
@@ -270,7 +273,7 @@ impl TableProvider for Narrowed {
     }
 }
 
-impl Narrowed {
+impl NarrowedProvider {
     fn narrowed(&self, plan: Arc<dyn ExecutionPlan>) -> Arc<dyn ExecutionPlan> {
         match plan.downcast_ref::<ConnectorSourceExec>() {
             Some(source) => Arc::new(source.with_read_fields(self.fields.clone())),

@@ -18,7 +18,7 @@ use crate::{
 /// The outcome of a restore for the state of one operator, source or sink.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Fate {
-    /// `kept` (restored), `rebuilt` (starts empty) or `dropped` (not claimed by the job).
+    /// `checkpoint_uids` (restored), `rebuilt` (starts empty) or `dropped` (not claimed by the job).
     pub what: &'static str,
     pub uid: String,
     /// An explanation for the user.
@@ -27,8 +27,8 @@ pub struct Fate {
 
 /// Returns the outcome for each uid that has state in the checkpoint or in the job, sorted by uid.
 pub fn fates(graph: &JobGraph, manifest: &Manifest) -> Result<Vec<Fate>, SqlError> {
-    let old = kept(manifest);
-    let new = stateful(graph, &old)?;
+    let old = checkpoint_uids(manifest);
+    let new = stateful_uids(graph, &old)?;
     let fate = |uid: &String| match (new.contains(uid), old.contains(uid)) {
         (true, true) => {
             Fate { what: "kept", uid: uid.clone(), why: "it stands in the checkpoint under this name" }
@@ -48,7 +48,7 @@ pub fn fates(graph: &JobGraph, manifest: &Manifest) -> Result<Vec<Fate>, SqlErro
 pub fn check(graph: &JobGraph, manifest: &Manifest, given: &Options) -> Result<(), PlanError> {
     let groups = given.get(&MAX_PARALLELISM).unwrap_or_default();
     if groups != u32::from(manifest.key_groups) {
-        return Err(refused(format!(
+        return Err(incompatible(format!(
             "the checkpoint divides its keys into {} groups and the job into {groups}: set `{}` to {0}",
             manifest.key_groups, MAX_PARALLELISM.name
         )));
@@ -56,9 +56,9 @@ pub fn check(graph: &JobGraph, manifest: &Manifest, given: &Options) -> Result<(
     let ignore = given.get(&options::RECOVERY_IGNORE_UNCLAIMED).unwrap_or_default();
     let dropped = fates(graph, manifest)?.into_iter().find(|fate| fate.what == "dropped");
     match dropped {
-        Some(fate) if !ignore => Err(refused(format!(
-            "the checkpoint keeps the state of `{}`, which the job does not have: set `{}` to `true` to leave it behind, or see \
-             `EXPLAIN UPGRADE`",
+        Some(fate) if !ignore => Err(incompatible(format!(
+            "the checkpoint keeps the state of `{}`, which the job does not have: set `{}` to `true` to \
+             discard that state, or see `EXPLAIN UPGRADE`",
             fate.uid,
             options::RECOVERY_IGNORE_UNCLAIMED.name
         ))),
@@ -66,13 +66,13 @@ pub fn check(graph: &JobGraph, manifest: &Manifest, given: &Options) -> Result<(
     }
 }
 
-fn refused(message: String) -> PlanError {
+fn incompatible(message: String) -> PlanError {
     PlanError::new(SqlErrorCode::Invalid, message)
 }
 
 /// Returns the uids of the job's sources and stateful operators. Sinks rarely have state, so they count only
 /// if they are in `old`.
-fn stateful(graph: &JobGraph, old: &BTreeSet<String>) -> Result<BTreeSet<String>, SqlError> {
+fn stateful_uids(graph: &JobGraph, old: &BTreeSet<String>) -> Result<BTreeSet<String>, SqlError> {
     let mut uids = BTreeSet::new();
     for vertex in &graph.vertices {
         let fragment = StreamFragment::decode(&vertex.fragment.plan)
@@ -89,7 +89,7 @@ fn stateful(graph: &JobGraph, old: &BTreeSet<String>) -> Result<BTreeSet<String>
 }
 
 /// Returns the uids that have state in the checkpoint.
-fn kept(manifest: &Manifest) -> BTreeSet<String> {
+fn checkpoint_uids(manifest: &Manifest) -> BTreeSet<String> {
     let subtasks = manifest.subtasks.iter().map(|(_, subtask)| subtask);
     let operators =
         subtasks.clone().flat_map(|subtask| &subtask.operators).map(|operator| operator.uid.clone());

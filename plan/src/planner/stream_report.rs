@@ -20,8 +20,8 @@ pub fn changelog_modes(graph: &JobGraph) -> Result<Vec<String>, SqlError> {
 
 /// Describes each operator whose state grows for as long as the job runs.
 pub fn growing(graph: &JobGraph) -> Result<Vec<String>, SqlError> {
-    let forgets = !graph.options.get(&options::STATE_TTL).unwrap_or_default().is_zero();
-    let grows = |own_ms: Option<u64>| own_ms.map_or(!forgets, |own_ms| own_ms == 0);
+    let has_ttl = !graph.options.get(&options::STATE_TTL).unwrap_or_default().is_zero();
+    let grows = |hinted_ms: Option<u64>| hinted_ms.map_or(!has_ttl, |hinted_ms| hinted_ms == 0);
     let on_disk = graph.options.get(&options::STATE_BACKEND) == Ok(StateBackend::Lsm);
     // Some operators keep their state in memory even with the disk backend.
     let in_memory = if on_disk { ", in memory" } else { "" };
@@ -37,8 +37,8 @@ pub fn growing(graph: &JobGraph) -> Result<Vec<String>, SqlError> {
                 [false, false] => None,
             }
         {
-            let place = if join.left_keys.is_empty() { in_memory } else { "" };
-            growing.push(format!("`{name}` of vertex {} keeps every row of {sides}{place}", vertex.id.0));
+            let location = if join.left_keys.is_empty() { in_memory } else { "" };
+            growing.push(format!("`{name}` of vertex {} keeps every row of {sides}{location}", vertex.id.0));
         }
         if let Head::Pair { name, kind: PairKind::TemporalJoin(_), .. } = &fragment.head {
             growing.push(format!(
@@ -47,19 +47,19 @@ pub fn growing(graph: &JobGraph) -> Result<Vec<String>, SqlError> {
             ));
         }
         for operator in fragment.chain.iter().filter(|operator| operator.kind.has_state()) {
-            let (what, place) = match &operator.kind {
+            let (state, location) = match &operator.kind {
                 OperatorKind::GroupAggregate(aggregate) if grows(aggregate.state_ttl_ms) => {
                     ("a result for each key", "")
                 }
                 OperatorKind::OverAggregate(_) => ("the last rows of each key", ""),
                 OperatorKind::OverPartitions(_) => ("all rows of each partition", in_memory),
                 OperatorKind::ChangelogNormalize { .. } => ("the last row of each key", ""),
-                OperatorKind::TopN(top_n) if !forgets && !top_n.partition_by.is_empty() => {
+                OperatorKind::TopN(top_n) if !has_ttl && !top_n.partition_by.is_empty() => {
                     ("rows of each partition", "")
                 }
                 _ => continue,
             };
-            growing.push(format!("`{}` of vertex {} keeps {what}{place}", operator.name, vertex.id.0));
+            growing.push(format!("`{}` of vertex {} keeps {state}{location}", operator.name, vertex.id.0));
         }
     }
     Ok(growing)

@@ -43,7 +43,7 @@ impl PhysicalOptimizerRule for JoinHints {
         if !plan.exists(|node| Ok(node.downcast_ref::<HintedExec>().is_some()))? {
             return Ok(plan);
         }
-        let plan = plan.transform_up(|node| match followed(&node)? {
+        let plan = plan.transform_up(|node| match apply_hints(&node)? {
             Some(joined) => Ok(Transformed::yes(joined)),
             None => Ok(Transformed::no(node)),
         });
@@ -64,16 +64,16 @@ impl PhysicalOptimizerRule for JoinHints {
 }
 
 /// Rewrites a join according to its first applicable hint. Returns `None` if the node stays unchanged.
-fn followed(node: &Plan) -> Result<Option<Plan>> {
+fn apply_hints(node: &Plan) -> Result<Option<Plan>> {
     let [left, right] = node.children()[..] else { return Ok(None) };
-    let mut wished = Vec::new();
+    let mut hints = Vec::new();
     for (side, input) in [(JoinSide::Left, left), (JoinSide::Right, right)] {
-        wished.extend(wishes(input).into_iter().map(|wish| (wish.place, side, wish.strategy)));
+        hints.extend(hints_of(input).into_iter().map(|wish| (wish.place, side, wish.strategy)));
     }
-    wished.sort_by_key(|(place, ..)| *place);
-    for (_, side, strategy) in &wished {
+    hints.sort_by_key(|(place, ..)| *place);
+    for (_, side, strategy) in &hints {
         if let Some(join) = node.downcast_ref::<HashJoinExec>()
-            && let Some(joined) = hash_joined(join, *side, *strategy)?
+            && let Some(joined) = apply_to_hash_join(join, *side, *strategy)?
         {
             return Ok(Some(joined));
         }
@@ -81,48 +81,50 @@ fn followed(node: &Plan) -> Result<Option<Plan>> {
             return Ok(None);
         }
     }
-    if let Some((.., strategy)) = wished.first() {
-        tracing::warn!(?strategy, "the join hint is not followed: this join cannot be done so");
+    if let Some((.., strategy)) = hints.first() {
+        tracing::warn!(?strategy, "ignoring the join hint: this join does not support the strategy");
     }
     Ok(None)
 }
 
 /// Collects the hints on one side of a join, looking through projections and filters.
-fn wishes(side: &Plan) -> Vec<JoinWish> {
+fn hints_of(side: &Plan) -> Vec<JoinWish> {
     let hinted = side.downcast_ref::<HintedExec>();
     let passes =
         side.downcast_ref::<ProjectionExec>().is_some() || side.downcast_ref::<FilterExec>().is_some();
     let below = match side.children()[..] {
-        [input] if hinted.is_some() || passes => wishes(input),
+        [input] if hinted.is_some() || passes => hints_of(input),
         _ => Vec::new(),
     };
     hinted.map(|hinted| hinted.wish).into_iter().chain(below).collect()
 }
 
-fn hash_joined(join: &HashJoinExec, side: JoinSide, strategy: JoinStrategy) -> Result<Option<Plan>> {
+fn apply_to_hash_join(join: &HashJoinExec, side: JoinSide, strategy: JoinStrategy) -> Result<Option<Plan>> {
     // The hinted relation becomes the build side, which is the left one.
-    let is_turned = side == JoinSide::Right;
-    let join_type = if is_turned { join.join_type().swap() } else { *join.join_type() };
-    let can_turn = !is_turned || join.join_type().supports_swap() && !join.null_aware;
+    let swap = side == JoinSide::Right;
+    let join_type = if swap { join.join_type().swap() } else { *join.join_type() };
+    let can_swap = !swap || join.join_type().supports_swap() && !join.null_aware;
     Ok(match strategy {
         JoinStrategy::ShuffleMerge if can_merge(join) => {
             Some(sort_merge(join, [Arc::clone(join.left()), Arc::clone(join.right())])?)
         }
-        JoinStrategy::ShuffleHash if can_turn => Some(held(join, is_turned, PartitionMode::Partitioned)?),
-        // With a broadcast build side, no single subtask knows which build rows are unmatched.
-        JoinStrategy::Broadcast if can_turn && !emits_unmatched_build_rows(join_type) => {
-            Some(held(join, is_turned, PartitionMode::CollectLeft)?)
+        JoinStrategy::ShuffleHash if can_swap => {
+            Some(with_build_side(join, swap, PartitionMode::Partitioned)?)
         }
-        JoinStrategy::NestLoop if can_turn && !emits_unmatched_build_rows(join_type) => {
+        // With a broadcast build side, no single subtask knows which build rows are unmatched.
+        JoinStrategy::Broadcast if can_swap && !emits_unmatched_build_rows(join_type) => {
+            Some(with_build_side(join, swap, PartitionMode::CollectLeft)?)
+        }
+        JoinStrategy::NestLoop if can_swap && !emits_unmatched_build_rows(join_type) => {
             let compared = nested_loop(join)?;
-            Some(if is_turned { compared.swap_inputs()? } else { Arc::new(compared) })
+            Some(if swap { compared.swap_inputs()? } else { Arc::new(compared) })
         }
         _ => None,
     })
 }
 
-fn held(join: &HashJoinExec, is_turned: bool, mode: PartitionMode) -> Result<Plan> {
-    match is_turned {
+fn with_build_side(join: &HashJoinExec, swap: bool, mode: PartitionMode) -> Result<Plan> {
+    match swap {
         true => join.swap_inputs(mode),
         false => Ok(Arc::new(join.builder().with_partition_mode(mode).build()?)),
     }
@@ -139,16 +141,16 @@ fn nested_loop(join: &HashJoinExec) -> Result<NestedLoopJoinExec> {
     };
     let mut conditions: Vec<Arc<dyn PhysicalExpr>> = Vec::with_capacity(join.on().len() + 1);
     for (left, right) in join.on() {
-        let right = moved(right, |at| at + width)?;
+        let right = remap_columns(right, |at| at + width)?;
         conditions.push(Arc::new(BinaryExpr::new(Arc::clone(left), operator, right)));
     }
     if let Some(filter) = join.filter() {
-        let places: Vec<usize> = filter
+        let indices: Vec<usize> = filter
             .column_indices()
             .iter()
             .map(|column| if column.side == JoinSide::Right { column.index + width } else { column.index })
             .collect();
-        conditions.push(moved(filter.expression(), |at| places.get(at).copied().unwrap_or(at))?);
+        conditions.push(remap_columns(filter.expression(), |at| indices.get(at).copied().unwrap_or(at))?);
     }
     let all = conditions
         .into_iter()
@@ -161,10 +163,10 @@ fn nested_loop(join: &HashJoinExec) -> Result<NestedLoopJoinExec> {
 }
 
 /// Maps each column index in `expr` through `to`.
-fn moved(expr: &Arc<dyn PhysicalExpr>, to: impl Fn(usize) -> usize) -> Result<Arc<dyn PhysicalExpr>> {
-    let moved = Arc::clone(expr).transform(|expr| match expr.downcast_ref::<Column>() {
+fn remap_columns(expr: &Arc<dyn PhysicalExpr>, to: impl Fn(usize) -> usize) -> Result<Arc<dyn PhysicalExpr>> {
+    let remapped = Arc::clone(expr).transform(|expr| match expr.downcast_ref::<Column>() {
         Some(column) => Ok(Transformed::yes(Arc::new(Column::new(column.name(), to(column.index()))) as _)),
         None => Ok(Transformed::no(expr)),
     });
-    moved.data()
+    remapped.data()
 }

@@ -162,7 +162,7 @@ fn modify(table: &mut Table, part: TablePart) -> Result<(), SqlError> {
 
 fn add_once<T>(slot: &mut Option<T>, value: T, what: &str) -> Result<(), SqlError> {
     if slot.is_some() {
-        let message = format!("the table has a {what} already: say MODIFY to change it");
+        let message = format!("the table has a {what} already: use MODIFY to change it");
         return Err(SqlError::new(SqlErrorCode::AlreadyExists, message));
     }
     *slot = Some(value);

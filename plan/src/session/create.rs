@@ -39,7 +39,8 @@ impl Session {
         let plan = self.binder(&state, RuntimeMode::Batch).bind_query(query).await?;
         let mut columns = output_columns(&plan)?;
         if let Some(name) = names.first().filter(|_| names.len() != columns.len()) {
-            let message = format!("{} columns are named, the query gives {}", names.len(), columns.len());
+            let message =
+                format!("{} columns are named, but the query returns {}", names.len(), columns.len());
             return Err(name.error(SqlErrorCode::Invalid, message).into());
         }
         for (column, name) in columns.iter_mut().zip(names) {
@@ -92,8 +93,8 @@ impl Session {
     }
 }
 
-fn exists(is_fine: bool, what: &str, name: &Name) -> Result<Outcome, PlanError> {
-    if is_fine {
+fn exists(if_not_exists: bool, what: &str, name: &Name) -> Result<Outcome, PlanError> {
+    if if_not_exists {
         return Ok(DONE);
     }
     Err(name.error(SqlErrorCode::AlreadyExists, format!("{what} `{name}` exists already")).into())

@@ -29,11 +29,11 @@ impl Session {
         text: &str,
         job: JobId,
     ) -> Result<Outcome, PlanError> {
-        let Some(path) = self.free_path(&create)? else { return Ok(DONE) };
+        let Some(path) = self.path_to_create(&create)? else { return Ok(DONE) };
         if create.query.is_some() {
             let state = self.state();
-            let (table, filled, mode) = self.table_as(&path, &create, &state).await?;
-            let graph = self.plan(vec![self.sink_root(filled)?], text, job, &state, mode).await?;
+            let (table, insert, mode) = self.table_as(&path, &create, &state).await?;
+            let graph = self.plan(vec![self.sink_root(insert)?], text, job, &state, mode).await?;
             self.put_table(path, table, &create)?;
             return Ok(Outcome::Job(Box::new(graph)));
         }
@@ -45,14 +45,14 @@ impl Session {
 
     /// Declares the table of a `CREATE TABLE AS` without planning the job that fills it.
     pub(super) async fn prepare_table_as(&mut self, create: CreateTable) -> Result<Prepared, PlanError> {
-        let Some(path) = self.free_path(&create)? else { return Ok(Prepared::Nothing) };
+        let Some(path) = self.path_to_create(&create)? else { return Ok(Prepared::Nothing) };
         let (table, ..) = self.table_as(&path, &create, &self.state()).await?;
         self.put_table(path.clone(), table, &create)?;
         Ok(Prepared::Job { declared: Some(path) })
     }
 
     /// Returns the new table's path, or `None` if it exists and the statement has `IF NOT EXISTS`.
-    fn free_path(&self, create: &CreateTable) -> Result<Option<TablePath>, PlanError> {
+    fn path_to_create(&self, create: &CreateTable) -> Result<Option<TablePath>, PlanError> {
         let path = self.catalogs.resolve(&create.name)?;
         let database = self.catalogs.get_database(&path.catalog, &path.database);
         database.map_err(|error| error.at(create.name.position))?;
@@ -126,8 +126,8 @@ impl Session {
             Table { columns: merged(&create.table, &output_columns(&plan)?)?, ..create.table.clone() };
         self.check(path, &table)?;
         let plan = in_table_order(plan, &table)?;
-        let filled = self.binder(state, mode).bind_fill(path, &table, plan, create.replace)?;
-        Ok((table, filled, mode))
+        let insert = self.binder(state, mode).bind_fill(path, &table, plan, create.replace)?;
+        Ok((table, insert, mode))
     }
 }
 
@@ -148,13 +148,14 @@ fn reordered(plan: LogicalPlan, names: &[Name]) -> Result<LogicalPlan, PlanError
     let Some(first) = names.first() else { return Ok(plan) };
     let fields: Vec<&String> = plan.schema().fields().iter().map(|field| field.name()).collect();
     if let Some(unknown) = names.iter().find(|name| !fields.iter().any(|field| *field == name.last())) {
-        let meant = nearest(unknown.last(), fields.iter().map(|field| field.as_str()));
-        let meant = meant.map(|meant| format!(": did you mean `{meant}`?")).unwrap_or_default();
-        let message = format!("the query has no column `{unknown}`{meant}");
+        let suggestion = nearest(unknown.last(), fields.iter().map(|field| field.as_str()));
+        let suggestion =
+            suggestion.map(|suggestion| format!(": did you mean `{suggestion}`?")).unwrap_or_default();
+        let message = format!("the query has no column `{unknown}`{suggestion}");
         return Err(unknown.error(SqlErrorCode::UnknownColumn, message).into());
     }
     if names.len() != fields.len() {
-        let message = format!("{} columns are named, the query gives {}", names.len(), fields.len());
+        let message = format!("{} columns are named, but the query returns {}", names.len(), fields.len());
         return Err(first.error(SqlErrorCode::Invalid, message).into());
     }
     select(plan, names.iter().map(Name::last))
@@ -191,7 +192,8 @@ fn in_table_order(plan: LogicalPlan, table: &Table) -> Result<LogicalPlan, PlanE
                 Ok(datafusion::logical_expr::lit(datafusion::common::ScalarValue::Null).alias(column.name))
             }
             None => {
-                let message = format!("column `{}` is NOT NULL and the query does not give it", column.name);
+                let message =
+                    format!("column `{}` is NOT NULL and the query does not return it", column.name);
                 Err(PlanError::new(SqlErrorCode::Invalid, message).about(column.name))
             }
         }

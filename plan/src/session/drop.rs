@@ -36,12 +36,12 @@ impl Session {
         );
         if !fits {
             let kind = entry.kind();
-            let message = format!("`{path}` is a {kind}: say DROP {}", kind.to_uppercase());
+            let message = format!("`{path}` is a {kind}: use DROP {}", kind.to_uppercase());
             return Err(SqlError::new(SqlErrorCode::Invalid, message));
         }
         if hidden && !drop.temporary {
             let message =
-                format!("a temporary {} hides `{path}`: drop it first by DROP TEMPORARY", entry.kind());
+                format!("a temporary {} hides `{path}`: drop it first with DROP TEMPORARY", entry.kind());
             return Err(SqlError::new(SqlErrorCode::Invalid, message));
         }
         self.catalogs.remove(&path, drop.temporary);
@@ -52,7 +52,7 @@ impl Session {
         let (catalog, name) = self.catalogs.resolve_database(&drop.name)?;
         let database = self.catalogs.get_database(&catalog, &name)?;
         if !database.entries.is_empty() && !drop.cascade {
-            let message = format!("database `{catalog}.{name}` has tables: drop them first or say CASCADE");
+            let message = format!("database `{catalog}.{name}` has tables: drop them first or add CASCADE");
             return Err(SqlError::new(SqlErrorCode::Invalid, message));
         }
         if self.catalogs.current_catalog == catalog && self.catalogs.current_database.as_ref() == Some(&name)

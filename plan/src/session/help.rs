@@ -10,12 +10,12 @@ const STATEMENTS: &[(&str, &str)] = &[
     ("CREATE | DROP | ALTER | USE ...", "Changes catalogs, databases, tables and views."),
     ("DESCRIBE t", "Shows the columns of a table or view."),
     ("EXPLAIN [JSON_EXECUTION_PLAN] ...", "Shows how a statement would run."),
-    ("SHOW CATALOGS | DATABASES | TABLES | ...", "Lists what there is."),
-    ("SHOW CREATE TABLE t", "Shows the statement that makes a table."),
-    ("EXPLAIN WATERMARK 'id'", "Shows how far event time has come in a job, and what holds it back."),
-    ("SHOW JOBS / STOP JOB 'id' [WITH SAVEPOINT]", "Lists jobs; cancels one, or ends it behind a savepoint."),
+    ("SHOW CATALOGS | DATABASES | TABLES | ...", "Lists catalog objects."),
+    ("SHOW CREATE TABLE t", "Shows the statement that creates a table."),
+    ("EXPLAIN WATERMARK 'id'", "Shows a job's watermark and what holds it back."),
+    ("SHOW JOBS / STOP JOB 'id' [WITH SAVEPOINT]", "Lists jobs; cancels one, or stops it with a savepoint."),
     ("SET ['key' = 'value'] / RESET ['key']", "Changes or lists the session's options."),
-    ("CLEAR", "Empties the screen."),
+    ("CLEAR", "Clears the screen."),
     ("QUIT / EXIT", "Ends the session."),
 ];
 

@@ -26,7 +26,7 @@ impl Session {
         let mode = self.mode(&[query], &state)?;
         let root = self.query_root(query, &state, mode).await?;
         let graph = self.plan(vec![root], text, job, &state, mode).await?;
-        self.warn_of_growth(&graph, &[query], &state)?;
+        self.warn_of_unbounded_state(&graph, &[query], &state)?;
         Ok(Outcome::Job(Box::new(graph)))
     }
 
@@ -41,12 +41,12 @@ impl Session {
         let roots = self.insert_roots(inserts, &state, mode).await?;
         let graph = self.plan(roots, text, job, &state, mode).await?;
         let queries: Vec<&Query> = inserts.iter().map(|insert| &insert.query).collect();
-        self.warn_of_growth(&graph, &queries, &state)?;
+        self.warn_of_unbounded_state(&graph, &queries, &state)?;
         Ok(Outcome::Job(Box::new(graph)))
     }
 
     /// Logs a warning for each operator with unbounded state, if the job reads an unbounded table.
-    fn warn_of_growth(
+    fn warn_of_unbounded_state(
         &self,
         graph: &JobGraph,
         queries: &[&Query],
@@ -59,7 +59,7 @@ impl Session {
         for query in queries {
             let Some(table) = binder.unbounded(query)? else { continue };
             for operator in growing(graph)? {
-                tracing::warn!(job = %graph.job, "{operator}, and table `{table}` does not end: its state grows without end");
+                tracing::warn!(job = %graph.job, "{operator}, and table `{table}` is unbounded: its state grows without limit");
             }
             return Ok(());
         }
@@ -74,21 +74,22 @@ impl Session {
     ) -> Result<Root, PlanError> {
         let plan = self.binder(state, mode).bind_query(query).await?;
         let columns = output_columns(&plan)?;
-        let live = mode == RuntimeMode::Streaming && self.shows_changes(query, state)?;
+        let live = mode == RuntimeMode::Streaming && self.has_continuous_result(query, state)?;
         Ok(Root { plan, output: RootOutput::Result { columns, live } })
     }
 
     /// Returns whether a streaming query returns its changelog continuously: if its input is unbounded or the
     /// result mode is `changelog`.
-    fn shows_changes(&self, query: &Query, state: &SessionState) -> Result<bool, PlanError> {
-        let wish = self.options.get(&options::RESULT_MODE).unwrap_or_default();
-        match wish.to_ascii_lowercase().as_str() {
+    fn has_continuous_result(&self, query: &Query, state: &SessionState) -> Result<bool, PlanError> {
+        let value = self.options.get(&options::RESULT_MODE).unwrap_or_default();
+        match value.to_ascii_lowercase().as_str() {
             "changelog" => Ok(true),
             "table" | "tableau" => Ok(self.binder(state, RuntimeMode::Streaming).unbounded(query)?.is_some()),
             _ => {
                 let name = options::RESULT_MODE.name;
-                let message =
-                    format!("option `{name}` cannot be `{wish}`: expected `table`, `tableau` or `changelog`");
+                let message = format!(
+                    "option `{name}` cannot be `{value}`: expected `table`, `tableau` or `changelog`"
+                );
                 Err(PlanError::new(SqlErrorCode::InvalidOption, message).about(name))
             }
         }
@@ -130,13 +131,13 @@ impl Session {
 
     /// Returns whether rows that violate `NOT NULL` are dropped. Otherwise the sink fails on them.
     fn drops_nulls(&self) -> Result<bool, PlanError> {
-        let wish = self.options.get(&options::NOT_NULL_ENFORCER).unwrap_or_default();
-        match wish.to_ascii_uppercase().as_str() {
+        let value = self.options.get(&options::NOT_NULL_ENFORCER).unwrap_or_default();
+        match value.to_ascii_uppercase().as_str() {
             "DROP" => Ok(true),
             "ERROR" => Ok(false),
             _ => {
                 let name = options::NOT_NULL_ENFORCER.name;
-                let message = format!("option `{name}` cannot be `{wish}`: expected `ERROR` or `DROP`");
+                let message = format!("option `{name}` cannot be `{value}`: expected `ERROR` or `DROP`");
                 Err(PlanError::new(SqlErrorCode::InvalidOption, message).about(name))
             }
         }
@@ -185,22 +186,22 @@ impl Session {
     /// Chooses the runtime mode. `AUTOMATIC` means batch if all sources are bounded, and streaming otherwise.
     pub(super) fn mode(&self, queries: &[&Query], state: &SessionState) -> Result<RuntimeMode, PlanError> {
         let key = options::RUNTIME_MODE.name;
-        let wish = self.options.get(&options::RUNTIME_MODE).unwrap_or_default().to_ascii_uppercase();
-        if wish == "STREAMING" {
+        let value = self.options.get(&options::RUNTIME_MODE).unwrap_or_default().to_ascii_uppercase();
+        if value == "STREAMING" {
             return Ok(RuntimeMode::Streaming);
         }
-        if !matches!(wish.as_str(), "AUTOMATIC" | "BATCH") {
+        if !matches!(value.as_str(), "AUTOMATIC" | "BATCH") {
             let message =
-                format!("option `{key}` cannot be `{wish}`: expected `AUTOMATIC`, `BATCH` or `STREAMING`");
+                format!("option `{key}` cannot be `{value}`: expected `AUTOMATIC`, `BATCH` or `STREAMING`");
             return Err(PlanError::new(SqlErrorCode::InvalidOption, message).about(key));
         }
         let binder = self.binder(state, RuntimeMode::Batch);
         for query in queries {
             match binder.unbounded(query)? {
-                Some(table) if wish == "BATCH" => {
+                Some(table) if value == "BATCH" => {
                     let message = format!(
-                        "table `{table}` does not end, and `{key}` is `BATCH`: set it to `STREAMING` or `AUTOMATIC`, or give the table \
-                         an end by its options"
+                        "table `{table}` is unbounded, but `{key}` is `BATCH`: set it to `STREAMING` or \
+                         `AUTOMATIC`, or bound the table with its options"
                     );
                     return Err(PlanError::new(SqlErrorCode::Invalid, message).about(table.to_string()));
                 }

@@ -19,7 +19,7 @@ impl Session {
     pub(super) fn set(&mut self, setting: Option<Setting>) -> Result<Outcome, SqlError> {
         let Some(Setting { key, value, position }) = setting else { return self.list_options() };
         if options::is_operators(&key) {
-            let text = format!("`{key}` is set where the processes are configured, and not by a session");
+            let text = format!("`{key}` can only be set in the process configuration, not by a session");
             return Err(SqlError::new(SqlErrorCode::InvalidOption, text).at(position));
         }
         let known = check(&key, &value)
@@ -77,8 +77,8 @@ pub(super) fn check_zone(value: &str) -> Result<(), PlanError> {
         return Ok(());
     }
     let message = format!(
-        "option `{key}` cannot be `{value}`: expected a region such as `America/Los_Angeles`, an offset such as `GMT-08:00`, or \
-         `default`"
+        "option `{key}` cannot be `{value}`: expected a region such as `America/Los_Angeles`, an offset \
+         such as `GMT-08:00`, or `default`"
     );
     Err(PlanError::new(SqlErrorCode::InvalidOption, message).about(key))
 }
@@ -86,7 +86,9 @@ pub(super) fn check_zone(value: &str) -> Result<(), PlanError> {
 /// An unknown option is only a warning, because Flink scripts set many options that do not apply here.
 fn unknown_option(key: &str) -> String {
     match nearest(key) {
-        Some(meant) => format!("option `{key}` is not known and has no effect: did you mean `{meant}`?"),
+        Some(suggestion) => {
+            format!("option `{key}` is not known and has no effect: did you mean `{suggestion}`?")
+        }
         None => format!("option `{key}` is not known and has no effect"),
     }
 }

@@ -64,7 +64,7 @@ impl UserDefinedLogicalNodeCore for LateRowsNode {
 
     fn with_exprs_and_inputs(&self, exprs: Vec<Expr>, inputs: Vec<LogicalPlan>) -> Result<Self> {
         if !exprs.is_empty() || !inputs.is_empty() {
-            return internal_err!("late rows are a leaf");
+            return internal_err!("the late rows node must have no inputs or expressions");
         }
         Ok(self.clone())
     }

@@ -42,11 +42,11 @@ impl UserDefinedLogicalNodeCore for ChangelogNormalizeNode {
 
     fn with_exprs_and_inputs(&self, exprs: Vec<Expr>, inputs: Vec<LogicalPlan>) -> Result<Self> {
         let Ok([input]) = <[LogicalPlan; 1]>::try_from(inputs) else {
-            return internal_err!("a table of upserts is one input");
+            return internal_err!("`ChangelogNormalize` must have exactly one input");
         };
         let keys = exprs.into_iter().map(|expr| match expr {
             Expr::Column(column) => Ok(column),
-            other => internal_err!("`{other}` of a table's key is no column"),
+            other => internal_err!("primary key expression `{other}` is not a column"),
         });
         Ok(Self { input, keys: keys.collect::<Result<_>>()?, each: self.each })
     }

@@ -62,7 +62,8 @@ impl WatermarkOptions {
             (None, None) => None,
             _ => {
                 return Err(format!(
-                    "options `{ALIGNMENT_GROUP}` and `{ALIGNMENT_MAX_DRIFT}` belong together: give both or none"
+                    "options `{ALIGNMENT_GROUP}` and `{ALIGNMENT_MAX_DRIFT}` belong together: give both or \
+                     none"
                 ));
             }
         };
@@ -117,7 +118,7 @@ impl UserDefinedLogicalNodeCore for WatermarkNode {
                 let (steady, options) = (self.steady.clone(), self.options.clone());
                 Ok(Self { input, time, expression, steady, options })
             }
-            _ => internal_err!("a watermark has a column, an expression and an input"),
+            _ => internal_err!("a watermark node must have a column, an expression and an input"),
         }
     }
 

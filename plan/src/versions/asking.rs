@@ -59,6 +59,6 @@ impl Asking {
 
 impl Default for Asking {
     fn default() -> Self {
-        Self::of(&Options::default()).expect("defaults are values of their options")
+        Self::of(&Options::default()).expect("the default option values are valid")
     }
 }

@@ -36,7 +36,7 @@ impl ScalarUDFImpl for VersionAt {
     }
 
     fn invoke_with_args(&self, _: ScalarFunctionArgs) -> Result<ColumnarValue> {
-        internal_err!("a temporal join is never computed row by row")
+        internal_err!("the marker condition of a temporal join must not be evaluated")
     }
 }
 

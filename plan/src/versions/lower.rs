@@ -22,7 +22,7 @@ const END: &str = "__version_end";
 /// Rewrites all lookup and temporal joins in the plan to ordinary joins.
 pub fn lower(plan: LogicalPlan, functions: &dyn FunctionRegistry) -> Result<LogicalPlan> {
     let joined = plan.transform_up_with_subqueries(|node| match &node {
-        LogicalPlan::Join(join) => match written_out(join, functions)? {
+        LogicalPlan::Join(join) => match lower_temporal_join(join, functions)? {
             Some(plan) => Ok(Transformed::yes(plan)),
             None => Ok(Transformed::no(node)),
         },
@@ -43,7 +43,7 @@ fn as_of(plan: &LogicalPlan) -> Option<&AsOf> {
 }
 
 /// Rewrites a temporal join. Returns `None` for any other join.
-fn written_out(join: &Join, functions: &dyn FunctionRegistry) -> Result<Option<LogicalPlan>> {
+fn lower_temporal_join(join: &Join, functions: &dyn FunctionRegistry) -> Result<Option<LogicalPlan>> {
     let conditions: Vec<&Expr> = join.filter.iter().flat_map(split_conjunction).collect();
     let Some((time, begin)) = conditions.iter().find_map(|condition| times_of(condition)) else {
         return Ok(None);

@@ -117,11 +117,11 @@ impl UserDefinedLogicalNodeCore for AsOf {
 
     fn with_exprs_and_inputs(&self, exprs: Vec<Expr>, inputs: Vec<LogicalPlan>) -> Result<Self> {
         let Ok([input]) = <[LogicalPlan; 1]>::try_from(inputs) else {
-            return internal_err!("a table as of a time has one input");
+            return internal_err!("`AsOf` must have exactly one input");
         };
         let columns = exprs.into_iter().map(|expr| match expr {
             Expr::Column(column) => Ok(column),
-            other => internal_err!("`{other}` of a versioned table is no column"),
+            other => internal_err!("`{other}` of a versioned table is not a column"),
         });
         let mut columns = columns.collect::<Result<Vec<_>>>()?.into_iter();
         let time = match (&self.time, columns.next()) {

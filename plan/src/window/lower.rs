@@ -20,14 +20,14 @@ pub fn lower(plan: LogicalPlan, functions: &dyn FunctionRegistry) -> Result<Logi
     let lowered = plan.transform_up_with_subqueries(|node| {
         let LogicalPlan::Extension(extension) = &node else { return Ok(Transformed::no(node)) };
         match extension.node.as_any().downcast_ref::<WindowTableFunction>() {
-            Some(function) => Ok(Transformed::yes(written_out(function, functions)?)),
+            Some(function) => Ok(Transformed::yes(lower_function(function, functions)?)),
             None => Ok(Transformed::no(node)),
         }
     });
     Ok(lowered?.data)
 }
 
-fn written_out(function: &WindowTableFunction, functions: &dyn FunctionRegistry) -> Result<LogicalPlan> {
+fn lower_function(function: &WindowTableFunction, functions: &dyn FunctionRegistry) -> Result<LogicalPlan> {
     match &function.kind {
         WindowKind::Fixed(panes) => fixed(function, panes, functions),
         WindowKind::Session { gap_ms, partition_by } => session(function, *gap_ms, partition_by, functions),
@@ -42,12 +42,12 @@ fn fixed(
     let call = |name: &str, value: Expr| -> Result<Expr> {
         let function =
             functions.udf(name).map_err(|_| exec_datafusion_err!("there is no function {name}"))?;
-        Ok(function.call(std::iter::once(value).chain(description(panes)).collect()))
+        Ok(function.call(std::iter::once(value).chain(window_arguments(panes)).collect()))
     };
     let [start_name, end_name, time_name] = function.border_names();
     let time = Expr::Column(function.time.clone());
-    let own = own_columns(function);
-    let input = timed(function)?;
+    let own = input_columns(function);
+    let input = without_null_times(function)?;
     let columns = own.iter().map(|(column, name)| Expr::Column(column.clone()).alias(name));
     let with_ends = match panes.shape {
         WindowShape::Tumble { .. } => {
@@ -80,43 +80,43 @@ fn session(
     let [start_name, end_name, time_name] = function.border_names();
     let time = Expr::Column(function.time.clone());
     let border = |name: &str, alias: &str| -> Result<Expr> {
-        let of = functions.udwf(name).map_err(|_| exec_datafusion_err!("there is no function {name}"))?;
+        let udwf = functions.udwf(name).map_err(|_| exec_datafusion_err!("there is no function {name}"))?;
         let keys = partition_by.iter().cloned().map(Expr::Column).collect();
-        let call = of.call(vec![time.clone(), lit(gap_ms)]).partition_by(keys);
+        let call = udwf.call(vec![time.clone(), lit(gap_ms)]).partition_by(keys);
         Ok(call.order_by(vec![time.clone().sort(true, false)]).build()?.alias(alias))
     };
     let last = functions.udf("window_time_of_end");
     let last = last.map_err(|_| exec_datafusion_err!("there is no function window_time_of_end"))?;
     let ends = Expr::Column(Column::new_unqualified(&end_name));
-    let windowed =
-        timed(function)?.window([border(SESSION_START, &start_name)?, border(SESSION_END, &end_name)?])?;
-    let own = own_columns(function).into_iter();
+    let windowed = without_null_times(function)?
+        .window([border(SESSION_START, &start_name)?, border(SESSION_END, &end_name)?])?;
+    let own = input_columns(function).into_iter();
     let columns = own.map(|(column, name)| Expr::Column(column).alias(name));
     let borders = [
         Expr::Column(Column::new_unqualified(&start_name)),
         ends.clone(),
-        last.call(std::iter::once(ends).chain(description(&EACH_MS)).collect()).alias(&time_name),
+        last.call(std::iter::once(ends).chain(window_arguments(&ANY_WINDOW)).collect()).alias(&time_name),
     ];
     windowed.project(columns.chain(borders))?.build()
 }
 
 /// Filters out rows with a NULL time, which belong to no window.
-fn timed(function: &WindowTableFunction) -> Result<LogicalPlanBuilder> {
+fn without_null_times(function: &WindowTableFunction) -> Result<LogicalPlanBuilder> {
     let time = Expr::Column(function.time.clone());
     LogicalPlanBuilder::from(function.input.clone()).filter(time.is_not_null())
 }
 
 /// Returns each input column with its unqualified output name.
-fn own_columns(function: &WindowTableFunction) -> Vec<(Column, String)> {
+fn input_columns(function: &WindowTableFunction) -> Vec<(Column, String)> {
     let columns = function.input.schema().iter();
     columns.map(|(qualifier, field)| (Column::from((qualifier, field)), field.name().clone())).collect()
 }
 
 /// A dummy argument for `window_time_of_end`, whose result does not depend on the window shape.
-const EACH_MS: Panes = Panes { shape: WindowShape::Tumble { size_ms: 1 }, offset_ms: 0 };
+const ANY_WINDOW: Panes = Panes { shape: WindowShape::Tumble { size_ms: 1 }, offset_ms: 0 };
 
 /// Encodes a window definition as the literal arguments of the internal window functions.
-fn description(panes: &Panes) -> [Expr; 4] {
+fn window_arguments(panes: &Panes) -> [Expr; 4] {
     let (name, first_ms, second_ms) = match panes.shape {
         WindowShape::Tumble { size_ms } => ("tumble", size_ms, size_ms),
         WindowShape::Hop { slide_ms, size_ms } => ("hop", slide_ms, size_ms),

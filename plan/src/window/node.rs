@@ -45,14 +45,15 @@ impl WindowTableFunction {
         let border = DataType::Timestamp(TimeUnit::Millisecond, None);
         if input.schema().field_from_column(&time)?.data_type() != &border {
             return plan_err!(
-                "a window function needs a time column of type TIMESTAMP(3) or TIMESTAMP_LTZ(3), and `{}` is none",
+                "a window function needs a time column of type TIMESTAMP(3) or TIMESTAMP_LTZ(3), but `{}` \
+                 has another type",
                 time.name
             );
         }
         let mut names = input.schema().fields().iter().map(|field| field.name().as_str());
         if let Some(taken) = names.find(|name| [START, END, TIME].contains(name)) {
             return plan_err!(
-                "a window function adds a column `{taken}`, and its table has one: rename that"
+                "a window function adds a column `{taken}`, but its input already has one: rename it"
             );
         }
         let mut fields: Vec<_> =
@@ -130,11 +131,11 @@ impl UserDefinedLogicalNodeCore for WindowTableFunction {
     fn with_exprs_and_inputs(&self, exprs: Vec<Expr>, inputs: Vec<LogicalPlan>) -> Result<Self> {
         let columns = exprs.into_iter().map(|expr| match expr {
             Expr::Column(column) => Ok(column),
-            other => internal_err!("a window function's `{other}` is no column"),
+            other => internal_err!("a window function's `{other}` is not a column"),
         });
         let mut columns = columns.collect::<Result<Vec<_>>>()?.into_iter();
         let (Some(time), Ok([input])) = (columns.next(), <[LogicalPlan; 1]>::try_from(inputs)) else {
-            return internal_err!("a window function has a time column and an input");
+            return internal_err!("a window function must have a time column and an input");
         };
         let kind = match &self.kind {
             WindowKind::Session { gap_ms, .. } => {

@@ -18,9 +18,9 @@ use datafusion::{
 };
 
 use super::{
-    Draft,
+    GraphBuilder,
     stream::{PendingKind, PendingWindows, QualifiedField, Stream, column_of, fields_of},
-    translate::{Translation, internal},
+    translate::{Translator, internal},
     vertex::{columns_plan, encode_columns},
 };
 use crate::{
@@ -32,7 +32,7 @@ use crate::{
 };
 
 /// The physical pieces of a window or session aggregation.
-pub(super) struct Parts {
+pub(super) struct AggregateParts {
     /// An `AggregateExec` that carries the keys, aggregate calls and filters.
     pub plan: Arc<dyn ExecutionPlan>,
     /// The source of each output column.
@@ -53,7 +53,7 @@ impl PendingWindows {
     /// Returns whether the aggregation can assign the windows itself. It must group by `window_start` and
     /// `window_end` and use the window columns in no other expression. For sessions, its other keys must be
     /// exactly the partition keys.
-    fn take(&self, aggregate: &Aggregate, input: &Stream) -> bool {
+    fn can_fuse_with(&self, aggregate: &Aggregate, input: &Stream) -> bool {
         let groups = &aggregate.group_expr;
         let has = |wanted| groups.iter().any(|expr| self.bound(expr) == Some(wanted));
         let mut all = groups.iter().chain(&aggregate.aggr_expr);
@@ -76,33 +76,33 @@ impl PendingWindows {
 }
 
 /// Returns the output stream of a window aggregation that runs in `vertex`.
-pub(super) fn results_of(
+pub(super) fn output_stream(
     input: &Stream,
     aggregate: &Aggregate,
     pending: &PendingWindows,
     vertex: usize,
 ) -> Stream {
     let fields = fields_of(&aggregate.schema);
-    let bound = |expr: &Expr| pending.bound(expr).or_else(|| input.border(expr));
-    let borders = aggregate.group_expr.iter().zip(&fields);
-    let borders: Vec<_> =
-        borders.filter_map(|(expr, field)| Some((column_of(field), bound(expr)?))).collect();
-    Stream { borders, ..Stream::of(vertex, Arc::clone(&aggregate.schema)) }.timed_by_windows()
+    let bound = |expr: &Expr| pending.bound(expr).or_else(|| input.window_column(expr));
+    let window_columns = aggregate.group_expr.iter().zip(&fields);
+    let window_columns: Vec<_> =
+        window_columns.filter_map(|(expr, field)| Some((column_of(field), bound(expr)?))).collect();
+    Stream { window_columns, ..Stream::new(vertex, Arc::clone(&aggregate.schema)) }.with_window_rowtime()
 }
 
-impl Translation<'_> {
+impl Translator<'_> {
     /// Plans a window aggregation if the query groups by a window, and an updating group aggregation
     /// otherwise.
     pub(super) fn aggregate(&mut self, input: Stream, aggregate: &Aggregate) -> Result<Stream, PlanError> {
         let (input, aggregate) = match &aggregate.group_expr[..] {
             [Expr::GroupingSet(set)] => {
-                let (input, plain) = self.expanded(input, aggregate, set)?;
+                let (input, plain) = self.expand_grouping_sets(input, aggregate, set)?;
                 (input, &plain.clone())
             }
             _ => (input, aggregate),
         };
         let input = match &input.pending {
-            Some(pending) if !pending.take(aggregate, &input) => self.assigned(input)?,
+            Some(pending) if !pending.can_fuse_with(aggregate, &input) => self.assign_windows(input)?,
             _ => input,
         };
         match input.pending.clone() {
@@ -112,8 +112,8 @@ impl Translation<'_> {
                     self.session_aggregate(input, aggregate, &pending, gap_ms)
                 }
             },
-            None if input.are_of_one_window(&aggregate.group_expr) => {
-                let (input, windows) = self.own_windows(input)?;
+            None if input.is_keyed_by_window(&aggregate.group_expr) => {
+                let (input, windows) = self.reuse_assigned_windows(input)?;
                 let (pending, panes) = windows;
                 self.window_aggregate(input, aggregate, &pending, panes)
             }
@@ -124,28 +124,31 @@ impl Translation<'_> {
     /// Prepares rows that already have a window for another window aggregation. They are assigned to 1 ms
     /// tumbling windows on `window_time`, which end when the real windows end. `window_start` becomes an
     /// ordinary key.
-    fn own_windows(&mut self, input: Stream) -> Result<(Stream, (PendingWindows, Panes)), PlanError> {
+    fn reuse_assigned_windows(
+        &mut self,
+        input: Stream,
+    ) -> Result<(Stream, (PendingWindows, Panes)), PlanError> {
         let mut input = self.with_window_time(input)?;
-        let columns = input.borders.iter().filter(|(_, bound)| *bound != WindowBound::Start);
+        let columns = input.window_columns.iter().filter(|(_, bound)| *bound != WindowBound::Start);
         let field = |column: &Column| -> Result<QualifiedField, PlanError> {
             let (qualifier, field) = input.schema.qualified_field(self.position(&input, column)? as usize);
             Ok((qualifier.cloned(), Arc::clone(field)))
         };
         let columns =
             columns.map(|(column, bound)| Ok((field(column)?, *bound))).collect::<Result<_, PlanError>>()?;
-        let time = input.borders.iter().find(|(_, bound)| *bound == WindowBound::Time);
+        let time = input.window_columns.iter().find(|(_, bound)| *bound == WindowBound::Time);
         let (time, _) = time.ok_or_else(|| internal("a window has no time"))?.clone();
         let panes = Panes { shape: WindowShape::Tumble { size_ms: 1 }, offset_ms: 0 };
-        input.times.clear();
+        input.rowtimes.clear();
         Ok((input, (PendingWindows { windows: PendingKind::Fixed(panes), time, columns }, panes)))
     }
 
     /// Adds a `window_time` column (`window_end` minus 1 ms) if the stream has none.
     fn with_window_time(&mut self, input: Stream) -> Result<Stream, PlanError> {
-        if input.borders.iter().any(|(_, bound)| *bound == WindowBound::Time) {
+        if input.window_columns.iter().any(|(_, bound)| *bound == WindowBound::Time) {
             return Ok(input);
         }
-        let end = input.borders.iter().find(|(_, bound)| *bound == WindowBound::End);
+        let end = input.window_columns.iter().find(|(_, bound)| *bound == WindowBound::End);
         let (end, _) = end.ok_or_else(|| internal("a window has no end"))?.clone();
         let mut exprs: Vec<(Expr, QualifiedField)> = fields_of(&input.schema)
             .into_iter()
@@ -157,7 +160,7 @@ impl Translation<'_> {
         let time = column_of(&field);
         exprs.push((Expr::Column(end) - millisecond, field));
         let mut made = self.project(input, exprs)?;
-        made.borders.push((time, WindowBound::Time));
+        made.window_columns.push((time, WindowBound::Time));
         Ok(made)
     }
 
@@ -184,35 +187,35 @@ impl Translation<'_> {
             Some(_) => format!("{windows}, keys=[{}]", parts.key_names.join(", ")),
             None => format!("windows of the rows, keys=[{}]", parts.key_names.join(", ")),
         };
-        let single = |draft: &mut Draft, vertex: usize| -> Result<(), PlanError> {
+        let single = |graph: &mut GraphBuilder, vertex: usize| -> Result<(), PlanError> {
             let kind = spec(Phase::Single { time }, parts.output.clone(), results);
             let display = format!("WindowAggregate: {shape}");
-            draft.vertices[vertex].push("WindowAggregate", display, kind?);
+            graph.vertices[vertex].push("WindowAggregate", display, kind?);
             Ok(())
         };
-        let vertex = if self.parallelism == 1 && self.draft.vertices[input.vertex].parallelism == 1 {
-            single(self.draft, input.vertex)?;
+        let vertex = if self.parallelism == 1 && self.graph.vertices[input.vertex].parallelism == 1 {
+            single(self.graph, input.vertex)?;
             input.vertex
-        } else if self.keeps_late {
+        } else if self.reports_late_rows {
             // Use a single phase. A local phase emits accumulators, from which late rows cannot be recovered.
-            let keys = self.by_keys(&parts.row_keys)?;
-            let vertex = self.draft.exchange(&input, keys.0, keys.1)?;
-            single(self.draft, vertex)?;
+            let keys = self.key_partitioning(&parts.row_keys)?;
+            let vertex = self.graph.exchange(&input, keys.0, keys.1)?;
+            single(self.graph, vertex)?;
             vertex
         } else {
             let kind = spec(Phase::Local { time }, Vec::new(), &parts.states)?;
             let display = format!("LocalWindowAggregate: {shape}");
-            self.draft.vertices[input.vertex].push("LocalWindowAggregate", display, kind);
-            let (partitioning, parallelism) = self.by_keys(&parts.keys)?;
+            self.graph.vertices[input.vertex].push("LocalWindowAggregate", display, kind);
+            let (partitioning, parallelism) = self.key_partitioning(&parts.keys)?;
             let states = DFSchema::try_from(Arc::clone(&parts.states))?;
-            let local = Stream::of(input.vertex, Arc::new(states));
-            let vertex = self.draft.exchange(&local, partitioning, parallelism)?;
+            let local = Stream::new(input.vertex, Arc::new(states));
+            let vertex = self.graph.exchange(&local, partitioning, parallelism)?;
             let kind = spec(Phase::Global, parts.output.clone(), results)?;
             let display = format!("GlobalWindowAggregate: {shape}");
-            self.draft.vertices[vertex].push("GlobalWindowAggregate", display, kind);
+            self.graph.vertices[vertex].push("GlobalWindowAggregate", display, kind);
             vertex
         };
-        Ok(results_of(&input, aggregate, pending, vertex))
+        Ok(output_stream(&input, aggregate, pending, vertex))
     }
 
     pub(super) fn parts(
@@ -220,7 +223,7 @@ impl Translation<'_> {
         input: &Stream,
         aggregate: &Aggregate,
         pending: &PendingWindows,
-    ) -> Result<Parts, PlanError> {
+    ) -> Result<AggregateParts, PlanError> {
         let mut output = Vec::new();
         let mut keys = Vec::new();
         let mut states = Vec::new();
@@ -260,7 +263,7 @@ impl Translation<'_> {
             Arc::clone(rows),
         );
         let plan = Arc::new(plan?);
-        Ok(Parts {
+        Ok(AggregateParts {
             plan,
             output,
             states: Arc::new(Schema::new(states)),

@@ -23,8 +23,8 @@ use thalweg_graph::{
 };
 
 use super::{
-    stream::{Stream, shown_ttl},
-    translate::{Translation, unsupported},
+    stream::{Stream, format_ttl},
+    translate::{Translator, unsupported},
     vertex::{columns_plan, encode_columns},
 };
 use crate::{
@@ -35,13 +35,13 @@ use crate::{
 
 /// The mini-batch settings of a job.
 #[derive(Debug, Clone, Copy)]
-pub struct Gathering {
+pub struct MiniBatchOptions {
     pub mini_batch: MiniBatch,
     /// Whether to pre-aggregate before the keyed exchange (local-global) instead of after it.
     pub before_exchange: bool,
 }
 
-impl Gathering {
+impl MiniBatchOptions {
     /// Reads the `table.exec.mini-batch.*` options. Returns `None` if mini-batching is off.
     pub fn of(options: &Options) -> Result<Option<Self>, InvalidValue> {
         if !options.get(&options::MINI_BATCH)? {
@@ -60,15 +60,15 @@ impl Gathering {
 /// The parts of an aggregation that all its phases share.
 struct Aggregation {
     plan: Arc<AggregateExec>,
-    shape: String,
+    description: String,
     state_ttl_ms: Option<u64>,
 }
 
 /// The DataFusion aggregates that support retraction. Every other SQL aggregate is either lowered to these or
 /// collects all its values.
-const TAKES_BACK: &[&str] = &["count", "sum", "min", "max"];
+const RETRACTABLE: &[&str] = &["count", "sum", "min", "max"];
 
-impl Translation<'_> {
+impl Translator<'_> {
     /// Plans a group aggregation. Its output is updating, except for a plain `DISTINCT` over append-only
     /// input.
     pub(super) fn group_aggregate(
@@ -87,7 +87,7 @@ impl Translation<'_> {
             let (properties, context) = (self.state.execution_props(), PhysicalPlanningContext::default());
             let made = LoweredAggregateBuilder::new(expr, &input.schema, rows, properties, &context).build();
             let LoweredAggregate { aggregate: function, filter, .. } = made?;
-            check(&function, input.updating)?;
+            check_retractable(&function, input.updating)?;
             aggregates.push(function);
             filters.push(filter);
         }
@@ -107,42 +107,42 @@ impl Translation<'_> {
             Some(_) => partial::columns(&plan, input.updating)?,
             None => None,
         };
-        let mut shape = format!("keys=[{}], calls=[{}]", names.join(", "), calls.join(", "));
+        let mut description = format!("keys=[{}], calls=[{}]", names.join(", "), calls.join(", "));
         if input.state_ttl_ms.is_some() {
-            shape += &format!(", stateTtl=[{}]", shown_ttl(input.state_ttl_ms));
+            description += &format!(", stateTtl=[{}]", format_ttl(input.state_ttl_ms));
         }
-        let aggregation = Aggregation { plan, shape, state_ttl_ms: input.state_ttl_ms };
+        let aggregation = Aggregation { plan, description, state_ttl_ms: input.state_ttl_ms };
         let (vertex, phase) = match (self.mini_batch, partial) {
-            (Some(gathering), Some(partial)) => (
-                self.gathered(&input, &key_exprs, &aggregation, gathering, &partial)?,
+            (Some(options), Some(partial)) => (
+                self.add_local_phase(&input, &key_exprs, &aggregation, options, &partial)?,
                 GroupPhase::Global { updating: input.updating },
             ),
-            (Some(gathering), None) if partial::takes_weights(&aggregation.plan)? => {
-                let vertex = self.gathered_rows(&input, &key_exprs, gathering)?;
+            (Some(options), None) if partial::takes_weights(&aggregation.plan)? => {
+                let vertex = self.add_row_merging(&input, &key_exprs, options)?;
                 (vertex, GroupPhase::Gathered { updating: input.updating })
             }
-            _ => (self.keyed(&input, &key_exprs)?, GroupPhase::Single),
+            _ => (self.key_by(&input, &key_exprs)?, GroupPhase::Single),
         };
         let updating = input.updating || !aggregate.aggr_expr.is_empty();
-        let stream = Stream { updating, ..Stream::of(vertex, Arc::clone(&aggregate.schema)) };
+        let stream = Stream { updating, ..Stream::new(vertex, Arc::clone(&aggregate.schema)) };
         let columns = stream.columns()?;
         self.push_group_aggregate(vertex, &aggregation, phase, columns.inner())?;
         Ok(stream)
     }
 
     /// Adds the local phase and the keyed exchange. Returns the vertex for the global phase.
-    fn gathered(
+    fn add_local_phase(
         &mut self,
         input: &Stream,
         keys: &[Arc<dyn PhysicalExpr>],
         aggregation: &Aggregation,
-        Gathering { mini_batch, before_exchange }: Gathering,
+        MiniBatchOptions { mini_batch, before_exchange }: MiniBatchOptions,
         partial: &SchemaRef,
     ) -> Result<usize, PlanError> {
         let phase = GroupPhase::Local(mini_batch);
-        let in_one = self.parallelism == 1 && self.draft.vertices[input.vertex].parallelism == 1;
+        let in_one = self.parallelism == 1 && self.graph.vertices[input.vertex].parallelism == 1;
         if in_one || !before_exchange {
-            let vertex = self.keyed(input, keys)?;
+            let vertex = self.key_by(input, keys)?;
             self.push_group_aggregate(vertex, aggregation, phase, partial)?;
             return Ok(vertex);
         }
@@ -152,16 +152,16 @@ impl Translation<'_> {
             .map(|(at, field)| Arc::new(PhysicalColumn::new(field.name(), at)) as Arc<dyn PhysicalExpr>)
             .collect();
         let columns = DFSchema::try_from(Arc::clone(partial))?;
-        self.keyed(&Stream::of(input.vertex, Arc::new(columns)), &keys)
+        self.key_by(&Stream::new(input.vertex, Arc::new(columns)), &keys)
     }
 
     /// Plans mini-batching for aggregates that need individual values. The local phase only merges equal rows
     /// by summing their weights. Returns the vertex for the aggregation.
-    fn gathered_rows(
+    fn add_row_merging(
         &mut self,
         input: &Stream,
         keys: &[Arc<dyn PhysicalExpr>],
-        Gathering { mini_batch, before_exchange }: Gathering,
+        MiniBatchOptions { mini_batch, before_exchange }: MiniBatchOptions,
     ) -> Result<usize, PlanError> {
         let rows = input.schema.inner();
         let columns = rows.fields().iter().enumerate().map(|(at, field)| {
@@ -176,16 +176,16 @@ impl Translation<'_> {
             Arc::clone(rows),
         );
         let plan = Arc::new(plan?);
-        let gathering = Aggregation { plan, shape: "rows".to_owned(), state_ttl_ms: None };
+        let merging = Aggregation { plan, description: "rows".to_owned(), state_ttl_ms: None };
         let weighted = Stream { updating: true, ..input.clone() };
         let columns = weighted.columns()?;
         let phase = GroupPhase::Local(mini_batch);
         if before_exchange {
-            self.push_group_aggregate(input.vertex, &gathering, phase, columns.inner())?;
-            return self.keyed(&weighted, keys);
+            self.push_group_aggregate(input.vertex, &merging, phase, columns.inner())?;
+            return self.key_by(&weighted, keys);
         }
-        let vertex = self.keyed(input, keys)?;
-        self.push_group_aggregate(vertex, &gathering, phase, columns.inner())?;
+        let vertex = self.key_by(input, keys)?;
+        self.push_group_aggregate(vertex, &merging, phase, columns.inner())?;
         Ok(vertex)
     }
 
@@ -211,31 +211,31 @@ impl Translation<'_> {
             })
         };
         let kind = OperatorKind::GroupAggregate(Box::new(spec()?));
-        self.draft.vertices[vertex].push(name, format!("{name}: {}", aggregation.shape), kind);
+        self.graph.vertices[vertex].push(name, format!("{name}: {}", aggregation.description), kind);
         Ok(())
     }
 
     /// Partitions `input` by `keys` and returns the receiving vertex. At parallelism 1 no exchange is needed,
     /// and the input's own vertex is returned.
-    pub(super) fn keyed(
+    pub(super) fn key_by(
         &mut self,
         input: &Stream,
         keys: &[Arc<dyn PhysicalExpr>],
     ) -> Result<usize, PlanError> {
-        if self.parallelism == 1 && self.draft.vertices[input.vertex].parallelism == 1 {
+        if self.parallelism == 1 && self.graph.vertices[input.vertex].parallelism == 1 {
             return Ok(input.vertex);
         }
-        let (partitioning, parallelism) = self.by_keys(keys)?;
-        self.draft.exchange(input, partitioning, parallelism)
+        let (partitioning, parallelism) = self.key_partitioning(keys)?;
+        self.graph.exchange(input, partitioning, parallelism)
     }
 }
 
-fn check(function: &AggregateFunctionExpr, updating: bool) -> Result<(), PlanError> {
+fn check_retractable(function: &AggregateFunctionExpr, updating: bool) -> Result<(), PlanError> {
     let name = function.fun().name();
-    if updating && !TAKES_BACK.contains(&name) {
+    if updating && !RETRACTABLE.contains(&name) {
         let name = if name == "string_agg" { "LISTAGG" } else { name }.to_ascii_uppercase();
         return Err(unsupported(&format!(
-            "`{name}` over rows that change (of an aggregation, an outer join or a top N) in streaming mode"
+            "`{name}` over updating input (from an aggregation, an outer join or a Top-N) in streaming mode"
         ))
         .about(name));
     }

@@ -14,7 +14,7 @@ use datafusion::{
 
 use super::{
     stream::{QualifiedField, Stream, column_of, fields_of, schema_of},
-    translate::{Translation, unsupported},
+    translate::{Translator, unsupported},
     vertex::columns_plan,
 };
 use crate::{error::PlanError, exec::codec, stream::OperatorKind};
@@ -22,15 +22,15 @@ use crate::{error::PlanError, exec::codec, stream::OperatorKind};
 /// Name prefix for the copies of keys that only some sets contain.
 const KEY: &str = "__key";
 
-impl Translation<'_> {
+impl Translator<'_> {
     /// Adds the `Expand` operator. Returns its output and the plain aggregation to run over it.
-    pub(super) fn expanded(
+    pub(super) fn expand_grouping_sets(
         &mut self,
         input: Stream,
         aggregate: &Aggregate,
         set: &GroupingSet,
     ) -> Result<(Stream, Aggregate), PlanError> {
-        let sets = written_out(set);
+        let sets = explicit_sets(set);
         let mut fields = fields_of(&input.schema);
         let mut groups = Vec::new();
         // The keys that are missing from at least one set.
@@ -88,7 +88,7 @@ impl Translation<'_> {
             plans.push(plan?);
         }
         let display = format!("Expand: {} sets", sets.len());
-        self.draft.vertices[input.vertex].push("Expand", display, OperatorKind::Expand { plans });
+        self.graph.vertices[input.vertex].push("Expand", display, OperatorKind::Expand { plans });
         let plain = Aggregate::try_new_with_schema(
             Arc::clone(&aggregate.input),
             groups,
@@ -100,7 +100,7 @@ impl Translation<'_> {
 }
 
 /// Expands `CUBE` and `ROLLUP` to explicit sets.
-fn written_out(set: &GroupingSet) -> Vec<Vec<Expr>> {
+fn explicit_sets(set: &GroupingSet) -> Vec<Vec<Expr>> {
     match set {
         GroupingSet::GroupingSets(sets) => sets.clone(),
         GroupingSet::Rollup(exprs) => (0..=exprs.len()).map(|upto| exprs[..upto].to_vec()).collect(),

@@ -17,9 +17,9 @@ pub(super) struct Interval {
 }
 
 /// A time column plus a constant offset.
-struct Moved<'e> {
+struct ShiftedTime<'e> {
     column: &'e Column,
-    by_ms: i64,
+    offset_ms: i64,
 }
 
 impl Interval {
@@ -36,16 +36,20 @@ impl Interval {
         let mut found: Option<Interval> = None;
         for (a, op, b) in equal.chain(filters) {
             // `left + x op right + y` is equivalent to `left - right op y - x`.
-            let (from_left, from_right, op) =
-                match (moved(a, left), moved(b, right), moved(b, left), moved(a, right)) {
-                    (Some(a), Some(b), ..) => (a, b, op),
-                    (.., Some(b), Some(a)) => match op.swap() {
-                        Some(op) => (b, a, op),
-                        None => continue,
-                    },
-                    _ => continue,
-                };
-            let bound = from_right.by_ms - from_left.by_ms;
+            let (from_left, from_right, op) = match (
+                shifted_time(a, left),
+                shifted_time(b, right),
+                shifted_time(b, left),
+                shifted_time(a, right),
+            ) {
+                (Some(a), Some(b), ..) => (a, b, op),
+                (.., Some(b), Some(a)) => match op.swap() {
+                    Some(op) => (b, a, op),
+                    None => continue,
+                },
+                _ => continue,
+            };
+            let bound = from_right.offset_ms - from_left.offset_ms;
             let (lower_ms, upper_ms) = match op {
                 Operator::Eq => (bound, bound),
                 Operator::GtEq => (bound, i64::MAX),
@@ -67,20 +71,20 @@ impl Interval {
 
 /// Matches an event time column plus or minus constant intervals. `window_end` also qualifies, because the
 /// watermark passes it only after the window's rows.
-fn moved<'e>(expr: &'e Expr, stream: &Stream) -> Option<Moved<'e>> {
+fn shifted_time<'e>(expr: &'e Expr, stream: &Stream) -> Option<ShiftedTime<'e>> {
     match unaliased(expr) {
         Expr::Column(column) => {
-            let is_time =
-                stream.is_time(column) || stream.border(expr).is_some_and(|bound| bound == WindowBound::End);
-            is_time.then_some(Moved { column, by_ms: 0 })
+            let is_rowtime = stream.is_rowtime(column)
+                || stream.window_column(expr).is_some_and(|bound| bound == WindowBound::End);
+            is_rowtime.then_some(ShiftedTime { column, offset_ms: 0 })
         }
         Expr::BinaryExpr(BinaryExpr { left, op, right }) => {
-            let Moved { column, by_ms } = moved(left, stream)?;
+            let ShiftedTime { column, offset_ms } = shifted_time(left, stream)?;
             let Expr::Literal(interval, _) = unaliased(right) else { return None };
             let interval_ms = milliseconds(interval)?;
             match op {
-                Operator::Plus => Some(Moved { column, by_ms: by_ms + interval_ms }),
-                Operator::Minus => Some(Moved { column, by_ms: by_ms - interval_ms }),
+                Operator::Plus => Some(ShiftedTime { column, offset_ms: offset_ms + interval_ms }),
+                Operator::Minus => Some(ShiftedTime { column, offset_ms: offset_ms - interval_ms }),
                 _ => None,
             }
         }

@@ -12,9 +12,9 @@ use thalweg_graph::VertexOutput;
 
 use super::{
     interval::Interval,
-    stream::{Stream, shown_ttl},
-    translate::{Translation, internal, unsupported},
-    vertex::{StreamVertex, VertexHead, encode_columns},
+    stream::{Stream, format_ttl},
+    translate::{Translator, internal, unsupported},
+    vertex::{StreamVertex, VertexInput, encode_columns},
 };
 use crate::{
     error::PlanError,
@@ -22,16 +22,16 @@ use crate::{
     stream::{JoinKind, JoinSpec, PairKind},
 };
 
-impl Translation<'_> {
+impl Translator<'_> {
     /// Plans a join. A regular join's output is append-only if both inputs are and it never emits unmatched
     /// rows.
     pub(super) async fn join(&mut self, join: &Join) -> Result<Stream, PlanError> {
         if let Some(joined) = self.as_of_join(join).await? {
             return Ok(joined);
         }
-        let left = self.root(&join.left).await?;
-        let right = self.root(&join.right).await?;
-        if Self::is_of_windows(join, &left, &right) {
+        let left = self.translate(&join.left).await?;
+        let right = self.translate(&join.right).await?;
+        if Self::is_window_join(join, &left, &right) {
             return self.window_join(join, left, right).await;
         }
         if join.join_type == JoinType::Inner
@@ -52,11 +52,11 @@ impl Translation<'_> {
             filter = Some(self.physical(condition, &both)?);
         }
         let updating = left.updating || right.updating || kind.takes_back();
-        let vertex = self.draft.vertices.len();
-        let (left_partitioning, parallelism) = self.by_keys(&left_keys)?;
-        let (right_partitioning, _) = self.by_keys(&right_keys)?;
+        let vertex = self.graph.vertices.len();
+        let (left_partitioning, parallelism) = self.key_partitioning(&left_keys)?;
+        let (right_partitioning, _) = self.key_partitioning(&right_keys)?;
         let schema = Arc::clone(&join.schema);
-        let stream = Stream { updating, ..Stream::of(vertex, schema) };
+        let stream = Stream { updating, ..Stream::new(vertex, schema) };
         let mut on = Vec::with_capacity(left_keys.len());
         for (left_key, right_key) in left_keys.iter().zip(&right_keys) {
             on.push(format!("{left_key} = {right_key}"));
@@ -65,7 +65,7 @@ impl Translation<'_> {
         let state_ttl_ms = [left.state_ttl_ms, right.state_ttl_ms];
         let kept = match state_ttl_ms {
             [None, None] => String::new(),
-            ttls => format!(", stateTtl=[{}]", ttls.map(shown_ttl).join(", ")),
+            ttls => format!(", stateTtl=[{}]", ttls.map(format_ttl).join(", ")),
         };
         let display = format!("Join: type=[{}], on=[{}]{condition}{kept}", join.join_type, on.join(", "));
         let spec = || -> datafusion::error::Result<JoinSpec> {
@@ -85,13 +85,13 @@ impl Translation<'_> {
         let spec = spec()?;
         let columns = |side: &Stream| side.columns().map(|columns| Arc::clone(columns.inner()));
         let inputs = [
-            (self.draft.edge(&left, vertex, left_partitioning), columns(&left)?),
-            (self.draft.edge(&right, vertex, right_partitioning), columns(&right)?),
+            (self.graph.edge(&left, vertex, left_partitioning), columns(&left)?),
+            (self.graph.edge(&right, vertex, right_partitioning), columns(&right)?),
         ];
         let kind = PairKind::Join(Box::new(spec));
-        self.draft.vertices.push(StreamVertex {
+        self.graph.vertices.push(StreamVertex {
             parallelism,
-            head: VertexHead::Pair { inputs, name: "Join".to_owned(), display, kind },
+            input: VertexInput::Pair { inputs, name: "Join".to_owned(), display, kind },
             chain: Vec::new(),
             updating: false,
             late: None,
@@ -109,7 +109,8 @@ fn kind(join: &Join) -> Result<JoinKind, PlanError> {
                 .and_then(|left| Ok(left || right.nullable(join.right.schema())?));
             if nullable? {
                 return Err(unsupported(
-                    "`NOT IN` of values that may be NULL in streaming mode (write `NOT EXISTS`, or declare the columns NOT NULL)",
+                    "`NOT IN` of values that may be NULL in streaming mode (write `NOT EXISTS`, or declare \
+                     the columns NOT NULL)",
                 ));
             }
         }
@@ -125,6 +126,6 @@ fn kind(join: &Join) -> Result<JoinKind, PlanError> {
         JoinType::RightAnti => JoinKind::RightAnti,
         JoinType::LeftMark => JoinKind::LeftMark,
         // Only the batch optimizer swaps the sides of a mark join.
-        JoinType::RightMark => return Err(internal("a join marks the rows of its right side")),
+        JoinType::RightMark => return Err(internal("unexpected right mark join in a streaming plan")),
     })
 }

@@ -10,33 +10,33 @@ use thalweg_graph::{
 };
 
 use super::{
-    Draft,
+    GraphBuilder,
     stream::Stream,
-    translate::Translation,
-    vertex::{StreamVertex, VertexHead},
+    translate::Translator,
+    vertex::{StreamVertex, VertexInput},
 };
 use crate::{error::PlanError, stream::late_columns};
 
-impl Draft {
+impl GraphBuilder {
     /// Returns whether any operator planned so far drops late rows.
     pub(super) fn leaves_out_late_rows(&self) -> bool {
         self.vertices.iter().any(StreamVertex::leaves_out_late_rows)
     }
 }
 
-impl Translation<'_> {
+impl Translator<'_> {
     /// Adds a vertex that receives the late rows of all existing vertices. Late rows are rare, so it has one
     /// subtask.
     pub(super) fn late_rows(&mut self) -> Result<Stream, PlanError> {
-        let draft = &mut *self.draft;
-        let target = draft.vertices.len();
+        let graph = &mut *self.graph;
+        let target = graph.vertices.len();
         let mut edges = Vec::new();
-        for (position, vertex) in draft.vertices.iter_mut().enumerate() {
+        for (position, vertex) in graph.vertices.iter_mut().enumerate() {
             if !vertex.leaves_out_late_rows() {
                 continue;
             }
-            let id = EdgeId(draft.edges.len() as u32);
-            draft.edges.push(JobEdge {
+            let id = EdgeId(graph.edges.len() as u32);
+            graph.edges.push(JobEdge {
                 id,
                 source: VertexId(position as u32),
                 target: VertexId(target as u32),
@@ -47,15 +47,15 @@ impl Translation<'_> {
             edges.push(id);
         }
         let schema = late_columns();
-        draft.vertices.push(StreamVertex {
+        graph.vertices.push(StreamVertex {
             parallelism: 1,
-            head: VertexHead::Edges { edges, schema: Arc::clone(&schema) },
+            input: VertexInput::Edges { edges, schema: Arc::clone(&schema) },
             chain: Vec::new(),
             updating: false,
             late: None,
             output: VertexOutput::Edges,
         });
         let schema = DFSchema::try_from(schema)?;
-        Ok(Stream::of(target, Arc::new(schema)))
+        Ok(Stream::new(target, Arc::new(schema)))
     }
 }

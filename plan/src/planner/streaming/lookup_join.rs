@@ -12,7 +12,7 @@ use thalweg_graph::{sql_error::SqlErrorCode, table::TableDescriptor};
 use super::{
     lookup_key,
     stream::Stream,
-    translate::{Translation, unsupported},
+    translate::{Translator, unsupported},
     version_side::VersionSide,
     vertex::encode_columns,
 };
@@ -24,7 +24,7 @@ use crate::{
     versions::{Asking, Dimension},
 };
 
-impl Translation<'_> {
+impl Translator<'_> {
     /// Chains the lookup to the left input. No exchange is needed, because every subtask can access the whole
     /// table.
     pub(super) async fn lookup_join(
@@ -36,39 +36,46 @@ impl Translation<'_> {
         let dimension = &side.as_of.dimension;
         if left.updating {
             return Err(unsupported(&format!(
-                "looking up `{}` for rows that change, which would find another row when they are taken back, in streaming mode",
+                "looking up `{}` for updating input, whose retractions could match different rows, in \
+                 streaming mode",
                 dimension.name
-            )).about(&dimension.name));
+            ))
+            .about(&dimension.name));
         }
         let Some(table) = &dimension.table else {
-            return Err(cannot(dimension, "is a view: name its table, and join the rest to the result"));
+            return Err(cannot_look_up(
+                dimension,
+                "is a view: name its table, and join the rest to the result",
+            ));
         };
         if join.on.is_empty() {
-            return Err(cannot(dimension, "needs a key: write `ON t.key = ...`"));
+            return Err(cannot_look_up(dimension, "needs a key: write `ON t.key = ...`"));
         }
         let by_key = match self.connectors.lookup(table)? {
             LookupKind::ByKey => Some(lookup_by_key(join, dimension, table, self.asking)?),
             LookupKind::Whole if dimension.asking.as_ref().is_some_and(|asking| asking.retry.is_some()) => {
-                let why = "is kept in memory as a whole, where a row that was not found is not found a little later: leave \
-                           `retry-predicate` out of its `LOOKUP` hint";
-                return Err(cannot(dimension, why));
+                let why = "is fully cached, so a retry cannot find new rows: remove `retry-predicate` \
+                           from its `LOOKUP` hint";
+                return Err(cannot_look_up(dimension, why));
             }
             LookupKind::Whole => None,
         };
         let Some((scan, rows)) = VersionSide::scan(&join.right) else {
-            return Err(cannot(dimension, "is more than a table"));
+            return Err(cannot_look_up(dimension, "is not a plain table scan"));
         };
         let width = table.readable_columns().count();
         let projection = scan.projection.clone().unwrap_or_else(|| (0..width).collect());
-        let rows = self.plan_of(&LogicalPlan::clone(&rows)).await?;
+        let rows = self.embedded_plan(&LogicalPlan::clone(&rows)).await?;
         let (left_on, right_on): (Vec<_>, Vec<_>) = join.on.iter().cloned().unzip();
         let left_keys = self.physical_all(&left_on, &left)?;
-        let right = Stream::of(left.vertex, join.right.schema().clone());
+        let right = Stream::new(left.vertex, join.right.schema().clone());
         let right_keys = self.physical_all(&right_on, &right)?;
         let filter = join.filter.as_ref().map(|filter| self.physical(filter, &join.schema)).transpose()?;
         let on: Vec<String> = join.on.iter().map(|(left, right)| format!("{left} = {right}")).collect();
         let condition = filter.as_ref().map_or(String::new(), |filter| format!(", filter=[{filter}]"));
-        let how = by_key.as_ref().map_or(String::new(), |by_key| format!(", {}", displayed(&by_key.asking)));
+        let how = by_key
+            .as_ref()
+            .map_or(String::new(), |by_key| format!(", {}", format_async_options(&by_key.asking)));
         let display = format!(
             "LookupJoin: type=[{}], table=[{}], on=[{}]{condition}{how}",
             join.join_type,
@@ -89,9 +96,9 @@ impl Translation<'_> {
             })
         };
         let kind = OperatorKind::LookupJoin(Box::new(spec()?));
-        self.draft.vertices[left.vertex].push("LookupJoin", display, kind);
-        let (times, borders, clocks) = (left.times, left.borders, left.clocks);
-        Ok(Stream { times, borders, clocks, ..Stream::of(left.vertex, join.schema.clone()) })
+        self.graph.vertices[left.vertex].push("LookupJoin", display, kind);
+        let (rowtimes, window_columns, proctimes) = (left.rowtimes, left.window_columns, left.proctimes);
+        Ok(Stream { rowtimes, window_columns, proctimes, ..Stream::new(left.vertex, join.schema.clone()) })
     }
 }
 
@@ -109,15 +116,15 @@ fn lookup_by_key(
     });
     let key: Vec<KeyColumn> = keys.collect();
     if key.is_empty() {
-        return Err(cannot(
+        return Err(cannot_look_up(
             dimension,
-            "needs a key that is a column of it: write `ON t.column = ...`, and compute on the other side",
+            "needs one of its columns as the key: write `ON t.column = ...`, and compute on the other side",
         ));
     }
     Ok(LookupByKey { key, asking: asking.hinted(&dimension.asking.unwrap_or_default()) })
 }
 
-fn displayed(asking: &Asking) -> String {
+fn format_async_options(asking: &Asking) -> String {
     let order = if asking.in_order { "ordered" } else { "unordered" };
     let retry =
         asking.retry.map(|retry| format!(", retry={} after {} ms", retry.attempts, retry.delay.as_millis()));
@@ -129,7 +136,7 @@ fn displayed(asking: &Asking) -> String {
     )
 }
 
-fn cannot(dimension: &Dimension, why: &str) -> PlanError {
+fn cannot_look_up(dimension: &Dimension, why: &str) -> PlanError {
     let message =
         format!("`{}` cannot be looked up `FOR SYSTEM_TIME AS OF` processing time: it {why}", dimension.name);
     PlanError::new(SqlErrorCode::Invalid, message).at(dimension.position)

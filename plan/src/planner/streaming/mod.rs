@@ -18,9 +18,9 @@ mod over;
 mod over_partitions;
 mod result;
 mod session;
-mod shared;
+mod subplan_reuse;
 mod stream;
-mod tables;
+mod source_reuse;
 mod temporal_join;
 mod timed_join;
 mod top_n;
@@ -28,7 +28,7 @@ mod translate;
 mod unnest;
 mod version_side;
 mod vertex;
-mod within;
+mod within_windows;
 
 use datafusion::execution::SessionState;
 use thalweg_graph::{
@@ -36,29 +36,29 @@ use thalweg_graph::{
     exchange::{ExchangeKind, Partitioning},
 };
 
-pub(super) use self::group_aggregate::Gathering;
+pub(super) use self::group_aggregate::MiniBatchOptions;
 use self::{
     optimize::Optimization,
-    shared::Shared,
     stream::Stream,
-    translate::Translation,
-    vertex::{StreamVertex, Uids, VertexHead},
+    subplan_reuse::SharedSubplans,
+    translate::Translator,
+    vertex::{StreamVertex, Uids, VertexInput},
 };
-use super::{Root, RootOutput, deal::Dealer};
+use super::{Root, RootOutput, split_assigner::SplitAssigner};
 use crate::{error::PlanError, versions::Asking};
 
 /// The job graph under construction.
 #[derive(Default)]
-struct Draft {
+struct GraphBuilder {
     vertices: Vec<StreamVertex>,
     edges: Vec<JobEdge>,
 }
 
 /// The job-wide settings that affect planning.
-pub(super) struct Shape {
+pub(super) struct JobSettings {
     pub parallelism: u32,
     pub key_groups: u16,
-    pub mini_batch: Option<Gathering>,
+    pub mini_batch: Option<MiniBatchOptions>,
     /// Lookup settings for joins without a `LOOKUP` hint.
     pub asking: Asking,
     /// Whether periodic checkpointing is enabled.
@@ -73,72 +73,72 @@ pub(super) async fn plan(
     roots: &[Root],
     late: Option<&Root>,
     state: &SessionState,
-    dealer: &Dealer<'_>,
-    Shape { parallelism, key_groups, mini_batch, asking, takes_checkpoints, reuse_sources }: Shape,
+    assigner: &SplitAssigner<'_>,
+    JobSettings { parallelism, key_groups, mini_batch, asking, takes_checkpoints, reuse_sources }: JobSettings,
 ) -> Result<(Vec<JobVertex>, Vec<JobEdge>), PlanError> {
-    let keeps_late = late.is_some();
-    let mut draft = Draft::default();
+    let reports_late_rows = late.is_some();
+    let mut graph = GraphBuilder::default();
     // Plan the late rows sink last, when all operators that drop late rows are known.
     let roots: Vec<&Root> = roots.iter().chain(late).collect();
-    let optimization = Optimization { state, whole_rows: keeps_late, reuse_sources };
-    let plans = optimization.of(roots.iter().map(|root| root.plan.clone()).collect()).await;
+    let optimization = Optimization { state, whole_rows: reports_late_rows, reuse_sources };
+    let plans = optimization.optimize(roots.iter().map(|root| root.plan.clone()).collect()).await;
     let plans = plans?;
-    let mut shared = Shared::among(&plans, state).await?;
+    let mut shared = SharedSubplans::find(&plans, state).await?;
     for (root, plan) in roots.into_iter().zip(&plans) {
-        if late.is_some_and(|late| std::ptr::eq(late, root)) && !draft.leaves_out_late_rows() {
+        if late.is_some_and(|late| std::ptr::eq(late, root)) && !graph.leaves_out_late_rows() {
             continue;
         }
-        let mut translation = Translation {
+        let mut translator = Translator {
             state,
             parallelism,
             key_groups,
             mini_batch,
             asking,
-            keeps_late,
+            reports_late_rows,
             takes_checkpoints,
-            connectors: dealer.connectors,
+            connectors: assigner.connectors,
             shared: &mut shared,
-            draft: &mut draft,
+            graph: &mut graph,
         };
         match &root.output {
             RootOutput::Sink(sink) => {
-                let stream = translation.root(plan).await?;
+                let stream = translator.translate(plan).await?;
                 if sink.overwrite {
                     return Err(translate::overwrite(sink));
                 }
-                draft.vertices[stream.vertex].updating = stream.updating;
-                result::check_sink(&stream, sink, dealer.connectors)?;
-                draft.vertices[stream.vertex].output = VertexOutput::Sink(sink.clone());
+                graph.vertices[stream.vertex].updating = stream.updating;
+                result::check_sink(&stream, sink, assigner.connectors)?;
+                graph.vertices[stream.vertex].output = VertexOutput::Sink(sink.clone());
             }
             RootOutput::Result { live: true, .. } => {
-                let stream = translation.live_result(plan).await?;
-                draft.vertices[stream.vertex].updating = stream.updating;
-                draft.vertices[stream.vertex].output = VertexOutput::LiveResult;
+                let stream = translator.live_result(plan).await?;
+                graph.vertices[stream.vertex].updating = stream.updating;
+                graph.vertices[stream.vertex].output = VertexOutput::LiveResult;
             }
             RootOutput::Result { live: false, .. } => {
-                let stream = translation.result(plan).await?;
-                draft.vertices[stream.vertex].output = VertexOutput::Result;
+                let stream = translator.result(plan).await?;
+                graph.vertices[stream.vertex].output = VertexOutput::Result;
             }
         }
     }
-    let draft = draft.without_forwards();
-    let mut vertices = Vec::with_capacity(draft.vertices.len());
+    let graph = graph.without_forwards();
+    let mut vertices = Vec::with_capacity(graph.vertices.len());
     let mut uids = Uids::default();
-    for (position, vertex) in draft.vertices.iter().enumerate() {
-        vertices.push(job_vertex(position, vertex, &mut uids, dealer).await?);
+    for (position, vertex) in graph.vertices.iter().enumerate() {
+        vertices.push(job_vertex(position, vertex, &mut uids, assigner).await?);
     }
-    Ok((vertices, draft.edges))
+    Ok((vertices, graph.edges))
 }
 
 async fn job_vertex(
     position: usize,
     vertex: &StreamVertex,
     uids: &mut Uids,
-    dealer: &Dealer<'_>,
+    assigner: &SplitAssigner<'_>,
 ) -> Result<JobVertex, PlanError> {
-    let sources = match &vertex.head {
-        VertexHead::Source { plan, .. } => dealer.deal(plan).await?,
-        VertexHead::Edges { .. } | VertexHead::Pair { .. } => Vec::new(),
+    let sources = match &vertex.input {
+        VertexInput::Source { plan, .. } => assigner.assign_splits(plan).await?,
+        VertexInput::Edges { .. } | VertexInput::Pair { .. } => Vec::new(),
     };
     Ok(JobVertex {
         id: VertexId(position as u32),
@@ -158,7 +158,7 @@ async fn job_vertex(
     })
 }
 
-impl Draft {
+impl GraphBuilder {
     /// Adds a vertex that reads `stream` through a new edge, and returns its index.
     fn exchange(
         &mut self,
@@ -169,10 +169,10 @@ impl Draft {
         let target = self.vertices.len();
         let edge = self.edge(stream, target, partitioning);
         let columns = stream.columns()?;
-        let head = VertexHead::Edges { edges: vec![edge], schema: columns.inner().clone() };
+        let input = VertexInput::Edges { edges: vec![edge], schema: columns.inner().clone() };
         self.vertices.push(StreamVertex {
             parallelism,
-            head,
+            input,
             chain: Vec::new(),
             updating: false,
             late: None,
@@ -196,7 +196,7 @@ impl Draft {
     }
 
     /// Sends all rows to a single subtask, unless the stream already has only one.
-    fn gathered(&mut self, stream: Stream) -> Result<Stream, PlanError> {
+    fn single_subtask(&mut self, stream: Stream) -> Result<Stream, PlanError> {
         if self.vertices[stream.vertex].parallelism == 1 {
             return Ok(stream);
         }

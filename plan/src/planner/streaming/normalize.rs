@@ -4,29 +4,29 @@ use datafusion::logical_expr::Expr;
 
 use super::{
     stream::Stream,
-    translate::{Translation, internal},
+    translate::{Translator, internal},
 };
 use crate::{
     error::PlanError,
     stream::{ChangelogNormalizeNode, OperatorKind},
 };
 
-impl Translation<'_> {
+impl Translator<'_> {
     /// Partitions by primary key and adds the operator, which stores the latest row of each key.
     pub(super) async fn normalize(&mut self, node: &ChangelogNormalizeNode) -> Result<Stream, PlanError> {
-        let input = self.root(&node.input).await?;
+        let input = self.translate(&node.input).await?;
         if !input.updating {
-            return Err(internal("a table of upserts only adds rows"));
+            return Err(internal("an upsert source was planned as append-only"));
         }
         let keys: Vec<_> = node.keys.iter().cloned().map(Expr::Column).collect();
         let physical = self.physical_all(&keys, &input)?;
         let positions: Vec<u32> =
             node.keys.iter().map(|key| self.position(&input, key)).collect::<Result<_, _>>()?;
-        let vertex = self.keyed(&input, &physical)?;
+        let vertex = self.key_by(&input, &physical)?;
         let names: Vec<&str> = node.keys.iter().map(|key| key.name.as_str()).collect();
         let display = format!("ChangelogNormalize: keys=[{}]", names.join(", "));
         let kind = OperatorKind::ChangelogNormalize { keys: positions, each: node.each };
-        self.draft.vertices[vertex].push("ChangelogNormalize", display, kind);
+        self.graph.vertices[vertex].push("ChangelogNormalize", display, kind);
         Ok(Stream { vertex, ..input })
     }
 }

@@ -13,7 +13,7 @@ use datafusion::{
     optimizer::{Optimizer, OptimizerRule},
 };
 
-use super::tables::Tables;
+use super::source_reuse::SharedSources;
 use crate::{functions::temporal::for_each_batch, planner::read_fields, rules};
 
 /// The first rule splits an aggregation in two, and the inner one would never finish. The second relies on
@@ -34,28 +34,28 @@ pub(super) struct Optimization<'a> {
 
 impl Optimization<'_> {
     /// Optimizes all plans of the job together, so that they can share scans.
-    pub async fn of(&self, plans: Vec<LogicalPlan>) -> Result<Vec<LogicalPlan>> {
+    pub async fn optimize(&self, plans: Vec<LogicalPlan>) -> Result<Vec<LogicalPlan>> {
         if !self.reuse_sources {
             return plans
                 .into_iter()
-                .map(|plan| self.by_rules(plan).and_then(read_fields::tell_scans))
+                .map(|plan| self.apply_rules(plan).and_then(read_fields::push_into_scans))
                 .collect();
         }
-        let (plans, tables) = Tables::set_apart(plans, self.state).await?;
-        let plans = plans.into_iter().map(|plan| self.by_rules(plan)).collect::<Result<_>>()?;
-        let plans = tables.merged(plans, |table| self.by_rules(table))?;
-        tables.settled(plans.into_iter().map(read_fields::tell_scans).collect::<Result<_>>()?)
+        let (plans, tables) = SharedSources::mark(plans, self.state).await?;
+        let plans = plans.into_iter().map(|plan| self.apply_rules(plan)).collect::<Result<_>>()?;
+        let plans = tables.merge_scans(plans, |table| self.apply_rules(table))?;
+        tables.finish(plans.into_iter().map(read_fields::push_into_scans).collect::<Result<_>>()?)
     }
 
-    fn by_rules(&self, plan: LogicalPlan) -> Result<LogicalPlan> {
+    fn apply_rules(&self, plan: LogicalPlan) -> Result<LogicalPlan> {
         // Plan scalar subqueries as joins, because their value can change.
         let mut state = self.state.clone();
         state.config_mut().options_mut().optimizer.enable_physical_uncorrelated_scalar_subquery = false;
         let analyzed = state.analyzer().execute_and_check(plan, state.config_options(), |_, _| {});
         let analyzed = analyzed.and_then(read_clock_for_each_batch)?;
         let rules: Vec<Arc<dyn OptimizerRule + Send + Sync>> = rules::logical_rules();
-        let left_out = |name: &str| BATCH_ONLY.contains(&name) || self.whole_rows && name == PRUNING;
-        let rules = rules.into_iter().filter(|rule| !left_out(rule.name())).collect();
+        let is_excluded = |name: &str| BATCH_ONLY.contains(&name) || self.whole_rows && name == PRUNING;
+        let rules = rules.into_iter().filter(|rule| !is_excluded(rule.name())).collect();
         let optimized = Optimizer::with_rules(rules).optimize(analyzed, &state, |_, _| {})?;
         if !self.whole_rows {
             return Ok(optimized);
@@ -69,7 +69,7 @@ impl Optimization<'_> {
 /// Makes `CURRENT_TIMESTAMP` and similar functions read the clock for each batch, instead of once at the
 /// start of the query.
 fn read_clock_for_each_batch(plan: LogicalPlan) -> Result<LogicalPlan> {
-    let replaced = |expr: Expr| {
+    let replace = |expr: Expr| {
         Ok(match for_each_batch(&expr) {
             Some(call) => Transformed::yes(call),
             None => Transformed::no(expr),
@@ -79,7 +79,7 @@ fn read_clock_for_each_batch(plan: LogicalPlan) -> Result<LogicalPlan> {
         let names = NamePreserver::new(&node);
         node.map_expressions(|expr| {
             let name = names.save(&expr);
-            Ok(expr.transform_up(replaced)?.update_data(|expr| name.restore(expr)))
+            Ok(expr.transform_up(replace)?.update_data(|expr| name.restore(expr)))
         })
     });
     made.data()
@@ -90,7 +90,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn the_rules_left_out_exist() {
+    fn the_excluded_rules_exist() {
         let rules = rules::logical_rules();
         for name in BATCH_ONLY.iter().chain([&PRUNING]) {
             assert!(rules.iter().any(|rule| rule.name() == *name), "there is no rule {name}");

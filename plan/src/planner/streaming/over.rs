@@ -8,9 +8,9 @@ use datafusion::logical_expr::{
 
 use super::{
     stream::Stream,
-    translate::{Translation, internal},
+    translate::{Translator, internal},
     vertex::encode_columns,
-    within::stand_in,
+    within_windows::placeholder,
 };
 use crate::{
     bare_expr::unaliased,
@@ -19,7 +19,7 @@ use crate::{
     stream::{OperatorKind, OverAggregateSpec},
 };
 
-impl Translation<'_> {
+impl Translator<'_> {
     /// Plans an `OverAggregate` if all functions qualify and share one partitioning. Otherwise falls back to
     /// `over_partitions`.
     pub(super) async fn over(&mut self, window: &Window, input: Stream) -> Result<Stream, PlanError> {
@@ -35,11 +35,11 @@ impl Translation<'_> {
             return Err(internal("`OVER` lost its time column"));
         };
         let all = LogicalPlan::Window(Window {
-            input: stand_in(window.input.schema()),
+            input: placeholder(window.input.schema()),
             window_expr: window.window_expr.clone(),
             schema: Arc::clone(&window.schema),
         });
-        let plan = self.plan_of(&all).await?;
+        let plan = self.embedded_plan(&all).await?;
         let keys = self.physical_all(&first.partition_by, &input)?;
         let encoded = keys.iter().map(codec::encode_expr).collect::<datafusion::error::Result<_>>();
         let spec = OverAggregateSpec {
@@ -48,16 +48,16 @@ impl Translation<'_> {
             keys: encoded?,
             columns: encode_columns(window.schema.inner())?,
         };
-        let vertex = self.keyed(&input, &keys)?;
+        let vertex = self.key_by(&input, &keys)?;
         let exprs: Vec<String> = window.window_expr.iter().map(ToString::to_string).collect();
         let display = format!("OverAggregate: [{}]", exprs.join(", "));
-        self.draft.vertices[vertex].push(
+        self.graph.vertices[vertex].push(
             "OverAggregate",
             display,
             OperatorKind::OverAggregate(Box::new(spec)),
         );
-        let (times, borders) = (vec![time.clone()], input.borders);
-        Ok(Stream { times, borders, ..Stream::of(vertex, Arc::clone(&window.schema)) })
+        let (rowtimes, window_columns) = (vec![time.clone()], input.window_columns);
+        Ok(Stream { rowtimes, window_columns, ..Stream::new(vertex, Arc::clone(&window.schema)) })
     }
 }
 
@@ -67,7 +67,7 @@ fn aggregate_params<'e>(expr: &'e Expr, input: &Stream) -> Option<&'e WindowFunc
     let Expr::WindowFunction(function) = unaliased(expr) else { return None };
     let params = &function.params;
     let by_time = match &params.order_by[..] {
-        [sort] => sort.asc && matches!(&sort.expr, Expr::Column(column) if input.is_time(column)),
+        [sort] => sort.asc && matches!(&sort.expr, Expr::Column(column) if input.is_rowtime(column)),
         _ => false,
     };
     let is_known = by_time

@@ -14,9 +14,9 @@ use datafusion::{
 
 use super::{
     stream::Stream,
-    translate::Translation,
+    translate::Translator,
     vertex::encode_columns,
-    within::{partition_by, shared, stand_in},
+    within_windows::{common_keys, partition_by, placeholder},
 };
 use crate::{
     bare_expr::unaliased,
@@ -25,7 +25,7 @@ use crate::{
     stream::{OperatorKind, OverPartitionsSpec, Settled},
 };
 
-impl Translation<'_> {
+impl Translator<'_> {
     /// Plans an operator that recomputes a partition whenever its rows change.
     pub(super) async fn over_partitions(
         &mut self,
@@ -33,21 +33,21 @@ impl Translation<'_> {
         input: Stream,
     ) -> Result<Stream, PlanError> {
         let all = LogicalPlan::Window(Window {
-            input: stand_in(window.input.schema()),
+            input: placeholder(window.input.schema()),
             window_expr: window.window_expr.clone(),
             schema: Arc::clone(&window.schema),
         });
-        let plan = self.plan_of(&all).await?;
+        let plan = self.embedded_plan(&all).await?;
         let partitions: Vec<&[Expr]> = window.window_expr.iter().filter_map(partition_by).collect();
-        let keys = self.physical_all(&shared(&partitions), &input)?;
+        let keys = self.physical_all(&common_keys(&partitions), &input)?;
         let encoded = keys.iter().map(codec::encode_expr).collect::<datafusion::error::Result<_>>();
         let settled = settled(window, &input, &partitions);
-        let vertex = self.keyed(&input, &keys)?;
-        let mut stream = Stream::of(vertex, Arc::clone(&window.schema));
+        let vertex = self.key_by(&input, &keys)?;
+        let mut stream = Stream::new(vertex, Arc::clone(&window.schema));
         let settled = match settled {
             Some((time, history)) => {
-                stream.times = vec![time.clone()];
-                stream.borders = input.borders.clone();
+                stream.rowtimes = vec![time.clone()];
+                stream.window_columns = input.window_columns.clone();
                 Some(Settled { time: self.position(&input, &time)?, history })
             }
             None => {
@@ -61,7 +61,7 @@ impl Translation<'_> {
         let exprs: Vec<String> = window.window_expr.iter().map(ToString::to_string).collect();
         let display = format!("OverPartitions: [{}]", exprs.join(", "));
         let kind = OperatorKind::OverPartitions(Box::new(spec));
-        self.draft.vertices[vertex].push("OverPartitions", display, kind);
+        self.graph.vertices[vertex].push("OverPartitions", display, kind);
         Ok(stream)
     }
 }
@@ -77,9 +77,9 @@ fn settled(window: &Window, input: &Stream, partitions: &[&[Expr]]) -> Option<(C
         let Expr::WindowFunction(function) = unaliased(expr) else { return None };
         let first = function.params.order_by.first().filter(|sort| sort.asc)?;
         let Expr::Column(time) = &first.expr else { return None };
-        let rows = rows_before(function)?;
+        let rows = preceding_rows(function)?;
         settles = match settles {
-            None if input.is_time(time) => Some((time.clone(), rows)),
+            None if input.is_rowtime(time) => Some((time.clone(), rows)),
             Some((known, before)) if known == *time => {
                 Some((known, before.zip(rows).map(|(before, rows)| before.max(rows))))
             }
@@ -93,17 +93,17 @@ fn settled(window: &Window, input: &Stream, partitions: &[&[Expr]]) -> Option<(C
 
 /// Returns the number of preceding rows that the function reads: `Some(None)` if there is no limit, and
 /// `None` if it may also read following rows.
-fn rows_before(function: &WindowFunction) -> Option<Option<u64>> {
+fn preceding_rows(function: &WindowFunction) -> Option<Option<u64>> {
     let frame = &function.params.window_frame;
     match &function.fun {
-        WindowFunctionDefinition::AggregateUDF(_) => frame_before(frame),
+        WindowFunctionDefinition::AggregateUDF(_) => frame_preceding_rows(frame),
         WindowFunctionDefinition::WindowUDF(udf) => match udf.name() {
             "row_number" | "rank" | "dense_rank" | "lag_skipping_nulls" => Some(None),
             "first_value"
             | "last_value"
             | "nth_value"
             | "first_value_skipping_nulls"
-            | "last_value_skipping_nulls" => frame_before(frame),
+            | "last_value_skipping_nulls" => frame_preceding_rows(frame),
             "lag" => match function.params.args.get(1).map(unaliased) {
                 None => Some(Some(1)),
                 Some(Expr::Literal(offset, _)) => match offset.cast_to(&DataType::Int64).ok()? {
@@ -117,7 +117,7 @@ fn rows_before(function: &WindowFunction) -> Option<Option<u64>> {
     }
 }
 
-fn frame_before(frame: &WindowFrame) -> Option<Option<u64>> {
+fn frame_preceding_rows(frame: &WindowFrame) -> Option<Option<u64>> {
     if frame.end_bound != WindowFrameBound::CurrentRow {
         return None;
     }

@@ -6,8 +6,8 @@ use thalweg_graph::{sql_error::SqlErrorCode, table::SinkDescriptor};
 
 use super::{
     stream::Stream,
-    top_n::{Place, bounds},
-    translate::Translation,
+    top_n::{RankRange, bounds},
+    translate::Translator,
     vertex::encode_columns,
 };
 use crate::{
@@ -27,9 +27,9 @@ pub(super) fn check_sink(
         return Ok(());
     }
     let message = format!(
-        "`{}` takes only new rows (connector `{}`), and this query changes rows that it has given before: aggregate by windows, \
-         write into a table that takes changes (`upsert-kafka`, `jdbc` with a primary key, `print`, `blackhole`), or, where the input ends, set \
-         `execution.runtime-mode` to `BATCH`",
+        "`{}` accepts only inserts (connector `{}`), but this query produces updates: aggregate by windows, \
+         write into a table that accepts updates (`upsert-kafka`, `jdbc` with a primary key, `print`, \
+         `blackhole`), or, if the input is bounded, set `execution.runtime-mode` to `BATCH`",
         sink.table.path,
         sink.table.connector()
     );
@@ -38,7 +38,7 @@ pub(super) fn check_sink(
 
 /// The top-level `ORDER BY` and `LIMIT` of a query.
 struct Order<'a> {
-    limit: Option<Place>,
+    limit: Option<RankRange>,
     sort: &'a [SortExpr],
     /// The projections to apply after sorting, outermost first.
     projections: Vec<&'a Projection>,
@@ -71,20 +71,20 @@ impl<'a> Order<'a> {
     }
 }
 
-impl Translation<'_> {
+impl Translator<'_> {
     /// Plans a query whose changelog is sent to the client continuously, from one subtask.
     pub(super) async fn live_result(&mut self, plan: &LogicalPlan) -> Result<Stream, PlanError> {
         let order = Order::of(plan)?;
         if order.limit.is_none() && !order.sort.is_empty() {
-            let message = "`ORDER BY` of rows that are shown as they come needs a `LIMIT`: what is first of all rows is known when the \
-                           input has ended";
+            let message = "`ORDER BY` on a continuous result needs a `LIMIT`: a full sort must wait \
+                           for the end of the input";
             return Err(PlanError::new(SqlErrorCode::Unsupported, message));
         }
-        let mut stream = self.root(order.input).await?;
+        let mut stream = self.translate(order.input).await?;
         if let Some(limit) = order.limit {
             stream = self.top_n(stream, &[], order.sort, limit, None)?;
         }
-        let mut stream = self.draft.gathered(stream)?;
+        let mut stream = self.graph.single_subtask(stream)?;
         for projection in order.projections.into_iter().rev() {
             stream = self.projection(stream, projection)?;
         }
@@ -97,15 +97,15 @@ impl Translation<'_> {
     /// on: a restart discards the rows already sent, and the restored job would produce only the rest.
     pub(super) async fn result(&mut self, plan: &LogicalPlan) -> Result<Stream, PlanError> {
         let order = Order::of(plan)?;
-        let mut stream = self.root(order.input).await?;
+        let mut stream = self.translate(order.input).await?;
         let is_plain = order.sort.is_empty() && !stream.updating && !self.takes_checkpoints;
         if let Some(limit) = order.limit {
             // Apply a Top-N first, so that only rows that can be in the result are buffered.
-            let upto = Place { skip: 0, fetch: limit.skip.saturating_add(limit.fetch) };
+            let upto = RankRange { skip: 0, fetch: limit.skip.saturating_add(limit.fetch) };
             let keep = if is_plain { limit } else { upto };
             stream = self.top_n(stream, &[], order.sort, keep, None)?;
         }
-        let mut stream = self.draft.gathered(stream)?;
+        let mut stream = self.graph.single_subtask(stream)?;
         if !is_plain {
             let spec = FinalResultSpec {
                 order_by: self.sort_keys(order.sort, &stream.schema)?,
@@ -115,7 +115,7 @@ impl Translation<'_> {
             };
             let display = format!("FinalResult: orderBy=[{}]", display(order.sort));
             let kind = OperatorKind::FinalResult(Box::new(spec));
-            self.draft.vertices[stream.vertex].push("FinalResult", display, kind);
+            self.graph.vertices[stream.vertex].push("FinalResult", display, kind);
             stream.updating = false;
         }
         for projection in order.projections.into_iter().rev() {

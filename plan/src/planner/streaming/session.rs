@@ -7,9 +7,9 @@ use datafusion::{
 };
 
 use super::{
-    aggregate::results_of,
+    aggregate::output_stream,
     stream::{PendingWindows, Stream},
-    translate::Translation,
+    translate::Translator,
     vertex::encode_columns,
 };
 use crate::{
@@ -18,7 +18,7 @@ use crate::{
     stream::{AssignSessionsSpec, OperatorKind, SessionAggregateSpec},
 };
 
-impl Translation<'_> {
+impl Translator<'_> {
     /// Plans an aggregation that groups by the session window and exactly its partition keys.
     pub(super) fn session_aggregate(
         &mut self,
@@ -35,11 +35,11 @@ impl Translation<'_> {
             output: parts.output,
             columns: encode_columns(aggregate.schema.inner())?,
         };
-        let vertex = self.keyed(&input, &parts.row_keys)?;
+        let vertex = self.key_by(&input, &parts.row_keys)?;
         let display = format!("SessionAggregate: gap={gap_ms} ms, keys=[{}]", parts.key_names.join(", "));
         let kind = OperatorKind::SessionAggregate(Box::new(spec));
-        self.draft.vertices[vertex].push("SessionAggregate", display, kind);
-        Ok(results_of(&input, aggregate, pending, vertex))
+        self.graph.vertices[vertex].push("SessionAggregate", display, kind);
+        Ok(output_stream(&input, aggregate, pending, vertex))
     }
 
     /// Adds an operator that appends the session's window columns to each row, and returns its vertex.
@@ -61,10 +61,10 @@ impl Translation<'_> {
             bounds: pending.columns.iter().map(|(_, bound)| *bound).collect(),
             columns: encode_columns(schema.inner())?,
         };
-        let vertex = self.keyed(input, &exprs)?;
+        let vertex = self.key_by(input, &exprs)?;
         let display = format!("WindowTableFunction: {}", pending.windows);
         let kind = OperatorKind::AssignSessions(Box::new(spec));
-        self.draft.vertices[vertex].push("WindowTableFunction", display, kind);
+        self.graph.vertices[vertex].push("WindowTableFunction", display, kind);
         Ok(vertex)
     }
 }

@@ -33,14 +33,14 @@ pub(super) struct Stream {
     /// Whether rows can be retracted. If so, a weight column follows the row columns.
     pub updating: bool,
     /// The event time attributes.
-    pub times: Vec<Column>,
+    pub rowtimes: Vec<Column>,
     /// Windows that have not been assigned yet, because nothing has read their columns.
     pub pending: Option<PendingWindows>,
     /// The window columns of rows that have been assigned a window. The watermark passes a window's end only
     /// after all its rows.
-    pub borders: Vec<(Column, WindowBound)>,
+    pub window_columns: Vec<(Column, WindowBound)>,
     /// The processing time attributes.
-    pub clocks: Vec<Column>,
+    pub proctimes: Vec<Column>,
     /// The TTL from a `STATE_TTL` hint, for the next join or aggregation.
     pub state_ttl_ms: Option<u64>,
 }
@@ -110,16 +110,25 @@ impl PendingWindows {
 
 impl Stream {
     /// Creates an append-only stream without time attributes.
-    pub fn of(vertex: usize, schema: DFSchemaRef) -> Self {
-        let (times, borders, clocks) = (Vec::new(), Vec::new(), Vec::new());
-        Self { vertex, schema, updating: false, times, pending: None, borders, clocks, state_ttl_ms: None }
+    pub fn new(vertex: usize, schema: DFSchemaRef) -> Self {
+        let (rowtimes, window_columns, proctimes) = (Vec::new(), Vec::new(), Vec::new());
+        Self {
+            vertex,
+            schema,
+            updating: false,
+            rowtimes,
+            pending: None,
+            window_columns,
+            proctimes,
+            state_ttl_ms: None,
+        }
     }
 
     /// Makes `window_time` the only event time attribute. Rows that are emitted when their window closes are
     /// late by any other time column.
-    pub fn timed_by_windows(mut self) -> Self {
-        let times = self.borders.iter().filter(|(_, bound)| *bound == WindowBound::Time);
-        self.times = times.map(|(column, _)| column.clone()).collect();
+    pub fn with_window_rowtime(mut self) -> Self {
+        let rowtimes = self.window_columns.iter().filter(|(_, bound)| *bound == WindowBound::Time);
+        self.rowtimes = rowtimes.map(|(column, _)| column.clone()).collect();
         self
     }
 
@@ -140,55 +149,58 @@ impl Stream {
     }
 
     /// Returns whether the column is an event time attribute.
-    pub fn is_time(&self, column: &Column) -> bool {
+    pub fn is_rowtime(&self, column: &Column) -> bool {
         let index = self.schema.maybe_index_of_column(column);
-        index.is_some() && self.times.iter().any(|time| self.schema.maybe_index_of_column(time) == index)
+        index.is_some() && self.rowtimes.iter().any(|time| self.schema.maybe_index_of_column(time) == index)
     }
 
     /// Returns which assigned window column `expr` is, if it is a plain reference to one.
-    pub fn border(&self, expr: &Expr) -> Option<WindowBound> {
+    pub fn window_column(&self, expr: &Expr) -> Option<WindowBound> {
         let Expr::Column(column) = unaliased(expr) else { return None };
         let index = self.schema.maybe_index_of_column(column)?;
-        let is_it = |border: &Column| self.schema.maybe_index_of_column(border) == Some(index);
-        self.borders.iter().find(|(border, _)| is_it(border)).map(|(_, bound)| *bound)
+        let is_match =
+            |window_column: &Column| self.schema.maybe_index_of_column(window_column) == Some(index);
+        self.window_columns.iter().find(|(window_column, _)| is_match(window_column)).map(|(_, bound)| *bound)
     }
 
     /// Returns whether the stream is append-only and `exprs` include both `window_start` and `window_end`.
-    pub fn are_of_one_window<'e>(&self, exprs: impl IntoIterator<Item = &'e Expr>) -> bool {
+    pub fn is_keyed_by_window<'e>(&self, exprs: impl IntoIterator<Item = &'e Expr>) -> bool {
         if self.updating {
             return false;
         }
-        let bounds: Vec<WindowBound> = exprs.into_iter().filter_map(|expr| self.border(expr)).collect();
+        let bounds: Vec<WindowBound> =
+            exprs.into_iter().filter_map(|expr| self.window_column(expr)).collect();
         bounds.contains(&WindowBound::Start) && bounds.contains(&WindowBound::End)
     }
 
     /// Returns the window columns that a projection forwards, under their output names.
-    pub fn borders_through(&self, exprs: &[(Expr, QualifiedField)]) -> Vec<(Column, WindowBound)> {
-        exprs.iter().filter_map(|(expr, field)| Some((column_of(field), self.border(expr)?))).collect()
+    pub fn project_window_columns(&self, exprs: &[(Expr, QualifiedField)]) -> Vec<(Column, WindowBound)> {
+        exprs.iter().filter_map(|(expr, field)| Some((column_of(field), self.window_column(expr)?))).collect()
     }
 
     /// Returns the event time attributes that a projection forwards, under their output names.
-    pub fn times_through(&self, exprs: &[(Expr, QualifiedField)]) -> Vec<Column> {
-        let is_time = |(expr, field): &&(Expr, QualifiedField)| {
-            shown_time(expr, field).is_some_and(|column| self.is_time(column))
+    pub fn project_rowtimes(&self, exprs: &[(Expr, QualifiedField)]) -> Vec<Column> {
+        let is_rowtime = |(expr, field): &&(Expr, QualifiedField)| {
+            time_column(expr, field).is_some_and(|column| self.is_rowtime(column))
         };
-        exprs.iter().filter(is_time).map(|(_, field)| column_of(field)).collect()
+        exprs.iter().filter(is_rowtime).map(|(_, field)| column_of(field)).collect()
     }
 
     /// Returns whether the column is a processing time attribute.
-    pub fn is_clock(&self, column: &Column) -> bool {
+    pub fn is_proctime(&self, column: &Column) -> bool {
         let index = self.schema.maybe_index_of_column(column);
-        index.is_some() && self.clocks.iter().any(|clock| self.schema.maybe_index_of_column(clock) == index)
+        index.is_some()
+            && self.proctimes.iter().any(|clock| self.schema.maybe_index_of_column(clock) == index)
     }
 
     /// Returns the processing time attributes that a projection creates or forwards, under their output
     /// names.
-    pub fn clocks_through(&self, exprs: &[(Expr, QualifiedField)]) -> Vec<Column> {
-        let is_clock = |(expr, field): &&(Expr, QualifiedField)| {
-            is_proctime(shown(expr, field))
-                || shown_time(expr, field).is_some_and(|column| self.is_clock(column))
+    pub fn project_proctimes(&self, exprs: &[(Expr, QualifiedField)]) -> Vec<Column> {
+        let is_proctime = |(expr, field): &&(Expr, QualifiedField)| {
+            is_proctime_call(strip_local_time(expr, field))
+                || time_column(expr, field).is_some_and(|column| self.is_proctime(column))
         };
-        exprs.iter().filter(is_clock).map(|(_, field)| column_of(field)).collect()
+        exprs.iter().filter(is_proctime).map(|(_, field)| column_of(field)).collect()
     }
 
     /// Qualifies all columns with a table alias.
@@ -199,9 +211,9 @@ impl Stream {
             let index = self.schema.maybe_index_of_column(column).unwrap_or_default();
             aliased.qualified_field(index).into()
         };
-        self.times = self.times.iter().map(rename).collect();
-        self.borders.iter_mut().for_each(|(column, _)| *column = rename(column));
-        self.clocks.iter_mut().for_each(|column| *column = rename(column));
+        self.rowtimes = self.rowtimes.iter().map(rename).collect();
+        self.window_columns.iter_mut().for_each(|(column, _)| *column = rename(column));
+        self.proctimes.iter_mut().for_each(|column| *column = rename(column));
         if let Some(pending) = self.pending.take() {
             let mut pending = pending.renamed(|column| Ok::<_, DataFusionError>(rename(column)))?;
             for ((qualifier, _), _) in &mut pending.columns {
@@ -215,7 +227,7 @@ impl Stream {
 }
 
 /// Formats a state TTL for `EXPLAIN`.
-pub(super) fn shown_ttl(ttl_ms: Option<u64>) -> String {
+pub(super) fn format_ttl(ttl_ms: Option<u64>) -> String {
     ttl_ms.map_or_else(|| "-".to_owned(), |ms| format!("{ms} ms"))
 }
 
@@ -237,7 +249,7 @@ fn is_column(field: &QualifiedField, column: &Column) -> bool {
 
 /// Strips aliases and the conversion to local time that precedes a window over TIMESTAMP_LTZ. The converted
 /// column remains a time attribute.
-fn shown<'e>(expr: &'e Expr, field: &QualifiedField) -> &'e Expr {
+fn strip_local_time<'e>(expr: &'e Expr, field: &QualifiedField) -> &'e Expr {
     match unaliased(expr) {
         Expr::ScalarFunction(call) if field.1.name() == LOCAL_TIME && !call.args.is_empty() => {
             unaliased(&call.args[0])
@@ -246,13 +258,13 @@ fn shown<'e>(expr: &'e Expr, field: &QualifiedField) -> &'e Expr {
     }
 }
 
-fn shown_time<'e>(expr: &'e Expr, field: &QualifiedField) -> Option<&'e Column> {
-    match shown(expr, field) {
+fn time_column<'e>(expr: &'e Expr, field: &QualifiedField) -> Option<&'e Column> {
+    match strip_local_time(expr, field) {
         Expr::Column(column) => Some(column),
         _ => None,
     }
 }
 
-fn is_proctime(expr: &Expr) -> bool {
+fn is_proctime_call(expr: &Expr) -> bool {
     matches!(expr, Expr::ScalarFunction(call) if call.name() == PROCTIME)
 }

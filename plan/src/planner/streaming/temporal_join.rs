@@ -16,7 +16,7 @@ use thalweg_graph::sql_error::SqlErrorCode;
 use super::{
     stream::Stream,
     timed_join::Pair,
-    translate::{Translation, internal, unsupported},
+    translate::{Translator, internal, unsupported},
     version_side::VersionSide,
     vertex::encode_columns,
 };
@@ -44,11 +44,11 @@ impl<'a> Condition<'a> {
     fn of(join: &'a Join, side: &VersionSide<'_>, keys: &[Column]) -> Result<Self, PlanError> {
         let conditions: Vec<&Expr> = join.filter.iter().flat_map(split_conjunction).collect();
         let time = conditions.iter().find_map(|condition| versions::times_of(condition));
-        let (time, _) = time.ok_or_else(|| internal("a temporal join lost its time"))?;
+        let (time, _) = time.ok_or_else(|| internal("a temporal join has no time column"))?;
         let (table, seen) = (side.as_of.input.schema(), join.right.schema());
         let is_key = |expr: &Expr, key: &Column| match uncast(expr) {
             Expr::Column(column) => {
-                let at = seen.maybe_index_of_column(column).map(|at| side.picks[at]);
+                let at = seen.maybe_index_of_column(column).map(|at| side.projection[at]);
                 at.is_some() && at == table.maybe_index_of_column(key)
             }
             _ => false,
@@ -57,7 +57,8 @@ impl<'a> Condition<'a> {
         for key in keys {
             let Some(pair) = join.on.iter().find(|(_, right)| is_key(right, key)) else {
                 let message = format!(
-                    "a temporal join looks a version up by the key of `{}`: its condition must say `{} = ...` with the key's own type",
+                    "a temporal join looks a version up by the key of `{}`: its condition must say `{} = \
+                     ...` with the key's own type",
                     side.as_of.dimension.name, key.name
                 );
                 return Err(PlanError::new(SqlErrorCode::Invalid, message).at(side.as_of.dimension.position));
@@ -73,7 +74,7 @@ impl<'a> Condition<'a> {
     }
 }
 
-impl Translation<'_> {
+impl Translator<'_> {
     /// Partitions both sides by the primary key and adds the join, which buffers each left row until the
     /// watermark passes it.
     pub(super) async fn temporal_join(
@@ -86,15 +87,17 @@ impl Translation<'_> {
         let name = &side.as_of.dimension.name;
         if left.updating {
             return Err(unsupported(&format!(
-                "a temporal join of `{name}` with rows that change, which may be taken back when event time has passed them, in streaming mode"
-            )).about(name));
+                "a temporal join of `{name}` with an updating left input in streaming mode"
+            ))
+            .about(name));
         }
-        let right = self.root(&side.as_of.input).await?;
+        let right = self.translate(&side.as_of.input).await?;
         let Condition { time, on, rest } = Condition::of(join, side, keys)?;
-        for (column, stream, of) in [(time, &left, "the left side"), (begin, &right, name.as_str())] {
-            if !stream.is_time(column) {
+        for (column, stream, owner) in [(time, &left, "the left side"), (begin, &right, name.as_str())] {
+            if !stream.is_rowtime(column) {
                 let message = format!(
-                    "a temporal join on a stream goes by event time, and `{}` of {of} is none: declare `WATERMARK FOR {} AS ...` on its table",
+                    "a temporal join on a stream needs event time, but `{}` of {owner} has no watermark: \
+                     declare `WATERMARK FOR {} AS ...` on its table",
                     column.name, column.name
                 );
                 return Err(PlanError::new(SqlErrorCode::Invalid, message).at(side.as_of.dimension.position));
@@ -102,7 +105,7 @@ impl Translation<'_> {
         }
         let (left_on, right_on): (Vec<_>, Vec<_>) = on.iter().cloned().unzip();
         let left_keys = self.physical_all(&left_on, &left)?;
-        let right_on = right_on.iter().map(|key| side.of_table(key, &join.right));
+        let right_on = right_on.iter().map(|key| side.to_table_columns(key, &join.right));
         let right_keys = self.physical_all(&right_on.collect::<Result<Vec<_>, _>>()?, &right)?;
         let predicate = side.predicate();
         let predicate = predicate.map(|predicate| self.physical(&predicate, &right.schema)).transpose()?;
@@ -115,7 +118,7 @@ impl Translation<'_> {
             left: self.timed_rows(&left, time, &left_keys)?,
             right: self.timed_rows(&right, begin, &right_keys)?,
             predicate: encoded(predicate.as_ref())?,
-            picks: side.picks.iter().map(|pick| *pick as u32).collect(),
+            picks: side.projection.iter().map(|pick| *pick as u32).collect(),
             filter: encoded(filter.as_ref())?,
             columns: encode_columns(join.schema.inner())?,
         };
@@ -126,25 +129,25 @@ impl Translation<'_> {
             join.join_type,
             on.join(", ")
         );
-        let (left_to, parallelism) = self.by_keys(&left_keys)?;
-        let (right_to, _) = self.by_keys(&right_keys)?;
-        let (times, borders) = (vec![time.clone()], left.borders.clone());
+        let (left_to, parallelism) = self.key_partitioning(&left_keys)?;
+        let (right_to, _) = self.key_partitioning(&right_keys)?;
+        let (rowtimes, window_columns) = (vec![time.clone()], left.window_columns.clone());
         let pair = Pair { left, right, partitionings: [left_to, right_to], parallelism };
         let kind = PairKind::TemporalJoin(Box::new(spec));
-        let vertex = self.draft.pair(&pair, "TemporalJoin", display, kind)?;
-        Ok(Stream { times, borders, ..Stream::of(vertex, Arc::clone(&join.schema)) })
+        let vertex = self.graph.pair(&pair, "TemporalJoin", display, kind)?;
+        Ok(Stream { rowtimes, window_columns, ..Stream::new(vertex, Arc::clone(&join.schema)) })
     }
 
     /// Plans a lookup or temporal join. Returns `None` if the join has no `FOR SYSTEM_TIME AS OF`.
     pub(super) async fn as_of_join(&mut self, join: &Join) -> Result<Option<Stream>, PlanError> {
         let Some(side) = VersionSide::of(&join.right)? else { return Ok(None) };
-        let left = self.root(&join.left).await?;
+        let left = self.translate(&join.left).await?;
         match &side.as_of.time {
             AsOfTime::Processing => self.lookup_join(join, left, &side).await.map(Some),
             AsOfTime::Event { begin, keys } => {
                 self.temporal_join(join, left, &side, (begin, keys)).await.map(Some)
             }
-            AsOfTime::Named(_) => Err(internal("a join as of a time does not know which")),
+            AsOfTime::Named(_) => Err(internal("the time column of `FOR SYSTEM_TIME AS OF` is unresolved")),
         }
     }
 }

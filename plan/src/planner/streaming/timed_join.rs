@@ -11,12 +11,12 @@ use datafusion::{
 use thalweg_graph::{VertexOutput, exchange::Partitioning};
 
 use super::{
-    Draft,
+    GraphBuilder,
     interval::Interval,
     stream::Stream,
-    translate::Translation,
-    vertex::{StreamVertex, VertexHead, encode_columns},
-    within::stand_in,
+    translate::Translator,
+    vertex::{StreamVertex, VertexInput, encode_columns},
+    within_windows::placeholder,
 };
 use crate::{
     error::PlanError,
@@ -35,7 +35,7 @@ pub(super) struct Pair {
 }
 
 /// The pieces that window joins and interval joins share.
-struct Joining {
+struct JoinParts {
     /// The encoded DataFusion join over placeholder inputs.
     plan: Bytes,
     left_keys: Vec<Arc<dyn PhysicalExpr>>,
@@ -44,28 +44,29 @@ struct Joining {
     display: String,
 }
 
-impl Translation<'_> {
+impl Translator<'_> {
     /// Returns whether both inputs are append-only and are joined on `window_start` and `window_end`.
-    pub(super) fn is_of_windows(join: &Join, left: &Stream, right: &Stream) -> bool {
+    pub(super) fn is_window_join(join: &Join, left: &Stream, right: &Stream) -> bool {
         let equal = |wanted: WindowBound| {
-            let is_it =
-                |(a, b): &(Expr, Expr)| left.border(a) == Some(wanted) && right.border(b) == Some(wanted);
-            join.on.iter().any(is_it)
+            let is_match = |(a, b): &(Expr, Expr)| {
+                left.window_column(a) == Some(wanted) && right.window_column(b) == Some(wanted)
+            };
+            join.on.iter().any(is_match)
         };
         !left.updating && !right.updating && equal(WindowBound::Start) && equal(WindowBound::End)
     }
 
-    async fn joining(&self, join: &Join, left: &Stream, right: &Stream) -> Result<Joining, PlanError> {
+    async fn join_parts(&self, join: &Join, left: &Stream, right: &Stream) -> Result<JoinParts, PlanError> {
         let all = LogicalPlan::Join(Join {
-            left: stand_in(join.left.schema()),
-            right: stand_in(join.right.schema()),
+            left: placeholder(join.left.schema()),
+            right: placeholder(join.right.schema()),
             ..join.clone()
         });
-        let plan = self.plan_of(&all).await?;
+        let plan = self.embedded_plan(&all).await?;
         let (left_on, right_on): (Vec<Expr>, Vec<Expr>) = join.on.iter().cloned().unzip();
         let on: Vec<String> = join.on.iter().map(|(left, right)| format!("{left} = {right}")).collect();
         let filter = join.filter.as_ref().map(|filter| format!(", filter={filter}")).unwrap_or_default();
-        Ok(Joining {
+        Ok(JoinParts {
             plan: codec::encode(&plan)?,
             left_keys: self.physical_all(&left_on, left)?,
             right_keys: self.physical_all(&right_on, right)?,
@@ -75,9 +76,14 @@ impl Translation<'_> {
     }
 
     /// Partitions both inputs by their join keys.
-    fn meeting(&self, left: Stream, right: Stream, joining: &Joining) -> Result<Pair, PlanError> {
-        let (left_to, parallelism) = self.by_keys(&joining.left_keys)?;
-        let (right_to, _) = self.by_keys(&joining.right_keys)?;
+    fn partition_inputs(
+        &self,
+        left: Stream,
+        right: Stream,
+        join_parts: &JoinParts,
+    ) -> Result<Pair, PlanError> {
+        let (left_to, parallelism) = self.key_partitioning(&join_parts.left_keys)?;
+        let (right_to, _) = self.key_partitioning(&join_parts.right_keys)?;
         Ok(Pair { left, right, partitionings: [left_to, right_to], parallelism })
     }
 
@@ -88,28 +94,28 @@ impl Translation<'_> {
         left: Stream,
         right: Stream,
     ) -> Result<Stream, PlanError> {
-        let joining = self.joining(join, &left, &right).await?;
+        let join_parts = self.join_parts(join, &left, &right).await?;
         let spec = WindowJoinSpec {
-            plan: joining.plan.clone(),
-            left: self.windowed_rows(&left, &joining.left_keys)?,
-            right: self.windowed_rows(&right, &joining.right_keys)?,
-            columns: joining.columns.clone(),
+            plan: join_parts.plan.clone(),
+            left: self.windowed_rows(&left, &join_parts.left_keys)?,
+            right: self.windowed_rows(&right, &join_parts.right_keys)?,
+            columns: join_parts.columns.clone(),
         };
-        let borders = match join.join_type {
-            JoinType::Inner => left.borders.iter().chain(&right.borders).cloned().collect(),
+        let window_columns = match join.join_type {
+            JoinType::Inner => left.window_columns.iter().chain(&right.window_columns).cloned().collect(),
             JoinType::Left | JoinType::LeftSemi | JoinType::LeftAnti | JoinType::LeftMark => {
-                left.borders.clone()
+                left.window_columns.clone()
             }
             JoinType::Right | JoinType::RightSemi | JoinType::RightAnti | JoinType::RightMark => {
-                right.borders.clone()
+                right.window_columns.clone()
             }
             // Either side's window columns can be NULL.
             JoinType::Full => Vec::new(),
         };
-        let display = format!("WindowJoin: {}", joining.display);
-        let pair = self.meeting(left, right, &joining)?;
-        let vertex = self.draft.pair(&pair, "WindowJoin", display, PairKind::WindowJoin(Box::new(spec)))?;
-        Ok(Stream { borders, ..Stream::of(vertex, Arc::clone(&join.schema)) }.timed_by_windows())
+        let display = format!("WindowJoin: {}", join_parts.display);
+        let pair = self.partition_inputs(left, right, &join_parts)?;
+        let vertex = self.graph.pair(&pair, "WindowJoin", display, PairKind::WindowJoin(Box::new(spec)))?;
+        Ok(Stream { window_columns, ..Stream::new(vertex, Arc::clone(&join.schema)) }.with_window_rowtime())
     }
 
     /// Plans an inner join of rows whose times differ by at most `interval`.
@@ -120,28 +126,28 @@ impl Translation<'_> {
         right: Stream,
         interval: Interval,
     ) -> Result<Stream, PlanError> {
-        let joining = self.joining(join, &left, &right).await?;
+        let join_parts = self.join_parts(join, &left, &right).await?;
         let (lower_ms, upper_ms) = (interval.lower_ms, interval.upper_ms);
         let spec = IntervalJoinSpec {
-            plan: joining.plan.clone(),
-            left: self.timed_rows(&left, &interval.left, &joining.left_keys)?,
-            right: self.timed_rows(&right, &interval.right, &joining.right_keys)?,
+            plan: join_parts.plan.clone(),
+            left: self.timed_rows(&left, &interval.left, &join_parts.left_keys)?,
+            right: self.timed_rows(&right, &interval.right, &join_parts.right_keys)?,
             lower_ms,
             upper_ms,
-            columns: joining.columns.clone(),
+            columns: join_parts.columns.clone(),
         };
-        let mut times = Vec::new();
-        times.extend(left.is_time(&interval.left).then(|| interval.left.clone()));
-        times.extend(right.is_time(&interval.right).then(|| interval.right.clone()));
-        let display = format!("IntervalJoin: {lower_ms} to {upper_ms} ms, {}", joining.display);
-        let pair = self.meeting(left, right, &joining)?;
+        let mut rowtimes = Vec::new();
+        rowtimes.extend(left.is_rowtime(&interval.left).then(|| interval.left.clone()));
+        rowtimes.extend(right.is_rowtime(&interval.right).then(|| interval.right.clone()));
+        let display = format!("IntervalJoin: {lower_ms} to {upper_ms} ms, {}", join_parts.display);
+        let pair = self.partition_inputs(left, right, &join_parts)?;
         let vertex =
-            self.draft.pair(&pair, "IntervalJoin", display, PairKind::IntervalJoin(Box::new(spec)))?;
-        Ok(Stream { times, ..Stream::of(vertex, Arc::clone(&join.schema)) })
+            self.graph.pair(&pair, "IntervalJoin", display, PairKind::IntervalJoin(Box::new(spec)))?;
+        Ok(Stream { rowtimes, ..Stream::new(vertex, Arc::clone(&join.schema)) })
     }
 }
 
-impl Draft {
+impl GraphBuilder {
     /// Adds a vertex that starts with a two-input operator, and returns its index.
     pub(super) fn pair(
         &mut self,
@@ -158,7 +164,7 @@ impl Draft {
         let inputs = [left, right];
         self.vertices.push(StreamVertex {
             parallelism: pair.parallelism,
-            head: VertexHead::Pair { inputs, name: name.to_owned(), display, kind },
+            input: VertexInput::Pair { inputs, name: name.to_owned(), display, kind },
             chain: Vec::new(),
             updating: false,
             late: None,

@@ -18,7 +18,7 @@ use thalweg_graph::sql_error::SqlErrorCode;
 use super::{
     result::display,
     stream::{QualifiedField, Stream, column_of, fields_of},
-    translate::{Translation, internal, unsupported},
+    translate::{Translator, internal, unsupported},
     vertex::encode_columns,
 };
 use crate::{
@@ -30,16 +30,16 @@ use crate::{
 
 /// A range of ranks, expressed as `OFFSET skip LIMIT fetch`.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub(super) struct Place {
+pub(super) struct RankRange {
     pub skip: u64,
     pub fetch: u64,
 }
 
 /// A filter that puts an upper bound on `ROW_NUMBER()`.
-pub(super) struct Ranked<'a> {
+pub(super) struct RankFilter<'a> {
     filter: &'a Filter,
-    found: Found<'a>,
-    place: Place,
+    found: RowNumber<'a>,
+    range: RankRange,
     /// The filter's other conjuncts.
     rest: Vec<Expr>,
     /// Whether the query reads the row number outside the rank conditions.
@@ -47,7 +47,7 @@ pub(super) struct Ranked<'a> {
 }
 
 /// A `ROW_NUMBER()` call found below a filter.
-struct Found<'a> {
+struct RowNumber<'a> {
     window: &'a Window,
     function: &'a WindowFunction,
     /// The nodes between the window and the filter, lowest first.
@@ -64,9 +64,9 @@ enum Step<'a> {
 }
 
 /// Matches a Top-N directly below a projection. Seeing the projection allows an unused rank to be omitted.
-pub(super) fn ranked_below(projection: &Projection) -> Result<Option<Ranked<'_>>, PlanError> {
+pub(super) fn match_rank_filter_below(projection: &Projection) -> Result<Option<RankFilter<'_>>, PlanError> {
     let LogicalPlan::Filter(filter) = projection.input.as_ref() else { return Ok(None) };
-    let Some(mut ranked) = ranked(filter)? else { return Ok(None) };
+    let Some(mut ranked) = match_rank_filter(filter)? else { return Ok(None) };
     let column = &ranked.found.column;
     let used = |expr: &Expr| expr.column_refs().contains(column);
     ranked.with_rank =
@@ -75,12 +75,12 @@ pub(super) fn ranked_below(projection: &Projection) -> Result<Option<Ranked<'_>>
 }
 
 /// Matches a filter as a Top-N and derives its rank range.
-pub(super) fn ranked(filter: &Filter) -> Result<Option<Ranked<'_>>, PlanError> {
+pub(super) fn match_rank_filter(filter: &Filter) -> Result<Option<RankFilter<'_>>, PlanError> {
     let Some(found) = find(&filter.input) else { return Ok(None) };
     let (mut low, mut high) = (1u64, None::<u64>);
     let mut rest = Vec::new();
     for condition in split_conjunction(&filter.predicate) {
-        match place(condition, &found.column) {
+        match rank_bound(condition, &found.column) {
             Some((Operator::LtEq, number)) => high = Some(high.map_or(number, |high| high.min(number))),
             Some((Operator::GtEq, number)) => low = low.max(number),
             Some((_, number)) => {
@@ -91,11 +91,11 @@ pub(super) fn ranked(filter: &Filter) -> Result<Option<Ranked<'_>>, PlanError> {
         }
     }
     let Some(high) = high else { return Ok(None) };
-    let place = Place { skip: low - 1, fetch: (high + 1).saturating_sub(low) };
-    Ok(Some(Ranked { filter, found, place, rest, with_rank: true }))
+    let range = RankRange { skip: low - 1, fetch: (high + 1).saturating_sub(low) };
+    Ok(Some(RankFilter { filter, found, range, rest, with_rank: true }))
 }
 
-fn find(plan: &LogicalPlan) -> Option<Found<'_>> {
+fn find(plan: &LogicalPlan) -> Option<RowNumber<'_>> {
     match plan {
         LogicalPlan::Window(window) => {
             let [expr] = window.window_expr.as_slice() else { return None };
@@ -105,7 +105,7 @@ fn find(plan: &LogicalPlan) -> Option<Found<'_>> {
                 return None;
             }
             let column = column_of(fields_of(&window.schema).last()?);
-            Some(Found { window, function, steps: Vec::new(), column, is_used: false })
+            Some(RowNumber { window, function, steps: Vec::new(), column, is_used: false })
         }
         LogicalPlan::Projection(projection) => {
             let mut found = find(&projection.input)?;
@@ -113,7 +113,7 @@ fn find(plan: &LogicalPlan) -> Option<Found<'_>> {
                 |expr: &Expr| matches!(uncast(expr), Expr::Column(column) if *column == found.column);
             let at = projection.expr.iter().position(is_number)?;
             let uses =
-                |(place, expr): (usize, &Expr)| place != at && expr.column_refs().contains(&found.column);
+                |(index, expr): (usize, &Expr)| index != at && expr.column_refs().contains(&found.column);
             found.is_used |= projection.expr.iter().enumerate().any(uses);
             found.column = Column::from(projection.schema.qualified_field(at));
             found.steps.push(Step::Project(projection));
@@ -131,7 +131,7 @@ fn find(plan: &LogicalPlan) -> Option<Found<'_>> {
 }
 
 /// Normalizes a comparison of the row number with a literal to `<=`, `>=` or `=`.
-fn place(condition: &Expr, column: &Column) -> Option<(Operator, u64)> {
+fn rank_bound(condition: &Expr, column: &Column) -> Option<(Operator, u64)> {
     let Expr::BinaryExpr(BinaryExpr { left, op, right }) = condition else { return None };
     let is_number = |expr: &Expr| matches!(uncast(expr), Expr::Column(found) if found == column);
     let (op, literal) = match (uncast(left), uncast(right)) {
@@ -156,7 +156,7 @@ fn place(condition: &Expr, column: &Column) -> Option<(Operator, u64)> {
 }
 
 /// Returns the rank range of a `LIMIT`, whose arguments must be literals.
-pub(super) fn bounds(limit: &Limit) -> Result<Place, PlanError> {
+pub(super) fn bounds(limit: &Limit) -> Result<RankRange, PlanError> {
     let not_constant =
         || PlanError::new(SqlErrorCode::Unsupported, "`LIMIT` and `OFFSET` must be numbers").about("LIMIT");
     let SkipType::Literal(skip) = limit.get_skip_type()? else {
@@ -165,16 +165,16 @@ pub(super) fn bounds(limit: &Limit) -> Result<Place, PlanError> {
     let FetchType::Literal(fetch) = limit.get_fetch_type()? else {
         return Err(not_constant());
     };
-    Ok(Place { skip: skip as u64, fetch: fetch.map_or(u64::MAX, |fetch| fetch as u64) })
+    Ok(RankRange { skip: skip as u64, fetch: fetch.map_or(u64::MAX, |fetch| fetch as u64) })
 }
 
-impl Translation<'_> {
+impl Translator<'_> {
     /// Plans a Top-N, or a window Top-N if it is partitioned by window.
-    pub(super) async fn ranked(&mut self, ranked: &Ranked<'_>) -> Result<Stream, PlanError> {
-        let Ranked { filter, found, place, rest, with_rank } = ranked;
-        let input = self.root(&found.window.input).await?;
+    pub(super) async fn plan_rank_filter(&mut self, ranked: &RankFilter<'_>) -> Result<Stream, PlanError> {
+        let RankFilter { filter, found, range, rest, with_rank } = ranked;
+        let input = self.translate(&found.window.input).await?;
         let params = &found.function.params;
-        if input.are_of_one_window(&params.partition_by) {
+        if input.is_keyed_by_window(&params.partition_by) {
             let numbered = self.within_windows(found.window, input).await?;
             let stream = self.steps(numbered, &found.steps)?;
             return self.filter(stream, filter);
@@ -182,7 +182,7 @@ impl Translation<'_> {
         let fields = fields_of(&found.window.schema);
         let rank = fields.last().cloned().ok_or_else(|| internal("a window function has no column"))?;
         let given = with_rank.then_some(&rank);
-        let mut stream = self.top_n(input, &params.partition_by, &params.order_by, *place, given)?;
+        let mut stream = self.top_n(input, &params.partition_by, &params.order_by, *range, given)?;
         if !with_rank {
             // Nothing reads the rank, but the steps above expect the column, so fill it with a constant.
             let one = ScalarValue::Int64(Some(1)).cast_to(rank.1.data_type())?;
@@ -214,11 +214,11 @@ impl Translation<'_> {
 
     /// Plans a `LIMIT` in a subquery or `INSERT` as a Top-N, using the sort below it if there is one.
     pub(super) async fn limit(&mut self, limit: &Limit) -> Result<Stream, PlanError> {
-        let place = bounds(limit)?;
+        let range = bounds(limit)?;
         match limit.input.as_ref() {
             LogicalPlan::Sort(sort) if sort.fetch.is_none() => {
-                let input = self.root(&sort.input).await?;
-                self.top_n(input, &[], &sort.expr, place, None)
+                let input = self.translate(&sort.input).await?;
+                self.top_n(input, &[], &sort.expr, range, None)
             }
             LogicalPlan::Projection(projection)
                 if matches!(projection.input.as_ref(), LogicalPlan::Sort(_)) =>
@@ -228,8 +228,8 @@ impl Translation<'_> {
                 self.projection(input, projection)
             }
             input => {
-                let input = self.root(input).await?;
-                self.top_n(input, &[], &[], place, None)
+                let input = self.translate(input).await?;
+                self.top_n(input, &[], &[], range, None)
             }
         }
     }
@@ -240,8 +240,8 @@ impl Translation<'_> {
         let Some(fetch) = sort.fetch else {
             return Err(unsupported("`ORDER BY` without `LIMIT` in streaming mode"));
         };
-        let input = self.root(&sort.input).await?;
-        self.top_n(input, &[], &sort.expr, Place { skip: 0, fetch: fetch as u64 }, None)
+        let input = self.translate(&sort.input).await?;
+        self.top_n(input, &[], &sort.expr, RankRange { skip: 0, fetch: fetch as u64 }, None)
     }
 
     /// Adds the Top-N operator. If `rank` is given, the row number is appended as that column.
@@ -250,21 +250,21 @@ impl Translation<'_> {
         input: Stream,
         partition_by: &[Expr],
         order_by: &[SortExpr],
-        place: Place,
+        range: RankRange,
         rank: Option<&QualifiedField>,
     ) -> Result<Stream, PlanError> {
         let mut keys: Vec<Arc<dyn PhysicalExpr>> = Vec::with_capacity(partition_by.len());
         for expr in partition_by {
             keys.push(self.physical(expr, &input.schema)?);
         }
-        let vertex = self.keyed(&input, &keys)?;
+        let vertex = self.key_by(&input, &keys)?;
         let mut fields = fields_of(&input.schema);
         fields.extend(rank.cloned());
         let schema = super::stream::schema_of(fields)?;
         // Without an order, later rows never displace earlier ones.
         let updating = input.updating || !order_by.is_empty();
         let order = self.sort_keys(order_by, &input.schema)?;
-        let stream = Stream { updating, ..Stream::of(vertex, schema) };
+        let stream = Stream { updating, ..Stream::new(vertex, schema) };
         let spec = || -> datafusion::error::Result<TopNSpec> {
             Ok(TopNSpec {
                 partition_by: keys
@@ -272,8 +272,8 @@ impl Translation<'_> {
                     .map(codec::encode_expr)
                     .collect::<datafusion::error::Result<_>>()?,
                 order_by: order,
-                skip: place.skip,
-                fetch: place.fetch,
+                skip: range.skip,
+                fetch: range.fetch,
                 with_rank: rank.is_some(),
                 columns: encode_columns(stream.columns()?.inner())?,
             })
@@ -281,13 +281,13 @@ impl Translation<'_> {
         let spec = spec()?;
         let name = if order_by.is_empty() { "Limit" } else { "Rank" };
         let partitions = keys.iter().map(ToString::to_string).collect::<Vec<_>>().join(", ");
-        let upto = place.skip.saturating_add(place.fetch);
+        let upto = range.skip.saturating_add(range.fetch);
         let display = format!(
             "{name}: places=[{}, {upto}], partitionBy=[{partitions}], orderBy=[{}]",
-            place.skip + 1,
+            range.skip + 1,
             display(order_by)
         );
-        self.draft.vertices[vertex].push(name, display, OperatorKind::TopN(Box::new(spec)));
+        self.graph.vertices[vertex].push(name, display, OperatorKind::TopN(Box::new(spec)));
         Ok(stream)
     }
 

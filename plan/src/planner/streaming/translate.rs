@@ -24,12 +24,12 @@ use datafusion::{
 use thalweg_graph::{VertexOutput, exchange::Partitioning, sql_error::SqlErrorCode, table::SinkDescriptor};
 
 use super::{
-    Draft,
-    group_aggregate::Gathering,
-    shared::Shared,
+    GraphBuilder,
+    group_aggregate::MiniBatchOptions,
     stream::{PendingKind, PendingWindows, QualifiedField, Stream, column_of, fields_of, schema_of},
+    subplan_reuse::SharedSubplans,
     top_n,
-    vertex::{StreamVertex, VertexHead, encode_columns},
+    vertex::{StreamVertex, VertexInput, encode_columns},
 };
 use crate::{
     bare_expr::unaliased,
@@ -46,7 +46,7 @@ use crate::{
 };
 
 /// Name prefix for columns that are kept only because pending windows need them.
-const HIDDEN: &str = "__of_row_";
+const HIDDEN_PREFIX: &str = "__of_row_";
 
 /// Clock ticks per gap for processing-time sessions. A session is emitted up to one tick late.
 const CLOCK_TICKS_IN_GAP: i64 = 10;
@@ -54,78 +54,81 @@ const CLOCK_TICKS_IN_GAP: i64 = 10;
 type BoxFuture<'a, T> = Pin<Box<dyn Future<Output = T> + Send + 'a>>;
 
 /// Translates one root plan and adds its operators to the job graph.
-pub(super) struct Translation<'a> {
+pub(super) struct Translator<'a> {
     pub state: &'a SessionState,
     pub parallelism: u32,
     pub key_groups: u16,
-    pub mini_batch: Option<Gathering>,
+    pub mini_batch: Option<MiniBatchOptions>,
     /// Lookup settings for joins without a `LOOKUP` hint.
     pub asking: Asking,
     /// Whether late rows are written to a table.
-    pub keeps_late: bool,
+    pub reports_late_rows: bool,
     /// Whether periodic checkpointing is enabled.
     pub takes_checkpoints: bool,
     pub connectors: &'a dyn Connectors,
-    pub shared: &'a mut Shared,
-    pub draft: &'a mut Draft,
+    pub shared: &'a mut SharedSubplans,
+    pub graph: &'a mut GraphBuilder,
 }
 
-impl Translation<'_> {
+impl Translator<'_> {
     /// Translates a plan to a stream with exactly the plan's columns and no pending windows.
-    pub async fn root(&mut self, plan: &LogicalPlan) -> Result<Stream, PlanError> {
-        let stream = self.node(plan).await?;
-        self.settled(stream, plan)
+    pub async fn translate(&mut self, plan: &LogicalPlan) -> Result<Stream, PlanError> {
+        let stream = self.translate_lazily(plan).await?;
+        self.conform_to(stream, plan)
     }
 
     /// Translates a plan, or reuses an identical subplan. The result may have pending windows.
-    pub(super) fn node<'b>(&'b mut self, plan: &'b LogicalPlan) -> BoxFuture<'b, Result<Stream, PlanError>> {
+    pub(super) fn translate_lazily<'b>(
+        &'b mut self,
+        plan: &'b LogicalPlan,
+    ) -> BoxFuture<'b, Result<Stream, PlanError>> {
         Box::pin(async move {
-            let Some(class) = self.shared.class(plan) else { return self.translated(plan).await };
-            if self.shared.made(class).is_none() {
-                let stream = self.translated(plan).await?;
-                self.shared.keep(class, stream);
+            let Some(class) = self.shared.class(plan) else { return self.translate_node(plan).await };
+            if self.shared.output(class).is_none() {
+                let stream = self.translate_node(plan).await?;
+                self.shared.set_output(class, stream);
             }
-            match self.shared.made(class) {
-                Some(stream) => self.draft.forward(stream),
-                None => Err(internal("a shared part of the plan is lost")),
+            match self.shared.output(class) {
+                Some(stream) => self.graph.forward(stream),
+                None => Err(internal("a shared subplan was not translated")),
             }
         })
     }
 
-    fn translated<'b>(&'b mut self, plan: &'b LogicalPlan) -> BoxFuture<'b, Result<Stream, PlanError>> {
+    fn translate_node<'b>(&'b mut self, plan: &'b LogicalPlan) -> BoxFuture<'b, Result<Stream, PlanError>> {
         Box::pin(async move {
             match plan {
                 LogicalPlan::TableScan(_) | LogicalPlan::Values(_) | LogicalPlan::EmptyRelation(_) => {
                     self.source(plan).await
                 }
                 LogicalPlan::SubqueryAlias(alias) => {
-                    let input = self.node(&alias.input).await?;
+                    let input = self.translate_lazily(&alias.input).await?;
                     input.aliased(&alias.alias).map_err(PlanError::from)
                 }
                 LogicalPlan::Projection(projection) => {
-                    if let Some(ranked) = top_n::ranked_below(projection)? {
-                        let input = self.ranked(&ranked).await?;
+                    if let Some(ranked) = top_n::match_rank_filter_below(projection)? {
+                        let input = self.plan_rank_filter(&ranked).await?;
                         return self.projection(input, projection);
                     }
-                    let input = self.node(&projection.input).await?;
+                    let input = self.translate_lazily(&projection.input).await?;
                     self.projection(input, projection)
                 }
                 LogicalPlan::Filter(filter) => {
-                    if let Some(ranked) = top_n::ranked(filter)? {
-                        return self.ranked(&ranked).await;
+                    if let Some(ranked) = top_n::match_rank_filter(filter)? {
+                        return self.plan_rank_filter(&ranked).await;
                     }
-                    let input = self.node(&filter.input).await?;
+                    let input = self.translate_lazily(&filter.input).await?;
                     self.filter(input, filter)
                 }
                 LogicalPlan::Union(union) => self.union(union).await,
                 LogicalPlan::Extension(extension) => self.extension(extension).await,
                 LogicalPlan::Aggregate(aggregate) => {
-                    let input = self.node(&aggregate.input).await?;
+                    let input = self.translate_lazily(&aggregate.input).await?;
                     self.aggregate(input, aggregate)
                 }
                 LogicalPlan::Join(join) => self.join(join).await,
                 LogicalPlan::Window(window) => {
-                    let input = self.root(&window.input).await?;
+                    let input = self.translate(&window.input).await?;
                     self.within_windows(window, input).await
                 }
                 LogicalPlan::Unnest(unnest) => self.unnest(unnest).await,
@@ -147,16 +150,16 @@ impl Translation<'_> {
         };
         let plan = spread(plan, self.parallelism, self.state)?;
         let updating = self.is_changelog(&plan)?;
-        let vertex = self.draft.vertices.len();
-        self.draft.vertices.push(StreamVertex {
+        let vertex = self.graph.vertices.len();
+        self.graph.vertices.push(StreamVertex {
             parallelism: plan.output_partitioning().partition_count() as u32,
-            head: VertexHead::Source { plan, name: source_name(leaf), updating },
+            input: VertexInput::Source { plan, name: source_name(leaf), updating },
             chain: Vec::new(),
             updating: false,
             late: None,
             output: VertexOutput::Edges,
         });
-        Ok(Stream { updating, ..Stream::of(vertex, Arc::clone(leaf.schema())) })
+        Ok(Stream { updating, ..Stream::new(vertex, Arc::clone(leaf.schema())) })
     }
 
     /// Returns whether the scan produces weighted rows.
@@ -169,18 +172,18 @@ impl Translation<'_> {
     async fn extension(&mut self, extension: &Extension) -> Result<Stream, PlanError> {
         let node = extension.node.as_any();
         if let Some(watermark) = node.downcast_ref::<WatermarkNode>() {
-            let input = self.node(&watermark.input).await?;
+            let input = self.translate_lazily(&watermark.input).await?;
             return self.watermark(input, watermark);
         }
         if let Some(upserts) = node.downcast_ref::<ChangelogNormalizeNode>() {
             return self.normalize(upserts).await;
         }
         if let Some(function) = node.downcast_ref::<WindowTableFunction>() {
-            let input = self.node(&function.input).await?;
+            let input = self.translate_lazily(&function.input).await?;
             return self.window_function(input, function);
         }
         if let Some(hinted) = node.downcast_ref::<HintedNode>() {
-            let mut input = self.node(&hinted.input).await?;
+            let mut input = self.translate_lazily(&hinted.input).await?;
             if let Wish::StateTtl { ms } = hinted.wish {
                 input.state_ttl_ms = Some(ms);
             }
@@ -193,15 +196,15 @@ impl Translation<'_> {
     }
 
     fn watermark(&mut self, input: Stream, node: &WatermarkNode) -> Result<Stream, PlanError> {
-        let mut input = self.assigned(input)?;
+        let mut input = self.assign_windows(input)?;
         let expression = self.physical(&node.expression, &input.schema)?;
         let kind = OperatorKind::Watermarks {
             expression: codec::encode_expr(&expression)?,
             options: node.options.clone(),
         };
         let display = format!("Watermarks: {} AS {expression}", node.time.name);
-        self.draft.vertices[input.vertex].push("WatermarkAssigner", display, kind);
-        input.times.push(node.time.clone());
+        self.graph.vertices[input.vertex].push("WatermarkAssigner", display, kind);
+        input.rowtimes.push(node.time.clone());
         Ok(input)
     }
 
@@ -211,26 +214,27 @@ impl Translation<'_> {
         input: Stream,
         function: &WindowTableFunction,
     ) -> Result<Stream, PlanError> {
-        let input = self.assigned(input)?;
+        let input = self.assign_windows(input)?;
         if input.updating {
-            return Err(unsupported("a window function over rows that change in streaming mode"));
+            return Err(unsupported("a window function over updating input in streaming mode"));
         }
-        let input = self.timed_for(input, function)?;
-        if !input.is_time(&function.time) {
+        let input = self.add_window_watermarks(input, function)?;
+        if !input.is_rowtime(&function.time) {
             let (column, named) = match function.time.name.as_str() {
                 LOCAL_TIME => ("its time column".to_owned(), "..."),
                 name => (format!("`{name}`"), name),
             };
             let message = format!(
-                "a window function on a stream needs an event time column, and {column} is none: declare `WATERMARK FOR {named} AS ...` on its table"
+                "a window function on a stream needs an event time column, but {column} is not one: declare \
+                 `WATERMARK FOR {named} AS ...` on its table"
             );
             return Err(PlanError::new(SqlErrorCode::Invalid, message).about(&function.time.name));
         }
         // The function's output has different qualifiers than its input, so map the columns by index.
         let all = fields_of(&function.schema);
-        let (made, added) = all.split_at(all.len() - 3);
+        let (output, added) = all.split_at(all.len() - 3);
         let renamed = |column: &Column| -> Option<Column> {
-            made.get(input.schema.maybe_index_of_column(column)?).map(column_of)
+            output.get(input.schema.maybe_index_of_column(column)?).map(column_of)
         };
         let needed = |column: &Column| {
             renamed(column).ok_or_else(|| internal("a window function lost its time column or its keys"))
@@ -251,21 +255,25 @@ impl Translation<'_> {
                 .zip([WindowBound::Start, WindowBound::End, WindowBound::Time])
                 .collect(),
         };
-        let times = input.times.iter().filter_map(renamed).collect();
-        let schema = schema_of(made.to_vec())?;
-        Ok(Stream { times, pending: Some(pending), ..Stream::of(input.vertex, schema) })
+        let rowtimes = input.rowtimes.iter().filter_map(renamed).collect();
+        let schema = schema_of(output.to_vec())?;
+        Ok(Stream { rowtimes, pending: Some(pending), ..Stream::new(input.vertex, schema) })
     }
 
     /// Adds the operator that produces suitable watermarks for the windows: from the clock for processing
     /// time, or shifted to the session's time zone for TIMESTAMP_LTZ.
-    fn timed_for(&mut self, mut input: Stream, function: &WindowTableFunction) -> Result<Stream, PlanError> {
-        let is_clock = input.is_clock(&function.time);
-        if !is_clock && (function.time.name != LOCAL_TIME || !input.is_time(&function.time)) {
+    fn add_window_watermarks(
+        &mut self,
+        mut input: Stream,
+        function: &WindowTableFunction,
+    ) -> Result<Stream, PlanError> {
+        let is_proctime = input.is_proctime(&function.time);
+        if !is_proctime && (function.time.name != LOCAL_TIME || !input.is_rowtime(&function.time)) {
             return Ok(input);
         }
         let column = self.position(&input, &function.time)?;
-        let vertex = &mut self.draft.vertices[input.vertex];
-        if is_clock {
+        let vertex = &mut self.graph.vertices[input.vertex];
+        if is_proctime {
             let (every_ms, offset_ms) = match &function.kind {
                 WindowKind::Fixed(panes) => (panes.pane_ms(), panes.offset_ms),
                 WindowKind::Session { gap_ms, .. } => ((gap_ms / CLOCK_TICKS_IN_GAP).max(1), 0),
@@ -276,22 +284,23 @@ impl Translation<'_> {
             vertex.push("LocalTime", "LocalTime".to_owned(), OperatorKind::LocalTime);
         }
         // The new watermarks do not apply to any other time column.
-        input.times = vec![function.time.clone()];
+        input.rowtimes = vec![function.time.clone()];
         Ok(input)
     }
 
     pub(super) fn filter(&mut self, input: Stream, filter: &Filter) -> Result<Stream, PlanError> {
-        let input = self.assigned_for(input, std::slice::from_ref(&filter.predicate))?;
+        let input = self.assign_windows_if_used(input, std::slice::from_ref(&filter.predicate))?;
         let input = match &input.pending {
             // Assign sessions first, because removing rows would change them.
-            Some(PendingWindows { windows: PendingKind::Session { .. }, .. }) => self.assigned(input)?,
+            Some(PendingWindows { windows: PendingKind::Session { .. }, .. }) => {
+                self.assign_windows(input)?
+            }
             _ => input,
         };
         let predicate = self.physical(&filter.predicate, &input.schema)?;
         let columns = input.columns()?;
-        let vertex = &mut self.draft.vertices[input.vertex];
-        let added = vertex.calc(&columns, |below| Ok(Arc::new(FilterExec::try_new(predicate, below)?)));
-        added?;
+        let vertex = &mut self.graph.vertices[input.vertex];
+        vertex.calc(&columns, |below| Ok(Arc::new(FilterExec::try_new(predicate, below)?)))?;
         Ok(input)
     }
 
@@ -312,61 +321,60 @@ impl Translation<'_> {
             }
             None => Vec::new(),
         };
-        let input = self.assigned_for(input, &computed)?;
+        let input = self.assign_windows_if_used(input, &computed)?;
         let mut pending = None;
-        let mut made = exprs;
+        let mut output = exprs;
         if let Some(windows) = &input.pending {
             let mut columns = Vec::new();
-            made.retain(|(expr, field)| match windows.bound(expr) {
+            output.retain(|(expr, field)| match windows.bound(expr) {
                 Some(bound) => {
                     columns.push((field.clone(), bound));
                     false
                 }
                 None => true,
             });
-            let kept = windows.clone().renamed(|column| self.keep(&input, column, &mut made))?;
+            let kept = windows.clone().renamed(|column| self.retain_column(&input, column, &mut output))?;
             pending = Some(PendingWindows { columns, ..kept });
         }
-        let mut physical = Vec::with_capacity(made.len());
-        for (expr, (_, field)) in &made {
+        let mut physical = Vec::with_capacity(output.len());
+        for (expr, (_, field)) in &output {
             let expr = self.physical(unaliased(expr), &input.schema)?;
             physical.push(ProjectionExpr { expr, alias: field.name().clone() });
         }
         physical.extend(input.weight());
         let columns = input.columns()?;
-        let vertex = &mut self.draft.vertices[input.vertex];
-        let added = vertex.calc(&columns, |below| Ok(Arc::new(ProjectionExec::try_new(physical, below)?)));
-        added?;
-        let (times, borders) = (input.times_through(&made), input.borders_through(&made));
-        let clocks = input.clocks_through(&made);
-        let schema = schema_of(made.into_iter().map(|(_, field)| field).collect());
-        let schema = schema?;
-        Ok(Stream { schema, times, pending, borders, clocks, ..input })
+        let vertex = &mut self.graph.vertices[input.vertex];
+        vertex.calc(&columns, |below| Ok(Arc::new(ProjectionExec::try_new(physical, below)?)))?;
+        let (rowtimes, window_columns) =
+            (input.project_rowtimes(&output), input.project_window_columns(&output));
+        let proctimes = input.project_proctimes(&output);
+        let schema = schema_of(output.into_iter().map(|(_, field)| field).collect())?;
+        Ok(Stream { schema, rowtimes, pending, window_columns, proctimes, ..input })
     }
 
     /// Makes a projection keep a column that pending windows need, adding it under a hidden name if
     /// necessary. Returns its output name.
-    fn keep(
+    fn retain_column(
         &self,
         input: &Stream,
         needed: &Column,
-        made: &mut Vec<(Expr, QualifiedField)>,
+        output: &mut Vec<(Expr, QualifiedField)>,
     ) -> Result<Column, PlanError> {
         let position = input.schema.maybe_index_of_column(needed);
-        let is_it = |expr: &Expr| match unaliased(expr) {
+        let is_match = |expr: &Expr| match unaliased(expr) {
             Expr::Column(column) => input.schema.maybe_index_of_column(column) == position,
             _ => false,
         };
-        if let Some((_, field)) = made.iter().find(|(expr, _)| is_it(expr)) {
+        if let Some((_, field)) = output.iter().find(|(expr, _)| is_match(expr)) {
             return Ok(column_of(field));
         }
         let (_, field) = position
             .map(|position| input.schema.qualified_field(position))
             .ok_or_else(|| internal("pending windows lost a column"))?;
-        let hidden = format!("{HIDDEN}{}", field.name().trim_start_matches(HIDDEN));
+        let hidden = format!("{HIDDEN_PREFIX}{}", field.name().trim_start_matches(HIDDEN_PREFIX));
         let field = (None, Arc::new(field.as_ref().clone().with_name(hidden)));
         let column = column_of(&field);
-        made.push((Expr::Column(needed.clone()), field));
+        output.push((Expr::Column(needed.clone()), field));
         Ok(column)
     }
 
@@ -374,34 +382,34 @@ impl Translation<'_> {
     async fn union(&mut self, union: &Union) -> Result<Stream, PlanError> {
         let mut inputs = Vec::with_capacity(union.inputs.len());
         for input in &union.inputs {
-            inputs.push(self.root(input).await?);
+            inputs.push(self.translate(input).await?);
         }
-        let target = self.draft.vertices.len();
+        let target = self.graph.vertices.len();
         let updating = inputs.iter().any(|input| input.updating);
         let mut edges = Vec::with_capacity(inputs.len());
         for input in &mut inputs {
             if updating && !input.updating {
                 let (name, kind) = ("AddWeights", OperatorKind::AddWeights);
-                self.draft.vertices[input.vertex].push(name, name.to_owned(), kind);
+                self.graph.vertices[input.vertex].push(name, name.to_owned(), kind);
                 input.updating = true;
             }
-            edges.push(self.draft.edge(input, target, Partitioning::RoundRobin));
+            edges.push(self.graph.edge(input, target, Partitioning::RoundRobin));
         }
         let parallelism =
-            inputs.iter().map(|input| self.draft.vertices[input.vertex].parallelism).max().unwrap_or(1);
+            inputs.iter().map(|input| self.graph.vertices[input.vertex].parallelism).max().unwrap_or(1);
         let fields = fields_of(&union.schema);
         // A column is an event time attribute only if it is one in every input.
-        let is_time = |position: usize| {
-            inputs.iter().all(|input| input.is_time(&input.schema.qualified_field(position).into()))
+        let is_rowtime = |position: usize| {
+            inputs.iter().all(|input| input.is_rowtime(&input.schema.qualified_field(position).into()))
         };
-        let times = fields.iter().enumerate().filter(|(position, _)| is_time(*position));
-        let times = times.map(|(_, field)| column_of(field)).collect();
+        let rowtimes = fields.iter().enumerate().filter(|(position, _)| is_rowtime(*position));
+        let rowtimes = rowtimes.map(|(_, field)| column_of(field)).collect();
         let schema = Arc::clone(&union.schema);
-        let stream = Stream { updating, times, ..Stream::of(target, schema) };
+        let stream = Stream { updating, rowtimes, ..Stream::new(target, schema) };
         let columns = stream.columns()?;
-        self.draft.vertices.push(StreamVertex {
+        self.graph.vertices.push(StreamVertex {
             parallelism,
-            head: VertexHead::Edges { edges, schema: columns.inner().clone() },
+            input: VertexInput::Edges { edges, schema: columns.inner().clone() },
             chain: Vec::new(),
             updating: false,
             late: None,
@@ -411,49 +419,53 @@ impl Translation<'_> {
     }
 
     /// Assigns pending windows if any of `exprs` reads a window column.
-    pub(super) fn assigned_for(&mut self, input: Stream, exprs: &[Expr]) -> Result<Stream, PlanError> {
+    pub(super) fn assign_windows_if_used(
+        &mut self,
+        input: Stream,
+        exprs: &[Expr],
+    ) -> Result<Stream, PlanError> {
         let needed = |pending: &PendingWindows| exprs.iter().any(|expr| pending.is_used_by(expr));
-        if input.pending.as_ref().is_some_and(needed) { self.assigned(input) } else { Ok(input) }
+        if input.pending.as_ref().is_some_and(needed) { self.assign_windows(input) } else { Ok(input) }
     }
 
     /// Assigns pending windows: each row is emitted once per window, with the window columns appended.
-    pub(super) fn assigned(&mut self, input: Stream) -> Result<Stream, PlanError> {
+    pub(super) fn assign_windows(&mut self, input: Stream) -> Result<Stream, PlanError> {
         let Some(pending) = input.pending.clone() else { return Ok(input) };
         let mut fields = fields_of(&input.schema);
         fields.extend(pending.columns.iter().map(|(field, _)| field.clone()));
         let schema = schema_of(fields)?;
-        let borders: Vec<(Column, WindowBound)> =
+        let window_columns: Vec<(Column, WindowBound)> =
             pending.columns.iter().map(|(field, bound)| (column_of(field), *bound)).collect();
         let panes = match pending.windows {
             PendingKind::Fixed(panes) => panes,
             PendingKind::Session { gap_ms, ref keys } => {
                 let vertex = self.assign_sessions(&input, &pending, gap_ms, keys, &schema)?;
-                return Ok(Stream { borders, ..Stream::of(vertex, schema) }.timed_by_windows());
+                return Ok(Stream { window_columns, ..Stream::new(vertex, schema) }.with_window_rowtime());
             }
         };
         let kind = OperatorKind::AssignWindows {
             time: self.position(&input, &pending.time)?,
             windows: panes,
-            bounds: borders.iter().map(|(_, bound)| *bound).collect(),
+            bounds: window_columns.iter().map(|(_, bound)| *bound).collect(),
             columns: encode_columns(schema.inner())?,
         };
         let display = format!("WindowTableFunction: {panes}");
-        self.draft.vertices[input.vertex].push("WindowTableFunction", display, kind);
-        let mut times = input.times;
-        let ends = borders.iter().filter(|(_, bound)| *bound == WindowBound::Time);
-        times.extend(ends.map(|(column, _)| column.clone()));
-        Ok(Stream { times, borders, ..Stream::of(input.vertex, schema) })
+        self.graph.vertices[input.vertex].push("WindowTableFunction", display, kind);
+        let mut rowtimes = input.rowtimes;
+        let ends = window_columns.iter().filter(|(_, bound)| *bound == WindowBound::Time);
+        rowtimes.extend(ends.map(|(column, _)| column.clone()));
+        Ok(Stream { rowtimes, window_columns, ..Stream::new(input.vertex, schema) })
     }
 
     /// Assigns pending windows and projects the stream to exactly the columns of `plan`.
-    pub(super) fn settled(&mut self, stream: Stream, plan: &LogicalPlan) -> Result<Stream, PlanError> {
-        let stream = self.assigned(stream)?;
+    pub(super) fn conform_to(&mut self, stream: Stream, plan: &LogicalPlan) -> Result<Stream, PlanError> {
+        let stream = self.assign_windows(stream)?;
         let fields = fields_of(plan.schema());
         let in_order = fields.len() == stream.schema.fields().len()
             && fields
                 .iter()
                 .zip(stream.schema.iter())
-                .all(|(field, (_, made))| field.1.name() == made.name());
+                .all(|(field, (_, output))| field.1.name() == output.name());
         if in_order {
             return Ok(stream);
         }
@@ -473,7 +485,7 @@ impl Translation<'_> {
 
     /// Returns the partitioning by key group and the consumer's parallelism. Without keys, all rows go to one
     /// subtask.
-    pub(super) fn by_keys(
+    pub(super) fn key_partitioning(
         &self,
         keys: &[Arc<dyn PhysicalExpr>],
     ) -> datafusion::error::Result<(Partitioning, u32)> {
@@ -491,7 +503,9 @@ impl Translation<'_> {
     /// Returns the index of a column in the stream's schema.
     pub(super) fn position(&self, stream: &Stream, column: &Column) -> Result<u32, PlanError> {
         let position = stream.schema.maybe_index_of_column(column);
-        position.map(|position| position as u32).ok_or_else(|| internal("a column is lost"))
+        position
+            .map(|position| position as u32)
+            .ok_or_else(|| internal("a column is missing from the stream's schema"))
     }
 }
 
@@ -524,15 +538,17 @@ fn not_yet(plan: &LogicalPlan) -> PlanError {
 }
 
 /// Returns the error for a feature that only batch mode supports.
-pub(super) fn unsupported(what: &str) -> PlanError {
-    let message = format!("{what} {NOT_YET}; where the input ends, set `execution.runtime-mode` to `BATCH`");
+pub(super) fn unsupported(feature: &str) -> PlanError {
+    let message =
+        format!("{feature} {NOT_YET}; if the input is bounded, set `execution.runtime-mode` to `BATCH`");
     PlanError::new(SqlErrorCode::Unsupported, message)
 }
 
 /// Returns the error for a streaming `INSERT OVERWRITE`, which would overwrite the table at every checkpoint.
 pub(super) fn overwrite(sink: &SinkDescriptor) -> PlanError {
     let message = format!(
-        "a stream cannot overwrite `{}`: use `INSERT INTO`, or set `execution.runtime-mode` to `BATCH` where the input ends",
+        "a stream cannot overwrite `{}`: use `INSERT INTO`, or set `execution.runtime-mode` to `BATCH` if \
+         the input is bounded",
         sink.table.path
     );
     PlanError::new(SqlErrorCode::Unsupported, message).about(sink.table.path.to_string())

@@ -11,7 +11,7 @@ use datafusion::{
     logical_expr::{Expr, Extension, LogicalPlan, TableScan, utils::conjunction},
 };
 
-use super::{translate::internal, within::stand_in};
+use super::{translate::internal, within_windows::placeholder};
 use crate::{bare_expr::unaliased, error::PlanError, stream::WatermarkNode, versions::AsOf};
 
 /// The right side of a `FOR SYSTEM_TIME AS OF` join.
@@ -20,7 +20,7 @@ pub(super) struct VersionSide<'a> {
     /// Filters on the matched row, over the table's columns.
     pub predicates: Vec<Expr>,
     /// Indices of the table columns that the join sees.
-    pub picks: Vec<usize>,
+    pub projection: Vec<usize>,
 }
 
 impl<'a> VersionSide<'a> {
@@ -29,24 +29,27 @@ impl<'a> VersionSide<'a> {
         let side = match plan {
             LogicalPlan::Extension(Extension { node }) => {
                 let Some(as_of) = node.as_any().downcast_ref::<AsOf>() else { return Ok(None) };
-                let picks = (0..as_of.input.schema().fields().len()).collect();
-                Self { as_of, predicates: Vec::new(), picks }
+                let projection = (0..as_of.input.schema().fields().len()).collect();
+                Self { as_of, predicates: Vec::new(), projection }
             }
             LogicalPlan::SubqueryAlias(alias) => return Self::of(&alias.input),
             LogicalPlan::Filter(filter) => {
                 let Some(mut side) = Self::of(&filter.input)? else { return Ok(None) };
-                side.predicates.push(side.of_table(&filter.predicate, &filter.input)?);
+                side.predicates.push(side.to_table_columns(&filter.predicate, &filter.input)?);
                 side
             }
             LogicalPlan::Projection(projection) => {
                 let Some(mut side) = Self::of(&projection.input)? else { return Ok(None) };
                 let schema = projection.input.schema();
                 let pick = |expr: &Expr| match unaliased(expr) {
-                    Expr::Column(column) => schema.maybe_index_of_column(column).map(|at| side.picks[at]),
+                    Expr::Column(column) => {
+                        schema.maybe_index_of_column(column).map(|at| side.projection[at])
+                    }
                     _ => None,
                 };
-                let picks: Option<Vec<usize>> = projection.expr.iter().map(pick).collect();
-                side.picks = picks.ok_or_else(|| internal("a versioned table is computed with"))?;
+                let indices: Option<Vec<usize>> = projection.expr.iter().map(pick).collect();
+                side.projection =
+                    indices.ok_or_else(|| internal("unexpected computed column above a versioned table"))?;
                 side
             }
             _ => return Ok(None),
@@ -55,11 +58,11 @@ impl<'a> VersionSide<'a> {
     }
 
     /// Rewrites an expression over the output of `seen` to use the table's columns.
-    pub fn of_table(&self, expr: &Expr, seen: &LogicalPlan) -> Result<Expr, PlanError> {
+    pub fn to_table_columns(&self, expr: &Expr, seen: &LogicalPlan) -> Result<Expr, PlanError> {
         let table = self.as_of.input.schema();
         let moved = |expr: Expr| -> Result<Transformed<Expr>> {
             let Expr::Column(column) = &expr else { return Ok(Transformed::no(expr)) };
-            let at = self.picks[seen.schema().index_of_column(column)?];
+            let at = self.projection[seen.schema().index_of_column(column)?];
             Ok(Transformed::yes(Expr::Column(Column::from(table.qualified_field(at)))))
         };
         expr.clone().transform_up(moved).map(|moved| moved.data).map_err(PlanError::from)
@@ -77,7 +80,7 @@ impl<'a> VersionSide<'a> {
             plan.with_new_exprs(plan.expressions(), vec![input.as_ref().clone()]).ok().map(Arc::new)
         };
         match plan {
-            LogicalPlan::TableScan(scan) => Some((scan, stand_in(&scan.projected_schema))),
+            LogicalPlan::TableScan(scan) => Some((scan, placeholder(&scan.projected_schema))),
             LogicalPlan::Extension(Extension { node }) => {
                 let below = match node.as_any().downcast_ref::<WatermarkNode>() {
                     Some(watermark) => &watermark.input,

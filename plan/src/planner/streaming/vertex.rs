@@ -18,8 +18,8 @@ use crate::{
 /// A streaming vertex under construction.
 pub(super) struct StreamVertex {
     pub parallelism: u32,
-    pub head: VertexHead,
-    pub chain: Vec<Link>,
+    pub input: VertexInput,
+    pub chain: Vec<ChainEntry>,
     /// Whether its output has a weight column.
     pub updating: bool,
     /// The output edge for late rows.
@@ -28,7 +28,7 @@ pub(super) struct StreamVertex {
 }
 
 /// The input of a vertex's chain.
-pub(super) enum VertexHead {
+pub(super) enum VertexInput {
     /// A table scan or `VALUES`.
     Source { plan: Arc<dyn ExecutionPlan>, name: String, updating: bool },
     /// One or more edges with the same schema.
@@ -38,11 +38,11 @@ pub(super) enum VertexHead {
 }
 
 /// An operator in a chain under construction.
-pub(super) enum Link {
+pub(super) enum ChainEntry {
     /// Consecutive filters and projections, fused into one DataFusion plan.
     Calc(Arc<dyn ExecutionPlan>),
     /// Any other operator, already in its final form.
-    Done { spec: OperatorSpec, display: String },
+    Operator { spec: OperatorSpec, display: String },
 }
 
 impl StreamVertex {
@@ -54,13 +54,13 @@ impl StreamVertex {
         make: impl FnOnce(Arc<dyn ExecutionPlan>) -> Result<Arc<dyn ExecutionPlan>>,
     ) -> Result<()> {
         let below = match self.chain.pop() {
-            Some(Link::Calc(below)) => below,
+            Some(ChainEntry::Calc(below)) => below,
             other => {
                 self.chain.extend(other);
                 columns_plan(input.inner())
             }
         };
-        self.chain.push(Link::Calc(make(below)?));
+        self.chain.push(ChainEntry::Calc(make(below)?));
         Ok(())
     }
 
@@ -68,21 +68,21 @@ impl StreamVertex {
     pub fn push(&mut self, name: &str, display: String, kind: OperatorKind) {
         // `fragment` assigns the uid once the whole job is planned.
         let spec = OperatorSpec { uid: String::new(), name: name.to_owned(), kind };
-        self.chain.push(Link::Done { spec, display });
+        self.chain.push(ChainEntry::Operator { spec, display });
     }
 
     /// Builds the fragment that is sent to workers, and assigns its uids.
     pub fn fragment(&self, uids: &mut Uids) -> Result<StreamFragment> {
-        let head = match &self.head {
-            VertexHead::Source { plan, name, updating } => Head::Source {
+        let head = match &self.input {
+            VertexInput::Source { plan, name, updating } => Head::Source {
                 uid: uids.next(&format!("Source: {name}")),
                 plan: codec::encode(plan)?,
                 updating: *updating,
             },
-            VertexHead::Edges { edges, schema } => {
+            VertexInput::Edges { edges, schema } => {
                 Head::Edges { edges: edges.clone(), columns: encode_columns(schema)? }
             }
-            VertexHead::Pair { inputs: [left, right], name, kind, .. } => {
+            VertexInput::Pair { inputs: [left, right], name, kind, .. } => {
                 let input = |(edge, schema): &(EdgeId, SchemaRef)| -> Result<PairInput> {
                     Ok(PairInput { edges: vec![*edge], columns: encode_columns(schema)? })
                 };
@@ -97,12 +97,14 @@ impl StreamVertex {
         };
         let chain = self.chain.iter().map(|link| match link {
             // A `Calc` is stateless and needs no uid.
-            Link::Calc(plan) => Ok(OperatorSpec {
+            ChainEntry::Calc(plan) => Ok(OperatorSpec {
                 uid: String::new(),
                 name: "Calc".to_owned(),
                 kind: OperatorKind::Calc { plan: codec::encode(plan)? },
             }),
-            Link::Done { spec, .. } => Ok(OperatorSpec { uid: uids.next(&spec.name), ..spec.clone() }),
+            ChainEntry::Operator { spec, .. } => {
+                Ok(OperatorSpec { uid: uids.next(&spec.name), ..spec.clone() })
+            }
         });
         let chain = chain.collect::<Result<_>>()?;
         let sink = match &self.output {
@@ -114,23 +116,22 @@ impl StreamVertex {
 
     /// Returns whether any of the vertex's operators drops late rows.
     pub fn leaves_out_late_rows(&self) -> bool {
-        let pair = matches!(&self.head, VertexHead::Pair { kind, .. } if kind.leaves_out_late_rows());
-        let of_chain =
-            |link: &Link| matches!(link, Link::Done { spec, .. } if spec.kind.leaves_out_late_rows());
+        let pair = matches!(&self.input, VertexInput::Pair { kind, .. } if kind.leaves_out_late_rows());
+        let of_chain = |link: &ChainEntry| matches!(link, ChainEntry::Operator { spec, .. } if spec.kind.leaves_out_late_rows());
         pair || self.chain.iter().any(of_chain)
     }
 
     /// Returns a Flink-style name, such as `Source: bid -> Calc -> Sink: out`.
     pub fn name(&self) -> String {
         let mut names = Vec::new();
-        match &self.head {
-            VertexHead::Source { name, .. } => names.push(format!("Source: {name}")),
-            VertexHead::Pair { name, .. } => names.push(name.clone()),
-            VertexHead::Edges { .. } => {}
+        match &self.input {
+            VertexInput::Source { name, .. } => names.push(format!("Source: {name}")),
+            VertexInput::Pair { name, .. } => names.push(name.clone()),
+            VertexInput::Edges { .. } => {}
         }
         names.extend(self.chain.iter().map(|link| match link {
-            Link::Calc(_) => "Calc".to_owned(),
-            Link::Done { spec, .. } => spec.name.clone(),
+            ChainEntry::Calc(_) => "Calc".to_owned(),
+            ChainEntry::Operator { spec, .. } => spec.name.clone(),
         }));
         match &self.output {
             VertexOutput::Edges => {}
@@ -143,20 +144,20 @@ impl StreamVertex {
     /// Formats the chain for `EXPLAIN` like a batch plan: one indented line per operator, last operator
     /// first.
     pub fn display(&self) -> String {
-        let mut lines: Vec<String> = match &self.head {
-            VertexHead::Source { plan, .. } => lines_of(plan, false),
-            VertexHead::Edges { edges, .. } => {
+        let mut lines: Vec<String> = match &self.input {
+            VertexInput::Source { plan, .. } => lines_of(plan, false),
+            VertexInput::Edges { edges, .. } => {
                 let edges: Vec<String> = edges.iter().map(ToString::to_string).collect();
                 vec![format!("Exchange: edges=[{}]", edges.join(", "))]
             }
-            VertexHead::Pair { inputs: [(left, _), (right, _)], display, .. } => {
+            VertexInput::Pair { inputs: [(left, _), (right, _)], display, .. } => {
                 vec![display.clone(), format!("Exchange: left=[{left}], right=[{right}]")]
             }
         };
         for link in &self.chain {
             let mut above = match link {
-                Link::Calc(plan) => lines_of(plan, true),
-                Link::Done { display, .. } => vec![display.clone()],
+                ChainEntry::Calc(plan) => lines_of(plan, true),
+                ChainEntry::Operator { display, .. } => vec![display.clone()],
             };
             above.append(&mut lines);
             lines = above;

@@ -19,7 +19,7 @@ use datafusion::{
 };
 
 use super::{
-    join_graph::{Condition, JoinGraph, Leaf},
+    join_graph::{ColumnRef, Condition, JoinGraph},
     order::Tree,
 };
 
@@ -27,9 +27,9 @@ use super::{
 const COLUMN_BYTES: f64 = 16.0;
 
 /// The plan of a subtree, with the origin of each output column.
-struct Built {
+struct Subplan {
     plan: Arc<dyn ExecutionPlan>,
-    columns: Vec<Leaf>,
+    columns: Vec<ColumnRef>,
     relations: BTreeSet<usize>,
 }
 
@@ -42,19 +42,19 @@ pub fn plan(
 ) -> Result<Arc<dyn ExecutionPlan>> {
     let built = subtree(graph, tree, config)?;
     let names = schema.fields().iter().map(|field| field.name().clone());
-    let columns = graph.output.iter().zip(names).map(|(leaf, name)| Ok((built.column(*leaf)?, name)));
+    let columns = graph.output.iter().zip(names).map(|(member, name)| Ok((built.column(*member)?, name)));
     Ok(Arc::new(ProjectionExec::try_new(columns.collect::<Result<Vec<_>>>()?, built.plan)?))
 }
 
-fn subtree(graph: &JoinGraph, tree: &Tree, config: &ConfigOptions) -> Result<Built> {
+fn subtree(graph: &JoinGraph, tree: &Tree, config: &ConfigOptions) -> Result<Subplan> {
     let (build, probe, build_rows) = match tree {
-        Tree::Relation(relation) => return Ok(Built::relation(graph, *relation)),
+        Tree::Relation(relation) => return Ok(Subplan::relation(graph, *relation)),
         Tree::Join { build, probe, build_rows } => (build, probe, *build_rows),
     };
     let (build, probe) = (subtree(graph, build, config)?, subtree(graph, probe, config)?);
     let mut on = Vec::new();
     for class in &graph.classes {
-        let in_side = |side: &Built| class.iter().find(|leaf| side.columns.contains(leaf)).copied();
+        let in_side = |side: &Subplan| class.iter().find(|member| side.columns.contains(member)).copied();
         if let (Some(a), Some(b)) = (in_side(&build), in_side(&probe)) {
             on.push((build.column(a)?, probe.column(b)?));
         }
@@ -65,13 +65,14 @@ fn subtree(graph: &JoinGraph, tree: &Tree, config: &ConfigOptions) -> Result<Bui
         .iter()
         .filter(|condition| {
             let reads =
-                |set: &BTreeSet<usize>| condition.columns.iter().all(|leaf| set.contains(&leaf.relation));
+                |set: &BTreeSet<usize>| condition.columns.iter().all(|member| set.contains(&member.relation));
             reads(&relations) && !reads(&build.relations) && !reads(&probe.relations)
         })
         .collect();
-    let all: Vec<Leaf> = build.columns.iter().chain(&probe.columns).copied().collect();
+    let all: Vec<ColumnRef> = build.columns.iter().chain(&probe.columns).copied().collect();
     let kept = kept(graph, &all, &relations, &conditions);
-    let projection = kept.iter().filter_map(|leaf| all.iter().position(|column| column == leaf)).collect();
+    let projection =
+        kept.iter().filter_map(|member| all.iter().position(|column| column == member)).collect();
     let mode = mode(build_rows, build.columns.len(), config);
     let join = HashJoinExec::try_new(
         build.plan,
@@ -84,7 +85,7 @@ fn subtree(graph: &JoinGraph, tree: &Tree, config: &ConfigOptions) -> Result<Bui
         NullEquality::NullEqualsNothing,
         false,
     )?;
-    let mut built = Built { plan: Arc::new(join), columns: kept, relations };
+    let mut built = Subplan { plan: Arc::new(join), columns: kept, relations };
     for condition in conditions {
         let predicate = built.rebased(condition)?;
         built.plan = Arc::new(FilterExec::try_new(predicate, Arc::clone(&built.plan))?);
@@ -96,24 +97,24 @@ fn subtree(graph: &JoinGraph, tree: &Tree, config: &ConfigOptions) -> Result<Bui
 /// from each equivalence class.
 fn kept(
     graph: &JoinGraph,
-    all: &[Leaf],
+    all: &[ColumnRef],
     relations: &BTreeSet<usize>,
     conditions_here: &[&Condition],
-) -> Vec<Leaf> {
-    let mut wanted: BTreeSet<Leaf> = graph.output.iter().copied().collect();
+) -> Vec<ColumnRef> {
+    let mut wanted: BTreeSet<ColumnRef> = graph.output.iter().copied().collect();
     let later = graph
         .conditions
         .iter()
-        .filter(|condition| condition.columns.iter().any(|leaf| !relations.contains(&leaf.relation)));
+        .filter(|condition| condition.columns.iter().any(|member| !relations.contains(&member.relation)));
     wanted.extend(later.chain(conditions_here.iter().copied()).flat_map(|condition| &condition.columns));
     for class in &graph.classes {
-        let joins_more = class.iter().any(|leaf| !relations.contains(&leaf.relation));
-        let available = || class.iter().filter(|leaf| all.contains(leaf));
-        if joins_more && !available().any(|leaf| wanted.contains(leaf)) {
+        let joins_more = class.iter().any(|member| !relations.contains(&member.relation));
+        let available = || class.iter().filter(|member| all.contains(member));
+        if joins_more && !available().any(|member| wanted.contains(member)) {
             wanted.extend(available().next());
         }
     }
-    all.iter().filter(|leaf| wanted.contains(leaf)).copied().collect()
+    all.iter().filter(|member| wanted.contains(member)).copied().collect()
 }
 
 fn mode(build_rows: f64, columns: usize, config: &ConfigOptions) -> PartitionMode {
@@ -126,15 +127,16 @@ fn mode(build_rows: f64, columns: usize, config: &ConfigOptions) -> PartitionMod
     }
 }
 
-impl Built {
+impl Subplan {
     fn relation(graph: &JoinGraph, relation: usize) -> Self {
         let plan = Arc::clone(&graph.relations[relation]);
-        let columns = (0..plan.schema().fields().len()).map(|column| Leaf { relation, column }).collect();
+        let columns =
+            (0..plan.schema().fields().len()).map(|column| ColumnRef { relation, column }).collect();
         Self { plan, columns, relations: BTreeSet::from([relation]) }
     }
 
-    fn column(&self, leaf: Leaf) -> Result<Arc<dyn PhysicalExpr>> {
-        let position = self.columns.iter().position(|column| *column == leaf);
+    fn column(&self, member: ColumnRef) -> Result<Arc<dyn PhysicalExpr>> {
+        let position = self.columns.iter().position(|column| *column == member);
         let position =
             position.ok_or_else(|| internal_datafusion_err!("a join lost a column that is needed"))?;
         Ok(Arc::new(Column::new(self.plan.schema().field(position).name(), position)))

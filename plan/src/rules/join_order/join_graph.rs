@@ -10,7 +10,7 @@ use datafusion::{
 
 /// A column of one of the joined relations, by index.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash)]
-pub struct Leaf {
+pub struct ColumnRef {
     pub relation: usize,
     pub column: usize,
 }
@@ -20,7 +20,7 @@ pub struct Leaf {
 pub struct Condition {
     /// Column `i` in this expression refers to `columns[i]`.
     pub expression: Arc<dyn PhysicalExpr>,
-    pub columns: Vec<Leaf>,
+    pub columns: Vec<ColumnRef>,
 }
 
 /// A multi-way inner join, independent of any join order.
@@ -29,9 +29,9 @@ pub struct JoinGraph {
     pub relations: Vec<Arc<dyn ExecutionPlan>>,
     /// Equivalence classes: columns that are equal in every result row. No class has two columns of the same
     /// relation.
-    pub classes: Vec<Vec<Leaf>>,
+    pub classes: Vec<Vec<ColumnRef>>,
     pub conditions: Vec<Condition>,
-    pub output: Vec<Leaf>,
+    pub output: Vec<ColumnRef>,
 }
 
 impl JoinGraph {
@@ -43,27 +43,27 @@ impl JoinGraph {
         }
         let mut graph = JoinGraph::default();
         graph.output = graph.add(plan)?;
-        let distinct = |class: &Vec<Leaf>| {
+        let distinct = |class: &Vec<ColumnRef>| {
             class.iter().enumerate().all(|(n, a)| class[..n].iter().all(|b| a.relation != b.relation))
         };
         graph.classes.iter().all(distinct).then_some(graph)
     }
 
     /// Adds a subtree and returns its columns.
-    fn add(&mut self, plan: &Arc<dyn ExecutionPlan>) -> Option<Vec<Leaf>> {
+    fn add(&mut self, plan: &Arc<dyn ExecutionPlan>) -> Option<Vec<ColumnRef>> {
         if let Some(join) = inner_join(plan) {
             return self.add_join(join);
         }
-        if let Some((input, columns)) = renamed(plan).filter(|(input, _)| is_join_tree(input)) {
+        if let Some((input, columns)) = column_selection(plan).filter(|(input, _)| is_join_tree(input)) {
             let input = self.add(input)?;
             return columns.into_iter().map(|column| input.get(column).copied()).collect();
         }
         let relation = self.relations.len();
         self.relations.push(Arc::clone(plan));
-        Some((0..plan.schema().fields().len()).map(|column| Leaf { relation, column }).collect())
+        Some((0..plan.schema().fields().len()).map(|column| ColumnRef { relation, column }).collect())
     }
 
-    fn add_join(&mut self, join: &HashJoinExec) -> Option<Vec<Leaf>> {
+    fn add_join(&mut self, join: &HashJoinExec) -> Option<Vec<ColumnRef>> {
         let left = self.add(join.left())?;
         let right = self.add(join.right())?;
         for (a, b) in join.on() {
@@ -79,7 +79,7 @@ impl JoinGraph {
             let columns = columns.collect::<Option<_>>()?;
             self.conditions.push(Condition { expression: Arc::clone(filter.expression()), columns });
         }
-        let all: Vec<Leaf> = left.into_iter().chain(right).collect();
+        let all: Vec<ColumnRef> = left.into_iter().chain(right).collect();
         match &join.projection {
             Some(kept) => kept.iter().map(|column| all.get(*column).copied()).collect(),
             None => Some(all),
@@ -87,7 +87,7 @@ impl JoinGraph {
     }
 
     /// Merges the equivalence classes of two columns.
-    fn equate(&mut self, a: Leaf, b: Leaf) {
+    fn equate(&mut self, a: ColumnRef, b: ColumnRef) {
         let mut merged = vec![a, b];
         self.classes.retain(|class| {
             let touches = class.contains(&a) || class.contains(&b);
@@ -111,11 +111,11 @@ fn inner_join(plan: &Arc<dyn ExecutionPlan>) -> Option<&HashJoinExec> {
 }
 
 fn is_join_tree(plan: &Arc<dyn ExecutionPlan>) -> bool {
-    inner_join(plan).is_some() || renamed(plan).is_some_and(|(input, _)| is_join_tree(input))
+    inner_join(plan).is_some() || column_selection(plan).is_some_and(|(input, _)| is_join_tree(input))
 }
 
 /// If `plan` is a projection that only selects columns, returns its input and their indices.
-fn renamed(plan: &Arc<dyn ExecutionPlan>) -> Option<(&Arc<dyn ExecutionPlan>, Vec<usize>)> {
+fn column_selection(plan: &Arc<dyn ExecutionPlan>) -> Option<(&Arc<dyn ExecutionPlan>, Vec<usize>)> {
     let projection = plan.downcast_ref::<ProjectionExec>()?;
     let columns = projection.expr().iter().map(|picked| Some(picked.expr.downcast_ref::<Column>()?.index()));
     Some((projection.input(), columns.collect::<Option<_>>()?))

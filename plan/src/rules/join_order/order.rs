@@ -10,7 +10,7 @@ use datafusion::physical_plan::{
     statistics::{StatisticsArgs, StatisticsContext},
 };
 
-use super::join_graph::{JoinGraph, Leaf};
+use super::join_graph::{ColumnRef, JoinGraph};
 use crate::estimate::value_range;
 
 /// The cost of a build row, which is hashed, stored and looked up. A probe row and an output row each cost 1.
@@ -75,7 +75,7 @@ fn consider(graph: &JoinGraph, relations: &[Relation], best: &mut [Option<Best>]
     let (Some(left), Some(right)) = (&best[a], &best[b]) else { return };
     let Some(keys) = key_values(graph, relations, a, b) else { return };
     let conditions = graph.conditions.iter().filter(|condition| {
-        let set = condition.columns.iter().fold(0, |set, leaf| set | 1 << leaf.relation);
+        let set = condition.columns.iter().fold(0, |set, member| set | 1 << member.relation);
         set & !(a | b) == 0 && set & !a != 0 && set & !b != 0
     });
     let selectivity = CONDITION_SELECTIVITY.powi(conditions.count() as i32);
@@ -94,25 +94,30 @@ fn consider(graph: &JoinGraph, relations: &[Relation], best: &mut [Option<Best>]
 
 /// Estimates the number of distinct join keys between two sets. Returns `None` if no equality connects them.
 fn key_values(graph: &JoinGraph, relations: &[Relation], a: usize, b: usize) -> Option<f64> {
-    let within = |leaf: &Leaf, set: usize| set & (1 << leaf.relation) != 0;
-    let crossing: Vec<&Vec<Leaf>> = graph
+    let within = |member: &ColumnRef, set: usize| set & (1 << member.relation) != 0;
+    let crossing: Vec<&Vec<ColumnRef>> = graph
         .classes
         .iter()
-        .filter(|class| class.iter().any(|leaf| within(leaf, a)) && class.iter().any(|leaf| within(leaf, b)))
+        .filter(|class| {
+            class.iter().any(|member| within(member, a)) && class.iter().any(|member| within(member, b))
+        })
         .collect();
     if crossing.is_empty() {
         return None;
     }
     // Assume that the column with the fewest values is the primary key. The ranges of the foreign keys are
     // only upper bounds.
-    let values = |class: &Vec<Leaf>| {
-        class.iter().map(|leaf| relations[leaf.relation].values[leaf.column]).fold(f64::INFINITY, f64::min)
+    let values = |class: &Vec<ColumnRef>| {
+        class
+            .iter()
+            .map(|member| relations[member.relation].values[member.column])
+            .fold(f64::INFINITY, f64::min)
     };
     let product: f64 = crossing.iter().map(|class| values(class)).product();
     // A composite key cannot have more values than the row count of a relation that has all its columns.
     let holders = relations.iter().enumerate().filter(|(position, _)| {
         (a | b) & (1 << position) != 0
-            && crossing.iter().all(|class| class.iter().any(|leaf| leaf.relation == *position))
+            && crossing.iter().all(|class| class.iter().any(|member| member.relation == *position))
     });
     Some(holders.map(|(_, relation)| relation.base_rows).fold(product, f64::min).max(1.0))
 }

@@ -74,7 +74,7 @@ async fn joins_carry_only_what_is_still_needed() {
 }
 
 #[tokio::test]
-async fn columns_and_rows_stay_what_they_were() {
+async fn reordering_preserves_the_result() {
     let sql = "SELECT * FROM fact, dim, sub WHERE f_ref = d_key AND d_ref = s_key AND f_key + s_key > 9000 ORDER BY f_key";
     let mut answers = Vec::new();
     for with_rule in [true, false] {

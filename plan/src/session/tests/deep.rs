@@ -9,7 +9,7 @@ const DEEP: usize = 500;
 
 #[tokio::test]
 async fn five_hundred_deep_is_planned() {
-    let mut session = after("CREATE TABLE t (x INT) WITH ('connector' = 'print')").await;
+    let mut session = session_after("CREATE TABLE t (x INT) WITH ('connector' = 'print')").await;
     let unions = vec!["SELECT x FROM t"; DEEP].join(" UNION ALL ");
     let subqueries = format!("SELECT x FROM {}t{}", "(SELECT x FROM ".repeat(DEEP), ")".repeat(DEEP));
     let brackets = format!("SELECT {}x{} FROM t", "(".repeat(DEEP), ")".repeat(DEEP));
@@ -20,9 +20,9 @@ async fn five_hundred_deep_is_planned() {
 }
 
 #[tokio::test]
-async fn what_is_nested_too_deep_is_refused() {
+async fn excessive_nesting_is_rejected() {
     let script = format!("SELECT {}1", "(".repeat(1_000_000));
-    let error = refused(&mut session(), &script).await;
+    let error = error_of(&mut session(), &script).await;
     assert_eq!(error.message, "the statement is nested too deep");
 }
 

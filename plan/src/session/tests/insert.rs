@@ -19,8 +19,8 @@ fn sinks(graph: &JobGraph) -> Vec<SinkDescriptor> {
 }
 
 #[tokio::test]
-async fn inserts_that_lose_nothing_are_planned() {
-    let mut session = after(TABLES).await;
+async fn lossless_inserts_are_planned() {
+    let mut session = session_after(TABLES).await;
     for script in [
         "INSERT INTO t SELECT i, i, n, n, i FROM s",
         "INSERT INTO t (n, i) SELECT n, i FROM s",
@@ -46,7 +46,7 @@ async fn inserts_that_lose_nothing_are_planned() {
 
 #[tokio::test]
 async fn a_statement_set_is_one_job() {
-    let mut session = after(TABLES).await;
+    let mut session = session_after(TABLES).await;
     let script = "EXECUTE STATEMENT SET BEGIN
         INSERT INTO narrow (x) SELECT i FROM s;
         INSERT INTO t (i) SELECT i FROM s;
@@ -58,37 +58,37 @@ async fn a_statement_set_is_one_job() {
 
 #[tokio::test]
 async fn inserts_that_do_not_fit_say_why() {
-    let mut session = after(TABLES).await;
+    let mut session = session_after(TABLES).await;
     for (script, code, expected) in [
         (
             "INSERT INTO t SELECT 1",
             SqlErrorCode::TypeMismatch,
-            "the query gives 1 columns, `default_catalog.default_database.t` takes 5",
+            "the query returns 1 columns, but `default_catalog.default_database.t` expects 5",
         ),
         (
             "INSERT INTO narrow (x) SELECT b FROM s",
             SqlErrorCode::TypeMismatch,
-            "column `x` is INT, the query gives BIGINT: say CAST(... AS INT)",
+            "column `x` is INT, but the query returns BIGINT: use CAST(... AS INT)",
         ),
         (
             "INSERT INTO narrow (y) SELECT d FROM s",
             SqlErrorCode::TypeMismatch,
-            "column `y` is FLOAT, the query gives DOUBLE",
+            "column `y` is FLOAT, but the query returns DOUBLE",
         ),
         (
             "INSERT INTO narrow (z) SELECT p FROM s",
             SqlErrorCode::TypeMismatch,
-            "column `z` is DECIMAL(8, 2), the query gives DECIMAL(10, 4)",
+            "column `z` is DECIMAL(8, 2), but the query returns DECIMAL(10, 4)",
         ),
         (
             "INSERT INTO narrow (w) SELECT ts FROM s",
             SqlErrorCode::TypeMismatch,
-            "column `w` is TIMESTAMP(3), the query gives TIMESTAMP(6)",
+            "column `w` is TIMESTAMP(3), but the query returns TIMESTAMP(6)",
         ),
         (
             "INSERT INTO narrow (x) SELECT n FROM s",
             SqlErrorCode::TypeMismatch,
-            "column `x` is INT, the query gives STRING",
+            "column `x` is INT, but the query returns STRING",
         ),
         (
             "INSERT INTO t (b) SELECT 1",
@@ -110,7 +110,7 @@ async fn inserts_that_do_not_fit_say_why() {
         (
             "INSERT INTO t PARTITION (hr = 'x') (i) SELECT 1",
             SqlErrorCode::TypeMismatch,
-            "the partition value `x` of `hr` is no INT",
+            "the partition value `x` of `hr` is not a valid INT",
         ),
         (
             "INSERT INTO u SELECT 1",
@@ -118,7 +118,7 @@ async fn inserts_that_do_not_fit_say_why() {
             "table or view `default_catalog.default_database.u` does not exist",
         ),
     ] {
-        let error = refused(&mut session, script).await;
+        let error = error_of(&mut session, script).await;
         assert!(error.message.starts_with(expected), "{script}\n  {error}");
         assert_eq!(error.code, code, "{script}");
         assert!(error.position.is_some(), "{script}");

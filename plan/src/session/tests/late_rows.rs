@@ -12,11 +12,11 @@ const COUNT: &str = "INSERT INTO counts SELECT window_end, COUNT(*) \
     FROM TABLE(TUMBLE(TABLE bid, DESCRIPTOR(ts), INTERVAL '10' SECOND)) GROUP BY window_start, window_end";
 
 #[tokio::test]
-async fn every_vertex_that_leaves_rows_out_has_an_edge_for_them() {
+async fn every_vertex_that_drops_late_rows_has_an_edge_for_them() {
     let set = format!(
         "EXECUTE STATEMENT SET BEGIN {COUNT}; INSERT INTO counts SELECT ts, SUM(auction) OVER (ORDER BY ts) FROM bid; END"
     );
-    let graph = job(&mut after(TABLES).await, &set).await;
+    let graph = job(&mut session_after(TABLES).await, &set).await;
     let fragments: Vec<StreamFragment> =
         graph.vertices.iter().map(|vertex| StreamFragment::decode(&vertex.fragment.plan).unwrap()).collect();
     let late = graph.vertices.last().unwrap();
@@ -33,7 +33,7 @@ async fn every_vertex_that_leaves_rows_out_has_an_edge_for_them() {
 
 #[tokio::test]
 async fn a_job_without_late_rows_does_not_write_the_table() {
-    let mut session = after(TABLES).await;
+    let mut session = session_after(TABLES).await;
     let graph = job(&mut session, "INSERT INTO counts SELECT ts, auction FROM bid").await;
     assert_eq!((graph.vertices.len(), graph.edges.len()), (1, 0));
     let batch = COUNT.replace("TABLE bid", "TABLE bounded");
@@ -43,9 +43,9 @@ async fn a_job_without_late_rows_does_not_write_the_table() {
 }
 
 #[tokio::test]
-async fn the_mistake_is_the_options() {
-    let mut session = after(TABLES).await;
-    let error = refused(&mut session, &format!("SET 'table.exec.late-rows.table' = 'lte'; {COUNT}")).await;
+async fn an_unknown_late_rows_table_is_reported_with_its_option() {
+    let mut session = session_after(TABLES).await;
+    let error = error_of(&mut session, &format!("SET 'table.exec.late-rows.table' = 'lte'; {COUNT}")).await;
     assert_eq!(error.code, SqlErrorCode::UnknownTable);
     let named = "option `table.exec.late-rows.table` cannot be `lte`: table or view";
     assert!(error.message.starts_with(named), "{}", error.message);

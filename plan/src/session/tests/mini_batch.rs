@@ -9,7 +9,7 @@ const TABLES: &str = "CREATE TABLE t (id BIGINT, name STRING) WITH ('connector' 
 
 /// Returns the names of the vertices that contain a group aggregation.
 async fn aggregating(options: &str, query: &str) -> Vec<String> {
-    let mut session = after(&format!("{TABLES} {options}")).await;
+    let mut session = session_after(&format!("{TABLES} {options}")).await;
     let graph = job(&mut session, query).await;
     let names = graph.vertices.into_iter().map(|vertex| vertex.name);
     names.filter(|name| name.contains("GroupAggregate")).collect()
@@ -18,7 +18,7 @@ async fn aggregating(options: &str, query: &str) -> Vec<String> {
 const COUNTS: &str = "SELECT name, COUNT(*) FROM t GROUP BY name";
 
 #[tokio::test]
-async fn rows_are_gathered_before_they_are_exchanged_or_behind() {
+async fn the_local_phase_runs_before_or_after_the_exchange() {
     let two = aggregating("", COUNTS).await;
     assert!(
         matches!(&two[..], [local, global]
@@ -37,7 +37,7 @@ async fn rows_are_gathered_before_they_are_exchanged_or_behind() {
 }
 
 #[tokio::test]
-async fn what_must_know_single_values_gathers_rows() {
+async fn aggregates_that_need_individual_values_merge_equal_rows() {
     for query in [
         "SELECT name, COUNT(DISTINCT id) FROM t GROUP BY name",
         "SELECT n, MAX(name) FROM (SELECT name, MAX(id) AS n FROM t GROUP BY name) AS c GROUP BY n",
@@ -52,16 +52,17 @@ async fn what_must_know_single_values_gathers_rows() {
 }
 
 #[tokio::test]
-async fn what_can_neither_be_added_up_nor_weighed_is_not_gathered() {
+async fn unmergeable_aggregates_skip_mini_batching() {
     let vertices = aggregating("", "SELECT name, ARRAY_AGG(DISTINCT id) FROM t GROUP BY name").await;
     assert!(vertices.len() == 1 && vertices[0].starts_with("GroupAggregate"), "{vertices:?}");
 }
 
 #[tokio::test]
-async fn a_wrong_value_is_refused_by_its_option() {
-    let mut session = after(TABLES).await;
+async fn an_invalid_phase_strategy_is_rejected() {
+    let mut session = session_after(TABLES).await;
     let error =
-        refused(&mut session, &format!("SET 'table.optimizer.agg-phase-strategy' = 'THREE'; {COUNTS}")).await;
+        error_of(&mut session, &format!("SET 'table.optimizer.agg-phase-strategy' = 'THREE'; {COUNTS}"))
+            .await;
     assert!(error.message.contains("`table.optimizer.agg-phase-strategy`"), "{error}");
     assert!(error.message.contains("`AUTO`, `ONE_PHASE` or `TWO_PHASE`"), "{error}");
 }

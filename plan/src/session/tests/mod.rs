@@ -6,10 +6,10 @@ mod hints;
 mod insert;
 mod late_rows;
 mod mini_batch;
-mod mistake;
+mod errors;
 mod mode;
 mod query;
-mod shared_parts;
+mod subplan_reuse;
 
 use arrow::{
     datatypes::{Schema, SchemaRef},
@@ -34,16 +34,16 @@ const OPTIONS: &[&str] = &["connector", "format", "path"];
 const ENDLESS: &str = "/endless";
 
 #[derive(Debug)]
-struct Empty;
+struct StubConnectors;
 
 #[async_trait]
-impl Connectors for Empty {
+impl Connectors for StubConnectors {
     fn validate(&self, table: &TableDescriptor) -> Result<(), SqlError> {
         let Some(unknown) = table.options.keys().find(|key| !OPTIONS.contains(&key.as_str())) else {
             return Ok(());
         };
-        let meant = nearest(unknown, OPTIONS.iter().copied()).unwrap_or("?");
-        let message = format!("option `{unknown}` is not known: did you mean `{meant}`?");
+        let suggestion = nearest(unknown, OPTIONS.iter().copied()).unwrap_or("?");
+        let message = format!("option `{unknown}` is not known: did you mean `{suggestion}`?");
         Err(SqlError::new(SqlErrorCode::InvalidOption, message))
     }
 
@@ -97,7 +97,7 @@ impl Connectors for Empty {
 }
 
 fn session() -> Session {
-    Session::new(Arc::new(Empty), Options::default(), Target::Embedded { threads: 1 })
+    Session::new(Arc::new(StubConnectors), Options::default(), Target::Embedded { threads: 1 })
 }
 
 /// Runs a script and returns the outcome of its last statement.
@@ -110,14 +110,14 @@ async fn run(session: &mut Session, script: &str) -> Result<Outcome, SqlError> {
 }
 
 /// Returns a new session in which `script` has run successfully.
-async fn after(script: &str) -> Session {
+async fn session_after(script: &str) -> Session {
     let mut session = session();
     run(&mut session, script).await.unwrap();
     session
 }
 
 /// Runs a script and formats the last result as a table.
-async fn shown(session: &mut Session, script: &str) -> String {
+async fn result_table(session: &mut Session, script: &str) -> String {
     match run(session, script).await.unwrap() {
         Outcome::Rows { batches, .. } => pretty_format_batches(&batches).unwrap().to_string(),
         other => panic!("{script} gave no rows: {other:?}"),
@@ -135,7 +135,7 @@ async fn text(session: &mut Session, script: &str) -> String {
 }
 
 /// Runs a script that must fail and returns its error.
-async fn refused(session: &mut Session, script: &str) -> SqlError {
+async fn error_of(session: &mut Session, script: &str) -> SqlError {
     match run(session, script).await {
         Err(error) => error,
         Ok(outcome) => panic!("{script} was run: {outcome:?}"),

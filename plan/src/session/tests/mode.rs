@@ -10,12 +10,12 @@ const TABLES: &str = "CREATE TABLE ended (id BIGINT, name STRING) WITH ('connect
     CREATE VIEW outer_view AS SELECT id FROM inner_view WHERE id > 7;";
 
 async fn mode(statement: &str) -> RuntimeMode {
-    let mut session = after(TABLES).await;
+    let mut session = session_after(TABLES).await;
     job(&mut session, statement).await.mode
 }
 
 #[tokio::test]
-async fn a_job_is_a_batch_where_all_that_it_reads_ends() {
+async fn a_job_is_batch_if_all_sources_are_bounded() {
     assert_eq!(mode("SELECT id FROM ended").await, RuntimeMode::Batch);
     assert_eq!(mode("SELECT id FROM endless").await, RuntimeMode::Streaming);
     assert_eq!(mode("INSERT INTO ended SELECT * FROM endless").await, RuntimeMode::Streaming);
@@ -40,7 +40,7 @@ async fn views_hints_and_subqueries_are_looked_through() {
 }
 
 #[tokio::test]
-async fn a_name_of_the_query_s_own_is_no_table() {
+async fn a_with_clause_hides_an_unbounded_table() {
     assert_eq!(
         mode("WITH endless AS (SELECT id FROM ended) SELECT id FROM endless").await,
         RuntimeMode::Batch
@@ -48,22 +48,22 @@ async fn a_name_of_the_query_s_own_is_no_table() {
 }
 
 #[tokio::test]
-async fn a_batch_over_a_table_without_an_end_is_refused_by_its_name() {
-    let mut session = after(TABLES).await;
+async fn batch_mode_rejects_an_unbounded_table() {
+    let mut session = session_after(TABLES).await;
     let error =
-        refused(&mut session, "SET 'execution.runtime-mode' = 'BATCH'; SELECT id FROM outer_view").await;
+        error_of(&mut session, "SET 'execution.runtime-mode' = 'BATCH'; SELECT id FROM outer_view").await;
     assert_eq!(
         error.message,
-        "table `default_catalog.default_database.endless` does not end, and `execution.runtime-mode` is `BATCH`: set it to \
-         `STREAMING` or `AUTOMATIC`, or give the table an end by its options"
+        "table `default_catalog.default_database.endless` is unbounded, but `execution.runtime-mode` is `BATCH`: set it to \
+         `STREAMING` or `AUTOMATIC`, or bound the table with its options"
     );
-    let error = refused(&mut session, "SET 'execution.runtime-mode' = 'FAST'; SELECT id FROM ended").await;
+    let error = error_of(&mut session, "SET 'execution.runtime-mode' = 'FAST'; SELECT id FROM ended").await;
     assert!(error.message.contains("expected `AUTOMATIC`, `BATCH` or `STREAMING`"), "{}", error.message);
 }
 
 #[tokio::test]
-async fn explain_tells_which_changes_a_stream_makes_and_what_grows() {
-    let mut session = after(TABLES).await;
+async fn explain_shows_changelog_modes_and_unbounded_state() {
+    let mut session = session_after(TABLES).await;
     let script = "SET 'execution.runtime-mode' = 'STREAMING';
         EXPLAIN CHANGELOG_MODE, PLAN_ADVICE INSERT INTO ended
         SELECT COUNT(*), a.name FROM ended AS a JOIN ended AS b ON a.id = b.id GROUP BY a.name";
@@ -85,8 +85,8 @@ async fn explain_tells_which_changes_a_stream_makes_and_what_grows() {
 }
 
 #[tokio::test]
-async fn rows_are_shown_as_they_come_where_they_never_end_or_where_that_is_asked_for() {
-    let mut session = after(TABLES).await;
+async fn results_are_live_if_unbounded_or_in_changelog_mode() {
+    let mut session = session_after(TABLES).await;
     let mut is_live = async |statement: &str| job(&mut session, statement).await.has_live_result();
     for query in ["SELECT id FROM endless", "SELECT name, COUNT(*) FROM endless GROUP BY name"] {
         assert!(is_live(query).await, "{query}");
@@ -99,17 +99,18 @@ async fn rows_are_shown_as_they_come_where_they_never_end_or_where_that_is_asked
 }
 
 #[tokio::test]
-async fn an_order_of_rows_without_an_end_needs_a_limit() {
-    let mut session = after(TABLES).await;
-    let error = refused(&mut session, "SELECT id FROM endless ORDER BY id").await;
-    assert!(error.message.contains("`ORDER BY` of rows that are shown as they come"), "{}", error.message);
-    let error = refused(&mut session, "SET 'sql-client.execution.result-mode' = 'x'; SELECT id FROM endless");
+async fn sorting_unbounded_input_needs_a_limit() {
+    let mut session = session_after(TABLES).await;
+    let error = error_of(&mut session, "SELECT id FROM endless ORDER BY id").await;
+    assert!(error.message.contains("`ORDER BY` on a continuous result"), "{}", error.message);
+    let error =
+        error_of(&mut session, "SET 'sql-client.execution.result-mode' = 'x'; SELECT id FROM endless");
     assert!(error.await.message.contains("expected `table`, `tableau` or `changelog`"));
 }
 
 #[tokio::test]
-async fn a_query_that_takes_checkpoints_answers_when_its_input_has_ended() {
-    let mut session = after(TABLES).await;
+async fn a_checkpointed_query_buffers_its_result() {
+    let mut session = session_after(TABLES).await;
     let plain = "SET 'execution.runtime-mode' = 'STREAMING'; SELECT id FROM ended";
     let name = |graph: JobGraph| graph.vertices.last().unwrap().name.clone();
     assert!(!name(job(&mut session, plain).await).contains("FinalResult"), "its rows go out as they come");

@@ -17,7 +17,7 @@ async fn columns(session: &mut Session, query: &str) -> Vec<String> {
 
 #[tokio::test]
 async fn queries_have_flinks_types() {
-    let mut session = after(BIDS).await;
+    let mut session = session_after(BIDS).await;
     for (query, expected) in [
         (
             "SELECT auction, `dateTime` AS t, item FROM bid",
@@ -39,7 +39,7 @@ async fn queries_have_flinks_types() {
 
 #[tokio::test]
 async fn queries_in_the_shapes_of_nexmark_are_planned() {
-    let mut session = after(BIDS).await;
+    let mut session = session_after(BIDS).await;
     for query in [
         "SELECT auction, bidder, 0.908 * price AS price, `dateTime`, extra FROM bid",
         "SELECT auction, price FROM bid WHERE auction % 123 = 0",
@@ -60,7 +60,7 @@ async fn queries_in_the_shapes_of_nexmark_are_planned() {
 
 #[tokio::test]
 async fn a_with_clause_hides_a_table() {
-    let mut session = after(BIDS).await;
+    let mut session = session_after(BIDS).await;
     assert_eq!(
         columns(&mut session, "WITH bid AS (SELECT auction AS x FROM bid) SELECT * FROM bid").await,
         ["x BIGINT"]
@@ -72,17 +72,17 @@ async fn a_with_clause_hides_a_table() {
 }
 
 #[tokio::test]
-async fn a_hint_holds_for_its_own_mention_of_a_table() {
-    let mut session = after(BIDS).await;
+async fn an_options_hint_applies_to_one_table_reference() {
+    let mut session = session_after(BIDS).await;
     let query = "SELECT bid.price, o.price FROM bid /*+ OPTIONS('path' = '/other') */ JOIN bid AS o ON bid.auction = o.auction";
     assert_eq!(columns(&mut session, query).await.len(), 2);
-    let error = refused(&mut session, "SELECT * FROM bid /*+ OPTIONS('pat' = '/other') */").await;
+    let error = error_of(&mut session, "SELECT * FROM bid /*+ OPTIONS('pat' = '/other') */").await;
     assert_eq!(error.message, "option `pat` is not known: did you mean `path`?");
 }
 
 #[tokio::test]
 async fn explain_shows_every_step() {
-    let mut session = after(BIDS).await;
+    let mut session = session_after(BIDS).await;
     let script = "EXPLAIN JSON_EXECUTION_PLAN INSERT INTO person SELECT bidder, channel, 'x', extra FROM bid WHERE price > 1";
     let explained = text(&mut session, script).await;
     for part in [
@@ -96,20 +96,20 @@ async fn explain_shows_every_step() {
 }
 
 #[tokio::test]
-async fn what_a_stream_cannot_do_yet_is_refused_by_name() {
+async fn unsupported_streaming_aggregates_are_named_in_the_error() {
     for (query, what) in [
         (
             "SELECT ARRAY_AGG(n) FROM (SELECT x, COUNT(*) AS n FROM (VALUES (1)) AS a (x) GROUP BY x)",
-            "`ARRAY_AGG` over rows that change (of an aggregation, an outer join or a top N)",
+            "`ARRAY_AGG` over updating input (from an aggregation, an outer join or a Top-N)",
         ),
         (
             "SELECT LISTAGG(x) FROM (SELECT MAX(x) AS x FROM (VALUES ('a')) AS a (x))",
-            "`LISTAGG` over rows that change (of an aggregation, an outer join or a top N)",
+            "`LISTAGG` over updating input (from an aggregation, an outer join or a Top-N)",
         ),
     ] {
         let mut session = session();
         let error =
-            refused(&mut session, &format!("SET 'execution.runtime-mode' = 'STREAMING'; {query}")).await;
+            error_of(&mut session, &format!("SET 'execution.runtime-mode' = 'STREAMING'; {query}")).await;
         assert_eq!(error.code, SqlErrorCode::Unsupported, "{query}: {error}");
         assert!(error.message.contains(&format!("{what} in streaming mode is not supported yet")), "{error}");
     }
@@ -127,7 +127,7 @@ async fn rows(session: &Session, query: &str) -> String {
 
 #[tokio::test]
 async fn unnest_repeats_a_row_for_every_item() {
-    let session = after(BIDS).await;
+    let session = session_after(BIDS).await;
     let items = "(VALUES (1, ARRAY['a', 'b']), (2, ARRAY['c'])) AS t (id, items)";
     let query =
         format!("SELECT t.id, u.item FROM {items} CROSS JOIN UNNEST(t.items) AS u (item) ORDER BY 1, 2");
@@ -144,7 +144,7 @@ async fn null_sorts_as_the_smallest_value() {
 }
 
 #[tokio::test]
-async fn columns_without_a_name_get_flinks() {
+async fn unnamed_columns_are_named_as_in_flink() {
     let session = session();
     let query = "SELECT x + 1, COUNT(*), x, x, 'a' AS s FROM (VALUES (1)) AS t (x) GROUP BY x";
     insta::assert_snapshot!("names", rows(&session, query).await);

@@ -43,7 +43,7 @@ impl Binder<'_> {
             ast::Expr::CompoundIdentifier(idents) => idents.iter().map(|ident| ident.value.clone()).collect(),
             other => {
                 let message = format!(
-                    "`FOR SYSTEM_TIME AS OF` takes a time column of the table that is joined with, not `{other}`"
+                    "`FOR SYSTEM_TIME AS OF` takes a time column of the join's left side, not `{other}`"
                 );
                 return Err(name.error(SqlErrorCode::Unsupported, message).into());
             }
@@ -84,36 +84,36 @@ impl Binder<'_> {
 }
 
 /// Resolves the time column of every `AsOf` node. Fails if one is not the right side of a join.
-pub fn found(plan: LogicalPlan) -> Result<LogicalPlan, PlanError> {
+pub fn resolve_times(plan: LogicalPlan) -> Result<LogicalPlan, PlanError> {
     let joined = plan.transform_up_with_subqueries(|node| match &node {
         LogicalPlan::Join(join) => match as_of_below(&join.right) {
             Some(AsOf { time: AsOfTime::Named(named), dimension, .. }) => {
                 let (named, dimension) = (named.clone(), Arc::clone(dimension));
-                Ok(Transformed::yes(LogicalPlan::Join(joined(join, &named, &dimension)?)))
+                Ok(Transformed::yes(LogicalPlan::Join(resolve_join(join, &named, &dimension)?)))
             }
             _ => Ok(Transformed::no(node)),
         },
         _ => Ok(Transformed::no(node)),
     });
     let plan = joined?.data;
-    let mut alone = None;
+    let mut unjoined = None;
     let searched = plan.apply_with_subqueries(|node| {
         if let LogicalPlan::Extension(Extension { node }) = node
             && let Some(AsOf { time: AsOfTime::Named(_), dimension, .. }) = node.as_any().downcast_ref()
         {
-            alone = Some(Arc::clone(dimension));
+            unjoined = Some(Arc::clone(dimension));
             return Ok(TreeNodeRecursion::Stop);
         }
         Ok(TreeNodeRecursion::Continue)
     });
     searched?;
-    match alone {
+    match unjoined {
         None => Ok(plan),
-        Some(dimension) => Err(wrong(
+        Some(dimension) => Err(invalid(
             &dimension,
             format!(
-                "`{}` is read `FOR SYSTEM_TIME AS OF` a time and stands alone: that is for the right side of a join, `a JOIN t FOR \
-                 SYSTEM_TIME AS OF a.time AS t ON ...`",
+                "`{}` uses `FOR SYSTEM_TIME AS OF`, which is only allowed on the right side of a join: `a \
+                 JOIN t FOR SYSTEM_TIME AS OF a.time AS t ON ...`",
                 dimension.name
             ),
         )),
@@ -129,11 +129,11 @@ fn as_of_below(plan: &LogicalPlan) -> Option<&AsOf> {
     }
 }
 
-fn joined(join: &Join, named: &[String], dimension: &Dimension) -> Result<Join> {
-    let refuse = |message: String| Err(wrong(dimension, message).into_datafusion());
+fn resolve_join(join: &Join, named: &[String], dimension: &Dimension) -> Result<Join> {
+    let refuse = |message: String| Err(invalid(dimension, message).into_datafusion());
     if !matches!(join.join_type, JoinType::Inner | JoinType::Left) {
         return refuse(format!(
-            "`{}` is looked up `FOR SYSTEM_TIME AS OF` a time by a {} join: write `JOIN` or `LEFT JOIN`",
+            "`{}` cannot be read `FOR SYSTEM_TIME AS OF` in a {} join: write `JOIN` or `LEFT JOIN`",
             dimension.name,
             join.join_type.to_string().to_uppercase()
         ));
@@ -152,10 +152,10 @@ fn joined(join: &Join, named: &[String], dimension: &Dimension) -> Result<Join> 
     }
     let (Some(begin), false) = (&dimension.time, dimension.keys.is_empty()) else {
         return refuse(format!(
-            "`{}` has no versions: a table that is joined `FOR SYSTEM_TIME AS OF {}`, event time, needs a `PRIMARY KEY (...) NOT \
-             ENFORCED` and a `WATERMARK FOR` the time at which a version begins, and a view must keep the newest row of each key by \
-             `ROW_NUMBER() OVER (PARTITION BY ... ORDER BY time DESC)`; to look up what it holds when a row comes, use a \
-             column `AS PROCTIME()`",
+            "`{}` has no versions: a table that is joined `FOR SYSTEM_TIME AS OF {}`, event time, needs a \
+             `PRIMARY KEY (...) NOT ENFORCED` and a `WATERMARK FOR` the time at which a version begins, and \
+             a view must keep the newest row of each key by `ROW_NUMBER() OVER (PARTITION BY ... ORDER BY \
+             time DESC)`; to look up its current contents, use a column `AS PROCTIME()`",
             dimension.name,
             named.join(".")
         ));
@@ -164,12 +164,12 @@ fn joined(join: &Join, named: &[String], dimension: &Dimension) -> Result<Join> 
         |schema: &datafusion::common::DFSchema, position: usize| schema.field(position).data_type().clone();
     let right = join.right.schema();
     let begin_at = right.index_of_column_by_name(None, begin);
-    let Some(begin_at) = begin_at else { return refuse(format!("`{}` lost its time", dimension.name)) };
+    let Some(begin_at) = begin_at else { return refuse(format!("`{}` has no time column", dimension.name)) };
     let (left_type, right_type) = (type_of(schema, position), type_of(right, begin_at));
     if left_type != right_type || !matches!(left_type, DataType::Timestamp(TimeUnit::Millisecond, _)) {
         return refuse(format!(
-            "`FOR SYSTEM_TIME AS OF {}` is {} and the versions of `{}` begin at `{begin}`, {}: both must be TIMESTAMP(3), or both \
-             TIMESTAMP_LTZ(3)",
+            "`FOR SYSTEM_TIME AS OF {}` is {} and the versions of `{}` begin at `{begin}`, {}: both must be \
+             TIMESTAMP(3), or both TIMESTAMP_LTZ(3)",
             named.join("."),
             type_name(&left_type),
             dimension.name,
@@ -189,7 +189,7 @@ fn joined(join: &Join, named: &[String], dimension: &Dimension) -> Result<Join> 
 /// Resolves the versioned table's key and time columns against its own schema.
 fn event_time(right: &LogicalPlan, begin: &str, keys: &[String]) -> Result<AsOfTime> {
     let Some(as_of) = as_of_below(right) else {
-        return datafusion::common::internal_err!("a versioned table is lost");
+        return datafusion::common::internal_err!("the right side of a temporal join has no `AsOf` node");
     };
     let schema = as_of.input.schema();
     let own =
@@ -281,6 +281,6 @@ fn is_processing_time(plan: &LogicalPlan, position: usize) -> bool {
     }
 }
 
-fn wrong(dimension: &Dimension, message: String) -> PlanError {
+fn invalid(dimension: &Dimension, message: String) -> PlanError {
     PlanError::new(SqlErrorCode::Invalid, message).at(dimension.position)
 }

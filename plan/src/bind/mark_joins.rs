@@ -36,7 +36,7 @@ const MARK: &str = "mark";
 const MEMBER: &str = "__member";
 
 /// Replaces `IN` and `EXISTS` with mark joins, except where DataFusion can use a semi or anti join.
-pub fn marked(plan: LogicalPlan, state: &SessionState, mode: RuntimeMode) -> Result<LogicalPlan, PlanError> {
+pub fn rewrite(plan: LogicalPlan, state: &SessionState, mode: RuntimeMode) -> Result<LogicalPlan, PlanError> {
     let names = &state.execution_props().alias_generator;
     let mut is_changed = false;
     let marked = plan.transform_up_with_subqueries(|node| {
@@ -56,13 +56,13 @@ fn with_marks(
 ) -> Result<Transformed<LogicalPlan>> {
     match node {
         LogicalPlan::Filter(filter) => {
-            let is_own = |condition: &Expr| is_own_condition(condition, &filter, mode);
+            let is_own = |condition: &Expr| needs_no_mark_join(condition, &filter, mode);
             let conditions = split_conjunction_owned(filter.predicate.clone());
             let (own, others): (Vec<Expr>, Vec<Expr>) = conditions.into_iter().partition(is_own);
             if others.is_empty() {
                 return Ok(Transformed::no(LogicalPlan::Filter(filter)));
             }
-            let mut marks = Marks { rows: filter.input.as_ref().clone(), names };
+            let mut marks = MarkJoinBuilder { rows: filter.input.as_ref().clone(), names };
             let others = others.into_iter().map(|condition| marks.value(condition, true));
             let conditions = others.chain(own.into_iter().map(Ok)).collect::<Result<Vec<_>>>()?;
             let filtered =
@@ -71,12 +71,12 @@ fn with_marks(
             Ok(Transformed::yes(filtered.project(own)?.build()?))
         }
         LogicalPlan::Join(join)
-            if join.join_type == JoinType::Inner && join.filter.as_ref().is_some_and(has_test) =>
+            if join.join_type == JoinType::Inner && join.filter.as_ref().is_some_and(has_in_or_exists) =>
         {
             // An inner join's condition is equivalent to a filter above the join.
             let mut join = join;
             let conditions = join.filter.take().map(split_conjunction_owned).unwrap_or_default();
-            let (tests, others): (Vec<Expr>, Vec<Expr>) = conditions.into_iter().partition(has_test);
+            let (tests, others): (Vec<Expr>, Vec<Expr>) = conditions.into_iter().partition(has_in_or_exists);
             join.filter = conjunction(others);
             let filtered = LogicalPlanBuilder::from(LogicalPlan::Join(join))
                 .filter(conjunction(tests).unwrap_or(lit(true)))?
@@ -84,11 +84,11 @@ fn with_marks(
             Ok(Transformed::yes(with_marks(filtered, names, mode)?.data))
         }
         LogicalPlan::Projection(_) | LogicalPlan::Aggregate(_) | LogicalPlan::Window(_)
-            if node.expressions().iter().any(has_test) =>
+            if node.expressions().iter().any(has_in_or_exists) =>
         {
             let inputs = node.inputs();
             let [input] = &inputs[..] else { return Ok(Transformed::no(node)) };
-            let mut marks = Marks { rows: (*input).clone(), names };
+            let mut marks = MarkJoinBuilder { rows: (*input).clone(), names };
             let preserver = NamePreserver::new(&node);
             let value = |expr: Expr| {
                 let name = preserver.save(&expr);
@@ -108,35 +108,35 @@ fn with_marks(
 
 /// Returns whether a filter conjunct needs no mark join, because it has no `IN` or `EXISTS` or because
 /// DataFusion turns it into a semi or anti join.
-fn is_own_condition(condition: &Expr, filter: &Filter, mode: RuntimeMode) -> bool {
+fn needs_no_mark_join(condition: &Expr, filter: &Filter, mode: RuntimeMode) -> bool {
     let (condition, is_negated) = match condition {
         Expr::Not(inner) => (inner.as_ref(), true),
         other => (other, false),
     };
     match condition {
         Expr::Exists(_) => true,
-        Expr::InSubquery(test) if test.negated == is_negated => !has_test(&test.expr),
+        Expr::InSubquery(test) if test.negated == is_negated => !has_in_or_exists(&test.expr),
         // `NOT IN` must be null-aware. Only the batch anti join is, and only on a single key.
-        Expr::InSubquery(test) if !has_test(&test.expr) => {
+        Expr::InSubquery(test) if !has_in_or_exists(&test.expr) => {
             let may_be_null = test.expr.nullable(filter.input.schema()).unwrap_or(true)
                 || test.subquery.subquery.schema().field(0).is_nullable();
             !may_be_null || mode == RuntimeMode::Batch && test.subquery.outer_ref_columns.is_empty()
         }
-        other => !has_test(other),
+        other => !has_in_or_exists(other),
     }
 }
 
-fn has_test(expr: &Expr) -> bool {
+fn has_in_or_exists(expr: &Expr) -> bool {
     expr.exists(|expr| Ok(matches!(expr, Expr::Exists(_) | Expr::InSubquery(_)))).unwrap_or(true)
 }
 
 /// Adds one mark join to `rows` for each subquery that it rewrites.
-struct Marks<'a> {
+struct MarkJoinBuilder<'a> {
     rows: LogicalPlan,
     names: &'a AliasGenerator,
 }
 
-impl Marks<'_> {
+impl MarkJoinBuilder<'_> {
     /// Rewrites an expression to read mark columns. `null_is_false` means that the context treats NULL as
     /// false, as `WHERE` does.
     fn value(&mut self, expr: Expr, null_is_false: bool) -> Result<Expr> {
@@ -201,13 +201,12 @@ impl Marks<'_> {
             Some(_) => Expr::Column(subquery.schema().qualified_field(0).into()),
             None => lit(true),
         };
-        let partners = LogicalPlanBuilder::from(subquery.clone()).project([member.alias(MEMBER)])?.build()?;
+        let right = LogicalPlanBuilder::from(subquery.clone()).project([member.alias(MEMBER)])?.build()?;
         let mut pull_up = PullUpCorrelatedExpr::new().with_exists_sub_query(value.is_none());
-        let partners = partners.rewrite(&mut pull_up)?.data;
+        let right = right.rewrite(&mut pull_up)?.data;
         if !pull_up.can_pull_up {
-            let message = format!(
-                "`IN` or `EXISTS` with a subquery that compares with the rows around it elsewhere than in its `WHERE` {NOT_YET}"
-            );
+            let message =
+                format!("`IN` or `EXISTS` with a subquery that is correlated outside its `WHERE` {NOT_YET}");
             return Err(PlanError::new(SqlErrorCode::Unsupported, message).about("IN").into_datafusion());
         }
         let correlated: BTreeSet<Column> =
@@ -222,11 +221,11 @@ impl Marks<'_> {
         let equal =
             value.map(|value| value.clone().eq(Expr::Column(Column::new(Some(name.as_str()), MEMBER))));
         conditions.extend(equal);
-        let partners = LogicalPlanBuilder::from(partners).alias(name.as_str())?.build()?;
+        let right = LogicalPlanBuilder::from(right).alias(name.as_str())?.build()?;
         let rows = std::mem::take(&mut self.rows);
         let condition = conjunction(conditions).unwrap_or(lit(true));
         self.rows =
-            LogicalPlanBuilder::from(rows).join_on(partners, JoinType::LeftMark, [condition])?.build()?;
+            LogicalPlanBuilder::from(rows).join_on(right, JoinType::LeftMark, [condition])?.build()?;
         Ok(Expr::Column(Column::new(Some(name.as_str()), MARK)))
     }
 }

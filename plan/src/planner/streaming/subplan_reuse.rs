@@ -19,16 +19,16 @@ use datafusion::{
 use thalweg_graph::{EdgeId, VertexId, VertexOutput, exchange::Partitioning};
 
 use super::{
-    Draft,
+    GraphBuilder,
     stream::Stream,
-    vertex::{StreamVertex, VertexHead},
+    vertex::{StreamVertex, VertexInput},
 };
 use crate::{error::PlanError, exec::codec, stream::WatermarkNode};
 
 /// Groups a job's subplans into classes of identical ones. Nodes are identified by their address, so the
 /// plans must not move while this is in use.
 #[derive(Default)]
-pub(super) struct Shared {
+pub(super) struct SharedSubplans {
     /// The physical plan of each scan, by node address.
     scans: HashMap<usize, Arc<dyn ExecutionPlan>>,
     /// The class of each shareable node, by node address.
@@ -36,23 +36,23 @@ pub(super) struct Shared {
     /// The classes that occur more than once.
     repeated: HashSet<usize>,
     /// The output of each class that has been translated.
-    made: HashMap<usize, Stream>,
+    output: HashMap<usize, Stream>,
 }
 
 /// The identity of a subplan: its logical plan and its encoded scans, in order.
-type Part = (LogicalPlan, Vec<Bytes>);
+type SubplanKey = (LogicalPlan, Vec<Bytes>);
 
 /// The classes found so far during the traversal.
 #[derive(Default)]
 struct Search {
-    known: HashMap<Part, usize>,
-    met: HashSet<usize>,
+    known: HashMap<SubplanKey, usize>,
+    seen: HashSet<usize>,
 }
 
-impl Shared {
+impl SharedSubplans {
     /// Finds the repeated subplans in a job's plans.
-    pub async fn among(plans: &[LogicalPlan], state: &SessionState) -> Result<Self, PlanError> {
-        let mut shared = Shared::default();
+    pub async fn find(plans: &[LogicalPlan], state: &SessionState) -> Result<Self, PlanError> {
+        let mut shared = SharedSubplans::default();
         let mut leaves = Vec::new();
         for plan in plans {
             let found = plan.apply(|node| {
@@ -65,7 +65,7 @@ impl Shared {
         }
         for leaf in leaves {
             let plan = state.query_planner().create_physical_plan(leaf, state).await;
-            shared.scans.insert(place(leaf), plan?);
+            shared.scans.insert(address(leaf), plan?);
         }
         let mut search = Search::default();
         for plan in plans {
@@ -76,22 +76,22 @@ impl Shared {
 
     /// Returns the physical plan of a scan node.
     pub fn scan(&self, leaf: &LogicalPlan) -> Option<Arc<dyn ExecutionPlan>> {
-        self.scans.get(&place(leaf)).cloned()
+        self.scans.get(&address(leaf)).cloned()
     }
 
     /// Returns the node's class if it occurs more than once.
     pub fn class(&self, node: &LogicalPlan) -> Option<usize> {
-        self.classes.get(&place(node)).copied().filter(|class| self.repeated.contains(class))
+        self.classes.get(&address(node)).copied().filter(|class| self.repeated.contains(class))
     }
 
     /// Returns the output of a class that has already been translated.
-    pub fn made(&self, class: usize) -> Option<&Stream> {
-        self.made.get(&class)
+    pub fn output(&self, class: usize) -> Option<&Stream> {
+        self.output.get(&class)
     }
 
     /// Records the output of a class for its later occurrences.
-    pub fn keep(&mut self, class: usize, stream: Stream) {
-        self.made.insert(class, stream);
+    pub fn set_output(&mut self, class: usize, stream: Stream) {
+        self.output.insert(class, stream);
     }
 
     /// Assigns classes top-down. It does not descend into a repeated subplan, so only the largest common
@@ -107,8 +107,8 @@ impl Shared {
         if !below_watermark && let Some(scans) = self.shareable(node)? {
             let next = search.known.len();
             let class = *search.known.entry((node.clone(), scans)).or_insert(next);
-            self.classes.insert(place(node), class);
-            if !search.met.insert(class) {
+            self.classes.insert(address(node), class);
+            if !search.seen.insert(class) {
                 self.repeated.insert(class);
                 return Ok(());
             }
@@ -119,21 +119,21 @@ impl Shared {
 
     /// Returns the subplan's encoded scans, or `None` if it has no scan or is volatile.
     fn shareable(&self, node: &LogicalPlan) -> datafusion::error::Result<Option<Vec<Bytes>>> {
-        let (mut scans, mut steady) = (Vec::new(), true);
+        let (mut scans, mut deterministic) = (Vec::new(), true);
         node.apply(|node| {
-            if let Some(plan) = self.scans.get(&place(node)) {
+            if let Some(plan) = self.scans.get(&address(node)) {
                 scans.push(codec::encode(plan)?);
             }
             node.apply_expressions(|expr| {
-                steady &= !has_volatile(expr);
+                deterministic &= !has_volatile(expr);
                 Ok(TreeNodeRecursion::Continue)
             })
         })?;
-        Ok((steady && !scans.is_empty()).then_some(scans))
+        Ok((deterministic && !scans.is_empty()).then_some(scans))
     }
 }
 
-fn place(node: &LogicalPlan) -> usize {
+fn address(node: &LogicalPlan) -> usize {
     std::ptr::from_ref(node) as usize
 }
 
@@ -155,7 +155,7 @@ fn is_volatile(expr: &Expr) -> bool {
     }
 }
 
-impl Draft {
+impl GraphBuilder {
     /// Continues the stream in a new vertex after a forward edge, so that a consumer can chain operators
     /// without affecting other consumers.
     pub(super) fn forward(&mut self, stream: &Stream) -> Result<Stream, PlanError> {
@@ -167,20 +167,20 @@ impl Draft {
     /// Removes forward vertices that received no operators, and connects their consumers directly to the
     /// producer.
     pub(super) fn without_forwards(mut self) -> Self {
-        let mut gone_vertices = vec![false; self.vertices.len()];
-        let mut gone_edges = vec![false; self.edges.len()];
+        let mut removed_vertices = vec![false; self.vertices.len()];
+        let mut removed_edges = vec![false; self.edges.len()];
         let forwards = (0..self.vertices.len()).filter_map(|at| Some((at, self.only_forwards(at)?)));
         for (position, edge) in forwards.collect::<Vec<_>>() {
             let source = self.edges[edge].source;
             let own = VertexId(position as u32);
             self.edges.iter_mut().filter(|out| out.source == own).for_each(|out| out.source = source);
-            gone_vertices[position] = true;
-            gone_edges[edge] = true;
+            removed_vertices[position] = true;
+            removed_edges[edge] = true;
         }
-        let (vertex_at, edge_at) = (renumbered(&gone_vertices), renumbered(&gone_edges));
+        let (vertex_at, edge_at) = (renumbered(&removed_vertices), renumbered(&removed_edges));
         let edge_id = |id: &mut EdgeId| *id = EdgeId(edge_at[id.index()]);
         let vertex_id = |id: &mut VertexId| *id = VertexId(vertex_at[id.index()]);
-        let (mut at_vertex, mut at_edge) = (gone_vertices.iter(), gone_edges.iter());
+        let (mut at_vertex, mut at_edge) = (removed_vertices.iter(), removed_edges.iter());
         self.vertices.retain(|_| !at_vertex.next().copied().unwrap_or(false));
         self.edges.retain(|_| !at_edge.next().copied().unwrap_or(false));
         for edge in &mut self.edges {
@@ -190,10 +190,10 @@ impl Draft {
         }
         for vertex in &mut self.vertices {
             vertex.late.iter_mut().for_each(edge_id);
-            match &mut vertex.head {
-                VertexHead::Source { .. } => {}
-                VertexHead::Edges { edges, .. } => edges.iter_mut().for_each(edge_id),
-                VertexHead::Pair { inputs, .. } => inputs.iter_mut().for_each(|(edge, _)| edge_id(edge)),
+            match &mut vertex.input {
+                VertexInput::Source { .. } => {}
+                VertexInput::Edges { edges, .. } => edges.iter_mut().for_each(edge_id),
+                VertexInput::Pair { inputs, .. } => inputs.iter_mut().for_each(|(edge, _)| edge_id(edge)),
             }
         }
         self
@@ -201,7 +201,7 @@ impl Draft {
 
     /// Returns the index of the input edge if the vertex only forwards its input.
     fn only_forwards(&self, position: usize) -> Option<usize> {
-        let StreamVertex { head: VertexHead::Edges { edges, .. }, chain, output, .. } =
+        let StreamVertex { input: VertexInput::Edges { edges, .. }, chain, output, .. } =
             &self.vertices[position]
         else {
             return None;
@@ -213,11 +213,11 @@ impl Draft {
 }
 
 /// Maps each old index to its index after the removal.
-fn renumbered(gone: &[bool]) -> Vec<u32> {
+fn renumbered(removed: &[bool]) -> Vec<u32> {
     let mut next = 0;
-    let number = gone.iter().map(|gone| {
+    let number = removed.iter().map(|removed| {
         let number = next;
-        next += u32::from(!gone);
+        next += u32::from(!removed);
         number
     });
     number.collect()

@@ -9,7 +9,7 @@ const TABLES: &str = "CREATE TABLE t (id BIGINT, name STRING) WITH ('connector' 
     CREATE VIEW counts AS SELECT name, COUNT(*) AS n FROM t GROUP BY name;";
 
 async fn planned(statement: &str) -> JobGraph {
-    let mut session = after(TABLES).await;
+    let mut session = session_after(TABLES).await;
     job(&mut session, statement).await
 }
 
@@ -41,7 +41,7 @@ async fn sinks_of_one_job_share_what_they_have_in_common() {
 }
 
 #[tokio::test]
-async fn a_table_is_read_once_whatever_is_wanted_of_it() {
+async fn different_projections_and_filters_share_one_scan() {
     let set = "EXECUTE STATEMENT SET BEGIN
         INSERT INTO names SELECT name FROM t WHERE id > 1;
         INSERT INTO names SELECT CAST(id AS STRING) FROM t WHERE name = 'a' OR name = 'b';
@@ -54,7 +54,7 @@ async fn a_table_is_read_once_whatever_is_wanted_of_it() {
 }
 
 #[tokio::test]
-async fn what_only_looks_the_same_is_not_shared() {
+async fn different_options_and_volatile_functions_prevent_reuse() {
     let hint = "SELECT id FROM t UNION ALL SELECT id FROM t /*+ OPTIONS('path' = '/b') */";
     assert_eq!(vertices(&planned(hint).await, "Source"), 2, "they read different files");
     let random = "SELECT a.r FROM (SELECT id, RAND() AS r FROM t) AS a JOIN (SELECT id, RAND() AS r FROM t) AS b ON a.id = b.id";

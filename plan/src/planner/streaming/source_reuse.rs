@@ -1,11 +1,11 @@
 //! Source reuse: a table that a job reads several times, with different projections and filters, is scanned
 //! once. The scan produces every column and row that any consumer needs.
 //!
-//! 1. `set_apart` wraps each such table in a `TableNode`, which stops filter pushdown.
-//! 2. After optimization, `merged` gives all uses of a table the union of their columns and filters.
-//! 3. After nested projection pushdown, `settled` merges the nested fields and removes the wrappers.
+//! 1. `mark` wraps each such table in a `TableNode`, which stops filter pushdown.
+//! 2. After optimization, `merge_scans` gives all uses of a table the union of their columns and filters.
+//! 3. After nested projection pushdown, `finish` merges the nested fields and removes the wrappers.
 //!
-//! All uses of the table are then identical subplans, which `shared` computes once.
+//! All uses of the table are then identical subplans, which `subplan_reuse` computes once.
 
 use std::{collections::HashSet, fmt, sync::Arc};
 
@@ -21,7 +21,7 @@ use datafusion::{
     },
 };
 
-use super::shared::has_volatile;
+use super::subplan_reuse::has_volatile;
 use crate::{
     exec::codec,
     planner::read_fields,
@@ -32,29 +32,26 @@ use crate::{
 /// Marks a table with several consumers. It passes rows through and blocks filter pushdown.
 #[derive(Debug, Clone, PartialEq, Eq, Hash, PartialOrd)]
 struct TableNode {
-    /// Index into `Tables`.
+    /// The index of the table in `SharedSources`.
     number: usize,
     /// The scan, with its watermark and normalization nodes.
     input: LogicalPlan,
 }
 
 /// The unoptimized plan of each distinct table in the job.
-pub(super) struct Tables(Vec<LogicalPlan>);
+pub(super) struct SharedSources(Vec<LogicalPlan>);
 
 /// The columns and rows that a table's consumers need.
 #[derive(Default)]
-struct Wanted {
+struct Demand {
     columns: HashSet<Column>,
     /// Each consumer's filter. `None` stands for a consumer that needs all rows.
     filters: HashSet<Option<Expr>>,
 }
 
-impl Tables {
+impl SharedSources {
     /// Wraps each table that is used more than once in a `TableNode`.
-    pub async fn set_apart(
-        plans: Vec<LogicalPlan>,
-        state: &SessionState,
-    ) -> Result<(Vec<LogicalPlan>, Self)> {
+    pub async fn mark(plans: Vec<LogicalPlan>, state: &SessionState) -> Result<(Vec<LogicalPlan>, Self)> {
         let mut found = Vec::new();
         let mut plans = plans.into_iter().map(|plan| marked(plan, &mut found)).collect::<Result<Vec<_>>>()?;
         let mut known: Vec<(LogicalPlan, Vec<Bytes>, usize)> = Vec::new();
@@ -72,7 +69,7 @@ impl Tables {
         }
         let is_shared = |number: usize| known[number].2 > 1;
         for plan in &mut plans {
-            *plan = replaced(std::mem::take(plan), |TableNode { number, input }| {
+            *plan = replace(std::mem::take(plan), |TableNode { number, input }| {
                 let number = number_of[number];
                 Ok(if is_shared(number) { extension(TableNode { number, input }) } else { input })
             })?;
@@ -82,20 +79,20 @@ impl Tables {
 
     /// Replaces each use of a table with the merged scan and a projection to that use's columns. `optimize`
     /// is applied to each merged scan.
-    pub fn merged(
+    pub fn merge_scans(
         &self,
         plans: Vec<LogicalPlan>,
         optimize: impl Fn(LogicalPlan) -> Result<LogicalPlan>,
     ) -> Result<Vec<LogicalPlan>> {
-        let mut wanted: Vec<Wanted> = self.0.iter().map(|_| Wanted::default()).collect();
-        plans.iter().for_each(|plan| collect(plan, None, &mut wanted));
-        let tables = self.0.iter().zip(&wanted).map(|(table, wanted)| match wanted.filters.is_empty() {
+        let mut demand: Vec<Demand> = self.0.iter().map(|_| Demand::default()).collect();
+        plans.iter().for_each(|plan| collect(plan, None, &mut demand));
+        let tables = self.0.iter().zip(&demand).map(|(table, demand)| match demand.filters.is_empty() {
             true => Ok(None),
-            false => optimize(wanted.of(table)?).map(Some),
+            false => optimize(demand.apply_to(table)?).map(Some),
         });
         let tables = tables.collect::<Result<Vec<_>>>()?;
         let merged = plans.into_iter().map(|plan| {
-            replaced(without_common_filters(plan, &wanted)?, |TableNode { number, input }| {
+            replace(without_common_filters(plan, &demand)?, |TableNode { number, input }| {
                 let Some(table) = &tables[number] else { return internal_err!("a table has no readers") };
                 let node = extension(TableNode { number, input: table.clone() });
                 match input.schema().columns() == table.schema().columns() {
@@ -112,7 +109,7 @@ impl Tables {
 
     /// Removes the `TableNode` wrappers, and makes each scan read the nested fields that any of its consumers
     /// needs.
-    pub fn settled(&self, plans: Vec<LogicalPlan>) -> Result<Vec<LogicalPlan>> {
+    pub fn finish(&self, plans: Vec<LogicalPlan>) -> Result<Vec<LogicalPlan>> {
         let mut uses: Vec<Vec<LogicalPlan>> = self.0.iter().map(|_| Vec::new()).collect();
         for plan in &plans {
             plan.apply(|node| {
@@ -122,17 +119,17 @@ impl Tables {
                 Ok(TreeNodeRecursion::Continue)
             })?;
         }
-        let tables = uses.into_iter().map(read_fields::together).collect::<Result<Vec<_>>>()?;
-        let settled = plans.into_iter().map(|plan| {
-            replaced(plan, |TableNode { number, input }| Ok(tables[number].clone().unwrap_or(input)))
+        let tables = uses.into_iter().map(read_fields::merge_scans).collect::<Result<Vec<_>>>()?;
+        let finished = plans.into_iter().map(|plan| {
+            replace(plan, |TableNode { number, input }| Ok(tables[number].clone().unwrap_or(input)))
         });
-        settled.collect()
+        finished.collect()
     }
 }
 
-impl Wanted {
+impl Demand {
     /// Applies the `OR` of all filters and the union of all projections to `table`.
-    fn of(&self, table: &LogicalPlan) -> Result<LogicalPlan> {
+    fn apply_to(&self, table: &LogicalPlan) -> Result<LogicalPlan> {
         let mut columns = table.schema().columns();
         columns.retain(|column| self.columns.contains(column));
         // Keep one column even if the consumers only count rows.
@@ -159,7 +156,7 @@ fn marked(plan: LogicalPlan, found: &mut Vec<LogicalPlan>) -> Result<LogicalPlan
             let leaf = extension(TableNode { number, input: node });
             Ok(Transformed::new(leaf, true, TreeNodeRecursion::Jump))
         }
-        Kind::Apart => Ok(Transformed::new(node, false, TreeNodeRecursion::Jump)),
+        Kind::Unshareable => Ok(Transformed::new(node, false, TreeNodeRecursion::Jump)),
         Kind::Other => Ok(Transformed::no(node)),
     });
     marked.data()
@@ -170,7 +167,7 @@ enum Kind {
     Table,
     /// Not shareable: a table with volatile expressions, or a `FOR SYSTEM_TIME AS OF` table, whose join must
     /// see the scan itself.
-    Apart,
+    Unshareable,
     Other,
 }
 
@@ -180,28 +177,28 @@ fn kind(node: &LogicalPlan) -> Kind {
         LogicalPlan::Extension(Extension { node }) => {
             let node = node.as_any();
             if node.is::<AsOf>() {
-                return Kind::Apart;
+                return Kind::Unshareable;
             }
             node.is::<WatermarkNode>() || node.is::<ChangelogNormalizeNode>()
         }
         _ => false,
     };
     match is_table {
-        true if is_steady(node) => Kind::Table,
-        true => Kind::Apart,
+        true if is_deterministic(node) => Kind::Table,
+        true => Kind::Unshareable,
         false => Kind::Other,
     }
 }
 
-fn is_steady(table: &LogicalPlan) -> bool {
-    let mut steady = true;
+fn is_deterministic(table: &LogicalPlan) -> bool {
+    let mut deterministic = true;
     let searched = table.apply(|node| {
         node.apply_expressions(|expr| {
-            steady &= !has_volatile(expr);
+            deterministic &= !has_volatile(expr);
             Ok(TreeNodeRecursion::Continue)
         })
     });
-    steady && searched.is_ok()
+    deterministic && searched.is_ok()
 }
 
 /// Returns the table's encoded physical scans, before any pushdown, for comparison.
@@ -222,25 +219,25 @@ async fn reads(table: &LogicalPlan, state: &SessionState) -> Result<Vec<Bytes>> 
 }
 
 /// Records the columns of each `TableNode` in an optimized plan, and the filter directly above it.
-fn collect(plan: &LogicalPlan, filter: Option<&Expr>, wanted: &mut [Wanted]) {
+fn collect(plan: &LogicalPlan, filter: Option<&Expr>, demand: &mut [Demand]) {
     if let Some(TableNode { number, input }) = table_node(plan) {
-        wanted[*number].columns.extend(input.schema().columns());
-        wanted[*number].filters.insert(filter.cloned());
+        demand[*number].columns.extend(input.schema().columns());
+        demand[*number].filters.insert(filter.cloned());
         return;
     }
     let filter = match plan {
         LogicalPlan::Filter(filter) => Some(&filter.predicate).filter(|predicate| !has_volatile(predicate)),
         _ => None,
     };
-    plan.inputs().into_iter().for_each(|input| collect(input, filter, wanted));
+    plan.inputs().into_iter().for_each(|input| collect(input, filter, demand));
 }
 
 /// Removes a filter that all consumers of a table share, because the merged scan applies it.
-fn without_common_filters(plan: LogicalPlan, wanted: &[Wanted]) -> Result<LogicalPlan> {
+fn without_common_filters(plan: LogicalPlan, demand: &[Demand]) -> Result<LogicalPlan> {
     let without = plan.transform_down_with_subqueries(|node| {
         let LogicalPlan::Filter(filter) = &node else { return Ok(Transformed::no(node)) };
         let is_common = table_node(&filter.input).is_some_and(|table| {
-            let filters = &wanted[table.number].filters;
+            let filters = &demand[table.number].filters;
             filters.len() == 1 && filters.contains(&Some(filter.predicate.clone()))
         });
         Ok(if is_common { Transformed::yes(filter.input.as_ref().clone()) } else { Transformed::no(node) })
@@ -260,10 +257,7 @@ fn table_node(plan: &LogicalPlan) -> Option<&TableNode> {
 }
 
 /// Replaces each `TableNode` with the result of `make`.
-fn replaced(
-    plan: LogicalPlan,
-    mut make: impl FnMut(TableNode) -> Result<LogicalPlan>,
-) -> Result<LogicalPlan> {
+fn replace(plan: LogicalPlan, mut make: impl FnMut(TableNode) -> Result<LogicalPlan>) -> Result<LogicalPlan> {
     let made = plan.transform_down_with_subqueries(|node| match table_node(&node) {
         Some(table) => Ok(Transformed::new(make(table.clone())?, true, TreeNodeRecursion::Jump)),
         None => Ok(Transformed::no(node)),
@@ -294,7 +288,7 @@ impl UserDefinedLogicalNodeCore for TableNode {
 
     fn with_exprs_and_inputs(&self, _: Vec<Expr>, inputs: Vec<LogicalPlan>) -> Result<Self> {
         let Ok([input]) = <[LogicalPlan; 1]>::try_from(inputs) else {
-            return internal_err!("a table is one input");
+            return internal_err!("a shared table node must have exactly one input");
         };
         Ok(Self { number: self.number, input })
     }

@@ -8,8 +8,8 @@ const TABLES: &str =
     "CREATE TABLE orders (id BIGINT, Price DECIMAL(10, 2), name STRING) WITH ('connector' = 'print')";
 
 #[tokio::test]
-async fn unknown_names_come_with_the_nearest() {
-    let mut session = after(TABLES).await;
+async fn unknown_names_get_a_suggestion() {
+    let mut session = session_after(TABLES).await;
     for (script, code, expected) in [
         (
             "SELECT * FROM ordrs",
@@ -64,7 +64,7 @@ async fn unknown_names_come_with_the_nearest() {
         (
             "SELECT p.id FROM orders AS o",
             SqlErrorCode::UnknownTable,
-            "line 1, column 8: `p` is no table or alias of this query",
+            "line 1, column 8: `p` is not a table or alias in this query",
         ),
         (
             "SELECT UPER(name) FROM orders",
@@ -125,7 +125,7 @@ async fn unknown_names_come_with_the_nearest() {
         ("SHOW CREATE TABLE ordrs", SqlErrorCode::UnknownTable, "line 1, column 19: table or view"),
         ("DESCRIBE ordrs", SqlErrorCode::UnknownTable, "line 1, column 10: table or view"),
     ] {
-        let error = refused(&mut session, script).await;
+        let error = error_of(&mut session, script).await;
         assert!(error.to_string().contains(expected), "{script}\n  {error}");
         assert_eq!(error.code, code, "{script}\n  {error}");
         assert!(error.position.is_some(), "{script}\n  {error}");
@@ -133,22 +133,22 @@ async fn unknown_names_come_with_the_nearest() {
 }
 
 #[tokio::test]
-async fn types_that_do_not_fit_are_said() {
-    let mut session = after(TABLES).await;
+async fn type_mismatches_are_reported() {
+    let mut session = session_after(TABLES).await;
     for script in [
         "SELECT id FROM orders UNION ALL SELECT name, id FROM orders",
         "SELECT SUM(name) FROM orders",
         "SELECT id + ARRAY[1] FROM orders",
     ] {
-        let error = refused(&mut session, script).await;
+        let error = error_of(&mut session, script).await;
         assert!(error.code != SqlErrorCode::Internal && error.position.is_some(), "{script}\n  {error:?}");
     }
 }
 
 #[tokio::test]
-async fn places_count_in_the_whole_script() {
-    let mut session = after(TABLES).await;
-    let error = refused(&mut session, "SELECT 1; -- ä\n  SELECT 2; SELECT nam FROM orders").await;
+async fn positions_are_relative_to_the_script() {
+    let mut session = session_after(TABLES).await;
+    let error = error_of(&mut session, "SELECT 1; -- ä\n  SELECT 2; SELECT nam FROM orders").await;
     assert_eq!(error.position, Some(Position { line: 2, column: 20 }));
     let error = Session::parse("SELECT 1;\n\n  SELECT 1 +;").unwrap_err();
     assert_eq!(error.position, Some(Position { line: 3, column: 13 }));
@@ -159,7 +159,7 @@ async fn places_count_in_the_whole_script() {
 async fn errors_without_a_span_point_at_their_subject() {
     let setup = "CREATE TABLE t (id BIGINT, ts TIMESTAMP(3)) WITH ('connector' = 'x', 'path' = '/endless');
         CREATE VIEW gone AS SELECT 1 AS x; CREATE VIEW broken AS SELECT x FROM gone; DROP VIEW gone";
-    let mut session = after(setup).await;
+    let mut session = session_after(setup).await;
     // `^` marks the expected caret and is removed before the statement runs.
     for marked in [
         "CREATE TABLE u (a INT, b AS ^aa + 1)",
@@ -175,7 +175,7 @@ async fn errors_without_a_span_point_at_their_subject() {
         "^SELECT id FROM t ORDER BY id",
         "SET 'execution.runtime-mode' = 'BATCH'; SELECT id FROM ^t",
     ] {
-        let error = refused(&mut session, &marked.replace('^', "")).await;
+        let error = error_of(&mut session, &marked.replace('^', "")).await;
         let column = marked.find('^').unwrap() as u64 + 1;
         assert_eq!(error.position, Some(Position { line: 1, column }), "{marked}\n  {error}");
     }

@@ -25,7 +25,7 @@ const SPLIT_MIN_BYTES: u64 = 1 << 20;
 const AFFINITY_SLACK_PERCENT: u64 = 25;
 
 /// Creates a fragment's splits and assigns them to partitions.
-pub(super) struct Dealer<'a> {
+pub(super) struct SplitAssigner<'a> {
     /// Used to look up block locations.
     pub connectors: &'a dyn Connectors,
     pub split_max_bytes: u64,
@@ -33,30 +33,30 @@ pub(super) struct Dealer<'a> {
     pub distributed: bool,
 }
 
-impl Dealer<'_> {
+impl SplitAssigner<'_> {
     /// Returns the assigned splits of each scan in the fragment.
-    pub async fn deal(&self, plan: &Arc<dyn ExecutionPlan>) -> Result<Vec<SourceSplits>> {
+    pub async fn assign_splits(&self, plan: &Arc<dyn ExecutionPlan>) -> Result<Vec<SourceSplits>> {
         let mut scans = Vec::new();
         for_each_scan(plan, &mut |scan| {
             scans.push(match scan {
-                Scan::Files(config) => Dealt::Files(config.clone()),
-                Scan::Connector(source) => Dealt::Connector(source.clone()),
+                Scan::Files(config) => OwnedScan::Files(config.clone()),
+                Scan::Connector(source) => OwnedScan::Connector(source.clone()),
             });
             Ok(())
         })?;
-        let mut dealt = Vec::new();
+        let mut assigned = Vec::new();
         for (position, scan) in scans.into_iter().enumerate() {
             let table = table_name(&scan.as_scan());
             let partitions = match scan {
-                Dealt::Connector(source) => source.splits,
-                Dealt::Files(config) => self.deal_files(&config).await?,
+                OwnedScan::Connector(source) => source.splits,
+                OwnedScan::Files(config) => self.assign_files(&config).await?,
             };
-            dealt.push(SourceSplits { scan: position as u32, table, partitions });
+            assigned.push(SourceSplits { scan: position as u32, table, partitions });
         }
-        Ok(dealt)
+        Ok(assigned)
     }
 
-    async fn deal_files(&self, config: &FileScanConfig) -> Result<Vec<Vec<Split>>> {
+    async fn assign_files(&self, config: &FileScanConfig) -> Result<Vec<Vec<Split>>> {
         let url = config.object_store_url.as_str().trim_end_matches('/').to_owned();
         // Keep DataFusion's file groups if the plan relies on their order or partitioning.
         if !self.distributed || config.preserve_order || config.output_partitioning.is_some() {
@@ -97,16 +97,16 @@ impl Dealer<'_> {
 }
 
 /// An owned `Scan`, which can be held across an `await`.
-enum Dealt {
+enum OwnedScan {
     Files(FileScanConfig),
     Connector(ConnectorSourceExec),
 }
 
-impl Dealt {
+impl OwnedScan {
     fn as_scan(&self) -> Scan<'_> {
         match self {
-            Dealt::Files(config) => Scan::Files(config),
-            Dealt::Connector(source) => Scan::Connector(source),
+            OwnedScan::Files(config) => Scan::Files(config),
+            OwnedScan::Connector(source) => Scan::Connector(source),
         }
     }
 }
@@ -186,7 +186,7 @@ fn assign(mut splits: Vec<Split>, count: usize) -> Vec<Vec<Split>> {
     splits.sort_by(|a, b| b.size_bytes.cmp(&a.size_bytes).then_with(|| a.display.cmp(&b.display)));
     let mut loads = vec![0u64; count];
     let mut local: Vec<BTreeMap<String, u64>> = vec![BTreeMap::new(); count];
-    let mut dealt: Vec<Vec<Split>> = vec![Vec::new(); count];
+    let mut assigned: Vec<Vec<Split>> = vec![Vec::new(); count];
     for split in splits {
         let least = loads.iter().min().copied().unwrap_or(0);
         let most = least + (least + split.size_bytes) * AFFINITY_SLACK_PERCENT / 100;
@@ -201,12 +201,12 @@ fn assign(mut splits: Vec<Split>, count: usize) -> Vec<Vec<Split>> {
         for host in &split.hosts {
             *local[chosen].entry(host.clone()).or_default() += split.size_bytes;
         }
-        dealt[chosen].push(split);
+        assigned[chosen].push(split);
     }
-    for partition in &mut dealt {
+    for partition in &mut assigned {
         partition.sort_by(|a, b| a.display.cmp(&b.display));
     }
-    dealt
+    assigned
 }
 
 #[cfg(test)]
@@ -219,12 +219,12 @@ mod tests {
     }
 
     #[test]
-    fn splits_are_dealt_evenly_and_none_is_lost() {
+    fn splits_are_assigned_evenly_and_none_is_lost() {
         let sizes = [100, 90, 50, 40, 10, 10, 5];
         let splits = sizes.iter().enumerate().map(|(n, size)| split_of(&n.to_string(), *size, &[])).collect();
-        let dealt = assign(splits, 3);
+        let assigned = assign(splits, 3);
         let loads: Vec<u64> =
-            dealt.iter().map(|part| part.iter().map(|split| split.size_bytes).sum()).collect();
+            assigned.iter().map(|part| part.iter().map(|split| split.size_bytes).sum()).collect();
         assert_eq!(loads.iter().sum::<u64>(), 305);
         assert!(loads.iter().all(|load| (90..=115).contains(load)), "{loads:?}");
     }

@@ -42,17 +42,17 @@ use crate::{
 
 /// Collects the vertices and edges of a batch job, before splits are assigned and fragments are encoded.
 #[derive(Default)]
-pub(super) struct Cut {
+pub(super) struct Fragmenter {
     /// In topological order, producers first.
-    pub vertices: Vec<CutVertex>,
+    pub vertices: Vec<DraftVertex>,
     /// Indexed by edge id.
-    pub edges: Vec<CutEdge>,
+    pub edges: Vec<DraftEdge>,
     /// Reusable producers by their plan's fingerprint.
     producers: HashMap<Bytes, VertexId>,
 }
 
 /// A vertex whose fragment is not encoded yet.
-pub(super) struct CutVertex {
+pub(super) struct DraftVertex {
     pub plan: Arc<dyn ExecutionPlan>,
     pub output: VertexOutput,
     /// Estimated size of the output.
@@ -60,7 +60,7 @@ pub(super) struct CutVertex {
 }
 
 /// An edge whose exchange kind is not chosen yet.
-pub(super) struct CutEdge {
+pub(super) struct DraftEdge {
     pub source: VertexId,
     pub target: VertexId,
     pub partitioning: Partitioning,
@@ -70,10 +70,10 @@ pub(super) struct CutEdge {
 #[derive(Default)]
 struct Inputs(Vec<EdgeId>);
 
-impl Cut {
+impl Fragmenter {
     /// Splits a plan into vertices. The last vertex writes to `output`.
     pub fn add_root(&mut self, plan: &Arc<dyn ExecutionPlan>, output: VertexOutput) -> Result<()> {
-        let plan = gather_probes(Arc::clone(plan))?;
+        let plan = coalesce_probe_sides(Arc::clone(plan))?;
         self.add_vertex(&plan, output)?;
         Ok(())
     }
@@ -81,7 +81,7 @@ impl Cut {
     /// Adds the whole plan as a single vertex.
     pub fn add_whole(&mut self, plan: Arc<dyn ExecutionPlan>, output: VertexOutput) {
         let bytes = estimated_bytes(&plan);
-        self.vertices.push(CutVertex { plan, output, bytes });
+        self.vertices.push(DraftVertex { plan, output, bytes });
     }
 
     fn add_vertex(&mut self, plan: &Arc<dyn ExecutionPlan>, output: VertexOutput) -> Result<VertexId> {
@@ -92,7 +92,7 @@ impl Cut {
         for edge in inputs.0 {
             self.edges[edge.index()].target = id;
         }
-        self.vertices.push(CutVertex { plan, output, bytes });
+        self.vertices.push(DraftVertex { plan, output, bytes });
         Ok(id)
     }
 
@@ -106,7 +106,7 @@ impl Cut {
         let source = self.producer(producer)?;
         let id = EdgeId(self.edges.len() as u32);
         // `target` is a placeholder. The consumer gets its id after all its inputs, in `add_vertex`.
-        self.edges.push(CutEdge { source, target: source, partitioning });
+        self.edges.push(DraftEdge { source, target: source, partitioning });
         inputs.0.push(id);
         Ok(id)
     }
@@ -152,7 +152,7 @@ impl Cut {
             return self.union(node, inputs);
         }
         if node.downcast_ref::<UnionExec>().is_some() && partitions(node) > 1 {
-            return internal_err!("a union was not prepared for cutting");
+            return internal_err!("a parallel `UnionExec` was not replaced before the plan was split");
         }
         let children = node.children().into_iter().map(|child| self.fragment(child, inputs));
         let children = children.collect::<Result<Vec<_>>>()?;
@@ -265,7 +265,7 @@ impl Cut {
         let count = partitions(node);
         let mut children = Vec::new();
         for child in node.children() {
-            if partitions(child) == count || !has_cuts(child)? {
+            if partitions(child) == count || !has_exchanges(child)? {
                 children.push(self.fragment(child, inputs)?);
                 continue;
             }
@@ -309,7 +309,7 @@ fn collected_build_side(node: &Arc<dyn ExecutionPlan>) -> Option<&Arc<dyn Execut
     node.downcast_ref::<CrossJoinExec>().map(CrossJoinExec::left)
 }
 
-fn has_cuts(plan: &Arc<dyn ExecutionPlan>) -> Result<bool> {
+fn has_exchanges(plan: &Arc<dyn ExecutionPlan>) -> Result<bool> {
     plan.exists(|node| {
         Ok(node.downcast_ref::<RepartitionExec>().is_some()
             || node.downcast_ref::<CoalescePartitionsExec>().is_some()
@@ -320,7 +320,7 @@ fn has_cuts(plan: &Arc<dyn ExecutionPlan>) -> Result<bool> {
 
 /// Merges the probe side into one partition if a join shares its build side and emits unmatched build rows.
 /// Otherwise each subtask would emit build rows that only another subtask matched.
-fn gather_probes(plan: Arc<dyn ExecutionPlan>) -> Result<Arc<dyn ExecutionPlan>> {
+fn coalesce_probe_sides(plan: Arc<dyn ExecutionPlan>) -> Result<Arc<dyn ExecutionPlan>> {
     plan.transform_up(|node| {
         let unmatched = if let Some(join) = node.downcast_ref::<HashJoinExec>() {
             *join.partition_mode() == PartitionMode::CollectLeft

@@ -16,7 +16,7 @@ use datafusion::{
 
 use super::{
     stream::Stream,
-    translate::{Translation, internal},
+    translate::{Translator, internal},
     vertex::encode_columns,
 };
 use crate::{
@@ -30,7 +30,7 @@ use crate::{
 /// The only physical rule that embedded plans use. It inserts the sorts that operators require.
 const SORTING_RULE: &str = "EnsureRequirements";
 
-impl Translation<'_> {
+impl Translator<'_> {
     /// Plans `OVER` functions per window if all are partitioned by window. Otherwise falls back to `over`.
     pub(super) async fn within_windows(
         &mut self,
@@ -39,28 +39,28 @@ impl Translation<'_> {
     ) -> Result<Stream, PlanError> {
         let partitions: Vec<&[Expr]> = window.window_expr.iter().filter_map(partition_by).collect();
         let all_known = partitions.len() == window.window_expr.len();
-        if !all_known || !partitions.iter().all(|keys| input.are_of_one_window(*keys)) {
+        if !all_known || !partitions.iter().all(|keys| input.is_keyed_by_window(*keys)) {
             return self.over(window, input).await;
         }
         let all = LogicalPlan::Window(Window {
-            input: stand_in(window.input.schema()),
+            input: placeholder(window.input.schema()),
             window_expr: window.window_expr.clone(),
             schema: Arc::clone(&window.schema),
         });
-        let plan = self.plan_of(&all).await?;
-        let keys = self.physical_all(&shared(&partitions), &input)?;
+        let plan = self.embedded_plan(&all).await?;
+        let keys = self.physical_all(&common_keys(&partitions), &input)?;
         let spec = WithinWindowsSpec {
             plan: codec::encode(&plan)?,
             rows: self.windowed_rows(&input, &keys)?,
             columns: encode_columns(window.schema.inner())?,
         };
-        let vertex = self.keyed(&input, &keys)?;
+        let vertex = self.key_by(&input, &keys)?;
         let exprs: Vec<String> = window.window_expr.iter().map(ToString::to_string).collect();
         let display = format!("WithinWindows: [{}]", exprs.join(", "));
         let kind = OperatorKind::WithinWindows(Box::new(spec));
-        self.draft.vertices[vertex].push("WithinWindows", display, kind);
-        let borders = input.borders;
-        Ok(Stream { borders, ..Stream::of(vertex, Arc::clone(&window.schema)) }.timed_by_windows())
+        self.graph.vertices[vertex].push("WithinWindows", display, kind);
+        let window_columns = input.window_columns;
+        Ok(Stream { window_columns, ..Stream::new(vertex, Arc::clone(&window.schema)) }.with_window_rowtime())
     }
 
     /// Describes a buffer that holds rows by `window_end` and key.
@@ -69,7 +69,7 @@ impl Translation<'_> {
         input: &Stream,
         keys: &[Arc<dyn PhysicalExpr>],
     ) -> Result<TimedRows, PlanError> {
-        let end = input.borders.iter().find(|(_, bound)| *bound == WindowBound::End);
+        let end = input.window_columns.iter().find(|(_, bound)| *bound == WindowBound::End);
         let (end, _) = end.ok_or_else(|| internal("a window has no end"))?;
         self.timed_rows(input, end, keys)
     }
@@ -95,7 +95,10 @@ impl Translation<'_> {
     }
 
     /// Creates a single-partition physical plan for a subplan with placeholder inputs.
-    pub(super) async fn plan_of(&self, part: &LogicalPlan) -> Result<Arc<dyn ExecutionPlan>, PlanError> {
+    pub(super) async fn embedded_plan(
+        &self,
+        part: &LogicalPlan,
+    ) -> Result<Arc<dyn ExecutionPlan>, PlanError> {
         let state = single_threaded(self.state);
         let plan = DefaultPhysicalPlanner::default().create_physical_plan(part, &state).await;
         plan.map_err(PlanError::from)
@@ -103,12 +106,12 @@ impl Translation<'_> {
 }
 
 /// Returns a placeholder input, which the worker replaces with actual rows.
-pub(super) fn stand_in(schema: &DFSchemaRef) -> Arc<LogicalPlan> {
+pub(super) fn placeholder(schema: &DFSchemaRef) -> Arc<LogicalPlan> {
     Arc::new(LogicalPlan::EmptyRelation(EmptyRelation { produce_one_row: false, schema: Arc::clone(schema) }))
 }
 
 /// Returns the `PARTITION BY` keys that all functions have in common. The stream is partitioned by these.
-pub(super) fn shared(partitions: &[&[Expr]]) -> Vec<Expr> {
+pub(super) fn common_keys(partitions: &[&[Expr]]) -> Vec<Expr> {
     let Some((first, others)) = partitions.split_first() else { return Vec::new() };
     first.iter().filter(|key| others.iter().all(|keys| keys.contains(key))).cloned().collect()
 }

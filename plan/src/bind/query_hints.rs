@@ -26,22 +26,26 @@ use crate::{
 };
 
 /// Prefix of the unique aliases. The index of the hint follows it.
-const NAME: &str = "__hinted_relation_";
+const ALIAS_PREFIX: &str = "__hinted_relation_";
 const STATE_TTL: &str = "STATE_TTL";
 
 /// Wraps each hinted table in a subquery and returns the hints, indexed by the number in the alias.
 ///
 /// Hints that do not apply are validated but not returned: a batch job has no state TTL, and a streaming job
 /// has only one join strategy.
-pub fn set_apart(query: &mut ast::Query, hints: &Hints, mode: RuntimeMode) -> Result<Vec<Wish>, PlanError> {
-    let mut apart = Apart { hints, mode, wishes: Vec::new(), selects: BTreeSet::new() };
-    if let ControlFlow::Break(refused) = query.visit(&mut apart) {
-        return Err(refused);
+pub fn wrap_hinted_tables(
+    query: &mut ast::Query,
+    hints: &Hints,
+    mode: RuntimeMode,
+) -> Result<Vec<Wish>, PlanError> {
+    let mut visitor = HintVisitor { hints, mode, relation_hints: Vec::new(), selects: BTreeSet::new() };
+    if let ControlFlow::Break(error) = query.visit(&mut visitor) {
+        return Err(error);
     }
     let joins = hints.joins.iter().map(|hint| (hint.select, hint.strategy.as_str(), hint.position));
     let ttls = hints.state_ttls.iter().map(|hint| (hint.select, STATE_TTL, hint.position));
-    match joins.chain(ttls).find(|(select, ..)| !apart.selects.contains(select)) {
-        None => Ok(apart.wishes),
+    match joins.chain(ttls).find(|(select, ..)| !visitor.selects.contains(select)) {
+        None => Ok(visitor.relation_hints),
         Some((_, name, position)) => {
             let message = format!("the hint `{name}` must follow `SELECT`: `SELECT /*+ {name}(..) */ ..`");
             Err(PlanError::new(SqlErrorCode::Invalid, message).at(position))
@@ -49,17 +53,17 @@ pub fn set_apart(query: &mut ast::Query, hints: &Hints, mode: RuntimeMode) -> Re
     }
 }
 
-/// Inserts a `HintedNode` above each table that `set_apart` wrapped.
-pub fn with_wishes(plan: LogicalPlan, wishes: &[Wish]) -> Result<LogicalPlan, PlanError> {
-    if wishes.is_empty() {
+/// Inserts a `HintedNode` above each table that `wrap_hinted_tables` wrapped.
+pub fn insert_hint_nodes(plan: LogicalPlan, relation_hints: &[Wish]) -> Result<LogicalPlan, PlanError> {
+    if relation_hints.is_empty() {
         return Ok(plan);
     }
-    let wished = plan.transform_up_with_subqueries(|node| {
+    let rewritten = plan.transform_up_with_subqueries(|node| {
         let wish = match &node {
-            LogicalPlan::SubqueryAlias(alias) => alias.alias.table().strip_prefix(NAME),
+            LogicalPlan::SubqueryAlias(alias) => alias.alias.table().strip_prefix(ALIAS_PREFIX),
             _ => None,
         };
-        let wish = wish.and_then(|number| wishes.get(number.parse::<usize>().ok()?));
+        let wish = wish.and_then(|number| relation_hints.get(number.parse::<usize>().ok()?));
         Ok(match wish {
             Some(wish) => {
                 let hinted = HintedNode { input: node, wish: *wish };
@@ -68,41 +72,41 @@ pub fn with_wishes(plan: LogicalPlan, wishes: &[Wish]) -> Result<LogicalPlan, Pl
             None => Transformed::no(node),
         })
     });
-    wished.data().map_err(PlanError::from)
+    rewritten.data().map_err(PlanError::from)
 }
 
-struct Apart<'a> {
+struct HintVisitor<'a> {
     hints: &'a Hints,
     mode: RuntimeMode,
-    wishes: Vec<Wish>,
+    relation_hints: Vec<Wish>,
     /// Locations of the `SELECT` keywords visited so far.
     selects: BTreeSet<Location>,
 }
 
-impl VisitorMut for Apart<'_> {
+impl VisitorMut for HintVisitor<'_> {
     type Break = PlanError;
 
     fn pre_visit_select(&mut self, select: &mut Select) -> ControlFlow<PlanError> {
         let place = select.select_token.0.span.start;
         self.selects.insert(place);
-        match self.of_select(select, place) {
+        match self.apply_hints(select, place) {
             Ok(()) => ControlFlow::Continue(()),
-            Err(refused) => ControlFlow::Break(refused),
+            Err(error) => ControlFlow::Break(error),
         }
     }
 }
 
-impl Apart<'_> {
-    fn of_select(&mut self, select: &mut Select, place: Location) -> Result<(), PlanError> {
+impl HintVisitor<'_> {
+    fn apply_hints(&mut self, select: &mut Select, place: Location) -> Result<(), PlanError> {
         let hints = self.hints;
-        let mut kept = BTreeSet::new();
+        let mut seen = BTreeSet::new();
         for hint in hints.state_ttls.iter().filter(|hint| hint.select == place) {
             for (table, ms) in &hint.ttl_ms {
                 // If two hints name the same table, the first wins.
-                let is_wished =
-                    self.mode == RuntimeMode::Streaming && keeps_rows(select) && kept.insert(table);
-                let wish = is_wished.then_some(Wish::StateTtl { ms: *ms });
-                self.wish(select, STATE_TTL, table, wish).map_err(|refused| refused.at(hint.position))?;
+                let applies =
+                    self.mode == RuntimeMode::Streaming && is_stateful(select) && seen.insert(table);
+                let wish = applies.then_some(Wish::StateTtl { ms: *ms });
+                self.apply_hint(select, STATE_TTL, table, wish).map_err(|error| error.at(hint.position))?;
             }
         }
         let mut places = 0..;
@@ -111,29 +115,30 @@ impl Apart<'_> {
                 let strategy = JoinStrategy::named(&hint.strategy);
                 let strategy = strategy.filter(|_| self.mode == RuntimeMode::Batch && joins(select));
                 let wish = strategy.map(|strategy| Wish::Join(JoinWish { strategy, place }));
-                self.wish(select, &hint.strategy, table, wish)
-                    .map_err(|refused| refused.at(hint.position))?;
+                self.apply_hint(select, &hint.strategy, table, wish)
+                    .map_err(|error| error.at(hint.position))?;
             }
         }
         Ok(())
     }
 
-    fn wish(
+    fn apply_hint(
         &mut self,
         select: &mut Select,
         hint: &str,
         table: &str,
         wish: Option<Wish>,
     ) -> Result<(), PlanError> {
-        let Some(relation) = select.from.iter_mut().find_map(|from| named(from, table)) else {
+        let Some(relation) = select.from.iter_mut().find_map(|from| find_relation(from, table)) else {
             let message = format!(
-                "the hint `{hint}` names `{table}`, which is no table or alias in the `FROM` of its `SELECT`"
+                "the hint `{hint}` names `{table}`, which is not a table or alias in the `FROM` of its \
+                 `SELECT`"
             );
             return Err(PlanError::new(SqlErrorCode::Invalid, message));
         };
-        if let Some(wish) = wish.filter(|_| can_be_apart(relation)) {
-            in_subquery(relation, &format!("{NAME}{}", self.wishes.len()))?;
-            self.wishes.push(wish);
+        if let Some(wish) = wish.filter(|_| can_wrap(relation)) {
+            wrap_in_subquery(relation, &format!("{ALIAS_PREFIX}{}", self.relation_hints.len()))?;
+            self.relation_hints.push(wish);
         }
         Ok(())
     }
@@ -145,16 +150,16 @@ fn joins(select: &Select) -> bool {
 
 /// Returns whether the `SELECT` has a stateful operator. If it has none, its TTL hint must be dropped, or an
 /// operator of an enclosing query would pick it up.
-fn keeps_rows(select: &Select) -> bool {
+fn is_stateful(select: &Select) -> bool {
     let groups = !matches!(&select.group_by, GroupByExpr::Expressions(keys, _) if keys.is_empty());
     joins(select) || groups || select.distinct.is_some()
 }
 
 /// Finds the table or subquery with this name in a `FROM` item.
-fn named<'a>(from: &'a mut TableWithJoins, name: &str) -> Option<&'a mut TableFactor> {
+fn find_relation<'a>(from: &'a mut TableWithJoins, name: &str) -> Option<&'a mut TableFactor> {
     let joined = from.joins.iter_mut().map(|join| &mut join.relation);
     std::iter::once(&mut from.relation).chain(joined).find_map(|relation| match relation {
-        TableFactor::NestedJoin { table_with_joins, alias: None } => named(table_with_joins, name),
+        TableFactor::NestedJoin { table_with_joins, alias: None } => find_relation(table_with_joins, name),
         relation => is_named(relation, name).then_some(relation),
     })
 }
@@ -185,7 +190,7 @@ fn alias(relation: &TableFactor) -> Option<&TableAlias> {
 
 /// Returns whether the relation can be wrapped in a subquery. A `FOR SYSTEM_TIME AS OF` table has its own
 /// state retention, and a lateral relation must stay next to the tables that it refers to.
-fn can_be_apart(relation: &TableFactor) -> bool {
+fn can_wrap(relation: &TableFactor) -> bool {
     matches!(
         relation,
         TableFactor::Table { version: None, args: None, .. } | TableFactor::Derived { lateral: false, .. }
@@ -193,9 +198,9 @@ fn can_be_apart(relation: &TableFactor) -> bool {
 }
 
 /// Rewrites `t AS a` to `(SELECT * FROM t AS unique_alias) AS a`.
-fn in_subquery(relation: &mut TableFactor, own: &str) -> Result<(), PlanError> {
+fn wrap_in_subquery(relation: &mut TableFactor, unique_alias: &str) -> Result<(), PlanError> {
     let Command::Query(Query { ast: mut subquery, .. }) = sql::parse(Source::new("SELECT * FROM t"))? else {
-        return Err(PlanError::new(SqlErrorCode::Internal, "a query is none"));
+        return Err(PlanError::new(SqlErrorCode::Internal, "the subquery template did not parse as a query"));
     };
     let (name, alias) = match relation {
         TableFactor::Table { name, alias, .. } => {
@@ -205,7 +210,7 @@ fn in_subquery(relation: &mut TableFactor, own: &str) -> Result<(), PlanError> {
         _ => return Ok(()),
     };
     let named = |name| TableAlias { explicit: true, name, columns: Vec::new(), at: None };
-    let outer = alias.replace(named(Ident::with_quote('`', own))).or(name.map(named));
+    let outer = alias.replace(named(Ident::with_quote('`', unique_alias))).or(name.map(named));
     if let SetExpr::Select(select) = subquery.body.as_mut()
         && let [from] = &mut select.from[..]
     {
