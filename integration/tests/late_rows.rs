@@ -247,17 +247,17 @@ async fn an_unsuitable_late_rows_table_is_rejected() {
     late.create("narrow", "content STRING").await;
     late.create("wrong", "operator STRING, event_time BIGINT, reached TIMESTAMP(3), content STRING").await;
     late.create("counts", "n BIGINT").await;
-    let columns = "late rows are put into columns for (operator STRING, event_time TIMESTAMP(3), watermark TIMESTAMP(3), content STRING), \
+    let columns = "the late rows table needs columns for (operator STRING, event_time TIMESTAMP(3), watermark TIMESTAMP(3), content STRING), \
                    in this order";
     for (table, why) in [
         ("nowhere", "does not exist".to_owned()),
         (
             "narrow",
             format!(
-                "the query gives 4 columns, `default_catalog.default_database.narrow` takes 1; {columns}"
+                "the query returns 4 columns, but `default_catalog.default_database.narrow` expects 1; {columns}"
             ),
         ),
-        ("wrong", format!("say CAST(... AS BIGINT) if that is meant; {columns}")),
+        ("wrong", format!("use CAST(... AS BIGINT) if that is intended; {columns}")),
         ("a b", "`table.exec.late-rows.table` cannot be `a b`".to_owned()),
     ] {
         late.client.sql(&format!("SET 'table.exec.late-rows.table' = '{table}'")).await.unwrap();

@@ -123,7 +123,7 @@ async fn an_unbounded_table_is_rejected_in_batch_mode() {
     let events = Events { count: 0, ..events(&folder) };
     let error = run(Place::Embedded(1), "BATCH", &events, "q0").await.unwrap_err();
     assert!(
-        error.contains("table `default_catalog.default_database.events` does not end")
+        error.contains("table `default_catalog.default_database.events` is unbounded")
             && error.contains("`execution.runtime-mode` is `BATCH`"),
         "{error}"
     );

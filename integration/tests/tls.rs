@@ -192,7 +192,7 @@ async fn workers_without_a_good_certificate_are_refused_and_both_sides_say_why()
         (
             "other",
             other.options(),
-            "is of no authority in the file of `security.ssl.ca` there",
+            "is not signed by a CA in `security.ssl.ca` there",
             Some("`security.ssl.ca` here"),
         ),
         (

@@ -219,7 +219,11 @@ fn a_secured_cluster_requires_the_secret_or_a_token() {
     let refused = on_cluster(&["token", "create", "--role", "admin"]);
     assert!(refused.code == 1 && refused.stderr.contains("a token is needed"), "{}", refused.stderr);
     let refused = on_cluster(&["token", "list", "-D", "security.cluster.secret=another secret than theirs"]);
-    assert!(refused.code == 1 && refused.stderr.contains("is another than there"), "{}", refused.stderr);
+    assert!(
+        refused.code == 1 && refused.stderr.contains("differs between the two sides"),
+        "{}",
+        refused.stderr
+    );
 
     let made = on_cluster(&[
         "token",

@@ -63,7 +63,7 @@ async fn invalid_tables_and_records_produce_clear_errors() {
     client.sql("SET 'execution.runtime-mode' = 'BATCH'").await.unwrap();
     let error =
         failure(&mut client, &format!("CREATE TABLE endless (n INT) {endless}; SELECT * FROM endless")).await;
-    assert!(error.contains("endless` does not end") && error.contains("`STREAMING`"), "{error}");
+    assert!(error.contains("endless` is unbounded") && error.contains("`STREAMING`"), "{error}");
     let error =
         failure(&mut client, &format!("CREATE TABLE bad (n INT) {}; SELECT * FROM bad", with("said", "")))
             .await;

@@ -196,7 +196,7 @@ async fn a_stalled_attempt_does_not_abort_its_successors_transactions() {
     // Attempt 1 was deployed earlier, but stalled and starts after attempt 2.
     let error = table.writer(schema(), 1).await.err().unwrap();
     assert!(
-        error.chain().contains("attempt 2 of this subtask has begun, and this is 1"),
+        error.chain().contains("attempt 2 of this subtask has begun and supersedes attempt 1"),
         "{}",
         error.chain()
     );

@@ -52,7 +52,7 @@ async fn connection_errors_name_their_cause() {
         error_of(&away.replace("'username'", "'connection.max-retry-timeout' = '1 s', 'username'")).await;
     assert!(error.contains("127.0.0.1:1") && error.contains("gave up after 1 s"), "{error}");
     let error = error_of(&read.replace("jdbc:postgresql", "jdbc:mysql")).await;
-    assert!(error.contains("databases of `mysql`"), "{error}");
+    assert!(error.contains("`mysql` databases"), "{error}");
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
@@ -81,7 +81,7 @@ async fn a_row_that_the_database_refuses_is_shown() {
         numbers(10, "")
     ))
     .await;
-    assert!(error.contains("takes only new rows"), "{error}");
+    assert!(error.contains("accepts only inserts"), "{error}");
     let keyed = table("narrow", "id BIGINT, word STRING, PRIMARY KEY (id) NOT ENFORCED", "");
     let error = error_of(&format!("{keyed} INSERT INTO narrow VALUES (1, 'x')")).await;
     assert!(error.contains("ON CONFLICT"), "{error}");

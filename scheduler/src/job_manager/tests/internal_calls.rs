@@ -39,7 +39,7 @@ async fn a_worker_needs_the_right_secret() {
     assert!(matches!(session.receiver.recv().await, Some(ToWorker::Welcome { .. })));
 
     for (trust, expected) in [
-        (trust_with_secret("0123456789abcdeg"), "is another than there"),
+        (trust_with_secret("0123456789abcdeg"), "differs between the two sides"),
         (Trust::default(), "set `security.cluster.secret-file`"),
     ] {
         let error = upgrade::connect(&address, &trust).await.err().unwrap();
