@@ -14,7 +14,10 @@ use arrow::{
     datatypes::{DataType, Schema, SchemaRef},
 };
 use futures::{StreamExt as _, stream};
-use thalweg_graph::{JobId, Options, options};
+use thalweg_graph::{
+    JobId, Options,
+    options::{self, ResultMode},
+};
 use thalweg_plan::{Session, Statement, StatementKind, session_config::session_zone};
 
 use crate::{
@@ -340,8 +343,7 @@ async fn print_live_rows(
 
 /// Returns the screen size if the result mode is `table` and stdout is a terminal.
 fn screen(format: Format, options: &Options) -> Result<Option<ScreenSize>> {
-    let mode: String = options.get(&options::RESULT_MODE)?;
-    let wanted = format == Format::Table && mode.eq_ignore_ascii_case("table");
+    let wanted = format == Format::Table && options.choice() == Ok(ResultMode::Table);
     let Some(lines) = terminal::height().filter(|_| wanted) else { return Ok(None) };
     Ok(Some(ScreenSize { lines, rows_max: options.get(&options::RESULT_MAX_ROWS)? }))
 }

@@ -135,7 +135,8 @@ impl fmt::Display for WorkerId {
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash, Default, Serialize, Deserialize)]
 pub struct Term(pub u64);
 
-/// Counts a job's full restarts. Tasks from an older epoch are stale.
+/// A fencing number: workers reject tasks from an older epoch of a job. The scheduler always sends 0, and
+/// tells restarts apart by their attempt numbers.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash, Default, Serialize, Deserialize)]
 pub struct JobEpoch(pub u64);
 

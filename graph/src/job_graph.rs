@@ -23,7 +23,7 @@ pub struct JobGraph {
     pub edges: Vec<JobEdge>,
     /// The options in effect when the job was planned.
     pub options: Options,
-    /// The SQL text, kept so that another build can plan the job again.
+    /// The SQL statement that the job was planned from.
     pub statement: String,
     /// The result schema, if the job returns rows to the client.
     pub result_columns: Option<Vec<Column>>,

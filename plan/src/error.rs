@@ -10,6 +10,7 @@ use datafusion::{
 };
 use thalweg_graph::{
     SqlError,
+    options::InvalidValue,
     sql_error::{Position, SqlErrorCode},
     table::nearest,
 };
@@ -33,6 +34,12 @@ impl From<DataFusionError> for PlanError {
             Some(position) => error.at(position),
             None => error,
         }
+    }
+}
+
+impl From<InvalidValue> for PlanError {
+    fn from(error: InvalidValue) -> Self {
+        PlanError::new(SqlErrorCode::InvalidOption, error.to_string()).about(error.key)
     }
 }
 

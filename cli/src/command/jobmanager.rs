@@ -9,7 +9,10 @@ use std::{
 
 use anyhow::{Context as _, Result, bail};
 use thalweg_deploy::{Process, ProcessConfig};
-use thalweg_graph::{Options, options};
+use thalweg_graph::{
+    Options,
+    options::{self, HighAvailability},
+};
 use thalweg_rpc::Trust;
 use thalweg_scheduler::{JobManager, JobManagerConfig, LogLimits, LogRing, Login, MemberConfig};
 use tokio::net::TcpListener;
@@ -114,15 +117,14 @@ fn check_paths(options: &Options, bind: IpAddr, insecure: bool) -> Result<()> {
 
 /// Reads this member's Raft configuration. Returns `None` if high availability is off.
 fn quorum(options: &Options) -> Result<Option<MemberConfig>> {
-    let kind = options.get(&options::HA_TYPE)?;
-    match kind.to_ascii_lowercase().as_str() {
-        "none" | "" => return Ok(None),
-        "raft" => {}
-        "zookeeper" | "kubernetes" => bail!(
-            "`{}` cannot be `{kind}`: JobManagers elect their own leader; set it to `raft`",
-            options::HA_TYPE.name
+    match options.choice()? {
+        HighAvailability::None => return Ok(None),
+        HighAvailability::Raft => {}
+        HighAvailability::External => bail!(
+            "`{}` cannot be `{}`: JobManagers elect their own leader; set it to `raft`",
+            options::HA_TYPE.name,
+            options.get(&options::HA_TYPE)?
         ),
-        _ => bail!("`{}` cannot be `{kind}`: expected `raft` or `none`", options::HA_TYPE.name),
     }
     let member = u64::from(options.get(&options::HA_MEMBER)?);
     if member == 0 {

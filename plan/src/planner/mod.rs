@@ -32,7 +32,7 @@ use thalweg_graph::{
     BUILD_ID, EdgeId, Fragment, JobEdge, JobGraph, JobId, JobVertex, Options, RuntimeMode, SqlError,
     VertexId, VertexOutput,
     exchange::ExchangeKind,
-    options::{self, InvalidValue, MemorySize},
+    options::{self, InvalidValue, MemorySize, ShuffleMode},
     sql_error::SqlErrorCode,
     table::{Column, SinkDescriptor},
 };
@@ -109,14 +109,14 @@ pub(crate) async fn build_job_graph(request: PlanRequest<'_>) -> Result<JobGraph
         RuntimeMode::Streaming => {
             let assigner = assigner(&request)?;
             let parallelism = request.target.partitions() as u32;
-            let interval = request.options.get(&options::CHECKPOINT_INTERVAL).map_err(invalid_option)?;
+            let interval = request.options.get(&options::CHECKPOINT_INTERVAL)?;
             let settings = streaming::JobSettings {
                 parallelism,
                 key_groups: key_groups(request.options, parallelism)?,
-                mini_batch: streaming::MiniBatchOptions::of(request.options).map_err(invalid_option)?,
-                asking: Asking::of(request.options).map_err(invalid_option)?,
+                mini_batch: streaming::MiniBatchOptions::of(request.options)?,
+                asking: Asking::of(request.options)?,
                 takes_checkpoints: !interval.is_zero(),
-                reuse_sources: request.options.get(&options::REUSE_SOURCE).map_err(invalid_option)?,
+                reuse_sources: request.options.get(&options::REUSE_SOURCE)?,
             };
             let (roots, late) = (&request.roots, request.late.as_ref());
             streaming::plan(roots, late, request.state, &assigner, settings).await?
@@ -148,10 +148,10 @@ pub(crate) async fn build_job_graph(request: PlanRequest<'_>) -> Result<JobGraph
 
 /// Returns the configured number of key groups, which must be at least the parallelism.
 fn key_groups(given: &Options, parallelism: u32) -> Result<u16, PlanError> {
-    let requested = given.get(&options::MAX_PARALLELISM).map_err(invalid_option)?;
+    let requested = given.get(&options::MAX_PARALLELISM)?;
     match u16::try_from(requested) {
         Ok(groups @ 1..=32_768) if u32::from(groups) >= parallelism => Ok(groups),
-        _ => Err(invalid_option(InvalidValue {
+        _ => Err(PlanError::from(InvalidValue {
             key: options::MAX_PARALLELISM.name.to_owned(),
             value: requested.to_string(),
             expected: format!("a number from the parallelism, {parallelism}, to 32768"),
@@ -235,8 +235,7 @@ async fn vertices(request: &PlanRequest<'_>, drafts: Vec<DraftVertex>) -> Result
 
 fn assigner<'a>(request: &PlanRequest<'a>) -> Result<SplitAssigner<'a>, PlanError> {
     let distributed = matches!(request.target, Target::Cluster { .. });
-    let MemorySize(split_max_bytes) =
-        request.options.get(&options::SPLIT_MAX_SIZE).map_err(invalid_option)?;
+    let MemorySize(split_max_bytes) = request.options.get(&options::SPLIT_MAX_SIZE)?;
     Ok(SplitAssigner { connectors: request.connectors, split_max_bytes, distributed })
 }
 
@@ -266,21 +265,15 @@ enum ExchangeChoice {
 
 impl ExchangeChoice {
     fn new(request: &PlanRequest<'_>, fragmenter: &Fragmenter) -> Result<Self, PlanError> {
-        let mode = request.options.get(&options::BATCH_SHUFFLE_MODE).map_err(invalid_option)?;
-        let MemorySize(threshold) =
-            request.options.get(&options::PIPELINED_THRESHOLD).map_err(invalid_option)?;
-        Ok(match mode.as_str() {
-            "ALL_EXCHANGES_PIPELINED" => Self::All(ExchangeKind::Pipelined),
-            "ALL_EXCHANGES_BLOCKING" => Self::All(ExchangeKind::Blocking),
-            "AUTOMATIC" if too_wide(request.target, fragmenter) => Self::All(ExchangeKind::Blocking),
-            "AUTOMATIC" => Self::BlockingAbove(threshold),
-            other => {
-                return Err(invalid_option(InvalidValue {
-                    key: options::BATCH_SHUFFLE_MODE.name.to_owned(),
-                    value: other.to_owned(),
-                    expected: "`AUTOMATIC`, `ALL_EXCHANGES_PIPELINED` or `ALL_EXCHANGES_BLOCKING`".to_owned(),
-                }));
+        let mode = request.options.choice::<ShuffleMode>()?;
+        let MemorySize(threshold) = request.options.get(&options::PIPELINED_THRESHOLD)?;
+        Ok(match mode {
+            ShuffleMode::Pipelined => Self::All(ExchangeKind::Pipelined),
+            ShuffleMode::Blocking => Self::All(ExchangeKind::Blocking),
+            ShuffleMode::Automatic if too_wide(request.target, fragmenter) => {
+                Self::All(ExchangeKind::Blocking)
             }
+            ShuffleMode::Automatic => Self::BlockingAbove(threshold),
         })
     }
 
@@ -301,8 +294,4 @@ fn too_wide(target: Target, fragmenter: &Fragmenter) -> bool {
     let Target::Cluster { max_slots, .. } = target else { return false };
     let counts = fragmenter.vertices.iter().map(|vertex| vertex.plan.output_partitioning().partition_count());
     counts.max().unwrap_or(0) > max_slots.max(1) as usize
-}
-
-fn invalid_option(error: InvalidValue) -> PlanError {
-    PlanError::new(SqlErrorCode::InvalidOption, error.to_string()).about(error.key)
 }

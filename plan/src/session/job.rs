@@ -2,7 +2,11 @@
 //! mode.
 
 use datafusion::execution::SessionState;
-use thalweg_graph::{JobGraph, JobId, RuntimeMode, options, sql_error::SqlErrorCode};
+use thalweg_graph::{
+    JobGraph, JobId, RuntimeMode,
+    options::{self, ExecutionMode, NotNullEnforcer, ResultMode},
+    sql_error::SqlErrorCode,
+};
 
 use super::{Outcome, Session, set::check_zone};
 use crate::{
@@ -81,16 +85,10 @@ impl Session {
     /// Returns whether a streaming query returns its changelog continuously: if its input is unbounded or the
     /// result mode is `changelog`.
     fn has_continuous_result(&self, query: &Query, state: &SessionState) -> Result<bool, PlanError> {
-        let value = self.options.get(&options::RESULT_MODE).unwrap_or_default();
-        match value.to_ascii_lowercase().as_str() {
-            "changelog" => Ok(true),
-            "table" | "tableau" => Ok(self.binder(state, RuntimeMode::Streaming).unbounded(query)?.is_some()),
-            _ => {
-                let name = options::RESULT_MODE.name;
-                let message = format!(
-                    "option `{name}` cannot be `{value}`: expected `table`, `tableau` or `changelog`"
-                );
-                Err(PlanError::new(SqlErrorCode::InvalidOption, message).about(name))
+        match self.options.choice()? {
+            ResultMode::Changelog => Ok(true),
+            ResultMode::Table | ResultMode::Tableau => {
+                Ok(self.binder(state, RuntimeMode::Streaming).unbounded(query)?.is_some())
             }
         }
     }
@@ -131,16 +129,7 @@ impl Session {
 
     /// Returns whether rows that violate `NOT NULL` are dropped. Otherwise the sink fails on them.
     fn drops_nulls(&self) -> Result<bool, PlanError> {
-        let value = self.options.get(&options::NOT_NULL_ENFORCER).unwrap_or_default();
-        match value.to_ascii_uppercase().as_str() {
-            "DROP" => Ok(true),
-            "ERROR" => Ok(false),
-            _ => {
-                let name = options::NOT_NULL_ENFORCER.name;
-                let message = format!("option `{name}` cannot be `{value}`: expected `ERROR` or `DROP`");
-                Err(PlanError::new(SqlErrorCode::InvalidOption, message).about(name))
-            }
-        }
+        Ok(self.options.choice::<NotNullEnforcer>()? == NotNullEnforcer::Drop)
     }
 
     pub(super) async fn plan(
@@ -186,19 +175,14 @@ impl Session {
     /// Chooses the runtime mode. `AUTOMATIC` means batch if all sources are bounded, and streaming otherwise.
     pub(super) fn mode(&self, queries: &[&Query], state: &SessionState) -> Result<RuntimeMode, PlanError> {
         let key = options::RUNTIME_MODE.name;
-        let value = self.options.get(&options::RUNTIME_MODE).unwrap_or_default().to_ascii_uppercase();
-        if value == "STREAMING" {
+        let requested: ExecutionMode = self.options.choice()?;
+        if requested == ExecutionMode::Streaming {
             return Ok(RuntimeMode::Streaming);
-        }
-        if !matches!(value.as_str(), "AUTOMATIC" | "BATCH") {
-            let message =
-                format!("option `{key}` cannot be `{value}`: expected `AUTOMATIC`, `BATCH` or `STREAMING`");
-            return Err(PlanError::new(SqlErrorCode::InvalidOption, message).about(key));
         }
         let binder = self.binder(state, RuntimeMode::Batch);
         for query in queries {
             match binder.unbounded(query)? {
-                Some(table) if value == "BATCH" => {
+                Some(table) if requested == ExecutionMode::Batch => {
                     let message = format!(
                         "table `{table}` is unbounded, but `{key}` is `BATCH`: set it to `STREAMING` or \
                          `AUTOMATIC`, or bound the table with its options"

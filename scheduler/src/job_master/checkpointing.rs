@@ -354,7 +354,7 @@ impl JobMaster {
             let message =
                 format!("the output of checkpoint {checkpoint} could not be committed: {}", failure.message);
             checkpoints.record(&pending, CheckpointStatus::Failed(message.clone()), Some(now));
-            checkpoints.keeps_staged = checkpoints.settings.retention.keeps_after(JobStatus::Failed);
+            checkpoints.keeps_staged = checkpoints.settings.keeps_after(JobStatus::Failed);
             let failure = Failure { kind: FailureKind::CommitFailed, message, ..failure };
             self.record_failure(&failure, now);
             self.fail(failure, now);

@@ -10,7 +10,7 @@ use serde::{Deserialize, Serialize};
 use thalweg_graph::{
     CheckpointId, Failure, JobGraph, JobId, JobStatus, Options, RuntimeMode, SubtaskId,
     checkpoint::{AfterBarrier, Barrier, CompletedCheckpoint, SubtaskSnapshot},
-    options::{self, InvalidValue},
+    options::{self, CheckpointRetention, InvalidValue},
     table::Committable,
 };
 
@@ -38,32 +38,9 @@ pub struct CheckpointSettings {
     pub retained: usize,
     /// The base directory for all jobs' checkpoints. Empty if none is configured.
     pub folder: String,
-    pub retention: Retention,
+    pub retention: CheckpointRetention,
     /// The checkpoint or savepoint to start from (`execution.state-recovery.path`).
     pub recovery: Option<String>,
-}
-
-/// When a job's checkpoints are kept after it fails or is cancelled. A finished job never keeps them.
-#[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub enum Retention {
-    /// Set by the value `NO_EXTERNALIZED_CHECKPOINTS`.
-    Never,
-    /// Set by the value `DELETE_ON_CANCELLATION`.
-    OnFailure,
-    /// Set by the value `RETAIN_ON_CANCELLATION`.
-    Always,
-}
-
-impl Retention {
-    /// Returns whether the checkpoints are kept when the job ends with `status`.
-    pub fn keeps_after(self, status: JobStatus) -> bool {
-        match self {
-            _ if status == JobStatus::Finished => false,
-            Retention::Never => false,
-            Retention::OnFailure => status == JobStatus::Failed,
-            Retention::Always => true,
-        }
-    }
 }
 
 impl CheckpointSettings {
@@ -81,17 +58,6 @@ impl CheckpointSettings {
             let expected = "the URL of a folder that all workers can reach, since checkpoints are taken";
             return Err(invalid(options::CHECKPOINT_DIR.name, "", expected));
         }
-        let retention: String = job.get(&options::CHECKPOINT_RETENTION)?;
-        let retention = match retention.as_str() {
-            "NO_EXTERNALIZED_CHECKPOINTS" => Retention::Never,
-            "DELETE_ON_CANCELLATION" => Retention::OnFailure,
-            "RETAIN_ON_CANCELLATION" => Retention::Always,
-            other => {
-                let expected =
-                    "`NO_EXTERNALIZED_CHECKPOINTS`, `DELETE_ON_CANCELLATION` or `RETAIN_ON_CANCELLATION`";
-                return Err(invalid(options::CHECKPOINT_RETENTION.name, other, expected));
-            }
-        };
         let recovery: String = job.get(&options::RECOVERY_PATH)?;
         Ok(Self {
             interval,
@@ -100,9 +66,19 @@ impl CheckpointSettings {
             tolerable_failures: job.get(&options::CHECKPOINT_TOLERABLE_FAILURES)?,
             retained: job.get(&options::CHECKPOINTS_RETAINED)?.max(1) as usize,
             folder,
-            retention,
+            retention: job.choice()?,
             recovery: (!recovery.is_empty()).then_some(recovery),
         })
+    }
+
+    /// Returns whether the checkpoints are kept when the job ends with `status`.
+    pub fn keeps_after(&self, status: JobStatus) -> bool {
+        match self.retention {
+            _ if status == JobStatus::Finished => false,
+            CheckpointRetention::Never => false,
+            CheckpointRetention::OnFailure => status == JobStatus::Failed,
+            CheckpointRetention::Always => true,
+        }
     }
 
     /// Returns the job's checkpoint directory, if a base directory is configured.
@@ -144,7 +120,7 @@ pub fn removable_checkpoints(graph: &JobGraph, status: JobStatus) -> Option<Stri
         return None;
     }
     let settings = CheckpointSettings::read(&graph.options).ok()?;
-    settings.folder_of(graph.job).filter(|_| !settings.retention.keeps_after(status))
+    settings.folder_of(graph.job).filter(|_| !settings.keeps_after(status))
 }
 
 /// The checkpoint state of one streaming job.

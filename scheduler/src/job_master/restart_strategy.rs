@@ -2,7 +2,10 @@
 
 use std::{collections::VecDeque, time::Duration};
 
-use thalweg_graph::{Options, options};
+use thalweg_graph::{
+    Options,
+    options::{self, RestartStrategyKind},
+};
 
 use crate::clock::Timestamp;
 
@@ -35,32 +38,24 @@ pub enum RestartStrategy {
 impl RestartStrategy {
     /// Reads the strategy from a job's options.
     pub fn read(job: &Options) -> Result<Self, options::InvalidValue> {
-        let name = job.get(&options::RESTART_STRATEGY)?;
-        Ok(match name.to_ascii_lowercase().as_str() {
-            "none" | "off" | "disable" | "no-restart" => RestartStrategy::None,
-            "fixed-delay" | "fixeddelay" => RestartStrategy::FixedDelay {
+        Ok(match job.choice()? {
+            RestartStrategyKind::None => RestartStrategy::None,
+            RestartStrategyKind::FixedDelay => RestartStrategy::FixedDelay {
                 left: job.get(&options::FIXED_DELAY_ATTEMPTS)?,
                 delay: job.get(&options::FIXED_DELAY_DELAY)?,
             },
-            "failure-rate" | "failurerate" => RestartStrategy::FailureRate {
+            RestartStrategyKind::FailureRate => RestartStrategy::FailureRate {
                 max: job.get(&options::FAILURE_RATE_MAX)? as usize,
                 interval: job.get(&options::FAILURE_RATE_INTERVAL)?,
                 delay: job.get(&options::FAILURE_RATE_DELAY)?,
                 recent: VecDeque::new(),
             },
-            "exponential-delay" | "exponentialdelay" => RestartStrategy::ExponentialDelay {
+            RestartStrategyKind::ExponentialDelay => RestartStrategy::ExponentialDelay {
                 left: job.get(&options::EXPONENTIAL_ATTEMPTS)?,
                 next: job.get(&options::EXPONENTIAL_INITIAL)?,
                 max: job.get(&options::EXPONENTIAL_MAX)?,
                 multiplier: job.get(&options::EXPONENTIAL_MULTIPLIER)?.max(1.0),
             },
-            _ => {
-                return Err(options::InvalidValue {
-                    key: options::RESTART_STRATEGY.name.to_owned(),
-                    value: name,
-                    expected: "`none`, `fixed-delay`, `failure-rate` or `exponential-delay`".to_owned(),
-                });
-            }
         })
     }
 

@@ -5,7 +5,7 @@ use serde::Deserialize;
 use serde_json::{Value, json};
 use thalweg_graph::{
     checkpoint::AfterBarrier,
-    options::{self, StateBackend},
+    options::{self, CheckpointRetention, StateBackend},
 };
 
 use super::{api::Api, error::ApiError, ids::JobPath, parameters, savepoints};
@@ -105,7 +105,7 @@ pub(super) fn min_max_avg(values: impl Iterator<Item = u64> + Clone) -> Value {
 pub async fn config(State(api): State<Api>, JobPath(job): JobPath) -> Result<Json<Value>, ApiError> {
     let job = api.dispatcher.job(job).await?;
     let ms = |key| job.options.get::<std::time::Duration>(key).unwrap_or_default().as_millis() as u64;
-    let retention = job.options.get(&options::CHECKPOINT_RETENTION).unwrap_or_default();
+    let retention = job.options.choice().unwrap_or(CheckpointRetention::Never);
     Ok(Json(json!({
         "mode": "exactly_once",
         "interval": ms(&options::CHECKPOINT_INTERVAL),
@@ -113,8 +113,8 @@ pub async fn config(State(api): State<Api>, JobPath(job): JobPath) -> Result<Jso
         "min_pause": ms(&options::CHECKPOINT_MIN_PAUSE),
         "max_concurrent": 1,
         "externalization": {
-            "enabled": retention != "NO_EXTERNALIZED_CHECKPOINTS",
-            "delete_on_cancellation": retention != "RETAIN_ON_CANCELLATION",
+            "enabled": retention != CheckpointRetention::Never,
+            "delete_on_cancellation": retention != CheckpointRetention::Always,
         },
         "tolerable_failed_checkpoints": job.options.get(&options::CHECKPOINT_TOLERABLE_FAILURES).unwrap_or_default(),
         "unaligned_checkpoints": false,

@@ -1,316 +1,18 @@
-//! Configuration options: a flat string map filled from `config.yaml`, `-D key=value` and `SET`, and read
-//! through typed keys. Options have Flink's names where Flink has one.
+//! Every option with its type and default. The doc comments become the table in `docs/configuration.md`.
 
-use std::{collections::BTreeMap, path::PathBuf, time::Duration};
+use std::time::Duration;
 
-use serde::{Deserialize, Serialize};
-
+use super::{Choice, Key, Known, MemorySize, Value, choice::*};
 use crate::job_queues::JobQueues;
 
-/// An environment variable with one `key=value` option per line. The command line overrides it. Use it for
-/// secrets, because every user of a host can see a process's arguments.
-pub const ENVIRONMENT: &str = "THALWEG_OPTIONS";
-
-/// Option values by name, as strings. [`check`] validates them, and a [`Key`] reads them.
-#[derive(Debug, Clone, PartialEq, Eq, Default, Serialize, Deserialize)]
-#[serde(transparent)]
-pub struct Options(pub BTreeMap<String, String>);
-
-/// The error for a value that an option does not accept.
-#[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
-#[error("option `{key}` cannot be `{value}`: expected {expected}")]
-pub struct InvalidValue {
-    pub key: String,
-    pub value: String,
-    pub expected: String,
-}
-
-/// A type that an option value can be parsed into.
-pub trait Value: Sized {
-    /// Describes valid values; follows "expected" in error messages.
-    const EXPECTED: &'static str;
-    /// Parses a value. Returns `None` if it is invalid.
-    fn parse(text: &str) -> Option<Self>;
-}
-
-impl Value for String {
-    const EXPECTED: &'static str = "text";
-    fn parse(text: &str) -> Option<Self> {
-        Some(text.to_owned())
-    }
-}
-
-impl Value for bool {
-    const EXPECTED: &'static str = "`true` or `false`";
-    fn parse(text: &str) -> Option<Self> {
-        match text.to_ascii_lowercase().as_str() {
-            "true" => Some(true),
-            "false" => Some(false),
-            _ => None,
-        }
-    }
-}
-
-impl Value for u32 {
-    const EXPECTED: &'static str = "a whole number from 0 to 4294967295";
-    fn parse(text: &str) -> Option<Self> {
-        text.trim().parse().ok()
-    }
-}
-
-impl Value for i32 {
-    const EXPECTED: &'static str = "a whole number from -2147483648 to 2147483647";
-    fn parse(text: &str) -> Option<Self> {
-        text.trim().parse().ok()
-    }
-}
-
-impl Value for u64 {
-    const EXPECTED: &'static str = "a whole number";
-    fn parse(text: &str) -> Option<Self> {
-        text.trim().parse().ok()
-    }
-}
-
-impl Value for f64 {
-    const EXPECTED: &'static str = "a number";
-    fn parse(text: &str) -> Option<Self> {
-        text.trim().parse().ok().filter(|number: &f64| number.is_finite())
-    }
-}
-
-impl Value for Duration {
-    const EXPECTED: &'static str = "a duration such as `500 ms`, `10 s`, `5 min`, `1 h`, `2 d`";
-    fn parse(text: &str) -> Option<Self> {
-        let (number, unit) = number_and_unit(text)?;
-        let ms = match unit.as_str() {
-            "ns" | "nano" | "nanos" | "nanosecond" | "nanoseconds" => {
-                return Some(Duration::from_nanos(number));
-            }
-            "us" | "µs" | "micro" | "micros" | "microsecond" | "microseconds" => {
-                return Some(Duration::from_micros(number));
-            }
-            "" | "ms" | "milli" | "millis" | "millisecond" | "milliseconds" => 1,
-            "s" | "sec" | "secs" | "second" | "seconds" => 1_000,
-            "m" | "min" | "mins" | "minute" | "minutes" => 60_000,
-            "h" | "hour" | "hours" => 3_600_000,
-            "d" | "day" | "days" => 86_400_000,
-            _ => return None,
-        };
-        number.checked_mul(ms).map(Duration::from_millis)
-    }
-}
-
-/// A size in bytes: `64kb`, `128MB`, `4 gb`, `1g` or a bare number. Units are powers of 1024, as in Flink.
-#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
-pub struct MemorySize(pub u64);
-
-impl Value for MemorySize {
-    const EXPECTED: &'static str = "a size such as `64kb`, `128mb`, `4gb`";
-    fn parse(text: &str) -> Option<Self> {
-        let (number, unit) = number_and_unit(text)?;
-        let shift = match unit.as_str() {
-            "" | "b" | "bytes" => 0,
-            "k" | "kb" | "kib" | "kibibytes" => 10,
-            "m" | "mb" | "mib" | "mebibytes" => 20,
-            "g" | "gb" | "gib" | "gibibytes" => 30,
-            "t" | "tb" | "tib" | "tebibytes" => 40,
-            _ => return None,
-        };
-        number.checked_mul(1 << shift).map(MemorySize)
-    }
-}
-
-/// Where streaming operators keep their state.
-#[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub enum StateBackend {
-    Memory,
-    /// Operators that can spill move state to the local disk when memory is full.
-    Lsm,
-}
-
-impl Value for StateBackend {
-    const EXPECTED: &'static str = "`memory` or `lsm`";
-    fn parse(text: &str) -> Option<Self> {
-        match text.trim().to_ascii_lowercase().as_str() {
-            "memory" | "hashmap" => Some(StateBackend::Memory),
-            "lsm" | "rocksdb" => Some(StateBackend::Lsm),
-            _ => None,
-        }
-    }
-}
-
-impl Value for JobQueues {
-    const EXPECTED: &'static str =
-        "queues with their limits, such as `etl: slots=10, jobs=2; adhoc: slots=4`";
-    fn parse(text: &str) -> Option<Self> {
-        JobQueues::parse(text)
-    }
-}
-
-/// Which peers must present a client certificate when TLS is on.
-#[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub enum ClientAuthentication {
-    None,
-    /// JobManagers and workers only.
-    Cluster,
-    /// JobManagers, workers and REST clients.
-    All,
-}
-
-impl Value for ClientAuthentication {
-    const EXPECTED: &'static str = "`none`, `cluster` or `all`";
-    fn parse(text: &str) -> Option<Self> {
-        match text.trim().to_ascii_lowercase().as_str() {
-            "none" => Some(ClientAuthentication::None),
-            "cluster" => Some(ClientAuthentication::Cluster),
-            "all" => Some(ClientAuthentication::All),
-            _ => None,
-        }
-    }
-}
-
-/// Whether a mini-batch aggregation pre-aggregates before the exchange.
-#[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub enum AggPhaseStrategy {
-    Auto,
-    /// Aggregate only after the exchange by key.
-    OnePhase,
-    /// Aggregate locally before the exchange, then merge.
-    TwoPhase,
-}
-
-impl Value for AggPhaseStrategy {
-    const EXPECTED: &'static str = "`AUTO`, `ONE_PHASE` or `TWO_PHASE`";
-    fn parse(text: &str) -> Option<Self> {
-        match text.trim().to_ascii_uppercase().as_str() {
-            "AUTO" => Some(AggPhaseStrategy::Auto),
-            "ONE_PHASE" => Some(AggPhaseStrategy::OnePhase),
-            "TWO_PHASE" => Some(AggPhaseStrategy::TwoPhase),
-            _ => None,
-        }
-    }
-}
-
-/// The order in which an async lookup join emits rows.
-#[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub enum OutputMode {
-    /// Emit rows in input order.
-    Ordered,
-    /// Emit each row as soon as its lookup completes.
-    AllowUnordered,
-}
-
-impl Value for OutputMode {
-    const EXPECTED: &'static str = "`ORDERED` or `ALLOW_UNORDERED`";
-    fn parse(text: &str) -> Option<Self> {
-        match text.trim().to_ascii_uppercase().as_str() {
-            "ORDERED" => Some(OutputMode::Ordered),
-            "ALLOW_UNORDERED" => Some(OutputMode::AllowUnordered),
-            _ => None,
-        }
-    }
-}
-
-fn number_and_unit(text: &str) -> Option<(u64, String)> {
-    let text = text.trim();
-    let digits = text.bytes().take_while(u8::is_ascii_digit).count();
-    Some((text[..digits].parse().ok()?, text[digits..].trim().to_lowercase()))
-}
-
-/// A known option with the type of its value.
-#[derive(Debug, Clone, Copy)]
-pub struct Key<T> {
-    pub name: &'static str,
-    /// Empty if the option has no default.
-    pub default: &'static str,
-    /// The description in `docs/configuration.md`.
-    pub doc: &'static str,
-    parse: fn(&str) -> Option<T>,
-}
-
-impl Options {
-    /// Returns an option's value, or its default if it is not set.
-    pub fn get<T: Value>(&self, key: &Key<T>) -> Result<T, InvalidValue> {
-        let text = self.0.get(key.name).map_or(key.default, String::as_str);
-        (key.parse)(text).ok_or_else(|| invalid::<T>(key.name, text))
-    }
-
-    /// Returns an option's value, or `None` if it is not set.
-    pub fn get_optional<T: Value>(&self, key: &Key<T>) -> Result<Option<T>, InvalidValue> {
-        let Some(text) = self.0.get(key.name) else { return Ok(None) };
-        (key.parse)(text).map(Some).ok_or_else(|| invalid::<T>(key.name, text))
-    }
-
-    /// Returns the options that sessions and jobs may see: all except `security.*` and the client's token.
-    pub fn of_jobs(&self) -> Options {
-        let options = self.0.iter().filter(|(name, _)| !is_operators(name));
-        Options(options.map(|(name, value)| (name.clone(), value.clone())).collect())
-    }
-
-    /// Returns the directories in `io.tmp.dirs`. An empty list means the system's temporary directory.
-    pub fn tmp_dirs(&self) -> Result<Vec<PathBuf>, InvalidValue> {
-        let folders: String = self.get(&TMP_DIRS)?;
-        let folders = folders.split(',').map(str::trim).filter(|folder| !folder.is_empty());
-        Ok(folders.map(PathBuf::from).collect())
-    }
-
-    /// Merges two sets of options. Values in `other` win.
-    pub fn overridden_by(&self, other: &Options) -> Options {
-        let mut merged = self.clone();
-        merged.0.extend(other.0.iter().map(|(key, value)| (key.clone(), value.clone())));
-        merged
-    }
-}
-
-impl<K: Into<String>, V: Into<String>> FromIterator<(K, V)> for Options {
-    fn from_iter<I: IntoIterator<Item = (K, V)>>(pairs: I) -> Self {
-        Options(pairs.into_iter().map(|(key, value)| (key.into(), value.into())).collect())
-    }
-}
-
-/// Returns whether an option is reserved for the cluster's administrator. Sessions and jobs can neither set
-/// nor see such an option.
-pub fn is_operators(name: &str) -> bool {
-    name.starts_with("security.") || name.starts_with("rest.token")
-}
-
-fn invalid<T: Value>(key: &str, value: &str) -> InvalidValue {
-    InvalidValue { key: key.to_owned(), value: value.to_owned(), expected: T::EXPECTED.to_owned() }
-}
-
-/// A known option with its type erased, for validation, listing and docs.
-#[derive(Debug, Clone, Copy)]
-pub struct Known {
-    pub name: &'static str,
-    /// Empty if the option has no default.
-    pub default: &'static str,
-    pub doc: &'static str,
-    check: fn(&str) -> Option<&'static str>,
-}
-
-/// Validates a value and returns whether the option is known.
-///
-/// An unknown name is not an error, because Flink scripts set many options that have no meaning here.
-pub fn check(name: &str, value: &str) -> Result<bool, InvalidValue> {
-    let Some(known) = KNOWN.iter().find(|known| known.name == name) else { return Ok(false) };
-    match (known.check)(value) {
-        None => Ok(true),
-        Some(expected) => {
-            Err(InvalidValue { key: name.to_owned(), value: value.to_owned(), expected: expected.to_owned() })
-        }
-    }
-}
-
-/// Suggests a known option for a misspelled name.
-pub fn nearest(name: &str) -> Option<&'static str> {
-    crate::table::nearest(name, KNOWN.iter().map(|known| known.name))
-}
-
 macro_rules! keys {
-    ($($(#[doc = $doc:literal])+ $ident:ident: $type:ty = $name:literal, $default:literal;)*) => {
+    ($($(#[doc = $doc:literal])+ $ident:ident: $type:ty $(as $choice:ty)? = $name:literal, $default:literal;)*) => {
         $($(#[doc = $doc])+ pub const $ident: Key<$type> =
             Key { name: $name, default: $default, doc: concat!($($doc),+), parse: <$type as Value>::parse };)*
+
+        $($(impl Choice for $choice {
+            const KEY: Key<String> = $ident;
+        })?)*
 
         /// All options that the engine knows.
         pub const KNOWN: &[Known] = &[$(Known {
@@ -329,11 +31,11 @@ keys! {
     /// Default number of subtasks per vertex. In embedded mode, 0 means the number of cores.
     PARALLELISM_DEFAULT: u32 = "parallelism.default", "0";
     /// `AUTOMATIC`, `BATCH` or `STREAMING`. `AUTOMATIC` picks batch if all sources are bounded.
-    RUNTIME_MODE: String = "execution.runtime-mode", "AUTOMATIC";
+    RUNTIME_MODE: String as ExecutionMode = "execution.runtime-mode", "AUTOMATIC";
     /// How batch vertices exchange data: `ALL_EXCHANGES_PIPELINED`, `ALL_EXCHANGES_BLOCKING` or `AUTOMATIC`,
     /// which makes an exchange blocking above `execution.batch.pipelined-threshold`. A vertex that a query
     /// reads more than once always has blocking edges.
-    BATCH_SHUFFLE_MODE: String = "execution.batch-shuffle-mode", "AUTOMATIC";
+    BATCH_SHUFFLE_MODE: String as ShuffleMode = "execution.batch-shuffle-mode", "AUTOMATIC";
     /// Largest estimated exchange size that `AUTOMATIC` keeps pipelined.
     PIPELINED_THRESHOLD: MemorySize = "execution.batch.pipelined-threshold", "256mb";
     /// Maximum time that a partly filled batch waits before it is flushed downstream.
@@ -388,7 +90,7 @@ keys! {
     /// Whether the latest checkpoint outlives a job that does not finish: `NO_EXTERNALIZED_CHECKPOINTS`
     /// (never), `DELETE_ON_CANCELLATION` (if the job fails) or `RETAIN_ON_CANCELLATION` (if it fails or is
     /// cancelled).
-    CHECKPOINT_RETENTION: String = "execution.checkpointing.externalized-checkpoint-retention", "NO_EXTERNALIZED_CHECKPOINTS";
+    CHECKPOINT_RETENTION: String as CheckpointRetention = "execution.checkpointing.externalized-checkpoint-retention", "NO_EXTERNALIZED_CHECKPOINTS";
     /// Checkpoint or savepoint to restore from: its directory or its `_metadata` file.
     RECOVERY_PATH: String = "execution.state-recovery.path", "";
     /// Whether a restore may skip state that belongs to no operator of the job.
@@ -406,7 +108,7 @@ keys! {
     REUSE_SOURCE: bool = "table.optimizer.reuse-source-enabled", "true";
     /// What happens when `INSERT` writes NULL to a `NOT NULL` column: `ERROR` fails the job, `DROP` skips the
     /// row.
-    NOT_NULL_ENFORCER: String = "table.exec.sink.not-null-enforcer", "ERROR";
+    NOT_NULL_ENFORCER: String as NotNullEnforcer = "table.exec.sink.not-null-enforcer", "ERROR";
     /// Table that receives late rows from windows and joins. It has four columns: operator, event time,
     /// watermark, and the row as JSON. By default late rows are only counted.
     LATE_ROWS_TABLE: String = "table.exec.late-rows.table", "";
@@ -476,7 +178,7 @@ keys! {
     AUDIT_MAX_FILES: u32 = "security.audit.max-files", "10";
     /// `raft` for a quorum member, or for a single JobManager that should survive its own restart. `none`
     /// persists nothing.
-    HA_TYPE: String = "high-availability.type", "none";
+    HA_TYPE: String as HighAvailability = "high-availability.type", "none";
     /// This JobManager's member id, from 1. It must never change.
     HA_MEMBER: u32 = "high-availability.raft.member", "1";
     /// The initial members as comma-separated `id@host:port` control addresses. Workers and clients also use
@@ -499,7 +201,7 @@ keys! {
     /// How long a job waits for slots before it fails.
     SLOT_REQUEST_TIMEOUT: Duration = "slot.request.timeout", "5 min";
     /// `fixed-delay`, `failure-rate`, `exponential-delay` or `none`.
-    RESTART_STRATEGY: String = "restart-strategy.type", "exponential-delay";
+    RESTART_STRATEGY: String as RestartStrategyKind = "restart-strategy.type", "exponential-delay";
     /// Maximum number of restarts with `fixed-delay`.
     FIXED_DELAY_ATTEMPTS: u32 = "restart-strategy.fixed-delay.attempts", "3";
     /// Delay before each restart with `fixed-delay`.
@@ -553,43 +255,11 @@ keys! {
     RESULT_TTL: Duration = "sql-gateway.operation.idle-timeout", "5 min";
     /// `changelog` prints the changes of every streaming query, `tableau` only those of unbounded queries,
     /// and `table` redraws the current result.
-    RESULT_MODE: String = "sql-client.execution.result-mode", "tableau";
+    RESULT_MODE: String as ResultMode = "sql-client.execution.result-mode", "tableau";
     /// Maximum number of rows that the shell prints. 0 means all.
     RESULT_MAX_ROWS: u64 = "sql-client.execution.max-table-result.rows", "1000000";
     /// Width at which the shell truncates a column.
     COLUMN_WIDTH_MAX: u32 = "sql-client.display.max-column-width", "30";
     /// Whether the shell prints all causes of an error.
     VERBOSE: bool = "sql-client.verbose", "false";
-}
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-
-    #[test]
-    fn every_default_is_a_value_of_its_option() {
-        for known in KNOWN {
-            assert_eq!(check(known.name, known.default), Ok(true), "{}", known.name);
-        }
-    }
-
-    #[test]
-    fn durations_and_sizes_take_flinks_units() {
-        assert_eq!(Duration::parse("5 min"), Some(Duration::from_secs(300)));
-        assert_eq!(Duration::parse("250"), Some(Duration::from_millis(250)));
-        assert_eq!(Duration::parse("min"), None);
-        assert_eq!(MemorySize::parse("128 MB"), Some(MemorySize(128 << 20)));
-        assert_eq!(MemorySize::parse("99999999999999 tb"), None);
-    }
-
-    #[test]
-    fn a_wrong_value_says_what_is_expected() {
-        let options: Options = [("rest.port", "http")].into_iter().collect();
-        let error = options.get(&REST_PORT).unwrap_err();
-        assert_eq!(
-            error.to_string(),
-            "option `rest.port` cannot be `http`: expected a whole number from 0 to 4294967295"
-        );
-        assert_eq!(nearest("rest.prot"), Some("rest.port"));
-    }
 }

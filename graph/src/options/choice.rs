@@ -1,0 +1,117 @@
+//! Enums for options that take one of a few words. Parsing ignores case, as in Flink.
+
+use super::Value;
+
+/// Declares enums and their parsers. A variant lists its word, then any aliases.
+macro_rules! choices {
+    ($($(#[$doc:meta])* $name:ident expects $expected:literal {
+        $($(#[$variant_doc:meta])* $variant:ident = $($word:literal)|+,)+
+    })*) => {$(
+        $(#[$doc])*
+        #[derive(Debug, Clone, Copy, PartialEq, Eq)]
+        pub enum $name {
+            $($(#[$variant_doc])* $variant,)+
+        }
+
+        impl Value for $name {
+            const EXPECTED: &'static str = $expected;
+
+            fn parse(text: &str) -> Option<Self> {
+                let mut words = [$($(($word, Self::$variant),)+)+].into_iter();
+                words.find(|(word, _)| word.eq_ignore_ascii_case(text.trim())).map(|(_, value)| value)
+            }
+        }
+    )*};
+}
+
+choices! {
+    /// The runtime mode that a session asks for.
+    ExecutionMode expects "`AUTOMATIC`, `BATCH` or `STREAMING`" {
+        /// Batch if all sources are bounded, otherwise streaming.
+        Automatic = "AUTOMATIC",
+        Batch = "BATCH",
+        Streaming = "STREAMING",
+    }
+
+    /// Whether a batch job's exchanges are pipelined or blocking.
+    ShuffleMode expects "`AUTOMATIC`, `ALL_EXCHANGES_PIPELINED` or `ALL_EXCHANGES_BLOCKING`" {
+        /// Decided from the estimated size and the available slots.
+        Automatic = "AUTOMATIC",
+        Pipelined = "ALL_EXCHANGES_PIPELINED",
+        Blocking = "ALL_EXCHANGES_BLOCKING",
+    }
+
+    /// Where streaming operators keep their state.
+    StateBackend expects "`memory` or `lsm`" {
+        Memory = "memory" | "hashmap",
+        /// Operators that can spill move state to the local disk when memory is full.
+        Lsm = "lsm" | "rocksdb",
+    }
+
+    /// When checkpoints outlive a job that fails or is cancelled.
+    CheckpointRetention
+        expects "`NO_EXTERNALIZED_CHECKPOINTS`, `DELETE_ON_CANCELLATION` or `RETAIN_ON_CANCELLATION`"
+    {
+        Never = "NO_EXTERNALIZED_CHECKPOINTS",
+        OnFailure = "DELETE_ON_CANCELLATION",
+        Always = "RETAIN_ON_CANCELLATION",
+    }
+
+    /// Which strategy decides whether and when a failed job restarts.
+    RestartStrategyKind expects "`none`, `fixed-delay`, `failure-rate` or `exponential-delay`" {
+        None = "none" | "off" | "disable" | "no-restart",
+        FixedDelay = "fixed-delay" | "fixeddelay",
+        FailureRate = "failure-rate" | "failurerate",
+        ExponentialDelay = "exponential-delay" | "exponentialdelay",
+    }
+
+    /// Whether a mini-batch aggregation pre-aggregates before the exchange.
+    AggPhaseStrategy expects "`AUTO`, `ONE_PHASE` or `TWO_PHASE`" {
+        Auto = "AUTO",
+        /// Aggregate only after the exchange by key.
+        OnePhase = "ONE_PHASE",
+        /// Aggregate locally before the exchange, then merge.
+        TwoPhase = "TWO_PHASE",
+    }
+
+    /// The order in which an async lookup join emits rows.
+    OutputMode expects "`ORDERED` or `ALLOW_UNORDERED`" {
+        /// Emit rows in input order.
+        Ordered = "ORDERED",
+        /// Emit each row as soon as its lookup completes.
+        AllowUnordered = "ALLOW_UNORDERED",
+    }
+
+    /// What a sink does with a row that has NULL in a `NOT NULL` column.
+    NotNullEnforcer expects "`ERROR` or `DROP`" {
+        Error = "ERROR",
+        Drop = "DROP",
+    }
+
+    /// How the SQL client shows the result of a streaming query.
+    ResultMode expects "`table`, `tableau` or `changelog`" {
+        /// Redraw the current result in place.
+        Table = "table",
+        /// Print the changelog if the query is unbounded, otherwise the final result.
+        Tableau = "tableau",
+        /// Always print the changelog.
+        Changelog = "changelog",
+    }
+
+    /// Whether JobManagers persist and replicate their state.
+    HighAvailability expects "`raft` or `none`" {
+        None = "none" | "",
+        Raft = "raft",
+        /// Flink's external services. They are recognized only to give a helpful error.
+        External = "zookeeper" | "kubernetes",
+    }
+
+    /// Which peers must present a client certificate when TLS is on.
+    ClientAuthentication expects "`none`, `cluster` or `all`" {
+        None = "none",
+        /// JobManagers and workers only.
+        Cluster = "cluster",
+        /// JobManagers, workers and REST clients.
+        All = "all",
+    }
+}
