@@ -17,7 +17,8 @@ use thalweg_scheduler::{GraphStore, History, SharedArtifacts, SharedFolder};
 
 /// Prefix of files that are still being written.
 const IN_PROGRESS_PREFIX: &str = ".";
-/// The subdirectory used if `high-availability.storageDir` is not set.
+/// The subdirectory of the checkpoint or archive directory that is used if `high-availability.storageDir` is
+/// not set.
 const QUORUM_FOLDER: &str = "quorum";
 
 /// Opens the job history if `jobmanager.archive.fs.dir` is set.

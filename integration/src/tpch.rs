@@ -15,10 +15,10 @@ pub const QUERIES: std::ops::RangeInclusive<u32> = 1..=22;
 /// The scale factors that have reference answers.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Scale {
-    /// 0.01: 60 thousand line items, 3 MB of Parquet.
+    /// Scale factor 0.01: 60 thousand line items, 3 MB of Parquet.
     Hundredth,
     Tenth,
-    /// 1: 6 million line items, 240 MB of Parquet.
+    /// Scale factor 1: 6 million line items, 240 MB of Parquet.
     One,
 }
 

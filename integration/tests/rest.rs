@@ -83,7 +83,7 @@ async fn every_response_matches_its_openapi_schema() {
         if schema.is_null() || path.contains("{triggerid}") || path.contains("{checkpointid}") {
             continue;
         }
-        // The shared cluster has no quorum.
+        // The shared cluster runs without high availability.
         if path == "/quorum" {
             continue;
         }

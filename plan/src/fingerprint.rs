@@ -1,8 +1,8 @@
 //! Detects identical subplans, so that they are computed once. For example, a query that reads a view twice
 //! contains its plan twice.
 //!
-//! Two subplans are identical if their encodings, including their files, are equal and they call no volatile
-//! function.
+//! Two subplans are identical if their encodings, including the lists of files that they scan, are equal and
+//! they call no volatile function.
 
 use std::sync::Arc;
 

@@ -123,7 +123,7 @@ pub enum ToWorker {
         heartbeat_interval: Duration,
         /// Each side considers the other lost after this long without a message.
         heartbeat_timeout: Duration,
-        /// The `host:port` of every quorum member. Empty for a JobManager without a quorum.
+        /// The `host:port` of every quorum member. Empty for a JobManager without high availability.
         job_managers: Vec<String>,
     },
     /// The quorum's membership has changed.

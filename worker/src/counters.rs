@@ -98,7 +98,7 @@ pub struct TaskCounters {
     pub busy_ns: Counter,
     /// Time spent waiting for consumers.
     pub backpressured: Stopwatch,
-    /// The running time of the task's streams, summed.
+    /// Elapsed running time, from which idle time is derived. A batch task sums it over its partitions.
     pub alive: Stopwatch,
     /// Rows that arrived too late for their windows.
     pub records_late: Counter,
@@ -206,7 +206,7 @@ impl EventTime {
         (known(&self.input_ms), known(&self.output_ms), self.is_idle.load(Relaxed))
     }
 
-    /// Returns a limited number of splits, lowest watermark first and idle splits last.
+    /// Returns at most `limit` splits, lowest watermark first and idle splits last.
     pub fn slowest_splits(&self, limit: usize) -> Vec<SplitProgress> {
         let splits = self.splits.lock();
         let mut order: Vec<&SplitProgress> = splits.values().collect();

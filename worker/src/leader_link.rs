@@ -144,7 +144,8 @@ impl Members {
         address.clone_into(&mut self.leader);
     }
 
-    /// Adopts the member list from the leader. The list is empty if there is no quorum, and is then ignored.
+    /// Adopts the member list from the leader. The list is empty without high availability, and is then
+    /// ignored.
     fn replace(&mut self, addresses: Vec<String>) {
         if !addresses.is_empty() {
             self.known = addresses;

@@ -1,8 +1,8 @@
 //! Removes the state files and staged sink output that the tasks of an abandoned job left in storage.
 //!
 //! Normally the JobManager cleans up when a job ends. It misses files that a paused or partitioned worker
-//! writes afterwards. A JobManager without a quorum also forgets all its jobs when it dies. In these cases
-//! the worker cleans up.
+//! writes afterwards. A JobManager without high availability also forgets all its jobs when it dies. In these
+//! cases the worker cleans up.
 
 use std::{sync::Arc, time::Duration};
 

@@ -33,6 +33,7 @@ use crate::{
     rows::Rows,
 };
 
+/// Limits the wait for the headers and for each chunk of the body, not the whole request.
 const READ_TIMEOUT: Duration = Duration::from_secs(60);
 
 /// How often a pending savepoint is polled.
@@ -172,8 +173,8 @@ impl Rest {
         Ok(self.body::<Accepted>(response).await?.jobs)
     }
 
-    /// Triggers a savepoint or checkpoint, waits for it, and returns its directory. `route` is the route:
-    /// `savepoints`, `stop` or `checkpoints`.
+    /// Triggers a savepoint or checkpoint, waits for it, and returns its directory. `route` is `savepoints`,
+    /// `stop` or `checkpoints`.
     pub async fn trigger(&self, job: JobId, route: &str, body: &Value) -> Result<String> {
         let response = self.send(Method::POST, &format!("/jobs/{job}/{route}"), Some(body)).await?;
         let asked: Value = self.body(response).await?;

@@ -93,7 +93,8 @@ pub struct Outcome {
     pub jobs: Vec<JobReport>,
 }
 
-/// Runs the drill and calls `report` after each round. An error names the seed and the job that failed.
+/// Runs the drill and calls `report` after each streaming job. An error names the seed and the job that
+/// failed.
 pub async fn run(
     config: ClusterConfig,
     drill: NetworkDrill,

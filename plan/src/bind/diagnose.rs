@@ -1,4 +1,5 @@
-//! Completes an error from its subject: finds its position in the statement, and suggests a function name.
+//! Completes an error from its subject, the name that it is about: finds its position in the statement, and
+//! suggests a function name.
 
 use sqlparser::tokenizer::Token;
 use thalweg_graph::{

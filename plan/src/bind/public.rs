@@ -1,6 +1,7 @@
 //! The binder's entry points for other crates, which return `SqlError`.
 //!
-//! The session calls the crate-private functions behind them, whose errors also carry a subject.
+//! The session calls the crate-private functions behind them, whose errors also carry the name that they are
+//! about (`PlanError::subject`).
 
 use datafusion::logical_expr::LogicalPlan;
 use thalweg_graph::{

@@ -97,7 +97,7 @@ pub async fn plan_job(request: PlanRequest<'_>) -> Result<JobGraph, SqlError> {
     build_job_graph(request).await.map_err(|error| error.sql)
 }
 
-/// Like `plan_job`, but the error keeps its subject.
+/// Like `plan_job`, but the error keeps the name that it is about.
 pub(crate) async fn build_job_graph(request: PlanRequest<'_>) -> Result<JobGraph, PlanError> {
     for root in &request.roots {
         refuse_recursion(&root.plan)?;

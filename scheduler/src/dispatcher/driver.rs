@@ -39,7 +39,7 @@ use crate::{
     view::JobProgress,
 };
 
-/// The fixed term of a JobManager without a quorum.
+/// The fixed term of a JobManager without high availability.
 const STANDALONE_TERM: Term = Term(1);
 /// Most inputs handled in one iteration of the loop.
 const INPUT_BATCH_MAX: usize = 512;
@@ -177,7 +177,8 @@ impl Driver {
         }
     }
 
-    /// Proposes the cluster's pending commands. Without a quorum they apply immediately and may produce more.
+    /// Proposes the cluster's pending commands. Without high availability they apply immediately and may
+    /// produce more.
     fn propose_pending(&mut self, now: Timestamp) {
         loop {
             let proposals = self.cluster.take_proposals();

@@ -1,5 +1,5 @@
-//! Builds the `TaskDescriptor` that a worker needs to run a subtask: its fragment, splits, input gates and
-//! result partitions.
+//! Builds the `TaskDescriptor` that a worker needs to run a subtask: its fragment (the vertex's part of the
+//! plan), splits, input gates and result partitions.
 
 use std::sync::Arc;
 

@@ -18,7 +18,7 @@ const CONFIRM_TIMEOUT: Duration = Duration::from_secs(2);
 /// The `Retry-After` value, in seconds, while there is no leader.
 const RETRY_AFTER: &str = "1";
 
-/// Passes the request on if this JobManager is the leader or has no quorum.
+/// Passes the request on if this JobManager is the leader or runs without high availability.
 pub async fn require_leader(State(api): State<Api>, request: Request, next: Next) -> Response {
     if let Some(quorum) = &api.quorum {
         let confirmed = match request.method() {

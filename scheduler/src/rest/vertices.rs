@@ -34,6 +34,7 @@ pub async fn details(
     })))
 }
 
+/// Serves Flink's `jm-operator-metrics`. There are none, so this only checks that the vertex exists.
 pub async fn metrics_at_job_manager(
     State(api): State<Api>,
     VertexPath(job, vertex): VertexPath,

@@ -1,5 +1,6 @@
 //! The replicated state machine of all schedules. It reads no clock and evaluates no cron expression, so
-//! every member reaches the same state.
+//! every member reaches the same state. A schedule runs a SQL script periodically. A scheduled time is
+//! *settled* once it has started a run, was queued or was skipped.
 
 use std::{collections::BTreeMap, sync::Arc};
 

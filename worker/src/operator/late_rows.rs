@@ -37,7 +37,8 @@ impl LateOutput {
 pub struct LateRows {
     /// The operator's name, as `EXPLAIN` shows it.
     pub operator: String,
-    /// How far the operator's `fired_ms` is ahead of the watermark: 1 if it tracks window ends, otherwise 0.
+    /// How far the operator's `Progress::fired_ms` is ahead of the watermark: 1 if it tracks window ends,
+    /// otherwise 0.
     pub ahead_ms: i64,
     /// The session time zone, in which `TIMESTAMP_LTZ` values are reported.
     pub zone: Zone,
@@ -46,7 +47,7 @@ pub struct LateRows {
 
 impl LateRows {
     /// Emits late rows. `time` is the index of the column that made them late, and `complete_ms` is the
-    /// operator's `fired_ms`.
+    /// event time up to which the operator has emitted its results (`Progress::fired_ms`).
     pub fn hand_on(&self, rows: &RecordBatch, time: usize, complete_ms: i64) -> Result<()> {
         let count = rows.num_rows();
         if count == 0 {

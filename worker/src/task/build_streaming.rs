@@ -90,6 +90,7 @@ impl StreamingParts<'_> {
         let lookups = lookups.map_err(Ended::from)?;
         let mut chain = self.chain(&fragment, groups, &lookups)?;
         let mut store = self.store();
+        // The uids of operators that had finished before the checkpoint. They are dropped from the chain.
         let over = match &manifest {
             Some(manifest) => chain.without_finished(|uid| manifest.has_finished(uid)),
             None => BTreeSet::new(),

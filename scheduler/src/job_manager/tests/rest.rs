@@ -60,7 +60,7 @@ async fn every_response_matches_its_openapi_schema() {
         if schema.is_null() || path.contains("{triggerid}") || path.contains("{checkpointid}") {
             continue;
         }
-        // This JobManager has no quorum.
+        // This JobManager runs without high availability.
         if path == "/quorum" {
             continue;
         }

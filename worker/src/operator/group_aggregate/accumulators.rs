@@ -70,7 +70,7 @@ pub trait Accumulators: Send {
     /// Returns the state columns of `groups`, leaving the state intact.
     fn states(&mut self, groups: &[u32]) -> Result<Vec<ArrayRef>>;
 
-    /// Merges partial states into `groups`. Fails for aggregates that have entries.
+    /// Merges partial states into `groups`. Fails for aggregates that keep per-value counts ([`Entries`]).
     fn merge(&mut self, groups: &[usize], states: &[ArrayRef]) -> Result<()>;
 
     /// Overwrites the state of `groups` with `states`.
@@ -99,7 +99,7 @@ pub trait Accumulators: Send {
         None
     }
 
-    /// Applies entries that were loaded from disk or restored, bypassing `update`.
+    /// Applies per-value counts that were loaded from disk or restored, bypassing `update`.
     fn entries_changed(&mut self, _changes: &Changes) -> Result<()> {
         Ok(())
     }

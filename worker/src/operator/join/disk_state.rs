@@ -9,7 +9,7 @@ pub struct SpilledSide {
     pub counts: Vec<i64>,
     /// For each key, whether all its rows are in memory.
     pub is_fully_loaded: Vec<bool>,
-    /// Keys whose header has changed since the last flush.
+    /// Keys whose on-disk header (row count and total weight) has changed since the last flush.
     pub unflushed_keys: Marks,
     /// Rows inserted, updated or deleted since the last flush.
     pub unflushed: Marks,
@@ -53,8 +53,8 @@ impl SpilledSide {
         self.unflushed_keys.mark(key);
     }
 
-    /// Records a change of a row's weight, and returns whether the row must stay linked. A deleted row stays
-    /// as a tombstone while the disk has a copy.
+    /// Records a change of a row's weight, and returns whether the row must stay in its key's linked list. A
+    /// deleted row stays as a tombstone while the disk has a copy.
     pub fn mark_changed(&mut self, row: usize, key: usize, was_live: bool, is_live: bool) -> bool {
         self.counts[key] += i64::from(is_live) - i64::from(was_live);
         self.unflushed.mark(row);
