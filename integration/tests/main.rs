@@ -1,14 +1,16 @@
-//! Every test that needs more than one crate, in one binary: it is linked once, and its tests share one HDFS and one cluster.
+//! All tests that need more than one crate. They form one binary, so that it is linked once and the tests
+//! share one HDFS and one cluster.
 
-// A client's future within a script's within a test's is too deep for the compiler's usual limit, depending on what it looks at first.
+// The nested futures of test, script and client can exceed the compiler's default limit.
 #![recursion_limit = "256"]
-// A test's helper that cannot go on fails the test.
+// Test helpers may unwrap: a panic fails the test.
 #![allow(clippy::unwrap_used)]
 
 mod expect;
 mod place;
 
 mod bad_input;
+mod docs;
 mod exactly_once;
 mod garbage;
 mod hdfs;
