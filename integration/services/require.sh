@@ -18,9 +18,17 @@ package_of() {
   esac
 }
 
+is_installed() {
+  case $1 in
+    # Debian's python3 cannot create a virtual environment without python3-venv.
+    python3) python3 -c 'import ensurepip' 2>/dev/null ;;
+    *) command -v "$1" >/dev/null ;;
+  esac
+}
+
 packages=()
 for command in "$@"; do
-  command -v "$command" >/dev/null || packages+=("$(package_of "$command")")
+  is_installed "$command" || packages+=("$(package_of "$command")")
 done
 [ ${#packages[@]} -gt 0 ] || exit 0
 
