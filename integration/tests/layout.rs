@@ -1,12 +1,12 @@
-//! Holds the code to the map in `docs/architecture.md`: crates depend downwards only, and in each crate a module uses only those that
-//! its `lib.rs` lists above it. Rust checks neither.
+//! Checks the layering in `docs/architecture.md`: crates depend only on lower crates, and a module uses only
+//! those that its `lib.rs` lists before it. The compiler checks neither.
 
 use std::{
     fs,
     path::{Path, PathBuf},
 };
 
-/// Each crate and those of ours that it may use.
+/// Each crate with the workspace crates that it may depend on.
 const CRATES: &[(&str, &[&str])] = &[
     ("graph", &[]),
     ("plan", &["graph"]),
@@ -78,7 +78,7 @@ fn declared(lib: &str) -> Vec<String> {
     names.map(str::to_owned).collect()
 }
 
-/// The files of a module; its tests may use anything.
+/// Returns a module's source files without its tests, which may use any module.
 fn files(src: &Path, module: &str) -> Vec<PathBuf> {
     let mut files = vec![src.join(format!("{module}.rs"))];
     let mut folders = vec![src.join(module)];
@@ -107,7 +107,7 @@ fn looks_down(module: &str, text: &str, order: &[String]) -> Vec<String> {
     down
 }
 
-/// What follows `crate::`, alone or at the top level of braces.
+/// Returns the module names that follow `crate::`, directly or at the top level of a `{...}` list.
 fn used_modules(code: &str) -> Vec<String> {
     let mut used = Vec::new();
     for rest in code.split("crate::").skip(1) {

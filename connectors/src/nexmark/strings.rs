@@ -57,9 +57,9 @@ impl StringColumn {
     /// Converts the column to an Arrow array without validating it.
     pub fn into_array(self, nulls: Option<NullBuffer>) -> StringViewArray {
         let views = ScalarBuffer::from(self.views);
-        // SAFETY: `StringColumnBuilder` and `Letters` create only views into their own buffer, which holds only
-        // ASCII. Rows of other event kinds have the empty view. Validation is too slow at millions of rows
-        // per second.
+        // SAFETY: `StringColumnBuilder` and `Letters` create only views into their own buffer, which holds
+        // only ASCII. Rows of other event kinds have the empty view. Validation is too slow at millions of
+        // rows per second.
         unsafe { StringViewArray::new_unchecked(views, [self.buffer], nulls) }
     }
 }
