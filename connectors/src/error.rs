@@ -37,7 +37,7 @@ pub enum Error {
     },
     /// The path is outside `security.paths.allow`.
     #[error(
-        "jobs may not name `{path}` here: the operator allows what is below `{allowed}` (`security.paths.allow`)"
+        "jobs may not name `{path}` here: the cluster allows only paths under `{allowed}` (`security.paths.allow`)"
     )]
     NotAllowed {
         path: String,

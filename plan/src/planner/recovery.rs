@@ -31,14 +31,14 @@ pub fn fates(graph: &JobGraph, manifest: &Manifest) -> Result<Vec<Fate>, SqlErro
     let new = stateful_uids(graph, &old)?;
     let fate = |uid: &String| match (new.contains(uid), old.contains(uid)) {
         (true, true) => {
-            Fate { what: "kept", uid: uid.clone(), why: "it stands in the checkpoint under this name" }
+            Fate { what: "kept", uid: uid.clone(), why: "the checkpoint has state with this uid" }
         }
         (true, false) => Fate {
             what: "rebuilt",
             uid: uid.clone(),
-            why: "the checkpoint knows none of this name: it begins anew",
+            why: "the checkpoint has no state with this uid; it starts empty",
         },
-        _ => Fate { what: "dropped", uid: uid.clone(), why: "the job has none of this name any more" },
+        _ => Fate { what: "dropped", uid: uid.clone(), why: "the job has no operator with this uid" },
     };
     Ok(new.union(&old).map(fate).collect())
 }

@@ -299,7 +299,7 @@ impl Driver {
 
     /// Cancels a query whose live result has no reader.
     fn cancel_unread(&mut self, job: JobId, now: Timestamp) {
-        tracing::warn!(%job, "nobody reads the query's rows any more; it is cancelled");
+        tracing::warn!(%job, "cancelling a query because no client is reading its rows");
         // This does nothing if the job has already ended.
         self.propose(Command::CancelJob { job }, Box::new(|_| {}), now);
     }
