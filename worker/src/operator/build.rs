@@ -1,4 +1,8 @@
 //! Builds a vertex's operator chain from the operator specs in the job graph.
+//!
+//! A "pair" is a two-input operator. Specs carry plans and expressions in serialized form, and a spec's
+//! `columns` is a serialized plan of which only the schema is used. On a new operator, `keep_on_disk` enables
+//! spilling, `forget_after` sets the state TTL, and `hand_on_late` sets the side output for late rows.
 
 use std::{cell::RefCell, collections::BTreeMap, sync::Arc, time::Duration};
 

@@ -17,6 +17,7 @@ use crate::{
 
 /// A sequence of one-input operators, optionally headed by a two-input operator.
 pub struct Chain {
+    /// The two-input operator at the head, with its state uid.
     pub(super) pair: Option<(String, Box<dyn PairOperator>)>,
     /// The state uid of each of `operators`; empty for a stateless one.
     pub(super) uids: Vec<String>,

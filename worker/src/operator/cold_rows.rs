@@ -3,6 +3,8 @@
 //! Each row is one LSM entry, addressed by its key and a number that is unique within the key. Each key also
 //! has a header entry (its "head") with its row count and total weight. A point lookup of the header shows
 //! whether a key exists, so a range scan is needed only to read its rows.
+//!
+//! "Cold" means spilled, and a row's weight is its multiplicity.
 
 use std::sync::Arc;
 
@@ -33,7 +35,8 @@ pub struct ColdRows {
     is_timed: bool,
     /// True until the first write.
     pub is_empty: bool,
-    /// The next snapshot must be a full one, because the state log is incomplete.
+    /// The next snapshot must be a full one, because the operator's log of changes (`StateLog`) is
+    /// incomplete.
     pub all_wanted: bool,
 }
 

@@ -43,7 +43,8 @@ pub struct FinalResult {
 enum Buffer {
     /// All rows of an insert-only input.
     InsertOnly(RowStore),
-    /// The distinct rows of an updating input, with their multiplicities.
+    /// The distinct rows of an updating input, with their multiplicities. `dirty` has the rows whose count
+    /// has changed since the last snapshot.
     Updating { rows: KeyTable, counts: Vec<i64>, dirty: Marks },
 }
 

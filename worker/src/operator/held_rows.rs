@@ -1,4 +1,8 @@
 //! Buffers rows until the watermark passes them, spilling to sorted runs if the state backend allows it.
+//!
+//! A run is the output of one spill, sorted by time and then by key hash. A `Place` is a position in that
+//! order. A row is late if its time is at or before `Progress::fired_ms`, up to which the operator has
+//! emitted its results.
 
 use std::sync::Arc;
 

@@ -1,5 +1,8 @@
 //! The eviction policy and memory budget of operators that spill keyed state. Recently used ("hot") keys stay
 //! in memory.
+//!
+//! Keys are identified by their dense ids. The budget also covers the state log, in which the operator
+//! records changes for the next incremental checkpoint.
 
 use std::sync::Arc;
 

@@ -33,7 +33,7 @@ const REGION_BITS: u32 = 10;
 /// are empty.
 const ROUND_BITS: u32 = 2;
 
-/// A new table has `2^FIRST_BITS` slots.
+/// A new table has `2^INITIAL_BITS` slots.
 const INITIAL_BITS: u32 = 8;
 
 /// The maximum load factor is 5/8.

@@ -114,6 +114,7 @@ impl IntervalJoin {
             && !spilled[0].disk().takes(&self.memory, bytes, 0)
         {
             for (held, runs) in [&mut self.sides.left, &mut self.sides.right].into_iter().zip(spilled) {
+                // Spill all of the side's rows in memory.
                 runs.leave(&held.take_until(i64::MAX)?)?;
             }
         }
@@ -139,6 +140,7 @@ impl PairOperator for IntervalJoin {
 
     fn watermark(&mut self, watermark: Watermark, next: &mut Next<'_>) -> Result<()> {
         let Watermark(ms) = watermark;
+        // Rows up to these times cannot match any future row, so they are dropped.
         let (left_ms, right_ms) = match watermark == Watermark::END {
             true => (ms, ms),
             false => (ms.saturating_add(self.bounds.lower_ms), ms.saturating_sub(self.bounds.upper_ms)),

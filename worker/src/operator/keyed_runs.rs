@@ -3,6 +3,9 @@
 //!
 //! Each spill creates an immutable LSM table. It is checkpointed once and later dropped as a whole, so rows
 //! are never deleted one by one.
+//!
+//! Such a table is called a run. Next to its rows (`Kept`), it has a header (`Heads`) per key with the row
+//! count, so a lookup can estimate its size before it reads any rows.
 
 use std::{ops::RangeInclusive, sync::Arc};
 

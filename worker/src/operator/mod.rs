@@ -11,6 +11,9 @@
 //! - [`held_rows`] buffers rows until the watermark passes them, and [`progress`] tracks late rows.
 //! - [`cold_rows`], [`cold_runs`] and [`keyed_runs`] hold spilled ("cold") state, and [`hot_keys`] decides
 //!   what to evict.
+//!
+//! A row's weight is its multiplicity in the changelog; a negative weight retracts it. An operator's state
+//! consists of numbered state tables, which are checkpointed in immutable batches called chunks.
 
 pub mod link;
 #[cfg(test)]

@@ -3,6 +3,8 @@
 //! The operator appends its changes to a log, and a restore replays the log in order. A checkpoint stores
 //! only the chunks added since the previous one. When the log grows much larger than the live state, the
 //! operator replaces it with a full copy.
+//!
+//! A chunk is an immutable batch of state rows with an id, by which later checkpoints refer to it.
 
 use std::sync::Arc;
 

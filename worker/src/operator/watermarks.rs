@@ -36,6 +36,7 @@ pub struct Watermarks {
     /// evaluated.
     monotonic_column: Option<usize>,
     interval: Duration,
+    /// Computes the minimum over the active splits, like Flink's `StatusWatermarkValve`.
     aligned: AlignedWatermark,
     /// Maps a split id to its input index in `aligned`.
     splits: BTreeMap<u32, usize>,

@@ -58,7 +58,9 @@ impl Operator for WithinWindows {
 
     fn go_on(&mut self, next: &mut Next<'_>) -> Result<()> {
         let Some(watermark) = self.pending_watermark else { return Ok(()) };
+        // Windows that end at or before this time (the watermark plus 1 ms) are complete.
         let until_ms = watermark.open_from_ms();
+        // Each call handles as many due rows as fit into memory: those up to the position `upto`.
         if let Some(upto) = self.rows.reach(until_ms)? {
             let rows = self.rows.take(upto)?;
             // The rows have already been read, so account for them even if that exceeds the pool's limit.

@@ -26,9 +26,11 @@ pub struct SpilledRows {
     pub live: usize,
     /// True until the first flush.
     pub is_empty: bool,
-    /// The next snapshot must be a full one, because the state log is incomplete.
+    /// The next snapshot must be a full one, because the operator's log of changes (`StateLog`) is
+    /// incomplete.
     pub needs_full_snapshot: bool,
-    /// Used only for the memory budget and the disk. Row indices already show which keys are recent.
+    /// Supplies the memory budget and the disk. Its LRU tracking is unused, because row indices already show
+    /// which keys are recent.
     pub budget: HotKeys,
     keys: usize,
 }

@@ -1,5 +1,9 @@
 //! The `ChangelogNormalize` operator: converts upserts and deletes into insertions and retractions of whole
 //! rows.
+//!
+//! Input rows with a positive weight (the last column) are upserts, and the others are deletes. A replaced
+//! row stays in the row store, dead, until the next compaction. The state log (`log`) records changes for
+//! incremental checkpoints.
 
 use std::{
     collections::{HashMap, hash_map::Entry},
@@ -248,6 +252,7 @@ impl Operator for ChangelogNormalize {
             self.apply(&chunk.rows)?;
             self.log.restore(chunk);
             if let Some(spilled) = &mut self.spilled {
+                // Chunks that are not in this job's checkpoint files (`unstored`) force a full snapshot.
                 spilled.needs_full_snapshot |= restored.unstored;
                 self.compact()?;
                 self.reserve_or_spill()?;

@@ -2,6 +2,9 @@
 //!
 //! Every input row becomes the latest row of its key, so the highest row indices belong to the most recent
 //! keys.
+//!
+//! A flush writes changes to disk and keeps them in memory; an eviction then frees the memory. The state log
+//! (`log`) records changes for incremental checkpoints.
 
 use std::{collections::HashSet, sync::Arc};
 
@@ -59,6 +62,7 @@ impl ChangelogNormalize {
     pub(super) fn reserve_or_spill(&mut self) -> Result<()> {
         let bytes = self.bytes();
         let Some(spilled) = &self.spilled else { return self.memory.try_resize(bytes) };
+        // `takes` reserves the memory if the budget and the pool allow it.
         if !spilled.budget.takes(&self.memory, bytes) {
             self.spill()?;
             self.memory.try_resize(self.bytes())?;

@@ -1,4 +1,7 @@
 //! The interface between a group aggregation and the state of each of its aggregate functions.
+//!
+//! A group is one `GROUP BY` key, identified by a dense id. "Entries" count how often each value occurs in
+//! each group; `DISTINCT` needs them, and so do `MIN` and `MAX` with retractions.
 
 use arrow::{
     array::{ArrayRef, BooleanArray, Int64Array},

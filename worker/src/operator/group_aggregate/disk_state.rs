@@ -16,7 +16,8 @@ pub struct SpilledGroups {
     pub unflushed: Marks,
     /// True until the first flush.
     pub is_empty: bool,
-    /// The next snapshot must be a full one, because the state log is incomplete.
+    /// The next snapshot must be a full one, because the operator's log of changes (`StateLog`) is
+    /// incomplete.
     pub needs_full_snapshot: bool,
     pub hot: HotKeys,
 }

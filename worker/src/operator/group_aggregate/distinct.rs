@@ -11,6 +11,7 @@ use super::{
 /// Passes a value to `inner` when it first appears in a group, and retracts it when its last occurrence is
 /// retracted.
 pub struct Distinct {
+    /// Counts how often each value occurs in each group.
     pub entries: Entries,
     pub inner: Box<dyn Accumulators>,
 }

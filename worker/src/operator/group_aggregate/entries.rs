@@ -29,8 +29,11 @@ pub struct Entries {
     pub(super) table: KeyTable,
     pub(super) counts: Vec<i64>,
     pub(super) live: usize,
+    /// Entries that the current batch affects.
     touched: Marks,
+    /// Entries with changes that are not in `log` yet.
     pub(super) dirty: Marks,
+    /// The changes recorded for incremental checkpoints.
     pub(super) log: StateLog,
     /// The checkpoint schema: group key, arguments, count.
     pub(super) schema: SchemaRef,
@@ -197,7 +200,8 @@ impl Entries {
         Ok(())
     }
 
-    /// Restores a chunk, interning its group keys in `keys`.
+    /// Restores a checkpoint chunk, interning its group keys in `keys`. `unstored` means that this job's
+    /// checkpoint files do not contain the chunk yet.
     pub fn restore(&mut self, chunk: Arc<StateChunk>, unstored: bool, keys: &mut KeyTable) -> Result<()> {
         let rows = check_schema(&chunk.rows, &self.schema)?;
         let (key_columns, values) = rows.columns().split_at(self.key_columns);

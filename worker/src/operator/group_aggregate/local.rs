@@ -33,7 +33,7 @@ pub struct LocalGroupAggregate {
     kernel: Kernel,
     schema: SchemaRef,
     keys: KeyTable,
-    /// The total weight of each group's rows.
+    /// The total weight of each group's rows: insertions minus retractions.
     weights: Vec<i64>,
     aggregates: Vec<Box<dyn Accumulators>>,
     mini_batch: MiniBatch,

@@ -1,4 +1,8 @@
 //! The `GroupAggregate` operator: updates groups, emits changed results, and snapshots changed groups.
+//!
+//! A row's weight is its multiplicity in the changelog; a negative weight retracts it. "Entries" are the
+//! per-value counts that `DISTINCT` aggregates and retractable `MIN` and `MAX` keep for each group. The state
+//! log (`log`) records changes for incremental checkpoints.
 
 use std::sync::Arc;
 
@@ -468,6 +472,7 @@ impl Operator for GroupAggregate {
             match &mut self.spilled {
                 Some(spilled) => {
                     groups.iter().for_each(|group| spilled.mark_changed(*group));
+                    // Chunks that are not in this job's checkpoint files (`unstored`) force a full snapshot.
                     spilled.needs_full_snapshot |= restored.unstored;
                     self.log.restore(chunk);
                 }

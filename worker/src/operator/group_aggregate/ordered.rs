@@ -18,6 +18,7 @@ use super::{
 
 /// The distinct values of each group, in sorted order.
 pub struct RetractableMinMax {
+    /// Counts how often each value occurs in each group.
     entries: Entries,
     data_type: DataType,
     is_max: bool,

@@ -1,4 +1,8 @@
 //! Spills the least recently used groups to disk, loads them on demand, and applies the state TTL.
+//!
+//! A flush writes changes to disk and keeps them in memory; an eviction then frees the memory. "Entries" are
+//! the per-value counts that `DISTINCT` aggregates and retractable `MIN` and `MAX` keep for each group. The
+//! state log (`log`) records changes for incremental checkpoints.
 
 use std::sync::Arc;
 
@@ -78,7 +82,8 @@ impl GroupAggregate {
         Ok(groups)
     }
 
-    /// Restores a chunk of entries, after loading the groups that they belong to.
+    /// Restores a chunk of entries, after loading the groups that they belong to. `unstored` means that this
+    /// job's checkpoint files do not contain the chunk yet.
     pub(super) fn restore_entries(&mut self, chunk: Arc<StateChunk>, unstored: bool) -> Result<()> {
         let keys = self.kernel.key_schema().fields().len();
         let groups =
@@ -124,6 +129,7 @@ impl GroupAggregate {
     pub(super) fn reserve_or_spill(&mut self) -> Result<()> {
         let bytes = self.bytes();
         let Some(spilled) = &self.spilled else { return self.memory.try_resize(bytes) };
+        // `takes` reserves the memory if the budget and the pool allow it.
         if !spilled.hot.takes(&self.memory, bytes) {
             self.spill()?;
             self.memory.try_resize(self.bytes())?;

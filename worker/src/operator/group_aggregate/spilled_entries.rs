@@ -1,6 +1,10 @@
 //! Spills per-value counts (`Entries`) to an LSM table keyed by the group key.
 //!
 //! Entries are loaded and evicted with their group: a group in memory has all its entries in memory.
+//!
+//! On disk, each group has a header (`Heads`) with its row count, next to its rows (`Kept`). In a lookup
+//! result, `places` are positions in the list of requested keys. The state log (`log`) records changes for
+//! incremental checkpoints.
 
 use std::sync::Arc;
 

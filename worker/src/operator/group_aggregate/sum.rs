@@ -21,7 +21,7 @@ pub trait Summand: ArrowPrimitiveType {
     /// Returns the Arrow type of the running total for an input type.
     fn total_type(number: &DataType) -> DataType;
 
-    /// Multiplies an input value by its row's weight.
+    /// Multiplies an input value by its row's weight: its multiplicity, negative for a retraction.
     fn times(number: Self::Native, weight: i64) -> <Self::Total as ArrowPrimitiveType>::Native;
 
     /// Adds two totals. Integers wrap on overflow.

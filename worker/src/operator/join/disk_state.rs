@@ -1,4 +1,7 @@
 //! The on-disk state of one side of a join, and how it relates to the rows in memory.
+//!
+//! Keys and rows are identified by their dense in-memory ids. A row's weight is its multiplicity, and zero
+//! means deleted. A flush writes changes to disk and keeps them in memory.
 
 use crate::operator::{cold_rows::ColdRows, marks::Marks};
 

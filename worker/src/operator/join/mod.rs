@@ -4,6 +4,8 @@
 //! with the other side's rows of the same key and multiplies their weights. In outer, semi and anti joins, an
 //! arriving row also changes the output for a stored row if it adds that row's first match or retracts its
 //! last. With the `lsm` backend, `spill` moves the least recently used keys to `disk_state`.
+//!
+//! A row's weight is its multiplicity in the changelog; a negative weight retracts it.
 
 mod disk_state;
 mod side;

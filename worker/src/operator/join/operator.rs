@@ -1,5 +1,9 @@
 //! The `Join` operator: computes the changelog of joined pairs and of the single rows that outer, semi, anti
 //! and mark joins emit.
+//!
+//! A single row is an output row built from one side only, such as the NULL-padded row of an outer join. Side
+//! 0 is the left input and side 1 the right. A row's weight is its multiplicity in the changelog; a negative
+//! weight retracts it.
 
 use std::sync::Arc;
 
@@ -76,8 +80,9 @@ pub struct Join {
     pub(super) keys: KeyTable,
     pub(super) sides: [SideRows; 2],
     single_rows: [SingleRows; 2],
+    /// Stored rows whose match count the current batch has changed.
     pub(super) touched: Marks,
-    /// `None` if all state stays in memory.
+    /// The LRU tracking and memory budget for spilling; `None` if all state stays in memory.
     pub(super) hot: Option<HotKeys>,
     pub(super) key_groups: u16,
     pub(super) memory: MemoryReservation,

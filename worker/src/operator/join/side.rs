@@ -1,4 +1,8 @@
 //! The state of one side of a join: columnar rows, chained into a linked list per key.
+//!
+//! A row's weight is its multiplicity in the changelog; a negative weight retracts it. A tombstone is a
+//! deleted row that stays linked to hide its copy on disk. `Kept` carries rows with their metadata. The state
+//! log (`log`) records changes for incremental checkpoints.
 
 use std::{
     collections::{HashMap, hash_map::Entry},
@@ -343,6 +347,7 @@ impl SideRows {
     /// instead.
     pub fn log_changes(&mut self, changes: RecordBatch) -> Result<()> {
         if let Some(spilled) = &self.spilled {
+            // A pending full snapshot (`all_wanted`) makes logging unnecessary.
             if !spilled.rows.all_wanted {
                 self.log.push(changes);
             }
@@ -362,7 +367,8 @@ impl SideRows {
         }
     }
 
-    /// Registers a restored chunk in the state log, after its rows have been applied.
+    /// Registers a restored chunk in the state log, after its rows have been applied. `unstored` means that
+    /// this job's checkpoint files do not contain the chunk yet.
     pub fn restored(&mut self, chunk: Arc<StateChunk>, unstored: bool) {
         self.log.restore(chunk);
         match &mut self.spilled {

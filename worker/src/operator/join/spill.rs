@@ -3,6 +3,11 @@
 //! An incoming row is paired with all of the other side's rows of its key, so those are loaded. On its own
 //! side, only the row that it updates is looked up, by hash. A key may have many rows that are never read
 //! again.
+//!
+//! A flush writes changes to disk and keeps them in memory; an eviction then frees the memory. On disk, each
+//! key has a header (`Heads`) with its row count, next to its rows (`Kept`). In a lookup result, `places` are
+//! positions in the list of requested keys. The state log (`log`) records changes for incremental
+//! checkpoints. Setting `all_wanted` makes the next snapshot a full one.
 
 use std::{collections::HashSet, sync::Arc};
 
@@ -91,6 +96,7 @@ impl Join {
     pub(super) fn reserve_or_spill(&mut self) -> Result<()> {
         let bytes = self.bytes();
         let Some(hot) = &self.hot else { return self.memory.try_resize(bytes) };
+        // `takes` reserves the memory if the budget and the pool allow it.
         if !hot.takes(&self.memory, bytes) {
             self.spill()?;
             self.memory.try_resize(self.bytes())?;

@@ -176,6 +176,7 @@ impl LookupJoinByKey {
                 Ok(cast(&take(&waiting.keys[*key], &unknown, None)?, data_type)?)
             };
             let repeats = self.client.asking.retry.filter(|_| waiting.retries > 0);
+            // The `Answer` to this request carries the same `number`.
             let request = Question {
                 number: self.last_request_id,
                 keys: self.client.key.iter().map(column).collect::<Result<_>>()?,

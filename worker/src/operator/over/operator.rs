@@ -47,6 +47,7 @@ pub struct Over {
     pub(super) kept_schema: SchemaRef,
     /// The keys, then the accumulator state of each function with an unbounded frame.
     state_schema: SchemaRef,
+    /// Rows that wait for the watermark.
     pub(super) held: HeldRows,
     pub(super) key_ids: Keys,
     /// Indexed by key id; `None` for a key with no state in memory.
@@ -325,6 +326,7 @@ impl Operator for Over {
     fn go_on(&mut self, next: &mut Next<'_>) -> Result<()> {
         let Some(watermark) = self.pending_watermark else { return Ok(()) };
         let Watermark(ms) = watermark;
+        // Each call handles as many due rows as fit into memory: those up to the position `upto`.
         if let Some(upto) = self.held.reach(ms)? {
             let rows = self.held.take(upto)?;
             self.sort_and_emit(rows, next)?;
@@ -362,6 +364,7 @@ impl Operator for Over {
 
     fn restore(&mut self, restored: Restored) -> Result<()> {
         self.progress.restore(&restored.values)?;
+        // A chunk-by-chunk restore ends with a call that has no chunks.
         let is_last = restored.chunks.is_empty();
         let mut states = Vec::new();
         for chunk in restored.chunks {

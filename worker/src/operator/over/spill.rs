@@ -28,7 +28,7 @@ pub struct SpilledFrames {
 }
 
 impl SpilledFrames {
-    /// Drops the runs that no frame of a row at or after `time_ms` can reach.
+    /// Drops the runs (one per spill) that no frame of a row at or after `time_ms` can reach.
     pub fn prune(&mut self, time_ms: i64) {
         self.rows.forget_until(time_ms.saturating_sub(self.length_ms).saturating_sub(1));
     }

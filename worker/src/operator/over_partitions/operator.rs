@@ -1,4 +1,8 @@
 //! The `OverPartitions` operator, for `OVER` functions whose results can change.
+//!
+//! For example, a new row changes the `LEAD` of the row before it. A row's weight is its multiplicity in the
+//! changelog; a negative weight retracts it. The state log (`log`) records changes for incremental
+//! checkpoints.
 
 use std::{collections::HashMap, sync::Arc};
 

@@ -49,10 +49,11 @@ pub struct SettledOver {
     history: usize,
     input: SchemaRef,
     held: HeldRows,
+    /// The history: the last `history` emitted rows of each partition.
     kept: Partitions,
     log: StateLog,
     progress: Progress,
-    /// Rows up to this position have been emitted.
+    /// Rows up to this position, ordered by time and then by key hash, have been emitted.
     settled: Place,
     /// The watermark being processed, while some of its output is still pending.
     pending_watermark: Option<Watermark>,
@@ -140,6 +141,7 @@ impl Operator for SettledOver {
     fn go_on(&mut self, next: &mut Next<'_>) -> Result<()> {
         let Some(watermark) = self.pending_watermark else { return Ok(()) };
         let Watermark(ms) = watermark;
+        // Each call handles as many due rows as fit into memory: those up to the position `upto`.
         if let Some(upto) = self.held.reach(ms)? {
             let passed = self.held.take(upto)?;
             let rows = self.sort_by_time(&passed)?;

@@ -428,6 +428,7 @@ impl Operator for SessionAggregate {
     fn restore(&mut self, restored: Restored) -> Result<()> {
         self.progress.restore(&restored.values)?;
         self.sessions.set_complete(self.progress.fired_ms);
+        // The keys precede the kernel's pane column, which here holds a time within the session.
         let key_columns = self.kernel.pane_column();
         for chunk in restored.chunks.iter().filter(|chunk| chunk.table == SESSIONS) {
             let rows = check_schema(&chunk.rows, &self.session_schema)?;

@@ -1,4 +1,6 @@
 //! The `TemporalJoin` operator: looks up the versions for left rows once the watermark has passed them.
+//!
+//! A version is a right-side row that is valid from its event time until the next version of its key.
 
 use std::sync::Arc;
 
@@ -146,6 +148,7 @@ impl PairOperator for TemporalJoin {
     fn go_on(&mut self, next: &mut Next<'_>) -> Result<()> {
         let Some(watermark) = self.pending_watermark else { return Ok(()) };
         let Watermark(ms) = watermark;
+        // Each call handles as many due rows as fit into memory: those up to the position `upto`.
         if let Some(upto) = self.left.reach(ms)? {
             for rows in self.left.take(upto)? {
                 self.versions.load(&rows, &evaluated(&self.plan.keys, &rows)?)?;

@@ -1,5 +1,10 @@
 //! Spills the versions of a temporal join when they exceed the memory budget, and loads them by key on
 //! demand.
+//!
+//! A version is a right-side row that is valid until the next version of its key starts. On disk, each key
+//! has a header (`Heads`) with its row count, next to its rows (`Kept`). In a lookup result, `places` are
+//! positions in the list of requested keys. The state log (`log`) records changes for incremental
+//! checkpoints.
 
 use std::{
     collections::{HashMap, HashSet},

@@ -1,4 +1,8 @@
 //! The `TopN` operator: keeps a sorted list of rows per partition and emits the changes to its top rows.
+//!
+//! A row's weight is its multiplicity in the changelog; a negative weight retracts it. A stored row that is
+//! in no list is dead, and compaction removes it. The state log (`log`) records changes for incremental
+//! checkpoints. Setting `all_wanted` makes the next snapshot a full one.
 
 use std::{cmp::Ordering, sync::Arc};
 
@@ -454,6 +458,7 @@ impl Operator for TopN {
             self.log.restore(Arc::clone(&chunk));
             self.process(&chunk.rows, None)?;
             if let Some(spilled) = &mut self.spilled {
+                // Chunks that are not in this job's checkpoint files (`unstored`) force a full snapshot.
                 spilled.rows.all_wanted |= restored.unstored;
                 self.reserve_or_spill()?;
             }

@@ -1,4 +1,9 @@
 //! Spills the least recently used Top-N partitions to disk, and loads whole partitions on demand.
+//!
+//! A flush writes changes to disk and keeps them in memory; an eviction then frees the memory. On disk, each
+//! partition has a header (`Heads`) with its row count, next to its rows (`Kept`). In a lookup result,
+//! `places` are positions in the list of requested keys. The state log (`log`) records changes for
+//! incremental checkpoints. Setting `all_wanted` makes the next snapshot a full one.
 
 use std::sync::Arc;
 
@@ -141,6 +146,7 @@ impl TopN {
     pub(super) fn reserve_or_spill(&mut self) -> Result<()> {
         let bytes = self.bytes();
         let Some(spilled) = &self.spilled else { return self.memory.try_resize(bytes) };
+        // `takes` reserves the memory if the budget and the pool allow it.
         if !spilled.hot.takes(&self.memory, bytes) {
             self.spill()?;
             self.memory.try_resize(self.bytes())?;

@@ -1,5 +1,8 @@
 //! The `WindowAggregate` operator: aggregates by pane, and fires a window when the watermark reaches its last
 //! millisecond.
+//!
+//! A pane (Flink's slice) is a time span that no window boundary divides, identified by its start. A window
+//! merges its panes when it fires. Windows that end at or before `progress.fired_ms` have fired.
 
 use std::{
     collections::{BTreeMap, BTreeSet},
@@ -139,6 +142,7 @@ impl WindowAggregate {
     fn reserve_or_spill(&mut self) -> Result<()> {
         let bytes = self.bytes();
         match &self.spilled {
+            // `takes` reserves the memory if the budget and the pool allow it.
             Some(spilled) if !spilled.disk().takes(&self.memory, bytes, 0) => {
                 self.spill_panes(i64::MIN..i64::MAX)?;
                 self.merge_some(bytes)
@@ -164,6 +168,7 @@ impl WindowAggregate {
     fn add(&mut self, start: i64, rows: &RecordBatch, kind: InputKind) -> Result<()> {
         let open = self.windows.window_ends(start).find(|end| *end > self.progress.fired_ms);
         let Some(first_open) = open else {
+            // No open window contains the pane. Its rows are late, unless it belongs to no window at all.
             return match (self.windows.last_window_end(start), self.time) {
                 (None, _) => Ok(()),
                 (Some(_), Some(time)) => self.progress.leave_out(rows, time),

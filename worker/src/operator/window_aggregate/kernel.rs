@@ -1,4 +1,6 @@
 //! The expressions of an aggregation, shared by the window, session and group aggregation operators.
+//!
+//! A pane (Flink's slice) is a time span that no window boundary divides, identified by its start.
 
 use std::sync::Arc;
 

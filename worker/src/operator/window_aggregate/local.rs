@@ -1,4 +1,6 @@
 //! Pre-aggregates rows by key and pane before the exchange, to reduce the data sent to the global phase.
+//!
+//! A pane (Flink's slice) is a time span that no window boundary divides, identified by its start.
 
 use std::collections::BTreeMap;
 

@@ -2,6 +2,9 @@
 //!
 //! Each spill merges a few key hash ranges and the next one continues from there, so the task never pauses
 //! for a full compaction.
+//!
+//! A spill writes each pane (Flink's slice) as blocks sorted by key hash, so the blocks of different spills
+//! overlap. The number of blocks that cover a hash is its depth.
 
 use std::{cell::Cell, collections::BTreeMap};
 

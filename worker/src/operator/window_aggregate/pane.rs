@@ -1,5 +1,7 @@
 //! The state of one pane. Reading a DataFusion accumulator's state consumes it, so a pane drains its table
 //! into an immutable chunk whenever a checkpoint or a window needs the state.
+//!
+//! A pane (Flink's slice) is a time span that no window boundary divides, identified by its start.
 
 use std::sync::Arc;
 
@@ -22,7 +24,7 @@ const PARTS_MAX: usize = 8;
 #[derive(Default)]
 pub struct Pane {
     live: Option<Table>,
-    /// A key can appear in several chunks.
+    /// The drained partial aggregates. A key can appear in several chunks.
     frozen: Vec<Arc<StateChunk>>,
 }
 
