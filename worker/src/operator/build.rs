@@ -242,7 +242,7 @@ impl Building<'_> {
     ) -> Result<(Box<dyn PairOperator>, SchemaRef)> {
         let [left, right] = &pair.inputs;
         let schema = codec::decode(&join.columns, self.context)?.schema();
-        let over = |expression: &Option<Bytes>, columns: &SchemaRef| {
+        let decode = |expression: &Option<Bytes>, columns: &SchemaRef| {
             let decoded = expression.as_ref().map(|bytes| codec::decode_expr(bytes, columns, self.context));
             decoded.transpose()
         };
@@ -250,9 +250,9 @@ impl Building<'_> {
             keeps_all: join.keeps_all,
             keys: self.expressions(&join.left.keys, left)?,
             time: join.left.time as usize,
-            predicate: over(&join.predicate, right)?,
+            predicate: decode(&join.predicate, right)?,
             picks: join.picks.iter().map(|pick| *pick as usize).collect(),
-            filter: over(&join.filter, &schema)?,
+            filter: decode(&join.filter, &schema)?,
             input: Arc::clone(left),
             schema: Arc::clone(&schema),
         };

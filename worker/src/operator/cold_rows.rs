@@ -72,15 +72,15 @@ impl Kept {
         let columns = self.columns.iter().map(|column| Ok(filter(column, &mask)?));
         Ok(Self {
             columns: columns.collect::<Result<_>>()?,
-            numbers: split_metadata(self.numbers, is_kept),
-            weights: split_metadata(self.weights, is_kept),
-            partners: split_metadata(self.partners, is_kept),
-            changed_ms: split_metadata(self.changed_ms, is_kept),
+            numbers: filter_values(self.numbers, is_kept),
+            weights: filter_values(self.weights, is_kept),
+            partners: filter_values(self.partners, is_kept),
+            changed_ms: filter_values(self.changed_ms, is_kept),
         })
     }
 }
 
-fn split_metadata<T>(values: Vec<T>, is_kept: &[bool]) -> Vec<T> {
+fn filter_values<T>(values: Vec<T>, is_kept: &[bool]) -> Vec<T> {
     values.into_iter().zip(is_kept).filter(|(_, is_kept)| **is_kept).map(|(value, _)| value).collect()
 }
 

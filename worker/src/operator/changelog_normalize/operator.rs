@@ -38,7 +38,7 @@ pub struct ChangelogNormalize {
     pub(super) keys: Vec<usize>,
     /// Whether to emit every change, or only each key's net change per batch. Versioned tables need every
     /// change.
-    each: bool,
+    emits_every_change: bool,
     converter: RowConverter,
     /// Maps an encoded key to the index of its latest row in `rows`.
     pub(super) by_key: HashMap<Box<[u8]>, u32>,
@@ -69,7 +69,7 @@ impl ChangelogNormalize {
         Ok(Self {
             converter: RowConverter::new(fields.collect())?,
             keys,
-            each,
+            emits_every_change: each,
             by_key: HashMap::new(),
             key_bytes: 0,
             rows: RowStore::new(without_weight(input)),
@@ -83,7 +83,7 @@ impl ChangelogNormalize {
     }
 
     /// Applies a batch to the state. Returns the indices of the old and new row for each changed key, or for
-    /// every input row if `each` is set.
+    /// every input row if `emits_every_change` is set.
     fn apply(&mut self, batch: &RecordBatch) -> Result<Vec<(Option<u32>, Option<u32>)>> {
         let (rows, weights) = changelog::split(batch)?;
         let keys: Vec<ArrayRef> = self.keys.iter().map(|key| Arc::clone(rows.column(*key))).collect();
@@ -96,24 +96,24 @@ impl ChangelogNormalize {
         let mut each = Vec::new();
         for row in 0..rows.num_rows() {
             let key = converted.row(row).data();
-            let now = (changelog::weight(&weights, row) > 0).then_some(first + row as u32);
+            let after = (changelog::weight(&weights, row) > 0).then_some(first + row as u32);
             match changed.entry(key) {
                 Entry::Occupied(mut known) => {
-                    each.push((known.get().1, now));
-                    known.get_mut().1 = now;
+                    each.push((known.get().1, after));
+                    known.get_mut().1 = after;
                 }
                 Entry::Vacant(new) => {
                     let before = self.by_key.get(key).copied();
-                    each.push((before, now));
-                    new.insert((before, now));
+                    each.push((before, after));
+                    new.insert((before, after));
                 }
             }
         }
-        for (key, (before, now)) in &changed {
-            match (before, now) {
-                (_, Some(now)) => {
+        for (key, (before, after)) in &changed {
+            match (before, after) {
+                (_, Some(after)) => {
                     self.key_bytes += if before.is_none() { key.len() } else { 0 };
-                    self.by_key.insert((*key).into(), *now);
+                    self.by_key.insert((*key).into(), *after);
                 }
                 (Some(_), None) => {
                     self.key_bytes -= key.len();
@@ -126,7 +126,7 @@ impl ChangelogNormalize {
             for (row, key) in converted.iter().enumerate() {
                 let number = first + row as u32;
                 match changed.get(key.data()) {
-                    Some((before, Some(now))) if *now == number => {
+                    Some((before, Some(after))) if *after == number => {
                         spilled.mark_changed(key.data(), number, before.is_none())
                     }
                     Some((before, None)) => spilled.mark_deleted(key.data(), number, before.is_some()),
@@ -134,24 +134,24 @@ impl ChangelogNormalize {
                 }
             }
         }
-        if self.each {
+        if self.emits_every_change {
             return Ok(each);
         }
         let mut changed: Vec<_> = changed.into_values().collect();
         // Hash map order is arbitrary, so sort by row index.
-        changed.sort_unstable_by_key(|(before, now)| (*now, *before));
+        changed.sort_unstable_by_key(|(before, after)| (*after, *before));
         Ok(changed)
     }
 
     fn emit(&self, changed: &[(Option<u32>, Option<u32>)], next: &mut Next<'_>) -> Result<()> {
         let (mut numbers, mut weights) = (Vec::new(), Vec::new());
-        for (before, now) in changed {
-            let same = matches!((before, now), (Some(before), Some(now))
-                if self.hashes[*before as usize] == self.hashes[*now as usize]);
+        for (before, after) in changed {
+            let same = matches!((before, after), (Some(before), Some(after))
+                if self.hashes[*before as usize] == self.hashes[*after as usize]);
             if same {
                 continue;
             }
-            for (row, weight) in [(before, -1), (now, 1)] {
+            for (row, weight) in [(before, -1), (after, 1)] {
                 numbers.extend(row);
                 weights.extend(row.map(|_| weight));
             }

@@ -71,7 +71,7 @@ enum SingleRows {
 
 /// A symmetric hash join of two insert-only or updating streams.
 pub struct Join {
-    gives_pairs: bool,
+    emits_pairs: bool,
     nulls_equal: bool,
     pub(super) filter: Option<Arc<dyn PhysicalExpr>>,
     schema: SchemaRef,
@@ -92,7 +92,7 @@ pub struct Join {
 #[derive(Default)]
 struct Pairs {
     incoming: Vec<u32>,
-    kept: Vec<u32>,
+    stored: Vec<u32>,
     weights: Vec<i64>,
 }
 
@@ -144,7 +144,7 @@ impl Join {
         let both = sides.iter().flat_map(|side| side.schema.fields().iter().cloned());
         let pair_schema = Arc::new(Schema::new(both.collect::<Vec<_>>()));
         Ok(Self {
-            gives_pairs: kind.gives_pairs(),
+            emits_pairs: kind.gives_pairs(),
             nulls_equal,
             filter,
             schema,
@@ -184,32 +184,32 @@ impl Join {
         let count = self.keys.count();
         self.sides.iter_mut().for_each(|side| side.resize(count));
         let counts_matches = self.filter.is_some() && self.emits_single_rows();
-        let gives_pairs = self.gives_pairs && next.is_some();
+        let emits_pairs = self.emits_pairs && next.is_some();
         let changes_others =
             self.filter.is_none() && self.single_rows[1 - side] != SingleRows::Ignored && next.is_some();
-        if !self.load(side, &incoming, &keys, known, counts_matches || gives_pairs || changes_others)? {
+        if !self.load(side, &incoming, &keys, known, counts_matches || emits_pairs || changes_others)? {
             // The batch needs too many spilled rows at once, so process it in halves.
             let half = batch.num_rows() / 2;
             for part in [batch.slice(0, half), batch.slice(half, batch.num_rows() - half)] {
                 self.process(side, &part, next.as_deref_mut())?;
                 self.reserve_or_spill()?;
             }
-            return Ok(incoming.kept);
+            return Ok(incoming.matchable);
         }
         if let (Some((rows, weights)), Some(next)) = (&incoming.null_key_rows, next.as_deref_mut()) {
             self.emit_null_key_rows(side, rows, weights, next)?;
         }
         if rows == 0 {
-            return Ok(incoming.kept);
+            return Ok(incoming.matchable);
         }
-        let mut partners = Vec::new();
-        if counts_matches || gives_pairs {
+        let mut match_counts = Vec::new();
+        if counts_matches || emits_pairs {
             let matches = self.probe(side, &incoming, &keys, next.as_deref_mut())?;
             if counts_matches {
                 if let Some(next) = next.as_deref_mut() {
                     self.emit_by_match_counts(side, &incoming, &matches, next)?;
                 }
-                partners = matches.incoming;
+                match_counts = matches.incoming;
             }
         }
         if self.filter.is_none()
@@ -217,8 +217,8 @@ impl Join {
         {
             self.emit_by_key_totals(side, &incoming, &keys, next)?;
         }
-        self.sides[side].apply(&incoming, &keys, &partners)?;
-        Ok(incoming.kept)
+        self.sides[side].apply(&incoming, &keys, &match_counts)?;
+        Ok(incoming.matchable)
     }
 
     /// Rebuilds the key table if many keys have no rows.
@@ -268,10 +268,10 @@ impl Join {
                 let room = BATCH_ROWS - pairs.len();
                 let mut taken = 0;
                 // The pairs of a key with many rows span several batches.
-                for kept in other.with_key(*key).skip(from).take(room) {
+                for stored in other.with_key(*key).skip(from).take(room) {
                     pairs.incoming.push(row as u32);
-                    pairs.kept.push(kept);
-                    pairs.weights.push(weight * other.weight(kept));
+                    pairs.stored.push(stored);
+                    pairs.weights.push(weight * other.weight(stored));
                     taken += 1;
                 }
                 from += taken;
@@ -307,7 +307,7 @@ impl Join {
         let rows = UInt32Array::from(pairs.incoming);
         let own = incoming.rows.columns().iter().map(|column| Ok(take(column, &rows, None)?));
         let mut columns = own.collect::<Result<Vec<_>>>()?;
-        let others = self.sides[1 - side].take(&pairs.kept)?;
+        let others = self.sides[1 - side].take(&pairs.stored)?;
         match side {
             0 => columns.extend(others),
             _ => columns = others.into_iter().chain(columns).collect(),
@@ -328,11 +328,11 @@ impl Join {
         let mut weights = pairs.weights;
         if let Some(mask) = holds {
             let passed: Vec<usize> = (0..weights.len()).filter(|at| mask.value(*at)).collect();
-            self.count_matches(side, incoming, &rows, &pairs.kept, &passed, matches);
+            self.count_matches(side, incoming, &rows, &pairs.stored, &passed, matches);
             weights = passed.iter().map(|at| weights[*at]).collect();
         }
         match next {
-            Some(next) if self.gives_pairs => {
+            Some(next) if self.emits_pairs => {
                 next.rows(changelog::batch(&self.schema, both.columns().to_vec(), weights)?)
             }
             _ => Ok(()),
@@ -345,20 +345,20 @@ impl Join {
         side: usize,
         incoming: &Incoming,
         rows: &UInt32Array,
-        kept: &[u32],
+        stored: &[u32],
         passed: &[usize],
         matches: &mut Matches,
     ) {
         let other = &mut self.sides[1 - side];
         for at in passed {
-            let (row, kept) = (rows.value(*at), kept[*at]);
-            matches.incoming[row as usize] += other.weight(kept);
-            let Some(partners) = other.partners.get_mut(kept as usize) else { continue };
-            if self.touched.mark(kept as usize) {
-                matches.before.push((kept, *partners));
+            let (row, stored) = (rows.value(*at), stored[*at]);
+            matches.incoming[row as usize] += other.weight(stored);
+            let Some(match_count) = other.match_counts.get_mut(stored as usize) else { continue };
+            if self.touched.mark(stored as usize) {
+                matches.before.push((stored, *match_count));
             }
-            *partners += changelog::weight(&incoming.weights, row as usize);
-            other.mark_matches_changed(kept);
+            *match_count += changelog::weight(&incoming.weights, row as usize);
+            other.mark_matches_changed(stored);
         }
     }
 
@@ -376,7 +376,7 @@ impl Join {
             return Ok(());
         }
         let changed = matches.before.iter().filter_map(|(row, before)| {
-            let sign = self.sign(1 - side, *before, other.partners[*row as usize])?;
+            let sign = self.sign(1 - side, *before, other.match_counts[*row as usize])?;
             Some((*row, sign * other.weight(*row)))
         });
         let (rows, weights): (Vec<u32>, Vec<i64>) = changed.unzip();
@@ -520,8 +520,8 @@ impl PairOperator for Join {
     fn rows(&mut self, side: Side, batch: RecordBatch, next: &mut Next<'_>) -> Result<()> {
         let side = side as usize;
         self.sides.iter_mut().try_for_each(SideRows::sweep_expired)?;
-        let kept = self.process(side, &batch, Some(next))?;
-        self.sides[side].log_changes(kept)?;
+        let matchable = self.process(side, &batch, Some(next))?;
+        self.sides[side].log_changes(matchable)?;
         self.reserve_or_spill()
     }
 
@@ -548,10 +548,10 @@ impl PairOperator for Join {
     fn restore(&mut self, restored: Restored) -> Result<()> {
         for chunk in restored.chunks {
             let side = usize::from(chunk.table.min(1));
-            let kept = &self.sides[side];
-            let schema = match kept.is_updating() {
-                true => with_weight(&kept.schema),
-                false => Arc::clone(&kept.schema),
+            let stored = &self.sides[side];
+            let schema = match stored.is_updating() {
+                true => with_weight(&stored.schema),
+                false => Arc::clone(&stored.schema),
             };
             check_schema(&chunk.rows, &schema)?;
             self.process(side, &chunk.rows, None)?;

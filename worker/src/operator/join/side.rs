@@ -60,7 +60,7 @@ pub struct SideRows {
     pub(super) totals: Vec<i64>,
     /// The match count of each row. Empty unless the join has a filter and emits this side's rows on their
     /// own.
-    pub partners: Vec<i64>,
+    pub match_counts: Vec<i64>,
     counts_matches: bool,
     pub(super) live: usize,
     /// The last update time of each row; empty without a state TTL.
@@ -76,7 +76,7 @@ pub struct Incoming {
     pub rows: RecordBatch,
     pub weights: Weights,
     /// The same rows in the input schema, for the state log.
-    pub kept: RecordBatch,
+    pub matchable: RecordBatch,
     pub keys: Vec<ArrayRef>,
     /// The hash of each whole row; empty on an insert-only side.
     pub hashes: Vec<u64>,
@@ -105,7 +105,7 @@ impl SideRows {
             weights: Vec::new(),
             hashes: Vec::new(),
             totals: Vec::new(),
-            partners: Vec::new(),
+            match_counts: Vec::new(),
             counts_matches,
             live: 0,
             changed_ms: Vec::new(),
@@ -158,14 +158,21 @@ impl SideRows {
         }
         let Some(valid) = valid.filter(|valid| valid.null_count() > 0) else {
             let hashes = self.hashes_of(&rows)?;
-            return Ok(Incoming { rows, weights, kept: batch.clone(), keys, hashes, null_key_rows: None });
+            return Ok(Incoming {
+                rows,
+                weights,
+                matchable: batch.clone(),
+                keys,
+                hashes,
+                null_key_rows: None,
+            });
         };
         let mask = BooleanArray::new(valid.into_inner(), None);
         let without = changelog::split(&filter_record_batch(batch, &arrow::compute::not(&mask)?)?)?;
-        let kept = filter_record_batch(batch, &mask)?;
-        let (rows, weights) = changelog::split(&kept)?;
+        let matchable = filter_record_batch(batch, &mask)?;
+        let (rows, weights) = changelog::split(&matchable)?;
         let (keys, hashes) = (self.keys_of(&rows)?, self.hashes_of(&rows)?);
-        Ok(Incoming { rows, weights, kept, keys, hashes, null_key_rows: Some(without) })
+        Ok(Incoming { rows, weights, matchable, keys, hashes, null_key_rows: Some(without) })
     }
 
     fn hashes_of(&self, rows: &RecordBatch) -> Result<Vec<u64>> {
@@ -271,9 +278,9 @@ impl SideRows {
     }
 
     /// Adds `weight` to a stored row, and returns `false` if there is no such row. Rows of one key are
-    /// considered equal if their 64-bit hashes are. `partners` is the match count to set if a tombstone is
+    /// considered equal if their 64-bit hashes are. `match_count` is stored with the row if a tombstone is
     /// revived.
-    fn add_weight(&mut self, key: usize, hash: u64, weight: i64, partners: Option<i64>) -> bool {
+    fn add_weight(&mut self, key: usize, hash: u64, weight: i64, match_count: Option<i64>) -> bool {
         let (mut before, mut at) = (NONE, self.first[key]);
         while at != NONE && self.hashes[at as usize] != hash {
             (before, at) = (at, self.next[at as usize]);
@@ -290,8 +297,8 @@ impl SideRows {
         let is_live = self.weights[row] != 0;
         if !was_live {
             self.live += 1;
-            if let (Some(partners), Some(kept)) = (partners, self.partners.get_mut(row)) {
-                *kept = partners;
+            if let (Some(match_count), Some(stored)) = (match_count, self.match_counts.get_mut(row)) {
+                *stored = match_count;
             }
         }
         if !is_live {
@@ -338,7 +345,7 @@ impl SideRows {
             self.changed_ms.resize(self.rows.count(), expiry.now_ms());
         }
         if self.counts_matches {
-            self.partners.extend_from_slice(&kept.partners);
+            self.match_counts.extend_from_slice(&kept.partners);
         }
         Ok(())
     }
@@ -406,7 +413,7 @@ impl SideRows {
             }
         };
         gather(&mut self.weights);
-        gather(&mut self.partners);
+        gather(&mut self.match_counts);
         gather(&mut self.changed_ms);
         if !self.hashes.is_empty() {
             self.hashes = live.iter().map(|row| self.hashes[*row as usize]).collect();
@@ -476,7 +483,7 @@ impl SideRows {
             + self.hashes.capacity()
             + self.totals.capacity()
             + self.changed_ms.capacity()
-            + self.partners.capacity();
+            + self.match_counts.capacity();
         let spilled = self.spilled.as_ref().map_or(0, SpilledSide::bytes);
         self.rows.bytes() + numbers * size_of::<u32>() + wide * size_of::<i64>() + self.log.bytes() + spilled
     }

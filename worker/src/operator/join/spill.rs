@@ -302,7 +302,7 @@ impl SideRows {
             numbers: rows.iter().map(|row| self.hashes[*row as usize]).collect(),
             columns: self.rows.take(&rows)?,
             weights: pick(&self.weights),
-            partners: pick(&self.partners),
+            partners: pick(&self.match_counts),
             changed_ms: pick(&self.changed_ms),
         };
         let row_keys: Vec<u32> = rows.iter().map(|row| self.key_of[*row as usize]).collect();

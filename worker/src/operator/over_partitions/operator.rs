@@ -72,7 +72,7 @@ impl OverPartitions {
     fn touched_rows(&mut self, batch: &RecordBatch) -> Result<(Vec<u32>, RecordBatch)> {
         let (rows, weights) = changelog::split(batch)?;
         let partitions = self.partitions.intern(&rows)?;
-        let own = hashes(rows.columns(), rows.num_rows())?;
+        let input_hashes = hashes(rows.columns(), rows.num_rows())?;
         partitions.iter().for_each(|partition| {
             self.touched.mark(*partition);
         });
@@ -84,7 +84,7 @@ impl OverPartitions {
         for (row, partition) in partitions.iter().enumerate() {
             let weight = changelog::weight(&weights, row);
             if weight < 0 {
-                *retractions.entry((*partition, own[row])).or_default() -= weight;
+                *retractions.entry((*partition, input_hashes[row])).or_default() -= weight;
             }
         }
         let mut stays = |partition: usize, hash: u64| match retractions.get_mut(&(partition, hash)) {
@@ -97,12 +97,12 @@ impl OverPartitions {
         let mut kept = Vec::with_capacity(before.len());
         for partition in touched {
             let list = self.partitions.list(partition as usize).iter();
-            kept.extend(list.filter(|row| stays(partition as usize, self.partitions.hashes(**row).own)));
+            kept.extend(list.filter(|row| stays(partition as usize, self.partitions.hashes(**row).input)));
         }
         let mut added = Vec::new();
         for (row, partition) in partitions.iter().enumerate() {
             for _ in 0..changelog::weight(&weights, row) {
-                if stays(*partition, own[row]) {
+                if stays(*partition, input_hashes[row]) {
                     added.push(row as u32);
                 }
             }
@@ -116,15 +116,15 @@ impl OverPartitions {
     }
 
     /// Diffs the rows emitted so far against the recomputed rows. Returns `None` if nothing changed.
-    fn changes(&self, before: &[u32], now: Vec<RecordBatch>) -> Result<Option<RecordBatch>> {
+    fn changes(&self, before: &[u32], current: Vec<RecordBatch>) -> Result<Option<RecordBatch>> {
         let columns = without_weight(&self.output);
-        let now = concat_batches(&columns, &now)?;
+        let current = concat_batches(&columns, &current)?;
         let mut out: HashMap<u64, Vec<u32>> = HashMap::new();
         for row in before {
             out.entry(self.partitions.hashes(*row).whole).or_default().push(*row);
         }
         let mut new = Vec::new();
-        for (row, hashes) in self.partitions.hashes_of(&now)?.iter().enumerate() {
+        for (row, hashes) in self.partitions.hashes_of(&current)?.iter().enumerate() {
             if out.get_mut(&hashes.whole).and_then(Vec::pop).is_none() {
                 new.push(row as u32);
             }
@@ -136,7 +136,7 @@ impl OverPartitions {
         }
         let weights = gone.iter().map(|_| -1).chain(new.iter().map(|_| 1));
         let weights: ArrayRef = Arc::new(Int64Array::from_iter_values(weights));
-        let parts = [self.partitions.take(&gone)?, take_record_batch(&now, &UInt32Array::from(new))?];
+        let parts = [self.partitions.take(&gone)?, take_record_batch(&current, &UInt32Array::from(new))?];
         let mut all = concat_batches(&columns, &parts)?.columns().to_vec();
         all.push(weights);
         Ok(Some(RecordBatch::try_new(Arc::clone(&self.output), all)?))
@@ -149,10 +149,10 @@ impl OverPartitions {
 
 impl Operator for OverPartitions {
     fn rows(&mut self, batch: RecordBatch, next: &mut Next<'_>) -> Result<()> {
-        let (before, now) = self.touched_rows(&batch)?;
-        let computed = match now.num_rows() {
+        let (before, current) = self.touched_rows(&batch)?;
+        let computed = match current.num_rows() {
             0 => Vec::new(),
-            _ => self.functions.run(self.functions.plan(), vec![vec![now]])?,
+            _ => self.functions.run(self.functions.plan(), vec![vec![current]])?,
         };
         let Some(changes) = self.changes(&before, computed)? else { return Ok(()) };
         self.partitions.change(&changes, usize::MAX)?;

@@ -39,7 +39,7 @@ pub struct Hashes {
     /// Covers all columns, to detect a changed result.
     pub whole: u64,
     /// Covers only the input columns, to find the row that a retraction refers to.
-    pub own: u64,
+    pub input: u64,
 }
 
 impl Partitions {
@@ -86,8 +86,8 @@ impl Partitions {
     /// Computes both hashes for each of `rows`.
     pub fn hashes_of(&self, rows: &RecordBatch) -> Result<Vec<Hashes>> {
         let whole = hashes(rows.columns(), rows.num_rows())?;
-        let own = hashes(&rows.columns()[..self.width], rows.num_rows())?;
-        Ok(whole.into_iter().zip(own).map(|(whole, own)| Hashes { whole, own }).collect())
+        let input = hashes(&rows.columns()[..self.width], rows.num_rows())?;
+        Ok(whole.into_iter().zip(input).map(|(whole, input)| Hashes { whole, input }).collect())
     }
 
     /// Returns the row ids of a partition, in insertion order.
@@ -132,9 +132,9 @@ impl Partitions {
         }
         for partition in partitions {
             let list = &mut self.lists[partition];
-            let over = list.len().saturating_sub(keep);
-            list.drain(..over);
-            self.live -= over;
+            let excess = list.len().saturating_sub(keep);
+            list.drain(..excess);
+            self.live -= excess;
         }
         self.compact()
     }
