@@ -1,11 +1,11 @@
-//! A worker's bookkeeping of task attempts: the highest term seen, the running tasks and the final states of
-//! the others.
+//! A worker's bookkeeping of task attempts: the running tasks and the final states of the others. It also
+//! fences off stale commands, by the term (election number) of the leading JobManager and by a per-job epoch.
 //!
 //! It does no I/O and is generic over the task, so the simulation (`integration/sim`) applies the same rules
 //! to its own tasks.
 //!
-//! An attempt is remembered until its job is forgotten. This makes a repeated `Deploy` harmless, and lets the
-//! worker resend a final state that the leader may have missed.
+//! An attempt is remembered until the leader sends `ForgetJob`. This makes a repeated `Deploy` harmless, and
+//! lets the worker resend a final state when it registers again after a broken connection.
 
 use std::{
     collections::{BTreeMap, btree_map::Entry},

@@ -1,4 +1,5 @@
-//! A shared handle through which tasks send messages to the current leader, across reconnects.
+//! A shared handle through which tasks send messages to the leading JobManager. It stays valid across
+//! reconnects, each of which starts a new session.
 
 use std::time::Duration;
 

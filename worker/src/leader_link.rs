@@ -1,6 +1,9 @@
-//! The worker's side of the session with the leader: registration, heartbeats, commands and reconnection.
+//! The worker's side of its connection (session) to the leading JobManager: registration, heartbeats,
+//! commands and reconnection.
 //!
-//! Tasks keep running while the worker looks for the leader, so a leader change restarts nothing.
+//! With high availability, several JobManagers (members) elect the leader. Each new leader has a higher term,
+//! and `TaskTable::admits` rejects commands from a lower one. Tasks keep running while the worker looks for
+//! the leader, so a leader change restarts nothing.
 
 use std::{sync::Arc, time::Duration};
 

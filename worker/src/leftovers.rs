@@ -50,6 +50,7 @@ impl Leftovers {
     }
 
     async fn try_remove(&self, connectors: &BuiltinConnectors) -> Result<(), Error> {
+        // `remove_state` returns `true` if the job can still be restored. Its staged output must then stay.
         if let Some(folder) = &self.checkpoints
             && leftovers::remove_state(connectors, folder).await?
         {

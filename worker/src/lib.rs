@@ -1,5 +1,5 @@
-//! The data plane. A worker, the equivalent of Flink's TaskManager, receives tasks from the leader, runs
-//! their fragments on its compute threads, and moves rows between them.
+//! The data plane. A worker, the equivalent of Flink's TaskManager, receives tasks from the leader (the
+//! leading JobManager), runs them on its compute threads, and moves rows between them.
 //!
 //! Commands arrive over the [`leader_link`], and the [`task_table`] turns them into [`task`]s. Tasks read and
 //! write through the [`exchange`] and the connectors. Batches are never processed on the runtime that sends

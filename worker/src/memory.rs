@@ -20,8 +20,8 @@ use crate::spill_pool::SpillPool;
 /// How many of the largest consumers an out-of-memory error lists.
 const TOP_CONSUMERS: NonZeroUsize = NonZeroUsize::new(3).expect("3 is not zero");
 
-/// A spilled sort may merge one run at a time per this many bytes of pool. With unlimited fan-in it would
-/// reserve all free memory and starve a concurrent sort, such as the other side of a join.
+/// A spilled sort merges at most `pool size / MERGE_SHARE_BYTES` sorted runs at once. With unlimited fan-in
+/// it would reserve all free memory and starve a concurrent sort, such as the other side of a join.
 const MERGE_SHARE_BYTES: usize = 16 << 20;
 const MERGE_FAN_IN_MIN: usize = 2;
 

@@ -1,6 +1,9 @@
-//! The tasks of this worker, by job. Executes the leader's commands and reports task state changes back.
+//! The tasks of this worker, by job. Executes the commands of the leader (the leading JobManager) and reports
+//! task state changes back.
 //!
-//! The bookkeeping of attempts is in [`attempts`](crate::attempts).
+//! A session is one connection to the leader, and starts with a registration that lists the worker's tasks. A
+//! job's records stay until the leader tells the worker to forget it. The bookkeeping of attempts is in
+//! [`attempts`](crate::attempts).
 
 use std::{
     collections::{HashMap, hash_map::Entry},
@@ -92,8 +95,8 @@ impl TaskTable {
         Self { exchange, connectors, runtime_env, compute, slots, leader, state, tracker }
     }
 
-    /// Records the term of a command. Returns `false` if a higher term has been seen, in which case the
-    /// command must be ignored.
+    /// Records the leadership term of a command. Returns `false` if a higher term has been seen: the command
+    /// is from a replaced leader and must be ignored.
     pub fn admits(&self, term: Term) -> bool {
         self.state.lock().attempts.admits(term)
     }
@@ -229,7 +232,7 @@ impl TaskTable {
         self.running(&[attempt]).for_each(|task| task.align(allowed_ms));
     }
 
-    /// Grants a task credit for more chunks of its live result.
+    /// Lets a task send more result chunks, because the client has consumed that many.
     pub fn result_taken(&self, attempt: Attempt, chunks: u32) {
         self.running(&[attempt]).for_each(|task| task.result_taken(chunks));
     }

@@ -1,5 +1,5 @@
-//! The crate's entry point: starts a worker from its configuration and a link to the leader, and shuts it
-//! down.
+//! The crate's entry point: starts a worker (Flink's TaskManager) from its configuration and a link to the
+//! leading JobManager, and shuts it down.
 
 use std::{
     io,

@@ -3,6 +3,9 @@
 //! Before planning, `t` is wrapped in an `AsOf` node that only knows the name `a.time`. After planning, that
 //! name is resolved against the join's left side. Processing time makes a lookup join, and event time makes a
 //! temporal join.
+//!
+//! A `Dimension` holds the catalog's information about `t`. Its `asking` field has the settings from a
+//! `LOOKUP` hint.
 
 use std::{collections::BTreeMap, sync::Arc};
 

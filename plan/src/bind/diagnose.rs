@@ -1,5 +1,5 @@
-//! Completes an error from its subject, the name that it is about: finds its position in the statement, and
-//! suggests a function name.
+//! Adds a position in the statement and a "did you mean" suggestion to planning errors. Both are derived from
+//! the error's subject: the offending table, column, function or option name.
 
 use sqlparser::tokenizer::Token;
 use thalweg_graph::{

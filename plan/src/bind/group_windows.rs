@@ -34,7 +34,7 @@ const PROPERTIES: &[(&str, Property)] = &[
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 enum Property {
-    /// A window column, as an index into [`BORDER_NAMES`].
+    /// `window_start`, `window_end` or `window_time`, as an index into [`BORDER_NAMES`].
     Column(usize),
     /// The processing time of the result.
     ProcessingTime,

@@ -1,7 +1,7 @@
-//! The binder's entry points for other crates, which return `SqlError`.
+//! The binder's entry points for other crates. Binding resolves a parsed statement against the catalogs.
 //!
-//! The session calls the crate-private functions behind them, whose errors also carry the name that they are
-//! about (`PlanError::subject`).
+//! Each wraps a crate-private function and reduces its `PlanError` to an `SqlError`, which lacks the
+//! offending name (`PlanError::subject`).
 
 use datafusion::logical_expr::LogicalPlan;
 use thalweg_graph::{

@@ -3,6 +3,8 @@
 //! A name in a hint is only meaningful inside its own `SELECT`. So before planning, each hinted table is
 //! wrapped in a subquery with a unique alias. After planning, that alias shows where to insert a
 //! `HintedNode`.
+//!
+//! A `Wish` is one hint as it applies to one table.
 
 use std::{collections::BTreeSet, ops::ControlFlow, sync::Arc};
 

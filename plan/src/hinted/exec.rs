@@ -1,4 +1,6 @@
 //! The physical node that carries a join hint until the join hint rule removes it.
+//!
+//! The hint (`JoinWish`) names a strategy, such as `BROADCAST`, for the join that reads this node.
 
 use std::{fmt, sync::Arc};
 

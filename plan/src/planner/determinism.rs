@@ -4,6 +4,8 @@
 //! Doubtful cases count as nondeterministic, which only costs extra work after an output is lost.
 //! Floating-point sums count as deterministic although their last digits depend on row order, because each
 //! key's value comes from a single attempt.
+//!
+//! A fragment is the part of the physical plan that one vertex runs.
 
 use std::sync::Arc;
 

@@ -10,6 +10,8 @@
 //!
 //! A vertex has one subtask per partition of its fragment, and partition `i` of a source always belongs to
 //! subtask `i`. Identical producers, such as a view that is read twice, share one vertex.
+//!
+//! A fragment is the part of the physical plan that one vertex runs.
 
 use std::{collections::HashMap, sync::Arc};
 

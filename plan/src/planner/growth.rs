@@ -35,6 +35,7 @@ pub fn check(plan: &LogicalPlan) -> Result<(), SqlError> {
     Err(SqlError::new(SqlErrorCode::Unsupported, message))
 }
 
+/// Returns the sizes of the plan's output columns, and adds the growth of its filters to `grown`.
 fn sizes(plan: &LogicalPlan, grown: &mut usize) -> Sizes {
     let inputs: Vec<Sizes> = plan.inputs().into_iter().map(|input| sizes(input, grown)).collect();
     let width = plan.schema().fields().len();

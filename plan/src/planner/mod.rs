@@ -97,7 +97,8 @@ pub async fn plan_job(request: PlanRequest<'_>) -> Result<JobGraph, SqlError> {
     build_job_graph(request).await.map_err(|error| error.sql)
 }
 
-/// Like `plan_job`, but the error keeps the name that it is about.
+/// Like `plan_job`, but the error also carries the offending name, from which the caller finds its position
+/// in the statement.
 pub(crate) async fn build_job_graph(request: PlanRequest<'_>) -> Result<JobGraph, PlanError> {
     for root in &request.roots {
         refuse_recursion(&root.plan)?;

@@ -18,7 +18,7 @@ use crate::{
 /// The outcome of a restore for the state of one operator, source or sink.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Fate {
-    /// `checkpoint_uids` (restored), `rebuilt` (starts empty) or `dropped` (not claimed by the job).
+    /// One of "kept" (restored), "rebuilt" (starts empty) or "dropped" (not claimed by the job).
     pub what: &'static str,
     pub uid: String,
     /// An explanation for the user.

@@ -1,5 +1,8 @@
 //! Split assignment: divides a scan's files into byte ranges and assigns them to partitions, balancing size
 //! and preferring data locality.
+//!
+//! It runs once per fragment, the part of the physical plan that one vertex runs. On a cluster, each
+//! partition is one subtask.
 
 use std::{collections::BTreeMap, sync::Arc};
 

@@ -1,4 +1,7 @@
 //! Operator specs for lookup joins and temporal joins (`FOR SYSTEM_TIME AS OF`).
+//!
+//! The planner writes them, and workers build operators from them. Fields of type `Bytes` hold encoded
+//! DataFusion expressions or plans.
 
 use bytes::Bytes;
 use serde::{Deserialize, Serialize};

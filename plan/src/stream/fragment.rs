@@ -22,7 +22,8 @@ pub struct StreamFragment {
     pub head: Head,
     /// The operators, in the order in which rows pass through them.
     pub chain: Vec<OperatorSpec>,
-    /// Whether the output has a weight column.
+    /// Whether the output is a changelog. It then has a weight column, in which 1 inserts a row and -1
+    /// retracts it.
     pub updating: bool,
     /// The uid of the sink's state (see [`OperatorSpec::uid`]). `None` if the vertex has no sink.
     pub sink: Option<String>,
@@ -274,7 +275,7 @@ pub enum Phase {
         /// Index of the event time column.
         time: u32,
     },
-    /// Pre-aggregates rows per pane, to reduce the data sent over the exchange.
+    /// Pre-aggregates rows per pane (Flink's slice), to reduce the data sent over the exchange.
     Local {
         /// Index of the event time column.
         time: u32,

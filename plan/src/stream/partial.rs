@@ -2,6 +2,8 @@
 //!
 //! A partial row has the key columns, the total weight of its input rows and each aggregate's state. Partial
 //! rows can be merged in any order.
+//!
+//! A row's weight replaces Flink's `RowKind`: 1 inserts it, -1 retracts it, and 2 inserts it twice.
 
 use std::sync::Arc;
 

@@ -1,7 +1,9 @@
 //! Operator specs for updating queries: group aggregation, Top-N, `OVER`, regular joins and final results.
+//! The planner writes them, and workers build operators from them.
 //!
-//! Expressions refer to the row columns without the weight. The schema shows whether rows have weights (see
-//! [`super::changelog`]).
+//! Fields of type `Bytes` hold encoded DataFusion expressions or plans. An updating stream's schema ends with
+//! a weight column, in which 1 inserts a row and -1 retracts it (see [`super::changelog`]). Expressions refer
+//! to the columns without it.
 
 use bytes::Bytes;
 use serde::{Deserialize, Serialize};

@@ -80,7 +80,8 @@ pub struct WatermarkNode {
     pub time: Column,
     /// The watermark for a row. No later row is expected at or before this time.
     pub expression: Expr,
-    /// Columns whose filters may be pushed below this node (see [`crate::Connectors::steady_columns`]).
+    /// Columns whose filters cannot stall the watermark and may therefore be pushed below this node (see
+    /// [`crate::Connectors::steady_columns`]).
     pub steady: Vec<String>,
     pub options: WatermarkOptions,
 }

@@ -1,4 +1,5 @@
-//! Validates buffer offsets and lengths in an untrusted block before Arrow decodes it.
+//! Validates buffer offsets and lengths in an untrusted block (a piece of an Arrow IPC stream from another
+//! task) before Arrow decodes it.
 //!
 //! Arrow's reader would allocate whatever uncompressed length a buffer claims.
 

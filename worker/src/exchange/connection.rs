@@ -1,4 +1,5 @@
-//! The I/O that both ends of a data connection share: the preface, vectored frame writes, pings and timeouts.
+//! The I/O that both ends of a worker-to-worker connection share: the preface (magic bytes and protocol
+//! version), vectored frame writes, pings and timeouts. A block is a frame's worth of Arrow-encoded rows.
 
 use std::{
     io::{self, IoSlice},

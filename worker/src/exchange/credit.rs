@@ -4,6 +4,8 @@
 //! blocks. A slow consumer withholds part of it, so that only about half a second of work is in flight. For
 //! example, with a 1 MiB window and a consumer that processes 200 KiB/s, about 100 KiB circulate and the rest
 //! is withheld.
+//!
+//! A block is an encoded batch of rows, and `Pace` measures the consumer's throughput.
 
 use std::time::Instant;
 

@@ -1,5 +1,8 @@
 //! The consumer's side of data connections. A worker keeps one connection to each worker that it reads from,
 //! and multiplexes all channels over it.
+//!
+//! A channel carries one subpartition, as blocks of Arrow-encoded rows. The producer sends only as many bytes
+//! as this side has granted credit for.
 
 use std::{
     collections::{HashMap, VecDeque},

@@ -3,6 +3,8 @@
 //! Each channel has its own `Pump` task, which sends only as much as the consumer has granted credit for. A
 //! slow consumer therefore does not block other channels on the same connection. Sockets are served on the
 //! runtime that starts the server, and batches are encoded on the compute runtime.
+//!
+//! A channel carries one subpartition, as blocks of Arrow-encoded rows.
 
 use std::{
     collections::{HashMap, hash_map::Entry},

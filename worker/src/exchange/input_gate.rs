@@ -1,6 +1,6 @@
 //! Reads a task's input edges from local queues, local shuffle files or other workers.
 //!
-//! Batch fragments read through their [`thalweg_plan::exec::ExchangeSourceExec`] leaves, which get only rows.
+//! Batch plans read through their [`thalweg_plan::exec::ExchangeSourceExec`] leaves, which get only rows.
 //! Streaming tasks get watermarks and barriers too.
 
 use std::{collections::VecDeque, sync::Arc};
@@ -150,6 +150,7 @@ fn fetch_failed(request: OpenRequest, why: String) -> DataFusionError {
     DataFusionError::External(Box::new(FetchFailed { partition: request.partition, why }))
 }
 
+/// The reader of one producer's subpartition. It is opened on first use.
 enum Source {
     Closed {
         exchange: Arc<Exchange>,

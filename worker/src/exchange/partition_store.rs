@@ -2,8 +2,8 @@
 //! ones.
 //!
 //! The consumer of a pipelined partition may arrive before its producer, and then waits with a timeout. A
-//! partition is removed when all its queues have been taken, when it is released, or when its job is
-//! forgotten.
+//! partition is removed when consumers have taken all its queues, or when the JobManager releases it or tells
+//! the worker to forget its job.
 
 use std::{
     collections::{HashMap, HashSet},

@@ -1,5 +1,7 @@
 //! A task's output on one edge. Rows are partitioned into lanes, coalesced into full batches, and written to
 //! queues or a shuffle file.
+//!
+//! A lane is a subpartition, except that a broadcast has a single lane that feeds all subpartitions.
 
 use std::{
     path::PathBuf,
@@ -39,7 +41,8 @@ const BUFFERED_BYTES_MAX: usize = 16 << 20;
 const QUEUE_BYTES_MIN: usize = 256 << 10;
 const QUEUE_BYTES_MAX: usize = 4 << 20;
 
-/// The output of one attempt on one edge, shared by all streams that the attempt runs.
+/// The output of one attempt on one edge. A batch attempt may run several plan partitions (streams) at once,
+/// each with its own writer.
 pub struct ResultPartition {
     descriptor: ResultPartitionDescriptor,
     schema: SchemaRef,
@@ -173,7 +176,7 @@ impl ResultPartition {
         Ok(())
     }
 
-    /// Broadcasts a signal to all consumers. Shuffle files carry no signals.
+    /// Broadcasts a watermark, idle marker or barrier to all consumers. Shuffle files carry none of these.
     async fn signal(&self, signal: Signal) {
         let Target::Queues(queues) = &self.target else { return };
         for queue in queues {

@@ -17,7 +17,7 @@ use super::{
 };
 use crate::counters::Stopwatch;
 
-/// The queue space that a signal is charged.
+/// The queue space charged for a signal (a watermark, idle marker or barrier).
 const SIGNAL_BYTES: usize = 64;
 /// The capacity never shrinks below this, however slow the consumer is.
 const CAPACITY_BYTES_MIN: usize = 4 << 10;

@@ -1,8 +1,9 @@
-//! The stored format of a state chunk.
+//! The format of a state chunk (an immutable batch of an operator's state rows) in checkpoint and spill
+//! files.
 //!
-//! A block is a 64-bit little-endian XXH3 checksum, followed by the Arrow IPC stream that it covers. The
-//! checksum is verified before decoding. The last column holds each row's key group, and the IPC stream
-//! itself records whether it is compressed.
+//! Each chunk is stored as one block: a 64-bit little-endian XXH3 checksum, followed by the Arrow IPC stream
+//! that it covers. The checksum is verified before decoding. The last column holds each row's key group, and
+//! the IPC stream itself records whether it is compressed.
 
 use std::{io::Cursor, sync::Arc};
 

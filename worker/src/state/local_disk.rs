@@ -51,8 +51,8 @@ impl LocalDisk {
         self.memory_bytes() / SHARE_DIVISOR
     }
 
-    /// Tries to resize `memory` to `bytes` of state plus `others`. Returns `false` if `bytes` exceeds the
-    /// operator's share or the pool is exhausted.
+    /// Tries to resize `memory` to `bytes + others`. Only `bytes` counts against the operator's share.
+    /// Returns `false` if it exceeds that share or the pool is exhausted.
     pub fn takes(&self, memory: &MemoryReservation, bytes: usize, others: usize) -> bool {
         bytes <= self.share_bytes() && memory.try_resize(bytes + others).is_ok()
     }

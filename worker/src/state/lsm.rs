@@ -166,8 +166,9 @@ impl LsmTable {
         writing.finish().map_err(failed)
     }
 
-    /// Returns a snapshot that can be read while the table changes. It skips rows last updated at or before
-    /// `oldest_ms`.
+    /// Returns a snapshot for a checkpoint, which can be read while the table changes. `table` is the
+    /// operator's id for this state table, and `groups` is the number of key groups. Rows last updated at or
+    /// before `oldest_ms` have expired and are skipped.
     pub fn all(&self, table: u16, groups: u16, oldest_ms: Option<i64>) -> Result<Arc<dyn StoredRows>> {
         let (keys, values) = self.layout.converters()?;
         Ok(Arc::new(TableSnapshot {

@@ -1,4 +1,6 @@
 //! The state that an operator hands over at a barrier, and the state that it gets back on restore.
+//!
+//! Keyed state consists of chunks: immutable batches of rows, which successive checkpoints share.
 
 use std::sync::Arc;
 

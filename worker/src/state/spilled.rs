@@ -1,4 +1,4 @@
-//! Spills state chunks to temporary files on the local disk.
+//! Spills state chunks (immutable batches of an operator's state rows) to temporary files on the local disk.
 
 use std::{
     fs::{self, File},

@@ -2,6 +2,9 @@
 //!
 //! Checkpoints are incremental. Each writes at most one file per attempt, with the chunks that are new, and
 //! refers to earlier files for the rest.
+//!
+//! A chunk is an immutable batch of state rows. The manifest is a checkpoint's metadata, which lists the
+//! chunks of every subtask.
 
 use std::{
     collections::{BTreeMap, BTreeSet, HashMap, HashSet},

@@ -1,4 +1,7 @@
 //! Runs the requests of a lookup join against the external table, in the background and with retries.
+//!
+//! The join operator holds a `Line`, a pair of channels. It sends a `Question` with a batch of keys, and
+//! receives an `Answer` with their rows.
 
 use std::{sync::Arc, time::Duration};
 

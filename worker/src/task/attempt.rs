@@ -1,5 +1,7 @@
 //! Runs one attempt of a subtask: builds its operators and outputs from the descriptor, drives them, and
 //! returns the outcome.
+//!
+//! The leader is the leading JobManager. `Ended` is the error type: the task failed or was cancelled.
 
 use std::{
     panic::AssertUnwindSafe,
@@ -58,7 +60,8 @@ pub struct TaskAttempt {
     commands: OnceLock<CommandSenders>,
     /// The final snapshot, set when a streaming task finishes.
     last: Arc<OnceLock<SubtaskSnapshot>>,
-    /// One permit for each live result chunk that the task may still send.
+    /// One permit for each chunk that the task may still send of a live result, which the client reads while
+    /// the query runs.
     credit: Arc<Semaphore>,
     /// The newest checkpoint that the leader has triggered on this task, or 0.
     triggered: AtomicU64,
@@ -81,7 +84,7 @@ pub struct TaskEnvironment {
     pub connectors: Arc<BuiltinConnectors>,
     /// The job's functions, settings and memory pool.
     pub job: Arc<TaskContext>,
-    /// The session in which the attempt was deployed. Result rows use only this session.
+    /// The connection to the leader over which the attempt was deployed. Result rows use only this one.
     pub session: mpsc::Sender<ToLeader>,
     /// The current leader, across reconnects.
     pub leader: Arc<Leader>,
@@ -392,6 +395,7 @@ impl TaskAttempt {
         }
     }
 
+    /// Opens the destination of rows that leave the job: the sink or the client, if the task has either.
     async fn last_output(
         &self,
         schema: &SchemaRef,

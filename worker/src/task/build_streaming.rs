@@ -1,5 +1,8 @@
 //! Builds a streaming task from its descriptor: creates the operator chain, restores its state, and opens its
 //! source or input edges.
+//!
+//! The fragment is the planner's description of the chain and its input (`Head`). The manifest is the
+//! metadata of the checkpoint to restore. `Ended` is the error type: the task failed or was cancelled.
 
 use std::{
     collections::BTreeSet,

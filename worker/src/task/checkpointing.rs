@@ -1,5 +1,5 @@
 //! A task's side of checkpointing. The snapshot taken at a barrier is stored in the background while
-//! processing continues, and then acknowledged to the leader.
+//! processing continues, and then acknowledged to the leading JobManager.
 
 use std::{
     collections::{BTreeMap, BTreeSet},
@@ -52,7 +52,7 @@ pub struct Checkpointing {
     prepared: BTreeMap<CheckpointId, Vec<Committable>>,
     /// Completion notices from the leader.
     completed: mpsc::Receiver<CheckpointId>,
-    /// Receives the task's final snapshot.
+    /// Receives the final snapshot, which stands in for the finished task in later checkpoints.
     last: Arc<OnceLock<SubtaskSnapshot>>,
 }
 

@@ -22,7 +22,7 @@ impl Ended {
         Ended::Failed { kind, message: message.into() }
     }
 
-    /// Creates the failure for a fragment that this worker cannot build.
+    /// Creates the failure for a task whose operators this worker cannot build.
     pub fn rejected(error: &DataFusionError) -> Self {
         Ended::failed(
             FailureKind::PlanRejected,

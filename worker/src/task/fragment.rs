@@ -1,4 +1,8 @@
-//! Builds the executable DataFusion plan of a batch task from its descriptor.
+//! Builds the executable DataFusion plan of a batch task from its fragment, the encoded part of the physical
+//! plan that its vertex runs.
+//!
+//! If an earlier attempt ran out of memory (`spills_joins`), `without_build_sides` replaces hash joins with
+//! sort-merge joins, which can spill.
 
 use std::sync::Arc;
 

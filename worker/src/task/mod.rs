@@ -1,5 +1,5 @@
-//! Task execution. An attempt decodes its fragment, drives it to the end, and reports its outcome once. Its
-//! rows go to other tasks, to a sink or to the client.
+//! Task execution. An attempt decodes its fragment (the vertex's part of the physical plan), drives it to the
+//! end, and reports its outcome once. Its rows go to other tasks, to a sink or to the client.
 //!
 //! [`attempt`] is the entry point. Batch tasks are built in [`fragment`]. Streaming tasks are built in
 //! [`build_streaming`] and run in [`streaming`].

@@ -25,7 +25,7 @@ use crate::{counters::TaskCounters, exchange::subpartition_queue::Demand};
 
 /// The operators that one stream runs.
 pub enum Work {
-    /// One partition of a batch fragment.
+    /// A batch task's DataFusion plan and the index of the partition to run.
     Partition(Arc<Runnable>, usize),
     /// The operator chain of a streaming task.
     Chain(Box<StreamingTask>),

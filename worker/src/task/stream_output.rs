@@ -1,4 +1,6 @@
-//! Fans out one stream's rows and signals to the task's output edges, and to its sink or the client.
+//! Fans out one stream's rows and signals (watermarks, idle markers and barriers) to the task's output edges,
+//! and to its sink or the client. A stream is a streaming task's operator chain or one partition of a batch
+//! plan.
 
 use std::{sync::Arc, time::Duration};
 
@@ -147,7 +149,7 @@ impl StreamOutput {
         result || self.edges.iter().chain(&self.late).any(PartitionWriter::holds_back)
     }
 
-    /// Sends the rows buffered for edges and for a live result.
+    /// Sends the rows buffered for edges, and for a client that reads the result while the query runs.
     pub async fn flush(&mut self) -> Result<(), Ended> {
         for edge in self.edges.iter_mut().chain(&mut self.late) {
             edge.flush().await?;

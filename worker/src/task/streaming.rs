@@ -1,5 +1,8 @@
 //! The event loop of a streaming task. It feeds input through the operator chain to the outputs, and handles
 //! barriers, processing-time timers, buffer timeouts and lookup results in between.
+//!
+//! A barrier's `then` is `GoOn` unless the job is stopping with a savepoint. `Ended` is the error type: the
+//! task failed or was cancelled.
 
 use std::{
     collections::BTreeSet,
@@ -90,6 +93,7 @@ impl StreamingTask {
         loop {
             // Yield regularly, even if the source is always ready.
             tokio::task::consume_budget().await;
+            // An operator needs no more input, such as a `LIMIT` that has been reached.
             if self.chain.is_over() {
                 return self.finish(&mut out, output, counters).await;
             }
@@ -121,6 +125,7 @@ impl StreamingTask {
                     }
                     continue;
                 }
+                // The chain is full while a lookup join has reached its limit of pending requests.
                 arrival = self.input.next(), if !self.chain.is_full() => arrival?,
             };
             let Some(arrival) = arrival else { return self.finish(&mut out, output, counters).await };

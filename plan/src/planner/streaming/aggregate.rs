@@ -1,5 +1,8 @@
 //! Chooses the operator for a streaming aggregation, and plans window aggregations. A parallel window
 //! aggregation runs in a local and a global phase.
+//!
+//! Windows are pending if a window table function has declared them but no operator has assigned them to rows
+//! yet. The aggregation then assigns them itself, by pane (Flink's slice), without copying rows.
 
 use std::{collections::BTreeSet, sync::Arc};
 
@@ -218,6 +221,7 @@ impl Translator<'_> {
         Ok(output_stream(&input, aggregate, pending, vertex))
     }
 
+    /// Converts the keys and aggregate calls to physical form. Window columns do not count as keys.
     pub(super) fn parts(
         &self,
         input: &Stream,

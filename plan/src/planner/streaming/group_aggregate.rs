@@ -1,5 +1,7 @@
 //! Plans aggregations without windows, which update each key's result as rows arrive. Includes mini-batch and
 //! local-global aggregation.
+//!
+//! A row's weight replaces Flink's `RowKind`: 1 inserts it, -1 retracts it, and 2 inserts it twice.
 
 use std::sync::Arc;
 

@@ -51,6 +51,7 @@ impl Translator<'_> {
             let both = left.schema.join(&right.schema)?;
             filter = Some(self.physical(condition, &both)?);
         }
+        // `takes_back`: the join emits unmatched rows, and retracts them when a match arrives.
         let updating = left.updating || right.updating || kind.takes_back();
         let vertex = self.graph.vertices.len();
         let (left_partitioning, parallelism) = self.key_partitioning(&left_keys)?;

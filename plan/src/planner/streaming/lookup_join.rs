@@ -2,6 +2,8 @@
 //! contents.
 //!
 //! Each subtask either caches the whole table or queries the external system by key.
+//!
+//! `Dimension` describes that table, and `Asking` holds the settings for asynchronous lookups.
 
 use datafusion::{
     common::JoinType,

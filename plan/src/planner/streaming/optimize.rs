@@ -16,8 +16,8 @@ use datafusion::{
 use super::source_reuse::SharedSources;
 use crate::{functions::temporal::for_each_batch, planner::read_fields, rules};
 
-/// The first rule splits an aggregation in two, and the inner one would never finish. The second relies on
-/// ordered or bounded input.
+/// The optimizer rules that streaming skips. The first splits an aggregation in two, and the inner one would
+/// never finish. The second relies on ordered or bounded input.
 const BATCH_ONLY: &[&str] = &["single_distinct_aggregation_to_group_by", "push_down_limit"];
 
 /// The rule that removes unused columns.

@@ -1,5 +1,8 @@
 //! Plans the general case of `OVER`: any function, any order and updating input. A new row can change results
 //! that were already emitted for its partition.
+//!
+//! The exception is a settled `OVER`: one over append-only input, ordered by event time, that reads no
+//! following rows. Its results never change.
 
 use std::sync::Arc;
 

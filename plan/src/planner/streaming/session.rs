@@ -1,5 +1,7 @@
 //! Plans session windows. An aggregation by session runs incrementally. Any other use buffers the rows until
 //! their session closes.
+//!
+//! `PendingWindows` describes a `SESSION` call whose windows have not been assigned to rows yet.
 
 use datafusion::{
     common::{Column, DFSchema},

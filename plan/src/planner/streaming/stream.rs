@@ -30,7 +30,8 @@ pub(super) struct Stream {
     /// The row columns, without the weight. While windows are pending, this lacks the window columns and may
     /// have hidden columns that the logical plan lacks.
     pub schema: DFSchemaRef,
-    /// Whether rows can be retracted. If so, a weight column follows the row columns.
+    /// Whether rows can be retracted. If so, a weight column follows the row columns. It replaces Flink's
+    /// `RowKind`: 1 inserts a row and -1 retracts it.
     pub updating: bool,
     /// The event time attributes.
     pub rowtimes: Vec<Column>,
@@ -47,8 +48,8 @@ pub(super) struct Stream {
 
 /// A window table function whose evaluation is deferred.
 ///
-/// Assigning windows copies each row once per window. A window aggregation avoids this by working on panes,
-/// so windows are assigned only if another operator needs them.
+/// Assigning windows copies each row once per window. A window aggregation avoids this by working on panes
+/// (Flink's slices), so windows are assigned only if another operator needs them.
 #[derive(Clone)]
 pub(super) struct PendingWindows {
     pub windows: PendingKind,

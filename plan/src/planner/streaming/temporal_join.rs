@@ -76,7 +76,7 @@ impl<'a> Condition<'a> {
 
 impl Translator<'_> {
     /// Partitions both sides by the primary key and adds the join, which buffers each left row until the
-    /// watermark passes it.
+    /// watermark passes it. `begin` is the column with the time at which a version becomes valid.
     pub(super) async fn temporal_join(
         &mut self,
         join: &Join,

@@ -118,7 +118,7 @@ impl Translator<'_> {
         Ok(Stream { window_columns, ..Stream::new(vertex, Arc::clone(&join.schema)) }.with_window_rowtime())
     }
 
-    /// Plans an inner join of rows whose times differ by at most `interval`.
+    /// Plans an inner join of rows whose time difference is within the bounds of `interval`.
     pub(super) async fn interval_join(
         &mut self,
         join: &Join,

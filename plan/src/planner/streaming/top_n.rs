@@ -95,6 +95,7 @@ pub(super) fn match_rank_filter(filter: &Filter) -> Result<Option<RankFilter<'_>
     Ok(Some(RankFilter { filter, found, range, rest, with_rank: true }))
 }
 
+/// Finds a lone `ROW_NUMBER()` at the top of the plan, looking through projections and aliases.
 fn find(plan: &LogicalPlan) -> Option<RowNumber<'_>> {
     match plan {
         LogicalPlan::Window(window) => {

@@ -2,6 +2,9 @@
 //!
 //! This file has the dispatch, sources, projections, filters, unions and window assignment. The sibling
 //! modules add the stateful operators.
+//!
+//! A window table function adds no window columns at first. Its windows stay pending until an operator reads
+//! those columns, because an aggregation can assign windows itself without copying each row once per window.
 
 use std::{future::Future, pin::Pin, sync::Arc};
 
@@ -162,7 +165,7 @@ impl Translator<'_> {
         Ok(Stream { updating, ..Stream::new(vertex, Arc::clone(leaf.schema())) })
     }
 
-    /// Returns whether the scan produces weighted rows.
+    /// Returns whether the scan produces updates or deletes as well as inserts.
     fn is_changelog(&self, plan: &Arc<dyn ExecutionPlan>) -> Result<bool, PlanError> {
         let leaf = plan.downcast_ref::<CooperativeExec>().map_or(plan, |cooperative| cooperative.input());
         let Some(source) = leaf.downcast_ref::<ConnectorSourceExec>() else { return Ok(false) };

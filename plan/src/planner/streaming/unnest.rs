@@ -20,7 +20,8 @@ use crate::{
 };
 
 impl Translator<'_> {
-    /// Adds the stateless operator. It copies the weight, so retracting a row retracts all its elements.
+    /// Adds the stateless operator. It copies the weight column, which marks inserts and retractions, so
+    /// retracting a row retracts all its elements.
     pub(super) async fn unnest(&mut self, unnest: &Unnest) -> Result<Stream, PlanError> {
         let input = self.translate(&unnest.input).await?;
         let mut fields = fields_of(unnest.input.schema());

@@ -1,4 +1,5 @@
-//! Builds the operator chain of a streaming vertex, and derives its fragment, name and `EXPLAIN` text.
+//! Builds the operator chain of a streaming vertex, and derives its name, its `EXPLAIN` text and its fragment
+//! (the serializable form that workers receive).
 
 use std::{collections::BTreeMap, sync::Arc};
 
@@ -20,7 +21,7 @@ pub(super) struct StreamVertex {
     pub parallelism: u32,
     pub input: VertexInput,
     pub chain: Vec<ChainEntry>,
-    /// Whether its output has a weight column.
+    /// Whether its output is a changelog, with a weight column that marks inserts and retractions.
     pub updating: bool,
     /// The output edge for late rows.
     pub late: Option<EdgeId>,

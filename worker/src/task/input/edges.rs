@@ -44,11 +44,13 @@ impl futures::Stream for Producer {
 
 /// The combined input from all producers on a task's input edges.
 pub struct EdgeInput {
+    /// The operator input that each producer feeds. Only a join has a right side.
     sides: Vec<Side>,
     /// The producers that are being polled.
     reading: FuturesUnordered<StreamFuture<Producer>>,
     /// The producers that are blocked for barrier alignment.
     blocked: Vec<Producer>,
+    /// The number of producers that have finished.
     ended: usize,
     time: AlignedWatermark,
     alignment: Option<Alignment>,
@@ -151,6 +153,7 @@ impl EdgeInput {
         self.aligned()
     }
 
+    /// Returns the barrier and unblocks the producers, once every unfinished producer has sent it.
     fn aligned(&mut self) -> Option<Arrival> {
         let alignment =
             self.alignment.take_if(|alignment| alignment.arrived.len() + self.ended >= self.sides.len())?;
