@@ -204,7 +204,7 @@ async fn run_session(
         response = timeout(WELCOME_TIMEOUT, session.receiver.recv()) => response,
         () = stop.cancelled() => return SessionEnd::Stopped(stopped_locally()),
     };
-    let (term, every, silence_max) = match response {
+    let (term, heartbeat_period, leader_timeout) = match response {
         Ok(Some(ToWorker::Welcome { term, heartbeat_interval, heartbeat_timeout, job_managers })) => {
             if let Some(members) = &mut members {
                 members.replace(job_managers);
@@ -227,8 +227,9 @@ async fn run_session(
         }
     }
     tracing::info!(term = term.0, "registered with the JobManager");
-    let mut watch = LeaderWatch { max: silence_max, probe_after: every + PROBE_AFTER, members, term };
-    let end = serve_commands(&mut session, tasks, stop, every, &mut watch).await;
+    let mut watch =
+        LeaderWatch { max: leader_timeout, probe_after: heartbeat_period + PROBE_AFTER, members, term };
+    let end = serve_commands(&mut session, tasks, stop, heartbeat_period, &mut watch).await;
     tasks.disconnect();
     if let SessionEnd::Stopped(Stopped::InOrder(reason)) = &end {
         let goodbye = ToLeader::Goodbye { reason: reason.clone() };

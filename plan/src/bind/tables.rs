@@ -124,6 +124,7 @@ impl Binder<'_> {
         let expression = self.expression(&watermark.column, &watermark.expression, input.schema())?;
         let time = input.schema().qualified_field_with_unqualified_name(&watermark.column);
         let time = time?.into();
+        // Filters on these columns cannot stall the watermark, so they may run before it is generated.
         let steady =
             self.connectors.steady_columns(table).iter().map(|column| (*column).to_owned()).collect();
         let options = WatermarkOptions::of(&table.options).map_err(|why| {

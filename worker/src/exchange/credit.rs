@@ -52,7 +52,7 @@ impl Credit {
         let window_bytes = self.pace.limit(min_bytes..=self.window_bytes);
         let due_bytes = self.owed_bytes.saturating_sub(self.window_bytes - window_bytes);
         let is_due = due_bytes >= window_bytes / 4 || is_last;
-        self.give(if is_due { due_bytes } else { 0 })
+        self.grant(if is_due { due_bytes } else { 0 })
     }
 
     /// Returns whether any credit is being withheld.
@@ -63,10 +63,10 @@ impl Credit {
     /// Returns all withheld credit. Called when nothing has arrived for a while, because the next block may
     /// need the full window.
     pub fn all(&mut self) -> u32 {
-        self.give(self.owed_bytes)
+        self.grant(self.owed_bytes)
     }
 
-    fn give(&mut self, bytes: usize) -> u32 {
+    fn grant(&mut self, bytes: usize) -> u32 {
         self.owed_bytes -= bytes;
         // `bytes` is at most the window, which fits in a `u32`.
         bytes as u32

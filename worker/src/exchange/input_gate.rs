@@ -119,7 +119,7 @@ impl InputGates {
         schema: &SchemaRef,
     ) -> impl Stream<Item = Result<Event>> + use<> {
         let counters = Arc::clone(&self.counters);
-        let source = Source::Closed {
+        let source = Source::Unopened {
             exchange: Arc::clone(&self.exchange),
             location,
             request,
@@ -152,7 +152,7 @@ fn fetch_failed(request: OpenRequest, why: String) -> DataFusionError {
 
 /// The reader of one producer's subpartition. It is opened on first use.
 enum Source {
-    Closed {
+    Unopened {
         exchange: Arc<Exchange>,
         location: ResultPartitionLocation,
         request: OpenRequest,
@@ -165,7 +165,7 @@ enum Source {
 
 impl Source {
     async fn opened(self) -> Result<Self, String> {
-        let Source::Closed { exchange, location, request, schema } = self else { return Ok(self) };
+        let Source::Unopened { exchange, location, request, schema } = self else { return Ok(self) };
         if location.worker != exchange.worker {
             return exchange.client.open(&location.data_address, request, schema).await.map(Source::Remote);
         }
@@ -182,7 +182,7 @@ impl Source {
     /// Returns the next event with its size in bytes, or `None` at the end.
     async fn next(&mut self) -> Result<Option<(Event, usize)>, String> {
         match self {
-            Source::Closed { .. } => Err("it was not opened".to_owned()),
+            Source::Unopened { .. } => Err("it was not opened".to_owned()),
             Source::Remote(channel) => channel.next().await,
             Source::File(file) => {
                 let next = file.next().await?;

@@ -136,24 +136,24 @@ impl SnapshotStore {
     /// Registers the parts of the snapshots. Each part is held until a checkpoint has stored it, because the
     /// operator may drop its own copy even if this checkpoint fails.
     fn register_parts(&mut self, states: Vec<(String, Snapshot)>) -> Vec<OperatorParts> {
-        let mut given = HashMap::new();
+        let mut new_parts = HashMap::new();
         let mut operators = Vec::with_capacity(states.len());
         for (uid, Snapshot { kept, on_disk, chunks, value }) in states {
             let mut parts = kept;
             for rows in on_disk {
                 parts.push(rows.id());
-                given.insert(rows.id(), Part::Rows(rows));
+                new_parts.insert(rows.id(), Part::Rows(rows));
             }
             for chunk in chunks {
                 parts.push(chunk.id());
-                given.insert(chunk.id(), Part::Chunk(chunk));
+                new_parts.insert(chunk.id(), Part::Chunk(chunk));
             }
             operators.push(OperatorParts { uid, value: value.unwrap_or_default(), parts });
         }
         let wanted: HashSet<ChunkId> =
             operators.iter().flat_map(|operator| operator.parts.iter().copied()).collect();
         self.unstored.retain(|id, _| wanted.contains(id));
-        self.unstored.extend(given);
+        self.unstored.extend(new_parts);
         operators
     }
 
@@ -200,7 +200,7 @@ impl SnapshotStore {
             let ReadChunk { uid, stored, chunk, is_whole } = read?;
             // Later checkpoints can reuse a stored chunk if it was not filtered and its file belongs to this
             // job.
-            let unstored = !is_whole || !owns(&self.folder, &stored.file);
+            let unstored = !is_whole || !is_in_directory(&self.folder, &stored.file);
             if !unstored {
                 self.stored.insert(chunk.id(), vec![stored]);
             }
@@ -216,7 +216,7 @@ impl SnapshotStore {
     }
 }
 
-fn owns(folder: &str, file: &str) -> bool {
+fn is_in_directory(folder: &str, file: &str) -> bool {
     file.strip_prefix(folder.trim_end_matches('/')).is_some_and(|rest| rest.starts_with('/'))
 }
 
@@ -248,8 +248,8 @@ async fn read_chunk(
 /// Returns whether a subtask in the manifest owned any of `groups`.
 fn overlaps_key_groups(manifest: &Manifest, id: SubtaskId, groups: &Range<KeyGroup>) -> bool {
     let parallelism = manifest.subtasks.iter().filter(|(other, _)| other.vertex == id.vertex).count() as u32;
-    let had = key_group::of_subtask(id.index, manifest.key_groups, parallelism);
-    had.start < groups.end && groups.start < had.end
+    let old_groups = key_group::of_subtask(id.index, manifest.key_groups, parallelism);
+    old_groups.start < groups.end && groups.start < old_groups.end
 }
 
 async fn read(file_systems: &FileSystems, stored: &StoredChunk) -> Result<Bytes, Error> {

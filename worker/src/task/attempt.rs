@@ -286,8 +286,8 @@ impl TaskAttempt {
         }
         // If one partition fails to finish, the rest stay in `edges` and are failed by the caller.
         while let Some(edge) = edges.pop() {
-            let alone = Arc::into_inner(edge);
-            alone
+            let unshared = Arc::into_inner(edge);
+            unshared
                 .ok_or_else(|| Ended::failed(FailureKind::Internal, "an output is still being written"))?
                 .finish()?;
         }

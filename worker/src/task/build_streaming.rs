@@ -107,12 +107,12 @@ impl StreamingParts<'_> {
             let restore_part = |uid: &str, part| chain.restore_part(uid, part);
             let restoring = store.restore(manifest, &own, &wanted, &in_parts, restore_part);
             let mut restored = restoring.await.map_err(cannot_restore)?;
-            let given = chain.restore(|uid| restored.remove(uid).unwrap_or_default());
-            given.map_err(|error| Ended::rejected(&error))?;
+            let applied = chain.restore(|uid| restored.remove(uid).unwrap_or_default());
+            applied.map_err(|error| Ended::rejected(&error))?;
             let (attempt, took_ms) = (self.descriptor.attempt, start.elapsed().as_millis() as u64);
             tracing::info!(%attempt, checkpoint = %manifest.checkpoint, took_ms, "restored the task's state");
         }
-        let chain_is_over = chain.uids().next().is_none();
+        let all_finished = chain.uids().next().is_none();
         let sink = fragment.sink.as_ref().map(|uid| self.sink(uid, manifest.as_ref())).transpose()?;
         let (connectors, context) = (Arc::clone(self.connectors), Arc::clone(&self.context));
         let checkpointing = Checkpointing::new(
@@ -149,7 +149,7 @@ impl StreamingParts<'_> {
             answers: lookups.answers,
             context,
             checkpointing,
-            at_end: !over.is_empty() && chain_is_over,
+            at_end: !over.is_empty() && all_finished,
             over,
             late_told: None,
             late: fragment.late,
@@ -334,8 +334,9 @@ impl InputOpener<'_> {
         for scan in &self.descriptor.splits {
             let assigned = scan.partitions.iter().filter(|(partition, _)| *partition == own);
             for split in assigned.flat_map(|(_, splits)| splits) {
-                let alone = TaskSplits { scan: scan.scan, partitions: vec![(own, vec![split.clone()])] };
-                let plan = put_splits(Arc::clone(plan), &[alone])?;
+                let single_split =
+                    TaskSplits { scan: scan.scan, partitions: vec![(own, vec![split.clone()])] };
+                let plan = put_splits(Arc::clone(plan), &[single_split])?;
                 planned.push(planned_split(split.display.clone(), plan, own as usize)?);
             }
         }

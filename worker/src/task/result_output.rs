@@ -41,7 +41,7 @@ impl ResultOutput {
     /// Creates an output for rows of `schema`. `leader` must be the session in which the task was deployed,
     /// because switching sessions could leave a gap in the stream.
     pub fn new(attempt: Attempt, leader: mpsc::Sender<ToLeader>, schema: &SchemaRef) -> Result<Self, Ended> {
-        Self::over(ChunkSender { attempt, leader, unsent: Vec::new(), credit: None }, schema)
+        Self::with_sender(ChunkSender { attempt, leader, unsent: Vec::new(), credit: None }, schema)
     }
 
     /// Creates the output for a live result and sends the schema immediately.
@@ -51,13 +51,15 @@ impl ResultOutput {
         schema: &SchemaRef,
         credit: Credit,
     ) -> Result<Self, Ended> {
-        let output =
-            Self::over(ChunkSender { attempt, leader, unsent: Vec::new(), credit: Some(credit) }, schema)?;
+        let output = Self::with_sender(
+            ChunkSender { attempt, leader, unsent: Vec::new(), credit: Some(credit) },
+            schema,
+        )?;
         output.send_schema(schema).await?;
         Ok(output)
     }
 
-    fn over(chunks: ChunkSender, schema: &Schema) -> Result<Self, Ended> {
+    fn with_sender(chunks: ChunkSender, schema: &Schema) -> Result<Self, Ended> {
         let encoder = BlockEncoder::plain(schema).map_err(unencodable)?;
         Ok(Self { state: Mutex::new((encoder, chunks)) })
     }

@@ -43,13 +43,13 @@ pub async fn drive(
     let _alive = counters.alive.start();
     let working =
         Timed { future: Box::pin(work.run(&mut output, buffer_timeout, &counters)), counters: &counters };
-    let moving = AssertUnwindSafe(working);
-    let moved = tokio::select! {
+    let running = AssertUnwindSafe(working);
+    let result = tokio::select! {
         biased;
         () = cancel.cancelled() => Err(Ended::Canceled),
-        moved = moving.catch_unwind() => moved.unwrap_or_else(|payload| Err(panicked(payload.as_ref()))),
+        result = running.catch_unwind() => result.unwrap_or_else(|payload| Err(panicked(payload.as_ref()))),
     };
-    if let Err(ended) = moved {
+    if let Err(ended) = result {
         output.abort().await;
         return Err(ended);
     }
@@ -70,7 +70,7 @@ impl Work {
     ) -> Result<(), Ended> {
         match self {
             Work::Partition(fragment, partition) => {
-                move_rows(fragment, *partition, output, buffer_timeout).await
+                run_partition(fragment, *partition, output, buffer_timeout).await
             }
             Work::Chain(task) => task.run(output, buffer_timeout, counters).await,
         }
@@ -81,7 +81,7 @@ fn panicked(payload: &(dyn std::any::Any + Send)) -> Ended {
     Ended::failed(FailureKind::Panic, panic::message(payload))
 }
 
-async fn move_rows(
+async fn run_partition(
     fragment: &Runnable,
     partition: usize,
     output: &mut StreamOutput,

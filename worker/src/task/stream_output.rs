@@ -37,13 +37,13 @@ pub struct StreamOutput {
 /// Flushes an output whose rows have been buffered for too long while the stream waits for input.
 pub struct BufferTimeout {
     timeout: Duration,
-    held_since: Option<Instant>,
+    buffered_since: Option<Instant>,
 }
 
 impl BufferTimeout {
     /// Creates a timer that lets rows stay buffered for `timeout`.
     pub fn new(timeout: Duration) -> Self {
-        Self { timeout, held_since: None }
+        Self { timeout, buffered_since: None }
     }
 
     /// Waits for the next item, and flushes `output` if the timeout expires first.
@@ -53,13 +53,13 @@ impl BufferTimeout {
         output: &mut StreamOutput,
     ) -> Result<Option<S::Item>, Ended> {
         if output.holds_back() {
-            let since = *self.held_since.get_or_insert_with(Instant::now);
+            let since = *self.buffered_since.get_or_insert_with(Instant::now);
             if let Ok(next) = timeout_at(since + self.timeout, items.next()).await {
                 return Ok(next);
             }
             output.flush().await?;
         }
-        self.held_since = None;
+        self.buffered_since = None;
         Ok(items.next().await)
     }
 }
@@ -82,8 +82,8 @@ impl StreamOutput {
         context: &TaskContext,
         counters: Arc<TaskCounters>,
     ) -> Result<Self, Ended> {
-        let (of_late, edges): (Vec<_>, Vec<_>) = edges.iter().partition(|edge| Some(edge.edge()) == late);
-        let late = of_late.first().map(|edge| edge.writer(context)).transpose()?;
+        let (late_edges, edges): (Vec<_>, Vec<_>) = edges.iter().partition(|edge| Some(edge.edge()) == late);
+        let late = late_edges.first().map(|edge| edge.writer(context)).transpose()?;
         let edges = edges.into_iter().map(|edge| edge.writer(context)).collect::<Result<_, _>>()?;
         Ok(Self { edges, late, last, counters })
     }

@@ -89,7 +89,7 @@ impl StreamingTask {
         if !self.over.is_empty() {
             return self.finish(&mut out, output, counters).await;
         }
-        let mut held_since = None;
+        let mut buffered_since = None;
         loop {
             // Yield regularly, even if the source is always ready.
             tokio::task::consume_budget().await;
@@ -97,14 +97,14 @@ impl StreamingTask {
             if self.chain.is_over() {
                 return self.finish(&mut out, output, counters).await;
             }
-            held_since = output.holds_back().then(|| held_since.unwrap_or_else(time::Instant::now));
-            let flush_at = held_since.map(|since| since + buffer_timeout);
+            buffered_since = output.holds_back().then(|| buffered_since.unwrap_or_else(time::Instant::now));
+            let flush_at = buffered_since.map(|since| since + buffer_timeout);
             let wake_at = self.chain.wake_at_ms().map(instant_of);
             let arrival = tokio::select! {
                 biased;
                 () = until(flush_at) => {
                     output.flush().await?;
-                    held_since = None;
+                    buffered_since = None;
                     continue;
                 }
                 () = until(wake_at) => {
