@@ -1,4 +1,4 @@
-//! A `spawn_blocking` that also works in the single-threaded simulation.
+//! A `spawn_blocking` that also works in the simulation tests, which run a whole cluster on one thread.
 
 use tokio::{
     runtime::{Handle, RuntimeFlavor},

@@ -1,4 +1,4 @@
-//! The parts of a JobManager's host that the simulation replaces.
+//! A JobManager's disk and wall clock, bundled so that the deterministic simulation tests can replace them.
 
 use std::sync::Arc;
 

@@ -1,5 +1,6 @@
-//! Assembles a JobManager from the dispatcher, the REST server, the worker gateway and an optional quorum
-//! member. The command line starts one, either embedded or as a process of its own.
+//! Assembles a JobManager from the dispatcher, the REST server, the worker gateway and, for high
+//! availability, a member of the quorum (the JobManagers' Raft group). The command line starts one, either
+//! embedded or as a process of its own. REST, worker sessions and Raft all share one *control port*.
 
 use std::{io, path::PathBuf, sync::Arc, time::Duration};
 
@@ -43,7 +44,7 @@ use crate::{
     worker_gateway::WorkerGateway,
 };
 
-/// Capacity of the driver's inbox. Senders wait while it is full.
+/// Capacity of the inbox of the driver, the dispatcher's event loop. Senders wait while it is full.
 const INBOX_CAPACITY: usize = 4096;
 /// How long a disconnected worker has to reconnect before its tasks restart elsewhere. It is short because a
 /// live worker reconnects within milliseconds, and a killed one never does.

@@ -1,5 +1,6 @@
-//! The control plane: takes a submitted script or job graph, runs its tasks on workers and commits the
-//! output.
+//! The control plane (the JobManager): takes a submitted SQL script or job graph, runs its tasks on workers
+//! (Flink's TaskManagers) and commits the output. For high availability, several JobManagers form a Raft
+//! group, the *quorum*.
 //!
 //! State machines make all decisions: `quorum::State`, `resource_manager` and `job_master`. They take an
 //! input and return actions, and use no clock, I/O or randomness. The `dispatcher` runs them in one task and

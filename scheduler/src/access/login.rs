@@ -23,7 +23,7 @@ pub enum Login {
 #[derive(Debug, Clone)]
 pub struct Access {
     pub login: Login,
-    /// Follows the tokens in the replicated state.
+    /// The current tokens, updated whenever the replicated state changes.
     pub tokens: watch::Receiver<Arc<Tokens>>,
 }
 

@@ -1,4 +1,5 @@
-//! Errors of the artifact store and their REST error codes.
+//! Errors of the artifact store, which holds the SQL scripts uploaded through `/jars`, and their REST error
+//! codes.
 
 use std::io;
 

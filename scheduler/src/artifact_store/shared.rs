@@ -1,5 +1,6 @@
-//! Stores a quorum's artifacts in a directory that all members can reach. Each artifact has a JSON metadata
-//! file next to it, so listing does not have to read the artifacts.
+//! Stores artifacts (uploaded SQL scripts and zip archives) in a directory that all JobManagers of a
+//! high-availability quorum can reach. Each artifact has a JSON metadata file next to it, so listing does not
+//! have to read the artifacts.
 
 use std::{collections::BTreeSet, fmt, sync::Arc};
 

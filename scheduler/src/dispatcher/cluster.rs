@@ -1,8 +1,9 @@
 //! The control plane as one state machine without I/O. It connects the replicated state, the resource manager
 //! and the job masters, passing the actions of each to the others.
 //!
-//! It has two outputs. *Proposals* are commands for the quorum, which come back through [`Cluster::apply`]
-//! once they are replicated. *Effects* are I/O for the driver to perform, in order.
+//! It has two outputs. *Proposals* are commands for the quorum (the JobManagers' Raft group), which come back
+//! through [`Cluster::apply`] once they are replicated. *Effects* are I/O that the event loop in `driver.rs`
+//! performs, in order.
 //!
 //! A follower holds only the replicated state. `cluster/leadership.rs` shows how it becomes the leader.
 
@@ -56,7 +57,7 @@ pub enum Effect {
     Commit(JobId, Vec<SinkOutput>),
     /// Discard the job's staged output, then call [`Cluster::aborted`].
     Abort(JobId, Vec<SinkOutput>),
-    /// Write a checkpoint's manifest to the URL, then call [`Cluster::checkpoint_stored`].
+    /// Write a checkpoint's manifest (`_metadata`) to the URL, then call [`Cluster::checkpoint_stored`].
     StoreCheckpoint(JobId, String, Box<Manifest>),
     /// Commit a checkpoint's output, then call [`Cluster::checkpoint_committed`].
     CommitCheckpoint(JobId, CheckpointId, Vec<SinkOutput>),
@@ -127,7 +128,8 @@ pub struct Cluster {
     agenda: Agenda,
     /// Task deployments, buffered per worker so that they go out in few messages.
     deployments: BTreeMap<WorkerId, Vec<Arc<TaskDescriptor>>>,
-    /// Survives a loss of leadership, because a manifest write may still be in flight.
+    /// Manifest writes that may outlive their job and then need cleaning up. Kept after a loss of leadership,
+    /// because a write may still be in flight.
     manifests: LateManifests,
     effects: Vec<Effect>,
 }
@@ -411,7 +413,7 @@ impl Cluster {
         self.dispatch_event(job, Event::Start, now);
     }
 
-    /// Returns the job's entry in the graph store, if the replicated state holds only an outline.
+    /// Returns the job's entry in the graph store, if its graph is too large for the replicated state.
     fn stored_graph(&self, job: JobId) -> Option<StoredGraph> {
         self.state.job(job)?.stored
     }

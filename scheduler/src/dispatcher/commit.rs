@@ -1,5 +1,6 @@
-//! Background tasks for sink and checkpoint I/O: commits, aborts, manifest writes and deletions. They retry
-//! transient failures and send their results to the driver's inbox.
+//! Background tasks for sink and checkpoint I/O: commits, aborts, writes of manifests (`_metadata`) and
+//! deletions. They retry transient failures and send their results to the driver, the dispatcher's event
+//! loop.
 
 use std::{sync::Arc, time::Duration};
 

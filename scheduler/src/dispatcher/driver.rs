@@ -297,7 +297,7 @@ impl Driver {
         });
     }
 
-    /// Cancels a query whose live result has no reader.
+    /// Cancels an unbounded query whose rows no client is reading.
     fn cancel_unread(&mut self, job: JobId, now: Timestamp) {
         tracing::warn!(%job, "cancelling a query because no client is reading its rows");
         // This does nothing if the job has already ended.

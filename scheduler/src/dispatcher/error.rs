@@ -40,7 +40,7 @@ pub enum Error {
         "the result of job `{0}` is gone: it was not read in time, or the leader has changed; run the query again"
     )]
     ResultGone(JobId),
-    /// A live result can have only one reader.
+    /// A live result (the rows of an unbounded query, read while it runs) can have only one reader.
     #[error(
         "the rows of job `{0}` have already been claimed by another reader: a live result can be read once"
     )]

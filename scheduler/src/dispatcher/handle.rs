@@ -1,5 +1,8 @@
 //! The dispatcher's client API, used by the REST server, the command line and tests. Most calls send one
-//! request to the driver and await its reply. Lookups of ended jobs fall back to the history.
+//! request to the dispatcher's event loop and await its reply. Lookups of ended jobs fall back to the job
+//! history in shared storage.
+//!
+//! A *live result* is the output of an unbounded query, which the client reads while the job runs.
 
 use std::{cmp::Reverse, collections::HashSet, io, pin::Pin, sync::Arc, time::Duration};
 

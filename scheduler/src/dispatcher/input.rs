@@ -1,4 +1,5 @@
-//! The messages in the driver's inbox. They come from clients, workers, the quorum and background tasks.
+//! The messages to the driver, the dispatcher's event loop. They come from clients, workers, Raft and
+//! background tasks.
 
 use std::sync::Arc;
 
@@ -60,7 +61,7 @@ pub(crate) enum Input {
     CheckpointStored(JobId, CheckpointId, Result<(), Failure>),
     /// The result of `Effect::CommitCheckpoint`.
     CheckpointCommitted(JobId, CheckpointId, Result<(), Failure>),
-    /// `Effect::WithdrawOutput` is over, successfully or not.
+    /// The rollback of a corrupt checkpoint's output (`Effect::WithdrawOutput`) ended, successfully or not.
     OutputWithdrawn(JobId, CompletedCheckpoint),
     /// The result of `Effect::RecoverOutput`.
     OutputRecovered(JobId, Result<(), Failure>),
@@ -68,7 +69,7 @@ pub(crate) enum Input {
     GraphLoaded(JobId, StoredGraph, Result<Arc<JobGraph>, Failure>),
     /// `Effect::Abort` is over, successfully or not.
     Aborted(JobId),
-    /// The reader of a live result disconnected.
+    /// The client that was reading an unbounded query's rows disconnected.
     ResultAbandoned(JobId),
     /// Raft wants to apply commands, or to take or install a snapshot.
     Quorum(ToState),

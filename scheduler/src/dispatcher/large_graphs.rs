@@ -18,7 +18,8 @@ use crate::{
 /// If the write takes longer, the graph goes into the log, so that a storage outage does not block the job.
 const WRITE_TIMEOUT: Duration = Duration::from_secs(10);
 
-/// Proposes a command. If it carries a large graph, stores the graph first and proposes only its outline.
+/// Proposes a command. If it carries a large graph, stores the graph first and proposes only its outline: the
+/// graph without plans and splits.
 pub(super) fn propose(
     graphs: Option<&Arc<GraphStore>>,
     proposer: &Proposer,

@@ -1,5 +1,5 @@
-//! Commits the output of the checkpoint that a job starts from. The JobManager that took the checkpoint may
-//! have died between writing the manifest and committing.
+//! Commits the sink output of the checkpoint that a job starts from. The JobManager that took the checkpoint
+//! may have died between writing its manifest (`_metadata`) and committing.
 
 use std::{collections::BTreeSet, sync::Arc};
 

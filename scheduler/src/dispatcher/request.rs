@@ -44,8 +44,8 @@ impl ScriptRequest {
         Self { configuration, parallelism, ..Self::default() }
     }
 
-    /// Merges the request's options over the cluster's. Options reserved for the cluster's operator are left
-    /// out, and setting one is an error.
+    /// Merges the request's options over the cluster's. Options that only the cluster's administrator may set
+    /// are left out, and setting one is an error.
     pub(crate) fn session_options(&self, cluster: &Options) -> Result<Options, InvalidValue> {
         for (name, value) in &self.configuration.0 {
             if options::is_operators(name) {

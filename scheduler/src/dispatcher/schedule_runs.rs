@@ -1,5 +1,8 @@
-//! Starts scheduled runs. A run's script is parsed in a background task, like any other script. One
-//! `StartRun` command then accepts its jobs and links them to the run's attempt.
+//! Starts the runs of schedules. A schedule executes a SQL script periodically. Each execution is a *run*,
+//! which gets a new *attempt* for every retry.
+//!
+//! The script is parsed ("opened") in a background task, like any other script. One `StartRun` command in the
+//! Raft log then accepts its jobs and links them to the attempt.
 
 use thalweg_graph::Options;
 
@@ -22,7 +25,7 @@ pub(crate) struct OpenedRun {
     record: Box<ScriptRecord>,
 }
 
-/// Starts parsing a run's script, or postpones the run if too many jobs are open.
+/// Starts parsing a run's script, or postpones the run if too many jobs are waiting or running.
 pub(super) fn open(driver: &mut Driver, start: Start) {
     if driver.cluster.open_jobs() >= driver.open_jobs_max {
         return driver.cluster.postpone_run(&start, (driver.wall_clock)());

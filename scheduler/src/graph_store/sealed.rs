@@ -1,5 +1,6 @@
-//! The file format of a stored graph: MessagePack, encrypted with AES-128-GCM. Graphs contain table
-//! passwords, and other users may be able to read the directory. The key is in the quorum's log.
+//! The file format of a job graph that is too large for the Raft log: MessagePack, encrypted ("sealed") with
+//! AES-128-GCM. Graphs contain table passwords, and other users may be able to read the directory. The key is
+//! in the Raft log.
 
 use std::fmt;
 

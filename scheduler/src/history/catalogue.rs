@@ -1,5 +1,5 @@
-//! The in-memory index of the job history. It maps jobs to segment files and decides which files to merge or
-//! delete. It does no I/O.
+//! The in-memory index of the job history. It maps ended jobs to segments (immutable files of many jobs each)
+//! and decides which files to merge or delete. It does no I/O.
 
 use std::collections::{BTreeMap, BTreeSet, HashMap};
 

@@ -1,5 +1,6 @@
 //! Reads and writes the job history. A background task writes ended jobs in batches and compacts the files,
-//! so the dispatcher never waits for storage.
+//! so the dispatcher never waits for storage. Each file is a *segment*, and the *catalogue* is the in-memory
+//! index of their jobs.
 
 use std::{collections::VecDeque, fmt, sync::Arc, time::Duration};
 

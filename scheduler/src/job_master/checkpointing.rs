@@ -1,8 +1,8 @@
 //! The checkpoint coordinator of a streaming job. One checkpoint runs at a time, in three steps:
 //!
 //! 1. *Collecting*: the sources inject a barrier, and each subtask acknowledges once its state is stored.
-//! 2. *Storing*: the manifest is written. The checkpoint is then complete and becomes the restore point.
-//! 3. *Committing*: the quorum records the checkpoint, and the sinks' prepared output is committed.
+//! 2. *Storing*: the manifest (`_metadata`) is written. The checkpoint is then the job's restore point.
+//! 3. *Committing*: the Raft log records the checkpoint, and the sinks' prepared output is committed.
 //!
 //! A task failure in the first two steps aborts the checkpoint. In the third step the restart waits for the
 //! commit, because a new sink writer could discard the output that is being committed.

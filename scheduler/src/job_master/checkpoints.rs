@@ -129,7 +129,7 @@ pub struct Checkpoints {
     pub settings: CheckpointSettings,
     /// The URL of the job's checkpoint directory.
     pub folder: String,
-    /// The restore point: the URL of the manifest that newly deployed tasks restore from.
+    /// The restore point: the URL of the manifest (`_metadata`) that newly deployed tasks restore from.
     pub restored: Option<String>,
     /// When the next checkpoint is due. `None` until all subtasks are running.
     pub next_at: Option<Timestamp>,

@@ -1,5 +1,10 @@
 //! The inputs and outputs of a job master. The dispatcher passes in an [`Event`] and executes the returned
 //! [`Action`]s. The result of an asynchronous action comes back as another event.
+//!
+//! - The *quorum* is the JobManagers' Raft group. Whatever it records survives a leader change.
+//! - A job's *generation* increases with each restart or rescale, and is the new tasks' attempt number.
+//! - An *outline* is a large job graph without its plans and splits, which are loaded on demand.
+//! - A *manifest* is a checkpoint's `_metadata` file.
 
 use std::{collections::BTreeSet, sync::Arc};
 
@@ -24,7 +29,7 @@ pub enum Event {
     Start,
     SlotsGranted {
         region: RegionId,
-        /// One slot per wish, or fewer if the request had `may_shrink` set.
+        /// All requested slots, or fewer if the request had `may_shrink` set.
         slots: Vec<GrantedSlot>,
     },
     /// A region's slot request timed out.
@@ -121,7 +126,7 @@ pub enum Action {
     /// Request all slots of a region. Answered by `SlotsGranted` or `SlotsRefused`.
     RequestSlots {
         region: RegionId,
-        /// One entry per requested slot.
+        /// The preferred hosts of each requested slot.
         wishes: Vec<SlotWish>,
         /// Whether to accept fewer slots if the cluster is too small. A slot then runs several subtasks of
         /// one vertex.

@@ -30,6 +30,7 @@ pub struct ExecutionGraph {
 #[derive(Debug)]
 pub struct ExecutionVertex {
     pub id: VertexId,
+    /// The part of the physical plan that this vertex runs.
     pub fragment: Arc<Fragment>,
     pub output: Arc<VertexOutput>,
     pub inputs: Vec<EdgeId>,
@@ -114,7 +115,8 @@ impl ExecutionGraph {
         Self { graph, vertices, edges }
     }
 
-    /// Replaces the outline with the full graph, keeping the state of all subtasks.
+    /// Replaces an outline (a large graph without its plans and splits) with the full graph, keeping the
+    /// state of all subtasks.
     pub fn complete(&mut self, graph: Arc<JobGraph>) {
         for (vertex, planned) in self.vertices.iter_mut().zip(&graph.vertices) {
             vertex.fragment = Arc::new(planned.fragment.clone());

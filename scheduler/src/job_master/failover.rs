@@ -81,7 +81,7 @@ impl JobMaster {
         subtask.is_some_and(|subtask| subtask.attempt > attempt.number)
     }
 
-    /// Handles the failure of a task that was already being cancelled.
+    /// Handles the failure of a *stray*: a task that was cancelled but has not reported its end yet.
     ///
     /// This may be the root cause: a consumer can report a broken connection before the producer reports its
     /// own error. So a permanent failure still fails the job, and any other cause replaces a fetch failure as
@@ -153,7 +153,8 @@ impl JobMaster {
         self.restart_delayed(now);
     }
 
-    /// Starts a new generation of attempts. They are deployed only after the quorum has recorded it.
+    /// Increments the generation, which restarted tasks take as their attempt number. They are deployed only
+    /// after the quorum (the JobManagers' Raft group) has recorded it.
     pub(super) fn begin_generation(&mut self) {
         self.generation += 1;
         self.record_restart();

@@ -1,5 +1,8 @@
-//! How a job ends. A successful job goes through the stages `Committing` and `Draining`. A failed or
-//! cancelled job goes through `Stopping`, `Deciding` and `Aborting`.
+//! How a job ends. A successful job commits its sinks' output (stage `Committing`) and waits for leftover
+//! tasks (`Draining`). A failed or cancelled job stops its tasks (`Stopping`), records its outcome in the
+//! Raft log (`Deciding`) and discards its uncommitted output (`Aborting`).
+//!
+//! A *stray* is a task that was cancelled but has not reported its end yet.
 
 use thalweg_graph::{
     Attempt, Failure, FailureKind, JobStatus, TaskState, VertexId, VertexOutput, exchange::ResultPartitionId,

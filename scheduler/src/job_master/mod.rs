@@ -125,7 +125,7 @@ enum Stage {
 #[derive(Debug)]
 pub struct JobMaster {
     execution: ExecutionGraph,
-    /// Set while `execution` has only the outline of a large graph.
+    /// Set while the plans and splits of a large graph have not been loaded into `execution`.
     outline: Option<Outline>,
     regions: Regions,
     options: Arc<Options>,
@@ -170,7 +170,7 @@ impl JobMaster {
         let is_stream = graph.mode == RuntimeMode::Streaming;
         let mut checkpoints = settings.checkpoints.clone();
         if graph.has_live_result() {
-            // A query with a live result never restarts, so it needs no checkpoints.
+            // A query whose rows the client reads while it runs never restarts, so it needs no checkpoints.
             checkpoints.interval = None;
         }
         let checkpoints = is_stream.then(|| Checkpoints::new(graph.job, checkpoints));

@@ -1,8 +1,8 @@
 //! Switches a streaming job to a graph with a different parallelism.
 //!
-//! The quorum has already recorded the new graph and a new generation. All old tasks are cancelled, and the
-//! new ones restore from the latest checkpoint. Old tasks are tracked as strays until they stop, which needs
-//! only their attempts and slots, not the old graph.
+//! The Raft log already holds the new graph and a new generation (the attempt number of the new tasks). All
+//! old tasks are cancelled, and the new ones restore from the latest checkpoint. Old tasks are tracked in
+//! `strays` until they stop, which needs only their attempts and slots, not the old graph.
 
 use std::sync::Arc;
 

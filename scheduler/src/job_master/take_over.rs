@@ -1,9 +1,10 @@
 //! Takes over a running job after a leader change, without restarting its tasks if possible.
 //!
-//! The master collects the workers' reports until reconciliation ends. A region is adopted if all its
-//! subtasks are found with the same attempt number. Running tasks that are not adopted are cancelled. All
-//! other regions are deployed in a new generation, so their attempts cannot collide with those of a worker
-//! that registers late.
+//! During *reconciliation*, the workers register with the new leader and report their tasks. A pipelined
+//! region is then *adopted* (kept as it is) if all its subtasks are found with the same attempt number.
+//! Running tasks that are not adopted are cancelled. All other regions are deployed in a new *generation*,
+//! that is, with a higher attempt number, so they cannot collide with the tasks of a worker that registers
+//! late.
 
 use std::{
     collections::{BTreeMap, BTreeSet, VecDeque},

@@ -30,7 +30,7 @@ pub enum Command {
     Lead {
         member: MemberId,
     },
-    /// A worker registered. A new leader waits for it during reconciliation.
+    /// A worker registered. A new leader waits for it to reconnect before granting slots.
     WorkerCame {
         worker: WorkerId,
     },

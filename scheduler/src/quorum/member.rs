@@ -1,5 +1,5 @@
-//! One member of the quorum. It starts the openraft node, reports leadership, changes the membership and
-//! handles the other members' RPCs.
+//! One JobManager's part in the quorum, the Raft group that provides high availability. The member starts the
+//! openraft node, reports leadership, changes the membership and handles the other members' RPCs.
 
 use std::{
     collections::BTreeMap,

@@ -1,5 +1,8 @@
-//! The replicated state, and how committed commands change it. Applying a command is deterministic, so every
-//! member reaches the same state.
+//! The state that JobManagers replicate with Raft, and how committed commands change it. Applying a command
+//! is deterministic, so every member reaches the same state.
+//!
+//! A job is *open* until it has ended. Its *generation* is the attempt number of its latest restart or
+//! rescale. For a large job graph, the state holds only an *outline*: the graph without plans and splits.
 
 use std::{
     collections::{BTreeMap, BTreeSet, VecDeque},
@@ -22,8 +25,8 @@ use crate::{
     view::{JobEnd, RestoredCheckpoint},
 };
 
-/// A consequence of an applied command. Followers act only on `Led` and `Forgotten`, and clean up their own
-/// late manifests.
+/// A consequence of an applied command, for the leader to act on. Followers act only on `Led` and
+/// `Forgotten`, apart from the cleanup in `dispatcher/cluster/late_manifests.rs`.
 #[derive(Debug, Clone, PartialEq)]
 pub enum Effect {
     /// The given member became the leader.

@@ -68,8 +68,8 @@ impl JobQueue {
         }
     }
 
-    /// Returns the next job, if its request is within the queue's limits. No other job in the queue may
-    /// overtake it, so that small requests cannot starve a large one.
+    /// Returns the next job, if its request is within the queue's limits. `width` returns a request's number
+    /// of slots. No other job in the queue may overtake it, so that small requests cannot starve a large one.
     pub(super) fn next(&self, width: impl Fn(Ticket) -> usize) -> Option<Turn> {
         let may_start = self.limits.jobs.is_none_or(|max| self.running < max);
         let new = self.not_started.first().filter(|_| may_start);

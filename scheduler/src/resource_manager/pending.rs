@@ -1,5 +1,6 @@
-//! The pending slot requests of all jobs, and the choice of which to grant next. A request's *width* is its
-//! number of slots.
+//! The pending slot requests of all jobs, and the choice of which to grant next. A request's *ticket* is its
+//! sequence number, and its *width* is its number of slots. It has one *wish* (a list of preferred hosts) per
+//! slot.
 
 use std::{
     collections::{BTreeMap, BTreeSet},

@@ -34,8 +34,8 @@ pub struct Worker {
     /// The end of the grace period, while the worker is disconnected.
     pub lost_at: Option<Timestamp>,
     pub allocations: BTreeMap<AllocationId, JobId>,
-    /// Orphaned tasks that the worker reported at registration and that are being cancelled. Their slots are
-    /// occupied, although they are not in `allocations`.
+    /// Orphaned tasks: the worker reported them at registration, but no job owns them, so they are being
+    /// cancelled. Their slots are occupied, although they are not in `allocations`.
     pub leaving: BTreeMap<Attempt, AllocationId>,
 }
 

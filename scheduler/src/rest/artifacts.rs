@@ -1,4 +1,5 @@
-//! Uploads, lists and deletes artifacts through Flink's `/jars` routes. `artifact_runs` runs them.
+//! Uploads, lists and deletes artifacts (SQL scripts, or zip archives of them) through Flink's `/jars`
+//! routes. `artifact_runs` runs them.
 
 use axum::{
     Json,

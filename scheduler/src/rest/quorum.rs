@@ -1,4 +1,4 @@
-//! The `/quorum` routes, which report the quorum's status and change its membership.
+//! The `/quorum` routes, which report the status of the JobManagers' Raft group and change its membership.
 
 use axum::{Json, body::Bytes, extract::State, http::StatusCode};
 

@@ -1,5 +1,5 @@
-//! The `/schedules` routes. They validate a request and turn it into a command for the replicated state in
-//! `crate::schedules`.
+//! The `/schedules` routes. A schedule executes a SQL script periodically, and each execution is a *run*. The
+//! handlers validate a request and turn it into a command for the replicated state in `crate::schedules`.
 
 use axum::{
     Json,

@@ -1,4 +1,5 @@
-//! The accept loop of the control port, which serves HTTP/1.1 and HTTP/2.
+//! The accept loop of the JobManager's control port, which serves REST, worker sessions and Raft over
+//! HTTP/1.1 and HTTP/2.
 //!
 //! It limits the number of open connections and closes those that send no request headers in time. At
 //! shutdown, responses in flight get a grace period.

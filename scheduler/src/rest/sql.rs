@@ -73,7 +73,8 @@ fn page_body(job: JobId, token: u64, page: &Page, columns: Option<&[Column]>) ->
             fields.map(|f| column(f.name(), &f.data_type().to_string(), f.is_nullable())).collect()
         }
     };
-    // A live result returns an empty page if no rows arrived in time. The client then repeats the token.
+    // An unbounded query returns an empty page if no rows arrived in time. The client then requests the same
+    // page number (`token`) again.
     let next = if page.rows == "[]" { token } else { token + 1 };
     let (result_type, next) = match page.has_next {
         true => ("PAYLOAD", json!(format!("/v1/sql/jobs/{job}/result?token={next}"))),

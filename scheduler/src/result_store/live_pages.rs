@@ -1,5 +1,6 @@
-//! Serves a live result as JSON pages. A page is returned as soon as any rows are available, so it need not
-//! be full. Pages must be read in order, and only the latest can be repeated.
+//! Serves a live result (the rows of a running unbounded query) as JSON pages. A page is returned as soon as
+//! any rows are available, so it need not be full. A *token* is a page number. Pages must be read in order,
+//! and only the latest can be repeated.
 
 use std::{collections::VecDeque, time::Duration};
 

@@ -132,7 +132,8 @@ impl Cursor {
     }
 }
 
-/// Returns the schema without the internal weight column of a changelog.
+/// Returns the schema without a changelog's internal weight column, which is positive for an added row and
+/// negative for a retracted one.
 pub(super) fn visible_columns(schema: &SchemaRef) -> SchemaRef {
     let fields = schema.fields().iter().filter(|field| field.name() != WEIGHT);
     Arc::new(Schema::new(fields.cloned().collect::<Vec<_>>()))

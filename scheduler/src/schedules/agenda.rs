@@ -1,5 +1,8 @@
-//! The leader's timer queue for schedules. It tracks when to check each schedule next and which attempts are
-//! being started. It is not replicated: a new leader rebuilds it from the replicated state.
+//! The leader's timer queue for schedules (SQL scripts that run periodically). It tracks when to check each
+//! schedule next and which attempts are being started. An *attempt* is the first try or a retry of one run of
+//! the script.
+//!
+//! The queue is not replicated: a new leader rebuilds it from the replicated state.
 
 use std::{
     collections::{BTreeMap, BTreeSet},

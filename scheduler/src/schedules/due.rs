@@ -1,5 +1,8 @@
-//! Computes what the leader must do for a schedule, as a pure function of its record and the current time.
-//! The resulting proposals are idempotent, so computing them twice is harmless.
+//! Computes what the leader must do for a schedule (a SQL script that runs periodically), as a pure function
+//! of its record and the current time. The resulting Raft proposals are idempotent, so computing them twice
+//! is harmless.
+//!
+//! A scheduled time is *settled* once it has started a run of the script, was queued or was skipped.
 
 use std::{sync::Arc, time::Duration};
 

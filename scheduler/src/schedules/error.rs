@@ -1,4 +1,5 @@
-//! Validation errors for schedules and for trigger and backfill requests.
+//! Validation errors for schedules (SQL scripts that run periodically), and for requests to run one
+//! immediately (trigger) or for past times (backfill).
 
 use std::time::Duration;
 

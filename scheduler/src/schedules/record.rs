@@ -1,8 +1,11 @@
-//! The replicated state of one schedule: its settled time, its queues and its runs. The overlap and retry
-//! policies are applied here.
+//! The replicated state of one schedule, a SQL script that runs periodically. The overlap and retry policies
+//! are applied here.
 //!
-//! In all methods, `at` is the leader's time from the command. All schedules draw their run numbers from the
-//! same `run_counter`.
+//! A *run* executes the script for one scheduled time, and is *open* until it has ended. A scheduled time is
+//! *settled* once it has started a run, was queued or was skipped.
+//!
+//! In all methods, `at` is the leader's time from the Raft command. All schedules draw their run numbers from
+//! the same `run_counter`.
 
 use std::{
     collections::{BTreeMap, VecDeque},

@@ -1,5 +1,6 @@
-//! Serves worker sessions, one task each. Result rows go straight to the result store, and all other messages
-//! go to the dispatcher. The dispatcher's messages are forwarded to the worker.
+//! Serves worker sessions (the connections from workers to the JobManager), with one tokio task each. Query
+//! result rows go straight to the result store, and all other messages go to the dispatcher. The dispatcher's
+//! messages are forwarded to the worker.
 
 use std::{
     sync::{
@@ -76,7 +77,7 @@ impl WorkerGateway {
             _ = closed => drop(time::timeout(CLOSE_TIMEOUT, &mut sending).await),
         }
         sending.abort();
-        // Sending fails only if the driver has stopped.
+        // Sending fails only if the dispatcher has stopped.
         let _ = self.inputs.send(Input::SessionEnded { session: id, worker }).await;
     }
 

@@ -1,4 +1,4 @@
-//! Gaining and losing leadership.
+//! What a JobManager does when it gains or loses the leadership of its Raft group.
 //!
 //! A new leader first *reconciles*: it waits for the known workers to register and report their tasks. It
 //! grants no slots until then, because it does not know which are free.
@@ -182,6 +182,7 @@ fn with_new_directory(order: SavepointOrder, Term(term): Term) -> SavepointOrder
     SavepointOrder { folder, ..order }
 }
 
+/// Extracts what a new job master needs from the job's replicated record.
 fn remembered(record: &JobRecord, term: Term) -> Remembered {
     Remembered {
         generation: record.generation,

@@ -1,4 +1,5 @@
-//! Connects schedules to the leader. Work that is due becomes a proposal or a `StartRun` effect.
+//! Drives schedules (SQL scripts that run periodically) on the leader. Work that is due becomes a Raft
+//! proposal, or a `StartRun` effect that starts one run of the script. Task scheduling is in `job_master`.
 
 use std::{sync::Arc, time::Duration};
 
@@ -9,7 +10,7 @@ use crate::{
     schedules::{ScheduleRecord, Start, Todo},
 };
 
-/// Delay before retrying a run that hit the limit on open jobs.
+/// Delay before retrying a run that hit the limit on open (waiting or running) jobs.
 const NO_ROOM_PAUSE: Duration = Duration::from_secs(1);
 
 impl Cluster {
