@@ -70,7 +70,7 @@ pub async fn measure(tasks: u32, kind: ExchangeKind) -> Result<Measurement, Erro
         let (worker, leader) = Session::<ToLeader, ToWorker>::pair();
         manager.attach_worker(leader);
         let slots = parallelism.div_ceil(WORKERS);
-        tokio::spawn(do_nothing(worker, registration(number, slots)));
+        tokio::spawn(run_instant_worker(worker, registration(number, slots)));
     }
     let graph = graph(parallelism, kind);
     let tasks = graph.task_count() as u32;
@@ -138,7 +138,7 @@ fn graph(parallelism: u32, kind: ExchangeKind) -> JobGraph {
 }
 
 /// Runs a worker that reports each task as finished as soon as it is deployed.
-async fn do_nothing(session: Session<ToLeader, ToWorker>, registration: Registration) {
+async fn run_instant_worker(session: Session<ToLeader, ToWorker>, registration: Registration) {
     let Session { sender, mut receiver } = session;
     if sender.send(ToLeader::Register(registration)).await.is_err() {
         return;

@@ -185,11 +185,11 @@ impl JobManager {
     /// Serves REST and worker sessions on the control port until shutdown is requested. Returns an error if
     /// the quorum member fails.
     pub async fn serve(&self, listener: impl Listener) -> io::Result<()> {
-        self.serve_within(listener, Connections::default(), Times::default()).await
+        self.serve_with_limits(listener, Connections::default(), Times::default()).await
     }
 
     /// Like `serve`, with explicit connection limits and timeouts.
-    pub(crate) async fn serve_within(
+    pub(crate) async fn serve_with_limits(
         &self,
         listener: impl Listener,
         connections: Connections,

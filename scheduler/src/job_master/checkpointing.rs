@@ -386,13 +386,13 @@ impl JobMaster {
         self.end_if_stopped(now);
     }
 
-    fn schedule_next_checkpoint(&mut self, begun: Timestamp, now: Timestamp) {
+    fn schedule_next_checkpoint(&mut self, triggered: Timestamp, now: Timestamp) {
         let runs = self.is_fully_running();
         let Some(checkpoints) = &mut self.checkpoints else { return };
         let settings = &checkpoints.settings;
         let next = settings.interval.map(|interval| match checkpoints.next_is_immediate {
             true => now,
-            false => begun.after(interval).max(now.after(settings.min_pause)),
+            false => triggered.after(interval).max(now.after(settings.min_pause)),
         });
         checkpoints.next_at = next.filter(|_| runs);
         checkpoints.next_is_immediate = false;

@@ -376,9 +376,9 @@ impl Checkpoints {
     /// Sets the last restore after a leader change. If the quorum recorded none, uses the checkpoint that the
     /// job was submitted with.
     pub fn remember_restored(&mut self, last: Option<RestoredCheckpoint>, submitted: Timestamp) {
-        let begun_with = self.settings.recovery.as_ref();
-        let begun_with = begun_with.map(|manifest| self.restored_from(manifest, submitted));
-        self.last_restored = last.or(begun_with);
+        let initial = self.settings.recovery.as_ref();
+        let initial = initial.map(|manifest| self.restored_from(manifest, submitted));
+        self.last_restored = last.or(initial);
     }
 
     /// Returns the checkpoint or savepoint that the job last restored from.

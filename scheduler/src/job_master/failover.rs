@@ -44,7 +44,7 @@ impl JobMaster {
         if failure.kind == FailureKind::OutOfMemory && !self.spills_joins {
             return self.spill_joins(failure, now);
         }
-        match self.is_final(&failure) {
+        match self.permanent_failure(&failure) {
             Some(failure) => self.fail(failure, now),
             None => self.recover([region].into(), failure, already_known, now),
         }
@@ -91,7 +91,7 @@ impl JobMaster {
         match self.stage {
             Stage::Executing if failure.kind.is_final() || failure.kind == FailureKind::Panic => {
                 self.record_failure(&failure, now);
-                if let Some(failure) = self.is_final(&failure) {
+                if let Some(failure) = self.permanent_failure(&failure) {
                     self.fail(failure, now);
                 }
             }
@@ -105,7 +105,7 @@ impl JobMaster {
 
     /// Returns the failure to end the job with, if a restart would not help. Remembers panics, to detect a
     /// repeat.
-    fn is_final(&mut self, failure: &Failure) -> Option<Failure> {
+    fn permanent_failure(&mut self, failure: &Failure) -> Option<Failure> {
         let vertex = failure.attempt.map(|attempt| attempt.subtask.vertex)?;
         match failure.kind {
             FailureKind::Panic if !self.panics.insert((vertex, failure.message.clone())) => {
@@ -388,7 +388,9 @@ impl JobMaster {
         }
         self.forget_missing_strays(worker, &kept, now);
         let mut gone = self.subtasks_on(worker);
-        gone.retain(|id| !kept.contains(&self.execution.attempt(*id)) && !self.holds(*id, partitions));
+        gone.retain(|id| {
+            !kept.contains(&self.execution.attempt(*id)) && !self.output_intact(*id, partitions)
+        });
         let failed = self.mark_lost(&gone, now);
         let message = format!("worker `{worker}` lost its connection and came back without all of its tasks");
         let mut failure = Failure::new(FailureKind::WorkerLost, message);
@@ -421,7 +423,7 @@ impl JobMaster {
     }
 
     /// Returns whether the subtask has finished and `partitions` contains all its unreleased blocking output.
-    pub(super) fn holds(&self, id: SubtaskId, partitions: &BTreeSet<ResultPartitionId>) -> bool {
+    pub(super) fn output_intact(&self, id: SubtaskId, partitions: &BTreeSet<ResultPartitionId>) -> bool {
         let producer = self.execution.attempt(id);
         let mut edges = self.execution.vertices[id.vertex.index()].outputs.iter();
         self.execution.subtask(id).state() == TaskState::Finished

@@ -165,9 +165,10 @@ impl JobMaster {
             }
             Stage::Stopping { until } if self.strays.is_empty() || until <= now => {
                 let sinks = self.sinks(false);
-                let stays = self.checkpoints.as_ref().is_some_and(|checkpoints| checkpoints.keeps_staged);
+                let keeps_staged =
+                    self.checkpoints.as_ref().is_some_and(|checkpoints| checkpoints.keeps_staged);
                 // Skip the abort if nothing was staged, or if the staged output must be kept.
-                if !self.deployed || stays || sinks.is_empty() {
+                if !self.deployed || keeps_staged || sinks.is_empty() {
                     self.stage = Stage::Aborting;
                     return self.aborted(now);
                 }

@@ -67,7 +67,7 @@ impl RestartStrategy {
             RestartStrategy::FixedDelay { left, .. } => *left = left.saturating_sub(restarts),
             RestartStrategy::ExponentialDelay { left, next, max, multiplier } => {
                 *left = left.saturating_sub(restarts);
-                (0..restarts).for_each(|_| *next = longer(*next, *max, *multiplier));
+                (0..restarts).for_each(|_| *next = next_backoff(*next, *max, *multiplier));
             }
         }
     }
@@ -90,14 +90,14 @@ impl RestartStrategy {
             RestartStrategy::ExponentialDelay { left, next, max, multiplier } => {
                 *left = left.checked_sub(1)?;
                 let delay = *next;
-                *next = longer(delay, *max, *multiplier);
+                *next = next_backoff(delay, *max, *multiplier);
                 Some(delay)
             }
         }
     }
 }
 
-fn longer(delay: Duration, max: Duration, multiplier: f64) -> Duration {
+fn next_backoff(delay: Duration, max: Duration, multiplier: f64) -> Duration {
     delay.mul_f64(multiplier.min(1e6)).min(max)
 }
 

@@ -294,7 +294,7 @@ impl JobMaster {
             let ended =
                 take_over.get(id, number).is_some_and(|found| matches!(found.state, ReportedState::Ended(_)));
             let finished = self.execution.subtask(id).state() == TaskState::Finished && ended;
-            if finished && !self.holds(id, &take_over.partitions) {
+            if finished && !self.output_intact(id, &take_over.partitions) {
                 self.execution.subtask_mut(id).output_lost = true;
                 if self.output_needed(id) {
                     broken.insert(self.regions.of_subtask(id));
@@ -325,7 +325,7 @@ impl JobMaster {
         self.execution.subtask_mut(id).attempt = number;
         match &found.state {
             ReportedState::Running(task) => {
-                let allocation = self.hold(AllocationId(task.slot), &found.location);
+                let allocation = self.occupy_slot(AllocationId(task.slot), &found.location);
                 self.execution.set_state(id, task.state);
                 self.execution.subtask_mut(id).slot = Some((allocation, found.location.clone()));
                 true
@@ -349,7 +349,7 @@ impl JobMaster {
         }
     }
 
-    fn hold(&mut self, allocation: AllocationId, location: &Arc<Location>) -> AllocationId {
+    fn occupy_slot(&mut self, allocation: AllocationId, location: &Arc<Location>) -> AllocationId {
         if !self.slots.contains_key(&allocation) {
             let worker = location.worker.clone();
             self.actions.push(Action::AdoptSlot { worker, allocation });
@@ -369,7 +369,7 @@ impl JobMaster {
                 if self.execution.current(task.attempt).is_some() {
                     continue;
                 }
-                let allocation = self.hold(AllocationId(task.slot), &found.location);
+                let allocation = self.occupy_slot(AllocationId(task.slot), &found.location);
                 self.strays.insert(task.attempt, allocation);
                 let worker = found.location.worker.clone();
                 self.actions.push(Action::CancelTask { worker, attempt: task.attempt });
@@ -380,8 +380,8 @@ impl JobMaster {
     /// Resumes the job: restarts the `broken` regions and schedules the `missing` ones.
     fn resume(&mut self, broken: BTreeSet<RegionId>, missing: BTreeSet<RegionId>, now: Timestamp) {
         let any_adopted = broken.len() + missing.len() < self.regions.ids().count();
-        let begun = any_adopted || !broken.is_empty();
-        self.set_status(if begun { JobStatus::Running } else { JobStatus::Created }, now);
+        let has_started = any_adopted || !broken.is_empty();
+        self.set_status(if has_started { JobStatus::Running } else { JobStatus::Created }, now);
         if !missing.is_empty() {
             self.begin_generation();
             for subtask in missing.iter().flat_map(|id| self.subtasks_of(*id)).collect::<Vec<_>>() {
@@ -399,7 +399,7 @@ impl JobMaster {
             self.record_failure(&failure, now);
             self.recover(broken, failure, false, now);
         }
-        if !begun {
+        if !has_started {
             return self.start(now);
         }
         for vertex in self.execution.vertices.iter().map(|vertex| vertex.id).collect::<Vec<_>>() {

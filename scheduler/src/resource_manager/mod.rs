@@ -376,7 +376,7 @@ impl ResourceManager {
 
     fn shortfall_of(&self, job: JobId, width: usize) -> Shortfall {
         let (free, total) = (self.slots_free, self.slots_total);
-        let queue = self.pending.full(job, width as u32);
+        let queue = self.pending.blocking_limit(job, width as u32);
         Shortfall { needed: width as u32, free, total, workers: self.workers.len() as u32, queue }
     }
 

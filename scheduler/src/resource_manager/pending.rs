@@ -297,7 +297,7 @@ impl PendingRequests {
     }
 
     /// Returns the queue limit that prevents the job from getting `width` more slots, if any.
-    pub(super) fn full(&self, job: JobId, width: u32) -> Option<QueueFull> {
+    pub(super) fn blocking_limit(&self, job: JobId, width: u32) -> Option<QueueFull> {
         let job = self.jobs.get(&job)?;
         let limits = self.limits.of(&job.class.queue);
         let (held, running) = self.job_queues.get(&job.class.queue).map_or((0, 0), JobQueue::in_use);

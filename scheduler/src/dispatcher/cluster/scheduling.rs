@@ -11,7 +11,7 @@ use crate::{
 };
 
 /// Delay before retrying a run that hit the limit on open (waiting or running) jobs.
-const NO_ROOM_PAUSE: Duration = Duration::from_secs(1);
+const JOB_LIMIT_RETRY_DELAY: Duration = Duration::from_secs(1);
 
 impl Cluster {
     /// Returns the wall-clock time at which to call [`attend_schedules`](Self::attend_schedules) next.
@@ -31,7 +31,7 @@ impl Cluster {
 
     /// Retries a run a little later, because too many jobs are open.
     pub fn postpone_run(&mut self, start: &Start, now: Timestamp) {
-        self.agenda.postpone(start, now.after(NO_ROOM_PAUSE));
+        self.agenda.postpone(start, now.after(JOB_LIMIT_RETRY_DELAY));
     }
 
     /// Records that a run's jobs, or the reason why it cannot start, are being proposed.

@@ -66,7 +66,8 @@ impl Server {
         let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
         let address = listener.local_addr().unwrap();
         let server = manager.clone();
-        let serving = tokio::spawn(async move { server.serve_within(listener, connections, times).await });
+        let serving =
+            tokio::spawn(async move { server.serve_with_limits(listener, connections, times).await });
         Server { address, manager, recorder, serving }
     }
 
