@@ -250,6 +250,113 @@ keys! {
     /// Maximum number of waiting and running jobs. Further scripts are rejected and can be submitted again
     /// later.
     OPEN_JOBS_MAX: u32 = "jobmanager.open-jobs.max", "10000";
+
+    /// Memory that a job needs per slot. It runs only on workers that have this much, and a cluster that
+    /// starts its own workers starts larger ones for it. 0 accepts any worker.
+    SLOT_MEMORY: MemorySize = "scheduler.slot-memory", "0";
+    /// How long a task waits for a slot or container on a host that stores its input, before it takes any
+    /// other. Applies where the cluster starts its own workers.
+    LOCALITY_WAIT: Duration = "scheduler.locality-wait", "3 s";
+    /// Slots that a cluster on YARN keeps even when it is idle.
+    SLOTS_MIN: u32 = "slotmanager.number-of-slots.min", "0";
+    /// Most slots that a cluster on YARN starts workers for.
+    SLOTS_MAX: u32 = "slotmanager.number-of-slots.max", "2147483647";
+    /// Time after which an idle worker that the cluster started is released.
+    WORKER_IDLE_TIMEOUT: Duration = "resourcemanager.taskmanager-timeout", "30 s";
+    /// Time that a launched worker has to register before its container is replaced.
+    WORKER_START_TIMEOUT: Duration = "resourcemanager.taskmanager-registration.timeout", "5 min";
+    /// How long a host gets no new containers after several failed to start on it.
+    HOST_EXCLUSION: Duration = "resourcemanager.host-exclusion", "10 min";
+    /// A worker's id, which must never be reused. The cluster sets it for the workers that it starts.
+    WORKER_ID: String = "taskmanager.resource-id", "";
+    /// Size of a JobManager's container.
+    JOB_MANAGER_MEMORY: MemorySize = "jobmanager.memory.process.size", "512mb";
+
+    /// Default for `run --target`: `remote`, `yarn-application` or `yarn-session`.
+    EXECUTION_TARGET: String = "execution.target", "remote";
+    /// The YARN application that client commands talk to.
+    YARN_APPLICATION_ID: String = "yarn.application.id", "";
+    /// Name of the YARN application. Defaults to the script's file name, or `Thalweg session`.
+    YARN_APPLICATION_NAME: String = "yarn.application.name", "";
+    /// Type of the YARN application.
+    YARN_APPLICATION_TYPE: String = "yarn.application.type", "Thalweg";
+    /// The YARN queue to submit to.
+    YARN_QUEUE: String = "yarn.application.queue", "default";
+    /// Priority within the YARN queue. -1 takes the queue's default.
+    YARN_PRIORITY: i32 = "yarn.application.priority", "-1";
+    /// Node label for all containers.
+    YARN_NODE_LABEL: String = "yarn.application.node-label", "";
+    /// Node label for workers, if it differs from `yarn.application.node-label`.
+    YARN_WORKER_NODE_LABEL: String = "yarn.taskmanager.node-label", "";
+    /// Comma-separated tags of the YARN application.
+    YARN_TAGS: String = "yarn.tags", "";
+    /// Who may see the application and its logs, as `user1,user2 group1,group2`.
+    YARN_VIEW_ACLS: String = "yarn.view.acls", "";
+    /// Who may kill the application, as `user1,user2 group1,group2`.
+    YARN_MODIFY_ACLS: String = "yarn.modify.acls", "";
+    /// How often the ApplicationMaster may fail within the validity interval. 0 takes the YARN cluster's
+    /// limit.
+    YARN_ATTEMPTS: u32 = "yarn.application-attempts", "0";
+    /// Milliseconds after which a failed attempt no longer counts. -1 counts all.
+    YARN_ATTEMPT_VALIDITY_MS: i32 = "yarn.application-attempt-failures-validity-interval", "10000";
+    /// JobManagers in a YARN application, including the ApplicationMaster: 1, 3 or 5. With 1, the application
+    /// fails if that container is lost.
+    YARN_JOB_MANAGERS: u32 = "yarn.jobmanager.replicas", "3";
+    /// How long a YARN application may be without a leading JobManager before it fails.
+    YARN_QUORUM_TIMEOUT: Duration = "yarn.jobmanager.quorum-timeout", "2 min";
+    /// Control port of JobManagers on YARN: a port, a range such as `50100-50200`, or a comma-separated list
+    /// of both. 0 picks a free one.
+    YARN_MASTER_PORT: String = "yarn.application-master.port", "0";
+    /// Virtual cores of a JobManager's container.
+    YARN_MASTER_VCORES: u32 = "yarn.appmaster.vcores", "1";
+    /// Slots of a worker inside the ApplicationMaster's container, which lets a small job start without
+    /// waiting for a second container. The container grows by a worker's memory.
+    YARN_MASTER_SLOTS: u32 = "yarn.appmaster.slots", "0";
+    /// Virtual cores of a worker's container. -1 means one per slot.
+    YARN_WORKER_VCORES: i32 = "yarn.containers.vcores", "-1";
+    /// HDFS directory under which `.thalweg` holds the files of applications. Defaults to the user's home
+    /// directory.
+    YARN_STAGING_DIR: String = "yarn.staging-directory", "";
+    /// World-readable HDFS directories, separated by semicolons, that are searched for this binary before it
+    /// is uploaded.
+    YARN_PROVIDED_LIB_DIRS: String = "yarn.provided.lib.dirs", "";
+    /// Files and directories, separated by semicolons, to put in each container's working directory.
+    YARN_SHIP_FILES: String = "yarn.ship-files", "";
+    /// Archives, separated by semicolons, to unpack in each container's working directory.
+    YARN_SHIP_ARCHIVES: String = "yarn.ship-archives", "";
+    /// Replication of uploaded files. -1 takes the default of HDFS.
+    YARN_FILE_REPLICATION: i32 = "yarn.file-replication", "-1";
+    /// Seconds between heartbeats to the YARN ResourceManager.
+    YARN_HEARTBEAT_SECONDS: u32 = "yarn.heartbeat.interval", "1";
+    /// Time between heartbeats to the YARN ResourceManager while containers are requested.
+    YARN_REQUEST_INTERVAL: Duration = "yarn.heartbeat.container-request-interval", "100 ms";
+    /// How long a command retries when no YARN ResourceManager is active.
+    YARN_CLIENT_TIMEOUT: Duration = "yarn.client.retry-timeout", "30 s";
+    /// Directory of the file in which `yarn-session` notes the session that it started last. Defaults to a
+    /// directory in the user's home.
+    YARN_SESSION_FILE_DIR: String = "yarn.properties-file.location", "";
+    /// Whether the keytab is shipped to the JobManagers. If not, it must be on every node at
+    /// `yarn.security.kerberos.localized-keytab-path`.
+    YARN_SHIP_KEYTAB: bool = "yarn.security.kerberos.ship-local-keytab", "true";
+    /// Where JobManagers on YARN find the keytab.
+    YARN_KEYTAB_PATH: String = "yarn.security.kerberos.localized-keytab-path", "krb5.keytab";
+    /// Names of further resources for each worker, separated by semicolons. Each needs
+    /// `external-resource.<name>.amount` and `external-resource.<name>.yarn.config-key`, such as
+    /// `yarn.io/gpu`.
+    EXTERNAL_RESOURCES: String = "external-resources", "";
+
+    /// Keytab to log in with. On YARN it lets the JobManagers obtain new HDFS tokens; workers never get it.
+    KERBEROS_KEYTAB: String = "security.kerberos.login.keytab", "";
+    /// The principal in the keytab.
+    KERBEROS_PRINCIPAL: String = "security.kerberos.login.principal", "";
+    /// Whether to use the ticket from `kinit` if no keytab is set.
+    KERBEROS_USE_TICKET_CACHE: bool = "security.kerberos.login.use-ticket-cache", "true";
+    /// Further HDFS URLs, separated by semicolons, to obtain delegation tokens for.
+    KERBEROS_FILE_SYSTEMS: String = "security.kerberos.access.hadoopFileSystems", "";
+    /// Share of a delegation token's lifetime after which a new one is obtained.
+    TOKEN_RENEWAL_RATIO: f64 = "security.delegation.tokens.renewal.time-ratio", "0.75";
+    /// Longest wait before trying again to obtain delegation tokens.
+    TOKEN_RETRY_BACKOFF: Duration = "security.delegation.tokens.renewal.retry.backoff", "1 min";
     /// How long an unread result is kept. An unbounded query is cancelled if nobody reads its rows for this
     /// long.
     RESULT_TTL: Duration = "sql-gateway.operation.idle-timeout", "5 min";
