@@ -2,6 +2,7 @@
 //!
 //! Workers that are started externally do not need this crate: they simply register with the JobManager.
 
+pub mod system;
 pub mod deployment;
 pub mod process;
 

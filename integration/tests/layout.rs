@@ -11,11 +11,13 @@ const CRATES: &[(&str, &[&str])] = &[
     ("graph", &[]),
     ("plan", &["graph"]),
     ("rpc", &["graph"]),
-    ("connectors", &["graph", "plan"]),
+    ("hadoop", &[]),
+    ("connectors", &["graph", "plan", "hadoop"]),
     ("worker", &["graph", "rpc", "plan", "connectors"]),
     ("deploy", &["graph"]),
+    ("deploy/yarn", &["graph", "rpc", "hadoop", "deploy"]),
     ("scheduler", &["graph", "rpc", "deploy"]),
-    ("cli", &["graph", "rpc", "plan", "connectors", "worker", "deploy", "scheduler"]),
+    ("cli", &["graph", "rpc", "plan", "hadoop", "connectors", "worker", "deploy", "yarn", "scheduler"]),
 ];
 
 fn root() -> PathBuf {

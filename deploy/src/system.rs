@@ -1,0 +1,212 @@
+//! The contract between the leading JobManager and a container system, such as YARN or local processes.
+//!
+//! The replicated state machine in `fleet` decides. A driver only carries out its [`Order`]s and reports
+//! [`Event`]s. An order follows from a committed log entry, and a new leader repeats the open ones, so a
+//! driver must accept any order twice. The fleet likewise accepts any event twice.
+
+use std::{
+    collections::{BTreeMap, BTreeSet},
+    fmt,
+    sync::Arc,
+};
+
+use async_trait::async_trait;
+use bytes::Bytes;
+use serde::{Deserialize, Serialize};
+use thalweg_graph::WorkerId;
+use tokio::sync::{mpsc, watch};
+
+/// The driver of one container system.
+#[async_trait]
+pub trait ContainerSystem: fmt::Debug + Send + Sync {
+    /// Returns the name to show to users, such as `yarn`.
+    fn name(&self) -> &'static str;
+
+    /// Carries out orders while this JobManager leads. The future is dropped when leadership ends, and must
+    /// leave no task behind that still talks to the system.
+    async fn lead(&self, link: Link) -> Deposed;
+
+    /// Answers a call from another authenticated process of the cluster. Followers get calls too.
+    async fn answer(&self, call: &str, _body: Bytes) -> Result<Bytes, String> {
+        Err(format!("`{}` has no call `{call}`", self.name()))
+    }
+
+    /// Stops the containers that must not outlive this process.
+    async fn stop(&self) {}
+}
+
+/// A driver's connection to the fleet, for one period of leadership.
+pub struct Link {
+    /// What drivers under earlier leaders have committed.
+    pub notes: Notes,
+    /// The containers that the fleet held when this leader took over.
+    pub containers: Vec<Grant>,
+    pub orders: mpsc::UnboundedReceiver<Order>,
+    /// The control ports of the quorum's voting members. Empty without high availability.
+    pub job_managers: watch::Receiver<Vec<String>>,
+    pub journal: Arc<dyn Journal>,
+}
+
+/// A driver's own replicated state, such as tokens and counters. The fleet stores it without reading it.
+pub type Notes = BTreeMap<String, Bytes>;
+
+/// Where a driver records what happened.
+#[async_trait]
+pub trait Journal: Send + Sync {
+    /// Commits a report as one log entry. On return, the orders that follow from it are in [`Link::orders`].
+    async fn commit(&self, report: Report) -> Result<(), Deposed>;
+
+    /// Says why asks are not being granted, for users whose jobs wait. This is not replicated.
+    fn explain_wait(&self, reason: Option<String>);
+}
+
+/// The leadership that a [`Link`] belongs to has ended. The last report may or may not be committed.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, thiserror::Error)]
+#[error("this JobManager no longer leads")]
+pub struct Deposed;
+
+/// Events and changes to the notes, which are committed together.
+#[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Report {
+    pub events: Vec<Event>,
+    /// `None` removes a note.
+    pub notes: BTreeMap<String, Option<Bytes>>,
+}
+
+/// Identifies one decision to have one container. A replacement is a new intent.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
+pub struct IntentId(pub u64);
+
+/// A container's id in its system. It is never reused.
+#[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
+pub struct ContainerId(pub String);
+
+impl ContainerId {
+    /// Returns the id under which the worker in this container registers.
+    pub fn worker(&self) -> WorkerId {
+        WorkerId(self.0.clone())
+    }
+}
+
+impl fmt::Display for ContainerId {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.write_str(&self.0)
+    }
+}
+
+/// The process that runs in a container.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
+pub enum Role {
+    JobManager,
+    Worker,
+}
+
+/// The purpose and size of a container.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
+pub struct Shape {
+    pub role: Role,
+    /// 0 for a JobManager.
+    pub slots: u32,
+    pub memory_bytes: u64,
+}
+
+/// A request for one container.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Ask {
+    pub intent: IntentId,
+    pub shape: Shape,
+    /// The hosts that are acceptable, or empty for any. The fleet clears this if none has room in time.
+    pub hosts: Vec<String>,
+}
+
+/// A container that belongs to the cluster.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Grant {
+    pub container: ContainerId,
+    pub host: String,
+    /// The shape that was asked for. The system may have rounded it up.
+    pub shape: Shape,
+    /// What the driver needs to launch the container, such as YARN's container token.
+    pub details: Bytes,
+}
+
+/// Free resources on one host, which the system holds back until they are accepted or declined.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Offer {
+    pub id: String,
+    pub host: String,
+    pub cores: u32,
+    pub memory_bytes: u64,
+}
+
+/// Something that happened in the container system.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+pub enum Event {
+    /// The fleet launches the container for an ask of its shape, or releases it if there is none. `intent`
+    /// is the ask to prefer, if the system says which one it answers.
+    Granted {
+        grant: Grant,
+        intent: Option<IntentId>,
+    },
+    Offered(Offer),
+    /// The system has accepted the launch.
+    Started(ContainerId),
+    /// The container is gone, and the system no longer counts it.
+    Ended {
+        container: ContainerId,
+        cause: Cause,
+        reason: String,
+    },
+    /// The container is of no use, but the system may still count it. The fleet releases and replaces it.
+    Lost {
+        container: ContainerId,
+        cause: Cause,
+        reason: String,
+    },
+    /// The system will soon take the container away. The fleet drains and replaces it.
+    Reclaimed {
+        container: ContainerId,
+        reason: String,
+    },
+    /// The system counts this container as the cluster's. The fleet releases it unless it knows it.
+    Found(ContainerId),
+    /// The system will never grant this shape, so jobs that need it fail with `reason`.
+    Refused {
+        shape: Shape,
+        reason: String,
+    },
+}
+
+/// Why a container ended or was lost.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
+pub enum Cause {
+    /// It was released, preempted or voided. This says nothing about its host.
+    Withdrawn,
+    /// Its launch or its process failed. Repeated failures to start exclude the host for a time.
+    Failed,
+}
+
+/// Something that the driver must do.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub enum Order {
+    /// Everything that is wanted and not granted yet. Replaces the previous `Ask`.
+    Ask {
+        asks: Vec<Ask>,
+        excluded_hosts: BTreeSet<String>,
+    },
+    /// Launches these containers with an offer's resources. A new leader repeats this as `Launch`.
+    Accept {
+        offer: String,
+        containers: Vec<(IntentId, Grant)>,
+    },
+    Decline {
+        offer: String,
+    },
+    /// Starts the container's process unless that was done before, then reports `Started`, `Lost` or `Ended`.
+    Launch {
+        intent: IntentId,
+        grant: Grant,
+    },
+    /// Stops the container and gives it back, then reports `Ended`, even if the system does not know it.
+    Release(ContainerId),
+}

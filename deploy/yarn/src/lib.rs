@@ -1,0 +1,1 @@
+//! Submits applications to YARN and negotiates their containers.

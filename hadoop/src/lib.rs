@@ -1,0 +1,1 @@
+//! Hadoop's configuration, RPC, tokens and Kerberos.
