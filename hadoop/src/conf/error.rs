@@ -1,0 +1,29 @@
+//! Errors in Hadoop's configuration.
+
+use std::io;
+use std::path::PathBuf;
+
+/// Why Hadoop's configuration cannot be used.
+#[derive(Debug, thiserror::Error)]
+pub enum Error {
+    #[error(
+        "cannot find Hadoop's configuration; set `HADOOP_CONF_DIR` to the directory with `core-site.xml` and \
+         `yarn-site.xml`"
+    )]
+    NoDirectory,
+
+    #[error(
+        "found no `core-site.xml`, `hdfs-site.xml` or `yarn-site.xml` in `{0}`; set `HADOOP_CONF_DIR` to the \
+         directory that has them"
+    )]
+    NoFiles(PathBuf),
+
+    #[error("cannot read Hadoop's configuration file `{path}`")]
+    Read { path: PathBuf, source: io::Error },
+
+    #[error("Hadoop's configuration file `{path}` is invalid: {reason}")]
+    File { path: PathBuf, reason: String },
+
+    #[error("`{name}` is `{value}` in Hadoop's configuration; set it to {expected}")]
+    Value { name: &'static str, value: String, expected: &'static str },
+}

@@ -1,0 +1,131 @@
+//! Hadoop's client configuration: the site files of `HADOOP_CONF_DIR`.
+//!
+//! Hadoop's defaults are in its jars, which are not read. Callers supply the defaults they need.
+
+mod error;
+mod site_file;
+mod variables;
+#[cfg(test)]
+mod tests;
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::path::{Path, PathBuf};
+use std::{env, fmt};
+
+pub use error::Error;
+use site_file::Property;
+
+/// Later files override earlier ones, except for properties marked final.
+const FILES: [&str; 3] = ["core-site.xml", "hdfs-site.xml", "yarn-site.xml"];
+
+/// The properties of a Hadoop cluster.
+#[derive(Clone, Default)]
+pub struct Conf {
+    dir: Option<PathBuf>,
+    properties: BTreeMap<String, String>,
+}
+
+impl Conf {
+    /// Reads the site files in `dir`. The default is the first of `HADOOP_CONF_DIR`, `YARN_CONF_DIR`,
+    /// `HADOOP_HOME/etc/hadoop` and `/etc/hadoop/conf`.
+    pub fn load(dir: Option<&Path>) -> Result<Self, Error> {
+        let dir = dir.map(PathBuf::from).or_else(default_dir).ok_or(Error::NoDirectory)?;
+        let mut files = FILES.map(|name| dir.join(name)).to_vec();
+        // A file that may exist is kept, so that reading it reports what is wrong.
+        files.retain(|file| file.try_exists().unwrap_or(true));
+        if files.is_empty() {
+            return Err(Error::NoFiles(dir));
+        }
+        let mut properties = BTreeMap::new();
+        let mut finals = BTreeSet::new();
+        for file in files {
+            for Property { name, value, is_final } in site_file::read(&file)? {
+                if let Some(value) = value
+                    && !finals.contains(&name)
+                {
+                    properties.insert(name.clone(), value);
+                }
+                if is_final {
+                    finals.insert(name);
+                }
+            }
+        }
+        Ok(Self { dir: Some(dir), properties })
+    }
+
+    /// Returns the directory that the files were read from.
+    pub fn dir(&self) -> Option<&Path> {
+        self.dir.as_deref()
+    }
+
+    /// Returns a value with its variables expanded, unless it is unset or empty.
+    pub fn get(&self, name: &str) -> Option<String> {
+        Some(variables::expand(self.properties.get(name)?, &self.properties))
+            .filter(|value| !value.is_empty())
+    }
+
+    /// Returns the items of a value, which commas or line breaks separate.
+    pub fn list(&self, name: &str) -> Vec<String> {
+        let value = self.get(name).unwrap_or_default();
+        value.split([',', '\n']).map(str::trim).filter(|item| !item.is_empty()).map(String::from).collect()
+    }
+
+    /// Returns whether a property is set to `true`.
+    pub fn flag(&self, name: &str) -> bool {
+        self.get(name).is_some_and(|value| value.eq_ignore_ascii_case("true"))
+    }
+
+    /// Returns whether the cluster requires Kerberos.
+    pub fn is_secure(&self) -> bool {
+        self.get("hadoop.security.authentication").is_some_and(|value| value.eq_ignore_ascii_case("kerberos"))
+    }
+
+    /// Sets a property. As in Hadoop, this overrides final properties too.
+    pub fn set(&mut self, name: &str, value: &str) {
+        self.properties.insert(name.trim().into(), value.trim().into());
+    }
+
+    /// Returns every name for which [`Conf::get`] has a value, with that value.
+    pub fn iter(&self) -> impl Iterator<Item = (&str, String)> {
+        self.properties.keys().filter_map(|name| Some((name.as_str(), self.get(name)?)))
+    }
+
+    /// Returns one site file with includes and variables resolved, so that it means the same on every host.
+    pub fn to_xml(&self) -> String {
+        let mut xml = String::from("<configuration>\n");
+        for (name, value) in self.iter() {
+            let (name, value) = (escape(name), escape(&value));
+            xml += &format!("  <property><name>{name}</name><value>{value}</value></property>\n");
+        }
+        xml + "</configuration>\n"
+    }
+}
+
+impl<K: AsRef<str>, V: AsRef<str>> FromIterator<(K, V)> for Conf {
+    fn from_iter<I: IntoIterator<Item = (K, V)>>(properties: I) -> Self {
+        let mut conf = Self::default();
+        for (name, value) in properties {
+            conf.set(name.as_ref(), value.as_ref());
+        }
+        conf
+    }
+}
+
+/// Omits the properties, because site files can contain passwords.
+impl fmt::Debug for Conf {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.debug_struct("Conf").field("dir", &self.dir).finish_non_exhaustive()
+    }
+}
+
+fn default_dir() -> Option<PathBuf> {
+    let variable = |name| env::var_os(name).filter(|value| !value.is_empty()).map(PathBuf::from);
+    variable("HADOOP_CONF_DIR").or_else(|| variable("YARN_CONF_DIR")).or_else(|| {
+        let in_home = variable("HADOOP_HOME").map(|home| home.join("etc/hadoop"));
+        in_home.into_iter().chain(["/etc/hadoop/conf".into()]).find(|dir| dir.is_dir())
+    })
+}
+
+fn escape(text: &str) -> String {
+    text.replace('&', "&amp;").replace('<', "&lt;").replace('>', "&gt;")
+}

@@ -1,0 +1,4 @@
+//! Protobuf messages, generated from `hadoop/proto`.
+
+pub mod common;
+pub mod hdfs;
