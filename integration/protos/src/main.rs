@@ -33,11 +33,12 @@ fn main() -> Result<()> {
 }
 
 fn generate(mut config: Config, source: &str, target: &str) -> Result<()> {
+    let files = config.load_fds(&[source], &INCLUDES)?.file;
     // protoc lists a file after those it imports.
-    let file = config.load_fds(&[source], &INCLUDES)?.file.pop().ok_or("protoc described no file")?;
-    let package = file.package().to_owned();
-    let module = Module::from_protobuf_package_name(&package);
-    let code = &config.skip_debug(SECRET).generate(vec![(module.clone(), file)])?[&module];
+    let package = files.last().ok_or("protoc described no file")?.package().to_owned();
+    let module = Module::from_protobuf_package_name;
+    let requests = files.into_iter().map(|file| (module(file.package()), file)).collect();
+    let code = &config.skip_debug(SECRET).generate(requests)?[&module(&package)];
     let header = format!("//! Messages of `{package}`. Edit `{source}` and run `make protos`.");
     fs::write(target, format!("{header}\n\n#![allow(missing_docs)]\n\n{code}"))?;
     if !Command::new("rustfmt").arg(target).status()?.success() {
