@@ -1,14 +1,14 @@
 //! Token files: how tokens and secrets travel from a client to the containers of its application.
 
-use std::collections::BTreeMap;
-use std::path::Path;
-use std::{fmt, fs, io};
+use std::{collections::BTreeMap, fmt, fs, io, path::Path};
 
 use prost::Message;
 
-use crate::proto::common::CredentialsProto;
-use crate::token::Token;
-use crate::writable::{Malformed, read_bytes, read_length, read_text, write_bytes, write_length};
+use crate::{
+    proto::common::CredentialsProto,
+    token::Token,
+    writable::{Malformed, read_bytes, read_length, read_text, write_bytes, write_length},
+};
 
 /// The environment variable in which a NodeManager names a container's token file.
 pub const FILE_VARIABLE: &str = "HADOOP_TOKEN_FILE_LOCATION";

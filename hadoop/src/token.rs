@@ -2,8 +2,7 @@
 
 use std::fmt;
 
-use base64::Engine;
-use base64::prelude::BASE64_URL_SAFE_NO_PAD;
+use base64::{Engine, prelude::BASE64_URL_SAFE_NO_PAD};
 
 pub use crate::proto::common::TokenProto as Token;
 use crate::writable::{Malformed, read_bytes, read_text, write_bytes};

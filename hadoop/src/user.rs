@@ -1,8 +1,6 @@
 //! The user as whom this process acts on a cluster without Kerberos.
 
-use std::ffi::CStr;
-use std::mem::MaybeUninit;
-use std::{env, ptr};
+use std::{env, ffi::CStr, mem::MaybeUninit, ptr};
 
 /// Returns `HADOOP_USER_NAME` if it is set, and otherwise the operating system's user.
 pub fn name() -> String {

@@ -1,7 +1,6 @@
 //! Errors in Hadoop's configuration.
 
-use std::io;
-use std::path::PathBuf;
+use std::{io, path::PathBuf};
 
 /// Why Hadoop's configuration cannot be used.
 #[derive(Debug, thiserror::Error)]

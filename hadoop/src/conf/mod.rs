@@ -8,12 +8,14 @@ mod variables;
 #[cfg(test)]
 mod tests;
 
-use std::collections::{BTreeMap, BTreeSet};
-use std::path::{Path, PathBuf};
-use std::{env, fmt};
+use std::{
+    collections::{BTreeMap, BTreeSet},
+    env, fmt,
+    path::{Path, PathBuf},
+};
 
-pub use error::Error;
-use site_file::Property;
+pub use self::error::Error;
+use self::site_file::Property;
 
 /// Later files override earlier ones, except for properties marked final.
 const FILES: [&str; 3] = ["core-site.xml", "hdfs-site.xml", "yarn-site.xml"];

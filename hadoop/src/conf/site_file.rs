@@ -1,7 +1,9 @@
 //! Reads the properties of a `*-site.xml` file and of the files that it includes.
 
-use std::fs;
-use std::path::{Path, PathBuf};
+use std::{
+    fs,
+    path::{Path, PathBuf},
+};
 
 use roxmltree::{Document, Node, ParsingOptions};
 

@@ -1,8 +1,6 @@
 //! Expands `${name}` in configuration values.
 
-use std::collections::BTreeMap;
-use std::env;
-use std::ops::Range;
+use std::{collections::BTreeMap, env, ops::Range};
 
 use crate::user;
 

@@ -1,8 +1,6 @@
 //! Generates the checked-in Rust code from `hadoop/proto` and `deploy/yarn/proto`. Run by `make protos`.
 
-use std::error::Error;
-use std::process::Command;
-use std::{env, fs};
+use std::{env, error::Error, fs, process::Command};
 
 use prost_build::{Config, Module};
 

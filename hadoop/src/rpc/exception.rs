@@ -1,0 +1,64 @@
+//! Java exceptions that a server sends in place of a response.
+
+/// An exception thrown by a server.
+#[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
+#[error("{}: {message}", self.simple_name())]
+pub struct RemoteException {
+    pub class: String,
+    pub message: String,
+}
+
+/// The exceptions that callers tell apart.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Exception {
+    Standby,
+    Retriable,
+    InvalidToken,
+    AccessControl,
+    FileNotFound,
+    NoSuchMethod,
+    ApplicationNotFound,
+    ApplicationAttemptNotFound,
+    ApplicationMasterNotRegistered,
+    InvalidApplicationMasterRequest,
+    InvalidResourceRequest,
+    InvalidContainerRelease,
+    InvalidContainer,
+    NodeManagerNotReady,
+    Other,
+}
+
+impl RemoteException {
+    /// Creates an exception, without the stack trace that servers append to the message.
+    pub fn new(class: &str, message: &str) -> Self {
+        let message = message.split_once("\tat ").map_or(message, |(message, _trace)| message);
+        Self { class: class.into(), message: message.trim().into() }
+    }
+
+    /// Classifies the exception by its Java class.
+    pub fn kind(&self) -> Exception {
+        match self.simple_name() {
+            "StandbyException" | "ObserverRetryOnActiveException" => Exception::Standby,
+            "RetriableException" => Exception::Retriable,
+            "InvalidToken" => Exception::InvalidToken,
+            "AccessControlException" | "AuthorizationException" => Exception::AccessControl,
+            "FileNotFoundException" => Exception::FileNotFound,
+            "RpcNoSuchMethodException" => Exception::NoSuchMethod,
+            "ApplicationNotFoundException" => Exception::ApplicationNotFound,
+            "ApplicationAttemptNotFoundException" => Exception::ApplicationAttemptNotFound,
+            "ApplicationMasterNotRegisteredException" => Exception::ApplicationMasterNotRegistered,
+            "InvalidApplicationMasterRequestException" => Exception::InvalidApplicationMasterRequest,
+            "InvalidResourceRequestException" | "InvalidLabelResourceRequestException" => {
+                Exception::InvalidResourceRequest
+            }
+            "InvalidContainerReleaseException" => Exception::InvalidContainerRelease,
+            "InvalidContainerException" => Exception::InvalidContainer,
+            "NMNotYetReadyException" => Exception::NodeManagerNotReady,
+            _ => Exception::Other,
+        }
+    }
+
+    fn simple_name(&self) -> &str {
+        self.class.rsplit_once(['.', '$']).map_or(&self.class, |(_, name)| name)
+    }
+}
