@@ -87,4 +87,23 @@ pub mod quorum {
     pub use self::{command::Command, state::State};
 }
 
+// Hadoop's tokens and RPC.
+#[path = "../../../hadoop/src/proto/mod.rs"]
+pub mod proto;
+#[path = "../../../hadoop/src/writable.rs"]
+pub mod writable;
+#[path = "../../../hadoop/src/token.rs"]
+pub mod token;
+#[path = "../../../hadoop/src/credentials.rs"]
+pub mod credentials;
+#[path = "../../../hadoop/src/rpc"]
+pub mod rpc {
+    //! Only the wire formats of Hadoop RPC.
+    pub mod exception;
+    pub mod error;
+    pub mod protection;
+    pub mod codec;
+    pub mod digest;
+}
+
 pub mod seeds;

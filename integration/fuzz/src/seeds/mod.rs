@@ -4,6 +4,7 @@
 
 pub mod blocks;
 mod frames;
+pub mod hadoop;
 mod messages;
 pub mod quorum;
 mod sql;
@@ -20,6 +21,7 @@ pub fn write(folder: &Path) -> io::Result<()> {
     for (target, inputs) in [
         ("arrow_blocks", blocks::seeds()),
         ("data_frames", frames::seeds()),
+        ("hadoop_wire", hadoop::seeds()),
         ("quorum_log", quorum::seeds()),
         ("sql_scripts", scripts),
         ("sql_tables", tables),
