@@ -8,5 +8,8 @@ pub mod conf;
 mod writable;
 pub mod token;
 pub mod credentials;
+pub mod kerberos;
+pub mod rpc;
+pub mod name_node;
 
 pub use writable::Malformed;

@@ -129,8 +129,7 @@ fn acquire_from_keytab(path: &Path, principal: &str) -> Result<Credential, Error
     let _alone = LOGGING_IN.lock().unwrap_or_else(PoisonError::into_inner);
     let name = api.name(principal, &PRINCIPAL_NAME)?;
     api.acquire(&name, &[[c"client_keytab", &keytab], [c"ccache", &cache]]).map_err(|error| match error {
-        Error::NoTicket { .. } => unusable("it has no key for this principal".to_owned()),
-        Error::Other { reason } => unusable(reason),
+        Error::NoTicket { reason } | Error::Other { reason } => unusable(reason),
         // The library hides why a repeated login failed, and returns the old ticket.
         Error::Expired => Error::KdcUnreachable {
             reason: format!("or it no longer accepts `{}`: the ticket has expired", path.display()),

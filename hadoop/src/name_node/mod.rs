@@ -1,0 +1,155 @@
+//! The NameNode calls that `hdfs-native` does not offer: delegation tokens and block locations.
+//!
+//! Like `hdfs-native`, a call uses a token from the process's token file, or else its Kerberos login.
+
+mod delegation;
+mod service;
+
+use std::{
+    fmt,
+    ops::Range,
+    sync::{Arc, Mutex, MutexGuard, PoisonError},
+    time::{Duration, SystemTime},
+};
+
+pub use delegation::{Lifetime, TOKEN_KIND, tokens_of_process};
+use service::Service;
+pub use service::client_properties;
+
+use crate::{
+    conf::Conf,
+    kerberos::Login,
+    proto::{
+        common::{
+            GetDelegationTokenRequestProto, GetDelegationTokenResponseProto,
+            RenewDelegationTokenRequestProto, RenewDelegationTokenResponseProto,
+        },
+        hdfs::{GetBlockLocationsRequestProto, GetBlockLocationsResponseProto, LocatedBlockProto},
+    },
+    rpc::{Auth, Client, Error, Exception, Settings},
+    token::Token,
+    user,
+};
+
+const PROTOCOL: &str = "org.apache.hadoop.hdfs.protocol.ClientProtocol";
+
+/// A client for the active NameNode of one file system.
+pub struct NameNode {
+    service: Service,
+    settings: Settings,
+    /// How to authenticate without a token.
+    login: Auth,
+    /// The connection for block locations, which are asked for many files at a time.
+    shared: Mutex<Option<Arc<Client>>>,
+}
+
+/// A block of a file, and the hosts that store a replica of it.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub struct Block {
+    pub bytes: Range<u64>,
+    pub hosts: Vec<String>,
+}
+
+impl NameNode {
+    /// Creates the client for a name service or `host:port`, without connecting.
+    pub fn new(authority: &str, conf: &Conf, settings: Settings) -> Self {
+        let login = if conf.is_secure() {
+            Auth::Kerberos { login: Login::of_process(), server_principal: server_principal(authority, conf) }
+        } else {
+            Auth::Simple { user: user::name() }
+        };
+        Self { service: Service::new(authority, conf), settings, login, shared: Mutex::default() }
+    }
+
+    /// Returns the service name of this file system's tokens.
+    pub fn token_service(&self) -> &str {
+        &self.service.name
+    }
+
+    /// Checks on a new connection that the NameNode accepts this process. With Kerberos, this leaves the
+    /// NameNode's ticket in the cache.
+    pub async fn check_access(&self) -> Result<(), Error> {
+        self.client(self.auth()?).call("getServerDefaults", &()).await
+    }
+
+    /// Returns the blocks of a file in order. A file that does not exist may have none, or be an error.
+    pub async fn blocks(&self, path: &str) -> Result<Vec<Block>, Error> {
+        let shared = self.shared().clone();
+        if let Some(client) = shared {
+            match locate(&client, path).await {
+                // The token file may have a newer token by now.
+                Err(error) if error.is(Exception::InvalidToken) => *self.shared() = None,
+                outcome => return outcome,
+            }
+        }
+        let auth = self.auth()?;
+        let client = Arc::clone(self.shared().get_or_insert_with(|| Arc::new(self.client(auth))));
+        locate(&client, path).await
+    }
+
+    /// Obtains a token that the principal `renewer` may renew. Returns a copy for each service name under
+    /// which clients look for it, or nothing if the file system issues no tokens.
+    pub async fn delegation_tokens(&self, renewer: &str) -> Result<Vec<Token>, Error> {
+        let request = GetDelegationTokenRequestProto { renewer: renewer.to_owned() };
+        let response: GetDelegationTokenResponseProto =
+            self.client(self.login.clone()).call("getDelegationToken", &request).await?;
+        let Some(token) = response.token else { return Ok(Vec::new()) };
+
+        let unresolved = |source| Error::Unreachable { address: self.service.name.clone(), source };
+        let mut names =
+            vec![self.service.name.clone(), self.service.resolved_name().await.map_err(unresolved)?];
+        names.dedup();
+        Ok(names.into_iter().map(|service| Token { service, ..token.clone() }).collect())
+    }
+
+    /// Renews a token whose renewer is this process's principal, and returns when it expires next.
+    pub async fn renew(&self, token: &Token) -> Result<SystemTime, Error> {
+        let request = RenewDelegationTokenRequestProto { token: token.clone() };
+        let response: RenewDelegationTokenResponseProto =
+            self.client(self.login.clone()).call("renewDelegationToken", &request).await?;
+        Ok(SystemTime::UNIX_EPOCH + Duration::from_millis(response.new_expiry_time))
+    }
+
+    fn auth(&self) -> Result<Auth, Error> {
+        if let Auth::Simple { .. } = self.login {
+            return Ok(self.login.clone());
+        }
+        let tokens = tokens_of_process().map_err(|error| Error::Authentication {
+            address: self.service.addresses.join(", "),
+            reason: error.to_string(),
+        })?;
+        let token = delegation::select(tokens, &self.service.name, SystemTime::now());
+        Ok(token.map_or_else(|| self.login.clone(), Auth::Token))
+    }
+
+    fn client(&self, auth: Auth) -> Client {
+        Client::new(PROTOCOL, self.service.addresses.clone(), auth, self.settings.clone())
+    }
+
+    fn shared(&self) -> MutexGuard<'_, Option<Arc<Client>>> {
+        self.shared.lock().unwrap_or_else(PoisonError::into_inner)
+    }
+}
+
+impl fmt::Debug for NameNode {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.debug_tuple("NameNode").field(&self.service).finish()
+    }
+}
+
+/// Returns the principal if it is a fixed one. Otherwise any service of the NameNode's host is accepted,
+/// because another cluster's NameNode may have another service name.
+fn server_principal(authority: &str, conf: &Conf) -> Option<String> {
+    let key = "dfs.namenode.kerberos.principal";
+    conf.get(&format!("{key}.{authority}")).or_else(|| conf.get(key)).filter(|name| !name.contains("_HOST"))
+}
+
+async fn locate(client: &Client, path: &str) -> Result<Vec<Block>, Error> {
+    let request = GetBlockLocationsRequestProto { src: path.to_owned(), offset: 0, length: i64::MAX as u64 };
+    let response: GetBlockLocationsResponseProto = client.call("getBlockLocations", &request).await?;
+    let block = |block: LocatedBlockProto| Block {
+        bytes: block.offset..block.offset.saturating_add(block.b.num_bytes()),
+        hosts: block.locs.into_iter().map(|node| node.id.host_name).collect(),
+    };
+    Ok(response.locations.unwrap_or_default().blocks.into_iter().map(block).collect())
+}
