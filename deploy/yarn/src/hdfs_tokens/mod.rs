@@ -1,0 +1,16 @@
+//! The HDFS delegation tokens of an application on a Kerberos cluster.
+//!
+//! The client obtains the first tokens, and the ResourceManager renews them. Before their maximum lifetime
+//! ends, a leader with a login obtains new ones, which it renews itself. Every container copies the latest
+//! tokens into its token file, which the HDFS client reads for each new connection.
+
+mod error;
+mod issuers;
+mod renewer;
+mod submission;
+mod token_file;
+
+pub use error::Error;
+pub use renewer::Renewer;
+pub use submission::obtain_for_submission;
+pub use token_file::{of_container, refresh};
