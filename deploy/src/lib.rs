@@ -1,10 +1,21 @@
-//! Lets the JobManager start its own workers, through the [`Deployment`] trait.
+//! Lets the JobManager start its own workers, in the containers of a system such as YARN or as processes.
+//!
+//! The leader's `scaler` turns the demand for slots into decisions. The replicated `fleet` records them and
+//! gives orders to a driver, whose contract is in `system`. `local` is the driver for child processes. A
+//! [`Deployment`] is the simpler alternative: it starts a fixed number of workers once.
 //!
 //! Workers that are started externally do not need this crate: they simply register with the JobManager.
 
+#[cfg(test)]
+mod testing;
 pub mod system;
+pub mod fleet;
+pub mod scaler;
+mod child;
 pub mod deployment;
 pub mod process;
+pub mod local;
 
+pub use child::Orphans;
 pub use deployment::{Container, Deployment, Error};
 pub use process::{Process, ProcessConfig};

@@ -2,20 +2,22 @@
 //!
 //! A worker is stopped by its process id. Workers that still run when the deployment is dropped are killed.
 
-use std::{collections::BTreeMap, ffi::OsString, io, path::PathBuf, process::Stdio, time::Duration};
+use std::{collections::BTreeMap, ffi::OsString, fmt, io, path::PathBuf, time::Duration};
 
 use async_trait::async_trait;
 use thalweg_graph::{Options, options, secret::is_secret};
 use tokio::{
     process::{Child, Command},
     sync::Mutex,
-    time,
 };
 
-use crate::deployment::{Container, Deployment, Error};
+use crate::{
+    child::{self, Orphans},
+    deployment::{Container, Deployment, Error},
+};
 
 /// The command line and environment of a worker process.
-#[derive(Debug, Clone)]
+#[derive(Clone)]
 pub struct ProcessConfig {
     /// The executable, which outside tests is the current binary.
     pub program: PathBuf,
@@ -44,51 +46,65 @@ impl ProcessConfig {
         let program = std::env::current_exe()?;
         Ok(Self { program, arguments, environment, stop_timeout: Duration::from_secs(10) })
     }
+
+    /// Starts a worker with further `name=value` options, and returns its process id and handle.
+    pub(crate) fn spawn(
+        &self,
+        leader: &str,
+        options: &[String],
+        orphans: Orphans,
+    ) -> Result<(u32, Child), Error> {
+        let program = self.program.display().to_string();
+        let mut command = Command::new(&self.program);
+        command.args(&self.arguments).args(options.iter().flat_map(|option| ["-D", option]));
+        command.arg("--jobmanager").arg(leader);
+        command.envs(self.environment.iter().map(|(name, value)| (name, value)));
+        let start_error = |source| Error::Start { program: program.clone(), source };
+        let child = child::spawn(command, orphans).map_err(start_error)?;
+        let pid =
+            child.id().ok_or_else(|| start_error(io::Error::other("the process exited immediately")))?;
+        tracing::info!(pid, program, "started a worker");
+        Ok((pid, child))
+    }
+}
+
+/// Leaves out the environment, which holds the secrets.
+impl fmt::Debug for ProcessConfig {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.debug_struct("ProcessConfig")
+            .field("program", &self.program)
+            .field("arguments", &self.arguments)
+            .finish_non_exhaustive()
+    }
 }
 
 /// A [`Deployment`] that runs each worker as a child process.
 #[derive(Debug)]
 pub struct Process {
     config: ProcessConfig,
+    orphans: Orphans,
     children: Mutex<BTreeMap<Container, Child>>,
 }
 
 impl Process {
     /// Creates the deployment without starting any worker.
     pub fn new(config: ProcessConfig) -> Self {
-        Self { config, children: Mutex::default() }
+        Self { config, orphans: Orphans::Keep, children: Mutex::default() }
+    }
+
+    /// Sets what happens to the workers if this process is killed. By default they keep running.
+    pub fn with_orphans(self, orphans: Orphans) -> Self {
+        Self { orphans, ..self }
     }
 
     fn start(&self, leader: &str) -> Result<(Container, Child), Error> {
-        let program = self.config.program.display().to_string();
-        let mut command = Command::new(&self.config.program);
-        command.args(&self.config.arguments).arg("--jobmanager").arg(leader);
-        command.envs(self.config.environment.iter().map(|(name, value)| (name, value)));
-        command.stdin(Stdio::null()).kill_on_drop(true);
-        let start_error = |source| Error::Start { program: program.clone(), source };
-        let child = command.spawn().map_err(start_error)?;
-        let id = child.id().ok_or_else(|| start_error(io::Error::other("the process exited immediately")))?;
-        tracing::info!(pid = id, program, "started a worker");
-        Ok((Container { id: id.to_string() }, child))
+        let (pid, child) = self.config.spawn(leader, &[], self.orphans)?;
+        Ok((Container { id: pid.to_string() }, child))
     }
 
-    async fn stop(&self, container: &Container, mut child: Child) -> Result<(), Error> {
-        let stop_error = |source| Error::Stop { container: container.id.clone(), source };
-        let Some(pid) = child.id() else { return Ok(()) };
-        let pid = libc::pid_t::try_from(pid).map_err(|error| stop_error(io::Error::other(error)))?;
-        // SAFETY: `kill` takes no pointers. The child has not been reaped, so its pid cannot have been
-        // reused.
-        if unsafe { libc::kill(pid, libc::SIGTERM) } != 0 {
-            return Err(stop_error(io::Error::last_os_error()));
-        }
-        let ended = match time::timeout(self.config.stop_timeout, child.wait()).await {
-            Ok(ended) => ended.map(drop),
-            Err(_) => {
-                tracing::warn!(pid, "the worker did not stop in time; killing it");
-                child.kill().await
-            }
-        };
-        ended.map_err(stop_error)
+    async fn stop(&self, container: &Container, child: Child) -> Result<(), Error> {
+        let stopped = child::stop(child, self.config.stop_timeout).await;
+        stopped.map_err(|source| Error::Stop { container: container.id.clone(), source })
     }
 }
 

@@ -7,6 +7,7 @@
 use std::{
     collections::{BTreeMap, BTreeSet},
     fmt,
+    net::IpAddr,
     sync::Arc,
 };
 
@@ -15,6 +16,9 @@ use bytes::Bytes;
 use serde::{Deserialize, Serialize};
 use thalweg_graph::WorkerId;
 use tokio::sync::{mpsc, watch};
+
+/// The path prefix under which a JobManager serves [`ContainerSystem::answer`]. The next segment is the call.
+pub const CALL_PATH: &str = "/internal/containers";
 
 /// The driver of one container system.
 #[async_trait]
@@ -66,11 +70,18 @@ pub trait Journal: Send + Sync {
 pub struct Deposed;
 
 /// Events and changes to the notes, which are committed together.
-#[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[derive(Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Report {
     pub events: Vec<Event>,
     /// `None` removes a note.
     pub notes: BTreeMap<String, Option<Bytes>>,
+}
+
+/// Leaves out the notes' values, which may be tokens.
+impl fmt::Debug for Report {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.debug_struct("Report").field("events", &self.events).field("notes", &self.notes.keys()).finish()
+    }
 }
 
 /// Identifies one decision to have one container. A replacement is a new intent.
@@ -110,6 +121,13 @@ pub struct Shape {
     pub memory_bytes: u64,
 }
 
+impl Shape {
+    /// Returns one slot's share of the memory.
+    pub fn slot_memory_bytes(&self) -> u64 {
+        self.memory_bytes / u64::from(self.slots.max(1))
+    }
+}
+
 /// A request for one container.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Ask {
@@ -120,7 +138,7 @@ pub struct Ask {
 }
 
 /// A container that belongs to the cluster.
-#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+#[derive(Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Grant {
     pub container: ContainerId,
     pub host: String,
@@ -128,6 +146,13 @@ pub struct Grant {
     pub shape: Shape,
     /// What the driver needs to launch the container, such as YARN's container token.
     pub details: Bytes,
+}
+
+/// Leaves out the details, which may be a token.
+impl fmt::Debug for Grant {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.debug_tuple("Grant").field(&self.container).field(&self.host).field(&self.shape).finish()
+    }
 }
 
 /// Free resources on one host, which the system holds back until they are accepted or declined.
@@ -209,4 +234,25 @@ pub enum Order {
     },
     /// Stops the container and gives it back, then reports `Ended`, even if the system does not know it.
     Release(ContainerId),
+}
+
+impl Order {
+    /// Iterates over the containers that this order starts.
+    pub fn launches(&self) -> impl Iterator<Item = &Grant> {
+        let (one, many) = match self {
+            Order::Launch { grant, .. } => (Some(grant), [].as_slice()),
+            Order::Accept { containers, .. } => (None, containers.as_slice()),
+            Order::Ask { .. } | Order::Decline { .. } | Order::Release(_) => (None, [].as_slice()),
+        };
+        one.into_iter().chain(many.iter().map(|(_, grant)| grant))
+    }
+}
+
+/// Returns a host name without its domain, or an IP address unchanged. Hosts are compared by this, ignoring
+/// case, because a file system and a container system may spell the same host differently.
+pub fn short_host(host: &str) -> &str {
+    match host.split_once('.') {
+        Some((name, _)) if host.parse::<IpAddr>().is_err() => name,
+        _ => host,
+    }
 }
