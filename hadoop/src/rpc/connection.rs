@@ -103,6 +103,7 @@ impl Task {
                 self.deliver(response)?;
             }
             codec.incoming.reserve(READ_BYTES);
+            let has_output = writable && !codec.outgoing.is_empty();
             let deadline = self.sent.front().map(|&(_, deadline)| deadline);
             tokio::select! {
                 call = self.queued.recv() => match call {
@@ -113,7 +114,7 @@ impl Task {
                         self.sent.push_back((call, Instant::now() + call_timeout));
                     }
                 },
-                written = writer.write_buf(&mut codec.outgoing), if writable && !codec.outgoing.is_empty() => {
+                written = writer.write_buf(&mut codec.outgoing), if has_output => {
                     writable = written.is_ok();
                 }
                 read = reader.read_buf(&mut codec.incoming) => {

@@ -2,7 +2,7 @@
 
 /// An exception thrown by a server.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
-#[error("{}: {message}", self.simple_name())]
+#[error("{}: {message}{}", self.simple_name(), self.advice())]
 pub struct RemoteException {
     pub class: String,
     pub message: String,
@@ -55,6 +55,17 @@ impl RemoteException {
             "InvalidContainerException" => Exception::InvalidContainer,
             "NMNotYetReadyException" => Exception::NodeManagerNotReady,
             _ => Exception::Other,
+        }
+    }
+
+    /// Returns what to do about the refusals whose own text does not say.
+    fn advice(&self) -> &'static str {
+        if self.message.starts_with("GSS initiate failed") {
+            "; check that the hosts' clocks agree and that the server's keytab is current"
+        } else if self.message.starts_with("SIMPLE authentication is not enabled") {
+            "; check the port, and that `hadoop.security.authentication` is the same as on the server"
+        } else {
+            ""
         }
     }
 

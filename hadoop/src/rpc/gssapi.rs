@@ -68,16 +68,6 @@ pub fn choose_protection(
     Ok((choice, Some(SecurityLayer::new(wrapper, u32::from_be_bytes([0, a, b, c]))?)))
 }
 
-/// Adds the usual causes to a server's refusal of a ticket, which names none.
-pub fn explain(mut fault: Fault) -> Fault {
-    if let Fault::Remote(exception) = &mut fault
-        && exception.message.contains("GSS initiate failed")
-    {
-        exception.message += "; check that the hosts' clocks agree and that the server's keytab is current";
-    }
-    fault
-}
-
 fn bit(level: Protection) -> u8 {
     match level {
         Protection::Authentication => 1,

@@ -144,8 +144,7 @@ impl Handshake<'_> {
         let respond = |token| sasl_message(SaslState::Response, Some(token));
         gssapi::check_principal(&offer, expected, self.address, self.socket.peer_addr()?.ip()).await?;
         let (mut context, ticket) = login.initiate(offer.protocol(), offer.server_id()).await?;
-        let proof =
-            self.step(initiate(offer, Some(ticket)), SaslState::Challenge).await.map_err(gssapi::explain)?;
+        let proof = self.step(initiate(offer, Some(ticket)), SaslState::Challenge).await?;
         let levels = self.step(respond(context.step(&proof)?), SaslState::Challenge).await?;
         let (choice, layer) = gssapi::choose_protection(context, &levels, &self.settings.protection)?;
         self.step(respond(choice), SaslState::Success).await?;

@@ -55,7 +55,7 @@ fn levels(conf: &Conf, name: &'static str) -> Result<Option<Vec<Protection>>, Er
     Ok(Some(levels).filter(|levels| !levels.is_empty()))
 }
 
-/// To Hadoop, zero means no timeout. Here it means the default, because a hung server must not stop fail-over.
+/// Treats zero, Hadoop's "no timeout", as unset, because a hung server must not prevent fail-over.
 fn timeout(conf: &Conf, name: &'static str) -> Result<Option<Duration>, Error> {
     let Some(value) = conf.get(name) else {
         return Ok(None);
