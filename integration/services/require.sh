@@ -1,19 +1,27 @@
 #!/usr/bin/env bash
 # Checks that commands exist. As root, installs missing ones with apt-get; otherwise names their packages.
-# usage: require.sh [c++] [java] [mvn] [curl] [openssl] [python3] [ss] [ip] [pg_ctlcluster]
+# usage: require.sh COMMAND...    (those that `package_of` lists)
 set -euo pipefail
+PATH=$PATH:/usr/sbin
 
 # Hadoop 3.4 runs on Java 11 to 21. These tests use 17.
 package_of() {
   case $1 in
     c++) echo g++ ;;
     java) echo openjdk-17-jre-headless ;;
+    javac) echo openjdk-17-jdk-headless ;;
     mvn) echo maven ;;
     curl) echo curl ;;
     openssl) echo openssl ;;
     python3) echo python3-venv ;;
     ss | ip) echo iproute2 ;;
     pg_ctlcluster) echo postgresql ;;
+    krb5kdc) echo krb5-kdc ;;
+    kadmin.local) echo krb5-admin-server ;;
+    kinit) echo krb5-user ;;
+    faketime) echo faketime ;;
+    protoc) echo protobuf-compiler ;;
+    strip) echo binutils ;;
     *) echo "require.sh: unknown command \`$1\`" >&2; exit 2 ;;
   esac
 }

@@ -1,7 +1,7 @@
 #!/usr/bin/env bash
-# Kills all nodes, or the named ones, with SIGKILL. Test data needs no clean shutdown.
+# Kills all daemons and containers, or only the named daemons, with SIGKILL. Test data needs no clean shutdown.
 #
-# usage: stop.sh DATA_DIR [ROLE...]        (roles: namenode, datanode1, datanode2, ...)
+# usage: stop.sh DATA_DIR [ROLE...]        (roles: namenode, datanode1, resourcemanager, nodemanager1, kdc, ...)
 #        stop.sh --remove DATA_DIR         also deletes the data directory
 set -euo pipefail
 remove=no
@@ -23,8 +23,16 @@ for role in "${roles[@]}"; do
   if alive "$role"; then
     pid=$(cat "$pids/$role.pid")
     kill -9 "$pid"
-    while alive "$role"; do sleep 0.05; done
+    # Ports and locks are released only when the last thread has ended.
+    while alive "$role" || [ "$(ls "/proc/$pid/task" 2>/dev/null | wc -l)" -gt 1 ]; do sleep 0.05; done
   fi
   rm -f "$pids/$role.pid"
 done
-[ "$remove" = no ] || rm -rf "$data"
+
+# Containers outlive their NodeManager. Their environment names its directory.
+containers() { grep -lsF "LOCAL_DIRS=$data/nodemanager" /proc/[0-9]*/environ | cut -d/ -f3; }
+if [ $# = 0 ] && has yarn; then
+  while mapfile -t left < <(containers) && [ ${#left[@]} -gt 0 ]; do kill -9 "${left[@]}" 2>/dev/null || true; done
+fi
+# NodeManagers make their caches read-only.
+[ "$remove" = no ] || { chmod -R u+w "$data"; rm -rf "$data"; }
