@@ -19,7 +19,7 @@ use thalweg_graph::{
     table::{Column, SinkDescriptor, TableDescriptor},
 };
 
-use crate::changes::Changes;
+use crate::{changes::Changes, locality::BlockHosts};
 
 /// A byte range within one file.
 #[derive(Debug, Clone, PartialEq, Eq, Hash)]
@@ -95,6 +95,14 @@ pub trait Connectors: Debug + Send + Sync {
     /// Returns, for each range, the hosts that store it locally. A list is empty if there is no locality
     /// information, so this never fails planning.
     async fn locate(&self, ranges: &[FileRange]) -> Vec<Vec<String>>;
+
+    /// Like [`locate`](Self::locate), but returns the blocks of each range's file, sorted by offset. By default
+    /// a range counts as one block.
+    async fn locate_blocks(&self, ranges: &[FileRange]) -> Vec<Vec<BlockHosts>> {
+        let hosts = self.locate(ranges).await;
+        let located = ranges.iter().zip(hosts);
+        located.map(|(range, hosts)| vec![BlockHosts { start: range.start, end: range.end, hosts }]).collect()
+    }
 
     /// Returns the runtime whose object store registry opens the supported file systems.
     fn runtime_env(&self) -> Arc<RuntimeEnv>;

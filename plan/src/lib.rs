@@ -15,6 +15,7 @@ mod deep_stack;
 mod bare_expr;
 pub mod sql_type;
 pub mod changes;
+pub mod locality;
 pub mod connect;
 pub mod error;
 pub mod functions;

@@ -15,7 +15,7 @@ mod recovery;
 mod stream_report;
 mod streaming;
 
-use std::sync::Arc;
+use std::{borrow::Cow, sync::Arc};
 
 use datafusion::{
     common::tree_node::TreeNode,
@@ -50,6 +50,7 @@ use crate::{
     error::PlanError,
     exec::codec,
     hinted::HintPlanner,
+    locality::CutAtBlocks,
     target::Target,
     versions::{self, Asking},
     window,
@@ -162,11 +163,15 @@ fn key_groups(given: &Options, parallelism: u32) -> Result<u16, PlanError> {
 
 /// Plans the vertices and edges of a batch job.
 async fn batch(request: &PlanRequest<'_>) -> Result<(Vec<JobVertex>, Vec<JobEdge>), PlanError> {
+    let mut state = Cow::Borrowed(request.state);
+    if matches!(request.target, Target::Cluster { .. }) {
+        state.to_mut().config_mut().set_extension(Arc::new(CutAtBlocks));
+    }
     let mut fragmenter = Fragmenter::default();
     for root in &request.roots {
         let plan = window::lower(root.plan.clone(), request.state)
             .and_then(|plan| versions::lower(plan, request.state))?;
-        let plan = physical(&plan, request.state).await?;
+        let plan = physical(&plan, &state).await?;
         let (plan, output) = match &root.output {
             RootOutput::Sink(sink) => (plan, VertexOutput::Sink(sink.clone())),
             RootOutput::Result { .. } => (single_partition(plan), VertexOutput::Result),
@@ -237,7 +242,8 @@ async fn vertices(request: &PlanRequest<'_>, drafts: Vec<DraftVertex>) -> Result
 fn assigner<'a>(request: &PlanRequest<'a>) -> Result<SplitAssigner<'a>, PlanError> {
     let distributed = matches!(request.target, Target::Cluster { .. });
     let MemorySize(split_max_bytes) = request.options.get(&options::SPLIT_MAX_SIZE)?;
-    Ok(SplitAssigner { connectors: request.connectors, split_max_bytes, distributed })
+    let cuts_at_blocks = request.mode == RuntimeMode::Batch;
+    Ok(SplitAssigner { connectors: request.connectors, split_max_bytes, distributed, cuts_at_blocks })
 }
 
 fn edges(request: &PlanRequest<'_>, fragmenter: &Fragmenter) -> Result<Vec<JobEdge>, PlanError> {

@@ -19,13 +19,11 @@ use crate::{
         ConnectorSourceExec, codec,
         splits::{Scan, for_each_scan},
     },
+    locality::{self, BlockHosts},
 };
 
 /// Smaller ranges are not worth the cost of opening them.
 const SPLIT_MIN_BYTES: u64 = 1 << 20;
-
-/// How far a partition's load may exceed the lowest load for the sake of locality.
-const AFFINITY_SLACK_PERCENT: u64 = 25;
 
 /// Creates a fragment's splits and assigns them to partitions.
 pub(super) struct SplitAssigner<'a> {
@@ -34,6 +32,8 @@ pub(super) struct SplitAssigner<'a> {
     pub split_max_bytes: u64,
     /// Whether partitions run on different workers. If not, DataFusion's file groups are kept.
     pub distributed: bool,
+    /// See [`locality::CutAtBlocks`].
+    pub cuts_at_blocks: bool,
 }
 
 impl SplitAssigner<'_> {
@@ -73,16 +73,20 @@ impl SplitAssigner<'_> {
         let split_bytes = self.split_max_bytes.min(total.div_ceil(count as u64)).max(SPLIT_MIN_BYTES);
         let splittable =
             config.file_source().supports_repartitioning() && !config.file_compression_type.is_compressed();
-        let pieces: Vec<PartitionedFile> = files
-            .into_iter()
-            .flat_map(|file| if splittable { ranges(file, split_bytes) } else { vec![file] })
-            .collect();
-        let hosts = self.locate(&url, &pieces).await;
-        let splits = pieces.iter().zip(hosts).map(|(file, hosts)| split(&url, file, hosts));
-        Ok(assign(splits.collect::<Result<_>>()?, count))
+        let blocks = self.locate(&url, &files).await;
+        let mut splits = Vec::new();
+        for (file, blocks) in files.into_iter().zip(blocks) {
+            let cut_at = if self.cuts_at_blocks { blocks.as_slice() } else { &[] };
+            let pieces = if splittable { ranges(file, split_bytes, cut_at) } else { vec![file] };
+            for piece in pieces {
+                let (start, end) = bounds(&piece);
+                splits.push(split(&url, &piece, locality::best_hosts(&blocks, start, end))?);
+            }
+        }
+        Ok(assign(splits, count))
     }
 
-    async fn locate(&self, url: &str, files: &[PartitionedFile]) -> Vec<Vec<String>> {
+    async fn locate(&self, url: &str, files: &[PartitionedFile]) -> Vec<Vec<BlockHosts>> {
         if url.starts_with("file:") {
             return vec![Vec::new(); files.len()];
         }
@@ -93,9 +97,9 @@ impl SplitAssigner<'_> {
                 FileRange { url: format!("{url}/{}", file.object_meta.location), start, end }
             })
             .collect();
-        let mut hosts = self.connectors.locate(&ranges).await;
-        hosts.resize(files.len(), Vec::new());
-        hosts
+        let mut blocks = self.connectors.locate_blocks(&ranges).await;
+        blocks.resize(files.len(), Vec::new());
+        blocks
     }
 }
 
@@ -161,16 +165,14 @@ fn bounds(file: &PartitionedFile) -> (u64, u64) {
         .map_or((0, size), |range| (range.start.max(0) as u64, (range.end.max(0) as u64).min(size)))
 }
 
-/// Divides a file into equal ranges of at most `bytes`. A Parquet row group belongs to the range in which it
-/// starts.
-fn ranges(file: PartitionedFile, bytes: u64) -> Vec<PartitionedFile> {
+/// Divides a file into ranges of at most `bytes`. A Parquet row group belongs to the range in which it starts.
+fn ranges(file: PartitionedFile, bytes: u64, blocks: &[BlockHosts]) -> Vec<PartitionedFile> {
     let (start, end) = bounds(&file);
-    let count = (end - start).div_ceil(bytes).max(1);
-    if count == 1 {
+    let ranges = locality::cut(start, end, bytes, blocks);
+    if ranges.len() == 1 {
         return vec![file];
     }
-    let at = |piece: u64| (start + (end - start) * piece / count) as i64;
-    (0..count).map(|piece| file.clone().with_range(at(piece), at(piece + 1))).collect()
+    ranges.into_iter().map(|(start, end)| file.clone().with_range(start as i64, end as i64)).collect()
 }
 
 fn split(url: &str, file: &PartitionedFile, hosts: Vec<String>) -> Result<Split> {
@@ -183,29 +185,10 @@ fn split(url: &str, file: &PartitionedFile, hosts: Vec<String>) -> Result<Split>
     })
 }
 
-/// Assigns splits greedily, largest first. Among the partitions close to the lowest load, a split goes to the
-/// one that already has the most data from one of its hosts.
+/// Groups splits into `count` partitions, each sorted by name.
 fn assign(mut splits: Vec<Split>, count: usize) -> Vec<Vec<Split>> {
-    splits.sort_by(|a, b| b.size_bytes.cmp(&a.size_bytes).then_with(|| a.display.cmp(&b.display)));
-    let mut loads = vec![0u64; count];
-    let mut local: Vec<BTreeMap<String, u64>> = vec![BTreeMap::new(); count];
-    let mut assigned: Vec<Vec<Split>> = vec![Vec::new(); count];
-    for split in splits {
-        let least = loads.iter().min().copied().unwrap_or(0);
-        let most = least + (least + split.size_bytes) * AFFINITY_SLACK_PERCENT / 100;
-        let affinity = |partition: usize| -> u64 {
-            split.hosts.iter().filter_map(|host| local[partition].get(host)).max().copied().unwrap_or(0)
-        };
-        let chosen = (0..count)
-            .filter(|partition| loads[*partition] <= most)
-            .max_by_key(|partition| (affinity(*partition), u64::MAX - loads[*partition], count - partition))
-            .unwrap_or(0);
-        loads[chosen] += split.size_bytes;
-        for host in &split.hosts {
-            *local[chosen].entry(host.clone()).or_default() += split.size_bytes;
-        }
-        assigned[chosen].push(split);
-    }
+    splits.sort_by(|a, b| a.display.cmp(&b.display));
+    let mut assigned = locality::group(splits, count);
     for partition in &mut assigned {
         partition.sort_by(|a, b| a.display.cmp(&b.display));
     }
@@ -243,7 +226,7 @@ mod tests {
 
     #[test]
     fn ranges_cover_a_file_without_overlap() {
-        let pieces = ranges(PartitionedFile::new("f.parquet", 1_001), 100);
+        let pieces = ranges(PartitionedFile::new("f.parquet", 1_001), 100, &[]);
         assert_eq!(pieces.len(), 11);
         assert_eq!(bounds(&pieces[0]).0, 0);
         assert_eq!(bounds(&pieces[10]).1, 1_001);
