@@ -1,0 +1,139 @@
+//! Launch contexts: as JSON for the ApplicationMaster, and as protobuf for all other containers.
+
+use serde::Serialize;
+use serde_json::{Value, json};
+use thalweg_deploy::system::Role;
+use thalweg_graph::options::{YARN_MODIFY_ACLS, YARN_VIEW_ACLS};
+use thalweg_hadoop::credentials::Credentials;
+
+use super::{
+    manifest::{BINARY, MANIFEST, Manifest},
+    resource::{Resource, Visibility},
+    shell,
+};
+use crate::proto::{
+    ApplicationAccessTypeProto as Access, ApplicationAclMapProto, ContainerLaunchContextProto,
+    StringLocalResourceMapProto, StringStringMapProto,
+};
+
+/// The errors of the NodeManager's launch script, and the output of the process.
+pub const LOG_FILES: [&str; 3] = ["prelaunch.err", "stderr", "stdout"];
+
+impl Manifest {
+    /// Returns what a NodeManager needs to run `thalweg yarn-container` with these arguments.
+    pub fn launch_context(
+        &self,
+        role: Role,
+        arguments: &[String],
+        credentials: &Credentials,
+    ) -> ContainerLaunchContextProto {
+        let process = match role {
+            Role::JobManager => "jobmanager",
+            Role::Worker => "worker",
+        };
+        let resources = self.resources_of(role).map(|(name, resource)| StringLocalResourceMapProto {
+            key: Some(name.into()),
+            value: Some(resource.to_proto()),
+        });
+        let environment = self
+            .environment_of(role)
+            .map(|(name, value)| StringStringMapProto { key: Some(name.into()), value: Some(value) });
+        let acls = self
+            .acls(Access::AppaccessViewApp, Access::AppaccessModifyApp)
+            .map(|(access, acl)| ApplicationAclMapProto { access_type: Some(access.into()), acl: Some(acl) });
+        ContainerLaunchContextProto {
+            local_resources: resources.collect(),
+            tokens: Some(credentials.encode()),
+            environment: environment.collect(),
+            command: vec![command(process, arguments)],
+            application_ac_ls: acls.collect(),
+            ..Default::default()
+        }
+    }
+
+    /// Returns the `am-container-spec` of a managed application.
+    pub(crate) fn anchor_spec(&self, credentials: &Credentials) -> Value {
+        let resources =
+            self.resources_of(Role::JobManager).map(|(name, resource)| (name, resource.to_json()));
+        let tokens = credentials.tokens.iter().map(|(alias, token)| (alias.as_str(), token.to_url_string()));
+        let mut spec = self.unmanaged_spec();
+        spec["local-resources"] = entries(resources);
+        spec["environment"] = entries(self.environment_of(Role::JobManager));
+        spec["commands"] = json!({"command": command("anchor", &[])});
+        if !credentials.tokens.is_empty() {
+            spec["credentials"] = json!({"tokens": entries(tokens)});
+        }
+        spec
+    }
+
+    /// Returns the `am-container-spec` of an unmanaged application, which only carries the ACLs.
+    pub(crate) fn unmanaged_spec(&self) -> Value {
+        json!({"application-acls": entries(self.acls("VIEW_APP", "MODIFY_APP"))})
+    }
+
+    fn resources_of(&self, role: Role) -> impl Iterator<Item = (&str, Resource)> {
+        let itself = Resource {
+            url: format!("{}/{MANIFEST}", self.directory),
+            size_bytes: self.size_bytes,
+            timestamp_ms: self.timestamp_ms,
+            visibility: Visibility::Application,
+            is_archive: false,
+        };
+        let withheld = self.keytab.as_ref().filter(|_| role == Role::Worker).map(|keytab| &keytab.path);
+        let resources = self.resources.iter().filter(move |(name, _)| Some(*name) != withheld);
+        resources.map(|(name, resource)| (name.as_str(), resource.clone())).chain([(MANIFEST, itself)])
+    }
+
+    fn environment_of(&self, role: Role) -> impl Iterator<Item = (&str, String)> {
+        let variables = self.environments.get(&role).into_iter().flatten();
+        variables.map(|(name, value)| (name.as_str(), shell::variable(value)))
+    }
+
+    /// Pairs each kind of access with its ACL. A single space admits only the owner and administrators.
+    fn acls<T>(&self, view: T, modify: T) -> impl Iterator<Item = (T, String)> {
+        let acl = |name| self.options.0.get(name).cloned().unwrap_or_else(|| " ".into());
+        [(view, acl(YARN_VIEW_ACLS.name)), (modify, acl(YARN_MODIFY_ACLS.name))].into_iter()
+    }
+}
+
+fn command(process: &str, arguments: &[String]) -> String {
+    let arguments: String = arguments.iter().map(|word| shell::argument(word) + " ").collect();
+    format!("exec ./{BINARY} yarn-container {process} {arguments}1><LOG_DIR>/stdout 2><LOG_DIR>/stderr")
+}
+
+/// Writes a map as the ResourceManager's REST API expects it.
+fn entries<'a>(pairs: impl Iterator<Item = (&'a str, impl Serialize)>) -> Value {
+    let entries: Vec<_> = pairs.map(|(key, value)| json!({"key": key, "value": value})).collect();
+    json!({"entry": entries})
+}
+
+#[cfg(test)]
+mod tests {
+    use thalweg_graph::options::KERBEROS_KEYTAB;
+
+    use super::*;
+
+    /// A manifest as it is stored. Later versions read it to reach applications that are still running.
+    const STORED: &str = r#"{
+        "application": {"cluster_timestamp": 7, "sequence": 1}, "user": "alice", "directory": "hdfs://ns/app",
+        "options": {}, "script": null, "racks": {}, "rest_token": "", "conf_files": {}, "environments": {},
+        "timestamp_ms": 5, "keytab": {"principal": "alice", "path": "krb5.keytab"},
+        "resources": {"krb5.keytab": {
+            "url": "hdfs://ns/k", "size_bytes": 1, "timestamp_ms": 1, "visibility": "APPLICATION",
+            "is_archive": false
+        }}
+    }"#;
+
+    #[test]
+    fn only_job_managers_get_the_keytab() {
+        let manifest = Manifest::decode(STORED.as_bytes()).unwrap();
+        for (role, files, keytab) in [
+            (Role::JobManager, &["krb5.keytab", MANIFEST][..], "krb5.keytab"),
+            (Role::Worker, &[MANIFEST], ""),
+        ] {
+            let context = manifest.launch_context(role, &[], &Credentials::default());
+            assert_eq!(Vec::from_iter(context.local_resources.iter().map(|entry| entry.key())), files);
+            assert_eq!(manifest.options_of(role).get(&KERBEROS_KEYTAB).unwrap(), keytab);
+        }
+    }
+}

@@ -1,0 +1,11 @@
+//! What a container is started with: its files, environment and command.
+
+pub(crate) mod shell;
+mod resource;
+mod manifest;
+mod context;
+
+pub(crate) use context::LOG_FILES;
+pub(crate) use manifest::{BINARY, CONF_DIR, KRB5_CONF, Keytab, MANIFEST};
+pub use manifest::{Manifest, Script};
+pub(crate) use resource::{Resource, Visibility};
