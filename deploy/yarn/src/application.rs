@@ -1,0 +1,289 @@
+//! A user's connection to a YARN cluster, and the applications on it: waiting, locating and killing.
+
+use std::{fmt, sync::Arc, time::Duration};
+
+use thalweg_graph::{Options, options};
+use thalweg_hadoop::kerberos::Login;
+use thalweg_rpc::secret::ClusterSecret;
+use tokio::time::{Instant, sleep, timeout};
+
+use crate::{
+    error::Error,
+    hdfs::HdfsPath,
+    http::Http,
+    id::ApplicationId,
+    login,
+    rest::{Report, ResourceManager, State},
+    site::Site,
+    sizes,
+    staging::Directory,
+};
+
+/// Polls are frequent at first, when a quick start is likely, and slow down as the wait gets longer.
+const POLL_INTERVAL_MIN: Duration = Duration::from_millis(25);
+const POLL_INTERVAL_MAX: Duration = Duration::from_secs(2);
+const PROGRESS_INTERVAL: Duration = Duration::from_secs(3);
+const KILL_TIMEOUT: Duration = Duration::from_secs(60);
+
+/// One user's access to a YARN cluster.
+#[derive(Clone)]
+pub struct Client {
+    pub(crate) options: Arc<Options>,
+    site: Site,
+    resource_manager: ResourceManager,
+    user: String,
+    login: Option<Login>,
+}
+
+/// An application, which need not be submitted yet.
+#[derive(Debug, Clone)]
+pub struct Application {
+    id: ApplicationId,
+    pub(crate) client: Client,
+    /// The owner's `.thalweg`.
+    pub(crate) root: HdfsPath,
+    directory: Directory,
+}
+
+/// How to reach a running application.
+#[derive(Clone)]
+pub struct Endpoints {
+    /// Control ports, newest first. Some may be dead, and none may lead yet.
+    pub job_managers: Vec<String>,
+    /// The submitter's token for the REST API.
+    pub token: String,
+    pub secret: ClusterSecret,
+}
+
+impl Client {
+    /// Reads Hadoop's configuration, and logs in if the cluster uses Kerberos.
+    pub async fn connect(options: &Options) -> Result<Self, Error> {
+        Self::connect_to(Site::load(options)?, options).await
+    }
+
+    /// Like [`Client::connect`], with a configuration that is already loaded.
+    pub async fn connect_to(site: Site, options: &Options) -> Result<Self, Error> {
+        let login = site.conf().is_secure().then(|| login::from_options(options)).transpose()?;
+        let mut user = match &login {
+            Some(login) => login.principal().await?.split(['/', '@']).next().unwrap_or_default().into(),
+            None => thalweg_hadoop::user::name(),
+        };
+        let http = Http::new(&site, user.clone(), login.clone())?;
+        let resource_manager =
+            ResourceManager::new(&site, http, options.get(&options::YARN_CLIENT_TIMEOUT)?)?;
+        if login.is_some() {
+            user = resource_manager.caller().await?.unwrap_or(user);
+        }
+        Ok(Self { options: Arc::new(options.clone()), site, resource_manager, user, login })
+    }
+
+    /// Returns the cluster's configuration.
+    pub fn site(&self) -> &Site {
+        &self.site
+    }
+
+    /// Returns the REST client.
+    pub fn resource_manager(&self) -> &ResourceManager {
+        &self.resource_manager
+    }
+
+    /// Returns the user's short name.
+    pub fn user(&self) -> &str {
+        &self.user
+    }
+
+    /// Returns the login, if the cluster uses Kerberos.
+    pub fn login(&self) -> Option<&Login> {
+        self.login.as_ref()
+    }
+
+    /// Returns a client whose Kerberos principal impersonates its own short name. The ResourceManager gives
+    /// an unmanaged application's token only to a caller whose full name is the owner's short name.
+    pub fn impersonating(&self) -> Self {
+        match self.login {
+            Some(_) => Self { resource_manager: self.resource_manager.acting_as(&self.user), ..self.clone() },
+            None => self.clone(),
+        }
+    }
+
+    /// Takes an id for a new application. Fails if the cluster can never grant its containers.
+    pub async fn new_application(&self) -> Result<Application, Error> {
+        let (id, maximum) = self.resource_manager.new_application().await?;
+        sizes::check(&self.options, maximum)?;
+        self.owned_by(&self.user, id)
+    }
+
+    /// Returns the application with this id, whether or not it has been submitted.
+    pub async fn application(&self, id: ApplicationId) -> Result<Application, Error> {
+        match self.resource_manager.report(id).await {
+            Ok(report) => self.owned_by(&report.user, id),
+            Err(Error::UnknownApplication(_)) => self.owned_by(&self.user, id),
+            Err(error) => Err(error),
+        }
+    }
+
+    fn owned_by(&self, user: &str, id: ApplicationId) -> Result<Application, Error> {
+        let mut staging = self.options.get(&options::YARN_STAGING_DIR)?;
+        if staging.is_empty() {
+            let homes = self.site.conf().get("dfs.user.home.dir.prefix");
+            staging = format!("{}/{user}", homes.as_deref().unwrap_or("/user").trim_end_matches('/'));
+        }
+        let root = HdfsPath::new(&self.site, &staging)?.join(".thalweg");
+        Ok(Application { id, client: self.clone(), directory: Directory { path: root.join(id) }, root })
+    }
+}
+
+impl Application {
+    /// Returns the id.
+    pub fn id(&self) -> ApplicationId {
+        self.id
+    }
+
+    /// Returns the staging directory.
+    pub fn directory(&self) -> &Directory {
+        &self.directory
+    }
+
+    /// Returns the current state.
+    pub async fn report(&self) -> Result<Report, Error> {
+        self.client.resource_manager.report(self.id).await
+    }
+
+    /// Waits for the scheduler's decision. Fails with [`Error::Ended`] if it rejects the application.
+    pub async fn wait_until_accepted(&self, mut progress: impl FnMut(&str)) -> Result<Report, Error> {
+        let mut wait = Wait::start();
+        loop {
+            let report = self.live_report().await?;
+            if report.state != State::Submitted {
+                return Ok(report);
+            }
+            wait.explain(&self.client.resource_manager, &report, &mut progress).await;
+            wait.pause().await;
+        }
+    }
+
+    /// Waits until a JobManager has announced itself, and tells `progress` why that takes long. Fails with
+    /// [`Error::Ended`] if the application ends first.
+    pub async fn locate(&self, mut progress: impl FnMut(&str)) -> Result<Endpoints, Error> {
+        if self.live_report().await?.unmanaged {
+            return Err(Error::Invalid(format!(
+                "the JobManagers of application `{}` run outside YARN; use their address instead of the id",
+                self.id
+            )));
+        }
+        let manifest = self.directory.manifest().await?;
+        let secret = ClusterSecret::new(&manifest.options.get(&options::CLUSTER_SECRET)?)?;
+        let mut wait = Wait::start();
+        loop {
+            let members = self.directory.members().await?;
+            if !members.is_empty() {
+                let job_managers = members.into_iter().map(|member| member.address).collect();
+                return Ok(Endpoints { job_managers, token: manifest.rest_token, secret });
+            }
+            wait.explain(&self.client.resource_manager, &self.live_report().await?, &mut progress).await;
+            wait.pause().await;
+        }
+    }
+
+    /// Waits for the final report, then removes the staging directory.
+    pub async fn wait_until_ended(&self) -> Result<Report, Error> {
+        let wait = Wait::start();
+        loop {
+            match self.live_report().await {
+                Ok(_) => wait.pause().await,
+                Err(Error::Ended(report)) => return Ok(*report),
+                Err(error) => return Err(error),
+            }
+        }
+    }
+
+    /// Kills the application if it has been submitted and still runs, then removes the staging directory.
+    pub async fn kill(&self, reason: &str) -> Result<(), Error> {
+        let kill = async {
+            let wait = Wait::start();
+            // The request is repeated because a ResourceManager that fails over can forget it.
+            while !self.report().await?.state.has_ended() {
+                self.client.resource_manager.kill(self.id, reason).await?;
+                wait.pause().await;
+            }
+            Ok(())
+        };
+        match timeout(KILL_TIMEOUT, kill).await {
+            Ok(Ok(()) | Err(Error::UnknownApplication(_))) => self.clean_up().await,
+            Ok(Err(error)) => return Err(error),
+            Err(_) => {
+                let id = self.id;
+                return Err(Error::Invalid(format!(
+                    "YARN has not killed `{id}` yet; check the ResourceManager"
+                )));
+            }
+        }
+        Ok(())
+    }
+
+    /// Removes the staging directory. A failure is left to the next submission's sweep.
+    pub(crate) async fn clean_up(&self) {
+        if let Err(error) = self.directory.remove().await {
+            tracing::debug!(%error, "cannot remove the staging directory");
+        }
+    }
+
+    async fn live_report(&self) -> Result<Report, Error> {
+        let report = self.report().await?;
+        if report.state.has_ended() {
+            self.clean_up().await;
+            return Err(Error::Ended(report.into()));
+        }
+        Ok(report)
+    }
+}
+
+/// Paces the polls and the progress messages of one wait.
+struct Wait {
+    start: Instant,
+    explained_at: Instant,
+    reason: String,
+}
+
+impl Wait {
+    fn start() -> Self {
+        Self { start: Instant::now(), explained_at: Instant::now(), reason: String::new() }
+    }
+
+    async fn pause(&self) {
+        sleep((self.start.elapsed() / 60).clamp(POLL_INTERVAL_MIN, POLL_INTERVAL_MAX)).await;
+    }
+
+    async fn explain(
+        &mut self,
+        resource_manager: &ResourceManager,
+        report: &Report,
+        progress: &mut impl FnMut(&str),
+    ) {
+        if self.explained_at.elapsed() < PROGRESS_INTERVAL {
+            return;
+        }
+        let reason = match report.state {
+            State::Submitted => "waiting for YARN to accept the application".into(),
+            State::Accepted => resource_manager.explain_wait(report).await,
+            _ => "waiting for a JobManager to announce itself in the staging directory".into(),
+        };
+        if reason != self.reason {
+            progress(&reason);
+        }
+        (self.explained_at, self.reason) = (Instant::now(), reason);
+    }
+}
+
+/// Omits the options, which can contain secrets.
+impl fmt::Debug for Client {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.debug_struct("Client").field("user", &self.user).field("site", &self.site).finish_non_exhaustive()
+    }
+}
+
+impl fmt::Debug for Endpoints {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.debug_struct("Endpoints").field("job_managers", &self.job_managers).finish_non_exhaustive()
+    }
+}

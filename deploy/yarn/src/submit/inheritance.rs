@@ -1,0 +1,130 @@
+//! What containers inherit from the submitting host: options, Hadoop's configuration and an environment.
+
+use std::{collections::BTreeMap, env, fs};
+
+use thalweg_deploy::system::Role;
+use thalweg_graph::{Options, options};
+use thalweg_hadoop::conf::Conf;
+
+use crate::{
+    error::Error,
+    hdfs,
+    launch::{CONF_DIR, KRB5_CONF, shell},
+};
+
+/// Prefixes of options that describe the submitting host or another cluster, or that submission consumes.
+const NOT_INHERITED: &[&str] = &[
+    "rest.",
+    "high-availability.",
+    "security.cluster.",
+    "security.kerberos.login.",
+    "flink.hadoop.",
+    "flink.yarn.",
+    "containerized.",
+    options::TMP_DIRS.name,
+    options::UPLOAD_DIR.name,
+    options::AUDIT_PATH.name,
+    options::WORKER_HOST.name,
+    options::WORKER_BIND_HOST.name,
+    options::WORKER_DATA_PORT.name,
+    options::WORKER_ID.name,
+    options::EXECUTION_TARGET.name,
+    options::YARN_APPLICATION_ID.name,
+    options::YARN_SESSION_FILE_DIR.name,
+];
+
+/// Returns the options of all containers.
+pub fn options(submitted: &Options, cluster_secret: String) -> Options {
+    let mut inherited = submitted.clone();
+    inherited.0.retain(|name, value| {
+        if name == options::ARCHIVE_DIR.name {
+            return hdfs::is_url(value);
+        }
+        name == options::HA_ELECTION_TIMEOUT.name
+            || !NOT_INHERITED.iter().any(|prefix| name.starts_with(prefix))
+    });
+    inherited.0.insert(options::CLUSTER_SECRET.name.into(), cluster_secret);
+    // A ticket that happens to be on a node is not the application's.
+    inherited.0.insert(options::KERBEROS_USE_TICKET_CACHE.name.into(), "false".into());
+    inherited
+}
+
+/// Returns the files of a container's configuration directory. Nodes use their own `krb5.conf`, unless the
+/// submitter has chosen one with `KRB5_CONFIG`.
+pub fn conf_files(conf: &Conf) -> Result<BTreeMap<String, String>, Error> {
+    let mut files = BTreeMap::from([("core-site.xml".into(), conf.to_xml())]);
+    let paths = env::var_os("KRB5_CONFIG").filter(|_| conf.is_secure()).unwrap_or_default();
+    for path in env::split_paths(&paths).filter(|path| path.is_file()) {
+        let text = fs::read_to_string(&path).map_err(Error::file("ship", path))?;
+        files.entry(KRB5_CONF.into()).or_default().push_str(&(text + "\n"));
+    }
+    Ok(files)
+}
+
+/// Returns the variables of each role's containers.
+pub fn environments(
+    submitted: &Options,
+    user: &str,
+    conf_files: &BTreeMap<String, String>,
+) -> Result<BTreeMap<Role, BTreeMap<String, String>>, Error> {
+    let mut common = BTreeMap::from([
+        ("HADOOP_CONF_DIR".to_owned(), format!("$PWD/{CONF_DIR}")),
+        // Without Kerberos, containers usually run under the NodeManager's account.
+        ("HADOOP_USER_NAME".to_owned(), user.to_owned()),
+    ]);
+    if conf_files.contains_key(KRB5_CONF) {
+        common.insert("KRB5_CONFIG".into(), format!("$PWD/{CONF_DIR}/{KRB5_CONF}"));
+    }
+    let environment = |prefix| {
+        let mut variables = common.clone();
+        for (option, value) in &submitted.0 {
+            let Some(name) = option.strip_prefix(prefix) else { continue };
+            if !shell::is_variable_name(name) {
+                return Err(Error::Invalid(format!(
+                    "option `{option}` does not name a variable; use letters, digits and `_` after `{prefix}`"
+                )));
+            }
+            variables.insert(name.into(), value.clone());
+        }
+        Ok(variables)
+    };
+    Ok(BTreeMap::from([
+        (Role::JobManager, environment("containerized.master.env.")?),
+        (Role::Worker, environment("containerized.taskmanager.env.")?),
+    ]))
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn the_submitting_hosts_settings_stay_behind() {
+        let gateway = [
+            "rest.token",
+            "high-availability.raft.dir",
+            "io.tmp.dirs",
+            "jobmanager.archive.fs.dir",
+            "security.cluster.secret-file",
+            "security.kerberos.login.keytab",
+        ];
+        let submitted =
+            gateway.into_iter().chain(["restart-strategy.type"]).map(|name| (name, "/x")).collect();
+        let expected = [
+            ("restart-strategy.type", "/x"),
+            ("security.cluster.secret", "new"),
+            ("security.kerberos.login.use-ticket-cache", "false"),
+        ];
+        assert_eq!(options(&submitted, "new".into()), Options::from_iter(expected));
+    }
+
+    #[test]
+    fn a_variable_goes_to_one_role_and_needs_a_valid_name() {
+        let with =
+            |option: &str| environments(&Options::from_iter([(option, "1")]), "alice", &BTreeMap::new());
+        let environments = with("containerized.master.env.A").unwrap();
+        assert_eq!(environments[&Role::JobManager]["A"], "1");
+        assert!(!environments[&Role::Worker].contains_key("A"));
+        assert!(with("containerized.taskmanager.env.A B").is_err());
+    }
+}

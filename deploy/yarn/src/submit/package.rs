@@ -1,0 +1,172 @@
+//! Collects an application's files and manifest, and stages them.
+
+use std::{collections::BTreeMap, path::Path};
+
+use thalweg_graph::{
+    Options,
+    options::{self, Key},
+};
+
+use super::inheritance;
+use crate::{
+    application::Application,
+    error::Error,
+    hdfs::{HdfsPath, now_ms},
+    launch::{BINARY, Keytab, Manifest, Script},
+    staging::{Shipment, binary},
+};
+
+/// Options that name a local file which containers need too, with its name there.
+const TLS_FILES: [(Key<String>, &str); 3] = [
+    (options::SSL_CERTIFICATE, "thalweg-certificate.pem"),
+    (options::SSL_KEY, "thalweg-key.pem"),
+    (options::SSL_CA, "thalweg-ca.pem"),
+];
+
+/// Everything to be staged. Nothing is written before [`Package::stage`].
+pub struct Package<'a> {
+    application: &'a Application,
+    manifest: Manifest,
+    shipment: Shipment,
+}
+
+impl<'a> Package<'a> {
+    pub async fn new(
+        application: &'a Application,
+        cluster_secret: String,
+        script: Option<Script>,
+    ) -> Result<Self, Error> {
+        let client = &application.client;
+        let conf_files = inheritance::conf_files(client.site().conf())?;
+        let manifest = Manifest {
+            application: application.id(),
+            user: client.user().into(),
+            directory: application.directory().path.to_string(),
+            options: inheritance::options(&client.options, cluster_secret),
+            script,
+            racks: BTreeMap::new(),
+            rest_token: random_secret(),
+            environments: inheritance::environments(&client.options, client.user(), &conf_files)?,
+            conf_files,
+            resources: BTreeMap::new(),
+            keytab: None,
+            timestamp_ms: now_ms(),
+            size_bytes: 0,
+        };
+        let mut package = Self { application, manifest, shipment: Shipment::default() };
+        package.add_shipped_files().await?;
+        package.add_tls_files()?;
+        Ok(package)
+    }
+
+    /// Gives the submitter's keytab, if there is one, to the JobManagers.
+    pub fn add_keytab(&mut self) -> Result<(), Error> {
+        let options = &self.application.client.options;
+        let local = options.get(&options::KERBEROS_KEYTAB)?;
+        if local.is_empty() || self.application.client.login().is_none() {
+            return Ok(());
+        }
+        let path = options.get(&options::YARN_KEYTAB_PATH)?;
+        if options.get(&options::YARN_SHIP_KEYTAB)? {
+            if path.contains('/') {
+                let expected = "a file name without a directory, because the keytab is shipped";
+                return Err(Error::option(options::YARN_KEYTAB_PATH.name, path, expected));
+            }
+            self.shipment.add_local(&path, local.as_ref(), false)?;
+        }
+        self.manifest.keytab = Some(Keytab { principal: options.get(&options::KERBEROS_PRINCIPAL)?, path });
+        Ok(())
+    }
+
+    /// Writes everything to HDFS. The manifest comes last, so its presence means that staging is complete.
+    pub async fn stage(
+        self,
+        local_binary: &Path,
+        progress: &mut impl FnMut(&str),
+    ) -> Result<Manifest, Error> {
+        let Self { application, mut manifest, shipment } = self;
+        let (client, directory) = (&application.client, application.directory());
+        let replication = replication(&client.options)?;
+        let provided = paths(&client.options, &options::YARN_PROVIDED_LIB_DIRS)?;
+        let provided: Vec<_> =
+            provided.iter().map(|url| HdfsPath::new(client.site(), url)).collect::<Result<_, _>>()?;
+        create_directories(application).await?;
+        // A failure does not cancel the others, so that the binary's upload can clean up after itself.
+        let (binary, shipped, nodes) = tokio::join!(
+            binary::stage(local_binary, &application.root, &provided, replication, progress),
+            shipment.upload(directory, replication),
+            client.resource_manager().nodes(),
+        );
+        manifest.resources = shipped?;
+        manifest.resources.insert(BINARY.into(), binary?);
+        manifest.racks = nodes?.into_iter().map(|node| (node.id, node.rack)).collect();
+        directory.write_manifest(&mut manifest, replication).await?;
+        Ok(manifest)
+    }
+
+    async fn add_shipped_files(&mut self) -> Result<(), Error> {
+        let client = &self.application.client;
+        for (key, is_archive) in [(options::YARN_SHIP_FILES, false), (options::YARN_SHIP_ARCHIVES, true)] {
+            for source in paths(&client.options, &key)? {
+                self.shipment.add(client.site(), &source, is_archive).await?;
+            }
+        }
+        let keytab = client.options.get(&options::KERBEROS_KEYTAB)?;
+        if self.shipment.contains(keytab.as_ref()) {
+            return Err(Error::Invalid(format!(
+                "`yarn.ship-files` would give the keytab `{keytab}` to the workers; move it out of what is shipped"
+            )));
+        }
+        Ok(())
+    }
+
+    fn add_tls_files(&mut self) -> Result<(), Error> {
+        let options = &mut self.manifest.options;
+        let is_enabled = options.get(&options::SSL_ENABLED)?;
+        for (key, name) in TLS_FILES {
+            if let Some(path) = options.0.remove(key.name).filter(|path| is_enabled && !path.is_empty()) {
+                self.shipment.add_local(name, path.as_ref(), false)?;
+                options.0.insert(key.name.into(), name.into());
+            }
+        }
+        Ok(())
+    }
+}
+
+/// Returns 256 random bits in hexadecimal.
+pub fn random_secret() -> String {
+    format!("{:032x}{:032x}", rand::random::<u128>(), rand::random::<u128>())
+}
+
+async fn create_directories(application: &Application) -> Result<(), Error> {
+    let root = &application.root;
+    root.create_dir(0o755).await?;
+    // Whoever can write here can replace the binary that runs under the user's name.
+    let status = root.existing().await?;
+    if status.owner != application.client.user() || status.permission & 0o022 != 0 {
+        return Err(Error::Invalid(format!(
+            "other users can write to `{root}` (owner `{}`, mode {:o}); set `yarn.staging-directory` to a \
+             directory of your own",
+            status.owner, status.permission
+        )));
+    }
+    application.directory().create().await
+}
+
+fn paths(options: &Options, key: &Key<String>) -> Result<Vec<String>, Error> {
+    Ok(options
+        .get(key)?
+        .split(';')
+        .map(str::trim)
+        .filter(|path| !path.is_empty())
+        .map(String::from)
+        .collect())
+}
+
+fn replication(options: &Options) -> Result<Option<u32>, Error> {
+    match options.get(&options::YARN_FILE_REPLICATION)? {
+        -1 => Ok(None),
+        count @ 1..=512 => Ok(Some(count.unsigned_abs())),
+        other => Err(Error::option(options::YARN_FILE_REPLICATION.name, other, "1 to 512, or -1")),
+    }
+}
