@@ -2,7 +2,7 @@
 //! openraft node, reports leadership, changes the membership and handles the other members' RPCs.
 
 use std::{
-    collections::BTreeMap,
+    collections::{BTreeMap, BTreeSet},
     fmt,
     path::PathBuf,
     str::FromStr,
@@ -14,7 +14,7 @@ use std::{
 };
 
 use openraft::{
-    BasicNode, Config, Raft, ServerState, SnapshotPolicy,
+    BasicNode, ChangeMembers, Config, Raft, ServerState, SnapshotPolicy,
     error::{CheckIsLeaderError, ClientWriteError, Fatal, ForwardToLeader, InitializeError, RaftError},
     raft::{AppendEntriesRequest, InstallSnapshotRequest, VoteRequest},
 };
@@ -34,7 +34,7 @@ use super::{
     proposer::{self, Proposals},
     snapshot,
     state_machine::{StateMachine, ToState},
-    types::{TypeConfig, Vote},
+    types::{LogId, TypeConfig, Vote},
 };
 use crate::ground::Ground;
 
@@ -364,26 +364,71 @@ impl QuorumMember {
     /// Adds a member as a learner, and makes it a voter once it has caught up.
     /// An existing member keeps its old address.
     pub async fn add(&self, new: MemberAddress) -> Result<(), Error> {
-        let node = BasicNode { addr: new.address };
-        let adding = async {
-            self.raft.add_learner(new.member, node, true).await.map_err(change_failed)?;
-            let voters = openraft::ChangeMembers::AddVoterIds([new.member].into());
-            self.raft.change_membership(voters, false).await.map_err(change_failed)
-        };
-        with_change_timeout(adding).await
+        let voters = ChangeMembers::AddVoterIds([new.member].into());
+        with_change_timeout(async {
+            self.add_learner(new).await?;
+            self.change_members(voters).await
+        })
+        .await
     }
 
-    /// Removes a voting member. This member must be the leader.
+    /// Adds a member that receives the log but does not vote, and waits until it has caught up. If it does
+    /// not, it remains a learner until it is removed.
+    pub async fn add_learner(&self, new: MemberAddress) -> Result<(), Error> {
+        with_change_timeout(self.catch_up([(new.member, BasicNode { addr: new.address })].into())).await
+    }
+
+    /// Replaces the voters in one step, so that a quorum can grow from one to three without ever depending on
+    /// both of two. New voters must be reachable learners. Voters that are left out leave the quorum.
+    pub async fn set_voters(&self, voters: BTreeSet<MemberId>) -> Result<(), Error> {
+        let mut learners = BTreeMap::new();
+        for voter in &voters {
+            let MemberStatus { member, address, votes, .. } = self.member_status(*voter)?;
+            learners.extend((!votes).then_some((member, BasicNode { addr: address })));
+        }
+        with_change_timeout(async {
+            self.catch_up(learners).await?;
+            self.change_members(ChangeMembers::ReplaceAllVoters(voters)).await
+        })
+        .await
+    }
+
+    /// Removes a voter or a learner. This member must be the leader.
     pub async fn remove(&self, member: MemberId) -> Result<(), Error> {
-        let removing = async {
-            let known: Vec<_> = self.status().members.into_iter().map(|known| known.member).collect();
-            if !known.contains(&member) {
-                return Err(Error::Change(format!("there is no member {member}")));
-            }
-            let voters = openraft::ChangeMembers::RemoveVoters([member].into());
-            self.raft.change_membership(voters, false).await.map_err(change_failed)
+        let change = match self.member_status(member)?.votes {
+            true => ChangeMembers::RemoveVoters([member].into()),
+            false => ChangeMembers::RemoveNodes([member].into()),
         };
-        with_change_timeout(removing).await
+        with_change_timeout(self.change_members(change)).await
+    }
+
+    fn member_status(&self, member: MemberId) -> Result<MemberStatus, Error> {
+        let found = self.status().members.into_iter().find(|known| known.member == member);
+        found.ok_or_else(|| Error::Change(format!("there is no member {member}")))
+    }
+
+    /// Appends an entry that makes `members` at least learners, and waits until they have stored it.
+    ///
+    /// openraft's own wait accepts a lag of thousands of entries. With a short log, that includes a member
+    /// that has never answered, and promoting it can cost the quorum its majority for good.
+    async fn catch_up(&self, members: BTreeMap<MemberId, BasicNode>) -> Result<(), Error> {
+        if members.is_empty() {
+            return Ok(());
+        }
+        let entry = self.change_members(ChangeMembers::AddNodes(members.clone())).await?;
+        let mut metrics = self.raft.metrics();
+        loop {
+            let matched = metrics.borrow_and_update().replication.clone();
+            let matched = matched.ok_or(Error::NotLeader { leader: None })?;
+            if members.keys().all(|member| matched.get(member).is_some_and(|upto| *upto >= Some(entry))) {
+                return Ok(());
+            }
+            metrics.changed().await.map_err(|_| stopped(&Fatal::Stopped))?;
+        }
+    }
+
+    async fn change_members(&self, change: ChangeMembers<MemberId, BasicNode>) -> Result<LogId, Error> {
+        Ok(self.raft.change_membership(change, false).await.map_err(change_failed)?.log_id)
     }
 
     /// Handles an encoded RPC from another member. Returns `None` if `call` is not a known RPC.
@@ -490,6 +535,7 @@ async fn monitor(
     failure: watch::Sender<Option<String>>,
 ) {
     let mut metrics = raft.metrics();
+    let mut last_alone = None;
     loop {
         let seen = metrics.borrow_and_update().clone();
         if let Err(fatal) = &seen.running_state {
@@ -498,7 +544,11 @@ async fn monitor(
             leadership.send_if_modified(|last| std::mem::take(&mut last.leads));
             return;
         }
-        let alone = seen.membership_config.membership().voter_ids().count() == 1;
+        if seen.membership_config.membership().voter_ids().count() == 1 {
+            last_alone = Some(Instant::now());
+        }
+        // A sole voter is its own majority. Voters that join it get one lease to answer.
+        let alone = last_alone.is_some_and(|at| at.elapsed() <= timeouts.lease());
         let has_majority =
             alone || seen.millis_since_quorum_ack.is_some_and(|silent| silent <= timeouts.lease_ms);
         let leader = seen.current_leader.and_then(|leader| {

@@ -406,3 +406,56 @@ async fn a_token_is_known_at_every_member_and_to_the_next_leader() {
     first.crash().await;
     second.crash().await;
 }
+
+/// Starts a member on its own. Member 1 founds a quorum, and any other waits to be added.
+async fn start_single(folder: &TempDir, member: u64) -> (Member, MemberAddress) {
+    let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
+    let own = MemberAddress { member, address: listener.local_addr().unwrap().to_string() };
+    let config = MemberConfig {
+        member,
+        members: if member == 1 { vec![own.clone()] } else { Vec::new() },
+        folder: folder.path().join(member.to_string()),
+        election_timeout: Duration::from_secs(2),
+        log: LogLimits::default(),
+    };
+    (Member::start(config, listener).await, own)
+}
+
+#[tokio::test]
+async fn a_quorum_grows_from_one_to_three_without_a_break_in_leadership() {
+    let folder = TempDir::new().unwrap();
+    let (founder, accepted) = submit(&mut vec![start_single(&folder, 1).await.0], "insert").await;
+    let mut worker = FakeWorker::attach(&founder.manager, "a", 1).await;
+    let tasks = worker.deployed().await;
+    let (quorum, mut others) = (founder.manager.quorum().unwrap(), Vec::new());
+    for member in [2, 3] {
+        let (other, address) = start_single(&folder, member).await;
+        quorum.add_learner(address).await.unwrap();
+        others.push(other);
+    }
+    quorum.set_voters([1, 2, 3].into()).await.unwrap();
+    // Stepping down would have closed the worker's session.
+    worker.finish(tasks[0]).await;
+    founder.manager.dispatcher().wait(accepted.jobs[0].jobid).await.unwrap();
+    founder.crash().await;
+    let leader = take_leader(&mut others).await;
+    let _worker = FakeWorker::attach(&leader.manager, "a", 1).await;
+    let end = leader.manager.dispatcher().wait(accepted.jobs[0].jobid).await.unwrap();
+    assert_eq!(end.status, JobStatus::Finished);
+}
+
+#[tokio::test]
+async fn an_unreachable_learner_is_not_promoted_and_can_be_removed() {
+    let folder = TempDir::new().unwrap();
+    let founder = take_leader(&mut vec![start_single(&folder, 1).await.0]).await;
+    let quorum = founder.manager.quorum().unwrap();
+    let (learner, address) = start_single(&folder, 2).await;
+    quorum.add_learner(address.clone()).await.unwrap();
+    learner.crash().await;
+    let patience = Duration::from_secs(2);
+    tokio::time::timeout(patience, quorum.add(address)).await.unwrap_err();
+    tokio::time::timeout(patience, quorum.set_voters([1, 2].into())).await.unwrap_err();
+    assert!(!quorum.status().members[1].votes);
+    quorum.remove(2).await.unwrap();
+    assert_eq!(quorum.status().members.len(), 1);
+}
