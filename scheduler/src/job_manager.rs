@@ -13,7 +13,12 @@ use thalweg_rpc::{Session, ToLeader, ToWorker, Trust};
 use tokio::sync::{mpsc, oneshot, watch};
 use tokio_util::sync::CancellationToken;
 
-use thalweg_deploy::{Container, Deployment};
+use thalweg_deploy::{
+    Container, Deployment, Orphans, Process, ProcessConfig,
+    local::{LocalProcesses, Workers},
+    scaler::Policy,
+    system::ContainerSystem,
+};
 
 use crate::{
     access::{Access, Login},
@@ -82,6 +87,8 @@ pub enum Error {
     Audit(#[from] audit::Error),
     #[error(transparent)]
     Quorum(#[from] quorum::member::Error),
+    #[error(transparent)]
+    Deploy(#[from] thalweg_deploy::Error),
 }
 
 /// A running JobManager. It runs until [`stop`](Self::stop) is called, or until it and all its dispatcher
@@ -147,7 +154,7 @@ impl JobManager {
             }
         };
         let gateway = WorkerGateway::new(inputs.clone(), results.clone());
-        let dispatcher = DispatcherHandle { inputs, results, history };
+        let dispatcher = DispatcherHandle { inputs, results, history, container_system: Arc::default() };
         let api = Api {
             dispatcher,
             quorum,
@@ -224,7 +231,41 @@ impl JobManager {
         Ok(started)
     }
 
-    /// Shuts down: stops the workers that `deploy` started and closes all sessions. Pending requests fail
+    /// Starts and releases containers in `system` as jobs need them, whenever this JobManager leads.
+    ///
+    /// # Panics
+    /// If it already has a container system.
+    pub async fn manage_containers(&self, system: Arc<dyn ContainerSystem>, policy: Policy) {
+        let dispatcher = &self.api.dispatcher;
+        assert!(
+            dispatcher.container_system.set(system.clone()).is_ok(),
+            "a JobManager has one container system"
+        );
+        // An error means that the dispatcher has stopped.
+        let _ = dispatcher.inputs.send(Input::ManageContainers(system, policy)).await;
+    }
+
+    /// Runs workers as child processes that register with `leader` (`host:port`).
+    ///
+    /// A fixed number starts now, even on a follower. A range becomes this JobManager's container system: it
+    /// counts the whole cluster's elastic workers, and only the leader starts any.
+    pub async fn start_local_workers(
+        &self,
+        config: ProcessConfig,
+        leader: &str,
+        workers: Workers,
+    ) -> Result<(), Error> {
+        let orphans = if self.quorum().is_some() { Orphans::Keep } else { Orphans::Stop };
+        if workers.min == workers.max {
+            self.deploy(Arc::new(Process::new(config).with_orphans(orphans)), leader, workers.min).await?;
+        } else {
+            let policy = workers.policy(&self.api.options)?;
+            self.manage_containers(Arc::new(LocalProcesses::new(config, leader, orphans)), policy).await;
+        }
+        Ok(())
+    }
+
+    /// Shuts down: stops the workers that must not outlive it and closes all sessions. Pending requests fail
     /// with `Stopped`.
     pub async fn stop(&self) {
         self.api.stop.cancel();
@@ -233,6 +274,9 @@ impl JobManager {
             if let Err(error) = deployment.stop_all().await {
                 tracing::warn!(%error, deployment = deployment.name(), "a worker may be left behind");
             }
+        }
+        if let Some(system) = self.api.dispatcher.container_system.get() {
+            system.stop().await;
         }
         if let Some(quorum) = &self.api.quorum {
             quorum.stop().await;

@@ -82,7 +82,7 @@ pub struct JobDetails {
     pub restarts: u32,
     /// The highest parallelism of any vertex.
     pub parallelism: u32,
-    /// The plan in Flink's JSON format. Null until the job is planned.
+    /// The plan in Flink's JSON format, with the job's [`InputLocality`]. Null until the job is planned.
     pub plan: Arc<serde_json::Value>,
     pub options: Arc<Options>,
     /// Whether the job returns rows to the client.
@@ -96,6 +96,33 @@ pub struct JobDetails {
     pub checkpoint_counts: CheckpointCounts,
     /// The checkpoint or savepoint that the job last restored from.
     pub restored: Option<RestoredCheckpoint>,
+}
+
+impl JobDetails {
+    /// Returns how much of the input is local. `None` if no deployed split has known hosts.
+    pub fn input_locality(&self) -> Option<InputLocality> {
+        InputLocality::deserialize(self.plan.get(InputLocality::PLAN_KEY)?).ok()
+    }
+}
+
+/// How much of a job's input was assigned to tasks on the hosts that store it.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Default, Serialize, Deserialize)]
+#[serde(rename_all = "kebab-case")]
+pub struct InputLocality {
+    /// The size of the deployed splits whose hosts are known.
+    pub located_bytes: u64,
+    /// The part of `located_bytes` that was deployed to one of those hosts.
+    pub local_bytes: u64,
+}
+
+impl InputLocality {
+    /// Its key in a job's plan, with which it is archived.
+    pub(crate) const PLAN_KEY: &str = "input-locality";
+
+    /// Returns the local share, from 0 to 1.
+    pub fn share(self) -> f64 {
+        self.local_bytes as f64 / self.located_bytes.max(1) as f64
+    }
 }
 
 /// The archived record of an ended job.

@@ -12,6 +12,8 @@ mod late_manifests;
 mod leadership;
 mod rescaling;
 mod scheduling;
+mod slots;
+mod containers;
 mod workers;
 
 use std::{
@@ -28,7 +30,8 @@ use thalweg_graph::{
 };
 use thalweg_rpc::ToWorker;
 
-use self::{late_manifests::LateManifests, leadership::Role, timers::Timers};
+pub(super) use self::containers::ToSystem;
+use self::{containers::Containers, late_manifests::LateManifests, leadership::Role, timers::Timers};
 use super::Error;
 use crate::{
     clock::Timestamp,
@@ -131,6 +134,7 @@ pub struct Cluster {
     /// Manifest writes that may outlive their job and then need cleaning up. Kept after a loss of leadership,
     /// because a write may still be in flight.
     manifests: LateManifests,
+    containers: Containers,
     effects: Vec<Effect>,
 }
 
@@ -155,6 +159,7 @@ impl Cluster {
             agenda: Agenda::default(),
             deployments: BTreeMap::new(),
             manifests: LateManifests::default(),
+            containers: Containers::default(),
             effects: Vec::new(),
         }
     }
@@ -399,6 +404,7 @@ impl Cluster {
             quorum::Effect::Ended(job) => self.ended(job),
             quorum::Effect::LookAtSchedule(schedule) => self.agenda.look_at(&schedule),
             quorum::Effect::DropGraph(job, stored) => self.effects.push(Effect::DropGraph(job, stored)),
+            quorum::Effect::Fleet(effect) => self.execute_fleet_effect(effect, now),
             quorum::Effect::Led(_) | quorum::Effect::Forgotten(_) => {}
         }
     }
@@ -455,9 +461,7 @@ impl Cluster {
         let term = self.state.term();
         match action {
             Action::RequestSlots { region, wishes, may_shrink } => {
-                let graph = self.state.job(job).and_then(|record| record.graph.as_ref());
-                let timeout = graph.and_then(|graph| graph.options.get(&options::SLOT_REQUEST_TIMEOUT).ok());
-                self.resources.request(job, region, wishes, may_shrink, timeout.unwrap_or_default(), now);
+                self.request_slots(job, region, wishes, may_shrink, now);
             }
             Action::LoadGraph(stored) => self.effects.push(Effect::LoadGraph(job, stored)),
             Action::CancelRequest(region) => self.resources.cancel_request(job, region),
@@ -558,10 +562,11 @@ impl Cluster {
         for action in actions {
             match action {
                 Action::Grant { job, region, slots } => {
-                    self.dispatch_event(job, Event::SlotsGranted { region, slots }, now);
+                    self.containers_used(&slots, now);
+                    self.slots_granted(job, region, slots, now);
                 }
                 Action::TimedOut { job, region, shortfall } => {
-                    let reason = shortfall.to_string();
+                    let reason = self.resources.explain(job, &shortfall);
                     self.dispatch_event(job, Event::SlotsRefused { region, reason }, now);
                 }
                 Action::Heartbeat(worker) => self.send(&worker, ToWorker::Heartbeat),
@@ -578,7 +583,7 @@ impl Cluster {
         }
         loop {
             let mut actions = Vec::new();
-            self.resources.grant(&mut actions);
+            self.resources.grant_at(now, &mut actions);
             if actions.is_empty() {
                 return;
             }
@@ -611,3 +616,5 @@ impl Cluster {
 
 #[cfg(test)]
 mod tests;
+#[cfg(test)]
+mod container_tests;

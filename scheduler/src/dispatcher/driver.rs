@@ -11,6 +11,7 @@ use std::{
     time::Duration,
 };
 
+use thalweg_deploy::{fleet::Change, system::Deposed};
 use thalweg_graph::{JobId, Options, Term};
 use tokio::{
     sync::{Semaphore, mpsc, watch},
@@ -25,6 +26,7 @@ use super::{
     large_graphs, recover,
     request::Request,
     rescale, rollback, schedule_runs, script,
+    system_task::SystemTask,
 };
 use crate::{
     access::Tokens,
@@ -73,6 +75,7 @@ pub(crate) struct Driver {
     /// Stores graphs that are too large for the quorum's log.
     graphs: Option<Arc<GraphStore>>,
     pub(super) history: Option<History>,
+    system_task: Option<SystemTask>,
     outboxes: BTreeMap<SessionId, Outbox>,
     watchers: BTreeMap<JobId, Watcher>,
     changed: BTreeSet<JobId>,
@@ -131,6 +134,7 @@ impl Driver {
             storage,
             graphs,
             history,
+            system_task: None,
             outboxes: BTreeMap::new(),
             watchers: BTreeMap::new(),
             changed: BTreeSet::new(),
@@ -171,7 +175,9 @@ impl Driver {
             if self.cluster.schedules_deadline().is_some_and(|at| at <= wall) {
                 self.cluster.attend_schedules(wall);
             }
+            self.cluster.scale(now);
             self.propose_pending(now);
+            self.instruct_container_system();
             self.perform_effects();
             self.publish_progress(now);
         }
@@ -199,6 +205,7 @@ impl Driver {
             Quorum::Alone => {
                 let outcome = self.cluster.apply(command, STANDALONE_TERM, now);
                 self.publish_tokens();
+                self.instruct_container_system();
                 decided(outcome.map_err(Undecided::Refused));
             }
             Quorum::Member(proposer) => {
@@ -211,7 +218,9 @@ impl Driver {
     fn deadline(&self) -> Option<Timestamp> {
         let updates = self.changed.iter().filter_map(|job| self.watchers.get(job));
         let updates = updates.map(|watcher| watcher.published.after(PROGRESS_INTERVAL)).min();
-        self.cluster.deadline().into_iter().chain(self.results.deadline()).chain(updates).min()
+        let deadlines =
+            [self.cluster.deadline(), self.cluster.scaling_deadline(), self.results.deadline(), updates];
+        deadlines.into_iter().flatten().min()
     }
 
     fn schedules_deadline(&self) -> Option<Instant> {
@@ -231,6 +240,7 @@ impl Driver {
                     commands.into_iter().map(|(command, term)| self.cluster.apply(command, term, now));
                 let outcomes = outcomes.collect();
                 self.publish_tokens();
+                self.instruct_container_system();
                 // The receiver is gone if the member is shutting down.
                 let _ = applied.send(outcomes);
             }
@@ -282,6 +292,21 @@ impl Driver {
             Input::OutputWithdrawn(..) if !self.cluster.leads() => {}
             Input::OutputWithdrawn(job, damaged) => self.cluster.output_withdrawn(job, &damaged, now),
             Input::ResultAbandoned(job) => self.cancel_unread(job, now),
+            Input::ManageContainers(system, policy) => {
+                self.cluster.manage_containers(system.name(), policy);
+                let job_managers = self.leadership.members.clone();
+                self.system_task = Some(SystemTask::spawn(system, job_managers, self.inbox.clone()));
+            }
+            Input::ContainerReport { tenure, report, reply } => {
+                let decided = |outcome: Result<(), Undecided>| _ = reply.send(outcome.map_err(|_| Deposed));
+                self.propose(
+                    Command::Fleet { tenure, change: Change::Report(report) },
+                    Box::new(decided),
+                    now,
+                );
+            }
+            Input::ContainersWait(tenure, reason) => self.cluster.explain_wait(tenure, reason),
+            Input::ContainerDriverEnded => self.cluster.restart_container_driver(),
             Input::Stop(_) => unreachable!("`run` handles `Stop`"),
         }
     }
@@ -295,6 +320,14 @@ impl Driver {
             shared.clone_from(tokens);
             changed
         });
+    }
+
+    /// Passes on the fleet's orders. Called before a command is acknowledged, so that the container system's
+    /// driver has the orders that follow from a report when its commit returns.
+    fn instruct_container_system(&mut self) {
+        if let Some(system) = &mut self.system_task {
+            self.cluster.take_to_system().into_iter().for_each(|message| system.send(message));
+        }
     }
 
     /// Cancels an unbounded query whose rows no client is reading.
@@ -359,6 +392,7 @@ impl Driver {
             Request::Watch(job, reply) => drop(reply.send(self.watch(job, now))),
             Request::Overview(reply) => drop(reply.send(Ok(self.cluster.overview()))),
             Request::Workers(reply) => drop(reply.send(Ok(self.cluster.workers()))),
+            Request::Containers(reply) => drop(reply.send(Ok(self.cluster.container_overview()))),
         }
     }
 
@@ -372,6 +406,9 @@ impl Driver {
             leadership.leads && (!self.leadership.leads || self.leadership.term != leadership.term);
         self.cluster.elected(leadership.leads.then_some(Term(leadership.term)));
         self.cluster.set_job_managers(&leadership.members);
+        if let Some(system) = &self.system_task {
+            system.set_job_managers(&leadership.members);
+        }
         if newly_elected {
             proposer.propose(Command::Lead { member: leadership.member }, Box::new(|_| {}));
         }

@@ -131,6 +131,7 @@ impl From<Refusal> for Error {
             Refusal::UnknownToken(name) => Error::UnknownToken(name),
             Refusal::TooManyTokens(max) => Error::TooManyTokens(max),
             Refusal::Schedule(refusal) => Error::Schedule(refusal),
+            Refusal::Deposed => Error::NotLeader { leader: None },
         }
     }
 }

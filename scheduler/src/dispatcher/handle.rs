@@ -4,15 +4,23 @@
 //!
 //! A *live result* is the output of an unbounded query, which the client reads while the job runs.
 
-use std::{cmp::Reverse, collections::HashSet, io, pin::Pin, sync::Arc, time::Duration};
+use std::{
+    cmp::Reverse,
+    collections::HashSet,
+    io,
+    pin::Pin,
+    sync::{Arc, OnceLock},
+    time::Duration,
+};
 
 use bytes::Bytes;
 use futures::{Stream, stream};
+use thalweg_deploy::system::ContainerSystem;
 use thalweg_graph::{JobGraph, JobId, JobStatus, VertexId, WorkerId};
 use tokio::sync::{mpsc, oneshot, watch};
 
 use super::{
-    Error,
+    ContainerOverview, Error,
     input::Input,
     request::{Reply, Request, ScriptAccepted, ScriptRequest},
 };
@@ -46,6 +54,8 @@ pub struct DispatcherHandle {
     pub(crate) inputs: mpsc::Sender<Input>,
     pub(crate) results: Arc<ResultStore>,
     pub(crate) history: Option<History>,
+    /// For the control port and for shutdown. The handles that the dispatcher makes for itself have none.
+    pub(crate) container_system: Arc<OnceLock<Arc<dyn ContainerSystem>>>,
 }
 
 impl DispatcherHandle {
@@ -270,6 +280,11 @@ impl DispatcherHandle {
         let workers = self.workers().await?;
         let found = workers.into_iter().find(|details| details.worker == *worker);
         found.ok_or_else(|| Error::UnknownWorker(worker.0.clone()))
+    }
+
+    /// Returns the containers that the cluster has or waits for.
+    pub async fn containers(&self) -> Result<ContainerOverview, Error> {
+        self.call(Request::Containers).await
     }
 
     async fn call<T>(&self, request: impl FnOnce(Reply<T>) -> Request) -> Result<T, Error> {

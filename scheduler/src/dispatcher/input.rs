@@ -3,6 +3,11 @@
 
 use std::sync::Arc;
 
+use thalweg_deploy::{
+    fleet::Tenure,
+    scaler::Policy,
+    system::{ContainerSystem, Deposed, Report},
+};
 use thalweg_graph::{CheckpointId, Failure, JobGraph, JobId, WorkerId, checkpoint::CompletedCheckpoint};
 use thalweg_rpc::{Registration, ToLeader, ToWorker};
 use tokio::sync::{mpsc, oneshot};
@@ -71,6 +76,17 @@ pub(crate) enum Input {
     Aborted(JobId),
     /// The client that was reading an unbounded query's rows disconnected.
     ResultAbandoned(JobId),
+    ManageContainers(Arc<dyn ContainerSystem>, Policy),
+    /// The container system's driver wants a report committed.
+    ContainerReport {
+        tenure: Tenure,
+        report: Report,
+        reply: oneshot::Sender<Result<(), Deposed>>,
+    },
+    /// That driver says why asks are not being granted.
+    ContainersWait(Tenure, Option<String>),
+    /// That driver panicked or returned while its tenure lasted.
+    ContainerDriverEnded,
     /// Raft wants to apply commands, or to take or install a snapshot.
     Quorum(ToState),
     /// The Raft leader, term or membership changed.

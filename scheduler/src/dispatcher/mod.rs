@@ -4,11 +4,13 @@
 //! Planning, commits and other slow work run in background tasks that report back to the driver.
 
 pub mod error;
+mod container_overview;
 pub mod request;
 pub mod cluster;
 mod views;
 pub(crate) mod input;
 pub mod handle;
+mod system_task;
 mod commit;
 mod large_graphs;
 mod recover;
@@ -18,6 +20,7 @@ mod script;
 mod schedule_runs;
 pub(crate) mod driver;
 
+pub use container_overview::{ContainerDetails, ContainerOverview};
 pub use error::Error;
 pub use handle::{DispatcherHandle, ResultStream};
 pub use request::{ScriptAccepted, ScriptJob, ScriptRequest};

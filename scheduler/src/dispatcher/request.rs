@@ -9,7 +9,7 @@ use thalweg_graph::{
 };
 use tokio::sync::{oneshot, watch};
 
-use super::Error;
+use super::{ContainerOverview, Error};
 use crate::access::TokenRecord;
 use crate::job_master::SavepointOrder;
 use crate::schedules::{self, Schedule, ScheduleRecord};
@@ -106,6 +106,7 @@ pub(crate) enum Request {
     Watch(JobId, Reply<watch::Receiver<Arc<JobProgress>>>),
     Overview(Reply<Overview>),
     Workers(Reply<Vec<WorkerDetails>>),
+    Containers(Reply<ContainerOverview>),
 }
 
 impl Request {
@@ -129,6 +130,7 @@ impl Request {
             Request::Watch(_, reply) => drop(reply.send(Err(error))),
             Request::Overview(reply) => drop(reply.send(Err(error))),
             Request::Workers(reply) => drop(reply.send(Err(error))),
+            Request::Containers(reply) => drop(reply.send(Err(error))),
         }
     }
 }

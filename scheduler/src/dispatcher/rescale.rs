@@ -23,7 +23,7 @@ pub(super) fn start(driver: &Driver, job: JobId, parallelism: u32, reply: Reply<
     let replanner = Replanner {
         planner: driver.planner.clone(),
         planning: driver.planning.clone(),
-        slots: driver.cluster.slots_total(),
+        slots: driver.cluster.resources.planning_slots(),
         job,
         parallelism,
     };

@@ -31,7 +31,7 @@ pub(super) fn open(driver: &mut Driver, start: Start) {
         return driver.cluster.postpone_run(&start, (driver.wall_clock)());
     }
     let (planner, planning, inbox) = (driver.planner.clone(), driver.planning.clone(), driver.inbox.clone());
-    let (cluster, slots) = (driver.options.clone(), driver.cluster.slots_total());
+    let (cluster, slots) = (driver.options.clone(), driver.cluster.resources.planning_slots());
     tokio::spawn(async move {
         // Thousands of runs may be due together, so parsing takes a planning permit too. The semaphore is
         // never closed.

@@ -38,7 +38,7 @@ pub(super) fn open(driver: &mut Driver, request: Box<ScriptRequest>, reply: Repl
         return drop(reply.send(Err(error)));
     }
     let (planner, inbox) = (driver.planner.clone(), driver.inbox.clone());
-    let slots = driver.cluster.slots_total();
+    let slots = driver.cluster.resources.planning_slots();
     tokio::spawn(async move {
         let opened = runner::open(planner, request.script.clone(), options, slots).await;
         match (opened, inbox.upgrade()) {
@@ -141,10 +141,11 @@ pub(super) fn runner(driver: &Driver) -> Option<Runner> {
             inputs,
             results: driver.results.clone(),
             history: driver.history.clone(),
+            container_system: Default::default(),
         },
         planner: driver.planner.clone(),
         planning: driver.planning.clone(),
-        slots: driver.cluster.slots_total(),
+        slots: driver.cluster.resources.planning_slots(),
     })
 }
 

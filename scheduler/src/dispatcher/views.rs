@@ -9,8 +9,8 @@ use crate::{
     job_master::{JobMaster, event_time},
     quorum::JobRecord,
     view::{
-        JobDetails, JobProgress, JobSummary, Overview, SubtaskDetails, TaskCounts, VertexDetails,
-        VertexEventTime, WorkerDetails,
+        InputLocality, JobDetails, JobProgress, JobSummary, Overview, SubtaskDetails, TaskCounts,
+        VertexDetails, VertexEventTime, WorkerDetails,
     },
 };
 
@@ -92,16 +92,21 @@ impl Cluster {
         Ok(Arc::new(JobDetails { plan, ..details }))
     }
 
-    /// Returns the job's plan in Flink's JSON format, caching it on first use.
+    /// Returns the job's plan in Flink's JSON format, which is cached, with its present input locality.
     pub(super) fn plan(&mut self, job: JobId) -> Option<Arc<serde_json::Value>> {
-        let graph = self.masters.get(&job).map(|master| &master.execution().graph)?;
-        Some(self.plans.entry(job).or_insert_with(|| Arc::new(explain::json(graph))).clone())
+        let master = self.masters.get(&job)?;
+        let plan =
+            self.plans.entry(job).or_insert_with(|| Arc::new(explain::json(&master.execution().graph)));
+        if let Some(locality) = master.input_locality() {
+            Arc::make_mut(plan)[InputLocality::PLAN_KEY] = serde_json::json!(locality);
+        }
+        Some(plan.clone())
     }
 
     fn waiting(&self, job: JobId, record: &JobRecord) -> Option<String> {
         match record.status() {
             JobStatus::Initializing => Some("waits for the statements before it".to_owned()),
-            _ => self.resources.shortfall(job).map(|shortfall| shortfall.to_string()),
+            _ => self.resources.shortfall(job).map(|shortfall| self.resources.explain(job, &shortfall)),
         }
     }
 
@@ -183,7 +188,7 @@ impl Cluster {
             data_address: worker.location.data_address.clone(),
             pid: worker.pid,
             slots: worker.slots,
-            free_slots: worker.free(),
+            free_slots: if self.resources.is_draining(id) { 0 } else { worker.free() },
             memory_bytes: worker.memory_bytes,
             memory_used_bytes: worker.memory_used_bytes,
             last_heard: worker.last_heard,

@@ -84,6 +84,7 @@ impl JobMaster {
         if checkpoints.next_at.is_none() && checkpoints.pending.is_none() {
             checkpoints.next_at = checkpoints.settings.interval.map(|interval| now.after(interval));
         }
+        self.checkpoint_if_draining(now);
         self.start_queued_savepoint(now);
     }
 
@@ -382,6 +383,9 @@ impl JobMaster {
             self.actions.push(Action::NotifyCheckpoint { worker, attempts, checkpoint });
         }
         self.schedule_next_checkpoint(pending.triggered, now);
+        if pending.barrier.then == AfterBarrier::GoOn && !self.execution.output_complete() {
+            self.leave_draining_workers(now);
+        }
         self.resume_after_checkpoint(now);
         self.end_if_stopped(now);
     }

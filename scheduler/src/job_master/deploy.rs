@@ -11,7 +11,6 @@ use thalweg_graph::{
 };
 
 use super::execution_graph::ExecutionGraph;
-use crate::resource_manager::SlotWish;
 
 /// Settings shared by all subtasks that are deployed together.
 #[derive(Clone)]
@@ -99,17 +98,6 @@ impl ExecutionGraph {
                 }
             })
             .collect()
-    }
-
-    /// Returns the preferred hosts for the slot that runs subtask `index` of these vertices: those that store
-    /// its splits.
-    pub(super) fn slot_wish(&self, vertices: &[thalweg_graph::VertexId], index: u32) -> SlotWish {
-        let hosts = vertices.iter().flat_map(|vertex| {
-            let vertex = &self.graph.vertices[vertex.index()];
-            let sources = vertex.sources.iter().filter(|source| is_partitioned_like_fragment(vertex, source));
-            sources.map(move |source| source.preferred_hosts(index as usize))
-        });
-        SlotWish { preferred_hosts: hosts.into_iter().find(|hosts| !hosts.is_empty()).unwrap_or_default() }
     }
 }
 

@@ -136,7 +136,7 @@ impl JobMaster {
         }
         let until = match self.delayed.last() {
             Some((until, _)) => *until,
-            None if already_known => now,
+            None if already_known || self.is_planned(&failure) => now,
             None => match self.settings.strategy.on_failure(now) {
                 Some(delay) => {
                     self.restarts += 1;

@@ -112,6 +112,18 @@ impl JobMaster {
         self.fail(failure, now);
     }
 
+    /// Fails the job because the container system will never start the workers that it waits for. Returns the
+    /// actions to execute.
+    pub fn workers_refused(&mut self, reason: &str, now: Timestamp) -> Vec<Action> {
+        if self.stage == Stage::Executing {
+            let failure =
+                Failure::new(FailureKind::NoSlots, format!("no worker can be started for the job: {reason}"));
+            self.record_failure(&failure, now);
+            self.fail(failure, now);
+        }
+        self.take_actions()
+    }
+
     fn stop(&mut self, status: JobStatus, now: Timestamp) {
         self.interrupt_checkpoint("the job is ending", now);
         self.fail_savepoints("the job is ending");

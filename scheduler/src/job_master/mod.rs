@@ -11,11 +11,13 @@ mod alignment;
 mod checkpointing;
 mod checkpoints;
 mod deploy;
+mod drain;
 mod event;
 pub mod event_time;
 mod execution_graph;
 mod failover;
 mod finish;
+mod locality;
 mod outline;
 mod rates;
 mod region;
@@ -55,7 +57,7 @@ use self::{
 pub use crate::resource_manager::RegionId;
 use crate::{
     clock::Timestamp,
-    resource_manager::{AllocationId, GrantedSlot, JobClass, Location},
+    resource_manager::{AllocationId, GrantedSlot, HostKey, JobClass, Location, Needs},
     view::FailureRecord,
 };
 
@@ -71,6 +73,7 @@ pub struct Settings {
     pub slot_timeout: Duration,
     /// The job's queue and priority.
     pub class: JobClass,
+    needs: Needs,
     checkpoints: CheckpointSettings,
 }
 
@@ -84,6 +87,11 @@ impl Settings {
             class: JobClass {
                 queue: job.get(&options::JOB_QUEUE)?.into(),
                 priority: job.get(&options::JOB_PRIORITY)?,
+            },
+            needs: Needs {
+                slot_memory_bytes: job.get(&options::SLOT_MEMORY)?.0,
+                locality_wait: job.get(&options::LOCALITY_WAIT)?,
+                has_default_parallelism: job.get(&options::PARALLELISM_DEFAULT)? == 0,
             },
             checkpoints: CheckpointSettings::read(job)?,
         })
@@ -150,6 +158,11 @@ pub struct JobMaster {
     delayed: BTreeSet<(Timestamp, RegionId)>,
     /// Workers to notify when the job ends.
     workers: BTreeSet<WorkerId>,
+    /// Workers whose loss has been announced.
+    draining: BTreeSet<WorkerId>,
+    hosts: BTreeMap<WorkerId, HostKey>,
+    /// The size of all splits with known hosts, computed for the first slot request.
+    located_bytes: Option<u64>,
     /// Whether any task was deployed, and so may have staged output.
     deployed: bool,
     panics: BTreeSet<(VertexId, String)>,
@@ -192,6 +205,9 @@ impl JobMaster {
             strays: BTreeMap::new(),
             delayed: BTreeSet::new(),
             workers: BTreeSet::new(),
+            draining: BTreeSet::new(),
+            hosts: BTreeMap::new(),
+            located_bytes: None,
             deployed: false,
             panics: BTreeSet::new(),
             failures: VecDeque::new(),
@@ -217,6 +233,7 @@ impl JobMaster {
             Event::Reports(tasks) => self.record_reports(tasks, now),
             Event::WorkerLost { worker, reason } => {
                 self.worker_lost(&worker, &reason, now);
+                self.draining.remove(&worker);
                 self.renew_requests();
             }
             Event::WorkerReturned { location, running, ended, partitions } => {
@@ -256,6 +273,10 @@ impl JobMaster {
             Event::Savepoint(order) => self.request_savepoint(order, now),
             Event::Tick => self.tick(now),
         }
+        self.take_actions()
+    }
+
+    fn take_actions(&mut self) -> Vec<Action> {
         let refused = self.checkpoints.iter_mut().flat_map(|checkpoints| checkpoints.refused.drain(..));
         let refused = refused.map(|(trigger, why)| Action::RefuseSavepoint { trigger, why });
         // These must precede `Ended`, because the quorum rejects commands for an ended job.
@@ -322,8 +343,7 @@ impl JobMaster {
     }
 
     fn request_slots(&mut self, id: RegionId) {
-        let region = &self.regions[id];
-        let wishes = region.subtasks.clone().map(|i| self.execution.slot_wish(&region.vertices, i)).collect();
+        let wishes = self.wishes(id);
         // A job that has started accepts fewer slots, because running slowly is better than failing.
         let may_shrink = self.status != JobStatus::Created;
         self.actions.push(Action::RequestSlots { region: id, wishes, may_shrink });
@@ -366,9 +386,10 @@ impl JobMaster {
             self.workers.insert(location.worker.clone());
             self.slots.insert(*allocation, HeldSlot { location: location.clone(), live: 0 });
         }
+        let slots = self.share_slots(id, &slots);
         let (first, subtasks) = (self.regions[id].subtasks.start, self.subtasks_of(id));
         for subtask in &subtasks {
-            let GrantedSlot { allocation, location } = &slots[(subtask.index - first) as usize % slots.len()];
+            let GrantedSlot { allocation, location } = &slots[(subtask.index - first) as usize];
             self.slots.get_mut(allocation).expect("inserted above").live += 1;
             self.execution.set_state(*subtask, TaskState::Deploying);
             let subtask = self.execution.subtask_mut(*subtask);
@@ -381,7 +402,7 @@ impl JobMaster {
         let deployment = Deployment { epoch, spills_joins, checkpoints: self.checkpoint_folder() };
         for subtask in subtasks {
             let descriptor = self.execution.descriptor(subtask, deployment.clone(), &self.options);
-            let location = &slots[(subtask.index - first) as usize % slots.len()].location;
+            let location = &slots[(subtask.index - first) as usize].location;
             by_worker.entry(&location.worker).or_default().push(descriptor);
         }
         for (worker, tasks) in by_worker {
@@ -527,6 +548,11 @@ impl JobMaster {
     /// Records that a worker holds data of this job, so that it is notified when the job ends.
     pub fn note_worker(&mut self, worker: &WorkerId) {
         self.workers.insert(worker.clone());
+    }
+
+    /// Returns how long a slot request may wait while the cluster is too small for it.
+    pub fn slot_timeout(&self) -> Duration {
+        self.settings.slot_timeout
     }
 
     /// Returns the number of restarts counted against the restart strategy.

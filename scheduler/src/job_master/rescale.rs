@@ -55,6 +55,7 @@ impl JobMaster {
     /// Replaces the execution graph with a new one in which nothing is deployed.
     pub(super) fn replace_graph(&mut self, graph: Arc<JobGraph>, stored: Option<StoredGraph>) {
         self.outline = stored.map(Outline::of);
+        self.located_bytes = None;
         self.regions = Regions::of(&graph);
         self.options = Arc::new(graph.options.clone());
         self.execution = ExecutionGraph::new(graph);

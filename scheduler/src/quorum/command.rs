@@ -3,6 +3,7 @@
 use std::sync::Arc;
 
 use serde::{Deserialize, Serialize};
+use thalweg_deploy::fleet::{Change, Tenure};
 use thalweg_graph::{
     CheckpointId, Failure, JobGraph, JobId, JobStatus, Options, WorkerId, checkpoint::CompletedCheckpoint,
     table::SinkOutput,
@@ -163,6 +164,11 @@ pub enum Command {
         /// The graph without plans and splits.
         outline: Arc<JobGraph>,
         stored: StoredGraph,
+    },
+    /// Changes the cluster's containers.
+    Fleet {
+        tenure: Tenure,
+        change: Change,
     },
 }
 

@@ -2,13 +2,37 @@
 //! body, and the body as MessagePack.
 //!
 //! Fields are stored by name, so a newer build can read older data as long as new fields have defaults.
+//!
+//! Only values that hold container records get version 2. A build that knows no containers then refuses them
+//! instead of silently dropping the records, and can still share a quorum that uses none.
 
+use openraft::EntryPayload;
 use serde::{Serialize, de::DeserializeOwned};
 
-/// The format version that this build writes, and the highest that it reads.
-const VERSION: u8 = 1;
+use super::{command::Command, state::State, types::Entry};
+
+/// The highest format version that this build reads.
+const VERSION: u8 = 2;
 /// Bytes of the version and the checksum.
 const HEADER: usize = 5;
+
+/// The lowest format version that can hold a value.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(super) enum Format {
+    Plain = 1,
+    Containers = 2,
+}
+
+impl Format {
+    pub(super) fn of_entries<'a>(entries: impl IntoIterator<Item = &'a Entry>) -> Self {
+        let is_fleet = |entry: &Entry| matches!(entry.payload, EntryPayload::Normal(Command::Fleet { .. }));
+        if entries.into_iter().any(is_fleet) { Self::Containers } else { Self::Plain }
+    }
+
+    pub(super) fn of_state(state: &State) -> Self {
+        if state.fleet().is_unused() { Self::Plain } else { Self::Containers }
+    }
+}
 
 /// Why a value could not be encoded or decoded.
 #[derive(Debug, thiserror::Error)]
@@ -25,12 +49,17 @@ pub enum Error {
     Encode(#[from] rmp_serde::encode::Error),
 }
 
-/// Serializes a value with the version and checksum header.
+/// Serializes a value that holds no container records, with the version and checksum header.
 pub fn encode(value: &impl Serialize) -> Result<Vec<u8>, Error> {
+    encode_as(Format::Plain, value)
+}
+
+/// Like [`encode`], for a value that may hold container records.
+pub(super) fn encode_as(format: Format, value: &impl Serialize) -> Result<Vec<u8>, Error> {
     let mut bytes = vec![0; HEADER];
     rmp_serde::encode::write_named(&mut bytes, value)?;
     let checksum = crc32fast::hash(&bytes[HEADER..]);
-    bytes[0] = VERSION;
+    bytes[0] = format as u8;
     bytes[1..HEADER].copy_from_slice(&checksum.to_le_bytes());
     Ok(bytes)
 }
@@ -55,7 +84,7 @@ mod tests {
     use thalweg_graph::exchange::ExchangeKind::Pipelined;
 
     use super::*;
-    use crate::{clock::Timestamp, quorum::Command, testing::graph};
+    use crate::{clock::Timestamp, testing::graph};
 
     #[test]
     fn a_graph_comes_back_as_it_was() {

@@ -385,7 +385,8 @@ impl RaftLogStorage<TypeConfig> for LogStore {
         let mut encoded = Vec::new();
         for entry in entries {
             let index = entry.log_id.index;
-            let bytes = encoding::encode(&entry).map_err(|source| OperationError::Entry { index, source });
+            let bytes = encoding::encode_as(encoding::Format::of_entries([&entry]), &entry)
+                .map_err(|source| OperationError::Entry { index, source });
             let bytes = bytes.map_err(|error| StorageIOError::write_log_entry(entry.log_id, &error))?;
             self.tail.lock().push(entry, bytes.len());
             encoded.push((index, bytes));

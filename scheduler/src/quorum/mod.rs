@@ -1,8 +1,8 @@
 //! The state that must survive a leader change, replicated between JobManagers with Raft.
 //!
 //! It covers jobs and their graphs, cancel requests, commit and abort decisions, completed checkpoints,
-//! scripts and their idempotency keys, schedules, tokens and worker ids. Anything that workers can report
-//! again, such as task states, stays in the job masters' memory.
+//! scripts and their idempotency keys, schedules, tokens, worker ids and containers. Anything that workers
+//! can report again, such as task states, stays in the job masters' memory.
 //!
 //! - `state` and `command` are the deterministic state machine.
 //! - `member` runs Raft through `openraft` (Ongaro and Ousterhout, "In Search of an Understandable Consensus

@@ -21,7 +21,11 @@ use openraft::{
 use serde::{Serialize, de::DeserializeOwned};
 use thalweg_rpc::trust::{self, Connector, Trust};
 
-use super::{election::PreVote, encoding, types::TypeConfig};
+use super::{
+    election::PreVote,
+    encoding::{self, Format},
+    types::TypeConfig,
+};
 
 const RESPONSE_BYTES_MAX: usize = 1 << 20;
 const CONNECT_TIMEOUT: Duration = Duration::from_millis(500);
@@ -110,7 +114,7 @@ type Rpc<E> = RPCError<u64, BasicNode, RaftError<u64, E>>;
 impl Peer {
     /// Sends a pre-vote request. No response counts as a denial.
     pub async fn would_vote(&self, message: &PreVote, timeout: Duration) -> bool {
-        match self.post("would-vote", message, timeout).await {
+        match self.post("would-vote", Format::Plain, message, timeout).await {
             Ok(response) => response,
             // The peer runs a build without pre-vote. Let the real election decide.
             Err(CallError::Status { status: StatusCode::NOT_FOUND, .. }) => true,
@@ -124,6 +128,7 @@ impl Peer {
     async fn call<Q: Serialize, A: DeserializeOwned, E>(
         &self,
         call: &str,
+        format: Format,
         message: &Q,
         timeout: Duration,
     ) -> Result<A, Rpc<E>>
@@ -131,7 +136,7 @@ impl Peer {
         E: std::error::Error + DeserializeOwned,
         RaftError<u64, E>: DeserializeOwned,
     {
-        let called = self.post(call, message, timeout).await;
+        let called = self.post(call, format, message, timeout).await;
         self.log_auth_failure(called.as_ref().err());
         let response: Result<A, RaftError<u64, E>> = called.map_err(|error| match error {
             CallError::Connect { .. } => RPCError::Unreachable(Unreachable::new(&error)),
@@ -157,6 +162,7 @@ impl Peer {
     async fn post<A: DeserializeOwned>(
         &self,
         call: &str,
+        format: Format,
         message: &impl Serialize,
         timeout: Duration,
     ) -> Result<A, CallError> {
@@ -165,7 +171,7 @@ impl Peer {
             .method(Method::POST)
             .uri(format!("http://{}{CALL_PATH}/{call}", self.address))
             .header(header::CONTENT_TYPE, "application/octet-stream")
-            .body(Full::new(Bytes::from(encoding::encode(message)?)))
+            .body(Full::new(Bytes::from(encoding::encode_as(format, message)?)))
             .map_err(|source| CallError::Body { address: address(), source: Box::new(source) })?;
         let calling = async {
             let response = self.client.request(request).await;
@@ -192,7 +198,7 @@ impl RaftNetwork<TypeConfig> for Peer {
         request: AppendEntriesRequest<TypeConfig>,
         option: RPCOption,
     ) -> Result<AppendEntriesResponse<u64>, Rpc<openraft::error::Infallible>> {
-        self.call("append", &request, option.hard_ttl()).await
+        self.call("append", Format::of_entries(&request.entries), &request, option.hard_ttl()).await
     }
 
     async fn install_snapshot(
@@ -200,7 +206,8 @@ impl RaftNetwork<TypeConfig> for Peer {
         request: InstallSnapshotRequest<TypeConfig>,
         option: RPCOption,
     ) -> Result<InstallSnapshotResponse<u64>, Rpc<InstallSnapshotError>> {
-        self.call("snapshot", &request, option.hard_ttl()).await
+        // The snapshot inside has a version of its own.
+        self.call("snapshot", Format::Plain, &request, option.hard_ttl()).await
     }
 
     async fn vote(
@@ -208,7 +215,7 @@ impl RaftNetwork<TypeConfig> for Peer {
         request: VoteRequest<u64>,
         option: RPCOption,
     ) -> Result<VoteResponse<u64>, Rpc<openraft::error::Infallible>> {
-        self.call("vote", &request, option.hard_ttl()).await
+        self.call("vote", Format::Plain, &request, option.hard_ttl()).await
     }
 
     fn backoff(&self) -> Backoff {

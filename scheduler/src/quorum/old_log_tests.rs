@@ -14,8 +14,9 @@ use thalweg_graph::{
 
 use super::{
     command::{Command, PlannedLater, ScriptRecord},
-    encoding,
+    encoding::{self, Format},
     state::State,
+    types::Entry,
 };
 use crate::{
     access::{Role, TokenDigest, TokenRecord},
@@ -31,6 +32,8 @@ use crate::{
 /// Commands as version 1 encoded them, one hexadecimal line each. `THALWEG_UPDATE_OLD_LOG=1` appends the
 /// missing ones.
 const VERSION_1: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/src/quorum/old_log_v1.hex");
+/// The fleet's commands as version 2 encoded them, followed by the state that they lead to.
+const VERSION_2: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/src/quorum/old_log_v2.hex");
 
 /// Returns every kind of command, in an order that can be applied. Add new ones at the end.
 fn commands() -> Vec<Command> {
@@ -229,4 +232,66 @@ fn the_log_of_an_earlier_build_is_read() {
     // The state must also survive a snapshot round trip.
     let snapshot: State = encoding::decode(&encoding::encode(&state).unwrap()).unwrap();
     assert_eq!(snapshot.schedules(), state.schedules());
+}
+
+/// Returns every kind of fleet change and event. They leave a container in each phase.
+fn fleet_commands() -> Vec<Command> {
+    use thalweg_deploy::{
+        fleet::{Change, Decision, Tenure},
+        system::{Cause, ContainerId, Event, Grant, IntentId, Offer, Report, Role, Shape},
+    };
+    let shape = Shape { role: Role::Worker, slots: 1, memory_bytes: 100 };
+    let job_manager = Shape { role: Role::JobManager, slots: 0, memory_bytes: 50 };
+    let (id, host, reason) = (|id: &str| ContainerId(id.to_owned()), || "n1".to_owned(), || "why".to_owned());
+    let decision = Decision {
+        ask: vec![(shape, vec![host()]); 5],
+        withdraw: vec![IntentId(8)],
+        relax: vec![IntentId(9)],
+        release: vec![(id("x"), reason())],
+        exclude: Some(["n2".to_owned()].into()),
+    };
+    let grant = Grant { container: id("a"), host: host(), shape, details: Bytes::from_static(b"\x00token") };
+    let events = vec![
+        Event::Granted { grant, intent: Some(IntentId(1)) },
+        Event::Offered(Offer { id: "o".to_owned(), host: host(), cores: 3, memory_bytes: 300 }),
+        Event::Started(id("o-2")),
+        Event::Reclaimed { container: id("o-3"), reason: reason() },
+        Event::Lost { container: id("o-4"), cause: Cause::Failed, reason: reason() },
+        Event::Ended { container: id("b"), cause: Cause::Withdrawn, reason: reason() },
+        Event::Found(id("c")),
+        Event::Refused { shape: job_manager, reason: reason() },
+    ];
+    let notes = [("kept".to_owned(), Some(Bytes::from_static(b"\xff"))), ("gone".to_owned(), None)].into();
+    let changes = [Change::TakeOver, Change::Decide(decision), Change::Report(Report { events, notes })];
+    changes.map(|change| Command::Fleet { tenure: Tenure { term: Term(1), number: 2 }, change }).into()
+}
+
+fn entry(command: Command) -> Entry {
+    Entry { log_id: Default::default(), payload: openraft::EntryPayload::Normal(command) }
+}
+
+#[test]
+fn the_container_records_of_an_earlier_build_are_read() {
+    let kept = std::fs::read_to_string(VERSION_2).unwrap();
+    let mut kept = kept.lines().map(bytes);
+    let mut state = State::default();
+    for command in fleet_commands() {
+        assert_eq!(encoding::decode::<Command>(&kept.next().unwrap()).unwrap(), command);
+        state.apply(command, Term(1)).unwrap();
+    }
+    let snapshot: State = encoding::decode(&kept.next().unwrap()).unwrap();
+    assert_eq!((snapshot.fleet(), snapshot.fleet().containers().len()), (state.fleet(), 4));
+}
+
+#[test]
+fn only_container_records_need_version_2() {
+    let (mut state, mut entries) = (State::default(), Vec::new());
+    for (commands, version) in [(commands(), 1), (fleet_commands(), 2)] {
+        for command in commands {
+            state.apply(command.clone(), Term(1)).unwrap();
+            entries.push(entry(command));
+            assert_eq!(encoding::encode_as(Format::of_entries(&entries), &entries).unwrap()[0], version);
+            assert_eq!(encoding::encode_as(Format::of_state(&state), &state).unwrap()[0], version);
+        }
+    }
 }

@@ -8,7 +8,11 @@ use std::{
 
 use serde::{Deserialize, Serialize};
 
-use super::{encoding, state::State, types::SnapshotMeta};
+use super::{
+    encoding::{self, Format},
+    state::State,
+    types::SnapshotMeta,
+};
 use crate::disk::Disk;
 
 /// The replicated state as of one log entry.
@@ -54,7 +58,8 @@ impl SnapshotFile {
     }
 
     pub(super) fn encode(&self, snapshot: &Snapshot) -> Result<Vec<u8>, Error> {
-        encoding::encode(snapshot).map_err(|source| Error::Content { file: self.file.clone(), source })
+        encoding::encode_as(Format::of_state(&snapshot.state), snapshot)
+            .map_err(|source| Error::Content { file: self.file.clone(), source })
     }
 
     /// Replaces the file atomically.

@@ -10,6 +10,10 @@ use std::{
 };
 
 use serde::{Deserialize, Serialize};
+use thalweg_deploy::{
+    fleet::{self, Change, Fleet, Tenure},
+    system::Deposed,
+};
 use thalweg_graph::{
     CheckpointId, Failure, JobGraph, JobId, JobStatus, Term, WorkerId, checkpoint::CompletedCheckpoint,
     options, table::SinkOutput,
@@ -56,6 +60,7 @@ pub enum Effect {
     Forgotten(JobId),
     /// This schedule changed, so check what is due for it.
     LookAtSchedule(String),
+    Fleet(fleet::Effect),
 }
 
 /// Why the state machine rejected a command. The state is unchanged.
@@ -79,6 +84,8 @@ pub enum Refusal {
     TooManyTokens(usize),
     #[error(transparent)]
     Schedule(#[from] schedules::Refusal),
+    #[error("another leader has taken over the containers")]
+    Deposed,
 }
 
 /// The replicated state of one job.
@@ -185,6 +192,8 @@ pub struct State {
     tokens: Arc<Tokens>,
     #[serde(default)]
     schedules: Schedules,
+    #[serde(default, skip_serializing_if = "Fleet::is_unused")]
+    fleet: Fleet,
 }
 
 impl State {
@@ -268,7 +277,19 @@ impl State {
             Command::StartRun { run, attempt, script, jobs, at } => {
                 self.start_run(run, attempt, script, jobs, at)
             }
+            Command::Fleet { tenure, change } => self.change_fleet(tenure, change),
         }
+    }
+
+    fn change_fleet(&mut self, tenure: Tenure, change: Change) -> Result<Vec<Effect>, Refusal> {
+        let effects = self.fleet.apply(tenure, change).map_err(|Deposed| Refusal::Deposed)?;
+        for effect in &effects {
+            // In the same entry, so that no later leader waits for the worker.
+            if let fleet::Effect::Retired { grant, .. } = effect {
+                self.workers.remove(&grant.container.worker());
+            }
+        }
+        Ok(effects.into_iter().map(Effect::Fleet).collect())
     }
 
     fn schedule_changed(&mut self, Changed { schedule, cancel }: Changed) -> Vec<Effect> {
@@ -526,6 +547,11 @@ impl State {
     /// Returns the schedules and their runs.
     pub fn schedules(&self) -> &Schedules {
         &self.schedules
+    }
+
+    /// Returns the cluster's containers.
+    pub fn fleet(&self) -> &Fleet {
+        &self.fleet
     }
 
     /// Returns the workers that have registered and not left.

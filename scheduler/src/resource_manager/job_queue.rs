@@ -50,6 +50,13 @@ impl JobQueue {
         (self.held, self.running)
     }
 
+    /// Returns what the limits leave for further requests.
+    pub(super) fn headroom(&self) -> Headroom {
+        let left = |max: Option<u32>, used| max.unwrap_or(u32::MAX).saturating_sub(used) as usize;
+        let (slots, jobs) = (left(self.limits.slots, self.held), left(self.limits.jobs, self.running));
+        Headroom { slots, jobs, starting: BTreeSet::new() }
+    }
+
     /// Adds a job's usage, and its turn if it is waiting.
     pub(super) fn add(&mut self, turn: Option<Turn>, has_started: bool, held: u32) {
         self.held += held;
@@ -70,12 +77,36 @@ impl JobQueue {
 
     /// Returns the next job, if its request is within the queue's limits. `width` returns a request's number
     /// of slots. No other job in the queue may overtake it, so that small requests cannot starve a large one.
-    pub(super) fn next(&self, width: impl Fn(Ticket) -> usize) -> Option<Turn> {
+    pub(super) fn next(&self, skipped: &BTreeSet<JobId>, width: impl Fn(Ticket) -> usize) -> Option<Turn> {
         let may_start = self.limits.jobs.is_none_or(|max| self.running < max);
-        let new = self.not_started.first().filter(|_| may_start);
-        let turn = self.started.first().into_iter().chain(new).min()?;
+        let is_left = |turn: &&Turn| !skipped.contains(&turn.job);
+        let new = self.not_started.iter().find(is_left).filter(|_| may_start);
+        let turn = self.started.iter().find(is_left).into_iter().chain(new).min()?;
         let is_room =
             self.limits.slots.is_none_or(|max| self.held as usize + width(turn.ticket) <= max as usize);
         is_room.then_some(*turn)
+    }
+}
+
+/// The slots and jobs that a queue could add if the cluster were large enough.
+pub(super) struct Headroom {
+    slots: usize,
+    jobs: usize,
+    starting: BTreeSet<JobId>,
+}
+
+impl Headroom {
+    /// Counts the next request in line, and returns whether the limits allow it.
+    pub(super) fn admit(&mut self, job: JobId, has_started: bool, width: usize) -> bool {
+        if !has_started && !self.starting.contains(&job) {
+            if self.starting.len() == self.jobs {
+                return false;
+            }
+            self.starting.insert(job);
+        }
+        // A request that is too wide uses up the rest, because no other may overtake it.
+        let is_room = width <= self.slots;
+        self.slots = self.slots.saturating_sub(width);
+        is_room
     }
 }

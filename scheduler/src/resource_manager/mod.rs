@@ -3,30 +3,43 @@
 //!
 //! A request covers all slots of one region and is granted all at once. Jobs are served by highest priority,
 //! then fewest slots held, then oldest request. No job overtakes the next in line, so that small requests
-//! cannot starve a large one. There are two exceptions:
+//! cannot starve a large one. The exceptions are:
 //!
 //! - A job queue that is at its limit is skipped.
 //! - A request larger than the whole cluster, or than its queue's limit, blocks no others. It times out
 //!   unless the cluster grows enough.
+//! - Slots that are too small for a job, or that it passes over for locality, go to the jobs behind it.
 
-mod job_queue;
-mod pending;
-mod shortfall;
+mod hosts;
 mod worker;
+mod pool;
+mod request;
+mod job_queue;
+mod shortfall;
+mod pending;
+mod elastic;
+mod grant;
+mod demand;
 
-use std::{
-    collections::{BTreeMap, BTreeSet},
-    sync::Arc,
-    time::Duration,
-};
+use std::{collections::BTreeMap, sync::Arc, time::Duration};
 
 use thalweg_graph::{Attempt, JobId, Term, WorkerId, job_queues::JobQueues};
 use thalweg_rpc::Registration;
 
-use self::pending::{PendingRequests, Request};
 pub use self::{
+    demand::Usage,
     shortfall::{QueueFull, Shortfall},
     worker::{Location, Worker},
+};
+use self::{
+    elastic::Elastic,
+    pending::PendingRequests,
+    pool::SlotPool,
+    request::{Expiry, Request},
+};
+pub(crate) use self::{
+    hosts::{HostKey, match_hosts},
+    request::Needs,
 };
 use crate::clock::Timestamp;
 
@@ -98,15 +111,14 @@ struct Allocation {
 /// The registered workers, the granted slots and the pending slot requests.
 pub struct ResourceManager {
     settings: Settings,
-    workers: BTreeMap<WorkerId, Worker>,
-    /// Workers that have free slots, ordered by how many.
-    by_free: BTreeSet<(u32, WorkerId)>,
-    by_host: BTreeMap<String, BTreeSet<WorkerId>>,
+    pool: SlotPool,
     allocations: BTreeMap<AllocationId, Allocation>,
     allocations_made: u64,
     pending: PendingRequests,
-    slots_total: u32,
-    slots_free: u32,
+    /// Set if the cluster starts its own workers.
+    elastic: Option<Elastic>,
+    /// The time of the latest request, grant or tick.
+    now: Timestamp,
     next_heartbeat: Option<Timestamp>,
 }
 
@@ -117,14 +129,12 @@ impl ResourceManager {
         let pending = PendingRequests::new(settings.queues.clone());
         Self {
             settings,
-            workers: BTreeMap::new(),
-            by_free: BTreeSet::new(),
-            by_host: BTreeMap::new(),
+            pool: SlotPool::default(),
             allocations: BTreeMap::new(),
             allocations_made: term.0 << 32,
             pending,
-            slots_total: 0,
-            slots_free: 0,
+            elastic: None,
+            now: Timestamp::default(),
             next_heartbeat: None,
         }
     }
@@ -133,7 +143,8 @@ impl ResourceManager {
     /// allocation ids, because a member can regain leadership within a term and adopt its own slots.
     pub fn successor(&self, term: Term) -> Self {
         let next = Self::new(self.settings.clone(), term);
-        Self { allocations_made: next.allocations_made.max(self.allocations_made), ..next }
+        let elastic = self.elastic.as_ref().map(|elastic| Elastic::new(elastic.policy.clone()));
+        Self { elastic, allocations_made: next.allocations_made.max(self.allocations_made), ..next }
     }
 
     /// Registers a worker, whose slots the next [`grant`](Self::grant) can use. Returns `true` if it was
@@ -145,29 +156,25 @@ impl ResourceManager {
         actions: &mut Vec<Action>,
     ) -> bool {
         let id = &registration.worker;
-        if let Some(worker) = self.workers.get_mut(id)
+        if let Some(worker) = self.pool.workers.get_mut(id)
             && worker.slots == registration.slots
         {
             worker.reconnected(registration, now);
             return true;
         }
         self.remove(id, "it registered again with a different number of slots", actions);
-        let worker = Worker::new(registration, now);
-        self.by_host.entry(worker.host.clone()).or_default().insert(id.clone());
-        if worker.slots > 0 {
-            self.by_free.insert((worker.slots, id.clone()));
+        self.pool.insert(id, Worker::new(registration, now));
+        if let Some(elastic) = &mut self.elastic {
+            elastic.workers_changed(&self.pool, &registration.host);
         }
-        self.slots_total += worker.slots;
-        self.slots_free += worker.slots;
-        self.workers.insert(id.clone(), worker);
         self.next_heartbeat.get_or_insert(now.after(self.settings.heartbeat_interval));
-        self.pending.slots_changed(self.slots_total, now);
+        self.pending.slots_changed(&self.pool, now);
         false
     }
 
     /// Records a message from the worker, which resets its heartbeat timeout.
     pub fn heard(&mut self, worker: &WorkerId, memory_used_bytes: Option<u64>, now: Timestamp) {
-        if let Some(worker) = self.workers.get_mut(worker) {
+        if let Some(worker) = self.pool.workers.get_mut(worker) {
             worker.last_heard = now;
             worker.memory_used_bytes = memory_used_bytes.unwrap_or(worker.memory_used_bytes);
         }
@@ -175,7 +182,7 @@ impl ResourceManager {
 
     /// Starts the grace period in which a disconnected worker may reconnect.
     pub fn session_ended(&mut self, worker: &WorkerId, now: Timestamp) {
-        if let Some(worker) = self.workers.get_mut(worker) {
+        if let Some(worker) = self.pool.workers.get_mut(worker) {
             worker.lost_at = Some(now.after(self.settings.session_grace));
         }
     }
@@ -189,7 +196,7 @@ impl ResourceManager {
         now: Timestamp,
     ) {
         self.remove(worker, reason, actions);
-        self.pending.slots_changed(self.slots_total, now);
+        self.pending.slots_changed(&self.pool, now);
     }
 
     /// Sets a job's queue and priority. Must be called before its first request.
@@ -197,8 +204,14 @@ impl ResourceManager {
         self.pending.introduce(job, class);
     }
 
+    /// Sets what the job's later requests need.
+    pub(crate) fn set_needs(&mut self, job: JobId, needs: Needs) {
+        self.pending.set_needs(job, needs);
+    }
+
     /// Requests all slots of a region. Unless it is cancelled, the request ends in `Grant` or `TimedOut`.
-    /// With `may_shrink`, it gets fewer slots if the cluster or its queue is too small.
+    /// With `may_shrink`, it gets fewer slots if the cluster or its queue is too small. On an elastic cluster
+    /// it first waits a bounded time for more workers.
     pub fn request(
         &mut self,
         job: JobId,
@@ -208,7 +221,18 @@ impl ResourceManager {
         timeout: Duration,
         now: Timestamp,
     ) {
-        self.pending.push(Request::new(job, region, wishes, may_shrink, timeout), self.slots_total, now);
+        self.now = now;
+        let needs = self.pending.needs(job);
+        // An elastic cluster plans for workers that it may not get, which must not fail the job.
+        let may_shrink = may_shrink || (self.elastic.is_some() && needs.has_default_parallelism);
+        let expected = match &self.elastic {
+            _ if !may_shrink => u32::MAX,
+            Some(elastic) => self.pending.slot_limit(job, elastic.expected_slots(needs.slot_memory_bytes)),
+            None => 1,
+        };
+        let width_min = expected.min(wishes.len() as u32).max(1);
+        let request = Request { job, region, wishes, needs, may_shrink, width_min, timeout, expires: None };
+        self.pending.push(request, &self.pool, now);
     }
 
     /// Cancels the region's pending request, if there is one.
@@ -219,11 +243,11 @@ impl ResourceManager {
     /// Marks a slot that a previous leader granted as occupied. If the worker has no free slot, the
     /// allocation is not counted.
     pub fn adopt(&mut self, job: JobId, worker: &WorkerId, allocation: AllocationId) {
-        let free = self.workers.get(worker).map_or(0, Worker::free);
+        let free = self.pool.workers.get(worker).map_or(0, Worker::free);
         if free == 0 || self.allocations.contains_key(&allocation) {
             return;
         }
-        self.change(worker, |worker| _ = worker.allocations.insert(allocation, job));
+        self.pool.change(worker, |worker| _ = worker.allocations.insert(allocation, job));
         self.pending.adopted(job);
         self.allocations.insert(allocation, Allocation { job, worker: worker.clone() });
     }
@@ -232,39 +256,26 @@ impl ResourceManager {
     pub fn release(&mut self, allocation: AllocationId) {
         let Some(Allocation { job, worker }) = self.allocations.remove(&allocation) else { return };
         self.pending.released(job);
-        self.change(&worker, |worker| _ = worker.allocations.remove(&allocation));
+        self.pool.change(&worker, |worker| _ = worker.allocations.remove(&allocation));
     }
 
     /// Returns whether `job` owns this allocation on `worker`.
     pub fn holds(&self, job: JobId, worker: &WorkerId, allocation: AllocationId) -> bool {
-        let worker = self.workers.get(worker);
+        let worker = self.pool.workers.get(worker);
         worker.is_some_and(|worker| worker.allocations.get(&allocation) == Some(&job))
     }
 
     /// Records the orphaned tasks of a worker that has just registered. No job owns their slots, but those
     /// stay occupied until the tasks have stopped.
     pub fn let_end(&mut self, worker: &WorkerId, leaving: BTreeMap<Attempt, AllocationId>) {
-        self.change(worker, |worker| worker.leaving = leaving);
+        self.pool.change(worker, |worker| worker.leaving = leaving);
     }
 
     /// Stops counting an orphaned task against the worker's slots. Does nothing for other tasks.
     pub fn task_ended(&mut self, worker: &WorkerId, attempt: Attempt) {
-        if self.workers.get(worker).is_some_and(|worker| worker.leaving.contains_key(&attempt)) {
-            self.change(worker, |worker| _ = worker.leaving.remove(&attempt));
+        if self.pool.workers.get(worker).is_some_and(|worker| worker.leaving.contains_key(&attempt)) {
+            self.pool.change(worker, |worker| _ = worker.leaving.remove(&attempt));
         }
-    }
-
-    /// Applies `change` to a worker, and updates the count and the index of free slots.
-    fn change(&mut self, id: &WorkerId, change: impl FnOnce(&mut Worker)) {
-        let Some(worker) = self.workers.get_mut(id) else { return };
-        let before = worker.free();
-        change(worker);
-        let after = worker.free();
-        self.by_free.remove(&(before, id.clone()));
-        if after > 0 {
-            self.by_free.insert((after, id.clone()));
-        }
-        self.slots_free = self.slots_free + after - before;
     }
 
     /// Cancels all of a job's requests and frees all its slots.
@@ -276,62 +287,44 @@ impl ResourceManager {
             self.allocations.iter().filter(|(_, held)| held.job == job).map(|(id, _)| *id).collect();
         held.into_iter().for_each(|allocation| self.release(allocation));
         self.pending.forget(job);
-    }
-
-    /// Grants pending requests while slots are free. Call this after requests, releases and registrations.
-    pub fn grant(&mut self, actions: &mut Vec<Action>) {
-        while self.slots_free > 0 {
-            let free_hosts = self.by_free.iter().rev().map(|(_, worker)| self.workers[worker].host.as_str());
-            let Some(request) = self.pending.pop(self.slots_free, self.slots_total, free_hosts) else {
-                return;
-            };
-            let slots = request.wishes.iter().map(|wish| self.allocate(request.job, wish)).collect();
-            actions.push(Action::Grant { job: request.job, region: request.region, slots });
+        if let Some(elastic) = &mut self.elastic {
+            elastic.reset_delay(job);
         }
-    }
-
-    fn allocate(&mut self, job: JobId, wish: &SlotWish) -> GrantedSlot {
-        let local = wish.preferred_hosts.iter().find_map(|host| self.most_free_on(host));
-        let (free, id) = local
-            .or_else(|| self.by_free.last().cloned())
-            .expect("a request is granted only if enough slots are free");
-        self.by_free.remove(&(free, id.clone()));
-        if free > 1 {
-            self.by_free.insert((free - 1, id.clone()));
-        }
-        self.slots_free -= 1;
-        self.allocations_made += 1;
-        let allocation = AllocationId(self.allocations_made);
-        let worker = self.workers.get_mut(&id).expect("workers with free slots are registered");
-        worker.allocations.insert(allocation, job);
-        let location = worker.location.clone();
-        self.allocations.insert(allocation, Allocation { job, worker: id });
-        GrantedSlot { allocation, location }
-    }
-
-    fn most_free_on(&self, host: &str) -> Option<(u32, WorkerId)> {
-        let workers = self.by_host.get(host)?.iter().map(|id| (self.workers[id].free(), id));
-        workers.filter(|(free, _)| *free > 0).max().map(|(free, id)| (free, id.clone()))
     }
 
     /// Removes silent workers, sends the heartbeats that are due, and times out requests.
     pub fn tick(&mut self, now: Timestamp, actions: &mut Vec<Action>) {
+        self.now = now;
         self.drop_silent_workers(now, actions);
         if self.next_heartbeat.is_some_and(|at| at <= now) {
-            actions.extend(self.workers.keys().cloned().map(Action::Heartbeat));
+            actions.extend(self.pool.workers.keys().cloned().map(Action::Heartbeat));
             let next = now.after(self.settings.heartbeat_interval);
-            self.next_heartbeat = (!self.workers.is_empty()).then_some(next);
+            self.next_heartbeat = (!self.pool.workers.is_empty()).then_some(next);
         }
-        while let Some(request) = self.pending.pop_expired(now) {
-            let shortfall = self.shortfall_of(request.job, request.wishes.len());
-            actions.push(Action::TimedOut { job: request.job, region: request.region, shortfall });
+        if let Some(elastic) = &mut self.elastic {
+            elastic.tick(now);
+        }
+        self.expire_requests(now, actions);
+    }
+
+    fn expire_requests(&mut self, now: Timestamp, actions: &mut Vec<Action>) {
+        while let Some((ticket, expiry)) = self.pending.expired(now) {
+            if let (Expiry::Shrink, Some(elastic)) = (expiry, &mut self.elastic) {
+                let request = self.pending.shrink(ticket, &self.pool, now);
+                tracing::info!(job = %request.job, "too few workers came in time, so the job takes fewer slots");
+                elastic.growth_stalled(&self.pool, request.needs.slot_memory_bytes, now);
+            } else {
+                let request = self.pending.take(ticket);
+                let shortfall = self.shortfall_of(request.job, request.wishes.len());
+                actions.push(Action::TimedOut { job: request.job, region: request.region, shortfall });
+            }
         }
     }
 
     fn drop_silent_workers(&mut self, now: Timestamp, actions: &mut Vec<Action>) {
         let timeout = self.settings.heartbeat_timeout;
         let mut lost = Vec::new();
-        for (id, worker) in &self.workers {
+        for (id, worker) in &self.pool.workers {
             if worker.lost_at.is_some_and(|at| at <= now) {
                 lost.push((id.clone(), "its connection broke".to_owned()));
             } else if worker.last_heard.after(timeout) <= now {
@@ -344,55 +337,75 @@ impl ResourceManager {
     }
 
     fn remove(&mut self, id: &WorkerId, reason: &str, actions: &mut Vec<Action>) {
-        let Some(worker) = self.workers.remove(id) else { return };
-        self.by_free.remove(&(worker.free(), id.clone()));
-        self.slots_total -= worker.slots;
-        self.slots_free -= worker.free();
+        let Some(worker) = self.pool.remove(id) else { return };
         for allocation in worker.allocations.keys() {
             let held = self.allocations.remove(allocation).expect("each worker's allocations are listed");
             self.pending.released(held.job);
         }
-        let on_host = self.by_host.get_mut(&worker.host).expect("every worker is listed under its host");
-        on_host.remove(id);
-        if on_host.is_empty() {
-            self.by_host.remove(&worker.host);
+        if let Some(elastic) = &mut self.elastic {
+            elastic.workers_changed(&self.pool, &worker.host);
         }
         actions.push(Action::Lost { worker: id.clone(), reason: reason.to_owned() });
     }
 
     /// Returns when [`tick`](Self::tick) must be called next.
     pub fn deadline(&self) -> Option<Timestamp> {
-        let silent = self.workers.values().map(|worker| {
+        let silent = self.pool.workers.values().map(|worker| {
             let silent = worker.last_heard.after(self.settings.heartbeat_timeout);
             worker.lost_at.map_or(silent, |at| at.min(silent))
         });
-        silent.chain(self.next_heartbeat).chain(self.pending.next_expiry()).min()
+        let waits = self.elastic.as_ref().and_then(Elastic::deadline);
+        silent.chain(waits).chain(self.next_heartbeat).chain(self.pending.next_expiry()).min()
     }
 
     /// Explains why the job is waiting for slots. Returns `None` if it has no pending request.
     pub fn shortfall(&self, job: JobId) -> Option<Shortfall> {
-        self.pending.first_width(job, self.slots_total).map(|width| self.shortfall_of(job, width))
+        self.pending.first_width(job, &self.pool).map(|width| self.shortfall_of(job, width))
     }
 
     fn shortfall_of(&self, job: JobId, width: usize) -> Shortfall {
-        let (free, total) = (self.slots_free, self.slots_total);
+        let size = self.pending.needs(job).slot_memory_bytes;
+        let (free, total) = (self.pool.free(&(size..=u64::MAX)), self.pool.total(size));
         let queue = self.pending.blocking_limit(job, width as u32);
-        Shortfall { needed: width as u32, free, total, workers: self.workers.len() as u32, queue }
+        Shortfall { needed: width as u32, free, total, workers: self.pool.workers.len() as u32, queue }
+    }
+
+    /// Describes a job's shortfall, with the slot size that it needs and the reason why no workers come.
+    pub fn explain(&self, job: JobId, shortfall: &Shortfall) -> String {
+        let mut text = shortfall.to_string();
+        if shortfall.queue.is_some() {
+            return text;
+        }
+        let size = self.pending.needs(job).slot_memory_bytes;
+        if size > 0 {
+            text += &format!(
+                ", counting slots of at least {} MiB (`scheduler.slot-memory`)",
+                size.div_ceil(1 << 20)
+            );
+        }
+        let Some(elastic) = &self.elastic else { return text };
+        if elastic.is_delayed(job) && shortfall.free >= shortfall.needed {
+            "waits for a slot on a host that stores its input".to_owned()
+        } else if shortfall.needed > elastic.slots_max(size) || !elastic.can_grow(&self.pool) {
+            format!("{text}; the cluster's slot maximum is {}", elastic.policy.slots_max)
+        } else {
+            format!("{text}; {}", self.wait_reason().unwrap_or("more workers are requested"))
+        }
     }
 
     /// Iterates over the registered workers, sorted by id.
     pub fn workers(&self) -> impl Iterator<Item = (&WorkerId, &Worker)> {
-        self.workers.iter()
+        self.pool.workers.iter()
     }
 
     /// Returns the registered worker with this id.
     pub fn worker(&self, id: &WorkerId) -> Option<&Worker> {
-        self.workers.get(id)
+        self.pool.workers.get(id)
     }
 
-    /// Returns the total and the free number of slots.
+    /// Returns the total and the free number of slots, without those of draining workers.
     pub fn slots(&self) -> (u32, u32) {
-        (self.slots_total, self.slots_free)
+        (self.pool.total(0), self.pool.free(&(0..=u64::MAX)))
     }
 }
 

@@ -1,11 +1,11 @@
-//! The pending slot requests of all jobs, and the choice of which to grant next. A request's *ticket* is its
+//! The pending slot requests of all jobs, in the order in which they are served. A request's *ticket* is its
 //! sequence number, and its *width* is its number of slots. It has one *wish* (a list of preferred hosts) per
 //! slot.
 
 use std::{
+    cmp::Reverse,
     collections::{BTreeMap, BTreeSet},
     sync::Arc,
-    time::Duration,
 };
 
 use thalweg_graph::{
@@ -14,59 +14,20 @@ use thalweg_graph::{
 };
 
 use super::{
-    JobClass, RegionId, SlotWish,
+    JobClass, RegionId,
+    hosts::HostKey,
     job_queue::{JobQueue, Ticket, Turn},
+    pool::SlotPool,
+    request::{Expiry, Needs, Request},
     shortfall::QueueFull,
 };
 use crate::clock::Timestamp;
-
-/// A pending request for the slots of one region.
-#[derive(Debug)]
-pub(super) struct Request {
-    pub(super) job: JobId,
-    pub(super) region: RegionId,
-    pub(super) wishes: Vec<SlotWish>,
-    /// Whether to accept fewer slots if the cluster or the queue is too small.
-    may_shrink: bool,
-    timeout: Duration,
-    /// Set only while the request is too wide for the cluster or its queue.
-    expires: Option<Timestamp>,
-}
-
-impl Request {
-    pub(super) fn new(
-        job: JobId,
-        region: RegionId,
-        wishes: Vec<SlotWish>,
-        may_shrink: bool,
-        timeout: Duration,
-    ) -> Self {
-        Self { job, region, wishes, may_shrink, timeout, expires: None }
-    }
-
-    /// Returns whether the request could be granted if all `slots_total` slots were free.
-    fn fits(&self, slots_total: u32) -> bool {
-        slots_total > 0 && (self.may_shrink || self.wishes.len() <= slots_total as usize)
-    }
-
-    /// Returns how many slots the request gets if at most `slots_total` are available to its job.
-    fn width(&self, slots_total: u32) -> usize {
-        if self.may_shrink { self.wishes.len().min(slots_total as usize) } else { self.wishes.len() }
-    }
-
-    /// Returns the preferred hosts of a single-slot request. Wider requests are not reordered for locality.
-    fn hosts(&self) -> &[String] {
-        match self.wishes.as_slice() {
-            [wish] => &wish.preferred_hosts,
-            _ => &[],
-        }
-    }
-}
 
 /// One job's pending requests and its number of held slots.
 #[derive(Debug, Default)]
 struct Job {
     class: JobClass,
+    needs: Needs,
     held: u32,
     /// Whether the job was ever granted a slot.
     has_started: bool,
@@ -74,7 +35,7 @@ struct Job {
     /// Requests that the cluster and the queue are large enough for.
     fitting: BTreeSet<Ticket>,
     /// The single-slot requests in `fitting`, by preferred host.
-    by_host: BTreeMap<String, BTreeSet<Ticket>>,
+    by_host: BTreeMap<HostKey, BTreeSet<Ticket>>,
 }
 
 impl Job {
@@ -82,6 +43,24 @@ impl Job {
     fn turn(&self, id: JobId) -> Option<Turn> {
         let ticket = *self.fitting.first()?;
         Some(Turn { negated_priority: -i64::from(self.class.priority), held: self.held, ticket, job: id })
+    }
+
+    fn add_fitting(&mut self, ticket: Ticket, hosts: Vec<HostKey>) {
+        self.fitting.insert(ticket);
+        for host in hosts {
+            self.by_host.entry(host).or_default().insert(ticket);
+        }
+    }
+
+    fn remove_fitting(&mut self, ticket: Ticket, hosts: Vec<HostKey>) {
+        self.fitting.remove(&ticket);
+        for host in hosts {
+            let Some(tickets) = self.by_host.get_mut(&host) else { continue };
+            tickets.remove(&ticket);
+            if tickets.is_empty() {
+                self.by_host.remove(&host);
+            }
+        }
     }
 }
 
@@ -119,45 +98,65 @@ impl PendingRequests {
         self.jobs.contains_key(&job)
     }
 
+    pub(super) fn set_needs(&mut self, job: JobId, needs: Needs) {
+        self.jobs.entry(job).or_default().needs = needs;
+    }
+
+    pub(super) fn needs(&self, job: JobId) -> Needs {
+        self.jobs.get(&job).map(|job| job.needs).unwrap_or_default()
+    }
+
+    pub(super) fn is_waiting(&self, job: JobId) -> bool {
+        self.jobs.get(&job).is_some_and(|job| !job.tickets.is_empty())
+    }
+
+    pub(super) fn waiting_jobs(&self) -> impl Iterator<Item = JobId> {
+        self.jobs.iter().filter(|(_, job)| !job.tickets.is_empty()).map(|(id, _)| *id)
+    }
+
     fn limits_of(&self, job: JobId) -> Limits {
         self.jobs.get(&job).map_or(Limits::default(), |job| self.limits.of(&job.class.queue))
     }
 
     /// Returns the most slots that the job could get: the cluster's size, capped by its queue's limit.
-    fn slot_limit(&self, job: JobId, slots_total: u32) -> u32 {
+    pub(super) fn slot_limit(&self, job: JobId, slots_total: u32) -> u32 {
         self.limits_of(job).slots.map_or(slots_total, |slots| slots.min(slots_total))
     }
 
+    fn available(&self, request: &Request, pool: &SlotPool) -> u32 {
+        self.slot_limit(request.job, pool.total(request.needs.slot_memory_bytes))
+    }
+
+    /// Returns how many slots the request takes at the cluster's present size.
+    pub(super) fn width(&self, request: &Request, pool: &SlotPool) -> usize {
+        request.width(self.available(request, pool))
+    }
+
     /// Adds a request, replacing any pending one for the same region.
-    pub(super) fn push(&mut self, request: Request, slots_total: u32, now: Timestamp) {
+    pub(super) fn push(&mut self, request: Request, pool: &SlotPool, now: Timestamp) {
         let (job, region) = (request.job, request.region);
         self.remove(job, region);
         self.tickets_made += 1;
         let ticket = self.tickets_made;
         self.requests.insert(ticket, request);
         self.jobs.entry(job).or_default().tickets.insert(region, ticket);
-        self.classify(ticket, slots_total, now);
+        self.classify(ticket, pool, now);
     }
 
-    /// Makes a request eligible if it fits, and otherwise starts its timeout.
-    fn classify(&mut self, ticket: Ticket, slots_total: u32, now: Timestamp) {
-        let slot_limit = self.slot_limit(self.requests[&ticket].job, slots_total);
+    /// Makes a request eligible if it fits, and otherwise starts its timer.
+    fn classify(&mut self, ticket: Ticket, pool: &SlotPool, now: Timestamp) {
+        let available = self.available(&self.requests[&ticket], pool);
         let request = self.requests.get_mut(&ticket).expect("the caller has the ticket of a request");
-        if !request.fits(slot_limit) {
-            let expires = *request.expires.get_or_insert(now.after(request.timeout));
-            self.expiring.insert((expires, ticket));
-            return;
+        if let Some((at, _)) = request.expires {
+            self.expiring.remove(&(at, ticket));
         }
-        if let Some(expires) = request.expires.take() {
-            self.expiring.remove(&(expires, ticket));
+        request.expires = request.expiry(available).map(|(wait, expiry)| (now.after(wait), expiry));
+        self.expiring.extend(request.expires.map(|(at, _)| (at, ticket)));
+        let (id, hosts) = (request.job, request.hosts());
+        match request.expires {
+            None => self.change(id, |job| job.add_fitting(ticket, hosts)),
+            Some(_) => self.change(id, |job| job.remove_fitting(ticket, hosts)),
         }
-        let (id, hosts) = (request.job, request.hosts().to_vec());
-        self.change(id, |job| {
-            job.fitting.insert(ticket);
-            for host in hosts {
-                job.by_host.entry(host).or_default().insert(ticket);
-            }
-        });
     }
 
     /// Applies `change` to a job, and updates its position and usage in its queue.
@@ -204,56 +203,67 @@ impl PendingRequests {
         }
     }
 
-    fn take(&mut self, ticket: Ticket) -> Request {
+    pub(super) fn take(&mut self, ticket: Ticket) -> Request {
         let request = self.requests.remove(&ticket).expect("the caller has the ticket of a request");
-        if let Some(expires) = request.expires {
+        if let Some((expires, _)) = request.expires {
             self.expiring.remove(&(expires, ticket));
         }
         self.change(request.job, |job| {
             job.tickets.remove(&request.region);
-            job.fitting.remove(&ticket);
-            for host in request.hosts() {
-                if let Some(tickets) = job.by_host.get_mut(host) {
-                    tickets.remove(&ticket);
-                    if tickets.is_empty() {
-                        job.by_host.remove(host);
-                    }
-                }
-            }
+            job.remove_fitting(ticket, request.hosts());
         });
         request
     }
 
-    /// Takes the next request, if enough slots are free. Among a job's single-slot requests, one whose
-    /// preferred host has a free slot goes first.
-    pub(super) fn pop<'a>(
-        &mut self,
-        slots_free: u32,
-        slots_total: u32,
-        mut free_hosts: impl Iterator<Item = &'a str>,
-    ) -> Option<Request> {
-        let width = |ticket| {
-            let request: &Request = &self.requests[&ticket];
-            request.width(self.slot_limit(request.job, slots_total))
-        };
-        let Turn { ticket: first, job: id, .. } =
-            self.job_queues.values().filter_map(|job_queue| job_queue.next(width)).min()?;
-        let width = width(first);
-        if width > slots_free as usize {
-            return None;
-        }
-        let by_host = &self.jobs[&id].by_host;
-        let local = match width == 1 && !by_host.is_empty() {
-            true => free_hosts.find_map(|host| by_host.get(host)?.first().copied()),
-            false => None,
-        };
-        let mut request = self.take(local.unwrap_or(first));
+    /// Returns the oldest fitting request of the next job in line, leaving out the `skipped` jobs.
+    pub(super) fn next(&self, pool: &SlotPool, skipped: &BTreeSet<JobId>) -> Option<&Request> {
+        let width = |ticket| self.width(&self.requests[&ticket], pool);
+        let turn = self.job_queues.values().filter_map(|job_queue| job_queue.next(skipped, width)).min()?;
+        Some(&self.requests[&turn.ticket])
+    }
+
+    /// Iterates over the job's fitting requests, oldest first.
+    pub(super) fn fitting(&self, job: JobId) -> impl Iterator<Item = (Ticket, &Request)> {
+        let tickets = self.jobs.get(&job).into_iter().flat_map(|job| &job.fitting);
+        tickets.map(|ticket| (*ticket, &self.requests[ticket]))
+    }
+
+    /// Returns a fitting single-slot request of the job that prefers one of `hosts`.
+    pub(super) fn first_on(&self, job: JobId, mut hosts: impl Iterator<Item = HostKey>) -> Option<Ticket> {
+        let job = self.jobs.get(&job).filter(|job| !job.by_host.is_empty())?;
+        hosts.find_map(|host| job.by_host.get(&host)?.first().copied())
+    }
+
+    /// Takes a request with as many wishes as it gets slots, and counts those as held.
+    pub(super) fn grant(&mut self, ticket: Ticket, pool: &SlotPool) -> Request {
+        let mut request = self.take(ticket);
+        let width = self.width(&request, pool);
         request.wishes.truncate(width);
-        self.change(id, |job| {
+        self.change(request.job, |job| {
             job.held += width as u32;
             job.has_started = true;
         });
-        Some(request)
+        request
+    }
+
+    /// Iterates over the requests that only lack workers, with their widths, most urgent first. `reach` returns
+    /// how many slots of a size the cluster could have.
+    pub(super) fn admitted(&self, reach: impl Fn(u64) -> u32) -> impl Iterator<Item = (&Request, usize)> {
+        let mut line: Vec<_> =
+            self.requests.values().map(|request| (request, &self.jobs[&request.job])).collect();
+        line.sort_by_key(|(_, job)| (Reverse(job.class.priority), job.held));
+        let mut headrooms = BTreeMap::new();
+        line.into_iter().filter_map(move |(request, job)| {
+            let available = self.slot_limit(request.job, reach(request.needs.slot_memory_bytes));
+            let (queue, width) = (&job.class.queue, request.width(available));
+            let headroom = headrooms.entry(queue).or_insert_with(|| match self.job_queues.get(queue) {
+                Some(job_queue) => job_queue.headroom(),
+                None => JobQueue::new(self.limits.of(queue)).headroom(),
+            });
+            let is_admitted =
+                width <= available as usize && headroom.admit(request.job, job.has_started, width);
+            is_admitted.then_some((request, width))
+        })
     }
 
     /// Records that the job released one slot.
@@ -261,10 +271,36 @@ impl PendingRequests {
         self.change(job, |job| job.held -= 1);
     }
 
-    /// Takes one request whose timeout has expired.
-    pub(super) fn pop_expired(&mut self, now: Timestamp) -> Option<Request> {
-        let (expires, ticket) = *self.expiring.first()?;
-        (expires <= now).then(|| self.take(ticket))
+    /// Returns a request whose timer has expired. The caller must take or shrink it.
+    pub(super) fn expired(&self, now: Timestamp) -> Option<(Ticket, Expiry)> {
+        let (_, ticket) = self.expiring.first().filter(|(at, _)| *at <= now)?;
+        self.requests[ticket].expires.map(|(_, expiry)| (*ticket, expiry))
+    }
+
+    /// Lets a request accept any number of slots.
+    pub(super) fn shrink(&mut self, ticket: Ticket, pool: &SlotPool, now: Timestamp) -> &Request {
+        self.requests.get_mut(&ticket).expect("the caller has the ticket of a request").width_min = 1;
+        self.classify(ticket, pool, now);
+        &self.requests[&ticket]
+    }
+
+    /// Shrinks the selected requests that do not fit. Returns the jobs of those for which that is no help.
+    pub(super) fn stop_waiting(
+        &mut self,
+        select: impl Fn(&Request) -> bool,
+        pool: &SlotPool,
+        now: Timestamp,
+    ) -> BTreeSet<JobId> {
+        let mut failing = BTreeSet::new();
+        for (_, ticket) in self.expiring.clone() {
+            let request = &self.requests[&ticket];
+            match request.expires.filter(|_| select(request)) {
+                Some((_, Expiry::Shrink)) => _ = self.shrink(ticket, pool, now),
+                Some((_, Expiry::Fail)) => _ = failing.insert(request.job),
+                None => {}
+            }
+        }
+        failing
     }
 
     pub(super) fn next_expiry(&self) -> Option<Timestamp> {
@@ -272,28 +308,19 @@ impl PendingRequests {
     }
 
     /// Rechecks which requests fit, after the cluster grew or shrank.
-    pub(super) fn slots_changed(&mut self, slots_total: u32, now: Timestamp) {
-        let tickets: Vec<_> = self.requests.keys().copied().collect();
-        for ticket in tickets {
-            let request = &self.requests[&ticket];
-            let (id, too_wide) = (request.job, !request.fits(self.slot_limit(request.job, slots_total)));
-            if too_wide && request.expires.is_none() {
-                let hosts = request.hosts().to_vec();
-                self.change(id, |job| {
-                    job.fitting.remove(&ticket);
-                    for host in hosts {
-                        job.by_host.get_mut(&host).map(|tickets| tickets.remove(&ticket));
-                    }
-                });
-            }
-            self.classify(ticket, slots_total, now);
-        }
+    pub(super) fn slots_changed(&mut self, pool: &SlotPool, now: Timestamp) {
+        let changed = self.requests.iter().filter(|(_, request)| {
+            let expiry = request.expiry(self.available(request, pool));
+            expiry.map(|(_, expiry)| expiry) != request.expires.map(|(_, expiry)| expiry)
+        });
+        let changed: Vec<_> = changed.map(|(ticket, _)| *ticket).collect();
+        changed.into_iter().for_each(|ticket| self.classify(ticket, pool, now));
     }
 
     /// Returns the width of the job's oldest request.
-    pub(super) fn first_width(&self, job: JobId, slots_total: u32) -> Option<usize> {
+    pub(super) fn first_width(&self, job: JobId, pool: &SlotPool) -> Option<usize> {
         let ticket = self.jobs.get(&job)?.tickets.values().min()?;
-        Some(self.requests[ticket].width(self.slot_limit(job, slots_total)).max(1))
+        Some(self.width(&self.requests[ticket], pool).max(1))
     }
 
     /// Returns the queue limit that prevents the job from getting `width` more slots, if any.

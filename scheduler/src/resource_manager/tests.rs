@@ -1,5 +1,9 @@
 //! Tests of the resource manager: grant order, queue limits, timeouts and slot accounting.
 
+mod elastic;
+
+use std::collections::BTreeSet;
+
 use proptest::prelude::*;
 
 use super::*;
@@ -272,22 +276,20 @@ fn steps() -> impl Strategy<Value = Vec<Step>> {
 /// Checks that the indexes and counters agree with the workers, and that the queue is within its limits.
 fn check(manager: &ResourceManager) {
     let mut held = BTreeMap::new();
-    for worker in manager.workers.values() {
+    for worker in manager.pool.workers.values() {
         assert!(worker.allocations.len() as u32 <= worker.slots, "a slot was given twice");
         held.extend(worker.allocations.iter().map(|(id, job)| (*id, *job)));
     }
     let listed: BTreeMap<_, _> = manager.allocations.iter().map(|(id, slot)| (*id, slot.job)).collect();
     assert_eq!(held, listed);
-    let total: u32 = manager.workers.values().map(|worker| worker.slots).sum();
-    let free: u32 = manager.workers.values().map(Worker::free).sum();
-    assert_eq!(manager.slots(), (total, free));
-    let by_free: BTreeSet<_> = manager
-        .workers
-        .iter()
-        .filter(|(_, worker)| worker.free() > 0)
-        .map(|(id, worker)| (worker.free(), id.clone()))
-        .collect();
-    assert_eq!(manager.by_free, by_free);
+    let offered = || manager.workers().filter(|(id, _)| !manager.is_draining(id)).map(|(_, worker)| worker);
+    assert_eq!(
+        manager.slots(),
+        (offered().map(|worker| worker.slots).sum(), offered().map(Worker::free).sum())
+    );
+    let key = |worker: &Worker| (worker.free(), worker.location.worker.clone());
+    let by_free: BTreeSet<_> = offered().filter(|worker| worker.free() > 0).map(key).collect();
+    assert!(manager.pool.with_free(0..=u64::MAX).map(key).eq(by_free.into_iter().rev()));
     let of_queue = held.values().filter(|job| in_queue(**job));
     assert!(of_queue.clone().count() <= QUEUE_SLOTS, "a queue has more than it may");
     assert!(of_queue.collect::<BTreeSet<_>>().len() <= QUEUE_JOBS, "a queue runs more than it may");

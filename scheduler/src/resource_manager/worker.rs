@@ -74,6 +74,15 @@ impl Worker {
         self.slots.saturating_sub((self.allocations.len() + leaving) as u32)
     }
 
+    pub(super) fn is_in_use(&self) -> bool {
+        self.free() < self.slots
+    }
+
+    /// Returns the memory per slot, in bytes.
+    pub(super) fn slot_size(&self) -> u64 {
+        self.memory_bytes / u64::from(self.slots.max(1))
+    }
+
     /// Returns whether the worker is still stopping orphaned tasks of `job`.
     pub fn runs_out(&self, job: JobId) -> bool {
         self.leaving.keys().any(|attempt| attempt.job == job)

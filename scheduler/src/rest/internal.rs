@@ -1,4 +1,5 @@
-//! The `/internal` routes between cluster processes: worker sessions, leader discovery and Raft RPCs.
+//! The `/internal` routes between cluster processes: worker sessions, leader discovery, Raft RPCs and the
+//! calls of a container system.
 //!
 //! If the cluster has a secret, the connection must have passed the handshake that proves it. If the cluster
 //! requires client certificates, the peer must have presented one.
@@ -11,11 +12,12 @@ use axum::{
     response::{IntoResponse as _, Response},
     routing::{get, post},
 };
+use thalweg_deploy::system;
 use thalweg_rpc::{LEADER_PATH, WORKER_SESSION_PATH, handshake};
 
 use super::{
-    access::AuditedRequest, api::Api, error::ApiError, leader, limits, limits::Times, opening::Peer, quorum,
-    worker_session,
+    access::AuditedRequest, api::Api, containers, error::ApiError, leader, limits, limits::Times,
+    opening::Peer, quorum, worker_session,
 };
 use crate::quorum::network::CALL_PATH;
 
@@ -30,6 +32,7 @@ pub fn calls(api: &Api, times: Times) -> Router<Api> {
     Router::new()
         .route(LEADER_PATH, get(newest_leader))
         .route(&format!("{CALL_PATH}/{{call}}"), post(call))
+        .route(&format!("{}/{{call}}", system::CALL_PATH), post(containers::call))
         .layer(Extension(times))
         .merge(sessions)
         .layer(middleware::from_fn_with_state(api.clone(), require_cluster_peer))

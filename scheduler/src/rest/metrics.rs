@@ -92,13 +92,20 @@ pub async fn of_job(
     Ok(respond(job_metrics(&job).into_iter().map(|(name, value)| (name.to_owned(), value)), &selection))
 }
 
-/// Returns a job's uptime and restarts, and the checkpoint metrics of a streaming job.
+/// Returns a job's uptime, restarts and input locality, and the checkpoint metrics of a streaming job.
 pub(super) fn job_metrics(job: &JobDetails) -> MetricValues {
     let now = job.summary.ended.unwrap_or_else(Timestamp::wall);
     let mut samples = vec![
         ("uptime", now.since_ms(job.summary.submitted) as f64),
         ("numRestarts", f64::from(job.restarts)),
     ];
+    if let Some(locality) = job.input_locality() {
+        samples.extend([
+            ("numBytesInputLocated", locality.located_bytes as f64),
+            ("numBytesInputLocal", locality.local_bytes as f64),
+            ("localInputShare", locality.share()),
+        ]);
+    }
     if job.mode == Some(thalweg_graph::RuntimeMode::Streaming) {
         let completed = |record: &&CheckpointRecord| record.status == CheckpointStatus::Completed;
         samples.push(("numberOfCompletedCheckpoints", job.checkpoint_counts.completed as f64));

@@ -32,6 +32,7 @@ mod accumulators;
 mod metrics;
 mod job_manager;
 mod workers;
+mod containers;
 mod aggregated;
 mod prometheus;
 mod savepoints;

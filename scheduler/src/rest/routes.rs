@@ -11,8 +11,8 @@ use serde_json::Value;
 use super::{
     accumulators, aggregated,
     api::Api,
-    artifact_runs, artifacts, checkpoint_details, checkpoints, cluster, job_list, job_manager, jobs, metrics,
-    openapi, outcome, quorum, rescale,
+    artifact_runs, artifacts, checkpoint_details, checkpoints, cluster, containers, job_list, job_manager,
+    jobs, metrics, openapi, outcome, quorum, rescale,
     route::{BodyLimit, Responder, Route, ServedBy},
     savepoint_disposal, savepoints, schedules, sql, subtasks, tokens, vertices, workers,
 };
@@ -198,6 +198,7 @@ pub const ROUTES: &[Route] = &[
     route("get", "/jobs/{jobid}/vertices/{vertexid}/subtasks/{subtaskindex}/attempts/{attempt}", "Subtask", "Returns one attempt of a subtask. Only the current attempt is kept.", || get(subtasks::attempt)),
     route("get", "/jobs/{jobid}/vertices/{vertexid}/subtasks/{subtaskindex}/attempts/{attempt}/accumulators", "AttemptAccumulators", "Returns the accumulators of an attempt: there are none.", || get(accumulators::of_attempt)),
 
+    route("get", "/containers", "Containers", "Lists the containers that the cluster has or waits for.", || get(containers::list)),
     route("get", "/taskmanagers", "Workers", "Lists the workers.", || get(workers::list)),
     Route { parameters: &["get", "agg", "taskmanagers"], ..route("get", "/taskmanagers/metrics", "AggregatedMetrics", "Returns metrics aggregated across workers.", || get(aggregated::of_workers)) },
     route("get", "/taskmanagers/{taskmanagerid}", "Worker", "Returns one worker.", || get(workers::details)),

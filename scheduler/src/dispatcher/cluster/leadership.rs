@@ -59,6 +59,7 @@ impl Cluster {
         self.step_down();
         self.role =
             Role::Reconciling { missing: self.state.workers().clone(), until: now.after(RECONCILE_TIMEOUT) };
+        self.claim_fleet();
         let ended = self.state.jobs().filter(|(_, record)| record.end.is_some()).map(|(job, _)| job);
         let ended = ended.filter_map(|job| self.ended_job(job)).collect();
         self.effects.push(Effect::Leads(ended));
@@ -117,6 +118,7 @@ impl Cluster {
     /// Becomes a follower: drops all leader-only state and closes the worker sessions.
     pub fn step_down(&mut self) {
         self.role = Role::Follower;
+        self.leave_fleet();
         self.masters.clear();
         self.agenda = Agenda::default();
         self.timers = Timers::default();
@@ -148,7 +150,7 @@ impl Cluster {
         }
     }
 
-    /// Stops waiting for a worker, which has registered and reported its tasks.
+    /// Stops waiting for a worker, which has reported its tasks or lost its container.
     pub(super) fn reconciled_with(&mut self, worker: &WorkerId, now: Timestamp) {
         if let Role::Reconciling { missing, .. } = &mut self.role {
             missing.remove(worker);

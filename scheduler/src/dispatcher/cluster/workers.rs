@@ -13,13 +13,6 @@ impl Cluster {
     /// Welcomes a new or reconnecting worker and reconciles the tasks that it reports.
     pub fn worker_registered(&mut self, session: SessionId, registration: Registration, now: Timestamp) {
         let worker = registration.worker.clone();
-        if let Some(old) = self.sessions.insert(worker.clone(), session) {
-            self.effects.push(Effect::Close(old));
-        }
-        self.deployments.remove(&worker);
-        if !self.state.workers().contains(&worker) {
-            self.propose(Command::WorkerCame { worker: worker.clone() });
-        }
         self.effects.push(Effect::Send(
             session,
             ToWorker::Welcome {
@@ -29,6 +22,19 @@ impl Cluster {
                 job_managers: self.job_managers.clone(),
             },
         ));
+        if self.is_retired(&worker) {
+            tracing::info!(%worker, "stopping a worker whose container was given up");
+            let stop = ToWorker::Stop { reason: "its container was given up".to_owned() };
+            self.effects.extend([Effect::Send(session, stop), Effect::Close(session)]);
+            return;
+        }
+        if let Some(old) = self.sessions.insert(worker.clone(), session) {
+            self.effects.push(Effect::Close(old));
+        }
+        self.deployments.remove(&worker);
+        if !self.state.workers().contains(&worker) {
+            self.propose(Command::WorkerCame { worker: worker.clone() });
+        }
         let mut actions = Vec::new();
         let known = self.resources.register(&registration, now, &mut actions);
         let (running, jobs) = (registration.running.clone(), jobs_of(&registration));
@@ -37,6 +43,7 @@ impl Cluster {
         }
         self.cancel_orphans(&worker, running, &jobs);
         self.execute_resource_actions(actions, now);
+        self.container_registered(&worker, now);
         self.reconciled_with(&worker, now);
         self.grant_slots(now);
     }

@@ -24,7 +24,7 @@ pub(in crate::dispatcher) struct Runner {
     pub planner: Arc<dyn Planner>,
     /// Limits how many statements are planned concurrently.
     pub planning: Arc<Semaphore>,
-    /// The total number of slots in the cluster.
+    /// The number of slots to plan for.
     pub slots: u32,
 }
 

@@ -4,6 +4,7 @@ mod fakes;
 mod server;
 mod history;
 mod jobs;
+mod containers;
 mod quorum;
 mod internal_calls;
 mod rest;

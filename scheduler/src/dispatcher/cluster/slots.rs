@@ -1,0 +1,166 @@
+//! Connects the job masters to the resource manager: slot requests and grants, and on an elastic cluster the
+//! workers that jobs need, draining workers and refused shapes.
+
+use thalweg_deploy::system::Shape;
+use thalweg_graph::{JobId, WorkerId};
+
+use super::{Cluster, Effect};
+use crate::{
+    clock::Timestamp,
+    job_master::{Event, JobMaster},
+    resource_manager::{GrantedSlot, RegionId, SlotWish, Usage},
+};
+
+impl Cluster {
+    pub(super) fn request_slots(
+        &mut self,
+        job: JobId,
+        region: RegionId,
+        wishes: Vec<SlotWish>,
+        may_shrink: bool,
+        now: Timestamp,
+    ) {
+        let Some(master) = self.masters.get_mut(&job) else { return };
+        self.resources.set_needs(job, master.slot_needs());
+        self.resources.request(job, region, wishes, may_shrink, master.slot_timeout(), now);
+    }
+
+    pub(super) fn slots_granted(
+        &mut self,
+        job: JobId,
+        region: RegionId,
+        slots: Vec<GrantedSlot>,
+        now: Timestamp,
+    ) {
+        let Some(master) = self.masters.get_mut(&job) else { return };
+        for worker in slots.iter().filter_map(|slot| self.resources.worker(&slot.location.worker)) {
+            master.note_host(&worker.location.worker, &worker.host);
+        }
+        self.dispatch_event(job, Event::SlotsGranted { region, slots }, now);
+    }
+
+    /// Returns the slots that are short, and the workers whose slots or result partitions are needed.
+    pub(super) fn slot_usage(&self) -> Usage {
+        let mut usage = self.resources.usage();
+        usage.busy.extend(self.masters.values().flat_map(JobMaster::partition_holders).cloned());
+        usage
+    }
+
+    /// Stops granting a registered worker's slots, and has streaming jobs move off it.
+    pub(super) fn drain_worker(&mut self, worker: &WorkerId, now: Timestamp) {
+        if !self.resources.drain(worker, now) {
+            return;
+        }
+        for (job, master) in &mut self.masters {
+            master.worker_draining(worker, now);
+            self.timers.set(*job, master.deadline());
+        }
+    }
+
+    /// Fails the waiting jobs that cannot run without workers of this shape.
+    pub(super) fn refuse_shape(&mut self, shape: Shape, reason: &str, now: Timestamp) {
+        for job in self.resources.refuse(shape, now) {
+            let Some(master) = self.masters.get_mut(&job) else { continue };
+            let actions = master.workers_refused(reason, now);
+            self.timers.set(job, master.deadline());
+            self.effects.push(Effect::Changed(job));
+            actions.into_iter().for_each(|action| self.execute_job_action(job, action, now));
+        }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use std::time::Duration;
+
+    use thalweg_deploy::scaler::Policy;
+    use thalweg_graph::{SubtaskId, VertexId, exchange::ExchangeKind::Blocking};
+    use thalweg_rpc::TaskUpdate;
+
+    use super::super::*;
+    use crate::testing::{graph, registration, with_splits};
+
+    const JOB: JobId = JobId(1);
+    const NOW: Timestamp = Timestamp(0);
+
+    fn policy() -> Policy {
+        Policy::from_options(&Options::default()).unwrap()
+    }
+
+    /// Returns an elastic cluster without workers. Its job has three stages, and reads from the host `a`.
+    fn cluster(options: &[(&str, &str)]) -> Cluster {
+        let [heartbeat_interval, heartbeat_timeout, session_grace] = [Duration::MAX; 3];
+        let settings =
+            WorkerSettings { heartbeat_interval, heartbeat_timeout, session_grace, queues: Arc::default() };
+        let mut cluster = Cluster::new(settings, 0, 10);
+        cluster.resources.set_elastic(&policy());
+        cluster.elected(Some(Term(1)));
+        cluster.apply(Command::Lead { member: 0 }, Term(1), NOW).unwrap();
+        let graph = graph(JOB.0, &[1, 1, 1], &[(0, 1, Blocking), (1, 2, Blocking)], options);
+        let submission = cluster.submission(with_splits(graph, 0, &["a"]), NOW).unwrap();
+        cluster.apply(submission, Term(1), NOW).unwrap();
+        cluster
+    }
+
+    fn finish(cluster: &mut Cluster, vertex: u32, worker: &str) {
+        let attempt =
+            Attempt { job: JOB, subtask: SubtaskId { vertex: VertexId(vertex), index: 0 }, number: 0 };
+        let update = TaskUpdate::Finished { metrics: Default::default(), committables: vec![], last: None };
+        cluster.dispatch_event(JOB, Event::Task { worker: WorkerId(worker.into()), attempt, update }, NOW);
+        cluster.grant_slots(NOW);
+    }
+
+    fn busy(cluster: &Cluster) -> String {
+        cluster.slot_usage().busy.into_iter().map(|worker| worker.0).collect()
+    }
+
+    fn failure(cluster: &Cluster) -> String {
+        cluster.progress(JOB).unwrap().failure.unwrap().message
+    }
+
+    #[test]
+    fn a_draining_worker_is_busy_until_its_partitions_are_read() {
+        let mut cluster = cluster(&[]);
+        cluster.worker_registered(SessionId(1), registration("a", 1), NOW);
+        cluster.drain_worker(&WorkerId("a".into()), NOW);
+        assert_eq!(busy(&cluster), "a");
+        finish(&mut cluster, 0, "a");
+        assert_eq!(cluster.slot_usage().demand.len(), 1);
+        cluster.worker_registered(SessionId(2), registration("b", 1), NOW);
+        assert_eq!(busy(&cluster), "ab");
+        finish(&mut cluster, 1, "b");
+        assert_eq!(busy(&cluster), "b");
+    }
+
+    #[test]
+    fn the_local_share_is_archived() {
+        let mut cluster = cluster(&[]);
+        cluster.worker_registered(SessionId(1), registration("a", 1), NOW);
+        (0..3).for_each(|vertex| finish(&mut cluster, vertex, "a"));
+        cluster.committed(JOB, Ok(()), NOW);
+        for command in cluster.take_proposals() {
+            cluster.apply(command, Term(1), NOW).unwrap();
+        }
+        let stored: EndedJob = serde_json::from_value(serde_json::json!(cluster.archive[&JOB])).unwrap();
+        assert_eq!(stored.details.input_locality().unwrap().share(), 1.0);
+    }
+
+    #[test]
+    fn the_wait_reason_is_shown_while_waiting_and_after_the_timeout() {
+        let mut cluster = cluster(&[]);
+        cluster.resources.set_wait_reason(Some("queue `etl` is full".into()));
+        let text = "needs 1 slot, 0 are free on 0 workers; queue `etl` is full";
+        assert_eq!(cluster.progress(JOB).unwrap().waiting.unwrap(), text);
+        cluster.tick(cluster.deadline().unwrap());
+        assert!(failure(&cluster).contains(text));
+    }
+
+    #[test]
+    fn a_refused_shape_fails_the_job_at_once() {
+        let mut cluster = cluster(&[("scheduler.slot-memory", "64gb")]);
+        cluster.worker_registered(SessionId(1), registration("a", 1), NOW);
+        cluster.refuse_shape(policy().worker_for(64 << 30), "it is too large", NOW);
+        assert_eq!(failure(&cluster), "no worker can be started for the job: it is too large");
+        assert!(cluster.slot_usage().demand.is_empty());
+    }
+}

@@ -1,0 +1,71 @@
+//! One pending slot request, and what its job needs of any slot.
+
+use std::time::Duration;
+
+use thalweg_graph::JobId;
+
+use super::{RegionId, SlotWish, hosts::HostKey};
+use crate::clock::Timestamp;
+
+/// How long a request that could run on fewer slots waits for more workers. This covers a container's first
+/// start on a node, including the download of the binary.
+pub(super) const GROWTH_WAIT: Duration = Duration::from_secs(30);
+
+/// What applies to all slot requests of a job.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Default)]
+pub(crate) struct Needs {
+    pub(crate) slot_memory_bytes: u64,
+    /// How long the job passes over free slots on other hosts than those it prefers.
+    pub(crate) locality_wait: Duration,
+    /// Whether the cluster chose the job's parallelism.
+    pub(crate) has_default_parallelism: bool,
+}
+
+/// A pending request for the slots of one region.
+#[derive(Debug)]
+pub(super) struct Request {
+    pub(super) job: JobId,
+    pub(super) region: RegionId,
+    pub(super) wishes: Vec<SlotWish>,
+    pub(super) needs: Needs,
+    /// Whether to accept fewer slots if the cluster or the queue is too small.
+    pub(super) may_shrink: bool,
+    /// The fewest slots to accept for now. The request *fits* if the cluster and the queue are this large.
+    pub(super) width_min: u32,
+    pub(super) timeout: Duration,
+    /// Set only while the request does not fit.
+    pub(super) expires: Option<(Timestamp, Expiry)>,
+}
+
+/// What happens to a request that has not fitted in time.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(super) enum Expiry {
+    Shrink,
+    Fail,
+}
+
+impl Request {
+    /// Returns what awaits the request, and after how long, if at most `slots` are available to its job.
+    pub(super) fn expiry(&self, slots: u32) -> Option<(Duration, Expiry)> {
+        if slots >= self.width_min {
+            None
+        } else if self.may_shrink && slots > 0 {
+            Some((self.timeout.min(GROWTH_WAIT), Expiry::Shrink))
+        } else {
+            Some((self.timeout, Expiry::Fail))
+        }
+    }
+
+    /// Returns how many slots the request takes if at most `slots` are available to its job.
+    pub(super) fn width(&self, slots: u32) -> usize {
+        self.wishes.len().min(slots.max(self.width_min) as usize)
+    }
+
+    /// Returns the preferred hosts of a single-slot request. Wider requests are not reordered for locality.
+    pub(super) fn hosts(&self) -> Vec<HostKey> {
+        match self.wishes.as_slice() {
+            [wish] => wish.hosts().collect(),
+            _ => Vec::new(),
+        }
+    }
+}
