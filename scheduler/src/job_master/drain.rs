@@ -1,7 +1,7 @@
 //! Prepares a job for the announced loss of a worker.
 //!
 //! A streaming job takes a checkpoint at once, and then restarts elsewhere. Batch tasks, and streams without
-//! checkpoints, keep running for as long as the worker lasts. Neither the move nor the loss counts against the
+//! checkpoints, keep running as long as the worker lasts. Neither the move nor the loss counts against the
 //! restart strategy.
 
 use std::collections::BTreeSet;

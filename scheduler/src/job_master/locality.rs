@@ -51,7 +51,7 @@ impl JobMaster {
         region.subtasks.clone().map(|index| wish(splits(index))).collect()
     }
 
-    /// Returns the slot for each subtask index of the region. If there are fewer slots than were requested, they
+    /// Returns the slot for each subtask index of the region. If there are fewer slots than requested, they
     /// are shared evenly, and by host where possible.
     pub(super) fn share_slots<'a>(&self, id: RegionId, slots: &'a [GrantedSlot]) -> Vec<&'a GrantedSlot> {
         let width = self.regions[id].subtasks.len();

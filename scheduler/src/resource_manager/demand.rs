@@ -53,7 +53,7 @@ impl ResourceManager {
         self.pending.waiting_jobs()
     }
 
-    /// Returns the number of slots to plan a job for. An elastic cluster does not count occupied slots, or each
+    /// Returns how many slots to plan a job for. An elastic cluster does not count occupied slots, or each
     /// streaming job would double its size.
     pub fn planning_slots(&self) -> u32 {
         let (total, free) = self.slots();
@@ -82,7 +82,7 @@ impl ResourceManager {
         self.pending.stop_waiting(is_refused, &self.pool, now)
     }
 
-    /// Returns the standing demand, and the workers whose slots are in use or set aside for a pending request.
+    /// Returns the standing demand, and the workers whose slots are in use or set aside for a request.
     pub fn usage(&self) -> Usage {
         let in_use = self.workers().filter(|(_, worker)| worker.is_in_use());
         let mut busy: BTreeSet<_> = in_use.map(|(id, _)| id.clone()).collect();

@@ -246,7 +246,7 @@ impl PendingRequests {
         request
     }
 
-    /// Iterates over the requests that only lack workers, with their widths, most urgent first. `reach` returns
+    /// Yields the requests that only lack workers, with their widths, most urgent first. `reach` returns
     /// how many slots of a size the cluster could have.
     pub(super) fn admitted(&self, reach: impl Fn(u64) -> u32) -> impl Iterator<Item = (&Request, usize)> {
         let mut line: Vec<_> =
