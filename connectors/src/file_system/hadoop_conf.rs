@@ -1,41 +1,42 @@
-//! Reads the Hadoop client configuration from `core-site.xml` and `hdfs-site.xml`.
+//! The Hadoop client configuration, in the form that `hdfs-native` takes.
 
-use std::{
-    collections::BTreeMap,
-    env, fs, io,
-    path::{Path, PathBuf},
+use std::{collections::BTreeMap, path::Path, time::Duration};
+
+use thalweg_hadoop::{
+    conf::{self, Conf},
+    name_node::{NameNode, client_properties},
+    rpc::Settings,
 };
-
-use quick_xml::{Reader, events::Event};
 
 use crate::error::{Error, Result};
 
-const FILES: [&str; 2] = ["core-site.xml", "hdfs-site.xml"];
+/// Block locations and access checks are optional, so a job does not wait long for them.
+const SIDE_CALL_TIMEOUT: Duration = Duration::from_secs(5);
 
 /// Hadoop configuration properties by name.
 #[derive(Debug, Clone, Default)]
 pub struct HadoopConf(pub BTreeMap<String, String>);
 
 impl HadoopConf {
-    /// Loads the configuration from the given directory, `HADOOP_CONF_DIR` or `HADOOP_HOME/etc/hadoop`,
-    /// whichever is set first. If none is set, the configuration is empty.
+    /// Loads the configuration with [`Conf::load`] and expands its variables. If there are no files, the
+    /// configuration is empty.
     pub fn load(folder: Option<&Path>) -> Result<Self> {
-        let Some(folder) = folder.map(Path::to_owned).or_else(dir_from_environment) else {
-            return Ok(Self::default());
-        };
-        let mut properties = BTreeMap::new();
-        for path in FILES.map(|file| folder.join(file)) {
-            let shown = path.display().to_string();
-            match fs::read_to_string(&path) {
-                Ok(text) => read_properties(&shown, &text, &mut properties)?,
-                Err(error) if error.kind() == io::ErrorKind::NotFound => {}
-                Err(error) => return Err(Error::from_io("read", &shown, error)),
+        match Conf::load(folder) {
+            Ok(conf) => Ok(Self(client_properties(&conf))),
+            Err(conf::Error::NoDirectory | conf::Error::NoFiles(_)) => Ok(Self::default()),
+            Err(conf::Error::Read { path, source }) => {
+                Err(Error::from_io("read", &path.to_string_lossy(), source))
             }
+            Err(conf::Error::File { path, reason }) => Err(Error::Corrupt {
+                path: path.display().to_string(),
+                format: "Hadoop configuration",
+                source: reason.into(),
+            }),
+            Err(error) => Err(Error::InvalidOption(error.to_string())),
         }
-        Ok(Self(properties))
     }
 
-    /// Returns a property's value, without expanding `${...}` variables.
+    /// Returns a property's value.
     pub fn get(&self, name: &str) -> Option<&str> {
         self.0.get(name).map(String::as_str)
     }
@@ -66,62 +67,35 @@ impl HadoopConf {
         };
         vec![address]
     }
-}
 
-fn dir_from_environment() -> Option<PathBuf> {
-    let set = |name: &str| env::var_os(name).filter(|value| !value.is_empty()).map(PathBuf::from);
-    set("HADOOP_CONF_DIR").or_else(|| set("HADOOP_HOME").map(|home| home.join("etc/hadoop")))
+    pub(super) fn to_conf(&self) -> Conf {
+        self.0.iter().collect()
+    }
+
+    /// Returns a client that tries each NameNode once.
+    pub(super) fn name_node(&self, authority: &str) -> NameNode {
+        let conf = self.to_conf();
+        let configured = Settings::from_conf(&conf)
+            .inspect_err(|error| tracing::warn!(%error, "using the default settings for Hadoop RPC"));
+        let settings = Settings {
+            connect_timeout: SIDE_CALL_TIMEOUT,
+            call_timeout: SIDE_CALL_TIMEOUT,
+            retry_for: Duration::ZERO,
+            ..configured.unwrap_or_default()
+        };
+        NameNode::new(authority, &conf, settings)
+    }
 }
 
 /// Returns the user name that is sent to HDFS when Kerberos is not in use.
 pub fn user_name() -> String {
-    let given = env::var("HADOOP_USER_NAME").ok().filter(|name| !name.is_empty());
-    given.or_else(crate::error::local_user).unwrap_or_else(|| "root".to_owned())
-}
-
-fn read_properties(path: &str, text: &str, properties: &mut BTreeMap<String, String>) -> Result<()> {
-    let corrupt = |source| Error::Corrupt { path: path.to_owned(), format: "Hadoop configuration", source };
-    let mut reader = Reader::from_str(text);
-    let (mut element, mut name, mut value) = (String::new(), String::new(), String::new());
-    loop {
-        match reader.read_event().map_err(|error| corrupt(error.into()))? {
-            Event::Start(start) => element = start.local_name().as_ref().to_owned(),
-            Event::Text(part) => append(&element, &part, &mut name, &mut value),
-            Event::GeneralRef(entity) => append(&element, resolve_entity(&entity), &mut name, &mut value),
-            Event::End(end) => {
-                if end.local_name().as_ref() == "property" {
-                    properties.insert(name.trim().to_owned(), value.trim().to_owned());
-                    (name, value) = (String::new(), String::new());
-                }
-                element.clear();
-            }
-            Event::Eof => return Ok(()),
-            _ => {}
-        }
-    }
-}
-
-fn append(element: &str, text: &str, name: &mut String, value: &mut String) {
-    match element {
-        "name" => name.push_str(text),
-        "value" => value.push_str(text),
-        _ => {}
-    }
-}
-
-fn resolve_entity(entity: &str) -> &str {
-    match entity {
-        "amp" => "&",
-        "lt" => "<",
-        "gt" => ">",
-        "quot" => "\"",
-        "apos" => "'",
-        _ => "",
-    }
+    thalweg_hadoop::user::name()
 }
 
 #[cfg(test)]
 mod tests {
+    use std::fs;
+
     use super::*;
 
     fn conf(properties: &[(&str, &str)]) -> HadoopConf {

@@ -2,10 +2,15 @@
 //!
 //! There is one `Hdfs` per name service. It connects on first use and survives NameNode restarts.
 
-use std::sync::{Arc, PoisonError, RwLock};
+use std::{
+    io,
+    panic::AssertUnwindSafe,
+    sync::{Arc, PoisonError, RwLock},
+};
 
 use async_trait::async_trait;
 use bytes::Bytes;
+use futures::FutureExt;
 use hdfs_native::{Client, ClientBuilder, HdfsError, WriteOptions, client, file};
 use object_store::ObjectStore;
 use tokio::{runtime::Handle, time::timeout};
@@ -14,6 +19,7 @@ use super::{
     BlockHosts, FileStatus, FileSystem, FileWriter,
     block_locations::BlockLocations,
     hadoop_conf::HadoopConf,
+    hdfs_access::AccessCheck,
     hdfs_store::HdfsStore,
     retry::{Call, Patience, final_error, retry},
 };
@@ -36,6 +42,7 @@ pub(super) struct Connection {
     conf: HadoopConf,
     patience: Patience,
     runtime: Option<Handle>,
+    access: AccessCheck,
     client: RwLock<Option<Client>>,
 }
 
@@ -45,7 +52,9 @@ impl Hdfs {
     pub fn new(authority: &str, conf: HadoopConf, patience: Patience, runtime: Option<Handle>) -> Self {
         let locations = Arc::new(BlockLocations::new(authority, &conf));
         let root = format!("hdfs://{authority}");
-        let connection = Arc::new(Connection { root, conf, patience, runtime, client: RwLock::new(None) });
+        let access = AccessCheck::new(authority, &conf);
+        let connection =
+            Arc::new(Connection { root, conf, patience, runtime, access, client: RwLock::new(None) });
         let store = Arc::new(HdfsStore::new(Arc::clone(&connection)));
         Self { connection, locations, store }
     }
@@ -64,7 +73,11 @@ impl Connection {
         Call { service: &self.root, action, path }
     }
 
-    pub(super) fn client(&self) -> Result<Client> {
+    fn runtime(&self) -> Handle {
+        self.runtime.clone().unwrap_or_else(Handle::current)
+    }
+
+    async fn client(&self) -> Result<Client> {
         if let Some(client) = &*self.client.read().unwrap_or_else(PoisonError::into_inner) {
             return Ok(client.clone());
         }
@@ -73,7 +86,10 @@ impl Connection {
             Some(runtime) => builder.with_io_runtime(runtime.clone()),
             None => builder,
         };
-        let client = builder.build().map_err(|error| match error {
+        // Building asks Kerberos for the user's name, which may wait for the KDC.
+        let built = self.runtime().spawn_blocking(|| builder.build()).await;
+        let built = built.unwrap_or_else(|error| Err(io::Error::from(error).into()));
+        let client = built.map_err(|error| match error {
             HdfsError::InvalidArgument(reason) => Error::InvalidOption(format!(
                 "`{}` is not a valid HDFS address: {reason}; give `host:port`, or a name service that the \
                  `hdfs-site.xml` in HADOOP_CONF_DIR defines",
@@ -81,8 +97,7 @@ impl Connection {
             )),
             error => final_error(self.call("connect to", "/"), error),
         })?;
-        *self.client.write().unwrap_or_else(PoisonError::into_inner) = Some(client.clone());
-        Ok(client)
+        Ok(self.client.write().unwrap_or_else(PoisonError::into_inner).get_or_insert(client).clone())
     }
 
     /// Drops the client, so that the next call reconnects.
@@ -99,18 +114,35 @@ impl Connection {
     where
         F: Future<Output = hdfs_native::Result<T>> + Send,
     {
-        self.client()?;
-        let stalled = || self.reset();
-        let try_once = || {
-            let attempt = self.client().map(&attempt);
-            async move {
-                match attempt {
-                    Ok(attempt) => attempt.await,
-                    Err(error) => Err(HdfsError::OperationFailed(error.chain())),
-                }
-            }
+        self.client().await?;
+        let runtime = self.runtime();
+        let try_once = || async {
+            self.access.run_if_due(&runtime).await?;
+            let client = self.client().await.map_err(|error| HdfsError::OperationFailed(error.chain()))?;
+            let error = match self.guard(attempt(client)).await {
+                Ok(value) => return Ok(value),
+                Err(error) => error,
+            };
+            self.access.note(&error);
+            self.access.run_if_due(&runtime).await.and(Err(error))
         };
-        retry(self.patience, self.call(action, path), stalled, try_once).await
+        retry(self.patience, self.call(action, path), || self.reset(), try_once).await
+    }
+
+    /// Turns a panic into an error. `hdfs-native` panics when a DataNode refuses the SASL handshake, and would
+    /// go on offering the same encryption key, so the client is replaced too.
+    pub(super) async fn guard<T>(
+        &self,
+        call: impl Future<Output = hdfs_native::Result<T>>,
+    ) -> hdfs_native::Result<T> {
+        AssertUnwindSafe(call).catch_unwind().await.unwrap_or_else(|_| {
+            self.reset();
+            Err(HdfsError::DataTransferError(
+                "the HDFS client panicked, as it does when a DataNode refuses its key or block token; see the \
+                 DataNode's log, and check `dfs.data.transfer.protection`"
+                    .to_owned(),
+            ))
+        })
     }
 
     pub(super) async fn status(&self, path: &str) -> Result<Option<client::FileStatus>> {
@@ -234,7 +266,8 @@ impl HdfsWriter {
 #[async_trait]
 impl FileWriter for HdfsWriter {
     async fn write(&mut self, bytes: Bytes) -> Result<()> {
-        match timeout(self.connection.patience().total, self.writer.write(bytes)).await {
+        match timeout(self.connection.patience().total, self.connection.guard(self.writer.write(bytes))).await
+        {
             Ok(Ok(_)) => Ok(()),
             Ok(Err(error)) => Err(self.write_error(Ok(error))),
             Err(elapsed) => Err(self.write_error(Err(elapsed))),
@@ -242,7 +275,7 @@ impl FileWriter for HdfsWriter {
     }
 
     async fn close(&mut self) -> Result<()> {
-        match timeout(self.connection.patience().total, self.writer.close()).await {
+        match timeout(self.connection.patience().total, self.connection.guard(self.writer.close())).await {
             Ok(Ok(())) => Ok(()),
             Ok(Err(error)) => Err(self.write_error(Ok(error))),
             Err(elapsed) => Err(self.write_error(Err(elapsed))),

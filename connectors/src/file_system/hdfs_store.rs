@@ -44,6 +44,7 @@ struct OpenFile {
     meta: ObjectMeta,
 }
 
+type RawChunks = BoxStream<'static, hdfs_native::Result<Bytes>>;
 type Chunks = BoxStream<'static, Result<Bytes, Error>>;
 
 impl HdfsStore {
@@ -121,11 +122,7 @@ impl HdfsStore {
                 .reader
                 .read_range_stream(range.start as usize, (range.end - range.start) as usize)
                 .boxed();
-            let first = match timeout(patience.call, chunks.next()).await {
-                Ok(first) => first,
-                Err(_) => Some(Err(HdfsError::IOError(std::io::ErrorKind::TimedOut.into()))),
-            };
-            match first {
+            match next_chunk(&connection, &mut chunks).await {
                 Some(Err(error)) if is_transient(&error) && start.elapsed() + backoff < patience.total => {
                     self.evict(path);
                     sleep(backoff).await;
@@ -136,7 +133,7 @@ impl HdfsStore {
                     return Err(final_error(self.connection.call("read", path), error).into());
                 }
                 first => {
-                    let rest = with_timeouts(chunks, patience.call)
+                    let rest = remaining_chunks(Arc::clone(&connection), chunks)
                         .map_err(move |error| final_error(connection.call("read", &call_path), error));
                     let first = stream::iter(
                         first.map(|first| first.map_err(|error| Error::Internal(error.to_string()))),
@@ -148,17 +145,17 @@ impl HdfsStore {
     }
 }
 
-/// Fails the stream if any single chunk takes too long to arrive.
-fn with_timeouts(
-    chunks: BoxStream<'static, hdfs_native::Result<Bytes>>,
-    chunk_timeout: Duration,
-) -> BoxStream<'static, hdfs_native::Result<Bytes>> {
-    stream::unfold(Some(chunks), move |chunks| async move {
-        let mut chunks = chunks?;
-        match timeout(chunk_timeout, chunks.next()).await {
-            Ok(item) => item.map(|item| (item, Some(chunks))),
-            Err(_) => Some((Err(HdfsError::IOError(std::io::ErrorKind::TimedOut.into())), None)),
-        }
+/// Fails if the chunk takes too long to arrive.
+async fn next_chunk(connection: &Connection, chunks: &mut RawChunks) -> Option<hdfs_native::Result<Bytes>> {
+    let next = timeout(connection.patience().call, connection.guard(chunks.try_next())).await;
+    next.unwrap_or_else(|_| Err(HdfsError::IOError(std::io::ErrorKind::TimedOut.into()))).transpose()
+}
+
+/// Ends after the first error.
+fn remaining_chunks(connection: Arc<Connection>, chunks: RawChunks) -> RawChunks {
+    stream::try_unfold((connection, chunks), |(connection, mut chunks)| async move {
+        let chunk = next_chunk(&connection, &mut chunks).await.transpose()?;
+        Ok(chunk.map(|chunk| (chunk, (connection, chunks))))
     })
     .boxed()
 }

@@ -8,6 +8,7 @@ pub mod block_locations;
 pub mod glob;
 pub mod hadoop_conf;
 pub mod hdfs;
+mod hdfs_access;
 pub mod hdfs_store;
 pub mod listing;
 pub mod local;
@@ -19,6 +20,7 @@ use std::{fmt::Debug, sync::Arc};
 use async_trait::async_trait;
 use bytes::Bytes;
 use object_store::ObjectStore;
+pub use thalweg_plan::locality::BlockHosts;
 
 use crate::error::{Error, Result};
 
@@ -89,17 +91,6 @@ pub trait FileSystem: Debug + Send + Sync {
     async fn read(&self, path: &str) -> Result<Bytes>;
     /// Returns the hosts that store each block of a file. The result is empty for local files.
     async fn block_hosts(&self, path: &str) -> Result<Vec<BlockHosts>>;
-}
-
-/// A block of a file, and the hosts that store a replica of it.
-#[derive(Debug, Clone, PartialEq, Eq)]
-pub struct BlockHosts {
-    /// The byte offset of the block in the file.
-    pub start: u64,
-    /// The end offset, exclusive.
-    pub end: u64,
-    /// Host names as the file system reports them.
-    pub hosts: Vec<String>,
 }
 
 impl dyn FileSystem + '_ {

@@ -121,10 +121,11 @@ pub fn final_error(call: Call<'_>, error: HdfsError) -> Error {
         "FileNotFoundException" => Error::NotFound { path },
         "FileAlreadyExistsException" => Error::AlreadyExists { path },
         "AccessControlException" => Error::PermissionDenied {
-            user: format!("user `{}`", user_name()),
+            user: format!("user `{}`", refused_user(&error).unwrap_or_else(user_name)),
             action: call.action,
             path,
-            advice: "ask its owner for permission (`hdfs dfs -chmod`, `-setfacl`) or set HADOOP_USER_NAME",
+            advice: "ask its owner for permission (`hdfs dfs -chmod`, `-setfacl`) or change the user \
+                     (HADOOP_USER_NAME, or the Kerberos login)",
             source: first_line(error).into(),
         },
         "DSQuotaExceededException" | "NSQuotaExceededException" | "QuotaExceededException" => {
@@ -134,10 +135,17 @@ pub fn final_error(call: Call<'_>, error: HdfsError) -> Error {
     }
 }
 
+/// Returns the user that a refusal names. With Kerberos, only the NameNode knows the principal's short name.
+fn refused_user(error: &HdfsError) -> Option<String> {
+    Some(error.to_string().split_once("user=")?.1.split([',', ' ', '\n']).next()?.to_owned())
+}
+
 /// Returns the message without the Java stack trace.
 fn first_line(error: HdfsError) -> String {
     let text = match error {
-        HdfsError::RPCError(_, message) | HdfsError::FatalRPCError(_, message) => message,
+        HdfsError::RPCError(_, message)
+        | HdfsError::FatalRPCError(_, message)
+        | HdfsError::SASLError(message) => message,
         other => other.to_string(),
     };
     text.lines().next().unwrap_or_default().to_owned()
@@ -199,7 +207,7 @@ mod tests {
         let error =
             final_error(CALL, HdfsError::RPCError(exception, "Permission denied: user=x\n\tat A.b".into()));
         let text = error.chain();
-        assert!(text.contains("may not read `hdfs://nn:8020/a`"), "{text}");
+        assert!(text.contains("user `x` may not read `hdfs://nn:8020/a`"), "{text}");
         assert!(text.contains("HADOOP_USER_NAME") && text.ends_with("Permission denied: user=x"), "{text}");
     }
 }
