@@ -19,18 +19,12 @@ pub struct StringStringMapProto {
     #[prost(string, optional, tag = "2")]
     pub value: ::core::option::Option<::prost::alloc::string::String>,
 }
-#[derive(Clone, PartialEq, ::prost::Message)]
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct ResourceInformationProto {
     #[prost(string, required, tag = "1")]
     pub key: ::prost::alloc::string::String,
     #[prost(int64, optional, tag = "2")]
     pub value: ::core::option::Option<i64>,
-    #[prost(string, optional, tag = "3")]
-    pub units: ::core::option::Option<::prost::alloc::string::String>,
-    #[prost(string, repeated, tag = "5")]
-    pub tags: ::prost::alloc::vec::Vec<::prost::alloc::string::String>,
-    #[prost(message, repeated, tag = "6")]
-    pub attributes: ::prost::alloc::vec::Vec<StringStringMapProto>,
 }
 #[derive(Clone, PartialEq, ::prost::Message)]
 pub struct ResourceProto {
@@ -89,24 +83,14 @@ pub struct ContainerProto {
     pub id: ::core::option::Option<ContainerIdProto>,
     #[prost(message, optional, tag = "2")]
     pub node_id: ::core::option::Option<NodeIdProto>,
-    #[prost(string, optional, tag = "3")]
-    pub node_http_address: ::core::option::Option<::prost::alloc::string::String>,
     #[prost(message, optional, tag = "4")]
     pub resource: ::core::option::Option<ResourceProto>,
     #[prost(message, optional, tag = "5")]
     pub priority: ::core::option::Option<PriorityProto>,
     #[prost(message, optional, tag = "6")]
     pub container_token: ::core::option::Option<::thalweg_hadoop::proto::common::TokenProto>,
-    #[prost(enumeration = "ExecutionTypeProto", optional, tag = "7", default = "Guaranteed")]
-    pub execution_type: ::core::option::Option<i32>,
     #[prost(int64, optional, tag = "8", default = "-1")]
     pub allocation_request_id: ::core::option::Option<i64>,
-    #[prost(int32, optional, tag = "9")]
-    pub version: ::core::option::Option<i32>,
-    #[prost(string, repeated, tag = "10")]
-    pub allocation_tags: ::prost::alloc::vec::Vec<::prost::alloc::string::String>,
-    #[prost(string, optional, tag = "11")]
-    pub exposed_ports: ::core::option::Option<::prost::alloc::string::String>,
 }
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct NmTokenProto {
@@ -119,32 +103,17 @@ pub struct NmTokenProto {
 pub struct ResourceTypeInfoProto {
     #[prost(string, required, tag = "1")]
     pub name: ::prost::alloc::string::String,
-    #[prost(string, optional, tag = "2")]
-    pub units: ::core::option::Option<::prost::alloc::string::String>,
 }
 #[derive(Clone, PartialEq, ::prost::Message)]
 pub struct RegisterApplicationMasterResponseProto {
-    #[prost(message, optional, tag = "1")]
-    pub maximum_capability: ::core::option::Option<ResourceProto>,
-    #[prost(message, repeated, tag = "3")]
-    pub application_ac_ls: ::prost::alloc::vec::Vec<ApplicationAclMapProto>,
     #[prost(message, repeated, tag = "4")]
     pub containers_from_previous_attempts: ::prost::alloc::vec::Vec<ContainerProto>,
     #[prost(string, optional, tag = "5")]
     pub queue: ::core::option::Option<::prost::alloc::string::String>,
     #[prost(message, repeated, tag = "6")]
     pub nm_tokens_from_previous_attempts: ::prost::alloc::vec::Vec<NmTokenProto>,
-    #[prost(enumeration = "SchedulerResourceTypes", repeated, packed = "false", tag = "7")]
-    pub scheduler_resource_types: ::prost::alloc::vec::Vec<i32>,
     #[prost(message, repeated, tag = "9")]
     pub resource_types: ::prost::alloc::vec::Vec<ResourceTypeInfoProto>,
-}
-#[derive(Clone, Copy, PartialEq, Eq, Hash, ::prost::Message)]
-pub struct ExecutionTypeRequestProto {
-    #[prost(enumeration = "ExecutionTypeProto", optional, tag = "1", default = "Guaranteed")]
-    pub execution_type: ::core::option::Option<i32>,
-    #[prost(bool, optional, tag = "2")]
-    pub enforce_execution_type: ::core::option::Option<bool>,
 }
 #[derive(Clone, PartialEq, ::prost::Message)]
 pub struct ResourceRequestProto {
@@ -160,8 +129,6 @@ pub struct ResourceRequestProto {
     pub relax_locality: ::core::option::Option<bool>,
     #[prost(string, optional, tag = "6")]
     pub node_label_expression: ::core::option::Option<::prost::alloc::string::String>,
-    #[prost(message, optional, tag = "7")]
-    pub execution_type_request: ::core::option::Option<ExecutionTypeRequestProto>,
     #[prost(int64, optional, tag = "8", default = "-1")]
     pub allocation_request_id: ::core::option::Option<i64>,
 }
@@ -182,12 +149,10 @@ pub struct AllocateRequestProto {
     pub blacklist_request: ::core::option::Option<ResourceBlacklistRequestProto>,
     #[prost(int32, optional, tag = "4")]
     pub response_id: ::core::option::Option<i32>,
-    #[prost(float, optional, tag = "5")]
-    pub progress: ::core::option::Option<f32>,
     #[prost(string, optional, tag = "11")]
     pub tracking_url: ::core::option::Option<::prost::alloc::string::String>,
 }
-#[derive(Clone, PartialEq, ::prost::Message)]
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct ContainerStatusProto {
     #[prost(message, optional, tag = "1")]
     pub container_id: ::core::option::Option<ContainerIdProto>,
@@ -197,37 +162,15 @@ pub struct ContainerStatusProto {
     pub diagnostics: ::core::option::Option<::prost::alloc::string::String>,
     #[prost(int32, optional, tag = "4", default = "-1000")]
     pub exit_status: ::core::option::Option<i32>,
-    #[prost(message, optional, tag = "5")]
-    pub capability: ::core::option::Option<ResourceProto>,
-    #[prost(enumeration = "ExecutionTypeProto", optional, tag = "6", default = "Guaranteed")]
-    pub execution_type: ::core::option::Option<i32>,
-    #[prost(message, repeated, tag = "7")]
-    pub container_attributes: ::prost::alloc::vec::Vec<StringStringMapProto>,
 }
-#[derive(Clone, PartialEq, ::prost::Message)]
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct NodeReportProto {
     #[prost(message, optional, tag = "1")]
     pub node_id: ::core::option::Option<NodeIdProto>,
-    #[prost(string, optional, tag = "2")]
-    pub http_address: ::core::option::Option<::prost::alloc::string::String>,
     #[prost(string, optional, tag = "3")]
     pub rack_name: ::core::option::Option<::prost::alloc::string::String>,
-    #[prost(message, optional, tag = "4")]
-    pub used: ::core::option::Option<ResourceProto>,
-    #[prost(message, optional, tag = "5")]
-    pub capability: ::core::option::Option<ResourceProto>,
-    #[prost(int32, optional, tag = "6")]
-    pub num_containers: ::core::option::Option<i32>,
     #[prost(enumeration = "NodeStateProto", optional, tag = "7")]
     pub node_state: ::core::option::Option<i32>,
-    #[prost(string, optional, tag = "8")]
-    pub health_report: ::core::option::Option<::prost::alloc::string::String>,
-    #[prost(int64, optional, tag = "9")]
-    pub last_health_report_time: ::core::option::Option<i64>,
-    #[prost(string, repeated, tag = "10")]
-    pub node_labels: ::prost::alloc::vec::Vec<::prost::alloc::string::String>,
-    #[prost(uint32, optional, tag = "13")]
-    pub decommissioning_timeout: ::core::option::Option<u32>,
 }
 #[derive(Clone, Copy, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct PreemptionContainerProto {
@@ -240,14 +183,7 @@ pub struct StrictPreemptionContractProto {
     pub container: ::prost::alloc::vec::Vec<PreemptionContainerProto>,
 }
 #[derive(Clone, PartialEq, ::prost::Message)]
-pub struct PreemptionResourceRequestProto {
-    #[prost(message, optional, tag = "1")]
-    pub resource: ::core::option::Option<ResourceRequestProto>,
-}
-#[derive(Clone, PartialEq, ::prost::Message)]
 pub struct PreemptionContractProto {
-    #[prost(message, repeated, tag = "1")]
-    pub resource: ::prost::alloc::vec::Vec<PreemptionResourceRequestProto>,
     #[prost(message, repeated, tag = "2")]
     pub container: ::prost::alloc::vec::Vec<PreemptionContainerProto>,
 }
@@ -260,8 +196,6 @@ pub struct PreemptionMessageProto {
 }
 #[derive(Clone, PartialEq, ::prost::Message)]
 pub struct AllocateResponseProto {
-    #[prost(enumeration = "AmCommandProto", optional, tag = "1")]
-    pub a_m_command: ::core::option::Option<i32>,
     #[prost(int32, optional, tag = "2")]
     pub response_id: ::core::option::Option<i32>,
     #[prost(message, repeated, tag = "3")]
@@ -272,16 +206,12 @@ pub struct AllocateResponseProto {
     pub limit: ::core::option::Option<ResourceProto>,
     #[prost(message, repeated, tag = "6")]
     pub updated_nodes: ::prost::alloc::vec::Vec<NodeReportProto>,
-    #[prost(int32, optional, tag = "7")]
-    pub num_cluster_nodes: ::core::option::Option<i32>,
     #[prost(message, optional, tag = "8")]
     pub preempt: ::core::option::Option<PreemptionMessageProto>,
     #[prost(message, repeated, tag = "9")]
     pub nm_tokens: ::prost::alloc::vec::Vec<NmTokenProto>,
     #[prost(message, optional, tag = "12")]
     pub am_rm_token: ::core::option::Option<::thalweg_hadoop::proto::common::TokenProto>,
-    #[prost(message, optional, tag = "13")]
-    pub application_priority: ::core::option::Option<PriorityProto>,
     #[prost(message, repeated, tag = "17")]
     pub containers_from_previous_attempts: ::prost::alloc::vec::Vec<ContainerProto>,
 }
@@ -309,8 +239,6 @@ pub struct UrlProto {
     pub port: ::core::option::Option<i32>,
     #[prost(string, optional, tag = "4")]
     pub file: ::core::option::Option<::prost::alloc::string::String>,
-    #[prost(string, optional, tag = "5")]
-    pub user_info: ::core::option::Option<::prost::alloc::string::String>,
 }
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct LocalResourceProto {
@@ -324,10 +252,6 @@ pub struct LocalResourceProto {
     pub r#type: ::core::option::Option<i32>,
     #[prost(enumeration = "LocalResourceVisibilityProto", optional, tag = "5")]
     pub visibility: ::core::option::Option<i32>,
-    #[prost(string, optional, tag = "6")]
-    pub pattern: ::core::option::Option<::prost::alloc::string::String>,
-    #[prost(bool, optional, tag = "7")]
-    pub should_be_uploaded_to_shared_cache: ::core::option::Option<bool>,
 }
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct StringLocalResourceMapProto {
@@ -336,13 +260,6 @@ pub struct StringLocalResourceMapProto {
     #[prost(message, optional, tag = "2")]
     pub value: ::core::option::Option<LocalResourceProto>,
 }
-#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
-pub struct StringBytesMapProto {
-    #[prost(string, optional, tag = "1")]
-    pub key: ::core::option::Option<::prost::alloc::string::String>,
-    #[prost(bytes = "vec", optional, tag = "2")]
-    pub value: ::core::option::Option<::prost::alloc::vec::Vec<u8>>,
-}
 #[derive(Clone, PartialEq, ::prost::Message)]
 #[prost(skip_debug)]
 pub struct ContainerLaunchContextProto {
@@ -350,16 +267,12 @@ pub struct ContainerLaunchContextProto {
     pub local_resources: ::prost::alloc::vec::Vec<StringLocalResourceMapProto>,
     #[prost(bytes = "vec", optional, tag = "2")]
     pub tokens: ::core::option::Option<::prost::alloc::vec::Vec<u8>>,
-    #[prost(message, repeated, tag = "3")]
-    pub service_data: ::prost::alloc::vec::Vec<StringBytesMapProto>,
     #[prost(message, repeated, tag = "4")]
     pub environment: ::prost::alloc::vec::Vec<StringStringMapProto>,
     #[prost(string, repeated, tag = "5")]
     pub command: ::prost::alloc::vec::Vec<::prost::alloc::string::String>,
     #[prost(message, repeated, tag = "6")]
     pub application_ac_ls: ::prost::alloc::vec::Vec<ApplicationAclMapProto>,
-    #[prost(bytes = "vec", optional, tag = "8")]
-    pub tokens_conf: ::core::option::Option<::prost::alloc::vec::Vec<u8>>,
 }
 #[derive(Clone, PartialEq, ::prost::Message)]
 #[prost(skip_debug)]
@@ -379,10 +292,6 @@ pub struct StartContainersRequestProto {
 pub struct SerializedExceptionProto {
     #[prost(string, optional, tag = "1")]
     pub message: ::core::option::Option<::prost::alloc::string::String>,
-    #[prost(string, optional, tag = "2")]
-    pub trace: ::core::option::Option<::prost::alloc::string::String>,
-    #[prost(string, optional, tag = "3")]
-    pub class_name: ::core::option::Option<::prost::alloc::string::String>,
     #[prost(message, optional, boxed, tag = "4")]
     pub cause: ::core::option::Option<::prost::alloc::boxed::Box<SerializedExceptionProto>>,
 }
@@ -395,10 +304,6 @@ pub struct ContainerExceptionMapProto {
 }
 #[derive(Clone, PartialEq, ::prost::Message)]
 pub struct StartContainersResponseProto {
-    #[prost(message, repeated, tag = "1")]
-    pub services_meta_data: ::prost::alloc::vec::Vec<StringBytesMapProto>,
-    #[prost(message, repeated, tag = "2")]
-    pub succeeded_requests: ::prost::alloc::vec::Vec<ContainerIdProto>,
     #[prost(message, repeated, tag = "3")]
     pub failed_requests: ::prost::alloc::vec::Vec<ContainerExceptionMapProto>,
 }
@@ -409,8 +314,6 @@ pub struct StopContainersRequestProto {
 }
 #[derive(Clone, PartialEq, ::prost::Message)]
 pub struct StopContainersResponseProto {
-    #[prost(message, repeated, tag = "1")]
-    pub succeeded_requests: ::prost::alloc::vec::Vec<ContainerIdProto>,
     #[prost(message, repeated, tag = "2")]
     pub failed_requests: ::prost::alloc::vec::Vec<ContainerExceptionMapProto>,
 }
@@ -427,209 +330,19 @@ pub struct GetContainerStatusesResponseProto {
     pub failed_requests: ::prost::alloc::vec::Vec<ContainerExceptionMapProto>,
 }
 #[derive(Clone, Copy, PartialEq, Eq, Hash, ::prost::Message)]
-pub struct GetNewApplicationRequestProto {}
-#[derive(Clone, PartialEq, ::prost::Message)]
-pub struct GetNewApplicationResponseProto {
-    #[prost(message, optional, tag = "1")]
-    pub application_id: ::core::option::Option<ApplicationIdProto>,
-    #[prost(message, optional, tag = "2")]
-    pub maximum_capability: ::core::option::Option<ResourceProto>,
-}
-#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
-pub struct LogAggregationContextProto {
-    #[prost(string, optional, tag = "1")]
-    pub include_pattern: ::core::option::Option<::prost::alloc::string::String>,
-    #[prost(string, optional, tag = "2")]
-    pub exclude_pattern: ::core::option::Option<::prost::alloc::string::String>,
-    #[prost(string, optional, tag = "3")]
-    pub rolled_logs_include_pattern: ::core::option::Option<::prost::alloc::string::String>,
-    #[prost(string, optional, tag = "4")]
-    pub rolled_logs_exclude_pattern: ::core::option::Option<::prost::alloc::string::String>,
-    #[prost(string, optional, tag = "5")]
-    pub log_aggregation_policy_class_name: ::core::option::Option<::prost::alloc::string::String>,
-    #[prost(string, optional, tag = "6")]
-    pub log_aggregation_policy_parameters: ::core::option::Option<::prost::alloc::string::String>,
-}
-#[derive(Clone, PartialEq, ::prost::Message)]
-#[prost(skip_debug)]
-pub struct ApplicationSubmissionContextProto {
-    #[prost(message, optional, tag = "1")]
-    pub application_id: ::core::option::Option<ApplicationIdProto>,
-    #[prost(string, optional, tag = "2")]
-    pub application_name: ::core::option::Option<::prost::alloc::string::String>,
-    #[prost(string, optional, tag = "3")]
-    pub queue: ::core::option::Option<::prost::alloc::string::String>,
-    #[prost(message, optional, tag = "4")]
-    pub priority: ::core::option::Option<PriorityProto>,
-    #[prost(message, optional, tag = "5")]
-    pub am_container_spec: ::core::option::Option<ContainerLaunchContextProto>,
-    #[prost(bool, optional, tag = "6", default = "true")]
-    pub cancel_tokens_when_complete: ::core::option::Option<bool>,
-    #[prost(bool, optional, tag = "7")]
-    pub unmanaged_am: ::core::option::Option<bool>,
-    #[prost(int32, optional, tag = "8")]
-    pub max_app_attempts: ::core::option::Option<i32>,
-    #[prost(message, optional, tag = "9")]
-    pub resource: ::core::option::Option<ResourceProto>,
-    #[prost(string, optional, tag = "10")]
-    pub application_type: ::core::option::Option<::prost::alloc::string::String>,
-    #[prost(bool, optional, tag = "11")]
-    pub keep_containers_across_application_attempts: ::core::option::Option<bool>,
-    #[prost(string, repeated, tag = "12")]
-    pub application_tags: ::prost::alloc::vec::Vec<::prost::alloc::string::String>,
-    #[prost(int64, optional, tag = "13", default = "-1")]
-    pub attempt_failures_validity_interval: ::core::option::Option<i64>,
-    #[prost(message, optional, tag = "14")]
-    pub log_aggregation_context: ::core::option::Option<LogAggregationContextProto>,
-    #[prost(string, optional, tag = "16")]
-    pub node_label_expression: ::core::option::Option<::prost::alloc::string::String>,
-    #[prost(message, repeated, tag = "17")]
-    pub am_container_resource_request: ::prost::alloc::vec::Vec<ResourceRequestProto>,
-    #[prost(message, repeated, tag = "19")]
-    pub application_scheduling_properties: ::prost::alloc::vec::Vec<StringStringMapProto>,
-}
-#[derive(Clone, PartialEq, ::prost::Message)]
-#[prost(skip_debug)]
-pub struct SubmitApplicationRequestProto {
-    #[prost(message, optional, tag = "1")]
-    pub application_submission_context: ::core::option::Option<ApplicationSubmissionContextProto>,
-}
-#[derive(Clone, Copy, PartialEq, Eq, Hash, ::prost::Message)]
-pub struct SubmitApplicationResponseProto {}
-#[derive(Clone, Copy, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct GetApplicationReportRequestProto {
     #[prost(message, optional, tag = "1")]
     pub application_id: ::core::option::Option<ApplicationIdProto>,
 }
-#[derive(Clone, PartialEq, ::prost::Message)]
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct ApplicationReportProto {
-    #[prost(message, optional, tag = "1")]
-    pub application_id: ::core::option::Option<ApplicationIdProto>,
-    #[prost(string, optional, tag = "2")]
-    pub user: ::core::option::Option<::prost::alloc::string::String>,
-    #[prost(string, optional, tag = "3")]
-    pub queue: ::core::option::Option<::prost::alloc::string::String>,
-    #[prost(string, optional, tag = "4")]
-    pub name: ::core::option::Option<::prost::alloc::string::String>,
-    #[prost(string, optional, tag = "5")]
-    pub host: ::core::option::Option<::prost::alloc::string::String>,
-    #[prost(int32, optional, tag = "6")]
-    pub rpc_port: ::core::option::Option<i32>,
-    #[prost(message, optional, tag = "7")]
-    pub client_to_am_token: ::core::option::Option<::thalweg_hadoop::proto::common::TokenProto>,
-    #[prost(enumeration = "YarnApplicationStateProto", optional, tag = "8")]
-    pub yarn_application_state: ::core::option::Option<i32>,
-    #[prost(string, optional, tag = "9")]
-    pub tracking_url: ::core::option::Option<::prost::alloc::string::String>,
-    #[prost(string, optional, tag = "10")]
-    pub diagnostics: ::core::option::Option<::prost::alloc::string::String>,
-    #[prost(int64, optional, tag = "11")]
-    pub start_time: ::core::option::Option<i64>,
-    #[prost(int64, optional, tag = "12")]
-    pub finish_time: ::core::option::Option<i64>,
-    #[prost(enumeration = "FinalApplicationStatusProto", optional, tag = "13")]
-    pub final_application_status: ::core::option::Option<i32>,
-    #[prost(string, optional, tag = "15")]
-    pub original_tracking_url: ::core::option::Option<::prost::alloc::string::String>,
-    #[prost(message, optional, tag = "16")]
-    pub current_application_attempt_id: ::core::option::Option<ApplicationAttemptIdProto>,
-    #[prost(float, optional, tag = "17")]
-    pub progress: ::core::option::Option<f32>,
-    #[prost(string, optional, tag = "18")]
-    pub application_type: ::core::option::Option<::prost::alloc::string::String>,
     #[prost(message, optional, tag = "19")]
     pub am_rm_token: ::core::option::Option<::thalweg_hadoop::proto::common::TokenProto>,
-    #[prost(string, repeated, tag = "20")]
-    pub application_tags: ::prost::alloc::vec::Vec<::prost::alloc::string::String>,
-    #[prost(enumeration = "LogAggregationStatusProto", optional, tag = "21")]
-    pub log_aggregation_status: ::core::option::Option<i32>,
-    #[prost(bool, optional, tag = "22")]
-    pub unmanaged_application: ::core::option::Option<bool>,
-    #[prost(message, optional, tag = "23")]
-    pub priority: ::core::option::Option<PriorityProto>,
-    #[prost(string, optional, tag = "24")]
-    pub app_node_label_expression: ::core::option::Option<::prost::alloc::string::String>,
-    #[prost(string, optional, tag = "25")]
-    pub am_node_label_expression: ::core::option::Option<::prost::alloc::string::String>,
-    #[prost(int64, optional, tag = "27")]
-    pub launch_time: ::core::option::Option<i64>,
-    #[prost(int64, optional, tag = "28")]
-    pub submit_time: ::core::option::Option<i64>,
-    #[prost(string, optional, tag = "29")]
-    pub rm_cluster_id: ::core::option::Option<::prost::alloc::string::String>,
 }
-#[derive(Clone, PartialEq, ::prost::Message)]
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct GetApplicationReportResponseProto {
     #[prost(message, optional, tag = "1")]
     pub application_report: ::core::option::Option<ApplicationReportProto>,
-}
-#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
-pub struct KillApplicationRequestProto {
-    #[prost(message, optional, tag = "1")]
-    pub application_id: ::core::option::Option<ApplicationIdProto>,
-    #[prost(string, optional, tag = "2")]
-    pub diagnostics: ::core::option::Option<::prost::alloc::string::String>,
-}
-#[derive(Clone, Copy, PartialEq, Eq, Hash, ::prost::Message)]
-pub struct KillApplicationResponseProto {
-    #[prost(bool, optional, tag = "1")]
-    pub is_kill_completed: ::core::option::Option<bool>,
-}
-#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
-pub struct GetClusterNodesRequestProto {
-    #[prost(enumeration = "NodeStateProto", repeated, packed = "false", tag = "1")]
-    pub node_states: ::prost::alloc::vec::Vec<i32>,
-}
-#[derive(Clone, PartialEq, ::prost::Message)]
-pub struct GetClusterNodesResponseProto {
-    #[prost(message, repeated, tag = "1")]
-    pub node_reports: ::prost::alloc::vec::Vec<NodeReportProto>,
-}
-#[derive(Clone, Copy, PartialEq, Eq, Hash, ::prost::Message)]
-pub struct GetContainersRequestProto {
-    #[prost(message, optional, tag = "1")]
-    pub application_attempt_id: ::core::option::Option<ApplicationAttemptIdProto>,
-}
-#[derive(Clone, PartialEq, ::prost::Message)]
-pub struct ContainerReportProto {
-    #[prost(message, optional, tag = "1")]
-    pub container_id: ::core::option::Option<ContainerIdProto>,
-    #[prost(message, optional, tag = "2")]
-    pub resource: ::core::option::Option<ResourceProto>,
-    #[prost(message, optional, tag = "3")]
-    pub node_id: ::core::option::Option<NodeIdProto>,
-    #[prost(message, optional, tag = "4")]
-    pub priority: ::core::option::Option<PriorityProto>,
-    #[prost(int64, optional, tag = "5")]
-    pub creation_time: ::core::option::Option<i64>,
-    #[prost(int64, optional, tag = "6")]
-    pub finish_time: ::core::option::Option<i64>,
-    #[prost(string, optional, tag = "7")]
-    pub diagnostics_info: ::core::option::Option<::prost::alloc::string::String>,
-    #[prost(string, optional, tag = "8")]
-    pub log_url: ::core::option::Option<::prost::alloc::string::String>,
-    #[prost(int32, optional, tag = "9")]
-    pub container_exit_status: ::core::option::Option<i32>,
-    #[prost(enumeration = "ContainerStateProto", optional, tag = "10")]
-    pub container_state: ::core::option::Option<i32>,
-    #[prost(string, optional, tag = "11")]
-    pub node_http_address: ::core::option::Option<::prost::alloc::string::String>,
-    #[prost(enumeration = "ExecutionTypeProto", optional, tag = "12", default = "Guaranteed")]
-    pub execution_type: ::core::option::Option<i32>,
-    #[prost(string, optional, tag = "13")]
-    pub exposed_ports: ::core::option::Option<::prost::alloc::string::String>,
-}
-#[derive(Clone, PartialEq, ::prost::Message)]
-pub struct GetContainersResponseProto {
-    #[prost(message, repeated, tag = "1")]
-    pub containers: ::prost::alloc::vec::Vec<ContainerReportProto>,
-}
-#[derive(Clone, Copy, PartialEq, Eq, Hash, ::prost::Message)]
-pub struct AmrmTokenIdentifierProto {
-    #[prost(message, optional, tag = "1")]
-    pub app_attempt_id: ::core::option::Option<ApplicationAttemptIdProto>,
-    #[prost(int32, optional, tag = "2", default = "-1")]
-    pub key_id: ::core::option::Option<i32>,
 }
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash, PartialOrd, Ord, ::prost::Enumeration)]
 #[repr(i32)]
@@ -653,84 +366,6 @@ impl ApplicationAccessTypeProto {
         match value {
             "APPACCESS_VIEW_APP" => Some(Self::AppaccessViewApp),
             "APPACCESS_MODIFY_APP" => Some(Self::AppaccessModifyApp),
-            _ => None,
-        }
-    }
-}
-#[derive(Clone, Copy, Debug, PartialEq, Eq, Hash, PartialOrd, Ord, ::prost::Enumeration)]
-#[repr(i32)]
-pub enum ExecutionTypeProto {
-    Guaranteed = 1,
-    Opportunistic = 2,
-}
-impl ExecutionTypeProto {
-    /// String value of the enum field names used in the ProtoBuf definition.
-    ///
-    /// The values are not transformed in any way and thus are considered stable
-    /// (if the ProtoBuf definition does not change) and safe for programmatic use.
-    pub fn as_str_name(&self) -> &'static str {
-        match self {
-            Self::Guaranteed => "GUARANTEED",
-            Self::Opportunistic => "OPPORTUNISTIC",
-        }
-    }
-    /// Creates an enum from field names used in the ProtoBuf definition.
-    pub fn from_str_name(value: &str) -> ::core::option::Option<Self> {
-        match value {
-            "GUARANTEED" => Some(Self::Guaranteed),
-            "OPPORTUNISTIC" => Some(Self::Opportunistic),
-            _ => None,
-        }
-    }
-}
-#[derive(Clone, Copy, Debug, PartialEq, Eq, Hash, PartialOrd, Ord, ::prost::Enumeration)]
-#[repr(i32)]
-pub enum SchedulerResourceTypes {
-    Memory = 0,
-    Cpu = 1,
-}
-impl SchedulerResourceTypes {
-    /// String value of the enum field names used in the ProtoBuf definition.
-    ///
-    /// The values are not transformed in any way and thus are considered stable
-    /// (if the ProtoBuf definition does not change) and safe for programmatic use.
-    pub fn as_str_name(&self) -> &'static str {
-        match self {
-            Self::Memory => "MEMORY",
-            Self::Cpu => "CPU",
-        }
-    }
-    /// Creates an enum from field names used in the ProtoBuf definition.
-    pub fn from_str_name(value: &str) -> ::core::option::Option<Self> {
-        match value {
-            "MEMORY" => Some(Self::Memory),
-            "CPU" => Some(Self::Cpu),
-            _ => None,
-        }
-    }
-}
-#[derive(Clone, Copy, Debug, PartialEq, Eq, Hash, PartialOrd, Ord, ::prost::Enumeration)]
-#[repr(i32)]
-pub enum AmCommandProto {
-    AmResync = 1,
-    AmShutdown = 2,
-}
-impl AmCommandProto {
-    /// String value of the enum field names used in the ProtoBuf definition.
-    ///
-    /// The values are not transformed in any way and thus are considered stable
-    /// (if the ProtoBuf definition does not change) and safe for programmatic use.
-    pub fn as_str_name(&self) -> &'static str {
-        match self {
-            Self::AmResync => "AM_RESYNC",
-            Self::AmShutdown => "AM_SHUTDOWN",
-        }
-    }
-    /// Creates an enum from field names used in the ProtoBuf definition.
-    pub fn from_str_name(value: &str) -> ::core::option::Option<Self> {
-        match value {
-            "AM_RESYNC" => Some(Self::AmResync),
-            "AM_SHUTDOWN" => Some(Self::AmShutdown),
             _ => None,
         }
     }
@@ -897,91 +532,6 @@ impl LocalResourceVisibilityProto {
             "PUBLIC" => Some(Self::Public),
             "PRIVATE" => Some(Self::Private),
             "APPLICATION" => Some(Self::Application),
-            _ => None,
-        }
-    }
-}
-#[derive(Clone, Copy, Debug, PartialEq, Eq, Hash, PartialOrd, Ord, ::prost::Enumeration)]
-#[repr(i32)]
-pub enum YarnApplicationStateProto {
-    New = 1,
-    NewSaving = 2,
-    Submitted = 3,
-    Accepted = 4,
-    Running = 5,
-    Finished = 6,
-    Failed = 7,
-    Killed = 8,
-}
-impl YarnApplicationStateProto {
-    /// String value of the enum field names used in the ProtoBuf definition.
-    ///
-    /// The values are not transformed in any way and thus are considered stable
-    /// (if the ProtoBuf definition does not change) and safe for programmatic use.
-    pub fn as_str_name(&self) -> &'static str {
-        match self {
-            Self::New => "NEW",
-            Self::NewSaving => "NEW_SAVING",
-            Self::Submitted => "SUBMITTED",
-            Self::Accepted => "ACCEPTED",
-            Self::Running => "RUNNING",
-            Self::Finished => "FINISHED",
-            Self::Failed => "FAILED",
-            Self::Killed => "KILLED",
-        }
-    }
-    /// Creates an enum from field names used in the ProtoBuf definition.
-    pub fn from_str_name(value: &str) -> ::core::option::Option<Self> {
-        match value {
-            "NEW" => Some(Self::New),
-            "NEW_SAVING" => Some(Self::NewSaving),
-            "SUBMITTED" => Some(Self::Submitted),
-            "ACCEPTED" => Some(Self::Accepted),
-            "RUNNING" => Some(Self::Running),
-            "FINISHED" => Some(Self::Finished),
-            "FAILED" => Some(Self::Failed),
-            "KILLED" => Some(Self::Killed),
-            _ => None,
-        }
-    }
-}
-#[derive(Clone, Copy, Debug, PartialEq, Eq, Hash, PartialOrd, Ord, ::prost::Enumeration)]
-#[repr(i32)]
-pub enum LogAggregationStatusProto {
-    LogDisabled = 1,
-    LogNotStart = 2,
-    LogRunning = 3,
-    LogSucceeded = 4,
-    LogFailed = 5,
-    LogTimeOut = 6,
-    LogRunningWithFailure = 7,
-}
-impl LogAggregationStatusProto {
-    /// String value of the enum field names used in the ProtoBuf definition.
-    ///
-    /// The values are not transformed in any way and thus are considered stable
-    /// (if the ProtoBuf definition does not change) and safe for programmatic use.
-    pub fn as_str_name(&self) -> &'static str {
-        match self {
-            Self::LogDisabled => "LOG_DISABLED",
-            Self::LogNotStart => "LOG_NOT_START",
-            Self::LogRunning => "LOG_RUNNING",
-            Self::LogSucceeded => "LOG_SUCCEEDED",
-            Self::LogFailed => "LOG_FAILED",
-            Self::LogTimeOut => "LOG_TIME_OUT",
-            Self::LogRunningWithFailure => "LOG_RUNNING_WITH_FAILURE",
-        }
-    }
-    /// Creates an enum from field names used in the ProtoBuf definition.
-    pub fn from_str_name(value: &str) -> ::core::option::Option<Self> {
-        match value {
-            "LOG_DISABLED" => Some(Self::LogDisabled),
-            "LOG_NOT_START" => Some(Self::LogNotStart),
-            "LOG_RUNNING" => Some(Self::LogRunning),
-            "LOG_SUCCEEDED" => Some(Self::LogSucceeded),
-            "LOG_FAILED" => Some(Self::LogFailed),
-            "LOG_TIME_OUT" => Some(Self::LogTimeOut),
-            "LOG_RUNNING_WITH_FAILURE" => Some(Self::LogRunningWithFailure),
             _ => None,
         }
     }

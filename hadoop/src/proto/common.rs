@@ -120,13 +120,6 @@ pub struct RenewDelegationTokenResponseProto {
     #[prost(uint64, required, tag = "1")]
     pub new_expiry_time: u64,
 }
-#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
-pub struct CancelDelegationTokenRequestProto {
-    #[prost(message, required, tag = "1")]
-    pub token: TokenProto,
-}
-#[derive(Clone, Copy, PartialEq, Eq, Hash, ::prost::Message)]
-pub struct CancelDelegationTokenResponseProto {}
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash, PartialOrd, Ord, ::prost::Enumeration)]
 #[repr(i32)]
 pub enum RpcKindProto {

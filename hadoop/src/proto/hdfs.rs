@@ -19,8 +19,6 @@ pub struct ExtendedBlockProto {
 }
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct DatanodeIdProto {
-    #[prost(string, required, tag = "1")]
-    pub ip_addr: ::prost::alloc::string::String,
     #[prost(string, required, tag = "2")]
     pub host_name: ::prost::alloc::string::String,
 }
@@ -28,8 +26,6 @@ pub struct DatanodeIdProto {
 pub struct DatanodeInfoProto {
     #[prost(message, required, tag = "1")]
     pub id: DatanodeIdProto,
-    #[prost(string, optional, tag = "8")]
-    pub location: ::core::option::Option<::prost::alloc::string::String>,
 }
 #[derive(Clone, PartialEq, ::prost::Message)]
 pub struct LocatedBlockProto {

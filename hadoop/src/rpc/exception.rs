@@ -15,15 +15,10 @@ pub enum Exception {
     Retriable,
     InvalidToken,
     AccessControl,
-    FileNotFound,
-    NoSuchMethod,
-    ApplicationNotFound,
     ApplicationAttemptNotFound,
     ApplicationMasterNotRegistered,
     InvalidApplicationMasterRequest,
     InvalidResourceRequest,
-    InvalidContainerRelease,
-    InvalidContainer,
     NodeManagerNotReady,
     Other,
 }
@@ -42,17 +37,12 @@ impl RemoteException {
             "RetriableException" => Exception::Retriable,
             "InvalidToken" => Exception::InvalidToken,
             "AccessControlException" | "AuthorizationException" => Exception::AccessControl,
-            "FileNotFoundException" => Exception::FileNotFound,
-            "RpcNoSuchMethodException" => Exception::NoSuchMethod,
-            "ApplicationNotFoundException" => Exception::ApplicationNotFound,
             "ApplicationAttemptNotFoundException" => Exception::ApplicationAttemptNotFound,
             "ApplicationMasterNotRegisteredException" => Exception::ApplicationMasterNotRegistered,
             "InvalidApplicationMasterRequestException" => Exception::InvalidApplicationMasterRequest,
             "InvalidResourceRequestException" | "InvalidLabelResourceRequestException" => {
                 Exception::InvalidResourceRequest
             }
-            "InvalidContainerReleaseException" => Exception::InvalidContainerRelease,
-            "InvalidContainerException" => Exception::InvalidContainer,
             "NMNotYetReadyException" => Exception::NodeManagerNotReady,
             _ => Exception::Other,
         }
