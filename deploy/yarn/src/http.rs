@@ -23,8 +23,6 @@ const CONNECT_TIMEOUT: Duration = Duration::from_secs(5);
 /// How long a server may stay silent.
 const READ_TIMEOUT: Duration = Duration::from_secs(30);
 const BODY_BYTES_MAX: usize = 256 << 20;
-/// Kerberos' default tolerance.
-const CLOCK_SKEW_SECONDS_MAX: i64 = 300;
 /// Where Debian, Red Hat, SUSE and Alpine keep their trusted certificates.
 const CA_BUNDLES: [&str; 4] = [
     "/etc/ssl/certs/ca-certificates.crt",
@@ -72,13 +70,14 @@ impl Http {
             )));
         };
         let ticket = (header::AUTHORIZATION, login.negotiate(host(&url)).await?);
-        let response = self.exchange(method, &url, json, Some(ticket)).await?;
+        let mut response = self.exchange(method, &url, json, Some(ticket)).await?;
         if let Some(cookie) = response.login_cookie() {
             self.cookies.lock().insert(url.origin(), cookie.into());
         } else if matches!(response.status, StatusCode::UNAUTHORIZED | StatusCode::FORBIDDEN) {
-            let advice = match response.clock_skew_seconds() {
-                Some(skew) => format!("its clock differs from this host's by {skew} s, so synchronize them"),
-                None => format!("run `kinit` again, and check that its principal is `HTTP/{}`", host(&url)),
+            let advice = if response.text().await?.contains("Clock skew") {
+                "its clock differs too much from this host's, so synchronize the clocks".into()
+            } else {
+                format!("run `kinit` again, and check that its principal is `HTTP/{}`", host(&url))
             };
             return Err(Error::Invalid(format!("`{server}` rejected the Kerberos ticket; {advice}")));
         }
@@ -166,13 +165,6 @@ impl Response {
         let mut cookies = cookies.filter_map(|cookie| cookie.to_str().ok()?.split(';').next());
         // A failed login sets an empty cookie.
         cookies.find(|cookie| cookie.starts_with("hadoop.auth=") && cookie.contains("u="))
-    }
-
-    /// Returns how far the server's clock is from ours, if that is too far for Kerberos.
-    fn clock_skew_seconds(&self) -> Option<i64> {
-        let theirs = chrono::DateTime::parse_from_rfc2822(self.header(header::DATE)?).ok()?;
-        let skew = (theirs.timestamp() - chrono::Utc::now().timestamp()).abs();
-        (skew >= CLOCK_SKEW_SECONDS_MAX).then_some(skew)
     }
 }
 

@@ -98,7 +98,7 @@ const ADVICE: &[(&[&str], &str)] = &[
         &["default static user"],
         "ask the administrator to set `hadoop.http.authentication.type` to `kerberos`",
     ),
-    (&["exitCode: -1000"], "a node could not fetch the application's files; check that it can read them"),
+    (&["exitCode: -1000"], "a node could not fetch or unpack a file; check what is shipped"),
     (&["exitCode: -103", "exitCode: -104"], "raise `jobmanager.memory.process.size`"),
     (&["GLIBC_", "Exec format error", "shared libraries"], "submit with a binary that runs on the nodes"),
     (&["exitCode"], "`thalweg logs -yid` with this id prints the whole log"),

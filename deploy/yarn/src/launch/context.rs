@@ -117,7 +117,7 @@ mod tests {
     const STORED: &str = r#"{
         "application": {"cluster_timestamp": 7, "sequence": 1}, "user": "alice", "directory": "hdfs://ns/app",
         "options": {}, "script": null, "racks": {}, "rest_token": "", "conf_files": {}, "environments": {},
-        "timestamp_ms": 5, "keytab": {"principal": "alice", "path": "krb5.keytab"},
+        "timestamp_ms": 5, "shipped": [], "keytab": {"principal": "alice", "path": "krb5.keytab"},
         "resources": {"krb5.keytab": {
             "url": "hdfs://ns/k", "size_bytes": 1, "timestamp_ms": 1, "visibility": "APPLICATION",
             "is_archive": false

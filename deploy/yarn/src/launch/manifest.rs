@@ -35,6 +35,7 @@ pub struct Manifest {
     pub(crate) conf_files: BTreeMap<String, String>,
     /// By name in the working directory.
     pub(crate) resources: BTreeMap<String, Resource>,
+    pub(crate) shipped: Vec<String>,
     pub(crate) keytab: Option<Keytab>,
     pub(crate) environments: BTreeMap<Role, BTreeMap<String, String>>,
     /// The staged manifest is given this modification time, so that it can describe itself as a resource.
@@ -87,6 +88,11 @@ impl Manifest {
     /// Returns the submitter's token for the REST API.
     pub fn rest_token(&self) -> String {
         self.rest_token.clone()
+    }
+
+    /// Returns the names in the working directory that come from `yarn.ship-files` and `yarn.ship-archives`.
+    pub fn shipped(&self) -> impl Iterator<Item = &str> {
+        self.shipped.iter().map(String::as_str)
     }
 
     pub(crate) fn decode(bytes: &[u8]) -> Result<Self, Error> {

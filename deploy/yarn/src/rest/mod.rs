@@ -109,7 +109,7 @@ impl ResourceManager {
     }
 
     /// Says why an application waits for a container, with its queue's load if the user may see that.
-    pub async fn explain_wait(&self, report: &Report) -> String {
+    pub(crate) async fn explain_wait(&self, report: &Report) -> String {
         queue::explain_wait(&report.queue, &report.diagnostics, &self.queues().await.unwrap_or_default())
     }
 

@@ -1,7 +1,7 @@
 //! The user's files for the containers' working directories. All are checked before any is uploaded.
 
 use std::{
-    collections::BTreeMap,
+    collections::{BTreeMap, BTreeSet},
     fs,
     path::{Path, PathBuf},
 };
@@ -76,6 +76,12 @@ impl Shipment {
             return Err(refusal(&path.to_string_lossy(), "it is not a regular file"));
         }
         Ok(())
+    }
+
+    /// Returns the names of the top-level directories and of all files. YARN links each file on its own.
+    pub fn names(&self) -> Vec<String> {
+        let names = self.files.keys().flat_map(|name| [name.split('/').next().unwrap_or_default(), name]);
+        BTreeSet::from_iter(names).into_iter().map(String::from).collect()
     }
 
     /// Returns whether a local file is shipped under any name.
@@ -163,7 +169,7 @@ mod tests {
         fs::write(&file, "").unwrap();
         let mut shipment = Shipment::default();
         shipment.add_local("data", dir.path(), false).unwrap();
-        assert_eq!(Vec::from_iter(shipment.files.keys()), ["data/2026/euro rates.csv"]);
+        assert_eq!(shipment.names(), ["data", "data/2026/euro rates.csv"]);
         assert!(shipment.contains(&file));
         for name in ["data", "thalweg", "$HOME"] {
             assert!(shipment.add_local(name, &file, false).unwrap_err().to_string().contains("rename it"));

@@ -49,6 +49,7 @@ impl<'a> Package<'a> {
             environments: inheritance::environments(&client.options, client.user(), &conf_files)?,
             conf_files,
             resources: BTreeMap::new(),
+            shipped: Vec::new(),
             keytab: None,
             timestamp_ms: now_ms(),
             size_bytes: 0,
@@ -111,6 +112,7 @@ impl<'a> Package<'a> {
                 self.shipment.add(client.site(), &source, is_archive).await?;
             }
         }
+        self.manifest.shipped = self.shipment.names();
         let keytab = client.options.get(&options::KERBEROS_KEYTAB)?;
         if self.shipment.contains(keytab.as_ref()) {
             return Err(Error::Invalid(format!(
