@@ -23,7 +23,6 @@ const FILES: [&str; 3] = ["core-site.xml", "hdfs-site.xml", "yarn-site.xml"];
 /// The properties of a Hadoop cluster.
 #[derive(Clone, Default)]
 pub struct Conf {
-    dir: Option<PathBuf>,
     properties: BTreeMap<String, String>,
 }
 
@@ -52,12 +51,7 @@ impl Conf {
                 }
             }
         }
-        Ok(Self { dir: Some(dir), properties })
-    }
-
-    /// Returns the directory that the files were read from.
-    pub fn dir(&self) -> Option<&Path> {
-        self.dir.as_deref()
+        Ok(Self { properties })
     }
 
     /// Returns a value with its variables expanded, unless it is unset or empty.
@@ -113,10 +107,10 @@ impl<K: AsRef<str>, V: AsRef<str>> FromIterator<(K, V)> for Conf {
     }
 }
 
-/// Omits the properties, because site files can contain passwords.
+/// Omits the values, because site files can contain passwords.
 impl fmt::Debug for Conf {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.debug_struct("Conf").field("dir", &self.dir).finish_non_exhaustive()
+        f.debug_tuple("Conf").field(&self.properties.keys()).finish()
     }
 }
 
