@@ -1,1 +1,26 @@
 //! Submits applications to YARN and negotiates their containers.
+//!
+//! On the submitting host, [`submit`] puts a [`launch::Manifest`] and the binary in HDFS and hands the
+//! application to the ResourceManager's [`rest`] API. [`application`] and [`logs`] find it again. Inside the
+//! cluster, the leading JobManager acts as the ApplicationMaster and launches containers from the manifest.
+
+pub mod proto;
+pub mod login;
+pub mod hdfs_tokens;
+pub mod id;
+mod report;
+mod error;
+pub mod site;
+mod http;
+pub mod rest;
+mod hdfs;
+pub mod launch;
+pub mod staging;
+mod sizes;
+pub mod application;
+pub mod submit;
+pub mod logs;
+pub mod calls;
+pub mod master;
+
+pub use error::Error;

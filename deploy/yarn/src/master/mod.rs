@@ -1,0 +1,34 @@
+//! The ApplicationMaster: the driver with which the leading JobManager gets containers from YARN.
+//!
+//! YARN's tokens are not tied to a process, so whichever JobManager leads speaks for the application. In a
+//! managed application the JobManagers run in containers, and the *anchor*, the one in YARN's
+//! ApplicationMaster container, hands its token to the leader. A standing quorum submits an unmanaged
+//! application instead.
+//!
+//! The modules up to `negotiation` decide, without clock or I/O. The later ones carry out.
+
+mod error;
+mod settings;
+mod ledger;
+mod topology;
+mod asks;
+mod releases;
+mod events;
+mod roster;
+mod negotiation;
+mod resource_manager;
+mod node_manager;
+mod unmanaged;
+mod process;
+mod leader;
+mod driver;
+mod attendance;
+
+pub use self::{
+    attendance::follow_tokens,
+    driver::YarnDriver,
+    error::Error,
+    process::{Membership, Setup},
+    roster::Member,
+};
+pub use crate::calls::{FinalStatus, Outcome};
