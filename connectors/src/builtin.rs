@@ -40,7 +40,7 @@ use crate::{
     blackhole, checkpoint_storage,
     datagen::{self, Datagen, DatagenTable},
     error::{Error, Result},
-    file_system::{block_locations::hosts_of_range, registry::FileSystems, retry::Patience},
+    file_system::{BlockHosts, block_locations::hosts_of_range, registry::FileSystems, retry::Patience},
     filesystem::{self, options::FilesystemOptions, sink::target::Target, table::FilesystemTable},
     jdbc::{self, JdbcLookup, JdbcTable},
     kafka::{self, KafkaTable},
@@ -319,6 +319,15 @@ impl Connectors for BuiltinConnectors {
     }
 
     async fn locate(&self, ranges: &[FileRange]) -> Vec<Vec<String>> {
+        let blocks = self.locate_blocks(ranges).await;
+        ranges
+            .iter()
+            .zip(blocks)
+            .map(|(range, blocks)| hosts_of_range(&blocks, range.start, range.end))
+            .collect()
+    }
+
+    async fn locate_blocks(&self, ranges: &[FileRange]) -> Vec<Vec<BlockHosts>> {
         let urls: BTreeSet<&str> = ranges.iter().map(|range| range.url.as_str()).collect();
         let fetch_blocks = |url: &str| {
             let location = self.file_systems.locate(url);
@@ -337,11 +346,7 @@ impl Connectors for BuiltinConnectors {
         let responses =
             stream::iter(requests).buffer_unordered(LOCATION_CONCURRENCY).collect::<BTreeMap<_, _>>();
         let blocks_by_url = timeout(LOCATE_TIMEOUT, responses).await.unwrap_or_default();
-        let hosts = |range: &FileRange| match blocks_by_url.get(&range.url) {
-            Some(blocks) => hosts_of_range(blocks, range.start, range.end),
-            None => Vec::new(),
-        };
-        ranges.iter().map(hosts).collect()
+        ranges.iter().map(|range| blocks_by_url.get(&range.url).cloned().unwrap_or_default()).collect()
     }
 
     fn runtime_env(&self) -> Arc<RuntimeEnv> {

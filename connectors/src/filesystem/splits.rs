@@ -7,11 +7,12 @@ use datafusion::common::{ColumnStatistics, Statistics, stats::Precision};
 use futures::{StreamExt, stream};
 use serde::{Deserialize, Serialize};
 use thalweg_graph::{source::Split, table::TableDescriptor};
+use thalweg_plan::locality;
 
 use super::{files::TableFile, options::FilesystemOptions};
 use crate::{
     error::{Error, Result},
-    file_system::{Location, block_locations::hosts_of_range},
+    file_system::Location,
     format::{FileFormat, compression::Compression, csv},
     options::TableOptions,
 };
@@ -53,13 +54,25 @@ impl FileSplit {
     }
 }
 
-/// Creates the splits and assigns them to at most `partitions` plan partitions, balanced by size.
+/// Creates the splits and assigns them to at most `partitions` plan partitions, by size and by host.
 pub async fn deal(
     location: &Location,
     options: &FilesystemOptions,
     table: &TableDescriptor,
     files: Vec<TableFile>,
     partitions: usize,
+) -> Result<Vec<Vec<Split>>> {
+    assign(location, options, table, files, partitions, false).await
+}
+
+/// Like [`deal`]. With `cuts_at_blocks`, no range spans blocks that have different hosts.
+pub(super) async fn assign(
+    location: &Location,
+    options: &FilesystemOptions,
+    table: &TableDescriptor,
+    files: Vec<TableFile>,
+    partitions: usize,
+    cuts_at_blocks: bool,
 ) -> Result<Vec<Vec<Split>>> {
     let total: u64 = files.iter().map(|file| file.status.bytes).sum();
     let bytes_max = (total / partitions.max(1) as u64 + 1).clamp(1 << 20, SPLIT_BYTES_MAX);
@@ -69,8 +82,9 @@ pub async fn deal(
             true => location.file_system.block_hosts(&file.status.path).await.unwrap_or_default(),
             false => Vec::new(),
         };
+        let cut_at = if cuts_at_blocks { blocks.as_slice() } else { &[] };
         let ranges = match is_splittable(options.format, &file.status.path, TableOptions(&table.options)) {
-            true => ranges(file.status.bytes, bytes_max),
+            true => locality::cut(0, file.status.bytes, bytes_max, cut_at),
             false => vec![(0, file.status.bytes)],
         };
         let split = |(start, end): (u64, u64)| {
@@ -82,23 +96,15 @@ pub async fn deal(
                 file_bytes: file.status.bytes,
                 constants: file.constants.clone(),
             };
-            split.encode(hosts_of_range(&blocks, start, end))
+            split.encode(locality::best_hosts(&blocks, start, end))
         };
         ranges.into_iter().map(split).collect::<Result<Vec<_>>>()
     };
     let splits: Vec<Result<Vec<Split>>> =
         stream::iter(files).map(split_file).buffered(LOCATION_CONCURRENCY).collect().await;
-    let mut splits: Vec<Split> =
-        splits.into_iter().collect::<Result<Vec<_>>>()?.into_iter().flatten().collect();
-    splits.sort_by_key(|split| std::cmp::Reverse(split.size_bytes));
-    let mut assigned = vec![(0, Vec::new()); partitions.clamp(1, splits.len().max(1))];
-    for split in splits {
-        if let Some((bytes, lightest)) = assigned.iter_mut().min_by_key(|(bytes, _)| *bytes) {
-            *bytes += split.size_bytes;
-            lightest.push(split);
-        }
-    }
-    Ok(assigned.into_iter().map(|(_, splits)| splits).collect())
+    let splits: Vec<Split> = splits.into_iter().collect::<Result<Vec<_>>>()?.into_iter().flatten().collect();
+    let count = partitions.min(splits.len());
+    Ok(locality::group(splits, count))
 }
 
 fn is_splittable(format: FileFormat, path: &str, options: TableOptions<'_>) -> bool {
@@ -108,12 +114,6 @@ fn is_splittable(format: FileFormat, path: &str, options: TableOptions<'_>) -> b
         FileFormat::Csv => Compression::of(path) == Compression::None && !csv::rows_may_span_lines(options),
         FileFormat::Parquet | FileFormat::Avro => false,
     }
-}
-
-/// Divides a file into ranges of nearly equal length, none longer than `bytes_max`.
-fn ranges(bytes: u64, bytes_max: u64) -> Vec<(u64, u64)> {
-    let count = bytes.div_ceil(bytes_max).max(1);
-    (0..count).map(|i| (bytes * i / count, bytes * (i + 1) / count)).collect()
 }
 
 /// Estimates the row count and data size from the file sizes and column widths.
@@ -126,17 +126,5 @@ pub fn estimate(schema: &SchemaRef, files: &[TableFile], projection: Option<&Vec
         num_rows: Precision::Inexact(bytes as usize / row_bytes.max(1)),
         total_byte_size: Precision::Inexact(bytes as usize * columns / schema.fields().len().max(1)),
         column_statistics: vec![ColumnStatistics::new_unknown(); columns],
-    }
-}
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-
-    #[test]
-    fn ranges_cover_a_file_once() {
-        assert_eq!(ranges(10, 4), [(0, 3), (3, 6), (6, 10)]);
-        assert_eq!(ranges(4, 4), [(0, 4)]);
-        assert_eq!(ranges(0, 4), [(0, 0)]);
     }
 }

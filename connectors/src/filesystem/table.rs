@@ -30,7 +30,10 @@ use thalweg_graph::{
     SqlError,
     table::{TableDescriptor, TablePath},
 };
-use thalweg_plan::exec::{ConnectorScan, ConnectorSourceExec};
+use thalweg_plan::{
+    exec::{ConnectorScan, ConnectorSourceExec},
+    locality::CutAtBlocks,
+};
 
 use super::{
     bucket::BUCKETS,
@@ -249,7 +252,16 @@ impl FilesystemTable {
         let files: Vec<TableFile> = files.into_iter().map(|(file, _)| file).collect();
         let statistics = splits::estimate(&self.schema, &files, projection);
         let partitions = session.config().target_partitions();
-        let splits = splits::deal(&self.location, &self.options, &self.descriptor, files, partitions).await?;
+        let cuts_at_blocks = session.config().get_extension::<CutAtBlocks>().is_some();
+        let splits = splits::assign(
+            &self.location,
+            &self.options,
+            &self.descriptor,
+            files,
+            partitions,
+            cuts_at_blocks,
+        )
+        .await?;
         let scan = ConnectorScan::new(self.descriptor.clone(), projection.cloned(), limit);
         let schema = project_schema(&self.schema, projection)?;
         Ok(Arc::new(ConnectorSourceExec::new(scan, schema, splits).with_statistics(statistics)))
