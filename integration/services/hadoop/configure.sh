@@ -85,6 +85,8 @@ dfs.replication $(has yarn && echo $((nodes > 1 ? 2 : 1)) || echo 1)
 dfs.blocksize $(has yarn && echo 134217728 || echo 1048576)
 dfs.heartbeat.interval 1
 END
+  # A DataNode counts as dead after 20 s instead of 10.5 min. Until then, writes that are sent to it fail.
+  ! has yarn || add hdfs-site "${namenodes[@]}" <<<"dfs.namenode.heartbeat.recheck-interval 5000"
 }
 
 configure_datanode() { # index

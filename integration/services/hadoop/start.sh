@@ -121,7 +121,7 @@ if { has yarn || has secure; } && [ ! -f "$data/prepared" ]; then
     hdfs_put "/user/$user" "SETOWNER&owner=$user"
   done
   ! has yarn || request "$active/ws/v1/cluster/add-node-labels?user.name=$superuser" \
-    -H 'Content-Type: application/json' -d '{"nodeLabelInfo": [{"name": "fast"}]}' >/dev/null
+    -H 'Content-Type: application/json' -d '{"nodeLabelInfo": [{"name": "fast", "exclusivity": true}]}' >/dev/null
   touch "$data/prepared"
 fi
 cat "$data/endpoints"
