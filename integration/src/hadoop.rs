@@ -3,6 +3,8 @@
 //! It has one NameNode, or an active and a standby one behind a name service.
 
 use std::{
+    collections::BTreeMap,
+    fs,
     io::{BufRead as _, BufReader},
     os::unix::process::CommandExt as _,
     path::{Path, PathBuf},
@@ -17,7 +19,7 @@ use crate::{namespaces::Namespaces, web_hdfs::WebHdfs};
 /// The user who starts HDFS is its superuser.
 const SUPERUSER_VARIABLE: &str = "USER";
 /// Tells the scripts which address the HDFS processes listen on.
-const HOST_VARIABLE: &str = "THALWEG_HDFS_HOST";
+pub(crate) const HOST_VARIABLE: &str = "THALWEG_HDFS_HOST";
 /// Tells the scripts how often DataNodes report new blocks.
 const REPORT_VARIABLE: &str = "THALWEG_HDFS_REPORT_MS";
 
@@ -31,10 +33,10 @@ pub struct Hdfs {
     pub url: String,
     /// The web address of the NameNode that is active at startup.
     pub web: String,
-    /// The web address of `namenode2`, if there is one.
-    standby: Option<String>,
-    folder: PathBuf,
-    guard: Child,
+    endpoints: BTreeMap<String, String>,
+    pub(crate) folder: PathBuf,
+    /// `None` if the cluster was started by hand.
+    guard: Option<Child>,
 }
 
 impl Hdfs {
@@ -70,7 +72,7 @@ impl Hdfs {
         Self::run(network.inside(node, &command)?)
     }
 
-    fn run(mut command: Command) -> Result<Self> {
+    pub(crate) fn run(mut command: Command) -> Result<Self> {
         let mut guard = command
             .stdin(Stdio::piped())
             .stdout(Stdio::piped())
@@ -79,22 +81,32 @@ impl Hdfs {
             .spawn()
             .context("run.sh")?;
         let output = guard.stdout.take().expect("standard output is piped");
-        let (mut url, mut web, mut standby, mut folder) = (None, None, None, None);
+        let mut folder = None;
         for line in BufReader::new(output).lines() {
             let line = line?;
-            match line.split_once('=') {
-                Some(("namenode", value)) => url = Some(value.to_owned()),
-                Some(("web", value)) => web = Some(value.to_owned()),
-                Some(("standby", value)) => standby = Some(value.to_owned()),
-                Some(("data", value)) => folder = Some(PathBuf::from(value)),
-                _ if line == "ready" => break,
-                _ => bail!("run.sh printed `{line}`"),
+            if line == "ready" {
+                return Self::open(folder.context("run.sh named no directory")?, Some(guard));
             }
+            folder = line.strip_prefix("data=").map(PathBuf::from).or(folder);
         }
-        match (url, web, folder) {
-            (Some(url), Some(web), Some(folder)) => Ok(Self { url, web, standby, folder, guard }),
-            _ => bail!("HDFS exited during startup ({})", guard.wait()?),
-        }
+        bail!("Hadoop exited during startup ({})", guard.wait()?)
+    }
+
+    /// Refers to the cluster that `start.sh` started in `folder`.
+    pub(crate) fn open(folder: PathBuf, guard: Option<Child>) -> Result<Self> {
+        let text = fs::read_to_string(folder.join("endpoints"))
+            .with_context(|| format!("found no Hadoop cluster in `{}`", folder.display()))?;
+        let pairs = text.lines().filter_map(|line| line.split_once('='));
+        let mut endpoints: BTreeMap<_, _> =
+            pairs.map(|(role, url)| (role.to_owned(), url.to_owned())).collect();
+        let name_node = endpoints.remove("namenode").zip(endpoints.remove("web"));
+        let (url, web) = name_node.context("the cluster has no NameNode")?;
+        Ok(Self { url, web, endpoints, folder, guard })
+    }
+
+    /// Returns the web address of a daemon, such as `datanode1`.
+    pub fn endpoint(&self, role: &str) -> Result<&str> {
+        self.endpoints.get(role).map(String::as_str).with_context(|| format!("the cluster has no `{role}`"))
     }
 
     /// Returns the `hdfs://` URL of an absolute path.
@@ -124,9 +136,12 @@ impl Hdfs {
 
     /// Activates `namenode2` and returns a superuser client for it. Kill `namenode1` first.
     pub fn fail_over(&self) -> Result<WebHdfs> {
-        let standby = self.standby.as_ref().context("this HDFS has no standby NameNode")?;
-        run(Command::new(script("activate.sh")).arg(&self.folder).arg("nn2"))?;
-        WebHdfs::new(standby, &superuser())
+        self.activate("nn2")?;
+        WebHdfs::new(self.endpoint("standby")?, &superuser())
+    }
+
+    pub(crate) fn activate(&self, id: &str) -> Result<()> {
+        run(Command::new(script("activate.sh")).arg(&self.folder).arg(id))
     }
 
     /// Restarts killed processes on their original ports and waits until HDFS is ready.
@@ -137,20 +152,21 @@ impl Hdfs {
 
 impl Drop for Hdfs {
     fn drop(&mut self) {
-        drop(self.guard.stdin.take());
+        let Some(guard) = &mut self.guard else { return };
+        drop(guard.stdin.take());
         // Wait for the cleanup, so that it does not overlap with the next test.
-        let _ = self.guard.wait();
+        let _ = guard.wait();
     }
 }
 
-fn superuser() -> String {
+pub(crate) fn superuser() -> String {
     // SAFETY: geteuid has no preconditions and cannot fail.
     let root = unsafe { libc::geteuid() } == 0;
     let named = std::env::var(SUPERUSER_VARIABLE).ok().filter(|name| !name.is_empty());
     named.filter(|_| !root).unwrap_or_else(|| "root".to_owned())
 }
 
-fn command(arguments: &[&str]) -> Command {
+pub(crate) fn command(arguments: &[&str]) -> Command {
     let mut command = Command::new(script("run.sh"));
     command.args(arguments);
     command

@@ -94,10 +94,14 @@ impl Namespaces {
         Ok(&self.node(node)?.address)
     }
 
+    /// Returns the name of a node's namespace.
+    pub fn namespace(&self, node: &str) -> Result<&str> {
+        self.node(node)?.namespace.as_deref().with_context(|| format!("`{node}` has no namespace"))
+    }
+
     /// Wraps `command` so that it runs in the namespace of `node`.
     pub fn inside(&self, node: &str, command: &Command) -> Result<Command> {
-        let namespace = self.node(node)?.namespace.as_deref();
-        let namespace = namespace.with_context(|| format!("`{node}` has no namespace"))?;
+        let namespace = self.namespace(node)?;
         let mut inside = Command::new("ip");
         // `ip` execs the command, so the child's process id is that of the command.
         inside.args(["netns", "exec", namespace]).arg(command.get_program()).args(command.get_args());

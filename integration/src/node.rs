@@ -73,9 +73,8 @@ impl Node {
     }
 
     /// Sends a signal to the process, ignoring errors.
-    pub fn signal(&self, signal: i32) {
-        // SAFETY: kill has no memory preconditions.
-        unsafe { libc::kill(self.pid as libc::pid_t, signal) };
+    pub fn signal(&self, number: i32) {
+        signal(self.pid, number)
     }
 
     /// Returns whether all threads of the process have exited. Its files and locks are released only then.
@@ -88,28 +87,17 @@ impl Node {
 
     /// Reads a field of `/proc/PID/status`, such as `VmRSS` or `VmHWM`, in bytes.
     pub fn memory_bytes(&self, name: &str) -> Option<u64> {
-        let status = fs::read_to_string(format!("/proc/{}/status", self.pid)).ok()?;
-        let line = status.lines().find_map(|line| line.strip_prefix(name)?.strip_prefix(':'))?;
-        Some(line.split_whitespace().next()?.parse::<u64>().ok()? * 1024)
+        memory_bytes(self.pid, name)
     }
 
     /// Returns the CPU time that all threads of the process have used so far.
     pub fn cpu_time(&self) -> Option<Duration> {
-        let stat = fs::read_to_string(format!("/proc/{}/stat", self.pid)).ok()?;
-        // The name in parentheses may contain spaces. User and system time are the 12th and 13th fields after
-        // it.
-        let fields: Vec<&str> = stat.rsplit_once(')')?.1.split_whitespace().collect();
-        let ticks = fields.get(11)?.parse::<u64>().ok()? + fields.get(12)?.parse::<u64>().ok()?;
-        // SAFETY: sysconf has no preconditions.
-        let ticks_per_second = unsafe { libc::sysconf(libc::_SC_CLK_TCK) } as u64;
-        Some(Duration::from_millis(ticks * 1000 / ticks_per_second))
+        cpu_time(self.pid)
     }
 
     /// Returns the last lines of the log, for error messages.
     pub fn log_tail(&self) -> String {
-        let log = fs::read_to_string(&self.log).unwrap_or_default();
-        let lines: Vec<&str> = log.lines().collect();
-        lines[lines.len().saturating_sub(LOG_TAIL_LINES)..].join("\n")
+        log_tail(&self.log)
     }
 }
 
@@ -118,4 +106,32 @@ impl Drop for Node {
         drop(self.guard.stdin.take());
         let _ = self.guard.wait();
     }
+}
+
+pub(crate) fn signal(pid: u32, number: i32) {
+    // SAFETY: kill has no memory preconditions.
+    unsafe { libc::kill(pid as libc::pid_t, number) };
+}
+
+pub(crate) fn memory_bytes(pid: u32, name: &str) -> Option<u64> {
+    let status = fs::read_to_string(format!("/proc/{pid}/status")).ok()?;
+    let line = status.lines().find_map(|line| line.strip_prefix(name)?.strip_prefix(':'))?;
+    Some(line.split_whitespace().next()?.parse::<u64>().ok()? * 1024)
+}
+
+pub(crate) fn cpu_time(pid: u32) -> Option<Duration> {
+    let stat = fs::read_to_string(format!("/proc/{pid}/stat")).ok()?;
+    // The name in parentheses may contain spaces. User and system time are the 12th and 13th fields after
+    // it.
+    let fields: Vec<&str> = stat.rsplit_once(')')?.1.split_whitespace().collect();
+    let ticks = fields.get(11)?.parse::<u64>().ok()? + fields.get(12)?.parse::<u64>().ok()?;
+    // SAFETY: sysconf has no preconditions.
+    let ticks_per_second = unsafe { libc::sysconf(libc::_SC_CLK_TCK) } as u64;
+    Some(Duration::from_millis(ticks * 1000 / ticks_per_second))
+}
+
+pub(crate) fn log_tail(file: &Path) -> String {
+    let log = fs::read_to_string(file).unwrap_or_default();
+    let lines: Vec<&str> = log.lines().collect();
+    lines[lines.len().saturating_sub(LOG_TAIL_LINES)..].join("\n")
 }

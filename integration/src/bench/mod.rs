@@ -16,3 +16,4 @@ pub mod scheduling;
 pub mod scale;
 pub mod submissions;
 pub mod nexmark;
+pub mod yarn;

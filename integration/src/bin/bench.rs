@@ -217,6 +217,9 @@ enum Command {
         #[arg(long)]
         seed: Option<u64>,
     },
+    /// Measures Thalweg on a real YARN cluster, or injects faults there
+    #[command(subcommand)]
+    Yarn(bench::yarn::Part),
     /// Runs TPC-H on one engine in this process; used by `tpch` and `cluster`
     #[command(hide = true)]
     Engine {
@@ -298,6 +301,10 @@ fn option(text: &str) -> Result<(String, String), String> {
 }
 
 fn main() -> Result<ExitCode> {
+    // YARN containers run a copy of this binary under that name, and pass no `node`.
+    if std::env::args().next().is_some_and(|program| program.ends_with("/thalweg")) {
+        return Ok(act_as_thalweg(std::env::args().skip(1)));
+    }
     let Cli { json, command } = Cli::parse();
     let report = match command {
         Command::Data { scale } => {
@@ -312,11 +319,7 @@ fn main() -> Result<ExitCode> {
             bench::nexmark::run_in_process(&arguments.workload())?;
             return Ok(ExitCode::SUCCESS);
         }
-        Command::Node { arguments } => {
-            thalweg::memory::keep_freed_buffers();
-            let arguments = std::iter::once("thalweg".to_owned()).chain(arguments);
-            return Ok(thalweg::command::Cli::parse_from(arguments).run());
-        }
+        Command::Node { arguments } => return Ok(act_as_thalweg(arguments)),
         Command::Tpch { workload, rounds, engines } => {
             bench::tpch::run(&engines, &workload.workload()?, rounds)?
         }
@@ -325,6 +328,11 @@ fn main() -> Result<ExitCode> {
     };
     report.print(json.as_deref())?;
     Ok(ExitCode::SUCCESS)
+}
+
+fn act_as_thalweg(arguments: impl IntoIterator<Item = String>) -> ExitCode {
+    thalweg::memory::keep_freed_buffers();
+    thalweg::command::Cli::parse_from(std::iter::once("thalweg".to_owned()).chain(arguments)).run()
 }
 
 #[tokio::main]
@@ -394,6 +402,7 @@ async fn on_cluster(command: Command) -> Result<Report> {
             let config = ClusterConfig::new(binary, exactly_once::WORKERS, exactly_once::SLOTS);
             exactly_once_drill(config, drill).await
         }
+        Command::Yarn(part) => part.run(&binary.path).await,
         _ => unreachable!("the other commands need no cluster"),
     }
 }
