@@ -34,3 +34,4 @@ mod stream_kill;
 mod tls;
 mod tpch;
 mod watched_folder;
+mod yarn;
