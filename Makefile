@@ -11,7 +11,7 @@ export THALWEG_CACHE CARGO_TARGET_DIR
 
 # `dev` builds fastest and shares its build with `make test`. Use `make run PROFILE=release` to measure.
 PROFILE ?= dev
-PROFILE_DIR := $(if $(filter dev,$(PROFILE)),debug,$(PROFILE))
+PROFILE_DIR = $(if $(filter dev,$(PROFILE)),debug,$(PROFILE))
 THALWEG := $(CARGO_TARGET_DIR)/$(PROFILE_DIR)/thalweg
 
 # `--workspace` everywhere: one set of features, hence one build of each dependency.
@@ -36,6 +36,10 @@ run: build ## Builds, makes sample data, runs the example ETL script in this pro
 run-cluster: build ## Starts three JobManagers and two workers, and kills the leader under a running job.
 	@examples/quorum.sh "$(THALWEG)"
 
+.PHONY: run-yarn
+run-yarn: build ## Starts a real Hadoop, runs the example ETL script as a YARN application and shows its output in HDFS.
+	@examples/yarn.sh "$(THALWEG)"
+
 .PHONY: run-stream
 run-stream: build ## Counts auction bids per second until Ctrl-C.
 	@"$(THALWEG)" sql -f examples/stream.sql
@@ -49,6 +53,11 @@ sql: build ## Opens the interactive SQL shell.
 .PHONY: fmt
 fmt: ## Formats the code.
 	cargo fmt --all
+
+.PHONY: protos
+protos: ## Regenerates the checked-in Rust code of Hadoop's messages from the .proto files.
+	integration/services/require.sh protoc
+	cargo run --locked --manifest-path integration/protos/Cargo.toml --target-dir "$(THALWEG_CACHE)/target-protos"
 
 .PHONY: lint
 lint: ## Checks format, lints and documentation, warnings denied.
@@ -113,7 +122,7 @@ fuzz: ## Fuzzes the decoders and the SQL parser for TIME=60 seconds each (TARGET
 
 .PHONY: services
 services: ## Installs the packages and jars that the test services need.
-	integration/services/require.sh c++ java mvn curl openssl ss ip pg_ctlcluster
+	integration/services/require.sh c++ java mvn curl openssl ss ip pg_ctlcluster strip krb5kdc kadmin.local kinit faketime
 	integration/services/hadoop/fetch.sh
 	integration/services/kafka/fetch.sh
 
@@ -132,6 +141,24 @@ bench-nexmark: ## Prints Nexmark's queries (ARGS="--queries q0,q5 --events 30000
 	cargo build $(CARGO_FLAGS) --release --bins
 	mkdir -p "$(THALWEG_CACHE)/bench"
 	$(BENCH) nexmark --json "$(THALWEG_CACHE)/bench/nexmark.json" $(ARGS)
+
+# PROFILE=dev on the command line overrides this.
+bench-yarn drill-yarn: PROFILE = release
+
+.PHONY: bench-yarn
+bench-yarn: ## Measures on a real YARN, beside Flink (PARTS="latency startup scale locality"; the last needs root).
+	cargo build $(CARGO_FLAGS) --profile $(PROFILE) --bins
+	integration/services/require.sh strip ip
+	mkdir -p "$(THALWEG_CACHE)/bench"
+	for part in $(or $(PARTS),latency startup scale locality); do \
+	  "$(CARGO_TARGET_DIR)/$(PROFILE_DIR)/bench" yarn $$part --json "$(THALWEG_CACHE)/bench/yarn-$$part.json"; \
+	done
+
+.PHONY: drill-yarn
+drill-yarn: ## Kills containers and Hadoop daemons under a batch and a stream on YARN (ROUNDS=50, SEED=...).
+	cargo build $(CARGO_FLAGS) --profile $(PROFILE) --bins
+	integration/services/require.sh strip
+	"$(CARGO_TARGET_DIR)/$(PROFILE_DIR)/bench" yarn drill --rounds $(or $(ROUNDS),50) $(if $(SEED),--seed $(SEED))
 
 .PHONY: duckdb
 duckdb: ## Installs DuckDB for comparison into the cache folder.
