@@ -40,14 +40,14 @@ pub enum Error {
     Unavailable { server: String, reason: String },
 
     #[error(
-        "found no active YARN ResourceManager ({0}); check that it runs, and `yarn.resourcemanager.webapp.address` \
-         and `yarn.resourcemanager.ha.rm-ids` in `yarn-site.xml`"
+        "found no active YARN ResourceManager ({0}); check that it runs, and \
+         `yarn.resourcemanager.webapp.address` and `yarn.resourcemanager.ha.rm-ids` in `yarn-site.xml`"
     )]
     NoResourceManager(String),
 
     #[error(
-        "cannot understand the ResourceManager's answer ({0}); check that `yarn.resourcemanager.webapp.address` \
-         names the web port of a ResourceManager of Hadoop 3.2 to 3.5"
+        "cannot understand the ResourceManager's answer ({0}); check that \
+         `yarn.resourcemanager.webapp.address` names the web port of a ResourceManager of Hadoop 3.2 to 3.5"
     )]
     Protocol(String),
 

@@ -65,8 +65,8 @@ impl Http {
         let server = url.authority();
         let Some(login) = &self.login else {
             return Err(Error::Invalid(format!(
-                "`{server}` requires Kerberos, but `hadoop.security.authentication` is not `kerberos`; check that \
-                 `HADOOP_CONF_DIR` has this cluster's `core-site.xml`"
+                "`{server}` requires Kerberos, but `hadoop.security.authentication` is not `kerberos`; \
+                 check that `HADOOP_CONF_DIR` has this cluster's `core-site.xml`"
             )));
         };
         let ticket = (header::AUTHORIZATION, login.negotiate(host(&url)).await?);

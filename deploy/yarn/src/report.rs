@@ -9,7 +9,6 @@ use crate::id::ApplicationId;
 pub struct Report {
     pub id: ApplicationId,
     pub user: String,
-    pub name: String,
     pub queue: String,
     pub state: State,
     /// `UNDEFINED`, `SUCCEEDED`, `FAILED` or `KILLED`.
@@ -88,7 +87,8 @@ const ADVICE: &[(&[&str], &str)] = &[
     (&["Failed to renew token"], "check `yarn.resourcemanager.principal` in `yarn-site.xml`"),
     (
         &["impersonate", "Unauthorized connection for super-user"],
-        "an unmanaged application needs `hadoop.proxyuser.*` rights; ask for them, or use `thalweg yarn-session`",
+        "an unmanaged application needs `hadoop.proxyuser.*` rights; ask for them, or use `thalweg \
+         yarn-session`",
     ),
     (&["privilege to see"], "its owner can allow that with `yarn.view.acls`"),
     (&["Unauthorized attempt to kill"], "its owner can allow that with `yarn.modify.acls`"),
@@ -144,7 +144,7 @@ mod tests {
     #[test]
     fn stack_traces_give_way_to_advice() {
         let message = "org.a.YarnException: org.a.AccessControlException: Clock skew too great.\n\
-                       \tat org.a.B.c(B.java:1)\nCaused by: org.a.IOException: Clock skew too great.\n\t... 12 more";
+                       \tat a.B.c()\nCaused by: org.a.IOException: Clock skew too great.\n\t... 12 more";
         assert_eq!(explain(message), "Clock skew too great; synchronize the clocks of the cluster's hosts");
     }
 }

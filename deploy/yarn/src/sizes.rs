@@ -32,8 +32,8 @@ pub fn check(options: &Options, maximum: Size) -> Result<(), Error> {
         ] {
             if needed > limit {
                 return Err(Error::Invalid(format!(
-                    "{what} needs {needed} {unit}, but YARN's maximum for a container is {limit} {unit}; lower \
-                     `{option}`"
+                    "{what} needs {needed} {unit}, but YARN's maximum for a container is {limit} {unit}; \
+                     lower `{option}`"
                 )));
             }
         }

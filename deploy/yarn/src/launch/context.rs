@@ -47,7 +47,6 @@ impl Manifest {
             environment: environment.collect(),
             command: vec![command(process, arguments)],
             application_ac_ls: acls.collect(),
-            ..Default::default()
         }
     }
 

@@ -64,13 +64,11 @@ impl Resource {
                 host: Some(host.into()),
                 port: Some(port),
                 file: Some(path.into()),
-                ..Default::default()
             }),
             size: Some(self.size_bytes as i64),
             timestamp: Some(self.timestamp_ms as i64),
             r#type: Some(kind.into()),
             visibility: Some(visibility.into()),
-            ..Default::default()
         }
     }
 }

@@ -35,7 +35,8 @@ pub async fn copy(
             StatusCode::NOT_FOUND | StatusCode::TEMPORARY_REDIRECT => continue,
             _ if response.text().await?.contains("not authorized") => {
                 return Err(Error::Invalid(format!(
-                    "user `{}` may not read the logs of `{container}`; its owner can allow that with `yarn.view.acls`",
+                    "user `{}` may not read the logs of `{container}`; its owner can allow that with \
+                     `yarn.view.acls`",
                     client.user()
                 )));
             }

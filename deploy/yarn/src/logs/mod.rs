@@ -86,7 +86,8 @@ async fn copy_running(
     if !failures.is_empty() {
         let failures = Vec::from_iter(failures.into_values()).join("; ");
         return Err(Error::Invalid(format!(
-            "cannot get the logs from every NodeManager ({failures}); look in `yarn.nodemanager.log-dirs` there"
+            "cannot get the logs from every NodeManager ({failures}); look in `yarn.nodemanager.log-dirs` \
+             there"
         )));
     }
     Ok(is_found)

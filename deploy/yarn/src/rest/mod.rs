@@ -74,7 +74,6 @@ impl ResourceManager {
         Ok(Report {
             id,
             user: field("user"),
-            name: field("name"),
             queue: field("queue"),
             state,
             final_status: field("finalStatus"),

@@ -116,7 +116,11 @@ mod tests {
 
     #[test]
     fn fair_and_fifo_queues_are_understood() {
-        let queue = json!({"queueName": "root.etl", "usedResources": {"memory": 512}, "maxResources": {"memory": 1024}});
+        let queue = json!({
+            "queueName": "root.etl",
+            "usedResources": {"memory": 512},
+            "maxResources": {"memory": 1024},
+        });
         let fair = json!({"rootQueue": {"childQueues": {"queue": [queue]}}});
         assert_eq!(wait(fair, "root.etl"), "queue root.etl is full: 0 pending, 0.5 GB free");
         let fifo = json!({"type": "fifoScheduler"});

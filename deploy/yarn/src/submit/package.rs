@@ -116,7 +116,8 @@ impl<'a> Package<'a> {
         let keytab = client.options.get(&options::KERBEROS_KEYTAB)?;
         if self.shipment.contains(keytab.as_ref()) {
             return Err(Error::Invalid(format!(
-                "`yarn.ship-files` would give the keytab `{keytab}` to the workers; move it out of what is shipped"
+                "`yarn.ship-files` would give the keytab `{keytab}` to the workers; move it out of what is \
+                 shipped"
             )));
         }
         Ok(())
