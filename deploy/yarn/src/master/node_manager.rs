@@ -26,10 +26,10 @@ use crate::{
 };
 
 const PROTOCOL: &str = "org.apache.hadoop.yarn.api.ContainerManagementProtocolPB";
-/// How long to wait for a NodeManager that is away. After that, another container is the faster way.
+/// How long to wait for a NodeManager that is away. After that, another container is the faster way. One that
+/// has taken the call gets Hadoop's full RPC timeout, because a large batch is slow on a busy node.
 const RETRY_FOR: Duration = Duration::from_secs(10);
 const RETRY_DELAY: Duration = Duration::from_millis(500);
-const CALL_TIMEOUT: Duration = Duration::from_secs(30);
 
 pub(super) struct NodeManager {
     node: String,
@@ -39,7 +39,7 @@ pub(super) struct NodeManager {
 
 impl NodeManager {
     pub fn new(Batch { node, token, containers, .. }: Batch, settings: &rpc::Settings) -> Self {
-        let settings = rpc::Settings { retry_for: RETRY_FOR, call_timeout: CALL_TIMEOUT, ..settings.clone() };
+        let settings = rpc::Settings { retry_for: RETRY_FOR, ..settings.clone() };
         let client = Client::new(PROTOCOL, vec![node.clone()], Auth::Token(token), settings);
         Self { node, containers, client }
     }

@@ -173,9 +173,8 @@ fn a_new_leader_takes_the_replay_and_then_undoes_what_is_no_longer_wanted() {
     scene.leader.obey(Order::Release(fleet_id(id(9))));
 
     assert_eq!(scene.request().response_id, lost.response_id);
-    assert!(
-        matches!(&scene.respond(granting(&lost, 2))[..], [Event::Granted { grant, .. }] if grant.shape == SMALL)
-    );
+    let events = scene.respond(granting(&lost, 2));
+    assert!(matches!(&events[..], [Event::Granted { grant, .. }] if grant.shape == SMALL));
     assert_eq!(scene.leader.pause(), Duration::ZERO);
     let next = scene.heartbeat();
     assert_eq!((rows(&next).as_str(), next.release.len()), ("*=0", 1));
