@@ -16,7 +16,7 @@ use hdfs_native::HdfsError;
 use thalweg_hadoop::{name_node::NameNode, rpc};
 use tokio::{runtime::Handle, sync::Mutex};
 
-use super::hadoop_conf::HadoopConf;
+use super::{hadoop_conf::HadoopConf, retry::NOT_ADMITTED};
 
 /// The access check for one name service.
 #[derive(Debug)]
@@ -81,5 +81,5 @@ fn refusal(error: rpc::Error) -> Option<HdfsError> {
         ),
         _ => return None,
     };
-    Some(HdfsError::SASLError(reason))
+    Some(HdfsError::FatalRPCError(NOT_ADMITTED.to_owned(), reason))
 }

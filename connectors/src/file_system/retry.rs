@@ -37,6 +37,9 @@ const CALL_TIMEOUT_MAX: Duration = Duration::from_secs(20);
 const BACKOFF_MIN: Duration = Duration::from_millis(100);
 const BACKOFF_MAX: Duration = Duration::from_secs(3);
 
+/// The exception class under which the access check reports a refusal.
+pub(super) const NOT_ADMITTED: &str = "NotAdmitted";
+
 /// Describes an HDFS call for error messages.
 #[derive(Debug, Clone, Copy)]
 pub struct Call<'a> {
@@ -128,6 +131,13 @@ pub fn final_error(call: Call<'_>, error: HdfsError) -> Error {
                      (HADOOP_USER_NAME, or the Kerberos login)",
             source: first_line(error).into(),
         },
+        NOT_ADMITTED => Error::PermissionDenied {
+            user: "this process".to_owned(),
+            action: call.action,
+            path,
+            advice: "it needs valid credentials",
+            source: first_line(error).into(),
+        },
         "DSQuotaExceededException" | "NSQuotaExceededException" | "QuotaExceededException" => {
             Error::DiskFull { path, source: first_line(error).into() }
         }
@@ -143,9 +153,7 @@ fn refused_user(error: &HdfsError) -> Option<String> {
 /// Returns the message without the Java stack trace.
 fn first_line(error: HdfsError) -> String {
     let text = match error {
-        HdfsError::RPCError(_, message)
-        | HdfsError::FatalRPCError(_, message)
-        | HdfsError::SASLError(message) => message,
+        HdfsError::RPCError(_, message) | HdfsError::FatalRPCError(_, message) => message,
         other => other.to_string(),
     };
     text.lines().next().unwrap_or_default().to_owned()
