@@ -2,7 +2,10 @@
 
 use clap::ValueEnum;
 use thalweg_scheduler::LogRing;
-use tracing_subscriber::{EnvFilter, Layer as _, layer::SubscriberExt as _, util::SubscriberInitExt as _};
+use tracing::level_filters::LevelFilter;
+use tracing_subscriber::{
+    EnvFilter, Layer as _, filter::Targets, layer::SubscriberExt as _, util::SubscriberInitExt as _,
+};
 
 /// The format of log lines.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, ValueEnum)]
@@ -38,6 +41,10 @@ pub fn init(args: &LogArgs, default_level: &str, ring: Option<LogRing>) -> anyho
     };
     let kept =
         ring.map(|ring| tracing_subscriber::fmt::layer().with_writer(move || ring.clone()).with_ansi(false));
-    tracing_subscriber::registry().with(filter).with(lines).with(kept).init();
+    let finest = filter.max_level_hint().unwrap_or(LevelFilter::TRACE);
+    // Below `info`, the HDFS client logs token passwords and encryption keys.
+    let no_secrets =
+        Targets::new().with_default(finest).with_target("hdfs_native", finest.min(LevelFilter::INFO));
+    tracing_subscriber::registry().with(filter).with(no_secrets).with(lines).with(kept).init();
     Ok(())
 }
