@@ -19,13 +19,14 @@ const FILE_NAMES: [&str; 2] = ["config.yaml", "flink-conf.yaml"];
 const FOLDER_VARIABLES: [&str; 2] = ["THALWEG_CONF_DIR", "FLINK_CONF_DIR"];
 /// Prefixes of Flink's option names. An unknown option with such a prefix is reported as having no effect,
 /// not as a typo.
-const FLINK_PREFIXES: [&str; 44] = [
+const FLINK_PREFIXES: [&str; 45] = [
     "akka",
     "blob",
     "classloader",
     "client",
     "cluster",
     "compiler",
+    "containerized",
     "env",
     "execution",
     "external-resource",
@@ -66,6 +67,15 @@ const FLINK_PREFIXES: [&str; 44] = [
     "yarn",
 ];
 
+/// Options whose items are separated by semicolons, as in Flink.
+const SEMICOLON_LISTS: [&str; 5] = [
+    options::YARN_SHIP_FILES.name,
+    options::YARN_SHIP_ARCHIVES.name,
+    options::YARN_PROVIDED_LIB_DIRS.name,
+    options::EXTERNAL_RESOURCES.name,
+    options::KERBEROS_FILE_SYSTEMS.name,
+];
+
 /// The flags that set options.
 #[derive(Debug, Clone, Default, clap::Args)]
 pub struct ConfigArgs {
@@ -86,7 +96,7 @@ pub struct Config {
     pub warnings: Vec<String>,
 }
 
-fn key_and_value(text: &str) -> Result<(String, String), String> {
+pub(crate) fn key_and_value(text: &str) -> Result<(String, String), String> {
     match text.split_once('=') {
         Some((key, value)) if !key.trim().is_empty() => Ok((key.trim().to_owned(), value.trim().to_owned())),
         _ => Err(format!("`{text}` is not `key=value`")),
@@ -158,7 +168,7 @@ fn read(path: &Path) -> Result<BTreeMap<String, String>> {
     parse_yaml(&text).with_context(|| format!("`{}` is not a configuration file", path.display()))
 }
 
-/// Flattens YAML: nested keys are joined with dots and lists with commas.
+/// Flattens YAML: nested keys are joined with dots and lists with their option's separator.
 fn parse_yaml(text: &str) -> Result<BTreeMap<String, String>> {
     let mut options = BTreeMap::new();
     match serde_yaml_ng::from_str(text)? {
@@ -181,7 +191,8 @@ fn flatten(prefix: &str, value: &Value, options: &mut BTreeMap<String, String>) 
     if let Value::Sequence(items) = value {
         let items = items.iter().map(scalar).collect::<Option<Vec<_>>>();
         let items = items.with_context(|| format!("`{prefix}` must be a list of plain values"))?;
-        options.insert(prefix.to_owned(), items.join(","));
+        let separator = if SEMICOLON_LISTS.contains(&prefix) { ";" } else { "," };
+        options.insert(prefix.to_owned(), items.join(separator));
     } else if let Some(text) = scalar(value) {
         options.insert(prefix.to_owned(), text);
     }
@@ -262,7 +273,7 @@ fn check(options: &BTreeMap<String, String>) -> Result<Vec<String>> {
     let mut warnings = Vec::new();
     let mut without_effect = Vec::new();
     for (name, value) in options {
-        if options::check(name, value)? {
+        if options::check(name, value)? || is_open_ended(name) {
             continue;
         }
         match options::nearest(name) {
@@ -275,6 +286,19 @@ fn check(options: &BTreeMap<String, String>) -> Result<Vec<String>> {
         warnings.push(format!("options without effect here: {}", without_effect.join(", ")));
     }
     Ok(warnings)
+}
+
+/// Returns whether an option belongs to a family in which the user chooses part of the name.
+fn is_open_ended(name: &str) -> bool {
+    const FAMILIES: [(&str, &str); 6] = [
+        ("flink.hadoop.", ""),
+        ("flink.yarn.", ""),
+        ("containerized.master.env.", ""),
+        ("containerized.taskmanager.env.", ""),
+        ("external-resource.", ".amount"),
+        ("external-resource.", ".yarn.config-key"),
+    ];
+    FAMILIES.iter().any(|(prefix, suffix)| name.starts_with(prefix) && name.ends_with(suffix))
 }
 
 fn is_flink_option(name: &str) -> bool {
@@ -296,6 +320,7 @@ mod tests {
         let expected = pairs(&[("io.tmp.dirs", "/a,/b"), ("rest.address", "host"), ("rest.port", "9000")]);
         assert_eq!(parse_yaml(nested).unwrap(), expected);
         assert_eq!(parse_yaml(flat).unwrap(), expected);
+        assert_eq!(parse_yaml("yarn.ship-files: [a, b]").unwrap(), pairs(&[("yarn.ship-files", "a;b")]));
         assert!(parse_yaml("").unwrap().is_empty());
         assert!(parse_yaml("- a").is_err());
         assert!(parse_yaml("a: [").is_err());
@@ -330,6 +355,9 @@ mod tests {
             ("rest.prot", "1"),
             ("metrics.reporter.prom.port", "9249"),
             ("nonsense", "x"),
+            ("flink.hadoop.dfs.replication", "1"),
+            ("containerized.master.env.TZ", "UTC"),
+            ("external-resource.gpu.amount", "1"),
             ("rest.port", "1"),
         ]))
         .unwrap();
