@@ -18,7 +18,7 @@ use crate::{
     backend::{Backend, Jobs},
     embedded::Embedded,
     job_id,
-    remote::Remote,
+    remote::{Remote, Rest},
     rows::Rows,
 };
 
@@ -66,7 +66,12 @@ impl Client {
 
     /// Connects to the JobManager at `address` (`host:port`), using the token in `options` if there is one.
     pub async fn remote(address: &str, options: Options) -> Result<Client> {
-        let remote = Remote::connect(address, &options).await?;
+        Client::connect(Rest::new(address, &options)?, options).await
+    }
+
+    /// Connects to the cluster behind a REST client, such as that of a [YARN session](crate::yarn::Cluster).
+    pub async fn connect(rest: Rest, options: Options) -> Result<Client> {
+        let remote = Remote::over(rest).await?;
         Ok(Client { session: remote.session(options)?, backend: Box::new(remote) })
     }
 

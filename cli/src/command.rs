@@ -1,23 +1,33 @@
 //! The command line: one module for each command. Verbs, flags and wording are Flink's where Flink has them.
 
-use std::process::ExitCode;
+use std::{env, path::PathBuf, process::ExitCode};
 
 use anyhow::Result;
-use clap::{Parser, Subcommand};
+use clap::{ArgMatches, CommandFactory as _, FromArgMatches as _, Parser, Subcommand};
+use thalweg_deploy::system::Role;
+use thalweg_graph::Options;
 use thalweg_scheduler::LogRing;
+use thalweg_yarn::{launch::Manifest, login};
 use tokio::runtime::{Builder, Runtime};
 
 use crate::{
+    config::{self, ConfigArgs},
     logging::{self, LogArgs},
     output,
     runner::{Interrupted, StatementFailed},
 };
 
+// Flags that several commands share.
+mod flink_flags;
 mod address;
+mod cluster;
+mod application_flags;
+
 mod cancel;
 mod info;
 mod jobmanager;
 mod list;
+mod logs;
 mod quorum;
 mod rescale;
 mod run;
@@ -27,6 +37,8 @@ mod sql;
 mod token;
 mod transactions;
 mod worker;
+mod yarn_container;
+mod yarn_session;
 
 /// Runs Flink SQL as batch and streaming jobs, in one process or on a cluster
 #[derive(Debug, Parser)]
@@ -56,30 +68,65 @@ enum Command {
     Checkpoint(savepoint::CheckpointArgs),
     Rescale(rescale::Args),
     Transactions(transactions::Args),
+    YarnSession(yarn_session::Args),
+    Logs(logs::Args),
+    /// The same as `run -t yarn-application`
+    #[command(hide = true)]
+    RunApplication(run::Args),
+    #[command(hide = true)]
+    YarnContainer(yarn_container::Args),
+}
+
+/// Parses the process's arguments, sets up its Kerberos login and runs the command.
+///
+/// # Safety
+///
+/// The login changes the environment, so no other thread may be running.
+pub unsafe fn main() -> ExitCode {
+    let definition = Cli::command();
+    let words = flink_flags::expand(&definition, env::args_os());
+    let matches = definition.get_matches_from(words);
+    let cli = Cli::from_arg_matches(&matches).unwrap_or_else(|error| error.exit());
+    match cli.options(&matches).and_then(|options| Ok(login::from_options(&options)?)) {
+        // SAFETY: the caller guarantees that this is the only thread.
+        Ok(login) => unsafe { login.install() },
+        Err(error) => return report(&error),
+    }
+    cli.run()
 }
 
 impl Cli {
     /// Runs the selected command and returns the process's exit code.
     pub fn run(self) -> ExitCode {
-        match self.dispatch() {
-            Ok(()) => ExitCode::SUCCESS,
-            Err(error) if output::is_closed_pipe(&error) => ExitCode::from(SIGPIPE_CODE),
-            Err(error) if error.is::<Interrupted>() => ExitCode::from(SIGINT_CODE),
-            // The error has already been printed.
-            Err(error) if error.is::<StatementFailed>() => ExitCode::FAILURE,
-            Err(error) => {
-                eprintln!("error: {error:#}");
-                ExitCode::FAILURE
-            }
+        self.dispatch().map_or_else(|error| report(&error), |()| ExitCode::SUCCESS)
+    }
+
+    /// Reads the options that the command is going to run with.
+    fn options(&self, mut matches: &ArgMatches) -> Result<Options> {
+        if let Command::YarnContainer(args) = &self.command {
+            return Ok(Manifest::install()?.options_of(args.role()));
         }
+        while let Some((_, inner)) = matches.subcommand() {
+            matches = inner;
+        }
+        // Not every command has these flags.
+        let config = matches.try_get_one::<PathBuf>("config").ok().flatten().cloned();
+        let define = matches.try_get_many("define").ok().flatten().into_iter().flatten().cloned().collect();
+        // The command reports an invalid configuration if it needs one.
+        Ok(config::load(&ConfigArgs { config, define }).unwrap_or_default().options)
     }
 
     fn dispatch(self) -> Result<()> {
-        let is_server = matches!(self.command, Command::Jobmanager(_) | Command::Worker(_));
-        // Client commands report problems themselves, so by default they log only errors.
+        let server = match &self.command {
+            Command::Jobmanager(_) => Some(Role::JobManager),
+            Command::Worker(_) => Some(Role::Worker),
+            Command::YarnContainer(args) => Some(args.role()),
+            _ => None,
+        };
         let log = LogRing::default();
-        let ring = matches!(self.command, Command::Jobmanager(_)).then(|| log.clone());
-        logging::init(&self.log, if is_server { SERVER_LOG } else { "error" }, ring)?;
+        let ring = (server == Some(Role::JobManager)).then(|| log.clone());
+        // Client commands report problems themselves, so by default they log only errors.
+        logging::init(&self.log, if server.is_some() { SERVER_LOG } else { "error" }, ring)?;
         let runtime = runtime()?;
         match self.command {
             Command::Sql(args) => sql::run(&runtime, args),
@@ -97,6 +144,10 @@ impl Cli {
             Command::Transactions(args) => runtime.block_on(transactions::run(args)),
             Command::Rescale(args) => runtime.block_on(rescale::run(args)),
             Command::Checkpoint(args) => runtime.block_on(savepoint::checkpoint(args)),
+            Command::YarnSession(args) => runtime.block_on(yarn_session::run(args)),
+            Command::Logs(args) => runtime.block_on(logs::run(args)),
+            Command::RunApplication(args) => runtime.block_on(run::run(args.in_application())),
+            Command::YarnContainer(args) => runtime.block_on(yarn_container::run(args, log)),
         }
     }
 }
@@ -108,6 +159,20 @@ const SERVER_LOG: &str = "info,openraft=warn";
 const SIGINT_CODE: u8 = 130;
 const SIGPIPE_CODE: u8 = 141;
 
+/// Prints an error unless it needs no message, and returns its exit code.
+fn report(error: &anyhow::Error) -> ExitCode {
+    if output::is_closed_pipe(error) {
+        return ExitCode::from(SIGPIPE_CODE);
+    }
+    if error.is::<Interrupted>() {
+        return ExitCode::from(SIGINT_CODE);
+    }
+    if !error.is::<StatementFailed>() {
+        eprintln!("error: {error:#}");
+    }
+    ExitCode::FAILURE
+}
+
 /// Builds the runtime for RPC, file I/O and timers. Tasks compute on the worker's own threads.
 fn runtime() -> Result<Runtime> {
     Ok(Builder::new_multi_thread().worker_threads(2).thread_name("thalweg-io").enable_all().build()?)
@@ -115,4 +180,14 @@ fn runtime() -> Result<Runtime> {
 
 fn warn(warnings: &[String]) {
     warnings.iter().for_each(|warning| eprintln!("[WARNING] {warning}"));
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn no_command_has_conflicting_flags() {
+        Cli::command().debug_assert();
+    }
 }

@@ -35,6 +35,9 @@ pub mod interrupt;
 pub mod terminal;
 pub mod runner;
 pub mod shell;
+mod server;
+pub mod yarn;
+mod container;
 pub mod command;
 
 pub use client::{Client, Execution};

@@ -2,7 +2,6 @@
 
 use std::process::ExitCode;
 
-use clap::Parser as _;
 use thalweg::large_buffers::LargeBuffers;
 
 #[global_allocator]
@@ -10,5 +9,6 @@ static ALLOCATOR: LargeBuffers = LargeBuffers;
 
 fn main() -> ExitCode {
     thalweg::memory::keep_freed_buffers();
-    thalweg::command::Cli::parse().run()
+    // SAFETY: no other thread has been started.
+    unsafe { thalweg::command::main() }
 }

@@ -26,6 +26,7 @@ use crate::{
 
 mod events;
 mod http;
+mod job_managers;
 mod rest;
 mod operator;
 
@@ -45,7 +46,10 @@ pub struct Remote {
 impl Remote {
     /// Connects to the JobManager at `address` (`host:port`) and reads the cluster's slot count.
     pub async fn connect(address: &str, options: &Options) -> Result<Remote> {
-        let rest = Rest::new(address, options)?;
+        Remote::over(Rest::new(address, options)?).await
+    }
+
+    pub(crate) async fn over(rest: Rest) -> Result<Remote> {
         let slots = rest.slots().await?;
         Ok(Remote { rest, slots, source_maps: Default::default(), prelude: String::new() })
     }

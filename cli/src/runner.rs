@@ -19,13 +19,15 @@ use thalweg_graph::{
     options::{self, ResultMode},
 };
 use thalweg_plan::{Session, Statement, StatementKind, session_config::session_zone};
+use thalweg_scheduler::JobProgress;
+use tokio::time::sleep;
 
 use crate::{
     backend::{Jobs, ProgressStream},
     client::{Client, Execution, ended},
     interrupt::Shutdown,
     output::{Format, RowPrinter, ScreenSize, Style},
-    progress::Bars,
+    progress::{Bars, QUIET_TIME, WaitNotices},
     report,
     rows::Rows,
     terminal::{self, Unechoed},
@@ -52,6 +54,17 @@ pub enum Next {
 #[derive(Debug, thiserror::Error)]
 #[error("interrupted")]
 pub struct Interrupted;
+
+/// Awaits `work`, or fails with [`Interrupted`] if a signal arrives first.
+pub(crate) async fn interruptible<T>(
+    shutdown: &mut Shutdown,
+    work: impl Future<Output = Result<T, impl Into<anyhow::Error>>>,
+) -> Result<T> {
+    tokio::select! {
+        result = work => result.map_err(Into::into),
+        _ = shutdown.requested() => Err(Interrupted.into()),
+    }
+}
 
 /// The error for a script that failed. The reason has already been printed.
 #[derive(Debug, thiserror::Error)]
@@ -111,10 +124,7 @@ impl Runner {
 
     async fn run_statement(&mut self, statement: &Statement) -> Result<Next> {
         let started = Instant::now();
-        let execution = tokio::select! {
-            execution = self.client.execute(statement) => execution?,
-            _ = self.follower.shutdown.requested() => return Err(Interrupted.into()),
-        };
+        let execution = interruptible(&mut self.follower.shutdown, self.client.execute(statement)).await?;
         match execution {
             Execution::Done(None) => eprintln!("[INFO] Execute statement succeeded."),
             Execution::Done(Some(message)) => eprintln!("{message}"),
@@ -244,7 +254,7 @@ impl Follower {
         let outcome = tokio::select! {
             printed = printing => printed,
             _ = self.shutdown.requested() => {
-                self.jobs.cancel(job).await?;
+                interruptible(&mut self.shutdown, self.jobs.cancel(job)).await?;
                 return self.show(job, progress, Until::Canceled).await.map(drop);
             }
         };
@@ -270,7 +280,8 @@ impl Follower {
     ) -> Result<Option<ProgressStream>> {
         let mut bars = io::stderr().is_terminal().then(Bars::new);
         let mut cancelling = until == Until::Canceled;
-        let mut last = None;
+        let mut last: Option<Arc<JobProgress>> = None;
+        let mut notices = WaitNotices::default();
         loop {
             tokio::select! {
                 next = progress.next() => {
@@ -284,12 +295,18 @@ impl Follower {
                     bars.iter_mut().for_each(|bars| bars.show(&next));
                     last = Some(next);
                 }
+                // A job that waits sends no updates.
+                () = sleep(QUIET_TIME) => match (&last, &mut bars) {
+                    (Some(last), Some(bars)) => bars.show(last),
+                    (Some(last), None) => notices.show(last),
+                    (None, _) => {}
+                },
                 _ = self.shutdown.requested() => {
                     if cancelling {
                         return Err(Interrupted.into());
                     }
                     cancelling = true;
-                    self.jobs.cancel(job).await?;
+                    interruptible(&mut self.shutdown, self.jobs.cancel(job)).await?;
                 }
             }
         }

@@ -11,63 +11,49 @@ use thalweg_rpc::Trust;
 use thalweg_scheduler::MemberAddress;
 
 use super::warn;
-use crate::config::{self, ConfigArgs};
+use crate::config::{self, Config, ConfigArgs};
 
-/// The flags that select a cluster.
+/// The flags that select a cluster by its addresses.
 #[derive(Debug, clap::Args)]
-pub struct ClusterArgs {
+pub struct AddressArgs {
     #[command(flatten)]
-    config: ConfigArgs,
+    pub config: ConfigArgs,
 
-    /// JobManager addresses, separated by commas [default: high-availability.raft.members, or rest.address
-    /// and rest.port]
+    /// JobManager addresses, separated by commas; overrides the configuration
     #[arg(short = 'm', long, value_name = "HOST:PORT,...")]
-    jobmanager: Option<String>,
+    pub jobmanager: Option<String>,
 
-    #[command(flatten)]
-    token: TokenArgs,
-}
-
-/// The flag that authenticates a client.
-#[derive(Debug, clap::Args)]
-pub struct TokenArgs {
     /// Access token; prefer the variable or a file, because other users can see arguments [default:
     /// rest.token-file]
     #[arg(long, value_name = "TOKEN", env = "THALWEG_TOKEN", hide_env_values = true)]
     token: Option<String>,
 }
 
-impl TokenArgs {
-    /// Stores the token, if given, in the option `rest.token`.
-    pub fn apply_to(&self, options: &mut Options) {
+impl AddressArgs {
+    /// Loads the configuration, prints its warnings and adds the options that the flags imply.
+    pub fn load(&self) -> Result<Options> {
+        let Config { mut options, warnings } = config::load(&self.config)?;
+        warn(&warnings);
         if let Some(token) = self.token.as_ref().filter(|token| !token.is_empty()) {
             options.0.insert(options::REST_TOKEN.name.to_owned(), token.clone());
         }
-    }
-}
-
-impl ClusterArgs {
-    /// Loads the configuration and prints its warnings. Returns the options and the comma-separated
-    /// JobManager addresses.
-    pub fn load(&self) -> Result<(Options, String)> {
-        let mut config = config::load(&self.config)?;
-        warn(&config.warnings);
-        self.token.apply_to(&mut config.options);
-        if let Some(addresses) = &self.jobmanager {
-            apply_scheme(addresses, &mut config.options)?;
+        match self.jobmanager.as_deref() {
+            Some("yarn-cluster") => {
+                bail!("`-m yarn-cluster` is not supported: use `-t yarn-application` or `-yid`")
+            }
+            Some(addresses) => apply_scheme(addresses, &mut options)?,
+            None => {}
         }
-        let address = jobmanager(self.jobmanager.as_deref(), &config.options)?;
-        Ok((config.options, address))
+        Ok(options)
     }
 
-    /// Returns the job options set with `-D`.
-    pub fn defined(&self) -> Options {
-        config::defined(&self.config)
+    /// Returns the comma-separated JobManager addresses, from `-m` or else from the configuration.
+    pub fn job_managers(&self, options: &Options) -> Result<String> {
+        jobmanager(self.jobmanager.as_deref(), options)
     }
 }
 
-/// Returns the comma-separated JobManager addresses, from `-m` or else from the configuration.
-pub fn jobmanager(given: Option<&str>, configured: &Options) -> Result<String> {
+fn jobmanager(given: Option<&str>, configured: &Options) -> Result<String> {
     if let Some(addresses) = given {
         let addresses: Result<Vec<_>> = addresses.split(',').map(|address| parse(address.trim())).collect();
         return Ok(addresses?.join(","));
@@ -116,7 +102,7 @@ pub fn members(configured: &Options) -> Result<Vec<MemberAddress>> {
 
 /// Turns on TLS if an address starts with `https://`. Mixed schemes are an error, because TLS applies to all
 /// ports of a cluster.
-pub fn apply_scheme(addresses: &str, options: &mut Options) -> Result<()> {
+fn apply_scheme(addresses: &str, options: &mut Options) -> Result<()> {
     let has = |scheme| addresses.split(',').any(|address| address.trim().starts_with(scheme));
     let by_tls = options.get(&options::SSL_ENABLED)?;
     if has("http://") && (by_tls || has("https://")) {

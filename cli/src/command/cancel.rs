@@ -6,8 +6,8 @@ use anyhow::{Context as _, Result, bail};
 use futures::StreamExt as _;
 use thalweg_graph::{JobId, JobStatus};
 
-use super::address::ClusterArgs;
-use crate::{backend::Jobs as _, remote::Rest};
+use super::cluster::ClusterArgs;
+use crate::backend::Jobs as _;
 
 /// Cancels a job and discards its uncommitted output
 #[derive(Debug, clap::Args)]
@@ -29,8 +29,7 @@ pub async fn run(args: Args) -> Result<()> {
             "`--withSavepoint` is deprecated in Flink and not supported: use `thalweg stop -p <folder> <job>`"
         );
     }
-    let (options, address) = args.cluster.load()?;
-    let rest = Rest::new(&address, &options)?;
+    let rest = args.cluster.rest().await?;
     let job = args.job;
     eprintln!("Cancelling job {job}.");
     rest.cancel(job).await.with_context(|| format!("could not cancel job {job}"))?;

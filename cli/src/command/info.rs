@@ -10,30 +10,14 @@ use anyhow::{Context as _, Result};
 use thalweg_graph::{explain, options};
 use thalweg_plan::{Outcome, Session, Target};
 
-use super::{
-    address::{self, TokenArgs},
-    warn,
-};
-use crate::{
-    config::{self, ConfigArgs},
-    connectors, job_id, output,
-    remote::Rest,
-    report,
-    runner::StatementFailed,
-};
+use super::cluster::ClusterArgs;
+use crate::{connectors, job_id, output, report, runner::StatementFailed};
 
-/// Prints the plan of each job of a script as JSON, without running it
+/// Prints the plan of each job of a script as JSON, without running it; for a cluster's slots with -m or -yid
 #[derive(Debug, clap::Args)]
 pub struct Args {
     #[command(flatten)]
-    config: ConfigArgs,
-
-    /// Plan for the slots of the cluster whose JobManager is at HOST:PORT
-    #[arg(short = 'm', long, value_name = "HOST:PORT")]
-    jobmanager: Option<String>,
-
-    #[command(flatten)]
-    token: TokenArgs,
+    cluster: ClusterArgs,
 
     /// Parallelism to plan for
     #[arg(short, long, value_name = "N")]
@@ -44,25 +28,19 @@ pub struct Args {
 }
 
 pub async fn run(args: Args) -> Result<()> {
-    let mut config = config::load(&args.config)?;
-    args.token.apply_to(&mut config.options);
-    warn(&config.warnings);
+    let options = args.cluster.load()?;
     let script = fs::read_to_string(&args.script)
         .with_context(|| format!("cannot read the script `{}`", args.script.display()))?;
     let parallelism = match args.parallelism {
         Some(parallelism) => parallelism,
-        None => config.options.get(&options::PARALLELISM_DEFAULT)?,
+        None => options.get(&options::PARALLELISM_DEFAULT)?,
     };
-    let max_slots = match &args.jobmanager {
-        Some(given) => {
-            address::apply_scheme(given, &mut config.options)?;
-            let address = address::jobmanager(Some(given), &config.options)?;
-            Rest::new(&address, &config.options)?.slots().await?
-        }
+    let max_slots = match args.cluster.connect_if_chosen(&options).await? {
+        Some(rest) => rest.slots().await?,
         None => parallelism,
     };
     let target = Target::Cluster { parallelism, max_slots: max_slots.max(1) };
-    let mut session = Session::new(connectors::open(&config.options)?, config.options, target);
+    let mut session = Session::new(connectors::open(&options)?, options, target);
     if let Err(error) = print_plans(&mut session, &script).await {
         if output::is_closed_pipe(&error) {
             return Err(error);

@@ -2,30 +2,27 @@
 //! port.
 
 use std::{
+    env,
     io::{self, Write as _},
     net::{IpAddr, Ipv4Addr, Ipv6Addr, SocketAddr},
-    sync::Arc,
 };
 
 use anyhow::{Context as _, Result, bail};
-use thalweg_deploy::{Process, ProcessConfig};
+use thalweg_deploy::{ProcessConfig, local::Workers, scaler::Policy};
 use thalweg_graph::{
     Options,
     options::{self, HighAvailability},
 };
 use thalweg_rpc::Trust;
 use thalweg_scheduler::{JobManager, JobManagerConfig, LogLimits, LogRing, Login, MemberConfig};
+use thalweg_yarn::master::{Setup, YarnDriver};
 use tokio::net::TcpListener;
 
 use super::{address, warn};
 use crate::{
-    checkpoint_files::CheckpointFiles,
-    config::{self, ConfigArgs},
-    connectors,
+    config::{self, Config, ConfigArgs},
     interrupt::Shutdown,
-    script_planner::ScriptPlanner,
-    shared_files,
-    table_committer::TableCommitter,
+    server,
 };
 
 /// Starts a JobManager, which accepts scripts over REST, plans them and runs them on workers
@@ -38,59 +35,41 @@ pub struct Args {
     #[arg(long)]
     insecure: bool,
 
-    /// Also start N workers on this host; they exit with the JobManager
-    #[arg(long, value_name = "N", default_value_t = 0)]
-    workers: u32,
+    /// Also start workers on this host: N of them, or from MIN to MAX as jobs need them
+    #[arg(long, value_name = "N|MIN..MAX", default_value = "0")]
+    workers: Workers,
+
+    /// Start workers in YARN containers as jobs need them, through an unmanaged application
+    #[arg(long)]
+    yarn: bool,
 }
 
 /// Serves until a signal or a REST request shuts the JobManager down.
 pub async fn run(args: Args, log: LogRing) -> Result<()> {
-    let config = config::load(&args.config)?;
-    warn(&config.warnings);
-    let trust = Trust::from_options(&config.options)?;
-    trust.check_serves()?;
-    let address = bind_address(&config.options)?;
-    address::check_bind(options::REST_BIND_ADDRESS.name, address.ip(), &trust, args.insecure)?;
-    check_paths(&config.options, address.ip(), args.insecure)?;
-    address::warn_if_unencrypted(options::REST_BIND_ADDRESS.name, address.ip(), &trust);
-    let mut shutdown = Shutdown::listen()?;
-    let listener = TcpListener::bind(address)
-        .await
-        .with_context(|| format!("cannot bind the control port {address}"))?;
-    let connectors = connectors::open(&config.options)?;
-    let planner = Arc::new(ScriptPlanner::new(connectors.clone()));
-    let committer = Arc::new(TableCommitter::new(connectors.clone()));
-    let history = shared_files::history(&config.options, &connectors)?;
-    let workers = ProcessConfig::this_binary(&config.options, args.insecure)?;
-    let quorum = quorum(&config.options)?;
-    let (graphs, artifacts) = match &quorum {
-        Some(_) => shared_files::of_quorum(&config.options, &connectors)?.unzip(),
-        None => (None, None),
-    };
-    let storage = Arc::new(CheckpointFiles::new(connectors));
-    let login = match (args.insecure, config.options.get(&options::LOOPBACK_LOGIN)?) {
+    if args.yarn && args.workers.min != args.workers.max {
+        bail!("with `--yarn`, YARN supplies the workers that come and go: give `--workers` a fixed number");
+    }
+    let Config { options, warnings } = config::load(&args.config)?;
+    warn(&warnings);
+    let trust = Trust::from_options(&options)?;
+    let listener = bind(&options, &trust, args.insecure).await?;
+    let (bound, scheme) = (listener.local_addr()?, trust.scheme());
+    // The workers must not share an id from the configuration.
+    let no_id = Options::from_iter([(options::WORKER_ID.name, "")]);
+    let workers = ProcessConfig::this_binary(&options.overridden_by(&no_id), args.insecure)?;
+    let quorum = quorum(&options)?;
+    let login = match (args.insecure, options.get(&options::LOOPBACK_LOGIN)?) {
         (_, true) => Login::Everybody,
         (false, false) => Login::Others,
         (true, false) => Login::Nobody,
     };
-    let (options, scheme) = (config.options, trust.scheme());
-    let manager_config = JobManagerConfig {
-        options,
-        quorum,
-        trust,
-        login,
-        log,
-        history,
-        graphs,
-        artifacts,
-        ..JobManagerConfig::default()
+    let config = JobManagerConfig { options, quorum, trust, login, log, ..JobManagerConfig::default() };
+    let mut shutdown = Shutdown::listen()?;
+    let job_manager = match args.yarn {
+        true => start_with_yarn(config, bound).await?,
+        false => server::start_job_manager(config).await?,
     };
-    let job_manager = JobManager::start(manager_config, planner, committer, storage).await?;
-    let bound = listener.local_addr()?;
-    if args.workers > 0 {
-        let workers = Arc::new(Process::new(workers));
-        job_manager.deploy(workers, &local_address(bound).to_string(), args.workers).await?;
-    }
+    job_manager.start_local_workers(workers, &local_address(bound).to_string(), args.workers).await?;
     // Scripts and tests wait for this line.
     writeln!(io::stdout(), "JobManager ready at {scheme}://{bound}")?;
     tokio::select! {
@@ -99,6 +78,50 @@ pub async fn run(args: Args, log: LogRing) -> Result<()> {
     }
     job_manager.stop().await;
     Ok(())
+}
+
+/// Binds the control port, unless that would open it to callers who are not authenticated.
+async fn bind(options: &Options, trust: &Trust, insecure: bool) -> Result<TcpListener> {
+    trust.check_serves()?;
+    let address = bind_address(options)?;
+    address::check_bind(options::REST_BIND_ADDRESS.name, address.ip(), trust, insecure)?;
+    check_paths(options, address.ip(), insecure)?;
+    address::warn_if_unencrypted(options::REST_BIND_ADDRESS.name, address.ip(), trust);
+    TcpListener::bind(address).await.with_context(|| format!("cannot bind the control port {address}"))
+}
+
+/// Starts a JobManager that gets its workers from YARN whenever it leads.
+async fn start_with_yarn(config: JobManagerConfig, bound: SocketAddr) -> Result<JobManager> {
+    if bound.ip().is_loopback() {
+        let name = options::REST_BIND_ADDRESS.name;
+        tracing::warn!("`{name}` is a loopback address, which containers on other hosts cannot reach");
+    }
+    let policy = Policy::from_options(&config.options)?;
+    let address = advertised_address(&config, bound)?;
+    // YARN does not put its web proxy in front of an unmanaged application.
+    let tracking_url = format!("{}://{address}/overview", config.trust.scheme());
+    let setup = Setup { options: config.options.clone(), trust: config.trust.clone(), address, tracking_url };
+    let binary = env::current_exe().context("cannot find this program's file")?;
+    let driver = YarnDriver::unmanaged(setup, binary).await?;
+    let job_manager = server::start_job_manager(config).await?;
+    job_manager.manage_containers(driver, policy).await;
+    Ok(job_manager)
+}
+
+/// Returns the address at which other hosts reach the control port.
+fn advertised_address(config: &JobManagerConfig, bound: SocketAddr) -> Result<String> {
+    if let Some(quorum) = &config.quorum
+        && let Some(itself) = quorum.members.iter().find(|known| known.member == quorum.member)
+    {
+        return Ok(itself.address.clone());
+    }
+    let host = config.options.get(&options::REST_ADDRESS)?;
+    let is_local = host == "localhost" || host.parse().is_ok_and(|ip: IpAddr| ip.is_loopback());
+    Ok(match (is_local, bound.ip().is_unspecified()) {
+        (false, _) => format!("{host}:{}", bound.port()),
+        (true, true) => format!("{}:{}", server::host_name(), bound.port()),
+        (true, false) => bound.to_string(),
+    })
 }
 
 /// Requires a path allowlist on a non-loopback address, so that remote users cannot access every file by

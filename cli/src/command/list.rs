@@ -6,11 +6,8 @@ use anyhow::Result;
 use chrono::{DateTime, Local};
 use thalweg_graph::JobStatus;
 
-use super::address::ClusterArgs;
-use crate::{
-    backend::{JobLine, Jobs as _},
-    remote::Rest,
-};
+use super::cluster::ClusterArgs;
+use crate::backend::{JobLine, Jobs as _};
 
 /// Lists a cluster's jobs, by default the running and scheduled ones
 #[derive(Debug, clap::Args)]
@@ -32,8 +29,7 @@ pub struct Args {
 }
 
 pub async fn run(args: Args) -> Result<()> {
-    let (options, address) = args.cluster.load()?;
-    let rest = Rest::new(&address, &options)?;
+    let rest = args.cluster.rest().await?;
     eprintln!("Waiting for response...");
     let jobs = rest.list().await?;
     let neither = !args.running && !args.scheduled;

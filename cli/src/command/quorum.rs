@@ -5,8 +5,7 @@ use std::io;
 use anyhow::Result;
 use thalweg_scheduler::{MemberAddress, QuorumStatus};
 
-use super::address::ClusterArgs;
-use crate::remote::Rest;
+use super::cluster::ClusterArgs;
 
 /// Shows the quorum of JobManagers or changes its members
 #[derive(Debug, clap::Args)]
@@ -42,16 +41,11 @@ enum Verb {
 
 pub async fn run(args: Args) -> Result<()> {
     let status = match args.verb {
-        Verb::Status { cluster } => rest(&cluster)?.quorum().await?,
-        Verb::Add { cluster, member } => rest(&cluster)?.add_member(&member).await?,
-        Verb::Remove { cluster, member } => rest(&cluster)?.remove_member(member).await?,
+        Verb::Status { cluster } => cluster.rest().await?.quorum().await?,
+        Verb::Add { cluster, member } => cluster.rest().await?.add_member(&member).await?,
+        Verb::Remove { cluster, member } => cluster.rest().await?.remove_member(member).await?,
     };
     print(&mut io::stdout().lock(), &status)
-}
-
-fn rest(cluster: &ClusterArgs) -> Result<Rest> {
-    let (options, address) = cluster.load()?;
-    Rest::new(&address, &options)
 }
 
 fn print(out: &mut impl io::Write, status: &QuorumStatus) -> Result<()> {

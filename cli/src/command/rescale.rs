@@ -5,8 +5,7 @@ use std::io::{self, Write as _};
 use anyhow::{Context as _, Result};
 use thalweg_graph::JobId;
 
-use super::address::ClusterArgs;
-use crate::remote::Rest;
+use super::cluster::ClusterArgs;
 
 /// Restarts a streaming job from its latest checkpoint with a new parallelism
 #[derive(Debug, clap::Args)]
@@ -23,8 +22,7 @@ pub struct Args {
 }
 
 pub async fn run(args: Args) -> Result<()> {
-    let (options, address) = args.cluster.load()?;
-    let rest = Rest::new(&address, &options)?;
+    let rest = args.cluster.rest().await?;
     let rescaled = rest.rescale(args.job, args.parallelism).await;
     rescaled.with_context(|| format!("could not rescale job {}", args.job))?;
     Ok(writeln!(io::stdout(), "Rescaled job {} to a parallelism of {}.", args.job, args.parallelism)?)

@@ -1,20 +1,23 @@
 //! `thalweg run`: submits a script to a cluster. Unless detached, it shows progress and results until the
 //! script ends.
 
-use std::{fs, io::Write as _, path::PathBuf, time::Instant};
+mod jobs;
+mod application;
 
-use anyhow::{Context as _, Result, bail};
-use thalweg_graph::SqlError;
+use std::{fs, io, path::PathBuf};
 
-use super::address::ClusterArgs;
-use crate::{
-    output::Format,
-    remote::Rest,
-    report,
-    runner::{self, Interrupted, StatementFailed},
+use anyhow::{Context as _, Result};
+use thalweg_graph::{Options, SqlError, options};
+use thalweg_yarn::launch::Script;
+
+use super::{
+    application_flags::ApplicationArgs,
+    cluster::{ClusterArgs, Target},
+    warn,
 };
+use crate::{client::JobError, output::Format, report, runner::StatementFailed};
 
-/// Submits a script to a cluster
+/// Submits a script to a cluster, or with `-t yarn-application` to a new one on YARN
 #[derive(Debug, clap::Args)]
 pub struct Args {
     #[command(flatten)]
@@ -36,78 +39,75 @@ pub struct Args {
     #[arg(long, short = 'o', value_enum, default_value = "table", value_name = "FORMAT")]
     output: Format,
 
-    /// Where the jobs run; only `remote` is supported (`thalweg sql -f` runs a script locally)
-    #[arg(short, long, value_name = "TARGET", default_value = "remote")]
-    target: String,
-
-    /// Savepoint to start from (not supported yet)
-    #[arg(short = 's', long = "fromSavepoint", value_name = "PATH", hide = true)]
+    /// Savepoint or checkpoint to start from
+    #[arg(short = 's', long = "fromSavepoint", value_name = "PATH")]
     from_savepoint: Option<String>,
 
-    /// Accepted for compatibility with Flink; has no effect
-    #[arg(short = 'n', long = "allowNonRestoredState", hide = true)]
-    _allow_non_restored_state: bool,
+    /// Skip state in the savepoint that belongs to no operator of the job
+    #[arg(short = 'n', long = "allowNonRestoredState")]
+    allow_non_restored_state: bool,
+
+    #[command(flatten)]
+    new: ApplicationArgs,
 
     /// Path of the SQL script
     script: PathBuf,
 }
 
-pub async fn run(args: Args) -> Result<()> {
-    refuse_unsupported(&args)?;
-    let (options, address) = args.cluster.load()?;
-    let script = fs::read_to_string(&args.script)
-        .with_context(|| format!("cannot read the script `{}`", args.script.display()))?;
-    let rest = Rest::new(&address, &options)?;
-    let accepted = rest.submit(&script, args.name.as_deref(), &options, args.parallelism).await;
-    let jobs = match accepted {
-        Ok(jobs) => jobs,
-        Err(error) if error.is::<SqlError>() => {
-            eprintln!("{}", report::statement_error(&error, &script));
-            return Err(StatementFailed.into());
-        }
-        Err(error) => return Err(error),
-    };
-    for job in &jobs {
-        let line = format!("Job has been submitted with JobID {}", job.jobid);
-        // When attached, stdout is reserved for result rows.
-        if args.detached { writeln!(std::io::stdout(), "{line}")? } else { eprintln!("{line}") }
+impl Args {
+    /// Makes `yarn-application` the default target.
+    pub fn in_application(mut self) -> Self {
+        self.cluster.target.get_or_insert(Target::YarnApplication);
+        self
     }
-    if args.detached {
-        return Ok(());
+
+    /// Returns the options that the flags stand for.
+    fn options(&self) -> Options {
+        let flags = [
+            (options::PARALLELISM_DEFAULT.name, self.parallelism.map(|subtasks| subtasks.to_string())),
+            (options::PIPELINE_NAME.name, self.name.clone()),
+            (options::RECOVERY_PATH.name, self.from_savepoint.clone()),
+            (
+                options::RECOVERY_IGNORE_UNCLAIMED.name,
+                self.allow_non_restored_state.then(|| true.to_string()),
+            ),
+        ];
+        flags.into_iter().filter_map(|(name, value)| Some((name, value?))).collect()
     }
-    let mut follower = runner::Follower::new(std::sync::Arc::new(rest))?;
-    for job in jobs {
-        let started = Instant::now();
-        let ended = match job.is_query {
-            true => follower.print_query(job.jobid, args.output, &options, None).await,
-            false => follower.follow(job.jobid).await,
-        };
-        match ended {
-            Ok(()) => {}
-            Err(error) if crate::output::is_closed_pipe(&error) || error.is::<Interrupted>() => {
-                return Err(error);
-            }
-            Err(error) => {
-                eprintln!("{}", report::statement_error(&error, &script));
-                return Err(StatementFailed.into());
-            }
-        }
-        eprintln!(
-            "Job with JobID {} has finished.\nJob Runtime: {} ms",
-            job.jobid,
-            started.elapsed().as_millis()
-        );
-    }
-    Ok(())
 }
 
-fn refuse_unsupported(args: &Args) -> Result<()> {
-    if args.from_savepoint.is_some() {
-        bail!("`--fromSavepoint` is not supported yet: use `-D execution.state-recovery.path=<savepoint>`");
+pub async fn run(args: Args) -> Result<()> {
+    let options = args.cluster.load()?.overridden_by(&args.options());
+    let script = fs::read_to_string(&args.script)
+        .with_context(|| format!("cannot read the script `{}`", args.script.display()))?;
+    let result = match args.cluster.wants_new_application(&options)? {
+        true => run_in_application(args, &script, options).await,
+        false => run_on_cluster(args, &script, options).await,
+    };
+    match result {
+        Err(error) if error.is::<SqlError>() || error.is::<JobError>() => {
+            eprintln!("{}", report::statement_error(&error, &script));
+            Err(StatementFailed.into())
+        }
+        result => result,
     }
-    match args.target.as_str() {
-        "remote" => Ok(()),
-        "local" => bail!("`--target local`: run the script in one process with `thalweg sql -f <script>`"),
-        other => bail!("the target `{other}` is not supported yet; use `remote`"),
+}
+
+async fn run_in_application(args: Args, script: &str, mut options: Options) -> Result<()> {
+    args.new.apply_to(&mut options)?;
+    let name = args.script.file_name().unwrap_or_default().to_string_lossy().into_owned();
+    let script = Script { name, text: script.to_owned(), attached: !args.detached };
+    application::run(script, args.output, &options).await
+}
+
+async fn run_on_cluster(args: Args, script: &str, options: Options) -> Result<()> {
+    if args.new != ApplicationArgs::default() {
+        warn(&["flags such as `-ynm` and `-yqu` have no effect without `-t yarn-application`".to_owned()]);
+    }
+    let rest = args.cluster.connect(&options).await?;
+    let jobs = rest.submit(script, args.name.as_deref(), &options, args.parallelism).await?;
+    match args.detached {
+        true => jobs::announce(&jobs, io::stdout()),
+        false => jobs::follow(&rest, &jobs, args.output, &options).await,
     }
 }

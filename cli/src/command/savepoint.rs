@@ -9,7 +9,7 @@ use serde_json::json;
 use thalweg_connectors::checkpoint_storage;
 use thalweg_graph::{JobId, JobStatus};
 
-use super::address::ClusterArgs;
+use super::cluster::ClusterArgs;
 use crate::{backend::Jobs as _, connectors, remote::Rest};
 
 /// Takes a savepoint of a running streaming job, or deletes a savepoint
@@ -60,7 +60,7 @@ pub struct CheckpointArgs {
 }
 
 pub async fn savepoint(args: SavepointArgs) -> Result<()> {
-    let (options, address) = args.cluster.load()?;
+    let options = args.cluster.load()?;
     if let Some(path) = args.dispose {
         let connectors = connectors::open(&options)?;
         let disposed = checkpoint_storage::dispose(connectors.file_systems(), &path).await;
@@ -68,7 +68,7 @@ pub async fn savepoint(args: SavepointArgs) -> Result<()> {
         return Ok(writeln!(io::stdout(), "Savepoint '{path}' disposed.")?);
     }
     let Some(job) = args.job else { bail!("name the job to take a savepoint of") };
-    let rest = Rest::new(&address, &options)?;
+    let rest = args.cluster.connect(&options).await?;
     eprintln!("Triggering savepoint for job {job}.");
     let body = json!({ "target-directory": args.target });
     let folder = trigger_and_wait(&rest, job, "savepoints", body).await?;
@@ -76,8 +76,7 @@ pub async fn savepoint(args: SavepointArgs) -> Result<()> {
 }
 
 pub async fn stop(args: StopArgs) -> Result<()> {
-    let (options, address) = args.cluster.load()?;
-    let rest = Rest::new(&address, &options)?;
+    let rest = args.cluster.rest().await?;
     eprintln!("Suspending job \"{}\" with a savepoint.", args.job);
     let body = json!({ "targetDirectory": args.target, "drain": args.drain });
     let folder = trigger_and_wait(&rest, args.job, "stop", body).await?;
@@ -93,8 +92,7 @@ pub async fn stop(args: StopArgs) -> Result<()> {
 }
 
 pub async fn checkpoint(args: CheckpointArgs) -> Result<()> {
-    let (options, address) = args.cluster.load()?;
-    let rest = Rest::new(&address, &options)?;
+    let rest = args.cluster.rest().await?;
     let folder = trigger_and_wait(&rest, args.job, "checkpoints", json!({})).await?;
     Ok(writeln!(io::stdout(), "Checkpoint completed. Path: {folder}")?)
 }

@@ -16,7 +16,7 @@ use serde_json::{Value, json};
 use thalweg_graph::{SqlError, options};
 use thalweg_scheduler::schedules::Schedule;
 
-use super::address::ClusterArgs;
+use super::cluster::ClusterArgs;
 use crate::{job_id, remote::Rest, report, runner::StatementFailed};
 
 /// Runs scripts on a schedule: adds, lists, pauses and removes schedules, and shows their runs
@@ -190,7 +190,7 @@ pub async fn run(args: Args) -> Result<()> {
     match args.verb {
         Verb::Add(args) => add(*args, &mut out).await,
         Verb::List { cluster } => {
-            let lines = list(&rest(&cluster)?).await?;
+            let lines = list(&cluster.rest().await?).await?;
             lines.iter().try_for_each(|line| print_line(&mut out, line))
         }
         Verb::Show(named) => print_schedule(&mut out, &named.get("").await?),
@@ -227,7 +227,7 @@ pub async fn run(args: Args) -> Result<()> {
             Ok(writeln!(out, "The runs of schedule {} end.", named.name)?)
         }
         Verb::Remove(named) => {
-            rest(&named.cluster)?.ask(Method::DELETE, &named.path(""), None).await?;
+            named.cluster.rest().await?.ask(Method::DELETE, &named.path(""), None).await?;
             Ok(writeln!(out, "Schedule {} is removed.", named.name)?)
         }
         Verb::Runs(named) => {
@@ -255,13 +255,13 @@ impl NamedArgs {
     }
 
     async fn get<T: for<'de> Deserialize<'de>>(&self, suffix: &str) -> Result<T> {
-        let response = rest(&self.cluster)?.ask(Method::GET, &self.path(suffix), None).await?;
+        let response = self.cluster.rest().await?.ask(Method::GET, &self.path(suffix), None).await?;
         serde_json::from_value(response)
             .context("the JobManager sent an unexpected response; it may run another version")
     }
 
     async fn post(&self, suffix: &str, body: Option<&Value>) -> Result<Value> {
-        rest(&self.cluster)?.ask(Method::POST, &self.path(suffix), body).await
+        self.cluster.rest().await?.ask(Method::POST, &self.path(suffix), body).await
     }
 }
 
@@ -275,7 +275,7 @@ async fn add(args: AddArgs, out: &mut impl Write) -> Result<()> {
     let script = fs::read_to_string(&args.script)
         .with_context(|| format!("cannot read the script `{}`", args.script.display()))?;
     let body = request_body(&args, &script);
-    let rest = rest(&args.named.cluster)?;
+    let rest = args.named.cluster.rest().await?;
     let exists = args.replace && list(&rest).await?.iter().any(|line| line.name == args.named.name);
     let (method, path) = match exists {
         true => (Method::PUT, args.named.path("")),
@@ -330,11 +330,6 @@ fn request_body(args: &AddArgs, script: &str) -> Value {
         Value::Object(fields) => fields.into_iter().filter(|(_, value)| !value.is_null()).collect(),
         other => other,
     }
-}
-
-fn rest(cluster: &ClusterArgs) -> Result<Rest> {
-    let (options, address) = cluster.load()?;
-    Rest::new(&address, &options)
 }
 
 fn print_line(out: &mut impl Write, line: &ScheduleSummary) -> Result<()> {

@@ -9,23 +9,19 @@ use std::{
 use anyhow::{Context as _, Result};
 use tokio::runtime::Runtime;
 
-use super::{
-    address::{self, TokenArgs},
-    warn,
-};
+use super::cluster::ClusterArgs;
 use crate::{
     client::Client,
-    config::{self, ConfigArgs},
     output::Format,
     runner::{Next, Runner},
     shell,
 };
 
-/// Runs SQL: interactively, or from -f, -e or a pipe; in this process, or on a cluster with -m
+/// Runs SQL: interactively, or from -f, -e or a pipe; in this process, or on a cluster with -m or -yid
 #[derive(Debug, clap::Args)]
 pub struct Args {
     #[command(flatten)]
-    config: ConfigArgs,
+    cluster: ClusterArgs,
 
     /// Script to run; `-` is the standard input
     #[arg(short, long, value_name = "FILE", conflicts_with = "execute")]
@@ -43,22 +39,13 @@ pub struct Args {
     #[arg(long, short = 'o', value_enum, default_value = "table", value_name = "FORMAT")]
     output: Format,
 
-    /// Run jobs on the cluster whose JobManager is at HOST:PORT
-    #[arg(short = 'm', long, value_name = "HOST:PORT")]
-    jobmanager: Option<String>,
-
-    #[command(flatten)]
-    token: TokenArgs,
-
     /// File for the shell's history
     #[arg(long, value_name = "FILE")]
     history: Option<PathBuf>,
 }
 
 pub fn run(runtime: &Runtime, args: Args) -> Result<()> {
-    let mut config = config::load(&args.config)?;
-    args.token.apply_to(&mut config.options);
-    warn(&config.warnings);
+    let options = args.cluster.load()?;
     let init = args.init.as_deref().map(|path| read(&path.to_string_lossy())).transpose()?;
     let script = match (&args.file, &args.execute) {
         (Some(path), _) => Some(read(&path.to_string_lossy())?),
@@ -67,13 +54,9 @@ pub fn run(runtime: &Runtime, args: Args) -> Result<()> {
         (None, None) => None,
     };
     let mut runner = runtime.block_on(async {
-        let client = match &args.jobmanager {
-            Some(given) => {
-                address::apply_scheme(given, &mut config.options)?;
-                let address = address::jobmanager(Some(given), &config.options)?;
-                Client::remote(&address, config.options).await?
-            }
-            None => Client::embedded(config.options).await?,
+        let client = match args.cluster.connect_if_chosen(&options).await? {
+            Some(rest) => Client::connect(rest, options).await?,
+            None => Client::embedded(options).await?,
         };
         anyhow::Ok(Runner::new(client, args.output, script.is_none())?)
     })?;

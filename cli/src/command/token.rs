@@ -12,8 +12,7 @@ use serde_json::json;
 use thalweg_graph::options::Value as _;
 use thalweg_scheduler::Role;
 
-use super::address::ClusterArgs;
-use crate::remote::Operator;
+use super::cluster::ClusterArgs;
 
 /// Creates, lists and revokes access tokens for remote clients
 #[derive(Debug, clap::Args)]
@@ -79,7 +78,7 @@ pub async fn run(args: Args) -> Result<()> {
             if let Some(expires) = expires {
                 body["expiresInMs"] = json!(expires.as_millis() as u64);
             }
-            let response = operator(&cluster)?.post("/tokens", &body).await?;
+            let response = cluster.operator().await?.post("/tokens", &body).await?;
             let token = response["token"].as_str().context("the JobManager gave no token")?;
             eprintln!(
                 "Token {} ({role}); it is not shown again:",
@@ -88,7 +87,7 @@ pub async fn run(args: Args) -> Result<()> {
             writeln!(out, "{token}")?;
         }
         Verb::List { cluster } => {
-            let mut listed = operator(&cluster)?.get("/tokens").await?;
+            let mut listed = cluster.operator().await?.get("/tokens").await?;
             let tokens: Vec<Token> = serde_json::from_value(listed["tokens"].take())?;
             for Token { name, role, created, expires, created_by } in tokens {
                 let expires = expires.map_or("never".to_owned(), date);
@@ -96,16 +95,11 @@ pub async fn run(args: Args) -> Result<()> {
             }
         }
         Verb::Revoke { cluster, name } => {
-            operator(&cluster)?.delete(&format!("/tokens/{name}")).await?;
+            cluster.operator().await?.delete(&format!("/tokens/{name}")).await?;
             writeln!(out, "Token {name} is revoked.")?;
         }
     }
     Ok(())
-}
-
-fn operator(cluster: &ClusterArgs) -> Result<Operator> {
-    let (options, address) = cluster.load()?;
-    Operator::new(&address, &options)
 }
 
 fn date(ms: i64) -> String {

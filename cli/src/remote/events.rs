@@ -66,6 +66,8 @@ impl Watch {
                     self.events = Some(events);
                     return Ok(());
                 }
+                // The YARN application has ended.
+                Err(error) if error.is::<thalweg_yarn::Error>() => return Err(error),
                 Err(error) => problem = error,
             }
         }

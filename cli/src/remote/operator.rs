@@ -13,10 +13,16 @@ use super::rest::{REDIRECTS_MAX, Rest, token};
 /// A REST client for the cluster's administrator. It is not a dataflow operator.
 pub struct Operator {
     rest: Rest,
-    addresses: Vec<String>,
     /// Set if the options have the secret but no token. A token takes precedence because it identifies the
     /// caller.
     trust: Option<Trust>,
+}
+
+/// Uses the client's token.
+impl From<Rest> for Operator {
+    fn from(rest: Rest) -> Self {
+        Self { rest, trust: None }
+    }
 }
 
 impl Operator {
@@ -25,8 +31,7 @@ impl Operator {
         let trust = Trust::from_options(options)?;
         let by_secret = trust.secret.is_some() && token(options)?.is_none();
         let rest = Rest::new(addresses, options)?;
-        let addresses = addresses.split(',').map(str::to_owned).collect();
-        Ok(Self { rest, addresses, trust: by_secret.then_some(trust) })
+        Ok(Self { rest, trust: by_secret.then_some(trust) })
     }
 
     /// Sends a `GET` to a path under `/v1`.
@@ -61,8 +66,7 @@ impl Operator {
     ) -> Result<Value> {
         let body: Bytes = body.map(Value::to_string).unwrap_or_default().into();
         let mut problem = None;
-        for address in &self.addresses {
-            let mut address = address.clone();
+        for mut address in self.rest.job_managers() {
             for _ in 0..REDIRECTS_MAX {
                 let answer = match call(&address, trust, method.clone(), path, body.clone()).await {
                     Ok(answer) => answer,

@@ -1,13 +1,6 @@
 //! The command line's REST client. It finds the leader, follows redirects and retries idempotent requests.
 
-use std::{
-    collections::BTreeMap,
-    sync::{
-        Arc,
-        atomic::{AtomicUsize, Ordering},
-    },
-    time::{Duration, Instant},
-};
+use std::{collections::BTreeMap, sync::Arc, time::Duration};
 
 use anyhow::{Context as _, Result, anyhow, bail};
 use async_trait::async_trait;
@@ -22,11 +15,13 @@ use thalweg_graph::{
 };
 
 use thalweg_rpc::{Tls, Trust, trust};
-use thalweg_scheduler::{MemberAddress, QuorumStatus, view::VertexEventTime};
+use thalweg_scheduler::{MemberAddress, QuorumStatus, ScriptRequest, view::VertexEventTime};
+use thalweg_yarn::application::{Application, Endpoints};
 
 use super::{
     events,
     http::{self as calls, Http, Response},
+    job_managers::JobManagers,
 };
 use crate::{
     backend::{JobLine, Jobs, ProgressStream},
@@ -39,35 +34,15 @@ const READ_TIMEOUT: Duration = Duration::from_secs(60);
 /// How often a pending savepoint is polled.
 const POLL_INTERVAL: Duration = Duration::from_millis(20);
 
-/// How long to search for a leader.
-const SEARCH_TIMEOUT: Duration = Duration::from_secs(15);
-const SEARCH_PAUSE: Duration = Duration::from_millis(100);
 /// Maximum number of consecutive redirects.
 pub(super) const REDIRECTS_MAX: usize = 5;
 
 /// A REST client for one JobManager or a quorum. Followers redirect it to the leader.
 #[derive(Clone)]
 pub struct Rest {
-    addresses: Arc<[String]>,
-    /// Selects the address to try first. It advances after each failure.
-    current: Arc<AtomicUsize>,
+    job_managers: Arc<JobManagers>,
     http: Http,
     token: Option<Arc<str>>,
-}
-
-/// Bounds the search for a leader.
-struct LeaderSearch {
-    until: Instant,
-    /// Every address is tried at least once, even if a hung JobManager used up the timeout.
-    untried: usize,
-}
-
-impl LeaderSearch {
-    /// Records a failed attempt and returns whether to try the next address.
-    fn try_next(&mut self, now: Instant) -> bool {
-        self.untried = self.untried.saturating_sub(1);
-        self.untried > 0 || now < self.until
-    }
 }
 
 /// The response of `GET /jobs/overview`.
@@ -108,11 +83,29 @@ struct ErrorBody {
 impl Rest {
     /// Creates a client for comma-separated `host:port` addresses, without connecting.
     pub fn new(addresses: &str, options: &Options) -> Result<Rest> {
+        Rest::with(JobManagers::fixed(addresses), token(options)?.as_deref(), options)
+    }
+
+    /// Creates a client that follows a YARN application's JobManagers as they are replaced.
+    pub(crate) fn on_yarn(
+        application: Application,
+        endpoints: &Endpoints,
+        options: &Options,
+    ) -> Result<Rest> {
+        let quorum_timeout = options.get(&options::YARN_QUORUM_TIMEOUT)?;
+        let job_managers = JobManagers::on_yarn(application, &endpoints.job_managers, quorum_timeout);
+        Rest::with(job_managers, Some(&endpoints.token), options)
+    }
+
+    fn with(job_managers: JobManagers, token: Option<&str>, options: &Options) -> Result<Rest> {
         // Skip the cluster secret: a client with a token may not be able to read its file.
         let http = Http::new(Trust { tls: Tls::from_options(options)?, ..Trust::default() });
-        let addresses = addresses.split(',').map(str::to_owned).collect();
-        let token = token(options)?.map(Arc::from);
-        Ok(Rest { addresses, current: Arc::default(), http, token })
+        Ok(Rest { job_managers: Arc::new(job_managers), http, token: token.map(Arc::from) })
+    }
+
+    /// Returns the addresses of the known JobManagers.
+    pub(crate) fn job_managers(&self) -> Vec<String> {
+        self.job_managers.all()
     }
 
     /// Sends a request to any path under `/v1` and returns the JSON response.
@@ -154,23 +147,40 @@ impl Rest {
         options: &Options,
         parallelism: Option<u32>,
     ) -> Result<Vec<ScriptJob>> {
+        // Never send `security.*` options or the token as job options.
+        let mut configuration = options.of_jobs();
+        if self.job_managers.are_on_yarn() {
+            configuration.0.retain(|name, value| overrides_yarn_session(name, value));
+        }
+        let request = ScriptRequest {
+            script: script.to_owned(),
+            name: name.map(str::to_owned),
+            configuration,
+            parallelism,
+            idempotency_key: Some(crate::job_id::random().to_string()),
+        };
+        self.submit_request(&request).await
+    }
+
+    /// Submits a request as it is. It must have an idempotency key, which makes retries safe.
+    pub(crate) async fn submit_request(&self, request: &ScriptRequest) -> Result<Vec<ScriptJob>> {
         #[derive(Deserialize)]
         struct Accepted {
             jobs: Vec<ScriptJob>,
         }
-        // The idempotency key makes retries safe.
-        let key = crate::job_id::random().to_string();
-        // Never send `security.*` options or the token as job options.
-        let options = options.of_jobs();
-        let mut body = json!({ "script": script, "configuration": options, "idempotencyKey": key });
-        if let Some(name) = name {
-            body["name"] = json!(name);
-        }
-        if let Some(parallelism) = parallelism {
-            body["parallelism"] = json!(parallelism);
-        }
-        let response = self.send(Method::POST, "/sql/jobs", Some(&body)).await?;
+        let response = self.send(Method::POST, "/sql/jobs", Some(&json!(request))).await?;
         Ok(self.body::<Accepted>(response).await?.jobs)
+    }
+
+    /// Returns the share of a job's HDFS input that was read on a host that stores it, if it has such input.
+    pub(crate) async fn local_input_share(&self, job: JobId) -> Result<Option<f64>> {
+        let metrics: Value = self.get(&format!("/jobs/{job}/metrics?get=localInputShare")).await?;
+        Ok(metrics[0]["value"].as_str().and_then(|share| share.parse().ok()))
+    }
+
+    /// Returns whether a savepoint is among a job's recent checkpoints.
+    pub(crate) async fn has_savepoint(&self, job: JobId) -> Result<bool> {
+        Ok(self.get::<Value>(&format!("/jobs/{job}/checkpoints")).await?["latest"]["savepoint"].is_object())
     }
 
     /// Triggers a savepoint or checkpoint, waits for it, and returns its directory. `route` is `savepoints`,
@@ -241,17 +251,19 @@ impl Rest {
     ) -> Result<Response> {
         // Only idempotent requests are retried after a lost response.
         let is_idempotent = method != Method::POST || path == "/sql/jobs" || path.starts_with("/schedules");
-        let mut search =
-            LeaderSearch { until: Instant::now() + SEARCH_TIMEOUT, untried: self.addresses.len() };
+        let mut search = self.job_managers.search();
         let mut leader = None;
         let mut redirects = 0;
         loop {
-            let address = leader.take().unwrap_or_else(|| self.address().to_owned());
+            let address = leader.take().unwrap_or_else(|| self.address());
             let path = format!("/v1{path}");
             let token = self.token.as_deref();
             let calling = self.http.call(method.clone(), &address, &path, token, body, read_timeout);
             let problem = match calling.await {
-                Ok(response) if response.status.is_success() => return Ok(response),
+                Ok(response) if response.status.is_success() => {
+                    self.job_managers.served_by(address);
+                    return Ok(response);
+                }
                 Ok(response) => {
                     let status = response.status;
                     leader = redirect_target(&response).filter(|_| redirects < REDIRECTS_MAX);
@@ -261,8 +273,7 @@ impl Rest {
                     }
                     let body = response.bytes().await.unwrap_or_default();
                     let body: ErrorBody = serde_json::from_slice(&body).unwrap_or_default();
-                    let is_leader =
-                        !matches!(body.code.as_deref(), Some("no-leader" | "not-leader" | "stopping"));
+                    let is_leader = !self.calls_for_search(body.code.as_deref());
                     let problem = to_error(status.as_u16(), body);
                     if is_leader {
                         return Err(problem);
@@ -272,18 +283,23 @@ impl Rest {
                 Err(error) if error.is_connect() || is_idempotent => self.unreachable(&error),
                 Err(error) => return Err(self.unreachable(&error)),
             };
-            // With a single address there is no other leader to look for.
-            if self.addresses.len() == 1 || !search.try_next(Instant::now()) {
-                return Err(problem);
-            }
+            search.advance(problem).await?;
             redirects = 0;
-            self.current.fetch_add(1, Ordering::Relaxed);
-            tokio::time::sleep(SEARCH_PAUSE).await;
         }
     }
 
-    fn address(&self) -> &str {
-        &self.addresses[self.current.load(Ordering::Relaxed) % self.addresses.len()]
+    /// Returns whether an error code means that the leader is elsewhere or not ready yet.
+    fn calls_for_search(&self, code: Option<&str>) -> bool {
+        match code {
+            Some("no-leader" | "not-leader" | "stopping") => true,
+            // The application is starting, or another one has taken over a dead member's port.
+            Some("unknown-token") => self.job_managers.are_on_yarn(),
+            _ => false,
+        }
+    }
+
+    fn address(&self) -> String {
+        self.job_managers.first()
     }
 
     fn unreachable(&self, error: &calls::Error) -> anyhow::Error {
@@ -300,6 +316,24 @@ impl Rest {
     fn broken(&self) -> String {
         format!("the connection to the JobManager at `{}` broke", self.address())
     }
+}
+
+/// Returns whether a client's option applies to its jobs on a YARN session. The gateway's configuration also
+/// describes its own disks and ports, and the applications that it would start.
+fn overrides_yarn_session(name: &str, value: &str) -> bool {
+    const OF_PROCESSES: [&str; 9] = [
+        "containerized.",
+        "external-resource",
+        "flink.",
+        "high-availability.",
+        "io.tmp.",
+        "jobmanager.",
+        "rest.",
+        "taskmanager.",
+        "yarn.",
+    ];
+    let is_unset = name == options::PARALLELISM_DEFAULT.name && value == "0";
+    !is_unset && !OF_PROCESSES.iter().any(|prefix| name.starts_with(prefix))
 }
 
 /// Reads the token from `rest.token`, or else from `rest.token-file`.
@@ -396,14 +430,10 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_silent_job_manager_does_not_keep_the_others_from_being_asked() {
-        let start = Instant::now();
-        let mut search = LeaderSearch { until: start + SEARCH_TIMEOUT, untried: 3 };
-        let late = start + READ_TIMEOUT;
-        assert!(search.try_next(late) && search.try_next(late));
-        assert!(!search.try_next(late), "all three were asked");
-        let mut search = LeaderSearch { until: start + SEARCH_TIMEOUT, untried: 1 };
-        assert!(search.try_next(start), "one of them may lead in a moment");
+    fn a_gateway_only_overrides_the_job_options_of_a_yarn_session() {
+        assert!(overrides_yarn_session("parallelism.default", "2"));
+        assert!(!overrides_yarn_session("parallelism.default", "0"));
+        assert!(!overrides_yarn_session("io.tmp.dirs", "/scratch"));
     }
 
     #[test]

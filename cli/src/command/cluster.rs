@@ -1,0 +1,141 @@
+//! Selects the cluster of a client command.
+//!
+//! `-m` wins. Then come `-yid`, `yarn.application.id`, the last YARN session if the target is `yarn-session`,
+//! and finally the configured addresses.
+
+use anyhow::{Context as _, Result, bail};
+use clap::ValueEnum;
+use thalweg_graph::{Options, options};
+use thalweg_yarn::id::ApplicationId;
+
+use super::{address::AddressArgs, warn};
+use crate::{
+    config,
+    remote::{Operator, Rest},
+    yarn::{self, last_session},
+};
+
+/// The flags that select a cluster.
+#[derive(Debug, clap::Args)]
+pub struct ClusterArgs {
+    #[command(flatten)]
+    address: AddressArgs,
+
+    /// (-yid) The YARN application to use [default: yarn.application.id]
+    #[arg(long = "yarnapplicationId", value_name = "ID")]
+    application: Option<ApplicationId>,
+
+    /// Kind of cluster [default: execution.target]
+    #[arg(id = "execution_target", short = 't', long = "target", value_enum, value_name = "TARGET")]
+    pub target: Option<Target>,
+}
+
+/// Flink's deployment targets.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, ValueEnum)]
+pub enum Target {
+    Remote,
+    YarnSession,
+    #[value(alias = "yarn-per-job")]
+    YarnApplication,
+    #[value(hide = true)]
+    Local,
+}
+
+impl ClusterArgs {
+    /// Loads the configuration and prints its warnings.
+    pub fn load(&self) -> Result<Options> {
+        if self.target == Some(Target::Local) {
+            bail!("`--target local`: run the script in one process with `thalweg sql -f <script>`");
+        }
+        let options = self.address.load()?;
+        if self.target(&options).is_none() {
+            let target = options.get(&options::EXECUTION_TARGET)?;
+            warn(&[format!("`{}` is `{target}`, which has no effect here", options::EXECUTION_TARGET.name)]);
+        }
+        Ok(options)
+    }
+
+    /// Returns the job options set with `-D`.
+    pub fn defined(&self) -> Options {
+        config::defined(&self.address.config)
+    }
+
+    /// Loads the configuration and connects to the cluster.
+    pub async fn rest(&self) -> Result<Rest> {
+        self.connect(&self.load()?).await
+    }
+
+    /// Like [`rest`](Self::rest), for requests that may log in with the cluster secret.
+    pub async fn operator(&self) -> Result<Operator> {
+        let options = self.load()?;
+        match self.application(&options)? {
+            Some(_) => Ok(self.connect(&options).await?.into()),
+            None => Operator::new(&self.address.job_managers(&options)?, &options),
+        }
+    }
+
+    /// Connects to the cluster.
+    pub async fn connect(&self, options: &Options) -> Result<Rest> {
+        match self.application(options)? {
+            Some(id) => Ok(yarn::Cluster::connect(&yarn::find(id, options).await?, options).await?.rest),
+            None => Rest::new(&self.address.job_managers(options)?, options),
+        }
+    }
+
+    /// Connects only if the user chose a cluster, for commands that otherwise work in their own process.
+    pub async fn connect_if_chosen(&self, options: &Options) -> Result<Option<Rest>> {
+        if self.address.jobmanager.is_none() && self.target.is_none() && self.application(options)?.is_none()
+        {
+            return Ok(None);
+        }
+        self.connect(options).await.map(Some)
+    }
+
+    /// Returns whether a script is to run in a YARN application of its own.
+    pub fn wants_new_application(&self, options: &Options) -> Result<bool> {
+        if self.target(options) != Some(Target::YarnApplication) {
+            return Ok(false);
+        }
+        let names_cluster = self.address.jobmanager.is_some() || self.application.is_some();
+        match self.target {
+            Some(_) if names_cluster => {
+                bail!(
+                    "`-t yarn-application` starts a new cluster; leave it out to use the one of `-m` or `-yid`"
+                )
+            }
+            Some(_) => Ok(true),
+            None => Ok(!names_cluster && named_application(None, options)?.is_none()),
+        }
+    }
+
+    fn application(&self, options: &Options) -> Result<Option<ApplicationId>> {
+        if self.address.jobmanager.is_some() {
+            return Ok(None);
+        }
+        if self.target == Some(Target::Remote) {
+            return Ok(self.application);
+        }
+        match named_application(self.application, options)? {
+            None if self.target(options) == Some(Target::YarnSession) => {
+                last_session::read(options).map(Some)
+            }
+            None if self.target == Some(Target::YarnApplication) => bail!("name the application with `-yid`"),
+            named => Ok(named),
+        }
+    }
+
+    /// Returns `None` if a configuration written for Flink has a target that does not exist here.
+    fn target(&self, options: &Options) -> Option<Target> {
+        let configured = || Target::from_str(&options.get(&options::EXECUTION_TARGET).ok()?, true).ok();
+        self.target.or_else(configured).filter(|target| *target != Target::Local)
+    }
+}
+
+/// Returns the application of a flag, or else that of `yarn.application.id`.
+pub fn named_application(flag: Option<ApplicationId>, options: &Options) -> Result<Option<ApplicationId>> {
+    let configured = options.get(&options::YARN_APPLICATION_ID)?;
+    if flag.is_some() || configured.is_empty() {
+        return Ok(flag);
+    }
+    configured.parse().map(Some).with_context(|| format!("option `{}`", options::YARN_APPLICATION_ID.name))
+}

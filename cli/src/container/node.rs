@@ -1,0 +1,95 @@
+//! Adapts an application's options to the container and the node that this process runs on.
+
+use std::{
+    env, fs,
+    net::{IpAddr, Ipv4Addr, Ipv6Addr},
+};
+
+use anyhow::{Context as _, Result};
+use thalweg_deploy::system::Role;
+use thalweg_graph::{Options, options};
+use thalweg_yarn::launch::Manifest;
+use tokio::net::lookup_host;
+
+/// The YARN container of this process.
+pub struct Container {
+    pub manifest: Manifest,
+    pub options: Options,
+    pub bind: IpAddr,
+    /// The NodeManager's name, under which other processes reach this one.
+    host: String,
+}
+
+impl Container {
+    /// Reads the manifest and the NodeManager's environment. `defined` are the options on the command line.
+    pub async fn load(role: Role, defined: &Options) -> Result<Self> {
+        let manifest = Manifest::install()?;
+        let (id, host) = (variable("CONTAINER_ID")?, variable("NM_HOST")?);
+        let resolved = lookup_host((host.as_str(), 0)).await;
+        let resolved = resolved.with_context(|| format!("cannot resolve this node's name `{host}`"))?;
+        let bind = bind_address(&resolved.map(|address| address.ip()).collect::<Vec<_>>());
+        let defaults = Options::from_iter([(options::PATHS_ALLOW.name, allowed_paths(&manifest)?)]);
+        let of_node = Options::from_iter([
+            (options::TMP_DIRS.name, create_tmp_dirs(&id)?),
+            (options::WORKER_ID.name, id),
+            (options::WORKER_HOST.name, host.clone()),
+            (options::WORKER_BIND_HOST.name, bind.to_string()),
+            (options::WORKER_DATA_PORT.name, 0.to_string()),
+        ]);
+        let options =
+            defaults.overridden_by(&manifest.options_of(role)).overridden_by(&of_node).overridden_by(defined);
+        Ok(Self { manifest, options, bind, host })
+    }
+
+    /// Returns the `host:port` under which others reach a port of this process.
+    pub fn address(&self, port: u16) -> String {
+        let host = &self.host;
+        if host.contains(':') { format!("[{host}]:{port}") } else { format!("{host}:{port}") }
+    }
+}
+
+fn variable(name: &str) -> Result<String> {
+    env::var(name)
+        .with_context(|| format!("cannot read `{name}`, which a NodeManager sets for its containers"))
+}
+
+/// Returns the wildcard address, unless the node's name only resolves to loopback. Prefers IPv4, like Hadoop.
+fn bind_address(resolved: &[IpAddr]) -> IpAddr {
+    match resolved.iter().min_by_key(|ip| (ip.is_loopback(), ip.is_ipv6())) {
+        Some(ip) if ip.is_loopback() => *ip,
+        Some(IpAddr::V6(_)) => Ipv6Addr::UNSPECIFIED.into(),
+        Some(IpAddr::V4(_)) | None => Ipv4Addr::UNSPECIFIED.into(),
+    }
+}
+
+/// Allows HDFS and the shipped files. The rest of the node's disk holds credentials, and output written
+/// there would be scattered over the cluster.
+fn allowed_paths(manifest: &Manifest) -> Result<String> {
+    let directory = env::current_dir()?;
+    let shipped: String =
+        manifest.shipped().map(|name| format!(",{}", directory.join(name).display())).collect();
+    Ok(format!("hdfs://{shipped}"))
+}
+
+/// Returns the container's directory on each disk. The NodeManager removes these when the container ends,
+/// whereas `LOCAL_DIRS` themselves last as long as the application.
+fn create_tmp_dirs(container: &str) -> Result<String> {
+    let dirs: Vec<_> = variable("LOCAL_DIRS")?.split(',').map(|dir| format!("{dir}/{container}")).collect();
+    for dir in &dirs {
+        fs::create_dir_all(dir).with_context(|| format!("cannot create `{dir}`"))?;
+    }
+    Ok(dirs.join(","))
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn only_a_node_on_loopback_binds_loopback() {
+        let bind = |ips: [&str; 2]| bind_address(&ips.map(|ip| ip.parse().unwrap())).to_string();
+        assert_eq!(bind(["::1", "127.0.0.2"]), "127.0.0.2");
+        assert_eq!(bind(["127.0.1.1", "192.0.2.1"]), "0.0.0.0");
+        assert_eq!(bind(["127.0.0.1", "2001:db8::1"]), "::");
+    }
+}

@@ -1,0 +1,79 @@
+//! Assembles a JobManager or a worker from options, for standalone processes and YARN containers alike.
+
+use std::{
+    fs,
+    io::{self, Write as _},
+    sync::Arc,
+};
+
+use anyhow::{Context as _, Result};
+use thalweg_graph::{Options, WorkerId, options};
+use thalweg_scheduler::{JobManager, JobManagerConfig};
+use thalweg_worker::{LeaderLink, Worker, WorkerConfig};
+
+use crate::{
+    checkpoint_files::CheckpointFiles, connectors, interrupt::Shutdown, script_planner::ScriptPlanner,
+    shared_files, table_committer::TableCommitter,
+};
+
+/// Opens the stores that the options name, and starts a JobManager with them. It serves no port yet.
+pub async fn start_job_manager(mut config: JobManagerConfig) -> Result<JobManager> {
+    let connectors = connectors::open(&config.options)?;
+    config.history = shared_files::history(&config.options, &connectors)?;
+    if config.quorum.is_some() {
+        (config.graphs, config.artifacts) = shared_files::of_quorum(&config.options, &connectors)?.unzip();
+    }
+    let planner = Arc::new(ScriptPlanner::new(connectors.clone()));
+    let committer = Arc::new(TableCommitter::new(connectors.clone()));
+    let storage = Arc::new(CheckpointFiles::new(connectors));
+    Ok(JobManager::start(config, planner, committer, storage).await?)
+}
+
+/// Reads and validates the settings of a worker with a data port.
+pub fn worker_config(options: &Options) -> Result<WorkerConfig> {
+    let id = Some(options.get(&options::WORKER_ID)?).filter(|id| !id.is_empty()).map(WorkerId);
+    let config = WorkerConfig { id, ..WorkerConfig::from_options(options, &host_name())? };
+    config.trust.check_serves()?;
+    Ok(config)
+}
+
+/// Starts a worker that registers with whichever of `job_managers` leads.
+pub async fn start_worker(
+    options: &Options,
+    config: WorkerConfig,
+    job_managers: Vec<String>,
+) -> Result<Worker> {
+    let connectors = connectors::open_for(options, &config)?;
+    Ok(Worker::start(config, connectors, LeaderLink::Remote { addresses: job_managers }).await?)
+}
+
+/// Runs a worker until a signal or the JobManager stops it.
+pub async fn run_worker(options: &Options, config: WorkerConfig, job_managers: Vec<String>) -> Result<()> {
+    let mut shutdown = Shutdown::listen()?;
+    let (slots, address) = (config.slots, job_managers.join(","));
+    let mut worker = start_worker(options, config, job_managers).await?;
+    // Scripts and tests wait for this line.
+    writeln!(
+        io::stdout(),
+        "Worker {} ready with {slots} slots for the JobManager at {address}",
+        worker.id()
+    )?;
+    let reason = tokio::select! {
+        reason = worker.stopped() => reason,
+        signal = shutdown.requested() => {
+            tracing::info!(signal, "stopping");
+            worker.stop();
+            worker.stopped().await
+        }
+    };
+    let reason = reason.context("the worker stopped")?;
+    tracing::info!(reason, "stopped");
+    Ok(())
+}
+
+/// Returns the host name, which the scheduler matches against HDFS block locations.
+pub fn host_name() -> String {
+    let name = fs::read_to_string("/proc/sys/kernel/hostname").unwrap_or_default();
+    let name = name.trim();
+    if name.is_empty() { "localhost".to_owned() } else { name.to_owned() }
+}
