@@ -4,7 +4,13 @@ use std::{
     fs,
     io::{BufRead as _, BufReader},
     process::{Child, ChildStdout, Stdio},
+    time::{Duration, Instant},
 };
+
+use ::thalweg::remote::Rest;
+use http::Method;
+use serde_json::json;
+use tokio::runtime::Runtime;
 
 use crate::thalweg::{Captured, command, thalweg};
 
@@ -44,6 +50,15 @@ fn terminate(child: &mut Child) -> i32 {
     // SAFETY: the child has not been reaped, so its pid has not been reused.
     unsafe { libc::kill(child.id() as libc::pid_t, libc::SIGTERM) };
     child.wait().unwrap().code().unwrap_or(-1)
+}
+
+/// Ends a process even if the test fails.
+struct Terminating(Child);
+
+impl Drop for Terminating {
+    fn drop(&mut self) {
+        terminate(&mut self.0);
+    }
 }
 
 impl Drop for Cluster {
@@ -123,6 +138,59 @@ fn a_job_manager_starts_workers_that_end_with_it() {
     // The workers share this pipe, so reaching its end proves that they exited.
     let mut rest = String::new();
     std::io::Read::read_to_string(&mut stdout, &mut rest).unwrap();
+}
+
+#[test]
+fn local_workers_come_with_jobs_and_go_when_idle() {
+    let idle = "-Dresourcemanager.taskmanager-timeout=100ms";
+    let (job_manager, line, _stdout) = start(&["jobmanager", "-Drest.port=0", idle, "--workers", "0..2"]);
+    let _job_manager = Terminating(job_manager);
+    let address = line.trim().strip_prefix("JobManager ready at http://").unwrap();
+    let (runtime, rest) = (Runtime::new().unwrap(), Rest::new(address, &Default::default()).unwrap());
+    let containers =
+        || runtime.block_on(rest.ask(Method::GET, "/containers", None)).unwrap()["containers"].take();
+    assert_eq!(containers(), json!([]));
+    for _ in 0..2 {
+        let output = thalweg(&["sql", "-m", address, "-e", "SELECT 20 + 1 AS b", "-o", "csv"]);
+        assert_eq!((output.code, output.stdout.as_str()), (0, "b\n21\n"), "{}", output.stderr);
+        let deadline = Instant::now() + Duration::from_secs(60);
+        while containers() != json!([]) {
+            assert!(Instant::now() < deadline, "idle workers remain: {}", containers());
+            runtime.block_on(async { tokio::time::sleep(Duration::from_millis(20)).await });
+        }
+    }
+}
+
+#[test]
+fn a_worker_takes_its_configured_id() {
+    let cluster = Cluster::start();
+    let (worker, line, _stdout) = start(&["worker", "-m", &cluster.address, "-Dtaskmanager.resource-id=w-7"]);
+    let _worker = Terminating(worker);
+    assert!(line.starts_with("Worker w-7 ready"), "{line}");
+}
+
+#[test]
+fn an_address_wins_over_a_yarn_application() {
+    let cluster = Cluster::start();
+    for flag in ["-yid=application_1_0001", "-Dyarn.application.id=application_1_0001", "-tyarn-session"] {
+        let listed = cluster.run(&["list", flag]);
+        assert_eq!(listed.code, 0, "{flag}: {}", listed.stderr);
+    }
+}
+
+#[test]
+fn run_fails_if_its_savepoint_is_missing() {
+    let cluster = Cluster::start();
+    let folder = tempfile::tempdir().unwrap();
+    let (script, missing) = (folder.path().join("stream.sql"), folder.path().join("no-such-savepoint"));
+    let text = "SET 'execution.runtime-mode' = 'STREAMING'; SET 'restart-strategy.type' = 'none';
+        CREATE TABLE d (id BIGINT) WITH ('connector' = 'datagen', 'number-of-rows' = '3');
+        CREATE TABLE b (id BIGINT) WITH ('connector' = 'blackhole');
+        INSERT INTO b SELECT id FROM d;";
+    fs::write(&script, text).unwrap();
+    let output =
+        thalweg(&["run", "-s", missing.to_str().unwrap(), "-nm", &cluster.address, script.to_str().unwrap()]);
+    assert!(output.code == 1 && output.stderr.contains("no-such-savepoint"), "{}", output.stderr);
 }
 
 #[test]

@@ -9,3 +9,4 @@ mod shell;
 mod sql;
 mod terminal;
 mod thalweg;
+mod yarn;
