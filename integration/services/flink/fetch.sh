@@ -17,7 +17,8 @@ if [ ! -d "$flink" ]; then
   (
     cd "$staging"
     python3 -m venv venv
-    venv/bin/pip install --quiet --disable-pip-version-check --no-deps --target package "apache-flink-libraries==$version"
+    venv/bin/pip install --quiet --disable-pip-version-check --no-deps --target package \
+      "apache-flink-libraries==$version"
     mv package/pyflink/lib lib
     rm -r venv package
     javac -proc:none -cp 'lib/*' -d . "$here/RunSql.java"

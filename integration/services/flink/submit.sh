@@ -14,7 +14,8 @@ trap 'rm -rf "$conf"' EXIT
 
 # The hosts file of the test cluster spares Flink reverse lookups in DNS.
 jvm=(-Djava.net.preferIPv4Stack=true -Djdk.net.hosts.file="$HADOOP_CONF_DIR/../../hosts")
-for package in java.{io,lang,lang.reflect,net,nio,text,time,util,util.concurrent{,.atomic,.locks}} sun.{net.util,nio.ch}; do
+for package in java.{io,lang,lang.reflect,net,nio,text,time,util,util.concurrent{,.atomic,.locks}} \
+  sun.{net.util,nio.ch}; do
   jvm+=("--add-opens=java.base/$package=ALL-UNNAMED")
 done
 java_home=$(dirname "$(dirname "$(readlink -f "$(command -v java)")")")

@@ -92,7 +92,7 @@ END
 configure_datanode() { # index
   local role=datanode$1 name source=$host
   name=$(node_name "$1")
-  # The NameNode sends block clients to the address that a DataNode connects from, and web clients to its name.
+  # The NameNode sends block clients to the address that it saw, and web clients to the name.
   [ ${#namespaces[@]} = 0 ] || source=$name
   listen dfs.datanode.address "$source" hdfs-site "$role"
   listen dfs.datanode.ipc.address "$source" hdfs-site "$role"
@@ -109,8 +109,10 @@ END
 configure_resourcemanagers() {
   local role key suffix=
   add yarn-site "${everyone[@]}" <"$here/conf/yarn.conf"
-  add capacity-scheduler "${resourcemanagers[@]}" < <(sed 's/^[a-z]/yarn.scheduler.capacity.&/' "$here/conf/queues.conf")
-  add core-site "${everyone[@]}" <<<"hadoop.user.group.static.mapping.overrides dr.who=;alice=users;bob=users;mallory=users"
+  add capacity-scheduler "${resourcemanagers[@]}" \
+    < <(sed 's/^[a-z]/yarn.scheduler.capacity.&/' "$here/conf/queues.conf")
+  add core-site "${everyone[@]}" \
+    <<<"hadoop.user.group.static.mapping.overrides dr.who=;alice=users;bob=users;mallory=users"
   add yarn-site "${everyone[@]}" <<END
 yarn.admin.acl $superuser
 yarn.resourcemanager.leveldb-state-store.path $data/applications

@@ -1,5 +1,5 @@
 # Creates a private Kerberos realm and turns on Hadoop's protections. Sourced by configure.sh.
-"$here/../require.sh" krb5kdc kadmin.local kinit
+"$here/../require.sh" krb5kdc kadmin.local kinit faketime
 realm=THALWEG.TEST
 kdc=127.0.0.1:$((port++))
 keytab=$kerberos/daemons.keytab

@@ -62,9 +62,11 @@ await() { # command...
   local role
   until "$@" >/dev/null 2>&1; do
     for role in "${!launched[@]}"; do
-      [ -d "/proc/${launched[$role]}" ] || { echo "$role died; its log:"; tail -n 20 "$logs/$role".*; exit 1; } >&2
+      [ -d "/proc/${launched[$role]}" ] ||
+        { echo "$role died; its log:"; tail -n 20 "$logs/$role".*; exit 1; } >&2
     done
-    [ $SECONDS -lt $deadline ] || { echo "\`$*\` still fails after $ready_timeout_s s; logs in $logs" >&2; exit 1; }
+    [ $SECONDS -lt $deadline ] ||
+      { echo "\`$*\` still fails after $ready_timeout_s s; logs in $logs" >&2; exit 1; }
     sleep 0.2
   done
 }
@@ -121,7 +123,8 @@ if { has yarn || has secure; } && [ ! -f "$data/prepared" ]; then
     hdfs_put "/user/$user" "SETOWNER&owner=$user"
   done
   ! has yarn || request "$active/ws/v1/cluster/add-node-labels?user.name=$superuser" \
-    -H 'Content-Type: application/json' -d '{"nodeLabelInfo": [{"name": "fast", "exclusivity": true}]}' >/dev/null
+    -H 'Content-Type: application/json' \
+    -d '{"nodeLabelInfo": [{"name": "fast", "exclusivity": true}]}' >/dev/null
   touch "$data/prepared"
 fi
 cat "$data/endpoints"

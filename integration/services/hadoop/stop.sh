@@ -1,7 +1,7 @@
 #!/usr/bin/env bash
-# Kills all daemons and containers, or only the named daemons, with SIGKILL. Test data needs no clean shutdown.
+# Kills all daemons and containers, or the named daemons, with SIGKILL. Test data needs no clean shutdown.
 #
-# usage: stop.sh DATA_DIR [ROLE...]        (roles: namenode, datanode1, resourcemanager, nodemanager1, kdc, ...)
+# usage: stop.sh DATA_DIR [ROLE...]        (roles: namenode, datanode1, resourcemanager, kdc, ...)
 #        stop.sh --remove DATA_DIR         also deletes the data directory
 set -euo pipefail
 remove=no
@@ -32,7 +32,9 @@ done
 # Containers outlive their NodeManager. Their environment names its directory.
 containers() { grep -lsF "LOCAL_DIRS=$data/nodemanager" /proc/[0-9]*/environ | cut -d/ -f3; }
 if [ $# = 0 ] && has yarn; then
-  while mapfile -t left < <(containers) && [ ${#left[@]} -gt 0 ]; do kill -9 "${left[@]}" 2>/dev/null || true; done
+  while mapfile -t left < <(containers) && [ ${#left[@]} -gt 0 ]; do
+    kill -9 "${left[@]}" 2>/dev/null || true
+  done
 fi
 # NodeManagers make their caches read-only.
 [ "$remove" = no ] || { chmod -R u+w "$data"; rm -rf "$data"; }

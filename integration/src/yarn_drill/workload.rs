@@ -93,7 +93,8 @@ impl<'a> Batch<'a> {
              SET 'execution.runtime-mode' = 'BATCH';
              CREATE TABLE ids (id BIGINT) WITH ('connector' = 'datagen',
                'fields.id.kind' = 'sequence', 'fields.id.start' = '1', 'fields.id.end' = '{BATCH_ROWS}');
-             CREATE TABLE brake (id BIGINT) WITH ('connector' = 'blackhole', 'sink.rows-per-second' = '10000');
+             CREATE TABLE brake (id BIGINT)
+               WITH ('connector' = 'blackhole', 'sink.rows-per-second' = '10000');
              CREATE TABLE counts (k BIGINT, n BIGINT)
                WITH ('connector' = 'filesystem', 'path' = 'hdfs://{directory}', 'format' = 'csv');
              EXECUTE STATEMENT SET BEGIN

@@ -15,7 +15,8 @@ fn run<'a>(options: &[&'a str]) -> Vec<&'a str> {
 
 fn table(directory: &str) -> String {
     format!(
-        "CREATE TABLE t (n INT) WITH ('connector' = 'filesystem', 'path' = 'hdfs://{directory}', 'format' = 'csv');"
+        "CREATE TABLE t (n INT)
+           WITH ('connector' = 'filesystem', 'path' = 'hdfs://{directory}', 'format' = 'csv');"
     )
 }
 

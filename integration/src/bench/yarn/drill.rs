@@ -32,9 +32,9 @@ pub async fn run(binary: &Path, count: usize, kinds: &[Fault], seed: u64) -> Res
     }
 
     let method = format!(
-        "Seed {seed}. No row was lost or doubled, and no container or staging directory was left. Times count \
-         from `kill -9` until the stream has committed new input, and include the restart of a NodeManager or \
-         ResourceManager."
+        "Seed {seed}. No row was lost or doubled, and no container or staging directory was left. Times \
+         count from `kill -9` until the stream has committed new input, and include the restart of a \
+         NodeManager or ResourceManager."
     );
     let mut report = Report::new("Faults on YARN", &method, &["killed", "rounds", "median s", "max s"]);
     for kind in kinds.iter().take(count) {

@@ -51,8 +51,8 @@ pub async fn run(binary: &Path) -> Result<Report> {
     let reported: f64 = metrics[0]["value"].as_str().context("the job has no local share")?.parse()?;
 
     let method = format!(
-        "{FILES} CSV files of {} MiB with replication 1, placed by HDFS on two hosts, and read at parallelism \
-         4 by a session that starts without workers.",
+        "{FILES} CSV files of {} MiB with replication 1, placed by HDFS on two hosts, and read at \
+         parallelism 4 by a session that starts without workers.",
         FILE_BYTES >> 20
     );
     let columns = ["MiB read", "% local, by the DataNodes", "% local, by Thalweg"];

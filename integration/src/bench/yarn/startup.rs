@@ -1,4 +1,4 @@
-//! Compares the same small SQL job as a YARN application of Thalweg and of Flink, beside one that does nothing.
+//! Compares one small SQL job as a YARN application of Thalweg and of Flink, beside one that does nothing.
 
 use std::{collections::BTreeMap, fs, path::Path, time::Duration};
 
@@ -43,7 +43,8 @@ struct Run {
 }
 
 pub async fn run(binary: &Path, repetitions: usize) -> Result<Report> {
-    let yarn = Yarn::start(&[])?;
+    // Hadoop's default. On a busy machine, Flink can take a minute to register.
+    let yarn = Yarn::start(&["yarn.am.liveness-monitor.expiry-interval-ms 600000"])?;
     let gateway = Gateway::new(&yarn, binary)?;
     let lib = Path::new(flink_script(&yarn, "fetch.sh", &[]).await?.0.trim()).join("lib");
     yarn.hdfs.client().put_files(fs::read_dir(lib)?.flatten().map(|jar| jar.path()), FLINK_LIB).await?;
@@ -57,11 +58,11 @@ pub async fn run(binary: &Path, repetitions: usize) -> Result<Report> {
     }
 
     let method = format!(
-        "A grouped count of 10,000 rows from HDFS to HDFS. Medians of {repetitions} alternating runs, after a \
-         first that warms the caches. Times count from the start of the command (for `sleep 0`, from its \
-         arrival at the ResourceManager) until the ApplicationMaster registers, and until both command and \
-         application have ended. Resident memory is the sum of the containers' peaks, sampled every \
-         {SAMPLE_INTERVAL:?}."
+        "A grouped count of 10,000 rows from HDFS to HDFS. Medians of {repetitions} alternating runs, \
+         after a first that warms the caches. Times count from the start of the command (for `sleep 0`, \
+         from its arrival at the ResourceManager) until the ApplicationMaster registers, and until both \
+         command and application have ended. Resident memory is the sum of the containers' peaks, sampled \
+         every {SAMPLE_INTERVAL:?}."
     );
     let columns = ["application", "start ms", "total ms", "resident MB", "reserved MB x s", "first run ms"];
     let mut report = Report::new("A small YARN application", &method, &columns);
