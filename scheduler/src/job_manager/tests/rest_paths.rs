@@ -45,7 +45,7 @@ async fn running(server: &Server) -> (String, FakeWorker, FakeWorker) {
 #[tokio::test]
 async fn a_vertex_is_shown_by_worker_and_by_subtask() {
     let server = Server::start().await;
-    let (job, ..) = running(&server).await;
+    let (job, _one, _two) = running(&server).await;
     let base = format!("/jobs/{job}/vertices/{}", vertex(0));
     let (_, response) = server.get(&format!("{base}/taskmanagers")).await;
     let workers: Vec<_> =
