@@ -2,6 +2,7 @@
 
 use std::fmt;
 
+use thalweg_deploy::system::{ContainerId, IntentId};
 use thalweg_graph::{Attempt, CheckpointId, JobEpoch, JobId, Term, WorkerId};
 
 use crate::rows::Rows;
@@ -41,6 +42,19 @@ pub enum Event {
         worker: WorkerId,
         member: u64,
         term: Term,
+    },
+    /// The container system began to count a container as the cluster's.
+    ContainerAllocated {
+        container: ContainerId,
+        host: String,
+    },
+    ContainerStarted {
+        container: ContainerId,
+        intent: IntentId,
+    },
+    ContainerEnded {
+        container: ContainerId,
+        why: &'static str,
     },
     Offers {
         worker: WorkerId,
@@ -139,6 +153,11 @@ impl fmt::Display for Event {
             Event::Follows { worker, member, term } => {
                 write!(f, "{worker} follows jm-{member} of term {}", term.0)
             }
+            Event::ContainerAllocated { container, host } => write!(f, "{container} is allocated on {host}"),
+            Event::ContainerStarted { container, intent } => {
+                write!(f, "{container} starts for intent {}", intent.0)
+            }
+            Event::ContainerEnded { container, why } => write!(f, "{container} is freed: {why}"),
             Event::Offers { worker, slots } => write!(f, "{worker} offers {slots} slots"),
             Event::Registers { worker, running } => {
                 write!(f, "{worker} registers with")?;

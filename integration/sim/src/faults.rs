@@ -148,10 +148,7 @@ impl Faults {
             self.disks[member as usize - 1].crash();
         }
         sim.crash(host);
-        if let Some(number) = (1..=WORKERS).find(|number| hosts::worker_host(*number) == host) {
-            let worker = hosts::worker_id(number, self.world.incarnation(host));
-            self.world.record(Event::WorkerGone { worker });
-        }
+        self.world.worker_ended(host);
     }
 
     fn repair(&mut self, sim: &mut Sim<'_>, fault: Fault) {

@@ -4,6 +4,10 @@
 use std::{net::Ipv4Addr, path::PathBuf, sync::Arc, time::Duration};
 
 use rand::Rng as _;
+use thalweg_deploy::{
+    scaler::Policy,
+    system::{Role, Shape},
+};
 use thalweg_graph::{Options, Term, WorkerId};
 use thalweg_rpc::Trust;
 use thalweg_scheduler::{
@@ -13,6 +17,7 @@ use tokio_util::sync::CancellationToken;
 use turmoil::net::TcpListener;
 
 use crate::{
+    containers::Pool,
     disk::SimDisk,
     event::Event,
     leader_link::{self, LeaderLink},
@@ -29,6 +34,10 @@ pub const MEMBERS: u64 = 3;
 pub const WORKERS: u32 = 3;
 /// The number of slots per worker.
 const SLOTS: u32 = 2;
+/// The size of a worker.
+pub const SHAPE: Shape = Shape { role: Role::Worker, slots: SLOTS, memory_bytes: 1 << 30 };
+/// How often a host checks whether to start or kill a container.
+const NODE_INTERVAL: Duration = Duration::from_millis(20);
 const PORT: u16 = 8081;
 const ELECTION_TIMEOUT: Duration = Duration::from_millis(500);
 
@@ -49,6 +58,9 @@ const OPTIONS: &[(&str, &str)] = &[
     ("restart-strategy.exponential-delay.initial-backoff", "50 ms"),
     ("restart-strategy.exponential-delay.max-backoff", "500 ms"),
     ("restart-strategy.exponential-delay.attempts-before-reset-backoff", "1000000"),
+    ("resourcemanager.taskmanager-timeout", "700 ms"),
+    ("resourcemanager.taskmanager-registration.timeout", "2 s"),
+    ("resourcemanager.host-exclusion", "3 s"),
 ];
 
 /// Returns a JobManager's host name.
@@ -80,11 +92,11 @@ fn members() -> Vec<MemberAddress> {
 }
 
 /// Runs a JobManager process until it fails or is shut down.
-pub async fn job_manager(world: World, member: u64, disk: SimDisk) -> turmoil::Result {
+pub async fn job_manager(world: World, member: u64, disk: SimDisk, pool: Option<Pool>) -> turmoil::Result {
     let host = job_manager_host(member);
     let incarnation = world.next_incarnation(&host);
     world.record(Event::Started { host: host.clone() });
-    let why = match serve(&world, member, incarnation, disk).await {
+    let why = match serve(&world, member, incarnation, disk, pool).await {
         Ok(()) => "shutdown was requested".to_owned(),
         Err(error) => format!("{error:#}"),
     };
@@ -92,7 +104,13 @@ pub async fn job_manager(world: World, member: u64, disk: SimDisk) -> turmoil::R
     Ok(())
 }
 
-async fn serve(world: &World, member: u64, incarnation: u32, disk: SimDisk) -> anyhow::Result<()> {
+async fn serve(
+    world: &World,
+    member: u64,
+    incarnation: u32,
+    disk: SimDisk,
+    pool: Option<Pool>,
+) -> anyhow::Result<()> {
     let quorum = MemberConfig {
         member,
         members: members(),
@@ -108,9 +126,14 @@ async fn serve(world: &World, member: u64, incarnation: u32, disk: SimDisk) -> a
         ground: Ground { disk: Arc::new(disk), wall_clock },
         ..JobManagerConfig::default()
     };
+    let policy =
+        Policy { worker: SHAPE, slots_max: WORKERS * SLOTS, ..Policy::from_options(&config.options)? };
     let storage = Arc::new(Storage::new(world.clone(), member, incarnation));
     let manager =
         JobManager::start(config, Arc::new(SimPlanner(world.clone())), storage.clone(), storage).await?;
+    if let Some(pool) = pool {
+        manager.manage_containers(Arc::new(pool), policy).await;
+    }
     if let Some(quorum) = manager.quorum() {
         let (world, mut leadership) = (world.clone(), quorum.leadership());
         tokio::spawn(async move {
@@ -132,19 +155,55 @@ async fn serve(world: &World, member: u64, incarnation: u32, disk: SimDisk) -> a
     Ok(())
 }
 
-/// Runs a worker process until its leader stops or rejects it.
-pub async fn worker(world: World, number: u32) -> turmoil::Result {
+/// Runs a worker process until its leader stops or rejects it. With a `pool`, it runs in a container.
+pub async fn worker(world: World, number: u32, pool: Option<Pool>) -> turmoil::Result {
     let host = worker_host(number);
     let incarnation = world.next_incarnation(&host);
     world.record(Event::Started { host: host.clone() });
-    let worker = worker_id(number, incarnation);
+    let why = match pool {
+        None => work(&world, &host, WorkerId(format!("w{number}.{incarnation}"))).await,
+        Some(pool) => work_in_container(&world, &host, &pool).await,
+    };
+    world.worker_ended(&host);
+    world.record(Event::Stopped { host, why });
+    Ok(())
+}
+
+/// Waits for a container to be launched on `host`, and runs its worker for as long as it exists.
+async fn work_in_container(world: &World, host: &str, pool: &Pool) -> String {
+    pool.restarted(host);
+    let container = loop {
+        match pool.start_on(host) {
+            Some(container) => break container,
+            None => tokio::time::sleep(NODE_INTERVAL).await,
+        }
+    };
+    let killed = async {
+        while pool.counts(&container) {
+            tokio::time::sleep(NODE_INTERVAL).await;
+        }
+    };
+    tokio::select! {
+        why = work(world, host, container.worker()) => why,
+        () = killed => "its container has ended".to_owned(),
+    }
+}
+
+/// Runs a worker and returns why it stopped.
+async fn work(world: &World, host: &str, worker: WorkerId) -> String {
+    world.worker_started(host, worker.clone());
     world.record(Event::Offers { worker: worker.clone(), slots: SLOTS });
     let network = Arc::new(SimNetwork::default());
     let tasks = Arc::new(TaskTable::new(world.clone(), worker.clone(), network.clone()));
-    let registration =
-        leader_link::introduction(worker.clone(), host.clone(), format!("{host}:1"), SLOTS, 1 << 30);
+    let registration = leader_link::introduction(
+        worker.clone(),
+        host.to_owned(),
+        format!("{host}:1"),
+        SLOTS,
+        SHAPE.memory_bytes,
+    );
     // The real process id would differ between runs. It is only displayed, so any value will do.
-    let registration = thalweg_rpc::Registration { pid: incarnation, ..registration };
+    let registration = thalweg_rpc::Registration { pid: 1, ..registration };
     // Workers of one cluster may list the JobManagers in different orders.
     let turn = world.generator(&format!("addresses of {worker}")).random_range(0..MEMBERS);
     let addresses = (0..MEMBERS).map(|next| address((turn + next) % MEMBERS + 1)).collect();
@@ -157,12 +216,5 @@ pub async fn worker(world: World, number: u32) -> turmoil::Result {
         CancellationToken::new(),
     )
     .await;
-    world.record(Event::WorkerGone { worker });
-    world.record(Event::Stopped { host, why: format!("{stopped:?}") });
-    Ok(())
-}
-
-/// Returns the id of a worker process, which changes with each restart.
-pub fn worker_id(number: u32, incarnation: u32) -> WorkerId {
-    WorkerId(format!("w{number}.{incarnation}"))
+    format!("{stopped:?}")
 }

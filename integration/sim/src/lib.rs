@@ -18,6 +18,7 @@ pub mod disk;
 pub mod network;
 pub mod plan;
 pub mod storage;
+pub mod containers;
 // Real worker code, included by path because the worker crate would pull in DataFusion.
 #[path = "../../../worker/src/leader.rs"]
 pub mod leader;

@@ -10,6 +10,7 @@ use rand::Rng as _;
 
 use crate::{
     client::{self, Submission},
+    containers::{Pool, Style},
     disk::SimDisk,
     event::JobOperation,
     faults::Faults,
@@ -25,6 +26,8 @@ const TICK: Duration = Duration::from_millis(5);
 const FAULTS_MS: std::ops::Range<u64> = 4_000..9_000;
 /// The time allowed after that phase for the cluster to recover and finish all jobs.
 const HEAL_MAX: Duration = Duration::from_secs(60);
+/// The time allowed after the last job for the cluster to give back its containers.
+const RELEASE_MAX: Duration = Duration::from_secs(15);
 /// The simulated wall-clock time at the start of a run (September 2020).
 const EPOCH: Duration = Duration::from_secs(1_600_000_000);
 
@@ -81,17 +84,18 @@ fn simulate(seed: u64) -> RunResult {
         .tcp_capacity(4096)
         .enable_random_order();
     let mut sim = builder.build();
+    let pool = pool(&world, seed);
     let disks: Vec<_> =
         (1..=MEMBERS).map(|member| SimDisk::new(world.generator(&format!("disk of jm-{member}")))).collect();
     for (member, disk) in (1..=MEMBERS).zip(&disks) {
-        let (world, disk) = (world.clone(), disk.clone());
+        let (world, disk, pool) = (world.clone(), disk.clone(), pool.clone());
         sim.host(hosts::job_manager_host(member), move || {
-            hosts::job_manager(world.clone(), member, disk.clone())
+            hosts::job_manager(world.clone(), member, disk.clone(), pool.clone())
         });
     }
     for number in 1..=WORKERS {
-        let world = world.clone();
-        sim.host(hosts::worker_host(number), move || hosts::worker(world.clone(), number));
+        let (world, pool) = (world.clone(), pool.clone());
+        sim.host(hosts::worker_host(number), move || hosts::worker(world.clone(), number, pool.clone()));
     }
     let submissions = submissions(&mut random, heal);
     sim.client("client", client::run(world.clone(), submissions));
@@ -99,6 +103,7 @@ fn simulate(seed: u64) -> RunResult {
     let scheduled = scheduled.collect();
     sim.client("scheduling-client", schedules::run(world.clone(), scheduled));
     let mut faults = Faults::new(world.clone(), disks, heal);
+    let mut clients_ended = None;
     loop {
         world.set_now(sim.elapsed().as_millis());
         faults.step(&mut sim);
@@ -106,8 +111,11 @@ fn simulate(seed: u64) -> RunResult {
             Ok(false) if world.violation().is_none() => {}
             Ok(false) => break,
             Ok(true) => {
-                world.end();
-                break;
+                let waited = sim.elapsed() - *clients_ended.get_or_insert(sim.elapsed());
+                if pool.as_ref().is_none_or(Pool::is_empty) || waited > RELEASE_MAX {
+                    world.end();
+                    break;
+                }
             }
             Err(error) => {
                 world.report_violation("the cluster heals", error.to_string());
@@ -116,6 +124,16 @@ fn simulate(seed: u64) -> RunResult {
         }
     }
     RunResult { seed, trace: world.trace(), violation: world.violation(), elapsed: sim.elapsed() }
+}
+
+/// Returns the run's container system. Half of the seeds have standing workers instead.
+fn pool(world: &World, seed: u64) -> Option<Pool> {
+    let style = match seed % 4 {
+        2 => Style::Granting,
+        3 => Style::Offering,
+        _ => return None,
+    };
+    Some(Pool::new(world.clone(), style, hosts::SHAPE, (1..=WORKERS).map(hosts::worker_host).collect()))
 }
 
 /// Generates the scripts that the client submits.

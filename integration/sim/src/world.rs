@@ -45,6 +45,8 @@ struct Inner {
     /// Hosts whose process exited on its own and is waiting to be restarted.
     stopped: BTreeSet<String>,
     incarnations: BTreeMap<String, u32>,
+    /// The running workers, by host.
+    workers: BTreeMap<String, WorkerId>,
     manifests: BTreeMap<String, Manifest>,
     /// Checkpoints whose completion was announced to a worker.
     complete: BTreeSet<(JobId, CheckpointId)>,
@@ -75,6 +77,7 @@ impl World {
             healed: false,
             stopped: BTreeSet::new(),
             incarnations: BTreeMap::new(),
+            workers: BTreeMap::new(),
             manifests: BTreeMap::new(),
             complete: BTreeSet::new(),
             corrupt: BTreeSet::new(),
@@ -163,9 +166,15 @@ impl World {
         *count
     }
 
-    /// Returns how many times the process on `host` has started.
-    pub fn incarnation(&self, host: &str) -> u32 {
-        self.inner.lock().incarnations.get(host).copied().unwrap_or(0)
+    /// Notes the worker that now runs on `host`.
+    pub fn worker_started(&self, host: &str, worker: WorkerId) {
+        self.inner.lock().workers.insert(host.to_owned(), worker);
+    }
+
+    /// Records that the worker on `host` is gone, if there is one.
+    pub fn worker_ended(&self, host: &str) {
+        let Some(worker) = self.inner.lock().workers.remove(host) else { return };
+        self.record(Event::WorkerGone { worker });
     }
 
     /// Gives access to the stored manifests, by URL.

@@ -34,7 +34,17 @@ fn no_seed_breaks_an_invariant() {
     assert!(output.status.success() && verdict.starts_with("200 runs"), "{stdout}");
     // Passing means little unless the runs exercised every kind of fault and operation.
     let count = |happened: &dyn Fn(&str) -> bool| stdout.lines().filter(|line| happened(line)).count();
-    for fault in ["Crashed", "Partitioned", "OneWay", "Held", "Slow", "Disk"] {
+    let of_containers = [
+        "Surplus",
+        "Rescinded",
+        "FailedLaunch",
+        "HungLaunch",
+        "Repeated",
+        "Preempted",
+        "Reclaimed",
+        "Unreachable",
+    ];
+    for fault in ["Crashed", "Partitioned", "OneWay", "Held", "Slow", "Disk"].iter().chain(&of_containers) {
         assert!(count(&|line| line.contains(&format!("FAULT {fault}"))) > 10, "{fault}");
     }
     assert!(count(&|line| line.contains("is planned for")) > 500, "schedule fire times");

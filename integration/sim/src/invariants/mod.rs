@@ -3,6 +3,8 @@
 
 mod attempt_once;
 mod checkpoint_once;
+mod intent_once;
+mod no_container_leaked;
 mod no_old_epoch;
 mod no_submission_lost;
 mod one_leader_per_term;
@@ -41,5 +43,7 @@ pub fn all() -> Vec<Box<dyn Invariant>> {
         Box::<no_old_epoch::NoOldEpoch>::default(),
         Box::<checkpoint_once::CheckpointOnce>::default(),
         Box::<schedule_fires_once::ScheduleFiresOnce>::default(),
+        Box::<no_container_leaked::NoContainerLeaked>::default(),
+        Box::<intent_once::IntentOnce>::default(),
     ]
 }

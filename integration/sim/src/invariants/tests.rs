@@ -1,5 +1,6 @@
 //! Tests that each invariant detects a sequence of events that violates it.
 
+use thalweg_deploy::system::{ContainerId, IntentId};
 use thalweg_graph::{Attempt, CheckpointId, JobEpoch, JobId, SubtaskId, Term, VertexId, WorkerId};
 
 use super::all;
@@ -213,4 +214,25 @@ fn a_schedule_that_fires_twice_or_not_at_all() {
         "there is no such time"
     );
     assert_eq!(violations(&[planned(1, 1_000), whole]), [name], "its end was never seen");
+}
+
+#[test]
+fn a_leaked_container_is_detected() {
+    let container = ContainerId("c1".to_owned());
+    let events = [
+        Event::ContainerAllocated { container: container.clone(), host: "worker-1".to_owned() },
+        Event::ContainerEnded { container, why: "it was released" },
+    ];
+    assert!(violations(&events).is_empty());
+    assert_eq!(violations(&events[..1]), ["no container is leaked"]);
+}
+
+#[test]
+fn an_intent_that_starts_twice_is_detected() {
+    let start = |id: &str, intent| Event::ContainerStarted {
+        container: ContainerId(id.into()),
+        intent: IntentId(intent),
+    };
+    assert!(violations(&[start("c1", 1), start("c2", 2)]).is_empty());
+    assert_eq!(violations(&[start("c1", 1), start("c2", 1)]), ["no intent is started twice"]);
 }
