@@ -218,8 +218,11 @@ keys! {
     EXPONENTIAL_MAX: Duration = "restart-strategy.exponential-delay.max-backoff", "1 min";
     /// Factor by which each delay of `exponential-delay` grows.
     EXPONENTIAL_MULTIPLIER: f64 = "restart-strategy.exponential-delay.backoff-multiplier", "1.5";
-    /// Maximum number of restarts with `exponential-delay` before the job fails.
+    /// Maximum number of restarts with `exponential-delay` before the job fails. A YARN application
+    /// defaults to 30.
     EXPONENTIAL_ATTEMPTS: u32 = "restart-strategy.exponential-delay.attempts-before-reset-backoff", "10";
+    /// Time without a restart after which `exponential-delay` resets its delay and its count of restarts.
+    EXPONENTIAL_RESET: Duration = "restart-strategy.exponential-delay.reset-backoff-threshold", "1 h";
     /// Whether artifacts may be uploaded and run over REST, at `/jars`.
     SUBMIT_ENABLE: bool = "web.submit.enable", "true";
     /// Directory for uploaded artifacts. Defaults to a temporary directory that is removed when the

@@ -9,7 +9,7 @@
 //! Failures during a pending restart join that restart. A lost worker therefore counts as one failure,
 //! however many tasks notice it.
 
-use std::collections::BTreeSet;
+use std::{collections::BTreeSet, time::Duration};
 
 use thalweg_graph::{
     Attempt, EdgeId, Failure, FailureKind, JobStatus, SubtaskId, TaskState, WorkerId,
@@ -137,11 +137,8 @@ impl JobMaster {
         let until = match self.delayed.last() {
             Some((until, _)) => *until,
             None if already_known || self.is_planned(&failure) => now,
-            None => match self.settings.strategy.on_failure(now) {
-                Some(delay) => {
-                    self.restarts += 1;
-                    now.after(delay)
-                }
+            None => match self.count_restart(now) {
+                Some(until) => until,
                 None => return self.give_up(failure, now),
             },
         };
@@ -151,6 +148,15 @@ impl JobMaster {
         self.reset(regions, until);
         self.set_status(JobStatus::Restarting, now);
         self.restart_delayed(now);
+    }
+
+    /// Returns when the job may restart, or `None` if it has no restart left.
+    fn count_restart(&mut self, now: Timestamp) -> Option<Timestamp> {
+        let quiet = Duration::from_millis(now.since_ms(self.last_restart));
+        self.settings.strategy.reset_after(quiet, &self.execution.graph.options);
+        self.last_restart = now.after(self.settings.strategy.on_failure(now)?);
+        self.restarts += 1;
+        Some(self.last_restart)
     }
 
     /// Increments the generation, which restarted tasks take as their attempt number. They are deployed only

@@ -169,6 +169,7 @@ pub struct JobMaster {
     failures: VecDeque<FailureRecord>,
     failures_dropped: bool,
     restarts: u32,
+    last_restart: Timestamp,
     alignment: AlignmentGroups,
     /// Set after an out-of-memory failure. Tasks are then deployed with joins that can spill.
     spills_joins: bool,
@@ -213,6 +214,7 @@ impl JobMaster {
             failures: VecDeque::new(),
             failures_dropped: false,
             restarts: 0,
+            last_restart: now,
             alignment: AlignmentGroups::default(),
             spills_joins: false,
             failure: None,

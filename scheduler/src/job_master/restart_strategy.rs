@@ -72,6 +72,15 @@ impl RestartStrategy {
         }
     }
 
+    /// Resets `exponential-delay` if the job has gone long enough without a restart.
+    pub(super) fn reset_after(&mut self, quiet: Duration, job: &Options) {
+        if let Ok(fresh @ RestartStrategy::ExponentialDelay { .. }) = Self::read(job)
+            && job.get(&options::EXPONENTIAL_RESET).is_ok_and(|threshold| quiet >= threshold)
+        {
+            *self = fresh;
+        }
+    }
+
     /// Counts a failure and returns the delay before the restart, or `None` if no restart is left.
     pub fn on_failure(&mut self, now: Timestamp) -> Option<Duration> {
         match self {
@@ -103,7 +112,10 @@ fn next_backoff(delay: Duration, max: Duration, multiplier: f64) -> Duration {
 
 #[cfg(test)]
 mod tests {
+    use thalweg_graph::FailureKind;
+
     use super::*;
+    use crate::job_master::stream_testing::StreamingJob;
 
     fn strategy(options: &[(&str, &str)]) -> RestartStrategy {
         RestartStrategy::read(&options.iter().copied().collect()).unwrap()
@@ -143,6 +155,26 @@ mod tests {
         let delays: Vec<_> =
             (0..4).map(|at| exponential.on_failure(Timestamp(at)).map(|d| d.as_millis())).collect();
         assert_eq!(delays, [Some(100), Some(200), Some(250), None]);
+    }
+
+    #[test]
+    fn only_exponential_delay_resets_after_a_quiet_time() {
+        for (kind, quiet_ms, restarts) in
+            [("exponential-delay", 4_999, 1), ("exponential-delay", 5_000, 2), ("fixed-delay", 5_000, 1)]
+        {
+            let mut job = StreamingJob::start(&[
+                ("restart-strategy.type", kind),
+                ("restart-strategy.fixed-delay.attempts", "1"),
+                ("restart-strategy.fixed-delay.delay", "0 s"),
+                ("restart-strategy.exponential-delay.initial-backoff", "0 s"),
+                ("restart-strategy.exponential-delay.attempts-before-reset-backoff", "1"),
+                ("restart-strategy.exponential-delay.reset-backoff-threshold", "5 s"),
+            ]);
+            job.fail(job.attempt(0, 0), FailureKind::Io);
+            job.advance(quiet_ms);
+            job.fail(job.attempt(0, 0), FailureKind::Io);
+            assert_eq!(job.master.restarts(), restarts, "{kind} after {quiet_ms} ms");
+        }
     }
 
     #[test]

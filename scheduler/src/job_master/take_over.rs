@@ -178,6 +178,7 @@ impl JobMaster {
         master.generation = remembered.generation;
         master.recorded_generation = remembered.generation;
         master.restarts = remembered.restarts;
+        master.last_restart = remembered.last_restored.as_ref().map_or(now, |restored| restored.at);
         master.settings.strategy.resume_after(remembered.restarts);
         if let Some(checkpoints) = &mut master.checkpoints {
             checkpoints.completed = remembered.checkpoints.clone();
