@@ -112,6 +112,9 @@ impl Candidate {
         let mut not_before = Instant::now();
         loop {
             let seen = metrics.borrow_and_update().clone();
+            if seen.state == ServerState::Shutdown {
+                return;
+            }
             last_leader = seen.current_leader.or(last_leader);
             let membership = seen.membership_config.membership();
             let voters: BTreeSet<MemberId> = membership.voter_ids().collect();

@@ -539,7 +539,9 @@ async fn monitor(
     loop {
         let seen = metrics.borrow_and_update().clone();
         if let Err(fatal) = &seen.running_state {
-            tracing::error!(error = %fatal, "this member of the quorum has stopped");
+            if *fatal != Fatal::Stopped {
+                tracing::error!(error = %fatal, "this member of the quorum has failed");
+            }
             failure.send_replace(Some(fatal.to_string()));
             leadership.send_if_modified(|last| std::mem::take(&mut last.leads));
             return;
