@@ -56,13 +56,16 @@ async fn submit_and_connect(
     submit::managed(application, &binary, script, progress).await?;
     eprintln!("Submitted application {id}");
     let connecting = async {
-        let report = application.wait_until_accepted(progress).await?;
-        if !report.tracking_url.is_empty() {
-            eprintln!("Tracking URL: {}", report.tracking_url);
-        }
+        application.wait_until_accepted(progress).await?;
         let cluster = Cluster::connect(application, options).await?;
         // The leader accepts the submitter's token only once it is ready for jobs.
         cluster.rest.slots().await?;
+        // YARN reports no URL while the application is queued.
+        if let Ok(report) = application.report().await
+            && !report.tracking_url.is_empty()
+        {
+            eprintln!("Tracking URL: {}", report.tracking_url);
+        }
         anyhow::Ok(cluster)
     };
     connecting.await.map_err(|error| match error.downcast_ref() {
