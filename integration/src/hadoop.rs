@@ -51,6 +51,13 @@ impl Hdfs {
         Self::run(command(&["2"]))
     }
 
+    /// Starts HDFS with two DataNodes and extra properties, each given as `key value`.
+    pub fn start_with_properties(properties: &[&str]) -> Result<Self> {
+        let mut command = command(&["2"]);
+        command.env("THALWEG_HADOOP_PROPERTIES", properties.join("\n"));
+        Self::run(command)
+    }
+
     /// Starts HDFS with one DataNode and a name service: `namenode1` is active and `namenode2` is standby.
     pub fn start_with_standby() -> Result<Self> {
         Self::run(command(&["1", "ha"]))

@@ -1,6 +1,7 @@
 //! Tests against a real HDFS. The test in this file checks the HDFS test setup itself.
 
 mod closing;
+mod data_node;
 mod name_service;
 mod sql;
 mod table;

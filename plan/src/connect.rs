@@ -96,8 +96,8 @@ pub trait Connectors: Debug + Send + Sync {
     /// information, so this never fails planning.
     async fn locate(&self, ranges: &[FileRange]) -> Vec<Vec<String>>;
 
-    /// Like [`locate`](Self::locate), but returns the blocks of each range's file, sorted by offset. By default
-    /// a range counts as one block.
+    /// Like [`locate`](Self::locate), but returns the blocks of each range's file, sorted by offset.
+    /// By default a range counts as one block.
     async fn locate_blocks(&self, ranges: &[FileRange]) -> Vec<Vec<BlockHosts>> {
         let hosts = self.locate(ranges).await;
         let located = ranges.iter().zip(hosts);

@@ -11,6 +11,10 @@ use thalweg_graph::{Options, options};
 use thalweg_yarn::launch::Manifest;
 use tokio::net::lookup_host;
 
+/// The delays of this many restarts outlast the 10 to 15 minutes for which a NameNode still sends writers to
+/// a dead DataNode.
+const RESTARTS: u32 = 30;
+
 /// The YARN container of this process.
 pub struct Container {
     pub manifest: Manifest,
@@ -28,7 +32,10 @@ impl Container {
         let resolved = lookup_host((host.as_str(), 0)).await;
         let resolved = resolved.with_context(|| format!("cannot resolve this node's name `{host}`"))?;
         let bind = bind_address(&resolved.map(|address| address.ip()).collect::<Vec<_>>());
-        let defaults = Options::from_iter([(options::PATHS_ALLOW.name, allowed_paths(&manifest)?)]);
+        let defaults = Options::from_iter([
+            (options::PATHS_ALLOW.name, allowed_paths(&manifest)?),
+            (options::EXPONENTIAL_ATTEMPTS.name, RESTARTS.to_string()),
+        ]);
         let of_node = Options::from_iter([
             (options::TMP_DIRS.name, create_tmp_dirs(&id)?),
             (options::WORKER_ID.name, id),

@@ -27,6 +27,10 @@ use crate::error::{Error, Result};
 
 const DIRECTORY_MODE: u32 = 0o755;
 
+/// `hdfs-native` cannot ask for a block on other DataNodes, and its errors do not say which server failed.
+const DATA_NODE_ADVICE: &str = "if a DataNode is down, writes can fail until the NameNode stops choosing it: \
+    restart the DataNode, or allow the job more restarts";
+
 /// The file system of one HDFS name service.
 #[derive(Debug, Clone)]
 pub struct Hdfs {
@@ -129,8 +133,8 @@ impl Connection {
         retry(self.patience, self.call(action, path), || self.reset(), try_once).await
     }
 
-    /// Turns a panic into an error. `hdfs-native` panics when a DataNode refuses the SASL handshake, and would
-    /// go on offering the same encryption key, so the client is replaced too.
+    /// Turns a panic into an error. `hdfs-native` panics when a DataNode refuses the SASL handshake, and
+    /// would go on offering the same encryption key, so the client is replaced too.
     pub(super) async fn guard<T>(
         &self,
         call: impl Future<Output = hdfs_native::Result<T>>,
@@ -251,6 +255,11 @@ impl HdfsWriter {
     /// arrived.
     fn write_error(&self, outcome: std::result::Result<HdfsError, tokio::time::error::Elapsed>) -> Error {
         match outcome {
+            Ok(error @ (HdfsError::IOError(_) | HdfsError::DataTransferError(_))) => Error::Io {
+                action: "write",
+                path: format!("{}{}", self.connection.root(), self.path),
+                source: format!("{error}; {DATA_NODE_ADVICE}").into(),
+            },
             Ok(error) => final_error(self.connection.call("write", &self.path), error),
             Err(_) => Error::Unreachable {
                 service: self.connection.root().to_owned(),

@@ -165,7 +165,7 @@ fn bounds(file: &PartitionedFile) -> (u64, u64) {
         .map_or((0, size), |range| (range.start.max(0) as u64, (range.end.max(0) as u64).min(size)))
 }
 
-/// Divides a file into ranges of at most `bytes`. A Parquet row group belongs to the range in which it starts.
+/// Divides a file into ranges of at most `bytes`. A Parquet row group belongs to the range where it starts.
 fn ranges(file: PartitionedFile, bytes: u64, blocks: &[BlockHosts]) -> Vec<PartitionedFile> {
     let (start, end) = bounds(&file);
     let ranges = locality::cut(start, end, bytes, blocks);
