@@ -37,7 +37,7 @@ use tokio::sync::{mpsc, watch};
 use super::{
     checkpointing::Checkpointing,
     ended::Ended,
-    input::{Alignment, EdgeInput, PlanReader, PlannedSplit, SourceInput, TaskInput, Timing},
+    input::{Alignment, EdgeInput, PlanReader, PlannedSplit, SourceInput, TaskInput, Timing, check_ranges},
     lookups,
     streaming::StreamingTask,
 };
@@ -128,7 +128,9 @@ impl StreamingParts<'_> {
             Head::Source { uid, plan, .. } => {
                 let restored = manifest.as_ref().map(|manifest| positions(manifest, uid));
                 let counters = Arc::clone(&self.gates.counters);
-                let source = opener.source(uid, plan, restored.as_deref(), self.barriers, counters).await?;
+                let source = opener
+                    .source(uid, plan, restored.as_deref(), !over.is_empty(), self.barriers, counters)
+                    .await?;
                 let alignment = alignment_of(&fragment.chain)
                     .map(|spec| Alignment::new(spec, self.descriptor.attempt, self.leader, self.allowed));
                 TaskInput::Source(source.aligned(alignment))
@@ -272,6 +274,7 @@ impl InputOpener<'_> {
         uid: &str,
         plan: &[u8],
         restored: Option<&[SplitPosition]>,
+        has_finished: bool,
         barriers: mpsc::Receiver<Barrier>,
         counters: Arc<TaskCounters>,
     ) -> Result<SourceInput, Ended> {
@@ -288,6 +291,10 @@ impl InputOpener<'_> {
             return Ok(SourceInput::new(uid.to_owned(), reader, barriers, timing, None, counters));
         }
         let splits = self.planned_splits(&plan).map_err(rejected)?;
+        // A finished source reads nothing more, however its files are divided.
+        if !has_finished && let Some(restored) = restored {
+            check_ranges(splits.iter().map(|split| split.name.as_str()), restored)?;
+        }
         let whole = put_splits(plan, &self.descriptor.splits).map_err(rejected)?;
         let reader = PlanReader::new(splits, batch_rows, Arc::clone(&self.context), restored)?;
         let plan = Some((whole, self.context));

@@ -13,7 +13,7 @@ use thalweg_graph::checkpoint::Barrier;
 pub use self::{
     alignment::Alignment,
     edges::EdgeInput,
-    plan_reader::{PlanReader, PlannedSplit},
+    plan_reader::{PlanReader, PlannedSplit, check_ranges},
     source::{SourceInput, Timing},
 };
 use super::ended::Ended;

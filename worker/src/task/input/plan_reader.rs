@@ -5,7 +5,7 @@
 //! those rows are skipped. This is acceptable because files are fast to read and bounded scans are rarely
 //! restored.
 
-use std::{collections::BTreeMap, sync::Arc};
+use std::{collections::BTreeMap, ops::Range, sync::Arc};
 
 use arrow::array::RecordBatch;
 use async_trait::async_trait;
@@ -34,7 +34,7 @@ pub struct PlannedSplit {
 pub struct PlanReader {
     splits: Vec<PlannedSplit>,
     context: Arc<TaskContext>,
-    /// The progress of each started split, by name.
+    /// The progress by split name. An unread split may have no entry.
     emitted: BTreeMap<String, Progress>,
     /// How many splits have been announced with `SourceEvent::Begin`.
     announced: usize,
@@ -62,7 +62,11 @@ impl PlanReader {
         context: Arc<TaskContext>,
         restored: Option<&[SplitPosition]>,
     ) -> Result<Self> {
-        let mut emitted = BTreeMap::new();
+        let names = splits.iter().map(|split| split.name.as_str());
+        // These are saved even while unread, so that a restore can tell a first range from a whole file.
+        let later_ranges = names.filter(|name| file_range(name).is_some_and(|(_, range)| range.start > 0));
+        let mut emitted: BTreeMap<_, _> =
+            later_ranges.map(|name| (name.to_owned(), Progress::default())).collect();
         for at in restored.into_iter().flatten() {
             if splits.iter().any(|split| split.name == at.split) {
                 emitted.insert(at.split.clone(), Progress::decode(&at.position)?);
@@ -154,5 +158,62 @@ impl Progress {
         let rows =
             rows.parse().map_err(|_| Error::Invalid(format!("`{text}` is not a valid file position")))?;
         Ok(Self { rows, ended })
+    }
+}
+
+/// Parses the name of a file's split, `url[start..end]`.
+fn file_range(split: &str) -> Option<(&str, Range<u64>)> {
+    let (url, range) = split.strip_suffix(']')?.rsplit_once('[').filter(|(url, _)| url.contains(":/"))?;
+    let (start, end) = range.split_once("..")?;
+    Some((url, start.parse().ok()?..end.parse().ok()?))
+}
+
+/// Fails if a planned split would repeat rows that were emitted from another range of its file. An undivided
+/// file whose size has changed counts as a new file.
+pub fn check_ranges<'a>(planned: impl Iterator<Item = &'a str>, restored: &[SplitPosition]) -> Result<()> {
+    let mut by_file = BTreeMap::<_, Vec<_>>::new();
+    for at in restored {
+        if let Some((url, range)) = file_range(&at.split) {
+            by_file.entry(url).or_default().push((range, Progress::decode(&at.position)?.rows));
+        }
+    }
+    for (url, new) in planned.filter_map(file_range) {
+        let Some(saved) = by_file.get(url) else { continue };
+        let is_divided = new.start > 0 || saved.iter().any(|(old, _)| old.start > 0);
+        let conflicts = |old: &Range<u64>| *old != new && old.start < new.end && new.start < old.end;
+        if is_divided && let Some((old, _)) = saved.iter().find(|(old, rows)| *rows > 0 && conflicts(old)) {
+            return Err(Error::Invalid(format!(
+                "restoring would repeat rows of `{url}`: its position was saved for bytes {old:?}, but the \
+                 job now reads bytes {new:?}; restore with the parallelism and the files that the job had"
+            )));
+        }
+    }
+    Ok(())
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    fn restores(saved: &[(&str, u64)], planned: &str) -> bool {
+        let position = |&(name, rows): &(&str, u64)| SplitPosition {
+            split: format!("file:/{name}"),
+            position: Progress { rows, ended: false }.encode(),
+        };
+        let saved: Vec<_> = saved.iter().map(position).collect();
+        check_ranges([format!("file:/{planned}").as_str()].into_iter(), &saved).is_ok()
+    }
+
+    #[test]
+    fn a_restore_fails_only_if_new_ranges_would_repeat_rows() {
+        let halves = [("a[0..50]", 7), ("a[50..100]", 0)];
+        for planned in ["a[0..50]", "a[50..100]", "a[50..75]", "b[25..50]"] {
+            assert!(restores(&halves, planned), "{planned}");
+        }
+        for planned in ["a[0..100]", "a[0..25]", "a[33..66]"] {
+            assert!(!restores(&halves, planned), "{planned}");
+        }
+        assert!(!restores(&[("a[0..100]", 7)], "a[50..100]"));
+        assert!(restores(&[("a[0..100]", 7)], "a[0..120]"));
     }
 }
