@@ -53,11 +53,10 @@ impl ResourceManager {
         self.pending.waiting_jobs()
     }
 
-    /// Returns how many slots to plan a job for. An elastic cluster does not count occupied slots, or each
-    /// streaming job would double its size.
+    /// Returns how many slots to plan a job for. An elastic cluster ignores its present size, so that a
+    /// restored job gets the same plan, and with it the same file splits.
     pub fn planning_slots(&self) -> u32 {
-        let (total, free) = self.slots();
-        self.elastic.as_ref().map_or(total, |elastic| elastic.default_slots().max(free))
+        self.elastic.as_ref().map_or(self.pool.total(0), Elastic::default_slots)
     }
 
     /// Stops granting a worker's slots. Returns `false` if it is unknown or already draining.
@@ -83,13 +82,20 @@ impl ResourceManager {
     }
 
     /// Returns the standing demand, and the workers whose slots are in use or set aside for a request.
-    pub fn usage(&self) -> Usage {
+    /// `is_managed` tells whether the cluster started a worker itself.
+    pub fn usage(&self, is_managed: impl Fn(&WorkerId) -> bool) -> Usage {
         let in_use = self.workers().filter(|(_, worker)| worker.is_in_use());
         let mut busy: BTreeSet<_> = in_use.map(|(id, _)| id.clone()).collect();
         let Some(elastic) = &self.elastic else { return Usage { demand: Vec::new(), busy } };
         let (mut spare, mut short) = (SpareSlots::of(&self.pool), ShortSlots::default());
         // Workers that were started by hand do not count towards the maximum.
-        let reach = |size| elastic.slots_max(size).saturating_add(self.pool.total(size));
+        let unmanaged: Vec<_> =
+            self.workers().filter(|(id, _)| !is_managed(id) && !self.is_draining(id)).collect();
+        let reach = |size| {
+            let usable = unmanaged.iter().filter(|(_, worker)| worker.slot_size() >= size);
+            let slots = usable.map(|(_, worker)| worker.slots).sum();
+            elastic.slots_max(size).saturating_add(slots).max(self.pool.total(size))
+        };
         for (request, width) in self.pending.admitted(reach) {
             if short.slots >= DEMAND_SLOTS_MAX {
                 break;

@@ -51,10 +51,10 @@ impl Elastic {
         pool.total(0) < self.policy.slots_max
     }
 
-    /// Returns the slots to plan a job for, even if none is free.
+    /// Returns the slots to plan a job for.
     pub(super) fn default_slots(&self) -> u32 {
         let slots = if self.policy.slots_min > 0 { self.policy.slots_min } else { DEFAULT_SLOTS };
-        self.round_up(slots.min(self.policy.slots_max), 0)
+        self.round_up(slots.min(self.policy.slots_max), 0).max(1)
     }
 
     /// Returns how many slots of this size are worth waiting for.

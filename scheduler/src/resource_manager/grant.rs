@@ -48,7 +48,11 @@ impl ResourceManager {
         while skipped.len() < LOOKAHEAD && self.pool.free(&(0..=size_max)) > 0 {
             let request = self.pending.next(&self.pool, &skipped)?;
             let sizes = request.needs.slot_memory_bytes..=size_max;
-            if self.pending.width(request, &self.pool) > self.pool.free(&sizes) as usize {
+            let (job, region, free) = (request.job, request.region, self.pool.free(&sizes));
+            if self.pending.width(request, &self.pool) > free as usize {
+                if self.elastic.is_some() && free > 0 {
+                    self.pending.limit_wait(job, region, self.now);
+                }
                 // Later jobs get only slots that are too small for this one, so they cannot starve it.
                 size_max = size_max.min(sizes.start().checked_sub(1)?);
             } else if let Some(ticket) = self.choose(request, &sizes) {
@@ -56,7 +60,7 @@ impl ResourceManager {
             } else if let Some(elastic) = &mut self.elastic {
                 elastic.delay(request, self.now);
             }
-            skipped.insert(request.job);
+            skipped.insert(job);
         }
         None
     }

@@ -211,7 +211,7 @@ impl ResourceManager {
 
     /// Requests all slots of a region. Unless it is cancelled, the request ends in `Grant` or `TimedOut`.
     /// With `may_shrink`, it gets fewer slots if the cluster or its queue is too small. On an elastic cluster
-    /// it first waits a bounded time for more workers.
+    /// it first waits a bounded time for more workers, and then takes the slots that are free.
     pub fn request(
         &mut self,
         job: JobId,
@@ -231,7 +231,17 @@ impl ResourceManager {
             None => 1,
         };
         let width_min = expected.min(wishes.len() as u32).max(1);
-        let request = Request { job, region, wishes, needs, may_shrink, width_min, timeout, expires: None };
+        let request = Request {
+            job,
+            region,
+            wishes,
+            needs,
+            may_shrink,
+            width_min,
+            takes_free_slots: false,
+            timeout,
+            expires: None,
+        };
         self.pending.push(request, &self.pool, now);
     }
 

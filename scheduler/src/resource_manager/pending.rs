@@ -127,9 +127,14 @@ impl PendingRequests {
         self.slot_limit(request.job, pool.total(request.needs.slot_memory_bytes))
     }
 
+    fn free(request: &Request, pool: &SlotPool) -> u32 {
+        pool.free(&(request.needs.slot_memory_bytes..=u64::MAX))
+    }
+
     /// Returns how many slots the request takes at the cluster's present size.
     pub(super) fn width(&self, request: &Request, pool: &SlotPool) -> usize {
-        request.width(self.available(request, pool))
+        let limit = if request.takes_free_slots { Self::free(request, pool) } else { u32::MAX };
+        request.width(self.available(request, pool).min(limit))
     }
 
     /// Adds a request, replacing any pending one for the same region.
@@ -277,9 +282,23 @@ impl PendingRequests {
         self.requests[ticket].expires.map(|(_, expiry)| (*ticket, expiry))
     }
 
+    /// Starts the timer of a request that is next in line and could shrink to the free slots. The occupied
+    /// ones may belong to streaming jobs, which never release them.
+    pub(super) fn limit_wait(&mut self, job: JobId, region: RegionId, now: Timestamp) {
+        let ticket = self.jobs[&job].tickets[&region];
+        let request = self.requests.get_mut(&ticket).expect("a job has the tickets of its requests");
+        if request.may_shrink && !request.takes_free_slots && request.expires.is_none() {
+            let at = now.after(request.growth_wait());
+            request.expires = Some((at, Expiry::Shrink));
+            self.expiring.insert((at, ticket));
+        }
+    }
+
     /// Lets a request accept any number of slots.
     pub(super) fn shrink(&mut self, ticket: Ticket, pool: &SlotPool, now: Timestamp) -> &Request {
-        self.requests.get_mut(&ticket).expect("the caller has the ticket of a request").width_min = 1;
+        let request = self.requests.get_mut(&ticket).expect("the caller has the ticket of a request");
+        request.width_min = 1;
+        request.takes_free_slots = Self::free(request, pool) > 0;
         self.classify(ticket, pool, now);
         &self.requests[&ticket]
     }

@@ -32,8 +32,10 @@ pub(super) struct Request {
     pub(super) may_shrink: bool,
     /// The fewest slots to accept for now. The request *fits* if the cluster and the queue are this large.
     pub(super) width_min: u32,
+    /// Whether it has stopped waiting for occupied slots too.
+    pub(super) takes_free_slots: bool,
     pub(super) timeout: Duration,
-    /// Set only while the request does not fit.
+    /// Set only while the request does not fit, or holds up the line while it could shrink.
     pub(super) expires: Option<(Timestamp, Expiry)>,
 }
 
@@ -45,12 +47,16 @@ pub(super) enum Expiry {
 }
 
 impl Request {
+    pub(super) fn growth_wait(&self) -> Duration {
+        self.timeout.min(GROWTH_WAIT)
+    }
+
     /// Returns what awaits the request, and after how long, if at most `slots` are available to its job.
     pub(super) fn expiry(&self, slots: u32) -> Option<(Duration, Expiry)> {
         if slots >= self.width_min {
             None
         } else if self.may_shrink && slots > 0 {
-            Some((self.timeout.min(GROWTH_WAIT), Expiry::Shrink))
+            Some((self.growth_wait(), Expiry::Shrink))
         } else {
             Some((self.timeout, Expiry::Fail))
         }

@@ -1,7 +1,7 @@
 //! Connects the job masters to the resource manager: slot requests and grants, and on an elastic cluster the
 //! workers that jobs need, draining workers and refused shapes.
 
-use thalweg_deploy::system::Shape;
+use thalweg_deploy::system::{ContainerId, Shape};
 use thalweg_graph::{JobId, WorkerId};
 
 use super::{Cluster, Effect};
@@ -41,7 +41,9 @@ impl Cluster {
 
     /// Returns the slots that are short, and the workers whose slots or result partitions are needed.
     pub(super) fn slot_usage(&self) -> Usage {
-        let mut usage = self.resources.usage();
+        let containers = self.state.fleet().containers();
+        let mut usage =
+            self.resources.usage(|worker| containers.contains_key(&ContainerId(worker.0.clone())));
         usage.busy.extend(self.masters.values().flat_map(JobMaster::partition_holders).cloned());
         usage
     }

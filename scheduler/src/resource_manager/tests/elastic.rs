@@ -61,19 +61,19 @@ fn placed(manager: &mut ResourceManager) -> String {
 
 /// Returns the demand as slots, GiB per slot and hosts.
 fn demand(manager: &ResourceManager) -> Vec<(u32, u64, String)> {
-    let demand = manager.usage().demand.into_iter();
+    let demand = manager.usage(|_| true).demand.into_iter();
     demand.map(|short| (short.slots, short.slot_memory_bytes / GIB, short.hosts.join(" "))).collect()
 }
 
 #[test]
 fn the_demand_is_what_free_slots_do_not_cover_with_the_highest_priority_first() {
     let mut manager = cluster(9, "", &["a"]);
-    assert!(manager.usage().busy.is_empty());
+    assert!(manager.usage(|_| true).busy.is_empty());
     ask(&mut manager, 1, 0, LOCAL, &["b", "a", "b", ""]);
     introduce(&mut manager, 2, "default", 1);
     ask(&mut manager, 2, 0, LARGE, &["b"]);
     assert_eq!(demand(&manager), [(1, 4, "".into()), (2, 0, "b".into()), (1, 0, "".into())]);
-    assert_eq!(manager.usage().busy.len(), 1, "the wide request counts on the free slot");
+    assert_eq!(manager.usage(|_| true).busy.len(), 1, "the wide request counts on the free slot");
 }
 
 #[test]
@@ -138,10 +138,31 @@ fn at_the_maximum_nothing_waits_for_a_new_worker() {
 }
 
 #[test]
-fn jobs_are_planned_for_the_free_slots_or_a_default() {
+fn a_request_takes_the_free_slots_if_the_cluster_does_not_grow() {
+    for (slots_max, width) in [(4, 4), (9, 4), (9, 6)] {
+        let mut manager = cluster(slots_max, "", &["a", "b", "c", "d"]);
+        request(&mut manager, 1, 1);
+        ask(&mut manager, 2, 0, FLEXIBLE, &vec![""; width]);
+        assert_eq!(granted(&mut manager), [1]);
+        wait(&mut manager, GROWTH_WAIT);
+        assert_eq!(placed(&mut manager), "c b a");
+    }
+}
+
+#[test]
+fn only_workers_started_by_hand_extend_the_maximum() {
+    let mut manager = cluster(8, "", &["a", "b", "c", "d"]);
+    request(&mut manager, 1, 10);
+    assert_eq!(demand(&manager), []);
+    assert_eq!(manager.usage(|_| false).demand[0].slots, 6);
+}
+
+#[test]
+fn jobs_are_planned_for_the_same_slots_however_many_are_free() {
+    assert_eq!(cluster(0, "", &["a"]).planning_slots(), 1);
     assert_eq!(cluster(2, "", &[]).planning_slots(), 2);
     let mut manager = cluster(99, "", &["a", "b", "c", "d", "e"]);
-    assert_eq!(manager.planning_slots(), 5);
+    assert_eq!(manager.planning_slots(), 4);
     request(&mut manager, 1, 5);
     assert_eq!((granted(&mut manager), manager.planning_slots()), (vec![1], 4));
     manager.set_elastic(&Policy { slots_min: 1, ..policy(99) });
