@@ -87,6 +87,13 @@ pub enum Error {
     Audit(#[from] audit::Error),
     #[error(transparent)]
     Quorum(#[from] quorum::member::Error),
+}
+
+/// Why local workers could not start.
+#[derive(Debug, thiserror::Error)]
+pub enum LocalWorkersError {
+    #[error(transparent)]
+    InvalidOption(#[from] InvalidValue),
     #[error(transparent)]
     Deploy(#[from] thalweg_deploy::Error),
 }
@@ -254,7 +261,7 @@ impl JobManager {
         config: ProcessConfig,
         leader: &str,
         workers: Workers,
-    ) -> Result<(), Error> {
+    ) -> Result<(), LocalWorkersError> {
         let orphans = if self.quorum().is_some() { Orphans::Keep } else { Orphans::Stop };
         if workers.min == workers.max {
             self.deploy(Arc::new(Process::new(config).with_orphans(orphans)), leader, workers.min).await?;

@@ -14,3 +14,8 @@ mod rest_bad_input;
 mod rest_page;
 mod rest_paths;
 mod schedules;
+
+/// Callers match the start error exhaustively, so a new variant would break them.
+const _: fn(super::Error) = |error| match error {
+    super::Error::InvalidOption(_) | super::Error::Audit(_) | super::Error::Quorum(_) => {}
+};
