@@ -18,10 +18,10 @@ const SIDE_CALL_TIMEOUT: Duration = Duration::from_secs(5);
 pub struct HadoopConf(pub BTreeMap<String, String>);
 
 impl HadoopConf {
-    /// Loads the configuration with [`Conf::load`] and expands its variables. If there are no files, the
-    /// configuration is empty.
+    /// Loads the configuration with [`Conf::load_for_hdfs`] and expands its variables. If there are no files,
+    /// the configuration is empty.
     pub fn load(folder: Option<&Path>) -> Result<Self> {
-        match Conf::load(folder) {
+        match Conf::load_for_hdfs(folder) {
             Ok(conf) => Ok(Self(client_properties(&conf))),
             Err(conf::Error::NoDirectory | conf::Error::NoFiles(_)) => Ok(Self::default()),
             Err(conf::Error::Read { path, source }) => {

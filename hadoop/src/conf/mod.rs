@@ -19,6 +19,7 @@ use self::site_file::Property;
 
 /// Later files override earlier ones, except for properties marked final.
 const FILES: [&str; 3] = ["core-site.xml", "hdfs-site.xml", "yarn-site.xml"];
+const HDFS_FILES: [&str; 2] = ["core-site.xml", "hdfs-site.xml"];
 
 /// The properties of a Hadoop cluster.
 #[derive(Clone, Default)]
@@ -31,7 +32,23 @@ impl Conf {
     /// `HADOOP_HOME/etc/hadoop` and `/etc/hadoop/conf`.
     pub fn load(dir: Option<&Path>) -> Result<Self, Error> {
         let dir = dir.map(PathBuf::from).or_else(default_dir).ok_or(Error::NoDirectory)?;
-        let mut files = FILES.map(|name| dir.join(name)).to_vec();
+        Self::read(dir, &FILES)
+    }
+
+    /// Reads only the site files that HDFS needs, in `dir`, `HADOOP_CONF_DIR` or `HADOOP_HOME/etc/hadoop`.
+    /// The other directories of [`Conf::load`] come last. They may be meant for other programs, so an error
+    /// in them is only logged.
+    pub fn load_for_hdfs(dir: Option<&Path>) -> Result<Self, Error> {
+        match dir.map(PathBuf::from).or_else(|| variable("HADOOP_CONF_DIR")).or_else(dir_in_home) {
+            Some(dir) => Self::read(dir, &HDFS_FILES),
+            None => Ok(Self::read(default_dir().ok_or(Error::NoDirectory)?, &HDFS_FILES)
+                .inspect_err(|error| tracing::warn!(%error, "ignoring the Hadoop configuration"))
+                .unwrap_or_default()),
+        }
+    }
+
+    fn read(dir: PathBuf, names: &[&str]) -> Result<Self, Error> {
+        let mut files: Vec<_> = names.iter().map(|name| dir.join(name)).collect();
         // A file that may exist is kept, so that reading it reports what is wrong.
         files.retain(|file| file.try_exists().unwrap_or(true));
         if files.is_empty() {
@@ -115,11 +132,18 @@ impl fmt::Debug for Conf {
 }
 
 fn default_dir() -> Option<PathBuf> {
-    let variable = |name| env::var_os(name).filter(|value| !value.is_empty()).map(PathBuf::from);
-    variable("HADOOP_CONF_DIR").or_else(|| variable("YARN_CONF_DIR")).or_else(|| {
-        let in_home = variable("HADOOP_HOME").map(|home| home.join("etc/hadoop"));
-        in_home.into_iter().chain(["/etc/hadoop/conf".into()]).find(|dir| dir.is_dir())
-    })
+    variable("HADOOP_CONF_DIR")
+        .or_else(|| variable("YARN_CONF_DIR"))
+        .or_else(dir_in_home)
+        .or_else(|| Some(PathBuf::from("/etc/hadoop/conf")).filter(|dir| dir.is_dir()))
+}
+
+fn dir_in_home() -> Option<PathBuf> {
+    variable("HADOOP_HOME").map(|home| home.join("etc/hadoop")).filter(|dir| dir.is_dir())
+}
+
+fn variable(name: &str) -> Option<PathBuf> {
+    env::var_os(name).filter(|value| !value.is_empty()).map(PathBuf::from)
 }
 
 fn escape(text: &str) -> String {
