@@ -5,7 +5,7 @@ use std::{env, path::PathBuf, process::ExitCode};
 use anyhow::Result;
 use clap::{ArgMatches, CommandFactory as _, FromArgMatches as _, Parser, Subcommand};
 use thalweg_deploy::system::Role;
-use thalweg_graph::Options;
+use thalweg_graph::{Options, options};
 use thalweg_scheduler::LogRing;
 use thalweg_yarn::{launch::Manifest, login};
 use tokio::runtime::{Builder, Runtime};
@@ -87,12 +87,26 @@ pub unsafe fn main() -> ExitCode {
     let words = flink_flags::expand(&definition, env::args_os());
     let matches = definition.get_matches_from(words);
     let cli = Cli::from_arg_matches(&matches).unwrap_or_else(|error| error.exit());
-    match cli.options(&matches).and_then(|options| Ok(login::from_options(&options)?)) {
+    match cli
+        .options(&matches)
+        .and_then(|options| Ok(login::from_options(&without_incomplete_login(options))?))
+    {
         // SAFETY: the caller guarantees that this is the only thread.
         Ok(login) => unsafe { login.install() },
         Err(error) => return report(&error),
     }
     cli.run()
+}
+
+/// Drops a keytab without a principal, or the reverse, because most commands need no login. The client of a
+/// secure YARN cluster rejects them itself.
+fn without_incomplete_login(mut options: Options) -> Options {
+    if let Err(error @ login::Error::Incomplete) = login::from_options(&options) {
+        warn(&[format!("not logging in from a keytab: {error}")]);
+        options.0.remove(options::KERBEROS_KEYTAB.name);
+        options.0.remove(options::KERBEROS_PRINCIPAL.name);
+    }
+    options
 }
 
 impl Cli {
