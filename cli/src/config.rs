@@ -89,6 +89,13 @@ pub struct ConfigArgs {
     pub define: Vec<(String, String)>,
 }
 
+impl ConfigArgs {
+    /// Returns the value that `-D` gives an option.
+    pub(crate) fn value_of(&self, name: &str) -> Option<&str> {
+        self.define.iter().rfind(|(key, _)| key == name).map(|(_, value)| value.as_str())
+    }
+}
+
 /// Validated options, and one-line warnings to show to the user.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
 pub struct Config {

@@ -82,11 +82,20 @@ impl ClusterArgs {
         }
     }
 
-    /// Connects only if the user chose a cluster, for commands that otherwise work in their own process.
+    /// Connects only if the command line chooses a cluster, for commands that otherwise work locally.
     pub async fn connect_if_chosen(&self, options: &Options) -> Result<Option<Rest>> {
-        if self.address.jobmanager.is_none() && self.target.is_none() && self.application(options)?.is_none()
-        {
+        let defined = |name| self.address.config.value_of(name).unwrap_or_default();
+        let is_chosen = self.address.jobmanager.is_some()
+            || self.target.is_some()
+            || self.application.is_some()
+            || !defined(options::YARN_APPLICATION_ID.name).is_empty()
+            || Target::from_str(defined(options::EXECUTION_TARGET.name), true)
+                .is_ok_and(|target| target != Target::Local);
+        if !is_chosen {
             return Ok(None);
+        }
+        if self.target.is_none() && self.wants_new_application(options)? {
+            bail!("name the application with `-yid`");
         }
         self.connect(options).await.map(Some)
     }

@@ -9,6 +9,8 @@ fn check(line: &str, code: i32, expected: &str) {
     let home = tempfile::tempdir().unwrap();
     fs::write(home.path().join("good.sql"), "SELECT 1;").unwrap();
     fs::write(home.path().join("bad.sql"), "SELECT 1;\nSELECT (;").unwrap();
+    fs::write(home.path().join("target.yaml"), "execution.target: yarn-session").unwrap();
+    fs::write(home.path().join("id.yaml"), "yarn.application.id: application_1_0001").unwrap();
     let mut command = command(&line.split(' ').collect::<Vec<_>>());
     command
         .current_dir(home.path())
@@ -68,7 +70,6 @@ fn mistakes_are_found_before_anything_is_submitted() {
         ("yarn-session -id application_1_0001 -qu b", 1, "exists already"),
         ("yarn-session -tm much", 1, "taskmanager.memory.process.size"),
         ("yarn-session -Dyarn.application-master.port=2-1", 1, "ascending ranges"),
-        ("schedule list -yid application_1_0001 -Dsecurity.kerberos.login.keytab=k", 1, "set both"),
         ("jobmanager --workers 3..1", 2, "from fewest to most"),
         ("jobmanager --yarn --workers 0..1", 1, "a fixed number"),
         ("jobmanager --yarn -Drest.port=0", 1, "needs a cluster secret"),
@@ -82,4 +83,32 @@ fn mistakes_are_found_before_anything_is_submitted() {
 fn help_shows_each_commands_own_spelling() {
     check("run --help", 0, "(-yqu)");
     check("yarn-session --help", 0, "(-qu)");
+}
+
+#[test]
+fn only_the_command_line_sends_local_commands_to_a_cluster() {
+    for line in ["sql -f good.sql", "info good.sql"] {
+        check(&format!("{line} --config target.yaml"), 0, "");
+        check(&format!("{line} --config id.yaml"), 0, "");
+        check(&format!("{line} -Dexecution.target=yarn-session"), 1, "found no YARN session");
+    }
+}
+
+#[test]
+fn an_incomplete_login_is_a_warning_for_a_local_job() {
+    for name in ["keytab", "principal"] {
+        check(&format!("sql -f good.sql -Dsecurity.kerberos.login.{name}=x"), 0, "set both");
+    }
+}
+
+#[test]
+fn a_broken_yarn_configuration_does_not_fail_a_local_job() {
+    for (variable, file) in [("HADOOP_CONF_DIR", "yarn-site.xml"), ("YARN_CONF_DIR", "core-site.xml")] {
+        let folder = tempfile::tempdir().unwrap();
+        fs::write(folder.path().join(file), "<configuration><a></b>").unwrap();
+        let mut command = command(&["sql", "-e", "SELECT 1"]);
+        command.env_remove("HADOOP_CONF_DIR").env_remove("HADOOP_HOME").env(variable, folder.path());
+        let output = capture(command.output().unwrap());
+        assert_eq!(output.code, 0, "{variable}: {}", output.stderr);
+    }
 }
