@@ -3,7 +3,10 @@
 use anyhow::Result;
 use thalweg_graph::options;
 
-use super::address::{self, AddressArgs};
+use super::{
+    address::{self, AddressArgs},
+    warn,
+};
 use crate::server;
 
 /// Starts a worker, which registers with a JobManager and runs tasks
@@ -27,6 +30,11 @@ pub async fn run(args: Args) -> Result<()> {
     let job_managers = address::split(&args.cluster.job_managers(&options)?);
     if let Some(slots) = args.slots {
         options.0.insert(options::TASK_SLOTS.name.to_owned(), slots.to_string());
+    }
+    // Workers share their configuration, and two with the same id would evict each other.
+    let id = options::WORKER_ID.name;
+    if args.cluster.config.value_of(id).is_none() && options.0.remove(id).is_some() {
+        warn(&[format!("`{id}` has an effect only if it is set with `-D`")]);
     }
     let config = server::worker_config(&options)?;
     if let Some(bind) = config.bind {

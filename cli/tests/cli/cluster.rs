@@ -170,6 +170,16 @@ fn a_worker_takes_its_configured_id() {
 }
 
 #[test]
+fn a_worker_ignores_an_id_in_the_configuration_file() {
+    let (cluster, folder) = (Cluster::start(), tempfile::tempdir().unwrap());
+    fs::write(folder.path().join("config.yaml"), "taskmanager.resource-id: w-7").unwrap();
+    let (worker, line, _stdout) =
+        start(&["worker", "-m", &cluster.address, "--config", folder.path().to_str().unwrap()]);
+    let _worker = Terminating(worker);
+    assert!(line.contains(" ready ") && !line.starts_with("Worker w-7 "), "{line}");
+}
+
+#[test]
 fn an_address_wins_over_a_yarn_application() {
     let cluster = Cluster::start();
     for flag in ["-yid=application_1_0001", "-Dyarn.application.id=application_1_0001", "-tyarn-session"] {
