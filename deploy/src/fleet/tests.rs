@@ -121,7 +121,8 @@ proptest! {
         let mut fleet = Fleet::default();
         let (mut by_intent, mut by_container) = (BTreeMap::new(), BTreeMap::new());
         let mut released = BTreeSet::new();
-        for order in changes.into_iter().flat_map(|change| orders(fleet.apply(fleet.tenure, change).unwrap())) {
+        let apply = |change| orders(fleet.apply(fleet.tenure, change).unwrap());
+        for order in changes.into_iter().flat_map(apply) {
             let launched = match order {
                 Order::Launch { intent, grant } => vec![(intent, grant)],
                 Order::Accept { containers, .. } => containers,

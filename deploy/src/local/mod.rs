@@ -158,9 +158,12 @@ impl LocalProcesses {
                 |all: &Children| all.is_shutting_down || all.states[&container] == State::Stopping;
             let stop = async { _ = children.subscribe().wait_for(must_stop).await };
             let (cause, exit) = tokio::select! {
-                exit = child.wait() => (Cause::Failed, exit.map(|exit| format!("its process ended ({exit})"))),
+                exit = child.wait() => {
+                    (Cause::Failed, exit.map(|exit| format!("its process ended ({exit})")))
+                }
                 () = stop => {
-                    (Cause::Withdrawn, child::stop(child, timeout).await.map(|()| "it was stopped".to_owned()))
+                    let stopped = child::stop(child, timeout).await;
+                    (Cause::Withdrawn, stopped.map(|()| "it was stopped".to_owned()))
                 }
             };
             let reason = exit.unwrap_or_else(|error| format!("cannot wait for its process: {error}"));
