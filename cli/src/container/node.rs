@@ -6,6 +6,7 @@ use std::{
 };
 
 use anyhow::{Context as _, Result};
+use thalweg_connectors::file_system::allowed::WORKING_DIRECTORY;
 use thalweg_deploy::system::Role;
 use thalweg_graph::{Options, options};
 use thalweg_yarn::launch::Manifest;
@@ -33,7 +34,7 @@ impl Container {
         let resolved = resolved.with_context(|| format!("cannot resolve this node's name `{host}`"))?;
         let bind = bind_address(&resolved.map(|address| address.ip()).collect::<Vec<_>>());
         let defaults = Options::from_iter([
-            (options::PATHS_ALLOW.name, allowed_paths(&manifest)?),
+            (options::PATHS_ALLOW.name, allowed_paths(&manifest)),
             (options::EXPONENTIAL_ATTEMPTS.name, RESTARTS.to_string()),
         ]);
         let of_node = Options::from_iter([
@@ -71,11 +72,9 @@ fn bind_address(resolved: &[IpAddr]) -> IpAddr {
 
 /// Allows HDFS and the shipped files. The rest of the node's disk holds credentials, and output written
 /// there would be scattered over the cluster.
-fn allowed_paths(manifest: &Manifest) -> Result<String> {
-    let directory = env::current_dir()?;
-    let shipped: String =
-        manifest.shipped().map(|name| format!(",{}", directory.join(name).display())).collect();
-    Ok(format!("hdfs://{shipped}"))
+fn allowed_paths(manifest: &Manifest) -> String {
+    let shipped: String = manifest.shipped().map(|name| format!(",{WORKING_DIRECTORY}/{name}")).collect();
+    format!("hdfs://{shipped}")
 }
 
 /// Returns the container's directory on each disk. The NodeManager removes these when the container ends,

@@ -14,7 +14,7 @@ use crate::error::{Error, Result};
 /// One entry of the allowlist.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub enum Prefix {
-    /// Every path on every HDFS cluster.
+    /// Every path on every HDFS cluster, except the staging directories of YARN applications.
     Hdfs,
     /// Everything under `path` on one file system.
     Below {
@@ -55,6 +55,14 @@ pub struct Allowed {
 /// The scheme and authority of local paths.
 const LOCAL: &str = "file://";
 
+/// The working directory of whichever process opens the path. A prefix below it stands for a file that every
+/// container has a copy of.
+pub const WORKING_DIRECTORY: &str = "/proc/self/cwd";
+
+/// Directories that [`Prefix::Hdfs`] leaves out. The first holds the secrets of YARN applications, and the
+/// second reaches any file by its number.
+const PRIVATE_DIRECTORIES: [&str; 2] = [".thalweg", ".inodes"];
+
 impl Allowed {
     /// Fails with `NotAllowed` unless the location is allowed for this purpose.
     pub fn check(&self, location: &Location, purpose: Use) -> Result<()> {
@@ -80,6 +88,16 @@ impl Allowed {
         allowed.join("`, `")
     }
 
+    /// Returns whether a prefix below [`WORKING_DIRECTORY`] covers a normalized path.
+    pub(super) fn is_shipped(&self, path: &str) -> bool {
+        self.tables.iter().any(|prefix| match prefix {
+            Prefix::Below { path: prefix, .. } => {
+                prefix.starts_with(WORKING_DIRECTORY) && is_below(path.as_ref(), prefix.as_ref())
+            }
+            Prefix::Hdfs => false,
+        })
+    }
+
     fn prefixes(&self, purpose: Use) -> impl Iterator<Item = &Prefix> {
         let state = self.state.iter().filter(move |_| purpose == Use::State);
         self.tables.iter().chain(state)
@@ -87,7 +105,7 @@ impl Allowed {
 
     fn covers(&self, root: &str, path: &str, purpose: Use) -> bool {
         self.prefixes(purpose).any(|prefix| match prefix {
-            Prefix::Hdfs => root.starts_with("hdfs://"),
+            Prefix::Hdfs => root.starts_with("hdfs://") && !is_private(path),
             Prefix::Below { root: prefix_root, path: prefix_path } => {
                 root == prefix_root && is_below(path.as_ref(), prefix_path.as_ref())
             }
@@ -109,6 +127,13 @@ impl Allowed {
 /// Compares whole components, so `/ab` is not below `/a`.
 fn is_below(path: &Path, prefix_path: &Path) -> bool {
     path.starts_with(prefix_path)
+}
+
+fn is_private(path: &str) -> bool {
+    let mut decoded = path.split('/').flat_map(|part| url::form_urlencoded::parse(part.as_bytes()));
+    decoded.any(|(name, value)| {
+        name.split('/').chain(value.split('/')).any(|part| PRIVATE_DIRECTORIES.contains(&part))
+    })
 }
 
 /// Returns whether a component becomes `.` or `..` when percent-decoded, as `%2e%2e` does.
@@ -157,6 +182,23 @@ mod tests {
         let all = restricted(&["/data".to_owned()], &["/state".to_owned()]);
         assert!(all.locate("/history").is_err() && all.locate_state("/history").is_err());
         assert_eq!(all.locate_operators("/history").unwrap().path, "/history");
+    }
+
+    #[test]
+    fn all_of_hdfs_leaves_out_the_staging_directories() {
+        let all = restricted(&["hdfs://".to_owned()], &[]);
+        let allows = |path| all.locate(&format!("hdfs://nn:8020{path}")).is_ok();
+        assert!(allows("/user/a/.thalweg-data"));
+        for path in ["/user/a/.thalweg/x", "/user/a/%2et%68alweg", "/a%2F.thalweg", "/.reserved/.inodes/7"] {
+            assert!(!allows(path), "{path}");
+        }
+    }
+
+    #[test]
+    fn only_a_shipped_file_has_the_same_path_in_every_container() {
+        let all = restricted(&["/".to_owned(), format!("{WORKING_DIRECTORY}/rates.csv")], &[]);
+        assert_eq!(all.locate("./rates.csv").unwrap().path, "/proc/self/cwd/rates.csv");
+        assert!(!all.locate("other.csv").unwrap().path.starts_with("/proc"));
     }
 
     #[test]

@@ -15,7 +15,7 @@ use url::Url;
 
 use super::{
     FileSystem, Location,
-    allowed::{Allowed, Prefix, Use},
+    allowed::{Allowed, Prefix, Use, WORKING_DIRECTORY},
     hadoop_conf::HadoopConf,
     hdfs::Hdfs,
     local::Local,
@@ -126,7 +126,7 @@ impl FileSystems {
     fn find(&self, text: &str) -> Result<Location> {
         let text = text.trim();
         let (file_system, path) = match text.split_once("://") {
-            None => (Arc::clone(&self.local), absolute(text.strip_prefix("file:").unwrap_or(text))?),
+            None => (Arc::clone(&self.local), self.local_path(text.strip_prefix("file:").unwrap_or(text))?),
             Some(("file", rest)) => {
                 (Arc::clone(&self.local), rest.strip_prefix("localhost").unwrap_or(rest).to_owned())
             }
@@ -141,6 +141,14 @@ impl FileSystems {
             }
         };
         Ok(Location { file_system, path: normalise(&path) })
+    }
+
+    fn local_path(&self, path: &str) -> Result<String> {
+        let shipped = normalise(&format!("{WORKING_DIRECTORY}/{path}"));
+        match &self.allowed {
+            Some(allowed) if !path.starts_with('/') && allowed.is_shipped(&shipped) => Ok(shipped),
+            _ => absolute(path),
+        }
     }
 
     fn hdfs(&self, authority: &str) -> Result<Arc<dyn FileSystem>> {

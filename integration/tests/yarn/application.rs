@@ -103,36 +103,23 @@ async fn a_new_leader_does_not_run_the_script_again() {
 }
 
 #[tokio::test]
-async fn files_directories_and_archives_are_shipped_to_workers() {
+async fn workers_read_shipped_files_directories_and_archives() {
     let gateway = gateway(Yarn::shared());
     fs::create_dir(gateway.home().join("tables")).unwrap();
-    gateway.write("rates.csv", "rates").unwrap();
-    gateway.write("tables/regions.csv", "regions").unwrap();
+    gateway.write("rates.csv", "1\n").unwrap();
+    gateway.write("tables/regions.csv", "20\n").unwrap();
     let tar = Command::new("tar").current_dir(gateway.home()).args(["-czf", "all.tgz", "tables"]).status();
     assert!(tar.unwrap().success());
-    gateway
-        .write(
-            "job.sql",
-            "CREATE TABLE ticks (n INT) WITH ('connector' = 'datagen', 'rows-per-second' = '1');
-             CREATE TABLE nowhere (n INT) WITH ('connector' = 'blackhole');
-             INSERT INTO nowhere SELECT n FROM ticks;",
+    let tables = [("a", "rates.csv"), ("b", "tables"), ("c", "./all.tgz/tables")].map(|(name, path)| {
+        format!(
+            "CREATE TABLE {name} (n INT)
+               WITH ('connector' = 'filesystem', 'path' = '{path}', 'format' = 'csv');"
         )
-        .unwrap();
-    let options = [
-        "-d",
-        "-p",
-        "1",
-        ONE_JOB_MANAGER,
-        "-Dyarn.ship-files=rates.csv;tables",
-        "-Dyarn.ship-archives=all.tgz",
-    ];
-    let output = gateway.succeed(&run(&options)).await.unwrap();
-    let application = gateway.yarn.application(output.application_id().unwrap());
+    });
+    gateway.write("job.sql", tables.concat() + "SELECT a.n + b.n + c.n AS total FROM a, b, c;").unwrap();
 
-    let directory = application.wait_for("worker", 1).await.unwrap()[0].directory();
-    let files = ["rates.csv", "tables/regions.csv", "all.tgz/tables/regions.csv"];
-    assert_eq!(
-        files.map(|name| fs::read_to_string(directory.join(name)).expect(name)),
-        ["rates", "regions", "regions"]
-    );
+    let options =
+        ["-p", "1", ONE_JOB_MANAGER, "-Dyarn.ship-files=rates.csv;tables", "-Dyarn.ship-archives=all.tgz"];
+    let output = gateway.succeed(&run(&options)).await.unwrap();
+    assert!(output.stdout.contains("total\n41\n"), "{output:?}");
 }
