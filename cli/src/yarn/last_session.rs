@@ -8,21 +8,22 @@ use std::{
     path::PathBuf,
 };
 
-use anyhow::{Context as _, Result, ensure};
+use anyhow::{Context as _, Result, anyhow, ensure};
 use thalweg_graph::{Options, options::YARN_SESSION_FILE_DIR};
 use thalweg_yarn::id::ApplicationId;
 
 /// Returns the session that this user started last.
 pub fn read(options: &Options) -> Result<ApplicationId> {
     let path = directory(options)?.join(file_name());
-    let read = || {
+    let read = || -> Result<_> {
         // The directory may be shared, and another user must not choose where scripts are sent.
         ensure!(fs::symlink_metadata(&path)?.uid() == user_id(), "the file belongs to another user");
         Ok(fs::read_to_string(&path)?.trim().parse()?)
     };
-    read().with_context(|| {
-        format!(
-            "found no YARN session in `{}`; name one with `-yid`, or start one with `thalweg yarn-session`",
+    read().map_err(|error| {
+        anyhow!(
+            "found no YARN session in `{}`: {error}; name one with `-yid`, or start one with \
+             `thalweg yarn-session`",
             path.display()
         )
     })
