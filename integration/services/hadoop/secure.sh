@@ -71,7 +71,7 @@ dfs.data.transfer.protection privacy
 dfs.encrypt.data.transfer true
 dfs.encrypt.data.transfer.cipher.suites AES/CTR/NoPadding
 # Short enough for a test to outlive a token. The HDFS client ignores a token in its last minute.
-dfs.namenode.delegation.token.max-lifetime 90000
+dfs.namenode.delegation.token.max-lifetime 150000
 dfs.namenode.delegation.token.renew-interval 30000
 # Allows a DataNode without HTTPS or privileged ports.
 ignore.secure.ports.for.testing true

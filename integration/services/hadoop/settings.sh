@@ -45,6 +45,10 @@ java_of() { # role, main class, arguments...
   fi
   # Containers must not inherit the superuser's tickets.
   [ "$role" = client ] || unset KRB5CCNAME
+  # Only the optimizing compiler uses the processor's AES instructions, and these daemons move the binary.
+  if [[ -d $data/kerberos && $role =~ datanode|nodemanager ]]; then
+    jvm+=(-XX:TieredStopAtLevel=4)
+  fi
   HADOOP_CONF_DIR=$conf/$role exec "${wrappers[@]}" java "${jvm[@]}" -Dlog.file="$logs/$role.log" \
     -Dhadoop.log.dir="$logs" -cp "$conf/$role:$jars/webapps-root:$jars/*" "$@"
 }

@@ -303,7 +303,9 @@ fn option(text: &str) -> Result<(String, String), String> {
 fn main() -> Result<ExitCode> {
     // YARN containers run a copy of this binary under that name, and pass no `node`.
     if std::env::args().next().is_some_and(|program| program.ends_with("/thalweg")) {
-        return Ok(act_as_thalweg(std::env::args().skip(1)));
+        thalweg::memory::keep_freed_buffers();
+        // SAFETY: no other thread has been started.
+        return Ok(unsafe { thalweg::command::main() });
     }
     let Cli { json, command } = Cli::parse();
     let report = match command {

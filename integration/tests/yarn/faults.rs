@@ -26,6 +26,17 @@ async fn killed_daemons_lose_and_double_nothing() {
 }
 
 #[tokio::test]
+async fn a_lost_majority_fails_the_application_and_says_why() {
+    let gateway = gateway(Yarn::shared());
+    let session = gateway.session(&["-Dyarn.jobmanager.quorum-timeout=10s"]).await.unwrap();
+    session.wait_for_quorum().await.unwrap();
+
+    session.containers().iter().take(2).for_each(|member| member.kill());
+    let report = session.wait_for_end("FAILED").await.unwrap();
+    assert!(report["diagnostics"].to_string().contains("the quorum is lost"), "{report}");
+}
+
+#[tokio::test]
 async fn a_session_keeps_and_gets_containers_after_a_fail_over() {
     let yarn = Yarn::exclusive().await;
     let gateway = gateway(&yarn);

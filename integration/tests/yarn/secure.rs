@@ -17,13 +17,14 @@ use thalweg_integration::{
 
 use super::{ONE_JOB_MANAGER, gateway};
 
-const APPLICATION: [&str; 6] = ["-t", "yarn-application", "-p", "1", ONE_JOB_MANAGER, "job.sql"];
+const APPLICATION: [&str; 7] = ["run", "-t", "yarn-application", "-p", "1", ONE_JOB_MANAGER, "job.sql"];
+const EMBEDDED: [&str; 3] = ["sql", "-f", "job.sql"];
 const KEYTAB: &str = "security.kerberos.login.keytab";
 const PRINCIPAL: &str = "security.kerberos.login.principal";
 
 #[tokio::test]
 async fn embedded_mode_uses_the_ticket_cache_or_a_keytab() {
-    write_and_read(&gateway(Yarn::secure()), &["job.sql"]).await;
+    write_and_read(&gateway(Yarn::secure()), &EMBEDDED).await;
 
     // Left to itself, the library would log in as the keytab's first principal.
     let gateway = without_ticket();
@@ -31,7 +32,7 @@ async fn embedded_mode_uses_the_ticket_cache_or_a_keytab() {
     let (_version, entries) = alice.split_at(2);
     gateway.write("both.keytab", [&bob[..], entries].concat()).unwrap();
     let [keytab, principal] = login("both.keytab", "alice");
-    write_and_read(&gateway, &[&keytab, &principal, "job.sql"]).await;
+    write_and_read(&gateway, &["sql", &keytab, &principal, "-f", "job.sql"]).await;
     assert!(!gateway.home().join("tickets").exists());
 }
 
@@ -44,7 +45,7 @@ async fn a_standalone_cluster_logs_in_from_a_keytab() {
     config.options = [(KEYTAB, keytab_of("alice").as_str()), (PRINCIPAL, "alice")].into_iter().collect();
     let cluster = Cluster::start(config).await.unwrap();
 
-    write_and_read(&gateway(Yarn::secure()), &["-m", &cluster.address, "-p", "2", "job.sql"]).await;
+    write_and_read(&gateway(Yarn::secure()), &["run", "-m", &cluster.address, "-p", "2", "job.sql"]).await;
     assert!(!cluster.logs().contains("without data locality"), "{}", cluster.logs());
 }
 
@@ -70,7 +71,7 @@ async fn a_stream_outlives_its_first_tokens_and_workers_have_no_keytab() {
     let [keytab, principal] = login(&keytab_of("alice"), "alice");
     // Leaves a container on a busy machine time to start before its token ends.
     let early = "-Dsecurity.delegation.tokens.renewal.time-ratio=0.3";
-    let arguments = [&["run", "-d", &keytab, &principal, early], &APPLICATION[..]].concat();
+    let arguments = [&APPLICATION[..], &["-d", &keytab, &principal, early]].concat();
     let output = gateway.succeed(&arguments).await.unwrap();
     let application = gateway.yarn.application(output.application_id().unwrap());
 
@@ -105,7 +106,7 @@ async fn a_missing_or_expired_ticket_and_a_wrong_clock_are_named() {
         (with_clock_offset("-1h"), "clock"),
     ];
     for (gateway, expected) in cases {
-        assert_refused(&gateway, &["job.sql"], expected).await;
+        assert_refused(&gateway, &EMBEDDED, expected).await;
         assert_refused(&gateway, &APPLICATION, expected).await;
     }
 }
@@ -120,7 +121,7 @@ async fn a_bad_keytab_and_a_refused_user_are_named() {
         ("mallory", "mallory", "security.client.protocol.acl"),
     ] {
         let [keytab, principal] = login(&keytab_of(owner), user);
-        assert_refused(&gateway, &[&keytab, &principal, "job.sql"], expected).await;
+        assert_refused(&gateway, &["sql", &keytab, &principal, "-f", "job.sql"], expected).await;
     }
 }
 
@@ -129,12 +130,12 @@ async fn a_damaged_token_file_is_named() {
     let mut gateway = gateway(Yarn::secure());
     gateway.write("tokens", "HDTS").unwrap();
     gateway.environment.insert("HADOOP_TOKEN_FILE_LOCATION".into(), "tokens".into());
-    assert_refused(&gateway, &["job.sql"], "cannot read the token file `tokens`").await;
+    assert_refused(&gateway, &EMBEDDED, "cannot read the token file `tokens`").await;
 }
 
 async fn write_and_read(gateway: &Gateway<'_>, arguments: &[&str]) {
     let directory = write_batch_script(gateway);
-    let output = gateway.succeed(&[&["run"], arguments].concat()).await.unwrap();
+    let output = gateway.succeed(arguments).await.unwrap();
     assert!(!output.stderr.contains("without data locality"), "{output:?}");
     assert_eq!(gateway.yarn.lines(&format!("{directory}/total")).await.unwrap(), ["6"]);
 }
@@ -142,8 +143,8 @@ async fn write_and_read(gateway: &Gateway<'_>, arguments: &[&str]) {
 /// The retry timeouts are longer than a command may take, so this also fails if the refusal is retried.
 async fn assert_refused(gateway: &Gateway<'_>, arguments: &[&str], expected: &str) {
     write_batch_script(gateway);
-    let run = ["run", "-Dfs.hdfs.retry-timeout=1h", "-Dyarn.client.retry-timeout=1h"];
-    let error = gateway.fail(&[&run, arguments].concat()).await.unwrap();
+    let timeouts = ["-Dfs.hdfs.retry-timeout=1h", "-Dyarn.client.retry-timeout=1h"];
+    let error = gateway.fail(&[arguments, &timeouts].concat()).await.unwrap();
     assert!(error.contains(expected), "{arguments:?}: {error}");
 }
 

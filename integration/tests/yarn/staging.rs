@@ -74,7 +74,7 @@ async fn the_sweep_spares_only_what_a_live_application_needs() {
     until("the kill", async || Ok(killed.report().await?.state.has_ended())).await.unwrap();
     let root = format!("{staging}/.thalweg");
     for entry in yarn.list(&format!("{root}/lib")).await.unwrap() {
-        let (web, user) = (yarn.hdfs.endpoint("web").unwrap(), client.user());
+        let (web, user) = (&yarn.hdfs.web, client.user());
         let url =
             format!("{web}/webhdfs/v1{root}/lib/{entry}?user.name={user}&op=SETTIMES&modificationtime=1");
         let http = reqwest::Client::builder().no_proxy().build().unwrap();
