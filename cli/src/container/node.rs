@@ -16,6 +16,9 @@ use tokio::net::lookup_host;
 /// a dead DataNode.
 const RESTARTS: u32 = 30;
 
+/// A node's disks are shared with other containers, so syncing the Raft log can stall for a while.
+const ELECTION_TIMEOUT: &str = "3 s";
+
 /// The YARN container of this process.
 pub struct Container {
     pub manifest: Manifest,
@@ -36,6 +39,7 @@ impl Container {
         let defaults = Options::from_iter([
             (options::PATHS_ALLOW.name, allowed_paths(&manifest)),
             (options::EXPONENTIAL_ATTEMPTS.name, RESTARTS.to_string()),
+            (options::HA_ELECTION_TIMEOUT.name, ELECTION_TIMEOUT.to_owned()),
         ]);
         let of_node = Options::from_iter([
             (options::TMP_DIRS.name, create_tmp_dirs(&id)?),
