@@ -1,6 +1,6 @@
 //! Measures the time from submission to the first row on a session whose worker already runs.
 
-use std::{path::Path, time::Instant};
+use std::{path::Path, process::Command, time::Instant};
 
 use anyhow::{Result, ensure};
 use serde_json::json;
@@ -28,6 +28,8 @@ pub async fn run(binary: &Path, repetitions: usize) -> Result<Report> {
         gateway.session(&["-Dslotmanager.number-of-slots.min=1", "-Dparallelism.default=1"]).await?;
     session.wait_for_quorum().await?;
 
+    // The copies of the binary are still being written back, which would stall the Raft log.
+    ensure!(Command::new("sync").status()?.success(), "`sync` failed");
     let options = Options::from_iter([("rest.token", session.token().await?)]);
     let mut client = Client::remote(&session.find_leader().await?.0, options).await?;
     client.sql(&table).await?;

@@ -39,7 +39,6 @@ struct Run {
     start_ms: Option<i64>,
     total_ms: Option<i64>,
     resident_mb: Option<i64>,
-    reserved_mb_seconds: Option<i64>,
 }
 
 pub async fn run(binary: &Path, repetitions: usize) -> Result<Report> {
@@ -64,7 +63,7 @@ pub async fn run(binary: &Path, repetitions: usize) -> Result<Report> {
          command and application have ended. Resident memory is the sum of the containers' peaks, sampled \
          every {SAMPLE_INTERVAL:?}."
     );
-    let columns = ["application", "start ms", "total ms", "resident MB", "reserved MB x s", "first run ms"];
+    let columns = ["application", "start ms", "total ms", "resident MB", "first run ms"];
     let mut report = Report::new("A small YARN application", &method, &columns);
     for ((name, _), runs) in CONTENDERS.into_iter().zip(runs) {
         let (first, warm) = runs.split_at(1);
@@ -73,7 +72,6 @@ pub async fn run(binary: &Path, repetitions: usize) -> Result<Report> {
             cell(warm, |run| run.start_ms),
             cell(warm, |run| run.total_ms),
             cell(warm, |run| run.resident_mb),
-            cell(warm, |run| run.reserved_mb_seconds),
             cell(first, |run| run.total_ms),
         ]);
         report.figures[name] = json!(runs);
@@ -110,7 +108,7 @@ async fn measure(gateway: &Gateway<'_>, contender: Contender) -> Result<Run> {
     application.wait_for_log_aggregation().await?;
     let start_ms =
         registration_ms(&yarn.log("resourcemanager")?, &application.id).map(|time| time - begin_ms);
-    Ok(Run { start_ms, total_ms, resident_mb, reserved_mb_seconds: report["memorySeconds"].as_i64() })
+    Ok(Run { start_ms, total_ms, resident_mb })
 }
 
 /// Returns the id of the submitted application.
