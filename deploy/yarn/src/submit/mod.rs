@@ -92,6 +92,8 @@ fn context(application: &Application, default_name: &str) -> Result<Value, Error
     }
     let label = options.get(&options::YARN_NODE_LABEL)?;
     if !label.is_empty() {
+        // Before Hadoop 3.4, the ApplicationMaster does not inherit the application's label.
+        context["am-container-node-label-expression"] = label.as_str().into();
         context["app-node-label-expression"] = label.into();
     }
     Ok(context)
