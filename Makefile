@@ -154,6 +154,13 @@ bench-yarn: ## Measures on a real YARN, beside Flink (PARTS="latency startup sca
 	  "$(CARGO_TARGET_DIR)/$(PROFILE_DIR)/bench" yarn $$part --json "$(THALWEG_CACHE)/bench/yarn-$$part.json"; \
 	done
 
+.PHONY: test-yarn-versions
+test-yarn-versions: services ## Runs the YARN tests that need no second cluster on VERSIONS="3.2.4 3.3.6 3.5.0".
+	for version in $(or $(VERSIONS),3.2.4 3.3.6 3.5.0); do \
+	  THALWEG_HADOOP_VERSION=$$version cargo test $(CARGO_FLAGS) --test integration -- \
+	    yarn::application yarn::session yarn::bad_input yarn::unmanaged --skip label --skip standby; \
+	done
+
 .PHONY: drill-yarn
 drill-yarn: ## Kills containers and Hadoop daemons under a batch and a stream on YARN (ROUNDS=50, SEED=...).
 	cargo build $(CARGO_FLAGS) --profile $(PROFILE) --bins

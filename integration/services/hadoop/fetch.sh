@@ -1,10 +1,10 @@
 #!/usr/bin/env bash
 # Downloads Hadoop's jars from Maven Central into the cache, once per version of pom.xml.
-# Prints their directory.
+# Prints their directory. THALWEG_HADOOP_VERSION selects another release.
 set -euo pipefail
 here=$(cd "$(dirname "${BASH_SOURCE[0]}")" && pwd)
 cache=${THALWEG_CACHE:-${XDG_CACHE_HOME:-$HOME/.cache}/thalweg}/hadoop
-jars=$cache/jars-$(sha256sum <"$here/pom.xml" | cut -c1-12)
+jars=$cache/jars-$(sha256sum <"$here/pom.xml" | cut -c1-12)${THALWEG_HADOOP_VERSION:+-$THALWEG_HADOOP_VERSION}
 
 if [ ! -d "$jars" ]; then
   "$here/../require.sh" java mvn curl
@@ -17,9 +17,11 @@ if [ ! -d "$jars" ]; then
   # Maven leaves files next to pom.xml and in the working directory, so run it in a scratch directory.
   cp "$here/pom.xml" "$scratch"
   cd "$scratch"
-  mvn -q -B dependency:copy-dependencies -DincludeScope=runtime -DoutputDirectory="$staging" >&2
-  # The daemons need webapps/hdfs and webapps/datanode, which only the tests jar contains.
   version=$(sed -n 's:.*<hadoop.version>\(.*\)</hadoop.version>.*:\1:p' "$here/pom.xml")
+  version=${THALWEG_HADOOP_VERSION:-$version}
+  mvn -q -B dependency:copy-dependencies -Dhadoop.version="$version" \
+    -DincludeScope=runtime -DoutputDirectory="$staging" >&2
+  # The daemons need webapps/hdfs and webapps/datanode, which only the tests jar contains.
   mvn -q -B dependency:unpack -Dartifact="org.apache.hadoop:hadoop-hdfs:$version:jar:tests" \
     -Dmdep.unpack.includes='webapps/**' -DoutputDirectory="$staging/webapps-root" >&2
   cd "$OLDPWD"
