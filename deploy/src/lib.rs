@@ -6,10 +6,10 @@
 //!
 //! Workers that are started externally do not need this crate: they simply register with the JobManager.
 
-#[cfg(test)]
-mod testing;
 pub mod system;
 pub mod fleet;
+#[cfg(test)]
+mod testing;
 pub mod scaler;
 mod child;
 pub mod deployment;
