@@ -209,7 +209,11 @@ impl FileSystem for Hdfs {
         let create =
             on_client!(client, [path], client.create(&path, WriteOptions::default().overwrite(true)));
         let writer = self.connection.run("write", path, create).await?;
-        Ok(Box::new(HdfsWriter { connection: Arc::clone(&self.connection), path: path.to_owned(), writer }))
+        Ok(Box::new(HdfsWriter {
+            connection: Arc::clone(&self.connection),
+            path: path.to_owned(),
+            writer: Some(writer),
+        }))
     }
 
     async fn create_dirs(&self, path: &str) -> Result<()> {
@@ -247,7 +251,8 @@ impl FileSystem for Hdfs {
 struct HdfsWriter {
     connection: Arc<Connection>,
     path: String,
-    writer: file::FileWriter,
+    /// `None` once the file is closed.
+    writer: Option<file::FileWriter>,
 }
 
 impl HdfsWriter {
@@ -275,8 +280,10 @@ impl HdfsWriter {
 #[async_trait]
 impl FileWriter for HdfsWriter {
     async fn write(&mut self, bytes: Bytes) -> Result<()> {
-        match timeout(self.connection.patience().total, self.connection.guard(self.writer.write(bytes))).await
-        {
+        let Some(writer) = &mut self.writer else {
+            return Err(Error::Invalid(format!("cannot write `{}`: it is closed", self.path)));
+        };
+        match timeout(self.connection.patience().total, self.connection.guard(writer.write(bytes))).await {
             Ok(Ok(_)) => Ok(()),
             Ok(Err(error)) => Err(self.write_error(Ok(error))),
             Err(elapsed) => Err(self.write_error(Err(elapsed))),
@@ -284,10 +291,28 @@ impl FileWriter for HdfsWriter {
     }
 
     async fn close(&mut self) -> Result<()> {
-        match timeout(self.connection.patience().total, self.connection.guard(self.writer.close())).await {
-            Ok(Ok(())) => Ok(()),
+        let Some(writer) = &mut self.writer else { return Ok(()) };
+        match timeout(self.connection.patience().total, self.connection.guard(writer.close())).await {
+            Ok(Ok(())) => {
+                self.writer = None;
+                Ok(())
+            }
             Ok(Err(error)) => Err(self.write_error(Ok(error))),
             Err(elapsed) => Err(self.write_error(Err(elapsed))),
         }
+    }
+}
+
+/// `hdfs-native` keeps the pipeline of a dropped writer alive for ever. Each one would hold a thread and a
+/// block's worth of space on its DataNodes.
+impl Drop for HdfsWriter {
+    fn drop(&mut self) {
+        let runtime = self.connection.runtime.clone().or_else(|| Handle::try_current().ok());
+        let (Some(mut writer), Some(runtime)) = (self.writer.take(), runtime) else { return };
+        let connection = Arc::clone(&self.connection);
+        runtime.spawn(async move {
+            // The file may be deleted by now. The pipeline is closed before that shows.
+            let _ = timeout(connection.patience().total, connection.guard(writer.close())).await;
+        });
     }
 }
