@@ -22,7 +22,9 @@ pub async fn run(binary: &Path, count: usize, kinds: &[Fault], seed: u64) -> Res
     let mut faults: Vec<_> = kinds.iter().copied().cycle().take(count).collect();
     faults.shuffle(&mut random);
 
-    let yarn = Yarn::start(&[])?;
+    // The NameNode books a whole block for each failed write, for many minutes. At 128 MB, repeated DataNode
+    // faults can book a small disk in full.
+    let yarn = Yarn::start(&["dfs.blocksize 8388608"])?;
     let gateway = Gateway::new(&yarn, binary)?;
     let mut rounds = Vec::new();
     for faults in faults.chunks(ROUNDS_PER_SESSION) {
