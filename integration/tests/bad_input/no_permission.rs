@@ -22,7 +22,7 @@ const NOBODY: u32 = 65_534;
 /// Copies the binary to `folder`, because the build directory may be inaccessible to other users.
 fn copy_executable(folder: &Path) -> PathBuf {
     fs::set_permissions(folder, Permissions::from_mode(0o755)).unwrap();
-    let executable = folder.join("thalweg");
+    let executable = folder.join("bench");
     fs::copy(binary().path, &executable).unwrap();
     fs::set_permissions(&executable, Permissions::from_mode(0o755)).unwrap();
     executable
