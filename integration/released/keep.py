@@ -81,7 +81,7 @@ class Cluster:
         arguments = [f"-D{name}={value}" for name, value in options.items()]
         with open(f"{folder}/log", "a") as log:
             self.process = subprocess.Popen(
-                [binary, "jobmanager", "--workers", "1", *arguments], stdout=log, stderr=log
+                [binary, "jobmanager", "--workers", "1..2", *arguments], stdout=log, stderr=log
             )
         atexit.register(self.stop)
         self.until(
