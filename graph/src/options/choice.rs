@@ -88,6 +88,20 @@ choices! {
         Drop = "DROP",
     }
 
+    /// What a sink does with a value that does not fit its column's length.
+    TypeLengthEnforcer expects "`IGNORE`, `TRIM_PAD` or `ERROR`" {
+        Ignore = "IGNORE",
+        TrimPad = "TRIM_PAD",
+        Error = "ERROR",
+    }
+
+    /// Which nested values a sink checks for NULLs and lengths.
+    NestedEnforcer expects "`IGNORE`, `ROWS` or `ROWS_AND_COLLECTIONS`" {
+        Ignore = "IGNORE",
+        Rows = "ROWS",
+        RowsAndCollections = "ROWS_AND_COLLECTIONS",
+    }
+
     /// How the SQL client shows the result of a streaming query.
     ResultMode expects "`table`, `tableau` or `changelog`" {
         /// Redraw the current result in place.

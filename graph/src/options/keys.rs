@@ -19,12 +19,14 @@ macro_rules! keys {
             name: $name,
             default: $default,
             doc: concat!($($doc),+),
-            check: |text| match <$type as Value>::parse(text) {
-                Some(_) => None,
-                None => Some(<$type as Value>::EXPECTED),
-            },
+            check: |text| expected::<$type>(text)$(.or(expected::<$choice>(text)))?,
         }),*];
     };
+}
+
+/// Returns what `T` expects if `text` is not a valid `T`.
+fn expected<T: Value>(text: &str) -> Option<&'static str> {
+    T::parse(text).is_none().then_some(T::EXPECTED)
 }
 
 keys! {
@@ -109,6 +111,15 @@ keys! {
     /// What happens when `INSERT` writes NULL to a `NOT NULL` column: `ERROR` fails the job, `DROP` skips the
     /// row.
     NOT_NULL_ENFORCER: String as NotNullEnforcer = "table.exec.sink.not-null-enforcer", "ERROR";
+    /// What `INSERT` does with a value that does not fit the length of a `CHAR`, `VARCHAR`, `BINARY` or
+    /// `VARBINARY` column, where no cast has cut it: `IGNORE`, `TRIM_PAD` or `ERROR`.
+    TYPE_LENGTH_ENFORCER: TypeLengthEnforcer = "table.exec.sink.type-length-enforcer", "IGNORE";
+    /// Whether the sink's constraints also apply to nested values: `IGNORE`, `ROWS` or
+    /// `ROWS_AND_COLLECTIONS`.
+    NESTED_ENFORCER: NestedEnforcer = "table.exec.sink.nested-constraint-enforcer", "IGNORE";
+    /// Whether to apply the rewrites that only make a query faster. Turn it off to see whether one of them
+    /// changes a result.
+    OPTIMIZER_ENABLED: bool = "table.optimizer.enabled", "true";
     /// Table that receives late rows from windows and joins. It has four columns: operator, event time,
     /// watermark, and the row as JSON. By default late rows are only counted.
     LATE_ROWS_TABLE: String = "table.exec.late-rows.table", "";
