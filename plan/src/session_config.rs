@@ -46,10 +46,10 @@ pub fn planning_state(options: &Options, runtime: Arc<RuntimeEnv>, target: Targe
         .with_config(session_config(options, target, memory_bytes))
         .with_runtime_env(runtime)
         .with_default_features()
-        .with_optimizer_rules(rules::logical_rules())
         .with_expr_planners(functions::expr_planners())
         .with_analyzer_rule(Arc::new(functions::aggregate::LowerAggregates));
-    let rules = match target {
+    let mut logical = rules::logical_rules();
+    let mut physical = match target {
         Target::Embedded { threads } => {
             rules::physical_rules(SpillableJoins { memory_bytes, partitions_each: threads.into() })
         }
@@ -58,7 +58,11 @@ pub fn planning_state(options: &Options, runtime: Arc<RuntimeEnv>, target: Targe
             rules::physical_rules_for_cutting(SpillableJoins { memory_bytes, partitions_each: slots.into() })
         }
     };
-    let mut state = builder.with_physical_optimizer_rules(rules).build();
+    if !options.get(&options::OPTIMIZER_ENABLED).unwrap_or(true) {
+        logical.retain(|rule| rules::REQUIRED.contains(&rule.name()));
+        physical.retain(|rule| rules::REQUIRED.contains(&rule.name()));
+    }
+    let mut state = builder.with_optimizer_rules(logical).with_physical_optimizer_rules(physical).build();
     functions::register(&mut state).expect("registering the built-in functions cannot fail");
     // Fixes the value of `CURRENT_TIMESTAMP` and similar functions for this statement.
     let options = Arc::clone(state.config_options());

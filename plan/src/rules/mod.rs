@@ -27,6 +27,28 @@ pub use unmatched_build_rows::{UnmatchedBuildRows, emits_unmatched_build_rows};
 
 type Rule = Arc<dyn PhysicalOptimizerRule + Send + Sync>;
 
+/// The logical and physical rules that still run if `table.optimizer.enabled` is false. Without them, a plan
+/// has nodes that cannot be executed, stale schemas or inputs that are not partitioned as required.
+pub(crate) const REQUIRED: &[&str] = &[
+    "rewrite_set_comparison",
+    "simplify_expressions",
+    "replace_distinct_aggregate",
+    "decorrelate_predicate_subquery",
+    "scalar_subquery_to_join",
+    "decorrelate_lateral_join",
+    "extract_equijoin_predicate",
+    "optimize_projections",
+    "OutputRequirements",
+    "join_selection",
+    "join_hints",
+    "spillable_joins",
+    "partitionwise_unions",
+    "unmatched_build_rows",
+    "EnsureRequirements",
+    "EnsureCooperative",
+    "SanityCheckPlan",
+];
+
 /// Returns DataFusion's logical rules together with this crate's.
 pub fn logical_rules() -> Vec<Arc<dyn OptimizerRule + Send + Sync>> {
     let mut rules = Optimizer::new().rules;
@@ -58,6 +80,18 @@ pub fn physical_rules_for_cutting(spillable_joins: SpillableJoins) -> Vec<Rule> 
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn the_required_rules_exist() {
+        let logical = logical_rules();
+        let physical =
+            physical_rules_for_cutting(SpillableJoins { memory_bytes: 1 << 30, partitions_each: 1 });
+        let names: Vec<&str> =
+            logical.iter().map(|rule| rule.name()).chain(physical.iter().map(|rule| rule.name())).collect();
+        for name in REQUIRED {
+            assert!(names.contains(name), "there is no rule {name}");
+        }
+    }
 
     #[test]
     fn ours_run_before_distribution_is_decided() {

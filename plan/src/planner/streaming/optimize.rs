@@ -1,8 +1,6 @@
 //! Optimizes the logical plans of a streaming job. It uses the batch rules, except those that need bounded
 //! input.
 
-use std::sync::Arc;
-
 use datafusion::{
     common::{
         Result,
@@ -10,7 +8,7 @@ use datafusion::{
     },
     execution::SessionState,
     logical_expr::{Expr, LogicalPlan, expr_rewriter::NamePreserver},
-    optimizer::{Optimizer, OptimizerRule},
+    optimizer::Optimizer,
 };
 
 use super::source_reuse::SharedSources;
@@ -19,6 +17,10 @@ use crate::{functions::temporal::for_each_batch, planner::read_fields, rules};
 /// The optimizer rules that streaming skips. The first splits an aggregation in two, and the inner one would
 /// never finish. The second relies on ordered or bounded input.
 const BATCH_ONLY: &[&str] = &["single_distinct_aggregation_to_group_by", "push_down_limit"];
+
+/// The rules that streaming needs even if the optimizer is disabled. They move conditions to where interval
+/// joins, window joins and Top-N are recognized.
+const STREAMING_REQUIRED: &[&str] = &["eliminate_cross_join", "push_down_filter"];
 
 /// The rule that removes unused columns.
 const PRUNING: &str = "optimize_projections";
@@ -47,15 +49,19 @@ impl Optimization<'_> {
         tables.finish(plans.into_iter().map(read_fields::push_into_scans).collect::<Result<_>>()?)
     }
 
+    fn applies(&self, rule: &str) -> bool {
+        let is_enabled = self.state.optimizers().iter().any(|enabled| enabled.name() == rule);
+        let is_excluded = BATCH_ONLY.contains(&rule) || self.whole_rows && rule == PRUNING;
+        STREAMING_REQUIRED.contains(&rule) || is_enabled && !is_excluded
+    }
+
     fn apply_rules(&self, plan: LogicalPlan) -> Result<LogicalPlan> {
         // Plan scalar subqueries as joins, because their value can change.
         let mut state = self.state.clone();
         state.config_mut().options_mut().optimizer.enable_physical_uncorrelated_scalar_subquery = false;
         let analyzed = state.analyzer().execute_and_check(plan, state.config_options(), |_, _| {});
         let analyzed = analyzed.and_then(read_clock_for_each_batch)?;
-        let rules: Vec<Arc<dyn OptimizerRule + Send + Sync>> = rules::logical_rules();
-        let is_excluded = |name: &str| BATCH_ONLY.contains(&name) || self.whole_rows && name == PRUNING;
-        let rules = rules.into_iter().filter(|rule| !is_excluded(rule.name())).collect();
+        let rules = rules::logical_rules().into_iter().filter(|rule| self.applies(rule.name())).collect();
         let optimized = Optimizer::with_rules(rules).optimize(analyzed, &state, |_, _| {})?;
         if !self.whole_rows {
             return Ok(optimized);
@@ -90,9 +96,9 @@ mod tests {
     use super::*;
 
     #[test]
-    fn the_excluded_rules_exist() {
+    fn the_named_rules_exist() {
         let rules = rules::logical_rules();
-        for name in BATCH_ONLY.iter().chain([&PRUNING]) {
+        for name in BATCH_ONLY.iter().chain(STREAMING_REQUIRED).chain([&PRUNING]) {
             assert!(rules.iter().any(|rule| rule.name() == *name), "there is no rule {name}");
         }
     }
