@@ -1,13 +1,21 @@
 //! The options of each file format. They use Flink's names if Flink has the option.
 
+use datafusion::common::config::ConfigOptions;
+use thalweg_graph::table::TableDescriptor;
+use thalweg_plan::functions::zone::Zone;
+
 use super::{FileFormat, compression::COMPRESSIONS};
-use crate::options::{Known, Takes, known};
+use crate::options::{Known, TableOptions, Takes, known};
+
+/// Carries the session's time zone from the planner to a scan's readers, among the table's options.
+pub(crate) const SESSION_ZONE: Known = known("table.local-time-zone", Takes::Text);
 
 /// The values that `parquet.compression` accepts.
 pub const PARQUET_COMPRESSIONS: &[&str] =
     &["uncompressed", "none", "snappy", "gzip", "zstd", "lz4_raw", "lz4"];
 
 const CSV: &[Known] = &[
+    SESSION_ZONE,
     known("csv.field-delimiter", Takes::Character),
     known("csv.disable-quote-character", Takes::Bool),
     known("csv.quote-character", Takes::Character),
@@ -23,6 +31,7 @@ const CSV: &[Known] = &[
 ];
 
 const JSON: &[Known] = &[
+    SESSION_ZONE,
     known("json.fail-on-missing-field", Takes::Bool),
     known("json.ignore-parse-errors", Takes::Bool),
     known("json.timestamp-format.standard", Takes::OneOf(&["SQL", "ISO-8601"])),
@@ -34,6 +43,7 @@ const JSON: &[Known] = &[
 ];
 
 const PARQUET: &[Known] = &[
+    SESSION_ZONE,
     known("parquet.compression", Takes::OneOf(PARQUET_COMPRESSIONS)),
     known("parquet.block.size", Takes::Size),
     known("parquet.row-group.rows", Takes::Number),
@@ -43,7 +53,7 @@ const PARQUET: &[Known] = &[
     known("parquet.utc-timezone", Takes::Bool),
 ];
 
-const AVRO: &[Known] = &[known("avro.codec", Takes::Refused("Avro files are only read"))];
+const AVRO: &[Known] = &[SESSION_ZONE, known("avro.codec", Takes::Refused("Avro files are only read"))];
 
 /// Returns the options that a file format accepts.
 pub fn of(format: FileFormat) -> &'static [Known] {
@@ -52,6 +62,19 @@ pub fn of(format: FileFormat) -> &'static [Known] {
         FileFormat::Csv => CSV,
         FileFormat::Json => JSON,
         FileFormat::Avro => AVRO,
-        FileFormat::Orc => &[],
+        FileFormat::Orc => &[SESSION_ZONE],
     }
+}
+
+/// Returns the table as a scan hands it to its readers: with the session's time zone.
+pub fn with_session_zone(table: &TableDescriptor, session: &ConfigOptions) -> TableDescriptor {
+    let mut table = table.clone();
+    let zone = session.execution.time_zone.clone();
+    table.options.extend(zone.map(|zone| (SESSION_ZONE.name.to_owned(), zone)));
+    table
+}
+
+/// Returns the zone that [`with_session_zone`] stored, or UTC.
+pub fn session_zone(options: TableOptions<'_>) -> Zone {
+    options.text(SESSION_ZONE.name).and_then(Zone::named).unwrap_or(Zone::UTC)
 }
