@@ -16,6 +16,10 @@ use crate::{
 /// Several sessions also exercise the cleanup several times.
 const ROUNDS_PER_SESSION: usize = 10;
 
+/// A dead node's containers count until it expires. Tests keep Hadoop's ten minutes, because a NodeManager
+/// can take longer than this to restart while other tests run.
+const QUICK_NODE_EXPIRY: &str = "yarn.nm.liveness-monitor.expiry-interval-ms 30000";
+
 pub async fn run(binary: &Path, count: usize, kinds: &[Fault], seed: u64) -> Result<Report> {
     let kinds = if kinds.is_empty() { Fault::value_variants() } else { kinds };
     let mut random = StdRng::seed_from_u64(seed);
@@ -24,7 +28,7 @@ pub async fn run(binary: &Path, count: usize, kinds: &[Fault], seed: u64) -> Res
 
     // The NameNode books a whole block for each failed write, for many minutes. At 128 MB, repeated DataNode
     // faults can book a small disk in full.
-    let yarn = Yarn::start(&["dfs.blocksize 8388608"])?;
+    let yarn = Yarn::start(&["dfs.blocksize 8388608", QUICK_NODE_EXPIRY])?;
     let gateway = Gateway::new(&yarn, binary)?;
     let mut rounds = Vec::new();
     for faults in faults.chunks(ROUNDS_PER_SESSION) {
