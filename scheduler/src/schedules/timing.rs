@@ -28,8 +28,8 @@ const COUNTED_MAX: usize = 10_000;
 
 const EVERY_MIN: Duration = Duration::from_secs(1);
 const EVERY_MAX: Duration = Duration::from_secs(366 * 24 * 3_600);
-/// Limit of the search for a previous time. Nine years cover the longest gap between two leap days.
-const LOOKBACK_MS_MAX: u64 = 9 * 366 * 24 * 3_600_000;
+/// Limit of the search for a previous time. A leap day can take 40 years to fall on the same weekday again.
+const LOOKBACK_MS_MAX: u64 = 40 * 366 * 24 * 3_600_000;
 const MINUTE_MS: u64 = 60_000;
 
 /// The parsed timing of a schedule: its rule, time zone, start and end.
@@ -192,7 +192,11 @@ fn zone(name: &str) -> Result<Tz, Error> {
 }
 
 fn cron(line: &str) -> Result<Cron, Error> {
+    // As in Vixie cron, both day fields must match if one starts with a star, even with a step such as `*/2`.
+    let starts_with_star =
+        |field| line.split_whitespace().nth(field).is_some_and(|text| text.starts_with('*'));
     let parser = CronParser::builder()
+        .dom_and_dow(starts_with_star(2) || starts_with_star(4))
         .seconds(Seconds::Disallowed)
         .year(Year::Disallowed)
         .fixed_time_rule(FixedTimeRule::NoWildcard)

@@ -197,3 +197,17 @@ fn the_newest_missed_times_are_returned_and_the_others_counted() {
     assert_eq!(seconds.between(Timestamp(0), year), Err(Error::TooManyTimes));
     assert_eq!(seconds.between(Timestamp(1), Timestamp(999)), Err(Error::NoTimes));
 }
+
+#[test]
+fn both_day_fields_must_match_if_one_starts_with_a_star() {
+    // 1 December 2026 is a Tuesday.
+    for (line, days) in [
+        ("0 0 */2 * mon", ["12-07", "12-21", "01-11"]),
+        ("0 0 1-7 * */3", ["12-02", "12-05", "12-06"]),
+        ("0 0 */2 * */2", ["12-03", "12-05", "12-13"]),
+        ("0 0 1-31/2 * fri", ["12-03", "12-04", "12-05"]),
+    ] {
+        let expected = days.map(|day| format!("{day} 00:00 +0000"));
+        assert_eq!(shown(&timing(line, "UTC"), "2026-12-01 12:00", 3), expected, "{line}");
+    }
+}
