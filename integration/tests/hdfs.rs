@@ -2,6 +2,7 @@
 
 mod closing;
 mod data_node;
+mod file_system;
 mod name_service;
 mod sql;
 mod table;

@@ -22,10 +22,9 @@ use super::{
     hdfs_access::AccessCheck,
     hdfs_store::HdfsStore,
     retry::{Call, Patience, final_error, retry},
+    umask,
 };
 use crate::error::{Error, Result};
-
-const DIRECTORY_MODE: u32 = 0o755;
 
 /// `hdfs-native` cannot ask for a block on other DataNodes, and its errors do not say which server failed.
 const DATA_NODE_ADVICE: &str = "if a DataNode is down, writes can fail until the NameNode stops choosing it: \
@@ -36,7 +35,6 @@ const DATA_NODE_ADVICE: &str = "if a DataNode is down, writes can fail until the
 pub struct Hdfs {
     connection: Arc<Connection>,
     locations: Arc<BlockLocations>,
-    store: Arc<HdfsStore>,
 }
 
 /// A lazily created client, which is replaced when a call times out.
@@ -59,8 +57,7 @@ impl Hdfs {
         let access = AccessCheck::new(authority, &conf);
         let connection =
             Arc::new(Connection { root, conf, patience, runtime, access, client: RwLock::new(None) });
-        let store = Arc::new(HdfsStore::new(Arc::clone(&connection)));
-        Self { connection, locations, store }
+        Self { connection, locations }
     }
 }
 
@@ -190,7 +187,7 @@ impl FileSystem for Hdfs {
     }
 
     fn object_store(&self) -> Arc<dyn ObjectStore> {
-        Arc::clone(&self.store) as Arc<dyn ObjectStore>
+        Arc::new(HdfsStore::new(Arc::clone(&self.connection)))
     }
 
     async fn status(&self, path: &str) -> Result<Option<FileStatus>> {
@@ -206,8 +203,9 @@ impl FileSystem for Hdfs {
     }
 
     async fn create(&self, path: &str) -> Result<Box<dyn FileWriter>> {
-        let create =
-            on_client!(client, [path], client.create(&path, WriteOptions::default().overwrite(true)));
+        let mode = 0o666 & !umask::of(&self.connection.conf)?;
+        let options = move || WriteOptions::default().overwrite(true).permission(mode);
+        let create = on_client!(client, [path], client.create(&path, options()));
         let writer = self.connection.run("write", path, create).await?;
         Ok(Box::new(HdfsWriter {
             connection: Arc::clone(&self.connection),
@@ -217,13 +215,24 @@ impl FileSystem for Hdfs {
     }
 
     async fn create_dirs(&self, path: &str) -> Result<()> {
-        let create = on_client!(client, [path], client.mkdirs(&path, DIRECTORY_MODE, true));
+        let mode = 0o777 & !umask::of(&self.connection.conf)?;
+        let create = on_client!(client, [path], client.mkdirs(&path, mode, true));
         self.connection.run("create folder", path, create).await
     }
 
     async fn rename(&self, from: &str, to: &str) -> Result<()> {
         let rename = on_client!(client, [from, to], client.rename(&from, &to, false));
-        self.connection.run("move a file to", to, rename).await
+        let refusal = match self.connection.run("move a file to", to, rename).await {
+            outcome @ (Ok(()) | Err(Error::Unreachable { .. })) => return outcome,
+            Err(refusal) => refusal,
+        };
+        // `hdfs-native` silently resends a call whose answer was lost, and the NameNode then refuses the
+        // second rename. Only the paths tell whether the first one happened.
+        match (self.status(from).await?, self.status(to).await?) {
+            (None, Some(_)) => Ok(()),
+            (None, None) => Err(Error::NotFound { path: format!("{}{from}", self.root()) }),
+            (Some(_), _) => Err(refusal),
+        }
     }
 
     async fn exchange(&self, _one: &str, _other: &str) -> Result<bool> {

@@ -1,7 +1,7 @@
 //! A read-only `ObjectStore` adapter for HDFS.
 //!
-//! Open files are cached briefly, because a Parquet scan reads many ranges of one file and each open costs
-//! two NameNode calls.
+//! A store serves one scan and keeps its files open, because a Parquet scan reads many ranges of one file and
+//! each open costs two NameNode calls. Scans share nothing, since a file may be replaced between them.
 
 use std::{
     collections::HashMap,
@@ -29,14 +29,13 @@ use super::{
 use crate::error::Error;
 
 const CACHED_FILES_MAX: usize = 256;
-const CACHE_TTL: Duration = Duration::from_secs(30);
 const BACKOFF_MIN: Duration = Duration::from_millis(200);
 const BACKOFF_MAX: Duration = Duration::from_secs(3);
 
 /// The read-only object store of one name service.
 pub struct HdfsStore {
     connection: Arc<Connection>,
-    cached: Mutex<HashMap<String, (Instant, Arc<OpenFile>)>>,
+    cached: Mutex<HashMap<String, Arc<OpenFile>>>,
 }
 
 struct OpenFile {
@@ -83,20 +82,15 @@ impl HdfsStore {
     }
 
     fn cached(&self, path: &str) -> Option<Arc<OpenFile>> {
-        let cached = self.cached.lock().unwrap_or_else(PoisonError::into_inner);
-        let (since, file) = cached.get(path)?;
-        (since.elapsed() < CACHE_TTL).then(|| Arc::clone(file))
+        self.cached.lock().unwrap_or_else(PoisonError::into_inner).get(path).cloned()
     }
 
     fn cache(&self, path: &str, file: &Arc<OpenFile>) {
         let mut cached = self.cached.lock().unwrap_or_else(PoisonError::into_inner);
         if cached.len() >= CACHED_FILES_MAX {
-            cached.retain(|_, (since, _)| since.elapsed() < CACHE_TTL);
-        }
-        if cached.len() >= CACHED_FILES_MAX {
             cached.clear();
         }
-        cached.insert(path.to_owned(), (Instant::now(), Arc::clone(file)));
+        cached.insert(path.to_owned(), Arc::clone(file));
     }
 
     fn evict(&self, path: &str) {
@@ -112,8 +106,12 @@ impl HdfsStore {
         let patience = self.connection.patience();
         let start = Instant::now();
         let mut backoff = BACKOFF_MIN;
+        let read_before = self.cached(path);
         loop {
             let file = self.open(path).await?;
+            if read_before.as_ref().is_some_and(|before| before.meta != file.meta) {
+                return Err(Error::Vanished { path: format!("{}{path}", self.connection.root()) }.into());
+            }
             options.check_preconditions(&file.meta)?;
             let range = resolve(options, file.meta.size)?;
             let call_path = path.to_owned();

@@ -14,6 +14,7 @@ pub mod listing;
 pub mod local;
 pub mod registry;
 pub mod retry;
+mod umask;
 
 use std::{fmt::Debug, sync::Arc};
 
@@ -70,7 +71,7 @@ pub trait FileWriter: Send {
 pub trait FileSystem: Debug + Send + Sync {
     /// Returns the scheme and authority, such as `file://` or `hdfs://nn:8020`.
     fn root(&self) -> &str;
-    /// Returns the object store through which scans read this file system.
+    /// Returns an object store for one scan. It may keep files open, so a later scan needs a new one.
     fn object_store(&self) -> Arc<dyn ObjectStore>;
     /// Returns the metadata of a path, or `None` if it does not exist.
     async fn status(&self, path: &str) -> Result<Option<FileStatus>>;

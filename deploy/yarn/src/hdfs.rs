@@ -125,7 +125,8 @@ impl HdfsPath {
     pub async fn rename(&self, target: &Self) -> Result<(), Error> {
         let rename = async {
             match self.client.rename(self.absolute(), target.absolute(), false).await {
-                Err(HdfsError::AlreadyExists(_)) => Ok(()),
+                // The target also exists if the answer to a first try was lost.
+                Err(_) if self.client.get_file_info(target.absolute()).await.is_ok() => Ok(()),
                 other => other,
             }
         };
