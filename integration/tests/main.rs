@@ -24,6 +24,7 @@ mod metrics;
 mod nexmark;
 mod partitions;
 mod postgres;
+mod power_cut;
 mod quorum;
 mod rest;
 mod savepoints;

@@ -33,10 +33,17 @@ pub struct Files;
 
 impl Disk for Files {
     fn open(&self, builder: &Builder, file: &Path) -> Result<Database, DatabaseError> {
+        let new_names = file.ancestors().take_while(|path| !path.exists()).count();
         if let Some(folder) = file.parent() {
             fs::create_dir_all(folder).map_err(redb::StorageError::Io)?;
         }
-        builder.create(file)
+        let database = builder.create(file)?;
+        // redb syncs the file but not its name, without which a power cut would lose the whole log.
+        for folder in file.ancestors().skip(1).take(new_names) {
+            let synced = File::open(Path::new(".").join(folder)).and_then(|folder| folder.sync_all());
+            synced.map_err(redb::StorageError::Io)?;
+        }
+        Ok(database)
     }
 
     fn run_writer(&self, writer: BoxFuture<'static, ()>) -> io::Result<()> {

@@ -1,4 +1,7 @@
 //! The `FileSystem` implementation for local disks. Renames and swaps use `renameat2` to be atomic.
+//!
+//! Every change also syncs the directories that it touches. Syncing a file does not make its name survive a
+//! power cut.
 
 use std::{io, path::Path, sync::Arc, time::UNIX_EPOCH};
 
@@ -7,7 +10,7 @@ use bytes::Bytes;
 use object_store::{ObjectStore, local::LocalFileSystem};
 use tokio::{fs, io::AsyncWriteExt};
 
-use super::{BlockHosts, FileStatus, FileSystem, FileWriter, allowed::Allowed, parent};
+use super::{BlockHosts, FileStatus, FileSystem, FileWriter, allowed::Allowed, durable, parent};
 use crate::error::{Error, Result};
 
 /// The maximum number of bytes passed to tokio's blocking pool in one write.
@@ -104,7 +107,9 @@ impl FileSystem for Local {
     }
 
     async fn create_dirs(&self, path: &str) -> Result<()> {
-        fs::create_dir_all(path).await.map_err(|error| Error::from_io("create folder", path, error))
+        let owned = path.to_owned();
+        let created = blocking(move || durable::create_dir_all(Path::new(&owned))).await;
+        created.map_err(|error| Error::from_io("create folder", path, error))
     }
 
     async fn rename(&self, from: &str, to: &str) -> Result<()> {
@@ -136,7 +141,9 @@ impl FileSystem for Local {
             };
             tries -= 1;
             match removed {
-                Ok(()) => return Ok(()),
+                Ok(()) => {
+                    return sync_parent(path).await.map_err(|error| Error::from_io("delete", path, error));
+                }
                 // The directory was modified concurrently. Retry to delete the rest.
                 Err(error) if tries > 0 && is_race(&error) => {}
                 Err(error) => return Err(Error::from_io("delete", path, error)),
@@ -164,19 +171,32 @@ fn is_race(error: &io::Error) -> bool {
 /// rename.
 async fn rename_with(from: &str, to: &str, flags: libc::c_uint) -> io::Result<()> {
     let (from, to) = (from.to_owned(), to.to_owned());
-    let job = tokio::task::spawn_blocking(move || match renameat2(&from, &to, flags) {
-        Err(error)
-            if flags == libc::RENAME_NOREPLACE
-                && matches!(error.raw_os_error(), Some(libc::EINVAL | libc::ENOSYS)) =>
-        {
-            if Path::new(&to).exists() {
-                return Err(io::ErrorKind::AlreadyExists.into());
+    blocking(move || {
+        match renameat2(&from, &to, flags) {
+            Err(error)
+                if flags == libc::RENAME_NOREPLACE
+                    && matches!(error.raw_os_error(), Some(libc::EINVAL | libc::ENOSYS)) =>
+            {
+                if Path::new(&to).exists() {
+                    return Err(io::ErrorKind::AlreadyExists.into());
+                }
+                std::fs::rename(&from, &to)?;
             }
-            std::fs::rename(&from, &to)
+            result => result?,
         }
-        result => result,
-    });
-    job.await.map_err(io::Error::other)?
+        durable::sync_parent(Path::new(&to))?;
+        if parent(&from) == parent(&to) { Ok(()) } else { durable::sync_parent(Path::new(&from)) }
+    })
+    .await
+}
+
+async fn sync_parent(path: &str) -> io::Result<()> {
+    let path = path.to_owned();
+    blocking(move || durable::sync_parent(Path::new(&path))).await
+}
+
+async fn blocking(call: impl FnOnce() -> io::Result<()> + Send + 'static) -> io::Result<()> {
+    tokio::task::spawn_blocking(call).await?
 }
 
 fn renameat2(from: &str, to: &str, flags: libc::c_uint) -> io::Result<()> {
@@ -203,7 +223,8 @@ impl FileWriter for LocalWriter {
     async fn close(&mut self) -> Result<()> {
         let synced = async {
             self.file.flush().await?;
-            self.file.sync_data().await
+            self.file.sync_data().await?;
+            sync_parent(&self.path).await
         };
         synced.await.map_err(|error| Error::from_io("write", &self.path, error))
     }

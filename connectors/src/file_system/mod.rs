@@ -5,6 +5,7 @@
 
 pub mod allowed;
 pub mod block_locations;
+mod durable;
 pub mod glob;
 pub mod hadoop_conf;
 pub mod hdfs;

@@ -267,9 +267,10 @@ async fn apply_manifest(file_system: &dyn FileSystem, staging: &str, manifest: &
 }
 
 async fn move_into_place(file_system: &dyn FileSystem, manifest: &Manifest) -> Result<()> {
-    for partition in manifest.files_by_partition.keys() {
-        file_system.create_dirs(&manifest.folder(partition)).await?;
-    }
+    let folders: Vec<_> =
+        manifest.files_by_partition.keys().map(|partition| manifest.folder(partition)).collect();
+    let creations: Vec<_> = folders.iter().map(|folder| file_system.create_dirs(folder)).collect();
+    stream::iter(creations).buffer_unordered(RENAME_CONCURRENCY).try_collect::<Vec<()>>().await?;
     let moves = manifest.files().map(|(partition, file)| async move {
         move_once(file_system, &file.staged, &manifest.final_path(partition, file)).await
     });
