@@ -58,7 +58,7 @@ pub enum SourceEvent {
     /// The split has no data at the moment. The watermark stops waiting for it, unless an idle timeout is
     /// configured, which then applies instead.
     Idle { split: u32 },
-    /// The split has emitted all its rows.
+    /// The split has emitted all its rows. A later `Begin` may reuse its number.
     End { split: u32 },
 }
 

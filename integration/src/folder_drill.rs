@@ -173,7 +173,8 @@ impl RunningDrill {
 
     async fn try_run(&self) -> Result<Outcome> {
         let storage = &self.drill.storage;
-        let mut client = self.client("STREAMING", "'source.monitor-interval' = '50 ms',").await?;
+        let watched = format!("'source.monitor-interval' = '50 ms', 'scan.parallelism' = '{PARALLELISM}',");
+        let mut client = self.client("STREAMING", &watched).await?;
         let job = self.insert(&mut client).await?;
         let mut random = StdRng::seed_from_u64(self.drill.seed);
         let mut kills: Vec<u32> =

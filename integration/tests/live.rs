@@ -216,3 +216,38 @@ async fn losing_a_worker_fails_a_query_that_has_already_shown_rows() {
     assert_eq!(status.code(), Some(1), "{stderr}");
     assert!(stderr.contains("rows that were shown cannot be taken back"), "{stderr}");
 }
+
+#[test]
+fn a_watched_directory_at_rest_holds_back_a_join() {
+    let folder = tempfile::tempdir().unwrap();
+    let add = |file: &str, seconds: &str| {
+        let (draft, path) = (folder.path().join("draft"), folder.path().join(file));
+        std::fs::create_dir_all(path.parent().unwrap()).unwrap();
+        std::fs::write(&draft, seconds).unwrap();
+        std::fs::rename(draft, path).unwrap();
+    };
+    let [orders, payments] = ["orders", "payments"].map(|name| {
+        format!(
+            "CREATE TABLE {name} (s BIGINT, t AS TO_TIMESTAMP_LTZ(s * 1000, 3), WATERMARK FOR t AS t)
+             WITH ('connector' = 'filesystem', 'path' = '{}/{name}', 'format' = 'csv',
+                   'source.monitor-interval' = '300 ms');",
+            folder.path().display()
+        )
+    });
+    // The two files overlap in time, and reach far beyond the payments.
+    add("orders/a", "10\n30\n1000\n");
+    add("orders/b", "20\n40\n50\n60\n");
+    let script = format!(
+        "SET 'parallelism.default' = '4'; {orders} {payments}
+         SELECT o.s FROM orders o RIGHT JOIN payments p
+         ON o.s = p.s AND o.t BETWEEN p.t - INTERVAL '1' SECOND AND p.t"
+    );
+    let mut shell = Shell::start(&script, None);
+    for second in [10, 20, 30, 40, 50, 60] {
+        add(&format!("payments/{second}"), &format!("{second}\n"));
+        if second == 10 {
+            assert_eq!(shell.line(), "op,s");
+        }
+        assert_eq!(shell.line(), format!("+I,{second}"));
+    }
+}

@@ -59,9 +59,10 @@ impl AlignedWatermark {
         self.changed()
     }
 
-    /// Marks an idle input as active again.
+    /// Marks an input as active again. One that had ended starts over, without a watermark.
     pub fn active(&mut self, input: usize) {
         if let Some(known) = self.inputs.get_mut(input) {
+            known.watermark.take_if(|watermark| *watermark == Watermark::END);
             known.idle = false;
             self.idle = false;
         }

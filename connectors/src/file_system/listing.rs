@@ -11,9 +11,10 @@ use crate::error::{Error, Result};
 /// The maximum number of directories listed concurrently.
 const LISTING_CONCURRENCY: usize = 16;
 
-/// Returns whether readers skip this name. Staging directories, success files and checksums are hidden.
+/// Returns whether readers skip this name. Staging directories, success files and checksums are hidden,
+/// and so is a file that `hdfs dfs -put` is still writing.
 pub fn is_hidden(name: &str) -> bool {
-    name.starts_with(['.', '_'])
+    name.starts_with(['.', '_']) || name.ends_with("._COPYING_")
 }
 
 /// Lists the files under a path or pattern, sorted by path.
@@ -90,7 +91,7 @@ mod tests {
 
     #[tokio::test]
     async fn hidden_names_are_skipped_at_every_depth() {
-        let folder = folder_of(&["a/1", "a/_SUCCESS", ".staging-1/0/2", "b/.x", "b/c/3"]);
+        let folder = folder_of(&["a/1", "a/_SUCCESS", ".staging-1/0/2", "b/.x", "b/4._COPYING_", "b/c/3"]);
         assert_eq!(names(&folder, "").await.unwrap(), ["a/1", "b/c/3"]);
     }
 

@@ -32,15 +32,16 @@ async fn open(
     fixture.connectors.open_reader(request).await.unwrap().unwrap()
 }
 
-/// Reads until it has at least `count` rows or the reader becomes idle.
+/// Reads until it has at least `count` rows or has read all files of a listing.
 async fn take(reader: &mut dyn SourceReader, count: usize) -> Vec<String> {
     let mut taken = Vec::new();
     while taken.len() < count {
         match timeout(READ_TIMEOUT, reader.next()).await.unwrap().unwrap().unwrap() {
             SourceEvent::Rows { split: 0, batch } => taken.extend(rows(Ok(vec![batch])).unwrap()),
-            SourceEvent::Begin { split: 0, .. } => {}
+            SourceEvent::Begin { .. } => {}
+            SourceEvent::End { .. } if count == usize::MAX => break,
             SourceEvent::Idle { split: 0 } if count == usize::MAX || !taken.is_empty() => break,
-            SourceEvent::Idle { split: 0 } => {}
+            SourceEvent::Idle { split: 0 } | SourceEvent::End { .. } => {}
             other => panic!("{other:?}"),
         }
     }
@@ -58,6 +59,7 @@ async fn each_file_is_read_once_in_the_order_of_modification() {
     let folder = watched(&["a INT"], &[], "csv");
     assert!(!folder.connectors.is_bounded(&folder.table));
     let mut reader = open(&folder, (0, 1), 100, None).await;
+    assert!(matches!(reader.next().await, Ok(Some(SourceEvent::Begin { .. }))));
     assert!(
         timeout(Duration::from_millis(100), reader.next()).await.is_err(),
         "the reader waits for a missing directory"

@@ -25,6 +25,7 @@ use super::{
 };
 use crate::{
     counters::TaskCounters,
+    wall_clock::now_ms,
     watermark::{AlignedWatermark, TimeChange, Watermark},
 };
 
@@ -119,12 +120,13 @@ impl Watermarks {
         self.expression.evaluate(rows)?.into_array(rows.num_rows())
     }
 
-    fn is_due(&self, reached: i64) -> bool {
-        match self.last_emitted {
-            None => true,
-            Some((_, last_emitted)) if last_emitted >= reached => false,
-            Some((when, _)) => when.elapsed() >= self.interval,
-        }
+    /// Returns the watermark that was reached but not emitted yet.
+    fn pending(&self) -> Option<i64> {
+        self.reached.filter(|reached| self.last_emitted.is_none_or(|(_, emitted)| emitted < *reached))
+    }
+
+    fn until_due(&self) -> Duration {
+        self.last_emitted.map_or(Duration::ZERO, |(when, _)| self.interval.saturating_sub(when.elapsed()))
     }
 
     /// Handles a change of the combined watermark. It ignores `END`, which the task sends when all input has
@@ -132,7 +134,7 @@ impl Watermarks {
     fn on_time_change(&mut self, change: Option<TimeChange>, next: &mut Next<'_>) -> Result<()> {
         match change {
             Some(TimeChange::Idle) => {
-                self.emit_if_due(next)?;
+                self.emit(next)?;
                 next.idle()
             }
             Some(TimeChange::Advanced(Watermark(reached))) if reached < Watermark::END.0 => {
@@ -144,7 +146,11 @@ impl Watermarks {
     }
 
     fn emit_if_due(&mut self, next: &mut Next<'_>) -> Result<()> {
-        let Some(reached) = self.reached.filter(|reached| self.is_due(*reached)) else { return Ok(()) };
+        if self.until_due().is_zero() { self.emit(next) } else { Ok(()) }
+    }
+
+    fn emit(&mut self, next: &mut Next<'_>) -> Result<()> {
+        let Some(reached) = self.pending() else { return Ok(()) };
         self.last_emitted = Some((Instant::now(), reached));
         next.watermark(Watermark(reached))
     }
@@ -176,6 +182,15 @@ impl Operator for Watermarks {
     /// Drops upstream watermarks, which do not describe this column, except for the end of input.
     fn watermark(&mut self, watermark: Watermark, next: &mut Next<'_>) -> Result<()> {
         if watermark == Watermark::END { next.watermark(watermark) } else { Ok(()) }
+    }
+
+    /// The watermark of the last rows before a pause must not wait for further rows.
+    fn wake_at_ms(&self) -> Option<i64> {
+        self.pending().map(|_| now_ms().saturating_add(self.until_due().as_millis() as i64))
+    }
+
+    fn wake(&mut self, _now_ms: i64, next: &mut Next<'_>) -> Result<()> {
+        self.emit(next)
     }
 
     fn split(&mut self, split: SplitChange, next: &mut Next<'_>) -> Result<()> {

@@ -30,6 +30,10 @@ use crate::{
 /// retries.
 const LISTING_RETRY_TIMEOUT: Duration = Duration::from_secs(600);
 
+/// A second split without rows. It holds back the watermark while several files of one listing are read,
+/// because they may overlap in time.
+const BACKLOG: u32 = 1;
+
 /// Reads one subtask's files of a watched directory, and presents them to the task as a single split.
 pub struct WatchedDirectoryReader {
     table: String,
@@ -41,8 +45,9 @@ pub struct WatchedDirectoryReader {
     /// The files still to read, in order.
     queue: VecDeque<TableFile>,
     step: Step,
-    /// Whether `SourceEvent::Begin` was emitted, which happens at the first file.
+    /// Whether `SourceEvent::Begin` was emitted for the split with the rows.
     started: bool,
+    has_backlog: bool,
     /// Whether `SourceEvent::Idle` was emitted since the last rows.
     idle: bool,
     failing_since: Option<Instant>,
@@ -89,6 +94,7 @@ pub async fn open_reader(
         queue: VecDeque::new(),
         step: Step::Waiting(Box::pin(sleep(interval))),
         started: false,
+        has_backlog: false,
         idle: false,
         failing_since: None,
     };
@@ -215,13 +221,24 @@ impl WatchedDirectoryReader {
         Ok(())
     }
 
-    /// Returns a `Begin` or `Idle` event if one is due.
+    /// Returns the next change of a split's status, if one is due.
     fn status_event(&mut self) -> Option<SourceEvent> {
         let waits = matches!(self.step, Step::Waiting(_));
-        if !waits && !std::mem::replace(&mut self.started, true) {
+        // A sole reader is never idle: other tables' event time would pass the rows of its next file.
+        let is_alone = self.share.parallelism == 1;
+        if (is_alone || !waits) && !std::mem::replace(&mut self.started, true) {
             return Some(SourceEvent::Begin { split: 0, name: self.table.clone() });
         }
-        let is_caught_up = waits && self.started && self.failing_since.is_none();
+        if !self.queue.is_empty() && !std::mem::replace(&mut self.has_backlog, true) {
+            return Some(SourceEvent::Begin {
+                split: BACKLOG,
+                name: format!("unread files of {}", self.table),
+            });
+        }
+        if waits && std::mem::take(&mut self.has_backlog) {
+            return Some(SourceEvent::End { split: BACKLOG });
+        }
+        let is_caught_up = !is_alone && waits && self.started && self.failing_since.is_none();
         (is_caught_up && !std::mem::replace(&mut self.idle, true)).then_some(SourceEvent::Idle { split: 0 })
     }
 }
