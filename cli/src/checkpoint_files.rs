@@ -37,6 +37,16 @@ impl CheckpointStorage for CheckpointFiles {
         read.map_err(|error| failure("cannot read the checkpoint", &error))
     }
 
+    async fn mark_committed(&self, url: &str) -> Result<(), Failure> {
+        let marked = checkpoint_storage::mark_committed(self.connectors.file_systems(), url).await;
+        marked.map_err(|error| failure("cannot write to the savepoint", &error))
+    }
+
+    async fn is_committed(&self, url: &str) -> Result<bool, Failure> {
+        let found = checkpoint_storage::is_committed(self.connectors.file_systems(), url).await;
+        found.map_err(|error| failure("cannot read the savepoint", &error))
+    }
+
     async fn remove(&self, manifest: &str, kept: &[String]) -> Result<(), Failure> {
         let removed = checkpoint_storage::remove(self.connectors.file_systems(), manifest, kept).await;
         removed.map_err(|error| failure("cannot remove the checkpoint", &error))

@@ -7,11 +7,14 @@ use thalweg_graph::checkpoint::Manifest;
 
 use crate::{
     error::{Error, Result},
-    file_system::{parent, registry::FileSystems},
+    file_system::{Location, file_name, parent, registry::FileSystems},
 };
 
 /// The manifest's file name within a checkpoint directory, the same as in Flink.
 pub const MANIFEST: &str = "_metadata";
+
+/// An empty file beside a savepoint's manifest, which says that the savepoint's output was committed.
+const COMMITTED: &str = "_committed";
 
 /// Writes a manifest atomically. An existing manifest counts as success, because it comes from an earlier try
 /// whose response was lost.
@@ -39,7 +42,7 @@ pub async fn read(file_systems: &FileSystems, url: &str) -> Result<Manifest> {
         format: "checkpoint",
         source: Box::new(source),
     };
-    let manifest: Manifest = serde_json::from_slice(&text).map_err(corrupt)?;
+    let mut manifest: Manifest = serde_json::from_slice(&text).map_err(corrupt)?;
     if manifest.version > Manifest::VERSION {
         return Err(Error::Unsupported(format!(
             "the checkpoint `{}` is of version {} and this build reads versions up to {}; use the build that wrote it, or a later one",
@@ -48,7 +51,43 @@ pub async fn read(file_systems: &FileSystems, url: &str) -> Result<Manifest> {
             Manifest::VERSION
         )));
     }
+    if manifest.savepoint {
+        relocate(&mut manifest, &location.file_system.url(parent(&path)));
+    }
     Ok(manifest)
+}
+
+/// Points a savepoint's manifest at the files in `folder`. It holds the URLs under which they were written,
+/// and the savepoint may have been moved or copied since.
+fn relocate(manifest: &mut Manifest, folder: &str) {
+    for (_, subtask) in &mut manifest.subtasks {
+        let chunks = subtask.operators.iter_mut().flat_map(|operator| &mut operator.chunks);
+        let sink_files = subtask.sink.iter_mut().flat_map(|sink| &mut sink.files);
+        for url in chunks.map(|chunk| &mut chunk.file).chain(sink_files.map(|file| &mut file.file)) {
+            *url = format!("{folder}/state/{}", file_name(url));
+        }
+    }
+}
+
+/// Records that the output of a savepoint was committed. `url` may name the manifest file or its directory.
+pub async fn mark_committed(file_systems: &FileSystems, url: &str) -> Result<()> {
+    let Location { file_system, path } = locate_marker(file_systems, url)?;
+    file_system.create(&path).await?.close().await
+}
+
+/// Returns whether [`mark_committed`] was called for a savepoint.
+pub async fn is_committed(file_systems: &FileSystems, url: &str) -> Result<bool> {
+    let Location { file_system, path } = locate_marker(file_systems, url)?;
+    Ok(file_system.status(&path).await?.is_some())
+}
+
+fn locate_marker(file_systems: &FileSystems, url: &str) -> Result<Location> {
+    file_systems.locate_state(&format!("{}/{COMMITTED}", folder_of(url)))
+}
+
+fn folder_of(url: &str) -> &str {
+    let url = url.trim_end_matches('/');
+    if file_name(url) == MANIFEST { parent(url) } else { url }
 }
 
 /// Checks that every file listed in the manifest exists and is not truncated.
@@ -110,8 +149,20 @@ pub async fn dispose(file_systems: &FileSystems, url: &str) -> Result<()> {
             manifest.job
         )));
     }
-    let folder = url.trim_end_matches('/').trim_end_matches(MANIFEST).trim_end_matches('/');
-    remove(file_systems, &format!("{folder}/{MANIFEST}"), &[]).await
+    // Delete only what belongs to the savepoint. It may have been moved into a directory with other files.
+    let Location { file_system, path } = file_systems.locate_state(folder_of(url))?;
+    for file in manifest.files().collect::<BTreeSet<_>>() {
+        file_system.delete(&file_systems.locate_state(file)?.path).await?;
+    }
+    for name in [COMMITTED, MANIFEST] {
+        file_system.delete(&format!("{path}/{name}")).await?;
+    }
+    for folder in [format!("{path}/state"), path] {
+        if file_system.list(&folder).await.is_ok_and(|entries| entries.is_empty()) {
+            file_system.delete(&folder).await?;
+        }
+    }
+    Ok(())
 }
 
 /// Returns whether a job's checkpoint directory holds at least one completed checkpoint.

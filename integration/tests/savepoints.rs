@@ -194,8 +194,23 @@ async fn a_job_is_restored_from_savepoints_at_different_parallelisms() {
     fixture.check_description(second, completed(&response).unwrap()).await;
     let stopped = fixture.trigger(second, "stop", json!({})).await["location"].clone();
     fixture.wait_until_finished(second).await;
-    let third = fixture.insert(1, stopped.as_str()).await;
+    // A restore needs neither the savepoint's original place nor the output that was committed with it.
+    let (moved, archive) = (fixture.folder.path().join("moved"), fixture.folder.path().join("archive"));
+    let table = fixture.folder.path().join("sums");
+    std::fs::rename(path_of(stopped.as_str().unwrap()), &moved).unwrap();
+    std::fs::rename(&table, &archive).unwrap();
+    let third = fixture.insert(1, moved.to_str()).await;
     fixture.wait_until_finished(third).await;
+    std::fs::create_dir_all(&table).unwrap();
+    std::fs::rename(&archive, table.join("archive")).unwrap();
+
+    let copy = fixture.folder.path().join("copy");
+    assert!(std::process::Command::new("cp").arg("-r").args([&moved, &copy]).status().unwrap().success());
+    std::fs::write(copy.join("notes"), "").unwrap();
+    assert!(dispose(copy.to_str().unwrap()).1);
+    let entries = |folder| std::fs::read_dir(folder).unwrap().count();
+    assert_eq!(entries(copy), 1, "only the notes are left of the copy");
+    assert!(entries(moved.join("state")) > 0, "the original keeps its files");
 
     // A query without the window aggregate leaves that operator's state unclaimed.
     let other = "SELECT ts, k, v, v FROM events";

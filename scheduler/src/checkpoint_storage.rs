@@ -16,6 +16,17 @@ pub trait CheckpointStorage: Send + Sync {
     /// Reads a manifest. `url` may name the file or its directory.
     async fn read(&self, url: &str) -> Result<Manifest, Failure>;
 
+    /// Records that a savepoint's output was committed. A storage may forget this: a restore then commits
+    /// the output again.
+    async fn mark_committed(&self, _url: &str) -> Result<(), Failure> {
+        Ok(())
+    }
+
+    /// Returns whether a savepoint's output is known to be committed.
+    async fn is_committed(&self, _url: &str) -> Result<bool, Failure> {
+        Ok(false)
+    }
+
     /// Deletes the checkpoint with this manifest URL, except for files that the `kept` manifests refer to.
     async fn remove(&self, manifest: &str, kept: &[String]) -> Result<(), Failure>;
 

@@ -263,6 +263,11 @@ impl Cluster {
         self.grant_slots(now);
     }
 
+    /// Returns the directory of a checkpoint in progress, if it is a savepoint.
+    pub fn savepoint_folder(&self, job: JobId, checkpoint: CheckpointId) -> Option<String> {
+        self.masters.get(&job)?.savepoint_folder(checkpoint)
+    }
+
     /// Handles the result of [`Effect::CommitCheckpoint`].
     pub fn checkpoint_committed(
         &mut self,

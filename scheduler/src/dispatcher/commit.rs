@@ -49,18 +49,28 @@ pub(super) fn spawn_commit(
     });
 }
 
-/// Commits a checkpoint's output and reports `Input::CheckpointCommitted`.
+/// Commits a checkpoint's output and reports `Input::CheckpointCommitted`. `savepoint` is the checkpoint's
+/// directory if it is a savepoint.
 pub(super) fn spawn_commit_checkpoint(
     job: JobId,
     checkpoint: CheckpointId,
+    savepoint: Option<String>,
     sinks: Vec<SinkOutput>,
     committer: Arc<dyn Committer>,
+    storage: Arc<dyn CheckpointStorage>,
     inbox: mpsc::WeakSender<Input>,
 ) {
     tokio::spawn(async move {
         let operation = format!("the commit of checkpoint {checkpoint}");
-        let committing =
-            catch_panic(&operation, async move { commit_prepared(job, job, &sinks, &*committer).await });
+        let committing = catch_panic(&operation, async move {
+            commit_prepared(job, job, &sinks, &*committer).await?;
+            if let Some(savepoint) = savepoint
+                && let Err(failure) = storage.mark_committed(&savepoint).await
+            {
+                tracing::warn!(%job, savepoint, "a restore will repeat the commit: {}", failure.message);
+            }
+            Ok(())
+        });
         report(&inbox, Input::CheckpointCommitted(job, checkpoint, committing.await)).await;
     });
 }

@@ -459,7 +459,11 @@ impl Driver {
                 }
                 Effect::CommitCheckpoint(job, checkpoint, sinks) => {
                     let (committer, inbox) = (self.committer.clone(), self.inbox.clone());
-                    commit::spawn_commit_checkpoint(job, checkpoint, sinks, committer, inbox);
+                    let (savepoint, storage) =
+                        (self.cluster.savepoint_folder(job, checkpoint), self.storage.clone());
+                    commit::spawn_commit_checkpoint(
+                        job, checkpoint, savepoint, sinks, committer, storage, inbox,
+                    );
                 }
                 Effect::WithdrawOutput(job, damaged) => {
                     let (committer, storage) = (self.committer.clone(), self.storage.clone());

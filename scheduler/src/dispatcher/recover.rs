@@ -55,6 +55,10 @@ async fn recover(
         );
         return Err(Failure::new(FailureKind::Deterministic, message));
     }
+    // Committed files may be archived by now, and Kafka forgets transactions.
+    if manifest.savepoint && retry(job, "manifest", || storage.is_committed(&url)).await? {
+        return Ok(());
+    }
     let outputs = outputs(&manifest, &sinks);
     commit_prepared(job, old, &outputs, committer).await?;
     // The job that took a savepoint may still be running, so leave its staged output alone.

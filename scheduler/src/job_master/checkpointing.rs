@@ -557,6 +557,12 @@ impl JobMaster {
         self.checkpoints.as_ref().and_then(Checkpoints::last_restored).cloned()
     }
 
+    /// Returns the directory of a checkpoint in progress, if it is a savepoint.
+    pub fn savepoint_folder(&self, checkpoint: CheckpointId) -> Option<String> {
+        let barrier = &self.checkpoints.as_ref()?.pending.as_ref()?.barrier;
+        barrier.savepoint.clone().filter(|_| barrier.checkpoint == checkpoint)
+    }
+
     /// Returns the status of the savepoint request with this trigger id.
     pub fn savepoint_status(&self, trigger: &str) -> Option<SavepointStatus> {
         self.checkpoints.as_ref()?.outcome(trigger).cloned()

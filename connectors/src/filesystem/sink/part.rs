@@ -16,7 +16,7 @@ use thalweg_graph::{
 
 use crate::{
     error::{Error, Result},
-    file_system::{FileWriter, Location, parent, registry::FileSystems},
+    file_system::{FileWriter, Location, file_name, parent, registry::FileSystems},
 };
 
 /// The chunk size for reading a part.
@@ -70,9 +70,18 @@ impl WriterState {
 
     /// Deserializes the state from a checkpoint.
     pub fn decode(state: &SinkState) -> Result<Self> {
-        serde_json::from_slice(&state.value).map_err(|error| {
+        let mut decoded: Self = serde_json::from_slice(&state.value).map_err(|error| {
             Error::Internal(format!("the state of `{}` cannot be decoded: {error}", state.uid))
-        })
+        })?;
+        // If a savepoint was moved, only its list of files has the new URLs.
+        for part in &mut decoded.parts {
+            if let Some(listed) =
+                state.files.iter().find(|listed| file_name(&listed.file) == file_name(&part.file))
+            {
+                part.file.clone_from(&listed.file);
+            }
+        }
+        Ok(decoded)
     }
 }
 
@@ -87,7 +96,7 @@ pub struct Slice {
 impl Slice {
     /// Resolves a part to its byte range.
     pub fn of(file_systems: &FileSystems, part: &Part) -> Result<Self> {
-        Ok(Self { location: file_systems.locate(&part.file)?, offset: part.offset, bytes: part.bytes })
+        Ok(Self { location: file_systems.locate_state(&part.file)?, offset: part.offset, bytes: part.bytes })
     }
 
     /// Reads a range, relative to the start of the slice.
@@ -126,7 +135,7 @@ impl PartFile {
         let folder = folder.trim_end_matches('/');
         let (vertex, index, number) = (attempt.subtask.vertex.0, attempt.subtask.index, attempt.number);
         let url = format!("{folder}/state/rows-{vertex}-{index}-{number}-{n}.parts");
-        Ok(Self { location: file_systems.locate(&url)?, writer: None, bytes: 0 })
+        Ok(Self { location: file_systems.locate_state(&url)?, writer: None, bytes: 0 })
     }
 
     /// Appends a part's bytes, and returns the part with its new file, offset and length.
