@@ -99,7 +99,11 @@ async fn commit(config: &ConfigArgs, checkpoint: &str, given: &[String]) -> Resu
     let connectors = connectors::open(&options)?;
     let manifest = checkpoint_storage::read(connectors.file_systems(), checkpoint).await.map_err(chained)?;
     let secrets = properties(given)?;
+    let is_committed = checkpoint_storage::is_committed(connectors.file_systems(), checkpoint).await;
     let mut out = io::stdout().lock();
+    if is_committed.map_err(chained)? {
+        return Ok(writeln!(out, "The output of this savepoint is already committed.")?);
+    }
     for mut output in manifest.sinks {
         output.sink.table.options.extend(secrets.clone());
         let done = commit::commit_checkpoint(&connectors, &output.sink, &output.committables).await;

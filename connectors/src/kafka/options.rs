@@ -37,6 +37,7 @@ const COMMON: &[Known] = &[
     known("sink.parallelism", Takes::Number),
     known("sink.delivery-guarantee", Takes::OneOf(&["none", "at-least-once", "exactly-once"])),
     known("sink.transactional-id-prefix", Takes::Text),
+    known("sink.restore.unknown-transactions", Takes::OneOf(&["fail", "assume-committed"])),
 ];
 
 const KAFKA: &[Known] = &[

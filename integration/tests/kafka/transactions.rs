@@ -7,7 +7,7 @@ use std::{
     time::{Duration, Instant},
 };
 
-use krafka::consumer::IsolationLevel;
+use krafka::consumer::{IsolationLevel, TopicPartition};
 use thalweg_connectors::{BuiltinConnectors, ConnectorsConfig, Error, checkpoint_storage};
 use thalweg_graph::{
     CheckpointId, FailureKind, JobId,
@@ -265,6 +265,33 @@ async fn an_expired_transaction_reports_the_lost_rows() {
     let error = write(writer.as_mut(), &[3]).await.unwrap_err();
     assert!(error.chain().contains("no longer this subtask's"), "{}", error.chain());
     assert_eq!(topics.values("expired").await.unwrap(), Vec::<String>::new());
+}
+
+#[tokio::test]
+async fn a_transaction_whose_records_are_gone_is_never_called_lost() {
+    let topics = Kafka::shared().topics().await.unwrap();
+    topics.create("retained", 1).await.unwrap();
+    let table = exactly_once("retained");
+    let mut writer = table.writer(schema(), 0).await.unwrap();
+    let mut prepared = Vec::new();
+    for epoch in 0..3 {
+        write(writer.as_mut(), &[epoch]).await.unwrap();
+        prepared.push(writer.prepare(CheckpointId(epoch as u64)).await.unwrap().unwrap());
+        table.commit(&prepared[epoch as usize..]).await.unwrap();
+    }
+    let before = [(TopicPartition::new("retained", 0), 2)];
+    topics.kafka.admin().delete_records(before, Default::default()).await.unwrap();
+    assert_eq!(table.commit(&prepared).await.unwrap(), 3, "the coordinator still knows");
+
+    // Fencing resets the id, as its expiry does.
+    table.writer(schema(), 1).await.unwrap();
+    assert_eq!(table.commit(&prepared[1..]).await.unwrap(), 2, "their records still show it");
+    let error = table.commit(&prepared).await.unwrap_err().to_string();
+    assert!(error.starts_with("cannot tell whether the 1 rows"), "{error}");
+    let trusting = table.with("sink.restore.unknown-transactions", "assume-committed");
+    assert_eq!(trusting.commit(&prepared).await.unwrap(), 3);
+    topics.delete("retained").await.unwrap();
+    assert_eq!(trusting.commit(&prepared).await.unwrap(), 3);
 }
 
 #[tokio::test]

@@ -74,7 +74,7 @@ async fn recover(
 }
 
 /// Returns the sink outputs in the manifest. Manifests hold no secrets, so missing options are filled in from
-/// the new job's sink for the same table.
+/// the new job's sink for the same table. The options `sink.restore.*` always come from the new job.
 fn outputs(manifest: &Manifest, sinks: &[SinkOutput]) -> Vec<SinkOutput> {
     let with_secrets = manifest.sinks.iter().map(|output| {
         let same = |new: &&SinkOutput| {
@@ -82,8 +82,9 @@ fn outputs(manifest: &Manifest, sinks: &[SinkOutput]) -> Vec<SinkOutput> {
             old.path == new.path && old.connector() == new.connector()
         };
         let mut output = output.clone();
+        let options = &mut output.sink.table.options;
+        options.retain(|key, _| !key.starts_with("sink.restore."));
         if let Some(new) = sinks.iter().find(same) {
-            let options = &mut output.sink.table.options;
             for (key, value) in &new.sink.table.options {
                 options.entry(key.clone()).or_insert_with(|| value.clone());
             }

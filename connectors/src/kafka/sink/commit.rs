@@ -19,7 +19,6 @@ use krafka::{
     },
     Kafka, KrafkaError,
     admin::{DescribeTransactionsOptions, TransactionDescription},
-    consumer::{AutoOffsetReset, IsolationLevel},
     error::ErrorCode,
 };
 use thalweg_graph::{
@@ -33,9 +32,10 @@ use super::{
         client::{ADMIN_TIMEOUT, Client, RETRY_DELAY, failed},
         options::{Guarantee, KafkaOptions},
     },
-    committable::{Transaction, Witness},
+    committable::Transaction,
     ids,
     transactions::{OPEN_STATES, fence, list},
+    witness::{self, Verdict},
 };
 use crate::{
     error::{Error, Result},
@@ -72,10 +72,38 @@ pub async fn commit(sink: &SinkDescriptor, committables: &[Committable]) -> Resu
     // Check witnesses last, because any open transaction hides later records from a `read_committed`
     // consumer.
     for transaction in unresolved {
-        check_witness(&client, &transaction, patience).await?;
+        match witness::read(&client, &transaction, patience).await? {
+            Verdict::Committed => {}
+            Verdict::Aborted => return Err(lost(&transaction)),
+            Verdict::Gone => settle_unknown(sink, &transaction)?,
+        }
     }
     abort_superseded(&client, &options.transactional_id_prefix, &committed).await;
     Ok(outcome)
+}
+
+fn lost(transaction: &Transaction) -> Error {
+    Error::LostTransaction { transaction: transaction.id.clone(), rows: transaction.rows }
+}
+
+/// Fails, unless the operator has decided that a transaction without any trace counts as committed.
+fn settle_unknown(sink: &SinkDescriptor, Transaction { id, rows, .. }: &Transaction) -> Result<()> {
+    let decision = sink.table.options.get("sink.restore.unknown-transactions");
+    if decision.is_some_and(|word| word.trim().eq_ignore_ascii_case("assume-committed")) {
+        tracing::warn!(
+            transaction = id,
+            rows,
+            "assuming that a transaction which Kafka has forgotten was committed"
+        );
+        return Ok(());
+    }
+    Err(Error::Invalid(format!(
+        "cannot tell whether the {rows} rows of transaction `{id}` were committed: Kafka has forgotten the \
+         transaction, and retention, compaction or deletion has removed its record; if the job reported the \
+         checkpoint or savepoint as complete, they were: set 'sink.restore.unknown-transactions' = \
+         'assume-committed' on table `{}`",
+        sink.table.path.table
+    )))
 }
 
 /// The outcome of a commit, as far as the transaction coordinator knows it.
@@ -145,7 +173,8 @@ async fn commit_with_retries(
             }
             // The commit is decided, and the brokers will complete it.
             Ok(CommitStatus::Committing) => return Ok(Resolution::Committed),
-            Ok(CommitStatus::Unknown) => return Ok(Resolution::Unknown),
+            Ok(CommitStatus::Aborted) => return Err(lost(transaction)),
+            Ok(CommitStatus::Open | CommitStatus::Unknown) => return Ok(Resolution::Unknown),
             Err(error) if error.is_retriable() && started.elapsed() < retry_timeout => {
                 tracing::debug!(transaction = transaction.id, %error, "retrying a commit");
                 sleep(RETRY_DELAY).await;
@@ -155,11 +184,14 @@ async fn commit_with_retries(
     }
 }
 
+#[derive(Debug, PartialEq)]
 enum CommitStatus {
+    Open,
+    Aborted,
     Committed,
     /// The commit is decided, and the brokers are writing its markers to the partitions.
     Committing,
-    /// The id is at a later transaction, or this one was aborted.
+    /// The id has expired, was fenced, or had some transaction aborted.
     Unknown,
 }
 
@@ -167,20 +199,27 @@ async fn try_commit(client: &Client, transaction: &Transaction) -> Result<Commit
     let Some(description) = describe(client, &transaction.id).await? else {
         return Ok(CommitStatus::Unknown);
     };
-    let is_this = description.producer_id == transaction.producer_id
-        && description.producer_epoch == transaction.producer_epoch;
-    // In protocol v2 a commit bumps the epoch by one, and the writer continues in the new epoch. Fencing the
-    // id skips that epoch.
-    let is_next = transaction.is_v2
-        && description.producer_id == transaction.producer_id
-        && Some(description.producer_epoch) == transaction.producer_epoch.checked_add(1);
-    match description.state.as_str() {
-        "CompleteCommit" if is_this || is_next => Ok(CommitStatus::Committed),
-        "PrepareCommit" if is_this || is_next => Ok(CommitStatus::Committing),
-        "Ongoing" if is_this => send_end_txn(client, transaction).await,
-        "Ongoing" if is_next => Ok(CommitStatus::Committed),
-        "PrepareAbort" | "PrepareEpochFence" => Err(concurrent(&transaction.id)),
-        _ => Ok(CommitStatus::Unknown),
+    if ["PrepareAbort", "PrepareEpochFence"].contains(&description.state.as_str()) {
+        return Err(concurrent(&transaction.id));
+    }
+    match status(transaction, &description.state, (description.producer_id, description.producer_epoch)) {
+        CommitStatus::Open => send_end_txn(client, transaction).await,
+        status => Ok(status),
+    }
+}
+
+/// Deduces a transaction's status from the state, producer id and epoch of its transactional id.
+fn status(transaction: &Transaction, state: &str, (producer, epoch): (i64, i16)) -> CommitStatus {
+    let epochs_since =
+        (producer == transaction.producer_id).then(|| epoch.wrapping_sub(transaction.producer_epoch));
+    match (state, epochs_since) {
+        ("Ongoing", Some(0)) => CommitStatus::Open,
+        // Only one attempt writes under an id, and it starts a transaction only after the last was committed.
+        ("Ongoing" | "CompleteCommit", _) => CommitStatus::Committed,
+        ("PrepareCommit", _) => CommitStatus::Committing,
+        // In protocol v2, the end of each transaction bumps the epoch.
+        ("CompleteAbort", Some(1)) if transaction.is_v2 => CommitStatus::Aborted,
+        _ => CommitStatus::Unknown,
     }
 }
 
@@ -246,45 +285,28 @@ async fn coordinator(kafka: &Kafka, id: &str) -> Result<Arc<BrokerConnection>, K
     Err(failure)
 }
 
-/// Determines a transaction's outcome when the coordinator cannot, by reading its witness record. A
-/// `read_committed` consumer sees that record only if the transaction was committed.
-async fn check_witness(client: &Client, transaction: &Transaction, retry_timeout: Duration) -> Result<()> {
-    let lost = || Error::LostTransaction { transaction: transaction.id.clone(), rows: transaction.rows };
-    let Some(Witness { topic, partition, offset }) = &transaction.witness else { return Err(lost()) };
-    let read_error = |error| failed("look for the rows of a transaction in", topic, error);
-    let consumer = client
-        .kafka
-        .consumer_without_group()
-        .isolation_level(IsolationLevel::ReadCommitted)
-        .auto_offset_reset(AutoOffsetReset::None)
-        .max_poll_records(1)
-        .metrics_push(false)
-        .build()
-        .await
-        .map_err(read_error)?;
-    consumer.assign(topic, vec![*partition]).await.map_err(read_error)?;
-    consumer.seek(topic, *partition, *offset).await.map_err(read_error)?;
-    let started = Instant::now();
-    loop {
-        let outcome = match consumer.poll(RETRY_DELAY).await {
-            Ok(records) => match records.first() {
-                Some(record) if record.offset == *offset => Some(Ok(())),
-                Some(_) => Some(Err(lost())),
-                None => {
-                    let position = consumer.position(topic, *partition).await.unwrap_or(*offset);
-                    (position > *offset).then(|| Err(lost()))
-                }
-            },
-            Err(error) if error.is_retriable() => None,
-            Err(error) => Some(Err(read_error(error))),
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn only_a_commit_lets_the_writer_use_an_id_again() {
+        let (id, witness) = (String::new(), None);
+        let last = Transaction {
+            id,
+            producer_id: 7,
+            producer_epoch: 32_766,
+            is_v2: true,
+            rows: 1,
+            bytes: 1,
+            witness,
         };
-        match outcome {
-            Some(outcome) => {
-                let _ = consumer.close().await;
-                return outcome;
-            }
-            None if started.elapsed() < retry_timeout => {}
-            None => return Err(read_error(KrafkaError::timeout("read"))),
-        }
+        assert_eq!(status(&last, "Ongoing", (7, 32_766)), CommitStatus::Open);
+        // Kafka replaces the producer id when its epochs run out.
+        assert_eq!(status(&last, "PrepareCommit", (7, 32_767)), CommitStatus::Committing);
+        assert_eq!(status(&last, "CompleteCommit", (8, 0)), CommitStatus::Committed);
+        assert_eq!(status(&last, "Ongoing", (8, 5)), CommitStatus::Committed);
+        assert_eq!(status(&last, "CompleteAbort", (8, 6)), CommitStatus::Unknown);
+        assert_eq!(status(&last, "Empty", (8, 1)), CommitStatus::Unknown);
     }
 }

@@ -14,6 +14,7 @@ mod records;
 mod deliveries;
 mod plain;
 mod transactions;
+mod witness;
 mod transactional;
 mod commit;
 mod open_transactions;

@@ -22,6 +22,9 @@ use crate::error::{Error, Result};
 /// The Kafka states of a transaction that is neither committed nor aborted.
 pub const OPEN_STATES: [&str; 2] = ["Ongoing", "PrepareEpochFence"];
 
+/// The highest epoch that Kafka gives to a producer.
+const LAST_EPOCH: i16 = i16::MAX - 1;
+
 /// A producer, with the sequence number of its transactional id.
 pub struct NumberedProducer {
     number: u32,
@@ -157,6 +160,8 @@ impl Transactions {
             let producer = &numbered.producer;
             let is_own = description.producer_id == producer.producer_id();
             match description.state.as_str() {
+                // Kafka replaces a producer id whose epochs run out. Retire the transactional id with it.
+                "CompleteCommit" if producer.producer_epoch() == LAST_EPOCH => {}
                 "CompleteCommit" if is_own && producer.transaction_version().is_v2() => {
                     // Repeat the commit to update the producer's local state. This fails if it was fenced.
                     let committed = producer.commit().await;

@@ -1,0 +1,81 @@
+//! Finds a transaction's outcome when its coordinator cannot tell, by reading one of its records.
+
+use std::time::{Duration, Instant};
+
+use krafka::{
+    KrafkaError,
+    consumer::{AutoOffsetReset, Consumer, IsolationLevel},
+};
+
+use super::{
+    super::client::{Client, RETRY_DELAY, failed},
+    committable::{Transaction, Witness},
+};
+use crate::error::Result;
+
+/// What a transaction's witness record shows.
+pub enum Verdict {
+    Committed,
+    /// The record is in the log, but hidden from `read_committed` consumers.
+    Aborted,
+    /// Retention, compaction or the deletion of its topic has removed the record.
+    Gone,
+}
+
+/// Reads the witness record of a transaction that is no longer open.
+pub async fn read(client: &Client, transaction: &Transaction, timeout: Duration) -> Result<Verdict> {
+    let Some(witness) = &transaction.witness else { return Ok(Verdict::Gone) };
+    let verdict = verdict(client, witness, Instant::now() + timeout).await;
+    verdict.map_err(|error| failed("look for the rows of a transaction in", &witness.topic, error))
+}
+
+async fn verdict(client: &Client, witness: &Witness, deadline: Instant) -> Result<Verdict, KrafkaError> {
+    if !client.admin().list_topics(Default::default()).await?.contains(&witness.topic) {
+        return Ok(Verdict::Gone);
+    }
+    let levels = [
+        (IsolationLevel::ReadCommitted, Verdict::Committed),
+        (IsolationLevel::ReadUncommitted, Verdict::Aborted),
+    ];
+    for (isolation, verdict) in levels {
+        let consumer = client
+            .kafka
+            .consumer_without_group()
+            .isolation_level(isolation)
+            // If the offset is out of range, the consumer moves away from it, which `sees` notices.
+            .auto_offset_reset(AutoOffsetReset::Latest)
+            .max_poll_records(1)
+            .metrics_push(false)
+            .build()
+            .await?;
+        let seen = sees(&consumer, witness, deadline).await;
+        let _ = consumer.close().await;
+        if seen? {
+            return Ok(verdict);
+        }
+    }
+    Ok(Verdict::Gone)
+}
+
+async fn sees(consumer: &Consumer, witness: &Witness, deadline: Instant) -> Result<bool, KrafkaError> {
+    let Witness { topic, partition, offset } = witness;
+    consumer.assign(topic, vec![*partition]).await?;
+    consumer.seek(topic, *partition, *offset).await?;
+    loop {
+        match consumer.poll(RETRY_DELAY).await {
+            Ok(records) => {
+                if let Some(record) = records.first() {
+                    return Ok(record.offset == *offset);
+                }
+                if consumer.position(topic, *partition).await.is_some_and(|position| position != *offset) {
+                    return Ok(false);
+                }
+            }
+            Err(error) if error.is_retriable() => {}
+            Err(error) => return Err(error),
+        }
+        if Instant::now() >= deadline {
+            return Err(KrafkaError::timeout("read"));
+        }
+    }
+}
