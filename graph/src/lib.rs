@@ -27,9 +27,12 @@ pub use sql_error::SqlError;
 pub use status::{JobStatus, TaskState};
 pub use task::{TaskDescriptor, TaskMetrics, TaskReport};
 
-/// The package version and DataFusion's major version.
+/// The package version and a fingerprint of how plans and messages are encoded.
 ///
-/// Fragments use DataFusion's plan encoding, which is not stable across versions. JobManagers therefore
-/// reject workers and graphs with a different id, and workers reject such tasks. Two commits of the same
-/// version have the same id.
-pub const BUILD_ID: &str = concat!(env!("CARGO_PKG_VERSION"), "+datafusion-55");
+/// JobManagers reject workers and new graphs with a different id. `integration/tests/encoding.rs` computes
+/// the fingerprint, and fails if this one is out of date.
+pub const BUILD_ID: &str = concat!(env!("CARGO_PKG_VERSION"), "+encoding-00000000");
+
+/// The ids of releases whose plans this build can still run. A quorum keeps the plans of its running jobs
+/// across an upgrade.
+pub const EARLIER_BUILD_IDS: &[&str] = &["0.1.0+datafusion-55"];

@@ -11,6 +11,7 @@ mod place;
 
 mod bad_input;
 mod docs;
+mod encoding;
 mod exactly_once;
 mod garbage;
 mod hdfs;

@@ -7,7 +7,7 @@
 use std::sync::Arc;
 
 use datafusion::{error::DataFusionError, execution::TaskContext, physical_plan::ExecutionPlan};
-use thalweg_graph::{BUILD_ID, FailureKind, TaskDescriptor};
+use thalweg_graph::{BUILD_ID, EARLIER_BUILD_IDS, FailureKind, TaskDescriptor};
 use thalweg_plan::{
     exec::{ConnectorReader, ExchangeReader, OpenExchange, OpenSource, codec, own_partition, put_splits},
     rules::{add_runtime_filters, without_build_sides},
@@ -33,9 +33,9 @@ pub struct RunPartition {
     pub index: usize,
 }
 
-/// Rejects a fragment that was planned with a different `BUILD_ID`.
+/// Rejects a fragment whose encoding this build cannot read.
 pub fn check_build(descriptor: &TaskDescriptor) -> Result<(), Ended> {
-    if descriptor.build_id != BUILD_ID {
+    if descriptor.build_id != BUILD_ID && !EARLIER_BUILD_IDS.contains(&descriptor.build_id.as_str()) {
         let message = format!(
             "the plan was made by build `{}` and this worker is build `{BUILD_ID}`; run the same version everywhere",
             descriptor.build_id
