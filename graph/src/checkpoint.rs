@@ -150,7 +150,10 @@ pub struct Manifest {
 
 impl Manifest {
     /// The format version that this build writes. Version 1 lacks `sinks`; version 2 lacks sink state.
-    pub const VERSION: u32 = 3;
+    pub const VERSION: u32 = 4;
+
+    /// The last version whose state needs `table.exec.legacy-state`. Jobs with that option still write it.
+    pub const LEGACY_STATE_VERSION: u32 = 3;
 
     /// Returns the URLs of all files that a restore needs.
     pub fn files(&self) -> impl Iterator<Item = &str> {

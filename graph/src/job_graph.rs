@@ -121,6 +121,12 @@ pub enum Error {
 }
 
 impl JobGraph {
+    /// Returns whether the job's state has the types of checkpoint format 3.
+    pub fn has_legacy_state(&self) -> bool {
+        self.build_id == crate::LEGACY_STATE_BUILD_ID
+            || self.options.get(&crate::options::LEGACY_STATE).unwrap_or_default()
+    }
+
     /// Checks that ids match indexes, edges point forward, and parallelisms are valid.
     pub fn validate(&self) -> Result<(), Error> {
         if self.vertices.is_empty() {

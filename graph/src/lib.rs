@@ -35,4 +35,7 @@ pub const BUILD_ID: &str = concat!(env!("CARGO_PKG_VERSION"), "+encoding-0000000
 
 /// The ids of releases whose plans this build can still run. A quorum keeps the plans of its running jobs
 /// across an upgrade.
-pub const EARLIER_BUILD_IDS: &[&str] = &["0.1.0+datafusion-55"];
+pub const EARLIER_BUILD_IDS: &[&str] = &[LEGACY_STATE_BUILD_ID];
+
+/// The id of the releases before checkpoint format 4.
+const LEGACY_STATE_BUILD_ID: &str = "0.1.0+datafusion-55";

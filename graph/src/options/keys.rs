@@ -120,6 +120,9 @@ keys! {
     /// Whether to apply the rewrites that only make a query faster. Turn it off to see whether one of them
     /// changes a result.
     OPTIMIZER_ENABLED: bool = "table.optimizer.enabled", "true";
+    /// Whether a stream is planned to fit the state in checkpoints of format 3 and older, where that differs
+    /// from Flink's answers. A restore from such a checkpoint turns it on, unless it is set.
+    LEGACY_STATE: bool = "table.exec.legacy-state", "false";
     /// Table that receives late rows from windows and joins. It has four columns: operator, event time,
     /// watermark, and the row as JSON. By default late rows are only counted.
     LATE_ROWS_TABLE: String = "table.exec.late-rows.table", "";

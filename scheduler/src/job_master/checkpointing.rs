@@ -271,7 +271,11 @@ impl JobMaster {
         pending.step = Step::Storing;
         let Some(pending) = &checkpoints.pending else { return };
         let manifest = Manifest {
-            version: Manifest::VERSION,
+            version: if graph.has_legacy_state() {
+                Manifest::LEGACY_STATE_VERSION
+            } else {
+                Manifest::VERSION
+            },
             job: graph.job,
             checkpoint: pending.barrier.checkpoint,
             triggered_ms: pending.triggered.0 as i64,

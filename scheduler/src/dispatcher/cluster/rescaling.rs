@@ -30,10 +30,13 @@ impl Cluster {
             return Ok(None);
         }
         let contains_job = |accepted: &&AcceptedScript| accepted.jobs.iter().any(|entry| entry.job == job);
-        match self.state.scripts().find(contains_job) {
-            Some(accepted) => Ok(Some(accepted.clone())),
-            None => cannot("it was submitted as a graph, without its script"),
-        }
+        let Some(mut accepted) = self.state.scripts().find(contains_job).cloned() else {
+            return cannot("it was submitted as a graph, without its script");
+        };
+        // The new plan must fit the job's state, even if an earlier release made the current plan.
+        let legacy_state = graph.has_legacy_state().to_string();
+        accepted.script.options.0.insert(options::LEGACY_STATE.name.to_owned(), legacy_state);
+        Ok(Some(accepted))
     }
 
     /// Validates the replanned graph and returns the command that switches the job to it.
