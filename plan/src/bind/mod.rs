@@ -9,6 +9,9 @@ mod columns;
 mod context;
 mod depth;
 mod diagnose;
+mod subqueries;
+mod group_by;
+mod grouping_sets;
 mod group_windows;
 mod query_hints;
 mod insert;
@@ -18,7 +21,8 @@ mod mark_joins;
 mod names;
 mod public;
 mod relations;
-mod subqueries;
+mod scopes;
+mod set_operations;
 mod tables;
 mod types;
 mod unnest;
@@ -74,8 +78,9 @@ impl<'a> Binder<'a> {
     pub(crate) async fn bind_query(&self, query: &Query) -> Result<LogicalPlan, PlanError> {
         depth::check(&query.ast)?;
         let mut ast = query.ast.clone();
-        names::alias_duplicates(&mut ast);
         subqueries::name_anonymous(&mut ast);
+        names::name_columns(&mut ast);
+        group_by::expand(&mut ast)?;
         let names = names::output_names(&ast);
         let relation_hints = query_hints::wrap_hinted_tables(&mut ast, &query.hints, self.mode)?;
         group_windows::rewrite(&mut ast)?;
@@ -86,9 +91,11 @@ impl<'a> Binder<'a> {
         let tables = self.table_sources(references, with_options).await?;
         let context = context::Context::new(self.state, tables);
         let planner = SqlToRel::new_with_options(&context, context::parser_options());
+        scopes::resolve(&mut ast, &planner).map_err(suggest_function)?;
         let statement = ast::Statement::Query(ast);
         let plan =
             planner.sql_statement_to_plan(statement).map_err(PlanError::from).map_err(suggest_function)?;
+        let plan = grouping_sets::rewrite(set_operations::count_rows(plan)?, self.mode)?;
         let plan =
             self.analyze(as_of::resolve_times(query_hints::insert_hint_nodes(plan, &relation_hints)?)?)?;
         if self.mode == RuntimeMode::Streaming {
@@ -144,6 +151,11 @@ fn cast_to_sql_types(plan: LogicalPlan) -> Result<LogicalPlan, PlanError> {
 /// Refers to a column without parsing its name, which may contain dots or upper case.
 fn column(name: &str) -> Expr {
     Expr::Column(datafusion::common::Column::new_unqualified(name))
+}
+
+/// Refers to each column of a schema.
+fn columns_of(schema: &datafusion::common::DFSchema) -> impl Iterator<Item = Expr> + use<> {
+    schema.columns().into_iter().map(Expr::Column)
 }
 
 /// Returns the SQL name of an Arrow type, for error messages.

@@ -4,97 +4,139 @@ use std::{collections::HashSet, ops::ControlFlow};
 
 use datafusion::logical_expr::{Expr as LogicalExpr, LogicalPlan, LogicalPlanBuilder};
 use sqlparser::ast::{
-    Expr, Ident, Query, Select, SelectItem, SetExpr, VisitMut, VisitorMut, visit_expressions,
+    Expr, Ident, Query, Select, SelectItem, SetExpr, TableAliasColumnDef, TableFactor, VisitMut, VisitorMut,
+    visit_expressions,
 };
 
 use crate::error::PlanError;
 
-/// Adds aliases to duplicate items in each select list: `SELECT a, a` produces `a` and `a0`.
-pub fn alias_duplicates(query: &mut Query) {
-    let _: ControlFlow<()> = query.visit(&mut DuplicateAliaser);
+/// Names the columns of each select list and of each `VALUES` in `FROM`. A list with `*` is left until that is
+/// expanded, because the names depend on positions.
+pub fn name_columns(query: &mut Query) {
+    let mut namer = Namer { depth: 0, names_values: !uses_numbered_columns(query) };
+    let _: ControlFlow<()> = query.visit(&mut namer);
 }
 
-struct DuplicateAliaser;
+struct Namer {
+    depth: usize,
+    names_values: bool,
+}
 
-impl VisitorMut for DuplicateAliaser {
+impl VisitorMut for Namer {
     type Break = ();
 
+    fn pre_visit_query(&mut self, _: &mut Query) -> ControlFlow<()> {
+        self.depth += 1;
+        ControlFlow::Continue(())
+    }
+
+    fn post_visit_query(&mut self, _: &mut Query) -> ControlFlow<()> {
+        self.depth -= 1;
+        ControlFlow::Continue(())
+    }
+
     fn pre_visit_select(&mut self, select: &mut Select) -> ControlFlow<()> {
-        let mut taken: HashSet<String> = select.projection.iter().filter_map(explicit_alias).collect();
-        let mut seen = HashSet::new();
-        for (position, item) in select.projection.iter_mut().enumerate() {
-            let SelectItem::UnnamedExpr(expr) = item else { continue };
-            let is_first = seen.insert(expr.to_string())
-                && !matches!(&*expr, Expr::Identifier(name) if taken.contains(&name.value));
-            // DataFusion's generated names omit casts, array subscripts and subqueries, so different
-            // expressions can get the same name.
-            if is_first && !has_ambiguous_name(expr) {
-                continue;
-            }
-            let base = match simple_name(expr) {
-                Some(name) => name.to_owned(),
-                None => format!("EXPR${position}"),
-            };
-            let alias = if is_first && !taken.contains(&base) { base } else { unique(&base, &taken) };
-            taken.insert(alias.clone());
-            *item = SelectItem::ExprWithAlias { expr: expr.clone(), alias: Ident::with_quote('`', alias) };
+        if !select.projection.iter().any(is_wildcard) {
+            name_items(&mut select.projection, self.depth > 1);
+        }
+        ControlFlow::Continue(())
+    }
+
+    fn post_visit_table_factor(&mut self, factor: &mut TableFactor) -> ControlFlow<()> {
+        if let TableFactor::Derived { subquery, alias: Some(alias), .. } = factor
+            && matches!(*subquery.body, SetExpr::Values(_))
+            && alias.columns.is_empty()
+            && self.names_values
+        {
+            alias.columns = output_names(subquery).into_iter().map(TableAliasColumnDef::from_name).collect();
         }
         ControlFlow::Continue(())
     }
 }
 
-fn has_ambiguous_name(expr: &Expr) -> bool {
-    let hiding = |part: &Expr| match part {
-        Expr::Cast { .. }
-        | Expr::CompoundFieldAccess { .. }
-        | Expr::Exists { .. }
-        | Expr::InSubquery { .. } => ControlFlow::Break(()),
-        _ => ControlFlow::Continue(()),
-    };
-    visit_expressions(expr, hiding).is_break()
+/// Returns whether the query uses DataFusion's names for the columns of `VALUES`, such as `column1`.
+fn uses_numbered_columns(query: &Query) -> bool {
+    let number = |expr: &Expr| simple_name(expr)?.strip_prefix("column")?.parse::<usize>().ok();
+    visit_expressions(query, |expr| number(expr).map_or(ControlFlow::Continue(()), ControlFlow::Break))
+        .is_break()
 }
 
-fn explicit_alias(item: &SelectItem) -> Option<String> {
+/// Adds the aliases that give each item a unique name: `SELECT a, a, a + 1` produces `a`, `a0` and `EXPR$2`.
+///
+/// `names_fields` also names `r.f`. The outermost list leaves that to `rename_output`, because DataFusion
+/// cannot order by `t.f` next to an alias `f`.
+pub fn name_items(items: &mut [SelectItem], names_fields: bool) {
+    let mut taken: HashSet<String> = items.iter().filter_map(given_name).map(str::to_owned).collect();
+    let mut seen = HashSet::new();
+    for (position, item) in items.iter_mut().enumerate() {
+        let given = given_name(item);
+        let name = match given {
+            Some(name) if seen.insert(name.to_owned()) => name.to_owned(),
+            Some(name) => unique(name, &taken),
+            None => unique(&generated_name(position), &taken),
+        };
+        let is_dotted = matches!(item, SelectItem::UnnamedExpr(Expr::CompoundIdentifier(_)));
+        let needs_alias = given != Some(&name) || is_dotted && names_fields;
+        if let SelectItem::UnnamedExpr(expr) | SelectItem::ExprWithAlias { expr, .. } = item
+            && needs_alias
+        {
+            *item = SelectItem::ExprWithAlias { expr: expr.clone(), alias: Ident::with_quote('`', &name) };
+            taken.insert(name);
+        }
+    }
+}
+
+/// Returns whether the item is `*` or `t.*`.
+pub fn is_wildcard(item: &SelectItem) -> bool {
+    matches!(item, SelectItem::Wildcard(_) | SelectItem::QualifiedWildcard(..))
+}
+
+/// Returns the item's alias, or the name of the column that it selects.
+pub fn given_name(item: &SelectItem) -> Option<&str> {
     match item {
-        SelectItem::ExprWithAlias { alias, .. } => Some(alias.value.clone()),
+        SelectItem::ExprWithAlias { alias, .. } => Some(&alias.value),
+        SelectItem::UnnamedExpr(expr) => simple_name(expr),
         _ => None,
     }
 }
 
-fn unique(base: &str, taken: &HashSet<String>) -> String {
-    let numbered = (0..).map(|number| format!("{base}{number}"));
-    numbered.into_iter().find(|name| !taken.contains(name)).unwrap_or_default()
-}
-
-/// Returns the column name if the expression is a plain column reference.
 fn simple_name(expr: &Expr) -> Option<&str> {
     match expr {
         Expr::Identifier(name) => Some(&name.value),
         Expr::CompoundIdentifier(names) => names.last().map(|name| name.value.as_str()),
+        Expr::Nested(inner) => simple_name(inner),
         _ => None,
     }
 }
 
-/// Returns the query's output names, or an empty list if the syntax alone does not determine them, as with
-/// `*`.
+fn generated_name(position: usize) -> String {
+    format!("EXPR${position}")
+}
+
+fn unique(base: &str, taken: &HashSet<String>) -> String {
+    let numbered = (0..).map(|number| format!("{base}{number}"));
+    std::iter::once(base.to_owned()).chain(numbered).find(|name| !taken.contains(name)).unwrap_or_default()
+}
+
+/// Returns the query's output names after `name_columns`, or an empty list if it selects `*`.
 pub fn output_names(query: &Query) -> Vec<String> {
     let mut body = &*query.body;
-    let select = loop {
+    loop {
         match body {
-            SetExpr::Select(select) => break select,
             SetExpr::Query(query) => body = &query.body,
             SetExpr::SetOperation { left, .. } => body = left,
+            SetExpr::Select(select) => {
+                let names = select.projection.iter().map(|item| given_name(item).map(str::to_owned));
+                return names.collect::<Option<_>>().unwrap_or_default();
+            }
+            SetExpr::Values(values) => {
+                return (0..values.rows.first().map_or(0, |row| row.content.len()))
+                    .map(generated_name)
+                    .collect();
+            }
             _ => return Vec::new(),
         }
-    };
-    let name = |(position, item): (usize, &SelectItem)| match item {
-        SelectItem::ExprWithAlias { alias, .. } => Some(alias.value.clone()),
-        SelectItem::UnnamedExpr(expr) => {
-            Some(simple_name(expr).map_or_else(|| format!("EXPR${position}"), str::to_owned))
-        }
-        _ => None,
-    };
-    select.projection.iter().enumerate().map(name).collect::<Option<_>>().unwrap_or_default()
+    }
 }
 
 /// Renames the output columns. Does nothing unless `names` has one distinct name for each column.

@@ -14,17 +14,17 @@ use datafusion::{
 };
 use sqlparser::{
     ast::{
-        self, GroupByExpr, Ident, Select, SetExpr, TableAlias, TableFactor, TableWithJoins, VisitMut as _,
-        VisitorMut, helpers::attached_token::AttachedToken,
+        self, GroupByExpr, Ident, Select, TableAlias, TableFactor, TableWithJoins, VisitMut as _, VisitorMut,
     },
     tokenizer::Location,
 };
 use thalweg_graph::{RuntimeMode, sql_error::SqlErrorCode};
 
+use super::subqueries::select_all;
 use crate::{
     error::PlanError,
     hinted::{HintedNode, JoinStrategy, JoinWish, Wish},
-    sql::{self, Command, Source, command::Query, hint::Hints},
+    sql::hint::Hints,
 };
 
 /// Prefix of the unique aliases. The index of the hint follows it.
@@ -201,9 +201,6 @@ fn can_wrap(relation: &TableFactor) -> bool {
 
 /// Rewrites `t AS a` to `(SELECT * FROM t AS unique_alias) AS a`.
 fn wrap_in_subquery(relation: &mut TableFactor, unique_alias: &str) -> Result<(), PlanError> {
-    let Command::Query(Query { ast: mut subquery, .. }) = sql::parse(Source::new("SELECT * FROM t"))? else {
-        return Err(PlanError::new(SqlErrorCode::Internal, "the subquery template did not parse as a query"));
-    };
     let (name, alias) = match relation {
         TableFactor::Table { name, alias, .. } => {
             (name.0.last().and_then(|part| part.as_ident()).cloned(), alias)
@@ -213,13 +210,7 @@ fn wrap_in_subquery(relation: &mut TableFactor, unique_alias: &str) -> Result<()
     };
     let named = |name| TableAlias { explicit: true, name, columns: Vec::new(), at: None };
     let outer = alias.replace(named(Ident::with_quote('`', unique_alias))).or(name.map(named));
-    if let SetExpr::Select(select) = subquery.body.as_mut()
-        && let [from] = &mut select.from[..]
-    {
-        std::mem::swap(&mut from.relation, relation);
-        // Clear the location, so that no hint is attributed to this generated `SELECT`.
-        select.select_token = AttachedToken::empty();
-    }
+    let subquery = select_all(relation.clone())?;
     *relation = TableFactor::Derived { lateral: false, subquery, alias: outer, sample: None };
     Ok(())
 }

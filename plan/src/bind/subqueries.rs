@@ -1,13 +1,35 @@
-//! Adds aliases to anonymous subqueries in `FROM`, to work around a DataFusion bug.
-//!
-//! DataFusion 55 drops one of two adjacent projections with equal expressions, which is wrong for
-//! `a + 1 AS a` (apache/datafusion#24686). An alias node keeps the two projections apart.
+//! Builds and names subqueries in `FROM`.
 
 use std::ops::ControlFlow;
 
-use sqlparser::ast::{Ident, Query, TableAlias, TableFactor, VisitMut, VisitorMut};
+use sqlparser::ast::{
+    Ident, Query, SetExpr, TableAlias, TableFactor, TableWithJoins, VisitMut, VisitorMut,
+    helpers::attached_token::AttachedToken,
+};
+use thalweg_graph::sql_error::SqlErrorCode;
+
+use crate::{
+    error::PlanError,
+    sql::{self, Command, Source},
+};
+
+/// Builds `SELECT * FROM relation`.
+pub fn select_all(relation: TableFactor) -> Result<Box<Query>, PlanError> {
+    if let Command::Query(mut template) = sql::parse(Source::new("SELECT * FROM t"))?
+        && let SetExpr::Select(select) = template.ast.body.as_mut()
+    {
+        select.from = vec![TableWithJoins { relation, joins: Vec::new() }];
+        // Hints are matched by the location of `SELECT`, and none belongs to this one.
+        select.select_token = AttachedToken::empty();
+        return Ok(template.ast);
+    }
+    Err(PlanError::new(SqlErrorCode::Internal, "the subquery template did not parse as a query"))
+}
 
 /// Gives a unique alias to each subquery in `FROM` that has none.
+///
+/// DataFusion 55 drops one of two adjacent projections with equal expressions, which is wrong for
+/// `a + 1 AS a` (apache/datafusion#24686). An alias node keeps the two projections apart.
 pub fn name_anonymous(query: &mut Query) {
     let _: ControlFlow<()> = query.visit(&mut Namer { named: 0 });
 }

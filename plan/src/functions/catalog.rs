@@ -19,6 +19,7 @@ use super::{
     conversion::{self, CastRewrite, NamedCasts},
     hash, json, math,
     operators::{self, FlinkOperators},
+    relational,
     reuse::Reused,
     string, temporal, window,
 };
@@ -59,7 +60,7 @@ pub fn register(registry: &mut dyn FunctionRegistry) -> Result<()> {
     for function in conditional::functions() {
         registry.register_udf(function.into_udf())?;
     }
-    for function in aggregate::finishing_functions() {
+    for function in aggregate::finishing_functions().into_iter().chain(relational::functions()) {
         registry.register_udf(function.into_udf())?;
     }
     for function in aggregate::functions() {

@@ -23,6 +23,7 @@ pub mod json;
 pub mod window;
 pub mod aggregate;
 pub mod operators;
+pub(crate) mod relational;
 pub mod syntax;
 
 mod catalog;

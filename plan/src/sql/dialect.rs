@@ -7,12 +7,13 @@ use sqlparser::{
         CastKind, CharacterLength, DataType, Expr, Function, FunctionArg, FunctionArgExpr,
         FunctionArgumentList, FunctionArguments, Ident, ObjectName, Value,
     },
-    dialect::{Dialect, GenericDialect},
+    dialect::{Dialect, GenericDialect, Precedence},
     keywords::Keyword,
     parser::{Parser, ParserError},
     tokenizer::Token,
 };
 
+use super::precedence;
 use crate::{
     functions::syntax,
     sql_type::{self, SqlType},
@@ -21,6 +22,9 @@ use crate::{
 
 /// The name of the placeholder function that represents a `TABLE t` argument in the AST.
 pub const TABLE_ARGUMENT: &str = "__table";
+
+/// The name of the placeholder function that holds the items of `GROUP BY DISTINCT` in the AST.
+pub(crate) const DISTINCT_SETS: &str = "__distinct_sets";
 
 /// Configures `sqlparser` to parse Flink SQL.
 #[derive(Debug, Default)]
@@ -49,10 +53,6 @@ impl Dialect for FlinkDialect {
         ch.is_alphanumeric() || ch == '_' || ch == '$'
     }
 
-    fn supports_unicode_string_literal(&self) -> bool {
-        true
-    }
-
     fn supports_string_escape_constant(&self) -> bool {
         true
     }
@@ -66,10 +66,6 @@ impl Dialect for FlinkDialect {
     }
 
     fn supports_filter_during_aggregation(&self) -> bool {
-        true
-    }
-
-    fn supports_group_by_expr(&self) -> bool {
         true
     }
 
@@ -114,7 +110,18 @@ impl Dialect for FlinkDialect {
         )
     }
 
+    fn prec_value(&self, class: Precedence) -> u8 {
+        precedence::of(class)
+    }
+
+    fn get_next_precedence(&self, parser: &Parser<'_>) -> Option<Result<u8, ParserError>> {
+        precedence::of_distinct_from(parser).map(Ok)
+    }
+
     fn parse_prefix(&self, parser: &mut Parser<'_>) -> Option<Result<Expr, ParserError>> {
+        if let Some(item) = grouping_item(parser).transpose() {
+            return Some(item);
+        }
         let Token::Word(word) = &parser.peek_token_ref().token else { return None };
         if word.quote_style.is_some() {
             return None;
@@ -153,8 +160,26 @@ impl Dialect for FlinkDialect {
         left: &Expr,
         _precedence: u8,
     ) -> Option<Result<Expr, ParserError>> {
-        syntax::parse_infix(parser, left)
+        precedence::distinct_from(parser, left).or_else(|| syntax::parse_infix(parser, left))
     }
+}
+
+/// Parses the items of `GROUP BY` as expressions, because `sqlparser`'s own grammar for them does not nest.
+/// `ROLLUP` and `CUBE` parse as function calls.
+fn grouping_item(parser: &mut Parser<'_>) -> Result<Option<Expr>, ParserError> {
+    if parser.consume_tokens(&[Token::LParen, Token::RParen]) {
+        return Ok(Some(Expr::Tuple(Vec::new())));
+    }
+    if is_word(parser.get_current_token(), "BY") && take_word(parser, "DISTINCT") {
+        return Ok(Some(call(DISTINCT_SETS, parser.parse_comma_separated(Parser::parse_expr)?)));
+    }
+    if !take_words(parser, &["GROUPING", "SETS"]) {
+        return Ok(None);
+    }
+    parser.expect_token(&Token::LParen)?;
+    let sets = parser.parse_comma_separated(|parser| Ok(vec![parser.parse_expr()?]))?;
+    parser.expect_token(&Token::RParen)?;
+    Ok(Some(Expr::GroupingSets(sets)))
 }
 
 /// Parses the table function argument `TABLE t [PARTITION BY k, ...]`.

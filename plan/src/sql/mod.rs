@@ -6,6 +6,7 @@
 //! 4. `refuse` rejects query syntax that parses but is not supported.
 
 pub mod command;
+mod precedence;
 pub mod dialect;
 pub mod hint;
 mod lookup_hint;
@@ -14,6 +15,8 @@ pub mod refuse;
 mod script;
 mod source;
 mod split;
+mod literals;
+mod values;
 mod tokens;
 #[cfg(test)]
 mod nesting_tests;

@@ -1,9 +1,9 @@
 //! Parses queries with `sqlparser`, attaches their hints, and rejects syntax from other SQL dialects.
 
-use std::collections::BTreeSet;
+use std::{collections::BTreeSet, ops::ControlFlow};
 
 use sqlparser::{
-    ast::{self, LimitClause},
+    ast::{self, LimitClause, VisitMut as _, VisitorMut},
     parser::ParserError,
     tokenizer::Location,
 };
@@ -25,7 +25,7 @@ impl StatementParser<'_> {
         let start = self.here();
         let mut ast = self.parser.parse_query()?;
         let end = self.parser.get_current_token().span.end;
-        fetch_as_limit(&mut ast);
+        let _: ControlFlow<()> = ast.visit(&mut FetchAsLimit);
         let table_locations = refuse::unsupported_parts(&ast)?;
         let mut hints = Hints::default();
         self.hints.options.retain(|place, hint| {
@@ -57,6 +57,17 @@ fn check_hint_locations(hints: &Hints, table_locations: &BTreeSet<Location>) -> 
 }
 
 /// Rewrites `FETCH FIRST n ROWS ONLY` to `LIMIT n`, which DataFusion supports.
+struct FetchAsLimit;
+
+impl VisitorMut for FetchAsLimit {
+    type Break = ();
+
+    fn pre_visit_query(&mut self, query: &mut ast::Query) -> ControlFlow<()> {
+        fetch_as_limit(query);
+        ControlFlow::Continue(())
+    }
+}
+
 fn fetch_as_limit(query: &mut ast::Query) {
     let plain = |fetch: &mut ast::Fetch| !fetch.with_ties && !fetch.percent;
     let Some(fetch) = query.fetch.take_if(plain) else { return };

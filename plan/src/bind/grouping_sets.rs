@@ -1,0 +1,79 @@
+//! Rewrites the aggregations with grouping sets that DataFusion gets wrong, before the analyzer runs.
+
+use std::sync::Arc;
+
+use datafusion::{
+    common::{
+        Result,
+        tree_node::{Transformed, TransformedResult as _, TreeNode as _},
+    },
+    functions_aggregate::expr_fn::count,
+    logical_expr::{Aggregate, Expr, GroupingSet, LogicalPlan, LogicalPlanBuilder, lit},
+};
+use thalweg_graph::RuntimeMode;
+
+use super::{column, columns_of};
+
+/// Rewrites the grouping sets that have expressions as keys, or no keys at all.
+pub fn rewrite(plan: LogicalPlan, mode: RuntimeMode) -> Result<LogicalPlan> {
+    let rewritten = plan.transform_up_with_subqueries(|node| {
+        let LogicalPlan::Aggregate(aggregate) = &node else { return Ok(Transformed::no(node)) };
+        let [Expr::GroupingSet(set @ GroupingSet::GroupingSets(sets))] = &aggregate.group_expr[..] else {
+            return Ok(Transformed::no(node));
+        };
+        let keys = set.distinct_expr();
+        if keys.is_empty() && mode == RuntimeMode::Batch {
+            totals(aggregate, sets.len()).map(Transformed::yes)
+        } else if keys.iter().any(|key| !matches!(key, Expr::Column(_))) {
+            with_computed_keys(aggregate, sets, &keys).map(Transformed::yes)
+        } else {
+            Ok(Transformed::no(node))
+        }
+    });
+    rewritten.data()
+}
+
+/// Computes the grand total once for each empty set. DataFusion's operator emits nothing without a key.
+fn totals(aggregate: &Aggregate, sets: usize) -> Result<LogicalPlan> {
+    let mut calls = aggregate.aggr_expr.clone();
+    if calls.is_empty() {
+        calls.push(count(lit(1)));
+    }
+    let total = LogicalPlanBuilder::new_from_arc(Arc::clone(&aggregate.input))
+        .aggregate(Vec::<Expr>::new(), calls)?;
+    match sets {
+        1 => total.build(),
+        _ => total.cross_join(LogicalPlanBuilder::values(vec![vec![lit(0)]; sets])?.build()?)?.build(),
+    }
+}
+
+/// Computes the keys in a projection below the aggregation. DataFusion renames a key within a grouping set
+/// when it rewrites the expression, and the nodes above no longer find it.
+fn with_computed_keys(aggregate: &Aggregate, sets: &[Vec<Expr>], keys: &[&Expr]) -> Result<LogicalPlan> {
+    let computed = keys.iter().filter(|key| !matches!(key, Expr::Column(_)));
+    let computed: Vec<_> =
+        computed.enumerate().map(|(at, key)| (*key, format!("__group_key_{at}"))).collect();
+    let as_column = |key: &Expr| {
+        computed.iter().find(|(known, _)| *known == key).map_or_else(|| key.clone(), |(_, name)| column(name))
+    };
+    let read_keys = |expr: Expr| match expr {
+        Expr::AggregateFunction(mut call) if call.func.name() == "grouping" => {
+            call.params.args = call.params.args.iter().map(as_column).collect();
+            Ok(Transformed::yes(Expr::AggregateFunction(call)))
+        }
+        other => Ok(Transformed::no(other)),
+    };
+    let calls = aggregate.aggr_expr.iter().map(|call| call.clone().transform_up(read_keys).data());
+    let sets = sets.iter().map(|set| set.iter().map(as_column).collect()).collect();
+    let added = computed.iter().map(|(key, name)| Expr::clone(key).alias(name));
+    let rows = LogicalPlanBuilder::new_from_arc(Arc::clone(&aggregate.input))
+        .project(columns_of(aggregate.input.schema()).chain(added))?
+        .aggregate(
+            [Expr::GroupingSet(GroupingSet::GroupingSets(sets))],
+            calls.collect::<Result<Vec<_>>>()?,
+        )?;
+    let output = columns_of(rows.schema()).zip(aggregate.schema.columns());
+    let output = output.filter(|(_, original)| original.name != Aggregate::INTERNAL_GROUPING_ID);
+    rows.project(output.map(|(value, original)| value.alias_qualified(original.relation, original.name)))?
+        .build()
+}

@@ -1,0 +1,58 @@
+//! Rewrites the parts of the AST whose meaning depends on the columns in `FROM`: `USING` and `NATURAL`
+//! become `ON`, their unqualified keys become expressions, and `*` becomes a list of uniquely named columns.
+//!
+//! DataFusion has no hook between planning `FROM` and planning the select list. So this pass walks the query
+//! from the inside out, and learns the columns of each table by having DataFusion plan it alone.
+
+mod namespace;
+mod scope;
+
+use std::ops::ControlFlow;
+
+use datafusion::sql::planner::SqlToRel;
+use sqlparser::ast::{Query, Select, TableFactor, TableWithJoins, VisitMut as _, VisitorMut};
+
+use self::{namespace::implicit_constraint, scope::Scope};
+use super::{context::Context, names::is_wildcard};
+use crate::error::PlanError;
+
+/// Rewrites the query. Must be the last pass over the AST, because it plans parts of it.
+pub fn resolve(query: &mut Query, planner: &SqlToRel<'_, Context<'_>>) -> Result<(), PlanError> {
+    Scope::new(planner).query(query)
+}
+
+/// Returns whether the query has anything to rewrite. Most do not, and are not planned twice.
+fn needs_columns(query: &mut Query) -> bool {
+    query.visit(&mut Search).is_break()
+}
+
+struct Search;
+
+impl VisitorMut for Search {
+    type Break = ();
+
+    fn pre_visit_select(&mut self, select: &mut Select) -> ControlFlow<()> {
+        let needed = may_repeat_names(select) || select.from.iter_mut().any(has_implicit_join);
+        if needed { ControlFlow::Break(()) } else { ControlFlow::Continue(()) }
+    }
+
+    fn pre_visit_table_factor(&mut self, factor: &mut TableFactor) -> ControlFlow<()> {
+        match factor {
+            TableFactor::NestedJoin { .. } => ControlFlow::Break(()),
+            _ => ControlFlow::Continue(()),
+        }
+    }
+}
+
+/// Returns whether the select list has a `*` that is more than the columns of a single table.
+fn may_repeat_names(select: &Select) -> bool {
+    let is_join = |from: &TableWithJoins| {
+        !from.joins.is_empty() || matches!(from.relation, TableFactor::NestedJoin { .. })
+    };
+    select.projection.iter().any(is_wildcard)
+        && (select.projection.len() > 1 || select.from.len() > 1 || select.from.iter().any(is_join))
+}
+
+fn has_implicit_join(from: &mut TableWithJoins) -> bool {
+    from.joins.iter_mut().any(|join| implicit_constraint(&mut join.join_operator).is_some())
+}
