@@ -13,6 +13,7 @@ use arrow::datatypes::{Schema, SchemaRef};
 use async_trait::async_trait;
 use datafusion::{
     catalog::TableProvider,
+    datasource::physical_plan::FileScanConfig,
     execution::{
         SendableRecordBatchStream, SessionState, SessionStateBuilder, TaskContext,
         disk_manager::{DiskManagerBuilder, DiskManagerMode},
@@ -42,6 +43,7 @@ use crate::{
     error::{Error, Result},
     file_system::{BlockHosts, block_locations::hosts_of_range, registry::FileSystems, retry::Patience},
     filesystem::{self, options::FilesystemOptions, sink::target::Target, table::FilesystemTable},
+    format::parquet,
     jdbc::{self, JdbcLookup, JdbcTable},
     kafka::{self, KafkaTable},
     lookup::{FullCache, KeyedLookup, KeyedSource, LookupSource, WholeTable},
@@ -355,6 +357,14 @@ impl Connectors for BuiltinConnectors {
 }
 
 impl OpenSource for BuiltinConnectors {
+    fn file_scan(
+        &self,
+        scan: FileScanConfig,
+        runtime: &RuntimeEnv,
+    ) -> datafusion::error::Result<FileScanConfig> {
+        parquet::scan::prepare(scan, runtime)
+    }
+
     fn open(
         &self,
         scan: &ConnectorScan,

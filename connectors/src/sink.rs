@@ -1,6 +1,7 @@
 //! Opens a task's sink writer for the table's connector, adding the `NOT NULL` check if needed.
 
 use arrow::datatypes::SchemaRef;
+use datafusion::config::ConfigOptions;
 use thalweg_graph::{Attempt, table::SinkDescriptor};
 use thalweg_plan::connect::Connectors as _;
 
@@ -10,11 +11,20 @@ use crate::{
     builtin::{BuiltinConnectors, unknown_connector},
     error::Result,
     filesystem::sink::{target::Target, writer::FilesystemWriter},
+    format::options::with_session_zone,
     jdbc, kafka,
     not_null::{NotNullColumns, NotNullWriter},
     options::TableOptions,
     print::Print,
 };
+
+/// Returns the sink with the session's time zone, in which Parquet files may store timestamps.
+pub fn in_session(sink: &SinkDescriptor, session: &ConfigOptions) -> SinkDescriptor {
+    match sink.table.connector() {
+        "filesystem" => SinkDescriptor { table: with_session_zone(&sink.table, session), ..sink.clone() },
+        _ => sink.clone(),
+    }
+}
 
 /// Opens a writer for rows with `schema`. A task opens one for each plan partition it runs.
 pub async fn open(
@@ -44,8 +54,8 @@ pub async fn open_in_stream(
         "filesystem" => {
             let file_systems = connectors.file_systems();
             let target = Target::of(file_systems, sink, &schema)?;
-            let pool = &connectors.runtime_env().memory_pool;
-            let mut writer = FilesystemWriter::open(target, attempt, partition, pool).await?;
+            let mut writer =
+                FilesystemWriter::open_in(target, attempt, partition, connectors.runtime_env()).await?;
             if let Some(stream) = stream {
                 writer.go_on(file_systems, stream).await?;
             }

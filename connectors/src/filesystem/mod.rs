@@ -10,6 +10,7 @@ pub mod metadata;
 pub mod files;
 pub mod splits;
 pub mod bucket;
+mod statistics;
 pub mod table;
 pub mod reader;
 pub mod watched;

@@ -34,6 +34,7 @@ const OPTIONS: &[Known] = &[
     known("sink.parallelism", Takes::Number),
     known("auto-compaction", Takes::Bool),
     known("compaction.file-size", Takes::Size),
+    known("scan.parallelism", Takes::Number),
     known("source.monitor-interval", Takes::Duration),
     known("source.path.regex-pattern", Takes::Refused("write a pattern such as `/data/*.csv` into `path`")),
     known("partition.time-extractor.kind", Takes::OneOf(&["default"])),

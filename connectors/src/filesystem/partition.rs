@@ -10,6 +10,9 @@ use datafusion::common::ScalarValue;
 
 use crate::error::{Error, Result};
 
+/// The name of the NULL partition in tables of Hive, Spark, DuckDB and Polars.
+const HIVE_DEFAULT_NAME: &str = "__HIVE_DEFAULT_PARTITION__";
+
 /// Returns whether the character is written as `%XX` in a directory name.
 fn needs_escape(c: char) -> bool {
     c.is_ascii_control() || c == '\u{7f}' || "\"#%'*/:=?\\{[]^".contains(c)
@@ -58,7 +61,8 @@ pub fn folder(keys: &[String], values: &[Option<String>], default_name: &str) ->
     keys.iter().zip(values).map(part).collect::<Vec<_>>().join("/")
 }
 
-/// Extracts the partition values from a file's path, in the order of `keys`. `default_name` becomes `None`.
+/// Extracts the partition values from a file's path, in the order of `keys`. `default_name` and Hive's
+/// name for NULL become `None`. A folder may spell its key in another case.
 pub fn values_in_path(path: &str, keys: &[String], default_name: &str) -> Result<Vec<Option<String>>> {
     let folders: Vec<(String, &str)> = path
         .split('/')
@@ -68,14 +72,17 @@ pub fn values_in_path(path: &str, keys: &[String], default_name: &str) -> Result
         .map(|(key, value)| (unescape(key), value))
         .collect();
     let value = |key: &String| {
-        let (_, value) = folders.iter().find(|(name, _)| name == key).ok_or_else(|| {
+        let exact = folders.iter().find(|(name, _)| name == key);
+        let found =
+            exact.or_else(|| folders.iter().find(|(name, _)| name.to_lowercase() == key.to_lowercase()));
+        let (_, value) = found.ok_or_else(|| {
             Error::Invalid(format!(
                 "`{path}` is not in a folder `{key}=...`, but the table is partitioned by `{key}`; move the file or \
                  drop PARTITIONED BY"
             ))
         })?;
         let value = unescape(value);
-        Ok((value != default_name).then_some(value))
+        Ok((value != default_name && value != HIVE_DEFAULT_NAME).then_some(value))
     };
     keys.iter().map(value).collect()
 }

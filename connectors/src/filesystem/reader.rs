@@ -47,6 +47,7 @@ struct Scan {
     batch_size: usize,
     /// Counts the malformed rows that were skipped.
     skipped: Count,
+    orc: Arc<orc::OrcScan>,
 }
 
 /// Reads the splits one after another as batches of `schema`. Skipped malformed rows are counted in
@@ -68,16 +69,19 @@ pub fn open(
     let file_schema = project(&table_schema, &in_files)?;
     let is_projected = |position: &usize| schema.index_of(file_schema.field(*position).name()).is_ok();
     let projection: Vec<usize> = (0..file_schema.fields().len()).filter(is_projected).collect();
+    let projected_schema = project(&file_schema, &projection)?;
+    let batch_size = context.session_config().batch_size();
     let scan_parts = Arc::new(Scan {
         file_systems: Arc::clone(file_systems),
         format: FilesystemOptions::of(&scan.table)?.format,
         options: scan.table.options.clone(),
-        projected_schema: project(&file_schema, &projection)?,
+        orc: orc::OrcScan::new(Arc::clone(&file_schema), Arc::clone(&projected_schema), batch_size),
+        projected_schema,
         file_schema,
         projection,
         constant_columns,
         schema: Arc::clone(&schema),
-        batch_size: context.session_config().batch_size(),
+        batch_size,
         skipped,
     });
     let splits = splits.iter().map(FileSplit::decode).collect::<Result<Vec<_>>>()?;
@@ -109,7 +113,7 @@ fn limited(
 
 /// Slices a batch and compacts its string views. Otherwise memory accounting would charge each slice for the
 /// string buffers of the whole batch.
-fn compact_slice(batch: &RecordBatch, start: usize, rows: usize) -> RecordBatch {
+pub(super) fn compact_slice(batch: &RecordBatch, start: usize, rows: usize) -> RecordBatch {
     let slice = batch.slice(start, rows);
     let compact = |column: &ArrayRef| match column.as_string_view_opt() {
         Some(strings) => Arc::new(strings.gc()) as ArrayRef,
@@ -145,7 +149,7 @@ impl Scan {
         let (url, file_bytes, range) = (split.url.clone(), split.file_bytes, split.start..split.end);
         if self.format == FileFormat::Orc {
             let file = orc::OrcFile { store, location, url, file_bytes };
-            return Ok(orc::read(file, range, Arc::clone(&self.projected_schema), self.batch_size));
+            return Ok(Arc::clone(&self.orc).read(file, range));
         }
         let options = TableOptions(&self.options);
         let decoder: Box<dyn text::DecodeRecords> = match self.format {

@@ -5,27 +5,27 @@
 
 use std::sync::Arc;
 
-use arrow::datatypes::{Field, Schema, SchemaRef};
+use arrow::{
+    array::RecordBatch,
+    datatypes::{Field, Schema, SchemaRef},
+};
 use async_trait::async_trait;
 use datafusion::{
     catalog::{Session, TableProvider},
-    common::{DFSchema, ScalarValue, Statistics, TableReference, project_schema},
+    common::{DFSchema, ScalarValue, TableReference, cast::as_boolean_array, project_schema},
     datasource::{
         TableType,
-        file_format::{FileFormat as _, avro::AvroFormat, parquet::ParquetFormat},
-        listing::{
-            PartitionedFile,
-            helpers::{expr_applicable_for_cols, filter_partitioned_file},
-        },
-        physical_plan::{FileGroup, FileScanConfigBuilder},
+        file_format::{FileFormat as _, avro::AvroFormat},
+        listing::{PartitionedFile, helpers::expr_applicable_for_cols},
+        physical_plan::FileScanConfigBuilder,
+        source::DataSourceExec,
         table_schema::TableSchema,
     },
     error::DataFusionError,
     execution::object_store::ObjectStoreUrl,
-    logical_expr::{Expr, TableProviderFilterPushDown},
+    logical_expr::{Expr, TableProviderFilterPushDown, utils::conjunction},
     physical_plan::{ExecutionPlan, empty::EmptyExec},
 };
-use datafusion_datasource::compute_all_files_statistics;
 use thalweg_graph::{
     SqlError,
     table::{TableDescriptor, TablePath},
@@ -33,6 +33,7 @@ use thalweg_graph::{
 use thalweg_plan::{
     exec::{ConnectorScan, ConnectorSourceExec},
     locality::CutAtBlocks,
+    sql_type::SqlType,
 };
 
 use super::{
@@ -40,12 +41,17 @@ use super::{
     files::{self, TableFile},
     metadata,
     options::FilesystemOptions,
-    partition, splits,
+    partition, splits, statistics,
 };
 use crate::{
     error::{Error, Result},
     file_system::Location,
-    format::{FileFormat, infer, parquet},
+    format::{
+        FileFormat, infer,
+        options::with_session_zone,
+        parquet::{self, time::ReadTime},
+        schema,
+    },
     options::TableOptions,
 };
 
@@ -90,7 +96,7 @@ impl FilesystemTable {
             return self.watched_scan(session, projection);
         }
         let files = files::list(&self.location, &self.options, &self.descriptor).await?;
-        let files = self.prune(files, filters)?;
+        let files = self.prune(session, files, filters)?;
         if files.is_empty() {
             return Ok(Arc::new(EmptyExec::new(project_schema(&self.schema, projection)?)));
         }
@@ -111,19 +117,29 @@ impl FilesystemTable {
     }
 
     /// Keeps the files whose constant columns pass the filters, and returns each with those columns' values.
-    fn prune(&self, files: Vec<TableFile>, filters: &[Expr]) -> Result<Vec<(TableFile, Vec<ScalarValue>)>> {
-        let filters: Vec<Expr> =
-            filters.iter().filter(|filter| self.is_on_constants(filter)).cloned().collect();
-        let constant_columns = DFSchema::try_from(Arc::clone(&self.constant_schema))?;
-        let mut kept = Vec::with_capacity(files.len());
-        for file in files {
-            let values = self.typed_constants(&file)?;
-            let probe = PartitionedFile::new("probe", 0).with_partition_values(values.clone());
-            if filters.is_empty() || filter_partitioned_file(probe, &filters, &constant_columns)?.is_some() {
-                kept.push((file, values));
-            }
-        }
-        Ok(kept)
+    fn prune(
+        &self,
+        session: &dyn Session,
+        files: Vec<TableFile>,
+        filters: &[Expr],
+    ) -> Result<Vec<(TableFile, Vec<ScalarValue>)>> {
+        let typed = files.into_iter().map(|file| self.typed_constants(&file).map(|values| (file, values)));
+        let files = typed.collect::<Result<Vec<_>>>()?;
+        let filter = conjunction(filters.iter().filter(|filter| self.is_on_constants(filter)).cloned());
+        let Some(filter) = filter.filter(|_| !files.is_empty()) else { return Ok(files) };
+        let schema = Arc::clone(&self.constant_schema);
+        let filter = session.create_physical_expr(filter, &DFSchema::try_from(Arc::clone(&schema))?)?;
+        let column =
+            |index: usize| ScalarValue::iter_to_array(files.iter().map(|(_, values)| values[index].clone()));
+        let columns = (0..schema.fields().len()).map(column).collect::<Result<_, _>>()?;
+        let constants = RecordBatch::try_new(schema, columns).map_err(DataFusionError::from)?;
+        let passed = filter.evaluate(&constants)?.into_array(files.len())?;
+        let files = files.into_iter().zip(as_boolean_array(&passed)?);
+        Ok(files.filter_map(|(file, passed)| passed?.then_some(file)).collect())
+    }
+
+    fn in_session(&self, session: &dyn Session) -> TableDescriptor {
+        with_session_zone(&self.descriptor, session.config_options())
     }
 
     fn typed_constants(&self, file: &TableFile) -> Result<Vec<ScalarValue>> {
@@ -139,8 +155,10 @@ impl FilesystemTable {
         session: &dyn Session,
         projection: Option<&Vec<usize>>,
     ) -> Result<Arc<dyn ExecutionPlan>> {
-        let partitions = session.config().target_partitions().clamp(1, usize::from(BUCKETS));
-        let scan = ConnectorScan::new(self.descriptor.clone(), projection.cloned(), None);
+        let asked = TableOptions(&self.descriptor.options).value::<u64>("scan.parallelism");
+        let partitions = asked.map_or(session.config().target_partitions(), |asked| asked as usize);
+        let partitions = partitions.clamp(1, usize::from(BUCKETS));
+        let scan = ConnectorScan::new(self.in_session(session), projection.cloned(), None);
         let schema = project_schema(&self.schema, projection)?;
         Ok(Arc::new(ConnectorSourceExec::new(scan, schema, vec![Vec::new(); partitions])))
     }
@@ -167,12 +185,6 @@ impl FilesystemTable {
         let table_schema = TableSchema::builder(Arc::clone(&self.file_schema))
             .with_table_partition_cols(self.constant_schema.fields().to_vec())
             .build();
-        let source = match self.options.format {
-            FileFormat::Avro => AvroFormat.file_source(table_schema.clone()),
-            _ => ParquetFormat::default()
-                .with_options(parquet::read_options(session))
-                .file_source(table_schema.clone()),
-        };
         let TablePath { catalog, database, table } = &self.descriptor.path;
         let name = TableReference::full(catalog.as_str(), database.as_str(), table.as_str());
         let mut partitioned = Vec::with_capacity(files.len());
@@ -180,13 +192,16 @@ impl FilesystemTable {
             let file = PartitionedFile::new_from_meta(file.object_meta()?).with_partition_values(values);
             partitioned.push(file.with_table_reference(Some(name.clone())));
         }
-        let sampled = self.with_statistics(session, &mut partitioned).await?;
-        let groups = FileGroup::new(partitioned).split_files(session.config().target_partitions());
-        let (groups, mut statistics) =
-            compute_all_files_statistics(groups, Arc::clone(table_schema.table_schema()), true, false)?;
-        if let Some(factor) = sampled {
-            statistics = scaled(statistics, factor);
-        }
+        let source = match self.options.format {
+            FileFormat::Avro => AvroFormat.file_source(table_schema.clone()),
+            _ => {
+                let columns = self.parquet_columns(session, projection)?;
+                self.attach_statistics(session, &mut partitioned, &columns).await?;
+                parquet::scan::source(session, table_schema.clone(), &columns.time)
+            }
+        };
+        let partitions = session.config().target_partitions();
+        let (groups, statistics) = statistics::grouped(partitioned, partitions, table_schema.table_schema())?;
         let url = ObjectStoreUrl::parse(self.location.file_system.root())?;
         let config = FileScanConfigBuilder::new(url, source)
             .with_file_groups(groups)
@@ -194,39 +209,36 @@ impl FilesystemTable {
             .with_projection_indices(Some(self.source_projection(projection)?))?
             .with_limit(limit)
             .build();
-        match self.options.format {
-            FileFormat::Avro => Ok(AvroFormat.create_physical_plan(session, config).await?),
-            _ => {
-                let format = ParquetFormat::default().with_options(parquet::read_options(session));
-                Ok(format.create_physical_plan(session, config).await?)
-            }
-        }
+        Ok(DataSourceExec::from_data_source(parquet::scan::prepare(config, session.runtime_env())?))
     }
 
-    /// Attaches Parquet footer statistics to the files. If only a sample of the footers was read, returns the
-    /// factor that scales the sample to all files.
-    async fn with_statistics(
+    fn parquet_columns(
+        &self,
+        session: &dyn Session,
+        projection: Option<&Vec<usize>>,
+    ) -> Result<parquet::Columns> {
+        Ok(parquet::Columns {
+            table: Arc::clone(&self.file_schema),
+            wanted: Arc::unwrap_or_clone(project_schema(&self.schema, projection)?),
+            time: ReadTime::of(TableOptions(&self.in_session(session).options)),
+        })
+    }
+
+    /// Reads the footers of the files, or of a sample of them, and attaches their statistics.
+    async fn attach_statistics(
         &self,
         session: &dyn Session,
         files: &mut [PartitionedFile],
-    ) -> Result<Option<f64>> {
-        if self.options.format != FileFormat::Parquet {
-            return Ok(None);
-        }
+        columns: &parquet::Columns,
+    ) -> Result<()> {
         let sample = parquet::sample(files.len());
         let metas = sample.iter().map(|&position| files[position].object_meta.clone()).collect();
-        let store = self.location.file_system.object_store();
-        let root = self.location.file_system.root();
-        let footers = parquet::footers(session, &store, root, metas, &self.file_schema).await?;
-        for (&position, footer) in sample.iter().zip(footers) {
-            files[position] = files[position].clone().with_statistics(footer.statistics);
+        let (store, root) = (self.location.file_system.object_store(), self.location.file_system.root());
+        let footers = parquet::footers_for(session, &store, root, metas, columns).await?;
+        for (position, footer) in sample.into_iter().zip(footers) {
+            statistics::attach(&mut files[position], footer.statistics);
         }
-        let bytes = |positions: &mut dyn Iterator<Item = usize>| -> u64 {
-            positions.map(|position| files[position].object_meta.size).sum()
-        };
-        let read = bytes(&mut sample.iter().copied());
-        let all = bytes(&mut (0..files.len()));
-        Ok((sample.len() < files.len()).then(|| all as f64 / read.max(1) as f64))
+        Ok(())
     }
 
     /// Maps a projection to the column order of DataFusion's file scan: file columns, then constant columns.
@@ -262,36 +274,9 @@ impl FilesystemTable {
             cuts_at_blocks,
         )
         .await?;
-        let scan = ConnectorScan::new(self.descriptor.clone(), projection.cloned(), limit);
+        let scan = ConnectorScan::new(self.in_session(session), projection.cloned(), limit);
         let schema = project_schema(&self.schema, projection)?;
         Ok(Arc::new(ConnectorSourceExec::new(scan, schema, splits).with_statistics(statistics)))
-    }
-}
-
-/// Extrapolates the statistics of a sample to all files.
-fn scaled(statistics: Statistics, factor: f64) -> Statistics {
-    let mut statistics = statistics.to_inexact();
-    let grow = |value: &usize| (*value as f64 * factor) as usize;
-    statistics.num_rows = statistics.num_rows.map_value(grow);
-    statistics.total_byte_size = statistics.total_byte_size.map_value(grow);
-    for column in &mut statistics.column_statistics {
-        column.byte_size = column.byte_size.map_value(grow);
-        column.null_count = column.null_count.map_value(grow);
-    }
-    statistics
-}
-
-trait MapValue {
-    fn map_value(&self, f: impl Fn(&usize) -> usize) -> Self;
-}
-
-impl MapValue for datafusion::common::stats::Precision<usize> {
-    fn map_value(&self, f: impl Fn(&usize) -> usize) -> Self {
-        use datafusion::common::stats::Precision;
-        match self {
-            Precision::Exact(value) | Precision::Inexact(value) => Precision::Inexact(f(value)),
-            Precision::Absent => Precision::Absent,
-        }
     }
 }
 
@@ -363,10 +348,20 @@ pub async fn infer_schema(
         }
         format => infer::infer(format, &store, root, metas, TableOptions(&table.options)).await?,
     };
-    let text = thalweg_plan::sql_type::SqlType::String.to_arrow();
-    let keys = table.partition_keys.iter().map(|key| Field::new(key, text.clone(), true));
-    let fields = in_files.fields().iter().map(|field| field.as_ref().clone());
-    Ok(Schema::new(
-        fields.filter(|field| !table.partition_keys.contains(field.name())).chain(keys).collect::<Vec<_>>(),
-    ))
+    let keys =
+        table.partition_keys.iter().map(|key| Field::new(key, SqlType::String.to_arrow(), true)).collect();
+    let stored_keys = schema::match_fields(in_files.fields(), &keys);
+    let fields = in_files.fields().iter().enumerate();
+    let fields = fields
+        .filter(|(position, field)| !stored_keys.contains(&Some(*position)) && has_sql_type(field, table));
+    Ok(Schema::new(fields.map(|(_, field)| field).chain(&keys).cloned().collect::<Vec<_>>()))
+}
+
+/// Warns of a column that no SQL type can hold. Leaving it out keeps the others readable.
+fn has_sql_type(field: &Field, table: &TableDescriptor) -> bool {
+    SqlType::from_arrow(field.data_type())
+        .inspect_err(|error| {
+            tracing::warn!("column `{}` is left out of table {}: {error}", field.name(), table.path)
+        })
+        .is_ok()
 }

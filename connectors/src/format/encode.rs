@@ -8,28 +8,21 @@ use arrow::{
     json::{LineDelimitedWriter, WriterBuilder as JsonWriterBuilder, writer::LineDelimited},
 };
 use bytes::Bytes;
-use datafusion::parquet::{
-    arrow::ArrowWriter,
-    basic::{Compression, GzipLevel, ZstdLevel},
-    errors::ParquetError,
-    file::properties::{WriterProperties, WriterVersion},
-};
-use thalweg_graph::options::MemorySize;
 
-use super::{FileFormat, csv::CsvOptions};
+use super::{FileFormat, csv::CsvOptions, parquet::writer::ParquetEncoder};
 use crate::{
     error::{Error, Result},
     options::TableOptions,
 };
 
-/// The default `parquet.block.size`. It is small enough for a worker to buffer several row groups, and large
-/// enough for efficient column reads.
-const ROW_GROUP_BYTES: u64 = 64 << 20;
-
 /// Encodes batches into the bytes of one file.
 pub trait EncodeFile: Send {
     /// Encodes a batch into the internal buffer.
     fn write(&mut self, batch: &RecordBatch) -> Result<()>;
+    /// Makes the buffered rows ready to be taken, as far as the format allows. Parquet ends its row group.
+    fn flush(&mut self) -> Result<()> {
+        Ok(())
+    }
     /// Takes the bytes that became ready since the last call.
     fn take(&mut self) -> Bytes;
     /// Returns the memory used by buffered rows and bytes.
@@ -68,65 +61,6 @@ pub fn not_written(format: FileFormat) -> Error {
 
 fn rows(error: impl Into<datafusion::error::DataFusionError>) -> Error {
     Error::Rows(error.into())
-}
-
-struct ParquetEncoder {
-    writer: ArrowWriter<Vec<u8>>,
-}
-
-impl ParquetEncoder {
-    fn new(options: TableOptions<'_>, schema: &SchemaRef) -> Result<Self> {
-        let MemorySize(block) = options.value("parquet.block.size").unwrap_or(MemorySize(ROW_GROUP_BYTES));
-        let mut properties = WriterProperties::builder()
-            .set_writer_version(WriterVersion::PARQUET_1_0)
-            .set_created_by(concat!("thalweg version ", env!("CARGO_PKG_VERSION")).to_owned())
-            .set_compression(compression(options.text("parquet.compression").unwrap_or("snappy"))?)
-            .set_dictionary_enabled(options.value("parquet.enable.dictionary").unwrap_or(true))
-            .set_bloom_filter_enabled(options.is_set("parquet.bloom.filter.enabled"))
-            .set_max_row_group_bytes(Some(block.max(1) as usize));
-        if let Some(rows) = options.value::<u64>("parquet.row-group.rows") {
-            properties = properties.set_max_row_group_row_count(Some(rows.max(1) as usize));
-        }
-        if let Some(MemorySize(page)) = options.value("parquet.page.size") {
-            properties = properties.set_data_page_size_limit(page.max(1) as usize);
-        }
-        let writer = ArrowWriter::try_new(Vec::new(), schema.clone(), Some(properties.build()));
-        Ok(Self { writer: writer.map_err(unwritable)? })
-    }
-}
-
-fn unwritable(error: ParquetError) -> Error {
-    Error::Rows(error.into())
-}
-
-fn compression(name: &str) -> Result<Compression> {
-    match name.to_ascii_lowercase().as_str() {
-        "uncompressed" | "none" => Ok(Compression::UNCOMPRESSED),
-        "snappy" => Ok(Compression::SNAPPY),
-        "gzip" => Ok(Compression::GZIP(GzipLevel::default())),
-        "zstd" => Ok(Compression::ZSTD(ZstdLevel::default())),
-        "lz4" | "lz4_raw" => Ok(Compression::LZ4_RAW),
-        other => Err(Error::InvalidOption(format!("option `parquet.compression` cannot be `{other}`"))),
-    }
-}
-
-impl EncodeFile for ParquetEncoder {
-    fn write(&mut self, batch: &RecordBatch) -> Result<()> {
-        self.writer.write(batch).map_err(unwritable)
-    }
-
-    fn take(&mut self) -> Bytes {
-        std::mem::take(self.writer.inner_mut()).into()
-    }
-
-    fn held_bytes(&self) -> usize {
-        self.writer.memory_size() + self.writer.inner().len()
-    }
-
-    fn finish(mut self: Box<Self>) -> Result<Bytes> {
-        self.writer.finish().map_err(unwritable)?;
-        Ok(self.take())
-    }
 }
 
 struct CsvEncoder {

@@ -12,6 +12,7 @@ pub mod decompress;
 pub mod text;
 pub mod csv;
 pub mod json;
+mod moment;
 pub mod orc;
 pub mod parquet;
 pub mod parquet_damage;

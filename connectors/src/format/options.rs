@@ -51,6 +51,8 @@ const PARQUET: &[Known] = &[
     known("parquet.enable.dictionary", Takes::Bool),
     known("parquet.bloom.filter.enabled", Takes::Bool),
     known("parquet.utc-timezone", Takes::Bool),
+    known("parquet.write.int64.timestamp", Takes::Bool),
+    known("parquet.timestamp.time.unit", Takes::OneOf(&["millis", "micros", "nanos"])),
 ];
 
 const AVRO: &[Known] = &[SESSION_ZONE, known("avro.codec", Takes::Refused("Avro files are only read"))];

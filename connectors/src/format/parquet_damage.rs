@@ -30,22 +30,12 @@ use datafusion::{
 use futures::{FutureExt as _, TryStreamExt};
 use object_store::ObjectStore;
 
-use super::schema;
 use crate::error::{Cause, Error};
 
 /// Limits the search. The task has already failed, and the search only improves the message.
 const SEARCH_TIMEOUT: Duration = Duration::from_secs(30);
 
-/// The likely cause of a scan error.
-#[derive(Debug, Clone, Copy, PartialEq, Eq)]
-enum LikelyCause {
-    /// A file is not valid Parquet.
-    Corruption,
-    /// A column has an incompatible type, in a file whose footer was not sampled during planning.
-    TypeMismatch,
-}
-
-/// Returns a more precise error that names the first corrupt or mismatched Parquet file in `plan`.
+/// Returns a more precise error that names the first corrupt Parquet file in `plan`.
 ///
 /// Returns `None` if `error` has another cause, no such file is found, or the search times out.
 pub async fn explain(
@@ -53,7 +43,9 @@ pub async fn explain(
     plan: &Arc<dyn ExecutionPlan>,
     runtime: &RuntimeEnv,
 ) -> Option<Error> {
-    let likely_cause = likely_cause(error)?;
+    if !is_from_decoder(error) {
+        return None;
+    }
     let mut scans = Vec::new();
     let collected = plan.apply(|node| {
         let source = node.downcast_ref::<DataSourceExec>().map(|scan| scan.data_source());
@@ -65,56 +57,28 @@ pub async fn explain(
         Ok(TreeNodeRecursion::Continue)
     });
     collected.ok()?;
-    tokio::time::timeout(SEARCH_TIMEOUT, search(likely_cause, &scans, runtime)).await.ok()?
+    tokio::time::timeout(SEARCH_TIMEOUT, search(&scans, runtime)).await.ok()?
 }
 
-fn likely_cause(error: &DataFusionError) -> Option<LikelyCause> {
-    let of_parquet = |error: &ParquetError| match error {
-        ParquetError::External(_) => None,
-        _ => Some(LikelyCause::Corruption),
+fn is_from_decoder(error: &(dyn StdError + 'static)) -> bool {
+    let of_parquet = |error: &ParquetError| !matches!(error, ParquetError::External(_));
+    let of_arrow = |error: &ArrowError| matches!(error, ArrowError::ParquetError(_));
+    let found = match error.downcast_ref::<DataFusionError>() {
+        Some(DataFusionError::ParquetError(error)) => of_parquet(error),
+        Some(DataFusionError::ArrowError(error, _)) => of_arrow(error),
+        _ => error.downcast_ref().is_some_and(of_parquet) || error.downcast_ref().is_some_and(of_arrow),
     };
-    let of_arrow = |error: &ArrowError| match error {
-        ArrowError::ParquetError(_) => Some(LikelyCause::Corruption),
-        ArrowError::CastError(_) | ArrowError::ParseError(_) => Some(LikelyCause::TypeMismatch),
-        _ => None,
-    };
-    let mut next: Option<&(dyn StdError + 'static)> = Some(error);
-    while let Some(error) = next {
-        let found = match error.downcast_ref::<DataFusionError>() {
-            Some(DataFusionError::ParquetError(error)) => of_parquet(error),
-            Some(DataFusionError::ArrowError(error, _)) => of_arrow(error),
-            Some(DataFusionError::Plan(_) | DataFusionError::Execution(_)) => Some(LikelyCause::TypeMismatch),
-            _ => {
-                let parquet = error.downcast_ref::<ParquetError>().and_then(of_parquet);
-                parquet.or_else(|| error.downcast_ref::<ArrowError>().and_then(of_arrow))
-            }
-        };
-        if found.is_some() {
-            return found;
-        }
-        next = error.source();
-    }
-    None
+    found || error.source().is_some_and(is_from_decoder)
 }
 
-async fn search(likely_cause: LikelyCause, scans: &[FileScanConfig], runtime: &RuntimeEnv) -> Option<Error> {
+async fn search(scans: &[FileScanConfig], runtime: &RuntimeEnv) -> Option<Error> {
     for scan in scans {
         let store = runtime.object_store(&scan.object_store_url).ok()?;
         let root = scan.object_store_url.as_str().trim_end_matches('/');
-        let table = scan.file_source().table_schema().file_schema();
         for file in scan.file_groups.iter().flat_map(|group| group.iter()) {
             let path = format!("{root}/{}", file.object_meta.location);
-            let found = match likely_cause {
-                LikelyCause::Corruption => read_through(&store, file)
-                    .await
-                    .map_err(|source| Error::Corrupt { path, format: "Parquet", source }),
-                LikelyCause::TypeMismatch => match open(&store, file).await {
-                    Ok((_, metadata)) => schema::check(&path, metadata.schema(), table),
-                    Err(_) => Ok(()),
-                },
-            };
-            if let Err(error) = found {
-                return Some(error);
+            if let Err(source) = read_through(&store, file).await {
+                return Some(Error::Corrupt { path, format: "Parquet", source });
             }
         }
     }

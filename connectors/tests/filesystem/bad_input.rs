@@ -135,7 +135,7 @@ async fn types_that_do_not_fit_name_file_column_and_both_types() {
 
     let t = fixture(&["a INT", "b INT NOT NULL"], &[], &[("format", "parquet")]);
     t.file("1.parquet", parquet("a", numbers(3)));
-    let error = t.query("SELECT a FROM t").await.unwrap_err();
+    let error = t.query("SELECT b FROM t").await.unwrap_err();
     assert!(error.contains("column `b`") && error.contains("missing"), "{error}");
 }
 

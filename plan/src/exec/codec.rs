@@ -92,7 +92,7 @@ pub fn decode(bytes: &[u8], context: &TaskContext) -> Result<Arc<dyn ExecutionPl
     let plan = required(message.plan, "plan")?;
     let decode_context = PhysicalPlanDecodeContext::new(context, &FragmentCodec);
     let plan = DeduplicatingProtoConverter {}.proto_to_execution_plan(&plan, &decode_context)?;
-    splits::restore_settings(&plan, &message.scans)
+    splits::restore_settings(&plan, &message.scans, context)
 }
 
 /// Encodes a physical expression, such as a key of a hash exchange.

@@ -7,7 +7,8 @@ use datafusion::{
     arrow::datatypes::SchemaRef,
     common::{Result, Statistics, internal_err, tree_node::TreeNodeRecursion},
     config::ConfigOptions,
-    execution::{SendableRecordBatchStream, TaskContext},
+    datasource::physical_plan::FileScanConfig,
+    execution::{SendableRecordBatchStream, TaskContext, runtime_env::RuntimeEnv},
     physical_expr::{EquivalenceProperties, Partitioning, PhysicalExpr},
     physical_plan::{
         DisplayAs, DisplayFormatType, ExecutionPlan, PlanProperties,
@@ -56,6 +57,11 @@ pub trait OpenSource: Send + Sync {
         context: Arc<TaskContext>,
         skipped: Count,
     ) -> Result<SendableRecordBatchStream>;
+
+    /// Gives a decoded file scan the parts that cannot be encoded, such as the connector's file readers.
+    fn file_scan(&self, scan: FileScanConfig, _runtime: &RuntimeEnv) -> Result<FileScanConfig> {
+        Ok(scan)
+    }
 }
 
 /// Name of the scan metric that counts skipped unreadable rows.

@@ -2,7 +2,7 @@
 //!
 //! A scan is identified by its depth-first index among the fragment's file scans and connector sources.
 
-use std::{str::FromStr, sync::Arc};
+use std::{collections::BTreeMap, str::FromStr, sync::Arc};
 
 use datafusion::{
     common::{
@@ -11,15 +11,16 @@ use datafusion::{
     },
     datasource::{
         file_format::file_compression_type::FileCompressionType,
-        physical_plan::{FileGroup, FileScanConfig, FileScanConfigBuilder},
+        physical_plan::{FileGroup, FileScanConfig, FileScanConfigBuilder, FileSource, ParquetSource},
         source::DataSourceExec,
     },
+    execution::TaskContext,
     physical_plan::ExecutionPlan,
 };
 use prost::Message;
 use thalweg_graph::task::TaskSplits;
 
-use super::{ConnectorSourceExec, codec};
+use super::{ConnectorReader, ConnectorSourceExec, codec};
 
 /// Fills the scans of a decoded fragment with a task's splits. Partitions that belong to other tasks stay
 /// empty and must not be executed.
@@ -93,6 +94,22 @@ pub(super) struct ScanSettings {
     compression: String,
     #[prost(bool, tag = "2")]
     preserve_order: bool,
+    /// The key-value options of a Parquet source, in which the connector keeps its own settings.
+    #[prost(btree_map = "string, string", tag = "3")]
+    parquet_keys: BTreeMap<String, String>,
+}
+
+fn parquet_keys(source: &Arc<dyn FileSource>) -> BTreeMap<String, String> {
+    let Some(parquet) = source.downcast_ref::<ParquetSource>() else { return BTreeMap::new() };
+    let keys = parquet.table_parquet_options().key_value_metadata.iter();
+    keys.filter_map(|(key, value)| Some((key.clone(), value.clone()?))).collect()
+}
+
+fn with_parquet_keys(source: &Arc<dyn FileSource>, keys: &BTreeMap<String, String>) -> Arc<dyn FileSource> {
+    let Some(parquet) = source.downcast_ref::<ParquetSource>() else { return Arc::clone(source) };
+    let mut options = parquet.table_parquet_options().clone();
+    options.key_value_metadata.extend(keys.iter().map(|(key, value)| (key.clone(), Some(value.clone()))));
+    Arc::new(parquet.clone().with_table_parquet_options(options))
 }
 
 /// Empties all scans while keeping their partition counts. Also returns the file scans' settings, in index
@@ -104,6 +121,7 @@ pub(super) fn strip(plan: &Arc<dyn ExecutionPlan>) -> Result<(Arc<dyn ExecutionP
             settings.push(ScanSettings {
                 compression: config.file_compression_type.get_variant().to_string(),
                 preserve_order: config.preserve_order,
+                parquet_keys: parquet_keys(config.file_source()),
             });
             Ok(Some(with_file_groups(config, vec![FileGroup::default(); config.file_groups.len()])))
         }
@@ -114,10 +132,12 @@ pub(super) fn strip(plan: &Arc<dyn ExecutionPlan>) -> Result<(Arc<dyn ExecutionP
     Ok((stripped, settings))
 }
 
-/// Applies the settings saved by `strip` to the file scans of a decoded plan.
+/// Applies the settings saved by `strip` to the file scans of a decoded plan, and has the connectors complete
+/// them.
 pub(super) fn restore_settings(
     plan: &Arc<dyn ExecutionPlan>,
     settings: &[ScanSettings],
+    context: &TaskContext,
 ) -> Result<Arc<dyn ExecutionPlan>> {
     let mut settings = settings.iter();
     rewrite_scans(plan, &mut |_, scan| {
@@ -128,7 +148,12 @@ pub(super) fn restore_settings(
         let config = FileScanConfigBuilder::from(config.clone())
             .with_file_compression_type(FileCompressionType::from_str(&settings.compression)?)
             .with_preserve_order(settings.preserve_order)
+            .with_source(with_parquet_keys(config.file_source(), &settings.parquet_keys))
             .build();
+        let config = match context.session_config().get_extension::<ConnectorReader>() {
+            Some(connectors) => connectors.0.file_scan(config, &context.runtime_env())?,
+            None => config,
+        };
         Ok(Some(DataSourceExec::from_data_source(config)))
     })
 }

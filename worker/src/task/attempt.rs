@@ -408,6 +408,7 @@ impl TaskAttempt {
         Ok(match (output.as_ref(), result) {
             (VertexOutput::Sink(sink), _) => {
                 let (connectors, schema) = (&environment.connectors, Arc::clone(schema));
+                let sink = &sink::in_session(sink, environment.job.session_config().options());
                 let opening = sink::open_in_stream(connectors, sink, schema, *attempt, partition, stream);
                 LastOutput::Sink(opening.await?)
             }

@@ -22,7 +22,10 @@ use parquet::{
 use super::{output::Output, part::Slice};
 use crate::{
     error::{Error, Result},
-    format::{FileFormat, compress::Compressor, compression::Compression, decompress, encode::encoder},
+    format::{
+        FileFormat, compress::Compressor, compression::Compression, decompress, encode::encoder,
+        parquet::int96,
+    },
     options::TableOptions,
 };
 
@@ -118,7 +121,8 @@ impl AsyncFileReader for ParquetPiece {
     ) -> BoxFuture<'a, parquet::errors::Result<Arc<ParquetMetaData>>> {
         async move {
             let bytes = self.0.len();
-            Ok(Arc::new(ParquetMetaDataReader::new().load_and_finish(self, bytes).await?))
+            let footer = ParquetMetaDataReader::new().load_and_finish(self, bytes).await?;
+            Ok(int96::as_bytes(Arc::new(footer), None))
         }
         .boxed()
     }

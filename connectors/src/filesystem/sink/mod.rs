@@ -14,6 +14,8 @@ mod merge;
 mod rolling;
 mod partition_commits;
 mod success_files;
+mod partitioner;
+mod backlog;
 pub mod writer;
 pub mod commit;
 pub mod leftovers;

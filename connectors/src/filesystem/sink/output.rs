@@ -53,15 +53,19 @@ impl Output {
             return Ok(());
         }
         self.bytes += bytes.len() as u64;
-        if self.writer.is_none() && self.held_bytes + bytes.len() as u64 <= self.buffer_bytes_max {
-            self.held_bytes += bytes.len() as u64;
-            self.buffered.push(bytes);
+        self.held_bytes += bytes.len() as u64;
+        self.buffered.push(bytes);
+        if self.writer.is_none() && self.held_bytes <= self.buffer_bytes_max {
             return Ok(());
         }
+        self.flush().await
+    }
+
+    /// Empties the buffer into the file, creating that if needed.
+    pub async fn flush(&mut self) -> Result<()> {
         if self.writer.is_none() {
             self.writer = Some(self.file_system.create(&self.path).await?);
         }
-        self.buffered.push(bytes);
         self.held_bytes = 0;
         for bytes in std::mem::take(&mut self.buffered) {
             if let Some(writer) = &mut self.writer {

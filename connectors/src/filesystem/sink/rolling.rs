@@ -20,7 +20,7 @@ use crate::{
     file_system::{Location, registry::FileSystems},
 };
 
-/// If a partition has more parts than this, the newer half is merged into one, because every checkpoint lists
+/// If a partition has this many parts, the newer half is merged into one, because every checkpoint lists
 /// all parts.
 const PARTS_MAX: usize = 64;
 
@@ -107,7 +107,7 @@ impl PendingParts {
     /// Removes and returns the newer half of a partition's parts if it has too many. The caller merges them.
     pub fn take_surplus(&mut self, partition: &str) -> Vec<Part> {
         match self.parts.get_mut(partition) {
-            Some(parts) if parts.len() > PARTS_MAX => parts.split_off(PARTS_MAX / 2),
+            Some(parts) if parts.len() >= PARTS_MAX => parts.split_off(PARTS_MAX / 2),
             _ => Vec::new(),
         }
     }

@@ -3,20 +3,22 @@
 //! Footers go into DataFusion's bounded metadata cache, so later queries on the same files need not fetch
 //! them.
 
-use std::sync::Arc;
+use std::sync::{Arc, Once};
 
-use arrow::datatypes::{DataType, Schema, SchemaRef, TimeUnit};
+use arrow::datatypes::{Schema, SchemaRef, TimeUnit};
 use datafusion::{
-    catalog::Session,
-    common::{Statistics, stats::Precision},
-    config::TableParquetOptions,
+    catalog::Session, common::Statistics, config::TableParquetOptions,
     datasource::physical_plan::parquet::metadata::DFParquetMetadata,
 };
 use futures::{StreamExt, TryStreamExt, stream};
 use object_store::{ObjectMeta, ObjectStore};
+use parquet::file::metadata::ParquetMetaData;
 
-use super::schema;
-use crate::error::{Error, Result};
+use super::{statistics, time::ReadTime};
+use crate::{
+    error::{Error, Result},
+    format::schema,
+};
 
 /// The maximum number of footers fetched concurrently.
 const FOOTER_CONCURRENCY: usize = 32;
@@ -29,6 +31,15 @@ pub struct Footer {
     pub schema: Schema,
     /// The row count, and the null count and bounds of each table column.
     pub statistics: Arc<Statistics>,
+}
+
+/// What a scan reads from each of its files, and how.
+#[derive(Debug)]
+pub struct Columns {
+    /// All columns that the table stores in files.
+    pub table: SchemaRef,
+    pub wanted: Schema,
+    pub time: ReadTime,
 }
 
 /// Returns the session's Parquet options, with `INT96` read as microseconds. Nanoseconds would overflow
@@ -54,11 +65,30 @@ pub async fn footers(
     files: Vec<ObjectMeta>,
     table: &SchemaRef,
 ) -> Result<Vec<Footer>> {
+    let columns =
+        Columns { table: Arc::clone(table), wanted: Schema::clone(table), time: ReadTime::default() };
+    footers_for(session, store, root, files, &columns).await
+}
+
+/// Like [`footers`], for a scan of some columns. Warns of the first file that lacks one of them.
+pub async fn footers_for(
+    session: &dyn Session,
+    store: &Arc<dyn ObjectStore>,
+    root: &str,
+    files: Vec<ObjectMeta>,
+    columns: &Columns,
+) -> Result<Vec<Footer>> {
+    let warning = &Once::new();
     let read = |meta: ObjectMeta| async move {
         let path = format!("{root}/{}", meta.location);
-        let footer = footer(session, store.as_ref(), &path, &meta, Some(table)).await?;
-        schema::check(&path, &footer.schema, table)?;
-        Ok(footer)
+        let (footer, schema) = fetch(session, store.as_ref(), &path, &meta).await?;
+        let missing = schema::check_columns(&path, &schema, &columns.table, &columns.wanted)?;
+        if !missing.is_empty() {
+            warning.call_once(|| schema::warn_missing(&path, &missing));
+        }
+        let shift = columns.time.shift(footer.file_metadata());
+        let statistics = statistics::of(footer, &schema, &columns.table, shift);
+        Ok(Footer { schema, statistics: Arc::new(statistics.map_err(|error| unreadable(&path, error))?) })
     };
     stream::iter(files).map(read).buffered(FOOTER_CONCURRENCY).try_collect().await
 }
@@ -72,8 +102,8 @@ pub async fn infer(
 ) -> Result<Schema> {
     let read = |meta: ObjectMeta| async move {
         let path = format!("{root}/{}", meta.location);
-        let footer = footer(session, store.as_ref(), &path, &meta, None).await?;
-        Ok::<_, Error>((path, footer.schema))
+        let (_, schema) = fetch(session, store.as_ref(), &path, &meta).await?;
+        Ok::<_, Error>((path, schema))
     };
     let mut footers = stream::iter(files).map(read).buffered(FOOTER_CONCURRENCY);
     let mut union = schema::Union::default();
@@ -83,13 +113,12 @@ pub async fn infer(
     Ok(union.finish())
 }
 
-async fn footer(
+async fn fetch(
     session: &dyn Session,
     store: &dyn ObjectStore,
     path: &str,
     meta: &ObjectMeta,
-    table: Option<&SchemaRef>,
-) -> Result<Footer> {
+) -> Result<(Arc<ParquetMetaData>, Schema)> {
     let options = read_options(session);
     let cache = session.runtime_env().cache_manager.get_file_metadata_cache();
     let reader = DFParquetMetadata::new(store, meta)
@@ -98,35 +127,7 @@ async fn footer(
         .with_file_metadata_cache(Some(cache));
     let metadata = reader.fetch_metadata().await.map_err(|error| unreadable(path, error))?;
     let schema = reader.fetch_schema().await.map_err(|error| unreadable(path, error))?;
-    let statistics = match table {
-        None => Statistics::default(),
-        Some(table) => {
-            let mut statistics = DFParquetMetadata::statistics_from_parquet_metadata(&metadata, table)
-                .map_err(|error| unreadable(path, error))?;
-            forget_bounds_of_other_types(&mut statistics, &schema, table);
-            statistics.total_byte_size = Precision::Absent;
-            statistics.calculate_total_byte_size(table);
-            statistics
-        }
-    };
-    Ok(Footer { schema, statistics: Arc::new(statistics) })
-}
-
-/// Drops the bounds of columns whose type differs between file and table, as they are in the file's type.
-fn forget_bounds_of_other_types(statistics: &mut Statistics, file: &Schema, table: &Schema) {
-    for (column, field) in statistics.column_statistics.iter_mut().zip(table.fields()) {
-        let same = file.field_with_name(field.name()).is_ok_and(|found| {
-            let text = |data_type: &DataType| {
-                matches!(data_type, DataType::Utf8 | DataType::LargeUtf8 | DataType::Utf8View)
-            };
-            found.data_type() == field.data_type() || (text(found.data_type()) && text(field.data_type()))
-        });
-        if !same {
-            column.min_value = Precision::Absent;
-            column.max_value = Precision::Absent;
-            column.sum_value = Precision::Absent;
-        }
-    }
+    Ok((metadata, schema))
 }
 
 /// Reports a file system error if that is the cause, and a corrupt file otherwise.

@@ -1,0 +1,78 @@
+//! Just enough of Protocol Buffers to inspect and amend the footers of ORC files.
+
+use crate::error::Cause;
+
+/// One field of an encoded message.
+#[derive(Debug, Clone, Copy)]
+pub struct Field<'a> {
+    pub number: u64,
+    /// The value of an integer field.
+    pub integer: u64,
+    /// The value of a string, a message or a packed list. For an integer, its encoding.
+    pub bytes: &'a [u8],
+    /// The whole field, including its key.
+    pub encoded: &'a [u8],
+}
+
+const MALFORMED: &str = "a footer is malformed";
+
+/// Splits a message into its fields.
+pub fn fields(mut rest: &[u8]) -> Result<Vec<Field<'_>>, Cause> {
+    let mut fields = Vec::new();
+    while !rest.is_empty() {
+        let start = rest;
+        let key = take_varint(&mut rest)?;
+        let (integer, length) = match key & 7 {
+            0 => {
+                let mut after = rest;
+                (take_varint(&mut after)?, rest.len() - after.len())
+            }
+            1 => (0, 8),
+            2 => (0, take_varint(&mut rest)? as usize),
+            5 => (0, 4),
+            _ => return Err(MALFORMED.into()),
+        };
+        let bytes = rest.split_off(..length).ok_or(MALFORMED)?;
+        fields.push(Field { number: key >> 3, integer, bytes, encoded: &start[..start.len() - rest.len()] });
+    }
+    Ok(fields)
+}
+
+/// Returns the value of an integer field, which is 0 if it is absent.
+pub fn integer(fields: &[Field<'_>], number: u64) -> u64 {
+    fields.iter().rfind(|field| field.number == number).map_or(0, |field| field.integer)
+}
+
+/// Removes a variable-length integer from the front of `bytes`.
+pub fn take_varint(bytes: &mut &[u8]) -> Result<u64, Cause> {
+    let mut value = 0;
+    for shift in (0..u64::BITS).step_by(7) {
+        let byte = *bytes.split_off_first().ok_or(MALFORMED)?;
+        value |= u64::from(byte & 0x7f) << shift;
+        if byte < 0x80 {
+            return Ok(value);
+        }
+    }
+    Err(MALFORMED.into())
+}
+
+/// Appends an integer field. It overrides an earlier field of that number.
+pub fn put_integer(message: &mut Vec<u8>, number: u64, value: u64) {
+    put_varint(message, number << 3);
+    put_varint(message, value);
+}
+
+/// Appends a string or a message.
+pub fn put_bytes(message: &mut Vec<u8>, number: u64, bytes: &[u8]) {
+    put_varint(message, number << 3 | 2);
+    put_varint(message, bytes.len() as u64);
+    message.extend_from_slice(bytes);
+}
+
+fn put_varint(message: &mut Vec<u8>, mut value: u64) {
+    while value >= 0x80 {
+        message.push(value as u8 | 0x80);
+        value >>= 7;
+    }
+    message.push(value as u8);
+}

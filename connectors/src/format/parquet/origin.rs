@@ -1,0 +1,26 @@
+//! What a footer says about the program that wrote it.
+
+use parquet::file::metadata::FileMetaData;
+
+/// The start of `created_by` in the files that we write.
+pub const THALWEG: &str = "thalweg version";
+/// The footer key by which our files say that they hold no NaN outside of lists and maps, by which nothing is
+/// pruned.
+pub const NO_NAN: &str = "thalweg.no-nan";
+/// The footer key by which our files say that `TIMESTAMP` columns are stored as instants.
+pub const INSTANTS: &str = "thalweg.instants";
+
+/// Returns whether the writer's name and version start with `prefix`.
+pub fn is_by(file: &FileMetaData, prefix: &str) -> bool {
+    file.created_by().is_some_and(|writer| writer.starts_with(prefix))
+}
+
+/// Returns whether Flink wrote the file. It uses parquet-mr like Hive and Spark, but names the schema.
+pub fn is_by_flink(file: &FileMetaData) -> bool {
+    file.schema().name() == "flink_schema"
+}
+
+/// Returns whether we wrote the file and set `key`. Other writers may copy the keys of files they have read.
+pub fn states(file: &FileMetaData, key: &str) -> bool {
+    is_by(file, THALWEG) && file.key_value_metadata().into_iter().flatten().any(|pair| pair.key == key)
+}

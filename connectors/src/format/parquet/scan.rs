@@ -1,0 +1,139 @@
+//! Sets up DataFusion's Parquet scan, so that it checks each file's schema, sees only vetted footers and adapts
+//! columns by our rules.
+
+use std::{collections::HashSet, ops::Range, sync::Arc};
+
+use arrow::datatypes::Schema;
+use bytes::Bytes;
+use datafusion::{
+    catalog::Session,
+    common::{DataFusionError, Result},
+    datasource::{
+        listing::PartitionedFile,
+        physical_plan::{
+            FileScanConfig, FileScanConfigBuilder, FileSource, ParquetSource,
+            parquet::{CachedParquetFileReaderFactory, ParquetFileReaderFactory},
+        },
+        table_schema::TableSchema,
+    },
+    execution::runtime_env::RuntimeEnv,
+    physical_expr::utils::collect_columns,
+    physical_plan::metrics::ExecutionPlanMetricsSet,
+};
+use futures::{FutureExt as _, future::BoxFuture};
+use parquet::{
+    arrow::{arrow_reader::ArrowReaderOptions, async_reader::AsyncFileReader, parquet_to_arrow_schema},
+    errors::ParquetError,
+    file::metadata::ParquetMetaData,
+};
+
+use super::{
+    adapter::{self, Adapters},
+    bounds,
+    footer::{Columns, read_options},
+    int96,
+    time::ReadTime,
+};
+use crate::format::schema;
+
+/// The key in the source's options under which [`ReadTime`] travels to the workers.
+const READ_TIME: &str = "read-time";
+
+/// Creates the source of a scan, which must go through [`prepare`] before it runs.
+pub fn source(session: &dyn Session, schema: TableSchema, time: &ReadTime) -> Arc<dyn FileSource> {
+    let mut options = read_options(session);
+    if *time != ReadTime::default() {
+        options.key_value_metadata.insert(READ_TIME.to_owned(), serde_json::to_string(time).ok());
+    }
+    Arc::new(ParquetSource::new(schema).with_table_parquet_options(options))
+}
+
+/// Installs our readers and adapters in a Parquet scan. They are lost when a plan is encoded, so workers call
+/// this again.
+pub fn prepare(config: FileScanConfig, runtime: &RuntimeEnv) -> Result<FileScanConfig> {
+    let Some(source) = config.file_source().downcast_ref::<ParquetSource>() else { return Ok(config) };
+    let time: ReadTime = match source.table_parquet_options().key_value_metadata.get(READ_TIME) {
+        Some(Some(time)) => {
+            serde_json::from_str(time).map_err(|error| DataFusionError::External(error.into()))?
+        }
+        _ => ReadTime::default(),
+    };
+    let adapters = Arc::new(Adapters(time.zone()));
+    let store = runtime.object_store(&config.object_store_url)?;
+    let table = Arc::clone(source.table_schema().file_schema());
+    let readers = Readers {
+        inner: CachedParquetFileReaderFactory::new(store, runtime.cache_manager.get_file_metadata_cache()),
+        root: config.object_store_url.as_str().to_owned(),
+        columns: Arc::new(Columns { wanted: wanted(source, &table), table, time }),
+    };
+    let source = Arc::new(source.clone().with_parquet_file_reader_factory(Arc::new(readers)));
+    Ok(FileScanConfigBuilder::from(config).with_source(source).with_expr_adapter(Some(adapters)).build())
+}
+
+/// Returns the columns that the scan projects or filters by.
+fn wanted(source: &ParquetSource, table: &Schema) -> Schema {
+    let projected = source.projection().into_iter().flat_map(|projection| projection.expr_iter());
+    let columns = projected.chain(source.filter()).flat_map(|expr| collect_columns(&expr));
+    let names: HashSet<String> = columns.map(|column| column.name().to_owned()).collect();
+    Schema::new(
+        table.fields().iter().filter(|field| names.contains(field.name())).cloned().collect::<Vec<_>>(),
+    )
+}
+
+#[derive(Debug)]
+struct Readers {
+    inner: CachedParquetFileReaderFactory,
+    root: String,
+    columns: Arc<Columns>,
+}
+
+impl ParquetFileReaderFactory for Readers {
+    fn create_reader(
+        &self,
+        partition: usize,
+        file: PartitionedFile,
+        footer_bytes: Option<usize>,
+        metrics: &ExecutionPlanMetricsSet,
+    ) -> Result<Box<dyn AsyncFileReader + Send>> {
+        let url = format!("{}{}", self.root, file.object_meta.location);
+        let inner = self.inner.create_reader(partition, file, footer_bytes, metrics)?;
+        Ok(Box::new(Reader { inner, url, columns: Arc::clone(&self.columns) }))
+    }
+}
+
+struct Reader {
+    inner: Box<dyn AsyncFileReader + Send>,
+    url: String,
+    columns: Arc<Columns>,
+}
+
+impl AsyncFileReader for Reader {
+    fn get_bytes(&mut self, range: Range<u64>) -> BoxFuture<'_, Result<Bytes, ParquetError>> {
+        self.inner.get_bytes(range)
+    }
+
+    fn get_byte_ranges(
+        &mut self,
+        ranges: Vec<Range<u64>>,
+    ) -> BoxFuture<'_, Result<Vec<Bytes>, ParquetError>> {
+        self.inner.get_byte_ranges(ranges)
+    }
+
+    fn get_metadata<'a>(
+        &'a mut self,
+        options: Option<&'a ArrowReaderOptions>,
+    ) -> BoxFuture<'a, Result<Arc<ParquetMetaData>, ParquetError>> {
+        async move {
+            let footer = self.inner.get_metadata(options).await?;
+            let Columns { table, wanted, time } = self.columns.as_ref();
+            let file = footer.file_metadata();
+            let stored = parquet_to_arrow_schema(file.schema_descr(), file.key_value_metadata())?;
+            // Planning checks only a sample of the files.
+            schema::check_columns(&self.url, &stored, table, wanted)
+                .map_err(|error| ParquetError::External(error.into()))?;
+            let note = adapter::note(time.shift(file));
+            Ok(int96::as_bytes(bounds::vetted(footer)?, note))
+        }
+        .boxed()
+    }
+}
