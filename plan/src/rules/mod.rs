@@ -1,6 +1,7 @@
 //! The optimizer rules that this crate adds to DataFusion's, and the order in which they run.
 
 mod filter_constants;
+mod guards;
 mod join_hints;
 mod join_order;
 mod partitionwise_union;
@@ -16,6 +17,8 @@ use datafusion::{
     physical_optimizer::{PhysicalOptimizerRule, optimizer::PhysicalOptimizer},
 };
 
+use guards::{NullSafeKeys, PaddedColumns, PushDownFilterAboveTotals, SeparateInLists};
+
 pub use build_sides::{holds_build_sides, without_build_sides};
 pub use filter_constants::FilterConstants;
 pub use join_hints::JoinHints;
@@ -25,12 +28,13 @@ pub use runtime_filters::{RuntimeFilters, add_runtime_filters};
 pub use spillable_joins::SpillableJoins;
 pub use unmatched_build_rows::{UnmatchedBuildRows, emits_unmatched_build_rows};
 
+type LogicalRule = Arc<dyn OptimizerRule + Send + Sync>;
 type Rule = Arc<dyn PhysicalOptimizerRule + Send + Sync>;
 
 /// The logical and physical rules that still run if `table.optimizer.enabled` is false. Without them, a plan
 /// has nodes that cannot be executed, stale schemas or inputs that are not partitioned as required.
 pub(crate) const REQUIRED: &[&str] = &[
-    "rewrite_set_comparison",
+    "separate_in_lists",
     "simplify_expressions",
     "replace_distinct_aggregate",
     "decorrelate_predicate_subquery",
@@ -44,15 +48,26 @@ pub(crate) const REQUIRED: &[&str] = &[
     "spillable_joins",
     "partitionwise_unions",
     "unmatched_build_rows",
+    "padded_columns",
     "EnsureRequirements",
     "EnsureCooperative",
     "SanityCheckPlan",
 ];
 
 /// Returns DataFusion's logical rules together with this crate's.
-pub fn logical_rules() -> Vec<Arc<dyn OptimizerRule + Send + Sync>> {
-    let mut rules = Optimizer::new().rules;
-    rules.insert(0, Arc::new(FilterConstants));
+pub fn logical_rules() -> Vec<LogicalRule> {
+    let mut rules: Vec<LogicalRule> = vec![Arc::new(FilterConstants)];
+    for rule in Optimizer::new().rules {
+        let guarded: Vec<LogicalRule> = match rule.name() {
+            "simplify_expressions" => vec![Arc::new(SeparateInLists), rule],
+            "eliminate_cross_join" => vec![Arc::new(NullSafeKeys::Release), rule],
+            "push_down_filter" => {
+                vec![Arc::new(PushDownFilterAboveTotals::default()), Arc::new(NullSafeKeys::Restore)]
+            }
+            _ => vec![rule],
+        };
+        rules.extend(guarded);
+    }
     rules
 }
 
@@ -63,6 +78,7 @@ pub fn physical_rules(spillable_joins: SpillableJoins) -> Vec<Rule> {
         rules.iter().position(|rule| rule.name() == "join_selection").unwrap_or(rules.len() - 1);
     let ours: [Rule; 3] = [Arc::new(JoinOrder), Arc::new(JoinHints), Arc::new(spillable_joins)];
     rules.splice(join_selection + 1..join_selection + 1, ours);
+    rules.insert(before_requirements(&rules), Arc::new(PaddedColumns));
     rules.push(Arc::new(RuntimeFilters));
     rules
 }
@@ -70,11 +86,14 @@ pub fn physical_rules(spillable_joins: SpillableJoins) -> Vec<Rule> {
 /// Returns [`physical_rules`] plus the rules that prepare a plan for splitting into distributed fragments.
 pub fn physical_rules_for_cutting(spillable_joins: SpillableJoins) -> Vec<Rule> {
     let mut rules = physical_rules(spillable_joins);
-    let before_requirements =
-        rules.iter().position(|rule| rule.name() == "EnsureRequirements").unwrap_or(rules.len());
+    let at = before_requirements(&rules);
     let ours: [Rule; 2] = [Arc::new(PartitionwiseUnions), Arc::new(UnmatchedBuildRows)];
-    rules.splice(before_requirements..before_requirements, ours);
+    rules.splice(at..at, ours);
     rules
+}
+
+fn before_requirements(rules: &[Rule]) -> usize {
+    rules.iter().position(|rule| rule.name() == "EnsureRequirements").unwrap_or(rules.len())
 }
 
 #[cfg(test)]

@@ -20,7 +20,8 @@ const BATCH_ONLY: &[&str] = &["single_distinct_aggregation_to_group_by", "push_d
 
 /// The rules that streaming needs even if the optimizer is disabled. They move conditions to where interval
 /// joins, window joins and Top-N are recognized.
-const STREAMING_REQUIRED: &[&str] = &["eliminate_cross_join", "push_down_filter"];
+const STREAMING_REQUIRED: &[&str] =
+    &["release_null_safe_keys", "eliminate_cross_join", "push_down_filter", "restore_null_safe_keys"];
 
 /// The rule that removes unused columns.
 const PRUNING: &str = "optimize_projections";
