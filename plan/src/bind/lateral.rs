@@ -21,9 +21,8 @@ use datafusion::{
         utils::{conjunction, split_conjunction_owned},
     },
 };
-use thalweg_graph::sql_error::SqlErrorCode;
 
-use crate::{bare_expr::unaliased, error::PlanError, functions::window::row_number, words::NOT_YET};
+use crate::{bare_expr::unaliased, error::PlanError, functions::window::row_number};
 
 /// Name prefix of the generated correlation key columns.
 const KEY_PREFIX: &str = "__compared";
@@ -73,31 +72,33 @@ fn rewrite_subquery_expr(expr: Expr, names: &AliasGenerator) -> Result<Transform
     }
 }
 
-/// Moves the correlated predicates above the subquery's limits and `OVER` windows. In `EXISTS` (`is_exists`)
-/// the row count is irrelevant, so a limit needs this only if it has an `OFFSET`.
-fn pull_up_predicates(
-    subquery: Subquery,
-    is_exists: bool,
-    names: &AliasGenerator,
-) -> Result<Transformed<Subquery>> {
-    let plan = &subquery.subquery;
-    let needs_rewrite = plan.exists(|node| {
+/// Returns whether the subquery has a limit or an `OVER` window above a correlated predicate. In `EXISTS` the
+/// row count is irrelevant, so a limit counts only if it has an `OFFSET`.
+pub fn applies(subquery: &LogicalPlan, is_exists: bool) -> Result<bool> {
+    subquery.exists(|node| {
         Ok(match node {
             LogicalPlan::Limit(limit) if is_exists => limit.skip.is_some() && is_correlated(&limit.input),
             LogicalPlan::Limit(limit) => is_correlated(&limit.input),
             LogicalPlan::Window(window) => is_correlated(&window.input),
             _ => false,
         })
-    })?;
-    if !needs_rewrite {
-        return Ok(Transformed::no(subquery));
-    }
-    let Some(Decorrelated { plan: keyed, keys }) = Decorrelated::of(plan, names)? else {
-        let message = format!(
-            "`LIMIT` or `OVER` in a subquery that is correlated by anything but `=` in its `WHERE` {NOT_YET}"
-        );
-        return Err(PlanError::new(SqlErrorCode::Unsupported, message).about("LIMIT").into_datafusion());
-    };
+    })
+}
+
+/// Returns whether all outer references are in `=` predicates that can be moved to the top.
+pub fn can_rewrite(subquery: &LogicalPlan) -> Result<bool> {
+    Ok(Decorrelated::of(subquery, &AliasGenerator::new())?.is_some())
+}
+
+/// Moves the correlated predicates above the subquery's limits and `OVER` windows.
+fn pull_up_predicates(
+    subquery: Subquery,
+    is_exists: bool,
+    names: &AliasGenerator,
+) -> Result<Transformed<Subquery>> {
+    let plan = &subquery.subquery;
+    let decorrelated = if applies(plan, is_exists)? { Decorrelated::of(plan, names)? } else { None };
+    let Some(Decorrelated { plan: keyed, keys }) = decorrelated else { return Ok(Transformed::no(subquery)) };
     let equal = keys.into_iter().map(|(column, outer)| Expr::Column(column).eq(outer));
     let plan = LogicalPlanBuilder::from(keyed)
         .filter(conjunction(equal).unwrap_or(lit(true)))?
@@ -117,7 +118,7 @@ fn single_row(subquery: Subquery) -> Result<Subquery> {
 }
 
 /// Returns whether the plan has an outer reference, not counting subqueries in its expressions.
-fn is_correlated(plan: &LogicalPlan) -> bool {
+pub fn is_correlated(plan: &LogicalPlan) -> bool {
     plan.exists(|node| Ok(node.contains_outer_reference())).unwrap_or(true)
 }
 
@@ -229,29 +230,39 @@ impl Decorrelated {
             LogicalPlan::Sort(sort) if sort.fetch.is_none() => (&sort.input, &sort.expr),
             plan => (plan, &[]),
         };
-        let (SkipType::Literal(skip), FetchType::Literal(fetch)) =
-            (limit.get_skip_type()?, limit.get_fetch_type()?)
-        else {
-            return Ok(None);
-        };
         let Some(below) = Self::of(rows, names)? else { return Ok(None) };
-        let kept = below.plan.schema().columns().into_iter().map(Expr::Column);
-        let number = row_number().call(Vec::new()).partition_by(below.columns());
-        let number = if order.is_empty() { number } else { number.order_by(order.to_vec()) }.build()?;
-        let numbered = LogicalPlanBuilder::from(below.plan.clone()).window([number])?;
-        let rank = Expr::Column(
-            numbered.schema().columns().pop().unwrap_or_else(|| Column::new_unqualified(KEY_PREFIX)),
-        );
-        let upper = fetch.map(|fetch| rank.clone().lt_eq(lit(skip.saturating_add(fetch) as i64)));
-        let lower = (skip > 0).then(|| rank.gt(lit(skip as i64)));
-        let wanted = conjunction(upper.into_iter().chain(lower)).unwrap_or(lit(true));
-        let plan = numbered.filter(wanted)?.project(kept)?.build()?;
-        Ok(Some(Self { plan, keys: below.keys }))
+        let columns = below.columns();
+        Ok(limit_per_key(below.plan, columns, order, limit)?.map(|plan| Self { plan, keys: below.keys }))
     }
 }
 
+/// Applies `limit` to the rows of each key. Returns `None` unless its bounds are literals.
+pub fn limit_per_key(
+    rows: LogicalPlan,
+    keys: Vec<Expr>,
+    order: &[SortExpr],
+    limit: &Limit,
+) -> Result<Option<LogicalPlan>> {
+    let (SkipType::Literal(skip), FetchType::Literal(fetch)) =
+        (limit.get_skip_type()?, limit.get_fetch_type()?)
+    else {
+        return Ok(None);
+    };
+    let kept = rows.schema().columns().into_iter().map(Expr::Column);
+    let number = row_number().call(Vec::new()).partition_by(keys);
+    let number = if order.is_empty() { number } else { number.order_by(order.to_vec()) }.build()?;
+    let numbered = LogicalPlanBuilder::from(rows).window([number])?;
+    let rank = Expr::Column(
+        numbered.schema().columns().pop().unwrap_or_else(|| Column::new_unqualified(KEY_PREFIX)),
+    );
+    let upper = fetch.map(|fetch| rank.clone().lt_eq(lit(skip.saturating_add(fetch) as i64)));
+    let lower = (skip > 0).then(|| rank.gt(lit(skip as i64)));
+    let wanted = conjunction(upper.into_iter().chain(lower)).unwrap_or(lit(true));
+    numbered.filter(wanted)?.project(kept)?.build().map(Some)
+}
+
 /// Splits an equality into its inner and its outer side, in that order.
-fn equality(condition: Expr) -> Option<(Expr, Expr)> {
+pub fn equality(condition: Expr) -> Option<(Expr, Expr)> {
     let Expr::BinaryExpr(BinaryExpr { left, op: Operator::Eq, right }) = condition else { return None };
     let is_outer = |expr: &Expr| expr.contains_outer() && expr.column_refs().is_empty();
     match (is_outer(&left), is_outer(&right)) {
@@ -262,7 +273,7 @@ fn equality(condition: Expr) -> Option<(Expr, Expr)> {
 }
 
 /// Adds `keys` to a window function's `PARTITION BY`, keeping its output name.
-fn add_partition_keys(function: &Expr, keys: &[Expr]) -> Expr {
+pub fn add_partition_keys(function: &Expr, keys: &[Expr]) -> Expr {
     let name = function.schema_name().to_string();
     let Expr::WindowFunction(function) = unaliased(function) else { return function.clone() };
     let mut function: WindowFunction = function.as_ref().clone();

@@ -70,20 +70,10 @@ fn with_marks(
             let own = filter.input.schema().columns().into_iter().map(Expr::Column);
             Ok(Transformed::yes(filtered.project(own)?.build()?))
         }
-        LogicalPlan::Join(join)
-            if join.join_type == JoinType::Inner && join.filter.as_ref().is_some_and(has_in_or_exists) =>
-        {
-            // An inner join's condition is equivalent to a filter above the join.
-            let mut join = join;
-            let conditions = join.filter.take().map(split_conjunction_owned).unwrap_or_default();
-            let (tests, others): (Vec<Expr>, Vec<Expr>) = conditions.into_iter().partition(has_in_or_exists);
-            join.filter = conjunction(others);
-            let filtered = LogicalPlanBuilder::from(LogicalPlan::Join(join))
-                .filter(conjunction(tests).unwrap_or(lit(true)))?
-                .build()?;
-            Ok(Transformed::yes(with_marks(filtered, names, mode)?.data))
-        }
-        LogicalPlan::Projection(_) | LogicalPlan::Aggregate(_) | LogicalPlan::Window(_)
+        LogicalPlan::Projection(_)
+        | LogicalPlan::Aggregate(_)
+        | LogicalPlan::Window(_)
+        | LogicalPlan::Sort(_)
             if node.expressions().iter().any(has_in_or_exists) =>
         {
             let inputs = node.inputs();
@@ -116,14 +106,36 @@ fn needs_no_mark_join(condition: &Expr, filter: &Filter, mode: RuntimeMode) -> b
     match condition {
         Expr::Exists(_) => true,
         Expr::InSubquery(test) if test.negated == is_negated => !has_in_or_exists(&test.expr),
-        // `NOT IN` must be null-aware. Only the batch anti join is, and only on a single key.
+        // `NOT IN` must be null-aware. Only the batch anti join is, and only on a single column.
         Expr::InSubquery(test) if !has_in_or_exists(&test.expr) => {
             let may_be_null = test.expr.nullable(filter.input.schema()).unwrap_or(true)
                 || test.subquery.subquery.schema().field(0).is_nullable();
-            !may_be_null || mode == RuntimeMode::Batch && test.subquery.outer_ref_columns.is_empty()
+            match test.subquery.outer_ref_columns.is_empty() {
+                true => !may_be_null || mode == RuntimeMode::Batch && is_column(&test.expr),
+                false => !may_be_null && !has_nullable_correlation(&test.subquery.subquery),
+            }
         }
         other => !has_in_or_exists(other),
     }
+}
+
+fn is_column(expr: &Expr) -> bool {
+    match expr {
+        Expr::Cast(cast) => is_column(&cast.expr),
+        other => matches!(other, Expr::Column(_)),
+    }
+}
+
+/// DataFusion makes an anti join null-aware if any column of its condition is nullable, although a NULL in a
+/// correlated predicate only means that the row is not in the subquery.
+fn has_nullable_correlation(subquery: &LogicalPlan) -> bool {
+    let found = subquery.exists(|node| {
+        let LogicalPlan::Filter(filter) = node else { return Ok(false) };
+        let correlated =
+            split_conjunction_owned(filter.predicate.clone()).into_iter().filter(Expr::contains_outer);
+        conjunction(correlated).map_or(Ok(false), |all| all.exists(|part| part.nullable(node.schema())))
+    });
+    found.unwrap_or(true)
 }
 
 fn has_in_or_exists(expr: &Expr) -> bool {

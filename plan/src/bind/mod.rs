@@ -16,6 +16,7 @@ mod group_windows;
 mod query_hints;
 mod insert;
 mod lateral;
+mod decorrelate;
 mod late_rows;
 mod mark_joins;
 mod names;
@@ -29,6 +30,7 @@ mod unnest;
 mod versioned_view;
 mod as_of;
 mod window_functions;
+mod analyze;
 
 use datafusion::{
     execution::SessionState,
@@ -91,11 +93,11 @@ impl<'a> Binder<'a> {
         let tables = self.table_sources(references, with_options).await?;
         let context = context::Context::new(self.state, tables);
         let planner = SqlToRel::new_with_options(&context, context::parser_options());
-        scopes::resolve(&mut ast, &planner).map_err(suggest_function)?;
+        self.resolve_names(&mut ast, &planner).map_err(suggest_function)?;
         let statement = ast::Statement::Query(ast);
         let plan =
             planner.sql_statement_to_plan(statement).map_err(PlanError::from).map_err(suggest_function)?;
-        let plan = grouping_sets::rewrite(set_operations::count_rows(plan)?, self.mode)?;
+        let plan = self.rewrite_sets(plan)?;
         let plan =
             self.analyze(as_of::resolve_times(query_hints::insert_hint_nodes(plan, &relation_hints)?)?)?;
         if self.mode == RuntimeMode::Streaming {
@@ -103,15 +105,8 @@ impl<'a> Binder<'a> {
                 tracing::warn!(strategy = hint.strategy, tables = ?hint.tables, "ignoring the join hint: strategy hints apply only to batch jobs");
             }
         }
-        let plan = lateral::rewrite(unnest::flatten(plan)?, self.state)?;
-        let plan = mark_joins::rewrite(plan, self.state, self.mode)?;
+        let plan = self.rewrite_subqueries(unnest::flatten(plan)?)?;
         names::rename_output(cast_to_sql_types(plan)?, &names)
-    }
-
-    /// Runs the analyzer. Some types, such as that of a `CASE`, are only known after type coercion.
-    fn analyze(&self, plan: LogicalPlan) -> Result<LogicalPlan, PlanError> {
-        let analyzed = self.state.analyzer().execute_and_check(plan, self.state.config_options(), |_, _| {});
-        analyzed.map_err(PlanError::from)
     }
 }
 

@@ -13,12 +13,18 @@ use datafusion::sql::planner::SqlToRel;
 use sqlparser::ast::{Query, Select, TableFactor, TableWithJoins, VisitMut as _, VisitorMut};
 
 use self::{namespace::implicit_constraint, scope::Scope};
-use super::{context::Context, names::is_wildcard};
+use super::{Binder, context::Context, names::is_wildcard};
 use crate::error::PlanError;
 
-/// Rewrites the query. Must be the last pass over the AST, because it plans parts of it.
-pub fn resolve(query: &mut Query, planner: &SqlToRel<'_, Context<'_>>) -> Result<(), PlanError> {
-    Scope::new(planner).query(query)
+impl Binder<'_> {
+    /// Rewrites the query. Must be the last pass over the AST, because it plans parts of it.
+    pub(super) fn resolve_names(
+        &self,
+        query: &mut Query,
+        planner: &SqlToRel<'_, Context<'_>>,
+    ) -> Result<(), PlanError> {
+        Scope::new(planner).query(query)
+    }
 }
 
 /// Returns whether the query has anything to rewrite. Most do not, and are not planned twice.

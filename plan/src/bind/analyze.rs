@@ -1,0 +1,39 @@
+//! The passes over the logical plan that surround DataFusion's analyzer.
+
+use datafusion::{
+    common::{Result, tree_node::Transformed},
+    logical_expr::{InvariantLevel, LogicalPlan},
+    optimizer::{AnalyzerRule as _, analyzer::function_rewrite::ApplyFunctionRewrites},
+};
+
+use super::{Binder, decorrelate, grouping_sets, lateral, mark_joins, set_operations};
+use crate::error::PlanError;
+
+impl Binder<'_> {
+    /// Rewrites set operations and grouping sets, in a plan that is not analyzed yet.
+    pub(super) fn rewrite_sets(&self, plan: LogicalPlan) -> Result<LogicalPlan> {
+        grouping_sets::rewrite(set_operations::count_rows(plan)?, self.mode)
+    }
+
+    /// Runs the analyzer's rules. Some types, such as that of a `CASE`, are only known after type coercion.
+    ///
+    /// The analyzer's final check would refuse subqueries that `rewrite_subqueries` can handle, so it runs there.
+    pub(super) fn analyze(&self, plan: LogicalPlan) -> Result<LogicalPlan, PlanError> {
+        let (analyzer, config) = (self.state.analyzer(), self.state.config_options());
+        let plan = ApplyFunctionRewrites::new(analyzer.function_rewrites().to_vec()).analyze(plan, config)?;
+        Ok(analyzer.rules.iter().try_fold(plan, |plan, rule| rule.analyze(plan, config))?)
+    }
+
+    /// Leaves only the subqueries that DataFusion's optimizer turns into the right joins.
+    pub(super) fn rewrite_subqueries(&self, plan: LogicalPlan) -> Result<LogicalPlan, PlanError> {
+        let plan = self.analyze_if_changed(decorrelate::prepare(plan, self.state)?)?;
+        let plan = self.analyze_if_changed(decorrelate::rewrite(plan, self.state, self.mode)?)?;
+        let plan = mark_joins::rewrite(lateral::rewrite(plan, self.state)?, self.state, self.mode)?;
+        plan.check_invariants(InvariantLevel::Executable)?;
+        Ok(plan)
+    }
+
+    fn analyze_if_changed(&self, plan: Transformed<LogicalPlan>) -> Result<LogicalPlan, PlanError> {
+        if plan.transformed { self.analyze(plan.data) } else { Ok(plan.data) }
+    }
+}

@@ -1,0 +1,14 @@
+//! Decorrelates the subqueries that DataFusion refuses or gets wrong.
+//!
+//! DataFusion pulls a subquery's correlated predicates up into a join condition. That is the cheapest plan,
+//! and `pull_up` decides whether it is right. Every other subquery is evaluated for each distinct combination
+//! of the outer values that it reads, its `domain`, and the result is joined back on those values.
+
+mod outer_references;
+mod pull_up;
+mod domain;
+mod prepare;
+mod rewriter;
+
+pub use prepare::prepare;
+pub use rewriter::rewrite;

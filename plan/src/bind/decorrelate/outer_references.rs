@@ -1,0 +1,83 @@
+//! Finds and renames the outer references that lead out of a plan, including those in its subqueries.
+
+use std::sync::Arc;
+
+use datafusion::{
+    common::{
+        Column, DFSchemaRef, Result,
+        tree_node::{Transformed, TreeNode as _},
+    },
+    logical_expr::{Expr, LogicalPlan, expr_rewriter::NamePreserver},
+};
+
+type Rename<'a> = dyn FnMut(&Column) -> Option<Column> + 'a;
+
+/// Returns the outer columns that the plan reads.
+pub fn of(plan: &LogicalPlan) -> Result<Vec<Column>> {
+    let mut found = Vec::new();
+    rename(plan.clone(), &mut |column| {
+        if !found.contains(column) {
+            found.push(column.clone());
+        }
+        None
+    })?;
+    Ok(found)
+}
+
+/// Replaces the outer columns for which `rename` returns another.
+pub fn rename(plan: LogicalPlan, rename: &mut Rename<'_>) -> Result<LogicalPlan> {
+    Ok(rename_unbound(plan, &[], rename)?.data)
+}
+
+/// `bound` has the columns that nested subqueries read from within the plan.
+fn rename_unbound(
+    plan: LogicalPlan,
+    bound: &[DFSchemaRef],
+    rename: &mut Rename<'_>,
+) -> Result<Transformed<LogicalPlan>> {
+    let plan = map_expressions(plan, |expr| {
+        if let Expr::OuterReferenceColumn(field, column) = &expr
+            && !bound.iter().any(|schema| schema.has_column(column))
+            && let Some(renamed) = rename(column)
+        {
+            return Ok(Transformed::yes(Expr::OuterReferenceColumn(Arc::clone(field), renamed)));
+        }
+        Ok(Transformed::no(expr))
+    })?;
+    // A lateral input sees the inputs before it, and a subquery in an expression sees all of them.
+    let mut visible = bound.to_vec();
+    let plan = plan.data.map_children(|input| {
+        let schema = Arc::clone(input.schema());
+        let bound = if is_lateral(&input) { &visible } else { bound };
+        let input = rename_unbound(input, bound, rename);
+        visible.push(schema);
+        input
+    })?;
+    let mut plan = plan.data.map_subqueries(|subquery| rename_unbound(subquery, &visible, rename))?.data;
+    if let LogicalPlan::Subquery(subquery) = &mut plan {
+        subquery.outer_ref_columns = subquery.subquery.all_out_ref_exprs();
+    }
+    Ok(Transformed::yes(plan))
+}
+
+/// Returns whether an input of a join is a `LATERAL` subquery.
+pub fn is_lateral(input: &LogicalPlan) -> bool {
+    match input {
+        LogicalPlan::SubqueryAlias(alias) => matches!(*alias.input, LogicalPlan::Subquery(_)),
+        other => matches!(other, LogicalPlan::Subquery(_)),
+    }
+}
+
+/// Applies `rewrite` to every part of the node's expressions, bottom-up, and keeps their output names.
+pub fn map_expressions(
+    node: LogicalPlan,
+    mut rewrite: impl FnMut(Expr) -> Result<Transformed<Expr>>,
+) -> Result<Transformed<LogicalPlan>> {
+    let names = NamePreserver::new(&node);
+    let has_names = !matches!(node, LogicalPlan::Sort(_));
+    node.map_expressions(|expr| {
+        let name = names.save(&expr);
+        let expr = expr.transform_up(&mut rewrite)?;
+        Ok(if expr.transformed && has_names { expr.update_data(|expr| name.restore(expr)) } else { expr })
+    })
+}
