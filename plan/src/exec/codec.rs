@@ -8,7 +8,7 @@ use std::sync::Arc;
 use bytes::Bytes;
 use datafusion::{
     arrow::datatypes::Schema,
-    common::{DataFusionError, Result, not_impl_err, plan_err},
+    common::{DataFusionError, Result, not_impl_err},
     datasource::listing::PartitionedFile,
     execution::TaskContext,
     physical_expr::{
@@ -31,31 +31,16 @@ use thalweg_graph::EdgeId;
 
 use super::{
     ConnectorScan, ConnectorSourceExec, ExchangeSourceExec, PartitionwiseUnionExec, RuntimeFilteredScanExec,
+    nesting::encode_decodable,
     splits::{self, Scan, ScanSettings},
 };
-
-/// Plans up to this depth always stay within the protobuf decoder's recursion limit.
-const DEPTH_SAFE: usize = 30;
 
 /// Encodes a fragment without its scans' files and splits. The job graph stores those separately, and
 /// [`put_splits`](super::put_splits) restores them.
 pub fn encode(plan: &Arc<dyn ExecutionPlan>) -> Result<Bytes> {
-    let depth = depth(plan);
-    let (plan, scans) = splits::strip(plan)?;
-    let plan = DeduplicatingProtoConverter {}.execution_plan_to_proto(&plan, &FragmentCodec)?;
-    let bytes = FragmentMessage { plan: Some(plan), scans }.encode_to_vec();
-    // Try decoding a deep plan, so that it hits the recursion limit here instead of on a worker.
-    if depth > DEPTH_SAFE && FragmentMessage::decode(bytes.as_slice()).is_err() {
-        return plan_err!(
-            "the query's operators nest {depth} deep, which is too deep to send to a task; write the inner \
-             ones, such as half of its joins, to a table and query that table"
-        );
-    }
-    Ok(bytes.into())
-}
-
-fn depth(plan: &Arc<dyn ExecutionPlan>) -> usize {
-    1 + plan.children().into_iter().map(depth).max().unwrap_or_default()
+    let (stripped, scans) = splits::strip(plan)?;
+    let encoded = DeduplicatingProtoConverter {}.execution_plan_to_proto(&stripped, &FragmentCodec)?;
+    Ok(encode_decodable(&FragmentMessage { plan: Some(encoded), scans }, plan)?.into())
 }
 
 /// Returns bytes that are equal for identical plans over the same files. They are only for comparison.
@@ -127,7 +112,7 @@ impl PhysicalExtensionCodec for FragmentCodec {
         buffer: &mut Vec<u8>,
         converter: &dyn PhysicalProtoConverterExtension,
     ) -> Result<()> {
-        let node = if let Some(source) = node.downcast_ref::<ExchangeSourceExec>() {
+        let message = if let Some(source) = node.downcast_ref::<ExchangeSourceExec>() {
             Node::Exchange(ExchangeMessage::of(source, converter)?)
         } else if let Some(source) = node.downcast_ref::<ConnectorSourceExec>() {
             Node::Connector(ConnectorMessage::of(source)?)
@@ -138,7 +123,8 @@ impl PhysicalExtensionCodec for FragmentCodec {
         } else {
             return not_impl_err!("operator {} cannot be sent to a worker", node.name());
         };
-        NodeMessage { node: Some(node) }.encode(buffer).map_err(invalid)
+        buffer.extend(encode_decodable(&NodeMessage { node: Some(message) }, &node)?);
+        Ok(())
     }
 
     fn try_decode(

@@ -8,8 +8,9 @@ pub mod exchange_source;
 pub mod runtime_filtered_scan;
 pub mod union;
 
-pub mod codec;
 pub mod splits;
+mod nesting;
+pub mod codec;
 pub mod own_partition;
 
 pub use connector_source::{ConnectorReader, ConnectorScan, ConnectorSourceExec, OpenSource, SKIPPED_ROWS};

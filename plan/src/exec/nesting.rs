@@ -1,0 +1,75 @@
+//! Protobuf decoding stops at 100 nested messages. This module finds a plan that exceeds the limit while the
+//! query is planned, and says which part of it is too deep.
+
+use std::sync::Arc;
+
+use arrow::datatypes::DataType;
+use datafusion::{
+    common::{Result, plan_err},
+    physical_plan::ExecutionPlan,
+};
+use prost::Message;
+
+use super::splits::{self, Scan};
+
+/// Operators and types that nest no deeper than this together leave most of the limit to expressions.
+const DEPTH_HARMLESS: usize = 16;
+
+/// Encodes the message that describes `plan`. Fails if a worker could not decode it.
+pub(super) fn encode_decodable<M: Message + Default>(
+    message: &M,
+    plan: &Arc<dyn ExecutionPlan>,
+) -> Result<Vec<u8>> {
+    let bytes = message.encode_to_vec();
+    if M::decode(bytes.as_slice()).is_ok() {
+        return Ok(bytes);
+    }
+    let (operators, (levels, column)) = (operator_depth(plan), deepest_column(plan)?);
+    if operators + levels <= DEPTH_HARMLESS {
+        plan_err!(
+            "an expression nests too deep to send to a task; compute it in steps that are written to tables"
+        )
+    } else if levels > operators {
+        plan_err!(
+            "the type of column `{column}` nests {levels} levels, which is too deep to send to a task; declare \
+             the columns without its inner levels, or with STRING for an inner JSON object"
+        )
+    } else {
+        plan_err!(
+            "the query's operators nest {operators} deep, which is too deep to send to a task; write the inner \
+             ones, such as half of its joins, to a table and query that table"
+        )
+    }
+}
+
+fn operator_depth(plan: &Arc<dyn ExecutionPlan>) -> usize {
+    1 + plan.children().into_iter().map(operator_depth).max().unwrap_or_default()
+}
+
+/// Returns the depth and name of the column with the deepest type. A file scan encodes unread columns too.
+fn deepest_column(plan: &Arc<dyn ExecutionPlan>) -> Result<(usize, String)> {
+    let (mut schemas, mut pending) = (Vec::new(), vec![plan]);
+    while let Some(node) = pending.pop() {
+        schemas.push(node.schema());
+        pending.extend(node.children());
+    }
+    splits::for_each_scan(plan, &mut |scan| {
+        if let Scan::Files(config) = scan {
+            schemas.push(Arc::clone(config.file_schema()));
+        }
+        Ok(())
+    })?;
+    let fields = schemas.iter().flat_map(|schema| schema.fields());
+    Ok(fields.map(|field| (type_depth(field.data_type()), field.name().clone())).max().unwrap_or_default())
+}
+
+fn type_depth(data_type: &DataType) -> usize {
+    match data_type {
+        DataType::List(item) => 1 + type_depth(item.data_type()),
+        DataType::Map(entries, _) => type_depth(entries.data_type()),
+        DataType::Struct(fields) => {
+            1 + fields.iter().map(|field| type_depth(field.data_type())).max().unwrap_or_default()
+        }
+        _ => 0,
+    }
+}
