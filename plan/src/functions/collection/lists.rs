@@ -110,3 +110,8 @@ pub fn build(
 pub fn is_picked(element: Row, picked: &[u32], rows: &Rows) -> bool {
     picked.iter().any(|index| rows.row(*index as usize) == element)
 }
+
+/// Returns the positions of a row's elements or entries, given the offsets of an array or map column.
+pub fn range(offsets: &[i32], row: usize) -> Range<usize> {
+    offsets[row] as usize..offsets[row + 1] as usize
+}

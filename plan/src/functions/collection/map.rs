@@ -1,66 +1,135 @@
-//! `MAP_UNION`, which merges maps. The last value of a duplicate key wins.
+//! Builds, merges and sorts maps. The last value of a duplicate key wins.
 
-use std::sync::Arc;
+use std::{collections::HashMap, sync::Arc};
 
 use arrow::{
-    array::{Array, ArrayRef, AsArray, MapArray, StructArray, UInt32Array},
+    array::{Array, ArrayRef, AsArray, ListArray, MapArray, StructArray, UInt32Array},
     buffer::{NullBuffer, OffsetBuffer},
     compute::{concat, take},
     datatypes::DataType,
 };
-use datafusion::common::{Result, plan_err};
+use datafusion::common::{Result, exec_err, internal_err};
 
-use super::lists::Comparable;
-use crate::functions::argument::Call;
+use super::{
+    lists::{Comparable, range},
+    typing,
+};
+use crate::functions::{
+    argument::{Call, Kind},
+    builtin::Builtin,
+};
+
+/// Defines `MAP_FROM_ARRAYS(keys, values)`, which also implements `MAP[key, value, ...]`.
+pub fn from_arrays() -> Builtin {
+    let doc = "Builds a map from two arrays of the same length.";
+    Builtin::new("map_from_arrays", "MAP_FROM_ARRAYS(keys, values)", doc, zip_arrays)
+        .takes_checked(typing::keys_and_values)
+        .returns_by(typing::map)
+}
+
+fn zip_arrays(call: &Call) -> Result<ArrayRef> {
+    let (keys, values) = (call.column(0)?, call.column(1)?);
+    let (keys, values) = (keys.as_list::<i32>(), values.as_list::<i32>());
+    let nulls = NullBuffer::union(keys.nulls(), values.nulls());
+    build(call, keys.values(), values.values(), nulls, |row| {
+        let (keys, values) = (range(keys.offsets(), row), range(values.offsets(), row));
+        if keys.len() != values.len() {
+            return exec_err!("MAP_FROM_ARRAYS was given {} keys but {} values", keys.len(), values.len());
+        }
+        Ok(keys.zip(values))
+    })
+}
 
 /// Implements the SQL function `MAP_UNION(map, ...)`.
 pub fn union(call: &Call) -> Result<ArrayRef> {
-    let DataType::Map(field, sorted) = call.return_type else {
-        return plan_err!("expected a map as the return type");
-    };
-    let maps = (0..call.count())
-        .map(|index| Ok(call.column(index)?.as_map().clone()))
-        .collect::<Result<Vec<MapArray>>>()?;
-    let all = |column: fn(&MapArray) -> &ArrayRef| {
-        concat(&maps.iter().map(|map| column(map).as_ref()).collect::<Vec<_>>())
-    };
-    let (keys, values) = (all(MapArray::keys)?, all(MapArray::values)?);
-    let rows = Comparable::of(keys.data_type())?.rows(&keys)?;
-    let (mut picked, mut lengths, mut valid) = (Vec::<u32>::new(), vec![], vec![]);
+    let maps = (0..call.count()).map(|index| call.column(index)).collect::<Result<Vec<_>>>()?;
+    let nulls = maps.iter().fold(None, |nulls, map| NullBuffer::union(nulls.as_ref(), map.nulls()));
+    let all = concat(&maps.iter().map(AsRef::as_ref).collect::<Vec<_>>())?;
+    let all = all.as_map();
+    build(call, all.keys(), all.values(), nulls, |row| {
+        let entries = (row..all.len()).step_by(call.rows).flat_map(|map| range(all.offsets(), map));
+        Ok(entries.map(|entry| (entry, entry)))
+    })
+}
+
+/// Builds a map column. For each row that is not NULL, `entries` lists pairs of indices into `keys` and
+/// `values`.
+fn build<I: Iterator<Item = (usize, usize)>>(
+    call: &Call,
+    keys: &ArrayRef,
+    values: &ArrayRef,
+    nulls: Option<NullBuffer>,
+    entries: impl Fn(usize) -> Result<I>,
+) -> Result<ArrayRef> {
+    let comparable = Comparable::of(keys.data_type())?.rows(keys)?;
+    let (mut picked_keys, mut picked_values, mut lengths) = (vec![], vec![], vec![]);
+    let mut positions = HashMap::new();
     for row in 0..call.rows {
-        let start = picked.len();
-        let all_valid = maps.iter().all(|map| map.is_valid(row));
-        let mut before = 0;
-        for map in maps.iter().filter(|_| all_valid) {
-            let offsets = map.value_offsets();
-            for index in before + offsets[row] as usize..before + offsets[row + 1] as usize {
-                let known =
-                    picked[start..].iter_mut().find(|known| rows.row(**known as usize) == rows.row(index));
-                match known {
-                    Some(known) => *known = index as u32,
-                    None => picked.push(index as u32),
-                }
+        positions.clear();
+        let is_valid = nulls.as_ref().is_none_or(|nulls| nulls.is_valid(row));
+        for (key, value) in is_valid.then(|| entries(row)).transpose()?.into_iter().flatten() {
+            let position = *positions.entry(comparable.row(key)).or_insert(picked_keys.len());
+            if position == picked_keys.len() {
+                picked_keys.push(key as u32);
+                picked_values.push(value as u32);
+            } else {
+                picked_values[position] = value as u32;
             }
-            before += map.keys().len();
         }
-        lengths.push(picked.len() - start);
-        valid.push(all_valid);
+        lengths.push(positions.len());
     }
-    let DataType::Struct(fields) = field.data_type() else {
-        return plan_err!("expected a struct as the type of map entries");
-    };
-    let picked = UInt32Array::from(picked);
-    let entries = StructArray::try_new(
-        fields.clone(),
-        vec![take(&keys, &picked, None)?, take(&values, &picked, None)?],
-        None,
-    )?;
-    let nulls = Some(NullBuffer::from(valid)).filter(|nulls| nulls.null_count() > 0);
-    Ok(Arc::new(MapArray::try_new(
-        Arc::clone(field),
-        OffsetBuffer::from_lengths(lengths),
-        entries,
-        nulls,
-        *sorted,
-    )?))
+    let keys = take(keys, &UInt32Array::from(picked_keys), None)?;
+    if keys.logical_null_count() > 0 {
+        return exec_err!("a map key cannot be NULL: replace it with COALESCE, or filter the row out");
+    }
+    let values = take(values, &UInt32Array::from(picked_values), None)?;
+    assemble(call.return_type, OffsetBuffer::from_lengths(lengths), [keys, values], nulls)
+}
+
+fn assemble(
+    map: &DataType,
+    offsets: OffsetBuffer<i32>,
+    entries: [ArrayRef; 2],
+    nulls: Option<NullBuffer>,
+) -> Result<ArrayRef> {
+    let DataType::Map(field, sorted) = map else { return internal_err!("expected a map, not {map}") };
+    let (key, value) = typing::entry_of(map)?;
+    let entries = StructArray::try_new([Arc::clone(key), Arc::clone(value)].into(), entries.into(), None)?;
+    Ok(Arc::new(MapArray::try_new(Arc::clone(field), offsets, entries, nulls, *sorted)?))
+}
+
+/// `sort_maps(value)`: sorts every map within a value by key, so that maps with the same entries are equal.
+pub fn sort_maps() -> Builtin {
+    Builtin::internal("sort_maps", |call| sorted(&call.column(0)?))
+        .takes(&[Kind::Any])
+        .returns_by(typing::first)
+}
+
+fn sorted(column: &ArrayRef) -> Result<ArrayRef> {
+    let nulls = column.nulls().cloned();
+    Ok(match column.data_type() {
+        DataType::Map(..) => sorted_by_key(column.as_map())?,
+        DataType::List(field) => {
+            let lists = column.as_list::<i32>();
+            let items = sorted(lists.values())?;
+            Arc::new(ListArray::try_new(Arc::clone(field), lists.offsets().clone(), items, nulls)?)
+        }
+        DataType::Struct(fields) => {
+            let columns = column.as_struct().columns().iter().map(sorted).collect::<Result<_>>()?;
+            Arc::new(StructArray::try_new(fields.clone(), columns, nulls)?)
+        }
+        _ => Arc::clone(column),
+    })
+}
+
+fn sorted_by_key(maps: &MapArray) -> Result<ArrayRef> {
+    let (keys, values) = (sorted(maps.keys())?, sorted(maps.values())?);
+    let comparable = Comparable::of(keys.data_type())?.rows(&keys)?;
+    let mut order: Vec<u32> = (0..keys.len() as u32).collect();
+    for row in 0..maps.len() {
+        order[range(maps.offsets(), row)].sort_by_key(|entry| comparable.row(*entry as usize));
+    }
+    let order = UInt32Array::from(order);
+    let entries = [take(&keys, &order, None)?, take(&values, &order, None)?];
+    assemble(maps.data_type(), maps.offsets().clone(), entries, maps.nulls().cloned())
 }

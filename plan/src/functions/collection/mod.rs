@@ -1,24 +1,34 @@
-//! The definitions and typing rules of the array and map functions. The submodules hold the kernels.
+//! Arrays, maps and rows: their functions, which are listed here, and their constructors, subscripts and
+//! comparisons.
 
+mod common_type;
+mod typing;
+mod lists;
 mod access;
 mod edit;
-mod lists;
+pub(crate) mod elements;
 mod map;
 mod order;
+mod row;
 mod set;
+mod subscript;
+mod planner;
+mod rewrite;
 
-use std::sync::Arc;
-
-use arrow::datatypes::{DataType, Field};
-use datafusion::{
-    common::{Result, plan_err},
-    functions_nested as df,
-    logical_expr::type_coercion::binary::type_union_resolution,
-};
+use arrow::datatypes::DataType;
+use datafusion::functions_nested as df;
 
 use super::{builtin::Builtin, reuse::Reused};
+use typing::{
+    array, array_and_booleans, array_and_integers, array_and_item, array_and_texts, arrays, collection,
+    first, item, maps, two_arrays,
+};
 
 pub use lists::Comparable;
+pub(crate) use planner::NestedSyntax;
+pub(crate) use rewrite::NestedRewrite;
+pub(crate) use row::{field_of, with_names_of};
+pub(crate) use typing::entry_of;
 
 /// Returns DataFusion's collection functions that already behave like Flink's.
 pub fn reused() -> Vec<Reused> {
@@ -44,18 +54,12 @@ pub fn reused() -> Vec<Reused> {
             "The entries, as an array of (key, value) rows.",
             df::map_entries::map_entries_udf(),
         ),
-        Reused::new(
-            "map_from_arrays",
-            "MAP_FROM_ARRAYS(keys, values)",
-            "Builds a map from two arrays of the same length.",
-            df::map::map_udf(),
-        ),
     ]
 }
 
 /// Returns the collection functions implemented here.
 pub fn functions() -> Vec<Builtin> {
-    [accessors(), transformations(), sets()].concat()
+    [accessors(), transformations(), sets(), internal()].concat()
 }
 
 fn accessors() -> Vec<Builtin> {
@@ -160,6 +164,7 @@ fn transformations() -> Vec<Builtin> {
         )
         .takes_checked(maps)
         .returns_by(first),
+        map::from_arrays(),
     ]
 }
 
@@ -200,90 +205,16 @@ fn sets() -> Vec<Builtin> {
     ]
 }
 
-fn first(types: &[DataType]) -> Result<DataType> {
-    types.first().map_or_else(|| plan_err!("an argument is missing"), |first| Ok(first.clone()))
-}
-
-fn item(types: &[DataType]) -> Result<DataType> {
-    first(types).and_then(|list| item_of(&list))
-}
-
-fn item_of(list: &DataType) -> Result<DataType> {
-    match list {
-        DataType::List(field) | DataType::LargeList(field) | DataType::FixedSizeList(field, _) => {
-            Ok(field.data_type().clone())
-        }
-        DataType::Null => Ok(DataType::Null),
-        _ => plan_err!("an array is needed"),
-    }
-}
-
-fn list_of(item: DataType) -> DataType {
-    DataType::List(Arc::new(Field::new_list_field(item, true)))
-}
-
-fn collection(given: &[DataType]) -> Result<Vec<DataType>> {
-    match given {
-        [map @ DataType::Map(..)] => Ok(vec![map.clone()]),
-        _ => array(given),
-    }
-}
-
-fn array(given: &[DataType]) -> Result<Vec<DataType>> {
-    match given {
-        [list] => Ok(vec![list_of(item_of(list)?)]),
-        _ => plan_err!("one array is needed"),
-    }
-}
-
-fn array_and_item(given: &[DataType]) -> Result<Vec<DataType>> {
-    let [list, item] = given else { return plan_err!("an array and an element are needed") };
-    match type_union_resolution(&[item_of(list)?, item.clone()]) {
-        Some(common) => Ok(vec![list_of(common.clone()), common]),
-        None => plan_err!("the element does not fit the array"),
-    }
-}
-
-fn arrays(given: &[DataType]) -> Result<Vec<DataType>> {
-    let items = given.iter().map(item_of).collect::<Result<Vec<_>>>()?;
-    match type_union_resolution(&items) {
-        Some(common) => Ok(vec![list_of(common); given.len()]),
-        None => plan_err!("the arrays have elements of different types"),
-    }
-}
-
-fn two_arrays(given: &[DataType]) -> Result<Vec<DataType>> {
-    if given.len() == 2 { arrays(given) } else { plan_err!("two arrays are needed") }
-}
-
-fn maps(given: &[DataType]) -> Result<Vec<DataType>> {
-    match given {
-        [first @ DataType::Map(..), ..] => Ok(vec![first.clone(); given.len()]),
-        _ => plan_err!("maps are needed"),
-    }
-}
-
-fn array_and_integers(given: &[DataType]) -> Result<Vec<DataType>> {
-    array_and_more(given, 2..=3, DataType::is_integer, DataType::Int64)
-}
-
-fn array_and_booleans(given: &[DataType]) -> Result<Vec<DataType>> {
-    array_and_more(given, 1..=3, |given| *given == DataType::Boolean, DataType::Boolean)
-}
-
-fn array_and_texts(given: &[DataType]) -> Result<Vec<DataType>> {
-    array_and_more(given, 2..=3, DataType::is_string, DataType::Utf8View)
-}
-
-fn array_and_more(
-    given: &[DataType],
-    count: std::ops::RangeInclusive<usize>,
-    fits: fn(&DataType) -> bool,
-    coerced: DataType,
-) -> Result<Vec<DataType>> {
-    let [list, rest @ ..] = given else { return plan_err!("an array is needed") };
-    if !count.contains(&given.len()) || !rest.iter().all(|given| fits(given) || given.is_null()) {
-        return plan_err!("wrong arguments");
-    }
-    Ok([vec![list_of(item_of(list)?)], vec![coerced; rest.len()]].concat())
+fn internal() -> Vec<Builtin> {
+    vec![
+        elements::array_of(),
+        elements::multiset_elements(),
+        elements::with_ordinality(),
+        elements::without_nulls(),
+        map::sort_maps(),
+        row::null_fields(),
+        row::rename_fields(),
+        subscript::array_item(),
+        subscript::map_value(),
+    ]
 }

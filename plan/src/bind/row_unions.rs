@@ -1,0 +1,39 @@
+//! Makes `UNION` pair the fields of rows by position. DataFusion would pair those of `ROW<a, b>` and
+//! `ROW<b, a>` by name.
+
+use std::sync::Arc;
+
+use datafusion::{
+    common::{
+        DFSchema, Result,
+        tree_node::{Transformed, TransformedResult as _, TreeNode as _},
+    },
+    logical_expr::{Expr, LogicalPlan, LogicalPlanBuilder},
+};
+
+use crate::{error::PlanError, functions::collection::with_names_of};
+
+/// Gives the rows of each input of a union the field names of its first input.
+pub fn align(plan: LogicalPlan) -> Result<LogicalPlan, PlanError> {
+    let aligned = plan.transform_up_with_subqueries(|node| {
+        let LogicalPlan::Union(union) = &node else { return Ok(Transformed::no(node)) };
+        let first = Arc::clone(&union.schema);
+        node.map_children(|input| renamed(input, &first))
+    });
+    Ok(aligned.data()?)
+}
+
+fn renamed(input: LogicalPlan, model: &DFSchema) -> Result<Transformed<LogicalPlan>> {
+    let mut columns = Vec::new();
+    for ((qualifier, field), model) in input.schema().iter().zip(model.fields()) {
+        let column = Expr::Column((qualifier, field).into());
+        columns.push(match with_names_of(column, field.data_type(), model.data_type())? {
+            same @ Expr::Column(_) => same,
+            renamed => renamed.alias_qualified(qualifier.cloned(), field.name()),
+        });
+    }
+    if columns.iter().all(|column| matches!(column, Expr::Column(_))) {
+        return Ok(Transformed::no(input));
+    }
+    LogicalPlanBuilder::from(input).project(columns)?.build().map(Transformed::yes)
+}
