@@ -16,7 +16,7 @@ use datafusion::{
 };
 use thalweg_graph::sql_error::SqlErrorCode;
 
-use super::{types::FlinkTypes, window_functions::WindowFunctions};
+use super::{types::FlinkTypes, unnest::UnnestPlanner, window_functions::WindowFunctions};
 use crate::{error::PlanError, functions::is_callable};
 
 /// The result of resolving a table name. An error is reported only if the planner requests the name, which it
@@ -27,13 +27,13 @@ pub type ResolvedTable = std::result::Result<Arc<dyn TableSource>, PlanError>;
 pub struct Context<'a> {
     state: &'a SessionState,
     tables: HashMap<TableReference, ResolvedTable>,
-    relation_planners: [Arc<dyn RelationPlanner>; 1],
+    relation_planners: [Arc<dyn RelationPlanner>; 2],
 }
 
 impl<'a> Context<'a> {
     /// Creates a context from tables that are already resolved.
     pub fn new(state: &'a SessionState, tables: HashMap<TableReference, ResolvedTable>) -> Self {
-        Self { state, tables, relation_planners: [Arc::new(WindowFunctions)] }
+        Self { state, tables, relation_planners: [Arc::new(WindowFunctions), Arc::new(UnnestPlanner)] }
     }
 }
 

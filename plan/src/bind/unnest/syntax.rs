@@ -1,0 +1,75 @@
+//! Reduces the spellings of `UNNEST` and of table function calls in `FROM` to those that the planners expect.
+
+use std::{mem::take, ops::ControlFlow};
+
+use sqlparser::ast::{
+    Expr, FunctionArg, FunctionArgExpr, Ident, Join, JoinConstraint, JoinOperator, Query, Select, TableAlias,
+    TableFactor, TableWithJoins, VisitMut, VisitorMut,
+};
+
+/// The prefix of the alias of an `UNNEST` that was written without one.
+pub const ANONYMOUS: &str = "__unnested_";
+
+/// Removes each redundant `LATERAL`, and gives each `UNNEST` an alias and a left side.
+pub fn normalize(query: &mut Query) {
+    let _: ControlFlow<()> = query.visit(&mut Normalizer { named: 0 });
+}
+
+struct Normalizer {
+    named: usize,
+}
+
+impl VisitorMut for Normalizer {
+    type Break = ();
+
+    fn pre_visit_table_factor(&mut self, factor: &mut TableFactor) -> ControlFlow<()> {
+        if let Some(plain) = without_lateral(factor) {
+            *factor = plain;
+        }
+        if let TableFactor::UNNEST { alias: alias @ None, .. } = factor {
+            let name = Ident::with_quote('`', format!("{ANONYMOUS}{}", self.named));
+            *alias = Some(TableAlias { explicit: true, name, columns: Vec::new(), at: None });
+            self.named += 1;
+        }
+        ControlFlow::Continue(())
+    }
+
+    /// Flink joins `t, UNNEST(t.a) JOIN u` from left to right. DataFusion would join `t` last.
+    fn post_visit_select(&mut self, select: &mut Select) -> ControlFlow<()> {
+        let lacks_left_side = |item: &TableWithJoins| {
+            matches!(item.relation, TableFactor::UNNEST { .. }) && !item.joins.is_empty()
+        };
+        if select.from.iter().any(lacks_left_side) {
+            select.from = take(&mut select.from).into_iter().reduce(cross_join).into_iter().collect();
+        }
+        ControlFlow::Continue(())
+    }
+}
+
+fn cross_join(mut left: TableWithJoins, right: TableWithJoins) -> TableWithJoins {
+    let join_operator = JoinOperator::CrossJoin(JoinConstraint::None);
+    left.joins.push(Join { relation: right.relation, global: false, join_operator });
+    left.joins.extend(right.joins);
+    left
+}
+
+/// `UNNEST` is always lateral, and the window table functions cannot read the row on their left.
+fn without_lateral(factor: &TableFactor) -> Option<TableFactor> {
+    let TableFactor::Function { name, args, with_ordinality, alias, .. } = factor else { return None };
+    let arguments = args.iter().map(|argument| match argument {
+        FunctionArg::Unnamed(FunctionArgExpr::Expr(value)) => Some(value.clone()),
+        _ => None,
+    });
+    let arguments: Vec<Expr> = arguments.collect::<Option<_>>()?;
+    match (name.to_string().to_ascii_uppercase().as_str(), &arguments[..]) {
+        ("TABLE", [call]) => Some(TableFactor::TableFunction { expr: call.clone(), alias: alias.clone() }),
+        ("UNNEST", [_, ..]) => Some(TableFactor::UNNEST {
+            alias: alias.clone(),
+            array_exprs: arguments,
+            with_offset: false,
+            with_offset_alias: None,
+            with_ordinality: *with_ordinality,
+        }),
+        _ => None,
+    }
+}
