@@ -4,8 +4,8 @@
 use std::{mem::take, ops::ControlFlow};
 
 use sqlparser::ast::{
-    AccessExpr, BinaryOperator, Expr, Function, FunctionArg, FunctionArgExpr, FunctionArguments, GroupByExpr,
-    Query, Select, SetExpr, UnaryOperator, Value, VisitorMut, WindowType, visit_expressions,
+    AccessExpr, BinaryOperator, Expr, Function, FunctionArg, FunctionArgExpr, FunctionArguments, Query,
+    SetExpr, UnaryOperator, Value, VisitorMut, WindowType, visit_expressions,
 };
 
 use super::{call, text};
@@ -41,18 +41,6 @@ pub struct RowRewriter;
 
 impl VisitorMut for RowRewriter {
     type Break = ();
-
-    /// `GROUP BY (a, b)` means `GROUP BY a, b`.
-    fn pre_visit_select(&mut self, select: &mut Select) -> ControlFlow<()> {
-        if let GroupByExpr::Expressions(keys, _) = &mut select.group_by {
-            let flat = take(keys).into_iter().flat_map(|key| match key {
-                Expr::Tuple(keys) => keys,
-                key => vec![key],
-            });
-            *keys = flat.collect();
-        }
-        ControlFlow::Continue(())
-    }
 
     fn post_visit_query(&mut self, query: &mut Query) -> ControlFlow<()> {
         if let SetExpr::Values(values) = &mut *query.body {
