@@ -11,7 +11,7 @@ pub enum Json<'a> {
     Null,
     Bool(bool),
     /// The original text of a number.
-    Number(&'a str),
+    Number(Cow<'a, str>),
     /// A string with its escapes decoded.
     String(Cow<'a, str>),
     Array(Vec<Json<'a>>),
@@ -209,7 +209,7 @@ impl<'a> Reader<'a> {
             }
             self.digits()?;
         }
-        Some(Json::Number(&self.text[start..self.at]))
+        Some(Json::Number(self.text[start..self.at].into()))
     }
 
     fn string(&mut self) -> Option<Cow<'a, str>> {

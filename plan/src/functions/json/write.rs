@@ -22,7 +22,7 @@ pub struct JsonWriter {
 }
 
 impl JsonWriter {
-    /// Creates a writer for `column`. TIMESTAMP_LTZ values are written as local times in `zone`.
+    /// Creates a writer for `column`. A TIMESTAMP_LTZ is written in UTC, but as a map key in `zone`.
     pub fn new(column: ArrayRef, zone: Zone) -> Self {
         Self { column, zone }
     }
@@ -57,9 +57,10 @@ impl JsonWriter {
             }
             data_type => {
                 let mut text = String::new();
-                Writer::of(&self.column.slice(row, 1), self.zone)?.write(0, &mut text)?;
-                if matches!(data_type, DataType::Timestamp(..)) {
+                Writer::of(&self.column.slice(row, 1), Zone::UTC)?.write(0, &mut text)?;
+                if let DataType::Timestamp(_, zone) = data_type {
                     text = text.trim_end_matches('0').trim_end_matches('.').replacen(' ', "T", 1);
+                    text.extend(zone.is_some().then_some('Z'));
                 }
                 write_string(&text, out);
             }
