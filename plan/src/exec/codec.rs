@@ -11,6 +11,7 @@ use datafusion::{
     common::{DataFusionError, Result, not_impl_err},
     datasource::listing::PartitionedFile,
     execution::TaskContext,
+    logical_expr::ScalarUDF,
     physical_expr::{
         EquivalenceProperties, LexOrdering, Partitioning, PhysicalExpr,
         equivalence::{AcrossPartitions, ConstExpr, EquivalenceClass, EquivalenceGroup},
@@ -34,6 +35,7 @@ use super::{
     nesting::encode_decodable,
     splits::{self, Scan, ScanSettings},
 };
+use crate::functions::math::RandomSequence;
 
 /// Encodes a fragment without its scans' files and splits. The job graph stores those separately, and
 /// [`put_splits`](super::put_splits) restores them.
@@ -106,6 +108,16 @@ pub fn decode_file(bytes: &[u8]) -> Result<PartitionedFile> {
 struct FragmentCodec;
 
 impl PhysicalExtensionCodec for FragmentCodec {
+    /// Any definition makes the decoder call `try_decode_udf`, rather than share the registered function.
+    fn try_encode_udf(&self, function: &ScalarUDF, definition: &mut Vec<u8>) -> Result<()> {
+        definition.extend(RandomSequence::FUNCTIONS.contains(&function.name()).then_some(0));
+        Ok(())
+    }
+
+    fn try_decode_udf(&self, name: &str, _definition: &[u8]) -> Result<Arc<ScalarUDF>> {
+        RandomSequence::start(name)
+    }
+
     fn try_encode(
         &self,
         node: Arc<dyn ExecutionPlan>,

@@ -14,6 +14,8 @@ use super::{
     reuse::Reused,
 };
 
+pub use random::RandomSequence;
+
 /// Returns DataFusion's math functions that already behave like Flink's.
 pub fn reused() -> Vec<Reused> {
     vec![
@@ -109,7 +111,7 @@ pub fn functions() -> Vec<Builtin> {
         .also(&["ceiling"])
         .takes(&[Number])
         .returns_by(rounding::integral_type),
-        Builtin::new("rand", "RAND([seed])", "A random DOUBLE in the range [0, 1).", random::rand)
+        Builtin::new("rand", "RAND([seed])", "A random DOUBLE in the range [0, 1).", random::draw_batch)
             .takes_at_least(0, &[Integer])
             .returns(DataType::Float64)
             .volatile(),
@@ -117,7 +119,7 @@ pub fn functions() -> Vec<Builtin> {
             "rand_integer",
             "RAND_INTEGER([seed,] bound)",
             "A random INT in the range [0, bound).",
-            random::rand_integer,
+            random::draw_batch,
         )
         .takes_at_least(1, &[Integer, Integer])
         .returns(DataType::Int32)
