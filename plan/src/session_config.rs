@@ -16,7 +16,7 @@ use thalweg_graph::{
 };
 
 use crate::{
-    functions::{self, zone::Zone},
+    functions::{self, declared::DeclaredTypes, zone::Zone},
     memory::{batch_rows, pool_bytes},
     rules::{self, SpillableJoins},
     target::Target,
@@ -73,6 +73,8 @@ pub fn planning_state(options: &Options, runtime: Arc<RuntimeEnv>, target: Targe
 fn session_config(options: &Options, target: Target, memory_bytes: u64) -> SessionConfig {
     let partitions = target.partitions();
     let mut config = SessionConfig::new()
+        .with_extension(Arc::new(options.clone()))
+        .with_extension(Arc::new(DeclaredTypes::default()))
         .with_target_partitions(partitions)
         .with_batch_size(batch_rows(memory_bytes, partitions as u64));
     let settings = config.options_mut();

@@ -29,7 +29,10 @@ use datafusion::{
 };
 use sqlparser::{ast, parser::Parser};
 use thalweg_plan::{
-    functions::{aggregate::LowerAggregates, expr_planners, is_callable, register, syntax},
+    functions::{
+        aggregate::LowerAggregates, declared::DeclaredTypes, expr_planners, is_callable,
+        operators::FloatRules, register, syntax,
+    },
     sql::dialect::FlinkDialect,
     sql_type::SqlType,
 };
@@ -76,8 +79,10 @@ async fn frame(state: &SessionState, sql: &str) -> Result<DataFrame, String> {
     }
     let statement = Statement::Statement(Box::new(statement));
     let plan = state.statement_to_plan(statement).await.map_err(|error| error.to_string())?;
+    let plan = FloatRules { retypes: true }.apply(plan).map_err(|error| error.to_string())?;
     let plan = state.analyzer().execute_and_check(plan, state.config_options(), |_, _| {});
-    let plan = plan.map_err(|error| error.to_string())?;
+    let plan =
+        plan.and_then(|plan| DeclaredTypes::default().apply(plan)).map_err(|error| error.to_string())?;
     SessionContext::new_with_state(state.clone())
         .execute_logical_plan(plan)
         .await

@@ -18,7 +18,7 @@ use super::{
 use crate::{
     catalog::{ColumnKind, Table},
     error::PlanError,
-    functions, sql,
+    sql,
     sql_type::{self, SqlType},
 };
 
@@ -26,10 +26,11 @@ impl Binder<'_> {
     /// Plans the expression of a computed column or watermark. `column` is only used in error messages.
     pub(super) fn expression(&self, column: &str, text: &str, schema: &DFSchema) -> Result<Expr, PlanError> {
         let planned = sql::parse_expression(text).map_err(PlanError::from).and_then(|mut ast| {
-            functions::syntax::rewrite_expr(&mut ast);
+            self.rewrite_syntax(&mut ast);
             let context = Context::new(self.state, Default::default());
             let planner = SqlToRel::new_with_options(&context, parser_options());
-            planner.sql_to_expr(ast, schema, &mut PlannerContext::new()).map_err(PlanError::from)
+            let expr = planner.sql_to_expr(ast, schema, &mut PlannerContext::new())?;
+            Ok(self.float_rules().rewrite(expr, schema)?.data)
         });
         planned.map_err(suggest_function).map_err(|error| {
             // Discard the position: it refers to the expression's text, not to the script.
@@ -40,7 +41,7 @@ impl Binder<'_> {
 
     /// Returns all columns of the table as a query sees them, with derived types for computed columns.
     pub(super) fn derive_columns(&self, table: &Table) -> Result<Vec<Column>, PlanError> {
-        let schema = base_schema(table)?;
+        let (schema, declared) = base_schema(table)?;
         table
             .columns
             .iter()
@@ -52,7 +53,11 @@ impl Binder<'_> {
                     ColumnKind::Metadata { sql_type, nullable, .. } => (sql_type.clone(), *nullable),
                     ColumnKind::Computed { expression } => {
                         let expr = self.expression(&column.name, expression, &schema)?;
-                        type_of(&expr, &schema)?
+                        let (stored, nullable) = type_of(&expr, &schema)?;
+                        (
+                            stored.limited_to(&[&self.declared().expression(&expr, &schema, &declared)]),
+                            nullable,
+                        )
                     }
                 };
                 Ok(Column { name: column.name.clone(), data_type: data_type.to_string(), nullable })
@@ -108,16 +113,16 @@ impl Binder<'_> {
     }
 }
 
-/// Returns the columns that a computed column may refer to: the physical and metadata columns.
-fn base_schema(table: &Table) -> Result<DFSchema, PlanError> {
+/// Returns the columns that a computed column may refer to, physical and metadata, and their types.
+fn base_schema(table: &Table) -> Result<(DFSchema, Vec<SqlType>), PlanError> {
     let field = |column: &crate::catalog::TableColumn| match &column.kind {
         ColumnKind::Physical { sql_type, nullable } | ColumnKind::Metadata { sql_type, nullable, .. } => {
-            Some(Field::new(&column.name, sql_type.to_arrow(), *nullable))
+            Some((Field::new(&column.name, sql_type.to_arrow(), *nullable), sql_type.clone()))
         }
         ColumnKind::Computed { .. } => None,
     };
-    let fields: Vec<Field> = table.columns.iter().filter_map(field).collect();
-    DFSchema::try_from(Arc::new(Schema::new(fields))).map_err(PlanError::from)
+    let (fields, types): (Vec<Field>, _) = table.columns.iter().filter_map(field).unzip();
+    Ok((DFSchema::try_from(Schema::new(fields))?, types))
 }
 
 fn type_of(expr: &Expr, schema: &DFSchema) -> Result<(SqlType, bool), PlanError> {

@@ -44,7 +44,6 @@ use crate::{
     catalog::Catalogs,
     connect::Connectors,
     error::PlanError,
-    functions,
     sql::command::Query,
     sql_type::{self, SqlType},
 };
@@ -63,6 +62,8 @@ pub struct Binder<'a> {
     mode: RuntimeMode,
     /// Number of enclosing views that are being expanded.
     view_depth: usize,
+    /// The session's current database. Inside a view, `catalogs` has the view's.
+    database: Option<&'a str>,
 }
 
 impl<'a> Binder<'a> {
@@ -73,7 +74,14 @@ impl<'a> Binder<'a> {
         state: &'a SessionState,
         mode: RuntimeMode,
     ) -> Self {
-        Self { catalogs, connectors, state, mode, view_depth: 0 }
+        Self {
+            catalogs,
+            connectors,
+            state,
+            mode,
+            view_depth: 0,
+            database: catalogs.current_database.as_deref(),
+        }
     }
 
     /// Binds a query. The output columns have Flink's names and types.
@@ -88,7 +96,7 @@ impl<'a> Binder<'a> {
         group_windows::rewrite(&mut ast)?;
         let with_options = relations::extract_hinted(&mut ast, &query.hints);
         relations::check_lookup_hints(&query.hints.lookups, &with_options)?;
-        functions::syntax::rewrite(&mut ast);
+        self.rewrite_syntax(&mut ast);
         let references = relations::references(&ast);
         let tables = self.table_sources(references, with_options).await?;
         let context = context::Context::new(self.state, tables);
@@ -97,7 +105,7 @@ impl<'a> Binder<'a> {
         let statement = ast::Statement::Query(ast);
         let plan =
             planner.sql_statement_to_plan(statement).map_err(PlanError::from).map_err(suggest_function)?;
-        let plan = self.rewrite_sets(plan)?;
+        let plan = self.rewrite_sets(self.float_rules().apply(plan)?)?;
         let plan =
             self.analyze(as_of::resolve_times(query_hints::insert_hint_nodes(plan, &relation_hints)?)?)?;
         if self.mode == RuntimeMode::Streaming {
@@ -106,6 +114,7 @@ impl<'a> Binder<'a> {
             }
         }
         let plan = self.rewrite_subqueries(unnest::flatten(plan)?)?;
+        let plan = self.declared().apply(plan)?;
         names::rename_output(cast_to_sql_types(plan)?, &names)
     }
 }

@@ -101,6 +101,7 @@ impl Binder<'_> {
         }
         let schema = Arc::new(schema);
         let provider = self.connectors.table_provider(&descriptor, schema, self.state).await?;
+        self.declared().add_table(&provider, columns);
         let watermark = table.watermark.as_ref().filter(|_| self.mode == RuntimeMode::Streaming);
         let is_physical = |column: &TableColumn| matches!(column.kind, ColumnKind::Physical { .. });
         if watermark.is_none() && !upserts && table.columns.iter().all(is_physical) {

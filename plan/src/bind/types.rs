@@ -1,31 +1,54 @@
-//! Resolves type names in queries. DataFusion consults this planner before its own defaults, which differ
-//! from Flink's.
+//! The binder's steps that give expressions Flink's types where DataFusion's differ.
+
+use std::sync::Arc;
 
 use arrow::datatypes::{Field, FieldRef};
-use datafusion::{common::Result, logical_expr::planner::TypePlanner};
-use sqlparser::ast::DataType;
+use datafusion::{
+    common::Result,
+    logical_expr::{LogicalPlan, planner::TypePlanner},
+};
+use sqlparser::ast::{DataType, VisitMut};
+use thalweg_graph::{Options, SqlError, options, table::Column};
 
-use crate::sql_type::SqlType;
+use super::{Binder, output_columns};
+use crate::functions::{declared::DeclaredTypes, operators::FloatRules, syntax};
 
-/// Maps Flink SQL type names to Arrow types.
+/// Maps Flink SQL type names to Arrow types. DataFusion consults it before its own defaults.
 #[derive(Debug)]
 pub struct FlinkTypes;
 
 impl TypePlanner for FlinkTypes {
     fn plan_type_field(&self, sql_type: &DataType) -> Result<Option<FieldRef>> {
-        let parsed = text_of(sql_type).parse::<SqlType>().ok();
-        Ok(parsed.map(|sql_type| Field::new("", sql_type.to_arrow(), true).into()))
+        Ok(syntax::sql_type(sql_type).map(|sql_type| Field::new("", sql_type.to_arrow(), true).into()))
     }
 }
 
-/// Returns the SQL text of a type. The dialect passes types that sqlparser does not know as a single quoted
-/// identifier.
-fn text_of(sql_type: &DataType) -> String {
-    match sql_type {
-        DataType::Custom(name, modifiers) if modifiers.is_empty() => match &name.0[..] {
-            [part] => part.as_ident().map_or_else(|| sql_type.to_string(), |ident| ident.value.clone()),
-            _ => sql_type.to_string(),
-        },
-        _ => sql_type.to_string(),
+impl Binder<'_> {
+    /// Returns the output columns of a bound query, with their declared lengths and precisions.
+    pub fn declared_columns(&self, plan: &LogicalPlan) -> Result<Vec<Column>, SqlError> {
+        let columns = output_columns(plan)?.into_iter().zip(self.declared().columns(plan));
+        Ok(columns.map(|(column, declared)| Column { data_type: declared.to_string(), ..column }).collect())
+    }
+
+    /// Prepares the expressions of a query or a computed column for DataFusion's planner.
+    pub(super) fn rewrite_syntax(&self, tree: &mut impl VisitMut) {
+        syntax::name_database(tree, self.database);
+        syntax::rewrite(tree);
+        if self.float_rules().retypes {
+            syntax::unify_values(tree);
+        }
+    }
+
+    /// State from before these rules holds decimals, so its job keeps them.
+    pub(super) fn float_rules(&self) -> FloatRules {
+        FloatRules { retypes: !self.options().get(&options::LEGACY_STATE).unwrap_or_default() }
+    }
+
+    pub(super) fn declared(&self) -> Arc<DeclaredTypes> {
+        DeclaredTypes::of(self.state)
+    }
+
+    pub(super) fn options(&self) -> Arc<Options> {
+        self.state.config().get_extension().unwrap_or_default()
     }
 }

@@ -138,6 +138,13 @@ impl Builtin {
         self
     }
 
+    /// Like [`takes_many`](Self::takes_many), but the last argument may also be absent.
+    pub(crate) fn takes_any_number(mut self, kinds: &[Kind]) -> Self {
+        self.takes =
+            ArgumentRule::Kinds { kinds: kinds.to_vec(), required: kinds.len() - 1, last_repeats: true };
+        self
+    }
+
     /// Sets a custom rule that validates the argument types and returns the types to coerce them to. If the
     /// rule fails, the user sees the function's usage instead of the rule's error.
     pub fn takes_checked(mut self, check: Typing<Vec<DataType>>) -> Self {

@@ -17,6 +17,7 @@ use super::{
     builtin::{Builtin, Family},
     collection, conditional,
     conversion::{self, CastRewrite, NamedCasts},
+    declared::{FIT, TypedCall},
     hash, json, math,
     operators::{self, FlinkOperators},
     relational,
@@ -57,6 +58,9 @@ pub fn register(registry: &mut dyn FunctionRegistry) -> Result<()> {
     for function in temporal::clock_batch_functions() {
         registry.register_udf(function.into_udf())?;
     }
+    for function in TypedCall::ALL {
+        registry.register_udf(function.into_udf())?;
+    }
     for function in conditional::functions() {
         registry.register_udf(function.into_udf())?;
     }
@@ -72,13 +76,15 @@ pub fn register(registry: &mut dyn FunctionRegistry) -> Result<()> {
     for function in window::internal_functions() {
         registry.register_udwf(function)?;
     }
+    registry.register_function_rewrite(Arc::new(collection::NestedRewrite))?;
     registry.register_function_rewrite(Arc::new(CastRewrite))
 }
 
 /// Returns the expression planners for operators, field accesses and constructors. Ours precede DataFusion's,
 /// because the first planner that handles an expression wins.
 pub fn expr_planners() -> Vec<Arc<dyn ExprPlanner>> {
-    let ours: Vec<Arc<dyn ExprPlanner>> = vec![Arc::new(FlinkOperators), Arc::new(NamedCasts)];
+    let ours: Vec<Arc<dyn ExprPlanner>> =
+        vec![Arc::new(FlinkOperators), Arc::new(NamedCasts), Arc::new(collection::NestedSyntax)];
     [ours, SessionStateDefaults::default_expr_planners()].concat()
 }
 
@@ -127,8 +133,8 @@ pub fn find(name: &str) -> Option<FunctionDoc> {
     names().into_iter().find(|function| function.name.eq_ignore_ascii_case(name))
 }
 
-/// The DataFusion functions that `ROW(...)` and `MAP[...]` are rewritten to.
-const CONSTRUCTORS: [&str; 2] = ["named_struct", "make_map"];
+/// The functions that `ROW(...)`, `MAP[...]` and casts are rewritten to.
+const CONSTRUCTORS: [&str; 3] = ["named_struct", "make_map", FIT];
 
 /// Returns whether a query may call the function `name`, ignoring case.
 ///

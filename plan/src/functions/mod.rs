@@ -13,6 +13,7 @@ pub mod reuse;
 pub mod zone;
 pub mod moment;
 pub mod conversion;
+pub mod declared;
 pub mod string;
 pub mod temporal;
 pub mod math;

@@ -51,6 +51,7 @@ use crate::{
     exec::codec,
     hinted::HintPlanner,
     locality::CutAtBlocks,
+    sql_type::result_types,
     target::Target,
     versions::{self, Asking},
     window,
@@ -135,7 +136,7 @@ pub(crate) async fn build_job_graph(request: PlanRequest<'_>) -> Result<JobGraph
         mode: request.mode,
         vertices,
         edges,
-        options: request.options.clone(),
+        options: result_types::record(request.options.clone(), result_columns.as_deref().unwrap_or_default()),
         statement: request.statement.clone(),
         result_columns,
     };

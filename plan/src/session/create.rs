@@ -6,7 +6,6 @@ use thalweg_graph::{RuntimeMode, SqlError, sql_error::SqlErrorCode, table::Colum
 
 use super::{DONE, Outcome, Session};
 use crate::{
-    bind::output_columns,
     catalog::{Catalog, DEFAULT_DATABASE, Database, Entry, Name, View},
     error::PlanError,
     sql::command::{CreateCatalog, CreateDatabase, CreateView, Query},
@@ -37,7 +36,7 @@ impl Session {
     pub(super) async fn view_columns(&self, query: &Query, names: &[Name]) -> Result<Vec<Column>, PlanError> {
         let state = self.state();
         let plan = self.binder(&state, RuntimeMode::Batch).bind_query(query).await?;
-        let mut columns = output_columns(&plan)?;
+        let mut columns = self.binder(&state, RuntimeMode::Batch).declared_columns(&plan)?;
         if let Some(name) = names.first().filter(|_| names.len() != columns.len()) {
             let message =
                 format!("{} columns are named, but the query returns {}", names.len(), columns.len());

@@ -15,7 +15,7 @@ use thalweg_graph::{
 
 use super::{DONE, Outcome, Prepared, Session};
 use crate::{
-    bind::{InsertInto, output_columns},
+    bind::InsertInto,
     catalog::{ColumnKind, Entry, Name, Table, TableColumn, merge_like},
     error::PlanError,
     sql::command::CreateTable,
@@ -122,8 +122,8 @@ impl Session {
         let mode = self.mode(&[query], state)?;
         let plan = self.binder(state, mode).bind_query(query).await?;
         let plan = reordered(plan, &create.column_names)?;
-        let table =
-            Table { columns: merged(&create.table, &output_columns(&plan)?)?, ..create.table.clone() };
+        let columns = self.binder(state, mode).declared_columns(&plan)?;
+        let table = Table { columns: merged(&create.table, &columns)?, ..create.table.clone() };
         self.check(path, &table)?;
         let plan = in_table_order(plan, &table)?;
         let insert = self.binder(state, mode).bind_fill(path, &table, plan, create.replace)?;

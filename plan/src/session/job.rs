@@ -10,7 +10,7 @@ use thalweg_graph::{
 
 use super::{Outcome, Session, set::check_zone};
 use crate::{
-    bind::{InsertInto, output_columns},
+    bind::InsertInto,
     error::PlanError,
     planner::{PlanRequest, Root, RootOutput, build_job_graph, growing},
     sql::command::{Insert, Query},
@@ -77,7 +77,7 @@ impl Session {
         mode: RuntimeMode,
     ) -> Result<Root, PlanError> {
         let plan = self.binder(state, mode).bind_query(query).await?;
-        let columns = output_columns(&plan)?;
+        let columns = self.binder(state, mode).declared_columns(&plan)?;
         let live = mode == RuntimeMode::Streaming && self.has_continuous_result(query, state)?;
         Ok(Root { plan, output: RootOutput::Result { columns, live } })
     }

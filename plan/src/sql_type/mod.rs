@@ -5,6 +5,8 @@
 
 mod arrow;
 mod parse;
+mod limits;
+pub mod result_types;
 
 use std::fmt;
 
@@ -165,7 +167,10 @@ mod tests {
             ("DEC(5,1)", "DECIMAL(5, 1)"),
             ("INTEGER", "INT"),
             ("CHAR", "CHAR(1)"),
-            ("VARCHAR", "VARCHAR(1)"),
+            ("VARCHAR", "STRING"),
+            ("VARBINARY", "BYTES"),
+            ("CHARACTER VARYING(2)", "VARCHAR(2)"),
+            ("MULTISET<DATE>", "MAP<DATE, INT NOT NULL>"),
             ("VARCHAR(2147483647)", "STRING"),
             ("DOUBLE PRECISION", "DOUBLE"),
             ("TIME", "TIME(0)"),

@@ -45,11 +45,12 @@ const NAMES: &[&str] = &[
     "INTERVAL",
     "ARRAY",
     "MAP",
+    "MULTISET",
     "ROW",
 ];
 
 /// Flink types that are not supported.
-const UNSUPPORTED: &[&str] = &["MULTISET", "RAW", "STRUCTURED", "VARIANT", "BITMAP", "UUID", "GEOGRAPHY"];
+const UNSUPPORTED: &[&str] = &["RAW", "STRUCTURED", "VARIANT", "BITMAP", "UUID", "GEOGRAPHY"];
 
 /// The error for a string that does not parse as a SQL type.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
@@ -112,27 +113,26 @@ pub fn next_type(parser: &mut Parser<'_>) -> Result<SqlType, ParserError> {
     parser.next_token();
     let mut sql_type = named_type(parser, &name, token)?;
     // `INT ARRAY` is the postfix form of `ARRAY<INT>`.
-    while take_word(parser, "ARRAY") {
-        sql_type = SqlType::Array(Box::new(Element { sql_type, nullable: true }));
+    loop {
+        sql_type = if take_word(parser, "ARRAY") {
+            SqlType::Array(Box::new(Element { sql_type, nullable: true }))
+        } else if take_word(parser, "MULTISET") {
+            multiset(Element { sql_type, nullable: true })
+        } else {
+            return Ok(sql_type);
+        };
     }
-    Ok(sql_type)
 }
 
 fn named_type(parser: &mut Parser<'_>, name: &str, token: TokenWithSpan) -> Result<SqlType, ParserError> {
     Ok(match name {
         "NULL" => SqlType::Null,
         "BOOLEAN" => SqlType::Boolean,
-        "CHAR" => SqlType::Char(length(parser)?.unwrap_or(1)),
-        "VARCHAR" => length(parser)?.map_or(SqlType::Varchar(1), |length| match u64::from(length) {
-            MAX_LENGTH => SqlType::String,
-            _ => SqlType::Varchar(length),
-        }),
+        "CHAR" | "CHARACTER" if !take_word(parser, "VARYING") => SqlType::Char(length(parser)?.unwrap_or(1)),
+        "CHAR" | "CHARACTER" | "VARCHAR" => length_limit(parser)?.map_or(SqlType::String, SqlType::Varchar),
         "STRING" => SqlType::String,
-        "BINARY" => SqlType::Binary(length(parser)?.unwrap_or(1)),
-        "VARBINARY" => length(parser)?.map_or(SqlType::Varbinary(1), |length| match u64::from(length) {
-            MAX_LENGTH => SqlType::Bytes,
-            _ => SqlType::Varbinary(length),
-        }),
+        "BINARY" if !take_word(parser, "VARYING") => SqlType::Binary(length(parser)?.unwrap_or(1)),
+        "BINARY" | "VARBINARY" => length_limit(parser)?.map_or(SqlType::Bytes, SqlType::Varbinary),
         "BYTES" => SqlType::Bytes,
         "TINYINT" => SqlType::TinyInt,
         "SMALLINT" => SqlType::SmallInt,
@@ -155,6 +155,7 @@ fn named_type(parser: &mut Parser<'_>, name: &str, token: TokenWithSpan) -> Resu
         "INTERVAL" => interval(parser)?,
         "ARRAY" => SqlType::Array(Box::new(single_element(parser)?)),
         "MAP" => map(parser)?,
+        "MULTISET" => multiset(single_element(parser)?),
         "ROW" => row(parser)?,
         _ => return unknown_type(name, &token),
     })
@@ -229,6 +230,11 @@ fn map(parser: &mut Parser<'_>) -> Result<SqlType, ParserError> {
     Ok(SqlType::Map(Box::new(key), Box::new(value)))
 }
 
+/// Arrow has no multiset, so it is a map from each element to its count.
+fn multiset(element: Element) -> SqlType {
+    SqlType::Map(Box::new(element), Box::new(Element { sql_type: SqlType::Int, nullable: false }))
+}
+
 fn row(parser: &mut Parser<'_>) -> Result<SqlType, ParserError> {
     let close = if parser.consume_token(&Token::LParen) {
         Token::RParen
@@ -260,6 +266,11 @@ fn element(parser: &mut Parser<'_>) -> Result<Element, ParserError> {
 
 fn length(parser: &mut Parser<'_>) -> Result<Option<u32>, ParserError> {
     single_parameter(parser, 1, MAX_LENGTH, "a length from 1 to 2147483647")
+}
+
+/// Parses the length of a `VARCHAR` or `VARBINARY`. Returns `None` if it is unbounded.
+fn length_limit(parser: &mut Parser<'_>) -> Result<Option<u32>, ParserError> {
+    Ok(length(parser)?.filter(|length| u64::from(*length) < MAX_LENGTH))
 }
 
 fn time_precision(parser: &mut Parser<'_>) -> Result<Option<u8>, ParserError> {

@@ -6,10 +6,10 @@ use arrow::{
     array::{ArrayRef, Decimal128Array},
     datatypes::{
         DataType, Date32Type, Float32Type, Float64Type, Int8Type, Int16Type, Int32Type, Int64Type,
-        Time32MillisecondType,
+        Time64NanosecondType,
     },
 };
-use chrono::{NaiveDate, NaiveDateTime, NaiveTime, Timelike};
+use chrono::{NaiveDate, NaiveDateTime, NaiveTime};
 use datafusion::common::{Result, plan_err};
 
 use super::{Session, decimal::parse_decimal};
@@ -42,9 +42,9 @@ pub fn cast(column: &ArrayRef, target: &DataType, session: &Session) -> Result<A
         DataType::Float64 => read!(numbers::<Float64Type>, parse_double),
         DataType::Date32 => read!(numbers::<Date32Type>, |text: &str| parse_date(text).map(days_of)),
         DataType::Time32(_) | DataType::Time64(_) => {
-            let times = read!(numbers::<Time32MillisecondType>, |text: &str| {
+            let times = read!(numbers::<Time64NanosecondType>, |text: &str| {
                 let time = parse_time(text.trim())?;
-                Some((time.num_seconds_from_midnight() * 1000 + time.nanosecond() / 1_000_000) as i32)
+                (time - NaiveTime::MIN).num_nanoseconds()
             })?;
             Ok(arrow::compute::cast(&times, target)?)
         }

@@ -4,6 +4,8 @@
 //! of the internal function `cast_to`.
 
 mod decimal;
+mod nested;
+mod fit;
 mod from_text;
 mod number;
 mod rewrite;
@@ -13,23 +15,25 @@ mod to_text;
 use std::sync::Arc;
 
 use arrow::{
-    array::{Array, ArrayRef, AsArray, ListArray, StructArray, new_null_array},
+    array::{Array, ArrayRef, new_null_array},
     compute::CastOptions,
     datatypes::DataType,
 };
 use datafusion::common::{Result, exec_err, plan_err};
 
 use super::{
-    argument::{Call, Kind, slices, texts},
+    argument::{Call, Kind, slices},
     builtin::Builtin,
-    moment::{Moments, timestamps},
+    moment::{Moments, per_second, timestamps},
     zone::Zone,
 };
 use crate::sql_type::SqlType;
 
 pub use decimal::{fits, parse_decimal};
+pub(crate) use fit::fit;
 pub use from_text::{parse_date, parse_timestamp};
 pub use named::NamedCasts;
+pub(crate) use rewrite::cast_parts;
 pub use rewrite::{CastRewrite, cast_expr, needs_own};
 pub use to_text::{Writer, write_double};
 
@@ -39,8 +43,11 @@ pub fn functions() -> Vec<Builtin> {
         Builtin::new("typeof", "TYPEOF(value)", "The SQL type of a value.", type_of).takes(&[Kind::Any]),
         Builtin::internal("cast_to", cast_to).takes(&[Kind::Any, Kind::Any]).returns_by(second),
         Builtin::internal("try_cast_to", try_cast_to).takes(&[Kind::Any, Kind::Any]).returns_by(second),
-        Builtin::internal("cast_char", cast_char).takes(&[Kind::Text, Kind::Integer]),
-        Builtin::internal("cast_varchar", cast_varchar).takes(&[Kind::Text, Kind::Integer]),
+        // Only stored job graphs call these two.
+        Builtin::internal("cast_char", |call| fit_text(call, SqlType::Char))
+            .takes(&[Kind::Text, Kind::Integer]),
+        Builtin::internal("cast_varchar", |call| fit_text(call, SqlType::Varchar))
+            .takes(&[Kind::Text, Kind::Integer]),
     ]
 }
 
@@ -102,44 +109,23 @@ pub fn cast(column: &ArrayRef, target: &DataType, session: &Session) -> Result<A
         return Ok(arrow::compute::cast_with_options(column, target, &options)?);
     }
     if target.is_string() {
-        return to_text(column, target, session);
+        return Ok(arrow::compute::cast(&Writer::of(column, session.zone)?.write_all()?, target)?);
     }
     if source.is_string() {
         return from_text::cast(column, target, session);
     }
     match (source, target) {
-        (DataType::List(_), DataType::List(field)) => {
-            let lists = column.as_list::<i32>();
-            let values = cast(lists.values(), field.data_type(), session)?;
-            let lists = ListArray::try_new(
-                Arc::clone(field),
-                lists.offsets().clone(),
-                values,
-                lists.nulls().cloned(),
-            )?;
-            Ok(Arc::new(lists))
+        _ if source.is_nested() => {
+            nested::map_children(column, target, &|_, child, target| cast(child, target, session))
         }
-        (DataType::Struct(_), DataType::Struct(fields)) => {
-            let rows = column.as_struct();
-            let columns = rows.columns().iter().zip(fields);
-            let columns = columns.map(|(column, field)| cast(column, field.data_type(), session));
-            let columns = columns.collect::<Result<_>>()?;
-            Ok(Arc::new(StructArray::try_new(fields.clone(), columns, rows.nulls().cloned())?))
+        (DataType::Timestamp(_, from), DataType::Timestamp(unit, to)) if from.is_some() == to.is_some() => {
+            Ok(arrow::compute::cast(&fit::cut_fraction(column, per_second(*unit))?, target)?)
         }
         (DataType::Timestamp(..) | DataType::Date32 | DataType::Time32(_) | DataType::Time64(_), _) => {
             from_moment(column, target, session)
         }
         _ => number::cast(column, target),
     }
-}
-
-fn to_text(column: &ArrayRef, target: &DataType, session: &Session) -> Result<ArrayRef> {
-    let writer = Writer::of(column, session.zone)?;
-    let column = texts(column.len(), |row, out| match writer.is_null(row) {
-        true => Ok(None),
-        false => writer.write(row, out).map(Some),
-    })?;
-    Ok(arrow::compute::cast(&column, target)?)
 }
 
 fn from_moment(column: &ArrayRef, target: &DataType, session: &Session) -> Result<ArrayRef> {
@@ -153,27 +139,9 @@ fn from_moment(column: &ArrayRef, target: &DataType, session: &Session) -> Resul
     Ok(arrow::compute::cast(&local, target)?)
 }
 
-fn cast_char(call: &Call) -> Result<ArrayRef> {
-    let (text, length) = (call.text(0)?, call.integers(1)?);
-    texts(call.rows, |row, out| {
-        let (Some(text), Some(length)) = (text.get(row), length.get(row)) else { return Ok(None) };
-        let length = usize::try_from(length).unwrap_or(0);
-        let mut written = 0;
-        out.extend(text.chars().take(length).inspect(|_| written += 1));
-        out.extend(std::iter::repeat_n(' ', length - written));
-        Ok(Some(()))
-    })
-}
-
-fn cast_varchar(call: &Call) -> Result<ArrayRef> {
-    let (text, length) = (call.text(0)?, call.integers(1)?);
-    slices(call.rows, |row| {
-        let both = text.get(row).zip(length.get(row).and_then(|length| usize::try_from(length).ok()));
-        Ok(both.map(|(text, length)| match text.char_indices().nth(length) {
-            Some((end, _)) => &text[..end],
-            None => text,
-        }))
-    })
+fn fit_text(call: &Call, sql_type: fn(u32) -> SqlType) -> Result<ArrayRef> {
+    let length = call.integers(1)?.get(0).and_then(|length| u32::try_from(length).ok());
+    fit(&call.column(0)?, &sql_type(length.unwrap_or(0)))
 }
 
 /// Rejects casts between numbers and temporal types, as Flink does. The error suggests an alternative.

@@ -12,7 +12,7 @@ use datafusion::common::{Result, plan_err};
 use super::decimal::fits;
 use crate::functions::argument::type_name;
 
-/// Casts a numeric or boolean column to an integer, decimal or boolean type.
+/// Casts a numeric or boolean column to another such type.
 pub fn cast(column: &ArrayRef, target: &DataType) -> Result<ArrayRef> {
     let source = column.data_type();
     match target {
@@ -21,6 +21,7 @@ pub fn cast(column: &ArrayRef, target: &DataType) -> Result<ArrayRef> {
             Ok(Arc::new(decimals(column)?.iter().map(|value| value.map(zero)).collect::<BooleanArray>()))
         }
         DataType::Decimal128(precision, scale) => to_decimal(column, *precision, *scale),
+        DataType::Float64 => Ok(to_double(&decimals(column)?)),
         _ if !target.is_integer() => {
             plan_err!("there is no cast from {} to {}", type_name(source), type_name(target))
         }
@@ -38,6 +39,19 @@ fn decimals(column: &ArrayRef) -> Result<Decimal128Array> {
     };
     let wide = arrow::compute::cast(column, &DataType::Decimal128(38, scale))?;
     Ok(wide.as_primitive::<Decimal128Type>().clone())
+}
+
+/// Returns the nearest DOUBLE of each decimal. A division gives it if both operands are exact.
+fn to_double(decimals: &Decimal128Array) -> ArrayRef {
+    const EXACT_POWER_MAX: i32 = 22;
+    let scale = i32::from(decimals.scale());
+    let unit = 10_f64.powi(scale);
+    Arc::new(decimals.unary::<_, Float64Type>(|value| {
+        match scale <= EXACT_POWER_MAX && value.unsigned_abs() >> f64::MANTISSA_DIGITS == 0 {
+            true => value as i64 as f64 / unit,
+            false => format!("{value}e-{scale}").parse().unwrap_or(value as f64 / unit),
+        }
+    }))
 }
 
 fn to_bigint(column: &ArrayRef) -> Result<Int64Array> {

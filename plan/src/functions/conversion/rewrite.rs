@@ -2,7 +2,7 @@
 
 use std::sync::{Arc, LazyLock};
 
-use arrow::datatypes::DataType;
+use arrow::datatypes::{DataType, Field};
 use datafusion::{
     common::{DFSchema, Result, ScalarValue, config::ConfigOptions, tree_node::Transformed},
     logical_expr::{
@@ -62,7 +62,7 @@ impl FunctionRewrite for CastRewrite {
 
 /// Splits a cast, or an equivalent `cast_to` call, into its operand, its target type and whether it is a
 /// `TRY_CAST`.
-fn cast_parts(expr: &Expr) -> Option<(&Expr, DataType, bool)> {
+pub fn cast_parts(expr: &Expr) -> Option<(&Expr, DataType, bool)> {
     match expr {
         Expr::Cast(Cast { expr, field }) => Some((expr, field.data_type().clone(), false)),
         Expr::TryCast(TryCast { expr, field }) => Some((expr, field.data_type().clone(), true)),
@@ -100,13 +100,15 @@ pub fn needs_own(source: &DataType, target: &DataType) -> bool {
         (Dictionary(..), _) | (_, Dictionary(..)) => false,
         _ if source.is_string() => !(target.is_string() || is_binary(target)),
         _ if target.is_string() => true,
-        (List(source), List(target)) => needs_own(source.data_type(), target.data_type()),
+        (List(source), List(target)) => child_needs_own(source, target),
+        (Map(source, _), Map(target, _)) => needs_own(source.data_type(), target.data_type()),
         // Arrow matches struct fields by name, whereas SQL matches them by position.
         (Struct(source), Struct(target)) => {
             source.len() == target.len()
-                && source.iter().zip(target).any(|(source, target)| {
-                    source.name() != target.name() || needs_own(source.data_type(), target.data_type())
-                })
+                && source
+                    .iter()
+                    .zip(target)
+                    .any(|(source, target)| source.name() != target.name() || child_needs_own(source, target))
         }
         (Boolean, _) => target.is_decimal(),
         (_, Boolean) => source.is_decimal(),
@@ -114,12 +116,20 @@ pub fn needs_own(source: &DataType, target: &DataType) -> bool {
         _ if source.is_numeric() && target.is_integer() => true,
         _ if source.is_floating() && target.is_decimal() => true,
         _ if source.is_numeric() && target.is_decimal() => !widens(source, target),
-        (Timestamp(_, from), Timestamp(_, to)) => from.is_some() != to.is_some(),
+        // Arrow rounds twice if a DOUBLE cannot hold the unscaled value.
+        (Decimal128(precision, 1..), Float64) => u32::from(*precision) > f64::DIGITS,
+        // Arrow's cast to a coarser unit rounds up before 1970.
+        (Timestamp(fine, from), Timestamp(coarse, to)) => from.is_some() != to.is_some() || coarse < fine,
         (Timestamp(_, Some(_)), _)
         | (Time32(_) | Time64(_), Timestamp(..))
         | (Date32, Timestamp(_, Some(_))) => true,
         _ => false,
     }
+}
+
+/// Arrow refuses to make a nullable child `NOT NULL`, even if it holds no NULL.
+fn child_needs_own(source: &Field, target: &Field) -> bool {
+    source.is_nullable() && !target.is_nullable() || needs_own(source.data_type(), target.data_type())
 }
 
 fn is_binary(data_type: &DataType) -> bool {

@@ -12,10 +12,13 @@ use arrow::{
 };
 use datafusion::common::{Result, exec_err, plan_err};
 
-use crate::functions::{
-    argument::{Bytes, Text, type_name},
-    moment::{Moments, write_date, write_time, write_timestamp},
-    zone::Zone,
+use crate::{
+    functions::{
+        argument::{Bytes, Text, texts, type_name},
+        moment::{Moments, write_date, write_time, write_timestamp},
+        zone::Zone,
+    },
+    sql_type::SqlType,
 };
 
 /// Formats the values of one column as strings.
@@ -76,6 +79,28 @@ impl Writer {
         Ok(Writer { column: ArrayRef::clone(column), shape })
     }
 
+    /// Shows only as many digits of a second as `declared` has.
+    pub(crate) fn limit_digits(&mut self, declared: &SqlType) {
+        let children: Vec<&mut Writer> = match &mut self.shape {
+            Shape::Time(_, digits) | Shape::Timestamp(_, digits) => {
+                *digits = declared.second_digits().map_or(*digits, usize::from);
+                return;
+            }
+            Shape::List(items) => vec![items],
+            Shape::Map(keys, values) => vec![keys, values],
+            Shape::Row(fields) => fields.iter_mut().collect(),
+            _ => return,
+        };
+        for (child, declared) in children.into_iter().zip(declared.children()) {
+            child.limit_digits(&declared.sql_type);
+        }
+    }
+
+    /// Formats the whole column.
+    pub(crate) fn write_all(&self) -> Result<ArrayRef> {
+        texts(self.column.len(), |row, out| (!self.is_null(row)).then(|| self.write(row, out)).transpose())
+    }
+
     /// Returns whether the value at `row` is NULL.
     pub fn is_null(&self, row: usize) -> bool {
         self.column.is_null(row) || self.column.data_type().is_null()
@@ -110,7 +135,7 @@ impl Writer {
             }
             Shape::Date(moments) => moments.get(row)?.into_iter().for_each(|moment| write_date(moment, out)),
             Shape::Time(moments, digits) => {
-                // Most TIME columns are declared as TIME(0), so print a fraction only if it is not zero.
+                // Flink 2.2 shows no fraction of a TIME, so show one only if it is not zero.
                 moments.get(row)?.into_iter().for_each(|moment| {
                     let whole = chrono::Timelike::nanosecond(&moment) == 0;
                     write_time(moment, if whole { 0 } else { *digits }, out);

@@ -1,10 +1,10 @@
-//! The arithmetic operators that behave differently in Flink and DataFusion: those on decimals, intervals and
-//! times.
+//! The arithmetic operators that behave differently in Flink and DataFusion: those on decimals,
+//! floating-point numbers, intervals and times.
 //!
-//! Integers and floating-point numbers need no changes. In both engines, integer overflow wraps around and
-//! integer division by zero fails.
+//! Integers need no changes. In both engines, overflow wraps around and division by zero fails.
 
 mod decimal;
+mod floats;
 mod interval;
 
 use arrow::datatypes::{DataType, IntervalUnit};
@@ -19,6 +19,8 @@ use datafusion::{
 use sqlparser::ast::BinaryOperator;
 
 use super::{argument::Kind, builtin::Builtin, temporal};
+
+pub use floats::FloatRules;
 
 /// Returns the internal functions that replace operators.
 pub fn functions() -> Vec<Builtin> {

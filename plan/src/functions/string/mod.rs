@@ -1,8 +1,11 @@
 //! The definitions of the string functions. The submodules hold the kernels.
 
 mod bytes;
+mod digits;
 mod edit;
 mod inet;
+mod java_regex;
+mod sql_pattern;
 mod pad;
 mod position;
 mod predicate;
@@ -20,6 +23,8 @@ use super::{
     builtin::Builtin,
     reuse::Reused,
 };
+
+pub(crate) use sql_pattern::write_like_pattern;
 
 /// Returns DataFusion's string functions that already behave like Flink's.
 pub fn reused() -> Vec<Reused> {
@@ -163,7 +168,15 @@ fn texts() -> Vec<Builtin> {
             "Formats the values with a Java `Formatter` format string.",
             printf::printf,
         )
-        .takes_many(&[Text, Any]),
+        .takes_any_number(&[Text, Any]),
+        // The binder supplies the name as the argument.
+        Builtin::new(
+            "current_database",
+            "CURRENT_DATABASE()",
+            "The name of the session's current database.",
+            edit::concat,
+        )
+        .takes(&[Text]),
     ]
 }
 
@@ -245,7 +258,10 @@ fn regular_expressions() -> Vec<Builtin> {
             regexp::substr,
         )
         .takes(&[Text, Text]),
-        Builtin::internal("similar_to", regexp::similar_to).takes(&[Text, Text]).returns(DataType::Boolean),
+        Builtin::internal("similar_to", regexp::similar_to)
+            .takes_at_least(2, &[Text, Text, Text])
+            .returns(DataType::Boolean),
+        Builtin::internal("like_pattern", sql_pattern::like_pattern).takes(&[Text, Text]),
     ]
 }
 

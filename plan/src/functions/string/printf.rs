@@ -1,18 +1,23 @@
 //! `PRINTF`. It supports the conversions of Java's `Formatter` that apply to SQL values
-//! (`%s %d %x %X %o %f %e %c %b %n %%`), with flags, width and precision.
+//! (`%s %d %x %o %f %e %g %c %b %n %%`), with argument indexes, flags, width and precision.
 
-use std::fmt::Write;
+use std::iter::repeat_n;
 
 use arrow::{
-    array::{Array, ArrayRef},
+    array::{Array, ArrayRef, AsArray, StringViewArray},
     datatypes::DataType,
 };
-use datafusion::common::{
-    Result,
-    cast::{as_float64_array, as_int64_array, as_string_view_array},
+use datafusion::common::Result;
+
+use super::digits::Digits;
+use crate::functions::{
+    argument::{Call, texts},
+    conversion::Writer,
+    zone::Zone,
 };
 
-use crate::functions::argument::{Call, texts};
+/// A longer result is NULL, so that a width or precision in the data cannot exhaust the memory.
+const RESULT_BYTES_MAX: usize = 1 << 20;
 
 /// Implements `PRINTF(format, value, ...)`. Returns NULL if the format does not match the values.
 pub fn printf(call: &Call) -> Result<ArrayRef> {
@@ -20,188 +25,158 @@ pub fn printf(call: &Call) -> Result<ArrayRef> {
     let values =
         (1..call.count()).map(|index| Values::of(&call.column(index)?)).collect::<Result<Vec<_>>>()?;
     texts(call.rows, |row, out| {
-        let Some(format) = format.get(row) else { return Ok(None) };
-        Ok(write_format(format, &values, row, out))
+        Ok(format.get(row).and_then(|format| write_format(format, &values, row, out)))
     })
 }
 
-/// An argument column cast to strings and, if its type allows, to integers or doubles.
+/// An argument column as strings, with its original type.
 struct Values {
-    text: ArrayRef,
-    integer: Option<ArrayRef>,
-    real: Option<ArrayRef>,
+    text: StringViewArray,
+    data_type: DataType,
 }
 
 impl Values {
     fn of(column: &ArrayRef) -> Result<Self> {
-        let given = column.data_type();
-        let cast = |to| arrow::compute::cast(column, &to);
-        Ok(Values {
-            text: cast(DataType::Utf8View)?,
-            integer: given.is_integer().then(|| cast(DataType::Int64)).transpose()?,
-            real: (given.is_floating() || given.is_decimal()).then(|| cast(DataType::Float64)).transpose()?,
-        })
-    }
-
-    fn text(&self, row: usize) -> Option<&str> {
-        let column = as_string_view_array(&self.text).ok()?;
-        Some(if column.is_null(row) { "null" } else { column.value(row) })
-    }
-
-    fn is_null(&self, row: usize) -> bool {
-        self.text.is_null(row)
+        let text = match column.data_type().is_floating() {
+            true => Writer::of(column, Zone::UTC)?.write_all()?,
+            false => arrow::compute::cast(column, &DataType::Utf8View)?,
+        };
+        Ok(Values { text: text.as_string_view().clone(), data_type: column.data_type().clone() })
     }
 }
 
-/// The options of one format specifier, `%[flags][width][.precision]conversion`.
-#[derive(Default)]
-struct Directive {
-    left: bool,
-    zero: bool,
-    plus: bool,
-    group: bool,
-    width: usize,
-    precision: Option<usize>,
-}
-
-fn write_format(format: &str, values: &[Values], row: usize, out: &mut String) -> Option<()> {
-    let mut rest = format.chars().peekable();
-    let mut next = values.iter();
-    while let Some(character) = rest.next() {
-        if character != '%' {
-            out.push(character);
-            continue;
-        }
-        let mut directive = Directive::default();
-        while let Some(flag) = rest.next_if(|c| matches!(c, '-' | '0' | '+' | ',')) {
-            match flag {
-                '-' => directive.left = true,
-                '0' => directive.zero = true,
-                '+' => directive.plus = true,
-                _ => directive.group = true,
+fn write_format(mut format: &str, values: &[Values], row: usize, out: &mut String) -> Option<()> {
+    let (mut unused, mut previous) = (values.iter(), None);
+    while let Some((literal, rest)) = format.split_once('%') {
+        out.push_str(literal);
+        let (directive, rest) = Directive::parse(rest)?;
+        format = rest;
+        let text = match directive.conversion {
+            '%' => "%".to_owned(),
+            'n' => "\n".to_owned(),
+            _ => {
+                let column: &Values = match directive.index {
+                    _ if directive.has('<') => previous?,
+                    Some(index) => values.get(index.checked_sub(1)?)?,
+                    None => unused.next()?,
+                };
+                previous = Some(column);
+                directive
+                    .format(column.text.is_valid(row).then(|| column.text.value(row)), &column.data_type)?
             }
-        }
-        while let Some(digit) = rest.next_if(char::is_ascii_digit) {
-            directive.width = directive.width * 10 + digit.to_digit(10)? as usize;
-        }
-        if rest.next_if_eq(&'.').is_some() {
-            let mut precision = 0;
-            while let Some(digit) = rest.next_if(char::is_ascii_digit) {
-                precision = precision * 10 + digit.to_digit(10)? as usize;
-            }
-            directive.precision = Some(precision);
-        }
-        match rest.next()? {
-            '%' => out.push('%'),
-            'n' => out.push('\n'),
-            conversion => directive.write(conversion, next.next()?, row, out)?,
-        }
-        if out.len() > 1 << 20 {
+        };
+        directive.pad(&text, out);
+        if out.len() > RESULT_BYTES_MAX {
             return None;
         }
     }
+    out.push_str(format);
     Some(())
 }
 
-impl Directive {
-    fn write(&self, conversion: char, value: &Values, row: usize, out: &mut String) -> Option<()> {
-        let mut text = String::new();
-        let integer = || as_int64_array(value.integer.as_ref()?).ok().map(|column| column.value(row));
-        let real = || as_float64_array(value.real.as_ref()?).ok().map(|column| column.value(row));
-        match conversion {
-            's' | 'S' => text.extend(value.text(row)?.chars().take(self.precision.unwrap_or(usize::MAX))),
-            'b' | 'B' => text.push_str(if value.is_null(row) { "false" } else { value.text(row)? }),
-            _ if value.is_null(row) => text.push_str("null"),
-            'd' => self.write_integer(integer()?, &mut text),
-            'x' | 'X' => write!(text, "{:x}", integer()?).ok()?,
-            'o' => write!(text, "{:o}", integer()?).ok()?,
-            'c' => text.push(char::from_u32(u32::try_from(integer()?).ok()?)?),
-            'f' => self.write_signed(
-                real()?,
-                format!("{:.*}", self.precision.unwrap_or(6), real()?.abs()),
-                &mut text,
-            ),
-            'e' | 'E' => {
-                self.write_signed(real()?, scientific(real()?.abs(), self.precision.unwrap_or(6)), &mut text)
+/// One format specifier, `%[index$][flags][width][.precision]conversion`.
+struct Directive<'a> {
+    index: Option<usize>,
+    flags: &'a str,
+    width: usize,
+    precision: Option<usize>,
+    conversion: char,
+}
+
+impl<'a> Directive<'a> {
+    /// Parses the text after a `%`, and returns the rest of it too.
+    fn parse(text: &'a str) -> Option<(Self, &'a str)> {
+        let number = |digits: &str| digits.parse().ok().filter(|number| *number <= RESULT_BYTES_MAX);
+        let (end, conversion) = text.char_indices().find(|(_, c)| c.is_ascii_alphabetic() || *c == '%')?;
+        let (index, options) = match text[..end].split_once('$') {
+            Some((index, options)) => (Some(number(index)?), options),
+            None => (None, &text[..end]),
+        };
+        let (options, precision) = match options.split_once('.') {
+            Some((options, precision)) => (options, Some(number(precision)?)),
+            None => (options, None),
+        };
+        let (flags, width) =
+            options.split_at(options.find(|c| !"-#+ 0,(<".contains(c)).unwrap_or(options.len()));
+        let width = if width.is_empty() { 0 } else { number(width)? };
+        Some((Self { index, flags, width, precision, conversion }, &text[end + 1..]))
+    }
+
+    fn has(&self, flag: char) -> bool {
+        self.flags.contains(flag)
+    }
+
+    fn format(&self, value: Option<&str>, data_type: &DataType) -> Option<String> {
+        let cut = |text: &str| text.chars().take(self.precision.unwrap_or(usize::MAX)).collect::<String>();
+        let text = match (self.conversion, value) {
+            ('b' | 'B', None) => cut("false"),
+            ('b' | 'B', Some(_)) if *data_type != DataType::Boolean => cut("true"),
+            (_, None) => cut("null"),
+            ('s' | 'S' | 'b' | 'B', Some(value)) => cut(value),
+            (_, Some(value)) if data_type.is_integer() => {
+                self.integer(value, data_type.primitive_width()?)?
             }
+            (_, Some(value)) if data_type.is_numeric() => self.real(value, data_type)?,
             _ => return None,
-        }
-        if conversion.is_ascii_uppercase() {
-            text = text.to_uppercase();
-        }
-        self.pad(&text, out);
-        Some(())
+        };
+        Some(if self.conversion.is_ascii_uppercase() { text.to_uppercase() } else { text })
     }
 
-    fn write_integer(&self, value: i64, text: &mut String) {
-        let digits = value.unsigned_abs().to_string();
-        let sign = if value < 0 {
-            "-"
-        } else if self.plus {
-            "+"
-        } else {
-            ""
-        };
-        text.push_str(sign);
-        text.push_str(&if self.group { grouped(&digits) } else { digits });
+    fn integer(&self, value: &str, bytes: usize) -> Option<String> {
+        let bits = value.parse::<i64>().ok()?.cast_unsigned() & (u64::MAX >> (64 - 8 * bytes));
+        let radix = |prefix| if self.has('#') { prefix } else { "" };
+        Some(match self.conversion {
+            'd' => self.signed(value, value.trim_start_matches('-')),
+            'x' | 'X' => self.zero_filled(radix("0x"), &format!("{bits:x}"), ""),
+            'o' => self.zero_filled(radix("0"), &format!("{bits:o}"), ""),
+            'c' | 'C' => char::from_u32(value.parse().ok()?)?.into(),
+            _ => return None,
+        })
     }
 
-    fn write_signed(&self, value: f64, digits: String, text: &mut String) {
-        let sign = if value.is_sign_negative() {
-            "-"
-        } else if self.plus {
-            "+"
-        } else {
-            ""
+    fn real(&self, value: &str, data_type: &DataType) -> Option<String> {
+        let precision = self.precision.unwrap_or(6) as i64;
+        let digits = match data_type {
+            DataType::Float32 => Digits::parse(&format!("{:E}", f64::from(value.parse::<f32>().ok()?))),
+            _ => Digits::parse(value),
         };
-        text.push_str(sign);
-        match digits.split_once('.') {
-            Some((integer, fraction)) if self.group => {
-                text.push_str(&grouped(integer));
-                text.push('.');
-                text.push_str(fraction);
-            }
-            _ => text.push_str(&digits),
+        let digits = match self.conversion {
+            'f' => digits.map(|digits| digits.fixed(precision)),
+            'e' | 'E' => digits.map(|digits| digits.scientific(precision)),
+            'g' | 'G' => digits.map(|digits| digits.general(precision.max(1))),
+            _ => return None,
+        };
+        Some(digits.map_or_else(|| value.to_owned(), |digits| self.signed(value, &digits)))
+    }
+
+    /// Groups `digits` and gives them the sign of `value`.
+    fn signed(&self, value: &str, digits: &str) -> String {
+        let (before, after) = match value.starts_with('-') {
+            true if self.has('(') => ("(", ")"),
+            true => ("-", ""),
+            false if self.has('+') => ("+", ""),
+            false if self.has(' ') => (" ", ""),
+            false => ("", ""),
+        };
+        let mut digits = digits.to_owned();
+        if self.has(',') {
+            let whole = digits.find(['.', 'e']).unwrap_or(digits.len());
+            (1..whole).rev().skip(2).step_by(3).for_each(|at| digits.insert(at, ','));
         }
+        self.zero_filled(before, &digits, after)
+    }
+
+    fn zero_filled(&self, before: &str, digits: &str, after: &str) -> String {
+        let width = if self.has('0') && !self.has('-') { self.width } else { 0 };
+        let zeros = "0".repeat(width.saturating_sub(before.len() + digits.len() + after.len()));
+        [before, &zeros, digits, after].concat()
     }
 
     fn pad(&self, text: &str, out: &mut String) {
-        let missing = self.width.saturating_sub(text.chars().count());
-        let (sign, digits) = text.split_at(usize::from(text.starts_with(['-', '+'])));
-        match (self.left, self.zero) {
-            (true, _) => {
-                out.push_str(text);
-                out.extend(std::iter::repeat_n(' ', missing));
-            }
-            (false, true) => {
-                out.push_str(sign);
-                out.extend(std::iter::repeat_n('0', missing));
-                out.push_str(digits);
-            }
-            (false, false) => {
-                out.extend(std::iter::repeat_n(' ', missing));
-                out.push_str(text);
-            }
+        let spaces = repeat_n(' ', self.width.saturating_sub(text.chars().count()));
+        match self.has('-') {
+            true => out.extend(text.chars().chain(spaces)),
+            false => out.extend(spaces.chain(text.chars())),
         }
     }
-}
-
-fn grouped(digits: &str) -> String {
-    let first = digits.len() % 3;
-    let mut text = digits[..first].to_owned();
-    for (index, digit) in digits[first..].chars().enumerate() {
-        if index % 3 == 0 && !text.is_empty() {
-            text.push(',');
-        }
-        text.push(digit);
-    }
-    text
-}
-
-/// Formats in scientific notation like Java, whose exponent has a sign and at least two digits.
-fn scientific(value: f64, precision: usize) -> String {
-    let text = format!("{value:.precision$e}");
-    let (mantissa, exponent) = text.split_once('e').unwrap_or((&text, "0"));
-    let exponent: i32 = exponent.parse().unwrap_or(0);
-    format!("{mantissa}e{}{:02}", if exponent < 0 { '-' } else { '+' }, exponent.abs())
 }

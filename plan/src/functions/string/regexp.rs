@@ -1,5 +1,4 @@
-//! The regular expression functions. Flink uses Java's regex engine. We use `fancy_regex`, which has the same
-//! syntax for common features, including lookaround and backreferences.
+//! The regular expression functions. Their regexes have Java's syntax, which `java_regex` translates.
 
 use std::sync::Arc;
 
@@ -10,7 +9,11 @@ use arrow::{
 use datafusion::common::{DataFusionError, Result, exec_datafusion_err};
 use fancy_regex::Regex;
 
-use super::split::text_item;
+use super::{
+    java_regex::{self, LINE_ENDS, Lines, find_all, resume_at},
+    split::text_item,
+    sql_pattern::{escape_character, similar_regex},
+};
 use crate::functions::argument::{Call, Text, booleans, numbers, slices, texts};
 
 /// Implements `REGEXP_REPLACE(string, regex, replacement)`. Returns NULL if the regex is malformed.
@@ -19,13 +22,13 @@ pub fn replace(call: &Call) -> Result<ArrayRef> {
     let mut patterns = Patterns::new(call.text(1)?);
     texts(call.rows, |row, out| {
         let (Some(text), Some(replacement)) = (text.get(row), replacement.get(row)) else { return Ok(None) };
-        let Some(regex) = patterns.get(row) else { return Ok(None) };
+        let Some(regex) = patterns.for_text(row, text) else { return Ok(None) };
         let mut copied = 0;
-        for found in regex.find_iter(text) {
+        for found in find_all(regex, text) {
             let found = found.map_err(failed)?;
-            out.push_str(&text[copied..found.start()]);
+            out.push_str(&text[copied..found.start]);
             out.push_str(replacement);
-            copied = found.end();
+            copied = found.end;
         }
         out.push_str(&text[copied..]);
         Ok(Some(()))
@@ -40,7 +43,9 @@ pub fn extract(call: &Call) -> Result<ArrayRef> {
     slices(call.rows, |row| {
         let group = group.as_ref().map_or(Some(0), |group| group.get(row));
         let (Some(text), Some(group)) = (text.get(row), group) else { return Ok(None) };
-        let (Some(regex), Ok(group)) = (patterns.get(row), usize::try_from(group)) else { return Ok(None) };
+        let (Some(regex), Ok(group)) = (patterns.for_text(row, text), usize::try_from(group)) else {
+            return Ok(None);
+        };
         let captures = regex.captures(text).map_err(failed)?;
         Ok(captures.and_then(|captures| captures.get(group)).map(|found| found.as_str()))
     })
@@ -55,15 +60,18 @@ pub fn extract_all(call: &Call) -> Result<ArrayRef> {
     for row in 0..call.rows {
         let group = group.as_ref().map_or(Some(1), |group| group.get(row));
         let group = group.and_then(|group| usize::try_from(group).ok());
-        let found = match (text.get(row), patterns.get(row), group) {
+        let found = match (text.get(row), patterns.for_text(row, text.get(row).unwrap_or_default()), group) {
             (Some(text), Some(regex), Some(group)) if group < regex.captures_len() => {
                 Some((text, regex, group))
             }
             _ => None,
         };
         if let Some((text, regex, group)) = found {
-            for captures in regex.captures_iter(text) {
-                let captures = captures.map_err(failed)?;
+            let mut from = Some(0);
+            while let Some(start) = from
+                && let Some(captures) = regex.captures_from_pos(text, start).map_err(failed)?
+            {
+                from = captures.get(0).and_then(|found| resume_at(text, &found.range()));
                 lists.values().append_option(captures.get(group).map(|found| found.as_str()));
             }
         }
@@ -78,7 +86,7 @@ pub fn matches(call: &Call) -> Result<ArrayRef> {
     let mut patterns = Patterns::new(pattern);
     booleans(call.rows, |row| {
         let (Some(text), Some(source)) = (text.get(row), pattern.get(row)) else { return Ok(None) };
-        match patterns.get(row).filter(|_| !source.is_empty()) {
+        match patterns.for_text(row, text).filter(|_| !source.is_empty()) {
             Some(regex) => regex.is_match(text).map(Some).map_err(failed),
             None => Ok(Some(false)),
         }
@@ -90,8 +98,9 @@ pub fn count(call: &Call) -> Result<ArrayRef> {
     let text = call.text(0)?;
     let mut patterns = Patterns::new(call.text(1)?);
     numbers::<Int32Type>(call.rows, |row| {
-        let (Some(text), Some(regex)) = (text.get(row), patterns.get(row)) else { return Ok(None) };
-        let count = regex.find_iter(text).try_fold(0, |count, found| found.map(|_| count + 1));
+        let Some(text) = text.get(row) else { return Ok(None) };
+        let Some(regex) = patterns.for_text(row, text) else { return Ok(None) };
+        let count = find_all(regex, text).try_fold(0, |count, found| found.map(|_| count + 1));
         count.map(Some).map_err(failed)
     })
 }
@@ -101,7 +110,8 @@ pub fn instr(call: &Call) -> Result<ArrayRef> {
     let text = call.text(0)?;
     let mut patterns = Patterns::new(call.text(1)?);
     numbers::<Int32Type>(call.rows, |row| {
-        let (Some(text), Some(regex)) = (text.get(row), patterns.get(row)) else { return Ok(None) };
+        let Some(text) = text.get(row) else { return Ok(None) };
+        let Some(regex) = patterns.for_text(row, text) else { return Ok(None) };
         let found = regex.find(text).map_err(failed)?;
         Ok(Some(found.map_or(0, |found| text[..found.start()].chars().count() as i32 + 1)))
     })
@@ -112,19 +122,21 @@ pub fn substr(call: &Call) -> Result<ArrayRef> {
     let text = call.text(0)?;
     let mut patterns = Patterns::new(call.text(1)?);
     slices(call.rows, |row| {
-        let (Some(text), Some(regex)) = (text.get(row), patterns.get(row)) else { return Ok(None) };
+        let Some(text) = text.get(row) else { return Ok(None) };
+        let Some(regex) = patterns.for_text(row, text) else { return Ok(None) };
         Ok(regex.find(text).map_err(failed)?.map(|found| found.as_str()))
     })
 }
 
-/// Implements `string SIMILAR TO pattern`. The pattern must match the whole string.
+/// Implements `string SIMILAR TO pattern [ESCAPE escape]`. The pattern must match the whole string.
 pub fn similar_to(call: &Call) -> Result<ArrayRef> {
     let (text, pattern) = (call.text(0)?, call.text(1)?);
+    let escape = escape_character(call, 2)?;
     let mut compiled: Option<(&str, Regex)> = None;
     booleans(call.rows, |row| {
         let (Some(text), Some(source)) = (text.get(row), pattern.get(row)) else { return Ok(None) };
         if compiled.as_ref().is_none_or(|(known, _)| *known != source) {
-            let regex = Regex::new(&from_sql_pattern(source));
+            let regex = java_regex::compile(&similar_regex(source, escape)?, Lines::One);
             let regex = regex
                 .map_err(|error| exec_datafusion_err!("malformed SIMILAR TO pattern '{source}': {error}"))?;
             compiled = Some((source, regex));
@@ -134,49 +146,36 @@ pub fn similar_to(call: &Call) -> Result<ArrayRef> {
     })
 }
 
-/// Translates a `SIMILAR TO` pattern, with its `%` and `_` wildcards, into an anchored regex.
-fn from_sql_pattern(pattern: &str) -> String {
-    let mut regex = String::from("(?s)^(?:");
-    let mut in_class = false;
-    for character in pattern.chars() {
-        in_class = match character {
-            '[' => true,
-            ']' => false,
-            _ => in_class,
-        };
-        match character {
-            '%' if !in_class => regex.push_str(".*"),
-            '_' if !in_class => regex.push('.'),
-            '.' | '^' | '$' | '\\' if !in_class => {
-                regex.push('\\');
-                regex.push(character);
-            }
-            _ => regex.push(character),
-        }
-    }
-    regex.push_str(")$");
-    regex
-}
-
 /// Compiles a regex argument and caches the last result, because the argument is almost always a constant.
 pub struct Patterns<'a> {
     sources: Text<'a>,
-    compiled: Option<(&'a str, Option<Regex>)>,
+    /// One entry for each kind of [`Lines`].
+    compiled: [Option<(&'a str, Option<Regex>)>; 2],
 }
 
 impl<'a> Patterns<'a> {
     /// Creates an empty cache for the patterns in `sources`.
     pub fn new(sources: Text<'a>) -> Self {
-        Self { sources, compiled: None }
+        Self { sources, compiled: [None, None] }
     }
 
     /// Returns the compiled regex for `row`, or `None` if it is NULL or malformed.
     pub fn get(&mut self, row: usize) -> Option<&Regex> {
-        let source = self.sources.get(row)?;
-        if self.compiled.as_ref().is_none_or(|(known, _)| *known != source) {
-            self.compiled = Some((source, Regex::new(source).ok()));
+        self.compile(row, Lines::Many)
+    }
+
+    /// Like [`get`](Self::get), but returns a faster regex if that gives the same matches in `text`.
+    fn for_text(&mut self, row: usize, text: &str) -> Option<&Regex> {
+        let sees_line_ends = self.sources.get(row)?.contains('$') && text.contains(LINE_ENDS);
+        self.compile(row, if sees_line_ends { Lines::Many } else { Lines::One })
+    }
+
+    fn compile(&mut self, row: usize, lines: Lines) -> Option<&Regex> {
+        let (source, compiled) = (self.sources.get(row)?, &mut self.compiled[lines as usize]);
+        if compiled.as_ref().is_none_or(|(known, _)| *known != source) {
+            *compiled = Some((source, java_regex::compile(source, lines).ok()));
         }
-        self.compiled.as_ref().and_then(|(_, regex)| regex.as_ref())
+        compiled.as_ref().and_then(|(_, regex)| regex.as_ref())
     }
 }
 

@@ -8,7 +8,10 @@ use arrow::{
 };
 use datafusion::common::Result;
 
-use super::regexp::{Patterns, failed};
+use super::{
+    java_regex,
+    regexp::{Patterns, failed},
+};
 use crate::functions::argument::{Call, Text, slices};
 
 /// Returns the Arrow type of `ARRAY<STRING>`.
@@ -29,7 +32,7 @@ pub fn text_map() -> DataType {
     DataType::Map(Arc::new(Field::new("entries", entries, false)), false)
 }
 
-/// Implements `SPLIT_INDEX(string, delimiter, index)`. Returns NULL if the string or the delimiter is empty.
+/// Implements `SPLIT_INDEX(string, delimiter, index)`. An empty delimiter splits at white space.
 pub fn split_index(call: &Call) -> Result<ArrayRef> {
     let (text, index) = (call.text(0)?, call.integers(2)?);
     let delimiters = Delimiters::of(call)?;
@@ -39,8 +42,11 @@ pub fn split_index(call: &Call) -> Result<ArrayRef> {
         else {
             return Ok(None);
         };
-        let index = usize::try_from(index).ok().filter(|_| !delimiter.is_empty() && !text.is_empty());
-        Ok(index.and_then(|index| text.split(delimiter).nth(index)))
+        let index = usize::try_from(index).ok().filter(|_| !text.is_empty());
+        Ok(index.and_then(|index| match delimiter {
+            "" => text.split(char::is_whitespace).nth(index),
+            _ => text.split(delimiter).nth(index),
+        }))
     })
 }
 
@@ -76,13 +82,13 @@ pub fn split(call: &Call) -> Result<ArrayRef> {
     for row in 0..call.rows {
         let both = text.get(row).zip(delimiter.get(row));
         match both {
+            None | Some(("", _)) => {}
             Some((text, "")) => text.char_indices().for_each(|(start, character)| {
                 lists.values().append_value(&text[start..start + character.len_utf8()]);
             }),
             Some((text, delimiter)) => {
                 text.split(delimiter).for_each(|part| lists.values().append_value(part));
             }
-            None => {}
         }
         lists.append(both.is_some());
     }
@@ -105,10 +111,11 @@ pub fn str_to_map(call: &Call) -> Result<ArrayRef> {
             continue;
         };
         let mut entries: Vec<(&str, Option<&str>)> = vec![];
-        for pair in pairs.split(text).filter(|pair| pair.as_ref().map_or(true, |pair| !pair.is_empty())) {
-            let mut parts = key_values.splitn(pair.map_err(failed)?, 2);
-            let key = parts.next().transpose().map_err(failed)?.unwrap_or_default();
-            let value = parts.next().transpose().map_err(failed)?;
+        let mut pairs = java_regex::split(pairs, text, usize::MAX).map_err(failed)?;
+        while pairs.pop_if(|pair| pair.is_empty()).is_some() {}
+        for pair in pairs {
+            let parts = java_regex::split(key_values, pair, 2).map_err(failed)?;
+            let (key, value) = (parts[0], parts.get(1).copied());
             match entries.iter_mut().find(|(known, _)| *known == key) {
                 Some(entry) => entry.1 = value,
                 None => entries.push((key, value)),

@@ -2,7 +2,7 @@
 //! follows the number of fractional digits.
 
 use sqlparser::ast::{
-    CastKind, DataType, ExactNumberInfo, Expr, TypedString, Value, ValueWithSpan, WindowFrame,
+    CastKind, DataType, ExactNumberInfo, Expr, Ident, TypedString, Value, ValueWithSpan, WindowFrame,
     WindowFrameBound,
 };
 
@@ -48,15 +48,28 @@ pub fn untype_frame(frame: &mut WindowFrame) {
     }
 }
 
-/// Converts a literal such as `TIMESTAMP '2020-01-05 10:11:12.5'` into a cast with a precision from 3 to 9.
-pub fn timestamp(literal: &TypedString) -> Option<Expr> {
-    let DataType::Timestamp(None, zone) = &literal.data_type else { return None };
+/// Converts a literal such as `TIMESTAMP '2020-01-05 10:11:12.5'` or `TIME '10:11:12'` into a cast.
+pub fn time(literal: &TypedString) -> Option<Expr> {
     let Value::SingleQuotedString(text) = &literal.value.value else { return None };
-    let digits = text.trim().rsplit_once('.').map_or(0, |(_, fraction)| fraction.len() as u64);
-    let precision = if digits <= 3 { 3 } else { digits.min(9) };
-    Some(cast(Expr::Value(literal.value.clone()), DataType::Timestamp(Some(precision), *zone)))
+    let data_type = match literal.data_type {
+        DataType::Timestamp(digits, zone) => DataType::Timestamp(digits.or(Some(second_digits(text))), zone),
+        DataType::Time(digits, zone) => DataType::Time(digits.or(Some(second_digits(text))), zone),
+        _ => return None,
+    };
+    Some(cast(Expr::Value(literal.value.clone()), data_type))
 }
 
-fn cast(expr: Expr, data_type: DataType) -> Expr {
+/// Converts the text of a `TIMESTAMP WITH LOCAL TIME ZONE` literal into a cast.
+pub fn instant(written: String) -> Expr {
+    let (name, digits) = (vec![Ident::new("TIMESTAMP_LTZ")], second_digits(&written).to_string());
+    cast(text(written), DataType::Custom(name.into(), vec![digits]))
+}
+
+fn second_digits(text: &str) -> u64 {
+    text.trim().rsplit_once('.').map_or(0, |(_, fraction)| fraction.len().min(9) as u64)
+}
+
+/// Builds a `CAST`.
+pub fn cast(expr: Expr, data_type: DataType) -> Expr {
     Expr::Cast { kind: CastKind::Cast, expr: Box::new(expr), data_type, array: false, format: None }
 }

@@ -8,7 +8,9 @@
 mod interval;
 mod json;
 mod literal;
+mod cast;
 mod parse;
+mod rows;
 mod rewrite;
 
 use sqlparser::ast::{
@@ -16,8 +18,11 @@ use sqlparser::ast::{
     Value,
 };
 
+pub(crate) use cast::{sql_type, unify_values};
 pub use parse::{parse_infix, parse_prefix};
+pub(crate) use rewrite::name_database;
 pub use rewrite::{rewrite, rewrite_expr};
+pub(crate) use rows::{row, row_fields};
 
 /// Builds a function call with positional arguments.
 fn call(name: &str, arguments: impl IntoIterator<Item = Expr>) -> Expr {

@@ -9,7 +9,8 @@ use sqlparser::{
     tokenizer::Token,
 };
 
-use super::{call, json, text};
+use super::{call, json, literal, text};
+use crate::words::take_words;
 
 const JSON_FUNCTIONS: [&str; 7] = [
     "JSON_EXISTS",
@@ -21,7 +22,8 @@ const JSON_FUNCTIONS: [&str; 7] = [
     "JSON_ARRAYAGG",
 ];
 
-/// Parses an expression that starts with `CASE`, `POSITION`, `TRIM`, `MAP[` or a SQL/JSON function name.
+/// Parses an expression that starts with `CASE`, `POSITION`, `TRIM`, `MAP[`, `TIMESTAMP WITH` or a SQL/JSON
+/// function name.
 pub fn parse_prefix(parser: &mut Parser) -> Option<Result<Expr, ParserError>> {
     let [first, second] = parser.peek_tokens();
     let Token::Word(word) = first else { return None };
@@ -31,6 +33,9 @@ pub fn parse_prefix(parser: &mut Parser) -> Option<Result<Expr, ParserError>> {
     let name = word.value.to_ascii_uppercase();
     if word.keyword == Keyword::CASE {
         return Some(case(parser));
+    }
+    if take_words(parser, &["TIMESTAMP", "WITH", "LOCAL", "TIME", "ZONE"]) {
+        return Some(parser.parse_literal_string().map(literal::instant));
     }
     match second {
         Token::LParen if JSON_FUNCTIONS.contains(&name.as_str()) => {

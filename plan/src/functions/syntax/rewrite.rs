@@ -7,19 +7,35 @@ use sqlparser::ast::{
     BinaryOperator, CastKind, CeilFloorKind, DataType, DateTimeField, Expr, Function, FunctionArg,
     FunctionArgExpr, FunctionArguments, GroupByExpr, Ident, LimitClause, ObjectName, OrderByKind, Query,
     Select, TrimWhereField, UnaryOperator, Value, ValueWithSpan, VisitMut, VisitorMut, WindowType,
+    visit_expressions_mut,
 };
 
-use super::{as_text, call, interval, literal, text};
-use crate::sql_type::SqlType;
+use super::{as_text, call, cast, interval, literal, text};
+use crate::functions::string::write_like_pattern;
 
 /// Rewrites every expression in a statement or query.
 pub fn rewrite<T: VisitMut>(tree: &mut T) {
     let _: ControlFlow<()> = tree.visit(&mut Rewriter);
+    let _: ControlFlow<()> = tree.visit(&mut super::rows::RowRewriter);
 }
 
 /// Rewrites a standalone expression, such as the definition of a computed column.
 pub fn rewrite_expr(expr: &mut Expr) {
     rewrite(expr);
+}
+
+/// Passes the name of the current database to each call of `CURRENT_DATABASE()`.
+pub fn name_database(tree: &mut impl VisitMut, database: Option<&str>) {
+    const NAME: &str = "current_database";
+    let _: ControlFlow<()> = visit_expressions_mut(tree, |expr| {
+        if let Expr::Function(function) = expr
+            && has_no_arguments(function)
+            && function.name.to_string().eq_ignore_ascii_case(NAME)
+        {
+            *expr = call(NAME, [database.map_or_else(|| Expr::value(Value::Null), text)]);
+        }
+        ControlFlow::Continue(())
+    });
 }
 
 struct Rewriter;
@@ -32,8 +48,9 @@ impl VisitorMut for Rewriter {
             Expr::Value(_) => literal::type_number(expr),
             Expr::UnaryOp { op: UnaryOperator::Minus, .. } => literal::type_min_integer(expr),
             Expr::TypedString(typed) => {
-                if let Some(timestamp) = literal::timestamp(typed) {
-                    *expr = timestamp;
+                if let Some(time) = literal::time(typed) {
+                    *expr = time;
+                    cast::enforce_limits(expr);
                 }
             }
             Expr::Interval(written) => {
@@ -46,7 +63,7 @@ impl VisitorMut for Rewriter {
                     *expr = grouping;
                 }
             }
-            Expr::Cast { .. } => rewrite_cast(expr),
+            Expr::Cast { .. } => cast::enforce_limits(expr),
             Expr::Like { pattern, escape_char, .. } => rewrite_like(pattern, escape_char),
             _ => {
                 if let Some(replacement) = as_function(expr) {
@@ -164,51 +181,18 @@ fn rename(function: &mut Function, name: &str) {
     function.name = ObjectName::from(vec![Ident::new(name)]);
 }
 
-/// Makes a cast to `VARCHAR(n)` truncate, and a cast to `CHAR(n)` truncate or pad. DataFusion's string types
-/// have no length.
-fn rewrite_cast(cast: &mut Expr) {
-    let Expr::Cast { data_type, kind, .. } = cast else { return };
-    if *kind == CastKind::DoubleColon {
-        return;
-    }
-    let text_type = match &*data_type {
-        // Our dialect stores a Flink type as a custom type whose name is the SQL text.
-        DataType::Custom(name, modifiers) if modifiers.is_empty() => match &name.0[..] {
-            [part] => part.as_ident().and_then(|ident| ident.value.parse().ok()),
-            _ => None,
-        },
-        other => other.to_string().parse().ok(),
-    };
-    let (function, length) = match text_type {
-        Some(SqlType::Char(length)) => ("cast_char", length),
-        Some(SqlType::Varchar(length)) => ("cast_varchar", length),
-        _ => return,
-    };
-    *data_type = DataType::String(None);
-    *cast = call(function, [cast.clone(), Expr::value(Value::Number(length.to_string(), false))]);
-}
-
-/// Rewrites a literal `LIKE` pattern to use backslash escapes. DataFusion treats a backslash as the escape
-/// character, whereas Flink has none unless `ESCAPE` specifies one.
+/// Rewrites a `LIKE` pattern to use DataFusion's backslash escapes. A literal pattern has no escape character
+/// unless `ESCAPE` specifies one.
 fn rewrite_like(pattern: &mut Expr, escape: &mut Option<ValueWithSpan>) {
-    let Some(written) = as_text(pattern) else { return };
-    let escape_character = match escape.take().map(|escape| escape.value) {
-        Some(Value::SingleQuotedString(escape)) => escape.chars().next(),
-        _ => None,
-    };
-    let mut rewritten = String::with_capacity(written.len());
-    let mut rest = written.chars();
-    while let Some(character) = rest.next() {
-        if Some(character) == escape_character {
-            rewritten.push('\\');
-            rewritten.extend(rest.next());
-        } else if character == '\\' {
-            rewritten.push_str("\\\\");
-        } else {
-            rewritten.push(character);
-        }
+    let escape = escape.take().map(Expr::Value);
+    if let Some(written) = as_text(pattern) {
+        let escape = escape.as_ref().and_then(as_text).and_then(|escape| escape.chars().next());
+        let mut rewritten = String::new();
+        write_like_pattern(written, escape, &mut rewritten);
+        *pattern = text(rewritten);
+    } else if let Some(escape) = escape {
+        *pattern = call("like_pattern", [pattern.clone(), escape]);
     }
-    *pattern = text(rewritten);
 }
 
 /// Converts syntax with keywords between the arguments, such as `SUBSTRING(s FROM 2)`, into a plain call.
@@ -245,8 +229,9 @@ fn as_function(expr: &Expr) -> Option<Expr> {
                 [Some(expr), trim_what.as_ref()].into_iter().flatten().map(|argument| (**argument).clone()),
             )
         }
-        Expr::SimilarTo { negated, expr, pattern, escape_char: None } => {
-            let test = call("similar_to", [(**expr).clone(), (**pattern).clone()]);
+        Expr::SimilarTo { negated, expr, pattern, escape_char } => {
+            let escape = escape_char.clone().map(Expr::Value);
+            let test = call("similar_to", [(**expr).clone(), (**pattern).clone()].into_iter().chain(escape));
             match negated {
                 true => Expr::UnaryOp { op: UnaryOperator::Not, expr: Box::new(test) },
                 false => test,

@@ -76,16 +76,6 @@ async fn inserts_that_do_not_fit_say_why() {
             "column `y` is FLOAT, but the query returns DOUBLE",
         ),
         (
-            "INSERT INTO narrow (z) SELECT p FROM s",
-            SqlErrorCode::TypeMismatch,
-            "column `z` is DECIMAL(8, 2), but the query returns DECIMAL(10, 4)",
-        ),
-        (
-            "INSERT INTO narrow (w) SELECT ts FROM s",
-            SqlErrorCode::TypeMismatch,
-            "column `w` is TIMESTAMP(3), but the query returns TIMESTAMP(6)",
-        ),
-        (
             "INSERT INTO narrow (x) SELECT n FROM s",
             SqlErrorCode::TypeMismatch,
             "column `x` is INT, but the query returns STRING",

@@ -171,7 +171,7 @@ const UNSUPPORTED: &[&str] = &[
     "SELECT * FROM t TABLESAMPLE BERNOULLI (10)",
     "SELECT * FROM o, LATERAL TABLE(f(o.a))",
     "SELECT * FROM ML_PREDICT(TABLE t, MODEL m, DESCRIPTOR(a))",
-    "CREATE TABLE t (a MULTISET<INT>)",
+    "CREATE TABLE t (a VARIANT)",
 ];
 
 #[test]

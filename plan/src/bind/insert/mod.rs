@@ -1,12 +1,14 @@
 //! Binds `INSERT`: matches the query's columns to the table's, adds implicit casts, and fills the remaining
 //! columns with static partition values or NULL.
 
+mod assignment;
+
 use std::collections::BTreeMap;
 
 use arrow::datatypes::{DataType, Field};
 use datafusion::{
     common::ScalarValue,
-    logical_expr::{Expr, LogicalPlan, LogicalPlanBuilder, cast, ident, lit},
+    logical_expr::{Expr, LogicalPlan, LogicalPlanBuilder, ident, lit},
 };
 use sqlparser::ast;
 use thalweg_graph::{
@@ -15,7 +17,8 @@ use thalweg_graph::{
     table::{SinkDescriptor, TablePath, nearest},
 };
 
-use super::{Binder, type_name};
+use self::assignment::Assignment;
+use super::Binder;
 use crate::{
     catalog::{ColumnKind, Name, Table},
     error::{self, PlanError},
@@ -65,7 +68,7 @@ impl Binder<'_> {
             None => by_position(&path, &table, &partition)?,
         };
         let at = |error: PlanError| error.at(insert.target.position);
-        let plan = project_to_table(&path, &table, plan, &given).map_err(at)?;
+        let plan = project_to_table(self, &path, &table, plan, &given).map_err(at)?;
         let descriptor = table.descriptor(&path, &insert.hint);
         self.sink(
             plan,
@@ -83,7 +86,7 @@ impl Binder<'_> {
         overwrite: bool,
     ) -> Result<InsertInto, PlanError> {
         let given = by_position(path, table, &BTreeMap::new())?;
-        let plan = project_to_table(path, table, plan, &given)?;
+        let plan = project_to_table(self, path, table, plan, &given)?;
         let descriptor = table.descriptor(path, &BTreeMap::new());
         self.sink(plan, SinkDescriptor { table: descriptor, overwrite, static_partition: BTreeMap::new() })
     }
@@ -222,6 +225,7 @@ fn literal_text(expr: &ast::Expr) -> Option<Option<String>> {
 
 /// Projects the query's output to the table's writable columns.
 fn project_to_table(
+    binder: &Binder<'_>,
     path: &TablePath,
     table: &Table,
     plan: LogicalPlan,
@@ -233,11 +237,23 @@ fn project_to_table(
         let message = format!("the query returns {found} columns, but `{path}` expects {width}");
         return Err(PlanError::new(SqlErrorCode::TypeMismatch, message).about(path.to_string()));
     }
-    let mut exprs = Vec::with_capacity(given.len());
+    let (declared, options) = (binder.declared().columns(&plan), binder.options());
+    let (mut exprs, mut conditions) = (Vec::new(), Vec::new());
     for ((name, sql_type, nullable), given) in writable(path, table)?.into_iter().zip(given) {
         let target = sql_type.to_arrow();
         let expr = match given {
-            ColumnSource::Query(position) => from_query(&plan, *position, &name, &sql_type)?,
+            ColumnSource::Query(position) => {
+                let (qualifier, field) = plan.schema().qualified_field(*position);
+                let assignment = Assignment {
+                    value: Expr::Column((qualifier, field).into()),
+                    stored: field.data_type(),
+                    source: &declared[*position],
+                    column: &name,
+                    target: &sql_type,
+                };
+                conditions.extend(assignment.condition(&options)?);
+                assignment.converted(&options)?
+            }
             ColumnSource::Static(Some(text)) => static_value(text, &name, &sql_type)?,
             ColumnSource::Static(None) | ColumnSource::Missing if nullable => null(&target)?,
             ColumnSource::Static(None) | ColumnSource::Missing => {
@@ -247,25 +263,8 @@ fn project_to_table(
         };
         exprs.push(expr.alias(name));
     }
-    let projected = LogicalPlanBuilder::from(plan).project(exprs).and_then(LogicalPlanBuilder::build);
-    projected.map_err(PlanError::from)
-}
-
-fn from_query(plan: &LogicalPlan, position: usize, name: &str, to: &SqlType) -> Result<Expr, PlanError> {
-    let (qualifier, field) = plan.schema().qualified_field(position);
-    let expr = Expr::Column((qualifier, field).into());
-    let (source, target) = (field.data_type(), to.to_arrow());
-    if *source == target {
-        return Ok(expr);
-    }
-    if !can_cast_implicitly(source, &target) {
-        let message = format!(
-            "column `{name}` is {to}, but the query returns {}: use CAST(... AS {to}) if that is intended",
-            type_name(source)
-        );
-        return Err(PlanError::new(SqlErrorCode::TypeMismatch, message).about(name));
-    }
-    Ok(cast(expr, target))
+    let kept = conditions.into_iter().try_fold(LogicalPlanBuilder::from(plan), LogicalPlanBuilder::filter)?;
+    Ok(kept.project(exprs)?.build()?)
 }
 
 fn static_value(text: &str, name: &str, to: &SqlType) -> Result<Expr, PlanError> {
@@ -279,64 +278,4 @@ fn static_value(text: &str, name: &str, to: &SqlType) -> Result<Expr, PlanError>
 
 fn null(data_type: &DataType) -> Result<Expr, PlanError> {
     ScalarValue::try_from(data_type).map(lit).map_err(PlanError::from)
-}
-
-/// Returns whether `source` may be cast implicitly to `target`. Casts that drop fractional digits or narrow
-/// an integer are not allowed. A value that overflows the target fails at run time.
-fn can_cast_implicitly(source: &DataType, target: &DataType) -> bool {
-    use DataType::{Boolean, Date32, Decimal128, Float32, Float64, Null, Struct, Timestamp};
-    match (source, target) {
-        _ if source == target => true,
-        (Null, _) => true,
-        _ if source.is_string() && target.is_string() => true,
-        _ if is_binary(source) && is_binary(target) => true,
-        (Boolean, _) | (_, Boolean) => false,
-        _ if source.is_integer() && target.is_integer() => width(source) <= width(target),
-        _ if source.is_integer() && (target.is_floating() || matches!(target, Decimal128(..))) => true,
-        (Decimal128(_, scale), Decimal128(_, target_scale)) => scale <= target_scale,
-        (Decimal128(..), Float32 | Float64) | (Float32, Float64) => true,
-        (Date32, Timestamp(..)) => true,
-        (Timestamp(unit, _), Timestamp(target_unit, _)) => unit_digits(unit) <= unit_digits(target_unit),
-        (Struct(fields), Struct(targets)) => {
-            fields.len() == targets.len()
-                && fields
-                    .iter()
-                    .zip(targets)
-                    .all(|(field, target)| can_cast_implicitly(field.data_type(), target.data_type()))
-        }
-        _ => match (element(source), element(target)) {
-            (Some(element), Some(target)) => can_cast_implicitly(&element, &target),
-            _ => false,
-        },
-    }
-}
-
-fn is_binary(data_type: &DataType) -> bool {
-    use DataType::{Binary, BinaryView, FixedSizeBinary, LargeBinary};
-    matches!(data_type, Binary | BinaryView | LargeBinary | FixedSizeBinary(_))
-}
-
-fn width(integer: &DataType) -> usize {
-    integer.primitive_width().unwrap_or(usize::MAX)
-}
-
-fn unit_digits(unit: &arrow::datatypes::TimeUnit) -> u8 {
-    use arrow::datatypes::TimeUnit::{Microsecond, Millisecond, Nanosecond, Second};
-    match unit {
-        Second => 0,
-        Millisecond => 3,
-        Microsecond => 6,
-        Nanosecond => 9,
-    }
-}
-
-/// Returns the element type of a list, or the entry type of a map.
-fn element(data_type: &DataType) -> Option<DataType> {
-    match data_type {
-        DataType::List(field) | DataType::LargeList(field) | DataType::FixedSizeList(field, _) => {
-            Some(field.data_type().clone())
-        }
-        DataType::Map(entries, _) => Some(entries.data_type().clone()),
-        _ => None,
-    }
 }

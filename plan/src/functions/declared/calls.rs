@@ -1,0 +1,160 @@
+//! The internal functions that take a value and the text of a SQL type, such as `fit_type(s, 'CHAR(3)')`.
+
+use std::sync::{Arc, LazyLock};
+
+use arrow::{
+    array::{Array, ArrayRef, AsArray, BooleanArray},
+    buffer::BooleanBuffer,
+    datatypes::{DataType, Field, FieldRef},
+};
+use datafusion::{
+    common::{Result, ScalarValue, exec_err, plan_err},
+    logical_expr::{
+        ColumnarValue, Expr, ReturnFieldArgs, ScalarFunctionArgs, ScalarUDF, ScalarUDFImpl, Signature,
+        Volatility, lit,
+        simplify::{ExprSimplifyResult, SimplifyContext},
+    },
+};
+
+use crate::{
+    functions::{
+        conversion::{Writer, fit},
+        zone::Zone,
+    },
+    sql_type::SqlType,
+};
+
+/// The name of [`TypedCall::Fit`], which the syntax rewrite puts around casts.
+pub const FIT: &str = "fit_type";
+
+/// What a function does with its value and type.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Hash)]
+pub enum TypedCall {
+    /// Cuts and pads the value to the type's limits.
+    Fit,
+    /// Only marks the value with the type. The optimizer removes the call.
+    Declare,
+    /// Casts the value to a string that shows the type's digits of a second.
+    Format,
+    /// Fails if [`Fit`](Self::Fit) would change the value. A third argument names the column.
+    CheckLength,
+    /// Tests that no nested value is NULL where the type says `NOT NULL`.
+    IsComplete,
+}
+
+impl TypedCall {
+    pub const ALL: [Self; 5] = [Self::Fit, Self::Declare, Self::Format, Self::CheckLength, Self::IsComplete];
+
+    /// Returns the function.
+    pub fn into_udf(self) -> Arc<ScalarUDF> {
+        Arc::new(ScalarUDF::new_from_impl(self))
+    }
+
+    /// Builds a call.
+    pub fn on(self, value: Expr, sql_type: &SqlType) -> Expr {
+        self.into_udf().call(vec![value, lit(sql_type.to_string())])
+    }
+
+    /// Takes apart a call that [`on`](Self::on) has built.
+    pub fn parts(expr: &Expr) -> Option<(Self, &Expr, SqlType)> {
+        let Expr::ScalarFunction(call) = expr else { return None };
+        let function = call.func.inner().downcast_ref::<Self>()?;
+        let [value, Expr::Literal(sql_type, _)] = &call.args[..] else { return None };
+        Some((*function, value, parse_type(sql_type)?))
+    }
+}
+
+impl ScalarUDFImpl for TypedCall {
+    fn name(&self) -> &str {
+        match self {
+            Self::Fit => FIT,
+            Self::Declare => "declare_type",
+            Self::Format => "format_type",
+            Self::CheckLength => "check_length",
+            Self::IsComplete => "is_complete",
+        }
+    }
+
+    fn signature(&self) -> &Signature {
+        static ANY: LazyLock<Signature> = LazyLock::new(|| Signature::variadic_any(Volatility::Immutable));
+        &ANY
+    }
+
+    fn return_type(&self, arguments: &[DataType]) -> Result<DataType> {
+        match (self, arguments) {
+            (Self::Format, _) => Ok(DataType::Utf8View),
+            (Self::IsComplete, _) => Ok(DataType::Boolean),
+            (_, [value, _, ..]) => Ok(value.clone()),
+            _ => plan_err!("{} takes a value and a type", self.name()),
+        }
+    }
+
+    fn return_field_from_args(&self, args: ReturnFieldArgs) -> Result<FieldRef> {
+        let types: Vec<DataType> = args.arg_fields.iter().map(|field| field.data_type().clone()).collect();
+        let nullable = args.arg_fields.iter().any(|field| field.is_nullable());
+        Ok(Arc::new(Field::new(self.name(), self.return_type(&types)?, nullable)))
+    }
+
+    fn simplify(&self, mut args: Vec<Expr>, _info: &SimplifyContext) -> Result<ExprSimplifyResult> {
+        Ok(match self {
+            Self::Declare => ExprSimplifyResult::Simplified(args.swap_remove(0)),
+            _ => ExprSimplifyResult::Original(args),
+        })
+    }
+
+    fn invoke_with_args(&self, args: ScalarFunctionArgs) -> Result<ColumnarValue> {
+        let constant = |position| match args.args.get(position) {
+            Some(ColumnarValue::Scalar(constant)) => constant,
+            _ => &ScalarValue::Null,
+        };
+        let Some(sql_type) = parse_type(constant(1)) else {
+            return exec_err!("{} takes a value and a type", self.name());
+        };
+        let column = args.args[0].to_array(args.number_rows)?;
+        Ok(ColumnarValue::Array(match self {
+            Self::Fit => fit(&column, &sql_type)?,
+            Self::Declare => column,
+            Self::Format => {
+                let mut writer = Writer::of(&column, Zone::of_session(&args.config_options))?;
+                writer.limit_digits(&sql_type);
+                writer.write_all()?
+            }
+            Self::CheckLength if *fit(&column, &sql_type)? == *column => column,
+            Self::CheckLength => {
+                return exec_err!(
+                    "column `{}` is {sql_type}, and the query gives a value whose length does not fit; set \
+                     `table.exec.sink.type-length-enforcer` to `TRIM_PAD` or `IGNORE`",
+                    constant(2)
+                );
+            }
+            Self::IsComplete => Arc::new(BooleanArray::new(complete(&column, &sql_type, true), None)),
+        }))
+    }
+}
+
+fn parse_type(text: &ScalarValue) -> Option<SqlType> {
+    text.try_as_str()??.parse().ok()
+}
+
+/// Marks the values that have no NULL at any depth where their type forbids one.
+fn complete(column: &ArrayRef, sql_type: &SqlType, nullable: bool) -> BooleanBuffer {
+    let (children, offsets) = match column.data_type() {
+        DataType::Struct(_) => (column.as_struct().columns(), None),
+        DataType::Map(..) => (column.as_map().entries().columns(), Some(column.as_map().offsets())),
+        DataType::List(_) => {
+            let lists = column.as_list::<i32>();
+            (std::slice::from_ref(lists.values()), Some(lists.offsets()))
+        }
+        _ => (&[][..], None),
+    };
+    let children = children.iter().zip(sql_type.children());
+    let children: Vec<_> = children.map(|(child, of)| complete(child, &of.sql_type, of.nullable)).collect();
+    let nulls = column.logical_nulls();
+    BooleanBuffer::collect_bool(column.len(), |row| {
+        if nulls.as_ref().is_some_and(|nulls| nulls.is_null(row)) {
+            return nullable;
+        }
+        let mut elements = offsets.map_or(row..row + 1, |at| at[row] as usize..at[row + 1] as usize);
+        elements.all(|element| children.iter().all(|child| child.value(element)))
+    })
+}

@@ -1,0 +1,224 @@
+//! Derives the declared types of a plan's columns and expressions.
+//!
+//! Where nothing is known, a value has the widest SQL type of its Arrow type, which hides no digit.
+
+use std::sync::{Arc, Mutex, PoisonError};
+
+use arrow::datatypes::DataType;
+use datafusion::{
+    catalog::TableProvider,
+    common::{Column, DFSchema},
+    datasource::source_as_provider,
+    execution::SessionState,
+    logical_expr::{
+        Expr, ExprSchemable, LogicalPlan, TableScan,
+        utils::{grouping_set_to_exprlist, merge_schema},
+    },
+};
+use thalweg_graph::table;
+
+use super::calls::TypedCall;
+use crate::{functions::conversion::cast_parts, sql_type::SqlType};
+
+/// The declarations of the tables that one statement reads.
+#[derive(Debug, Default)]
+pub struct DeclaredTypes {
+    tables: Mutex<Vec<DeclaredTable>>,
+}
+
+/// A scan is recognized by its provider, because its name depends on views and hints.
+#[derive(Debug)]
+struct DeclaredTable {
+    provider: Arc<dyn TableProvider>,
+    columns: Vec<table::Column>,
+}
+
+impl DeclaredTypes {
+    /// Returns the declarations of the statement that is planned in `state`.
+    pub fn of(state: &SessionState) -> Arc<Self> {
+        state.config().get_extension().unwrap_or_default()
+    }
+
+    /// Records the columns with which the table behind `provider` was declared.
+    pub fn add_table(&self, provider: &Arc<dyn TableProvider>, columns: Vec<table::Column>) {
+        let table = DeclaredTable { provider: Arc::clone(provider), columns };
+        self.tables.lock().unwrap_or_else(PoisonError::into_inner).push(table);
+    }
+
+    /// Returns the type of each output column of an analyzed plan.
+    pub fn columns(&self, plan: &LogicalPlan) -> Vec<SqlType> {
+        let fields = plan.schema().fields().iter().zip(self.outputs(plan));
+        fields.map(|(field, found)| widest(field.data_type()).limited_to(&[&found])).collect()
+    }
+
+    /// Returns the type of an expression over the columns of `schema`, which have the given `types`.
+    pub(crate) fn expression(&self, expr: &Expr, schema: &DFSchema, types: &[SqlType]) -> SqlType {
+        let columns = schema.columns().into_iter().zip(types.iter().cloned()).collect();
+        Scope { tables: self, schema: schema.clone(), columns }.type_of(expr)
+    }
+
+    /// Returns the columns that the expressions of `plan` can refer to.
+    pub(super) fn scope(&self, plan: &LogicalPlan) -> Scope<'_> {
+        let inputs = plan.inputs();
+        let columns =
+            inputs.iter().flat_map(|input| input.schema().columns().into_iter().zip(self.outputs(input)));
+        Scope { tables: self, columns: columns.collect(), schema: merge_schema(&inputs) }
+    }
+
+    /// Like `columns`, but a bare `NULL` stays untyped, so that it widens no other branch of a union.
+    fn outputs(&self, plan: &LogicalPlan) -> Vec<SqlType> {
+        let rows: Vec<Vec<SqlType>> = match plan {
+            LogicalPlan::TableScan(scan) => self.scanned(scan).into_iter().collect(),
+            LogicalPlan::Projection(projection) => return self.scope(plan).types(&projection.expr),
+            LogicalPlan::SubqueryAlias(alias) => return self.outputs(&alias.input),
+            LogicalPlan::Subquery(subquery) => return self.outputs(&subquery.subquery),
+            LogicalPlan::Union(union) => union.inputs.iter().map(|input| self.outputs(input)).collect(),
+            LogicalPlan::Values(values) => {
+                let scope = self.scope(plan);
+                values.values.iter().map(|row| scope.types(row)).collect()
+            }
+            _ => vec![self.computed(plan)],
+        };
+        let fields = plan.schema().fields().iter().enumerate();
+        let column = |position| rows.iter().filter_map(|row| row.get(position)).collect::<Vec<&SqlType>>();
+        fields.map(|(position, field)| widest(field.data_type()).limited_to(&column(position))).collect()
+    }
+
+    fn scanned(&self, scan: &TableScan) -> Option<Vec<SqlType>> {
+        let provider = source_as_provider(&scan.source).ok()?;
+        let tables = self.tables.lock().unwrap_or_else(PoisonError::into_inner);
+        let columns = &tables.iter().find(|table| Arc::ptr_eq(&table.provider, &provider))?.columns;
+        let declared = |name| columns.iter().find(|column| column.name == name)?.data_type.parse().ok();
+        scan.projected_schema.fields().iter().map(|field| declared(field.name().as_str())).collect()
+    }
+
+    /// Types the columns of an operator that forwards some input columns by name and computes the others.
+    fn computed(&self, plan: &LogicalPlan) -> Vec<SqlType> {
+        let scope = self.scope(plan);
+        let mut types: Vec<SqlType> = plan
+            .schema()
+            .columns()
+            .iter()
+            .map(|column| scope.column(column).unwrap_or(SqlType::Null))
+            .collect();
+        let (first, last) = match plan {
+            LogicalPlan::Aggregate(aggregate) => {
+                (grouping_set_to_exprlist(&aggregate.group_expr).unwrap_or_default(), &aggregate.aggr_expr)
+            }
+            LogicalPlan::Window(window) => (Vec::new(), &window.window_expr),
+            LogicalPlan::Unnest(unnest) => {
+                let sources = unnest.dependency_indices.iter().filter_map(|index| scope.columns.get(*index));
+                let fields = plan.schema().fields().iter().zip(sources);
+                return fields
+                    .map(|(field, (column, source))| match unnest.exec_columns.contains(column) {
+                        true => inherit(&widest(field.data_type()), std::slice::from_ref(source)),
+                        false => source.clone(),
+                    })
+                    .collect();
+            }
+            _ => return types,
+        };
+        types.iter_mut().zip(first).for_each(|(slot, expr)| *slot = scope.type_of(expr));
+        types.iter_mut().rev().zip(last.iter().rev()).for_each(|(slot, expr)| *slot = scope.type_of(expr));
+        types
+    }
+}
+
+/// The input columns of one operator, with their declared types.
+pub(super) struct Scope<'a> {
+    tables: &'a DeclaredTypes,
+    schema: DFSchema,
+    columns: Vec<(Column, SqlType)>,
+}
+
+impl Scope<'_> {
+    /// Returns the declared type of an expression.
+    pub fn type_of(&self, expr: &Expr) -> SqlType {
+        let stored = || expr.get_type(&self.schema).map_or(SqlType::Null, |data_type| widest(&data_type));
+        if let Some((TypedCall::Fit | TypedCall::Declare, _, declared)) = TypedCall::parts(expr) {
+            return declared;
+        }
+        if let Some((value, ..)) = cast_parts(expr) {
+            let is_null = value.get_type(&self.schema).is_ok_and(|data_type| data_type.is_null());
+            return if is_null { SqlType::Null } else { stored() };
+        }
+        match expr {
+            Expr::Alias(alias) => self.type_of(&alias.expr),
+            Expr::Column(column) => self.column(column).unwrap_or_else(stored),
+            Expr::Literal(value, _) if value.is_null() => SqlType::Null,
+            Expr::ScalarSubquery(query) => self.tables.columns(&query.subquery).pop().unwrap_or_else(stored),
+            Expr::Case(case) => {
+                let branches = case.when_then_expr.iter().map(|(_, then)| then).chain(&case.else_expr);
+                self.one_of(&stored(), branches.map(AsRef::as_ref))
+            }
+            Expr::BinaryExpr(binary) => match stored() {
+                time if time.second_digits().is_some() => {
+                    inherit(&time, &self.types([&*binary.left, &*binary.right]))
+                }
+                other => other,
+            },
+            Expr::ScalarFunction(call) => self.result(call.name(), stored(), &call.args),
+            Expr::AggregateFunction(call) => self.result(call.func.name(), stored(), &call.params.args),
+            Expr::WindowFunction(call) => self.result(call.fun.name(), stored(), &call.params.args),
+            _ => stored(),
+        }
+    }
+
+    fn result(&self, function: &str, stored: SqlType, arguments: &[Expr]) -> SqlType {
+        match (function, arguments) {
+            ("current_time" | "localtime", _) => SqlType::Time(0),
+            ("coalesce" | "nvl" | "min" | "max", _) => self.one_of(&stored, arguments),
+            ("named_struct", _) => {
+                stored.map_children(|at, field| self.one_of(field, arguments.get(2 * at + 1)))
+            }
+            ("get_field", [row, path @ ..]) => {
+                let row = self.type_of(row);
+                path.iter().try_fold(&row, field).map_or(stored, SqlType::clone)
+            }
+            _ => inherit(&stored, &self.types(arguments)),
+        }
+    }
+
+    fn one_of<'e>(&self, stored: &SqlType, choices: impl IntoIterator<Item = &'e Expr>) -> SqlType {
+        stored.limited_to(&self.types(choices).iter().collect::<Vec<_>>())
+    }
+
+    fn types<'e>(&self, exprs: impl IntoIterator<Item = &'e Expr>) -> Vec<SqlType> {
+        exprs.into_iter().map(|expr| self.type_of(expr)).collect()
+    }
+
+    fn column(&self, column: &Column) -> Option<SqlType> {
+        let column = Column::from(self.schema.qualified_field(self.schema.maybe_index_of_column(column)?));
+        self.columns.iter().find(|(known, _)| *known == column).map(|(_, declared)| declared.clone())
+    }
+}
+
+/// Returns the type of a row's field or a map's value.
+fn field<'t>(parent: &'t SqlType, name: &Expr) -> Option<&'t SqlType> {
+    let SqlType::Row(fields) = parent else { return parent.child(1) };
+    let name = name.as_literal()?.try_as_str()??;
+    fields.iter().find(|field| field.name == name).map(|field| &field.element.sql_type)
+}
+
+/// Gives each time in a function's result the highest precision of the like times in its arguments. Lengths
+/// are not inherited, because a function can make a string longer.
+fn inherit(result: &SqlType, arguments: &[SqlType]) -> SqlType {
+    let mut sources = Vec::new();
+    if matches!(result, SqlType::Row(_)) || result.second_digits().is_some() {
+        let (stored, mut pending) = (result.to_arrow(), arguments.iter().collect::<Vec<_>>());
+        while let Some(argument) = pending.pop() {
+            match argument.to_arrow() == stored {
+                true => sources.push(argument),
+                false => pending.extend(argument.children().into_iter().map(|child| &child.sql_type)),
+            }
+        }
+    }
+    match sources.is_empty() {
+        true => result.map_children(|_, child| inherit(child, arguments)),
+        false => result.limited_to(&sources).without_lengths(),
+    }
+}
+
+fn widest(data_type: &DataType) -> SqlType {
+    SqlType::from_arrow(data_type).unwrap_or(SqlType::Null)
+}

@@ -1,0 +1,12 @@
+//! Declared types: the lengths and precisions that Arrow's types do not record.
+//!
+//! Plans keep plain Arrow types, so that operators, state and files do not depend on declarations. A
+//! declaration enters a plan at a table or a cast. `infer` follows it from there, and `apply` rewrites the
+//! few expressions whose value depends on it.
+
+mod calls;
+mod infer;
+mod apply;
+
+pub(crate) use calls::{FIT, TypedCall};
+pub use infer::DeclaredTypes;

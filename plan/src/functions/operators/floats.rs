@@ -1,0 +1,227 @@
+//! Makes a floating-point number win where it meets a decimal, and makes NaN fail `<` and `>`, as in Flink.
+//!
+//! DataFusion would convert the number to a decimal with 15 digits on either side of the point, which loses
+//! large and small values. So this pass adds the casts before DataFusion's type coercion runs.
+
+use std::sync::Arc;
+
+use arrow::datatypes::DataType;
+use datafusion::{
+    common::{
+        DFSchema, Result,
+        tree_node::{Transformed, TreeNode},
+    },
+    functions::math::expr_fn::isnan,
+    logical_expr::{
+        BinaryExpr, Expr, ExprSchemable, LogicalPlan, Operator, Projection, Union, binary_expr, cast,
+        expr_rewriter::NamePreserver, utils::merge_schema,
+    },
+};
+
+/// The functions that return one of their numeric arguments.
+const CHOICES: [&str; 6] = ["coalesce", "nvl", "nullif", "if", "greatest", "least"];
+
+/// The rewrite for expressions that mix floating-point numbers with other numbers.
+#[derive(Debug, Clone, Copy)]
+pub struct FloatRules {
+    /// Whether the types of results and join keys may change, which state depends on.
+    pub retypes: bool,
+}
+
+impl FloatRules {
+    /// Rewrites a plan that has not been analyzed yet.
+    pub fn apply(self, plan: LogicalPlan) -> Result<LogicalPlan> {
+        let mut changed = false;
+        let applied = plan.transform_up_with_subqueries(|plan| {
+            let plan = match plan {
+                LogicalPlan::Union(union) if self.retypes => unify_inputs(union)?,
+                plan => self.rewrite_expressions(plan)?,
+            };
+            changed |= plan.transformed;
+            if changed { plan.data.recompute_schema().map(Transformed::yes) } else { Ok(plan) }
+        })?;
+        Ok(applied.data)
+    }
+
+    fn rewrite_expressions(self, plan: LogicalPlan) -> Result<Transformed<LogicalPlan>> {
+        let (schema, names) = (merge_schema(&plan.inputs()), NamePreserver::new(&plan));
+        plan.map_expressions(|expr| {
+            let name = names.save(&expr);
+            Ok(self.rewrite(expr, &schema)?.update_data(|expr| name.restore(expr)))
+        })
+    }
+
+    /// Rewrites an expression and its operands.
+    pub fn rewrite(self, expr: Expr, schema: &DFSchema) -> Result<Transformed<Expr>> {
+        expr.transform_up(|mut expr| {
+            if !self.retypes && can_be_join_key(&expr) {
+                return Ok(Transformed::no(expr));
+            }
+            let nan = nan_test(&expr, schema);
+            let changed =
+                unify_compared(&mut expr, schema)? | (self.retypes && unify_results(&mut expr, schema));
+            Ok(match nan {
+                Some(nan) => Transformed::yes(expr.and(!nan)),
+                None => Transformed::new_transformed(expr, changed),
+            })
+        })
+    }
+}
+
+fn can_be_join_key(expr: &Expr) -> bool {
+    match expr {
+        Expr::BinaryExpr(BinaryExpr { left, op: Operator::Eq | Operator::IsNotDistinctFrom, right }) => {
+            left.as_literal().is_none() && right.as_literal().is_none()
+        }
+        _ => matches!(expr, Expr::InSubquery(_) | Expr::SetComparison(_)),
+    }
+}
+
+fn unify_compared(expr: &mut Expr, schema: &DFSchema) -> Result<bool> {
+    let operands: Vec<&mut Expr> = match expr {
+        Expr::BinaryExpr(BinaryExpr { left, op, right }) if op.negate().is_some() => vec![left, right],
+        Expr::Between(between) => vec![&mut between.expr, &mut between.low, &mut between.high],
+        Expr::Case(case) if case.expr.is_some() => {
+            let whens = case.when_then_expr.iter_mut().map(|(when, _)| when);
+            case.expr.iter_mut().chain(whens).map(AsMut::as_mut).collect()
+        }
+        // Flink gives a list of literals the type of the value, so that the FLOAT 1.1 is in `(1.1, 2.2)`.
+        Expr::InList(test)
+            if type_of(&test.expr, schema) == DataType::Float32
+                && test.list.iter().all(is_decimal_literal) =>
+        {
+            test.list.iter_mut().for_each(|literal| *literal = cast(literal.clone(), DataType::Float32));
+            return Ok(true);
+        }
+        Expr::InList(test) => test.list.iter_mut().chain([&mut *test.expr]).collect(),
+        Expr::InSubquery(test) => {
+            return unify_with_rows(&mut test.expr, &mut test.subquery.subquery, schema);
+        }
+        Expr::SetComparison(test) => {
+            return unify_with_rows(&mut test.expr, &mut test.subquery.subquery, schema);
+        }
+        _ => return Ok(false),
+    };
+    Ok(unify(operands, schema))
+}
+
+fn unify_results(expr: &mut Expr, schema: &DFSchema) -> bool {
+    let operands: Vec<&mut Expr> = match expr {
+        Expr::BinaryExpr(BinaryExpr { left, op, right }) if op.is_numerical_operators() => vec![left, right],
+        Expr::Case(case) => {
+            let thens = case.when_then_expr.iter_mut().map(|(_, then)| then);
+            thens.chain(&mut case.else_expr).map(AsMut::as_mut).collect()
+        }
+        Expr::ScalarFunction(call) if CHOICES.contains(&call.name()) => call.args.iter_mut().collect(),
+        _ => {
+            let Some(arithmetic) = float_arithmetic(expr, schema) else { return false };
+            *expr = arithmetic;
+            return true;
+        }
+    };
+    unify(operands, schema)
+}
+
+/// Undoes the choice of decimal arithmetic for an operand that has since become a floating-point number.
+fn float_arithmetic(expr: &Expr, schema: &DFSchema) -> Option<Expr> {
+    let Expr::ScalarFunction(call) = expr else { return None };
+    let operator = match call.name() {
+        "decimal_plus" => Operator::Plus,
+        "decimal_minus" => Operator::Minus,
+        "decimal_multiply" => Operator::Multiply,
+        "decimal_divide" => Operator::Divide,
+        _ => return None,
+    };
+    let double = |position: usize| cast(call.args[position].clone(), DataType::Float64);
+    let has_float = call.args.iter().any(|operand| type_of(operand, schema).is_floating());
+    has_float.then(|| binary_expr(double(0), operator, double(1)))
+}
+
+/// Casts the numbers among `operands` to their common floating-point type, and returns whether they need one.
+fn unify(operands: Vec<&mut Expr>, schema: &DFSchema) -> bool {
+    let types: Vec<DataType> = operands.iter().map(|operand| type_of(operand, schema)).collect();
+    let Some(common) = common_float(&types) else { return false };
+    for (operand, found) in operands.into_iter().zip(types) {
+        if found.is_numeric() && found != common {
+            *operand = cast(std::mem::take(operand), common.clone());
+        }
+    }
+    true
+}
+
+fn unify_with_rows(value: &mut Expr, rows: &mut Arc<LogicalPlan>, schema: &DFSchema) -> Result<bool> {
+    let [column] = &rows.schema().fields()[..] else { return Ok(false) };
+    let Some(common) = common_float(&[type_of(value, schema), column.data_type().clone()]) else {
+        return Ok(false);
+    };
+    *value = std::mem::take(value).cast_to(&common, schema)?;
+    *rows = cast_columns(rows, &[Some(common)])?;
+    Ok(true)
+}
+
+fn unify_inputs(union: Union) -> Result<Transformed<LogicalPlan>> {
+    let common = union.schema.fields().iter().enumerate().map(|(position, field)| {
+        let inputs = union.inputs.iter().map(|input| input.schema().field(position));
+        // The union's own field counts, because its inputs may have changed their types.
+        common_float(&inputs.chain([field]).map(|field| field.data_type().clone()).collect::<Vec<_>>())
+    });
+    let common: Vec<Option<DataType>> = common.collect();
+    if common.iter().all(Option::is_none) {
+        return Ok(Transformed::no(LogicalPlan::Union(union)));
+    }
+    let inputs = union.inputs.iter().map(|input| cast_columns(input, &common)).collect::<Result<_>>()?;
+    Ok(Transformed::yes(LogicalPlan::Union(Union::try_new_with_loose_types(inputs)?)))
+}
+
+fn cast_columns(plan: &Arc<LogicalPlan>, types: &[Option<DataType>]) -> Result<Arc<LogicalPlan>> {
+    let exprs = plan.schema().columns().into_iter().zip(types).map(|(column, target)| match target {
+        Some(target) => {
+            cast(Expr::Column(column.clone()), target.clone()).alias_qualified(column.relation, column.name)
+        }
+        None => Expr::Column(column),
+    });
+    Ok(Arc::new(LogicalPlan::Projection(Projection::try_new(exprs.collect(), Arc::clone(plan))?)))
+}
+
+/// Returns the common type of numbers, if they differ and one of them is a floating-point number.
+fn common_float(types: &[DataType]) -> Option<DataType> {
+    let float = types.iter().find(|found| found.is_floating())?;
+    let needs_double = types.iter().any(|found| *found == DataType::Float64 || found.is_decimal());
+    let differ = types.iter().any(|found| found.is_numeric() && found != float);
+    differ.then_some(if needs_double { DataType::Float64 } else { DataType::Float32 })
+}
+
+/// Returns the test for a NaN among the operands of an inequality. Arrow would order it with the numbers.
+fn nan_test(expr: &Expr, schema: &DFSchema) -> Option<Expr> {
+    use Operator::{Gt, GtEq, Lt, LtEq};
+    let operands: Vec<&Expr> = match expr {
+        Expr::BinaryExpr(BinaryExpr { left, op: Lt | LtEq | Gt | GtEq, right }) => vec![left, right],
+        Expr::Between(between) => vec![&between.expr, &between.low, &between.high],
+        _ => return None,
+    };
+    // The test evaluates the operand a second time, and would add a condition to a correlation.
+    let can_repeat = |operand: &Expr| {
+        let is_remote = |part: &Expr| {
+            Ok(matches!(
+                part,
+                Expr::ScalarSubquery(_)
+                    | Expr::InSubquery(_)
+                    | Expr::Exists(_)
+                    | Expr::OuterReferenceColumn(..)
+            ))
+        };
+        !operand.is_volatile() && !operand.exists(is_remote).unwrap_or(true)
+    };
+    let floats =
+        operands.into_iter().filter(|operand| type_of(operand, schema).is_floating() && can_repeat(operand));
+    floats.map(|operand| isnan(operand.clone())).reduce(Expr::or)
+}
+
+fn is_decimal_literal(expr: &Expr) -> bool {
+    expr.as_literal().is_some_and(|value| value.data_type().is_decimal())
+}
+
+/// An expression without a valid type is left for the analyzer to report.
+fn type_of(expr: &Expr, schema: &DFSchema) -> DataType {
+    expr.get_type(schema).unwrap_or(DataType::Null)
+}

@@ -1,0 +1,93 @@
+//! Keeps the parts of a cast's type that DataFusion's planner would lose.
+
+use std::ops::ControlFlow;
+
+use sqlparser::ast::{
+    BinaryOperator::{Divide, Minus, Multiply, Plus},
+    CastKind, DataType, ExactNumberInfo, Expr, Query, SetExpr, Value, Values, VisitMut, VisitorMut,
+};
+
+use super::{call, literal, text};
+use crate::{functions::declared::FIT, sql_type::SqlType};
+
+/// Returns the SQL type that an AST type names. The dialect passes types that `sqlparser` does not know as a
+/// single quoted identifier.
+pub fn sql_type(data_type: &DataType) -> Option<SqlType> {
+    match data_type {
+        DataType::Custom(name, modifiers) if modifiers.is_empty() && name.0.len() == 1 => {
+            name.0[0].as_ident()?.value.parse().ok()
+        }
+        other => other.to_string().parse().ok(),
+    }
+}
+
+/// Wraps a cast in the call that enforces its length or precision.
+pub fn enforce_limits(cast: &mut Expr) {
+    let Expr::Cast { data_type, kind: CastKind::Cast | CastKind::TryCast, expr, .. } = &*cast else { return };
+    let Some(target) = sql_type(data_type) else { return };
+    // The precision of a typed NULL counts, unlike that of the casts which coercion puts around a bare one.
+    let is_null = matches!(&**expr, Expr::Value(literal) if literal.value == Value::Null);
+    if target.has_limits() || is_null && target.second_digits().is_some() {
+        *cast = call(FIT, [cast.clone(), text(target.to_string())]);
+    }
+}
+
+/// Casts the decimals in a column of `VALUES` to DOUBLE if it also has a floating-point number. DataFusion's
+/// planner would cast the other way. The literals must be typed already.
+pub fn unify_values(tree: &mut impl VisitMut) {
+    let _: ControlFlow<()> = tree.visit(&mut ValuesUnifier);
+}
+
+struct ValuesUnifier;
+
+impl VisitorMut for ValuesUnifier {
+    type Break = ();
+
+    fn post_visit_query(&mut self, query: &mut Query) -> ControlFlow<()> {
+        let mut bodies = vec![&mut *query.body];
+        while let Some(body) = bodies.pop() {
+            match body {
+                SetExpr::SetOperation { left, right, .. } => bodies.extend([&mut **left, &mut **right]),
+                SetExpr::Values(values) => unify_columns(values),
+                _ => {}
+            }
+        }
+        ControlFlow::Continue(())
+    }
+}
+
+fn unify_columns(values: &mut Values) {
+    for column in 0..values.rows.first().map_or(0, |row| row.len()) {
+        if values.rows.iter().all(|row| row.get(column).and_then(fraction) != Some(Fraction::Floating)) {
+            continue;
+        }
+        let cells = values.rows.iter_mut().filter_map(|row| row.get_mut(column));
+        for cell in cells.filter(|cell| fraction(cell) == Some(Fraction::Decimal)) {
+            *cell = literal::cast(cell.clone(), DataType::Double(ExactNumberInfo::None));
+        }
+    }
+}
+
+/// The kinds of number that can have a fraction. In arithmetic, the greater one wins.
+#[derive(PartialEq, Eq, PartialOrd, Ord)]
+enum Fraction {
+    Decimal,
+    Floating,
+}
+
+fn fraction(expr: &Expr) -> Option<Fraction> {
+    match expr {
+        Expr::Nested(expr) | Expr::UnaryOp { expr, .. } => fraction(expr),
+        Expr::BinaryOp { left, op: Plus | Minus | Multiply | Divide, right } => {
+            fraction(left).max(fraction(right))
+        }
+        Expr::Value(literal) => matches!(&literal.value, Value::Number(digits, _) if digits.contains('.'))
+            .then_some(Fraction::Decimal),
+        Expr::Cast { data_type, .. } => match sql_type(data_type)? {
+            SqlType::Float | SqlType::Double => Some(Fraction::Floating),
+            SqlType::Decimal(..) => Some(Fraction::Decimal),
+            _ => None,
+        },
+        _ => None,
+    }
+}
