@@ -2,13 +2,14 @@
 //! as `TUMBLE_START`.
 //!
 //! They are rewritten to window table functions on the syntax tree. The `FROM` and `WHERE` clauses become the
-//! table argument, and the window columns (`window_start` etc.) replace the auxiliary calls.
+//! table argument, and the window columns (`window_start` etc.) replace the auxiliary calls. Over a join,
+//! markers replace them instead, for [`crate::window::add_group_windows`].
 
 use std::ops::ControlFlow;
 
 use sqlparser::ast::{
     Expr, Function, FunctionArg, FunctionArgExpr, FunctionArguments, GroupByExpr, Ident, OrderBy, Query,
-    Select, SelectItem, SetExpr, Spanned as _, TableAlias, TableFactor, VisitMut, VisitorMut,
+    Select, SelectItem, SetExpr, Spanned as _, TableAlias, TableFactor, Value, VisitMut, VisitorMut,
     WildcardAdditionalOptions, visit_expressions, visit_expressions_mut,
 };
 use thalweg_graph::{
@@ -17,6 +18,7 @@ use thalweg_graph::{
 };
 
 use crate::{
+    functions::window::time_attributes::GROUP_WINDOW,
     sql::dialect::{self, TABLE_ARGUMENT},
     window::BORDER_NAMES,
 };
@@ -80,7 +82,8 @@ fn select(select: &mut Select, order_by: Option<&mut OrderBy>) -> Result<(), Sql
     if let Some(second) = group_by.iter().find(|expr| is_window(expr)) {
         return Err(invalid("a query can group by only one window".to_owned(), second));
     }
-    let Some(window) = GroupWindow::of(&call) else { return Ok(()) };
+    let Some(mut window) = GroupWindow::of(&call) else { return Ok(()) };
+    window.is_over_join = !matches!(&select.from[..], [from] if from.joins.is_empty() && !matches!(from.relation, TableFactor::NestedJoin { .. }));
     window.check(&call)?;
     let keys = group_by.clone();
     // Always group by `window_start` and `window_end`. `window_time` is added only if the query uses it.
@@ -92,24 +95,18 @@ fn select(select: &mut Select, order_by: Option<&mut OrderBy>) -> Result<(), Sql
         window.replace(order_by, &mut window_columns);
     }
     if let GroupByExpr::Expressions(group_by, _) = &mut select.group_by {
-        group_by.extend(window_columns.iter().map(|index| Expr::Identifier(quoted(BORDER_NAMES[*index]))));
+        group_by.extend(window_columns.iter().map(|index| window.column(*index)));
     }
-    wrap_input(select, &window, &keys, &call)?;
+    if !window.is_over_join {
+        wrap_input(select, &window, &keys);
+    }
     reject_unmatched_calls(select)
 }
 
 /// Moves the `FROM` and `WHERE` clauses into the table argument of a window table function.
-fn wrap_input(
-    select: &mut Select,
-    window: &GroupWindow<'_>,
-    keys: &[Expr],
-    call: &Expr,
-) -> Result<(), SqlError> {
+fn wrap_input(select: &mut Select, window: &GroupWindow<'_>, keys: &[Expr]) {
     let inner = select.clone();
-    let [from] = &mut select.from[..] else { return Err(multiple_tables_error(call)) };
-    if !from.joins.is_empty() {
-        return Err(multiple_tables_error(call));
-    }
+    let from = &mut select.from[0];
     let name = match &from.relation {
         TableFactor::Table { alias: Some(alias), .. }
         | TableFactor::Derived { alias: Some(alias), .. }
@@ -117,7 +114,7 @@ fn wrap_input(
         | TableFactor::Function { alias: Some(alias), .. } => alias.name.clone(),
         TableFactor::Table { name, .. } => match name.0.last().and_then(|part| part.as_ident()) {
             Some(ident) => ident.clone(),
-            None => return Err(multiple_tables_error(call)),
+            None => quoted("__grouped"),
         },
         _ => quoted("__grouped"),
     };
@@ -154,7 +151,6 @@ fn wrap_input(
     let alias = TableAlias { explicit: true, name, columns: Vec::new(), at: None };
     from.relation =
         TableFactor::TableFunction { expr: dialect::call(window.name, arguments), alias: Some(alias) };
-    Ok(())
 }
 
 fn query_of(select: Select) -> Query {
@@ -177,7 +173,9 @@ struct GroupWindow<'e> {
     name: &'static str,
     expected_intervals: usize,
     time: Ident,
+    qualified_time: &'e Expr,
     intervals: Vec<&'e Expr>,
+    is_over_join: bool,
 }
 
 impl<'e> GroupWindow<'e> {
@@ -190,8 +188,27 @@ impl<'e> GroupWindow<'e> {
         if arguments.is_empty() {
             return None;
         }
-        let time = column_name(arguments.remove(0)).cloned().unwrap_or_else(|| Ident::new(""));
-        Some(Self { name, expected_intervals, time, intervals: arguments })
+        let qualified_time = arguments.remove(0);
+        let time = column_name(qualified_time).cloned().unwrap_or_else(|| Ident::new(""));
+        Some(Self {
+            name,
+            expected_intervals,
+            time,
+            qualified_time,
+            intervals: arguments,
+            is_over_join: false,
+        })
+    }
+
+    /// Returns the expression for the window column with this index in [`BORDER_NAMES`].
+    fn column(&self, index: usize) -> Expr {
+        if !self.is_over_join {
+            return Expr::Identifier(quoted(BORDER_NAMES[index]));
+        }
+        let text = |text: &str| Expr::value(Value::SingleQuotedString(text.to_owned()));
+        let mut arguments = vec![text(BORDER_NAMES[index]), text(self.name), self.qualified_time.clone()];
+        arguments.extend(self.intervals.iter().copied().cloned());
+        dialect::call(GROUP_WINDOW, arguments)
     }
 
     fn check(&self, call: &Expr) -> Result<(), SqlError> {
@@ -234,7 +251,7 @@ impl<'e> GroupWindow<'e> {
                     if !window_columns.contains(&index) {
                         window_columns.push(index);
                     }
-                    *expr = Expr::Identifier(quoted(BORDER_NAMES[index]));
+                    *expr = self.column(index);
                 }
                 Some(Property::ProcessingTime) => *expr = dialect::call("PROCTIME", Vec::new()),
                 None => {}
@@ -270,12 +287,6 @@ fn reject_unmatched_calls(select: &Select) -> Result<(), SqlError> {
             Err(invalid(message, &Expr::Function(call)))
         }
     }
-}
-
-fn multiple_tables_error(call: &Expr) -> SqlError {
-    let message = "a query that groups by a window must read a single table: write the join as a \
-                   subquery, `FROM (SELECT ...) AS t`";
-    invalid(message.to_owned(), call)
 }
 
 fn invalid(message: String, expr: &Expr) -> SqlError {

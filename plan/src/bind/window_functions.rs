@@ -1,18 +1,13 @@
 //! Binds the window table functions `TUMBLE`, `HOP`, `CUMULATE` and `SESSION`: validates their arguments and
 //! builds a `WindowTableFunction` node.
 
-use std::sync::Arc;
-
 use datafusion::{
-    arrow::datatypes::{DataType, TimeUnit},
-    common::{Column, DFSchema, ExprSchema as _, Result, ScalarValue},
+    common::{Column, DFSchema, Result},
     error::DataFusionError,
     logical_expr::{
-        Expr, Extension, LogicalPlan, LogicalPlanBuilder,
+        LogicalPlan,
         planner::{PlannedRelation, RelationPlanner, RelationPlannerContext, RelationPlanning},
-        simplify::SimplifyContext,
     },
-    optimizer::simplify_expressions::ExprSimplifier,
 };
 use sqlparser::ast::{
     Expr as SqlExpr, Function, FunctionArg, FunctionArgExpr, FunctionArguments, Ident, ObjectName,
@@ -25,10 +20,9 @@ use thalweg_graph::{
 };
 
 use crate::{
-    functions::conversion::cast_expr,
     panes::{Panes, WindowShape},
     sql::dialect::TABLE_ARGUMENT,
-    window::{BORDER_NAMES, LOCAL_TIME, WindowKind, WindowTableFunction},
+    window::{WindowKind, interval_ms, with_windows},
 };
 
 /// The DataFusion relation planner for window table functions.
@@ -166,11 +160,11 @@ impl Call {
                 self.fixed(context, WindowShape::Tumble { size_ms })?
             }
             "HOP" => {
-                let (slide_ms, size_ms) = self.step_and_size(context, "SLIDE")?;
+                let (slide_ms, size_ms) = (self.length(context, "SLIDE")?, self.length(context, "SIZE")?);
                 self.fixed(context, WindowShape::Hop { slide_ms, size_ms })?
             }
             "CUMULATE" => {
-                let (step_ms, max_size_ms) = self.step_and_size(context, "STEP")?;
+                let (step_ms, max_size_ms) = self.step_and_size(context)?;
                 self.fixed(context, WindowShape::Cumulate { step_ms, max_size_ms })?
             }
             _ => WindowKind::Session {
@@ -178,30 +172,7 @@ impl Call {
                 partition_by: self.partition_by(data, input.schema())?,
             },
         };
-        let zoned = matches!(
-            input.schema().field_from_column(&time)?.data_type(),
-            DataType::Timestamp(TimeUnit::Millisecond, Some(_))
-        );
-        if !zoned {
-            return self.node(input, time, kind);
-        }
-        // Windows over a TIMESTAMP_LTZ column use local time in the session's time zone.
-        let own = input.schema().iter().map(|column| Expr::Column(column.into()));
-        let names: Vec<String> = input.schema().fields().iter().map(|field| field.name().clone()).collect();
-        let ltz = input.schema().field_from_column(&time)?.data_type().clone();
-        let local = cast_expr(Expr::Column(time), &ltz, &DataType::Timestamp(TimeUnit::Millisecond, None))?;
-        let with_local: Vec<Expr> = own.chain([local.alias(LOCAL_TIME)]).collect();
-        let with_local = LogicalPlanBuilder::from(input).project(with_local)?.build()?;
-        let windowed = self.node(with_local, Column::new_unqualified(LOCAL_TIME), kind)?;
-        let kept = names.iter().map(String::as_str).chain(BORDER_NAMES);
-        let kept = kept.map(|name| Expr::Column(Column::new_unqualified(name)));
-        LogicalPlanBuilder::from(windowed).project(kept)?.build()
-    }
-
-    fn node(&self, input: LogicalPlan, time: Column, kind: WindowKind) -> Result<LogicalPlan> {
-        let node = WindowTableFunction::try_new(input, time, kind);
-        let node = node.map_err(|error| self.invalid(error.strip_backtrace()))?;
-        Ok(LogicalPlan::Extension(Extension { node: Arc::new(node) }))
+        with_windows(input, time, kind).map_err(|error| self.invalid(error.strip_backtrace()))
     }
 
     fn fixed(&self, context: &mut dyn RelationPlannerContext, shape: WindowShape) -> Result<WindowKind> {
@@ -212,13 +183,12 @@ impl Call {
         Ok(WindowKind::Fixed(Panes { shape, offset_ms }))
     }
 
-    /// Returns the slide or step of `HOP` or `CUMULATE` and the window size, in milliseconds.
-    fn step_and_size(&self, context: &mut dyn RelationPlannerContext, step: &str) -> Result<(i64, i64)> {
-        let (step_ms, size_ms) = (self.length(context, step)?, self.length(context, "SIZE")?);
+    /// Returns the step and the size of `CUMULATE`, in milliseconds.
+    fn step_and_size(&self, context: &mut dyn RelationPlannerContext) -> Result<(i64, i64)> {
+        let (step_ms, size_ms) = (self.length(context, "STEP")?, self.length(context, "SIZE")?);
         if size_ms % step_ms != 0 {
             return Err(self.invalid(format!(
-                "the `SIZE` of `{}`, {size_ms} ms, must be a multiple of its `{step}`, {step_ms} ms",
-                self.signature.name
+                "the `SIZE` of `CUMULATE`, {size_ms} ms, must be a multiple of its `STEP`, {step_ms} ms"
             )));
         }
         Ok((step_ms, size_ms))
@@ -283,21 +253,7 @@ impl Call {
     fn interval(&self, context: &mut dyn RelationPlannerContext, name: &str) -> Result<i64> {
         let empty = DFSchema::empty();
         let expr = context.sql_to_expr(self.argument(name)?.clone(), &empty)?;
-        let simplifier = ExprSimplifier::new(SimplifyContext::builder().build());
-        let value = match simplifier.simplify(expr)? {
-            Expr::Literal(value, _) => value,
-            other => return Err(self.not_an_interval(name, &other.to_string())),
-        };
-        match value {
-            ScalarValue::IntervalDayTime(Some(interval)) => {
-                Ok(i64::from(interval.days) * DAY_MS + i64::from(interval.milliseconds))
-            }
-            ScalarValue::IntervalMonthDayNano(Some(interval)) if interval.months == 0 => {
-                Ok(i64::from(interval.days) * DAY_MS + interval.nanoseconds / 1_000_000)
-            }
-            ScalarValue::DurationMillisecond(Some(ms)) => Ok(ms),
-            other => Err(self.not_an_interval(name, &other.to_string())),
-        }
+        interval_ms(&expr)?.ok_or_else(|| self.not_an_interval(name, &expr.human_display().to_string()))
     }
 
     fn not_an_interval(&self, name: &str, found: &str) -> DataFusionError {
@@ -313,8 +269,6 @@ impl Call {
         DataFusionError::External(Box::new(error))
     }
 }
-
-const DAY_MS: i64 = 24 * 60 * 60 * 1000;
 
 /// Returns the positional arguments of a call.
 fn positional_arguments(function: &Function) -> Vec<&SqlExpr> {

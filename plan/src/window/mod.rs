@@ -2,6 +2,10 @@
 
 mod lower;
 mod node;
+mod build;
+mod over_joins;
 
+pub(crate) use build::{interval_ms, with_windows};
 pub use lower::lower;
 pub use node::{BORDER_NAMES, LOCAL_TIME, WindowKind, WindowTableFunction};
+pub(crate) use over_joins::add_group_windows;

@@ -11,7 +11,7 @@ use arrow::{
 };
 use datafusion::common::{Result, exec_err, plan_err};
 
-use super::{percentile, sum::MAX_PRECISION};
+use super::{percentile, sum::MAX_PRECISION, tuple};
 use crate::functions::{
     argument::{Call, Kind, Text, numbers, texts},
     builtin::Builtin,
@@ -43,6 +43,7 @@ pub fn functions() -> Vec<Builtin> {
             .takes(&[Kind::Double, Integer])
             .returns(percentile::weighted_type()),
         Builtin::internal("percentile_of", percentile::of).takes(&[Any, Any]).returns_by(percentile::result),
+        tuple::function(),
     ]
 }
 
@@ -106,23 +107,19 @@ fn decimal_average(sum: i128, shift: i128, count: i64) -> Option<i128> {
     Some(quotient).filter(|quotient| fits(*quotient, MAX_PRECISION))
 }
 
-/// `listed_text(strings, separator)`: joins an array of strings. Returns NULL for an empty array.
+/// `listed_text(strings, separator)`: joins the non-NULL strings of an array. Returns NULL if there are none.
 fn listed_text(call: &Call) -> Result<ArrayRef> {
     let (lists, separators) = (call.column(0)?, call.text(1)?);
     let lists = lists.as_list::<i32>();
     let strings = Text::of(lists.values())?;
     let offsets = lists.value_offsets();
     texts(call.rows, |row, out| {
-        if lists.is_null(row) || offsets[row] == offsets[row + 1] {
-            return Ok(None);
-        }
+        let positions = if lists.is_valid(row) { offsets[row]..offsets[row + 1] } else { 0..0 };
+        let mut items = positions.filter_map(|position| strings.get(position as usize));
+        let Some(first) = items.next() else { return Ok(None) };
+        out.push_str(first);
         let separator = separators.get(row).unwrap_or_default();
-        for position in offsets[row]..offsets[row + 1] {
-            if position > offsets[row] {
-                out.push_str(separator);
-            }
-            out.push_str(strings.get(position as usize).unwrap_or_default());
-        }
+        items.for_each(|item| out.extend([separator, item]));
         Ok(Some(()))
     })
 }

@@ -13,10 +13,11 @@ use datafusion::{
         expr::{
             AggregateFunction, AggregateFunctionParams, NullTreatment, WindowFunction, WindowFunctionParams,
         },
+        lit,
     },
 };
 
-use super::{finish, functions};
+use super::{distinct::distinct_values, finish, functions, tuple::PACKED_TUPLE};
 use crate::functions::{builtin::Builtin, collection, conversion::cast_expr, window};
 
 /// An aggregate call, either in a group aggregation or with an `OVER` clause.
@@ -86,7 +87,27 @@ impl Call<'_> {
         }
     }
 
+    /// Returns whether the call has `DISTINCT` and no `ORDER BY` of its own.
+    fn is_distinct_by_arrival(&self) -> bool {
+        match self {
+            Call::Group(call) => call.params.distinct && call.params.order_by.is_empty(),
+            Call::Window(call) => call.params.distinct,
+        }
+    }
+
+    fn distinct_values(&self, args: Vec<Expr>, null_treatment: Option<NullTreatment>) -> Expr {
+        let mut values = self.with_function(distinct_values(), args, null_treatment);
+        if let Expr::AggregateFunction(call) = &mut values {
+            // The optimizer would turn `DISTINCT` into a `GROUP BY`, which loses the order.
+            call.params.distinct = false;
+        }
+        values
+    }
+
     fn collected(&self, value: Expr, null_treatment: NullTreatment) -> Expr {
+        if self.is_distinct_by_arrival() {
+            return self.distinct_values(vec![value], Some(null_treatment));
+        }
         self.with_function(array_agg::array_agg_udaf(), vec![value], Some(null_treatment))
     }
 }
@@ -106,6 +127,14 @@ pub fn lowered(call: &Call, schema: &DFSchema) -> Result<Option<Expr>> {
             let deviation = call.with_function(function, vec![cast(argument, DataType::Float64)], None);
             cast_expr(deviation, &DataType::Float64, &finish::average_type(&input_type))?
         }
+        "count" if call.is_distinct_by_arrival() && call.arguments().len() > 1 => {
+            let tuple = finishing_call(PACKED_TUPLE, call.arguments().to_vec())?;
+            call.with_function(count::count_udaf(), vec![tuple], None)
+        }
+        "array_agg" if call.is_distinct_by_arrival() => {
+            call.distinct_values(vec![argument], call.null_treatment())
+        }
+        "lag" | "lead" if call.arguments()[1..].iter().any(varies) => shift_by_row(call, schema)?,
         "first_value" | "last_value" | "lag" | "lead" => match call.skipping_nulls() {
             Some(skipping) => skipping,
             None => return Ok(None),
@@ -129,6 +158,42 @@ pub fn lowered(call: &Call, schema: &DFSchema) -> Result<Option<Expr>> {
         }
         _ => return Ok(None),
     }))
+}
+
+fn varies(argument: &Expr) -> bool {
+    argument.any_column_refs() || argument.is_volatile()
+}
+
+fn shift_by_row(call: &Call, schema: &DFSchema) -> Result<Expr> {
+    let (Call::Window(function), None | Some(NullTreatment::RespectNulls)) = (call, call.null_treatment())
+    else {
+        return plan_err!("with IGNORE NULLS, the offset and default of LAG and LEAD must be constants");
+    };
+    let args = shift_arguments(call.arguments(), schema)?;
+    Ok(Expr::from(WindowFunction {
+        fun: WindowFunctionDefinition::WindowUDF(window::shift_by_row(call.name() == "lag")),
+        params: WindowFunctionParams { args, ..function.params.clone() },
+    }))
+}
+
+/// Completes the arguments of `LAG` or `LEAD` to a value, a `BIGINT` offset and a default of the same type as
+/// the value.
+pub fn shift_arguments(given: &[Expr], schema: &DFSchema) -> Result<Vec<Expr>> {
+    let or = |at: usize, absent: Expr| given.get(at).cloned().unwrap_or(absent);
+    let (value, offset, default) =
+        (or(0, lit(ScalarValue::Null)), or(1, lit(1_i64)), or(2, lit(ScalarValue::Null)));
+    if !offset.get_type(schema)?.is_integer() {
+        return plan_err!("the offset of LAG and LEAD must be an integer, which `{offset}` is not");
+    }
+    let result = match value.get_type(schema)? {
+        DataType::Null => default.get_type(schema)?,
+        known => known,
+    };
+    Ok(vec![
+        value.cast_to(&result, schema)?,
+        offset.cast_to(&DataType::Int64, schema)?,
+        default.cast_to(&result, schema)?,
+    ])
 }
 
 /// Returns the wider type in which values of the type `number` are summed.
@@ -164,6 +229,11 @@ fn listagg(call: &Call, strings: Expr) -> Result<Expr> {
         return plan_err!("the separator of LISTAGG must be a literal");
     }
     match call {
+        Call::Group(_) if call.is_distinct_by_arrival() => {
+            // The separator keeps calls apart that have separate state in savepoints.
+            let values = call.distinct_values(vec![strings, separator.clone()], None);
+            finishing_call("listed_text", vec![values, separator])
+        }
         Call::Group(_) => {
             let joined = call.with_function(string_agg::string_agg_udaf(), vec![strings, separator], None);
             Ok(cast(joined, DataType::Utf8View))

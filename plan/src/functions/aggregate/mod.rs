@@ -13,6 +13,9 @@
 mod sum;
 mod declared;
 mod percentile;
+mod distinct;
+mod frame_value;
+mod tuple;
 mod finish;
 mod forms;
 mod lower;
@@ -28,7 +31,10 @@ use datafusion::{
 
 pub use declared::Declared;
 pub use finish::functions as finishing_functions;
+pub use forms::shift_arguments;
+pub use frame_value::FrameValue;
 pub use lower::LowerAggregates;
+pub use tuple::PACKED_TUPLE;
 
 use super::argument::Kind;
 
@@ -74,6 +80,12 @@ pub fn known() -> [Known; 9] {
 /// Returns the aggregate functions that are declared here to follow Flink's typing rules.
 pub fn functions() -> Vec<Declared> {
     [numbers(), collections()].concat()
+}
+
+/// Returns the aggregates that only the planner calls.
+pub fn internal_functions() -> Vec<Arc<AggregateUDF>> {
+    let of_frames = [FrameValue::First, FrameValue::Last, FrameValue::Lag].map(FrameValue::into_udaf);
+    of_frames.into_iter().chain([distinct::distinct_values()]).collect()
 }
 
 fn numbers() -> Vec<Declared> {

@@ -4,6 +4,9 @@
 //! their own names, which the lowering of aggregates substitutes (see [`skipping_nulls`]).
 
 mod session;
+mod shift;
+pub mod time_attributes;
+mod range_frames;
 
 use std::{ops::Range, sync::Arc};
 
@@ -23,7 +26,9 @@ use datafusion::{
     physical_plan::PhysicalExpr,
 };
 
+pub use range_frames::{RangeFrames, has_offset};
 pub use session::{SESSION_END, SESSION_START};
+pub use shift::{LAG_BY_ROW, shift_by_row};
 
 /// A window function, such as `RANK` or `LAG`, with its documentation.
 #[derive(Debug, Clone)]
@@ -104,11 +109,10 @@ pub fn row_number() -> Arc<WindowUDF> {
     Signed { name: "row_number", skips_nulls: false, function: df::row_number::row_number_udwf() }.into_udwf()
 }
 
-/// Returns the window functions that only the planner calls: the NULL-skipping variants and the session
-/// bounds.
+/// Returns the window functions that only the planner calls.
 pub fn internal_functions() -> Vec<Arc<WindowUDF>> {
     let skipping = ["first_value", "last_value", "lag", "lead"].into_iter().filter_map(skipping_nulls);
-    skipping.chain(session::functions()).collect()
+    skipping.chain(session::functions()).chain([true, false].map(shift_by_row)).collect()
 }
 
 /// Returns the variant of the function `name` that skips NULLs, if it has one.

@@ -1,0 +1,102 @@
+//! Lets `OVER` order by any type. The default frame is a `RANGE`, which DataFusion rejects for times, bytes,
+//! intervals and rows even if it has no offset.
+
+use arrow::datatypes::DataType;
+use datafusion::{
+    common::{
+        Result,
+        config::ConfigOptions,
+        plan_err,
+        tree_node::{Transformed, TransformedResult as _, TreeNode as _},
+    },
+    logical_expr::{
+        Expr, ExprSchemable as _, LogicalPlan, WindowFrame, WindowFrameBound, WindowFrameUnits,
+        expr::WindowFunctionParams, expr_rewriter::NamePreserver,
+    },
+    optimizer::AnalyzerRule,
+};
+
+use super::time_attributes::on_first_day;
+use crate::bare_expr::unaliased;
+
+/// Rewrites the `RANGE` frames that type coercion would reject, so it must run before that.
+#[derive(Debug)]
+pub struct RangeFrames;
+
+impl AnalyzerRule for RangeFrames {
+    fn name(&self) -> &str {
+        "range_frames"
+    }
+
+    fn analyze(&self, plan: LogicalPlan, _config: &ConfigOptions) -> Result<LogicalPlan> {
+        plan.transform_up_with_subqueries(rewrite).data()
+    }
+}
+
+fn rewrite(plan: LogicalPlan) -> Result<Transformed<LogicalPlan>> {
+    let LogicalPlan::Window(window) = &plan else { return Ok(Transformed::no(plan)) };
+    let calls = window.window_expr.iter().filter_map(|expr| match unaliased(expr) {
+        Expr::WindowFunction(call) => Some(&call.params),
+        _ => None,
+    });
+    let mut ranges = calls.filter(|call| call.window_frame.units == WindowFrameUnits::Range);
+    let mut keys = ranges.clone().filter_map(|call| call.order_by.first());
+    let unsupported = keys.find_map(|key| {
+        let data_type = key.expr.get_type(window.input.schema()).ok()?;
+        lacks_ranges(&data_type).then(|| (key.expr.clone(), data_type))
+    });
+    let Some((key, data_type)) = unsupported else { return Ok(Transformed::no(plan)) };
+    let has_offsets = ranges.any(|call| has_offset(&call.window_frame));
+    match (has_offsets, data_type) {
+        (false, _) => change_calls(plan, count_peer_groups),
+        // The calls of one node must keep equal sort keys, so those without offsets change too.
+        (true, DataType::Time32(_) | DataType::Time64(_)) => change_calls(plan, |call| {
+            let keys = call.order_by.iter_mut().filter(|sort| sort.expr == key);
+            keys.for_each(|sort| sort.expr = on_first_day(key.clone()));
+        }),
+        (true, _) => plan_err!(
+            "a `RANGE` frame with an offset must be ordered by a number or a time, which `{key}` is not: \
+             use a `ROWS` frame"
+        ),
+    }
+}
+
+/// Returns whether a bound of the frame is neither `UNBOUNDED` nor `CURRENT ROW`.
+pub fn has_offset(frame: &WindowFrame) -> bool {
+    [&frame.start_bound, &frame.end_bound]
+        .into_iter()
+        .any(|bound| !bound.is_unbounded() && *bound != WindowFrameBound::CurrentRow)
+}
+
+fn lacks_ranges(data_type: &DataType) -> bool {
+    use DataType::*;
+    data_type.is_binary()
+        || matches!(data_type, Time32(_) | Time64(_) | Duration(_) | Interval(_) | Struct(_))
+}
+
+/// Without offsets, `GROUPS` means the same as `RANGE`.
+fn count_peer_groups(call: &mut WindowFunctionParams) {
+    let frame = call.window_frame.clone();
+    if frame.units == WindowFrameUnits::Range {
+        call.window_frame =
+            WindowFrame::new_bounds(WindowFrameUnits::Groups, frame.start_bound, frame.end_bound);
+    }
+}
+
+fn change_calls(
+    plan: LogicalPlan,
+    change: impl Fn(&mut WindowFunctionParams),
+) -> Result<Transformed<LogicalPlan>> {
+    let names = NamePreserver::new(&plan);
+    plan.map_expressions(|expr| {
+        let name = names.save(&expr);
+        let changed = expr.transform_up(|expr| match expr {
+            Expr::WindowFunction(mut call) => {
+                change(&mut call.params);
+                Ok(Transformed::yes(Expr::WindowFunction(call)))
+            }
+            other => Ok(Transformed::no(other)),
+        })?;
+        Ok(changed.update_data(|expr| name.restore(expr)))
+    })
+}
