@@ -51,8 +51,15 @@ pub fn growing(graph: &JobGraph) -> Result<Vec<String>, SqlError> {
                 OperatorKind::GroupAggregate(aggregate) if grows(aggregate.state_ttl_ms) => {
                     ("a result for each key", "")
                 }
-                OperatorKind::OverAggregate(_) => ("the last rows of each key", ""),
-                OperatorKind::OverPartitions(_) => ("all rows of each partition", in_memory),
+                OperatorKind::OverAggregate(_) | OperatorKind::OverByArrival(_) => {
+                    ("the last rows of each key", "")
+                }
+                OperatorKind::MatchRetractions { .. } if !has_ttl => ("every joined row", ""),
+                OperatorKind::OverPartitions(over)
+                    if over.settled.is_none_or(|settled| settled.history != Some(0)) =>
+                {
+                    ("all rows of each partition", in_memory)
+                }
                 OperatorKind::ChangelogNormalize { .. } => ("the last row of each key", ""),
                 OperatorKind::TopN(top_n) if !has_ttl && !top_n.partition_by.is_empty() => {
                     ("rows of each partition", "")

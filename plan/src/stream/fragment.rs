@@ -10,7 +10,10 @@ use thalweg_graph::EdgeId;
 
 use super::{
     as_of::{LookupJoinSpec, TemporalJoinSpec},
-    updating::{FinalResultSpec, GroupAggregateSpec, GroupPhase, JoinSpec, OverPartitionsSpec, TopNSpec},
+    updating::{
+        FinalResultSpec, GroupAggregateSpec, GroupPhase, JoinSpec, OverByArrivalSpec, OverPartitionsSpec,
+        TopNSpec,
+    },
     watermark::WatermarkOptions,
 };
 use crate::panes::{Panes, WindowBound};
@@ -163,6 +166,25 @@ pub enum OperatorKind {
     TopN(Box<TopNSpec>),
     /// Buffers the result and emits it at the end of input.
     FinalResult(Box<FinalResultSpec>),
+    /// Computes `OVER` aggregates row by row, in order of arrival.
+    OverByArrival(Box<OverByArrivalSpec>),
+    /// Writes the last watermark into `column`, which is NULL before the first.
+    CurrentWatermark { column: u32 },
+    /// Buffers changes until their window closes, then emits the rows that were not retracted.
+    NetWindowChanges {
+        rows: TimedRows,
+        /// Indices of the columns by which a retraction finds its row.
+        identity: Vec<u32>,
+    },
+    /// Stores inserted rows, and replaces each retraction with that of the stored row.
+    MatchRetractions {
+        /// The expressions by which the input is partitioned.
+        keys: Vec<Bytes>,
+        /// The further expressions by which a retraction finds its row.
+        identity: Vec<Bytes>,
+        /// The output schema, encoded as an `EmptyExec`.
+        columns: Bytes,
+    },
 }
 
 /// An aggregation by keys and `TUMBLE`, `HOP` or `CUMULATE` windows.
@@ -315,6 +337,7 @@ impl OperatorKind {
             OperatorKind::SessionAggregate(_)
             | OperatorKind::AssignSessions(_)
             | OperatorKind::OverAggregate(_)
+            | OperatorKind::NetWindowChanges { .. }
             | OperatorKind::WithinWindows(_) => true,
             _ => false,
         }
@@ -330,6 +353,7 @@ impl OperatorKind {
             | OperatorKind::ProcessingTime { .. }
             | OperatorKind::LocalTime
             | OperatorKind::Unnest { .. }
+            | OperatorKind::CurrentWatermark { .. }
             | OperatorKind::AddWeights => false,
             OperatorKind::SessionAggregate(_)
             | OperatorKind::AssignSessions(_)
@@ -338,6 +362,9 @@ impl OperatorKind {
             | OperatorKind::TopN(_)
             | OperatorKind::ChangelogNormalize { .. }
             | OperatorKind::OverPartitions(_)
+            | OperatorKind::OverByArrival(_)
+            | OperatorKind::NetWindowChanges { .. }
+            | OperatorKind::MatchRetractions { .. }
             | OperatorKind::FinalResult(_) => true,
             // Rows with pending lookups are checkpointed.
             OperatorKind::LookupJoin(join) => join.by_key.is_some(),

@@ -22,7 +22,7 @@ pub use fragment::{
 pub use late::{LateRowsNode, late_columns};
 pub use normalize::ChangelogNormalizeNode;
 pub use updating::{
-    FinalResultSpec, GroupAggregateSpec, GroupPhase, JoinKind, JoinSpec, MiniBatch, OverPartitionsSpec,
-    Settled, SortKey, TopNSpec,
+    FinalResultSpec, GroupAggregateSpec, GroupPhase, JoinKind, JoinSpec, MiniBatch, OverByArrivalSpec,
+    OverPartitionsSpec, Settled, SortKey, TopNSpec,
 };
 pub use watermark::{WatermarkAlignment, WatermarkNode, WatermarkOptions};

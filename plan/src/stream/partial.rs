@@ -20,14 +20,8 @@ pub fn takes_weights(aggregate: &AggregateExec) -> Result<bool> {
     for function in aggregate.aggr_expr() {
         let argument =
             function.expressions().first().map(|argument| argument.data_type(&rows)).transpose()?;
-        let takes = match (function.fun().name(), argument) {
-            ("count" | "min" | "max", _) => true,
-            ("sum", Some(argument)) => {
-                matches!(argument, DataType::Int64 | DataType::Float64 | DataType::Decimal128(..))
-            }
-            _ => false,
-        };
-        if !takes {
+        let name = function.fun().name();
+        if !matches!(name, "min" | "max") && !honors_weights(name, argument.as_ref()) {
             return Ok(false);
         }
     }
@@ -35,7 +29,7 @@ pub fn takes_weights(aggregate: &AggregateExec) -> Result<bool> {
 }
 
 /// Returns the schema of partial rows, or `None` if an aggregate needs individual values: a `DISTINCT`
-/// aggregate, or `MIN` or `MAX` over `updating` input.
+/// aggregate, or any but `COUNT` and `SUM` over `updating` input.
 pub fn columns(aggregate: &AggregateExec, updating: bool) -> Result<Option<SchemaRef>> {
     let rows = aggregate.input_schema();
     let mut fields = Vec::new();
@@ -47,7 +41,9 @@ pub fn columns(aggregate: &AggregateExec, updating: bool) -> Result<Option<Schem
         let argument =
             function.expressions().first().map(|argument| argument.data_type(&rows)).transpose()?;
         let is_extreme = matches!(function.fun().name(), "min" | "max");
-        if is_extreme && updating || function.is_distinct() && !is_extreme {
+        if updating && !honors_weights(function.fun().name(), argument.as_ref())
+            || function.is_distinct() && !is_extreme
+        {
             return Ok(None);
         }
         let own = match (function.fun().name(), argument) {
@@ -66,4 +62,11 @@ pub fn columns(aggregate: &AggregateExec, updating: bool) -> Result<Option<Schem
         }
     }
     Ok(Some(Arc::new(Schema::new(fields))))
+}
+
+fn honors_weights(function: &str, argument: Option<&DataType>) -> bool {
+    matches!(
+        (function, argument),
+        ("count", _) | ("sum", Some(DataType::Int64 | DataType::Float64 | DataType::Decimal128(..)))
+    )
 }

@@ -62,7 +62,7 @@ pub struct SortKey {
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct TopNSpec {
     pub partition_by: Vec<Bytes>,
-    /// Ties are broken by arrival order.
+    /// Of rows that tie, the oldest ranks first, or the newest if the last key is `arrival() DESC`.
     pub order_by: Vec<SortKey>,
     /// `OFFSET`: the number of leading rows to skip.
     pub skip: u64,
@@ -84,6 +84,19 @@ pub struct OverPartitionsSpec {
     /// Set if a row's result is final once the watermark passes it. The output is then append-only.
     pub settled: Option<Settled>,
     /// The output schema (input columns, then functions), encoded as an `EmptyExec`.
+    pub columns: Bytes,
+}
+
+/// An `OVER` aggregation by processing time, with frames that end at the current row.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+pub struct OverByArrivalSpec {
+    /// A DataFusion window plan over the input columns.
+    pub plan: Bytes,
+    /// The `PARTITION BY` expressions.
+    pub keys: Vec<Bytes>,
+    /// The `ORDER BY` expression.
+    pub time: Bytes,
+    /// The output schema (input columns, functions, weight), encoded as an `EmptyExec`.
     pub columns: Bytes,
 }
 

@@ -27,8 +27,8 @@ use thalweg_plan::{
     sql_type,
     stream::{
         AssignSessionsSpec, GroupPhase, JoinSpec, KeyColumn, LookupByKey, LookupJoinSpec, OperatorKind,
-        OperatorSpec, OverAggregateSpec, OverPartitionsSpec, PairKind, Phase, SessionAggregateSpec, Settled,
-        SortKey, TemporalJoinSpec, TimedRows, WindowAggregateSpec,
+        OperatorSpec, OverAggregateSpec, OverByArrivalSpec, OverPartitionsSpec, PairKind, Phase,
+        SessionAggregateSpec, Settled, SortKey, TemporalJoinSpec, TimedRows, WindowAggregateSpec,
         changelog::{is_updating, with_weight, without_weight},
     },
 };
@@ -41,6 +41,7 @@ use super::{
     changelog::AddWeights,
     changelog_normalize::ChangelogNormalize,
     clock_time::{LocalTime, ProcessingTime},
+    current_watermark::CurrentWatermark,
     expand::{self, Expand},
     expiry::Expiry,
     final_result::FinalResult,
@@ -53,7 +54,7 @@ use super::{
     lookup_join::{
         AskedBy, FoundRows, LookupJoin, LookupJoinByKey, LookupPlan, line::Line, table::LookupTable,
     },
-    over::{self, Over},
+    over::{self, Over, OverByArrival},
     over_partitions::{self, OverPartitions, SettledOver, SettledShape},
     session::{AssignSessions, SessionAggregate, Shape},
     sort_order::SortOrder,
@@ -152,8 +153,12 @@ impl Building<'_> {
             if let Some(output) = &chain.late
                 && spec.kind.leaves_out_late_rows()
             {
-                let by_windows =
-                    matches!(spec.kind, OperatorKind::WindowAggregate(_) | OperatorKind::WithinWindows(_));
+                let by_windows = matches!(
+                    spec.kind,
+                    OperatorKind::WindowAggregate(_)
+                        | OperatorKind::WithinWindows(_)
+                        | OperatorKind::NetWindowChanges { .. }
+                );
                 operator.hand_on_late(self.late_rows(&spec.name, i64::from(by_windows), output));
             }
             chain.operators.push(operator);
@@ -380,6 +385,20 @@ impl Building<'_> {
                 self.disk()?.iter().for_each(|disk| operator.keep_on_disk(disk));
                 (Box::new(operator), schema)
             }
+            OperatorKind::NetWindowChanges { rows, identity } => {
+                let identity = identity.iter().map(|column| *column as usize).collect();
+                let (rows, memory) = (self.held_rows(rows, input, 0)?, self.memory(&spec.name));
+                let mut operator = WithinWindows::netting(identity, rows, Arc::clone(input), memory);
+                self.disk()?.iter().for_each(|disk| operator.keep_on_disk(disk));
+                (Box::new(operator), without_weight(input))
+            }
+            OperatorKind::OverByArrival(over) => self.over_by_arrival(&spec.name, over, input)?,
+            OperatorKind::CurrentWatermark { column } => {
+                (Box::new(CurrentWatermark::new(*column as usize)), Arc::clone(input))
+            }
+            OperatorKind::MatchRetractions { keys, identity, columns } => {
+                self.match_retractions(&spec.name, keys, identity, columns, input)?
+            }
             OperatorKind::AddWeights => {
                 let schema = with_weight(input);
                 (Box::new(AddWeights { schema: Arc::clone(&schema) }), schema)
@@ -533,6 +552,53 @@ impl Building<'_> {
         let mut operator = Over::new(shape, self.key_groups, self.memory(name))?;
         self.disk()?.iter().try_for_each(|disk| operator.keep_on_disk(disk))?;
         Ok((Box::new(operator), output))
+    }
+
+    fn over_by_arrival(
+        &self,
+        name: &str,
+        spec: &OverByArrivalSpec,
+        input: &SchemaRef,
+    ) -> Result<(Box<dyn Operator>, SchemaRef)> {
+        let output = codec::decode(&spec.columns, self.context)?.schema();
+        let shape = over::Shape {
+            time: input.fields().len(),
+            keys: self.expressions(&spec.keys, input)?,
+            functions: over::functions_of(&codec::decode(&spec.plan, self.context)?)?,
+            input: Arc::clone(input),
+            output: Arc::clone(&output),
+        };
+        let time = codec::decode_expr(&spec.time, input, self.context)?;
+        let mut operator = OverByArrival::new(shape, time, self.key_groups, self.memory(name))?;
+        self.disk()?.iter().try_for_each(|disk| operator.keep_on_disk(disk))?;
+        Ok((Box::new(operator), output))
+    }
+
+    /// Builds a Top-N without a limit, which stores all rows and emits the stored row when one is retracted.
+    fn match_retractions(
+        &self,
+        name: &str,
+        keys: &[Bytes],
+        identity: &[Bytes],
+        columns: &[u8],
+        input: &SchemaRef,
+    ) -> Result<(Box<dyn Operator>, SchemaRef)> {
+        let schema = codec::decode(columns, self.context)?.schema();
+        let plan = TopNPlan {
+            partition_by: self.expressions(&[keys, identity].concat(), input)?,
+            order_by: SortOrder::new(Vec::new()),
+            skip: 0,
+            fetch: usize::MAX,
+            with_rank: false,
+            schema: Arc::clone(&schema),
+        };
+        let mut operator = TopN::new(plan, input, self.key_groups, self.memory(name))?;
+        operator.retract_by_partition(keys.len());
+        if let Some(expiry) = self.expiry(None) {
+            operator.forget_after(expiry);
+        }
+        self.enable_spilling(name, |disk| operator.keep_on_disk(disk))?;
+        Ok((Box::new(operator), schema))
     }
 
     /// Builds the `scan.watermark.max-ahead` check. Timestamps without a zone are compared with the session's

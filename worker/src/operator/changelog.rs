@@ -1,16 +1,18 @@
 //! Reads and builds changelog batches, whose last column is a weight: positive inserts the row, negative
 //! retracts it. [`thalweg_plan::stream::changelog`] defines the format.
 
-use std::sync::Arc;
+use std::{collections::HashMap, sync::Arc};
 
 use arrow::{
-    array::{ArrayRef, AsArray as _, Int64Array, RecordBatch, RecordBatchOptions},
+    array::{ArrayRef, AsArray as _, Int64Array, RecordBatch, RecordBatchOptions, UInt32Array},
+    compute::take_record_batch,
     datatypes::{Int64Type, SchemaRef},
 };
 use datafusion::error::{DataFusionError, Result};
 use thalweg_plan::stream::changelog::is_updating;
 
 use super::link::{Next, Operator};
+use crate::state::key_group::hashes;
 
 /// The weight column of a batch. `None` means insert-only: every weight is 1.
 pub type Weights = Option<Int64Array>;
@@ -41,6 +43,45 @@ pub fn batch(schema: &SchemaRef, mut columns: Vec<ArrayRef>, weights: Vec<i64>) 
     }
     let options = RecordBatchOptions::new().with_row_count(Some(rows));
     Ok(RecordBatch::try_new_with_options(Arc::clone(schema), columns, &options)?)
+}
+
+/// Cancels each retraction against the oldest insertion that is equal in the columns `identity`. Returns the
+/// remaining changes in their order, including retractions whose insertion has not arrived.
+pub fn net(changes: &RecordBatch, identity: &[usize]) -> Result<RecordBatch> {
+    let (rows, weights) = split(changes)?;
+    let Some(weights) = weights.filter(|weights| weights.values().iter().any(|weight| *weight < 0)) else {
+        return Ok(changes.clone());
+    };
+    let hashes = hashes(rows.project(identity)?.columns(), rows.num_rows())?;
+    let mut weights = weights.values().to_vec();
+    let mut retractions: HashMap<u64, usize> = HashMap::new();
+    for (row, hash) in hashes.iter().enumerate() {
+        if weights[row] < 0 {
+            let weight = std::mem::take(&mut weights[row]);
+            weights[*retractions.entry(*hash).or_insert(row)] += weight;
+        }
+    }
+    for (row, hash) in hashes.iter().enumerate() {
+        if let Some(retraction) = retractions.get(hash) {
+            let cancelled = weights[row].clamp(0, -weights[*retraction]);
+            weights[row] -= cancelled;
+            weights[*retraction] += cancelled;
+        }
+    }
+    let remaining =
+        UInt32Array::from_iter_values((0..weights.len() as u32).filter(|row| weights[*row as usize] != 0));
+    weights.retain(|weight| *weight != 0);
+    batch(changes.schema_ref(), take_record_batch(&rows, &remaining)?.columns().to_vec(), weights)
+}
+
+/// Returns the rows that `changes` insert, each as often as its weight says.
+pub fn insertions(changes: &RecordBatch) -> Result<RecordBatch> {
+    let (rows, weights) = split(changes)?;
+    let Some(weights) = weights.filter(|weights| weights.values().iter().any(|weight| *weight != 1)) else {
+        return Ok(rows);
+    };
+    let repeated = weights.values().iter().zip(0..).flat_map(|(weight, row)| (0..*weight).map(move |_| row));
+    Ok(take_record_batch(&rows, &UInt32Array::from_iter_values(repeated))?)
 }
 
 /// Turns an insert-only stream into a changelog by giving every row weight 1.

@@ -30,6 +30,8 @@ const ROW_BYTES_DEFAULT: usize = 128;
 
 /// Spilled rows by key. A row may be stale if the operator also has it in memory.
 pub struct ColdRows {
+    /// The number of leading key columns that determine the key group.
+    routing_keys: usize,
     table: LsmTable,
     layout: Layout,
     is_timed: bool,
@@ -131,7 +133,12 @@ impl ColdRows {
         let layout = Layout { keys: keys.fields().len(), columns: columns.fields().len() };
         let schema = Arc::new(Schema::new(fields));
         let table = LsmTable::create(disk, schema, layout.keys + 1, is_timed)?;
-        Ok(Self { table, layout, is_timed, is_empty: true, all_wanted: false })
+        Ok(Self { routing_keys: layout.keys, table, layout, is_timed, is_empty: true, all_wanted: false })
+    }
+
+    /// Derives key groups from the first `keys` key columns only, for input that is partitioned by those.
+    pub fn routed_by(self, keys: usize) -> Self {
+        Self { routing_keys: keys, ..self }
     }
 
     /// Looks up the headers of `keys`, without reading their rows.
@@ -226,6 +233,7 @@ impl ColdRows {
         Ok(Arc::new(WithoutHeads {
             all,
             layout: self.layout,
+            routing_keys: self.routing_keys,
             schema: Arc::clone(schema),
             chunk_columns,
             groups,
@@ -246,6 +254,7 @@ pub struct ChunkColumns {
 struct WithoutHeads {
     all: Arc<dyn StoredRows>,
     layout: Layout,
+    routing_keys: usize,
     schema: SchemaRef,
     chunk_columns: ChunkColumns,
     groups: u16,
@@ -255,7 +264,7 @@ impl WithoutHeads {
     fn chunk(&self, chunk: &StateChunk) -> Result<Arc<StateChunk>> {
         let Layout { keys, columns } = self.layout;
         let rows = filter_record_batch(&chunk.rows, &self.is_row(&chunk.rows)?)?;
-        let key_groups = key_groups(&rows.columns()[..keys], rows.num_rows(), self.groups)?;
+        let key_groups = key_groups(&rows.columns()[..self.routing_keys], rows.num_rows(), self.groups)?;
         let last = keys + 1 + columns + usize::from(self.chunk_columns.weight);
         let key_columns = if self.chunk_columns.keys { &rows.columns()[..keys] } else { &[] };
         let columns = [key_columns, &rows.columns()[keys + 1..last]].concat();

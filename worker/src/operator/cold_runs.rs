@@ -3,6 +3,8 @@
 //! Each spill writes a run that is sorted by time, then by the hash of the partition key, and divided into
 //! blocks. Rows are read back in that order, in steps that fit into memory. A step may end between any two
 //! keys, because different keys could just as well be processed by different subtasks.
+//!
+//! Blocks are listed oldest first, so rows with the same time and key are read in order of arrival.
 
 use std::{
     ops::{Range, RangeInclusive},
@@ -32,6 +34,9 @@ use crate::{
 const BLOCK_DIVISOR: usize = 32;
 /// A read step is the memory share divided by this. Processing the rows needs at least as much again.
 const STEP_DIVISOR: usize = 4;
+/// The rest of a block is written back in this many pieces, so that the next watermark rewrites less.
+const REST_PIECES: usize = 4;
+const PIECE_ROWS_MIN: usize = 1024;
 
 /// A row's position in the sort order: by time, then by key hash.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
@@ -193,20 +198,22 @@ impl ColdRuns {
     /// Stores a restored checkpoint chunk as a block, if it is sorted and at least half a block in size.
     /// Returns whether it did.
     pub fn adopt(&mut self, chunk: &Arc<StateChunk>) -> Result<bool> {
+        let Some((first, last)) = self.range_as_block(chunk)? else { return Ok(false) };
         let bytes = batch_bytes(&chunk.rows);
-        if bytes < self.block_bytes() / 2 {
-            return Ok(false);
-        }
-        let places = self.order.places(&chunk.rows)?;
-        let (Some(first), Some(last)) = (places.first(), places.last()) else { return Ok(false) };
-        if !places.is_sorted() {
-            return Ok(false);
-        }
         let mut writer = ChunkWriter::create(&self.disk)?;
         let spilled = Arc::new(writer.append(chunk)?);
         writer.finish()?;
-        self.blocks.push(Block { chunk: spilled, first: *first, last: *last, bytes });
+        self.blocks.push(Block { chunk: spilled, first, last, bytes });
         Ok(true)
+    }
+
+    /// Returns the first and last position of a chunk that [`Self::adopt`] accepts.
+    pub fn range_as_block(&self, chunk: &StateChunk) -> Result<Option<(Place, Place)>> {
+        if batch_bytes(&chunk.rows) < self.block_bytes() / 2 {
+            return Ok(None);
+        }
+        let places = self.order.places(&chunk.rows)?;
+        Ok(places.first().copied().zip(places.last().copied()).filter(|_| places.is_sorted()))
     }
 
     /// Returns the total size of the blocks that start at or before `upto`.
@@ -225,13 +232,16 @@ impl ColdRuns {
     }
 
     /// Removes and returns the rows up to and including `upto`. If `upto` is a [`Place::end_of`], the
-    /// remainder of each partly read block is removed too, as [`Taken::rest`].
+    /// remainder of each partly read block is removed too, as [`Taken::rest`], unless newer rows for its
+    /// positions stay on disk.
     pub fn take(&mut self, upto: Place) -> Result<Taken> {
         let mut taken = Taken::default();
-        let blocks = std::mem::take(&mut self.blocks).into_iter();
-        let (due, later): (Vec<Block>, Vec<Block>) = blocks.partition(|block| block.first <= upto);
-        self.blocks = later;
-        for mut block in due {
+        let mut newer: Vec<Block> = Vec::new();
+        while let Some(mut block) = self.blocks.pop() {
+            if block.first > upto {
+                newer.push(block);
+                continue;
+            }
             let rows = block.chunk.read()?.rows.clone();
             let places = self.order.places(&rows)?;
             let first = places.partition_point(|place| *place < block.first);
@@ -242,15 +252,29 @@ impl ColdRuns {
             if end == places.len() {
                 continue;
             }
-            if upto == Place::end_of(upto.time_ms) {
-                taken.rest.push(rows.slice(end, places.len() - end));
-            } else {
-                block.bytes = block.bytes / places.len() * (places.len() - end);
+            let rest = rows.slice(end, places.len() - end);
+            if upto != Place::end_of(upto.time_ms) {
+                block.bytes = block.bytes / places.len() * rest.num_rows();
                 block.first = upto.after();
-                self.blocks.push(block);
+                newer.push(block);
+            } else if newer.iter().any(|newer| newer.first <= block.last && places[end] <= newer.last) {
+                newer.extend(self.write_in_pieces(&rest)?.0.into_iter().rev());
+            } else {
+                taken.rest.push(rest);
             }
         }
+        self.blocks.extend(newer.into_iter().rev());
+        taken.rows.reverse();
+        taken.rest.reverse();
         Ok(taken)
+    }
+
+    fn write_in_pieces(&self, rows: &RecordBatch) -> Result<Written> {
+        let count = rows.num_rows();
+        let piece = count.div_ceil(REST_PIECES).max(PIECE_ROWS_MIN);
+        self.write(
+            (0..count).step_by(piece).map(|first| Ok(vec![rows.slice(first, piece.min(count - first))])),
+        )
     }
 
     /// Divides the hash space into ranges whose rows within `times` fit into one read step. Returns no ranges
@@ -275,7 +299,8 @@ impl ColdRuns {
     ) -> impl Iterator<Item = Result<RecordBatch>> {
         let overlaps =
             |block: &&Block| block.first.hash <= *hashes.end() && block.last.hash >= *hashes.start();
-        let blocks: Vec<&Block> = self.blocks_within(times).filter(overlaps).collect();
+        let mut blocks: Vec<&Block> = self.blocks_within(times).filter(overlaps).collect();
+        blocks.sort_by_key(|block| block.first.time_ms);
         blocks.into_iter().map(move |block| {
             let rows = block.chunk.read()?.rows.clone();
             if hashes.contains(&block.first.hash) && hashes.contains(&block.last.hash) {
@@ -310,22 +335,19 @@ impl ColdRuns {
                 && block.first.hash <= *hashes.end()
                 && block.last.hash >= *hashes.start()
         };
-        let (touched, mut blocks): (Vec<Block>, Vec<Block>) =
-            std::mem::take(&mut self.blocks).into_iter().partition(is_touched);
-        let (mut before, mut after) = (Vec::new(), Vec::new());
-        for block in touched {
-            if hashes.contains(&block.first.hash) && hashes.contains(&block.last.hash) {
-                continue;
+        let Written(mut blocks) = replacement;
+        for block in std::mem::take(&mut self.blocks) {
+            if !is_touched(&block) {
+                blocks.push(block);
+            } else if !hashes.contains(&block.first.hash) || !hashes.contains(&block.last.hash) {
+                let rows = block.chunk.read()?.rows.clone();
+                let places = self.order.places(&rows)?;
+                let first = places.partition_point(|place| place.hash < *hashes.start());
+                let end = places.partition_point(|place| place.hash <= *hashes.end());
+                let others = [rows.slice(0, first), rows.slice(end, rows.num_rows() - end)];
+                blocks.extend(self.write(others.map(|rows| Ok(vec![rows])))?.0);
             }
-            let rows = block.chunk.read()?.rows.clone();
-            let places = self.order.places(&rows)?;
-            let first = places.partition_point(|place| place.hash < *hashes.start());
-            let end = places.partition_point(|place| place.hash <= *hashes.end());
-            before.push(rows.slice(0, first));
-            after.push(rows.slice(end, rows.num_rows() - end));
         }
-        let Written(others) = self.write([Ok(before), Ok(after)])?;
-        blocks.extend(replacement.0.into_iter().chain(others));
         self.blocks = blocks;
         Ok(())
     }

@@ -3,6 +3,8 @@
 //! A run is the output of one spill, sorted by time and then by key hash. A `Place` is a position in that
 //! order. A row is late if its time is at or before `Progress::fired_ms`, up to which the operator has
 //! emitted its results.
+//!
+//! Rows with the same time and key are released in order of arrival: those on disk are always the older ones.
 
 use std::sync::Arc;
 
@@ -185,8 +187,10 @@ impl HeldRows {
         let mut taken = self.take_from_memory(upto.time_ms)?;
         if let Some(spilled) = &mut self.spilled {
             let from_disk = spilled.take(upto)?;
-            taken.extend(from_disk.rows);
+            taken.splice(..0, from_disk.rows);
+            let newer = self.parts.len();
             from_disk.rest.into_iter().try_for_each(|rest| self.hold(rest))?;
+            self.parts.rotate_left(newer);
         }
         Ok(taken)
     }
@@ -251,6 +255,13 @@ impl HeldRows {
             return Err(DataFusionError::Internal(
                 "a restored chunk belongs to another state table".to_owned(),
             ));
+        }
+        if let Some(spilled) = &self.spilled
+            && !self.parts.is_empty()
+            && spilled.range_as_block(&chunk)?.is_some()
+        {
+            // The rows restored so far are older, so they must reach the disk first.
+            self.leave()?;
         }
         if let Some(spilled) = &mut self.spilled
             && spilled.adopt(&chunk)?

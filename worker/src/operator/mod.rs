@@ -20,13 +20,16 @@ pub mod link;
 mod testing;
 pub mod predicate;
 pub mod keys;
+pub mod changelog;
 pub mod calc;
 pub mod expand;
 pub mod watermarks;
 pub mod times;
+pub mod sort_order;
 pub mod late_rows;
 pub mod assign_windows;
 pub mod clock_time;
+pub mod current_watermark;
 pub mod progress;
 pub mod cold_runs;
 pub mod window_aggregate;
@@ -42,7 +45,6 @@ pub mod two_sides;
 pub mod window_join;
 #[cfg(test)]
 mod window_join_tests;
-pub mod changelog;
 pub mod marks;
 pub mod row_store;
 pub mod integer_keys;
@@ -55,7 +57,6 @@ pub mod keyed_runs;
 pub mod interval_join;
 #[cfg(test)]
 mod interval_join_tests;
-pub mod sort_order;
 #[cfg(test)]
 mod zset;
 pub mod lookup_join;

@@ -7,7 +7,11 @@ use arrow::{
     compute::{SortColumn, SortOptions},
     row::{RowConverter, Rows, SortField},
 };
-use datafusion::{error::Result, physical_expr::PhysicalExpr};
+use datafusion::{
+    error::Result,
+    physical_expr::{PhysicalExpr, ScalarFunctionExpr},
+};
+use thalweg_plan::functions::window::time_attributes::ARRIVAL;
 
 /// A list of sort expressions with their directions, most significant first.
 pub struct SortOrder {
@@ -18,6 +22,11 @@ impl SortOrder {
     /// Creates an order from `parts`, which may be empty.
     pub fn new(parts: Vec<(Arc<dyn PhysicalExpr>, SortOptions)>) -> Self {
         Self { parts }
+    }
+
+    /// Removes a last key `arrival() DESC`, which only orders rows within one batch. Returns whether there was one.
+    pub fn take_newest_first(&mut self) -> bool {
+        self.parts.pop_if(|(key, options)| is_newest_first(key, *options)).is_some()
     }
 
     /// Returns whether there are no sort keys, so that all rows tie.
@@ -51,4 +60,9 @@ impl SortOrder {
         };
         self.parts.iter().map(column).collect()
     }
+}
+
+/// Returns whether a sort key is `arrival() DESC`.
+pub fn is_newest_first(key: &Arc<dyn PhysicalExpr>, options: SortOptions) -> bool {
+    options.descending && key.downcast_ref::<ScalarFunctionExpr>().is_some_and(|call| call.name() == ARRIVAL)
 }

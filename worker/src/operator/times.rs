@@ -1,7 +1,8 @@
 //! Typed access to event-time columns.
 
 use arrow::{
-    array::{Array, ArrayRef, AsArray as _, TimestampMillisecondArray},
+    array::{Array, ArrayRef, AsArray as _, RecordBatch, TimestampMillisecondArray, UInt32Array},
+    compute::take_record_batch,
     datatypes::TimestampMillisecondType,
 };
 use datafusion::error::{DataFusionError, Result};
@@ -12,4 +13,12 @@ pub fn times(column: &ArrayRef) -> Result<&TimestampMillisecondArray> {
         let data_type = column.data_type();
         DataFusionError::Plan(format!("event time must be TIMESTAMP(3) or TIMESTAMP_LTZ(3), not {data_type}"))
     })
+}
+
+/// Sorts rows by the column `time`, and drops those in which it is NULL. Equal times keep their order.
+pub fn sorted_by_time(rows: &RecordBatch, time: usize) -> Result<RecordBatch> {
+    let times = times(rows.column(time))?;
+    let mut order: Vec<u32> = (0..times.len() as u32).filter(|row| times.is_valid(*row as usize)).collect();
+    order.sort_by_key(|row| times.value(*row as usize));
+    Ok(take_record_batch(rows, &UInt32Array::from(order))?)
 }

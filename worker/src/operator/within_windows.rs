@@ -1,9 +1,12 @@
-//! Computations that need all rows of a window, such as window Top-N and window deduplication.
+//! Computations that need all rows of a window, such as window Top-N and the netting of a changelog.
 
-use arrow::{array::RecordBatch, datatypes::SchemaRef};
+use std::sync::Arc;
+
+use arrow::{array::RecordBatch, compute::concat_batches, datatypes::SchemaRef};
 use datafusion::{error::Result, execution::memory_pool::MemoryReservation};
 
 use super::{
+    changelog,
     cold_runs::Place,
     held_rows::HeldRows,
     late_rows::LateRows,
@@ -17,10 +20,13 @@ use crate::{
     watermark::Watermark,
 };
 
-/// Buffers rows until their window is complete, then runs a batch plan on them. One run can cover several
+/// Maximum rows per output batch.
+const BATCH_ROWS: usize = 8192;
+
+/// Buffers rows until their window is complete, then computes on them. One run can cover several
 /// windows, or part of a spilled one.
 pub struct WithinWindows {
-    plan: SubPlan,
+    computation: Computation,
     rows: HeldRows,
     input: SchemaRef,
     progress: Progress,
@@ -29,10 +35,39 @@ pub struct WithinWindows {
     memory: MemoryReservation,
 }
 
+type Computation = Box<dyn Fn(Vec<RecordBatch>) -> Result<Vec<RecordBatch>> + Send>;
+
 impl WithinWindows {
     /// Creates the operator. `rows` must use the window end as its time column.
     pub fn new(plan: SubPlan, rows: HeldRows, input: SchemaRef, memory: MemoryReservation) -> Self {
-        Self { plan, rows, input, progress: Progress::default(), pending_watermark: None, memory }
+        Self::computing(Box::new(move |rows| plan.run(plan.plan(), vec![rows])), rows, input, memory)
+    }
+
+    /// Creates an operator that reads a changelog and emits the rows that remain in each window. A retraction
+    /// finds its row by the columns `identity`.
+    pub fn netting(
+        identity: Vec<usize>,
+        rows: HeldRows,
+        input: SchemaRef,
+        memory: MemoryReservation,
+    ) -> Self {
+        let schema = Arc::clone(&input);
+        let remaining = move |changes: Vec<RecordBatch>| {
+            let changes = changelog::net(&concat_batches(&schema, &changes)?, &identity)?;
+            let rows = changelog::insertions(&changes)?;
+            let part = |first| rows.slice(first, BATCH_ROWS.min(rows.num_rows() - first));
+            Ok((0..rows.num_rows()).step_by(BATCH_ROWS).map(part).collect())
+        };
+        Self::computing(Box::new(remaining), rows, input, memory)
+    }
+
+    fn computing(
+        computation: Computation,
+        rows: HeldRows,
+        input: SchemaRef,
+        memory: MemoryReservation,
+    ) -> Self {
+        Self { computation, rows, input, progress: Progress::default(), pending_watermark: None, memory }
     }
 
     /// Enables spilling of buffered rows to `disk`.
@@ -66,7 +101,7 @@ impl Operator for WithinWindows {
             // The rows have already been read, so account for them even if that exceeds the pool's limit.
             self.memory.resize(self.rows.bytes() + rows.iter().map(batch_bytes).sum::<usize>());
             if !rows.is_empty() {
-                for batch in self.plan.run(self.plan.plan(), vec![rows])? {
+                for batch in (self.computation)(rows)? {
                     next.rows(batch)?;
                 }
             }

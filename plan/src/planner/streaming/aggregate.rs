@@ -97,6 +97,10 @@ impl Translator<'_> {
     /// Plans a window aggregation if the query groups by a window, and an updating group aggregation
     /// otherwise.
     pub(super) fn aggregate(&mut self, input: Stream, aggregate: &Aggregate) -> Result<Stream, PlanError> {
+        let mut aggregate = aggregate.clone();
+        let input =
+            self.read_watermark(input, aggregate.group_expr.iter_mut().chain(&mut aggregate.aggr_expr))?;
+        let aggregate = &aggregate;
         let (input, aggregate) = match &aggregate.group_expr[..] {
             [Expr::GroupingSet(set)] => {
                 let (input, plain) = self.expand_grouping_sets(input, aggregate, set)?;
@@ -105,6 +109,7 @@ impl Translator<'_> {
             _ => (input, aggregate),
         };
         let input = match &input.pending {
+            _ if input.updating => self.net_window_changes(input, aggregate)?,
             Some(pending) if !pending.can_fuse_with(aggregate, &input) => self.assign_windows(input)?,
             _ => input,
         };
@@ -153,10 +158,7 @@ impl Translator<'_> {
         }
         let end = input.window_columns.iter().find(|(_, bound)| *bound == WindowBound::End);
         let (end, _) = end.ok_or_else(|| internal("a window has no end"))?.clone();
-        let mut exprs: Vec<(Expr, QualifiedField)> = fields_of(&input.schema)
-            .into_iter()
-            .map(|field| (Expr::Column(column_of(&field)), field))
-            .collect();
+        let mut exprs = input.forwarded();
         let millisecond = Expr::Literal(ScalarValue::new_interval_dt(0, 1), None);
         let field = Field::new(HIDDEN_WINDOW_TIME, DataType::Timestamp(TimeUnit::Millisecond, None), true);
         let field = (None, Arc::new(field));

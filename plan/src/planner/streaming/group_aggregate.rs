@@ -8,10 +8,10 @@ use std::sync::Arc;
 use datafusion::{
     arrow::datatypes::SchemaRef,
     common::DFSchema,
-    logical_expr::{Aggregate, physical_planning_context::PhysicalPlanningContext},
+    logical_expr::{Aggregate, Expr, physical_planning_context::PhysicalPlanningContext},
     physical_expr::{
         PhysicalExpr,
-        aggregate::{AggregateFunctionExpr, LoweredAggregate, LoweredAggregateBuilder},
+        aggregate::{LoweredAggregate, LoweredAggregateBuilder},
         expressions::Column as PhysicalColumn,
     },
     physical_plan::{
@@ -26,12 +26,14 @@ use thalweg_graph::{
 
 use super::{
     stream::{Stream, format_ttl},
-    translate::{Translator, unsupported},
+    translate::Translator,
     vertex::{columns_plan, encode_columns},
 };
 use crate::{
+    bare_expr::unaliased,
     error::PlanError,
     exec::codec,
+    functions::aggregate::PACKED_TUPLE,
     stream::{GroupAggregateSpec, GroupPhase, MiniBatch, OperatorKind, partial},
 };
 
@@ -66,10 +68,6 @@ struct Aggregation {
     state_ttl_ms: Option<u64>,
 }
 
-/// The DataFusion aggregates that support retraction. Every other SQL aggregate is either lowered to these or
-/// collects all its values.
-const RETRACTABLE: &[&str] = &["count", "sum", "min", "max"];
-
 impl Translator<'_> {
     /// Plans a group aggregation. Its output is updating, except for a plain `DISTINCT` over append-only
     /// input.
@@ -85,11 +83,11 @@ impl Translator<'_> {
         let rows = input.schema.inner();
         let mut aggregates = Vec::new();
         let mut filters = Vec::new();
-        for expr in &aggregate.aggr_expr {
+        for expr in aggregate.aggr_expr.iter().map(unpacked) {
             let (properties, context) = (self.state.execution_props(), PhysicalPlanningContext::default());
-            let made = LoweredAggregateBuilder::new(expr, &input.schema, rows, properties, &context).build();
+            let made = LoweredAggregateBuilder::new(&expr, &input.schema, rows, properties, &context).build();
             let LoweredAggregate { aggregate: function, filter, .. } = made?;
-            check_retractable(&function, input.updating)?;
+
             aggregates.push(function);
             filters.push(filter);
         }
@@ -232,14 +230,16 @@ impl Translator<'_> {
     }
 }
 
-fn check_retractable(function: &AggregateFunctionExpr, updating: bool) -> Result<(), PlanError> {
-    let name = function.fun().name();
-    if updating && !RETRACTABLE.contains(&name) {
-        let name = if name == "string_agg" { "LISTAGG" } else { name }.to_ascii_uppercase();
-        return Err(unsupported(&format!(
-            "`{name}` over updating input (from an aggregation, an outer join or a Top-N) in streaming mode"
-        ))
-        .about(name));
+/// Gives `COUNT(DISTINCT a, b)` its arguments back. This operator counts tuples without packing them.
+fn unpacked(call: &Expr) -> Expr {
+    if let Expr::AggregateFunction(count) = unaliased(call)
+        && let [argument] = &count.params.args[..]
+        && let Expr::ScalarFunction(tuple) = unaliased(argument)
+        && tuple.name() == PACKED_TUPLE
+    {
+        let mut count = count.clone();
+        count.params.args.clone_from(&tuple.args);
+        return Expr::AggregateFunction(count);
     }
-    Ok(())
+    call.clone()
 }

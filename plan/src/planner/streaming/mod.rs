@@ -5,6 +5,8 @@
 //! workers.
 
 mod aggregate;
+mod arrival;
+mod changing_windows;
 mod group_aggregate;
 mod grouping_sets;
 mod interval;
@@ -15,19 +17,23 @@ mod lookup_key;
 mod normalize;
 mod optimize;
 mod over;
+mod over_by_arrival;
 mod over_partitions;
+mod rank_filter;
 mod result;
 mod session;
 mod subplan_reuse;
 mod stream;
 mod source_reuse;
 mod temporal_join;
+mod temporal_sort;
 mod timed_join;
 mod top_n;
 mod translate;
 mod unnest;
 mod version_side;
 mod vertex;
+mod watermarks;
 mod within_windows;
 
 use datafusion::execution::SessionState;
@@ -106,8 +112,8 @@ pub(super) async fn plan(
                 if sink.overwrite {
                     return Err(translate::overwrite(sink));
                 }
+                let stream = translator.fit_to_sink(stream, sink)?;
                 graph.vertices[stream.vertex].updating = stream.updating;
-                result::check_sink(&stream, sink, assigner.connectors)?;
                 graph.vertices[stream.vertex].output = VertexOutput::Sink(sink.clone());
             }
             RootOutput::Result { live: true, .. } => {

@@ -3,14 +3,14 @@
 use std::sync::Arc;
 
 use datafusion::logical_expr::{
-    Expr, LogicalPlan, Window, WindowFrameBound, WindowFunctionDefinition, expr::WindowFunctionParams,
+    Expr, Window, WindowFrameBound, WindowFunctionDefinition, expr::WindowFunctionParams,
 };
 
 use super::{
+    arrival::calls,
     stream::Stream,
     translate::{Translator, internal},
     vertex::encode_columns,
-    within_windows::placeholder,
 };
 use crate::{
     bare_expr::unaliased,
@@ -23,6 +23,9 @@ impl Translator<'_> {
     /// Plans an `OverAggregate` if all functions qualify and share one partitioning. Otherwise falls back to
     /// `over_partitions`.
     pub(super) async fn over(&mut self, window: &Window, input: Stream) -> Result<Stream, PlanError> {
+        if let Some(stream) = self.over_by_arrival(window, &input).await? {
+            return Ok(stream);
+        }
         let params = window.window_expr.iter().map(|expr| aggregate_params(expr, &input));
         let Some(params) = params.collect::<Option<Vec<_>>>() else {
             return self.over_partitions(window, input).await;
@@ -34,12 +37,7 @@ impl Translator<'_> {
         let Some(time) = first.order_by.first().and_then(|sort| sort.expr.try_as_col()) else {
             return Err(internal("`OVER` lost its time column"));
         };
-        let all = LogicalPlan::Window(Window {
-            input: placeholder(window.input.schema()),
-            window_expr: window.window_expr.clone(),
-            schema: Arc::clone(&window.schema),
-        });
-        let plan = self.embedded_plan(&all).await?;
+        let plan = self.plan_of_calls(window, calls(window).cloned().collect()).await?;
         let keys = self.physical_all(&first.partition_by, &input)?;
         let encoded = keys.iter().map(codec::encode_expr).collect::<datafusion::error::Result<_>>();
         let spec = OverAggregateSpec {
@@ -57,7 +55,12 @@ impl Translator<'_> {
             OperatorKind::OverAggregate(Box::new(spec)),
         );
         let (rowtimes, window_columns) = (vec![time.clone()], input.window_columns);
-        Ok(Stream { rowtimes, window_columns, ..Stream::new(vertex, Arc::clone(&window.schema)) })
+        Ok(Stream {
+            rowtimes,
+            window_columns,
+            proctimes: input.proctimes,
+            ..Stream::new(vertex, Arc::clone(&window.schema))
+        })
     }
 }
 

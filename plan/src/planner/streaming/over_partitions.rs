@@ -10,21 +10,23 @@ use datafusion::{
     arrow::datatypes::DataType,
     common::{Column, ScalarValue},
     logical_expr::{
-        Expr, LogicalPlan, Window, WindowFrame, WindowFrameBound, WindowFrameUnits, WindowFunctionDefinition,
+        Expr, Window, WindowFrame, WindowFrameBound, WindowFrameUnits, WindowFunctionDefinition,
         expr::WindowFunction,
     },
 };
 
 use super::{
+    arrival::Ties,
     stream::Stream,
     translate::Translator,
     vertex::encode_columns,
-    within_windows::{common_keys, partition_by, placeholder},
+    within_windows::{common_keys, partition_by},
 };
 use crate::{
     bare_expr::unaliased,
     error::PlanError,
     exec::codec,
+    functions::window::LAG_BY_ROW,
     stream::{OperatorKind, OverPartitionsSpec, Settled},
 };
 
@@ -35,18 +37,14 @@ impl Translator<'_> {
         window: &Window,
         input: Stream,
     ) -> Result<Stream, PlanError> {
-        let all = LogicalPlan::Window(Window {
-            input: placeholder(window.input.schema()),
-            window_expr: window.window_expr.clone(),
-            schema: Arc::clone(&window.schema),
-        });
-        let plan = self.embedded_plan(&all).await?;
+        let plan = self.window_plan(window, &input, Ties::of_window(window, &input)).await?;
         let partitions: Vec<&[Expr]> = window.window_expr.iter().filter_map(partition_by).collect();
         let keys = self.physical_all(&common_keys(&partitions), &input)?;
         let encoded = keys.iter().map(codec::encode_expr).collect::<datafusion::error::Result<_>>();
         let settled = settled(window, &input, &partitions);
         let vertex = self.key_by(&input, &keys)?;
         let mut stream = Stream::new(vertex, Arc::clone(&window.schema));
+        stream.proctimes = input.proctimes.clone();
         let settled = match settled {
             Some((time, history)) => {
                 stream.rowtimes = vec![time.clone()];
@@ -107,14 +105,7 @@ fn preceding_rows(function: &WindowFunction) -> Option<Option<u64>> {
             | "nth_value"
             | "first_value_skipping_nulls"
             | "last_value_skipping_nulls" => frame_preceding_rows(frame),
-            "lag" => match function.params.args.get(1).map(unaliased) {
-                None => Some(Some(1)),
-                Some(Expr::Literal(offset, _)) => match offset.cast_to(&DataType::Int64).ok()? {
-                    ScalarValue::Int64(Some(offset)) => u64::try_from(offset).ok().map(Some),
-                    _ => None,
-                },
-                Some(_) => None,
-            },
+            "lag" | LAG_BY_ROW => lag_offset(&function.params.args).map(Some),
             _ => None,
         },
     }
@@ -129,4 +120,13 @@ fn frame_preceding_rows(frame: &WindowFrame) -> Option<Option<u64>> {
         (WindowFrameUnits::Rows, WindowFrameBound::Preceding(ScalarValue::UInt64(rows))) => *rows,
         _ => None,
     })
+}
+
+/// Returns the offset among the arguments of `LAG`, if it is a constant that looks back.
+pub(super) fn lag_offset(arguments: &[Expr]) -> Option<u64> {
+    let Some(offset) = arguments.get(1) else { return Some(1) };
+    match unaliased(offset).as_literal()?.cast_to(&DataType::Int64).ok()? {
+        ScalarValue::Int64(offset) => u64::try_from(offset?).ok(),
+        _ => None,
+    }
 }

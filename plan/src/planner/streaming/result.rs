@@ -5,27 +5,20 @@ use datafusion::logical_expr::{LogicalPlan, Projection, SortExpr};
 use thalweg_graph::{sql_error::SqlErrorCode, table::SinkDescriptor};
 
 use super::{
+    arrival::Ties,
+    rank_filter::{RankRange, bounds},
     stream::Stream,
-    top_n::{RankRange, bounds},
     translate::Translator,
     vertex::encode_columns,
 };
 use crate::{
     changes::Changes,
-    connect::Connectors,
     error::PlanError,
     stream::{FinalResultSpec, OperatorKind},
 };
 
-/// Rejects writing an updating stream to an append-only sink.
-pub(super) fn check_sink(
-    stream: &Stream,
-    sink: &SinkDescriptor,
-    connectors: &dyn Connectors,
-) -> Result<(), PlanError> {
-    if !stream.updating || connectors.sink_changes(sink)? != Changes::Append {
-        return Ok(());
-    }
+/// Returns the error for writing an updating stream to an append-only sink.
+fn accepts_only_inserts(sink: &SinkDescriptor) -> PlanError {
     let message = format!(
         "`{}` accepts only inserts (connector `{}`), but this query produces updates: aggregate by windows, \
          write into a table that accepts updates (`upsert-kafka`, `jdbc` with a primary key, `print`, \
@@ -33,7 +26,7 @@ pub(super) fn check_sink(
         sink.table.path,
         sink.table.connector()
     );
-    Err(PlanError::new(SqlErrorCode::Unsupported, message).about(sink.table.path.to_string()))
+    PlanError::new(SqlErrorCode::Unsupported, message).about(sink.table.path.to_string())
 }
 
 /// The top-level `ORDER BY` and `LIMIT` of a query.
@@ -72,17 +65,28 @@ impl<'a> Order<'a> {
 }
 
 impl Translator<'_> {
+    /// Returns the stream in a form that the sink accepts, or fails if there is none.
+    pub(super) fn fit_to_sink(&mut self, stream: Stream, sink: &SinkDescriptor) -> Result<Stream, PlanError> {
+        if !stream.updating || self.connectors.sink_changes(sink)? != Changes::Append {
+            return Ok(stream);
+        }
+        if stream.retracts() {
+            return Err(accepts_only_inserts(sink));
+        }
+        self.without_needless_weights(stream)
+    }
+
     /// Plans a query whose changelog is sent to the client continuously, from one subtask.
     pub(super) async fn live_result(&mut self, plan: &LogicalPlan) -> Result<Stream, PlanError> {
         let order = Order::of(plan)?;
-        if order.limit.is_none() && !order.sort.is_empty() {
-            let message = "`ORDER BY` on a continuous result needs a `LIMIT`: a full sort must wait \
-                           for the end of the input";
-            return Err(PlanError::new(SqlErrorCode::Unsupported, message));
-        }
         let mut stream = self.translate(order.input).await?;
         if let Some(limit) = order.limit {
-            stream = self.top_n(stream, &[], order.sort, limit, None)?;
+            stream = self.first_rows(stream, order.sort, limit)?;
+        } else if !order.sort.is_empty() {
+            let message = "`ORDER BY` on a continuous result needs a `LIMIT`, or an ascending time attribute \
+                           as its first key: a full sort must wait for the end of the input";
+            let sorted = self.temporal_sort(stream, order.sort).await?;
+            stream = sorted.ok_or_else(|| PlanError::new(SqlErrorCode::Unsupported, message))?;
         }
         let mut stream = self.graph.single_subtask(stream)?;
         for projection in order.projections.into_iter().rev() {
@@ -103,12 +107,16 @@ impl Translator<'_> {
             // Apply a Top-N first, so that only rows that can be in the result are buffered.
             let upto = RankRange { skip: 0, fetch: limit.skip.saturating_add(limit.fetch) };
             let keep = if is_plain { limit } else { upto };
-            stream = self.top_n(stream, &[], order.sort, keep, None)?;
+            stream = self.first_rows(stream, order.sort, keep)?;
         }
         let mut stream = self.graph.single_subtask(stream)?;
         if !is_plain {
+            let mut keys = order.sort.to_vec();
+            if !keys.is_empty() {
+                keys.push(Ties::of(order.sort, &stream).sort_key());
+            }
             let spec = FinalResultSpec {
-                order_by: self.sort_keys(order.sort, &stream.schema)?,
+                order_by: self.sort_keys(&keys, &stream.schema)?,
                 skip: order.limit.map_or(0, |limit| limit.skip),
                 fetch: order.limit.map(|limit| limit.fetch),
                 columns: encode_columns(stream.schema.inner())?,

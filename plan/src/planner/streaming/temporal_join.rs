@@ -4,6 +4,7 @@
 use std::sync::Arc;
 
 use datafusion::{
+    arrow::datatypes::{Schema, SchemaRef},
     common::{Column, JoinType},
     logical_expr::{
         Expr, Join, Operator, binary_expr,
@@ -16,7 +17,7 @@ use thalweg_graph::sql_error::SqlErrorCode;
 use super::{
     stream::Stream,
     timed_join::Pair,
-    translate::{Translator, internal, unsupported},
+    translate::{Translator, internal},
     version_side::VersionSide,
     vertex::encode_columns,
 };
@@ -24,7 +25,7 @@ use crate::{
     bare_expr::uncast,
     error::PlanError,
     exec::codec,
-    stream::{PairKind, TemporalJoinSpec},
+    stream::{OperatorKind, PairKind, TemporalJoinSpec, changelog::with_weight},
     versions::{self, AsOfTime},
 };
 
@@ -85,12 +86,7 @@ impl Translator<'_> {
         (begin, keys): (&Column, &[Column]),
     ) -> Result<Stream, PlanError> {
         let name = &side.as_of.dimension.name;
-        if left.updating {
-            return Err(unsupported(&format!(
-                "a temporal join of `{name}` with an updating left input in streaming mode"
-            ))
-            .about(name));
-        }
+
         let right = self.translate(&side.as_of.input).await?;
         let Condition { time, on, rest } = Condition::of(join, side, keys)?;
         for (column, stream, owner) in [(time, &left, "the left side"), (begin, &right, name.as_str())] {
@@ -120,7 +116,7 @@ impl Translator<'_> {
             predicate: encoded(predicate.as_ref())?,
             picks: side.projection.iter().map(|pick| *pick as u32).collect(),
             filter: encoded(filter.as_ref())?,
-            columns: encode_columns(join.schema.inner())?,
+            columns: encode_columns(&joined_columns(join, &left))?,
         };
         let on: Vec<String> = on.iter().map(|(left, right)| format!("{left} = {right}")).collect();
         let condition = filter.map_or(String::new(), |filter| format!(", filter=[{filter}]"));
@@ -135,13 +131,44 @@ impl Translator<'_> {
         let pair = Pair { left, right, partitionings: [left_to, right_to], parallelism };
         let kind = PairKind::TemporalJoin(Box::new(spec));
         let vertex = self.graph.pair(&pair, "TemporalJoin", display, kind)?;
-        Ok(Stream { rowtimes, window_columns, ..Stream::new(vertex, Arc::clone(&join.schema)) })
+        let (updating, proctimes) = (pair.left.updating, pair.left.proctimes.clone());
+        let joined = Stream {
+            updating,
+            rowtimes,
+            window_columns,
+            proctimes,
+            ..Stream::new(vertex, Arc::clone(&join.schema))
+        };
+        if updating {
+            self.match_retractions(&pair.left, &left_keys, &joined)?;
+        }
+        Ok(joined)
+    }
+
+    /// Makes the retraction of a left row retract exactly what was emitted for it. By then, the version that it
+    /// matched may be forgotten, replaced or deleted.
+    fn match_retractions(
+        &mut self,
+        left: &Stream,
+        keys: &[Arc<dyn PhysicalExpr>],
+        joined: &Stream,
+    ) -> Result<(), PlanError> {
+        let columns = left.schema.columns().into_iter().filter(|column| !left.is_proctime(column));
+        let identity = self.physical_all(&columns.map(Expr::Column).collect::<Vec<_>>(), left)?;
+        let kind = OperatorKind::MatchRetractions {
+            keys: keys.iter().map(codec::encode_expr).collect::<Result<_, _>>()?,
+            identity: identity.iter().map(codec::encode_expr).collect::<Result<_, _>>()?,
+            columns: encode_columns(joined.columns()?.inner())?,
+        };
+        self.graph.vertices[joined.vertex].push("MatchRetractions", "MatchRetractions".to_owned(), kind);
+        Ok(())
     }
 
     /// Plans a lookup or temporal join. Returns `None` if the join has no `FOR SYSTEM_TIME AS OF`.
     pub(super) async fn as_of_join(&mut self, join: &Join) -> Result<Option<Stream>, PlanError> {
         let Some(side) = VersionSide::of(&join.right)? else { return Ok(None) };
         let left = self.translate(&join.left).await?;
+        let left = self.without_needless_weights(left)?;
         match &side.as_of.time {
             AsOfTime::Processing => self.lookup_join(join, left, &side).await.map(Some),
             AsOfTime::Event { begin, keys } => {
@@ -150,4 +177,13 @@ impl Translator<'_> {
             AsOfTime::Named(_) => Err(internal("the time column of `FOR SYSTEM_TIME AS OF` is unresolved")),
         }
     }
+}
+
+/// Returns the join's output schema. Even an inner join pads a retraction that finds no version with NULLs.
+fn joined_columns(join: &Join, left: &Stream) -> SchemaRef {
+    if !left.updating {
+        return Arc::clone(join.schema.inner());
+    }
+    let fields = join.schema.fields().iter().map(|field| field.as_ref().clone().with_nullable(true));
+    with_weight(&Schema::new(fields.collect::<Vec<_>>()))
 }

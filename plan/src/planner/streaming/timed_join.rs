@@ -139,11 +139,12 @@ impl Translator<'_> {
         let mut rowtimes = Vec::new();
         rowtimes.extend(left.is_rowtime(&interval.left).then(|| interval.left.clone()));
         rowtimes.extend(right.is_rowtime(&interval.right).then(|| interval.right.clone()));
+        let proctimes = [&left.proctimes[..], &right.proctimes].concat();
         let display = format!("IntervalJoin: {lower_ms} to {upper_ms} ms, {}", join_parts.display);
         let pair = self.partition_inputs(left, right, &join_parts)?;
         let vertex =
             self.graph.pair(&pair, "IntervalJoin", display, PairKind::IntervalJoin(Box::new(spec)))?;
-        Ok(Stream { rowtimes, ..Stream::new(vertex, Arc::clone(&join.schema)) })
+        Ok(Stream { rowtimes, proctimes, ..Stream::new(vertex, Arc::clone(&join.schema)) })
     }
 }
 

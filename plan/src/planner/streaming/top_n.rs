@@ -3,171 +3,29 @@
 use std::sync::Arc;
 
 use datafusion::{
-    common::{Column, DFSchema, ScalarValue},
+    arrow::datatypes::DataType,
+    common::{DFSchema, ScalarValue},
     logical_expr::{
-        BinaryExpr, Expr, FetchType, Filter, Limit, LogicalPlan, Operator, Projection, SkipType, Sort,
-        SortExpr, SubqueryAlias, Window, WindowFunctionDefinition,
-        expr::WindowFunction,
-        lit,
-        utils::{conjunction, split_conjunction},
+        Expr, ExprSchemable as _, Filter, Limit, LogicalPlan, Sort, SortExpr, expr::WindowFunctionParams,
+        lit, utils::conjunction,
     },
     physical_expr::PhysicalExpr,
 };
-use thalweg_graph::sql_error::SqlErrorCode;
 
 use super::{
+    arrival::Ties,
+    rank_filter::{RankFilter, RankRange, Step, bounds},
     result::display,
     stream::{QualifiedField, Stream, column_of, fields_of},
     translate::{Translator, internal, unsupported},
     vertex::encode_columns,
 };
 use crate::{
-    bare_expr::{unaliased, uncast},
+    bare_expr::unaliased,
     error::PlanError,
     exec::codec,
     stream::{OperatorKind, SortKey, TopNSpec},
 };
-
-/// A range of ranks, expressed as `OFFSET skip LIMIT fetch`.
-#[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub(super) struct RankRange {
-    pub skip: u64,
-    pub fetch: u64,
-}
-
-/// A filter that puts an upper bound on `ROW_NUMBER()`.
-pub(super) struct RankFilter<'a> {
-    filter: &'a Filter,
-    found: RowNumber<'a>,
-    range: RankRange,
-    /// The filter's other conjuncts.
-    rest: Vec<Expr>,
-    /// Whether the query reads the row number outside the rank conditions.
-    with_rank: bool,
-}
-
-/// A `ROW_NUMBER()` call found below a filter.
-struct RowNumber<'a> {
-    window: &'a Window,
-    function: &'a WindowFunction,
-    /// The nodes between the window and the filter, lowest first.
-    steps: Vec<Step<'a>>,
-    /// The row number column, as named after all steps.
-    column: Column,
-    /// Whether a step uses the row number in an expression.
-    is_used: bool,
-}
-
-enum Step<'a> {
-    Project(&'a Projection),
-    Alias(&'a SubqueryAlias),
-}
-
-/// Matches a Top-N directly below a projection. Seeing the projection allows an unused rank to be omitted.
-pub(super) fn match_rank_filter_below(projection: &Projection) -> Result<Option<RankFilter<'_>>, PlanError> {
-    let LogicalPlan::Filter(filter) = projection.input.as_ref() else { return Ok(None) };
-    let Some(mut ranked) = match_rank_filter(filter)? else { return Ok(None) };
-    let column = &ranked.found.column;
-    let used = |expr: &Expr| expr.column_refs().contains(column);
-    ranked.with_rank =
-        ranked.found.is_used || projection.expr.iter().any(used) || ranked.rest.iter().any(used);
-    Ok(Some(ranked))
-}
-
-/// Matches a filter as a Top-N and derives its rank range.
-pub(super) fn match_rank_filter(filter: &Filter) -> Result<Option<RankFilter<'_>>, PlanError> {
-    let Some(found) = find(&filter.input) else { return Ok(None) };
-    let (mut low, mut high) = (1u64, None::<u64>);
-    let mut rest = Vec::new();
-    for condition in split_conjunction(&filter.predicate) {
-        match rank_bound(condition, &found.column) {
-            Some((Operator::LtEq, number)) => high = Some(high.map_or(number, |high| high.min(number))),
-            Some((Operator::GtEq, number)) => low = low.max(number),
-            Some((_, number)) => {
-                low = low.max(number);
-                high = Some(high.map_or(number, |high| high.min(number)));
-            }
-            None => rest.push(condition.clone()),
-        }
-    }
-    let Some(high) = high else { return Ok(None) };
-    let range = RankRange { skip: low - 1, fetch: (high + 1).saturating_sub(low) };
-    Ok(Some(RankFilter { filter, found, range, rest, with_rank: true }))
-}
-
-/// Finds a lone `ROW_NUMBER()` at the top of the plan, looking through projections and aliases.
-fn find(plan: &LogicalPlan) -> Option<RowNumber<'_>> {
-    match plan {
-        LogicalPlan::Window(window) => {
-            let [expr] = window.window_expr.as_slice() else { return None };
-            let Expr::WindowFunction(function) = unaliased(expr) else { return None };
-            let WindowFunctionDefinition::WindowUDF(udf) = &function.fun else { return None };
-            if udf.name() != "row_number" {
-                return None;
-            }
-            let column = column_of(fields_of(&window.schema).last()?);
-            Some(RowNumber { window, function, steps: Vec::new(), column, is_used: false })
-        }
-        LogicalPlan::Projection(projection) => {
-            let mut found = find(&projection.input)?;
-            let is_number =
-                |expr: &Expr| matches!(uncast(expr), Expr::Column(column) if *column == found.column);
-            let at = projection.expr.iter().position(is_number)?;
-            let uses =
-                |(index, expr): (usize, &Expr)| index != at && expr.column_refs().contains(&found.column);
-            found.is_used |= projection.expr.iter().enumerate().any(uses);
-            found.column = Column::from(projection.schema.qualified_field(at));
-            found.steps.push(Step::Project(projection));
-            Some(found)
-        }
-        LogicalPlan::SubqueryAlias(alias) => {
-            let mut found = find(&alias.input)?;
-            let at = alias.input.schema().maybe_index_of_column(&found.column)?;
-            found.column = Column::from(alias.schema.qualified_field(at));
-            found.steps.push(Step::Alias(alias));
-            Some(found)
-        }
-        _ => None,
-    }
-}
-
-/// Normalizes a comparison of the row number with a literal to `<=`, `>=` or `=`.
-fn rank_bound(condition: &Expr, column: &Column) -> Option<(Operator, u64)> {
-    let Expr::BinaryExpr(BinaryExpr { left, op, right }) = condition else { return None };
-    let is_number = |expr: &Expr| matches!(uncast(expr), Expr::Column(found) if found == column);
-    let (op, literal) = match (uncast(left), uncast(right)) {
-        (_, Expr::Literal(value, _)) if is_number(left) => (*op, value),
-        (Expr::Literal(value, _), _) if is_number(right) => (op.swap()?, value),
-        _ => return None,
-    };
-    let ScalarValue::Int64(Some(number)) =
-        literal.cast_to(&datafusion::arrow::datatypes::DataType::Int64).ok()?
-    else {
-        return None;
-    };
-    let number = u64::try_from(number.max(0)).ok()?;
-    match op {
-        Operator::LtEq => Some((Operator::LtEq, number)),
-        Operator::Lt => Some((Operator::LtEq, number.saturating_sub(1))),
-        Operator::GtEq => Some((Operator::GtEq, number)),
-        Operator::Gt => Some((Operator::GtEq, number + 1)),
-        Operator::Eq => Some((Operator::Eq, number)),
-        _ => None,
-    }
-}
-
-/// Returns the rank range of a `LIMIT`, whose arguments must be literals.
-pub(super) fn bounds(limit: &Limit) -> Result<RankRange, PlanError> {
-    let not_constant =
-        || PlanError::new(SqlErrorCode::Unsupported, "`LIMIT` and `OFFSET` must be numbers").about("LIMIT");
-    let SkipType::Literal(skip) = limit.get_skip_type()? else {
-        return Err(not_constant());
-    };
-    let FetchType::Literal(fetch) = limit.get_fetch_type()? else {
-        return Err(not_constant());
-    };
-    Ok(RankRange { skip: skip as u64, fetch: fetch.map_or(u64::MAX, |fetch| fetch as u64) })
-}
 
 impl Translator<'_> {
     /// Plans a Top-N, or a window Top-N if it is partitioned by window.
@@ -175,15 +33,16 @@ impl Translator<'_> {
         let RankFilter { filter, found, range, rest, with_rank } = ranked;
         let input = self.translate(&found.window.input).await?;
         let params = &found.function.params;
+        let ties = rank_ties(params, *range, &input);
         if input.is_keyed_by_window(&params.partition_by) {
-            let numbered = self.within_windows(found.window, input).await?;
+            let numbered = self.within_windows(found.window, input, ties).await?;
             let stream = self.steps(numbered, &found.steps)?;
             return self.filter(stream, filter);
         }
         let fields = fields_of(&found.window.schema);
         let rank = fields.last().cloned().ok_or_else(|| internal("a window function has no column"))?;
         let given = with_rank.then_some(&rank);
-        let mut stream = self.top_n(input, &params.partition_by, &params.order_by, *range, given)?;
+        let mut stream = self.top_n(input, &params.partition_by, (&params.order_by, ties), *range, given)?;
         if !with_rank {
             // Nothing reads the rank, but the steps above expect the column, so fill it with a constant.
             let one = ScalarValue::Int64(Some(1)).cast_to(rank.1.data_type())?;
@@ -219,7 +78,7 @@ impl Translator<'_> {
         match limit.input.as_ref() {
             LogicalPlan::Sort(sort) if sort.fetch.is_none() => {
                 let input = self.translate(&sort.input).await?;
-                self.top_n(input, &[], &sort.expr, range, None)
+                self.first_rows(input, &sort.expr, range)
             }
             LogicalPlan::Projection(projection)
                 if matches!(projection.input.as_ref(), LogicalPlan::Sort(_)) =>
@@ -230,27 +89,42 @@ impl Translator<'_> {
             }
             input => {
                 let input = self.translate(input).await?;
-                self.top_n(input, &[], &[], range, None)
+                self.first_rows(input, &[], range)
             }
         }
     }
 
-    /// Plans a sort with a fetch as a Top-N. A full sort is only supported at the top of a query (see
-    /// `result`).
+    /// Plans a sort with a fetch as a Top-N. Any other must be by time, or at the top of a query (see `result`).
     pub(super) async fn sort(&mut self, sort: &Sort) -> Result<Stream, PlanError> {
-        let Some(fetch) = sort.fetch else {
-            return Err(unsupported("`ORDER BY` without `LIMIT` in streaming mode"));
-        };
         let input = self.translate(&sort.input).await?;
-        self.top_n(input, &[], &sort.expr, RankRange { skip: 0, fetch: fetch as u64 }, None)
+        match sort.fetch {
+            Some(fetch) => self.first_rows(input, &sort.expr, RankRange { skip: 0, fetch: fetch as u64 }),
+            None => self.temporal_sort(input, &sort.expr).await?.ok_or_else(|| {
+                unsupported(
+                    "`ORDER BY` without `LIMIT` in streaming mode, unless it starts with an ascending time \
+                     attribute of insert-only input,",
+                )
+            }),
+        }
+    }
+
+    /// Adds a Top-N over all rows.
+    pub(super) fn first_rows(
+        &mut self,
+        input: Stream,
+        order_by: &[SortExpr],
+        range: RankRange,
+    ) -> Result<Stream, PlanError> {
+        let ties = Ties::of(order_by, &input);
+        self.top_n(input, &[], (order_by, ties), range, None)
     }
 
     /// Adds the Top-N operator. If `rank` is given, the row number is appended as that column.
-    pub(super) fn top_n(
+    fn top_n(
         &mut self,
         input: Stream,
         partition_by: &[Expr],
-        order_by: &[SortExpr],
+        (order_by, ties): (&[SortExpr], Ties),
         range: RankRange,
         rank: Option<&QualifiedField>,
     ) -> Result<Stream, PlanError> {
@@ -264,8 +138,15 @@ impl Translator<'_> {
         let schema = super::stream::schema_of(fields)?;
         // Without an order, later rows never displace earlier ones.
         let updating = input.updating || !order_by.is_empty();
-        let order = self.sort_keys(order_by, &input.schema)?;
-        let stream = Stream { updating, ..Stream::new(vertex, schema) };
+        let order = self.sort_keys(&rank_order(order_by, ties, &input), &input.schema)?;
+        let stream = Stream {
+            updating,
+            never_retracts: updating && order.is_empty() && !input.retracts(),
+            // Event time after a plain `LIMIT` would select other operators than savepoints have state for.
+            rowtimes: if updating { input.rowtimes } else { Vec::new() },
+            proctimes: input.proctimes,
+            ..Stream::new(vertex, schema)
+        };
         let spec = || -> datafusion::error::Result<TopNSpec> {
             Ok(TopNSpec {
                 partition_by: keys
@@ -300,4 +181,28 @@ impl Translator<'_> {
         };
         sort.iter().map(key).collect()
     }
+}
+
+/// Returns the ties of a `ROW_NUMBER()`. Deduplication by descending event time keeps the last row to arrive.
+fn rank_ties(params: &WindowFunctionParams, range: RankRange, input: &Stream) -> Ties {
+    let is_event_time = |key: &Expr| match input.is_keyed_by_window(&params.partition_by) {
+        // Sessions and windows in local time turn their event time into an ordinary column.
+        true => matches!(key.get_type(&input.schema), Ok(DataType::Timestamp(..))),
+        false => {
+            !input.updating && unaliased(key).try_as_col().is_some_and(|column| input.is_rowtime(column))
+        }
+    };
+    match (&params.order_by[..], range) {
+        ([key], RankRange { skip: 0, fetch: 1 }) if !key.asc && is_event_time(&key.expr) => Ties::NewestFirst,
+        (order_by, _) => Ties::of(order_by, input),
+    }
+}
+
+/// Returns the sort keys of a Top-N operator, in which the order of arrival stands for processing time.
+fn rank_order(order_by: &[SortExpr], ties: Ties, input: &Stream) -> Vec<SortExpr> {
+    let mut keys = order_by.to_vec();
+    // A stored time stays a key if rows are retracted, because it narrows the search for them.
+    keys.pop_if(|last| input.reads_clock(&last.expr) && !(input.retracts() && last.expr.any_column_refs()));
+    keys.extend((ties == Ties::NewestFirst).then(|| ties.sort_key()));
+    keys
 }

@@ -28,10 +28,11 @@ use thalweg_graph::{VertexOutput, exchange::Partitioning, sql_error::SqlErrorCod
 
 use super::{
     GraphBuilder,
+    arrival::Ties,
     group_aggregate::MiniBatchOptions,
+    rank_filter,
     stream::{PendingKind, PendingWindows, QualifiedField, Stream, column_of, fields_of, schema_of},
     subplan_reuse::SharedSubplans,
-    top_n,
     vertex::{StreamVertex, VertexInput, encode_columns},
 };
 use crate::{
@@ -50,9 +51,6 @@ use crate::{
 
 /// Name prefix for columns that are kept only because pending windows need them.
 const HIDDEN_PREFIX: &str = "__of_row_";
-
-/// Clock ticks per gap for processing-time sessions. A session is emitted up to one tick late.
-const CLOCK_TICKS_IN_GAP: i64 = 10;
 
 type BoxFuture<'a, T> = Pin<Box<dyn Future<Output = T> + Send + 'a>>;
 
@@ -109,7 +107,7 @@ impl Translator<'_> {
                     input.aliased(&alias.alias).map_err(PlanError::from)
                 }
                 LogicalPlan::Projection(projection) => {
-                    if let Some(ranked) = top_n::match_rank_filter_below(projection)? {
+                    if let Some(ranked) = rank_filter::match_rank_filter_below(projection)? {
                         let input = self.plan_rank_filter(&ranked).await?;
                         return self.projection(input, projection);
                     }
@@ -117,7 +115,7 @@ impl Translator<'_> {
                     self.projection(input, projection)
                 }
                 LogicalPlan::Filter(filter) => {
-                    if let Some(ranked) = top_n::match_rank_filter(filter)? {
+                    if let Some(ranked) = rank_filter::match_rank_filter(filter)? {
                         return self.plan_rank_filter(&ranked).await;
                     }
                     let input = self.translate_lazily(&filter.input).await?;
@@ -132,7 +130,8 @@ impl Translator<'_> {
                 LogicalPlan::Join(join) => self.join(join).await,
                 LogicalPlan::Window(window) => {
                     let input = self.translate(&window.input).await?;
-                    self.within_windows(window, input).await
+                    let ties = Ties::of_window(window, &input);
+                    self.within_windows(window, input, ties).await
                 }
                 LogicalPlan::Unnest(unnest) => self.unnest(unnest).await,
                 LogicalPlan::Limit(limit) => self.limit(limit).await,
@@ -198,19 +197,6 @@ impl Translator<'_> {
         Err(not_yet(&LogicalPlan::Extension(extension.clone())))
     }
 
-    fn watermark(&mut self, input: Stream, node: &WatermarkNode) -> Result<Stream, PlanError> {
-        let mut input = self.assign_windows(input)?;
-        let expression = self.physical(&node.expression, &input.schema)?;
-        let kind = OperatorKind::Watermarks {
-            expression: codec::encode_expr(&expression)?,
-            options: node.options.clone(),
-        };
-        let display = format!("Watermarks: {} AS {expression}", node.time.name);
-        self.graph.vertices[input.vertex].push("WatermarkAssigner", display, kind);
-        input.rowtimes.push(node.time.clone());
-        Ok(input)
-    }
-
     /// Records a window table function as pending, without assigning windows yet.
     fn window_function(
         &mut self,
@@ -218,8 +204,9 @@ impl Translator<'_> {
         function: &WindowTableFunction,
     ) -> Result<Stream, PlanError> {
         let input = self.assign_windows(input)?;
-        if input.updating {
-            return Err(unsupported("a window function over updating input in streaming mode"));
+        let input = self.without_needless_weights(input)?;
+        if input.updating && input.is_proctime(&function.time) {
+            return Err(unsupported("a processing-time window over updating input in streaming mode"));
         }
         let input = self.add_window_watermarks(input, function)?;
         if !input.is_rowtime(&function.time) {
@@ -260,35 +247,14 @@ impl Translator<'_> {
         };
         let rowtimes = input.rowtimes.iter().filter_map(renamed).collect();
         let schema = schema_of(output.to_vec())?;
-        Ok(Stream { rowtimes, pending: Some(pending), ..Stream::new(input.vertex, schema) })
-    }
-
-    /// Adds the operator that produces suitable watermarks for the windows: from the clock for processing
-    /// time, or shifted to the session's time zone for TIMESTAMP_LTZ.
-    fn add_window_watermarks(
-        &mut self,
-        mut input: Stream,
-        function: &WindowTableFunction,
-    ) -> Result<Stream, PlanError> {
-        let is_proctime = input.is_proctime(&function.time);
-        if !is_proctime && (function.time.name != LOCAL_TIME || !input.is_rowtime(&function.time)) {
-            return Ok(input);
-        }
-        let column = self.position(&input, &function.time)?;
-        let vertex = &mut self.graph.vertices[input.vertex];
-        if is_proctime {
-            let (every_ms, offset_ms) = match &function.kind {
-                WindowKind::Fixed(panes) => (panes.pane_ms(), panes.offset_ms),
-                WindowKind::Session { gap_ms, .. } => ((gap_ms / CLOCK_TICKS_IN_GAP).max(1), 0),
-            };
-            let kind = OperatorKind::ProcessingTime { column, every_ms, offset_ms };
-            vertex.push("ProcessingTime", format!("ProcessingTime: every {every_ms} ms"), kind);
-        } else {
-            vertex.push("LocalTime", "LocalTime".to_owned(), OperatorKind::LocalTime);
-        }
-        // The new watermarks do not apply to any other time column.
-        input.rowtimes = vec![function.time.clone()];
-        Ok(input)
+        let proctimes = input.proctimes.iter().filter_map(renamed).collect();
+        Ok(Stream {
+            rowtimes,
+            pending: Some(pending),
+            proctimes,
+            updating: input.updating,
+            ..Stream::new(input.vertex, schema)
+        })
     }
 
     pub(super) fn filter(&mut self, input: Stream, filter: &Filter) -> Result<Stream, PlanError> {
@@ -300,15 +266,20 @@ impl Translator<'_> {
             }
             _ => input,
         };
-        let predicate = self.physical(&filter.predicate, &input.schema)?;
+        let (own, mut predicate) = (input.forwarded(), filter.predicate.clone());
+        let input = self.read_watermark(input, [&mut predicate])?;
+        let reads_watermark = predicate != filter.predicate;
+        let predicate = self.physical(&predicate, &input.schema)?;
         let columns = input.columns()?;
         let vertex = &mut self.graph.vertices[input.vertex];
         vertex.calc(&columns, |below| Ok(Arc::new(FilterExec::try_new(predicate, below)?)))?;
-        Ok(input)
+        if reads_watermark { self.project(input, own) } else { Ok(input) }
     }
 
     pub(super) fn projection(&mut self, input: Stream, projection: &Projection) -> Result<Stream, PlanError> {
-        self.project(input, projection.expr.iter().cloned().zip(fields_of(&projection.schema)).collect())
+        let mut exprs = projection.expr.clone();
+        let input = self.read_watermark(input, &mut exprs)?;
+        self.project(input, exprs.into_iter().zip(fields_of(&projection.schema)).collect())
     }
 
     /// Adds a projection. Pending windows stay pending if their columns are only forwarded.
@@ -389,6 +360,7 @@ impl Translator<'_> {
         }
         let target = self.graph.vertices.len();
         let updating = inputs.iter().any(|input| input.updating);
+        let never_retracts = updating && !inputs.iter().any(Stream::retracts);
         let mut edges = Vec::with_capacity(inputs.len());
         for input in &mut inputs {
             if updating && !input.updating {
@@ -401,14 +373,16 @@ impl Translator<'_> {
         let parallelism =
             inputs.iter().map(|input| self.graph.vertices[input.vertex].parallelism).max().unwrap_or(1);
         let fields = fields_of(&union.schema);
-        // A column is an event time attribute only if it is one in every input.
-        let is_rowtime = |position: usize| {
-            inputs.iter().all(|input| input.is_rowtime(&input.schema.qualified_field(position).into()))
+        // A column is a time attribute only if it is one in every input.
+        let common = |is_attribute: fn(&Stream, &Column) -> bool| {
+            let is_common = |at: &usize| {
+                inputs.iter().all(|input| is_attribute(input, &input.schema.qualified_field(*at).into()))
+            };
+            (0..fields.len()).filter(is_common).map(|at| column_of(&fields[at])).collect()
         };
-        let rowtimes = fields.iter().enumerate().filter(|(position, _)| is_rowtime(*position));
-        let rowtimes = rowtimes.map(|(_, field)| column_of(field)).collect();
+        let (rowtimes, proctimes) = (common(Stream::is_rowtime), common(Stream::is_proctime));
         let schema = Arc::clone(&union.schema);
-        let stream = Stream { updating, rowtimes, ..Stream::new(target, schema) };
+        let stream = Stream { updating, never_retracts, rowtimes, proctimes, ..Stream::new(target, schema) };
         let columns = stream.columns()?;
         self.graph.vertices.push(StreamVertex {
             parallelism,
@@ -434,6 +408,10 @@ impl Translator<'_> {
     /// Assigns pending windows: each row is emitted once per window, with the window columns appended.
     pub(super) fn assign_windows(&mut self, input: Stream) -> Result<Stream, PlanError> {
         let Some(pending) = input.pending.clone() else { return Ok(input) };
+        if input.updating {
+            return self.assign_windows_to_changes(input);
+        }
+        let proctimes = input.proctimes.clone();
         let mut fields = fields_of(&input.schema);
         fields.extend(pending.columns.iter().map(|(field, _)| field.clone()));
         let schema = schema_of(fields)?;
@@ -443,7 +421,9 @@ impl Translator<'_> {
             PendingKind::Fixed(panes) => panes,
             PendingKind::Session { gap_ms, ref keys } => {
                 let vertex = self.assign_sessions(&input, &pending, gap_ms, keys, &schema)?;
-                return Ok(Stream { window_columns, ..Stream::new(vertex, schema) }.with_window_rowtime());
+                return Ok(
+                    Stream { window_columns, proctimes, ..Stream::new(vertex, schema) }.with_window_rowtime()
+                );
             }
         };
         let kind = OperatorKind::AssignWindows {
@@ -457,7 +437,7 @@ impl Translator<'_> {
         let mut rowtimes = input.rowtimes;
         let ends = window_columns.iter().filter(|(_, bound)| *bound == WindowBound::Time);
         rowtimes.extend(ends.map(|(column, _)| column.clone()));
-        Ok(Stream { rowtimes, window_columns, ..Stream::new(input.vertex, schema) })
+        Ok(Stream { rowtimes, window_columns, proctimes, ..Stream::new(input.vertex, schema) })
     }
 
     /// Assigns pending windows and projects the stream to exactly the columns of `plan`.

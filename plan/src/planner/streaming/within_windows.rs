@@ -15,6 +15,7 @@ use datafusion::{
 };
 
 use super::{
+    arrival::Ties,
     stream::Stream,
     translate::{Translator, internal},
     vertex::encode_columns,
@@ -36,18 +37,14 @@ impl Translator<'_> {
         &mut self,
         window: &Window,
         input: Stream,
+        ties: Ties,
     ) -> Result<Stream, PlanError> {
         let partitions: Vec<&[Expr]> = window.window_expr.iter().filter_map(partition_by).collect();
         let all_known = partitions.len() == window.window_expr.len();
         if !all_known || !partitions.iter().all(|keys| input.is_keyed_by_window(*keys)) {
             return self.over(window, input).await;
         }
-        let all = LogicalPlan::Window(Window {
-            input: placeholder(window.input.schema()),
-            window_expr: window.window_expr.clone(),
-            schema: Arc::clone(&window.schema),
-        });
-        let plan = self.embedded_plan(&all).await?;
+        let plan = self.window_plan(window, &input, ties).await?;
         let keys = self.physical_all(&common_keys(&partitions), &input)?;
         let spec = WithinWindowsSpec {
             plan: codec::encode(&plan)?,

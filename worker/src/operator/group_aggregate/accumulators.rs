@@ -4,7 +4,7 @@
 //! each group; `DISTINCT` needs them, and so do `MIN` and `MAX` with retractions.
 
 use arrow::{
-    array::{ArrayRef, BooleanArray, Int64Array},
+    array::{ArrayRef, BooleanArray, Int64Array, UInt32Array},
     buffer::NullBuffer,
     datatypes::DataType,
 };
@@ -37,6 +37,17 @@ impl Rows<'_> {
             valid = NullBuffer::union(valid.as_ref(), column.logical_nulls().as_ref());
         }
         valid.filter(|valid| valid.null_count() > 0)
+    }
+
+    /// Calls `take` with each group and the indices of its rows that pass the filter, in order.
+    pub fn each_group(&self, mut take: impl FnMut(usize, &UInt32Array) -> Result<()>) -> Result<()> {
+        let passes = |row: &u32| self.filter.as_ref().is_none_or(|filter| filter.is_valid(*row as usize));
+        let group = |row: &u32| self.groups[*row as usize];
+        let mut order: Vec<u32> = (0..self.groups.len() as u32).filter(passes).collect();
+        order.sort_by_key(group);
+        order
+            .chunk_by(|one, other| group(one) == group(other))
+            .try_for_each(|run| take(group(&run[0]), &run.to_vec().into()))
     }
 
     /// Calls `take` with the index, group and weight of each valid row.

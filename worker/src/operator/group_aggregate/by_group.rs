@@ -3,7 +3,7 @@
 use std::sync::Arc;
 
 use arrow::{
-    array::{Array as _, ArrayRef, UInt32Array, new_empty_array},
+    array::{Array as _, ArrayRef, new_empty_array},
     compute::take,
     datatypes::DataType,
 };
@@ -43,20 +43,16 @@ impl Accumulators for ByGroup {
     }
 
     fn update(&mut self, rows: &Rows<'_>) -> Result<()> {
-        let counts = |row: &usize| rows.filter.as_ref().is_none_or(|filter| filter.is_valid(*row));
-        let mut order: Vec<usize> = (0..rows.groups.len()).filter(counts).collect();
-        order.sort_by_key(|row| rows.groups[*row]);
-        for run in order.chunk_by(|one, other| rows.groups[*one] == rows.groups[*other]) {
-            let numbers = UInt32Array::from_iter_values(run.iter().map(|row| *row as u32));
-            let columns = rows.columns.iter().map(|column| Ok(take(column, &numbers, None)?));
+        rows.each_group(|group, own| {
+            let columns = rows.columns.iter().map(|column| Ok(take(column, own, None)?));
             let columns = columns.collect::<Result<Vec<_>>>()?;
-            let accumulator = self.accumulator(rows.groups[run[0]])?;
+            let accumulator = self.accumulator(group)?;
             let before = accumulator.size();
             accumulator.update_batch(&columns)?;
             let more = accumulator.size() as isize - before as isize;
             self.bytes = self.bytes.saturating_add_signed(more);
-        }
-        Ok(())
+            Ok(())
+        })
     }
 
     fn results(&mut self, groups: &[u32]) -> Result<ArrayRef> {
@@ -131,7 +127,8 @@ impl Accumulators for ByGroup {
     }
 }
 
-fn column(values: Vec<ScalarValue>, data_type: &DataType) -> Result<ArrayRef> {
+/// Builds a column of `data_type` from values, of which there may be none.
+pub fn column(values: Vec<ScalarValue>, data_type: &DataType) -> Result<ArrayRef> {
     match values.is_empty() {
         true => Ok(new_empty_array(data_type)),
         false => ScalarValue::iter_to_array(values),

@@ -10,7 +10,7 @@ use datafusion::{error::Result, physical_expr::aggregate::AggregateFunctionExpr}
 
 use super::{
     accumulators::Accumulators, by_group::ByGroup, count::Count, distinct::Distinct, entries::Entries,
-    extreme::MinMax, ordered::RetractableMinMax, sum::Sum,
+    extreme::MinMax, ordered::RetractableMinMax, replayed::Replayed, sum::Sum,
 };
 
 /// Creates the accumulators for the operator's aggregate at index `at`. `types` are the argument types, and
@@ -46,6 +46,7 @@ pub fn create_accumulators(
             Ok(Box::new(Distinct { entries: entries()?, inner: columnar }))
         }
         Some(columnar) => Ok(columnar),
+        None if updating => Ok(Box::new(Replayed::new(Arc::clone(function), types))),
         None => Ok(Box::new(ByGroup::new(Arc::clone(function))?)),
     }
 }

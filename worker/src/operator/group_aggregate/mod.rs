@@ -18,6 +18,7 @@ mod entries;
 mod distinct;
 mod ordered;
 mod by_group;
+mod replayed;
 mod factory;
 mod disk_state;
 mod local;

@@ -198,13 +198,7 @@ impl GroupAggregate {
         self.sweep_expired()?;
         let EvaluatedBatch { keys, weights, columns, filters } = self.evaluate(batch)?;
         let groups = self.intern(&keys, batch.num_rows())?;
-        let mut first_rows = Vec::new();
-        for (row, group) in groups.iter().enumerate() {
-            if self.touched.mark(*group) {
-                first_rows.push(row as u32);
-            }
-        }
-        let touched = self.touched.take();
+        let (touched, key_rows) = self.touched_groups(&groups);
         let was_live: Vec<bool> = touched.iter().map(|group| self.is_live(*group as usize)).collect();
         let before = self.results(&touched)?;
         self.add_weights(&groups, &weights);
@@ -225,10 +219,25 @@ impl GroupAggregate {
             let now_ms = expiry.now_ms();
             touched.iter().for_each(|group| self.changed_ms[*group as usize] = now_ms);
         }
-        let first_rows = UInt32Array::from(first_rows);
-        let keys = keys.iter().map(|key| Ok(take(key, &first_rows, None)?)).collect::<Result<_>>()?;
+
+        let keys = keys.iter().map(|key| Ok(take(key, &key_rows, None)?)).collect::<Result<_>>()?;
         self.emit(&touched, keys, PreviousResults { was_live, before }, next)?;
         self.reserve_or_spill()
+    }
+
+    /// Returns the distinct `groups` and one row of each, in the order in which their results arise: with a
+    /// group's last row, or with its first if there are no aggregates.
+    fn touched_groups(&mut self, groups: &[usize]) -> (Vec<u32>, UInt32Array) {
+        let rows = (0..groups.len() as u32).filter(|row| self.touched.mark(groups[*row as usize]));
+        if self.aggregates.is_empty() {
+            let first_rows = UInt32Array::from_iter_values(rows);
+            return (self.touched.take(), first_rows);
+        }
+        let mut last_rows: Vec<u32> = rows.rev().collect();
+        let mut touched = self.touched.take();
+        last_rows.reverse();
+        touched.reverse();
+        (touched, last_rows.into())
     }
 
     /// Restores the state of the groups with `keys` and returns their ids.

@@ -30,6 +30,8 @@ pub struct Columns {
     pub time: usize,
     /// The range of argument columns of each function.
     pub arguments: Vec<std::ops::Range<usize>>,
+    /// Whether a `RANGE` frame includes the later rows with the same time. By processing time it does not.
+    pub has_peers: bool,
 }
 
 impl KeyState {
@@ -90,7 +92,14 @@ impl KeyState {
         let mut results = Vec::with_capacity(functions.len());
         for (at, function) in functions.iter().enumerate() {
             let arguments = columns.arguments[at].clone();
-            results.push(self.functions[at].process(function, &all, arguments, &times, before)?);
+            results.push(self.functions[at].process(
+                function,
+                &all,
+                arguments,
+                &times,
+                before,
+                columns.has_peers,
+            )?);
         }
         self.trim(functions, all, &times);
         Ok(results)
@@ -135,6 +144,7 @@ impl FrameAccumulator {
         arguments: std::ops::Range<usize>,
         times: &[i64],
         before: usize,
+        has_peers: bool,
     ) -> Result<Vec<ScalarValue>> {
         let mut results = Vec::with_capacity(times.len() - before);
         let mut end = before;
@@ -143,7 +153,7 @@ impl FrameAccumulator {
             self.from = before;
         }
         for row in before..times.len() {
-            let row_end = function.frame.end(times, row);
+            let row_end = if has_peers { function.frame.end(times, row) } else { row + 1 };
             if row_end > end {
                 let first =
                     if function.frame.is_bounded() { function.frame.first(times, row) } else { self.from };

@@ -2,14 +2,16 @@
 //!
 //! [`Over`] buffers rows until the watermark passes them and then processes them in time order. `frame`
 //! defines the frames, `key` holds each partition's rows and accumulators, and `spill` moves partitions to
-//! disk.
+//! disk. [`OverByArrival`] uses the same state for processing time.
 
 mod frame;
 mod key;
 mod operator;
 mod spill;
+mod by_arrival;
 #[cfg(test)]
 mod tests;
 
+pub use by_arrival::OverByArrival;
 pub use frame::{Frame, Function, functions_of};
 pub use operator::{Over, Shape};

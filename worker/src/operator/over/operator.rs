@@ -7,7 +7,7 @@ use std::{
 
 use arrow::{
     array::{Array as _, ArrayRef, BooleanArray, RecordBatch, RecordBatchOptions, UInt32Array},
-    compute::{concat_batches, filter_record_batch, is_not_null, sort_to_indices, take_record_batch},
+    compute::{concat_batches, filter_record_batch, take_record_batch},
     datatypes::{Field, Schema, SchemaRef},
 };
 use datafusion::{
@@ -28,6 +28,7 @@ use crate::{
         link::{Next, Operator},
         progress::Progress,
         session::Keys,
+        times::sorted_by_time,
     },
     own_bytes::{batch_bytes, compacted},
     state::{Restored, Snapshot, StateChunk, check_schema, encode_value, key_group::key_groups},
@@ -109,7 +110,7 @@ impl Over {
             }
         }
         Ok(Self {
-            columns: Columns { time, arguments },
+            columns: Columns { time, arguments, has_peers: true },
             kept_schema: Arc::new(Schema::new(fields)),
             state_schema: Arc::new(Schema::new(states)),
             held: HeldRows::new(shape.time, shape.keys.clone(), HELD, groups),
@@ -143,14 +144,11 @@ impl Over {
     /// Sorts and emits rows that the watermark has passed. Rows with a NULL time are dropped.
     fn sort_and_emit(&mut self, rows: Vec<RecordBatch>, next: &mut Next<'_>) -> Result<()> {
         let all = concat_batches(&self.shape.input, &rows)?;
-        let timed = is_not_null(all.column(self.shape.time))?;
-        let all = filter_record_batch(&all, &timed)?;
-        let order = sort_to_indices(all.column(self.shape.time), None, None)?;
-        self.aggregate(&take_record_batch(&all, &order)?, next)
+        self.aggregate(&sorted_by_time(&all, self.shape.time)?, next)
     }
 
     /// Computes and emits the aggregates for rows that are sorted by time.
-    fn aggregate(&mut self, sorted: &RecordBatch, next: &mut Next<'_>) -> Result<()> {
+    pub(super) fn aggregate(&mut self, sorted: &RecordBatch, next: &mut Next<'_>) -> Result<()> {
         let inputs = self.evaluate_inputs(sorted)?;
         let numbers = self.intern_keys(&inputs)?;
         if !self.load(&inputs, &numbers)? {
@@ -212,7 +210,7 @@ impl Over {
 
     /// Drops state that no frame from `time_ms` on can include. Memory is swept only when the number of keys
     /// has doubled.
-    fn prune(&mut self, time_ms: i64) -> Result<()> {
+    pub(super) fn prune(&mut self, time_ms: i64) -> Result<()> {
         self.spilled.iter_mut().for_each(|spilled| spilled.prune(time_ms));
         if self.key_ids.count() < self.prune_at {
             return Ok(());

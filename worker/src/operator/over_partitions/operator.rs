@@ -11,7 +11,10 @@ use arrow::{
     compute::{concat_batches, take_record_batch},
     datatypes::SchemaRef,
 };
-use datafusion::{error::Result, execution::memory_pool::MemoryReservation, physical_expr::PhysicalExpr};
+use datafusion::{
+    common::tree_node::TreeNode as _, error::Result, execution::memory_pool::MemoryReservation,
+    physical_expr::PhysicalExpr, physical_plan::sorts::sort::SortExec,
+};
 use thalweg_plan::stream::changelog::without_weight;
 
 use super::partitions::Partitions;
@@ -20,6 +23,7 @@ use crate::{
         changelog,
         link::{Next, Operator},
         marks::Marks,
+        sort_order::is_newest_first,
         state_log::StateLog,
         sub_plan::SubPlan,
     },
@@ -40,6 +44,8 @@ pub struct Shape {
 /// Recomputes every partition that a batch touches and emits the difference as a changelog.
 pub struct OverPartitions {
     functions: SubPlan,
+    /// Whether the plan sorts rows that tie against their order of arrival.
+    reverses_ties: bool,
     /// The input schema without the weight column.
     input: SchemaRef,
     output: SchemaRef,
@@ -55,7 +61,12 @@ impl OverPartitions {
     pub fn new(shape: Shape, key_groups: u16, memory: MemoryReservation) -> Result<Self> {
         let input = without_weight(&shape.input);
         let columns = without_weight(&shape.output);
+        let reverses_ties = shape.functions.plan().exists(|node| {
+            let last = node.downcast_ref::<SortExec>().and_then(|sort| sort.expr().last());
+            Ok(last.is_some_and(|key| is_newest_first(&key.expr, key.options)))
+        })?;
         Ok(Self {
+            reverses_ties,
             functions: shape.functions,
             partitions: Partitions::new(shape.keys, &columns, input.fields().len())?,
             input,
@@ -128,6 +139,9 @@ impl OverPartitions {
             if out.get_mut(&hashes.whole).and_then(Vec::pop).is_none() {
                 new.push(row as u32);
             }
+        }
+        if self.reverses_ties {
+            new.reverse();
         }
         let mut gone: Vec<u32> = out.into_values().flatten().collect();
         gone.sort_unstable();

@@ -1,6 +1,9 @@
 //! The in-memory state of the general `OVER` operators: a list of rows per partition.
 
-use std::{collections::HashMap, sync::Arc};
+use std::{
+    collections::{HashMap, VecDeque},
+    sync::Arc,
+};
 
 use arrow::{
     array::{ArrayRef, Int64Array, RecordBatch, RecordBatchOptions},
@@ -120,16 +123,13 @@ impl Partitions {
                 self.live += 1;
             }
         }
+        let mut retracted: HashMap<usize, Vec<Hashes>> = HashMap::new();
         for (row, partition) in partitions.iter().enumerate() {
             for _ in changelog::weight(&weights, row)..0 {
-                let list = &mut self.lists[*partition];
-                let found = list.iter().position(|known| self.hashes[*known as usize] == hashes[row]);
-                if let Some(at) = found {
-                    list.remove(at);
-                    self.live -= 1;
-                }
+                retracted.entry(*partition).or_default().push(hashes[row]);
             }
         }
+        retracted.iter().for_each(|(partition, rows)| self.retract(*partition, rows));
         for partition in partitions {
             let list = &mut self.lists[partition];
             let excess = list.len().saturating_sub(keep);
@@ -137,6 +137,28 @@ impl Partitions {
             self.live -= excess;
         }
         self.compact()
+    }
+
+    /// Removes rows from a partition. A row that only got new results keeps its position, which breaks ties.
+    fn retract(&mut self, partition: usize, rows: &[Hashes]) {
+        let mut counts: HashMap<u64, usize> = HashMap::new();
+        rows.iter().for_each(|row| *counts.entry(row.whole).or_default() += 1);
+        let mut successors: HashMap<u64, VecDeque<u32>> =
+            rows.iter().map(|row| (row.input, VecDeque::new())).collect();
+        let before = std::mem::take(&mut self.lists[partition]);
+        for row in &before {
+            let Hashes { whole, input } = self.hashes(*row);
+            let Some(successors) = successors.get_mut(&input) else { continue };
+            match counts.get_mut(&whole) {
+                Some(count) if *count > 0 => *count -= 1,
+                _ => successors.push_back(*row),
+            }
+        }
+        let after = before.iter().filter_map(|row| {
+            successors.get_mut(&self.hashes(*row).input).map_or(Some(*row), VecDeque::pop_front)
+        });
+        self.lists[partition] = after.collect();
+        self.live -= before.len() - self.lists[partition].len();
     }
 
     fn compact(&mut self) -> Result<()> {
@@ -176,10 +198,9 @@ impl Partitions {
         self.live
     }
 
-    /// Returns all live rows in insertion order, in batches.
+    /// Returns all live rows in batches, each partition in its order.
     pub fn all_rows(&self) -> Result<Vec<RecordBatch>> {
-        let mut live: Vec<u32> = self.lists.iter().flatten().copied().collect();
-        live.sort_unstable();
+        let live: Vec<u32> = self.lists.iter().flatten().copied().collect();
         live.chunks(64 << 10).map(|part| self.take(part)).collect()
     }
 

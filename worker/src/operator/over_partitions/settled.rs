@@ -5,7 +5,7 @@ use std::{collections::BTreeSet, sync::Arc};
 
 use arrow::{
     array::{RecordBatch, UInt32Array},
-    compute::{concat_batches, filter_record_batch, is_not_null, sort_to_indices, take_record_batch},
+    compute::{concat_batches, take_record_batch},
     datatypes::SchemaRef,
 };
 use datafusion::{error::Result, execution::memory_pool::MemoryReservation, physical_expr::PhysicalExpr};
@@ -20,6 +20,7 @@ use crate::{
         progress::Progress,
         state_log::StateLog,
         sub_plan::SubPlan,
+        times::sorted_by_time,
     },
     state::{Restored, Snapshot, check_schema, encode_value, local_disk::LocalDisk},
     watermark::Watermark,
@@ -86,14 +87,6 @@ impl SettledOver {
         self.held.keep_on_disk(disk);
     }
 
-    /// Sorts rows by time, dropping those with a NULL time.
-    fn sort_by_time(&self, batches: &[RecordBatch]) -> Result<RecordBatch> {
-        let rows = concat_batches(&self.input, batches)?;
-        let rows = filter_record_batch(&rows, &is_not_null(rows.column(self.time))?)?;
-        let order = sort_to_indices(rows.column(self.time), None, None)?;
-        Ok(take_record_batch(&rows, &order)?)
-    }
-
     /// Computes the results for `rows` and adds the rows to the history.
     fn settle(&mut self, rows: &RecordBatch) -> Result<Vec<RecordBatch>> {
         let touched: BTreeSet<usize> = self.kept.intern(rows)?.into_iter().collect();
@@ -107,15 +100,26 @@ impl SettledOver {
                 places.filter(|(_, place)| *place > self.settled).map(|(row, _)| row as u32).collect();
             computed.push(take_record_batch(&batch, &UInt32Array::from(new))?);
         }
-        self.kept.change(rows, self.history)?;
-        self.log.push(rows.clone());
+        // The results are in the functions' order, which may have more keys than the time.
+        computed.iter().try_for_each(|results| self.remember(results))?;
+        Ok(computed)
+    }
+
+    fn remember(&mut self, results: &RecordBatch) -> Result<()> {
+        if self.history == 0 {
+            return Ok(());
+        }
+        let inputs = results.columns()[..self.input.fields().len()].to_vec();
+        let rows = RecordBatch::try_new(Arc::clone(&self.input), inputs)?;
+        self.kept.change(&rows, self.history)?;
+        self.log.push(rows);
         if self.log.is_long(self.kept.len()) {
             self.log.clear();
             for part in self.kept.all_rows()? {
                 self.log.push(part);
             }
         }
-        Ok(computed)
+        Ok(())
     }
 
     fn reserve_or_spill(&mut self) -> Result<()> {
@@ -144,7 +148,7 @@ impl Operator for SettledOver {
         // Each call handles as many due rows as fit into memory: those up to the position `upto`.
         if let Some(upto) = self.held.reach(ms)? {
             let passed = self.held.take(upto)?;
-            let rows = self.sort_by_time(&passed)?;
+            let rows = sorted_by_time(&concat_batches(&self.input, &passed)?, self.time)?;
             if rows.num_rows() > 0 {
                 for computed in self.settle(&rows)? {
                     next.rows(computed)?;

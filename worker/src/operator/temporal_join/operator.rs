@@ -5,8 +5,8 @@
 use std::sync::Arc;
 
 use arrow::{
-    array::{ArrayRef, RecordBatch, RecordBatchOptions, UInt32Array},
-    compute::{filter_record_batch, take, take_record_batch},
+    array::{Array as _, ArrayRef, BooleanArray, RecordBatch, RecordBatchOptions, UInt32Array},
+    compute::{filter_record_batch, not, take, take_record_batch},
     datatypes::SchemaRef,
 };
 use datafusion::{error::Result, execution::memory_pool::MemoryReservation, physical_expr::PhysicalExpr};
@@ -15,6 +15,7 @@ use thalweg_plan::stream::changelog::is_updating;
 use super::Versions;
 use crate::{
     operator::{
+        changelog,
         cold_runs::Place,
         held_rows::HeldRows,
         keys::evaluated,
@@ -96,14 +97,44 @@ impl TemporalJoin {
             picked = filter_record_batch(&picked, &holds)?;
             left_rows = filtered(&left_rows, &holds)?;
         }
-        if !self.plan.keeps_all {
+        let (_, weights) = changelog::split(rows)?;
+        if !self.plan.keeps_all && weights.is_none() {
             return self.combine(&take_record_batch(rows, &left_rows)?, picked.columns().to_vec());
         }
         let mut place = vec![None; rows.num_rows()];
         left_rows.values().iter().enumerate().for_each(|(at, row)| place[*row as usize] = Some(at as u32));
         let place = UInt32Array::from(place);
         let picked = picked.columns().iter().map(|column| Ok(take(column, &place, None)?));
-        self.combine(rows, picked.collect::<Result<_>>()?)
+        let padded = self.combine(rows, picked.collect::<Result<_>>()?)?;
+        if self.plan.keeps_all {
+            return Ok(padded);
+        }
+        // A retraction always passes: the next operator knows whether its row had a match.
+        let passes =
+            (0..rows.num_rows()).map(|row| Some(place.is_valid(row) || changelog::weight(&weights, row) < 0));
+        Ok(filter_record_batch(&padded, &passes.collect())?)
+    }
+
+    /// Buffers left rows, except that those behind the watermark have nothing to wait for.
+    fn add_left(&mut self, rows: RecordBatch, next: &mut Next<'_>) -> Result<()> {
+        let times = times(rows.column(self.plan.time))?;
+        let is_late = BooleanArray::from_unary(times, |time| time <= self.progress.fired_ms);
+        if is_late.true_count() == 0 {
+            return self.left.hold(rows);
+        }
+        let is_late: BooleanArray = is_late.iter().map(|is_late| is_late.or(Some(false))).collect();
+        self.left.hold(filter_record_batch(&rows, &not(&is_late)?)?)?;
+        let late = filter_record_batch(&rows, &is_late)?;
+        self.versions.load(&late, &evaluated(&self.plan.keys, &late)?)?;
+        self.report_too_late(&changelog::insertions(&late)?)?;
+        next.rows(self.joined(&late)?)
+    }
+
+    /// Reports the late rows whose version may have been forgotten.
+    fn report_too_late(&mut self, late: &RecordBatch) -> Result<()> {
+        let (keys, times) = (evaluated(&self.plan.keys, late)?, times(late.column(self.plan.time))?);
+        let too_late = filter_record_batch(late, &self.versions.start_after(&keys, times.values())?)?;
+        if too_late.num_rows() == 0 { Ok(()) } else { self.progress.leave_out(&too_late, self.plan.time) }
     }
 
     /// Combines left rows with the picked right columns, keeping the weight column last.
@@ -122,15 +153,15 @@ impl TemporalJoin {
     }
 }
 
-fn filtered(rows: &UInt32Array, holds: &arrow::array::BooleanArray) -> Result<UInt32Array> {
+fn filtered(rows: &UInt32Array, holds: &BooleanArray) -> Result<UInt32Array> {
     let kept = rows.values().iter().zip(holds.values()).filter(|(_, holds)| *holds);
     Ok(kept.map(|(row, _)| *row).collect::<Vec<_>>().into())
 }
 
 impl PairOperator for TemporalJoin {
-    fn rows(&mut self, side: Side, batch: RecordBatch, _: &mut Next<'_>) -> Result<()> {
+    fn rows(&mut self, side: Side, batch: RecordBatch, next: &mut Next<'_>) -> Result<()> {
         match side {
-            Side::Left => self.left.add(batch, &mut self.progress)?,
+            Side::Left => self.add_left(batch, next)?,
             Side::Right => self.versions.add(&batch)?,
         }
         self.reserve_or_spill()

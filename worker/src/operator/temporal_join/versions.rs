@@ -3,7 +3,7 @@
 use std::{collections::HashMap, sync::Arc};
 
 use arrow::{
-    array::{Array as _, ArrayRef, Int64Array, RecordBatch, RecordBatchOptions},
+    array::{Array as _, ArrayRef, BooleanArray, Int64Array, RecordBatch, RecordBatchOptions},
     datatypes::SchemaRef,
     row::{RowConverter, SortField},
 };
@@ -168,6 +168,16 @@ impl Versions {
             (!(versions[at].is_retracted() && is_last)).then_some(versions[at].row)
         });
         Ok(found.collect())
+    }
+
+    /// Returns, for each key and time, whether the key has versions and all of them start later.
+    pub fn start_after(&self, keys: &[ArrayRef], times: &[i64]) -> Result<BooleanArray> {
+        let keys = self.converter.convert_columns(keys)?;
+        let oldest = keys.iter().map(|key| self.by_key.get(key.data())?.first());
+        Ok(oldest
+            .zip(times)
+            .map(|(oldest, time)| Some(oldest.is_some_and(|oldest| oldest.start_ms > *time)))
+            .collect())
     }
 
     /// Gathers the versions that have the given row ids.

@@ -6,6 +6,7 @@
 //! least recently used partitions to `disk_state`.
 
 mod rows;
+mod changes;
 mod disk_state;
 mod operator;
 mod spill;

@@ -4,7 +4,7 @@
 //! in no list is dead, and compaction removes it. The state log (`log`) records changes for incremental
 //! checkpoints. Setting `all_wanted` makes the next snapshot a full one.
 
-use std::{cmp::Ordering, sync::Arc};
+use std::sync::Arc;
 
 use arrow::{
     array::{ArrayRef, Int64Array, RecordBatch, RecordBatchOptions, UInt32Array},
@@ -16,6 +16,7 @@ use datafusion::{error::Result, execution::memory_pool::MemoryReservation, physi
 use thalweg_plan::stream::changelog::{is_updating, with_weight, without_weight};
 
 use super::{
+    changes::{changes_by_rank, changes_of_set, in_order_of_arrival},
     disk_state::SpilledPartitions,
     rows::{NewRows, RankedRows},
 };
@@ -58,6 +59,12 @@ pub struct TopN {
     /// The input schema without the weight column.
     pub(super) columns: SchemaRef,
     pub(super) updating: bool,
+    /// Whether a row ranks before the older rows that it ties with.
+    pub(super) newest_first: bool,
+    /// Whether a retraction removes the oldest row of its partition, whatever its other columns are.
+    retracts_by_partition: bool,
+    /// The number of leading partition keys by which rows are sent to subtasks.
+    pub(super) routing_keys: usize,
     pub(super) converter: Option<RowConverter>,
     pub(super) partitions: KeyTable,
     /// The row ids of each partition in sort order. A row with weight `n` appears `n` times.
@@ -88,7 +95,7 @@ struct PreviousTop {
 impl TopN {
     /// Creates the operator for rows of `input`, which may be insert-only or updating.
     pub fn new(
-        plan: TopNPlan,
+        mut plan: TopNPlan,
         input: &SchemaRef,
         key_groups: u16,
         memory: MemoryReservation,
@@ -100,7 +107,11 @@ impl TopN {
             .map(|(at, key)| Ok(Field::new(format!("key{at}"), key.data_type(input)?, true)));
         let keys = Arc::new(Schema::new(keys.collect::<Result<Vec<_>>>()?));
         let columns = without_weight(input);
+        let newest_first = plan.order_by.take_newest_first();
         Ok(Self {
+            newest_first,
+            retracts_by_partition: false,
+            routing_keys: plan.partition_by.len(),
             converter: plan.order_by.converter(input)?,
             plan,
             updating: is_updating(input),
@@ -117,6 +128,12 @@ impl TopN {
             key_groups,
             memory,
         })
+    }
+
+    /// Makes a retraction remove the oldest row of its partition. The input is partitioned by the first
+    /// `routing_keys` partition keys. Call it before [`Self::keep_on_disk`].
+    pub fn retract_by_partition(&mut self, routing_keys: usize) {
+        (self.retracts_by_partition, self.routing_keys) = (true, routing_keys);
     }
 
     /// Sets the state TTL, which applies to whole partitions.
@@ -228,10 +245,12 @@ impl TopN {
     /// Inserts a row of the batch into its partition's list. Ties are ordered by arrival.
     fn insert(&mut self, row: usize, partition: usize, new: &NewRows<'_>, before: &mut PreviousTop) {
         let (key, upto) = (new.sort_key(row), self.rank_end());
+        let newest_first = self.newest_first;
+        let stays_ahead = |known: &[u8]| if newest_first { known < key } else { known <= key };
         let list = &self.lists[partition];
         if !self.updating && list.len() >= upto {
             let ranks_too_low = match list.last() {
-                Some(last) => self.rows.sort_key(*last, new) <= key,
+                Some(last) => stays_ahead(self.rows.sort_key(*last, new)),
                 None => true,
             };
             if ranks_too_low {
@@ -241,7 +260,7 @@ impl TopN {
         self.touch(partition, before);
         let rows = &self.rows;
         let list = &mut self.lists[partition];
-        let at = list.partition_point(|number| rows.sort_key(*number, new) <= key);
+        let at = list.partition_point(|number| stays_ahead(rows.sort_key(*number, new)));
         list.insert(at, (rows.len() + row) as u32);
         self.live += 1;
         if !self.updating && list.len() > upto {
@@ -259,8 +278,8 @@ impl TopN {
         let rows = &self.rows;
         let list = &mut self.lists[partition];
         let first = list.partition_point(|number| rows.sort_key(*number, new) < key);
-        let equal = list[first..].iter().take_while(|number| rows.sort_key(**number, new) == key);
-        let found = equal.enumerate().find(|(_, number)| rows.hash(**number, new) == hash).map(|(at, _)| at);
+        let mut equal = list[first..].iter().take_while(|number| rows.sort_key(**number, new) == key);
+        let found = equal.position(|number| self.retracts_by_partition || rows.hash(*number, new) == hash);
         if let Some(at) = found {
             let row = list.remove(first + at);
             self.live -= 1;
@@ -337,18 +356,22 @@ impl TopN {
     /// Emits the difference between the previous and the current top rows.
     fn emit(&self, touched: &[u32], before: PreviousTop, next: &mut Next<'_>) -> Result<()> {
         let mut changes = Vec::new();
+        let mut partitions = Vec::with_capacity(touched.len());
         for (at, partition) in touched.iter().enumerate() {
             let end = before.starts.get(at + 1).copied().unwrap_or(before.rows.len());
             let old = &before.rows[before.starts[at]..end];
             let new = self.top_rows(&self.lists[*partition as usize]);
+            let first = changes.len();
             match self.plan.with_rank {
                 true => changes_by_rank(old, new, self.plan.skip, &mut changes),
                 false => changes_of_set(old, new, &mut changes),
             }
+            partitions.push(first..changes.len());
         }
         if changes.is_empty() {
             return Ok(());
         }
+        let changes = in_order_of_arrival(&changes, partitions);
         let numbers: Vec<u32> = changes.iter().map(|change| change.row).collect();
         let mut columns = self.rows.take(&numbers)?;
         if self.plan.with_rank {
@@ -432,7 +455,8 @@ impl Operator for TopN {
     /// A plain `LIMIT` over insert-only input is final once it has enough rows.
     fn is_over(&self) -> bool {
         let plan = &self.plan;
-        let keeps_first = !self.updating && plan.order_by.is_empty() && plan.partition_by.is_empty();
+        let keeps_first =
+            !self.updating && !self.newest_first && plan.order_by.is_empty() && plan.partition_by.is_empty();
         keeps_first && self.lists.first().map_or(0, Vec::len) >= self.rank_end()
     }
 
@@ -442,7 +466,7 @@ impl Operator for TopN {
             self.snapshot_full(&mut snapshot)?;
             return Ok(snapshot);
         }
-        let partition_by = &self.plan.partition_by;
+        let partition_by = &self.plan.partition_by[..self.routing_keys];
         self.log.snapshot(&mut snapshot, self.key_groups, |batch| partition_keys(partition_by, batch))?;
         Ok(snapshot)
     }
@@ -473,66 +497,4 @@ pub(super) fn partition_keys(
     rows: &RecordBatch,
 ) -> Result<Vec<ArrayRef>> {
     partition_by.iter().map(|key| key.evaluate(rows)?.into_array(rows.num_rows())).collect()
-}
-
-/// The insertion or retraction of one output row.
-struct Change {
-    row: u32,
-    rank: i64,
-    weight: i64,
-}
-
-/// Diffs two lists rank by rank. From `[a, b]` to `[c, a]`, both ranks are updated.
-fn changes_by_rank(old: &[u32], new: &[u32], skip: usize, changes: &mut Vec<Change>) {
-    for at in 0..old.len().max(new.len()) {
-        let (before, after) = (old.get(at), new.get(at));
-        if before == after {
-            continue;
-        }
-        let rank = (skip + at + 1) as i64;
-        changes.extend(before.map(|row| Change { row: *row, rank, weight: -1 }));
-        changes.extend(after.map(|row| Change { row: *row, rank, weight: 1 }));
-    }
-}
-
-/// Diffs two lists as multisets. From `[a, b]` to `[c, a]`, only `b` is retracted and `c` inserted.
-fn changes_of_set(old: &[u32], new: &[u32], changes: &mut Vec<Change>) {
-    if let ([before], [after]) = (old, new)
-        && before != after
-    {
-        changes.push(Change { row: *before, rank: 0, weight: -1 });
-        changes.push(Change { row: *after, rank: 0, weight: 1 });
-        return;
-    }
-    let sorted = |rows: &[u32]| {
-        let mut rows = rows.to_vec();
-        rows.sort_unstable();
-        rows
-    };
-    let (old, new) = (sorted(old), sorted(new));
-    let (mut old, mut new) = (old.iter().peekable(), new.iter().peekable());
-    loop {
-        let order = match (old.peek(), new.peek()) {
-            (Some(before), Some(after)) => before.cmp(after),
-            (Some(_), None) => Ordering::Less,
-            (None, Some(_)) => Ordering::Greater,
-            (None, None) => return,
-        };
-        if order != Ordering::Greater {
-            let row = old.next();
-            changes.extend(row.filter(|_| order == Ordering::Less).map(|row| Change {
-                row: *row,
-                rank: 0,
-                weight: -1,
-            }));
-        }
-        if order != Ordering::Less {
-            let row = new.next();
-            changes.extend(row.filter(|_| order == Ordering::Greater).map(|row| Change {
-                row: *row,
-                rank: 0,
-                weight: 1,
-            }));
-        }
-    }
 }

@@ -36,7 +36,7 @@ impl TopN {
             return Ok(false);
         }
         let (hot, is_timed) = (HotKeys::new(disk)?, self.expiry.is_some());
-        let rows = ColdRows::create(&hot.disk, &keys, &self.columns, is_timed)?;
+        let rows = ColdRows::create(&hot.disk, &keys, &self.columns, is_timed)?.routed_by(self.routing_keys);
         self.spilled = Some(SpilledPartitions::new(rows, hot));
         self.partitions = KeyTable::new(keys)?;
         self.log = StateLog::outside(self.log.table());
@@ -93,7 +93,7 @@ impl TopN {
         let mut order = all;
         order.sort_unstable_by_key(|row| {
             let row = *row as usize;
-            (places[row], new.sort_key(row), numbers[row])
+            (places[row], new.sort_key(row), if self.newest_first { !numbers[row] } else { numbers[row] })
         });
         for row in order {
             let (row, number) = (row as usize, first as u32 + row);
@@ -158,7 +158,8 @@ impl TopN {
     fn spill(&mut self) -> Result<()> {
         self.flush()?;
         let Some(spilled) = &mut self.spilled else { return Ok(()) };
-        let (live, partition_by) = (self.live + spilled.disk_only_rows, &self.plan.partition_by);
+        let (live, partition_by) =
+            (self.live + spilled.disk_only_rows, &self.plan.partition_by[..self.routing_keys]);
         let keys = |batch: &RecordBatch| partition_keys(partition_by, batch);
         let log_is_intact = spilled.hot.spill(&mut self.log, live, self.key_groups, keys)?;
         spilled.rows.all_wanted |= !log_is_intact;

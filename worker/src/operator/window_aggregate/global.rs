@@ -355,7 +355,14 @@ impl Operator for WindowAggregate {
                 continue;
             };
             let pane = self.panes.entry(start).or_default();
-            let is_adopted = self.spilled.as_mut().map(|spilled| spilled.adopt(&chunk)).transpose()?;
+            // Blocks on disk count as older than the state in memory.
+            let keeps_order = !self.kernel.depends_on_order() || pane.bytes() == 0;
+            let is_adopted = self
+                .spilled
+                .as_mut()
+                .filter(|_| keeps_order)
+                .map(|spilled| spilled.adopt(&chunk))
+                .transpose()?;
             if is_adopted != Some(true) {
                 pane.restore(chunk);
             }

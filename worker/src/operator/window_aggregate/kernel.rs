@@ -81,6 +81,13 @@ impl Kernel {
         &self.functions
     }
 
+    /// Returns whether a result depends on the order in which partial aggregates are merged.
+    pub fn depends_on_order(&self) -> bool {
+        const ORDERED: [&str; 5] =
+            ["array_agg", "string_agg", "distinct_values", "first_value", "last_value"];
+        self.functions.iter().any(|function| ORDERED.contains(&function.fun().name()))
+    }
+
     /// Returns the argument types of the aggregate at index `at`.
     pub fn argument_types(&self, at: usize) -> Result<Vec<DataType>> {
         self.arguments[at].iter().map(|argument| argument.data_type(&self.row_schema)).collect()

@@ -46,16 +46,7 @@ impl Pane {
     /// Drains the live table and returns the pane's whole state as immutable chunks.
     pub fn freeze(&mut self, kernel: &Kernel, start: i64, groups: u16) -> Result<&[Arc<StateChunk>]> {
         if self.frozen.len() >= PARTS_MAX {
-            let mut whole = Table::new(kernel)?;
-            self.frozen
-                .iter()
-                .try_for_each(|part| whole.add(&kernel.states(&part.rows), InputKind::States))?;
-            if let Some(live) = self.live.take() {
-                let states = states_of(live, start, kernel.state_schema())?;
-                whole.add(&kernel.states(&states), InputKind::States)?;
-            }
-            self.frozen.clear();
-            self.live = Some(whole);
+            self.live = Some(self.merge_oldest_first(kernel)?);
         }
         if let Some(live) = self.live.take() {
             let rows = states_of(live, start, kernel.state_schema())?;
@@ -68,12 +59,28 @@ impl Pane {
 
     /// Consumes the pane and merges its state into one table.
     pub fn into_table(mut self, kernel: &Kernel) -> Result<Table> {
+        if !self.frozen.is_empty() && kernel.depends_on_order() {
+            return self.merge_oldest_first(kernel);
+        }
         let mut table = match self.live.take() {
             Some(live) => live,
             None => Table::new(kernel)?,
         };
         self.frozen.iter().try_for_each(|part| table.add(&kernel.states(&part.rows), InputKind::States))?;
         Ok(table)
+    }
+
+    /// Moves the pane's state into a new table.
+    fn merge_oldest_first(&mut self, kernel: &Kernel) -> Result<Table> {
+        let mut whole = Table::new(kernel)?;
+        self.frozen
+            .drain(..)
+            .try_for_each(|part| whole.add(&kernel.states(&part.rows), InputKind::States))?;
+        if let Some(live) = self.live.take() {
+            // Merging ignores the pane's start.
+            whole.add(&kernel.states(&states_of(live, 0, kernel.state_schema())?), InputKind::States)?;
+        }
+        Ok(whole)
     }
 
     /// Merges the pane into `window`, keeping its state for later windows.

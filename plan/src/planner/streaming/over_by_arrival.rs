@@ -1,0 +1,112 @@
+//! Plans `OVER` functions that are ordered by processing time and only look back. A row's result is final as
+//! soon as the row arrives.
+
+use std::sync::Arc;
+
+use datafusion::{
+    common::ScalarValue,
+    functions_aggregate::count::count_udaf,
+    logical_expr::{
+        Window, WindowFrame, WindowFrameBound, WindowFrameUnits, WindowFunctionDefinition,
+        expr::{NullTreatment, WindowFunction},
+        lit,
+    },
+};
+
+use super::{
+    arrival::{calls, without_peers},
+    over_partitions::lag_offset,
+    stream::Stream,
+    translate::Translator,
+    vertex::encode_columns,
+};
+use crate::{
+    error::PlanError,
+    exec::codec,
+    functions::{
+        aggregate::{FrameValue, shift_arguments},
+        window::LAG_BY_ROW,
+    },
+    stream::{OperatorKind, OverByArrivalSpec},
+};
+
+impl Translator<'_> {
+    /// Plans an `OverByArrival`. Returns `None` unless all functions qualify and share one partitioning.
+    pub(super) async fn over_by_arrival(
+        &mut self,
+        window: &Window,
+        input: &Stream,
+    ) -> Result<Option<Stream>, PlanError> {
+        let Some(first) = calls(window).next().map(|call| &call.params) else { return Ok(None) };
+        let [time] = &first.order_by[..] else { return Ok(None) };
+        let is_shared = calls(window).all(|call| call.params.partition_by == first.partition_by);
+        if input.retracts() || !is_shared || !time.asc || !input.reads_clock(&time.expr) {
+            return Ok(None);
+        }
+        let aggregates = calls(window).map(|call| as_aggregate(without_peers(call, input), input));
+        let Some(aggregates) = aggregates.collect() else { return Ok(None) };
+        let plan = self.plan_of_calls(window, aggregates).await?;
+
+        let input = self.without_needless_weights(input.clone())?;
+        let keys = self.physical_all(&first.partition_by, &input)?;
+        let vertex = self.key_by(&input, &keys)?;
+        let time = codec::encode_expr(&self.physical(&time.expr, &input.schema)?)?;
+        let stream = Stream {
+            updating: true,
+            never_retracts: true,
+            rowtimes: input.rowtimes,
+            proctimes: input.proctimes,
+            ..Stream::new(vertex, Arc::clone(&window.schema))
+        };
+        let spec = OverByArrivalSpec {
+            plan: codec::encode(&plan)?,
+            keys: keys.iter().map(codec::encode_expr).collect::<Result<_, _>>()?,
+            time,
+            columns: encode_columns(stream.columns()?.inner())?,
+        };
+        let exprs: Vec<String> = window.window_expr.iter().map(ToString::to_string).collect();
+        let display = format!("OverPartitions: by arrival, [{}]", exprs.join(", "));
+        // Savepoints hold the state of these queries under this name.
+        self.graph.vertices[vertex].push(
+            "OverPartitions",
+            display,
+            OperatorKind::OverByArrival(Box::new(spec)),
+        );
+        Ok(Some(stream))
+    }
+}
+
+/// Expresses a call as an aggregate over a frame that ends at the current row, if that is possible.
+fn as_aggregate(
+    WindowFunction { fun, mut params }: WindowFunction,
+    input: &Stream,
+) -> Option<WindowFunction> {
+    if fun.name().ends_with("_skipping_nulls") {
+        params.null_treatment = Some(NullTreatment::IgnoreNulls);
+    }
+    let aggregate = match (fun.name(), &fun) {
+        ("row_number", _) => {
+            (params.args, params.window_frame) = (vec![lit(1_i64)], rows_preceding(None));
+            count_udaf()
+        }
+        ("lag" | LAG_BY_ROW, _) => {
+            params.window_frame = rows_preceding(Some(lag_offset(&params.args)?));
+            params.args = shift_arguments(&params.args, &input.schema).ok()?;
+            FrameValue::Lag.into_udaf()
+        }
+        ("first_value" | "first_value_skipping_nulls", _) => FrameValue::First.into_udaf(),
+        ("last_value" | "last_value_skipping_nulls", _) => FrameValue::Last.into_udaf(),
+        (_, WindowFunctionDefinition::AggregateUDF(aggregate)) => Arc::clone(aggregate),
+        (_, WindowFunctionDefinition::WindowUDF(_)) => return None,
+    };
+    let frame = &params.window_frame;
+    let looks_back =
+        frame.end_bound == WindowFrameBound::CurrentRow && frame.units != WindowFrameUnits::Groups;
+    let fun = WindowFunctionDefinition::AggregateUDF(aggregate);
+    (looks_back && params.filter.is_none()).then_some(WindowFunction { fun, params })
+}
+
+fn rows_preceding(rows: Option<u64>) -> WindowFrame {
+    let start = WindowFrameBound::Preceding(ScalarValue::UInt64(rows));
+    WindowFrame::new_bounds(WindowFrameUnits::Rows, start, WindowFrameBound::CurrentRow)
+}

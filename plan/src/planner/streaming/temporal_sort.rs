@@ -1,0 +1,52 @@
+//! Plans `ORDER BY` a time attribute, the only full sort that need not wait for the end of the input.
+
+use datafusion::logical_expr::{LogicalPlan, Sort, SortExpr};
+
+use super::{
+    arrival::Ties, result::display, stream::Stream, translate::Translator, vertex::encode_columns,
+    within_windows::placeholder,
+};
+use crate::{
+    bare_expr::unaliased,
+    error::PlanError,
+    exec::codec,
+    stream::{OperatorKind, OverPartitionsSpec, Settled},
+};
+
+impl Translator<'_> {
+    /// Sorts all rows in one subtask. Returns `None` unless the input is insert-only and the first key is an
+    /// ascending time attribute.
+    pub(super) async fn temporal_sort(
+        &mut self,
+        input: Stream,
+        order_by: &[SortExpr],
+    ) -> Result<Option<Stream>, PlanError> {
+        let Some(first) = order_by.first().filter(|first| first.asc && !input.retracts()) else {
+            return Ok(None);
+        };
+        let input = self.without_needless_weights(input)?;
+        let input = self.graph.single_subtask(input)?;
+        if input.reads_clock(&first.expr) {
+            return Ok(Some(input));
+        }
+        let Some(time) = unaliased(&first.expr).try_as_col().filter(|time| input.is_rowtime(time)) else {
+            return Ok(None);
+        };
+        let expr = [order_by, &[Ties::OldestFirst.sort_key()]].concat();
+        let sort = LogicalPlan::Sort(Sort { expr, input: placeholder(&input.schema), fetch: None });
+        // This is an `OVER` by event time that has no functions, and so needs no earlier rows.
+        let spec = OverPartitionsSpec {
+            plan: codec::encode(&self.embedded_plan(&sort).await?)?,
+            keys: Vec::new(),
+            settled: Some(Settled { time: self.position(&input, time)?, history: Some(0) }),
+            columns: encode_columns(input.schema.inner())?,
+        };
+        let display = format!("TemporalSort: orderBy=[{}]", display(order_by));
+        self.graph.vertices[input.vertex].push(
+            "TemporalSort",
+            display,
+            OperatorKind::OverPartitions(Box::new(spec)),
+        );
+        Ok(Some(Stream { rowtimes: vec![time.clone()], ..input }))
+    }
+}
