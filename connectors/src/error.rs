@@ -69,7 +69,8 @@ pub enum Error {
     Corrupt { path: String, format: &'static str, source: Cause },
     /// A CSV or JSON row cannot be parsed with the table's schema.
     #[error(
-        "`{path}`, {place}: {reason}; correct the file, or set `{format}.ignore-parse-errors` to skip such rows"
+        "`{path}`, {place}: {reason}; correct the file, declare the columns to match it, or set \
+         `{format}.ignore-parse-errors` to read bad values as NULL and skip broken rows"
     )]
     MalformedRow {
         path: String,

@@ -1,4 +1,4 @@
-//! Reads splits of CSV, JSON and ORC files in a task. Parquet and Avro use DataFusion's file scan instead.
+//! Reads splits of CSV, JSON, Avro and ORC files in a task. Parquet uses DataFusion's file scan instead.
 
 use std::sync::Arc;
 
@@ -21,9 +21,9 @@ use crate::{
     error::{Error, Result},
     file_system::registry::FileSystems,
     format::{
-        FileFormat,
-        csv::{CsvDecoder, CsvOptions},
-        json::{JsonDecoder, JsonOptions},
+        FileFormat, avro,
+        csv::CsvDecoder,
+        json::JsonDecoder,
         orc,
         text::{self, TextRange},
     },
@@ -152,15 +152,16 @@ impl Scan {
             return Ok(Arc::clone(&self.orc).read(file, range));
         }
         let options = TableOptions(&self.options);
+        let file = TextRange { store, location, url, range, file_bytes };
         let decoder: Box<dyn text::DecodeRecords> = match self.format {
-            FileFormat::Csv => Box::new(CsvDecoder::new(
-                CsvOptions::of(options),
-                &self.file_schema,
-                self.projection.clone(),
-            )?),
-            _ => Box::new(JsonDecoder::new(JsonOptions::of(options), Arc::clone(&self.projected_schema))),
+            FileFormat::Avro => {
+                let (table, wanted) = (Arc::clone(&self.file_schema), Arc::clone(&self.projected_schema));
+                return Ok(avro::read(file, table, wanted, self.batch_size));
+            }
+            FileFormat::Csv => Box::new(CsvDecoder::of(options, &self.file_schema, &self.projection)?),
+            _ => Box::new(JsonDecoder::of(options, &self.file_schema, &self.projection)?),
         };
-        Ok(text::read(TextRange { store, location, url, range, file_bytes }, decoder, self.skipped.clone()))
+        Ok(text::read(file, decoder, self.skipped.clone()))
     }
 
     /// Adds the split's partition and metadata values, and puts the columns in output order.

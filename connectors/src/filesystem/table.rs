@@ -1,7 +1,7 @@
 //! Plans scans of `filesystem` tables.
 //!
-//! Planning lists the files and prunes them by filters on partition and metadata columns. Parquet and Avro
-//! files then go to DataFusion's file scan. CSV, JSON and ORC files go to this crate's readers.
+//! Planning lists the files and prunes them by filters on partition and metadata columns. Parquet files
+//! then go to DataFusion's file scan. CSV, JSON, Avro and ORC files go to this crate's readers.
 
 use std::sync::Arc;
 
@@ -103,8 +103,8 @@ impl FilesystemTable {
         // The limit can be pushed into the scan only if pruning fully evaluated every filter.
         let limit = limit.filter(|_| filters.iter().all(|filter| self.is_on_constants(filter)));
         match self.options.format {
-            FileFormat::Parquet | FileFormat::Avro => self.file_scan(session, files, projection, limit).await,
-            FileFormat::Csv | FileFormat::Json | FileFormat::Orc => {
+            FileFormat::Parquet => self.file_scan(session, files, projection, limit).await,
+            FileFormat::Csv | FileFormat::Json | FileFormat::Avro | FileFormat::Orc => {
                 self.connector_scan(session, files, projection, limit).await
             }
         }
@@ -338,14 +338,6 @@ pub async fn infer_schema(
     let root = location.file_system.root();
     let in_files = match options.format {
         FileFormat::Parquet => parquet::infer(session, &store, root, metas).await?,
-        FileFormat::Avro => {
-            let schema = AvroFormat.infer_schema(session, &store, &metas).await;
-            Schema::clone(&*schema.map_err(|error| Error::Corrupt {
-                path: location.url(),
-                format: "Avro",
-                source: Box::new(error),
-            })?)
-        }
         format => infer::infer(format, &store, root, metas, TableOptions(&table.options)).await?,
     };
     let keys =

@@ -1,32 +1,48 @@
 //! Streaming decompression of CSV and JSON files.
+//!
+//! A file may hold several compressed streams in a row, as parallel compressors and `cat` write them.
 
-use bytes::Bytes;
-use datafusion::error::DataFusionError;
-use flate2::{Decompress, FlushDecompress, Status};
+use bytes::{Buf as _, Bytes};
+use datafusion::{
+    datasource::file_format::file_compression_type::FileCompressionType, error::DataFusionError,
+};
 use futures::{StreamExt, TryStreamExt, stream, stream::BoxStream};
+use liblzma::stream as xz;
+use zstd::stream::raw::{self as zstd_raw, Operation as _};
 
 use super::{compression::Compression, hadoop_snappy};
 use crate::error::{Cause, Error, Result};
 
-/// The output space reserved for each inflate call.
+/// The output space of each call to a decoder. It bounds memory however well a file is compressed.
 const OUTPUT_BYTES: usize = 256 << 10;
 
 type Chunks = BoxStream<'static, Result<Bytes>>;
 
 /// Decompresses a stream of file chunks. `url` is used in errors.
 pub fn plain(compression: Compression, url: &str, chunks: Chunks) -> Result<Chunks> {
-    let Some(file_type) = compression.file_type() else {
-        let decoder: Box<dyn Decode> = match compression {
-            Compression::Snappy => Box::new(hadoop_snappy::Decoder::default()),
-            _ => Box::new(Zlib::default()),
-        };
-        return Ok(decoded(url.to_owned(), chunks, decoder));
+    let start: Start = match compression {
+        Compression::None => return Ok(chunks),
+        Compression::Gzip => return gunzip(url.to_owned(), chunks),
+        Compression::Bzip2 => || Ok(Box::new(bzip2::Decompress::new(false))),
+        Compression::Zstd => || Ok(Box::new(zstd_raw::Decoder::new()?)),
+        Compression::Xz => || Ok(Box::new(xz::Stream::new_auto_decoder(u64::MAX, xz::CONCATENATED)?)),
+        Compression::Deflate => || Ok(Box::new(flate2::Decompress::new(true))),
+        Compression::Snappy => || Ok(Box::new(hadoop_snappy::Decoder::default())),
     };
-    if compression == Compression::None {
-        return Ok(chunks);
-    }
-    let plain = file_type.convert_stream(chunks.map_err(DataFusionError::from).boxed())?;
-    let url = url.to_owned();
+    let streams = Streams {
+        url: url.to_owned(),
+        chunks: chunks.fuse().boxed(),
+        input: Bytes::new(),
+        start,
+        open: None,
+    };
+    let next = |mut streams: Streams| async move { Ok(streams.next().await?.map(|plain| (plain, streams))) };
+    Ok(stream::try_unfold(streams, next).boxed())
+}
+
+/// Gzip is the only codec whose decoder in DataFusion reads past the first stream.
+fn gunzip(url: String, chunks: Chunks) -> Result<Chunks> {
+    let plain = FileCompressionType::GZIP.convert_stream(chunks.map_err(DataFusionError::from).boxed())?;
     Ok(plain
         .map_err(move |error| match Error::from(error) {
             Error::Rows(source) => corrupt(&url, Box::new(source)),
@@ -39,74 +55,92 @@ fn corrupt(url: &str, source: Cause) -> Error {
     Error::Corrupt { path: url.to_owned(), format: "compressed", source }
 }
 
-/// An incremental decoder for a codec that DataFusion lacks.
+/// The decoder of one compressed stream.
 trait Decode: Send {
-    fn push(&mut self, bytes: &[u8]) -> Result<Bytes, String>;
-    /// Returns whether the input may end here without being truncated.
-    fn is_complete(&self) -> bool;
+    /// Consumes some input, which is empty only at the end of the file, and fills the spare capacity of
+    /// `plain`. Returns whether the stream has ended.
+    fn step(&mut self, input: &mut Bytes, plain: &mut Vec<u8>) -> Result<bool, Cause>;
 }
 
-fn decoded(url: String, chunks: Chunks, decoder: Box<dyn Decode>) -> Chunks {
-    let step = |(url, mut chunks, mut decoder): (String, Chunks, Box<dyn Decode>)| async move {
-        let Some(chunk) = chunks.try_next().await? else {
-            return match decoder.is_complete() {
-                true => Ok(None),
-                false => Err(corrupt(&url, "it ends in the middle".into())),
-            };
-        };
-        let plain = decoder.push(&chunk).map_err(|reason| corrupt(&url, reason.into()))?;
-        Ok(Some((plain, (url, chunks, decoder))))
-    };
-    stream::try_unfold((url, chunks, decoder), step).boxed()
+type Start = fn() -> Result<Box<dyn Decode>, Cause>;
+
+struct Streams {
+    url: String,
+    chunks: Chunks,
+    input: Bytes,
+    start: Start,
+    /// `None` between two streams, the only place where the file may end.
+    open: Option<Box<dyn Decode>>,
 }
 
-impl Decode for hadoop_snappy::Decoder {
-    fn push(&mut self, bytes: &[u8]) -> Result<Bytes, String> {
-        self.push(bytes)
+impl Streams {
+    async fn next(&mut self) -> Result<Option<Bytes>> {
+        while self.input.is_empty()
+            && let Some(chunk) = self.chunks.try_next().await?
+        {
+            self.input = chunk;
+        }
+        if self.input.is_empty() && self.open.is_none() {
+            return Ok(None);
+        }
+        self.step().map(Some).map_err(|source| corrupt(&self.url, source))
     }
 
-    fn is_complete(&self) -> bool {
-        self.is_complete()
-    }
-}
-
-/// Decodes one or more concatenated zlib streams.
-struct Zlib {
-    inflate: Decompress,
-    /// Whether the decoder is in the middle of a zlib stream.
-    in_stream: bool,
-}
-
-impl Default for Zlib {
-    fn default() -> Self {
-        Self { inflate: Decompress::new(true), in_stream: false }
-    }
-}
-
-impl Decode for Zlib {
-    fn push(&mut self, mut bytes: &[u8]) -> Result<Bytes, String> {
-        let mut plain = Vec::new();
-        while !bytes.is_empty() {
-            self.in_stream = true;
-            let (read, produced) = (self.inflate.total_in(), plain.len());
-            plain.reserve(OUTPUT_BYTES);
-            let status = self
-                .inflate
-                .decompress_vec(bytes, &mut plain, FlushDecompress::None)
-                .map_err(|error| error.to_string())?;
-            let read = (self.inflate.total_in() - read) as usize;
-            bytes = &bytes[read..];
-            if status == Status::StreamEnd {
-                self.inflate.reset(true);
-                self.in_stream = false;
-            } else if read == 0 && plain.len() == produced {
-                return Err("the zlib decoder makes no progress".to_owned());
+    fn step(&mut self) -> Result<Bytes, Cause> {
+        let mut decoder = self.open.take().map_or_else(self.start, Ok)?;
+        let (mut plain, input_bytes) = (Vec::with_capacity(OUTPUT_BYTES), self.input.len());
+        if !decoder.step(&mut self.input, &mut plain)? {
+            if plain.is_empty() && self.input.len() == input_bytes {
+                return Err("it ends in the middle".into());
             }
+            self.open = Some(decoder);
         }
         Ok(plain.into())
     }
+}
 
-    fn is_complete(&self) -> bool {
-        !self.in_stream
+impl Decode for bzip2::Decompress {
+    fn step(&mut self, input: &mut Bytes, plain: &mut Vec<u8>) -> Result<bool, Cause> {
+        let before = self.total_in();
+        let status = self.decompress_vec(input, plain)?;
+        input.advance((self.total_in() - before) as usize);
+        Ok(status == bzip2::Status::StreamEnd)
+    }
+}
+
+impl Decode for zstd_raw::Decoder<'static> {
+    fn step(&mut self, input: &mut Bytes, plain: &mut Vec<u8>) -> Result<bool, Cause> {
+        let mut source = zstd_raw::InBuffer::around(input);
+        let wanted = self.run(&mut source, &mut zstd_raw::OutBuffer::around(plain))?;
+        let read = source.pos();
+        input.advance(read);
+        Ok(wanted == 0)
+    }
+}
+
+/// This decoder goes from stream to stream by itself, because it knows the padding between them.
+impl Decode for xz::Stream {
+    fn step(&mut self, input: &mut Bytes, plain: &mut Vec<u8>) -> Result<bool, Cause> {
+        let before = self.total_in();
+        let action = if input.is_empty() { xz::Action::Finish } else { xz::Action::Run };
+        let status = self.process_vec(input, plain, action)?;
+        input.advance((self.total_in() - before) as usize);
+        Ok(status == xz::Status::StreamEnd)
+    }
+}
+
+impl Decode for flate2::Decompress {
+    fn step(&mut self, input: &mut Bytes, plain: &mut Vec<u8>) -> Result<bool, Cause> {
+        let before = self.total_in();
+        let status = self.decompress_vec(input, plain, flate2::FlushDecompress::None)?;
+        input.advance((self.total_in() - before) as usize);
+        Ok(status == flate2::Status::StreamEnd)
+    }
+}
+
+impl Decode for hadoop_snappy::Decoder {
+    fn step(&mut self, input: &mut Bytes, plain: &mut Vec<u8>) -> Result<bool, Cause> {
+        *plain = self.push(&std::mem::take(input))?.into();
+        Ok(self.is_complete())
     }
 }

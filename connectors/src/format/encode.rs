@@ -1,15 +1,15 @@
 //! Encodes batches as Parquet, CSV or JSON for sinks. Encoders do no I/O: the caller takes the bytes and
 //! writes them.
 
-use arrow::{
-    array::RecordBatch,
-    csv::{QuoteStyle, WriterBuilder as CsvWriterBuilder},
-    datatypes::SchemaRef,
-    json::{LineDelimitedWriter, WriterBuilder as JsonWriterBuilder, writer::LineDelimited},
-};
+use arrow::{array::RecordBatch, datatypes::SchemaRef};
 use bytes::Bytes;
 
-use super::{FileFormat, csv::CsvOptions, parquet::writer::ParquetEncoder};
+use super::{
+    FileFormat,
+    csv::CsvWriter,
+    json::{self, JsonWriter},
+    parquet::writer::ParquetEncoder,
+};
 use crate::{
     error::{Error, Result},
     options::TableOptions,
@@ -39,14 +39,14 @@ pub fn encoder(
 ) -> Result<Box<dyn EncodeFile>> {
     match format {
         FileFormat::Parquet => Ok(Box::new(ParquetEncoder::new(options, schema)?)),
-        FileFormat::Csv => {
-            Ok(Box::new(CsvEncoder { options: CsvOptions::of(options), buffer: Vec::new(), is_empty: true }))
-        }
-        FileFormat::Json => Ok(Box::new(JsonEncoder {
-            timestamp_format: json_timestamp_format(options, "json.timestamp-format.standard"),
-            explicit_nulls: !options.is_set("json.encode.ignore-null-fields"),
+        FileFormat::Csv => Ok(Box::new(CsvEncoder {
+            writer: CsvWriter::new(options),
+            needs_header: options.is_set("csv.header"),
             buffer: Vec::new(),
         })),
+        FileFormat::Json => {
+            Ok(Box::new(JsonEncoder { writer: JsonWriter::of(options, "json"), buffer: Vec::new() }))
+        }
         FileFormat::Avro | FileFormat::Orc => Err(not_written(format)),
     }
 }
@@ -64,29 +64,17 @@ fn rows(error: impl Into<datafusion::error::DataFusionError>) -> Error {
 }
 
 struct CsvEncoder {
-    options: CsvOptions,
+    writer: CsvWriter,
+    needs_header: bool,
     buffer: Vec<u8>,
-    is_empty: bool,
 }
 
 impl EncodeFile for CsvEncoder {
     fn write(&mut self, batch: &RecordBatch) -> Result<()> {
-        let options = &self.options;
-        let mut builder = CsvWriterBuilder::new()
-            .with_header(options.header && self.is_empty)
-            .with_delimiter(options.delimiter)
-            .with_null(options.null_literal.clone().unwrap_or_default())
-            .with_timestamp_format("%Y-%m-%d %H:%M:%S%.f".to_owned())
-            .with_timestamp_tz_format("%Y-%m-%d %H:%M:%S%.fZ".to_owned());
-        builder = match (options.quote, options.escape) {
-            (None, _) => builder.with_quote_style(QuoteStyle::Never),
-            (Some(quote), None) => builder.with_quote(quote),
-            (Some(quote), Some(escape)) => {
-                builder.with_quote(quote).with_escape(escape).with_double_quote(false)
-            }
-        };
-        self.is_empty = false;
-        builder.build(&mut self.buffer).write(batch).map_err(rows)
+        if std::mem::take(&mut self.needs_header) {
+            self.writer.write_header(batch.schema_ref(), &mut self.buffer);
+        }
+        self.writer.write(batch, &mut self.buffer).map_err(rows)
     }
 
     fn take(&mut self) -> Bytes {
@@ -104,25 +92,17 @@ impl EncodeFile for CsvEncoder {
 
 /// Returns the chrono format that the option `name` selects: `SQL` (the default) or `ISO-8601`.
 pub fn json_timestamp_format(options: TableOptions<'_>, name: &str) -> &'static str {
-    let standard = options.text(name).unwrap_or("SQL");
-    if standard.eq_ignore_ascii_case("SQL") { "%Y-%m-%d %H:%M:%S%.f" } else { "%Y-%m-%dT%H:%M:%S%.f" }
+    json::timestamp_format(options, name)
 }
 
 struct JsonEncoder {
-    timestamp_format: &'static str,
-    explicit_nulls: bool,
+    writer: JsonWriter,
     buffer: Vec<u8>,
 }
 
 impl EncodeFile for JsonEncoder {
     fn write(&mut self, batch: &RecordBatch) -> Result<()> {
-        let mut writer: LineDelimitedWriter<_> = JsonWriterBuilder::new()
-            .with_explicit_nulls(self.explicit_nulls)
-            .with_timestamp_format(self.timestamp_format.to_owned())
-            .with_timestamp_tz_format(format!("{}Z", self.timestamp_format))
-            .build::<_, LineDelimited>(&mut self.buffer);
-        writer.write(batch).map_err(rows)?;
-        writer.finish().map_err(rows)
+        self.writer.write(batch, &mut self.buffer).map_err(rows)
     }
 
     fn take(&mut self) -> Bytes {

@@ -1,15 +1,20 @@
 //! Encoders and decoders for files, and in `record` for Kafka records.
 //!
-//! DataFusion's file scans read Parquet and Avro. This crate reads CSV, JSON and ORC through a connector
-//! scan.
+//! DataFusion's file scans read Parquet. This crate reads CSV, JSON, Avro and ORC through a connector scan.
 
 pub mod schema;
+mod bytes_text;
 pub mod options;
+mod scalar;
+mod bad_values;
 pub mod records;
 pub mod compression;
 pub mod hadoop_snappy;
 pub mod decompress;
+mod blocks;
 pub mod text;
+mod sample;
+pub(crate) mod avro;
 pub mod csv;
 pub mod json;
 mod moment;
@@ -20,6 +25,8 @@ pub mod infer;
 pub mod encode;
 pub mod compress;
 pub mod record;
+#[cfg(test)]
+mod tests;
 
 use thalweg_graph::table::nearest;
 

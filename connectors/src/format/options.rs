@@ -4,7 +4,7 @@ use datafusion::common::config::ConfigOptions;
 use thalweg_graph::table::TableDescriptor;
 use thalweg_plan::functions::zone::Zone;
 
-use super::{FileFormat, compression::COMPRESSIONS};
+use super::{FileFormat, bytes_text::ENCODINGS, compression::COMPRESSIONS};
 use crate::options::{Known, TableOptions, Takes, known};
 
 /// Carries the session's time zone from the planner to a scan's readers, among the table's options.
@@ -24,6 +24,8 @@ const CSV: &[Known] = &[
     known("csv.escape-character", Takes::Character),
     known("csv.null-literal", Takes::Text),
     known("csv.header", Takes::Bool),
+    known("csv.match-columns", Takes::OneOf(&["auto", "name", "position"])),
+    known("csv.bytes-encoding", ENCODINGS),
     known("csv.multi-line", Takes::Bool),
     known("csv.compression", Takes::OneOf(COMPRESSIONS)),
     known("csv.array-element-delimiter", Takes::Refused("columns of CSV files have simple types")),
@@ -36,6 +38,7 @@ const JSON: &[Known] = &[
     known("json.ignore-parse-errors", Takes::Bool),
     known("json.timestamp-format.standard", Takes::OneOf(&["SQL", "ISO-8601"])),
     known("json.encode.ignore-null-fields", Takes::Bool),
+    known("json.bytes-encoding", ENCODINGS),
     known("json.compression", Takes::OneOf(COMPRESSIONS)),
     known("json.encode.decimal-as-plain-number", Takes::Bool),
     known("json.map-null-key.mode", Takes::Refused("keys of maps cannot be NULL")),

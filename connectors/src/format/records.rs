@@ -1,11 +1,13 @@
-//! Finds record boundaries in text files. A record ends at a newline outside quotes.
+//! Finds record boundaries in text files. A record ends at a line end (LF, CRLF or CR) outside quotes.
+
+use memchr::{memchr, memchr_iter, memrchr2};
 
 /// The syntax that decides whether a newline ends a record. With the default, every newline does.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
 pub struct Quoting {
     /// Encloses a field. A doubled quote inside a quoted field is a literal quote.
     pub quote: Option<u8>,
-    /// Makes the next byte in a quoted field literal.
+    /// Makes the next byte literal.
     pub escape: Option<u8>,
     pub delimiter: u8,
     /// Starts a comment line, in which quotes have no meaning.
@@ -20,8 +22,11 @@ enum State {
     Quoted,
     /// Just after a quote in a quoted field, which either ends the field or starts a doubled quote.
     QuoteInQuoted,
-    Escaped,
+    EscapedInPlain,
+    EscapedInQuoted,
     Comment,
+    /// Just after a CR that ends a record. An LF would still belong to that record.
+    Return,
 }
 
 /// A state machine that finds record boundaries across chunks of input.
@@ -39,36 +44,109 @@ impl Scanner {
 
     /// Scans the next chunk and yields the offset just past each record that ends in it.
     pub fn ends<'a>(&'a mut self, bytes: &'a [u8]) -> impl Iterator<Item = usize> + 'a {
-        bytes.iter().enumerate().filter_map(|(position, byte)| self.step(*byte).then_some(position + 1))
+        let mut end = 0;
+        std::iter::from_fn(move || {
+            end += self.first_end(&bytes[end..])?;
+            Some(end)
+        })
+        .fuse()
     }
 
     /// Returns the offset just past the first record that ends in the chunk, and scans no further.
     pub fn first_end(&mut self, bytes: &[u8]) -> Option<usize> {
-        self.ends(bytes).next()
+        for (position, &byte) in bytes.iter().enumerate() {
+            if matches!(self.state, State::Return) && byte != b'\n' {
+                self.state = State::RecordStart;
+                return Some(position);
+            }
+            self.state = self.after(byte);
+            if matches!(self.state, State::RecordStart) {
+                return Some(position + 1);
+            }
+        }
+        None
     }
 
-    /// Advances by one byte and returns whether it ends a record.
-    fn step(&mut self, byte: u8) -> bool {
+    fn after(&self, byte: u8) -> State {
         let Quoting { quote, escape, delimiter, comment } = self.quoting;
-        let quote_is = quote == Some(byte);
-        self.state = match self.state {
-            State::Escaped => State::Quoted,
-            State::Quoted if escape == Some(byte) && escape != quote => State::Escaped,
-            State::Quoted if quote_is => State::QuoteInQuoted,
-            State::Quoted => State::Quoted,
-            State::QuoteInQuoted if quote_is => State::Quoted,
-            _ if byte == b'\n' => {
-                self.state = State::RecordStart;
-                return true;
-            }
+        let is_quote = quote == Some(byte);
+        let is_escape = escape == Some(byte) && !is_quote;
+        match self.state {
+            State::EscapedInPlain => State::Plain,
+            State::Quoted if is_escape => State::EscapedInQuoted,
+            State::Quoted if is_quote => State::QuoteInQuoted,
+            State::Quoted | State::EscapedInQuoted => State::Quoted,
+            _ if byte == b'\n' => State::RecordStart,
+            _ if byte == b'\r' => State::Return,
             State::Comment => State::Comment,
             State::RecordStart if comment == Some(byte) => State::Comment,
-            State::RecordStart | State::FieldStart if quote_is => State::Quoted,
+            State::RecordStart | State::FieldStart | State::QuoteInQuoted if is_quote => State::Quoted,
             _ if byte == delimiter => State::FieldStart,
+            _ if is_escape => State::EscapedInPlain,
             _ => State::Plain,
-        };
-        false
+        }
     }
+}
+
+/// How a file is divided into records. The methods take bytes that begin with a record.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum Framing {
+    /// A record is a line. Only such a file can be read from the middle.
+    Lines(Quoting),
+    /// A record is a JSON object, which may span lines.
+    Objects,
+    /// The file is one JSON array. A record is an object with the punctuation before it.
+    Array,
+}
+
+impl Framing {
+    /// Returns the offset just past the first record.
+    pub(super) fn first_end(self, bytes: &[u8]) -> Option<usize> {
+        match self {
+            Framing::Lines(quoting) => Scanner::new(quoting).first_end(bytes),
+            Framing::Objects | Framing::Array => object_end(bytes),
+        }
+    }
+
+    /// Yields the offset just past each complete record.
+    pub(super) fn ends(self, bytes: &[u8]) -> impl Iterator<Item = usize> {
+        std::iter::successors(self.first_end(bytes), move |end| Some(end + self.first_end(&bytes[*end..])?))
+    }
+
+    /// Returns the offset just past the last complete record.
+    pub(super) fn last_end(self, bytes: &[u8]) -> Option<usize> {
+        let occurs = |byte: Option<u8>| byte.is_some_and(|byte| memchr(byte, bytes).is_some());
+        match self {
+            Framing::Lines(quoting) if !occurs(quoting.quote) && !occurs(quoting.escape) => {
+                // A final CR may be the first half of a CRLF.
+                Some(memrchr2(b'\n', b'\r', bytes.strip_suffix(b"\r").unwrap_or(bytes))? + 1)
+            }
+            _ => self.ends(bytes).last(),
+        }
+    }
+}
+
+fn object_end(bytes: &[u8]) -> Option<usize> {
+    let (mut depth, mut in_string) = (0_usize, false);
+    let mut bytes = bytes.iter().enumerate();
+    while let Some((position, byte)) = bytes.next() {
+        match byte {
+            b'"' => in_string = !in_string,
+            b'\\' => _ = bytes.next(),
+            _ if in_string => {}
+            b'{' => depth += 1,
+            b'}' if depth <= 1 => return Some(position + 1),
+            b'}' => depth -= 1,
+            _ => {}
+        }
+    }
+    None
+}
+
+/// Counts the line ends in `bytes`.
+pub(super) fn line_ends(bytes: &[u8]) -> u64 {
+    let lone_returns = memchr_iter(b'\r', bytes).filter(|position| bytes.get(position + 1) != Some(&b'\n'));
+    (memchr_iter(b'\n', bytes).count() + lone_returns.count()) as u64
 }
 
 #[cfg(test)]
@@ -106,12 +184,12 @@ mod tests {
 
     #[test]
     fn chunk_boundaries_make_no_difference() {
-        let text = b"a,\"b\nc\"\nd\n";
+        let text = b"a,\"b\nc\"\rd\r\n";
         for cut in 0..text.len() {
             let mut scanner = Scanner::new(CSV);
             let mut found: Vec<usize> = scanner.ends(&text[..cut]).collect();
             found.extend(scanner.ends(&text[cut..]).map(|end| cut + end));
-            assert_eq!(found, [8, 10], "cut at {cut}");
+            assert_eq!(found, [8, 11], "cut at {cut}");
         }
     }
 }

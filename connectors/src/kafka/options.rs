@@ -8,7 +8,10 @@ use thalweg_graph::table::{TableDescriptor, nearest};
 use super::properties::{self, Properties};
 use crate::{
     error::{Error, Result},
-    format::record::{self, RecordFormat},
+    format::{
+        options::SESSION_ZONE,
+        record::{self, RecordFormat},
+    },
     options::{self, Known, TableOptions, Takes, known},
 };
 
@@ -21,6 +24,7 @@ const BOUNDED_MODES: &[&str] =
     &["unbounded", "latest-offset", "group-offsets", "timestamp", "specific-offsets"];
 
 const COMMON: &[Known] = &[
+    SESSION_ZONE,
     known("connector", Takes::Text),
     known("topic", Takes::Text),
     known("key.format", Takes::Text),
@@ -308,7 +312,8 @@ fn check_names(
 /// Returns the key's or the value's format options, without the prefix. Unprefixed options apply to the
 /// value.
 fn side(prefix: &str, all: &BTreeMap<String, String>) -> BTreeMap<String, String> {
-    let mut options = if prefix == "value." { all.clone() } else { BTreeMap::new() };
+    let mut options = all.clone();
+    options.retain(|name, _| prefix == "value." || name == SESSION_ZONE.name);
     for (name, value) in all {
         if let Some(name) = name.strip_prefix(prefix) {
             options.insert(name.to_owned(), value.clone());

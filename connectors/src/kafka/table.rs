@@ -31,6 +31,7 @@ use super::{
 };
 use crate::{
     error::{Error, Result},
+    format::options::with_session_zone,
     source::{SourceEvent, SourceReader as _},
 };
 
@@ -112,7 +113,8 @@ impl TableProvider for KafkaTable {
     ) -> datafusion::error::Result<Arc<dyn ExecutionPlan>> {
         let partitions = session.config().target_partitions();
         let schema = project_schema(&self.schema, projection)?;
-        let scan = ConnectorScan::new(self.descriptor.clone(), projection.cloned(), limit);
+        let table = with_session_zone(&self.descriptor, session.config_options());
+        let scan = ConnectorScan::new(table, projection.cloned(), limit);
         if self.options.bounded.is_none() {
             // Streaming readers discover their own partitions, so the plan has no splits.
             let splits = vec![Vec::new(); partitions.max(1)];

@@ -149,7 +149,7 @@ async fn malformed_rows_name_file_and_line_or_are_skipped() {
     assert!(error.contains("`csv.ignore-parse-errors`"), "{error}");
     let t = fixture(&["a INT", "b STRING"], &[], &[("format", "csv"), ("csv.ignore-parse-errors", "true")]);
     t.file("f.csv", csv);
-    assert_eq!(t.query("SELECT a FROM t ORDER BY a").await.unwrap(), ["1", "2", "5"]);
+    assert_eq!(t.query("SELECT a FROM t ORDER BY a").await.unwrap(), ["1", "2", "4", "5", ""]);
 
     let json = "{\"a\":1}\n\n{\"a\":\n{\"a\":\"x\"}\n{\"a\":2}\n";
     let t = fixture(&["a INT"], &[], &[("format", "json")]);
@@ -158,7 +158,7 @@ async fn malformed_rows_name_file_and_line_or_are_skipped() {
     assert!(error.contains("/f.json`, line 3: "), "{error}");
     let t = fixture(&["a INT"], &[], &[("format", "json"), ("json.ignore-parse-errors", "true")]);
     t.file("f.json", json);
-    assert_eq!(t.query("SELECT a FROM t ORDER BY a").await.unwrap(), ["1", "2"]);
+    assert_eq!(t.query("SELECT a FROM t ORDER BY a").await.unwrap(), ["1", "2", ""]);
 }
 
 #[tokio::test]

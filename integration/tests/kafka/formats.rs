@@ -55,7 +55,7 @@ async fn malformed_records_fail_are_skipped_or_go_to_a_dead_letter_topic() {
     );
     let skipping = table.clone().with("scan.malformed-records", "skip");
     assert_eq!(skipping.rows().await.unwrap(), ["1", "2"]);
-    assert_eq!(table.clone().with("json.ignore-parse-errors", "true").rows().await.unwrap(), ["1", "2"]);
+    assert_eq!(table.clone().with("json.ignore-parse-errors", "true").rows().await.unwrap(), ["", "1", "2"]);
     topics.create("malformed-letters", 1).await.unwrap();
     let letters = table
         .with("scan.malformed-records", "dead-letter")
@@ -82,6 +82,13 @@ async fn each_format_is_read() {
     topic("avro", &[(0, None, Some("\u{2}\u{6}\u{2}\u{4}ab")), (0, None, Some("\u{0}\u{2}\u{2}c"))]).await;
     let avro = table("avro", &["n BIGINT", "s STRING"], &[("format", "avro")]);
     assert_eq!(avro.rows().await.unwrap(), [",c", "3,ab"]);
+}
+
+#[tokio::test]
+async fn each_object_of_an_array_is_a_row_with_the_records_metadata() {
+    topic("arrays", &[(0, None, Some(r#"[{"n":1},{"N":2}]"#)), (0, None, Some(r#"{"n":3}"#))]).await;
+    let table = table("arrays", &["n INT", "o BIGINT <- offset"], &[]);
+    assert_eq!(table.rows().await.unwrap(), ["1,0", "2,0", "3,1"]);
 }
 
 #[tokio::test]

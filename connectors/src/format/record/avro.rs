@@ -8,7 +8,7 @@ use std::sync::Arc;
 use arrow::{
     array::{Int64Array, RecordBatch},
     compute::{CastOptions, cast_with_options},
-    datatypes::{DataType, Field, Schema, SchemaRef},
+    datatypes::{DataType, Field, FieldRef, Fields, Schema, SchemaRef},
 };
 use arrow_avro::{
     reader::{Decoder, ReaderBuilder},
@@ -32,14 +32,37 @@ pub struct AvroRecords {
     buffer: Vec<u8>,
 }
 
-/// Replaces string views with plain strings, which the Avro writer supports.
+/// Returns the columns with the types that `arrow-avro` reads and writes.
 fn avro_columns(schema: &SchemaRef) -> SchemaRef {
-    let field = |field: &Arc<Field>| match field.data_type() {
-        DataType::Utf8View => field.as_ref().clone().with_data_type(DataType::Utf8),
-        _ => field.as_ref().clone(),
+    Arc::new(Schema::new(avro_fields(schema.fields())))
+}
+
+/// A datum holds no names, so fields are numbered: Avro allows fewer names than SQL.
+fn avro_fields(fields: &Fields) -> Fields {
+    fields
+        .iter()
+        .enumerate()
+        .map(|(position, field)| avro_field(field).with_name(format!("_avro_{position}")))
+        .collect()
+}
+
+fn avro_field(field: &FieldRef) -> Field {
+    let data_type = match field.data_type() {
+        DataType::Utf8View => DataType::Utf8,
+        DataType::Int8 | DataType::Int16 => DataType::Int32,
+        DataType::List(element) => DataType::List(Arc::new(avro_field(element))),
+        DataType::Struct(fields) => DataType::Struct(avro_fields(fields)),
+        DataType::Map(entries, sorted) => {
+            let DataType::Struct(pair) = entries.data_type() else {
+                unreachable!("the entries of a map are a struct")
+            };
+            // Avro's keys are always strings.
+            let pair = vec![Field::new("key", DataType::Utf8, false), avro_field(&pair[1])];
+            DataType::Map(Arc::new(Field::new_struct("entries", pair, false)), *sorted)
+        }
+        other => other.clone(),
     };
-    let fields: Vec<Field> = schema.fields().iter().map(field).collect();
-    Arc::new(Schema::new(fields))
+    Field::new(field.name(), data_type, field.is_nullable())
 }
 
 fn avro_schema(schema: &SchemaRef) -> Result<AvroSchema> {
@@ -102,7 +125,10 @@ impl DecodeRecords for AvroRecords {
             if read < self.buffer.len() {
                 let length = record.len();
                 let read = read.saturating_sub(self.prefix.len());
-                return Err(format!("only {read} of its {length} bytes match the table's columns"));
+                return Err(format!(
+                    "only {read} of its {length} bytes match the table's columns (declare the columns in \
+                     the order of the writer's fields, with NOT NULL where a field is no union with null)"
+                ));
             }
         }
         let rows = decoder.flush().map_err(error_reason)?.filter(|rows| rows.num_rows() == records.len());

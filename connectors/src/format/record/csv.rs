@@ -10,11 +10,8 @@ use super::{DecodeRecords, Decoded, EncodeRecords};
 use crate::{
     error::{Error, Result},
     format::{
-        FileFormat,
-        csv::{CsvDecoder, CsvOptions, check_columns},
-        encode,
+        csv::{CsvDecoder, CsvOptions, CsvWriter, check_columns},
         records::{Quoting, Scanner},
-        text::DecodeRecords as _,
     },
     options::TableOptions,
 };
@@ -28,7 +25,7 @@ impl CsvRecords {
     /// Creates a decoder for records with the schema `file`, projected to the columns in `wanted`.
     pub fn new(options: TableOptions<'_>, file: &SchemaRef, wanted: &[usize]) -> Result<Self> {
         check_columns(file)?;
-        Ok(Self { decoder: CsvDecoder::new(CsvOptions::of(options), file, wanted.to_vec())? })
+        Ok(Self { decoder: CsvDecoder::of(options, file, wanted)? })
     }
 }
 
@@ -38,23 +35,13 @@ impl DecodeRecords for CsvRecords {
     }
 
     fn decode(&mut self, records: &[&[u8]]) -> Result<Decoded, String> {
-        let bytes: usize = records.iter().map(|record| record.len() + 1).sum();
-        let mut lines = Vec::with_capacity(bytes);
-        for record in records {
-            lines.extend_from_slice(record.strip_suffix(b"\n").unwrap_or(record));
-            lines.push(b'\n');
-        }
-        let rows = self.decoder.decode(&lines)?;
-        match rows.num_rows() == records.len() {
-            true => Ok(Decoded { rows, changes: None }),
-            false => Err(format!("found {} lines, but a record must be one line", rows.num_rows())),
-        }
+        Ok(Decoded { rows: self.decoder.decode_each(records)?, changes: None })
     }
 }
 
 /// Encodes each row as a CSV line without the trailing newline.
 pub struct CsvRecordEncoder {
-    encoder: Box<dyn encode::EncodeFile>,
+    writer: CsvWriter,
     quoting: Quoting,
 }
 
@@ -62,17 +49,15 @@ impl CsvRecordEncoder {
     /// Creates the encoder. Fails if a column has a nested type.
     pub fn new(options: TableOptions<'_>, schema: &SchemaRef) -> Result<Self> {
         check_columns(schema)?;
-        let csv = CsvOptions::of(options);
-        let quoting =
-            Quoting { quote: csv.quote, escape: csv.escape, delimiter: csv.delimiter, comment: None };
-        Ok(Self { encoder: encode::encoder(FileFormat::Csv, options, schema)?, quoting })
+        Ok(Self { writer: CsvWriter::new(options), quoting: CsvOptions::of(options).quoting() })
     }
 }
 
 impl EncodeRecords for CsvRecordEncoder {
     fn encode(&mut self, rows: &RecordBatch, _weights: Option<&Int64Array>) -> Result<Vec<Bytes>> {
-        self.encoder.write(rows)?;
-        let text = self.encoder.take();
+        let mut text = Vec::new();
+        self.writer.write(rows, &mut text).map_err(|error| Error::Rows(error.into()))?;
+        let text = Bytes::from(text);
         let mut scanner = Scanner::new(self.quoting);
         let mut records = Vec::with_capacity(rows.num_rows());
         let mut start = 0;

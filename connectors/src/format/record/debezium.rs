@@ -18,19 +18,22 @@ use bytes::Bytes;
 
 use super::{
     DecodeRecords, Decoded, EncodeRecords, RowChanges, error_reason,
-    json::{JsonRecordEncoder, objects},
+    json::{JsonRecordEncoder, exactly_one},
     project,
 };
 use crate::{
     error::{Error, Result},
-    format::encode::json_timestamp_format,
+    format::{
+        json::{JsonDecoder, JsonOptions, JsonWriter},
+        scalar::Spelling,
+    },
     options::TableOptions,
 };
 
 /// Decodes Debezium envelopes into weighted rows.
 pub struct DebeziumRecords {
     rows: SchemaRef,
-    envelope: SchemaRef,
+    envelopes: JsonDecoder,
     /// Whether the envelope is nested in a `payload` field (`debezium-json.schema-include`).
     has_schema: bool,
 }
@@ -58,7 +61,13 @@ impl DebeziumRecords {
             true => Schema::new(vec![Field::new("payload", DataType::Struct(fields), true)]),
             false => Schema::new(fields),
         };
-        Ok(Self { rows, envelope: Arc::new(envelope), has_schema })
+        let ignore_parse_errors = options.is_set("debezium-json.ignore-parse-errors");
+        let envelopes = JsonDecoder::with_spelling(
+            JsonOptions { ignore_parse_errors, fail_on_missing_field: false },
+            Spelling { numeric_times: true, ..Spelling::of(options, "debezium-json") },
+            Arc::new(envelope),
+        );
+        Ok(Self { rows, envelopes, has_schema })
     }
 }
 
@@ -112,7 +121,7 @@ impl DecodeRecords for DebeziumRecords {
     }
 
     fn decode(&mut self, records: &[&[u8]]) -> Result<Decoded, String> {
-        let envelopes = objects(&self.envelope, records)?;
+        let envelopes = self.envelopes.decode_each(records, |_, objects| exactly_one(objects))?;
         let columns: Vec<ArrayRef> = match self.has_schema {
             false => envelopes.columns().to_vec(),
             true => envelopes.column(0).as_struct().columns().to_vec(),
@@ -148,12 +157,10 @@ impl DebeziumEncoder {
             DataType::Struct(rows) => rows.clone(),
             _ => Fields::empty(),
         };
-        let format = json_timestamp_format(options, "debezium-json.timestamp-format.standard");
-        let explicit_nulls = !options.is_set("debezium-json.encode.ignore-null-fields");
         Self {
             envelope: Arc::new(Schema::new(fields)),
             rows,
-            json: JsonRecordEncoder::with(format, explicit_nulls),
+            json: JsonRecordEncoder(JsonWriter::of(options, "debezium-json")),
         }
     }
 }

@@ -1,70 +1,38 @@
-//! The `json` record format: one object per record, with fields matched to columns by name.
-
-use std::sync::Arc;
+//! The `json` record format: an object or an array of objects per record.
 
 use arrow::{
     array::{Int64Array, RecordBatch},
     datatypes::SchemaRef,
-    error::ArrowError,
-    json::{LineDelimitedWriter, ReaderBuilder, WriterBuilder, writer::LineDelimited},
 };
 use bytes::Bytes;
-use serde_json::{Map, Value};
 
-use super::{DecodeRecords, Decoded, EncodeRecords, error_reason, project};
+use super::{DecodeRecords, Decoded, EncodeRecords, RowChanges};
 use crate::{
     error::{Error, Result},
-    format::encode::json_timestamp_format,
+    format::{
+        bytes_text::BytesEncoding,
+        json::{JsonDecoder, JsonWriter},
+    },
     options::TableOptions,
 };
 
 /// Decodes JSON records into batches.
-pub struct JsonRecords {
-    schema: SchemaRef,
-    fail_on_missing_field: bool,
-}
+pub struct JsonRecords(JsonDecoder);
 
 impl JsonRecords {
     /// Creates a decoder for the columns of `file` whose indices are in `wanted`.
     pub fn new(options: TableOptions<'_>, file: &SchemaRef, wanted: &[usize]) -> Result<Self> {
-        let fail_on_missing_field = options.is_set("json.fail-on-missing-field");
-        Ok(Self { schema: project(file, wanted)?, fail_on_missing_field })
-    }
-
-    fn check_fields(&self, record: &[u8]) -> Result<(), String> {
-        let object: Map<String, Value> = serde_json::from_slice(record).map_err(|error| error.to_string())?;
-        match self.schema.fields().iter().find(|field| !object.contains_key(field.name())) {
-            Some(field) => Err(format!("the field `{}` is missing", field.name())),
-            None => Ok(()),
-        }
+        JsonDecoder::of(options, file, wanted).map(Self)
     }
 }
 
-/// Decodes one row per record. Fails unless each record holds exactly one object.
-pub fn objects(schema: &SchemaRef, records: &[&[u8]]) -> Result<RecordBatch, String> {
-    if records.is_empty() {
-        return Ok(RecordBatch::new_empty(Arc::clone(schema)));
+/// Checks the number of objects in a record that must hold one.
+pub fn exactly_one(objects: usize) -> Result<(), String> {
+    match objects {
+        0 => Err("there is no object".to_owned()),
+        1 => Ok(()),
+        _ => Err("there is more than one object".to_owned()),
     }
-    let reason = |error: ArrowError| error_reason(error);
-    let mut decoder = ReaderBuilder::new(Arc::clone(schema))
-        // Leave room for one extra row, or a second object in the last record would go unnoticed.
-        .with_batch_size(records.len() + 1)
-        .with_coerce_primitive(true)
-        .build_decoder()
-        .map_err(reason)?;
-    for (position, record) in records.iter().enumerate() {
-        decoder.decode(record).map_err(reason)?;
-        if decoder.has_partial_record() {
-            return Err("the object does not end".to_owned());
-        }
-        match decoder.len() {
-            found if found == position + 1 => {}
-            found if found <= position => return Err("there is no object".to_owned()),
-            _ => return Err("there is more than one object".to_owned()),
-        }
-    }
-    let rows = decoder.flush().map_err(reason)?;
-    rows.ok_or_else(|| "there is no object".to_owned())
 }
 
 impl DecodeRecords for JsonRecords {
@@ -73,46 +41,42 @@ impl DecodeRecords for JsonRecords {
     }
 
     fn decode(&mut self, records: &[&[u8]]) -> Result<Decoded, String> {
-        if self.fail_on_missing_field {
-            records.iter().try_for_each(|record| self.check_fields(record))?;
-        }
-        Ok(Decoded { rows: objects(&self.schema, records)?, changes: None })
+        let mut counts = Vec::with_capacity(records.len());
+        let rows = self.0.decode_each(records, |text, objects| {
+            counts.push(objects);
+            if text.trim_ascii_start().starts_with('[') { Ok(()) } else { exactly_one(objects) }
+        })?;
+        let changes = counts.iter().any(|count| *count != 1).then(|| RowChanges {
+            origins: (0..)
+                .zip(counts)
+                .flat_map(|(record, count)| std::iter::repeat_n(record, count))
+                .collect(),
+            weights: vec![1; rows.num_rows()],
+        });
+        Ok(Decoded { rows, changes })
     }
 }
 
 /// Encodes each row as a JSON object.
-pub struct JsonRecordEncoder {
-    timestamp_format: &'static str,
-    explicit_nulls: bool,
-}
+pub struct JsonRecordEncoder(pub(super) JsonWriter);
 
 impl JsonRecordEncoder {
     /// Creates an encoder from a table's `json.*` options.
     pub fn new(options: TableOptions<'_>) -> Self {
-        Self {
-            timestamp_format: json_timestamp_format(options, "json.timestamp-format.standard"),
-            explicit_nulls: !options.is_set("json.encode.ignore-null-fields"),
-        }
+        Self(JsonWriter::of(options, "json"))
     }
 
     /// Creates an encoder with a chrono timestamp format. NULL fields are omitted unless `explicit_nulls` is
     /// set.
     pub fn with(timestamp_format: &'static str, explicit_nulls: bool) -> Self {
-        Self { timestamp_format, explicit_nulls }
+        Self(JsonWriter { timestamp_format, explicit_nulls, bytes: BytesEncoding::Base64 })
     }
 }
 
 impl EncodeRecords for JsonRecordEncoder {
     fn encode(&mut self, rows: &RecordBatch, _weights: Option<&Int64Array>) -> Result<Vec<Bytes>> {
         let mut text = Vec::with_capacity(rows.num_rows() * 64);
-        let mut writer: LineDelimitedWriter<_> = WriterBuilder::new()
-            .with_explicit_nulls(self.explicit_nulls)
-            .with_timestamp_format(self.timestamp_format.to_owned())
-            .with_timestamp_tz_format(format!("{}Z", self.timestamp_format))
-            .build::<_, LineDelimited>(&mut text);
-        let written = writer.write(rows).and_then(|()| writer.finish());
-        written.map_err(|error| Error::Rows(error.into()))?;
-        drop(writer);
+        self.0.write(rows, &mut text).map_err(|error| Error::Rows(error.into()))?;
         // JSON escapes newlines inside strings, so every raw newline ends an object.
         let text = Bytes::from(text);
         let mut records = Vec::with_capacity(rows.num_rows());
@@ -139,7 +103,8 @@ mod tests {
             Field::new("i", DataType::Int32, true),
             Field::new("t", DataType::Timestamp(TimeUnit::Millisecond, None), true),
         ]);
-        let mut decoder = JsonRecords { schema: Arc::new(schema), fail_on_missing_field };
+        let options = [("json.fail-on-missing-field".to_owned(), fail_on_missing_field.to_string())].into();
+        let mut decoder = JsonRecords::new(TableOptions(&options), &schema.into(), &[0, 1]).unwrap();
         let records: Vec<&[u8]> = records.iter().map(|record| record.as_bytes()).collect();
         decoder.decode(&records).map(|decoded| decoded.rows)
     }

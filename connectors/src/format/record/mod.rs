@@ -77,11 +77,11 @@ impl RecordFormat {
 #[derive(Debug, Clone)]
 pub struct Decoded {
     pub rows: RecordBatch,
-    /// Set only by changelog formats. Other formats produce exactly one row per record.
+    /// `None` if each record is exactly one inserted row.
     pub changes: Option<RowChanges>,
 }
 
-/// The source record and the weight of each row that a changelog format decoded.
+/// The source record and the weight of each decoded row.
 #[derive(Debug, Clone, Default)]
 pub struct RowChanges {
     /// For each row, the index of its record. The indices never decrease.

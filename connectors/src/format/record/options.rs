@@ -2,7 +2,7 @@
 
 use super::RecordFormat;
 use crate::{
-    format::{self, FileFormat},
+    format::{self, FileFormat, bytes_text::ENCODINGS},
     options::{Known, Takes, known},
 };
 
@@ -16,6 +16,7 @@ const RAW: &[Known] = &[
 
 const DEBEZIUM: &[Known] = &[
     known("debezium-json.schema-include", Takes::Bool),
+    known("debezium-json.bytes-encoding", ENCODINGS),
     known("debezium-json.ignore-parse-errors", Takes::Bool),
     known("debezium-json.timestamp-format.standard", Takes::OneOf(&["SQL", "ISO-8601"])),
     known("debezium-json.encode.ignore-null-fields", Takes::Bool),

@@ -50,15 +50,18 @@ fn joined(parts: Vec<(std::ops::Range<usize>, Decoded)>, malformed: Vec<Malforme
     let mut origins = Vec::new();
     let mut weights = Vec::new();
     let mut batches = Vec::with_capacity(parts.len());
-    let mut is_changelog = false;
+    let mut has_changes = false;
     for (range, decoded) in parts {
         match decoded.changes {
             Some(changes) => {
-                is_changelog = true;
+                has_changes = true;
                 origins.extend(changes.origins.iter().map(|origin| range.start as u32 + origin));
                 weights.extend(changes.weights);
             }
-            None => origins.extend(range.start as u32..range.end as u32),
+            None => {
+                origins.extend(range.start as u32..range.end as u32);
+                weights.resize(origins.len(), 1);
+            }
         }
         batches.push(decoded.rows);
     }
@@ -66,8 +69,8 @@ fn joined(parts: Vec<(std::ops::Range<usize>, Decoded)>, malformed: Vec<Malforme
         return Ok(Salvaged { decoded: None, origins: None, malformed });
     };
     let rows = concat_batches(&first.schema(), &batches).map_err(|error| Error::Rows(error.into()))?;
-    let is_identity = malformed.is_empty() && !is_changelog;
-    let changes = is_changelog.then(|| RowChanges { origins: origins.clone(), weights });
+    let is_identity = malformed.is_empty() && !has_changes;
+    let changes = has_changes.then(|| RowChanges { origins: origins.clone(), weights });
     let origins = (!is_identity).then_some(origins);
     Ok(Salvaged { decoded: Some(Decoded { rows, changes }), origins, malformed })
 }

@@ -1,0 +1,171 @@
+//! Fetches and decompresses a range of a text file, and cuts it into blocks of whole records.
+
+use std::{ops::Range, sync::Arc};
+
+use bytes::{Bytes, BytesMut};
+use futures::{StreamExt, TryStreamExt, stream, stream::BoxStream};
+use object_store::{ObjectStore, ObjectStoreExt, path::Path};
+
+use super::{
+    compression::Compression,
+    decompress,
+    records::{Framing, Quoting},
+};
+use crate::error::{Error, Result};
+
+/// The size of each fetch. The next chunk is prefetched while one is decoded.
+pub const CHUNK_BYTES: u64 = 2 << 20;
+/// This much of a file decides its framing.
+pub const HEAD_BYTES: u64 = 64 << 10;
+/// The small chunks of a decompressor are gathered to this size, so that batches are full.
+const BLOCK_BYTES_MIN: usize = 1 << 20;
+/// A longer record is an error: it suggests an unclosed quote or another format.
+const RECORD_BYTES_MAX: usize = 64 << 20;
+pub const BYTE_ORDER_MARK: &[u8] = &[0xef, 0xbb, 0xbf];
+
+/// A byte range of a text file. It covers the records that start within it, wherever they end.
+#[derive(Debug, Clone)]
+pub struct TextRange {
+    pub store: Arc<dyn ObjectStore>,
+    pub location: Path,
+    /// The file's URL, used in messages and to detect compression.
+    pub url: String,
+    /// For a compressed file, this must be the whole file.
+    pub range: Range<u64>,
+    /// The size of the whole file.
+    pub file_bytes: u64,
+}
+
+impl TextRange {
+    /// Streams decompressed bytes up to the end of the file. It starts one byte before the range, so that the
+    /// reader can tell whether a record starts exactly at the range's start.
+    pub fn bytes(&self) -> Result<BoxStream<'static, Result<Bytes>>> {
+        self.plain_chunks(CHUNK_BYTES)
+    }
+
+    fn plain_chunks(&self, chunk_bytes: u64) -> Result<BoxStream<'static, Result<Bytes>>> {
+        decompress::plain(Compression::of(&self.url), &self.url, self.chunks(chunk_bytes))
+    }
+
+    /// Like [`Self::bytes`], but streams the bytes as they are stored.
+    pub(super) fn chunks(&self, chunk_bytes: u64) -> BoxStream<'static, Result<Bytes>> {
+        let first = self.range.start.saturating_sub(1);
+        let starts = (first..self.file_bytes).step_by(chunk_bytes as usize);
+        let (store, location, file_bytes) = (Arc::clone(&self.store), self.location.clone(), self.file_bytes);
+        let chunks = stream::iter(starts).map(move |start| {
+            let (store, location) = (Arc::clone(&store), location.clone());
+            async move { store.get_range(&location, start..file_bytes.min(start + chunk_bytes)).await }
+        });
+        let url = self.url.clone();
+        chunks.buffered(2).map_err(move |error| vanished(Error::from_store("read", &url, error))).boxed()
+    }
+}
+
+/// Turns `NotFound` into `Vanished`, for a file that existed during planning.
+pub fn vanished(error: Error) -> Error {
+    match error {
+        Error::NotFound { path } => Error::Vanished { path },
+        other => other,
+    }
+}
+
+/// A cursor in a text file that always stands at the start of a record.
+pub struct Blocks {
+    url: String,
+    /// `None` once the whole file is fetched.
+    chunks: Option<BoxStream<'static, Result<Bytes>>>,
+    buffer: BytesMut,
+    /// The buffer's offset in the decompressed file.
+    pub offset: u64,
+}
+
+impl Blocks {
+    /// Opens the range's file at its start, behind any byte order mark.
+    pub async fn at_file_start(range: &TextRange, chunk_bytes: u64) -> Result<Self> {
+        let mut blocks = Self::new(&TextRange { range: 0..range.file_bytes, ..range.clone() }, chunk_bytes)?;
+        blocks.fill(HEAD_BYTES as usize).await?;
+        if let [0xff, 0xfe, ..] | [0xfe, 0xff, ..] = blocks.buffer[..] {
+            return Err(Error::Invalid(format!("`{}` is encoded in UTF-16; save it as UTF-8", range.url)));
+        }
+        if blocks.buffer.starts_with(BYTE_ORDER_MARK) {
+            blocks.take(BYTE_ORDER_MARK.len());
+        }
+        Ok(blocks)
+    }
+
+    /// Opens a range in the middle of a file, at the first line that starts in it.
+    pub async fn at_next_line(range: &TextRange) -> Result<Self> {
+        let mut blocks = Self::new(range, CHUNK_BYTES)?;
+        // In the middle of a line, an opening quote cannot be told from a closing one.
+        blocks.next_record(Framing::Lines(Quoting::default())).await?;
+        Ok(blocks)
+    }
+
+    fn new(range: &TextRange, chunk_bytes: u64) -> Result<Self> {
+        Ok(Self {
+            url: range.url.clone(),
+            chunks: Some(range.plain_chunks(chunk_bytes)?),
+            buffer: BytesMut::new(),
+            offset: range.range.start.saturating_sub(1),
+        })
+    }
+
+    /// Returns what is left of the file's first [`HEAD_BYTES`], however they were fetched.
+    pub fn head(&self) -> &[u8] {
+        &self.buffer[..self.buffer.len().min(HEAD_BYTES.saturating_sub(self.offset) as usize)]
+    }
+
+    /// Returns some of the next records that start before the offset `end`, or `None` if there are none.
+    pub async fn next_block(&mut self, framing: Framing, end: u64) -> Result<Option<Bytes>> {
+        let left = usize::try_from(end.saturating_sub(self.offset)).unwrap_or(usize::MAX);
+        if left == 0 {
+            return Ok(None);
+        }
+        self.fill(left.min(BLOCK_BYTES_MIN)).await?;
+        if self.chunks.is_none() && self.buffer.len() <= left {
+            return Ok(self.take(self.buffer.len()));
+        }
+        match framing.last_end(&self.buffer[..self.buffer.len().min(left)]) {
+            Some(length) => Ok(self.take(length)),
+            None => self.next_record(framing).await,
+        }
+    }
+
+    /// Returns the next record, or `None` at the end of the file.
+    pub async fn next_record(&mut self, framing: Framing) -> Result<Option<Bytes>> {
+        loop {
+            let buffered = self.buffer.len();
+            match framing.first_end(&self.buffer) {
+                Some(length) => return Ok(self.take(length)),
+                None if self.chunks.is_none() => return Ok(self.take(buffered)),
+                None if buffered < RECORD_BYTES_MAX => {
+                    self.fill((2 * buffered).clamp(1, RECORD_BYTES_MAX)).await?
+                }
+                None => {
+                    return Err(Error::Invalid(format!(
+                        "`{}`, byte {}: a record longer than 64 MB; is a quote not closed?",
+                        self.url, self.offset
+                    )));
+                }
+            }
+        }
+    }
+
+    /// Fetches until the buffer has `bytes` or the file ends.
+    async fn fill(&mut self, bytes: usize) -> Result<()> {
+        while self.buffer.len() < bytes
+            && let Some(chunks) = &mut self.chunks
+        {
+            match chunks.try_next().await? {
+                Some(chunk) => self.buffer.extend_from_slice(&chunk),
+                None => self.chunks = None,
+            }
+        }
+        Ok(())
+    }
+
+    fn take(&mut self, length: usize) -> Option<Bytes> {
+        self.offset += length as u64;
+        (length > 0).then(|| self.buffer.split_to(length).freeze())
+    }
+}

@@ -1,0 +1,14 @@
+//! CSV as defined by RFC 4180, with Flink's options.
+
+mod options;
+mod fields;
+mod header;
+mod decode;
+mod infer;
+mod encode;
+
+pub use self::{
+    decode::CsvDecoder,
+    options::{CsvOptions, check_columns, rows_may_span_lines},
+};
+pub(super) use self::{encode::CsvWriter, infer::CsvSample};

@@ -1,0 +1,18 @@
+//! JSON objects as rows, with fields matched to columns by name.
+//!
+//! Each object is parsed onto a small, reused tape of tokens, and appended from there to the columns.
+
+mod value;
+mod tape;
+mod framing;
+mod keys;
+mod columns;
+mod decode;
+mod infer;
+mod encode;
+
+pub use self::decode::{JsonDecoder, JsonOptions};
+pub(super) use self::{
+    encode::{JsonWriter, timestamp_format},
+    infer::JsonSample,
+};

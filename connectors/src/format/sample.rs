@@ -1,0 +1,43 @@
+//! Feeds the first records of text files to a format's schema inference.
+
+use arrow::datatypes::Fields;
+
+use super::{
+    blocks::{Blocks, CHUNK_BYTES, TextRange},
+    records::{Framing, line_ends},
+};
+use crate::error::{Error, Result};
+
+/// The number of bytes sampled from the start of each file.
+const SAMPLE_BYTES: u64 = 2 << 20;
+
+/// Finds the columns that hold all records that it is shown.
+pub trait Sample: Send {
+    /// Begins a file, given its first bytes.
+    fn start_file(&mut self, head: &[u8]) -> Framing;
+    /// Widens the columns to hold a record, or fails with the reason why it is malformed.
+    fn add(&mut self, record: &[u8]) -> Result<(), String>;
+    fn columns(&self) -> Fields;
+}
+
+/// Adds the first records of a file to `sample`.
+pub async fn add_file(sample: &mut dyn Sample, file: &TextRange, skips_malformed: bool) -> Result<()> {
+    let mut blocks = Blocks::at_file_start(file, CHUNK_BYTES).await?;
+    let framing = sample.start_file(blocks.head());
+    let mut line = 1;
+    while blocks.offset < SAMPLE_BYTES
+        && let Some(record) = blocks.next_record(framing).await?
+    {
+        if let Err(reason) = sample.add(&record)
+            && !skips_malformed
+        {
+            return Err(Error::Invalid(format!(
+                "cannot take the columns from `{}`, line {line}: {reason}; correct the file, set the format's \
+                 `ignore-parse-errors`, or declare the columns",
+                file.url
+            )));
+        }
+        line += line_ends(&record);
+    }
+    Ok(())
+}

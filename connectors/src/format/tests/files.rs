@@ -1,0 +1,66 @@
+//! What CSV and JSON files share: ranges, blocks and compression.
+
+use proptest::prelude::*;
+
+use super::{file, rows, table};
+use crate::format::{
+    FileFormat::{Csv, Json},
+    compress::Compressor,
+    compression::Compression,
+};
+
+#[test]
+fn a_file_may_be_split_at_any_byte() {
+    let (csv, json) = (table(Csv, "a INT, b STRING").with("header", "true"), table(Json, "a INT, b STRING"));
+    let (one, two) = (r#"{"a":1,"b":"}"}"#, r#"{"a":2,"b":"y"}"#);
+    for (t, text) in [
+        (&csv, "\u{feff}b,a\n\"}\",1\n\"y\",2\n".to_owned()),
+        (&json, format!("{one}\n\n{two}")),
+        (&json, format!("[{one},{two}]")),
+        (&json, format!("[{one}]\n[{two}]\n")),
+        (&json, format!("[\n{one},\n{two}\n]\n")),
+        (&json, format!("{one}\n{two}\n").replace(',', ",\n")),
+    ] {
+        for text in ["\n", "\r\n", "\r"].map(|line_end| text.replace('\n', line_end)) {
+            let end = text.len() as u64;
+            for cut in 1..end {
+                let rows = [t.read_range(&text, 0..cut), t.read_range(&text, cut..end)].concat();
+                assert_eq!(rows, ["1|}", "2|y"], "{text:?} cut at {cut}");
+            }
+        }
+    }
+}
+
+#[test]
+fn an_array_is_read_block_by_block() {
+    let objects = vec![format!("{{\"a\":1,\"b\":\"{}\"}}", "x".repeat(10_000)); 250].join(",");
+    let batches = table(Json, "a INT").scan(file("f", format!("[{objects}]").as_bytes()), &[0]).unwrap();
+    assert!(batches.len() > 1);
+    assert_eq!(rows(&batches), ["1"; 250]);
+}
+
+#[test]
+fn every_stream_of_a_compressed_file_is_read() {
+    for codec in ["gzip", "bzip2", "zstd", "xz", "deflate", "snappy"].map(Compression::named) {
+        let stream = |text: &str| {
+            let mut compressor = Compressor::of(codec).unwrap().unwrap();
+            compressor.write(text.as_bytes()).unwrap();
+            [compressor.take(), compressor.finish().unwrap()].concat()
+        };
+        let bytes = ["1\n2", "", &format!("3\n4{}\n", " ".repeat(300_000))].map(stream).concat();
+        let scan = |bytes| table(Csv, "a INT").scan(file(&format!("f{}", codec.suffix()), bytes), &[0]);
+        assert_eq!(rows(&scan(&bytes).unwrap()), ["1", "23", "4"], "{codec:?}");
+        let error = scan(&bytes[..bytes.len() - 3]).unwrap_err();
+        assert!(error.contains("not a valid compressed file"), "{codec:?}: {error}");
+    }
+}
+
+proptest! {
+    #[test]
+    fn no_text_fails_a_read_that_ignores_errors(text in r#"(\{"a":|[\[\]{}",:\\\r\n #1u.é-]){0,24}"#) {
+        let csv = table(Csv, "a INT, b STRING").with("escape-character", "\\").with("allow-comments", "true");
+        for t in [csv, table(Json, "a MAP<STRING, STRING>")] {
+            prop_assert!(t.with("ignore-parse-errors", "true").scan(file("f", text.as_bytes()), &[0]).is_ok());
+        }
+    }
+}
