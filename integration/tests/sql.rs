@@ -2,7 +2,10 @@
 //!
 //! Each file runs in batch mode: embedded at parallelism 1 and 4, and on worker processes with pipelined and
 //! blocking exchanges. Files in `window`, `updating` and `join` also run in streaming mode, including with
-//! state on disk, with mini-batches, with restores from savepoints and with killed workers.
+//! state on disk, with mini-batches, with restores from savepoints and with killed workers. Files in `nested`
+//! and `sets` also run as plain streams. `onlyif batch` or `onlyif streaming` limits a record to one mode.
+//!
+//! If `THALWEG_SQL_DIR` is set, every test runs the files in that directory instead.
 //!
 //! `$__TEST_DIR__` is a temporary directory for each file. Strings print verbatim, NULL prints as `NULL`, and
 //! an empty string as `(empty)`.
@@ -10,7 +13,7 @@
 mod crashes;
 
 use std::{
-    fmt, fs,
+    env, fmt, fs,
     path::{Path, PathBuf},
     sync::{
         Arc,
@@ -235,9 +238,9 @@ async fn run_all(place: Place) {
     run_folders(&Run::Uninterrupted(place), &["sql"], [("execution.runtime-mode", "BATCH")]).await;
 }
 
-/// Runs the files that also apply to streaming mode.
-async fn run_streams(place: Place) {
-    run_folders(&Run::Uninterrupted(place), STREAMING_DIRS, [STREAMING]).await;
+/// Runs files that also apply to streaming mode.
+async fn run_streams(place: Place, folders: &[&str]) {
+    run_folders(&Run::Uninterrupted(place), folders, [STREAMING]).await;
 }
 
 /// Runs the streaming files with state on disk and a late-rows table. The table changes the plans, because
@@ -275,6 +278,8 @@ const LATE_TABLE: &str = "late_rows";
 const CREATE_LATE_TABLE: &str = "CREATE TEMPORARY TABLE late_rows (operator STRING, event_time TIMESTAMP(3), \
     watermark_time TIMESTAMP(3), content STRING) WITH ('connector' = 'blackhole')";
 const STREAMING_DIRS: &[&str] = &["sql/window", "sql/updating", "sql/join"];
+/// These test how queries are planned, so the slow runs that test state leave them out.
+const PLAIN_STREAMING_DIRS: &[&str] = &["sql/nested", "sql/sets"];
 /// Guards against a run that passes only because most jobs finished before they could be stopped.
 const STOPPED_MIN: usize = 100;
 /// Guards against a run that passes only because few jobs had to restore from a checkpoint.
@@ -282,13 +287,10 @@ const RESTORED_MIN: usize = 30;
 
 /// Runs every `.slt` file under `folders` in a fresh session, and reports all failures together.
 async fn run_folders<const N: usize>(run: &Run, folders: &[&str], options: [(&str, &str); N]) {
+    let mode = if options.contains(&STREAMING) { "streaming" } else { "batch" };
     let options: Options = options.into_iter().collect();
-    let mut files = Vec::new();
-    folders.iter().for_each(|folder| find(&Path::new(env!("CARGO_MANIFEST_DIR")).join(folder), &mut files));
-    files.sort();
-    assert!(!files.is_empty(), "there are no .slt files");
     let mut failures = Vec::new();
-    for file in &files {
+    for file in files(folders) {
         let mut runner = Runner::new(|| async {
             let mut database = run.database(&options).await;
             if options.0.contains_key("table.exec.late-rows.table") {
@@ -297,17 +299,31 @@ async fn run_folders<const N: usize>(run: &Run, folders: &[&str], options: [(&st
             Ok(database)
         });
         runner.with_column_validator(|_, _| true);
-        if let Err(error) = runner.run_file_async(file).await {
-            failures.push(format!("{}:\n{error}", file.display()));
+        runner.add_label(mode);
+        for record in sqllogictest::parse_file(file).unwrap() {
+            if let Err(error) = runner.run_async(record).await {
+                failures.push(error.to_string());
+            }
         }
     }
     assert!(
         failures.is_empty(),
-        "{} of {} files failed ({run}, {options:?}):\n{}",
+        "{} records failed ({run}, {options:?}):\n{}",
         failures.len(),
-        files.len(),
         failures.join("\n")
     );
+}
+
+fn files(folders: &[&str]) -> Vec<PathBuf> {
+    let root = Path::new(env!("CARGO_MANIFEST_DIR"));
+    let mut files = Vec::new();
+    match env::var_os("THALWEG_SQL_DIR") {
+        Some(folder) => find(Path::new(&folder), &mut files),
+        None => folders.iter().for_each(|folder| find(&root.join(folder), &mut files)),
+    }
+    files.sort();
+    assert!(!files.is_empty(), "there are no .slt files");
+    files
 }
 
 fn find(folder: &Path, files: &mut Vec<PathBuf>) {
@@ -343,12 +359,12 @@ async fn on_processes_blocking() {
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn streams_embedded_with_parallelism_1() {
-    run_streams(Place::Embedded(1)).await;
+    run_streams(Place::Embedded(1), &[STREAMING_DIRS, PLAIN_STREAMING_DIRS].concat()).await;
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn streams_embedded_with_parallelism_4() {
-    run_streams(Place::Embedded(4)).await;
+    run_streams(Place::Embedded(4), &[STREAMING_DIRS, PLAIN_STREAMING_DIRS].concat()).await;
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
@@ -373,5 +389,5 @@ async fn streams_whose_workers_are_killed() {
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn streams_on_processes() {
-    run_streams(Place::Cluster(4, Exchange::Pipelined)).await;
+    run_streams(Place::Cluster(4, Exchange::Pipelined), STREAMING_DIRS).await;
 }
