@@ -102,8 +102,8 @@ async fn every_response_matches_its_openapi_schema() {
 async fn skipped_rows_are_counted() {
     let cluster = shared_cluster().await;
     let folder = tempfile::tempdir().unwrap();
-    std::fs::write(folder.path().join("a.csv"), "1\ntwo\n3\n").unwrap();
-    std::fs::write(folder.path().join("b.csv"), "four\n").unwrap();
+    std::fs::write(folder.path().join("a.csv"), "1\n2,too wide\n3\n").unwrap();
+    std::fs::write(folder.path().join("b.csv"), "4,too wide\n").unwrap();
     let script = format!(
         "CREATE TABLE t (a INT) WITH ('connector' = 'filesystem', 'path' = '{}', 'format' = 'csv', \
          'csv.ignore-parse-errors' = 'true'); SELECT count(a) FROM t",
