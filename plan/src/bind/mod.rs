@@ -9,6 +9,9 @@ mod columns;
 mod context;
 mod depth;
 mod diagnose;
+mod legacy_rows;
+mod row_subqueries;
+mod row_unions;
 mod subqueries;
 mod group_by;
 mod grouping_sets;
@@ -27,6 +30,7 @@ mod set_operations;
 mod tables;
 mod types;
 mod unnest;
+mod nested;
 mod versioned_view;
 mod as_of;
 mod window_functions;
@@ -88,6 +92,7 @@ impl<'a> Binder<'a> {
     pub(crate) async fn bind_query(&self, query: &Query) -> Result<LogicalPlan, PlanError> {
         depth::check(&query.ast)?;
         let mut ast = query.ast.clone();
+        unnest::normalize(&mut ast);
         subqueries::name_anonymous(&mut ast);
         names::name_columns(&mut ast);
         group_by::expand(&mut ast)?;
@@ -96,7 +101,7 @@ impl<'a> Binder<'a> {
         group_windows::rewrite(&mut ast)?;
         let with_options = relations::extract_hinted(&mut ast, &query.hints);
         relations::check_lookup_hints(&query.hints.lookups, &with_options)?;
-        self.rewrite_syntax(&mut ast);
+        self.rewrite_query_syntax(&mut ast);
         let references = relations::references(&ast);
         let tables = self.table_sources(references, with_options).await?;
         let context = context::Context::new(self.state, tables);
@@ -105,7 +110,7 @@ impl<'a> Binder<'a> {
         let statement = ast::Statement::Query(ast);
         let plan =
             planner.sql_statement_to_plan(statement).map_err(PlanError::from).map_err(suggest_function)?;
-        let plan = self.rewrite_sets(self.float_rules().apply(plan)?)?;
+        let plan = self.rewrite_sets(self.float_rules().apply(self.rewrite_nested(plan)?)?)?;
         let plan =
             self.analyze(as_of::resolve_times(query_hints::insert_hint_nodes(plan, &relation_hints)?)?)?;
         if self.mode == RuntimeMode::Streaming {
@@ -113,7 +118,7 @@ impl<'a> Binder<'a> {
                 tracing::warn!(strategy = hint.strategy, tables = ?hint.tables, "ignoring the join hint: strategy hints apply only to batch jobs");
             }
         }
-        let plan = self.rewrite_subqueries(unnest::flatten(plan)?)?;
+        let plan = self.rewrite_subqueries(plan)?;
         let plan = self.declared().apply(plan)?;
         names::rename_output(cast_to_sql_types(plan)?, &names)
     }

@@ -9,6 +9,7 @@ mod runtime_filters;
 mod spillable_joins;
 mod build_sides;
 mod unmatched_build_rows;
+mod unnest_keys;
 
 use std::sync::Arc;
 
@@ -41,6 +42,7 @@ pub(crate) const REQUIRED: &[&str] = &[
     "scalar_subquery_to_join",
     "decorrelate_lateral_join",
     "extract_equijoin_predicate",
+    "unnest_keys",
     "optimize_projections",
     "OutputRequirements",
     "join_selection",
@@ -68,7 +70,7 @@ pub fn logical_rules() -> Vec<LogicalRule> {
         };
         rules.extend(guarded);
     }
-    rules
+    unnest_keys::guard(rules)
 }
 
 /// Returns the physical rules for a plan that runs in one process.

@@ -5,7 +5,7 @@ use std::any::TypeId;
 use sqlparser::{
     ast::{
         CastKind, CharacterLength, DataType, Expr, Function, FunctionArg, FunctionArgExpr,
-        FunctionArgumentList, FunctionArguments, Ident, ObjectName, Value,
+        FunctionArgumentList, FunctionArguments, Ident, ObjectName,
     },
     dialect::{Dialect, GenericDialect, Precedence},
     keywords::Keyword,
@@ -214,10 +214,7 @@ fn row_constructor(parser: &mut Parser<'_>) -> Result<Expr, ParserError> {
     parser.expect_token(&Token::LParen)?;
     let fields = parser.parse_comma_separated(Parser::parse_expr)?;
     parser.expect_token(&Token::RParen)?;
-    let named = fields.into_iter().enumerate().flat_map(|(position, field)| {
-        [Expr::value(Value::SingleQuotedString(format!("EXPR${position}"))), field]
-    });
-    Ok(call("named_struct", named.collect()))
+    Ok(syntax::row(fields))
 }
 
 /// Parses `CAST(expr AS type)` with Flink's type grammar.

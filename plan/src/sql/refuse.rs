@@ -4,7 +4,10 @@
 use std::{collections::BTreeSet, ops::ControlFlow};
 
 use sqlparser::{
-    ast::{Expr, Function, ObjectName, Query, Select, Spanned, TableFactor, TableVersion, Visit, Visitor},
+    ast::{
+        Expr, Function, FunctionArg, FunctionArgExpr, ObjectName, Query, Select, Spanned, TableFactor,
+        TableVersion, Visit, Visitor,
+    },
     parser::ParserError,
     tokenizer::{Location, Span},
 };
@@ -101,15 +104,15 @@ fn unsupported_table_factor(factor: &TableFactor) -> Option<String> {
         TableFactor::Table { partitions, .. } if !partitions.is_empty() => {
             Some("`PARTITION` after a table".to_owned())
         }
+        TableFactor::Function { name, args, .. } if known_name(name, &["TABLE"]).is_some() => match &args[..]
+        {
+            [FunctionArg::Unnamed(FunctionArgExpr::Expr(call))] => table_call(call),
+            _ => Some("`LATERAL TABLE(...)`".to_owned()),
+        },
         TableFactor::Table { name, args: Some(_), .. } | TableFactor::Function { name, .. } => {
             table_function(name)
         }
-        TableFactor::TableFunction { expr: Expr::Function(Function { name, .. }), .. } => {
-            known_name(name, WINDOW_FUNCTIONS)
-                .is_none()
-                .then(|| table_function(name).unwrap_or_else(|| "`TABLE(...)`".to_owned()))
-        }
-        TableFactor::TableFunction { .. } => Some("`TABLE(...)`".to_owned()),
+        TableFactor::TableFunction { expr, .. } => table_call(expr),
         TableFactor::Pivot { .. } => Some("`PIVOT`".to_owned()),
         TableFactor::Unpivot { .. } => Some("`UNPIVOT`".to_owned()),
         TableFactor::MatchRecognize { .. } => Some("`MATCH_RECOGNIZE`".to_owned()),
@@ -120,10 +123,14 @@ fn unsupported_table_factor(factor: &TableFactor) -> Option<String> {
     }
 }
 
+/// Describes the call inside `[LATERAL] TABLE(...)`, unless it is supported.
+fn table_call(call: &Expr) -> Option<String> {
+    let Expr::Function(Function { name, .. }) = call else { return Some("`TABLE(...)`".to_owned()) };
+    let unknown = || format!("the table function `{name}` (use `UNNEST` to get rows from an array or map)");
+    known_name(name, WINDOW_FUNCTIONS).is_none().then(|| table_function(name).unwrap_or_else(unknown))
+}
+
 fn table_function(name: &ObjectName) -> Option<String> {
-    if known_name(name, &["TABLE"]).is_some() {
-        return Some("`LATERAL TABLE(...)`".to_owned());
-    }
     known_name(name, TABLE_FUNCTIONS).map(|name| format!("the table function `{name}`"))
 }
 

@@ -4,6 +4,7 @@
 //! DataFusion has no hook between planning `FROM` and planning the select list. So this pass walks the query
 //! from the inside out, and learns the columns of each table by having DataFusion plan it alone.
 
+mod fields;
 mod namespace;
 mod scope;
 
@@ -29,7 +30,7 @@ impl Binder<'_> {
 
 /// Returns whether the query has anything to rewrite. Most do not, and are not planned twice.
 fn needs_columns(query: &mut Query) -> bool {
-    query.visit(&mut Search).is_break()
+    query.visit(&mut Search).is_break() || fields::may_occur(query)
 }
 
 struct Search;

@@ -13,7 +13,7 @@ use sqlparser::ast::{
 };
 
 use super::{
-    may_repeat_names,
+    fields, may_repeat_names,
     namespace::{NamedColumn, Namespace, implicit_constraint},
     needs_columns,
 };
@@ -65,6 +65,7 @@ impl<'a> Scope<'a> {
     }
 
     fn select(&self, select: &mut Select, order_by: &mut Option<OrderBy>) -> Result<(), PlanError> {
+        let may_repeat_names = may_repeat_names(select);
         let mut from = std::mem::take(&mut select.from);
         let mut namespace = Namespace::of(DFSchema::empty());
         for tables in &mut from {
@@ -78,12 +79,12 @@ impl<'a> Scope<'a> {
                 *item = key.clone().into_item();
             }
         }
-        scope.expressions(select)?;
-        select.from = from;
-        if may_repeat_names(select) {
+        if fields::expand(&mut select.projection, &namespace.schema) || may_repeat_names {
             select.projection = select.projection.drain(..).flat_map(|item| namespace.expand(item)).collect();
             names::name_items(&mut select.projection, true);
         }
+        scope.expressions(select)?;
+        select.from = from;
         // In `ORDER BY`, an output column hides an input column.
         let outputs: Vec<&str> = select.projection.iter().filter_map(names::given_name).collect();
         scope.merged.retain(|key| !outputs.contains(&key.field.name().as_str()));
@@ -179,6 +180,10 @@ impl VisitorMut for Resolver<'_> {
             && let Some(key) = self.scope.merged_key(expr)
         {
             *expr = key.value.clone();
+        } else if self.depth == 0
+            && let Some(field) = fields::resolve(expr, &self.scope.context)
+        {
+            *expr = field;
         }
         ControlFlow::Continue(())
     }

@@ -26,7 +26,7 @@ use typing::{
 
 pub use lists::Comparable;
 pub(crate) use planner::NestedSyntax;
-pub(crate) use rewrite::NestedRewrite;
+pub(crate) use rewrite::{MapEquality, NestedRewrite};
 pub(crate) use row::{field_of, with_names_of};
 pub(crate) use typing::entry_of;
 

@@ -4,7 +4,7 @@
 use arrow::datatypes::DataType;
 use datafusion::{
     common::{DFSchema, Result, config::ConfigOptions, tree_node::Transformed},
-    logical_expr::{BinaryExpr, Expr, ExprSchemable as _, Operator, expr_rewriter::FunctionRewrite},
+    logical_expr::{BinaryExpr, Case, Expr, ExprSchemable as _, Operator, expr_rewriter::FunctionRewrite},
 };
 
 use super::{
@@ -13,8 +13,7 @@ use super::{
 };
 use crate::functions::builtin::Builtin;
 
-/// Pairs the fields of rows by position, compares maps regardless of their order, and hides the fields of a
-/// row that a condition made NULL.
+/// Pairs the fields of rows by position, and hides the fields of a row that a condition made NULL.
 #[derive(Debug)]
 pub struct NestedRewrite;
 
@@ -24,22 +23,14 @@ impl FunctionRewrite for NestedRewrite {
     }
 
     fn rewrite(&self, mut expr: Expr, schema: &DFSchema, _: &ConfigOptions) -> Result<Transformed<Expr>> {
+        align_names(compared(&mut expr), schema)?;
         match &mut expr {
-            Expr::BinaryExpr(BinaryExpr { left, op, right }) if is_comparison(*op) => {
-                make_comparable(vec![left, right], schema)?;
-            }
-            Expr::InList(test) => {
-                make_comparable([&mut *test.expr].into_iter().chain(&mut test.list).collect(), schema)?;
-            }
+            Expr::BinaryExpr(_) | Expr::InList(_) => {}
             Expr::Case(case) => {
-                let (mut tests, mut results): (Vec<_>, Vec<_>) =
-                    case.when_then_expr.iter_mut().map(|(test, result)| (&mut **test, &mut **result)).unzip();
-                if let Some(operand) = &mut case.expr {
-                    tests.insert(0, operand);
-                    make_comparable(tests, schema)?;
-                }
+                let mut results: Vec<_> =
+                    case.when_then_expr.iter_mut().map(|(_, result)| &mut **result).collect();
                 results.extend(case.else_expr.as_deref_mut());
-                align_names(&mut results, schema)?;
+                align_names(results, schema)?;
                 hide_fields(&mut expr, schema)?;
             }
             Expr::ScalarFunction(call) if matches!(call.name(), "if" | "nullif") => {
@@ -57,28 +48,57 @@ impl FunctionRewrite for NestedRewrite {
     }
 }
 
-fn is_comparison(operator: Operator) -> bool {
-    use Operator::*;
-    matches!(operator, Eq | NotEq | Lt | LtEq | Gt | GtEq | IsDistinctFrom | IsNotDistinctFrom)
-}
+/// Makes comparisons ignore the order of a map's entries.
+#[derive(Debug)]
+pub struct MapEquality;
 
-fn make_comparable(mut operands: Vec<&mut Expr>, schema: &DFSchema) -> Result<()> {
-    if align_names(&mut operands, schema)?.as_ref().is_some_and(has_map) {
-        operands.into_iter().for_each(|operand| wrap(operand, sort_maps()));
+impl FunctionRewrite for MapEquality {
+    fn name(&self) -> &str {
+        "flink_map_equality"
     }
-    Ok(())
+
+    fn rewrite(&self, mut expr: Expr, schema: &DFSchema, _: &ConfigOptions) -> Result<Transformed<Expr>> {
+        let operands = compared(&mut expr);
+        if !nested_type(&operands, schema).as_ref().is_some_and(has_map) {
+            return Ok(Transformed::no(expr));
+        }
+        operands.into_iter().for_each(|operand| wrap(operand, sort_maps()));
+        Ok(Transformed::yes(expr))
+    }
 }
 
-/// If the values are nested, gives all the field names of the first, and returns its type.
-fn align_names(values: &mut [&mut Expr], schema: &DFSchema) -> Result<Option<DataType>> {
-    // Type coercion reports the expressions that have no type.
-    let first = values.iter().filter_map(|value| value.get_type(schema).ok()).find(|found| !found.is_null());
-    let Some(model) = first.filter(DataType::is_nested) else { return Ok(None) };
+/// Returns the operands that `expr` compares with each other.
+fn compared(expr: &mut Expr) -> Vec<&mut Expr> {
+    use Operator::{Eq, Gt, GtEq, IsDistinctFrom, IsNotDistinctFrom, Lt, LtEq, NotEq};
+    match expr {
+        Expr::BinaryExpr(BinaryExpr {
+            left,
+            op: Eq | NotEq | Lt | LtEq | Gt | GtEq | IsDistinctFrom | IsNotDistinctFrom,
+            right,
+        }) => vec![left, right],
+        Expr::InList(test) => [&mut *test.expr].into_iter().chain(&mut test.list).collect(),
+        Expr::Case(Case { expr: Some(operand), when_then_expr, .. }) => [&mut **operand]
+            .into_iter()
+            .chain(when_then_expr.iter_mut().map(|(test, _)| &mut **test))
+            .collect(),
+        _ => Vec::new(),
+    }
+}
+
+/// Returns the type of the first value that has one, if it is nested.
+fn nested_type(values: &[&mut Expr], schema: &DFSchema) -> Option<DataType> {
+    let mut types = values.iter().filter_map(|value| value.get_type(schema).ok());
+    types.find(|found| !found.is_null()).filter(DataType::is_nested)
+}
+
+/// Gives nested values the field names of the first.
+fn align_names(values: Vec<&mut Expr>, schema: &DFSchema) -> Result<()> {
+    let Some(model) = nested_type(&values, schema) else { return Ok(()) };
     for value in values {
         let given = value.get_type(schema)?;
-        **value = with_names_of(std::mem::take(*value), &given, &model)?;
+        *value = with_names_of(std::mem::take(value), &given, &model)?;
     }
-    Ok(Some(model))
+    Ok(())
 }
 
 /// DataFusion's conditionals mark a row as NULL but leave its fields as they are.

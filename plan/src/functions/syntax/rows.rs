@@ -5,7 +5,7 @@ use std::{mem::take, ops::ControlFlow};
 
 use sqlparser::ast::{
     AccessExpr, BinaryOperator, Expr, Function, FunctionArg, FunctionArgExpr, FunctionArguments, Query,
-    SetExpr, UnaryOperator, Value, VisitorMut, WindowType, visit_expressions,
+    SetExpr, UnaryOperator, Value, VisitorMut, visit_expressions,
 };
 
 use super::{call, text};
@@ -51,13 +51,6 @@ impl VisitorMut for RowRewriter {
         ControlFlow::Continue(())
     }
 
-    fn pre_visit_expr(&mut self, expr: &mut Expr) -> ControlFlow<()> {
-        if let Expr::Function(function) = expr {
-            keep_key_types(function);
-        }
-        ControlFlow::Continue(())
-    }
-
     fn post_visit_expr(&mut self, expr: &mut Expr) -> ControlFlow<()> {
         let replacement = match expr {
             Expr::Tuple(fields) if !fields.is_empty() => Some(row(take(fields))),
@@ -90,25 +83,6 @@ fn align_cells(mut cells: Vec<&mut Expr>) {
     let Some((first, others)) = cells.split_first_mut() else { return };
     for cell in others {
         **cell = call("rename_fields", [cell.clone(), first.clone()]);
-    }
-}
-
-/// Leaves DataFusion's field names to `PARTITION BY (a, b)` and `COUNT(DISTINCT (a, b))`. No result shows
-/// them, but savepoints hold keys of that type.
-fn keep_key_types(function: &mut Function) {
-    let keep = |key: &mut Expr| {
-        if let Expr::Tuple(values) = key {
-            *key = Expr::Struct { values: take(values), fields: Vec::new() };
-        }
-    };
-    if let Some(WindowType::WindowSpec(window)) = &mut function.over {
-        window.partition_by.iter_mut().for_each(keep);
-    }
-    if let FunctionArguments::List(list) = &mut function.args
-        && let [FunctionArg::Unnamed(FunctionArgExpr::Expr(counted))] = &mut list.args[..]
-        && function.name.to_string().eq_ignore_ascii_case("COUNT")
-    {
-        keep(counted);
     }
 }
 
