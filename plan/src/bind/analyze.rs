@@ -5,6 +5,7 @@ use datafusion::{
     logical_expr::{InvariantLevel, LogicalPlan},
     optimizer::{AnalyzerRule as _, analyzer::function_rewrite::ApplyFunctionRewrites},
 };
+use thalweg_graph::{RuntimeMode, options};
 
 use super::{Binder, decorrelate, grouping_sets, lateral, mark_joins, set_operations};
 use crate::error::PlanError;
@@ -12,7 +13,9 @@ use crate::error::PlanError;
 impl Binder<'_> {
     /// Rewrites set operations and grouping sets, in a plan that is not analyzed yet.
     pub(super) fn rewrite_sets(&self, plan: LogicalPlan) -> Result<LogicalPlan> {
-        grouping_sets::rewrite(set_operations::count_rows(plan)?, self.mode)
+        let legacy = self.has_legacy_state();
+        let plan = if legacy { plan } else { set_operations::rewrite(plan)? };
+        grouping_sets::rewrite(plan, self.state.config_options(), legacy)
     }
 
     /// Runs the analyzer's rules. Some types, such as that of a `CASE`, are only known after type coercion.
@@ -26,11 +29,21 @@ impl Binder<'_> {
 
     /// Leaves only the subqueries that DataFusion's optimizer turns into the right joins.
     pub(super) fn rewrite_subqueries(&self, plan: LogicalPlan) -> Result<LogicalPlan, PlanError> {
-        let plan = self.analyze_if_changed(decorrelate::prepare(plan, self.state)?)?;
-        let plan = self.analyze_if_changed(decorrelate::rewrite(plan, self.state, self.mode)?)?;
+        let plan = if self.has_legacy_state() {
+            plan.check_invariants(InvariantLevel::Executable)?;
+            plan
+        } else {
+            let plan = self.analyze_if_changed(decorrelate::prepare(plan, self.state, self.mode)?)?;
+            self.analyze_if_changed(decorrelate::rewrite(plan, self.state, self.mode)?)?
+        };
         let plan = mark_joins::rewrite(lateral::rewrite(plan, self.state)?, self.state, self.mode)?;
         plan.check_invariants(InvariantLevel::Executable)?;
         Ok(plan)
+    }
+
+    /// Returns whether the job continues from state that was written without the rewrites that add operators.
+    pub(super) fn has_legacy_state(&self) -> bool {
+        self.mode == RuntimeMode::Streaming && self.options().get(&options::LEGACY_STATE).unwrap_or_default()
     }
 
     fn analyze_if_changed(&self, plan: Transformed<LogicalPlan>) -> Result<LogicalPlan, PlanError> {

@@ -7,25 +7,29 @@ use datafusion::{
         Result,
         tree_node::{Transformed, TransformedResult as _, TreeNode as _},
     },
+    config::ConfigOptions,
     functions_aggregate::expr_fn::count,
-    logical_expr::{Aggregate, Expr, GroupingSet, LogicalPlan, LogicalPlanBuilder, lit},
+    logical_expr::{
+        Aggregate, Expr, GroupingSet, LogicalPlan, LogicalPlanBuilder, expr_rewriter::FunctionRewrite as _,
+        lit,
+    },
 };
-use thalweg_graph::RuntimeMode;
 
 use super::{column, columns_of};
+use crate::functions::conversion::CastRewrite;
 
 /// Rewrites the grouping sets that have expressions as keys, or no keys at all.
-pub fn rewrite(plan: LogicalPlan, mode: RuntimeMode) -> Result<LogicalPlan> {
+pub fn rewrite(plan: LogicalPlan, config: &ConfigOptions, legacy_state: bool) -> Result<LogicalPlan> {
     let rewritten = plan.transform_up_with_subqueries(|node| {
         let LogicalPlan::Aggregate(aggregate) = &node else { return Ok(Transformed::no(node)) };
         let [Expr::GroupingSet(set @ GroupingSet::GroupingSets(sets))] = &aggregate.group_expr[..] else {
             return Ok(Transformed::no(node));
         };
         let keys = set.distinct_expr();
-        if keys.is_empty() && mode == RuntimeMode::Batch {
+        if keys.is_empty() && !legacy_state {
             totals(aggregate, sets.len()).map(Transformed::yes)
         } else if keys.iter().any(|key| !matches!(key, Expr::Column(_))) {
-            with_computed_keys(aggregate, sets, &keys).map(Transformed::yes)
+            with_computed_keys(aggregate, sets, &keys, config).map(Transformed::yes)
         } else {
             Ok(Transformed::no(node))
         }
@@ -49,16 +53,31 @@ fn totals(aggregate: &Aggregate, sets: usize) -> Result<LogicalPlan> {
 
 /// Computes the keys in a projection below the aggregation. DataFusion renames a key within a grouping set
 /// when it rewrites the expression, and the nodes above no longer find it.
-fn with_computed_keys(aggregate: &Aggregate, sets: &[Vec<Expr>], keys: &[&Expr]) -> Result<LogicalPlan> {
+fn with_computed_keys(
+    aggregate: &Aggregate,
+    sets: &[Vec<Expr>],
+    keys: &[&Expr],
+    config: &ConfigOptions,
+) -> Result<LogicalPlan> {
     let computed = keys.iter().filter(|key| !matches!(key, Expr::Column(_)));
     let computed: Vec<_> =
         computed.enumerate().map(|(at, key)| (*key, format!("__group_key_{at}"))).collect();
     let as_column = |key: &Expr| {
         computed.iter().find(|(known, _)| *known == key).map_or_else(|| key.clone(), |(_, name)| column(name))
     };
+    // A cast is a function call within `GROUPING(..)`, but not in the key that it refers to.
+    let canonical = |expr: &Expr| {
+        expr.clone()
+            .transform_up(|part| CastRewrite.rewrite(part, aggregate.input.schema(), config))
+            .data()
+            .ok()
+    };
+    let as_key = |argument: &Expr| {
+        as_column(keys.iter().copied().find(|key| canonical(key) == canonical(argument)).unwrap_or(argument))
+    };
     let read_keys = |expr: Expr| match expr {
         Expr::AggregateFunction(mut call) if call.func.name() == "grouping" => {
-            call.params.args = call.params.args.iter().map(as_column).collect();
+            call.params.args = call.params.args.iter().map(as_key).collect();
             Ok(Transformed::yes(Expr::AggregateFunction(call)))
         }
         other => Ok(Transformed::no(other)),

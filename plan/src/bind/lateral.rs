@@ -21,8 +21,9 @@ use datafusion::{
         utils::{conjunction, split_conjunction_owned},
     },
 };
+use thalweg_graph::sql_error::SqlErrorCode;
 
-use crate::{bare_expr::unaliased, error::PlanError, functions::window::row_number};
+use crate::{bare_expr::unaliased, error::PlanError, functions::window::row_number, words::NOT_YET};
 
 /// Name prefix of the generated correlation key columns.
 const KEY_PREFIX: &str = "__compared";
@@ -97,8 +98,13 @@ fn pull_up_predicates(
     names: &AliasGenerator,
 ) -> Result<Transformed<Subquery>> {
     let plan = &subquery.subquery;
-    let decorrelated = if applies(plan, is_exists)? { Decorrelated::of(plan, names)? } else { None };
-    let Some(Decorrelated { plan: keyed, keys }) = decorrelated else { return Ok(Transformed::no(subquery)) };
+    if !applies(plan, is_exists)? {
+        return Ok(Transformed::no(subquery));
+    }
+    let Some(Decorrelated { plan: keyed, keys }) = Decorrelated::of(plan, names)? else {
+        let message = format!("with `table.exec.legacy-state`, this correlated `LIMIT` or `OVER` {NOT_YET}");
+        return Err(PlanError::new(SqlErrorCode::Unsupported, message).about("LIMIT").into_datafusion());
+    };
     let equal = keys.into_iter().map(|(column, outer)| Expr::Column(column).eq(outer));
     let plan = LogicalPlanBuilder::from(keyed)
         .filter(conjunction(equal).unwrap_or(lit(true)))?

@@ -11,7 +11,10 @@ use datafusion::{
     },
     functions_aggregate::expr_fn::count,
     functions_nested::expr_fn::range,
-    logical_expr::{Expr, Join, LogicalPlan, LogicalPlanBuilder, lit, when},
+    logical_expr::{
+        Expr, Join, LogicalPlan, LogicalPlanBuilder, cast, lit,
+        type_coercion::binary::binary_numeric_coercion, when,
+    },
 };
 
 use super::{column, columns_of};
@@ -21,21 +24,42 @@ use crate::functions::relational::opaque;
 const SIDES: [&str; 2] = ["__left", "__right"];
 const COPIES: &str = "__copies";
 
-/// Replaces the joins that stand for `EXCEPT ALL` and `INTERSECT ALL`. Runs before the analyzer.
-pub fn count_rows(plan: LogicalPlan) -> Result<LogicalPlan> {
+/// Rewrites the joins that stand for `EXCEPT` and `INTERSECT`. Runs before the analyzer.
+pub fn rewrite(plan: LogicalPlan) -> Result<LogicalPlan> {
     let rewritten = plan.transform_up_with_subqueries(|node| match &node {
-        LogicalPlan::Join(join) if must_count(join) => counted(join).map(Transformed::yes),
+        LogicalPlan::Join(join) if is_set_operation(join) => match *join.left {
+            // Without `ALL`, the left side is distinct.
+            LogicalPlan::Distinct(_) => with_common_types(join),
+            _ => counted(join).map(Transformed::yes),
+        },
         _ => Ok(Transformed::no(node)),
     });
     rewritten.data()
 }
 
-/// Before optimization, only a set operation has keys that match NULL with NULL. Without `ALL`, its left side
-/// is distinct.
-fn must_count(join: &Join) -> bool {
+/// Before optimization, no other join has keys that match NULL with NULL.
+fn is_set_operation(join: &Join) -> bool {
     join.null_equality == NullEquality::NullEqualsNull
         && matches!(join.join_type, JoinType::LeftSemi | JoinType::LeftAnti)
-        && !matches!(*join.left, LogicalPlan::Distinct(_))
+}
+
+/// Gives numbers the common type of both sides, as `UNION` does. The join has the types of its left side.
+fn with_common_types(join: &Join) -> Result<Transformed<LogicalPlan>> {
+    let pairs = join.left.schema().iter().zip(join.right.schema().fields());
+    let output = pairs.map(|((table, left), right)| {
+        let value = Expr::Column((table, left).into());
+        match binary_numeric_coercion(left.data_type(), right.data_type()) {
+            Some(common) if common != *left.data_type() => {
+                cast(value, common).alias_qualified(table.cloned(), left.name())
+            }
+            _ => value,
+        }
+    });
+    let (output, join): (Vec<Expr>, _) = (output.collect(), LogicalPlan::Join(join.clone()));
+    if output.iter().all(|value| matches!(value, Expr::Column(_))) {
+        return Ok(Transformed::no(join));
+    }
+    LogicalPlanBuilder::from(join).project(output)?.build().map(Transformed::yes)
 }
 
 fn counted(join: &Join) -> Result<LogicalPlan> {

@@ -3,7 +3,7 @@
 use std::ops::ControlFlow;
 
 use sqlparser::ast::{
-    Ident, Query, SetExpr, TableAlias, TableFactor, TableWithJoins, VisitMut, VisitorMut,
+    Ident, Query, Select, SelectItem, SetExpr, TableAlias, TableFactor, TableWithJoins, VisitMut, VisitorMut,
     helpers::attached_token::AttachedToken,
 };
 use thalweg_graph::sql_error::SqlErrorCode;
@@ -15,10 +15,22 @@ use crate::{
 
 /// Builds `SELECT * FROM relation`.
 pub fn select_all(relation: TableFactor) -> Result<Box<Query>, PlanError> {
-    if let Command::Query(mut template) = sql::parse(Source::new("SELECT * FROM t"))?
+    query_with(|select| select.from = vec![TableWithJoins { relation, joins: Vec::new() }])
+}
+
+/// Builds `LATERAL (SELECT items) AS name`.
+pub fn lateral_row(items: Vec<SelectItem>, name: &str) -> Result<TableWithJoins, PlanError> {
+    let subquery = query_with(|select| select.projection = items)?;
+    let alias = Some(TableAlias { explicit: true, name: Ident::new(name), columns: Vec::new(), at: None });
+    let relation = TableFactor::Derived { lateral: true, subquery, alias, sample: None };
+    Ok(TableWithJoins { relation, joins: Vec::new() })
+}
+
+fn query_with(fill: impl FnOnce(&mut Select)) -> Result<Box<Query>, PlanError> {
+    if let Command::Query(mut template) = sql::parse(Source::new("SELECT *"))?
         && let SetExpr::Select(select) = template.ast.body.as_mut()
     {
-        select.from = vec![TableWithJoins { relation, joins: Vec::new() }];
+        fill(select);
         // Hints are matched by the location of `SELECT`, and none belongs to this one.
         select.select_token = AttachedToken::empty();
         return Ok(template.ast);

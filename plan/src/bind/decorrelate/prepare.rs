@@ -1,20 +1,34 @@
-//! Prepares subqueries for decorrelation: `ANY` and `ALL` become `EXISTS`, and a scalar subquery that may be
-//! empty becomes nullable.
+//! Prepares subqueries for decorrelation: `ANY` and `ALL` become `EXISTS`, a scalar subquery that may be
+//! empty becomes nullable, and one that may have several rows in a stream fails at the second.
 
 use std::sync::Arc;
 
 use datafusion::{
     common::{Result, tree_node::Transformed},
     execution::SessionState,
-    logical_expr::{Expr, LogicalPlan, LogicalPlanBuilder, Subquery},
+    logical_expr::{Expr, LogicalPlan, LogicalPlanBuilder, Subquery, lit},
     optimizer::{OptimizerRule as _, rewrite_set_comparison::RewriteSetComparison},
 };
+use thalweg_graph::RuntimeMode;
 
-use super::outer_references::map_expressions;
-use crate::{bind::columns_of, functions::relational::opaque};
+use super::outer_references::{self, map_expressions};
+use crate::{
+    bind::columns_of,
+    functions::{
+        relational::{opaque, single_value},
+        window::row_number,
+    },
+};
+
+/// The column of a scalar subquery that fails at its second row.
+const CHECKED: &str = "__single_value";
 
 /// Rewrites an analyzed plan. If it changes, it must be analyzed again to update its schemas.
-pub fn prepare(plan: LogicalPlan, state: &SessionState) -> Result<Transformed<LogicalPlan>> {
+pub fn prepare(
+    plan: LogicalPlan,
+    state: &SessionState,
+    mode: RuntimeMode,
+) -> Result<Transformed<LogicalPlan>> {
     let names = &state.execution_props().alias_generator;
     let prepared = plan.transform_up_with_subqueries(|node| {
         map_expressions(node, |expr| match expr {
@@ -22,6 +36,13 @@ pub fn prepare(plan: LogicalPlan, state: &SessionState) -> Result<Transformed<Lo
             Expr::SetComparison(mut test) => {
                 test.subquery = map_output(&test.subquery, |value| value.alias(names.next("__quantified")))?;
                 Ok(Transformed::yes(Expr::SetComparison(test)))
+            }
+            Expr::ScalarSubquery(subquery)
+                if mode == RuntimeMode::Streaming
+                    && may_have_many_rows(&subquery.subquery)
+                    && outer_references::of(&subquery.subquery)?.is_empty() =>
+            {
+                Ok(Transformed::yes(Expr::ScalarSubquery(fail_at_second_row(&subquery)?)))
             }
             Expr::ScalarSubquery(subquery) if hides_null(&subquery.subquery) => {
                 let nullable = map_output(&subquery, |value| opaque(value).alias(names.next("__nullable")))?;
@@ -31,6 +52,34 @@ pub fn prepare(plan: LogicalPlan, state: &SessionState) -> Result<Transformed<Lo
         })
     })?;
     prepared.transform_data(|plan| RewriteSetComparison::new().rewrite(plan, state))
+}
+
+/// Returns whether a scalar subquery needs its rows counted.
+///
+/// `LogicalPlan::max_rows` cannot tell: it counts no row for a `SELECT` without `FROM`.
+pub fn may_have_many_rows(plan: &LogicalPlan) -> bool {
+    match plan {
+        LogicalPlan::Projection(_) if plan.schema().has_column_with_unqualified_name(CHECKED) => false,
+        LogicalPlan::Aggregate(aggregate) => !aggregate.group_expr.is_empty(),
+        LogicalPlan::Limit(_) | LogicalPlan::Values(_) | LogicalPlan::EmptyRelation(_) => {
+            plan.max_rows().is_none_or(|rows| rows > 1)
+        }
+        LogicalPlan::Projection(_) | LogicalPlan::Filter(_) | LogicalPlan::SubqueryAlias(_) => {
+            plan.inputs().into_iter().any(may_have_many_rows)
+        }
+        _ => true,
+    }
+}
+
+/// Numbers the rows instead of counting them, so that an append-only subquery stays append-only.
+fn fail_at_second_row(subquery: &Subquery) -> Result<Subquery> {
+    let numbered = LogicalPlanBuilder::new_from_arc(Arc::clone(&subquery.subquery))
+        .window([row_number().call(Vec::new())])?;
+    let [value, number] = [0, 1].map(|at| Expr::Column(numbered.schema().qualified_field(at).into()));
+    let checked = numbered
+        .filter(number.clone().lt_eq(lit(2_i64)))?
+        .project([single_value(value, number).alias(CHECKED)])?;
+    Ok(subquery.with_plan(Arc::new(checked.build()?)))
 }
 
 /// DataFusion gives a scalar subquery the nullability of its column, although an empty one is NULL.

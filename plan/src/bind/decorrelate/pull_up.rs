@@ -39,7 +39,7 @@ pub fn is_sound(subquery: &LogicalPlan, usage: Usage) -> Result<bool> {
         return lateral::can_rewrite(subquery);
     }
     let rows = match subquery {
-        LogicalPlan::Limit(limit) if usage == Usage::Exists => &limit.input,
+        LogicalPlan::Limit(limit) if usage == Usage::Exists && subquery.max_rows() != Some(0) => &limit.input,
         other => other,
     };
     let Some(pulled) = Pulled::through(rows, usage) else { return Ok(false) };

@@ -1,18 +1,20 @@
 //! Finds the subqueries whose predicates cannot be pulled up, and connects their domain to the outer rows.
 
-use std::sync::Arc;
+use std::{collections::BTreeSet, sync::Arc};
 
 use datafusion::{
     common::{
         Column, ExprSchema as _, JoinType, Result,
         alias::AliasGenerator,
-        tree_node::{Transformed, TransformedResult as _, TreeNode as _},
+        tree_node::{Transformed, TransformedResult as _, TreeNode as _, TreeNodeRecursion},
     },
     execution::SessionState,
     functions_aggregate::expr_fn::{count, max},
     logical_expr::{
-        Expr, Join, LogicalPlan, LogicalPlanBuilder, Subquery, check_subquery_expr, lit,
-        utils::{conjunction, split_conjunction, split_conjunction_owned},
+        Expr, Join, LogicalPlan, LogicalPlanBuilder, Sort, Subquery, check_subquery_expr,
+        expr_rewriter::strip_outer_reference,
+        lit,
+        utils::{conjunction, split_conjunction},
     },
 };
 use thalweg_graph::RuntimeMode;
@@ -20,10 +22,11 @@ use thalweg_graph::RuntimeMode;
 use super::{
     domain::{self, same, unsupported},
     outer_references,
+    prepare::may_have_many_rows,
     pull_up::{self, Usage, has_subquery},
 };
 use crate::{
-    bind::{column, columns_of},
+    bind::{column, columns_of, mark_joins::lift_subqueries},
     functions::relational::single_value,
 };
 
@@ -42,7 +45,10 @@ pub fn rewrite(
     // Top-down, so that by its turn a nested subquery reads only the rows directly around it.
     plan.transform_down_with_subqueries(|node| {
         let node = match node {
-            LogicalPlan::Join(join) => rewriter.lateral(join)?.transform_data(lift_subqueries)?,
+            LogicalPlan::Join(join) => {
+                rewriter.lateral(join)?.transform_data(|node| lift_subqueries(node, has_subquery))?
+            }
+            LogicalPlan::Sort(sort) => expose_sort_inputs(sort)?,
             other => Transformed::no(other),
         };
         node.transform_data(|node| rewriter.expressions(node))
@@ -60,6 +66,9 @@ impl Rewriter<'_> {
         let node = LogicalPlan::Join(join.clone());
         if !outer_references::is_lateral(&join.right) {
             return Ok(Transformed::no(node));
+        }
+        if let Some(projection) = as_projection(&join)? {
+            return Ok(Transformed::yes(projection));
         }
         let rewrite = |input| match input {
             LogicalPlan::Subquery(subquery) => {
@@ -192,22 +201,42 @@ impl Rewriter<'_> {
     }
 }
 
-/// Moves an inner join's conditions with subqueries into a filter above it, where they see both sides.
-fn lift_subqueries(node: LogicalPlan) -> Result<Transformed<LogicalPlan>> {
-    match node {
-        LogicalPlan::Join(mut join)
-            if join.join_type == JoinType::Inner && join.filter.as_ref().is_some_and(has_subquery) =>
-        {
-            let conditions = join.filter.take().into_iter().flat_map(split_conjunction_owned);
-            let (lifted, kept): (Vec<Expr>, Vec<Expr>) = conditions.partition(has_subquery);
-            join.filter = conjunction(kept);
-            LogicalPlanBuilder::from(LogicalPlan::Join(join))
-                .filter(all(lifted))?
-                .build()
-                .map(Transformed::yes)
-        }
-        other => Ok(Transformed::no(other)),
+/// Plans `t, LATERAL (SELECT t.a + 1 AS b)` without a join, and so without state.
+fn as_projection(join: &Join) -> Result<Option<LogicalPlan>> {
+    let LogicalPlan::SubqueryAlias(alias) = &*join.right else { return Ok(None) };
+    let LogicalPlan::Subquery(lateral) = &*alias.input else { return Ok(None) };
+    let LogicalPlan::Projection(row) = &*lateral.subquery else { return Ok(None) };
+    let is_plain = matches!(&*row.input, LogicalPlan::EmptyRelation(empty) if empty.produce_one_row)
+        && matches!(join.join_type, JoinType::Inner | JoinType::Left)
+        && join.filter.iter().all(|condition| *condition == lit(true))
+        && outer_references::of(&lateral.subquery)?.iter().all(|outer| join.left.schema().has_column(outer));
+    if !is_plain {
+        return Ok(None);
     }
+    let added = row.expr.iter().zip(alias.schema.columns()).map(|(value, column)| {
+        strip_outer_reference(value.clone().unalias()).alias_qualified(column.relation, column.name)
+    });
+    let output = columns_of(join.left.schema()).chain(added);
+    LogicalPlanBuilder::new_from_arc(Arc::clone(&join.left)).project(output)?.build().map(Some)
+}
+
+/// Passes the columns that subqueries in `ORDER BY` read through the select list, if it lacks them.
+fn expose_sort_inputs(sort: Sort) -> Result<Transformed<LogicalPlan>> {
+    let node = LogicalPlan::Sort(sort.clone());
+    let LogicalPlan::Projection(select) = &*sort.input else { return Ok(Transformed::no(node)) };
+    let mut missing = BTreeSet::new();
+    node.apply_subqueries(|subquery| {
+        missing.extend(outer_references::of(subquery)?);
+        Ok(TreeNodeRecursion::Continue)
+    })?;
+    missing.retain(|column| !select.schema.has_column(column) && select.input.schema().has_column(column));
+    if missing.is_empty() {
+        return Ok(Transformed::no(node));
+    }
+    let exposed = select.expr.iter().cloned().chain(missing.into_iter().map(Expr::Column));
+    let sorted =
+        LogicalPlanBuilder::new_from_arc(Arc::clone(&select.input)).project(exposed)?.sort(sort.expr)?;
+    sorted.project(columns_of(node.schema()))?.build().map(Transformed::yes)
 }
 
 /// Returns the rows from which the domain of a subquery of `node` is taken.
@@ -240,20 +269,6 @@ fn filters_by(predicate: &Expr, test: &Expr) -> bool {
     let mut conjuncts = split_conjunction(predicate);
     conjuncts.retain(|conjunct| conjunct.exists(|part| Ok(part == test)).unwrap_or(true));
     conjuncts == [test]
-}
-
-/// `LogicalPlan::max_rows` cannot tell: it counts no row for a `SELECT` without `FROM`.
-fn may_have_many_rows(plan: &LogicalPlan) -> bool {
-    match plan {
-        LogicalPlan::Aggregate(aggregate) => !aggregate.group_expr.is_empty(),
-        LogicalPlan::Limit(_) | LogicalPlan::Values(_) | LogicalPlan::EmptyRelation(_) => {
-            plan.max_rows().is_none_or(|rows| rows > 1)
-        }
-        LogicalPlan::Projection(_) | LogicalPlan::Filter(_) | LogicalPlan::SubqueryAlias(_) => {
-            plan.inputs().into_iter().any(may_have_many_rows)
-        }
-        _ => true,
-    }
 }
 
 fn all(conditions: impl IntoIterator<Item = Expr>) -> Expr {

@@ -1,6 +1,8 @@
 //! Expands `ROLLUP`, `CUBE`, key lists and nested `GROUPING SETS` in the AST to flat `GROUPING SETS`, and
 //! resolves `GROUP BY DISTINCT` and `GROUP_ID()`, which concern repeated sets.
 
+mod keys;
+
 use std::ops::ControlFlow;
 
 use sqlparser::ast::{
@@ -37,7 +39,10 @@ impl VisitorMut for Expander {
 
 fn expand_body(body: &mut SetExpr, order_by: &mut Option<OrderBy>) -> Result<(), PlanError> {
     match body {
-        SetExpr::Select(select) => expand_select(select, order_by),
+        SetExpr::Select(select) => {
+            expand_select(select, order_by)?;
+            keys::hoist(select, order_by)
+        }
         SetExpr::SetOperation { left, right, .. } => {
             expand_body(left, &mut None)?;
             expand_body(right, &mut None)
