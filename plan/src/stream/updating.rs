@@ -96,7 +96,7 @@ pub struct OverByArrivalSpec {
     pub keys: Vec<Bytes>,
     /// The `ORDER BY` expression.
     pub time: Bytes,
-    /// The output schema (input columns, functions, weight), encoded as an `EmptyExec`.
+    /// The output schema (input columns, then functions), encoded as an `EmptyExec`.
     pub columns: Bytes,
 }
 

@@ -85,15 +85,6 @@ impl Translator<'_> {
         let window = Window::try_new(exprs.collect(), placeholder(window.input.schema()))?;
         self.embedded_plan(&LogicalPlan::Window(window)).await
     }
-
-    /// Makes a stream that never retracts append-only, for a consumer that needs that.
-    pub(super) fn without_needless_weights(&mut self, input: Stream) -> Result<Stream, PlanError> {
-        if !input.never_retracts {
-            return Ok(input);
-        }
-        let rows = input.forwarded();
-        self.project(input.with_weight_as_column()?, rows)
-    }
 }
 
 /// Iterates over the function calls of a window.

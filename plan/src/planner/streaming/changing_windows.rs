@@ -15,7 +15,8 @@ impl Translator<'_> {
     /// Assigns the pending windows of an updating stream.
     pub(super) fn assign_windows_to_changes(&mut self, input: Stream) -> Result<Stream, PlanError> {
         let weight_at = input.schema.fields().len();
-        let assigned = self.assign_windows(input.with_weight_as_column()?)?;
+        // The weight passes through the assignment as an ordinary column.
+        let assigned = self.assign_windows(Stream { schema: input.columns()?, updating: false, ..input })?;
         // The window columns now follow the weight, which must be last.
         let mut columns = assigned.forwarded();
         let weight = columns.remove(weight_at);
@@ -31,7 +32,7 @@ impl Translator<'_> {
         aggregate: &Aggregate,
     ) -> Result<Stream, PlanError> {
         let input = self.assign_windows(input)?;
-        let output = Stream { updating: false, never_retracts: false, ..input.clone() };
+        let output = Stream { updating: false, ..input.clone() };
         if !output.is_keyed_by_window(&aggregate.group_expr) {
             return Ok(input);
         }

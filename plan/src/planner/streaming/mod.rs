@@ -38,8 +38,9 @@ mod within_windows;
 
 use datafusion::execution::SessionState;
 use thalweg_graph::{
-    EdgeId, Fragment, JobEdge, JobVertex, RuntimeMode, VertexId, VertexOutput,
+    EdgeId, Fragment, JobEdge, JobVertex, Options, RuntimeMode, VertexId, VertexOutput,
     exchange::{ExchangeKind, Partitioning},
+    options::LEGACY_STATE,
 };
 
 pub(super) use self::group_aggregate::MiniBatchOptions;
@@ -83,6 +84,7 @@ pub(super) async fn plan(
     JobSettings { parallelism, key_groups, mini_batch, asking, takes_checkpoints, reuse_sources }: JobSettings,
 ) -> Result<(Vec<JobVertex>, Vec<JobEdge>), PlanError> {
     let reports_late_rows = late.is_some();
+    let legacy_state = state.config().get_extension::<Options>().unwrap_or_default().get(&LEGACY_STATE)?;
     let mut graph = GraphBuilder::default();
     // Plan the late rows sink last, when all operators that drop late rows are known.
     let roots: Vec<&Root> = roots.iter().chain(late).collect();
@@ -102,6 +104,7 @@ pub(super) async fn plan(
             asking,
             reports_late_rows,
             takes_checkpoints,
+            legacy_state,
             connectors: assigner.connectors,
             shared: &mut shared,
             graph: &mut graph,
@@ -112,7 +115,7 @@ pub(super) async fn plan(
                 if sink.overwrite {
                     return Err(translate::overwrite(sink));
                 }
-                let stream = translator.fit_to_sink(stream, sink)?;
+                result::check_sink(&stream, sink, assigner.connectors)?;
                 graph.vertices[stream.vertex].updating = stream.updating;
                 graph.vertices[stream.vertex].output = VertexOutput::Sink(sink.clone());
             }

@@ -23,7 +23,9 @@ impl Translator<'_> {
     /// Plans an `OverAggregate` if all functions qualify and share one partitioning. Otherwise falls back to
     /// `over_partitions`.
     pub(super) async fn over(&mut self, window: &Window, input: Stream) -> Result<Stream, PlanError> {
-        if let Some(stream) = self.over_by_arrival(window, &input).await? {
+        if !self.legacy_state
+            && let Some(stream) = self.over_by_arrival(window, &input).await?
+        {
             return Ok(stream);
         }
         let params = window.window_expr.iter().map(|expr| aggregate_params(expr, &input));

@@ -40,35 +40,31 @@ impl Translator<'_> {
         let Some(first) = calls(window).next().map(|call| &call.params) else { return Ok(None) };
         let [time] = &first.order_by[..] else { return Ok(None) };
         let is_shared = calls(window).all(|call| call.params.partition_by == first.partition_by);
-        if input.retracts() || !is_shared || !time.asc || !input.reads_clock(&time.expr) {
+        if input.updating || !is_shared || !time.asc || !input.reads_clock(&time.expr) {
             return Ok(None);
         }
         let aggregates = calls(window).map(|call| as_aggregate(without_peers(call, input), input));
         let Some(aggregates) = aggregates.collect() else { return Ok(None) };
         let plan = self.plan_of_calls(window, aggregates).await?;
 
-        let input = self.without_needless_weights(input.clone())?;
-        let keys = self.physical_all(&first.partition_by, &input)?;
-        let vertex = self.key_by(&input, &keys)?;
+        let keys = self.physical_all(&first.partition_by, input)?;
+        let vertex = self.key_by(input, &keys)?;
         let time = codec::encode_expr(&self.physical(&time.expr, &input.schema)?)?;
         let stream = Stream {
-            updating: true,
-            never_retracts: true,
-            rowtimes: input.rowtimes,
-            proctimes: input.proctimes,
+            rowtimes: input.rowtimes.clone(),
+            proctimes: input.proctimes.clone(),
             ..Stream::new(vertex, Arc::clone(&window.schema))
         };
         let spec = OverByArrivalSpec {
             plan: codec::encode(&plan)?,
             keys: keys.iter().map(codec::encode_expr).collect::<Result<_, _>>()?,
             time,
-            columns: encode_columns(stream.columns()?.inner())?,
+            columns: encode_columns(window.schema.inner())?,
         };
         let exprs: Vec<String> = window.window_expr.iter().map(ToString::to_string).collect();
-        let display = format!("OverPartitions: by arrival, [{}]", exprs.join(", "));
-        // Savepoints hold the state of these queries under this name.
+        let display = format!("OverByArrival: [{}]", exprs.join(", "));
         self.graph.vertices[vertex].push(
-            "OverPartitions",
+            "OverByArrival",
             display,
             OperatorKind::OverByArrival(Box::new(spec)),
         );

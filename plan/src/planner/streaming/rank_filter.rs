@@ -23,6 +23,11 @@ pub(super) struct RankRange {
     pub fetch: u64,
 }
 
+impl RankRange {
+    /// The range of a deduplication.
+    pub const FIRST: Self = Self { skip: 0, fetch: 1 };
+}
+
 /// A filter that puts an upper bound on `ROW_NUMBER()`.
 pub(super) struct RankFilter<'a> {
     pub filter: &'a Filter,

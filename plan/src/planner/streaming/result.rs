@@ -13,12 +13,20 @@ use super::{
 };
 use crate::{
     changes::Changes,
+    connect::Connectors,
     error::PlanError,
     stream::{FinalResultSpec, OperatorKind},
 };
 
-/// Returns the error for writing an updating stream to an append-only sink.
-fn accepts_only_inserts(sink: &SinkDescriptor) -> PlanError {
+/// Rejects writing an updating stream to an append-only sink.
+pub(super) fn check_sink(
+    stream: &Stream,
+    sink: &SinkDescriptor,
+    connectors: &dyn Connectors,
+) -> Result<(), PlanError> {
+    if !stream.updating || connectors.sink_changes(sink)? != Changes::Append {
+        return Ok(());
+    }
     let message = format!(
         "`{}` accepts only inserts (connector `{}`), but this query produces updates: aggregate by windows, \
          write into a table that accepts updates (`upsert-kafka`, `jdbc` with a primary key, `print`, \
@@ -26,7 +34,7 @@ fn accepts_only_inserts(sink: &SinkDescriptor) -> PlanError {
         sink.table.path,
         sink.table.connector()
     );
-    PlanError::new(SqlErrorCode::Unsupported, message).about(sink.table.path.to_string())
+    Err(PlanError::new(SqlErrorCode::Unsupported, message).about(sink.table.path.to_string()))
 }
 
 /// The top-level `ORDER BY` and `LIMIT` of a query.
@@ -65,17 +73,6 @@ impl<'a> Order<'a> {
 }
 
 impl Translator<'_> {
-    /// Returns the stream in a form that the sink accepts, or fails if there is none.
-    pub(super) fn fit_to_sink(&mut self, stream: Stream, sink: &SinkDescriptor) -> Result<Stream, PlanError> {
-        if !stream.updating || self.connectors.sink_changes(sink)? != Changes::Append {
-            return Ok(stream);
-        }
-        if stream.retracts() {
-            return Err(accepts_only_inserts(sink));
-        }
-        self.without_needless_weights(stream)
-    }
-
     /// Plans a query whose changelog is sent to the client continuously, from one subtask.
     pub(super) async fn live_result(&mut self, plan: &LogicalPlan) -> Result<Stream, PlanError> {
         let order = Order::of(plan)?;

@@ -33,9 +33,6 @@ pub(super) struct Stream {
     /// Whether rows can be retracted. If so, a weight column follows the row columns. It replaces Flink's
     /// `RowKind`: 1 inserts a row and -1 retracts it.
     pub updating: bool,
-    /// Whether every weight is 1. Such a stream still counts as updating wherever that works, because
-    /// savepoints hold the state of later operators in that form.
-    pub never_retracts: bool,
     /// The event time attributes.
     pub rowtimes: Vec<Column>,
     /// Windows that have not been assigned yet, because nothing has read their columns.
@@ -120,7 +117,7 @@ impl Stream {
             vertex,
             schema,
             updating: false,
-            never_retracts: false,
+
             rowtimes,
             pending: None,
             window_columns,
@@ -145,11 +142,6 @@ impl Stream {
         let mut fields = fields_of(&self.schema);
         fields.push((None, Arc::new(weight_field())));
         schema_of(fields)
-    }
-
-    /// Describes the same batches as append-only rows, in which the weight is an ordinary column.
-    pub fn with_weight_as_column(self) -> Result<Self> {
-        Ok(Self { schema: self.columns()?, updating: false, never_retracts: false, ..self })
     }
 
     /// Returns a projection expression that forwards the weight, if the stream has one.
@@ -207,11 +199,6 @@ impl Stream {
     pub fn reads_clock(&self, expr: &Expr) -> bool {
         let expr = unaliased(expr);
         is_proctime_call(expr) || expr.try_as_col().is_some_and(|column| self.is_proctime(column))
-    }
-
-    /// Returns whether rows may really be retracted.
-    pub fn retracts(&self) -> bool {
-        self.updating && !self.never_retracts
     }
 
     /// Returns the projection that changes nothing, and leaves pending windows pending.

@@ -168,7 +168,6 @@ impl Translator<'_> {
     pub(super) async fn as_of_join(&mut self, join: &Join) -> Result<Option<Stream>, PlanError> {
         let Some(side) = VersionSide::of(&join.right)? else { return Ok(None) };
         let left = self.translate(&join.left).await?;
-        let left = self.without_needless_weights(left)?;
         match &side.as_of.time {
             AsOfTime::Processing => self.lookup_join(join, left, &side).await.map(Some),
             AsOfTime::Event { begin, keys } => {

@@ -21,10 +21,9 @@ impl Translator<'_> {
         input: Stream,
         order_by: &[SortExpr],
     ) -> Result<Option<Stream>, PlanError> {
-        let Some(first) = order_by.first().filter(|first| first.asc && !input.retracts()) else {
+        let Some(first) = order_by.first().filter(|first| first.asc && !input.updating) else {
             return Ok(None);
         };
-        let input = self.without_needless_weights(input)?;
         let input = self.graph.single_subtask(input)?;
         if input.reads_clock(&first.expr) {
             return Ok(Some(input));

@@ -136,14 +136,18 @@ impl Translator<'_> {
         let mut fields = fields_of(&input.schema);
         fields.extend(rank.cloned());
         let schema = super::stream::schema_of(fields)?;
+        // Rows that were ranked by an earlier release must keep their ranks, unless only one is stored.
+        let keeps_last_row = ties == Ties::NewestFirst && range == RankRange::FIRST && !input.updating;
+        let order = match self.legacy_state && !keeps_last_row {
+            true => order_by.to_vec(),
+            false => rank_order(order_by, ties, &input),
+        };
         // Without an order, later rows never displace earlier ones.
-        let updating = input.updating || !order_by.is_empty();
-        let order = self.sort_keys(&rank_order(order_by, ties, &input), &input.schema)?;
+        let updating = input.updating || !order.is_empty();
+        let order = self.sort_keys(&order, &input.schema)?;
         let stream = Stream {
             updating,
-            never_retracts: updating && order.is_empty() && !input.retracts(),
-            // Event time after a plain `LIMIT` would select other operators than savepoints have state for.
-            rowtimes: if updating { input.rowtimes } else { Vec::new() },
+            rowtimes: if self.legacy_state && !updating { Vec::new() } else { input.rowtimes },
             proctimes: input.proctimes,
             ..Stream::new(vertex, schema)
         };
@@ -193,7 +197,7 @@ fn rank_ties(params: &WindowFunctionParams, range: RankRange, input: &Stream) ->
         }
     };
     match (&params.order_by[..], range) {
-        ([key], RankRange { skip: 0, fetch: 1 }) if !key.asc && is_event_time(&key.expr) => Ties::NewestFirst,
+        ([key], RankRange::FIRST) if !key.asc && is_event_time(&key.expr) => Ties::NewestFirst,
         (order_by, _) => Ties::of(order_by, input),
     }
 }
@@ -202,7 +206,7 @@ fn rank_ties(params: &WindowFunctionParams, range: RankRange, input: &Stream) ->
 fn rank_order(order_by: &[SortExpr], ties: Ties, input: &Stream) -> Vec<SortExpr> {
     let mut keys = order_by.to_vec();
     // A stored time stays a key if rows are retracted, because it narrows the search for them.
-    keys.pop_if(|last| input.reads_clock(&last.expr) && !(input.retracts() && last.expr.any_column_refs()));
+    keys.pop_if(|last| input.reads_clock(&last.expr) && !(input.updating && last.expr.any_column_refs()));
     keys.extend((ties == Ties::NewestFirst).then(|| ties.sort_key()));
     keys
 }

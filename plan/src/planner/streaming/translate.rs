@@ -66,6 +66,8 @@ pub(super) struct Translator<'a> {
     pub reports_late_rows: bool,
     /// Whether periodic checkpointing is enabled.
     pub takes_checkpoints: bool,
+    /// Whether the operators must fit the state of an earlier release (`table.exec.legacy-state`).
+    pub legacy_state: bool,
     pub connectors: &'a dyn Connectors,
     pub shared: &'a mut SharedSubplans,
     pub graph: &'a mut GraphBuilder,
@@ -204,7 +206,6 @@ impl Translator<'_> {
         function: &WindowTableFunction,
     ) -> Result<Stream, PlanError> {
         let input = self.assign_windows(input)?;
-        let input = self.without_needless_weights(input)?;
         if input.updating && input.is_proctime(&function.time) {
             return Err(unsupported("a processing-time window over updating input in streaming mode"));
         }
@@ -360,7 +361,6 @@ impl Translator<'_> {
         }
         let target = self.graph.vertices.len();
         let updating = inputs.iter().any(|input| input.updating);
-        let never_retracts = updating && !inputs.iter().any(Stream::retracts);
         let mut edges = Vec::with_capacity(inputs.len());
         for input in &mut inputs {
             if updating && !input.updating {
@@ -382,7 +382,7 @@ impl Translator<'_> {
         };
         let (rowtimes, proctimes) = (common(Stream::is_rowtime), common(Stream::is_proctime));
         let schema = Arc::clone(&union.schema);
-        let stream = Stream { updating, never_retracts, rowtimes, proctimes, ..Stream::new(target, schema) };
+        let stream = Stream { updating, rowtimes, proctimes, ..Stream::new(target, schema) };
         let columns = stream.columns()?;
         self.graph.vertices.push(StreamVertex {
             parallelism,
