@@ -223,7 +223,7 @@ async fn window_top_n_and_window_joins_record_the_window_end_as_event_time() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn a_temporal_join_records_late_rows() {
+async fn a_temporal_join_joins_late_rows_and_records_those_whose_version_is_gone() {
     let mut late = EmbeddedFixture::start(1).await;
     let versions = late.folder.path().join("names");
     fs::create_dir(&versions).unwrap();
@@ -237,8 +237,8 @@ async fn a_temporal_join_records_late_rows() {
     let (named, dropped) = late
         .answer("SELECT b.v, n.name FROM bids b LEFT JOIN names FOR SYSTEM_TIME AS OF b.ts AS n ON b.k = n.k")
         .await;
-    assert_eq!(named, ["1|first", "2|", "3|second", "6|second", "9|second"]);
-    assert_eq!(dropped, expected_late("TemporalJoin", &BEHIND_WATERMARK));
+    assert_eq!(named, ["1|first", "2|", "3|second", "4|", "5|", "6|second", "7|", "8|", "9|second"]);
+    assert_eq!(dropped, expected_late("TemporalJoin", &[(0, "03")]));
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]

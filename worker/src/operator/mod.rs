@@ -34,6 +34,8 @@ pub mod progress;
 pub mod cold_runs;
 pub mod window_aggregate;
 pub mod held_rows;
+#[cfg(test)]
+mod held_rows_tests;
 pub mod session;
 pub mod over;
 pub mod sub_plan;
