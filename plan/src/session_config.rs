@@ -9,6 +9,7 @@ use datafusion::{
         SessionState, SessionStateBuilder, config::SessionConfig, memory_pool::MemoryLimit,
         runtime_env::RuntimeEnv,
     },
+    optimizer::Analyzer,
 };
 use thalweg_graph::{
     Options,
@@ -42,11 +43,14 @@ pub fn session_state(options: &Options, runtime: Arc<RuntimeEnv>, threads: u32) 
 /// Creates the session state in which a statement is planned for `target`.
 pub fn planning_state(options: &Options, runtime: Arc<RuntimeEnv>, target: Target) -> SessionState {
     let memory_bytes = memory_bytes(options, &runtime, target);
+    let mut analyzer_rules = Analyzer::new().rules;
+    analyzer_rules.insert(0, Arc::new(functions::window::RangeFrames));
     let builder = SessionStateBuilder::new()
         .with_config(session_config(options, target, memory_bytes))
         .with_runtime_env(runtime)
         .with_default_features()
         .with_expr_planners(functions::expr_planners())
+        .with_analyzer_rules(analyzer_rules)
         .with_analyzer_rule(Arc::new(functions::aggregate::LowerAggregates));
     let mut logical = rules::logical_rules();
     let mut physical = match target {

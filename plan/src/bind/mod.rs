@@ -110,6 +110,7 @@ impl<'a> Binder<'a> {
         let statement = ast::Statement::Query(ast);
         let plan =
             planner.sql_statement_to_plan(statement).map_err(PlanError::from).map_err(suggest_function)?;
+        let plan = crate::window::add_group_windows(plan)?;
         let plan = self.rewrite_sets(self.float_rules().apply(self.rewrite_nested(plan)?)?)?;
         let plan =
             self.analyze(as_of::resolve_times(query_hints::insert_hint_nodes(plan, &relation_hints)?)?)?;
