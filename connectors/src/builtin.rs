@@ -200,6 +200,10 @@ fn readable_schema(table: &TableDescriptor) -> Result<SchemaRef> {
     sql_type::schema(&columns).map(Arc::new).map_err(|error| Error::Invalid(error.message))
 }
 
+fn without_columns(table: &TableDescriptor) -> Error {
+    Error::Invalid(format!("a table of connector `{}` must declare its columns", table.connector()))
+}
+
 fn is_watched(table: &TableDescriptor) -> bool {
     FilesystemOptions::of(table).is_ok_and(|options| options.monitor_interval.is_some())
 }
@@ -220,10 +224,11 @@ impl Connectors for BuiltinConnectors {
     }
 
     fn is_bounded(&self, table: &TableDescriptor) -> bool {
+        // A table with invalid options counts as bounded, so that binding gets to report them.
         match table.connector() {
             "filesystem" => !is_watched(table),
-            "datagen" => Datagen::of(table).is_ok_and(|datagen| datagen.numbering.end.is_some()),
-            "nexmark" => NexmarkOptions::of(table).is_ok_and(|options| options.is_bounded()),
+            "datagen" => Datagen::of(table).ok().is_none_or(|datagen| datagen.numbering.end.is_some()),
+            "nexmark" => NexmarkOptions::of(table).ok().is_none_or(|options| options.is_bounded()),
             "kafka" | "upsert-kafka" => kafka::is_bounded(table).unwrap_or(true),
             _ => true,
         }
@@ -240,13 +245,13 @@ impl Connectors for BuiltinConnectors {
         Ok(checkpoint_storage::read(&self.file_systems, url).await?)
     }
 
+    fn can_infer_columns(&self, table: &TableDescriptor) -> bool {
+        table.connector() == "filesystem" && table.options.contains_key("path")
+    }
+
     async fn infer_columns(&self, table: &TableDescriptor) -> Result<Vec<Column>, SqlError> {
         if table.connector() != "filesystem" {
-            let connector = table.connector();
-            return Err(Error::Invalid(format!(
-                "a table of connector `{connector}` must declare its columns"
-            ))
-            .into());
+            return Err(without_columns(table).into());
         }
         let options = FilesystemOptions::of(table)?;
         let location = self.file_systems.locate(&options.path)?;
@@ -261,6 +266,9 @@ impl Connectors for BuiltinConnectors {
         schema: SchemaRef,
         _state: &SessionState,
     ) -> Result<Arc<dyn TableProvider>, SqlError> {
+        if table.columns.is_empty() {
+            return Err(without_columns(table).into());
+        }
         match table.connector() {
             "filesystem" => {
                 let options = FilesystemOptions::of(table)?;

@@ -58,6 +58,12 @@ pub trait Connectors: Debug + Send + Sync {
         &[]
     }
 
+    /// Returns whether the options name data from which columns can be inferred. Any other table without
+    /// columns can only be a base for `LIKE`.
+    fn can_infer_columns(&self, _table: &TableDescriptor) -> bool {
+        true
+    }
+
     /// Infers the columns, including partition columns, from the files of a table that was declared without
     /// any.
     async fn infer_columns(&self, table: &TableDescriptor) -> Result<Vec<Column>, SqlError>;

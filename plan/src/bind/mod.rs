@@ -32,6 +32,7 @@ mod types;
 mod unnest;
 mod nested;
 mod versioned_view;
+mod view_inputs;
 mod as_of;
 mod window_functions;
 mod analyze;
@@ -55,6 +56,7 @@ use crate::{
 pub(crate) use diagnose::{suggest_function, with_position};
 pub use insert::InsertInto;
 pub use public::{locate, name_function};
+pub(crate) use view_inputs::ViewInputs;
 
 /// Turns parsed queries and inserts into logical plans.
 #[derive(Debug, Clone, Copy)]
@@ -68,6 +70,7 @@ pub struct Binder<'a> {
     view_depth: usize,
     /// The session's current database. Inside a view, `catalogs` has the view's.
     database: Option<&'a str>,
+    surroundings: tables::Surroundings<'a>,
 }
 
 impl<'a> Binder<'a> {
@@ -85,6 +88,7 @@ impl<'a> Binder<'a> {
             mode,
             view_depth: 0,
             database: catalogs.current_database.as_deref(),
+            surroundings: Default::default(),
         }
     }
 

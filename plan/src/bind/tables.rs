@@ -23,7 +23,12 @@ use thalweg_graph::{
     table::{Column, TableDescriptor, TablePath},
 };
 
-use super::{Binder, column, context::ResolvedTable, relations::HintedTable};
+use super::{
+    Binder, column,
+    context::ResolvedTable,
+    relations::HintedTable,
+    view_inputs::{InputColumns, ViewInputs},
+};
 use crate::{
     catalog::{Catalogs, ColumnKind, Entry, Name, Table, TableColumn, View, Watermark},
     changes::Changes,
@@ -38,6 +43,14 @@ type BoxFuture<'a, T> = Pin<Box<dyn Future<Output = T> + Send + 'a>>;
 /// Maximum nesting of views. A view cannot refer to itself when it is created, but later changes to the names
 /// that it reads can form a cycle.
 pub(super) const VIEW_DEPTH_MAX: usize = 64;
+
+/// What a table name can depend on besides the catalogs.
+#[derive(Debug, Clone, Copy, Default)]
+pub(super) struct Surroundings<'a> {
+    pub view_inputs: Option<&'a ViewInputs>,
+    /// The input columns of the view that is being expanded.
+    pub known_columns: Option<&'a InputColumns>,
+}
 
 impl Binder<'_> {
     /// Resolves all table names. Errors for `references` are stored and only reported if the planner requests
@@ -70,7 +83,7 @@ impl Binder<'_> {
         hint: &BTreeMap<String, String>,
     ) -> Result<Arc<dyn TableProvider>, PlanError> {
         let (path, entry) = self.catalogs.get(name)?;
-        match entry {
+        let provider = match entry {
             Entry::Table(table) => {
                 self.table(&path, table, hint).await.map_err(|error| error.at(name.position))
             }
@@ -79,7 +92,8 @@ impl Binder<'_> {
                 Err(name.error(SqlErrorCode::Invalid, message).into())
             }
             Entry::View(view) => self.view(&path, view).await,
-        }
+        };
+        self.as_view_knows(&path, entry, provider?)
     }
 
     async fn table(
@@ -89,9 +103,7 @@ impl Binder<'_> {
         hint: &BTreeMap<String, String>,
     ) -> Result<Arc<dyn TableProvider>, PlanError> {
         let descriptor = table.descriptor(path, hint);
-        if !hint.is_empty() {
-            self.connectors.validate(&descriptor)?;
-        }
+        self.connectors.validate(&descriptor)?;
         let columns: Vec<Column> = descriptor.readable_columns().cloned().collect();
         let mut schema = sql_type::schema(&columns)?;
         let upserts = self.mode == RuntimeMode::Streaming
@@ -142,8 +154,7 @@ impl Binder<'_> {
         table: &Table,
         provider: Arc<dyn TableProvider>,
     ) -> Result<LogicalPlan, PlanError> {
-        let scanned = TableReference::full(&*path.catalog, &*path.database, &*path.table);
-        let scan = LogicalPlanBuilder::scan(scanned, provider_as_source(provider), None)?;
+        let scan = LogicalPlanBuilder::scan(full_name(path), provider_as_source(provider), None)?;
         let exprs = table.columns.iter().map(|declared| match &declared.kind {
             ColumnKind::Computed { expression } => {
                 let expr = self.expression(&declared.name, expression, scan.schema())?;
@@ -186,7 +197,8 @@ impl Binder<'_> {
             current_database: view.database.clone(),
             ..self.catalogs.clone()
         };
-        let inner = Binder { catalogs: &catalogs, view_depth: self.view_depth + 1, ..*self };
+        let mut inner = Binder { catalogs: &catalogs, view_depth: self.view_depth + 1, ..*self };
+        inner.surroundings.known_columns = self.surroundings.view_inputs.and_then(|inputs| inputs.of(view));
         let plan = inner.bind_query(&query).await?;
         let names = view.columns.iter().map(|column| column.name.as_str());
         let exprs: Vec<Expr> = plan
@@ -221,6 +233,10 @@ fn normalized(input: LogicalPlan, keys: &[String]) -> Result<LogicalPlan, PlanEr
     let keys = keys.iter().map(key).collect::<Result<_, PlanError>>()?;
     let node = ChangelogNormalizeNode { keys, input, each: false };
     Ok(LogicalPlan::Extension(Extension { node: Arc::new(node) }))
+}
+
+pub(super) fn full_name(path: &TablePath) -> TableReference {
+    TableReference::full(&*path.catalog, &*path.database, &*path.table)
 }
 
 fn reference(name: &Name) -> TableReference {

@@ -1,5 +1,9 @@
 //! Applies the column changes of `ALTER TABLE ADD | MODIFY | DROP | RENAME` to a table definition.
 
+use sqlparser::{
+    dialect::GenericDialect,
+    tokenizer::{Token, Tokenizer},
+};
 use thalweg_graph::{SqlError, sql_error::SqlErrorCode, table::nearest};
 
 use super::{ColumnKind, Table, TableColumn};
@@ -27,25 +31,29 @@ impl Table {
     }
 
     /// Replaces the definition of the column with the same name, and moves it if `place` specifies a
-    /// position.
-    pub fn modify_column(&mut self, column: TableColumn, place: &ColumnPlace) -> Result<(), SqlError> {
+    /// position. The comment stays unless there is a new one.
+    pub fn modify_column(&mut self, mut column: TableColumn, place: &ColumnPlace) -> Result<(), SqlError> {
         let old = self.position_of(&column.name)?;
-        self.columns.remove(old);
+        column.comment = column.comment.or(self.columns.remove(old).comment);
         let position = self.position_for(place, old)?;
         self.columns.insert(position, column);
         Ok(())
     }
 
-    /// Removes a column. Fails if the primary key, the partitioning, the watermark or a computed column uses
-    /// it.
+    /// Removes a column. Fails if the primary key, the partitioning, the distribution, the watermark or a
+    /// computed column uses it.
     pub fn drop_column(&mut self, name: &str) -> Result<(), SqlError> {
         let position = self.position_of(name)?;
+        if self.in_primary_key(name) {
+            return Err(column_in_use(name, "dropped", "the primary key"));
+        }
         self.check_unused(name, "dropped")?;
         self.columns.remove(position);
         Ok(())
     }
 
-    /// Renames a column. Fails if the new name is taken, or if the column is in use (see `drop_column`).
+    /// Renames a column, also in the primary key. Fails if the new name is taken, or if the column has
+    /// another use (see `drop_column`).
     pub fn rename_column(&mut self, name: &str, to: &str) -> Result<(), SqlError> {
         let position = self.position_of(name)?;
         if self.column(to).is_some() {
@@ -53,6 +61,8 @@ impl Table {
         }
         self.check_unused(name, "renamed")?;
         self.columns[position].name = to.to_owned();
+        let keys = self.primary_key.iter_mut().flat_map(|key| &mut key.columns);
+        keys.filter(|key| *key == name).for_each(|key| *key = to.to_owned());
         Ok(())
     }
 
@@ -77,11 +87,15 @@ impl Table {
     }
 
     fn check_unused(&self, name: &str, action: &str) -> Result<(), SqlError> {
-        let user = if self.in_primary_key(name) {
-            "the primary key"
+        let user = if self.distribution.iter().flat_map(|by| &by.columns).any(|key| key == name) {
+            "the distribution"
         } else if self.partition_keys.iter().any(|key| key == name) {
             "the partitioning"
-        } else if self.watermark.as_ref().is_some_and(|watermark| watermark.column == name) {
+        } else if self
+            .watermark
+            .as_ref()
+            .is_some_and(|watermark| watermark.column == name || mentions(&watermark.expression, name))
+        {
             "the watermark"
         } else if let Some(column) = self.computed_column_using(name) {
             return Err(column_in_use(name, action, &format!("the computed column `{column}`")));
@@ -91,17 +105,24 @@ impl Table {
         Err(column_in_use(name, action, user))
     }
 
-    /// Returns the first computed column whose expression contains `name` as a whole word. The expression is
-    /// not parsed, so a word inside a string literal also matches.
     fn computed_column_using(&self, name: &str) -> Option<&str> {
-        let mentions = |text: &str| {
-            text.split(|c: char| !c.is_alphanumeric() && c != '_' && c != '$').any(|word| word == name)
-        };
         self.columns.iter().find_map(|column| match &column.kind {
-            ColumnKind::Computed { expression } if mentions(expression) => Some(column.name.as_str()),
+            ColumnKind::Computed { expression } if mentions(expression, name) => Some(column.name.as_str()),
             _ => None,
         })
     }
+}
+
+/// Returns whether an expression has `column` as a name that is neither a function's nor a nested field's.
+fn mentions(expression: &str, column: &str) -> bool {
+    let mut tokens =
+        Tokenizer::new(&GenericDialect, &format!("({expression})")).tokenize().unwrap_or_default();
+    tokens.retain(|token| !matches!(token, Token::Whitespace(_)));
+    tokens.windows(3).any(|around| {
+        matches!(&around[1], Token::Word(word) if word.value == column)
+            && around[0] != Token::Period
+            && around[2] != Token::LParen
+    })
 }
 
 fn column_in_use(name: &str, action: &str, user: &str) -> SqlError {

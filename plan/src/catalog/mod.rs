@@ -29,6 +29,10 @@ pub use self::{
 pub const DEFAULT_CATALOG: &str = "default_catalog";
 /// The name of the database that a new session starts in, as in Flink.
 pub const DEFAULT_DATABASE: &str = "default_database";
+/// The name of the first database of a catalog made by `CREATE CATALOG`, as in Flink.
+pub const FIRST_DATABASE: &str = "default";
+/// The catalog option that gives the first database another name.
+pub const DEFAULT_DATABASE_OPTION: &str = "default-database";
 
 /// An object in a database: a table or a view.
 #[derive(Debug, Clone)]
@@ -61,6 +65,13 @@ pub struct Catalog {
     pub comment: Option<String>,
     pub options: BTreeMap<String, String>,
     pub databases: BTreeMap<String, Database>,
+}
+
+impl Catalog {
+    /// Returns the name of the database that `CREATE CATALOG` creates.
+    pub fn first_database(&self) -> &str {
+        self.options.get(DEFAULT_DATABASE_OPTION).map_or(FIRST_DATABASE, String::as_str)
+    }
 }
 
 /// All catalogs of a session.
@@ -98,11 +109,36 @@ impl Catalogs {
             [catalog, database, table] => (catalog.clone(), database.clone(), table),
             _ => return Err(name.error(SqlErrorCode::Invalid, "a name must have one to three parts")),
         };
+        let database = self.without_alias(&catalog, database);
         Ok(TablePath { catalog, database, table: table.clone() })
     }
 
     /// Qualifies a database name with the current catalog, and returns `(catalog, database)`.
     pub fn resolve_database(&self, name: &Name) -> Result<(String, String), SqlError> {
+        let (catalog, database) = self.database_as_written(name)?;
+        let database = self.without_alias(&catalog, database);
+        Ok((catalog, database))
+    }
+
+    /// Returns whether `default_database` is an alias of the catalog's first database. Earlier releases gave
+    /// it that name, and scripts and savepoints still have it.
+    pub(crate) fn has_alias(&self, catalog: &str) -> bool {
+        catalog != DEFAULT_CATALOG
+            && self.catalogs.get(catalog).is_some_and(|catalog| {
+                !catalog.options.contains_key(DEFAULT_DATABASE_OPTION)
+                    && !catalog.databases.contains_key(DEFAULT_DATABASE)
+            })
+    }
+
+    fn without_alias(&self, catalog: &str, database: String) -> String {
+        if database == DEFAULT_DATABASE && self.has_alias(catalog) {
+            FIRST_DATABASE.to_owned()
+        } else {
+            database
+        }
+    }
+
+    pub(crate) fn database_as_written(&self, name: &Name) -> Result<(String, String), SqlError> {
         match &name.parts[..] {
             [database] => Ok((self.current_catalog.clone(), database.clone())),
             [catalog, database] => Ok((catalog.clone(), database.clone())),
@@ -201,7 +237,6 @@ impl Catalogs {
         temporary: bool,
         replace: bool,
     ) -> Result<(), SqlError> {
-        self.get_database(&path.catalog, &path.database)?;
         let existing = if temporary { self.temporary.get(&path) } else { self.permanent(&path) };
         if let Some(existing) = existing.filter(|_| !replace) {
             let message = format!("{} `{path}` exists already", existing.kind());

@@ -3,11 +3,11 @@
 
 use std::{collections::BTreeMap, sync::Arc};
 
-use thalweg_graph::{RuntimeMode, SqlError, sql_error::SqlErrorCode, table::TablePath};
+use thalweg_graph::{SqlError, sql_error::SqlErrorCode, table::TablePath};
 
 use super::{DONE, Outcome, Session};
 use crate::{
-    catalog::{Entry, Name, PrimaryKey, Table, View},
+    catalog::{ColumnKind, Entry, Name, PrimaryKey, Table, View},
     error::PlanError,
     sql::command::{AlterCatalogAction, AlterTable, AlterTableAction, AlterView, AlterViewAction, TablePart},
 };
@@ -23,9 +23,7 @@ impl Session {
         }
         let mut changed = (*table).clone();
         change(&mut changed, alter.action)?;
-        let state = self.state();
-        self.binder(&state, RuntimeMode::Batch).validate_table(&changed)?;
-        self.connectors.validate(&changed.descriptor(&path, &BTreeMap::new()))?;
+        self.check(&changed)?;
         self.replace(path, Entry::Table(Arc::new(changed)))
     }
 
@@ -42,7 +40,8 @@ impl Session {
                     database: self.catalogs.current_database.clone(),
                     comment: view.comment.clone(),
                 };
-                self.replace(path, Entry::View(Arc::new(changed)))
+                let entry = self.view_entry(changed, &query);
+                self.replace(path, entry)
             }
         }
     }
@@ -116,9 +115,10 @@ fn change(table: &mut Table, action: AlterTableAction) -> Result<(), SqlError> {
         }
         AlterTableAction::Add(parts) => parts.into_iter().try_for_each(|part| add(table, part)),
         AlterTableAction::Modify(parts) => parts.into_iter().try_for_each(|part| modify(table, part)),
-        AlterTableAction::DropColumns(names) => names
-            .iter()
-            .try_for_each(|name| table.drop_column(name.last()).map_err(|error| error.at(name.position))),
+        AlterTableAction::DropColumns(names) => drop_columns(table, names),
+        AlterTableAction::AddDistribution(new) => add_once(&mut table.distribution, new, "distribution"),
+        AlterTableAction::ModifyDistribution(new) => replace(&mut table.distribution, new, "distribution"),
+        AlterTableAction::DropDistribution => remove(&mut table.distribution, "distribution"),
         AlterTableAction::DropPrimaryKey => remove(&mut table.primary_key, "primary key"),
         AlterTableAction::DropWatermark => remove(&mut table.watermark, "watermark"),
     }
@@ -144,20 +144,32 @@ fn add(table: &mut Table, part: TablePart) -> Result<(), SqlError> {
 
 fn modify(table: &mut Table, part: TablePart) -> Result<(), SqlError> {
     match part {
-        TablePart::Column { column, position, place, .. } => {
+        TablePart::Column { column, position, place, primary_key } => {
+            if primary_key {
+                table.primary_key = Some(PrimaryKey { name: None, columns: vec![column.name.clone()] });
+            }
             table.modify_column(column, &place).map_err(|error| error.at(position))
         }
         TablePart::PrimaryKey(key, position) => {
-            remove(&mut table.primary_key, "primary key").map_err(|error| error.at(position))?;
-            table.primary_key = Some(key);
-            Ok(())
+            replace(&mut table.primary_key, key, "primary key").map_err(|error| error.at(position))
         }
         TablePart::Watermark(watermark, position) => {
-            remove(&mut table.watermark, "watermark").map_err(|error| error.at(position))?;
-            table.watermark = Some(watermark);
-            Ok(())
+            replace(&mut table.watermark, watermark, "watermark").map_err(|error| error.at(position))
         }
     }
+}
+
+/// Drops the computed columns first, so that the columns which they use can go with them.
+fn drop_columns(table: &mut Table, mut names: Vec<Name>) -> Result<(), SqlError> {
+    names.sort_by_key(|name| {
+        !matches!(table.column(name.last()).map(|column| &column.kind), Some(ColumnKind::Computed { .. }))
+    });
+    names.iter().try_for_each(|name| table.drop_column(name.last()).map_err(|error| error.at(name.position)))
+}
+
+fn replace<T>(slot: &mut Option<T>, value: T, what: &str) -> Result<(), SqlError> {
+    remove(slot, what)?;
+    add_once(slot, value, what)
 }
 
 fn add_once<T>(slot: &mut Option<T>, value: T, what: &str) -> Result<(), SqlError> {

@@ -6,7 +6,7 @@ use thalweg_graph::{RuntimeMode, SqlError, sql_error::SqlErrorCode, table::Colum
 
 use super::{DONE, Outcome, Session};
 use crate::{
-    catalog::{Catalog, DEFAULT_DATABASE, Database, Entry, Name, View},
+    catalog::{Catalog, DEFAULT_DATABASE_OPTION, Database, Entry, FIRST_DATABASE, Name, View},
     error::PlanError,
     sql::command::{CreateCatalog, CreateDatabase, CreateView, Query},
     words::NOT_YET,
@@ -26,10 +26,17 @@ impl Session {
             database: self.catalogs.current_database.clone(),
             comment: create.comment,
         };
-        let entry = Entry::View(Arc::new(view));
+        let entry = self.view_entry(view, &create.query);
         let put = self.catalogs.put(path, entry, create.temporary, false);
         put.map_err(|error| error.at(create.name.position))?;
         Ok(DONE)
+    }
+
+    /// Returns the catalog entry of a new view, and records the columns that its query sees.
+    pub(super) fn view_entry(&mut self, view: View, query: &Query) -> Entry {
+        let view = Arc::new(view);
+        self.view_inputs.record(&view, query, &self.catalogs);
+        Entry::View(view)
     }
 
     /// Binds a view's query and returns its columns, renamed to `names` if that is not empty.
@@ -55,15 +62,20 @@ impl Session {
     }
 
     pub(super) fn create_database(&mut self, create: CreateDatabase) -> Result<Outcome, PlanError> {
-        let (catalog, database) = self.catalogs.resolve_database(&create.name)?;
+        let (catalog, database) = self.catalogs.database_as_written(&create.name)?;
         let at = |error: SqlError| error.at(create.name.position);
         self.catalogs.get_catalog(&catalog).map_err(at)?;
-        if self.catalogs.get_database(&catalog, &database).is_ok() {
+        // Scripts for earlier releases create `default` themselves.
+        let claims_first = database == FIRST_DATABASE && self.catalogs.has_alias(&catalog);
+        if !claims_first && self.catalogs.get_database(&catalog, &database).is_ok() {
             return exists(create.if_not_exists, "database", &create.name);
         }
-        let made = Database { comment: create.comment, options: create.options, ..Database::default() };
         if let Some(catalog) = self.catalogs.catalogs.get_mut(&catalog) {
-            catalog.databases.insert(database, made);
+            if claims_first {
+                catalog.options.insert(DEFAULT_DATABASE_OPTION.to_owned(), database.clone());
+            }
+            let made = catalog.databases.entry(database).or_default();
+            (made.comment, made.options) = (create.comment, create.options);
         }
         Ok(DONE)
     }
@@ -84,9 +96,8 @@ impl Session {
                 return Err(create.name.error(SqlErrorCode::InvalidOption, message).into());
             }
         }
-        let default = create.options.get("default-database").map_or(DEFAULT_DATABASE, String::as_str);
-        let databases = [(default.to_owned(), Database::default())].into();
-        let catalog = Catalog { comment: create.comment, databases, options: create.options.clone() };
+        let mut catalog = Catalog { comment: create.comment, options: create.options, ..Catalog::default() };
+        catalog.databases.insert(catalog.first_database().to_owned(), Database::default());
         self.catalogs.catalogs.insert(name.to_owned(), catalog);
         Ok(DONE)
     }

@@ -38,7 +38,7 @@ impl Session {
             return Ok(Outcome::Job(Box::new(graph)));
         }
         let table = self.declared(&path, &create).await?;
-        self.check(&path, &table)?;
+        self.check(&table)?;
         self.put_table(path, table, &create)?;
         Ok(DONE)
     }
@@ -54,8 +54,10 @@ impl Session {
     /// Returns the new table's path, or `None` if it exists and the statement has `IF NOT EXISTS`.
     fn path_to_create(&self, create: &CreateTable) -> Result<Option<TablePath>, PlanError> {
         let path = self.catalogs.resolve(&create.name)?;
-        let database = self.catalogs.get_database(&path.catalog, &path.database);
-        database.map_err(|error| error.at(create.name.position))?;
+        if !create.temporary {
+            let database = self.catalogs.get_database(&path.catalog, &path.database);
+            database.map_err(|error| error.at(create.name.position))?;
+        }
         Ok((!self.is_taken(&path, create)?).then_some(path))
     }
 
@@ -92,8 +94,9 @@ impl Session {
             let (_, source_table) = self.catalogs.get_table(source)?;
             table = merge_like(table, &source_table, options).map_err(|error| error.at(source.position))?;
         }
-        if table.physical_columns().is_empty() {
-            let inferred = self.connectors.infer_columns(&table.descriptor(path, &BTreeMap::new())).await;
+        let descriptor = table.descriptor(path, &BTreeMap::new());
+        if descriptor.columns.is_empty() && self.connectors.can_infer_columns(&descriptor) {
+            let inferred = self.connectors.infer_columns(&descriptor).await;
             let inferred = inferred.map_err(|error| error.at(create.name.position))?;
             let mut columns = physical(&inferred)?;
             columns.append(&mut table.columns);
@@ -102,11 +105,10 @@ impl Session {
         Ok(table)
     }
 
-    /// Validates the declaration, then the connector options.
-    fn check(&self, path: &TablePath, table: &Table) -> Result<(), PlanError> {
-        let state = self.state();
-        self.binder(&state, RuntimeMode::Batch).validate_table(table)?;
-        Ok(self.connectors.validate(&table.descriptor(path, &BTreeMap::new()))?)
+    /// Validates the declaration. The options are checked when the table is used, because a script may
+    /// declare a table only as a base for `LIKE`, or for a connector that it never needs.
+    pub(super) fn check(&self, table: &Table) -> Result<(), PlanError> {
+        self.binder(&self.state(), RuntimeMode::Batch).validate_table(table)
     }
 
     /// Binds `CREATE TABLE AS`. Returns the table, the insert that fills it and the runtime mode.
@@ -124,7 +126,7 @@ impl Session {
         let plan = reordered(plan, &create.column_names)?;
         let columns = self.binder(state, mode).declared_columns(&plan)?;
         let table = Table { columns: merged(&create.table, &columns)?, ..create.table.clone() };
-        self.check(path, &table)?;
+        self.check(&table)?;
         let plan = in_table_order(plan, &table)?;
         let insert = self.binder(state, mode).bind_fill(path, &table, plan, create.replace)?;
         Ok((table, insert, mode))

@@ -21,7 +21,7 @@ use datafusion::execution::SessionState;
 use thalweg_graph::{JobGraph, JobId, Options, RuntimeMode, SqlError, options, table::TablePath};
 
 use crate::{
-    bind::{Binder, with_position},
+    bind::{Binder, ViewInputs, with_position},
     catalog::Catalogs,
     connect::Connectors,
     deep_stack,
@@ -76,6 +76,7 @@ const DONE: Outcome = Outcome::Ok { message: None };
 pub struct Session {
     connectors: Arc<dyn Connectors>,
     catalogs: Catalogs,
+    view_inputs: ViewInputs,
     /// The options at the start of the session, which `RESET` restores.
     initial: Options,
     options: Options,
@@ -85,7 +86,14 @@ pub struct Session {
 impl Session {
     /// Opens a session with Flink's default catalog and database.
     pub fn new(connectors: Arc<dyn Connectors>, options: Options, target: Target) -> Self {
-        Self { connectors, catalogs: Catalogs::default(), initial: options.clone(), options, target }
+        Self {
+            connectors,
+            catalogs: Catalogs::default(),
+            view_inputs: ViewInputs::default(),
+            initial: options.clone(),
+            options,
+            target,
+        }
     }
 
     /// Overrides `parallelism.default` for the following statements.
@@ -185,7 +193,7 @@ impl Session {
 
     /// Creates a binder. Statements that run no job pass batch mode.
     fn binder<'a>(&'a self, state: &'a SessionState, mode: RuntimeMode) -> Binder<'a> {
-        Binder::new(&self.catalogs, self.connectors.as_ref(), state, mode)
+        Binder::new(&self.catalogs, self.connectors.as_ref(), state, mode).with_view_inputs(&self.view_inputs)
     }
 
     /// Returns the planning target with the current `parallelism.default` applied.

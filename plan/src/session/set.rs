@@ -9,7 +9,7 @@ use thalweg_graph::{
 
 use super::{DONE, Outcome, Rows, Session};
 use crate::{
-    catalog::{DEFAULT_DATABASE, Name},
+    catalog::{DEFAULT_CATALOG, DEFAULT_DATABASE, Name},
     error::PlanError,
     functions::zone::Zone,
     sql::command::Setting,
@@ -55,8 +55,11 @@ impl Session {
 
     pub(super) fn use_catalog(&mut self, name: &Name) -> Result<Outcome, SqlError> {
         let catalog = self.catalogs.get_catalog(name.last()).map_err(|error| error.at(name.position))?;
-        let default = catalog.databases.contains_key(DEFAULT_DATABASE).then(|| DEFAULT_DATABASE.to_owned());
-        self.catalogs.current_database = default;
+        if name.last() == self.catalogs.current_catalog && self.catalogs.current_database.is_some() {
+            return Ok(DONE);
+        }
+        let first = if name.last() == DEFAULT_CATALOG { DEFAULT_DATABASE } else { catalog.first_database() };
+        self.catalogs.current_database = catalog.databases.contains_key(first).then(|| first.to_owned());
         self.catalogs.current_catalog = name.last().to_owned();
         Ok(DONE)
     }

@@ -7,7 +7,9 @@ use sqlparser::ast;
 use thalweg_graph::{JobId, sql_error::Position};
 
 use super::hint::Hints;
-use crate::catalog::{ColumnPlace, LikeOption, Name, PrimaryKey, Table, TableColumn, Watermark};
+use crate::catalog::{
+    ColumnPlace, Distribution, LikeOption, Name, PrimaryKey, Table, TableColumn, Watermark,
+};
 
 /// How `STOP JOB` ends a job.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -202,6 +204,9 @@ pub enum AlterTableAction {
     /// `DROP PRIMARY KEY` or `DROP CONSTRAINT`.
     DropPrimaryKey,
     DropWatermark,
+    AddDistribution(Distribution),
+    ModifyDistribution(Distribution),
+    DropDistribution,
 }
 
 /// One element of a table definition, with its source position.

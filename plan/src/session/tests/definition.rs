@@ -96,7 +96,10 @@ async fn columns_options_and_keys_change() {
         ("ALTER TABLE renamed ADD id INT", "column `id` exists already"),
         ("ALTER TABLE renamed RENAME prise TO x", "column `prise` does not exist: did you mean `price`?"),
         ("ALTER TABLE renamed ADD PRIMARY KEY (id) NOT ENFORCED", "the table has a primary key already"),
-        ("ALTER TABLE renamed SET ('pth' = '/')", "option `pth` is not known: did you mean `path`?"),
+        (
+            "ALTER TABLE renamed SET ('pth' = '/'); SELECT * FROM renamed",
+            "option `pth` is not known: did you mean `path`?",
+        ),
     ] {
         let error = error_of(&mut session, script).await;
         assert!(error.message.starts_with(expected) && error.position.is_some(), "{script}\n  {error}");

@@ -98,9 +98,9 @@ async fn unknown_names_get_a_suggestion() {
             "line 1, column 43: column `id` is in more than one table",
         ),
         (
-            "CREATE TABLE t (a INT) WITH ('conector' = 'print')",
+            "CREATE TABLE u (a INT) WITH ('conector' = 'print');\nSELECT * FROM u",
             SqlErrorCode::InvalidOption,
-            "line 1, column 30: option `conector` is not known: did you mean `connector`?",
+            "line 2, column 15: option `conector` is not known: did you mean `connector`?",
         ),
         (
             "CREATE TABLE t (a INT, b AS aa + 1)",

@@ -57,7 +57,7 @@ async fn batch_mode_rejects_an_unbounded_table() {
         "table `default_catalog.default_database.endless` is unbounded, but `execution.runtime-mode` is `BATCH`: set it to \
          `STREAMING` or `AUTOMATIC`, or bound the table with its options"
     );
-    let error = error_of(&mut session, "SET 'execution.runtime-mode' = 'FAST'; SELECT id FROM ended").await;
+    let error = error_of(&mut session, "SET 'execution.runtime-mode' = 'FAST'").await;
     assert!(error.message.contains("expected `AUTOMATIC`, `BATCH` or `STREAMING`"), "{}", error.message);
 }
 

@@ -3,11 +3,8 @@
 use sqlparser::tokenizer::Token;
 
 use super::{Parsed, StatementParser};
-use crate::{
-    sql::command::{
-        AlterCatalogAction, AlterTable, AlterTableAction, AlterView, AlterViewAction, Command, TablePart,
-    },
-    words::not_yet,
+use crate::sql::command::{
+    AlterCatalogAction, AlterTable, AlterTableAction, AlterView, AlterViewAction, Command, TablePart,
 };
 
 impl StatementParser<'_> {
@@ -53,11 +50,14 @@ impl StatementParser<'_> {
         if self.take(&["RESET"]) {
             return Ok(AlterTableAction::Reset(self.keys()?));
         }
-        for word in ["PARTITION", "DISTRIBUTION"] {
-            if self.peek(&["ADD", word]) || self.peek(&["DROP", word]) || self.peek(&["MODIFY", word]) {
-                let what = format!("`ALTER TABLE ... {word}`");
-                return Err(not_yet(&what, self.parser.peek_token_ref()));
-            }
+        if self.take(&["ADD", "DISTRIBUTION"]) {
+            return Ok(AlterTableAction::AddDistribution(self.distribution()?));
+        }
+        if self.take(&["MODIFY", "DISTRIBUTION"]) {
+            return Ok(AlterTableAction::ModifyDistribution(self.distribution()?));
+        }
+        if self.take(&["DROP", "DISTRIBUTION"]) {
+            return Ok(AlterTableAction::DropDistribution);
         }
         if self.take(&["ADD"]) {
             return Ok(AlterTableAction::Add(self.one_or_more_parts()?));

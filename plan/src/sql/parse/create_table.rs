@@ -33,7 +33,9 @@ impl StatementParser<'_> {
             }
         }
         create.table.comment = self.comment()?;
-        create.table.distribution = self.distribution()?;
+        if self.take(&["DISTRIBUTED"]) {
+            create.table.distribution = Some(self.distribution()?);
+        }
         if self.take(&["PARTITIONED", "BY"]) {
             create.table.partition_keys = last_parts(self.identifiers()?);
         }
@@ -54,10 +56,8 @@ impl StatementParser<'_> {
             && matches!(after, Token::Comma | Token::RParen)
     }
 
-    fn distribution(&mut self) -> Parsed<Option<Distribution>> {
-        if !self.take(&["DISTRIBUTED"]) {
-            return Ok(None);
-        }
+    /// Parses `[BY [HASH | RANGE] (columns)] [INTO n BUCKETS]`.
+    pub(super) fn distribution(&mut self) -> Parsed<Distribution> {
         let mut distribution = Distribution::default();
         if self.take(&["BY"]) {
             distribution.algorithm = take_one_of(&mut self.parser, &["HASH", "RANGE"]).map(str::to_owned);
@@ -68,9 +68,9 @@ impl StatementParser<'_> {
             self.expect(&["BUCKETS"])?;
         }
         if distribution == Distribution::default() {
-            return self.expected("`BY` or `INTO` after `DISTRIBUTED`");
+            return self.expected("`BY` or `INTO`");
         }
-        Ok(Some(distribution))
+        Ok(distribution)
     }
 
     fn like_or_as(&mut self, create: &mut CreateTable) -> Parsed<()> {
