@@ -1,9 +1,15 @@
 //! Prints one JSON object per line, with SQL-style timestamps, explicit nulls, and decimals as numbers.
 
-use std::io::{self, Write};
+use std::{
+    collections::HashSet,
+    io::{self, Write},
+    sync::Arc,
+};
 
 use arrow::{
     array::RecordBatch,
+    datatypes::Schema,
+    error::ArrowError,
     json::{WriterBuilder, writer::LineDelimited},
 };
 
@@ -13,23 +19,54 @@ pub fn write(batch: &RecordBatch, out: &mut impl Write) -> io::Result<()> {
         .with_timestamp_format("%Y-%m-%d %H:%M:%S%.f".to_owned())
         .with_timestamp_tz_format("%Y-%m-%d %H:%M:%S%.fZ".to_owned())
         .build::<_, LineDelimited>(out);
-    writer.write(batch).and_then(|()| writer.finish()).map_err(io_error)
+    let batch = with_unique_names(batch).map_err(io_error)?;
+    writer.write(&batch).and_then(|()| writer.finish()).map_err(io_error)
 }
 
-fn io_error(error: arrow::error::ArrowError) -> io::Error {
+/// Numbers repeated column names as Flink does (`id`, `id0`), because readers of JSON keep only one value of
+/// a repeated key.
+fn with_unique_names(batch: &RecordBatch) -> Result<RecordBatch, ArrowError> {
+    let fields = batch.schema_ref().fields();
+    let mut taken: HashSet<String> = fields.iter().map(|field| field.name().clone()).collect();
+    if taken.len() == fields.len() {
+        return Ok(batch.clone());
+    }
+    let mut seen = HashSet::new();
+    let renamed = fields.iter().map(|field| {
+        if seen.insert(field.name()) {
+            return Arc::clone(field);
+        }
+        let mut numbered = (0..fields.len()).map(|number| format!("{}{number}", field.name()));
+        let name = numbered.find(|name| taken.insert(name.clone()));
+        Arc::new(
+            field.as_ref().clone().with_name(name.expect("fewer names are taken than there are columns")),
+        )
+    });
+    RecordBatch::try_new(Arc::new(Schema::new(renamed.collect::<Vec<_>>())), batch.columns().to_vec())
+}
+
+fn io_error(error: ArrowError) -> io::Error {
     match error {
-        arrow::error::ArrowError::IoError(_, source) => source,
+        ArrowError::IoError(_, source) => source,
         other => io::Error::other(other),
     }
 }
 
 #[cfg(test)]
 mod tests {
-    use std::sync::Arc;
-
     use arrow::array::{ArrayRef, Decimal128Array, StringArray, TimestampMillisecondArray};
 
     use super::*;
+
+    #[test]
+    fn repeated_names_get_the_first_free_number() {
+        let columns = [("a", "w"), ("a", "x"), ("a0", "y"), ("a", "z")];
+        let columns =
+            columns.map(|(name, value)| (name, Arc::new(StringArray::from(vec![value])) as ArrayRef));
+        let mut out = Vec::new();
+        write(&RecordBatch::try_from_iter(columns).unwrap(), &mut out).unwrap();
+        assert_eq!(String::from_utf8(out).unwrap().trim_end(), r#"{"a":"w","a1":"x","a0":"y","a2":"z"}"#);
+    }
 
     #[test]
     fn one_object_a_line() {
