@@ -22,6 +22,8 @@ use crate::{
     rows::Rows,
 };
 
+mod analyze;
+
 /// A SQL session together with the backend that runs its jobs.
 pub struct Client {
     session: Session,
@@ -81,6 +83,9 @@ impl Client {
             let is_query = statement.kind() == StatementKind::Query;
             let started = self.backend.start(&mut self.session, statement).await?;
             return Ok(started.map_or(Execution::Done(None), |job| Execution::Job { job, is_query }));
+        }
+        if let Some(analysis) = self.session.analysis(statement)? {
+            return self.analyze(statement, &analysis).await;
         }
         let outcome = self.session.execute(statement, job_id::random()).await?;
         Ok(match outcome {

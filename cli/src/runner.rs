@@ -18,7 +18,7 @@ use thalweg_graph::{
     JobId, Options,
     options::{self, ResultMode},
 };
-use thalweg_plan::{Session, Statement, StatementKind, session_config::session_zone};
+use thalweg_plan::{Session, Statement, session_config::session_zone};
 use thalweg_scheduler::JobProgress;
 use tokio::time::sleep;
 
@@ -133,7 +133,7 @@ impl Runner {
                 let started = self.interactive.then_some(started);
                 self.follower.print_query(job, self.format, self.client.session().options(), started).await?;
             }
-            Execution::Job { job, is_query: false } => self.run_insert(job, statement.kind()).await?,
+            Execution::Job { job, is_query: false } => self.run_insert(job, statement).await?,
             Execution::Quit => return Ok(Next::Quit),
             Execution::Clear => self.clear_screen()?,
             Execution::Help(text) => eprintln!("{text}"),
@@ -141,10 +141,9 @@ impl Runner {
         Ok(Next::Continue)
     }
 
-    async fn run_insert(&mut self, job: JobId, kind: StatementKind) -> Result<()> {
+    async fn run_insert(&mut self, job: JobId, statement: &Statement) -> Result<()> {
         eprintln!("[INFO] SQL update statement has been successfully submitted:\nJob ID: {job}");
-        let wait =
-            self.client.session().options().get(&options::DML_SYNC)? || kind == StatementKind::CreateTableAs;
+        let wait = self.client.session().options().get(&options::DML_SYNC)? || statement.is_synchronous();
         if wait {
             self.follower.follow(job).await?;
             eprintln!("[INFO] Complete execution of the SQL update statement.");

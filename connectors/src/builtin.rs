@@ -33,6 +33,7 @@ use thalweg_plan::{
     changes::Changes,
     connect::{Connectors, FileRange, LookupKind, cannot_look_up},
     exec::{ConnectorScan, OpenSource},
+    mutation::{Granularity, Partition},
     sql_type,
 };
 use tokio::{runtime::Handle, time::timeout};
@@ -42,7 +43,7 @@ use crate::{
     datagen::{self, Datagen, DatagenTable},
     error::{Error, Result},
     file_system::{BlockHosts, block_locations::hosts_of_range, registry::FileSystems, retry::Patience},
-    filesystem::{self, options::FilesystemOptions, sink::target::Target, table::FilesystemTable},
+    filesystem::{self, options::FilesystemOptions, sink::target::Target, table::FilesystemTable, table_folder::TableFolder},
     format::parquet,
     jdbc::{self, JdbcLookup, JdbcTable},
     kafka::{self, KafkaTable},
@@ -326,6 +327,18 @@ impl Connectors for BuiltinConnectors {
             "print" | "blackhole" => Ok(Changes::All),
             _ => Ok(Changes::Append),
         }
+    }
+
+    fn granularity(&self, table: &TableDescriptor) -> Option<Granularity> {
+        match table.connector() {
+            "jdbc" => Some(Granularity::Row),
+            "filesystem" => Some(Granularity::Partition),
+            _ => None,
+        }
+    }
+
+    async fn partitions(&self, table: &TableDescriptor) -> Result<Vec<Partition>, SqlError> {
+        Ok(TableFolder::of(&self.file_systems, table)?.partitions().await?)
     }
 
     async fn locate(&self, ranges: &[FileRange]) -> Vec<Vec<String>> {

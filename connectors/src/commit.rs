@@ -8,7 +8,7 @@ use thalweg_graph::{
 };
 
 pub use crate::writer::CommitOutcome;
-use crate::{builtin::BuiltinConnectors, error::Result, filesystem, kafka};
+use crate::{builtin::BuiltinConnectors, error::Result, filesystem, kafka, mutation::MutationSink};
 
 /// Commits the output of the finished attempts at the end of a job.
 pub async fn commit(
@@ -17,6 +17,9 @@ pub async fn commit(
     sink: &SinkDescriptor,
     committables: &[Committable],
 ) -> Result<CommitOutcome> {
+    if let Some(mutation) = MutationSink::of(sink) {
+        return mutation.commit(connectors, job, committables).await;
+    }
     match sink.table.connector() {
         "filesystem" => {
             filesystem::sink::commit::commit(connectors.file_systems(), job, sink, committables).await
@@ -57,6 +60,9 @@ pub async fn withdraw(
 
 /// Discards all uncommitted output that the job's attempts wrote to the sink.
 pub async fn abort(connectors: &BuiltinConnectors, job: JobId, sink: &SinkDescriptor) -> Result<()> {
+    if let Some(mutation) = MutationSink::of(sink) {
+        return mutation.abort(connectors, job).await;
+    }
     match sink.table.connector() {
         "filesystem" => filesystem::sink::commit::abort(connectors.file_systems(), job, sink).await,
         "kafka" | "upsert-kafka" => kafka::sink::abort(job, sink).await,

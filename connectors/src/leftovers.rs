@@ -5,7 +5,9 @@
 
 use thalweg_graph::{Attempt, table::SinkDescriptor};
 
-use crate::{builtin::BuiltinConnectors, checkpoint_storage, error::Result, filesystem};
+use crate::{
+    builtin::BuiltinConnectors, checkpoint_storage, error::Result, filesystem, mutation::MutationSink,
+};
 
 /// Deletes a job's checkpoint directory, unless it holds a completed checkpoint.
 ///
@@ -25,7 +27,10 @@ pub async fn remove_staged(
     attempt: Attempt,
 ) -> Result<()> {
     match sink.table.connector() {
-        "filesystem" => filesystem::sink::leftovers::remove(connectors.file_systems(), sink, attempt).await,
+        // The writers of a mutation stage no files.
+        "filesystem" if MutationSink::of(sink).is_none() => {
+            filesystem::sink::leftovers::remove(connectors.file_systems(), sink, attempt).await
+        }
         // A Kafka writer aborts its own transaction when it stops.
         _ => Ok(()),
     }

@@ -28,6 +28,7 @@ pub mod print;
 pub mod blackhole;
 pub mod builtin;
 mod not_null;
+mod mutation;
 pub mod sink;
 pub mod commit;
 pub mod leftovers;

@@ -13,6 +13,7 @@ use crate::{
     filesystem::sink::{target::Target, writer::FilesystemWriter},
     format::options::with_session_zone,
     jdbc, kafka,
+    mutation::MutationSink,
     not_null::{NotNullColumns, NotNullWriter},
     options::TableOptions,
     print::Print,
@@ -46,9 +47,27 @@ pub async fn open_in_stream(
     partition: u32,
     stream: Option<StreamSink>,
 ) -> Result<Box<dyn SinkWriter>> {
-    let options = TableOptions(&sink.table.options);
     let not_null = NotNullColumns::of(&sink.table, &schema);
-    let writer: Box<dyn SinkWriter> = match sink.table.connector() {
+    let writer = match MutationSink::of(sink) {
+        Some(mutation) => mutation.open(connectors, attempt.job, &schema).await?,
+        None => open_for_insert(connectors, sink, schema, attempt, partition, stream).await?,
+    };
+    Ok(match not_null.is_empty() {
+        true => writer,
+        false => Box::new(NotNullWriter { columns: not_null, writer }),
+    })
+}
+
+async fn open_for_insert(
+    connectors: &BuiltinConnectors,
+    sink: &SinkDescriptor,
+    schema: SchemaRef,
+    attempt: Attempt,
+    partition: u32,
+    stream: Option<StreamSink>,
+) -> Result<Box<dyn SinkWriter>> {
+    let options = TableOptions(&sink.table.options);
+    Ok(match sink.table.connector() {
         "print" => Box::new(Print::new(options, partition)),
         "blackhole" => Box::new(Blackhole::new(options)),
         "filesystem" => {
@@ -64,9 +83,5 @@ pub async fn open_in_stream(
         "kafka" | "upsert-kafka" => kafka::sink::open(sink, attempt, partition).await?,
         "jdbc" => jdbc::sink::open(sink, &schema).await?,
         other => return Err(unknown_connector(other)),
-    };
-    Ok(match not_null.is_empty() {
-        true => writer,
-        false => Box::new(NotNullWriter { columns: not_null, writer }),
     })
 }

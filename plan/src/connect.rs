@@ -19,7 +19,11 @@ use thalweg_graph::{
     table::{Column, SinkDescriptor, TableDescriptor},
 };
 
-use crate::{changes::Changes, locality::BlockHosts};
+use crate::{
+    changes::Changes,
+    locality::BlockHosts,
+    mutation::{Granularity, Partition},
+};
 
 /// A byte range within one file.
 #[derive(Debug, Clone, PartialEq, Eq, Hash)]
@@ -96,6 +100,16 @@ pub trait Connectors: Debug + Send + Sync {
     /// Returns the changelog mode that the sink accepts.
     fn sink_changes(&self, _sink: &SinkDescriptor) -> Result<Changes, SqlError> {
         Ok(Changes::Append)
+    }
+
+    /// Returns what `DELETE` and other mutations can change in the table, or `None` if it supports none.
+    fn granularity(&self, _table: &TableDescriptor) -> Option<Granularity> {
+        None
+    }
+
+    /// Lists the partitions of a table with [`Granularity::Partition`], sorted by name.
+    async fn partitions(&self, _table: &TableDescriptor) -> Result<Vec<Partition>, SqlError> {
+        Ok(Vec::new())
     }
 
     /// Returns, for each range, the hosts that store it locally. A list is empty if there is no locality

@@ -16,6 +16,7 @@ mod bare_expr;
 pub mod sql_type;
 pub mod changes;
 pub mod locality;
+pub mod mutation;
 pub mod connect;
 pub mod error;
 pub mod functions;

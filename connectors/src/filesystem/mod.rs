@@ -15,3 +15,5 @@ pub mod table;
 pub mod reader;
 pub mod watched;
 pub mod sink;
+pub(crate) mod table_folder;
+pub(crate) mod mutation;

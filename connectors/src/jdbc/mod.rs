@@ -1,8 +1,8 @@
 //! The `jdbc` connector: PostgreSQL tables, with the options of Flink's JDBC connector but no Java.
 //!
 //! `session` connects and `relation` fetches a table's columns. On top of them, `table` and `reader` scan,
-//! `lookup` fetches rows by key, and `sink` writes. `types`, `decode` and `encode` map values to PostgreSQL's
-//! binary wire format.
+//! `lookup` fetches rows by key, `sink` writes, and `mutation` deletes and updates. `types`, `decode` and
+//! `encode` map values to PostgreSQL's binary wire format.
 
 mod url;
 pub mod options;
@@ -17,6 +17,7 @@ mod reader;
 mod table;
 mod lookup;
 pub mod sink;
+pub(crate) mod mutation;
 
 pub use self::{lookup::JdbcLookup, reader::open, table::JdbcTable};
 

@@ -2,10 +2,15 @@
 
 use arrow::datatypes::{DataType, Field};
 use thalweg_graph::table::nearest;
+use thalweg_plan::mutation::ID_COLUMN;
 use tokio_postgres::types::Type;
 
 use super::{options::JdbcOptions, session::Session, types};
 use crate::error::{Error, Result};
+
+/// Identifies one version of a row, with or without a primary key: its table or partition, its place there,
+/// and the transaction that wrote it.
+const ROW_ID: &str = "concat_ws('/', tableoid, ctid, xmin)";
 
 /// A table or view, as the server describes it.
 #[derive(Debug, Clone)]
@@ -26,6 +31,19 @@ impl Relation {
         let columns = described.columns().iter();
         let columns = columns.map(|column| (column.name().to_owned(), column.type_().clone())).collect();
         Ok(Self { name, written: options.table.clone(), columns })
+    }
+
+    /// Fails unless the rows have ids, which those of views and foreign tables do not.
+    pub async fn check_row_ids(&self, session: &Session) -> Result<()> {
+        let sql =
+            "SELECT FROM pg_catalog.pg_class WHERE oid = to_regclass($1::text) AND relkind IN ('r', 'p')";
+        let found = session.client.query_opt(sql, &[&self.name]).await;
+        found.map_err(|error| session.failed("read", error))?.map(drop).ok_or_else(|| {
+            Error::Unsupported(format!(
+                "`{}` is a view or a foreign table in PostgreSQL: DELETE and UPDATE need the table behind it",
+                self.written
+            ))
+        })
     }
 
     /// Finds a column by its exact name, or else in lower case, as PostgreSQL folds unquoted names.
@@ -52,6 +70,9 @@ impl Relation {
     /// Returns the SQL expression that selects a column in its wire type. Fails if the declared type is
     /// incompatible.
     pub fn read(&self, field: &Field) -> Result<String> {
+        if field.name() == ID_COLUMN {
+            return Ok(ROW_ID.to_owned());
+        }
         let (name, column) = self.column(field.name())?;
         if !types::can_read(field.data_type(), column) {
             return Err(Error::SchemaMismatch {
@@ -87,6 +108,17 @@ impl Relation {
             _ => value.to_owned(),
         })
     }
+}
+
+/// Returns the condition that the row of `table` has the id `id`. It lets PostgreSQL fetch rows by place.
+pub fn has_row_id(table: &str, id: &str) -> String {
+    let part = |number: u8| format!("split_part({id}, '/', {number})");
+    format!(
+        "{table}.tableoid = {}::oid AND {table}.ctid = {}::tid AND {table}.xmin::text = {}",
+        part(1),
+        part(2),
+        part(3)
+    )
 }
 
 /// Quotes an identifier, escaping any double quotes in it.

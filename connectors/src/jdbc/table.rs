@@ -14,7 +14,10 @@ use datafusion::{
     physical_plan::ExecutionPlan,
 };
 use thalweg_graph::{SqlError, source::Split, table::TableDescriptor};
-use thalweg_plan::exec::{ConnectorScan, ConnectorSourceExec};
+use thalweg_plan::{
+    exec::{ConnectorScan, ConnectorSourceExec},
+    mutation::ID_COLUMN,
+};
 
 use super::{
     filter,
@@ -50,6 +53,9 @@ impl JdbcTable {
         let relation = Relation::of(&session, &self.options).await?;
         let schema = project_schema(&self.schema, projection)?;
         schema.fields().iter().try_for_each(|field| relation.read(field).map(drop))?;
+        if schema.index_of(ID_COLUMN).is_ok() {
+            relation.check_row_ids(&session).await?;
+        }
         let taken = filter::conditions(filters, &self.schema, &relation)?.unwrap_or_default();
         let splits = self.splits(&relation, partitions)?;
         // Pushed filters are inexact, so a limit applied in the database could return too few rows.

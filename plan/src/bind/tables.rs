@@ -27,13 +27,14 @@ use super::{
     Binder, column,
     context::ResolvedTable,
     relations::HintedTable,
+    statistics::with_statistics,
     view_inputs::{InputColumns, ViewInputs},
 };
 use crate::{
-    catalog::{Catalogs, ColumnKind, Entry, Name, Table, TableColumn, View, Watermark},
+    catalog::{Catalogs, ColumnKind, Entry, Name, Table, TableColumn, TableStatistics, View, Watermark},
     changes::Changes,
     error::PlanError,
-    sql::{self, Command, Source},
+    sql::{self, Command, Source, command::MUTATION_TARGET},
     sql_type,
     stream::{ChangelogNormalizeNode, WatermarkNode, WatermarkOptions},
 };
@@ -50,6 +51,8 @@ pub(super) struct Surroundings<'a> {
     pub view_inputs: Option<&'a ViewInputs>,
     /// The input columns of the view that is being expanded.
     pub known_columns: Option<&'a InputColumns>,
+    /// The table that the query of a mutation reads as `MUTATION_TARGET`.
+    pub target: Option<&'a Arc<dyn TableProvider>>,
 }
 
 impl Binder<'_> {
@@ -82,6 +85,9 @@ impl Binder<'_> {
         name: &Name,
         hint: &BTreeMap<String, String>,
     ) -> Result<Arc<dyn TableProvider>, PlanError> {
+        if let Some(target) = self.surroundings.target.filter(|_| name.parts == [MUTATION_TARGET]) {
+            return Ok(Arc::clone(target));
+        }
         let (path, entry) = self.catalogs.get(name)?;
         let provider = match entry {
             Entry::Table(table) => {
@@ -96,7 +102,7 @@ impl Binder<'_> {
         self.as_view_knows(&path, entry, provider?)
     }
 
-    async fn table(
+    pub(super) async fn table(
         &self,
         path: &TablePath,
         table: &Table,
@@ -113,6 +119,7 @@ impl Binder<'_> {
         }
         let schema = Arc::new(schema);
         let provider = self.connectors.table_provider(&descriptor, schema, self.state).await?;
+        let provider = with_statistics(provider, TableStatistics::of(table)?);
         self.declared().add_table(&provider, columns);
         let watermark = table.watermark.as_ref().filter(|_| self.mode == RuntimeMode::Streaming);
         let is_physical = |column: &TableColumn| matches!(column.kind, ColumnKind::Physical { .. });

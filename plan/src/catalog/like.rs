@@ -2,7 +2,7 @@
 
 use thalweg_graph::{SqlError, sql_error::SqlErrorCode};
 
-use super::{ColumnKind, Table, TableColumn};
+use super::{ColumnKind, Table, TableColumn, statistics::is_statistic};
 
 /// A part of the source table's definition that a `LIKE` option applies to.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -113,6 +113,7 @@ fn merge_options(
         return Err(conflict(&format!("the option `{key}`")));
     }
     let mut merged = source.clone();
+    merged.retain(|key, _| !is_statistic(key));
     merged.extend(declared);
     Ok(merged)
 }

@@ -7,6 +7,7 @@ mod alter;
 mod like;
 mod name;
 mod show_create;
+mod statistics;
 mod table;
 
 use std::{collections::BTreeMap, sync::Arc};
@@ -23,6 +24,11 @@ pub use self::{
     name::Name,
     show_create::{show_create_catalog, show_create_table, show_create_view},
     table::{ColumnKind, Distribution, PrimaryKey, Table, TableColumn, View, Watermark},
+};
+
+pub(crate) use self::{
+    show_create::{literal, quote, quote_path},
+    statistics::{DISTINCT_COUNT, NULL_COUNT, ROW_COUNT, TableStatistics},
 };
 
 /// The name of the catalog that a new session starts in, as in Flink.

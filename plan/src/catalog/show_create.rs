@@ -100,7 +100,7 @@ fn temporary_word(temporary: bool) -> &'static str {
     if temporary { "TEMPORARY " } else { "" }
 }
 
-fn quote(name: &str) -> String {
+pub(crate) fn quote(name: &str) -> String {
     format!("`{}`", name.replace('`', "``"))
 }
 
@@ -108,10 +108,10 @@ fn quote_all(names: &[String]) -> String {
     names.iter().map(|name| quote(name)).collect::<Vec<_>>().join(", ")
 }
 
-fn quote_path(path: &TablePath) -> String {
+pub(crate) fn quote_path(path: &TablePath) -> String {
     [&path.catalog, &path.database, &path.table].map(|part| quote(part)).join(".")
 }
 
-fn literal(text: &str) -> String {
+pub(crate) fn literal(text: &str) -> String {
     format!("'{}'", text.replace('\'', "''"))
 }

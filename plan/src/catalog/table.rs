@@ -4,6 +4,7 @@ use std::collections::BTreeMap;
 
 use thalweg_graph::table::{Column, MetadataColumn, TableDescriptor, TablePath};
 
+use super::statistics::is_statistic;
 use crate::sql_type::SqlType;
 
 /// A table definition, as declared by `CREATE TABLE`.
@@ -128,6 +129,7 @@ impl Table {
     /// declared ones.
     pub fn descriptor(&self, path: &TablePath, hint: &BTreeMap<String, String>) -> TableDescriptor {
         let mut options = self.options.clone();
+        options.retain(|key, _| !is_statistic(key));
         options.extend(hint.iter().map(|(key, value)| (key.clone(), value.clone())));
         // Translate the legacy option names of Flink 1.10 and earlier.
         if let Some(connector) = options.remove("connector.type") {

@@ -6,6 +6,7 @@ use thalweg_graph::{JobGraph, JobId, RuntimeMode, explain, sql_error::SqlErrorCo
 use super::{Outcome, Rows, Session};
 use crate::{
     error::PlanError,
+    mutation::Mutation,
     planner::{Root, RootOutput, changelog_modes, fates, growing},
     sql::command::{Command, Explain, Insert, Query},
 };
@@ -22,6 +23,7 @@ impl Session {
             Command::Query(query) => self.explained_query(query, &state).await?,
             Command::Insert(insert) => self.explained_inserts(std::slice::from_ref(insert), &state).await?,
             Command::StatementSet(inserts) => self.explained_inserts(inserts, &state).await?,
+            Command::Mutate(mutate) => (vec![self.mutation_root(mutate, &state).await?], RuntimeMode::Batch),
             Command::CreateTable(create) => match &create.query {
                 Some(query) => self.explained_query(query, &state).await?,
                 None => (Vec::new(), RuntimeMode::Batch),
@@ -106,7 +108,8 @@ fn plans(
     for root in roots {
         let indent = match &root.output {
             RootOutput::Sink(sink) => {
-                text.push_str(&format!("Sink: {}\n", sink.table.path));
+                let mutation = Mutation::of(sink).map(|(mutation, _)| format!(" ({})", mutation.word()));
+                text.push_str(&format!("Sink: {}{}\n", sink.table.path, mutation.unwrap_or_default()));
                 "  "
             }
             RootOutput::Result { .. } => "",

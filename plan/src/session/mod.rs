@@ -4,6 +4,7 @@
 //! and returned as job graphs for the caller to run.
 
 mod alter;
+mod analyze;
 mod create;
 mod create_table;
 mod describe;
@@ -11,6 +12,7 @@ mod drop;
 mod explain;
 mod help;
 mod job;
+mod mutate;
 mod rows;
 mod set;
 mod show;
@@ -31,6 +33,7 @@ use crate::{
     target::Target,
 };
 
+pub use analyze::Analysis;
 pub use rows::Rows;
 
 /// The result of a statement, or the action that the client must take for it.
@@ -132,6 +135,7 @@ impl Session {
                 Command::Insert(insert) => vec![insert],
                 Command::StatementSet(inserts) => inserts,
                 Command::CreateTable(create) => return self.prepare_table_as(*create).await,
+                Command::Mutate(mutate) => return self.prepare_mutation(&mutate),
                 _ => return Ok(Prepared::Nothing),
             };
             let state = self.state();
@@ -158,6 +162,8 @@ impl Session {
             Command::Query(query) => self.query_job(&query, text, job).await,
             Command::Insert(insert) => self.insert_job(&[insert], text, job).await,
             Command::StatementSet(inserts) => self.insert_job(&inserts, text, job).await,
+            Command::Mutate(mutate) => self.mutation_job(&mutate, text, job).await,
+            Command::Analyze(analyze) => self.check_analyze(&analyze),
             Command::CreateTable(create) => self.create_table(*create, text, job).await,
             Command::CreateView(create) => self.create_view(*create).await,
             Command::CreateDatabase(create) => self.create_database(create),
@@ -172,6 +178,7 @@ impl Session {
             Command::Set(setting) => Ok(self.set(setting)?),
             Command::Reset(key) => Ok(self.reset(key)?),
             Command::Show(show) => Ok(self.show(&show)?),
+            Command::ShowPartitions(name, clause) => self.show_partitions(&name, &clause).await,
             Command::Describe(name) => Ok(self.describe(&name)?),
             Command::DescribeContainer { kind, name, extended } => {
                 Ok(self.describe_container(kind, &name, extended)?)

@@ -67,6 +67,10 @@ pub enum Command {
     Help,
     Clear,
     Quit,
+    Mutate(Mutate),
+    /// `SHOW PARTITIONS t [PARTITION (k = v, ...)]`.
+    ShowPartitions(Name, Vec<PartitionValue>),
+    Analyze(Analyze),
 }
 
 /// A query with its hints.
@@ -98,6 +102,53 @@ pub struct Insert {
 pub struct PartitionValue {
     pub column: Name,
     pub value: Option<ast::Expr>,
+}
+
+/// The name by which the query of a `DELETE` or `UPDATE` reads its target, with the target's hidden id column.
+pub(crate) const MUTATION_TARGET: &str = "$target";
+
+/// A statement that changes what a table holds. See [`crate::mutation`].
+#[derive(Debug)]
+pub struct Mutate {
+    pub target: Name,
+    /// `ALTER TABLE IF EXISTS`.
+    pub if_exists: bool,
+    /// The options of an `OPTIONS` hint on the target table.
+    pub hint: BTreeMap<String, String>,
+    pub action: MutateAction,
+}
+
+/// The change that a [`Mutate`] statement makes.
+#[derive(Debug)]
+pub enum MutateAction {
+    Truncate,
+    /// `DELETE`. The query selects the ids of the rows.
+    Delete {
+        query: Query,
+        has_condition: bool,
+    },
+    /// `UPDATE`. The query selects the id of each row, then the new values of `columns`.
+    Update {
+        query: Query,
+        columns: Vec<Name>,
+    },
+    AddPartitions {
+        partitions: Vec<Vec<PartitionValue>>,
+        if_not_exists: bool,
+    },
+    DropPartitions {
+        partitions: Vec<Vec<PartitionValue>>,
+        if_exists: bool,
+    },
+}
+
+/// An `ANALYZE TABLE` statement.
+#[derive(Debug)]
+pub struct Analyze {
+    pub table: Name,
+    pub partition: Vec<PartitionValue>,
+    /// The columns after `FOR COLUMNS`. `None` is `FOR ALL COLUMNS`.
+    pub columns: Option<Vec<Name>>,
 }
 
 /// A `CREATE TABLE` statement, including the `LIKE`, `AS` (CTAS) and `REPLACE` forms.

@@ -27,7 +27,7 @@ pub const SCRIPT_BYTES_MAX: usize = 16 << 20;
 pub enum StatementKind {
     /// Starts a job that returns rows to the client.
     Query,
-    /// Starts a job that writes one table.
+    /// Starts a job that writes or mutates one table.
     Insert,
     /// Starts one job that writes several tables.
     StatementSet,
@@ -51,6 +51,7 @@ pub struct Statement {
     range: Range<usize>,
     position: Position,
     kind: StatementKind,
+    is_mutation: bool,
 }
 
 impl Statement {
@@ -67,6 +68,11 @@ impl Statement {
     /// Returns the kind of job that the statement starts, if any.
     pub fn kind(&self) -> StatementKind {
         self.kind
+    }
+
+    /// Returns whether the next statement must wait for this one's job, even if `table.dml-sync` is off.
+    pub fn is_synchronous(&self) -> bool {
+        self.is_mutation || self.kind == StatementKind::CreateTableAs
     }
 
     /// Parses the statement again. Only the text is stored, because the ASTs of a long script would use far
@@ -110,13 +116,14 @@ fn check(script: &Arc<str>, StatementSpan { range, position }: StatementSpan) ->
         return Err(SqlError::new(SqlErrorCode::Invalid, message).at(position));
     }
     let command = parse(Source { text: &script[range.clone()], start: position })?;
-    Ok(Statement { script: Arc::clone(script), range, position, kind: kind_of(&command) })
+    let is_mutation = matches!(command, Command::Mutate(_));
+    Ok(Statement { script: Arc::clone(script), range, position, kind: kind_of(&command), is_mutation })
 }
 
 fn kind_of(command: &Command) -> StatementKind {
     match command {
         Command::Query(_) => StatementKind::Query,
-        Command::Insert(_) => StatementKind::Insert,
+        Command::Insert(_) | Command::Mutate(_) => StatementKind::Insert,
         Command::StatementSet(_) => StatementKind::StatementSet,
         Command::CreateTable(create) if create.query.is_some() => StatementKind::CreateTableAs,
         _ => StatementKind::Other,

@@ -4,7 +4,7 @@
 //! A task calls `writer`, which passes rows to `buffer`. Each flush compacts them in `changes` and runs the
 //! statements in `target`.
 
-mod target;
+pub(super) mod target;
 mod changes;
 mod buffer;
 mod writer;

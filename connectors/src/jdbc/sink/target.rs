@@ -62,11 +62,13 @@ impl Target {
     }
 }
 
-fn columns(rows: &RecordBatch) -> Result<Vec<Column>> {
+/// Encodes each column as an array.
+pub fn columns(rows: &RecordBatch) -> Result<Vec<Column>> {
     rows.columns().iter().map(Column::of).collect()
 }
 
-fn parameters(columns: &[Column]) -> Vec<&(dyn ToSql + Sync)> {
+/// Borrows encoded columns as the parameters of a statement.
+pub fn parameters(columns: &[Column]) -> Vec<&(dyn ToSql + Sync)> {
     columns.iter().map(|column| column as _).collect()
 }
 
@@ -77,7 +79,7 @@ async fn prepared(session: &Session, sql: &str) -> Result<Statement> {
 }
 
 /// Builds a row source such as `unnest($1::int8[], $2::text[]) AS r (c0, c1)`.
-fn rows(schema: &SchemaRef, columns: &[usize]) -> Result<String> {
+pub fn rows(schema: &SchemaRef, columns: &[usize]) -> Result<String> {
     let mut arrays = Vec::with_capacity(columns.len());
     for (position, column) in columns.iter().enumerate() {
         let field = schema.field(*column);

@@ -176,7 +176,7 @@ fn not_writable(table: &Table, writable: &[(String, SqlType, bool)], column: &Na
     column.error(SqlErrorCode::UnknownColumn, format!("column `{name}` does not exist{suggestion}"))
 }
 
-fn static_partition(
+pub(super) fn static_partition(
     path: &TablePath,
     table: &Table,
     clause: &[PartitionValue],

@@ -4,7 +4,7 @@ use sqlparser::tokenizer::Token;
 
 use super::{Parsed, StatementParser};
 use crate::sql::command::{
-    AlterCatalogAction, AlterTable, AlterTableAction, AlterView, AlterViewAction, Command, TablePart,
+    AlterCatalogAction, AlterTable, AlterTableAction, AlterView, AlterViewAction, Command, Mutate, TablePart,
 };
 
 impl StatementParser<'_> {
@@ -13,6 +13,14 @@ impl StatementParser<'_> {
         if self.take(&["TABLE"]) {
             let if_exists = self.if_exists();
             let name = self.name()?;
+            if let Some(action) = self.alter_partitions()? {
+                return Ok(Command::Mutate(Mutate {
+                    target: name,
+                    if_exists,
+                    hint: Default::default(),
+                    action,
+                }));
+            }
             return Ok(Command::AlterTable(AlterTable {
                 name,
                 if_exists,

@@ -61,7 +61,7 @@ impl StatementParser<'_> {
             self.command()?
         };
         let is_planned = match &command {
-            Command::Query(_) | Command::Insert(_) | Command::StatementSet(_) => true,
+            Command::Query(_) | Command::Insert(_) | Command::StatementSet(_) | Command::Mutate(_) => true,
             Command::CreateTable(create) => create.query.is_some(),
             _ => false,
         };

@@ -1,5 +1,7 @@
 //! Parses `INSERT {INTO | OVERWRITE} t [/*+ OPTIONS(..) */] [PARTITION (k = v, ..)] [(columns)] query`.
 
+use std::collections::BTreeMap;
+
 use sqlparser::tokenizer::Token;
 
 use super::{Parsed, StatementParser};
@@ -20,9 +22,8 @@ impl StatementParser<'_> {
         }
         self.take(&["TABLE"]);
         let target = self.name()?;
-        let last_word = self.parser.get_current_token().span.start;
-        let hint = self.hints.options.remove(&last_word).map(|hint| hint.options).unwrap_or_default();
-        let partition = if self.take(&["PARTITION"]) { self.partition()? } else { Vec::new() };
+        let hint = self.target_hint();
+        let partition = self.optional_partition()?;
         let columns = if self.at_column_list() { Some(self.identifiers()?) } else { None };
         let query = self.query()?;
         Ok(Insert { target, overwrite, hint, partition, columns, query })
@@ -37,8 +38,19 @@ impl StatementParser<'_> {
             && matches!(after, Token::Comma | Token::RParen)
     }
 
-    /// Parses the `(k = v, ...)` list of a `PARTITION` clause.
-    fn partition(&mut self) -> Parsed<Vec<PartitionValue>> {
+    /// Claims the `OPTIONS` hint of the table name that was just parsed.
+    pub(super) fn target_hint(&mut self) -> BTreeMap<String, String> {
+        let last_word = self.parser.get_current_token().span.start;
+        self.hints.options.remove(&last_word).map(|hint| hint.options).unwrap_or_default()
+    }
+
+    pub(super) fn optional_partition(&mut self) -> Parsed<Vec<PartitionValue>> {
+        if self.peek(&["PARTITION"]) { self.partition() } else { Ok(Vec::new()) }
+    }
+
+    /// Parses `PARTITION (k = v, ...)`.
+    pub(super) fn partition(&mut self) -> Parsed<Vec<PartitionValue>> {
+        self.expect(&["PARTITION"])?;
         self.list(|parser| {
             let place = position(parser.peek_token_ref());
             let column = Name { parts: vec![parser.parse_identifier()?.value], position: place };

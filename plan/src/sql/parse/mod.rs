@@ -2,11 +2,13 @@
 //! statements. Queries and expressions are delegated to `sqlparser`.
 
 mod alter;
+mod analyze;
 mod column;
 mod create;
 mod create_table;
 mod describe;
 mod insert;
+mod mutate;
 mod query;
 mod set;
 mod show;
@@ -127,6 +129,10 @@ impl StatementParser<'_> {
         match word.value.to_uppercase().as_str() {
             "SELECT" | "WITH" | "VALUES" | "TABLE" => self.query_command(),
             "INSERT" => Ok(Command::Insert(self.insert()?)),
+            "DELETE" => self.delete(),
+            "UPDATE" => self.update(),
+            "TRUNCATE" => self.truncate(),
+            "ANALYZE" => self.analyze(),
             "EXECUTE" => self.execute(),
             "BEGIN" => self.legacy_statement_set(),
             "CREATE" => self.create(),

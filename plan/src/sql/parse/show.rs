@@ -6,6 +6,9 @@ use crate::sql::command::{Command, Show, ShowFilter, ShowKind};
 impl StatementParser<'_> {
     pub(super) fn show(&mut self) -> Parsed<Command> {
         self.expect(&["SHOW"])?;
+        if self.take(&["PARTITIONS"]) {
+            return Ok(Command::ShowPartitions(self.name()?, self.optional_partition()?));
+        }
         for (words, kind) in listings() {
             if self.take(words) {
                 return self.listing(kind);
@@ -21,7 +24,7 @@ impl StatementParser<'_> {
             }
         }
         self.expected(
-            "`CATALOGS`, `DATABASES`, `TABLES`, `VIEWS`, `COLUMNS`, `FUNCTIONS`, `MODULES`, `JOBS`, `CREATE` or `CURRENT` after `SHOW`",
+            "`CATALOGS`, `DATABASES`, `TABLES`, `VIEWS`, `COLUMNS`, `PARTITIONS`, `FUNCTIONS`, `MODULES`, `JOBS`, `CREATE` or `CURRENT` after `SHOW`",
         )
     }
 
