@@ -19,6 +19,9 @@ use tokio_postgres::{
 use super::types::{EPOCH_DAYS, EPOCH_US};
 use crate::error::{Cause, Error, Result};
 
+/// The last microsecond of a day. It stands for `24:00`, which `TIME` lacks, and keeps the order of times.
+const END_OF_DAY_US: i64 = 86_400_000_000 - 1;
+
 /// The undecoded bytes of a value of any type.
 struct Raw<'a>(&'a [u8]);
 
@@ -72,19 +75,26 @@ fn array(data_type: &DataType, values: &[Option<&[u8]>]) -> Result<ArrayRef, Str
         }
         DataType::Utf8View => Arc::new(StringViewArray::from(each(values, text)?)),
         DataType::Utf8 => Arc::new(StringArray::from(each(values, text)?)),
-        DataType::Decimal128(..) => converted(&StringArray::from(each(values, text)?), data_type)?,
+        DataType::Decimal128(..) => converted(&StringArray::from(each(values, finite_number)?), data_type)?,
         DataType::Binary => Arc::new(BinaryArray::from(values.to_vec())),
         DataType::Date32 => Arc::new(Date32Array::from(each(values, |bytes| {
-            i32::from_be_bytes(fixed(bytes)?).checked_add(EPOCH_DAYS).ok_or_else(infinite)
+            let days =
+                Some(i32::from_be_bytes(fixed(bytes)?)).filter(|days| ![i32::MIN, i32::MAX].contains(days));
+            days.and_then(|days| days.checked_add(EPOCH_DAYS)).ok_or_else(infinite)
         })?)),
         DataType::Time32(_) | DataType::Time64(_) => {
-            in_unit(each(values, int8)?, &DataType::Time64(TimeUnit::Microsecond), data_type)?
+            let times = each(values, |bytes| Ok(int8(bytes)?.min(END_OF_DAY_US)))?;
+            in_unit(times, &DataType::Time64(TimeUnit::Microsecond), data_type)?
         }
-        DataType::Timestamp(_, zone) => {
+        DataType::Timestamp(unit, zone) => {
+            // Arrow's cast rounds towards 1970, which would move earlier times forward.
+            let step_us = if *unit == TimeUnit::Millisecond { 1_000 } else { 1 };
             let since_1970 = |bytes| {
                 // `i64::MIN` and `i64::MAX` encode `-infinity` and `infinity`.
                 let since_2000 = Some(int8(bytes)?).filter(|time| ![i64::MIN, i64::MAX].contains(time));
-                since_2000.and_then(|time| time.checked_add(EPOCH_US)).ok_or_else(infinite)
+                since_2000
+                    .and_then(|time| time.checked_add(EPOCH_US - time.rem_euclid(step_us)))
+                    .ok_or_else(infinite)
             };
             let micros = DataType::Timestamp(TimeUnit::Microsecond, zone.clone());
             in_unit(each(values, since_1970)?, &micros, data_type)?
@@ -111,6 +121,15 @@ fn int8(bytes: &[u8]) -> Result<i64, String> {
 
 fn text(bytes: &[u8]) -> Result<&str, String> {
     std::str::from_utf8(bytes).map_err(|_| "a string is not UTF-8".to_owned())
+}
+
+fn finite_number(bytes: &[u8]) -> Result<&str, String> {
+    match text(bytes)? {
+        value @ ("NaN" | "Infinity" | "-Infinity") => {
+            Err(format!("DECIMAL has no `{value}`; cast the column to `float8` in a database view"))
+        }
+        value => Ok(value),
+    }
 }
 
 fn infinite() -> String {
@@ -194,6 +213,20 @@ mod tests {
         assert_eq!(shown(&DataType::Decimal128(6, 2), b"-1234.565"), "-1234.57");
         assert!(array(&DataType::Decimal128(5, 2), &[Some(b"1234.5")]).is_err());
         assert!(array(&DataType::Date32, &[Some(&i32::MAX.to_be_bytes())]).is_err());
+    }
+
+    #[test]
+    fn values_at_the_edges_are_in_range_or_refused() {
+        assert_eq!(
+            shown(&DataType::Time32(TimeUnit::Millisecond), &86_400_000_000i64.to_be_bytes()),
+            "23:59:59.999"
+        );
+        assert_eq!(
+            shown(&DataType::Timestamp(TimeUnit::Millisecond, None), &(-EPOCH_US - 1).to_be_bytes()),
+            "1969-12-31T23:59:59.999"
+        );
+        assert_eq!(array(&DataType::Date32, &[Some(&i32::MIN.to_be_bytes())]).unwrap_err(), infinite());
+        assert!(array(&DataType::Decimal128(5, 2), &[Some(b"NaN")]).unwrap_err().contains("has no `NaN`"));
     }
 
     #[test]

@@ -1,24 +1,42 @@
 //! Filter pushdown: translates filters into PostgreSQL conditions.
 //!
-//! The engine filters the rows again, so a condition may return too many rows but never too few. Strings are
-//! compared only for equality, because their order depends on the database's collation. Times and decimals
-//! are tested only for NULL, because the database may store more precision than is read.
+//! A condition must never return too few rows. Strings are compared only for equality, because their order
+//! depends on the database's collation. Times and decimals are tested only for NULL, because the database may
+//! store more precision than is read.
+
+use std::ops::RangeInclusive;
 
 use arrow::datatypes::{DataType, Schema};
 use datafusion::{
-    common::ScalarValue,
-    logical_expr::{BinaryExpr, Expr, Operator, expr::InList},
+    common::{ScalarValue, tree_node::TreeNode as _},
+    logical_expr::{BinaryExpr, Expr, Operator, TableProviderFilterPushDown, expr::InList},
 };
 
 use super::relation::{Relation, quoted};
 use crate::error::Result;
 
+/// The years 1 to 9999, in days since 1970. PostgreSQL writes other years differently.
+const PLAIN_DATES: RangeInclusive<i32> = -719_162..=2_932_896;
+
 /// Maps a column name to the SQL expression used in comparisons.
 type Compared<'a> = &'a dyn Fn(&str) -> Result<String>;
 
-/// Returns whether the filter can be pushed down.
-pub fn can_push_down(filter: &Expr, schema: &Schema) -> bool {
-    condition(filter, schema, &|name| Ok(quoted(name))).is_ok_and(|condition| condition.is_some())
+/// Returns whether the filter can be pushed down, and whether the engine must evaluate it again.
+pub fn push_down(filter: &Expr, schema: &Schema) -> TableProviderFilterPushDown {
+    match condition(filter, schema, &|name| Ok(quoted(name))) {
+        Ok(Some(_)) if has_padded_string(filter) => TableProviderFilterPushDown::Exact,
+        Ok(Some(_)) => TableProviderFilterPushDown::Inexact,
+        _ => TableProviderFilterPushDown::Unsupported,
+    }
+}
+
+/// Returns whether a string literal ends with a space. Only PostgreSQL knows whether the space counts: for a
+/// `char(n)` column it does not.
+fn has_padded_string(filter: &Expr) -> bool {
+    let is_padded = |expr: &Expr| {
+        expr.as_literal().and_then(|value| value.try_as_str()?).is_some_and(|text| text.ends_with(' '))
+    };
+    filter.exists(|expr| Ok(is_padded(expr))).unwrap_or(false)
 }
 
 /// Joins the supported filters into one SQL condition. Returns `None` if there are none.
@@ -42,18 +60,18 @@ fn condition(filter: &Expr, schema: &Schema, compared: Compared<'_>) -> Result<O
                 (None, Some(found)) => (found, op.swap(), literal(left)),
                 (None, None) => return Ok(None),
             };
-            let (Some(op), Some(value)) = (op.filter(|op| compares_identically(*op, column.1)), value) else {
+            let (Some(op), Some(value)) = (op.filter(|op| can_compare(filter, *op, column.1)), value) else {
                 return Ok(None);
             };
             Some(format!("{} {op} {value}", compared(column.0)?))
         }
-        Expr::InList(InList { expr, list, negated: false }) => {
+        Expr::InList(InList { expr, list, negated }) if !negated || has_padded_string(filter) => {
+            let (op, word) = if *negated { (Operator::NotEq, "NOT IN") } else { (Operator::Eq, "IN") };
             let values: Option<Vec<String>> = list.iter().map(literal).collect();
             let values = values.filter(|values| !values.is_empty());
-            let found =
-                column(expr, schema).filter(|(_, data_type)| compares_identically(Operator::Eq, data_type));
+            let found = column(expr, schema).filter(|(_, data_type)| can_compare(filter, op, data_type));
             let (Some((name, _)), Some(values)) = (found, values) else { return Ok(None) };
-            Some(format!("{} IN ({})", compared(name)?, values.join(", ")))
+            Some(format!("{} {word} ({})", compared(name)?, values.join(", ")))
         }
         Expr::IsNull(expr) => match column(expr, schema) {
             Some((name, _)) => Some(format!("{} IS NULL", compared(name)?)),
@@ -72,14 +90,14 @@ fn column<'a>(expr: &'a Expr, schema: &'a Schema) -> Option<(&'a str, &'a DataTy
     Some((column.name.as_str(), schema.field_with_name(&column.name).ok()?.data_type()))
 }
 
-/// Returns whether PostgreSQL and the engine evaluate this comparison identically.
-fn compares_identically(op: Operator, data_type: &DataType) -> bool {
+/// Returns whether PostgreSQL may evaluate this comparison of a column of `data_type`.
+fn can_compare(comparison: &Expr, op: Operator, data_type: &DataType) -> bool {
     use Operator::{Eq, Gt, GtEq, Lt, LtEq, NotEq};
     match data_type {
         DataType::Int16 | DataType::Int32 | DataType::Int64 | DataType::Date32 => {
             matches!(op, Eq | NotEq | Lt | LtEq | Gt | GtEq)
         }
-        DataType::Utf8View => op == Eq,
+        DataType::Utf8View => op == Eq || op == NotEq && has_padded_string(comparison),
         _ => false,
     }
 }
@@ -94,9 +112,11 @@ fn literal(expr: &Expr) -> Option<String> {
         ScalarValue::Int8(_) | ScalarValue::Int16(_) | ScalarValue::Int32(_) | ScalarValue::Int64(_) => {
             Some(format!("'{value}'::int8"))
         }
-        ScalarValue::Date32(Some(_)) => Some(format!("'{value}'::date")),
+        ScalarValue::Date32(Some(days)) if PLAIN_DATES.contains(days) => Some(format!("'{value}'::date")),
         ScalarValue::Utf8(Some(text)) | ScalarValue::Utf8View(Some(text)) if !text.contains('\0') => {
-            Some(format!("'{}'", text.replace('\'', "''")))
+            // An `E` string reads backslashes alike under any `standard_conforming_strings`.
+            let prefix = if text.contains('\\') { "E" } else { "" };
+            Some(format!("{prefix}'{}'", text.replace('\\', r"\\").replace('\'', "''")))
         }
         _ => None,
     }

@@ -85,6 +85,8 @@ impl Relation {
         }
         let name = quoted(name);
         Ok(match types::wire_type(field.data_type()) {
+            // The cast removes the padding of `char(n)`, which PostgreSQL ignores in comparisons.
+            Some(wire) if *column == Type::BPCHAR => format!("{name}::{wire}"),
             Some(wire) if wire != column.name() && !types::is_text(column) => format!("{name}::{wire}"),
             _ => name,
         })
@@ -102,7 +104,8 @@ impl Relation {
         let (_, column) = self.column(field.name())?;
         Ok(match field.data_type() {
             DataType::Decimal128(..) => format!("{value}::numeric"),
-            _ if types::is_written_as_text(column) => {
+            // Compared with `text`, a `char(n)` column could not use its index.
+            _ if types::is_written_as_text(column) || *column == Type::BPCHAR => {
                 format!("{value}::{}.{}", quoted(column.schema()), quoted(column.name()))
             }
             _ => value.to_owned(),

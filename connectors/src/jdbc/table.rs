@@ -131,11 +131,7 @@ impl TableProvider for JdbcTable {
         &self,
         filters: &[&Expr],
     ) -> DataFusionResult<Vec<TableProviderFilterPushDown>> {
-        let support = |filter: &&Expr| match filter::can_push_down(filter, &self.schema) {
-            true => TableProviderFilterPushDown::Inexact,
-            false => TableProviderFilterPushDown::Unsupported,
-        };
-        Ok(filters.iter().map(support).collect())
+        Ok(filters.iter().map(|filter| filter::push_down(filter, &self.schema)).collect())
     }
 
     async fn scan(

@@ -80,7 +80,7 @@ pub fn can_read(data_type: &DataType, column: &Type) -> bool {
     }
 }
 
-/// Returns whether the type is a string type, which needs no cast.
+/// Returns whether the type is a string type.
 pub fn is_text(column: &Type) -> bool {
     [Type::TEXT, Type::VARCHAR, Type::BPCHAR, Type::NAME].contains(column)
 }

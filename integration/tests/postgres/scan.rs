@@ -26,7 +26,7 @@ async fn every_type_is_read_as_it_was_written() {
         let mut client = place.client().await;
         client.sql(&table("kinds", columns, "")).await.unwrap();
         let rows = client.sql("SELECT * FROM kinds WHERE i4 IS NOT NULL").await.unwrap();
-        let expected = "true,-2,-4,-8,0.5,0.25,123456789012.35,grün,v,c  ,00000000-0000-0000-0000-00000000000a,{\"k\": 1},glad,00ff,\
+        let expected = "true,-2,-4,-8,0.5,0.25,123456789012.35,grün,v,c,00000000-0000-0000-0000-00000000000a,{\"k\": 1},glad,00ff,\
                         1969-12-31,23:59:59.123,1999-12-31T23:59:59.999,2025-12-31T22:00:00Z,[1, , 3],7";
         assert_eq!(text(&rows), expected, "{place}");
         let nulls = client
