@@ -242,6 +242,13 @@ impl Connectors for BuiltinConnectors {
         }
     }
 
+    fn adapt_to_watermark(&self, table: &mut TableDescriptor) {
+        // Subtasks without a new file cannot know how far the directory's event time has come.
+        if table.connector() == "filesystem" && is_watched(table) {
+            table.options.entry("scan.parallelism".to_owned()).or_insert_with(|| "1".to_owned());
+        }
+    }
+
     async fn checkpoint(&self, url: &str) -> Result<Manifest, SqlError> {
         Ok(checkpoint_storage::read(&self.file_systems, url).await?)
     }

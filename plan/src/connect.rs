@@ -62,6 +62,9 @@ pub trait Connectors: Debug + Send + Sync {
         &[]
     }
 
+    /// Adjusts the options of a table that a stream reads with a watermark.
+    fn adapt_to_watermark(&self, _table: &mut TableDescriptor) {}
+
     /// Returns whether the options name data from which columns can be inferred. Any other table without
     /// columns can only be a base for `LIKE`.
     fn can_infer_columns(&self, _table: &TableDescriptor) -> bool {

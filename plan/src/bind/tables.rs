@@ -108,8 +108,12 @@ impl Binder<'_> {
         table: &Table,
         hint: &BTreeMap<String, String>,
     ) -> Result<Arc<dyn TableProvider>, PlanError> {
-        let descriptor = table.descriptor(path, hint);
+        let mut descriptor = table.descriptor(path, hint);
         self.connectors.validate(&descriptor)?;
+        let watermark = table.watermark.as_ref().filter(|_| self.mode == RuntimeMode::Streaming);
+        if watermark.is_some() {
+            self.connectors.adapt_to_watermark(&mut descriptor);
+        }
         let columns: Vec<Column> = descriptor.readable_columns().cloned().collect();
         let mut schema = sql_type::schema(&columns)?;
         let upserts = self.mode == RuntimeMode::Streaming
@@ -121,7 +125,6 @@ impl Binder<'_> {
         let provider = self.connectors.table_provider(&descriptor, schema, self.state).await?;
         let provider = with_statistics(provider, TableStatistics::of(table)?);
         self.declared().add_table(&provider, columns);
-        let watermark = table.watermark.as_ref().filter(|_| self.mode == RuntimeMode::Streaming);
         let is_physical = |column: &TableColumn| matches!(column.kind, ColumnKind::Physical { .. });
         if watermark.is_none() && !upserts && table.columns.iter().all(is_physical) {
             return Ok(provider);
