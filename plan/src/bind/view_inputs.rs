@@ -27,7 +27,7 @@ use crate::{
 pub(super) type InputColumns = BTreeMap<TablePath, Vec<String>>;
 
 /// The input columns of a session's views. An entry follows its view through renames and ends with it.
-#[derive(Debug, Default)]
+#[derive(Debug, Clone, Default)]
 pub(crate) struct ViewInputs(Vec<(Weak<View>, InputColumns)>);
 
 impl ViewInputs {

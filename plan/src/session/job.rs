@@ -11,7 +11,6 @@ use thalweg_graph::{
 use super::{Outcome, Session, set::check_zone};
 use crate::{
     bind::InsertInto,
-    catalog::{DEFAULT_DATABASE, FIRST_DATABASE},
     error::PlanError,
     planner::{PlanRequest, Root, RootOutput, build_job_graph, growing},
     sql::command::{Insert, Query},
@@ -143,8 +142,8 @@ impl Session {
     ) -> Result<JobGraph, PlanError> {
         self.check_options()?;
         let mut late = self.late_root(state, mode)?;
-        if mode == RuntimeMode::Streaming {
-            roots.iter_mut().chain(&mut late).for_each(|root| self.name_as_in_savepoints(root));
+        if self.options.get(&options::LEGACY_STATE)? {
+            roots.iter_mut().chain(&mut late).for_each(|root| self.use_legacy_sink_name(root));
         }
         let request = PlanRequest {
             job,
@@ -159,16 +158,6 @@ impl Session {
             state,
         };
         build_job_graph(request).await
-    }
-
-    /// Savepoints identify a sink by its table's path, and know a catalog's first database by its alias.
-    fn name_as_in_savepoints(&self, root: &mut Root) {
-        if let RootOutput::Sink(sink) = &mut root.output
-            && sink.table.path.database == FIRST_DATABASE
-            && self.catalogs.has_alias(&sink.table.path.catalog)
-        {
-            sink.table.path.database = DEFAULT_DATABASE.to_owned();
-        }
     }
 
     /// Validates initial options, which did not go through the checks of `SET`.

@@ -12,6 +12,7 @@ mod drop;
 mod explain;
 mod help;
 mod job;
+mod legacy_state;
 mod mutate;
 mod rows;
 mod set;
@@ -75,7 +76,7 @@ pub enum Prepared {
 const DONE: Outcome = Outcome::Ok { message: None };
 
 /// The catalogs and options in which a client's statements run.
-#[derive(Debug)]
+#[derive(Debug, Clone)]
 pub struct Session {
     connectors: Arc<dyn Connectors>,
     catalogs: Catalogs,
@@ -114,7 +115,13 @@ impl Session {
     pub async fn execute(&mut self, statement: &Statement, job: JobId) -> Result<Outcome, SqlError> {
         let outcome = deep_stack::run(async {
             let command = statement.command()?;
-            self.run(command, statement.text(), job).await
+            let Some(mut legacy) = self.with_legacy_state(statement, &command).await else {
+                return self.run(command, statement.text(), job).await;
+            };
+            let outcome = legacy.run(command, statement.text(), job).await;
+            // `CREATE TABLE AS` has declared its table in the copy.
+            self.catalogs = legacy.catalogs;
+            outcome
         });
         outcome.await.map_err(|error| with_position(error, statement.source()))
     }
