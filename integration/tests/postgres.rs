@@ -3,6 +3,7 @@
 
 mod scan;
 mod sink;
+mod mutation;
 mod lookup;
 mod restarted;
 mod errors;

@@ -9,6 +9,7 @@ mod compression;
 mod harness;
 mod leftovers;
 mod metadata;
+mod mutation;
 mod overwrite;
 mod read;
 mod rolling;

@@ -74,7 +74,10 @@ async fn invalid_tables_and_records_produce_clear_errors() {
     assert!(error.contains("changelog"), "{error}");
     let error = failure(
         &mut client,
-        &format!("CREATE TABLE typo (n INT) {}", with("said", ", 'scan.startup.mod' = 'x'")),
+        &format!(
+            "CREATE TABLE typo (n INT) {}; SELECT * FROM typo",
+            with("said", ", 'scan.startup.mod' = 'x'")
+        ),
     )
     .await;
     assert!(error.contains("did you mean `scan.startup.mode`"), "{error}");

@@ -122,3 +122,19 @@ async fn explain_shows_the_lookup_settings() {
     let plan = text(&client.sql(&script).await.unwrap());
     assert!(plan.contains("async=[ordered, capacity=1, timeout=180000 ms]"), "{plan}");
 }
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn a_padded_key_is_found() {
+    Postgres::shared()
+        .sql("CREATE TABLE codes (code char(4)); INSERT INTO codes VALUES ('2')")
+        .await
+        .unwrap();
+    for cache in CACHES {
+        let script = format!(
+            "{STREAMING} {} {} SELECT n FROM numbers JOIN codes FOR SYSTEM_TIME AS OF pt ON code = CAST(n AS STRING)",
+            numbers(3, ""),
+            table("codes", "code CHAR(4)", cache)
+        );
+        assert_eq!(text(&Place::Embedded(1).client().await.sql(&script).await.unwrap()), "2", "{cache}");
+    }
+}

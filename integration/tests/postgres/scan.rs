@@ -83,3 +83,30 @@ async fn connections_are_encrypted_as_the_url_says() {
         assert_eq!(text(&rows), is_encrypted, "{mode}");
     }
 }
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn strings_are_compared_as_in_postgres() {
+    let ddl = r"CREATE TABLE padded (id int, c char(4), t text);
+        INSERT INTO padded VALUES (1, 'ab', 'ab'), (2, 'ab ', 'ab '), (3, '', 'a\b'), (4, 'abcd', ''), (5, NULL, NULL)";
+    Postgres::shared().sql(ddl).await.unwrap();
+    let mut client = Place::Embedded(1).client().await;
+    client.sql(&table("padded", "id INT, c CHAR(4), t STRING", "")).await.unwrap();
+    for condition in [
+        "c = 'ab'",
+        "c = 'ab  '",
+        "c <> 'ab'",
+        "c <> 'ab '",
+        "c > 'ab'",
+        "c = ''",
+        "c = t",
+        "c IN ('ab ', 'x', 'y', 'z')",
+        "c NOT IN ('ab ', 'x', 'y', 'z')",
+        "CHAR_LENGTH(c) = 2",
+        "t = 'ab '",
+        r"t = 'a\b'",
+    ] {
+        let query = format!("SELECT id FROM padded WHERE {condition} ORDER BY id");
+        let expected = Postgres::shared().sql(&query).await.unwrap();
+        assert_eq!(text(&client.sql(&query).await.unwrap()), expected, "{condition}");
+    }
+}
