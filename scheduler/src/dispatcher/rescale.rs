@@ -78,8 +78,10 @@ impl Replanner {
             if job == Some(self.job) {
                 script.set_parallelism(self.parallelism);
             }
-            match script.run(index, job.unwrap_or(JobId(0))).await? {
-                StatementOutcome::Job(graph) if job == Some(self.job) => return Ok(*graph),
+            match script.run(index, job.unwrap_or(JobId(0))).await {
+                Ok(StatementOutcome::Job(graph)) if job == Some(self.job) => return Ok(*graph),
+                Err(error) if job.is_none_or(|job| job == self.job) => return Err(error),
+                // An earlier job may have made its own statement invalid, as `DROP PARTITION` does.
                 _ => {}
             }
         }
