@@ -132,10 +132,10 @@ async fn unknown_names_get_a_suggestion() {
         assert_fails(&mut client, place, "SELECT uper(name) FROM good", &["uper", "UPPER"]).await;
         let path = folder.path().display();
         let create = format!(
-            "CREATE TABLE t (a INT) WITH ('connector' = 'filesystem', 'path' = '{path}', 'format' = 'csv', 'csv.field-delimter' = ',')"
+            "CREATE TABLE t (a INT) WITH ('connector' = 'filesystem', 'path' = '{path}', 'format' = 'csv', 'csv.field-delimter' = ','); SELECT * FROM t"
         );
         assert_fails(&mut client, place, &create, &["csv.field-delimter", "csv.field-delimiter"]).await;
-        let create = "CREATE TABLE t (a INT) WITH ('connector' = 'filesytem')";
+        let create = "CREATE TABLE u (a INT) WITH ('connector' = 'filesytem'); SELECT * FROM u";
         assert_fails(&mut client, place, create, &["filesytem", "filesystem"]).await;
         assert_fails(
             &mut client,

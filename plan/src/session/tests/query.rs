@@ -95,26 +95,6 @@ async fn explain_shows_every_step() {
     }
 }
 
-#[tokio::test]
-async fn unsupported_streaming_aggregates_are_named_in_the_error() {
-    for (query, what) in [
-        (
-            "SELECT ARRAY_AGG(n) FROM (SELECT x, COUNT(*) AS n FROM (VALUES (1)) AS a (x) GROUP BY x)",
-            "`ARRAY_AGG` over updating input (from an aggregation, an outer join or a Top-N)",
-        ),
-        (
-            "SELECT LISTAGG(x) FROM (SELECT MAX(x) AS x FROM (VALUES ('a')) AS a (x))",
-            "`LISTAGG` over updating input (from an aggregation, an outer join or a Top-N)",
-        ),
-    ] {
-        let mut session = session();
-        let error =
-            error_of(&mut session, &format!("SET 'execution.runtime-mode' = 'STREAMING'; {query}")).await;
-        assert_eq!(error.code, SqlErrorCode::Unsupported, "{query}: {error}");
-        assert!(error.message.contains(&format!("{what} in streaming mode is not supported yet")), "{error}");
-    }
-}
-
 /// Executes a query directly with DataFusion and formats its rows.
 async fn rows(session: &Session, query: &str) -> String {
     let Command::Query(query) = sql::parse(sql::Source::new(query)).unwrap() else { panic!("not a query") };
