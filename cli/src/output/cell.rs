@@ -3,18 +3,23 @@
 use std::fmt::Write as _;
 
 use arrow::{
-    array::{Array, ArrayRef, AsArray, MapArray, StructArray},
-    datatypes::{DataType, Float32Type, Float64Type, TimeUnit},
+    array::{Array, ArrayRef, AsArray, MapArray, RecordBatch, StructArray},
+    datatypes::{DataType, Field, Float32Type, Float64Type, TimeUnit},
     error::ArrowError,
     util::display::{ArrayFormatter, DurationFormat, FormatOptions},
 };
 use chrono::DateTime;
-use thalweg_plan::functions::zone::Zone;
+use thalweg_plan::{
+    functions::zone::Zone,
+    sql_type::{SqlType, result_types},
+};
 
 /// Formats the values of one column.
 pub struct Column<'a> {
     array: &'a dyn Array,
     kind: Kind<'a>,
+    /// The digits of a second to show, if the declared type has fewer than are stored.
+    second_digits: Option<u8>,
 }
 
 enum Kind<'a> {
@@ -50,7 +55,35 @@ impl<'a> Column<'a> {
             }
             other => Kind::Scalar(ArrayFormatter::try_new(array, &scalar_options(other))?),
         };
-        Ok(Self { array, kind })
+        Ok(Self { array, kind, second_digits: None })
+    }
+
+    /// Creates a formatter for each column of a result. Times are shown with their declared precision.
+    pub fn of_batch(batch: &'a RecordBatch, time_zone: Zone) -> Result<Vec<Self>, ArrowError> {
+        let columns = batch.schema_ref().fields().iter().zip(batch.columns());
+        columns.map(|(field, array)| Self::of_field(field, array.as_ref(), time_zone)).collect()
+    }
+
+    /// Creates a formatter for one column of a result, like [`of_batch`](Self::of_batch).
+    pub fn of_field(field: &Field, array: &'a dyn Array, time_zone: Zone) -> Result<Self, ArrowError> {
+        let mut column = Self::new(array, time_zone)?;
+        if let Some(declared) = result_types::of_field(field) {
+            column.limit_digits(&declared);
+        }
+        Ok(column)
+    }
+
+    fn limit_digits(&mut self, declared: &SqlType) {
+        self.second_digits = declared.second_digits();
+        let children: Vec<&mut Self> = match &mut self.kind {
+            Kind::List(items) => vec![items],
+            Kind::Map(keys, values) => vec![keys, values],
+            Kind::Struct(fields) => fields.iter_mut().collect(),
+            _ => return,
+        };
+        for (child, declared) in children.into_iter().zip(declared.children()) {
+            child.limit_digits(&declared.sql_type);
+        }
     }
 
     /// Appends the value at `row` to `text`, or `null` if it is NULL.
@@ -58,6 +91,16 @@ impl<'a> Column<'a> {
         if self.array.is_null(row) {
             return text.push_str(null);
         }
+        let start = text.len();
+        self.append_value(row, text);
+        if let Some(digits) = self.second_digits
+            && let Some(point) = text[start..].find('.')
+        {
+            text.truncate(start + point + if digits == 0 { 0 } else { 1 + usize::from(digits) });
+        }
+    }
+
+    fn append_value(&self, row: usize, text: &mut String) {
         match &self.kind {
             Kind::Scalar(formatter) => {
                 let _ = write!(text, "{}", formatter.value(row));

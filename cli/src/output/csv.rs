@@ -20,8 +20,7 @@ impl Csv {
     pub fn write(&mut self, batch: &RecordBatch, out: &mut impl Write) -> io::Result<()> {
         let mut text = String::new();
         self.append_header(&mut text);
-        let columns = batch.columns().iter().map(|column| Column::new(column.as_ref(), self.style.time_zone));
-        let columns = columns.collect::<Result<Vec<_>, _>>().map_err(io::Error::other)?;
+        let columns = Column::of_batch(batch, self.style.time_zone).map_err(io::Error::other)?;
         let mut value = String::new();
         for row in 0..batch.num_rows() {
             for (position, (column, array)) in columns.iter().zip(batch.columns()).enumerate() {

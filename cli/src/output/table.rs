@@ -71,8 +71,7 @@ impl Table {
 
     /// Formats a batch as rows of cells.
     pub fn cells(batch: &RecordBatch, style: &Style) -> io::Result<Vec<Vec<String>>> {
-        let columns = batch.columns().iter().map(|column| Column::new(column.as_ref(), style.time_zone));
-        let columns = columns.collect::<Result<Vec<_>, _>>().map_err(io::Error::other)?;
+        let columns = Column::of_batch(batch, style.time_zone).map_err(io::Error::other)?;
         let row = |row| columns.iter().map(|column| text(column, row, style.null)).collect();
         Ok((0..batch.num_rows()).map(row).collect())
     }
