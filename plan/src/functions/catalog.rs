@@ -70,6 +70,9 @@ pub fn register(registry: &mut dyn FunctionRegistry) -> Result<()> {
     for function in aggregate::functions() {
         registry.register_udaf(function.into_udaf())?;
     }
+    for function in aggregate::internal_functions() {
+        registry.register_udaf(function)?;
+    }
     for function in window::functions() {
         registry.register_udwf(function.into_udwf())?;
     }
@@ -156,6 +159,7 @@ fn builtins() -> Vec<(Family, Vec<Builtin>)> {
         (Family::String, string::functions()),
         (Family::Math, math::functions()),
         (Family::Temporal, temporal::functions()),
+        (Family::Temporal, window::time_attributes::functions()),
         (Family::Conversion, conversion::functions()),
         (Family::Hash, hash::functions()),
         (Family::Collection, collection::functions()),
