@@ -178,11 +178,7 @@ fn rows(batches: &[RecordBatch]) -> anyhow::Result<DBOutput<DefaultColumnType>> 
     let mut rows = Vec::new();
     let columns = batches.first().map_or(0, |batch| batch.num_columns());
     for batch in batches {
-        let formatters: Vec<_> = batch
-            .columns()
-            .iter()
-            .map(|column| Column::new(column.as_ref(), Zone::UTC))
-            .collect::<Result<_, _>>()?;
+        let formatters = Column::of_batch(batch, Zone::UTC)?;
         for row in 0..batch.num_rows() {
             let cell = |column: &Column<'_>| {
                 let mut text = String::new();

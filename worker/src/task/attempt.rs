@@ -26,7 +26,7 @@ use thalweg_graph::{
     table::Committable,
     task::SPLITS_REPORTED_MAX,
 };
-use thalweg_plan::{rules::holds_build_sides, stream::late_columns};
+use thalweg_plan::{rules::holds_build_sides, sql_type::result_types, stream::late_columns};
 use thalweg_rpc::{LIVE_CHUNKS_MAX, ToLeader};
 use tokio::{
     sync::{Semaphore, mpsc, watch},
@@ -262,7 +262,7 @@ impl TaskAttempt {
             work = self.build(&environment) => work?,
             () = self.cancel.cancelled() => return Err(Ended::Canceled),
         };
-        let schema = work.schema();
+        let schema = result_types::annotate(&work.schema(), &self.descriptor.options);
         for output in &self.descriptor.outputs {
             let columns = work.edge_schema(output.id.edge);
             let edge = ResultPartition::create(output, &columns, &environment.exchange, &self.counters)?;
