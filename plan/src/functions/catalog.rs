@@ -17,12 +17,14 @@ use super::{
     builtin::{Builtin, Family},
     collection, conditional,
     conversion::{self, CastRewrite, NamedCasts},
-    declared::{FIT, TypedCall},
+    declared::TypedCall,
     hash, json, math,
-    operators::{self, FlinkOperators},
+    operators::{self, FinerConstants, FlinkOperators},
     relational,
     reuse::Reused,
-    string, temporal, window,
+    string,
+    syntax::FIT,
+    temporal, window,
 };
 
 /// The user documentation of one function name.
@@ -80,6 +82,7 @@ pub fn register(registry: &mut dyn FunctionRegistry) -> Result<()> {
         registry.register_udwf(function)?;
     }
     registry.register_function_rewrite(Arc::new(collection::NestedRewrite))?;
+    registry.register_function_rewrite(Arc::new(FinerConstants))?;
     registry.register_function_rewrite(Arc::new(CastRewrite))
 }
 

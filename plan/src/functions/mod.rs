@@ -7,6 +7,7 @@
 //!
 //! Modules are listed lowest first; a module uses only those above it.
 
+pub mod syntax;
 pub mod argument;
 pub mod builtin;
 pub mod reuse;
@@ -25,7 +26,6 @@ pub mod window;
 pub mod aggregate;
 pub mod operators;
 pub(crate) mod relational;
-pub mod syntax;
 
 mod catalog;
 

@@ -76,7 +76,7 @@ impl SqlType {
 
     /// Returns this type with the tightest limits that admit every type in `sources`. It stays as it is where
     /// a source is of another kind.
-    pub(crate) fn limited_to(&self, sources: &[&SqlType]) -> SqlType {
+    pub fn limited_to(&self, sources: &[&SqlType]) -> SqlType {
         let sources: Vec<&SqlType> =
             sources.iter().copied().filter(|source| **source != SqlType::Null).collect();
         let largest = |limit: fn(&SqlType) -> Option<u32>| {
@@ -106,7 +106,7 @@ impl SqlType {
 
     /// Returns whether the limits of `source` already imply those of this type. Flink then trusts the
     /// declaration, and a cast neither cuts nor pads.
-    pub(crate) fn admits(&self, source: &SqlType) -> bool {
+    pub fn admits(&self, source: &SqlType) -> bool {
         match (self, source) {
             _ if self == source || !self.has_limits() => true,
             (SqlType::Varchar(limit), SqlType::Char(length) | SqlType::Varchar(length))

@@ -36,7 +36,9 @@ impl DeclaredTypes {
 fn rewrite(expr: &Expr, type_of: impl Fn(&Expr) -> SqlType) -> Option<Expr> {
     if let Some((TypedCall::Fit, value, target)) = TypedCall::parts(expr) {
         let source = cast_parts(value).map_or(value, |(source, ..)| source);
-        return target.admits(&type_of(source)).then(|| TypedCall::Declare.on(value.clone(), &target));
+        // A call without limits is there for the optimizer to see.
+        let is_implied = target.has_limits() && target.admits(&type_of(source));
+        return is_implied.then(|| TypedCall::Declare.on(value.clone(), &target));
     }
     if let Some((value, target, _)) = cast_parts(expr).filter(|(_, target, _)| target.is_string()) {
         let text = TypedCall::Format.on(value.clone(), &Some(type_of(value)).filter(SqlType::limits_digits)?);

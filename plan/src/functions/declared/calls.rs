@@ -19,13 +19,11 @@ use datafusion::{
 use crate::{
     functions::{
         conversion::{Writer, fit},
+        syntax::FIT,
         zone::Zone,
     },
     sql_type::SqlType,
 };
-
-/// The name of [`TypedCall::Fit`], which the syntax rewrite puts around casts.
-pub const FIT: &str = "fit_type";
 
 /// What a function does with its value and type.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Hash)]

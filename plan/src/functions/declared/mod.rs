@@ -8,5 +8,5 @@ mod calls;
 mod infer;
 mod apply;
 
-pub(crate) use calls::{FIT, TypedCall};
+pub(crate) use calls::TypedCall;
 pub use infer::DeclaredTypes;

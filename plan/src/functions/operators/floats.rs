@@ -8,13 +8,13 @@ use std::sync::Arc;
 use arrow::datatypes::DataType;
 use datafusion::{
     common::{
-        DFSchema, Result,
+        DFSchema, Result, ScalarValue,
         tree_node::{Transformed, TreeNode},
     },
     functions::math::expr_fn::isnan,
     logical_expr::{
         BinaryExpr, Expr, ExprSchemable, LogicalPlan, Operator, Projection, Union, binary_expr, cast,
-        expr_rewriter::NamePreserver, utils::merge_schema,
+        expr_rewriter::NamePreserver, lit, utils::merge_schema,
     },
 };
 
@@ -93,7 +93,15 @@ fn unify_compared(expr: &mut Expr, schema: &DFSchema) -> Result<bool> {
             test.list.iter_mut().for_each(|literal| *literal = cast(literal.clone(), DataType::Float32));
             return Ok(true);
         }
-        Expr::InList(test) => test.list.iter_mut().chain([&mut *test.expr]).collect(),
+        Expr::InList(test) => {
+            // A long list is searched by bits, in which the two zeros differ.
+            let is_zero =
+                |item: &Expr| matches!(item, Expr::Literal(ScalarValue::Decimal128(Some(0), ..), _));
+            if type_of(&test.expr, schema).is_floating() && test.list.iter().any(is_zero) {
+                test.list.push(lit(-0.0_f64));
+            }
+            test.list.iter_mut().chain([&mut *test.expr]).collect()
+        }
         Expr::InSubquery(test) => {
             return unify_with_rows(&mut test.expr, &mut test.subquery.subquery, schema);
         }

@@ -6,6 +6,7 @@
 mod decimal;
 mod floats;
 mod interval;
+mod timestamps;
 
 use arrow::datatypes::{DataType, IntervalUnit};
 use datafusion::{
@@ -21,6 +22,7 @@ use sqlparser::ast::BinaryOperator;
 use super::{argument::Kind, builtin::Builtin, temporal};
 
 pub use floats::FloatRules;
+pub(super) use timestamps::FinerConstants;
 
 /// Returns the internal functions that replace operators.
 pub fn functions() -> Vec<Builtin> {

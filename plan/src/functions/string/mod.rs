@@ -24,8 +24,6 @@ use super::{
     reuse::Reused,
 };
 
-pub(crate) use sql_pattern::write_like_pattern;
-
 /// Returns DataFusion's string functions that already behave like Flink's.
 pub fn reused() -> Vec<Reused> {
     vec![

@@ -4,7 +4,10 @@ use arrow::array::ArrayRef;
 use datafusion::common::{Result, exec_err};
 
 use super::java_regex::push_literal;
-use crate::functions::argument::{Call, texts};
+use crate::functions::{
+    argument::{Call, texts},
+    syntax::write_like_pattern,
+};
 
 /// The named classes of `SIMILAR TO`, as in `[[:ALPHA:]]`, and their members.
 const CLASSES: [(&str, &str); 7] = [
@@ -16,20 +19,6 @@ const CLASSES: [(&str, &str); 7] = [
     ("[:SPACE:]", " "),
     ("[:WHITESPACE:]", r"\s"),
 ];
-
-/// Appends a `LIKE` pattern with the backslash as its escape character, which DataFusion requires.
-pub fn write_like_pattern(pattern: &str, escape: Option<char>, out: &mut String) {
-    let mut rest = pattern.chars();
-    while let Some(character) = rest.next() {
-        if Some(character) == escape {
-            out.extend(['\\', rest.next().unwrap_or(character)]);
-        } else if character == '\\' {
-            out.push_str(r"\\");
-        } else {
-            out.push(character);
-        }
-    }
-}
 
 /// `like_pattern(pattern, escape)`: applies [`write_like_pattern`] to a pattern that is not a literal.
 pub fn like_pattern(call: &Call) -> Result<ArrayRef> {

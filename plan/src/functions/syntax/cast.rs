@@ -8,7 +8,10 @@ use sqlparser::ast::{
 };
 
 use super::{call, literal, text};
-use crate::{functions::declared::FIT, sql_type::SqlType};
+use crate::sql_type::SqlType;
+
+/// The function that enforces the length or precision of a cast.
+pub const FIT: &str = "fit_type";
 
 /// Returns the SQL type that an AST type names. The dialect passes types that `sqlparser` does not know as a
 /// single quoted identifier.

@@ -18,10 +18,9 @@ use sqlparser::ast::{
     Value,
 };
 
-pub(crate) use cast::{sql_type, unify_values};
+pub use cast::{FIT, sql_type, unify_values};
 pub use parse::{parse_infix, parse_prefix};
-pub(crate) use rewrite::name_database;
-pub use rewrite::{rewrite, rewrite_expr};
+pub use rewrite::{name_database, rewrite, rewrite_expr, write_like_pattern};
 pub(crate) use rows::{row, row_fields};
 
 /// Builds a function call with positional arguments.

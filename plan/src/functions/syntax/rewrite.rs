@@ -11,7 +11,6 @@ use sqlparser::ast::{
 };
 
 use super::{as_text, call, cast, interval, literal, text};
-use crate::functions::string::write_like_pattern;
 
 /// Rewrites every expression in a statement or query.
 pub fn rewrite<T: VisitMut>(tree: &mut T) {
@@ -192,6 +191,20 @@ fn rewrite_like(pattern: &mut Expr, escape: &mut Option<ValueWithSpan>) {
         *pattern = text(rewritten);
     } else if let Some(escape) = escape {
         *pattern = call("like_pattern", [pattern.clone(), escape]);
+    }
+}
+
+/// Appends a `LIKE` pattern with the backslash as its escape character, which DataFusion requires.
+pub fn write_like_pattern(pattern: &str, escape: Option<char>, out: &mut String) {
+    let mut rest = pattern.chars();
+    while let Some(character) = rest.next() {
+        if Some(character) == escape {
+            out.extend(['\\', rest.next().unwrap_or(character)]);
+        } else if character == '\\' {
+            out.push_str(r"\\");
+        } else {
+            out.push(character);
+        }
     }
 }
 
