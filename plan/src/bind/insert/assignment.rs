@@ -61,7 +61,8 @@ impl Assignment<'_> {
     }
 }
 
-/// Returns whether `INSERT` converts `source` to `target` without a `CAST`.
+/// Returns whether `INSERT` converts `source` to `target` without a `CAST`. Flink refuses a DOUBLE for a
+/// FLOAT, but existing scripts write `f * 1.1` into such a column.
 fn is_assignable(source: &SqlType, target: &SqlType) -> bool {
     use SqlType::*;
     match (source, target) {
@@ -69,8 +70,7 @@ fn is_assignable(source: &SqlType, target: &SqlType) -> bool {
         | (TinyInt, SmallInt | Int | BigInt)
         | (SmallInt, Int | BigInt)
         | (Int, BigInt)
-        | (TinyInt | SmallInt | Int | BigInt | Decimal(..) | Float, Decimal(..) | Float | Double)
-        | (Double, Decimal(..))
+        | (TinyInt | SmallInt | Int | BigInt | Decimal(..) | Float | Double, Decimal(..) | Float | Double)
         | (Date | Timestamp(_) | TimestampLtz(_), Timestamp(_) | TimestampLtz(_))
         | (Timestamp(_), Date | Time(_))
         | (Time(_), Time(_)) => true,
