@@ -85,8 +85,8 @@ impl FileRows {
         let with_context = move |error| explain_deleted_file(error, &path);
         wait_until_readable(&self.table.location, &file).await.map_err(&with_context)?;
         let opened = match self.format {
-            FileFormat::Parquet | FileFormat::Avro => self.open_planned(file).await,
-            FileFormat::Csv | FileFormat::Json | FileFormat::Orc => self.open_split(file),
+            FileFormat::Parquet => self.open_planned(file).await,
+            FileFormat::Csv | FileFormat::Json | FileFormat::Avro | FileFormat::Orc => self.open_split(file),
         };
         let rows = opened.map_err(&with_context)?;
         Ok(rows.map(move |batch| batch.map_err(&with_context)).boxed())
