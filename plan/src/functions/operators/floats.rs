@@ -13,8 +13,7 @@ use datafusion::{
     },
     functions::math::expr_fn::isnan,
     logical_expr::{
-        BinaryExpr, Expr, ExprSchemable, LogicalPlan, Operator, Projection, Union, binary_expr, cast,
-        expr_rewriter::NamePreserver, lit, utils::merge_schema,
+        BinaryExpr, Expr, ExprSchemable, LogicalPlan, Operator, Projection, binary_expr, cast, lit,
     },
 };
 
@@ -29,28 +28,6 @@ pub struct FloatRules {
 }
 
 impl FloatRules {
-    /// Rewrites a plan that has not been analyzed yet.
-    pub fn apply(self, plan: LogicalPlan) -> Result<LogicalPlan> {
-        let mut changed = false;
-        let applied = plan.transform_up_with_subqueries(|plan| {
-            let plan = match plan {
-                LogicalPlan::Union(union) if self.retypes => unify_inputs(union)?,
-                plan => self.rewrite_expressions(plan)?,
-            };
-            changed |= plan.transformed;
-            if changed { plan.data.recompute_schema().map(Transformed::yes) } else { Ok(plan) }
-        })?;
-        Ok(applied.data)
-    }
-
-    fn rewrite_expressions(self, plan: LogicalPlan) -> Result<Transformed<LogicalPlan>> {
-        let (schema, names) = (merge_schema(&plan.inputs()), NamePreserver::new(&plan));
-        plan.map_expressions(|expr| {
-            let name = names.save(&expr);
-            Ok(self.rewrite(expr, &schema)?.update_data(|expr| name.restore(expr)))
-        })
-    }
-
     /// Rewrites an expression and its operands.
     pub fn rewrite(self, expr: Expr, schema: &DFSchema) -> Result<Transformed<Expr>> {
         expr.transform_up(|mut expr| {
@@ -146,7 +123,7 @@ fn float_arithmetic(expr: &Expr, schema: &DFSchema) -> Option<Expr> {
 }
 
 /// Casts the numbers among `operands` to their common floating-point type, and returns whether they need one.
-fn unify(operands: Vec<&mut Expr>, schema: &DFSchema) -> bool {
+pub(super) fn unify(operands: Vec<&mut Expr>, schema: &DFSchema) -> bool {
     let types: Vec<DataType> = operands.iter().map(|operand| type_of(operand, schema)).collect();
     let Some(common) = common_float(&types) else { return false };
     for (operand, found) in operands.into_iter().zip(types) {
@@ -167,21 +144,8 @@ fn unify_with_rows(value: &mut Expr, rows: &mut Arc<LogicalPlan>, schema: &DFSch
     Ok(true)
 }
 
-fn unify_inputs(union: Union) -> Result<Transformed<LogicalPlan>> {
-    let common = union.schema.fields().iter().enumerate().map(|(position, field)| {
-        let inputs = union.inputs.iter().map(|input| input.schema().field(position));
-        // The union's own field counts, because its inputs may have changed their types.
-        common_float(&inputs.chain([field]).map(|field| field.data_type().clone()).collect::<Vec<_>>())
-    });
-    let common: Vec<Option<DataType>> = common.collect();
-    if common.iter().all(Option::is_none) {
-        return Ok(Transformed::no(LogicalPlan::Union(union)));
-    }
-    let inputs = union.inputs.iter().map(|input| cast_columns(input, &common)).collect::<Result<_>>()?;
-    Ok(Transformed::yes(LogicalPlan::Union(Union::try_new_with_loose_types(inputs)?)))
-}
-
-fn cast_columns(plan: &Arc<LogicalPlan>, types: &[Option<DataType>]) -> Result<Arc<LogicalPlan>> {
+/// Casts the columns for which `types` has an entry.
+pub(super) fn cast_columns(plan: &Arc<LogicalPlan>, types: &[Option<DataType>]) -> Result<Arc<LogicalPlan>> {
     let exprs = plan.schema().columns().into_iter().zip(types).map(|(column, target)| match target {
         Some(target) => {
             cast(Expr::Column(column.clone()), target.clone()).alias_qualified(column.relation, column.name)
@@ -192,7 +156,7 @@ fn cast_columns(plan: &Arc<LogicalPlan>, types: &[Option<DataType>]) -> Result<A
 }
 
 /// Returns the common type of numbers, if they differ and one of them is a floating-point number.
-fn common_float(types: &[DataType]) -> Option<DataType> {
+pub(super) fn common_float(types: &[DataType]) -> Option<DataType> {
     let float = types.iter().find(|found| found.is_floating())?;
     let needs_double = types.iter().any(|found| *found == DataType::Float64 || found.is_decimal());
     let differ = types.iter().any(|found| found.is_numeric() && found != float);
@@ -230,6 +194,6 @@ fn is_decimal_literal(expr: &Expr) -> bool {
 }
 
 /// An expression without a valid type is left for the analyzer to report.
-fn type_of(expr: &Expr, schema: &DFSchema) -> DataType {
+pub(super) fn type_of(expr: &Expr, schema: &DFSchema) -> DataType {
     expr.get_type(schema).unwrap_or(DataType::Null)
 }

@@ -5,6 +5,7 @@
 
 mod decimal;
 mod floats;
+mod float_plans;
 mod interval;
 mod timestamps;
 

@@ -5,9 +5,9 @@ use std::ops::ControlFlow;
 
 use sqlparser::ast::{
     BinaryOperator, CastKind, CeilFloorKind, DataType, DateTimeField, Expr, Function, FunctionArg,
-    FunctionArgExpr, FunctionArguments, GroupByExpr, Ident, LimitClause, ObjectName, OrderByKind, Query,
-    Select, TrimWhereField, UnaryOperator, Value, ValueWithSpan, VisitMut, VisitorMut, WindowType,
-    visit_expressions_mut,
+    FunctionArgExpr, FunctionArguments, GroupByExpr, Ident, LimitClause, NamedWindowDefinition,
+    NamedWindowExpr, ObjectName, OrderByKind, Query, Select, TrimWhereField, UnaryOperator, Value,
+    ValueWithSpan, VisitMut, VisitorMut, WindowType, visit_expressions_mut,
 };
 
 use super::{as_text, call, cast, interval, literal, text};
@@ -96,6 +96,11 @@ impl VisitorMut for Rewriter {
     }
 
     fn post_visit_select(&mut self, select: &mut Select) -> ControlFlow<()> {
+        for NamedWindowDefinition(_, window) in &mut select.named_window {
+            if let NamedWindowExpr::WindowSpec(window) = window {
+                window.window_frame.iter_mut().for_each(literal::untype_frame);
+            }
+        }
         if let GroupByExpr::Expressions(keys, _) = &mut select.group_by {
             keys.iter_mut().for_each(literal::untype_number);
             // `GROUP BY ()` puts all rows in one group.
