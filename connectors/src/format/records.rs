@@ -1,6 +1,6 @@
 //! Finds record boundaries in text files. A record ends at a line end (LF, CRLF or CR) outside quotes.
 
-use memchr::{memchr, memchr_iter, memrchr2};
+use memchr::{memchr, memchr_iter, memrchr_iter, memrchr2};
 
 /// The syntax that decides whether a newline ends a record. With the default, every newline does.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
@@ -115,15 +115,29 @@ impl Framing {
 
     /// Returns the offset just past the last complete record.
     pub(super) fn last_end(self, bytes: &[u8]) -> Option<usize> {
-        let occurs = |byte: Option<u8>| byte.is_some_and(|byte| memchr(byte, bytes).is_some());
-        match self {
-            Framing::Lines(quoting) if !occurs(quoting.quote) && !occurs(quoting.escape) => {
-                // A final CR may be the first half of a CRLF.
-                Some(memrchr2(b'\n', b'\r', bytes.strip_suffix(b"\r").unwrap_or(bytes))? + 1)
-            }
-            _ => self.ends(bytes).last(),
-        }
+        let quick = match self {
+            Framing::Lines(quoting) => last_line_end(quoting, bytes),
+            Framing::Objects | Framing::Array => None,
+        };
+        quick.or_else(|| self.ends(bytes).last())
     }
+}
+
+/// Looks for the end of the last record from behind. Returns `None` if only a full scan can tell.
+fn last_line_end(quoting: Quoting, bytes: &[u8]) -> Option<usize> {
+    // A final CR may be the first half of a CRLF.
+    let line_end = memrchr2(b'\n', b'\r', bytes.strip_suffix(b"\r").unwrap_or(bytes))?;
+    let occurs = |byte: Option<u8>| byte.is_some_and(|byte| memchr(byte, bytes).is_some());
+    if !occurs(quoting.quote) && !occurs(quoting.escape) {
+        return Some(line_end + 1);
+    }
+    // A single quote behind ordinary text closes a field or is text itself. Either way, no quote is open
+    // after it.
+    let quote = quoting.quote.filter(|_| !occurs(quoting.comment))?;
+    let special = [quote, quoting.escape.unwrap_or(quote), quoting.delimiter, b'\n', b'\r'];
+    let closes = |&at: &usize| at > 0 && !special.contains(&bytes[at - 1]) && bytes[at + 1] != quote;
+    let start = memrchr_iter(quote, &bytes[..line_end]).find(closes)? + 1;
+    Some(start + Framing::Lines(quoting).ends(&bytes[start..]).last()?)
 }
 
 fn object_end(bytes: &[u8]) -> Option<usize> {
@@ -190,6 +204,16 @@ mod tests {
             let mut found: Vec<usize> = scanner.ends(&text[..cut]).collect();
             found.extend(scanner.ends(&text[cut..]).map(|end| cut + end));
             assert_eq!(found, [8, 11], "cut at {cut}");
+        }
+    }
+
+    proptest::proptest! {
+        #[test]
+        fn the_search_from_behind_agrees_with_a_full_scan(text in r#"(a"|[a",\\\r\n]){0,16}"#) {
+            for escape in [None, Some(b'\\')] {
+                let quoting = Quoting { escape, ..CSV };
+                assert_eq!(Framing::Lines(quoting).last_end(text.as_bytes()), ends(quoting, &text).pop());
+            }
         }
     }
 }

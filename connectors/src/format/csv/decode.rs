@@ -167,8 +167,11 @@ impl Column {
             return Ok(());
         }
         let name = self.field.name();
-        let hint =
-            if text.eq_ignore_ascii_case(name) { " (set `csv.header` if this is a header)" } else { "" };
+        let hint = if text.eq_ignore_ascii_case(name) {
+            " (a header needs `csv.header`, and no lines above it)"
+        } else {
+            ""
+        };
         bad_values.tolerate(name, self.field.data_type(), text).map_err(|reason| reason + hint)?;
         self.push_null()
     }
