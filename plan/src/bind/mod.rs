@@ -103,7 +103,7 @@ impl<'a> Binder<'a> {
         subqueries::name_anonymous(&mut ast);
         names::name_columns(&mut ast);
         group_by::expand(&mut ast)?;
-        let names = names::output_names(&ast);
+        let written_names = names::output_names(&ast);
         let relation_hints = query_hints::wrap_hinted_tables(&mut ast, &query.hints, self.mode)?;
         group_windows::rewrite(&mut ast)?;
         let with_options = relations::extract_hinted(&mut ast, &query.hints);
@@ -114,6 +114,10 @@ impl<'a> Binder<'a> {
         let context = context::Context::new(self.state, tables);
         let planner = SqlToRel::new_with_options(&context, context::parser_options());
         self.resolve_names(&mut ast, &planner).map_err(suggest_function)?;
+        let names = if written_names.is_empty() { names::output_names(&ast) } else { written_names };
+        if !names.is_empty() {
+            names::avoid_sort_columns(&mut ast);
+        }
         let statement = ast::Statement::Query(ast);
         let plan =
             planner.sql_statement_to_plan(statement).map_err(PlanError::from).map_err(suggest_function)?;

@@ -139,6 +139,30 @@ pub fn output_names(query: &Query) -> Vec<String> {
     }
 }
 
+/// Changes the alias `k` in `SELECT .. AS k .. ORDER BY t.k`, because DataFusion cannot have both in one
+/// schema. `rename_output` restores it.
+pub fn avoid_sort_columns(query: &mut Query) {
+    let SetExpr::Select(select) = &mut *query.body else { return };
+    let (mut qualified, mut bare) = (Vec::<String>::new(), Vec::new());
+    let _: ControlFlow<()> = visit_expressions(&query.order_by, |expr| {
+        match expr {
+            Expr::CompoundIdentifier(_) => qualified.extend(simple_name(expr).map(str::to_owned)),
+            Expr::Identifier(name) => bare.push(name.value.clone()),
+            _ => {}
+        }
+        ControlFlow::Continue(())
+    });
+    for item in &mut select.projection {
+        if let SelectItem::ExprWithAlias { expr, alias } = item
+            && simple_name(expr) != Some(alias.value.as_str())
+            && qualified.contains(&alias.value)
+            && !bare.contains(&alias.value)
+        {
+            alias.value.insert_str(0, "__output_");
+        }
+    }
+}
+
 /// Renames the output columns. Does nothing unless `names` has one distinct name for each column.
 pub fn rename_output(plan: LogicalPlan, names: &[String]) -> Result<LogicalPlan, PlanError> {
     let fields = plan.schema().fields();

@@ -165,7 +165,6 @@ impl Dialect for FlinkDialect {
 }
 
 /// Parses the items of `GROUP BY` as expressions, because `sqlparser`'s own grammar for them does not nest.
-/// `ROLLUP` and `CUBE` parse as function calls.
 fn grouping_item(parser: &mut Parser<'_>) -> Result<Option<Expr>, ParserError> {
     if parser.consume_tokens(&[Token::LParen, Token::RParen]) {
         return Ok(Some(Expr::Tuple(Vec::new())));
@@ -173,13 +172,24 @@ fn grouping_item(parser: &mut Parser<'_>) -> Result<Option<Expr>, ParserError> {
     if is_word(parser.get_current_token(), "BY") && take_word(parser, "DISTINCT") {
         return Ok(Some(call(DISTINCT_SETS, parser.parse_comma_separated(Parser::parse_expr)?)));
     }
-    if !take_words(parser, &["GROUPING", "SETS"]) {
+    let is_call = parser.peek_nth_token_ref(1).token == Token::LParen;
+    let item = if take_words(parser, &["GROUPING", "SETS"]) {
+        Expr::GroupingSets
+    } else if is_call && take_word(parser, "ROLLUP") {
+        Expr::Rollup
+    } else if is_call && take_word(parser, "CUBE") {
+        Expr::Cube
+    } else {
         return Ok(None);
-    }
+    };
     parser.expect_token(&Token::LParen)?;
-    let sets = parser.parse_comma_separated(|parser| Ok(vec![parser.parse_expr()?]))?;
+    let lists = parser.parse_comma_separated(Parser::parse_expr)?.into_iter().map(|list| match list {
+        Expr::Tuple(keys) => keys,
+        Expr::Nested(key) => vec![*key],
+        key => vec![key],
+    });
     parser.expect_token(&Token::RParen)?;
-    Ok(Some(Expr::GroupingSets(sets)))
+    Ok(Some(item(lists.collect())))
 }
 
 /// Parses the table function argument `TABLE t [PARTITION BY k, ...]`.

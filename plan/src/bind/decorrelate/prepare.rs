@@ -37,6 +37,11 @@ pub fn prepare(
                 test.subquery = map_output(&test.subquery, |value| value.alias(names.next("__quantified")))?;
                 Ok(Transformed::yes(Expr::SetComparison(test)))
             }
+            // DataFusion finds no output expression in a bare `VALUES`.
+            Expr::InSubquery(mut test) if test.subquery.subquery.head_output_expr()?.is_none() => {
+                test.subquery = map_output(&test.subquery, |value| value.alias(names.next("__listed")))?;
+                Ok(Transformed::yes(Expr::InSubquery(test)))
+            }
             Expr::ScalarSubquery(subquery)
                 if mode == RuntimeMode::Streaming
                     && may_have_many_rows(&subquery.subquery)

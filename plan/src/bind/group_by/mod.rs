@@ -88,16 +88,14 @@ fn expand_select(select: &mut Select, order_by: &mut Option<OrderBy>) -> Result<
 
 /// Returns the sets that one item of `GROUP BY` stands for.
 fn sets_of(item: &Expr) -> Result<Sets, PlanError> {
-    if let Some(levels) = arguments(item, "ROLLUP") {
-        return concat((0..=levels.len()).map(|depth| product(levels[..depth].iter().map(sets_of))));
-    }
-    if let Some(dimensions) = arguments(item, "CUBE") {
-        return dimensions.iter().try_fold(vec![Vec::new()], |without, dimension| {
-            let with = product([Ok(without.clone()), sets_of(dimension)]);
-            concat([Ok(without), with])
-        });
-    }
     match item {
+        Expr::Rollup(levels) => {
+            concat((0..=levels.len()).map(|depth| product(levels[..depth].iter().flatten().map(sets_of))))
+        }
+        Expr::Cube(dimensions) => dimensions.iter().try_fold(vec![Vec::new()], |without, keys| {
+            let with = product([Ok(without.clone()), product(keys.iter().map(sets_of))]);
+            concat([Ok(without), with])
+        }),
         Expr::GroupingSets(items) => concat(items.iter().map(|keys| product(keys.iter().map(sets_of)))),
         Expr::Tuple(keys) => product(keys.iter().map(sets_of)),
         Expr::Nested(key) if !matches!(**key, Expr::Value(_)) => sets_of(key),

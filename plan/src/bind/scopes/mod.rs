@@ -24,30 +24,31 @@ impl Binder<'_> {
         query: &mut Query,
         planner: &SqlToRel<'_, Context<'_>>,
     ) -> Result<(), PlanError> {
+        // Legacy state has the columns of such a join as DataFusion chooses and orders them.
+        if self.has_legacy_state() && any_select(query, has_implicit_join) {
+            return Ok(());
+        }
         Scope::new(planner).query(query)
     }
 }
 
 /// Returns whether the query has anything to rewrite. Most do not, and are not planned twice.
 fn needs_columns(query: &mut Query) -> bool {
-    query.visit(&mut Search).is_break() || fields::may_occur(query)
+    any_select(query, |select| may_repeat_names(select) || has_implicit_join(select))
+        || fields::may_occur(query)
 }
 
-struct Search;
+fn any_select(query: &mut Query, test: fn(&mut Select) -> bool) -> bool {
+    query.visit(&mut Search(test)).is_break()
+}
+
+struct Search(fn(&mut Select) -> bool);
 
 impl VisitorMut for Search {
     type Break = ();
 
     fn pre_visit_select(&mut self, select: &mut Select) -> ControlFlow<()> {
-        let needed = may_repeat_names(select) || select.from.iter_mut().any(has_implicit_join);
-        if needed { ControlFlow::Break(()) } else { ControlFlow::Continue(()) }
-    }
-
-    fn pre_visit_table_factor(&mut self, factor: &mut TableFactor) -> ControlFlow<()> {
-        match factor {
-            TableFactor::NestedJoin { .. } => ControlFlow::Break(()),
-            _ => ControlFlow::Continue(()),
-        }
+        if (self.0)(select) { ControlFlow::Break(()) } else { ControlFlow::Continue(()) }
     }
 }
 
@@ -60,6 +61,17 @@ fn may_repeat_names(select: &Select) -> bool {
         && (select.projection.len() > 1 || select.from.len() > 1 || select.from.iter().any(is_join))
 }
 
-fn has_implicit_join(from: &mut TableWithJoins) -> bool {
-    from.joins.iter_mut().any(|join| implicit_constraint(&mut join.join_operator).is_some())
+fn has_implicit_join(select: &mut Select) -> bool {
+    select.from.iter_mut().any(joins_implicitly)
+}
+
+fn joins_implicitly(from: &mut TableWithJoins) -> bool {
+    let within = |table: &mut TableFactor| match table {
+        TableFactor::NestedJoin { table_with_joins, .. } => joins_implicitly(table_with_joins),
+        _ => false,
+    };
+    let mut joins = from.joins.iter_mut();
+    within(&mut from.relation)
+        || joins
+            .any(|join| implicit_constraint(&mut join.join_operator).is_some() || within(&mut join.relation))
 }

@@ -10,6 +10,7 @@ use datafusion::{
     logical_expr::{Expr, LogicalPlan, expr_rewriter::NamePreserver},
     optimizer::Optimizer,
 };
+use thalweg_graph::{Options, options};
 
 use super::source_reuse::SharedSources;
 use crate::{functions::temporal::for_each_batch, planner::read_fields, rules};
@@ -22,6 +23,9 @@ const BATCH_ONLY: &[&str] = &["single_distinct_aggregation_to_group_by", "push_d
 /// joins, window joins and Top-N are recognized.
 const STREAMING_REQUIRED: &[&str] =
     &["release_null_safe_keys", "eliminate_cross_join", "push_down_filter", "restore_null_safe_keys"];
+
+/// The rules that change the keys of a join or an aggregation from those that legacy state has.
+const NEWER_THAN_LEGACY_STATE: &[&str] = &["unnest_keys", "release_null_safe_keys", "restore_null_safe_keys"];
 
 /// The rule that removes unused columns.
 const PRUNING: &str = "optimize_projections";
@@ -51,6 +55,10 @@ impl Optimization<'_> {
     }
 
     fn applies(&self, rule: &str) -> bool {
+        let given = self.state.config().get_extension::<Options>().unwrap_or_default();
+        if NEWER_THAN_LEGACY_STATE.contains(&rule) && given.get(&options::LEGACY_STATE).unwrap_or_default() {
+            return false;
+        }
         let is_enabled = self.state.optimizers().iter().any(|enabled| enabled.name() == rule);
         let is_excluded = BATCH_ONLY.contains(&rule) || self.whole_rows && rule == PRUNING;
         STREAMING_REQUIRED.contains(&rule) || is_enabled && !is_excluded
@@ -99,7 +107,9 @@ mod tests {
     #[test]
     fn the_named_rules_exist() {
         let rules = rules::logical_rules();
-        for name in BATCH_ONLY.iter().chain(STREAMING_REQUIRED).chain([&PRUNING]) {
+        for name in
+            BATCH_ONLY.iter().chain(STREAMING_REQUIRED).chain(NEWER_THAN_LEGACY_STATE).chain([&PRUNING])
+        {
             assert!(rules.iter().any(|rule| rule.name() == *name), "there is no rule {name}");
         }
     }
