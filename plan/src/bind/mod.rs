@@ -122,7 +122,7 @@ impl<'a> Binder<'a> {
         let plan =
             planner.sql_statement_to_plan(statement).map_err(PlanError::from).map_err(suggest_function)?;
         let plan = crate::window::add_group_windows(plan)?;
-        let plan = self.rewrite_sets(self.float_rules().apply(self.rewrite_nested(plan)?)?)?;
+        let plan = self.float_rules().apply(self.rewrite_sets(self.rewrite_nested(plan)?)?)?;
         let plan =
             self.analyze(as_of::resolve_times(query_hints::insert_hint_nodes(plan, &relation_hints)?)?)?;
         if self.mode == RuntimeMode::Streaming {

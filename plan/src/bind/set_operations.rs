@@ -4,6 +4,7 @@
 //! One aggregation counts each distinct row on both sides, and an `Unnest` repeats it as often as the result
 //! needs. Both accept retractions, so the same plan serves streams.
 
+use arrow::datatypes::DataType;
 use datafusion::{
     common::{
         Column, JoinType, NullEquality, Result, ScalarValue,
@@ -48,7 +49,9 @@ fn with_common_types(join: &Join) -> Result<Transformed<LogicalPlan>> {
     let pairs = join.left.schema().iter().zip(join.right.schema().fields());
     let output = pairs.map(|((table, left), right)| {
         let value = Expr::Column((table, left).into());
-        match binary_numeric_coercion(left.data_type(), right.data_type()) {
+        let has_float = left.data_type().is_floating() || right.data_type().is_floating();
+        let common = binary_numeric_coercion(left.data_type(), right.data_type());
+        match common.map(|common| if has_float && common.is_decimal() { DataType::Float64 } else { common }) {
             Some(common) if common != *left.data_type() => {
                 cast(value, common).alias_qualified(table.cloned(), left.name())
             }
