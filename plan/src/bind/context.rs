@@ -17,7 +17,10 @@ use datafusion::{
 use thalweg_graph::sql_error::SqlErrorCode;
 
 use super::{types::FlinkTypes, unnest::UnnestPlanner, window_functions::WindowFunctions};
-use crate::{error::PlanError, functions::is_callable};
+use crate::{
+    error::PlanError,
+    functions::{collection::by_position, is_callable},
+};
 
 /// The result of resolving a table name. An error is reported only if the planner requests the name, which it
 /// does not do for names defined by a `WITH` clause.
@@ -81,7 +84,7 @@ impl ContextProvider for Context<'_> {
     }
 
     fn get_function_meta(&self, name: &str) -> Option<Arc<ScalarUDF>> {
-        callable(self.state.scalar_functions(), name)
+        callable(self.state.scalar_functions(), name).map(by_position)
     }
 
     fn get_higher_order_meta(&self, name: &str) -> Option<Arc<HigherOrderUDF>> {

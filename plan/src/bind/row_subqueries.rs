@@ -28,6 +28,8 @@ use crate::{error::PlanError, functions::syntax::row_fields, sql::dialect::Flink
 
 /// The name of the only column of a packed subquery.
 const PACKED: &str = "__packed";
+/// The alias of the original subquery within a packed one.
+const MEMBERS: &str = "__members";
 
 /// Wraps each subquery with several columns that `IN` searches for a row constructor.
 pub fn pack(query: &mut Query) {
@@ -57,7 +59,7 @@ fn has_one_column(body: &SetExpr) -> bool {
 
 fn packed(members: &Query, width: usize) -> Option<Box<Query>> {
     let names = (0..width).map(|index| format!("__member_{index}")).collect::<Vec<_>>().join(", ");
-    let template = format!("SELECT ROW({names}) AS {PACKED} FROM (SELECT 1) AS __members ({names})");
+    let template = format!("SELECT ROW({names}) AS {PACKED} FROM (SELECT 1) AS {MEMBERS} ({names})");
     let mut query = Parser::new(&FlinkDialect).try_with_sql(&template).ok()?.parse_query().ok()?;
     let SetExpr::Select(select) = &mut *query.body else { return None };
     let TableFactor::Derived { subquery, .. } = &mut select.from.first_mut()?.relation else { return None };
@@ -137,9 +139,9 @@ impl Search {
         }
         if let Some(has_null) = self.has_null(self.wanted.iter().cloned()) {
             // As an equality with a column, the test becomes a join key.
-            let key = Column::new_unqualified("__has_null");
+            let key = Column::new(Some(MEMBERS), "__has_null");
             let keyed = self.rows().project(self.columns().chain([lit(true).alias(&key.name)]))?;
-            candidates.push(keyed.filter(Expr::Column(key).eq(has_null))?);
+            candidates.push(keyed.alias(MEMBERS)?.filter(Expr::Column(key).eq(has_null))?);
         }
         let may_equal =
             |member: Expr, wanted| binary_expr(member.eq(wanted), Operator::IsDistinctFrom, lit(false));

@@ -1,11 +1,11 @@
-//! Makes `UNION` pair the fields of rows by position. DataFusion would pair those of `ROW<a, b>` and
+//! Makes set operations pair the fields of rows by position. DataFusion would pair those of `ROW<a, b>` and
 //! `ROW<b, a>` by name.
 
 use std::sync::Arc;
 
 use datafusion::{
     common::{
-        DFSchema, Result,
+        DFSchema, NullEquality, Result,
         tree_node::{Transformed, TransformedResult as _, TreeNode as _},
     },
     logical_expr::{Expr, LogicalPlan, LogicalPlanBuilder},
@@ -13,11 +13,17 @@ use datafusion::{
 
 use crate::{error::PlanError, functions::collection::with_names_of};
 
-/// Gives the rows of each input of a union the field names of its first input.
+/// Gives the rows of each input of a set operation the field names of its first input.
 pub fn align(plan: LogicalPlan) -> Result<LogicalPlan, PlanError> {
     let aligned = plan.transform_up_with_subqueries(|node| {
-        let LogicalPlan::Union(union) = &node else { return Ok(Transformed::no(node)) };
-        let first = Arc::clone(&union.schema);
+        let first = match &node {
+            LogicalPlan::Union(union) => Arc::clone(&union.schema),
+            // At this stage, only the joins of `INTERSECT` and `EXCEPT` match NULLs.
+            LogicalPlan::Join(join) if join.null_equality == NullEquality::NullEqualsNull => {
+                Arc::clone(join.left.schema())
+            }
+            _ => return Ok(Transformed::no(node)),
+        };
         node.map_children(|input| renamed(input, &first))
     });
     Ok(aligned.data()?)

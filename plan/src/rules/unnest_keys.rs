@@ -11,7 +11,7 @@ use datafusion::{
     optimizer::{OptimizerConfig, OptimizerRule},
 };
 
-type Rule = Arc<dyn OptimizerRule + Send + Sync>;
+use super::LogicalRule;
 
 /// The DataFusion rules that rely on functional dependencies.
 const READERS: [&str; 4] =
@@ -19,9 +19,9 @@ const READERS: [&str; 4] =
 
 /// Clears the false dependencies before each rule that reads them. Once is not enough, because any rule that
 /// rebuilds the node restores them.
-pub fn guard(rules: Vec<Rule>) -> Vec<Rule> {
+pub fn guard(rules: Vec<LogicalRule>) -> Vec<LogicalRule> {
     let guarded = rules.into_iter().flat_map(|rule| {
-        let guard = READERS.contains(&rule.name()).then(|| Arc::new(UnnestKeys) as Rule);
+        let guard = READERS.contains(&rule.name()).then(|| Arc::new(UnnestKeys) as LogicalRule);
         guard.into_iter().chain([rule])
     });
     guarded.collect()

@@ -12,6 +12,8 @@ use sqlparser::ast::{
     Visit as _, Visitor,
 };
 
+use crate::bind::unnest::table_name;
+
 /// Returns whether a dotted name in the query starts with anything but the name of one of its tables.
 pub fn may_occur(query: &Query) -> bool {
     let mut names = Names::default();
@@ -29,14 +31,10 @@ impl Visitor for Names {
     type Break = ();
 
     fn pre_visit_table_factor(&mut self, factor: &TableFactor) -> ControlFlow<()> {
-        let name = match factor {
-            TableFactor::Table { alias: Some(alias), .. }
-            | TableFactor::Derived { alias: Some(alias), .. }
-            | TableFactor::TableFunction { alias: Some(alias), .. } => Some(&alias.name),
-            TableFactor::Table { name, .. } => name.0.last().and_then(|part| part.as_ident()),
-            _ => None,
-        };
-        self.tables.extend(name.map(|name| vec![name.value.clone()]));
+        // The alias of an `UNNEST` can also name its column.
+        if !matches!(factor, TableFactor::UNNEST { .. }) {
+            self.tables.extend(table_name(factor).map(|name| vec![name.to_owned()]));
+        }
         ControlFlow::Continue(())
     }
 

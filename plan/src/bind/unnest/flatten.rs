@@ -14,10 +14,14 @@ use datafusion::{
     logical_expr::{
         Expr, Join, LogicalPlan, LogicalPlanBuilder, lambda, lambda_var, lit, utils::conjunction,
     },
+    optimizer::{AnalyzerRule as _, analyzer::type_coercion::TypeCoercion},
 };
 use thalweg_graph::sql_error::SqlErrorCode;
 
 use crate::{error::PlanError, words::NOT_YET};
+
+/// The parameter of the lambda that filters an array.
+const ITEM: &str = "__item";
 
 /// Replaces each join whose right side is an `UNNEST` of left-side columns with an `Unnest` node.
 pub fn flatten(plan: LogicalPlan) -> Result<LogicalPlan, PlanError> {
@@ -104,7 +108,7 @@ impl Lateral {
             empty = NullHandling::PreserveAndExpandEmpty;
             let on = on.take().map(|on| self.inline(on, join.right.schema())).transpose()?;
             self.conditions.extend(on);
-            self.filter_array(join.left.schema())?;
+            self.filter_array(&join.left)?;
         }
         let rows = self.repeat_rows(&join.left, empty)?;
         let named = self.columns.into_iter().zip(join.right.schema().columns());
@@ -114,7 +118,7 @@ impl Lateral {
     }
 
     /// Applies the conditions to the array itself, so that a row without a matching item is padded.
-    fn filter_array(&mut self, left: &DFSchema) -> Result<()> {
+    fn filter_array(&mut self, left: &LogicalPlan) -> Result<()> {
         let Some(condition) = conjunction(self.conditions.drain(..)) else { return Ok(()) };
         let ([array], [item], false) = (&mut self.arrays[..], &self.items[..], has_subquery(&condition))
         else {
@@ -124,8 +128,11 @@ impl Lateral {
             );
             return Err(PlanError::new(SqlErrorCode::Unsupported, message).about("UNNEST").into_datafusion());
         };
-        let test = replace_columns(condition, |column| (column == item).then(|| lambda_var(&item.name)))?;
-        *array = array_filter(array.clone(), lambda([&item.name], test)).resolve_lambda_variables(left)?.data;
+        let test = replace_columns(condition, |column| (column == item).then(|| lambda_var(ITEM)))?;
+        // The type of a lambda's parameter is fixed now, so it must be the one after type coercion.
+        let coerced = TypeCoercion::new().analyze(left.clone(), &Default::default());
+        let left = coerced.as_ref().unwrap_or(left).schema();
+        *array = array_filter(array.clone(), lambda([ITEM], test)).resolve_lambda_variables(left)?.data;
         Ok(())
     }
 

@@ -9,4 +9,4 @@ mod flatten;
 
 pub use flatten::flatten;
 pub use relation::UnnestPlanner;
-pub use syntax::normalize;
+pub use syntax::{normalize, table_name};

@@ -4,7 +4,7 @@ use std::{mem::take, ops::ControlFlow};
 
 use sqlparser::ast::{
     Expr, FunctionArg, FunctionArgExpr, Ident, Join, JoinConstraint, JoinOperator, Query, Select, TableAlias,
-    TableFactor, TableWithJoins, VisitMut, VisitorMut,
+    TableFactor, TableWithJoins, VisitMut, VisitorMut, visit_expressions,
 };
 
 /// The prefix of the alias of an `UNNEST` that was written without one.
@@ -36,13 +36,39 @@ impl VisitorMut for Normalizer {
 
     /// Flink joins `t, UNNEST(t.a) JOIN u` from left to right. DataFusion would join `t` last.
     fn post_visit_select(&mut self, select: &mut Select) -> ControlFlow<()> {
-        let lacks_left_side = |item: &TableWithJoins| {
-            matches!(item.relation, TableFactor::UNNEST { .. }) && !item.joins.is_empty()
-        };
-        if select.from.iter().any(lacks_left_side) {
+        if (1..select.from.len()).any(|at| reads_across_comma(&select.from[at], &select.from[..at])) {
             select.from = take(&mut select.from).into_iter().reduce(cross_join).into_iter().collect();
         }
         ControlFlow::Continue(())
+    }
+}
+
+/// Returns whether `item` is a join with an `UNNEST` that reads the `earlier` items of `FROM`.
+fn reads_across_comma(item: &TableWithJoins, earlier: &[TableWithJoins]) -> bool {
+    let names: Vec<&str> = earlier.iter().flat_map(tables).filter_map(table_name).collect();
+    let reads_earlier = |expr: &Expr| match expr {
+        Expr::CompoundIdentifier(path) if names.contains(&path[0].value.as_str()) => ControlFlow::Break(()),
+        _ => ControlFlow::Continue(()),
+    };
+    let mut unnests =
+        tables(item).enumerate().filter(|(_, table)| matches!(table, TableFactor::UNNEST { .. }));
+    !item.joins.is_empty()
+        && unnests.any(|(at, table)| at == 0 || visit_expressions(table, reads_earlier).is_break())
+}
+
+fn tables(item: &TableWithJoins) -> impl Iterator<Item = &TableFactor> {
+    [&item.relation].into_iter().chain(item.joins.iter().map(|join| &join.relation))
+}
+
+/// Returns the name that qualifies a table's columns.
+pub fn table_name(table: &TableFactor) -> Option<&str> {
+    match table {
+        TableFactor::Table { alias: Some(alias), .. }
+        | TableFactor::Derived { alias: Some(alias), .. }
+        | TableFactor::UNNEST { alias: Some(alias), .. }
+        | TableFactor::TableFunction { alias: Some(alias), .. } => Some(&alias.name.value),
+        TableFactor::Table { name, .. } => Some(&name.0.last()?.as_ident()?.value),
+        _ => None,
     }
 }
 

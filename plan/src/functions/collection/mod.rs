@@ -5,6 +5,7 @@ mod common_type;
 mod typing;
 mod lists;
 mod access;
+mod choice;
 mod edit;
 pub(crate) mod elements;
 mod map;
@@ -24,6 +25,7 @@ use typing::{
     first, item, maps, two_arrays,
 };
 
+pub(crate) use choice::by_position;
 pub use lists::Comparable;
 pub(crate) use planner::NestedSyntax;
 pub(crate) use rewrite::{MapEquality, NestedRewrite};

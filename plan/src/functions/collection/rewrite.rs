@@ -8,6 +8,7 @@ use datafusion::{
 };
 
 use super::{
+    choice::first_choice,
     map::sort_maps,
     row::{null_fields, with_names_of},
 };
@@ -24,16 +25,16 @@ impl FunctionRewrite for NestedRewrite {
 
     fn rewrite(&self, mut expr: Expr, schema: &DFSchema, _: &ConfigOptions) -> Result<Transformed<Expr>> {
         align_names(compared(&mut expr), schema)?;
+        align_names(choices(&mut expr), schema)?;
         match &mut expr {
             Expr::BinaryExpr(_) | Expr::InList(_) => {}
-            Expr::Case(case) => {
-                let mut results: Vec<_> =
-                    case.when_then_expr.iter_mut().map(|(_, result)| &mut **result).collect();
-                results.extend(case.else_expr.as_deref_mut());
-                align_names(results, schema)?;
-                hide_fields(&mut expr, schema)?;
+            Expr::InSubquery(test) => {
+                let members = test.subquery.subquery.schema().field(0).data_type();
+                let given = test.expr.get_type(schema)?;
+                *test.expr = with_names_of(std::mem::take(&mut *test.expr), &given, members)?;
             }
-            Expr::ScalarFunction(call) if matches!(call.name(), "if" | "nullif") => {
+            Expr::Case(_) => hide_fields(&mut expr, schema)?,
+            Expr::ScalarFunction(call) if matches!(call.name(), "coalesce" | "if" | "nullif") => {
                 hide_fields(&mut expr, schema)?
             }
             Expr::ScalarFunction(call) if call.name() == null_fields().name => {
@@ -81,6 +82,19 @@ fn compared(expr: &mut Expr) -> Vec<&mut Expr> {
             .into_iter()
             .chain(when_then_expr.iter_mut().map(|(test, _)| &mut **test))
             .collect(),
+        _ => Vec::new(),
+    }
+}
+
+/// Returns the operands of which `expr` returns one.
+fn choices(expr: &mut Expr) -> Vec<&mut Expr> {
+    match expr {
+        Expr::Case(case) => {
+            let results = case.when_then_expr.iter_mut().map(|(_, result)| &mut **result);
+            results.chain(case.else_expr.as_deref_mut()).collect()
+        }
+        Expr::ScalarFunction(call) => first_choice(call.name())
+            .map_or_else(Vec::new, |first| call.args.iter_mut().skip(first).collect()),
         _ => Vec::new(),
     }
 }
