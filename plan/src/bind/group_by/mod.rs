@@ -58,8 +58,7 @@ fn expand_select(select: &mut Select, order_by: &mut Option<OrderBy>) -> Result<
     *items = distinct.unwrap_or_else(|| std::mem::take(items));
     let mut sets = product(items.iter().map(sets_of))?;
     if is_distinct {
-        let mut repeats = repeats(&sets).into_iter();
-        sets.retain(|_| repeats.next() == Some(0));
+        sets = without_repeats(sets);
     }
     let id = group_id(&sets)?;
     let mut uses_id = replace_group_id(&mut select.projection, &id);
@@ -86,16 +85,21 @@ fn expand_select(select: &mut Select, order_by: &mut Option<OrderBy>) -> Result<
     Ok(())
 }
 
-/// Returns the sets that one item of `GROUP BY` stands for.
+/// Returns the sets that one item of `GROUP BY` stands for. As in Flink, a single `ROLLUP` or `CUBE`
+/// repeats none.
 fn sets_of(item: &Expr) -> Result<Sets, PlanError> {
     match item {
         Expr::Rollup(levels) => {
             concat((0..=levels.len()).map(|depth| product(levels[..depth].iter().flatten().map(sets_of))))
+                .map(without_repeats)
         }
-        Expr::Cube(dimensions) => dimensions.iter().try_fold(vec![Vec::new()], |without, keys| {
-            let with = product([Ok(without.clone()), product(keys.iter().map(sets_of))]);
-            concat([Ok(without), with])
-        }),
+        Expr::Cube(dimensions) => dimensions
+            .iter()
+            .try_fold(vec![Vec::new()], |without, keys| {
+                let with = product([Ok(without.clone()), product(keys.iter().map(sets_of))]);
+                concat([Ok(without), with])
+            })
+            .map(without_repeats),
         Expr::GroupingSets(items) => concat(items.iter().map(|keys| product(keys.iter().map(sets_of)))),
         Expr::Tuple(keys) => product(keys.iter().map(sets_of)),
         Expr::Nested(key) if !matches!(**key, Expr::Value(_)) => sets_of(key),
@@ -142,6 +146,12 @@ fn repeats(sets: &[Vec<Expr>]) -> Vec<usize> {
         .enumerate()
         .map(|(at, set)| sets[..at].iter().filter(|other| same(set, other)).count())
         .collect()
+}
+
+fn without_repeats(mut sets: Sets) -> Sets {
+    let mut repeats = repeats(&sets).into_iter();
+    sets.retain(|_| repeats.next() == Some(0));
+    sets
 }
 
 /// A constant key that marks a repetition of a set without changing its groups.
