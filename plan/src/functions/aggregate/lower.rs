@@ -13,7 +13,10 @@ use datafusion::{
     optimizer::AnalyzerRule,
 };
 
-use super::forms::{self, Call};
+use super::{
+    forms::{self, Call},
+    over_filter,
+};
 
 /// Rewrites aggregate functions in terms of primitive ones. The rule runs after type coercion, so it inserts
 /// all the casts that its output needs.
@@ -150,7 +153,11 @@ fn unaliased(expr: &Expr) -> &Expr {
 fn form(call: &Expr, input: &LogicalPlan) -> Result<Option<Expr>> {
     match unaliased(call) {
         Expr::AggregateFunction(call) => forms::lowered(&Call::Group(call), input.schema()),
-        Expr::WindowFunction(call) => forms::lowered(&Call::Window(call), input.schema()),
+        original @ Expr::WindowFunction(call) => {
+            let form =
+                forms::lowered(&Call::Window(call), input.schema())?.unwrap_or_else(|| original.clone());
+            Ok(Some(form.transform_up(over_filter::into_argument)?.data).filter(|form| form != original))
+        }
         _ => Ok(None),
     }
 }

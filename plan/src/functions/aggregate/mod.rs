@@ -18,6 +18,7 @@ mod frame_value;
 mod tuple;
 mod finish;
 mod forms;
+mod over_filter;
 mod lower;
 
 use std::sync::Arc;

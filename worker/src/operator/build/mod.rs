@@ -4,11 +4,14 @@
 //! `columns` is a serialized plan of which only the schema is used. On a new operator, `keep_on_disk` enables
 //! spilling, `forget_after` sets the state TTL, and `hand_on_late` sets the side output for late rows.
 
+mod joins;
+mod windows;
+
 use std::{cell::RefCell, collections::BTreeMap, sync::Arc, time::Duration};
 
 use arrow::{
     compute::SortOptions,
-    datatypes::{DataType, Schema, SchemaRef},
+    datatypes::{DataType, SchemaRef},
 };
 use bytes::Bytes;
 use datafusion::{
@@ -20,56 +23,43 @@ use datafusion::{
     physical_expr::PhysicalExpr,
 };
 use thalweg_connectors::lookup::PartialCache;
-use thalweg_graph::{options::StateBackend, table::Column};
+use thalweg_graph::options::StateBackend;
 use thalweg_plan::{
     exec::codec,
     functions::zone::Zone,
-    sql_type,
     stream::{
-        AssignSessionsSpec, GroupPhase, JoinSpec, KeyColumn, LookupByKey, LookupJoinSpec, OperatorKind,
-        OperatorSpec, OverAggregateSpec, OverByArrivalSpec, OverPartitionsSpec, PairKind, Phase,
-        SessionAggregateSpec, Settled, SortKey, TemporalJoinSpec, TimedRows, WindowAggregateSpec,
+        GroupPhase, OperatorKind, OperatorSpec, PairKind, SortKey, TimedRows,
         changelog::{is_updating, with_weight, without_weight},
     },
 };
 use tokio::sync::{Notify, watch};
 
-use super::{
-    assign_windows::AssignWindows,
-    calc::Calc,
-    chain::Chain,
-    changelog::AddWeights,
-    changelog_normalize::ChangelogNormalize,
-    clock_time::{LocalTime, ProcessingTime},
-    current_watermark::CurrentWatermark,
-    expand::{self, Expand},
-    expiry::Expiry,
-    final_result::FinalResult,
-    group_aggregate::{Arriving, GroupAggregate, LocalGroupAggregate},
-    held_rows::HeldRows,
-    interval_join::{Bounds, IntervalJoin},
-    join::{Join, JoinPlan},
-    late_rows::{LateOutput, LateRows},
-    link::{Operator, PairOperator},
-    lookup_join::{
-        AskedBy, FoundRows, LookupJoin, LookupJoinByKey, LookupPlan, line::Line, table::LookupTable,
-    },
-    over::{self, Over, OverByArrival},
-    over_partitions::{self, OverPartitions, SettledOver, SettledShape},
-    session::{AssignSessions, SessionAggregate, Shape},
-    sort_order::SortOrder,
-    sub_plan::SubPlan,
-    temporal_join::{TemporalJoin, TemporalPlan, Versions},
-    top_n::{TopN, TopNPlan},
-    two_sides::{self, BatchJoin, TwoSides},
-    unnest::Unnest,
-    watermarks::{Ahead, Watermarks},
-    window_aggregate::{Kernel, LocalWindowAggregate, WindowAggregate},
-    window_join::WindowJoin,
-    within_windows::WithinWindows,
-};
 use crate::{
     counters::TaskCounters,
+    operator::{
+        assign_windows::AssignWindows,
+        calc::Calc,
+        chain::Chain,
+        changelog::AddWeights,
+        changelog_normalize::ChangelogNormalize,
+        clock_time::{LocalTime, ProcessingTime},
+        current_watermark::CurrentWatermark,
+        expand::{self, Expand},
+        expiry::Expiry,
+        final_result::FinalResult,
+        group_aggregate::{Arriving, GroupAggregate, LocalGroupAggregate},
+        held_rows::HeldRows,
+        late_rows::{LateOutput, LateRows},
+        link::Operator,
+        lookup_join::{line::Line, table::LookupTable},
+        sort_order::SortOrder,
+        sub_plan::SubPlan,
+        top_n::{TopN, TopNPlan},
+        unnest::Unnest,
+        watermarks::{Ahead, Watermarks},
+        window_aggregate::Kernel,
+        within_windows::WithinWindows,
+    },
     state::{key_group::KeyGroup, local_disk::LocalDisk},
     wall_clock::now_ms,
 };
@@ -168,42 +158,6 @@ impl Building<'_> {
         Ok(chain)
     }
 
-    fn pair(&self, pair: &PairSpec<'_>) -> Result<(Box<dyn PairOperator>, SchemaRef)> {
-        match pair.kind {
-            PairKind::Join(join) => self.join(pair, join),
-            PairKind::TemporalJoin(join) => self.temporal_join(pair, join),
-            PairKind::WindowJoin(join) => {
-                let (plan, schema) = self.batch_join(&join.plan, &join.columns)?;
-                let sides = self.two_sides(&join.left, &join.right, pair)?;
-                let mut operator = WindowJoin::new(plan, sides, self.memory(pair.name));
-                self.disk()?.iter().for_each(|disk| operator.keep_on_disk(disk));
-                Ok((Box::new(operator), schema))
-            }
-            PairKind::IntervalJoin(join) => {
-                let (plan, schema) = self.batch_join(&join.plan, &join.columns)?;
-                let sides = self.two_sides(&join.left, &join.right, pair)?;
-                let bounds = Bounds { lower_ms: join.lower_ms, upper_ms: join.upper_ms };
-                let mut operator = IntervalJoin::new(plan, sides, bounds, self.memory(pair.name));
-                self.enable_spilling(pair.name, |disk| operator.keep_on_disk(disk))?;
-                Ok((Box::new(operator), schema))
-            }
-        }
-    }
-
-    fn batch_join(&self, plan: &[u8], columns: &[u8]) -> Result<(BatchJoin, SchemaRef)> {
-        let (plan, schema) = self.sub_plan(plan, columns)?;
-        Ok((BatchJoin::new(plan)?, schema))
-    }
-
-    fn two_sides(&self, left: &TimedRows, right: &TimedRows, pair: &PairSpec<'_>) -> Result<TwoSides> {
-        let [left_columns, right_columns] = &pair.inputs;
-        Ok(TwoSides {
-            left: self.held_rows(left, left_columns, two_sides::LEFT)?,
-            right: self.held_rows(right, right_columns, two_sides::RIGHT)?,
-            inputs: pair.inputs.clone(),
-        })
-    }
-
     /// Decodes a DataFusion plan and its output schema.
     fn sub_plan(&self, plan: &[u8], columns: &[u8]) -> Result<(SubPlan, SchemaRef)> {
         let schema = codec::decode(columns, self.context)?.schema();
@@ -216,108 +170,9 @@ impl Building<'_> {
         Ok(HeldRows::new(rows.time as usize, keys, table, self.key_groups))
     }
 
-    fn join(&self, pair: &PairSpec<'_>, join: &JoinSpec) -> Result<(Box<dyn PairOperator>, SchemaRef)> {
-        let [left, right] = &pair.inputs;
-        let schema = codec::decode(&join.columns, self.context)?.schema();
-        let both = |columns: &SchemaRef| without_weight(columns).fields().to_vec();
-        let both = Schema::new([both(left), both(right)].concat());
-        let filter = join.filter.as_ref().map(|filter| codec::decode_expr(filter, &both, self.context));
-        let plan = JoinPlan {
-            kind: join.kind,
-            keys: [self.expressions(&join.left_keys, left)?, self.expressions(&join.right_keys, right)?],
-            nulls_equal: join.nulls_equal,
-            filter: filter.transpose()?,
-            schema: Arc::clone(&schema),
-        };
-        let mut operator = Join::new(plan, &pair.inputs, self.key_groups, self.memory(pair.name))?;
-        operator.forget_after(join.state_ttl_ms.map(|hint_ms| self.expiry(hint_ms)));
-        self.enable_spilling(pair.name, |disk| operator.keep_on_disk(disk))?;
-        Ok((Box::new(operator), schema))
-    }
-
     /// Returns the state TTL, if any. A `STATE_TTL` hint (`hint_ms`) overrides the job's option.
     fn expiry(&self, hint_ms: Option<u64>) -> Option<Expiry> {
         Expiry::after(hint_ms.map_or(self.state_ttl, Duration::from_millis))
-    }
-
-    fn temporal_join(
-        &self,
-        pair: &PairSpec<'_>,
-        join: &TemporalJoinSpec,
-    ) -> Result<(Box<dyn PairOperator>, SchemaRef)> {
-        let [left, right] = &pair.inputs;
-        let schema = codec::decode(&join.columns, self.context)?.schema();
-        let decode = |expression: &Option<Bytes>, columns: &SchemaRef| {
-            let decoded = expression.as_ref().map(|bytes| codec::decode_expr(bytes, columns, self.context));
-            decoded.transpose()
-        };
-        let plan = TemporalPlan {
-            keeps_all: join.keeps_all,
-            keys: self.expressions(&join.left.keys, left)?,
-            time: join.left.time as usize,
-            predicate: decode(&join.predicate, right)?,
-            picks: join.picks.iter().map(|pick| *pick as usize).collect(),
-            filter: decode(&join.filter, &schema)?,
-            input: Arc::clone(left),
-            schema: Arc::clone(&schema),
-        };
-        let held = self.held_rows(&join.left, left, two_sides::LEFT)?;
-        let keys = self.expressions(&join.right.keys, right)?;
-        let time = join.right.time as usize;
-        let versions = Versions::new(keys, time, right, two_sides::RIGHT, self.key_groups)?;
-        let mut operator = TemporalJoin::new(plan, held, versions, self.memory(pair.name));
-        self.enable_spilling(pair.name, |disk| operator.keep_on_disk(disk))?;
-        Ok((Box::new(operator), schema))
-    }
-
-    fn lookup_join(
-        &self,
-        spec: &OperatorSpec,
-        join: &LookupJoinSpec,
-        input: &SchemaRef,
-    ) -> Result<(Box<dyn Operator>, SchemaRef)> {
-        let schema = codec::decode(&join.columns, self.context)?.schema();
-        let filter = join.filter.as_ref().map(|filter| codec::decode_expr(filter, &schema, self.context));
-        let plan = LookupPlan {
-            keeps_all: join.keeps_all,
-            keys: self.expressions(&join.left_keys, input)?,
-            filter: filter.transpose()?,
-            schema: Arc::clone(&schema),
-        };
-        if let Some(by_key) = &join.by_key {
-            let operator = self.lookup_join_by_key(spec, join, by_key, plan, input)?;
-            return Ok((operator, schema));
-        }
-        let table = self.lookups.whole.get(&spec.uid).cloned().ok_or_else(|| not_opened(spec))?;
-        Ok((Box::new(LookupJoin::new(plan, table, self.memory(&spec.name))), schema))
-    }
-
-    fn lookup_join_by_key(
-        &self,
-        spec: &OperatorSpec,
-        join: &LookupJoinSpec,
-        by_key: &LookupByKey,
-        plan: LookupPlan,
-        input: &SchemaRef,
-    ) -> Result<Box<dyn Operator>> {
-        let (line, cache) =
-            self.lookups.by_key.borrow_mut().remove(&spec.uid).ok_or_else(|| not_opened(spec))?;
-        let rows = codec::decode(&join.rows, self.context)?;
-        let schema = rows.schema();
-        let found =
-            FoundRows { calc: Calc::of(&rows)?, keys: self.expressions(&join.right_keys, &schema)?, schema };
-        let readable: Vec<Column> = join.table.readable_columns().cloned().collect();
-        let readable =
-            sql_type::schema(&readable).map_err(|error| DataFusionError::External(Box::new(error)))?;
-        let column = |column: &KeyColumn| {
-            (column.equal_to as usize, readable.field(column.column as usize).data_type().clone())
-        };
-        let key = by_key.key.iter().map(column).collect();
-        let asked_by = AskedBy { key, asking: by_key.asking, cache, line };
-        let (memory, counters) = (self.memory(&spec.name), Arc::clone(self.counters));
-        let operator =
-            LookupJoinByKey::new(plan, found, asked_by, input, self.own_key_group, memory, counters)?;
-        Ok(Box::new(operator))
     }
 
     fn expressions(&self, encoded: &[Bytes], columns: &SchemaRef) -> Result<Vec<Arc<dyn PhysicalExpr>>> {
@@ -470,137 +325,6 @@ impl Building<'_> {
         })
     }
 
-    fn session_aggregate(
-        &self,
-        name: &str,
-        spec: &SessionAggregateSpec,
-    ) -> Result<(Box<dyn Operator>, SchemaRef)> {
-        let kernel = Kernel::of(&codec::decode(&spec.plan, self.context)?)?;
-        let schema = codec::decode(&spec.columns, self.context)?.schema();
-        let operator = SessionAggregate::new(
-            kernel,
-            spec.gap_ms,
-            spec.time as usize,
-            spec.output.clone(),
-            Arc::clone(&schema),
-            self.key_groups,
-            self.memory(name),
-        )?;
-        Ok((Box::new(operator), schema))
-    }
-
-    fn assign_sessions(
-        &self,
-        name: &str,
-        spec: &AssignSessionsSpec,
-        input: &SchemaRef,
-    ) -> Result<(Box<dyn Operator>, SchemaRef)> {
-        let schema = codec::decode(&spec.columns, self.context)?.schema();
-        let shape = Shape {
-            gap_ms: spec.gap_ms,
-            time: spec.time as usize,
-            keys: spec.keys.iter().map(|key| *key as usize).collect(),
-            bounds: spec.bounds.clone(),
-        };
-        let (input, columns) = (Arc::clone(input), Arc::clone(&schema));
-        let operator = AssignSessions::new(shape, input, columns, self.key_groups, self.memory(name))?;
-        Ok((Box::new(operator), schema))
-    }
-
-    fn window_aggregate(
-        &self,
-        name: &str,
-        spec: &WindowAggregateSpec,
-    ) -> Result<(Box<dyn Operator>, SchemaRef)> {
-        let kernel = Kernel::of(&codec::decode(&spec.plan, self.context)?)?;
-        let schema = codec::decode(&spec.columns, self.context)?.schema();
-        let memory = self.memory(name);
-        let (windows, columns) = (spec.windows, Arc::clone(&schema));
-        let operator: Box<dyn Operator> = match spec.phase {
-            Phase::Local { time } => {
-                Box::new(LocalWindowAggregate::new(kernel, windows, time as usize, columns, memory))
-            }
-            Phase::Single { .. } | Phase::Global => {
-                let time = match spec.phase {
-                    Phase::Single { time } => Some(time as usize),
-                    _ => None,
-                };
-                let (output, groups) = (spec.output.clone(), self.key_groups);
-                let mut operator =
-                    WindowAggregate::new(kernel, windows, time, output, columns, groups, memory);
-                self.disk()?.iter().for_each(|disk| operator.keep_on_disk(disk));
-                Box::new(operator)
-            }
-        };
-        Ok((operator, schema))
-    }
-
-    fn over(
-        &self,
-        name: &str,
-        spec: &OverAggregateSpec,
-        input: &SchemaRef,
-    ) -> Result<(Box<dyn Operator>, SchemaRef)> {
-        let output = codec::decode(&spec.columns, self.context)?.schema();
-        let shape = over::Shape {
-            time: spec.time as usize,
-            keys: self.expressions(&spec.keys, input)?,
-            functions: over::functions_of(&codec::decode(&spec.plan, self.context)?)?,
-            input: Arc::clone(input),
-            output: Arc::clone(&output),
-        };
-        let mut operator = Over::new(shape, self.key_groups, self.memory(name))?;
-        self.disk()?.iter().try_for_each(|disk| operator.keep_on_disk(disk))?;
-        Ok((Box::new(operator), output))
-    }
-
-    fn over_by_arrival(
-        &self,
-        name: &str,
-        spec: &OverByArrivalSpec,
-        input: &SchemaRef,
-    ) -> Result<(Box<dyn Operator>, SchemaRef)> {
-        let output = codec::decode(&spec.columns, self.context)?.schema();
-        let shape = over::Shape {
-            time: input.fields().len(),
-            keys: self.expressions(&spec.keys, input)?,
-            functions: over::functions_of(&codec::decode(&spec.plan, self.context)?)?,
-            input: Arc::clone(input),
-            output: Arc::clone(&output),
-        };
-        let time = codec::decode_expr(&spec.time, input, self.context)?;
-        let mut operator = OverByArrival::new(shape, time, self.key_groups, self.memory(name))?;
-        self.disk()?.iter().try_for_each(|disk| operator.keep_on_disk(disk))?;
-        Ok((Box::new(operator), output))
-    }
-
-    /// Builds a Top-N without a limit, which stores all rows and emits the stored row when one is retracted.
-    fn match_retractions(
-        &self,
-        name: &str,
-        keys: &[Bytes],
-        identity: &[Bytes],
-        columns: &[u8],
-        input: &SchemaRef,
-    ) -> Result<(Box<dyn Operator>, SchemaRef)> {
-        let schema = codec::decode(columns, self.context)?.schema();
-        let plan = TopNPlan {
-            partition_by: self.expressions(&[keys, identity].concat(), input)?,
-            order_by: SortOrder::new(Vec::new()),
-            skip: 0,
-            fetch: usize::MAX,
-            with_rank: false,
-            schema: Arc::clone(&schema),
-        };
-        let mut operator = TopN::new(plan, input, self.key_groups, self.memory(name))?;
-        operator.retract_by_partition(keys.len());
-        if let Some(expiry) = self.expiry(None) {
-            operator.forget_after(expiry);
-        }
-        self.enable_spilling(name, |disk| operator.keep_on_disk(disk))?;
-        Ok((Box::new(operator), schema))
-    }
-
     /// Builds the `scan.watermark.max-ahead` check. Timestamps without a zone are compared with the session's
     /// local time.
     fn max_ahead(&self, max_ms: i64, data_type: &DataType) -> Ahead {
@@ -635,34 +359,6 @@ impl Building<'_> {
         Ok(Some(LocalDisk::new(dir, self.context.memory_pool(), self.counters)))
     }
 
-    fn over_partitions(
-        &self,
-        name: &str,
-        spec: &OverPartitionsSpec,
-        input: &SchemaRef,
-    ) -> Result<(Box<dyn Operator>, SchemaRef)> {
-        let output = codec::decode(&spec.columns, self.context)?.schema();
-        let plan = codec::decode(&spec.plan, self.context)?;
-        let functions = SubPlan::new(plan, self.context, without_weight(&output))?;
-        let (keys, input) = (self.expressions(&spec.keys, input)?, Arc::clone(input));
-        let (groups, memory) = (self.key_groups, self.memory(name));
-        let operator: Box<dyn Operator> = match &spec.settled {
-            Some(Settled { time, history }) => {
-                let (time, history) = (*time as usize, history.map(to_usize));
-                let shape = SettledShape { functions, keys, time, history, input };
-                let mut operator = SettledOver::new(shape, groups, memory)?;
-                self.disk()?.iter().for_each(|disk| operator.keep_on_disk(disk));
-                Box::new(operator)
-            }
-            None => {
-                let output = Arc::clone(&output);
-                let shape = over_partitions::Shape { functions, keys, input, output };
-                Box::new(OverPartitions::new(shape, groups, memory)?)
-            }
-        };
-        Ok((operator, output))
-    }
-
     fn zone(&self) -> Zone {
         Zone::of_session(self.context.session_config().options())
     }
@@ -670,10 +366,6 @@ impl Building<'_> {
     fn memory(&self, name: &str) -> MemoryReservation {
         MemoryConsumer::new(name).register(self.context.memory_pool())
     }
-}
-
-fn not_opened(spec: &OperatorSpec) -> DataFusionError {
-    DataFusionError::Internal(format!("the table of `{}` was not opened", spec.uid))
 }
 
 fn to_usize(number: u64) -> usize {
