@@ -1,0 +1,198 @@
+//! Builds the operators of joins.
+
+use std::sync::Arc;
+
+use arrow::datatypes::{Schema, SchemaRef};
+use bytes::Bytes;
+use datafusion::error::{DataFusionError, Result};
+use thalweg_graph::table::Column;
+use thalweg_plan::{
+    exec::codec,
+    sql_type,
+    stream::{
+        JoinSpec, KeyColumn, LookupByKey, LookupJoinSpec, OperatorSpec, PairKind, TemporalJoinSpec,
+        TimedRows, changelog::without_weight,
+    },
+};
+
+use super::{Building, PairSpec};
+use crate::operator::{
+    calc::Calc,
+    interval_join::{Bounds, IntervalJoin},
+    join::{Join, JoinPlan},
+    link::{Operator, PairOperator},
+    lookup_join::{AskedBy, FoundRows, LookupJoin, LookupJoinByKey, LookupPlan},
+    sort_order::SortOrder,
+    temporal_join::{TemporalJoin, TemporalPlan, Versions},
+    top_n::{TopN, TopNPlan},
+    two_sides::{self, BatchJoin, TwoSides},
+    window_join::WindowJoin,
+};
+
+impl Building<'_> {
+    pub(super) fn pair(&self, pair: &PairSpec<'_>) -> Result<(Box<dyn PairOperator>, SchemaRef)> {
+        match pair.kind {
+            PairKind::Join(join) => self.join(pair, join),
+            PairKind::TemporalJoin(join) => self.temporal_join(pair, join),
+            PairKind::WindowJoin(join) => {
+                let (plan, schema) = self.batch_join(&join.plan, &join.columns)?;
+                let sides = self.two_sides(&join.left, &join.right, pair)?;
+                let mut operator = WindowJoin::new(plan, sides, self.memory(pair.name));
+                self.disk()?.iter().for_each(|disk| operator.keep_on_disk(disk));
+                Ok((Box::new(operator), schema))
+            }
+            PairKind::IntervalJoin(join) => {
+                let (plan, schema) = self.batch_join(&join.plan, &join.columns)?;
+                let sides = self.two_sides(&join.left, &join.right, pair)?;
+                let bounds = Bounds { lower_ms: join.lower_ms, upper_ms: join.upper_ms };
+                let mut operator = IntervalJoin::new(plan, sides, bounds, self.memory(pair.name));
+                self.enable_spilling(pair.name, |disk| operator.keep_on_disk(disk))?;
+                Ok((Box::new(operator), schema))
+            }
+        }
+    }
+
+    pub(super) fn lookup_join(
+        &self,
+        spec: &OperatorSpec,
+        join: &LookupJoinSpec,
+        input: &SchemaRef,
+    ) -> Result<(Box<dyn Operator>, SchemaRef)> {
+        let schema = codec::decode(&join.columns, self.context)?.schema();
+        let filter = join.filter.as_ref().map(|filter| codec::decode_expr(filter, &schema, self.context));
+        let plan = LookupPlan {
+            keeps_all: join.keeps_all,
+            keys: self.expressions(&join.left_keys, input)?,
+            filter: filter.transpose()?,
+            schema: Arc::clone(&schema),
+        };
+        if let Some(by_key) = &join.by_key {
+            let operator = self.lookup_join_by_key(spec, join, by_key, plan, input)?;
+            return Ok((operator, schema));
+        }
+        let table = self.lookups.whole.get(&spec.uid).cloned().ok_or_else(|| not_opened(spec))?;
+        Ok((Box::new(LookupJoin::new(plan, table, self.memory(&spec.name))), schema))
+    }
+
+    /// Builds a Top-N without a limit, which stores all rows and emits the stored row when one is retracted.
+    pub(super) fn match_retractions(
+        &self,
+        name: &str,
+        keys: &[Bytes],
+        identity: &[Bytes],
+        columns: &[u8],
+        input: &SchemaRef,
+    ) -> Result<(Box<dyn Operator>, SchemaRef)> {
+        let schema = codec::decode(columns, self.context)?.schema();
+        let plan = TopNPlan {
+            partition_by: self.expressions(&[keys, identity].concat(), input)?,
+            order_by: SortOrder::new(Vec::new()),
+            skip: 0,
+            fetch: usize::MAX,
+            with_rank: false,
+            schema: Arc::clone(&schema),
+        };
+        let mut operator = TopN::new(plan, input, self.key_groups, self.memory(name))?;
+        operator.retract_by_partition(keys.len());
+        if let Some(expiry) = self.expiry(None) {
+            operator.forget_after(expiry);
+        }
+        self.enable_spilling(name, |disk| operator.keep_on_disk(disk))?;
+        Ok((Box::new(operator), schema))
+    }
+
+    fn batch_join(&self, plan: &[u8], columns: &[u8]) -> Result<(BatchJoin, SchemaRef)> {
+        let (plan, schema) = self.sub_plan(plan, columns)?;
+        Ok((BatchJoin::new(plan)?, schema))
+    }
+
+    fn two_sides(&self, left: &TimedRows, right: &TimedRows, pair: &PairSpec<'_>) -> Result<TwoSides> {
+        let [left_columns, right_columns] = &pair.inputs;
+        Ok(TwoSides {
+            left: self.held_rows(left, left_columns, two_sides::LEFT)?,
+            right: self.held_rows(right, right_columns, two_sides::RIGHT)?,
+            inputs: pair.inputs.clone(),
+        })
+    }
+
+    fn join(&self, pair: &PairSpec<'_>, join: &JoinSpec) -> Result<(Box<dyn PairOperator>, SchemaRef)> {
+        let [left, right] = &pair.inputs;
+        let schema = codec::decode(&join.columns, self.context)?.schema();
+        let both = |columns: &SchemaRef| without_weight(columns).fields().to_vec();
+        let both = Schema::new([both(left), both(right)].concat());
+        let filter = join.filter.as_ref().map(|filter| codec::decode_expr(filter, &both, self.context));
+        let plan = JoinPlan {
+            kind: join.kind,
+            keys: [self.expressions(&join.left_keys, left)?, self.expressions(&join.right_keys, right)?],
+            nulls_equal: join.nulls_equal,
+            filter: filter.transpose()?,
+            schema: Arc::clone(&schema),
+        };
+        let mut operator = Join::new(plan, &pair.inputs, self.key_groups, self.memory(pair.name))?;
+        operator.forget_after(join.state_ttl_ms.map(|hint_ms| self.expiry(hint_ms)));
+        self.enable_spilling(pair.name, |disk| operator.keep_on_disk(disk))?;
+        Ok((Box::new(operator), schema))
+    }
+
+    fn temporal_join(
+        &self,
+        pair: &PairSpec<'_>,
+        join: &TemporalJoinSpec,
+    ) -> Result<(Box<dyn PairOperator>, SchemaRef)> {
+        let [left, right] = &pair.inputs;
+        let schema = codec::decode(&join.columns, self.context)?.schema();
+        let decode = |expression: &Option<Bytes>, columns: &SchemaRef| {
+            let decoded = expression.as_ref().map(|bytes| codec::decode_expr(bytes, columns, self.context));
+            decoded.transpose()
+        };
+        let plan = TemporalPlan {
+            keeps_all: join.keeps_all,
+            keys: self.expressions(&join.left.keys, left)?,
+            time: join.left.time as usize,
+            predicate: decode(&join.predicate, right)?,
+            picks: join.picks.iter().map(|pick| *pick as usize).collect(),
+            filter: decode(&join.filter, &schema)?,
+            input: Arc::clone(left),
+            schema: Arc::clone(&schema),
+        };
+        let held = self.held_rows(&join.left, left, two_sides::LEFT)?;
+        let keys = self.expressions(&join.right.keys, right)?;
+        let time = join.right.time as usize;
+        let versions = Versions::new(keys, time, right, two_sides::RIGHT, self.key_groups)?;
+        let mut operator = TemporalJoin::new(plan, held, versions, self.memory(pair.name));
+        self.enable_spilling(pair.name, |disk| operator.keep_on_disk(disk))?;
+        Ok((Box::new(operator), schema))
+    }
+
+    fn lookup_join_by_key(
+        &self,
+        spec: &OperatorSpec,
+        join: &LookupJoinSpec,
+        by_key: &LookupByKey,
+        plan: LookupPlan,
+        input: &SchemaRef,
+    ) -> Result<Box<dyn Operator>> {
+        let (line, cache) =
+            self.lookups.by_key.borrow_mut().remove(&spec.uid).ok_or_else(|| not_opened(spec))?;
+        let rows = codec::decode(&join.rows, self.context)?;
+        let schema = rows.schema();
+        let found =
+            FoundRows { calc: Calc::of(&rows)?, keys: self.expressions(&join.right_keys, &schema)?, schema };
+        let readable: Vec<Column> = join.table.readable_columns().cloned().collect();
+        let readable =
+            sql_type::schema(&readable).map_err(|error| DataFusionError::External(Box::new(error)))?;
+        let column = |column: &KeyColumn| {
+            (column.equal_to as usize, readable.field(column.column as usize).data_type().clone())
+        };
+        let key = by_key.key.iter().map(column).collect();
+        let asked_by = AskedBy { key, asking: by_key.asking, cache, line };
+        let (memory, counters) = (self.memory(&spec.name), Arc::clone(self.counters));
+        let operator =
+            LookupJoinByKey::new(plan, found, asked_by, input, self.own_key_group, memory, counters)?;
+        Ok(Box::new(operator))
+    }
+}
+
+fn not_opened(spec: &OperatorSpec) -> DataFusionError {
+    DataFusionError::Internal(format!("the table of `{}` was not opened", spec.uid))
+}

@@ -1,0 +1,157 @@
+//! Builds the operators of windows and `OVER` functions.
+
+use std::sync::Arc;
+
+use arrow::datatypes::SchemaRef;
+use datafusion::error::Result;
+use thalweg_plan::{
+    exec::codec,
+    stream::{
+        AssignSessionsSpec, OverAggregateSpec, OverByArrivalSpec, OverPartitionsSpec, Phase,
+        SessionAggregateSpec, Settled, WindowAggregateSpec, changelog::without_weight,
+    },
+};
+
+use super::{Building, to_usize};
+use crate::operator::{
+    link::Operator,
+    over::{self, Over, OverByArrival},
+    over_partitions::{self, OverPartitions, SettledOver, SettledShape},
+    session::{AssignSessions, SessionAggregate, Shape},
+    sub_plan::SubPlan,
+    window_aggregate::{Kernel, LocalWindowAggregate, WindowAggregate},
+};
+
+impl Building<'_> {
+    pub(super) fn session_aggregate(
+        &self,
+        name: &str,
+        spec: &SessionAggregateSpec,
+    ) -> Result<(Box<dyn Operator>, SchemaRef)> {
+        let kernel = Kernel::of(&codec::decode(&spec.plan, self.context)?)?;
+        let schema = codec::decode(&spec.columns, self.context)?.schema();
+        let operator = SessionAggregate::new(
+            kernel,
+            spec.gap_ms,
+            spec.time as usize,
+            spec.output.clone(),
+            Arc::clone(&schema),
+            self.key_groups,
+            self.memory(name),
+        )?;
+        Ok((Box::new(operator), schema))
+    }
+
+    pub(super) fn assign_sessions(
+        &self,
+        name: &str,
+        spec: &AssignSessionsSpec,
+        input: &SchemaRef,
+    ) -> Result<(Box<dyn Operator>, SchemaRef)> {
+        let schema = codec::decode(&spec.columns, self.context)?.schema();
+        let shape = Shape {
+            gap_ms: spec.gap_ms,
+            time: spec.time as usize,
+            keys: spec.keys.iter().map(|key| *key as usize).collect(),
+            bounds: spec.bounds.clone(),
+        };
+        let (input, columns) = (Arc::clone(input), Arc::clone(&schema));
+        let operator = AssignSessions::new(shape, input, columns, self.key_groups, self.memory(name))?;
+        Ok((Box::new(operator), schema))
+    }
+
+    pub(super) fn window_aggregate(
+        &self,
+        name: &str,
+        spec: &WindowAggregateSpec,
+    ) -> Result<(Box<dyn Operator>, SchemaRef)> {
+        let kernel = Kernel::of(&codec::decode(&spec.plan, self.context)?)?;
+        let schema = codec::decode(&spec.columns, self.context)?.schema();
+        let memory = self.memory(name);
+        let (windows, columns) = (spec.windows, Arc::clone(&schema));
+        let operator: Box<dyn Operator> = match spec.phase {
+            Phase::Local { time } => {
+                Box::new(LocalWindowAggregate::new(kernel, windows, time as usize, columns, memory))
+            }
+            Phase::Single { .. } | Phase::Global => {
+                let time = match spec.phase {
+                    Phase::Single { time } => Some(time as usize),
+                    _ => None,
+                };
+                let (output, groups) = (spec.output.clone(), self.key_groups);
+                let mut operator =
+                    WindowAggregate::new(kernel, windows, time, output, columns, groups, memory);
+                self.disk()?.iter().for_each(|disk| operator.keep_on_disk(disk));
+                Box::new(operator)
+            }
+        };
+        Ok((operator, schema))
+    }
+
+    pub(super) fn over(
+        &self,
+        name: &str,
+        spec: &OverAggregateSpec,
+        input: &SchemaRef,
+    ) -> Result<(Box<dyn Operator>, SchemaRef)> {
+        let output = codec::decode(&spec.columns, self.context)?.schema();
+        let shape = over::Shape {
+            time: spec.time as usize,
+            keys: self.expressions(&spec.keys, input)?,
+            functions: over::functions_of(&codec::decode(&spec.plan, self.context)?)?,
+            input: Arc::clone(input),
+            output: Arc::clone(&output),
+        };
+        let mut operator = Over::new(shape, self.key_groups, self.memory(name))?;
+        self.disk()?.iter().try_for_each(|disk| operator.keep_on_disk(disk))?;
+        Ok((Box::new(operator), output))
+    }
+
+    pub(super) fn over_by_arrival(
+        &self,
+        name: &str,
+        spec: &OverByArrivalSpec,
+        input: &SchemaRef,
+    ) -> Result<(Box<dyn Operator>, SchemaRef)> {
+        let output = codec::decode(&spec.columns, self.context)?.schema();
+        let shape = over::Shape {
+            time: input.fields().len(),
+            keys: self.expressions(&spec.keys, input)?,
+            functions: over::functions_of(&codec::decode(&spec.plan, self.context)?)?,
+            input: Arc::clone(input),
+            output: Arc::clone(&output),
+        };
+        let time = codec::decode_expr(&spec.time, input, self.context)?;
+        let mut operator = OverByArrival::new(shape, time, self.key_groups, self.memory(name))?;
+        self.disk()?.iter().try_for_each(|disk| operator.keep_on_disk(disk))?;
+        Ok((Box::new(operator), output))
+    }
+
+    pub(super) fn over_partitions(
+        &self,
+        name: &str,
+        spec: &OverPartitionsSpec,
+        input: &SchemaRef,
+    ) -> Result<(Box<dyn Operator>, SchemaRef)> {
+        let output = codec::decode(&spec.columns, self.context)?.schema();
+        let plan = codec::decode(&spec.plan, self.context)?;
+        let functions = SubPlan::new(plan, self.context, without_weight(&output))?;
+        let (keys, input) = (self.expressions(&spec.keys, input)?, Arc::clone(input));
+        let (groups, memory) = (self.key_groups, self.memory(name));
+        let operator: Box<dyn Operator> = match &spec.settled {
+            Some(Settled { time, history }) => {
+                let (time, history) = (*time as usize, history.map(to_usize));
+                let shape = SettledShape { functions, keys, time, history, input };
+                let mut operator = SettledOver::new(shape, groups, memory)?;
+                self.disk()?.iter().for_each(|disk| operator.keep_on_disk(disk));
+                Box::new(operator)
+            }
+            None => {
+                let output = Arc::clone(&output);
+                let shape = over_partitions::Shape { functions, keys, input, output };
+                Box::new(OverPartitions::new(shape, groups, memory)?)
+            }
+        };
+        Ok((operator, output))
+    }
+}
