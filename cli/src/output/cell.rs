@@ -88,7 +88,7 @@ impl<'a> Column<'a> {
 
     /// Appends the value at `row` to `text`, or `null` if it is NULL.
     pub fn append(&self, row: usize, null: &str, text: &mut String) {
-        if self.array.is_null(row) {
+        if self.array.is_null(row) || self.array.data_type().is_null() {
             return text.push_str(null);
         }
         let start = text.len();

@@ -8,7 +8,7 @@ use datafusion::{
     logical_expr::{LogicalPlan, planner::TypePlanner},
 };
 use sqlparser::ast::{DataType, VisitMut};
-use thalweg_graph::{Options, SqlError, options, table::Column};
+use thalweg_graph::{Options, SqlError, table::Column};
 
 use super::{Binder, output_columns};
 use crate::functions::{declared::DeclaredTypes, operators::FloatRules, syntax};
@@ -34,14 +34,15 @@ impl Binder<'_> {
     pub(super) fn rewrite_syntax(&self, tree: &mut impl VisitMut) {
         syntax::name_database(tree, self.database);
         syntax::rewrite(tree);
-        if self.float_rules().retypes {
-            syntax::unify_values(tree);
+        match self.has_legacy_state() {
+            true => syntax::keep_legacy_if_null(tree),
+            false => syntax::unify_values(tree),
         }
     }
 
     /// State from before these rules holds decimals, so its job keeps them.
     pub(super) fn float_rules(&self) -> FloatRules {
-        FloatRules { retypes: !self.options().get(&options::LEGACY_STATE).unwrap_or_default() }
+        FloatRules { retypes: !self.has_legacy_state() }
     }
 
     pub(super) fn declared(&self) -> Arc<DeclaredTypes> {

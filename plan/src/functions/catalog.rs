@@ -23,7 +23,7 @@ use super::{
     relational,
     reuse::Reused,
     string,
-    syntax::FIT,
+    syntax::{FIT, LEGACY_IF_NULL},
     temporal, window,
 };
 
@@ -47,6 +47,8 @@ pub fn register(registry: &mut dyn FunctionRegistry) -> Result<()> {
     datafusion::functions_nested::register_all(registry)?;
     datafusion::functions_aggregate::register_all(registry)?;
     datafusion::functions_window::register_all(registry)?;
+    registry
+        .register_udf(Reused::new(LEGACY_IF_NULL, "", "", datafusion::functions::core::nvl()).into_udf())?;
     for function in reused().into_iter().flat_map(|(_, functions)| functions) {
         registry.register_udf(function.into_udf())?;
     }
@@ -139,8 +141,8 @@ pub fn find(name: &str) -> Option<FunctionDoc> {
     names().into_iter().find(|function| function.name.eq_ignore_ascii_case(name))
 }
 
-/// The functions that `ROW(...)`, `MAP[...]` and casts are rewritten to.
-const CONSTRUCTORS: [&str; 3] = ["named_struct", "make_map", FIT];
+/// The functions that `ROW(...)`, `MAP[...]`, casts and `IFNULL` are rewritten to.
+const REWRITE_TARGETS: [&str; 4] = ["named_struct", "make_map", FIT, LEGACY_IF_NULL];
 
 /// Returns whether a query may call the function `name`, ignoring case.
 ///
@@ -152,7 +154,7 @@ pub fn is_callable(name: &str) -> bool {
         let builtins = builtins().into_iter().flat_map(|(_, functions)| functions);
         let internal = builtins.map(|function| function.name.to_owned());
         let clock = temporal::clock_functions().into_iter().map(|function| function.name.to_owned());
-        public.chain(internal).chain(clock).chain(CONSTRUCTORS.map(str::to_owned)).collect()
+        public.chain(internal).chain(clock).chain(REWRITE_TARGETS.map(str::to_owned)).collect()
     });
     NAMES.contains(&name.to_lowercase())
 }

@@ -1,5 +1,7 @@
 //! Conditional functions, which choose one of their arguments: `IF`, `COALESCE`, `GREATEST` and others.
 
+mod if_null;
+
 use std::sync::Arc;
 
 use arrow::{
@@ -27,7 +29,7 @@ use datafusion::{
 
 use super::{argument::type_name, reuse::Reused};
 
-/// Returns DataFusion's conditional functions that already behave like Flink's.
+/// Returns the conditional functions that DataFusion computes.
 pub fn reused() -> Vec<Reused> {
     vec![
         Reused::new(
@@ -41,7 +43,7 @@ pub fn reused() -> Vec<Reused> {
             "ifnull",
             "IFNULL(value, replacement)",
             "The value, or the replacement if it is NULL.",
-            df::nvl(),
+            Arc::new(ScalarUDF::new_from_impl(if_null::IfNull { coalesce: df::coalesce() })),
         ),
     ]
 }

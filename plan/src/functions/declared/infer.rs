@@ -167,7 +167,7 @@ impl Scope<'_> {
     fn result(&self, function: &str, stored: SqlType, arguments: &[Expr]) -> SqlType {
         match (function, arguments) {
             ("current_time" | "localtime", _) => SqlType::Time(0),
-            ("coalesce" | "nvl" | "min" | "max", _) => self.one_of(&stored, arguments),
+            ("coalesce" | "ifnull" | "min" | "max", _) => self.one_of(&stored, arguments),
             ("named_struct", _) => {
                 stored.map_children(|at, field| self.one_of(field, arguments.get(2 * at + 1)))
             }

@@ -18,7 +18,7 @@ use datafusion::{
 };
 
 /// The functions that return one of their numeric arguments.
-const CHOICES: [&str; 6] = ["coalesce", "nvl", "nullif", "if", "greatest", "least"];
+const CHOICES: [&str; 6] = ["coalesce", "ifnull", "nullif", "if", "greatest", "least"];
 
 /// The rewrite for expressions that mix floating-point numbers with other numbers.
 #[derive(Debug, Clone, Copy)]

@@ -20,7 +20,9 @@ use sqlparser::ast::{
 
 pub use cast::{FIT, sql_type, unify_values};
 pub use parse::{parse_infix, parse_prefix};
-pub use rewrite::{name_database, rewrite, rewrite_expr, write_like_pattern};
+pub use rewrite::{
+    LEGACY_IF_NULL, keep_legacy_if_null, name_database, rewrite, rewrite_expr, write_like_pattern,
+};
 pub(crate) use rows::{row, row_fields};
 
 /// Builds a function call with positional arguments.

@@ -37,6 +37,21 @@ pub fn name_database(tree: &mut impl VisitMut, database: Option<&str>) {
     });
 }
 
+/// The name of DataFusion's `IFNULL`, whose result types are in legacy state.
+pub const LEGACY_IF_NULL: &str = "legacy_ifnull";
+
+/// Makes each `IFNULL` a call of [`LEGACY_IF_NULL`].
+pub fn keep_legacy_if_null(tree: &mut impl VisitMut) {
+    let _: ControlFlow<()> = visit_expressions_mut(tree, |expr| {
+        if let Expr::Function(function) = expr
+            && function.name.to_string().eq_ignore_ascii_case("IFNULL")
+        {
+            rename(function, LEGACY_IF_NULL);
+        }
+        ControlFlow::Continue(())
+    });
+}
+
 struct Rewriter;
 
 impl VisitorMut for Rewriter {
