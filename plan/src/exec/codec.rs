@@ -32,7 +32,7 @@ use thalweg_graph::EdgeId;
 
 use super::{
     ConnectorScan, ConnectorSourceExec, ExchangeSourceExec, PartitionwiseUnionExec, RuntimeFilteredScanExec,
-    nesting::encode_decodable,
+    nesting::{self, encode_decodable},
     splits::{self, Scan, ScanSettings},
 };
 use crate::functions::math::RandomSequence;
@@ -41,7 +41,8 @@ use crate::functions::math::RandomSequence;
 /// [`put_splits`](super::put_splits) restores them.
 pub fn encode(plan: &Arc<dyn ExecutionPlan>) -> Result<Bytes> {
     let (stripped, scans) = splits::strip(plan)?;
-    let encoded = DeduplicatingProtoConverter {}.execution_plan_to_proto(&stripped, &FragmentCodec)?;
+    let encoded = DeduplicatingProtoConverter {}.execution_plan_to_proto(&stripped, &FragmentCodec);
+    let encoded = encoded.or_else(|error| nesting::explain(error, plan))?;
     Ok(encode_decodable(&FragmentMessage { plan: Some(encoded), scans }, plan)?.into())
 }
 

@@ -5,7 +5,7 @@ use std::sync::Arc;
 
 use arrow::datatypes::DataType;
 use datafusion::{
-    common::{Result, plan_err},
+    common::{DataFusionError, Result, plan_err},
     physical_plan::ExecutionPlan,
 };
 use prost::Message;
@@ -15,28 +15,34 @@ use super::splits::{self, Scan};
 /// Operators and types that nest no deeper than this together leave most of the limit to expressions.
 const DEPTH_HARMLESS: usize = 16;
 
+const TOO_DEEP: &str = "too deep to send to a task";
+
 /// Encodes the message that describes `plan`. Fails if a worker could not decode it.
 pub(super) fn encode_decodable<M: Message + Default>(
     message: &M,
     plan: &Arc<dyn ExecutionPlan>,
 ) -> Result<Vec<u8>> {
     let bytes = message.encode_to_vec();
-    if M::decode(bytes.as_slice()).is_ok() {
-        return Ok(bytes);
-    }
+    if M::decode(bytes.as_slice()).is_ok() { Ok(bytes) } else { too_deep(plan) }
+}
+
+/// Recovers the error of [`encode_decodable`] for one of our nodes, which DataFusion buries in a dump of it.
+pub(super) fn explain<T>(error: DataFusionError, plan: &Arc<dyn ExecutionPlan>) -> Result<T> {
+    if error.to_string().contains(TOO_DEEP) { too_deep(plan) } else { Err(error) }
+}
+
+fn too_deep<T>(plan: &Arc<dyn ExecutionPlan>) -> Result<T> {
     let (operators, (levels, column)) = (operator_depth(plan), deepest_column(plan)?);
     if operators + levels <= DEPTH_HARMLESS {
-        plan_err!(
-            "an expression nests too deep to send to a task; compute it in steps that are written to tables"
-        )
+        plan_err!("an expression nests {TOO_DEEP}; compute it in steps that are written to tables")
     } else if levels > operators {
         plan_err!(
-            "the type of column `{column}` nests {levels} levels, which is too deep to send to a task; declare \
+            "the type of column `{column}` nests {levels} levels, which is {TOO_DEEP}; declare \
              the columns without its inner levels, or with STRING for an inner JSON object"
         )
     } else {
         plan_err!(
-            "the query's operators nest {operators} deep, which is too deep to send to a task; write the inner \
+            "the query's operators nest {operators} deep, which is {TOO_DEEP}; write the inner \
              ones, such as half of its joins, to a table and query that table"
         )
     }
