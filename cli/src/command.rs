@@ -140,7 +140,7 @@ impl Cli {
         let log = LogRing::default();
         let ring = (server == Some(Role::JobManager)).then(|| log.clone());
         // Client commands report problems themselves, so by default they log only errors.
-        logging::init(&self.log, if server.is_some() { SERVER_LOG } else { "error" }, ring)?;
+        logging::init(&self.log, if server.is_some() { SERVER_LOG } else { CLIENT_LOG }, ring)?;
         let runtime = runtime()?;
         match self.command {
             Command::Sql(args) => sql::run(&runtime, args),
@@ -168,6 +168,8 @@ impl Cli {
 
 /// The default log filter of servers. openraft logs every step at `info`, which is too much.
 const SERVER_LOG: &str = "info,openraft=warn";
+/// Clients log only errors, and the columns of files that are left out or read as NULL.
+const CLIENT_LOG: &str = "error,thalweg_connectors::format::schema=warn";
 
 /// By shell convention, 128 plus the signal number.
 const SIGINT_CODE: u8 = 130;

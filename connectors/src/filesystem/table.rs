@@ -344,16 +344,8 @@ pub async fn infer_schema(
         table.partition_keys.iter().map(|key| Field::new(key, SqlType::String.to_arrow(), true)).collect();
     let stored_keys = schema::match_fields(in_files.fields(), &keys);
     let fields = in_files.fields().iter().enumerate();
-    let fields = fields
-        .filter(|(position, field)| !stored_keys.contains(&Some(*position)) && has_sql_type(field, table));
+    let fields = fields.filter(|(position, field)| {
+        !stored_keys.contains(&Some(*position)) && schema::has_sql_type(field, &table.path)
+    });
     Ok(Schema::new(fields.map(|(_, field)| field).chain(&keys).cloned().collect::<Vec<_>>()))
-}
-
-/// Warns of a column that no SQL type can hold. Leaving it out keeps the others readable.
-fn has_sql_type(field: &Field, table: &TableDescriptor) -> bool {
-    SqlType::from_arrow(field.data_type())
-        .inspect_err(|error| {
-            tracing::warn!("column `{}` is left out of table {}: {error}", field.name(), table.path)
-        })
-        .is_ok()
 }

@@ -94,6 +94,19 @@ async fn parquet_gives_the_planner_exact_statistics() {
 }
 
 #[tokio::test]
+async fn a_sample_of_the_footers_gives_no_bounds() {
+    let t = fixture(&["a INT"], &[], &[("format", "parquet")]);
+    let small = parquet(&ints("a", vec![1]));
+    (0..1030).for_each(|n| t.file(&format!("{n:04}"), &small));
+    t.file("0001", parquet(&ints("a", vec![9])));
+    let found = statistics(&t.plan("SELECT a FROM t").await.unwrap());
+    assert_eq!(
+        (found.num_rows, &found.column_statistics[0].max_value),
+        (Precision::Inexact(1030), &Precision::Absent)
+    );
+}
+
+#[tokio::test]
 async fn narrower_files_are_widened_and_missing_columns_are_null() {
     let t = fixture(&["a BIGINT", "b STRING"], &[], &[("format", "parquet")]);
     t.file("1.parquet", parquet(&ints("a", vec![1])));

@@ -171,6 +171,23 @@ async fn the_number_of_parts_in_a_checkpoint_is_bounded() {
 }
 
 #[tokio::test]
+async fn a_checkpoint_makes_one_part_of_each_of_many_partitions() {
+    let stream = Stream::new(&[("format", "json")]);
+    let mut writer = stream.open(0, Vec::new()).await;
+    let names: Vec<String> = (0..100).map(|n| n.to_string()).collect();
+    let batch = rows(&names.iter().map(|name| (1, name.as_str())).collect::<Vec<_>>());
+    for _ in 0..3 {
+        writer.write(batch.clone()).await.unwrap();
+    }
+    let state = writer.barrier(&barrier(1)).await.unwrap().state.unwrap();
+    assert_eq!((parts(&state).len(), state.files.len()), (100, 1));
+    writer.write(batch).await.unwrap();
+    stream.commit(writer.finish().await.unwrap().committable).await;
+    assert_eq!(stream.visible().len(), 100);
+    assert_eq!(stream.table.query("SELECT sum(a) FROM t").await.unwrap(), ["400"]);
+}
+
+#[tokio::test]
 async fn a_savepoint_copies_the_parts_and_commits_nothing() {
     let stream = Stream::new(&[("format", "json"), ("sink.rolling-policy.file-size", "100 b")]);
     let mut writer = stream.open(0, Vec::new()).await;

@@ -3,6 +3,7 @@
 use std::sync::Arc;
 
 use arrow::array::{ArrayRef, Int32Array, RecordBatch, StringArray, TimestampMillisecondArray};
+use parquet::arrow::arrow_reader::ParquetRecordBatchReader;
 use thalweg_connectors::{BuiltinConnectors, ConnectorsConfig, commit};
 use thalweg_plan::Connectors;
 
@@ -83,6 +84,34 @@ async fn many_partitions_need_few_open_files_and_little_memory() {
     assert_eq!(t.files().len(), 200);
     assert_eq!(t.connectors.runtime_env().memory_pool.reserved(), 0);
     assert_eq!(t.query("SELECT count(*) AS n, count(DISTINCT b) AS d FROM t").await.unwrap(), ["200|200"]);
+}
+
+#[tokio::test]
+async fn each_partition_gets_one_file_with_its_rows_in_order() {
+    const ROWS: i32 = 600_000;
+    // The smallest pool makes enough runs for a merge before the last one.
+    for (partitions, pool_bytes) in [(100, 1 << 30), (100, 1 << 10), (3, 1 << 19)] {
+        let mut t = fixture(&["a INT", "b INT"], &["b"], &[("format", "parquet")]);
+        let pool = Arc::new(datafusion::execution::memory_pool::GreedyMemoryPool::new(pool_bytes));
+        let config = ConnectorsConfig { memory_pool: Some(pool), ..Default::default() };
+        t.connectors = BuiltinConnectors::new(config).unwrap();
+        let batch = |start: i32| {
+            let a = Int32Array::from_iter_values(start..start + 1000);
+            let b: Int32Array = a.unary(|a| a % partitions);
+            RecordBatch::try_from_iter([("a", Arc::new(a) as ArrayRef), ("b", Arc::new(b))]).unwrap()
+        };
+        t.insert(&t.sink(), job(1), &(0..ROWS).step_by(1000).map(batch).collect::<Vec<_>>()).await;
+        assert_eq!(t.files().len(), partitions as usize);
+        for name in t.files() {
+            let first: i32 = name.split(['=', '/']).nth(1).unwrap().parse().unwrap();
+            let file = std::fs::File::open(t.path().join(&name)).unwrap();
+            let read =
+                ParquetRecordBatchReader::try_new(file, ROWS as usize).unwrap().next().unwrap().unwrap();
+            let expected = Int32Array::from_iter_values((first..ROWS).step_by(partitions as usize));
+            assert_eq!(read["a"].as_ref(), &expected, "{name}");
+        }
+        assert_eq!(t.connectors.runtime_env().disk_manager.used_disk_space(), 0);
+    }
 }
 
 #[tokio::test]

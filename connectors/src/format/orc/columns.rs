@@ -9,6 +9,7 @@ use arrow::{
 };
 use orc_rust::{ArrowSchemaOptions, TimestampPrecision, projection::ProjectionMask, schema::RootDataType};
 
+use super::footer::Footer;
 use crate::{
     error::Result,
     format::{
@@ -31,7 +32,8 @@ pub struct Selection {
 
 impl Selection {
     /// Finds the columns `wanted` of `table` in a file, and checks their types.
-    pub fn of(url: &str, root: &RootDataType, table: &Schema, wanted: &Schema) -> Result<Self> {
+    pub fn of(url: &str, footer: &Footer, table: &Schema, wanted: &Schema) -> Result<Self> {
+        let root = footer.metadata.root_data_type();
         let file = file_schema(root);
         let mut fields = file.fields().to_vec();
         let mut selected = Vec::new();
@@ -42,8 +44,11 @@ impl Selection {
             selected.extend(wanted.fields().find(column.name()).map(|_| position));
         }
         selected.sort_unstable();
-        let as_decoded =
-            |leaf: &DataType| if matches!(leaf, DataType::Timestamp(..)) { SECONDS } else { leaf.clone() };
+        let as_decoded = |leaf: &DataType| match leaf {
+            // The library misreads negative nanoseconds as decimals, but refuses them as microseconds.
+            DataType::Timestamp(..) if !footer.may_have_negative_nanos => SECONDS,
+            other => other.clone(),
+        };
         let decoded = selected.iter().map(|position| schema::map_leaves(&fields[*position], &as_decoded));
         let ids = selected.iter().map(|position| root.children()[*position].data_type().column_index());
         Ok(Self {

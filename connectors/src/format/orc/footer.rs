@@ -25,20 +25,32 @@ const POSTSCRIPT_COMPRESSION: u64 = 2;
 const POSTSCRIPT_METADATA_LENGTH: u64 = 5;
 const FOOTER_TYPES: u64 = 4;
 const FOOTER_STATISTICS: u64 = 7;
+const FOOTER_WRITER: u64 = 9;
+const STATISTICS_TIMESTAMP: u64 = 9;
+const TIMESTAMP_MINIMUM_UTC: u64 = 3;
 const TYPE_KIND: u64 = 1;
 const TYPE_SUBTYPES: u64 = 2;
 const TYPE_PRECISION: u64 = 5;
 const TYPE_SCALE: u64 = 6;
 const STRIPE_WRITER_ZONE: u64 = 3;
 
+/// The id of the C++ library, which pyarrow uses.
+const WRITER_CPP: u64 = 1;
 /// The first read from the end of a file, which usually covers its footer.
 const TAIL_BYTES: u64 = 16 << 10;
 /// The size of the chunks in which an amended footer is framed.
 const CHUNK_BYTES: usize = 1 << 20;
 const TRUNCATED: &str = "it is shorter than its footer says";
 
+/// The footer of a file.
+pub struct Footer {
+    pub metadata: FileMetadata,
+    /// pyarrow writes negative nanoseconds before 1970, which the specification does not allow.
+    pub may_have_negative_nanos: bool,
+}
+
 /// Reads the footer of a file.
-pub async fn read(file: &mut impl AsyncChunkReader) -> Result<FileMetadata, Cause> {
+pub async fn read(file: &mut impl AsyncChunkReader) -> Result<Footer, Cause> {
     let tail_start = file.len().await?.saturating_sub(TAIL_BYTES);
     let tail = file.get_bytes(tail_start, TAIL_BYTES).await?;
     let (length, rest) = tail.split_last().ok_or(TRUNCATED)?;
@@ -51,7 +63,26 @@ pub async fn read(file: &mut impl AsyncChunkReader) -> Result<FileMetadata, Caus
     };
     // The library hands out its codec only as a part of a file's metadata.
     let codec = parse(&footer_without_columns(), postscript)?.compression();
-    parse(&amended(&decompressed(footer, codec)?)?, postscript)
+    let footer = decompressed(footer, codec)?;
+    let fields = message::fields(&footer)?;
+    Ok(Footer {
+        metadata: parse(&amended(&fields)?, postscript)?,
+        may_have_negative_nanos: message::integer(&fields, FOOTER_WRITER) == WRITER_CPP
+            && reaches_epoch(&fields),
+    })
+}
+
+/// Returns whether the minimum of a timestamp column is the start of 1970 or earlier.
+fn reaches_epoch<'a>(footer: &[Field<'a>]) -> bool {
+    let within = |fields: &[Field<'a>], number: u64| -> Vec<Field<'a>> {
+        let messages = fields.iter().filter(|field| field.number == number);
+        messages.flat_map(|field| message::fields(field.bytes).unwrap_or_default()).collect()
+    };
+    let bounds = within(&within(footer, FOOTER_STATISTICS), STATISTICS_TIMESTAMP);
+    // Negative numbers are encoded as odd ones.
+    bounds
+        .iter()
+        .any(|bound| bound.number == TIMESTAMP_MINIMUM_UTC && (bound.integer == 0 || bound.integer % 2 == 1))
 }
 
 /// Returns a stripe's footer with the writer's zone named as in the tz database.
@@ -73,9 +104,9 @@ pub fn amended_stripe(footer: Bytes, codec: Option<Compression>) -> Result<Bytes
     Ok(framed(&footer, codec.is_some()).into())
 }
 
-fn amended(footer: &[u8]) -> Result<Vec<u8>, Cause> {
+fn amended(footer: &[Field<'_>]) -> Result<Vec<u8>, Cause> {
     let (types, others): (Vec<_>, Vec<_>) =
-        message::fields(footer)?.into_iter().partition(|field| field.number == FOOTER_TYPES);
+        footer.iter().copied().partition(|field| field.number == FOOTER_TYPES);
     let others = others.iter().filter(|field| field.number != FOOTER_STATISTICS);
     let mut footer: Vec<u8> = others.flat_map(|field| field.encoded).copied().collect();
     if types.is_empty() {

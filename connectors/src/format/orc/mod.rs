@@ -19,11 +19,11 @@ use futures::{FutureExt, StreamExt, TryStreamExt, future::BoxFuture, stream, str
 use object_store::{ObjectStore, ObjectStoreExt, path::Path};
 use orc_rust::{
     array_decoder::NaiveStripeDecoder,
-    reader::{AsyncChunkReader, metadata::FileMetadata},
+    reader::AsyncChunkReader,
     stripe::{Stripe, StripeMetadata},
 };
 
-use self::columns::Selection;
+use self::{columns::Selection, footer::Footer};
 use super::{schema, text::vanished};
 use crate::error::{Cause, Error, Result};
 
@@ -64,14 +64,14 @@ impl AsyncChunkReader for OrcFile {
 /// The library panics on some corrupt input.
 const UNDECODABLE: &str = "its content cannot be decoded";
 
-async fn open(file: &mut OrcFile) -> Result<FileMetadata> {
+async fn open(file: &mut OrcFile) -> Result<Footer> {
     let footer = AssertUnwindSafe(footer::read(file)).catch_unwind().await;
     footer.unwrap_or_else(|_| Err(UNDECODABLE.into())).map_err(|error| corrupt(&file.url, error))
 }
 
 /// Reads the schema from the file's footer.
 pub async fn read_schema(mut file: OrcFile) -> Result<Schema> {
-    Ok(columns::file_schema(open(&mut file).await?.root_data_type()))
+    Ok(columns::file_schema(open(&mut file).await?.metadata.root_data_type()))
 }
 
 /// Reads the stripes that start in `range`, as batches with the schema `wanted`.
@@ -121,13 +121,13 @@ impl OrcScan {
         range: Range<u64>,
     ) -> Result<BoxStream<'static, Result<RecordBatch>>> {
         let footer = open(&mut file).await?;
-        let mut stripes = footer.stripe_metadatas().to_vec();
+        let mut stripes = footer.metadata.stripe_metadatas().to_vec();
         stripes.retain(|stripe| range.contains(&stripe.offset()));
         if stripes.is_empty() {
             return Ok(stream::empty().boxed());
         }
         let url = file.url.clone();
-        let selection = Selection::of(&url, footer.root_data_type(), &self.table, &self.wanted)?;
+        let selection = Selection::of(&url, &footer, &self.table, &self.wanted)?;
         if !selection.missing.is_empty() {
             self.warning.call_once(|| schema::warn_missing(&url, &selection.missing));
         }
@@ -139,7 +139,7 @@ impl OrcScan {
 
 struct OpenedFile {
     file: OrcFile,
-    footer: FileMetadata,
+    footer: Footer,
     selection: Selection,
     batch_size: usize,
 }
@@ -157,9 +157,10 @@ impl OpenedFile {
         let mut file = self.file.clone();
         let place = (stripe.footer_offset(), stripe.footer_length());
         let footer = file.get_bytes(place.0, place.1).await?;
-        let footer = footer::amended_stripe(footer, self.footer.compression())?;
+        let footer = footer::amended_stripe(footer, self.footer.metadata.compression())?;
         let mut file = AmendedFile { file, place, footer };
-        let stripe = Stripe::new_async(&mut file, &self.footer, &self.selection.root, stripe).await?;
+        let stripe =
+            Stripe::new_async(&mut file, &self.footer.metadata, &self.selection.root, stripe).await?;
         Ok(NaiveStripeDecoder::new(stripe, Arc::clone(&self.selection.decoded), self.batch_size)?)
     }
 }

@@ -4,6 +4,7 @@
 //! read single fields of it. The other columns go through [`Converted`], which it cannot look into.
 
 use std::{
+    cmp::Ordering,
     fmt,
     hash::{Hash, Hasher},
     sync::Arc,
@@ -26,6 +27,7 @@ use datafusion::{
     physical_expr_adapter::{DefaultPhysicalExprAdapter, PhysicalExprAdapter, PhysicalExprAdapterFactory},
 };
 use parquet::file::metadata::KeyValue;
+use serde::{Deserialize, Serialize};
 use thalweg_plan::functions::zone::Zone;
 
 use super::time::Shift;
@@ -33,12 +35,21 @@ use crate::{error::Error, format::schema};
 
 type Expr = Arc<dyn PhysicalExpr>;
 
-const SHIFT: &str = "thalweg.shift";
+const NOTE: &str = "thalweg.note";
 
-/// Returns the footer key that tells the adapter a file's shift. DataFusion shows it only the file's schema, which
-/// includes those keys.
-pub fn note(shift: Shift) -> Option<KeyValue> {
-    (shift != Shift::Nothing).then(|| KeyValue::new(SHIFT.to_owned(), serde_json::to_string(&shift).ok()))
+/// What the adapter must know about a file. DataFusion shows it only the file's schema, so this travels as a footer
+/// key, which becomes metadata of the schema.
+#[derive(Debug, Clone, Copy, Default, PartialEq, Serialize, Deserialize)]
+pub struct Note {
+    pub shift: Shift,
+    pub may_precede_epoch: bool,
+}
+
+impl Note {
+    /// Returns the footer key, unless there is nothing to tell.
+    pub fn key(self) -> Option<KeyValue> {
+        (self != Self::default()).then(|| KeyValue::new(NOTE.to_owned(), serde_json::to_string(&self).ok()))
+    }
 }
 
 /// Creates the adapter of each file. Holds the session's zone.
@@ -47,9 +58,9 @@ pub struct Adapters(pub Zone);
 
 impl PhysicalExprAdapterFactory for Adapters {
     fn create(&self, table: SchemaRef, file: SchemaRef) -> Result<Arc<dyn PhysicalExprAdapter>> {
-        let shift = file.metadata().get(SHIFT).and_then(|shift| serde_json::from_str(shift).ok());
+        let note = file.metadata().get(NOTE).and_then(|note| serde_json::from_str(note).ok());
         let positions = schema::match_columns(file.fields(), table.fields());
-        Ok(Arc::new(Adapter { table, file, positions, shift: shift.unwrap_or(Shift::Nothing), zone: self.0 }))
+        Ok(Arc::new(Adapter { table, file, positions, note: note.unwrap_or_default(), zone: self.0 }))
     }
 }
 
@@ -59,14 +70,14 @@ struct Adapter {
     file: SchemaRef,
     /// The position in the file of each table column.
     positions: Vec<Option<usize>>,
-    shift: Shift,
+    note: Note,
     zone: Zone,
 }
 
 impl PhysicalExprAdapter for Adapter {
     fn rewrite(&self, expr: Expr) -> Result<Expr> {
         let casts =
-            Casts { shift: self.shift, may_refine: !expr.exists(|node| Ok(is_finer_than_millis(node)))? };
+            Casts { note: self.note, may_refine: !expr.exists(|node| Ok(is_finer_than_millis(node)))? };
         // The fields to which DataFusion is to cast the columns, under the file's names.
         let mut targets: Vec<Field> = Vec::new();
         let renamed = expr.transform_up(|node| {
@@ -84,7 +95,7 @@ impl PhysicalExprAdapter for Adapter {
                 return Ok(Transformed::yes(column));
             }
             targets.push(stored.clone());
-            let (field, shift, zone) = (Arc::clone(field), self.shift, self.zone);
+            let (field, shift, zone) = (Arc::clone(field), self.note.shift, self.zone);
             Ok(Transformed::yes(Arc::new(Converted { input: [column], field, shift, zone }) as Expr))
         })?;
         DefaultPhysicalExprAdapter::new(Arc::new(Schema::new(targets)), Arc::clone(&self.file))
@@ -102,7 +113,7 @@ fn is_finer_than_millis(expr: &Expr) -> bool {
 
 /// Decides where DataFusion's casts give the right values.
 struct Casts {
-    shift: Shift,
+    note: Note,
     /// Whether timestamps may be cast to a finer unit. In a comparison, DataFusion truncates the literal instead.
     may_refine: bool,
 }
@@ -119,8 +130,13 @@ impl Casts {
                 both.all(|(from, to)| !to.data_type().is_nested() && self.suffice_for_field(from, to))
             }
             (Timestamp(stored, _), Timestamp(unit, _)) => {
-                let is_safe = stored >= unit || (self.may_refine && *stored != TimeUnit::Second);
-                is_safe && !self.shift.applies(from, to)
+                let is_safe = match stored.cmp(unit) {
+                    Ordering::Less => self.may_refine && *stored != TimeUnit::Second,
+                    Ordering::Equal => true,
+                    // The cast rounds towards 1970 instead of cutting digits off.
+                    Ordering::Greater => !self.note.may_precede_epoch,
+                };
+                is_safe && !self.note.shift.applies(from, to)
             }
             (Null, _) | (_, Timestamp(..)) => false,
             _ => !to.is_nested(),
@@ -130,7 +146,11 @@ impl Casts {
     fn suffice_for_row(&self, from: &Fields, to: &Fields) -> bool {
         let found = to.iter().zip(schema::match_fields(from, to));
         let mut both = found.filter_map(|(to, position)| Some((&from[position?], to)));
-        both.all(|(from, to)| from.name() == to.name() && self.suffice_for_field(from, to))
+        both.all(|(from, to)| {
+            from.name() == to.name()
+                && from.is_nullable() == to.is_nullable()
+                && self.suffice(from.data_type(), to.data_type())
+        })
     }
 
     fn suffice_for_field(&self, from: &Field, to: &Field) -> bool {

@@ -10,7 +10,13 @@ use arrow::{
     datatypes::{DataType, Int64Type, TimeUnit},
     error::ArrowError,
 };
-use parquet::file::metadata::FileMetaData;
+use parquet::{
+    basic::{ConvertedType, LogicalType},
+    file::{
+        metadata::{ColumnChunkMetaData, FileMetaData, ParquetMetaData},
+        statistics::Statistics,
+    },
+};
 use serde::{Deserialize, Serialize};
 use thalweg_plan::functions::zone::Zone;
 
@@ -36,8 +42,9 @@ pub struct ReadTime {
 }
 
 /// Which timestamps of one file are shifted from UTC to the session's zone.
-#[derive(Debug, Clone, Copy, PartialEq, Eq, Hash, Serialize, Deserialize)]
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Default, Serialize, Deserialize)]
 pub enum Shift {
+    #[default]
     Nothing,
     /// INT96 and values marked as adjusted to UTC, if they are read as `TIMESTAMP`.
     Instants,
@@ -96,12 +103,26 @@ impl Shift {
     pub fn read(self, zone: Zone, array: &ArrayRef, to: &DataType) -> Result<ArrayRef, ArrowError> {
         match (self.applies(array.data_type(), to), to) {
             (true, _) => convert(array, to, |moment| moment.shifted(|instant| zone.local(instant))),
-            (false, DataType::Timestamp(..)) if *array.data_type() == int96::BYTES => {
+            (false, DataType::Timestamp(..)) if array.data_type() != to => {
                 convert(array, to, |moment| moment)
             }
             (false, _) => schema::cast(array, to),
         }
     }
+}
+
+/// Returns whether the bounds allow an int64 timestamp before 1970.
+pub fn may_precede_epoch(footer: &ParquetMetaData) -> bool {
+    let is_timestamp = |chunk: &&ColumnChunkMetaData| {
+        let column = chunk.column_descr();
+        matches!(column.logical_type_ref(), Some(LogicalType::Timestamp(_)))
+            || column.converted_type() == ConvertedType::TIMESTAMP_MICROS
+    };
+    let mut chunks = footer.row_groups().iter().flat_map(|group| group.columns()).filter(is_timestamp);
+    chunks.any(|chunk| match chunk.statistics() {
+        Some(Statistics::Int64(bounds)) => bounds.min_opt().is_some_and(|min| *min < 0),
+        _ => true,
+    })
 }
 
 /// How a sink stores timestamps.

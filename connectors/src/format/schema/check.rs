@@ -1,6 +1,8 @@
 //! Checks a file's schema against a table's, and says which field does not fit.
 
 use arrow::datatypes::{DataType, Field, Fields, Schema};
+use thalweg_graph::table::TablePath;
+use thalweg_plan::sql_type::SqlType;
 
 use super::{
     names::{match_columns, match_fields},
@@ -42,6 +44,15 @@ pub fn check_columns(path: &str, file: &Schema, table: &Schema, wanted: &Schema)
 /// same.
 pub fn warn_missing(path: &str, missing: &[String]) {
     tracing::warn!("`{path}` lacks {}, which will be read as NULL", listed(missing.iter()));
+}
+
+/// Warns of a column that no SQL type can hold. Leaving it out keeps the others readable.
+pub fn has_sql_type(field: &Field, table: &TablePath) -> bool {
+    SqlType::from_arrow(field.data_type())
+        .inspect_err(|error| {
+            tracing::warn!("column `{}` is left out of table {table}: {error}", field.name())
+        })
+        .is_ok()
 }
 
 struct Check<'a> {

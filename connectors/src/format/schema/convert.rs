@@ -7,7 +7,7 @@ use arrow::{
         Array, ArrayRef, AsArray, ListArray, MapArray, RecordBatch, RecordBatchOptions, StructArray,
         new_null_array,
     },
-    compute::{CastOptions, cast_with_options},
+    compute::{CastOptions, cast_with_options, is_null, nullif},
     datatypes::{DataType, FieldRef, Fields, SchemaRef},
     error::ArrowError,
 };
@@ -77,6 +77,10 @@ fn convert_fields(
     leaf: ConvertLeaf<'_>,
 ) -> Result<Vec<ArrayRef>, ArrowError> {
     let column = |(field, found): (&FieldRef, Option<usize>)| match found {
+        // A required field holds some value under a NULL row, which `row.field` would return.
+        Some(position) if rows.null_count() > 0 && !rows.fields()[position].is_nullable() => {
+            convert(&nullif(rows.column(position), &is_null(rows)?)?, field.data_type(), leaf)
+        }
         Some(position) => convert(rows.column(position), field.data_type(), leaf),
         None => Ok(new_null_array(field.data_type(), rows.len())),
     };

@@ -62,6 +62,8 @@ def names():
         new = write({**nested({"B": 20, "gained": 40, "a": 10}), "ID": [2]})
         save(f"evolved-{kind}/Day=__HIVE_DEFAULT_PARTITION__/new", new)
         save(f"placeholders.{kind}", write({"_col0": [1, 2], "_col1": ["Ann", "Bo"]}))
+    required = pa.struct([pa.field("a", pa.int32(), nullable=False)])
+    save("required-field.parquet", parquet({"r": pa.array([{"a": 1}, None], required)}))
     odd = {"id": [1], "took": [timedelta(seconds=5)], "huge": [Decimal(10**50)], "nothing": [None]}
     save("odd-types.parquet", parquet(odd, store_schema=True))
     union = pa.UnionArray.from_sparse(pa.array([0], pa.int8()), [pa.array([1]), pa.array(["a"])])
@@ -78,6 +80,8 @@ def times():
     save("int96.parquet", parquet(columns, use_deprecated_int96_timestamps=True))
     save("times.orc", orc(columns, compression="snappy"))
     save("java-zone.orc", orc({"ts": [ten]}).replace(b"\x1a\x03GMT", b"\x1a\x03JST"))
+    save("before-1970.parquet", parquet({"ts": [datetime(1969, 12, 31, 23, 59, 59, 999_500)]}))
+    save("before-1970.orc", orc({"ts": pa.array([-1_000_000_001], pa.timestamp("ns"))}))
     zones = {"ts": None, "instant": "UTC"}
     int64 = parquet({name: pa.array([ten], pa.timestamp("ms", zone)) for name, zone in zones.items()})
     save("int64.parquet", int64)
