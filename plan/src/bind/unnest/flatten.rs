@@ -3,7 +3,10 @@
 //! DataFusion plans this as a correlated subquery that it cannot execute. The rewrite puts the `Unnest` node on
 //! top of `t` instead, where it repeats each row once per item and needs no state.
 
-use std::{collections::HashSet, sync::Arc};
+use std::{
+    collections::{BTreeMap, HashSet},
+    sync::Arc,
+};
 
 use datafusion::{
     common::{
@@ -151,14 +154,20 @@ impl Lateral {
                 above.push(Expr::Column(unique).alias_qualified(column.relation, column.name));
             }
         }
-        below
-            .extend(self.arrays.iter().zip(&self.items).map(|(array, item)| array.clone().alias(&item.name)));
+        below.extend(self.arrays.iter().zip(&self.items).map(|(array, item)| named_array(array, item)));
         above.extend(self.items.iter().cloned().map(Expr::Column));
         LogicalPlanBuilder::new_from_arc(Arc::clone(left))
             .project(below)?
             .unnest_columns_with_options(self.items.clone(), UnnestOptions::new().with_null_handling(empty))?
             .project(above)
     }
+}
+
+/// A lambda finds its parameter by a position that is wrong once DataFusion merges its projection into the
+/// operator below. A projection that sets metadata stays in place.
+fn named_array(array: &Expr, item: &Column) -> Expr {
+    let pin = || BTreeMap::from([("thalweg.pinned".to_owned(), String::new())]).into();
+    array.clone().alias_with_metadata(&item.name, matches!(array, Expr::HigherOrderFunction(_)).then(pin))
 }
 
 fn filtered(rows: LogicalPlanBuilder, condition: Option<Expr>) -> Result<LogicalPlanBuilder> {

@@ -1,4 +1,4 @@
-//! Lets `COALESCE` and `IF` choose between rows whose fields have different names.
+//! Lets `COALESCE`, `IFNULL` and `IF` choose between rows whose fields have different names.
 
 use std::sync::Arc;
 
@@ -25,7 +25,7 @@ pub fn by_position(function: Arc<ScalarUDF>) -> Arc<ScalarUDF> {
 /// Returns the position of the first argument that the function can return.
 pub fn first_choice(function: &str) -> Option<usize> {
     match function {
-        "coalesce" => Some(0),
+        "coalesce" | "ifnull" => Some(0),
         "if" => Some(1),
         _ => None,
     }

@@ -34,7 +34,7 @@ impl FunctionRewrite for NestedRewrite {
                 *test.expr = with_names_of(std::mem::take(&mut *test.expr), &given, members)?;
             }
             Expr::Case(_) => hide_fields(&mut expr, schema)?,
-            Expr::ScalarFunction(call) if matches!(call.name(), "coalesce" | "if" | "nullif") => {
+            Expr::ScalarFunction(call) if matches!(call.name(), "coalesce" | "if" | "ifnull" | "nullif") => {
                 hide_fields(&mut expr, schema)?
             }
             Expr::ScalarFunction(call) if call.name() == null_fields().name => {
