@@ -1,61 +1,35 @@
-//! Tests that a finished statement's output survives a power cut.
-//!
-//! The table is on an ext4 image. A copy of the mounted image holds what was synced, but not what the file
-//! system still has in memory.
+//! Tests that a finished statement's output would survive a power cut, by tracing its system calls.
 
-use std::{
-    fs::{self, File},
-    path::Path,
-    process::Command,
-};
-
-use tempfile::TempDir;
+use std::{collections::BTreeSet, fs, path::Path, process::Command};
 
 use crate::place::binary;
 
-struct Mount(TempDir);
-
-impl Mount {
-    fn new(image: &Path) -> Self {
-        let folder = tempfile::tempdir().unwrap();
-        run(Command::new("mount").args(["-o", "loop,commit=600"]).args([image, folder.path()]));
-        Self(folder)
-    }
-
-    fn sql(&self, statement: &str) -> String {
-        let script = format!(
-            "CREATE TABLE t (a INT, p STRING) PARTITIONED BY (p)
-             WITH ('connector' = 'filesystem', 'path' = '{}/new/t', 'format' = 'csv');
-             {statement}",
-            self.0.path().display()
-        );
-        run(binary().command().args(["sql", "--output", "csv", "-e", &script]))
-    }
-}
-
-impl Drop for Mount {
-    fn drop(&mut self) {
-        let _ = Command::new("umount").arg(self.0.path()).status();
-    }
-}
-
-fn run(command: &mut Command) -> String {
-    let output = command.output().unwrap();
-    assert!(output.status.success(), "{command:?}: {}", String::from_utf8_lossy(&output.stderr));
-    String::from_utf8(output.stdout).unwrap()
-}
-
 #[test]
-fn committed_rows_survive() {
+fn every_directory_that_gains_a_name_is_synced() {
     let folder = tempfile::tempdir().unwrap();
-    let image = folder.path().join("disk");
-    File::create(&image).unwrap().set_len(16 << 20).unwrap();
-    run(Command::new("mkfs.ext4").arg(&image));
-    let disk = Mount::new(&image);
-    for (statement, sum) in [("INTO t VALUES (1, 'x'), (2, 'y')", 3), ("OVERWRITE t VALUES (10, 'x')", 12)] {
-        disk.sql(&format!("INSERT {statement}"));
-        let copy = folder.path().join(format!("copy-{sum}"));
-        fs::copy(&image, &copy).unwrap();
-        assert_eq!(Mount::new(&copy).sql("SELECT SUM(a) AS s FROM t"), format!("s\n{sum}\n"));
+    let root = folder.path().canonicalize().unwrap();
+    let script = format!(
+        "CREATE TABLE t (a INT, p STRING) PARTITIONED BY (p)
+         WITH ('connector' = 'filesystem', 'path' = '{}/new/t', 'format' = 'csv');
+         INSERT INTO t VALUES (1, 'x'), (2, 'y');
+         INSERT OVERWRITE t VALUES (10, 'x'), (20, 'z')",
+        root.display()
+    );
+    let mut traced = Command::new("strace");
+    traced.args(["--follow-forks", "--decode-fds", "--successful-only", "--trace=fsync,/^mkdir,/^rename"]);
+    traced.arg("--output").arg(root.join("trace")).arg(binary().path).args(binary().prefix);
+    let output = traced.args(["sql", "-e", &script]).output().unwrap();
+    assert!(output.status.success(), "{}", String::from_utf8_lossy(&output.stderr));
+
+    let trace = fs::read_to_string(root.join("trace")).unwrap();
+    let mut unsynced = BTreeSet::new();
+    for call in trace.lines() {
+        // The last quoted argument is the new name. `fsync` has none, and shows its path in angle brackets.
+        if let Some(name) = call.rsplit('"').nth(1) {
+            unsynced.extend(Path::new(name).parent().filter(|parent| parent.starts_with(&root)));
+        } else if let Some(synced) = call.split(['<', '>']).nth(1) {
+            unsynced.remove(Path::new(synced));
+        }
     }
+    assert!(trace.contains("/p=z\"") && unsynced.is_empty(), "not synced: {unsynced:?}\n{trace}");
 }
