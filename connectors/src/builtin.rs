@@ -31,9 +31,9 @@ use thalweg_graph::{
 };
 use thalweg_plan::{
     changes::Changes,
-    connect::{Connectors, FileRange, LookupKind, cannot_look_up},
+    connect::{Connectors, FileRange, LookupKind, Partition, cannot_look_up},
     exec::{ConnectorScan, OpenSource},
-    mutation::{Granularity, Partition},
+    mutation::Granularity,
     sql_type,
 };
 use tokio::{runtime::Handle, time::timeout};
@@ -43,7 +43,10 @@ use crate::{
     datagen::{self, Datagen, DatagenTable},
     error::{Error, Result},
     file_system::{BlockHosts, block_locations::hosts_of_range, registry::FileSystems, retry::Patience},
-    filesystem::{self, options::FilesystemOptions, sink::target::Target, table::FilesystemTable, table_folder::TableFolder},
+    filesystem::{
+        self, options::FilesystemOptions, sink::target::Target, table::FilesystemTable,
+        table_folder::TableFolder,
+    },
     format::parquet,
     jdbc::{self, JdbcLookup, JdbcTable},
     kafka::{self, KafkaTable},

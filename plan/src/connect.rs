@@ -10,6 +10,7 @@ use arrow::datatypes::{Schema, SchemaRef};
 use async_trait::async_trait;
 use datafusion::{
     catalog::TableProvider,
+    common::ScalarValue,
     execution::{SessionState, runtime_env::RuntimeEnv},
 };
 use thalweg_graph::{
@@ -19,11 +20,7 @@ use thalweg_graph::{
     table::{Column, SinkDescriptor, TableDescriptor},
 };
 
-use crate::{
-    changes::Changes,
-    locality::BlockHosts,
-    mutation::{Granularity, Partition},
-};
+use crate::{changes::Changes, locality::BlockHosts, mutation::Granularity};
 
 /// A byte range within one file.
 #[derive(Debug, Clone, PartialEq, Eq, Hash)]
@@ -33,6 +30,15 @@ pub struct FileRange {
     pub start: u64,
     /// The end offset, exclusive.
     pub end: u64,
+}
+
+/// An existing partition of a table.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub struct Partition {
+    /// The path below the table, such as `day=1/hour=2`. It is the partition's id in a mutation.
+    pub name: String,
+    /// One value per partition column, of that column's type.
+    pub values: Vec<ScalarValue>,
 }
 
 /// How a lookup join reads its table.

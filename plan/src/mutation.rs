@@ -3,7 +3,6 @@
 //! A mutation is a batch job. Its query finds what to change, its sink stages that, and the job's commit
 //! applies it. So planning a mutation has no effect, and neither has a task that runs twice.
 
-use datafusion::common::ScalarValue;
 use thalweg_graph::table::{SinkDescriptor, TableDescriptor};
 
 /// The hidden string column that identifies what a mutation changes: a row or a partition.
@@ -59,13 +58,4 @@ pub enum Granularity {
     /// The connector's scan offers [`ID_COLUMN`] if the table descriptor has it.
     Row,
     Partition,
-}
-
-/// An existing partition of a table.
-#[derive(Debug, Clone, PartialEq, Eq)]
-pub struct Partition {
-    /// The path below the table, such as `day=1/hour=2`. It is the partition's [`ID_COLUMN`].
-    pub name: String,
-    /// One value per partition column, of that column's type.
-    pub values: Vec<ScalarValue>,
 }

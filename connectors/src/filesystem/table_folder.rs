@@ -4,7 +4,7 @@ use std::sync::Arc;
 
 use arrow::array::RecordBatch;
 use thalweg_graph::table::TableDescriptor;
-use thalweg_plan::{mutation::Partition, sql_type};
+use thalweg_plan::{connect::Partition, sql_type};
 
 use super::{
     options::FilesystemOptions,

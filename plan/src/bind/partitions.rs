@@ -16,8 +16,9 @@ use thalweg_graph::{sql_error::SqlErrorCode, table::TablePath};
 use super::{Binder, insert::static_partition, mutate::cannot, type_name};
 use crate::{
     catalog::Table,
+    connect::Partition,
     error::PlanError,
-    mutation::{Granularity, ID_COLUMN, Partition},
+    mutation::{Granularity, ID_COLUMN},
     sql::command::PartitionValue,
     sql_type,
 };
