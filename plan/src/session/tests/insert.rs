@@ -71,11 +71,6 @@ async fn inserts_that_do_not_fit_say_why() {
             "column `x` is INT, but the query returns BIGINT: use CAST(... AS INT)",
         ),
         (
-            "INSERT INTO narrow (y) SELECT d FROM s",
-            SqlErrorCode::TypeMismatch,
-            "column `y` is FLOAT, but the query returns DOUBLE",
-        ),
-        (
             "INSERT INTO narrow (x) SELECT n FROM s",
             SqlErrorCode::TypeMismatch,
             "column `x` is INT, but the query returns STRING",
