@@ -20,7 +20,8 @@ impl Binder<'_> {
 
     /// Runs the analyzer's rules. Some types, such as that of a `CASE`, are only known after type coercion.
     ///
-    /// The analyzer's final check would refuse subqueries that `rewrite_subqueries` can handle, so it runs there.
+    /// The analyzer's final check would refuse subqueries that `rewrite_subqueries` can handle, so it runs
+    /// there.
     pub(super) fn analyze(&self, plan: LogicalPlan) -> Result<LogicalPlan, PlanError> {
         let (analyzer, config) = (self.state.analyzer(), self.state.config_options());
         let plan = ApplyFunctionRewrites::new(analyzer.function_rewrites().to_vec()).analyze(plan, config)?;

@@ -10,8 +10,8 @@ use sqlparser::ast::{
 
 use crate::error::PlanError;
 
-/// Names the columns of each select list and of each `VALUES` in `FROM`. A list with `*` is left until that is
-/// expanded, because the names depend on positions.
+/// Names the columns of each select list and of each `VALUES` in `FROM`. A list with `*` is left until that
+/// is expanded, because the names depend on positions.
 pub fn name_columns(query: &mut Query) {
     let mut namer = Namer { depth: 0, names_values: !uses_numbered_columns(query) };
     let _: ControlFlow<()> = query.visit(&mut namer);

@@ -30,8 +30,8 @@ use crate::{
     functions::relational::single_value,
 };
 
-/// Leaves only subqueries whose predicates can be pulled up. If the plan changes, it must be analyzed again to
-/// update its schemas.
+/// Leaves only subqueries whose predicates can be pulled up. If the plan changes, it must be analyzed again
+/// to update its schemas.
 pub fn rewrite(
     plan: LogicalPlan,
     state: &SessionState,

@@ -1,4 +1,5 @@
-//! Turns the computed keys of `GROUP BY` that DataFusion cannot refer to into columns of a `LATERAL` subquery.
+//! Turns the computed keys of `GROUP BY` that DataFusion cannot refer to into columns of a `LATERAL`
+//! subquery.
 //!
 //! DataFusion names a key after its expression without casts and parentheses, so `ts` and `CAST(ts AS DATE)`
 //! collide. Within an `OVER` call it does not recognize a key that has a cast or a number.

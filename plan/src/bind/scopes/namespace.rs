@@ -39,8 +39,8 @@ impl Namespace {
         self.columns.extend(right.columns);
     }
 
-    /// Adds the columns of a table that is joined by `USING` or `NATURAL`, and returns the join condition. The
-    /// merged keys come first.
+    /// Adds the columns of a table that is joined by `USING` or `NATURAL`, and returns the join condition.
+    /// The merged keys come first.
     pub fn merge(&mut self, mut right: Self, kind: JoinType, by: &JoinConstraint) -> Result<Expr, PlanError> {
         let left_names = self.names();
         let keys: Vec<String> = match by {

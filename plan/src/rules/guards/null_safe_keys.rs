@@ -1,7 +1,7 @@
 //! Keeps the keys of `IS NOT DISTINCT FROM` apart from those of `=`.
 //!
-//! A join has one flag for whether NULL keys match. DataFusion ignores it when it adds keys to an inner join or
-//! moves them between joins, so that `=` matches NULLs or `IS NOT DISTINCT FROM` does not.
+//! A join has one flag for whether NULL keys match. DataFusion ignores it when it adds keys to an inner join
+//! or moves them between joins, so that `=` matches NULLs or `IS NOT DISTINCT FROM` does not.
 
 use datafusion::{
     common::{JoinType, NullEquality, Result, tree_node::Transformed},
