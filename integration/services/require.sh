@@ -20,6 +20,7 @@ package_of() {
     kadmin.local) echo krb5-admin-server ;;
     kinit) echo krb5-user ;;
     faketime) echo faketime ;;
+    strace) echo strace ;;
     protoc) echo protobuf-compiler ;;
     strip) echo binutils ;;
     *) echo "require.sh: unknown command \`$1\`" >&2; exit 2 ;;

@@ -26,6 +26,8 @@ pub mod versions {
     mod asking;
     pub use self::asking::{AskAgain, Asking, AskingHint};
 }
+#[path = "../../../plan/src/mutation.rs"]
+pub mod mutation;
 #[path = "../../../plan/src/catalog/mod.rs"]
 pub mod catalog;
 #[path = "../../../plan/src/sql/mod.rs"]
