@@ -49,13 +49,9 @@ public class Oracle {
 
     private static final ObjectMapper JSON = new ObjectMapper();
     private static final ExecutorService THREADS = Executors.newCachedThreadPool();
+    private static MiniCluster cluster;
 
     public static void main(String[] arguments) throws Exception {
-        MiniCluster cluster = new MiniCluster(new MiniClusterConfiguration.Builder()
-                .setConfiguration(Configuration.fromMap(CLUSTER_OPTIONS))
-                .setNumSlotsPerTaskManager(16)
-                .build());
-        cluster.start();
         ServerSocket server = new ServerSocket(0, 0, InetAddress.getLoopbackAddress());
         System.out.println(server.getLocalPort());
         // Nobody reads what the `print` connector writes.
@@ -63,27 +59,45 @@ public class Oracle {
         THREADS.submit(() -> {
             while (true) {
                 Socket socket = server.accept();
-                THREADS.submit(() -> serve(socket, cluster));
+                THREADS.submit(() -> serve(socket));
             }
         });
         System.in.readAllBytes();
         Runtime.getRuntime().halt(0);
     }
 
-    private static Void serve(Socket socket, MiniCluster cluster) throws Exception {
+    /** Starts a cluster if none runs. Some queries, such as a batch join on maps, shut it down. */
+    private static synchronized MiniCluster runningCluster() throws Exception {
+        if (cluster != null && cluster.isRunning()) {
+            return cluster;
+        }
+        cluster = new MiniCluster(new MiniClusterConfiguration.Builder()
+                .setConfiguration(Configuration.fromMap(CLUSTER_OPTIONS))
+                .setNumSlotsPerTaskManager(16)
+                .build());
+        cluster.start();
+        return cluster;
+    }
+
+    private static void serve(Socket socket) {
         // Calcite keeps a session's state in thread-locals.
         ExecutorService thread = Executors.newSingleThreadExecutor();
         try (socket) {
             BufferedReader lines = new BufferedReader(new InputStreamReader(socket.getInputStream()));
-            Session session = thread.submit(() -> new Session(cluster, lines.readLine())).get();
+            Session session = thread.submit(() -> new Session(lines.readLine())).get();
             for (String line = lines.readLine(); line != null; line = lines.readLine()) {
                 Map<String, ?> answer = session.answer(JSON.readValue(line, String.class), thread);
+                if (!session.submitter.cancelJobs()) {
+                    // Flink may report this as the end of the rows.
+                    answer = Map.of("error", "the cluster shut down");
+                }
                 socket.getOutputStream().write((JSON.writeValueAsString(answer) + "\n").getBytes());
             }
+        } catch (Throwable failure) {
+            failure.printStackTrace();
         } finally {
             thread.shutdown();
         }
-        return null;
     }
 
     private static class Session {
@@ -91,10 +105,10 @@ public class Oracle {
         private final Submitter submitter;
         private final TableEnvironmentInternal tables;
 
-        Session(MiniCluster cluster, String mode) {
+        Session(String mode) {
             Configuration options = Configuration.fromMap(SESSION_OPTIONS);
             options.setString("execution.runtime-mode", mode);
-            submitter = new Submitter(cluster, new ConcurrentLinkedQueue<>());
+            submitter = new Submitter(new ConcurrentLinkedQueue<>());
             tables = (TableEnvironmentInternal) StreamTableEnvironment.create(
                     new StreamExecutionEnvironment(submitter, options, Oracle.class.getClassLoader()),
                     EnvironmentSettings.newInstance().withConfiguration(options).build());
@@ -115,8 +129,6 @@ public class Oracle {
                     root = root.getCause();
                 }
                 return Map.of("error", root.getClass().getSimpleName() + ": " + root.getMessage());
-            } finally {
-                submitter.cancelJobs();
             }
         }
 
@@ -161,11 +173,12 @@ public class Oracle {
     }
 
     /** Submits jobs to the running cluster. Flink's own local executor starts a new cluster for each job. */
-    private record Submitter(MiniCluster cluster, Queue<JobClient> jobs)
+    private record Submitter(Queue<JobClient> jobs)
             implements PipelineExecutorServiceLoader, PipelineExecutorFactory, PipelineExecutor {
         @Override
         public CompletableFuture<JobClient> execute(
                 Pipeline pipeline, Configuration options, ClassLoader classes) throws Exception {
+            MiniCluster cluster = runningCluster();
             var graph = PipelineExecutorUtils.getStreamGraph(pipeline, options);
             var id = cluster.submitJob(graph).get().getJobID();
             JobClient job = new MiniClusterJobClient(id, cluster, classes, JobFinalizationBehavior.NOTHING);
@@ -173,10 +186,16 @@ public class Oracle {
             return CompletableFuture.completedFuture(job);
         }
 
-        void cancelJobs() {
+        /** Returns false if a job's cluster has shut down. */
+        boolean cancelJobs() {
             for (JobClient job = jobs.poll(); job != null; job = jobs.poll()) {
-                job.cancel();
+                try {
+                    job.cancel();
+                } catch (IllegalStateException shutDown) {
+                    return false;
+                }
             }
+            return true;
         }
 
         @Override
