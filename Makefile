@@ -69,14 +69,17 @@ lint: ## Checks format, lints and documentation, warnings denied.
 
 PYTHON_TOOLS := $(THALWEG_CACHE)/python-tools
 
-.PHONY: lint-python
-lint-python: ## Checks format, lints and types of the Python scripts.
+.PHONY: python-tools
+python-tools:
 	integration/services/require.sh python3
 	test -x "$(PYTHON_TOOLS)/bin/pip" || python3 -m venv "$(PYTHON_TOOLS)"
 	"$(PYTHON_TOOLS)/bin/pip" install --quiet --disable-pip-version-check -r integration/requirements.txt
+
+.PHONY: lint-python
+lint-python: python-tools ## Checks format, lints and types of the Python scripts.
 	"$(PYTHON_TOOLS)/bin/ruff" format --no-cache --check integration
 	"$(PYTHON_TOOLS)/bin/ruff" check --no-cache integration
-	"$(PYTHON_TOOLS)/bin/mypy" --strict --cache-dir "$(PYTHON_TOOLS)/cache" integration/bench integration/nexmark
+	"$(PYTHON_TOOLS)/bin/mypy" --strict --cache-dir "$(PYTHON_TOOLS)/cache" integration/{bench,nexmark,oracle}
 
 .PHONY: deny
 deny: ## Checks licences, sources and advisories of all dependencies (installs cargo-deny if it is missing).
@@ -85,12 +88,26 @@ deny: ## Checks licences, sources and advisories of all dependencies (installs c
 
 ## ---- Testing it
 
+COMPARE := "$(PYTHON_TOOLS)/bin/python" integration/oracle/compare.py "$(THALWEG)"
+SEARCH := "$(PYTHON_TOOLS)/bin/python" integration/oracle/search.py "$(THALWEG)"
+RESTORE_TEST := cargo test $(CARGO_FLAGS) --quiet --test integration sql::streams_stopped_at_random_barriers
+
 .PHONY: test
 test: services lint lint-sim lint-python ## Runs everything that CI runs (see docs/testing.md).
 	cargo test $(CARGO_FLAGS)
 	integration/released/check.sh "$(CARGO_TARGET_DIR)/debug/thalweg"
+	$(COMPARE) --stored
+	$(SEARCH) --restore $(RESTORE_TEST)
 	cd integration/sim && CARGO_TARGET_DIR="$(SIM_TARGET_DIR)" cargo test --locked
 	$(MAKE) --no-print-directory fuzz TIME=5
+
+.PHONY: test-flink
+test-flink: build python-tools ## Compares SQL tests, examples and generated queries with a real Flink (ARGS=--help).
+	$(COMPARE) $(ARGS)
+
+.PHONY: test-generated
+test-generated: build python-tools ## Checks generated queries for TIME=3600 seconds (SEED=... repeats a run).
+	$(SEARCH) --seed $(or $(SEED),$$(date +%s)) --time $(or $(TIME),3600) --restore $(RESTORE_TEST)
 
 .PHONY: test-released
 test-released: build ## Checks that this build keeps the interfaces and stored formats of every release.
@@ -122,7 +139,7 @@ fuzz: ## Fuzzes the decoders and the SQL parser for TIME=60 seconds each (TARGET
 
 .PHONY: services
 services: ## Installs the packages and jars that the test services need.
-	integration/services/require.sh c++ java mvn curl openssl ss ip pg_ctlcluster strip krb5kdc kadmin.local kinit faketime
+	integration/services/require.sh c++ java mvn curl openssl ss ip pg_ctlcluster strip krb5kdc kadmin.local kinit faketime strace
 	integration/services/hadoop/fetch.sh
 	integration/services/kafka/fetch.sh
 
