@@ -217,7 +217,8 @@ impl Translator<'_> {
             };
             let message = format!(
                 "a window function on a stream needs an event time column, but {column} is not one: declare \
-                 `WATERMARK FOR {named} AS ...` on its table"
+                 `WATERMARK FOR {named} AS ...` on its table; a regular join or a plain `GROUP BY` does not \
+                 pass event time on"
             );
             return Err(PlanError::new(SqlErrorCode::Invalid, message).about(&function.time.name));
         }

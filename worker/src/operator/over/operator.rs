@@ -169,7 +169,6 @@ impl Over {
             let key_rows = take_record_batch(&inputs, &UInt32Array::from(rows.to_vec()))?;
             let number = numbers[rows[0] as usize];
             let mut key = self.take_key(number)?;
-            self.kept_bytes -= batch_bytes(&key.kept);
             let computed = key.process(&self.shape.functions, &self.columns, &key_rows);
             for (function, values) in computed?.into_iter().enumerate() {
                 for (row, value) in rows.iter().zip(values) {
@@ -198,7 +197,10 @@ impl Over {
     /// Takes a key's state out of `keys`, or creates an empty one.
     fn take_key(&mut self, number: usize) -> Result<KeyState> {
         match self.keys.get_mut(number).and_then(Option::take) {
-            Some(key) => Ok(key),
+            Some(key) => {
+                self.kept_bytes -= batch_bytes(&key.kept);
+                Ok(key)
+            }
             None => KeyState::new(
                 &self.shape.functions,
                 &self.columns,
