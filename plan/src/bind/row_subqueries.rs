@@ -113,7 +113,7 @@ impl Search {
     }
 
     fn result(&self, negated: bool, null_is_false: bool) -> Result<Expr> {
-        let equal = self.matching(self.rows(), Expr::eq)?;
+        let equal = self.matching(self.rows(), None, Expr::eq)?;
         let undecided = self.undecided()?.into_iter();
         if null_is_false {
             return Ok(match negated {
@@ -135,17 +135,17 @@ impl Search {
     fn undecided(&self) -> Result<Vec<Arc<LogicalPlan>>> {
         let mut candidates = Vec::new();
         if let Some(has_null) = self.has_null(self.columns()) {
-            candidates.push(self.rows().filter(has_null)?);
+            candidates.push((self.rows(), has_null));
         }
         if let Some(has_null) = self.has_null(self.wanted.iter().cloned()) {
             // As an equality with a column, the test becomes a join key.
             let key = Column::new(Some(MEMBERS), "__has_null");
             let keyed = self.rows().project(self.columns().chain([lit(true).alias(&key.name)]))?;
-            candidates.push(keyed.alias(MEMBERS)?.filter(Expr::Column(key).eq(has_null))?);
+            candidates.push((keyed.alias(MEMBERS)?, Expr::Column(key).eq(has_null)));
         }
         let may_equal =
             |member: Expr, wanted| binary_expr(member.eq(wanted), Operator::IsDistinctFrom, lit(false));
-        candidates.into_iter().map(|rows| self.matching(rows, may_equal)).collect()
+        candidates.into_iter().map(|(rows, only)| self.matching(rows, Some(only), may_equal)).collect()
     }
 
     /// Builds the test that one of `fields` is NULL, unless none can be.
@@ -155,10 +155,20 @@ impl Search {
         )
     }
 
-    /// Keeps the rows in which each field passes `test` against the wanted one.
-    fn matching(&self, rows: LogicalPlanBuilder, test: fn(Expr, Expr) -> Expr) -> Result<Arc<LogicalPlan>> {
+    /// Keeps the rows that meet `only` and in which each field passes `test` against the wanted one. It is one
+    /// filter, because DataFusion cannot decorrelate two in a row.
+    fn matching(
+        &self,
+        rows: LogicalPlanBuilder,
+        only: Option<Expr>,
+        test: fn(Expr, Expr) -> Expr,
+    ) -> Result<Arc<LogicalPlan>> {
         let tests = self.columns().zip(&self.wanted).map(|(member, wanted)| test(member, wanted.clone()));
-        Ok(Arc::new(rows.filter(conjunction(tests).unwrap_or(lit(true)))?.project([lit(true)])?.build()?))
+        Ok(Arc::new(
+            rows.filter(conjunction(tests.chain(only)).unwrap_or(lit(true)))?
+                .project([lit(true)])?
+                .build()?,
+        ))
     }
 
     fn rows(&self) -> LogicalPlanBuilder {
