@@ -8,18 +8,22 @@ use datafusion::{
     common::{Result, TableReference, config::ConfigOptions},
     datasource::{cte_worktable::CteWorkTable, provider_as_source},
     execution::SessionState,
+    functions_nested::planner::NestedFunctionPlanner,
     logical_expr::{
         AggregateUDF, HigherOrderUDF, ScalarUDF, TableSource, WindowUDF,
         planner::{ContextProvider, ExprPlanner, RelationPlanner, TypePlanner},
     },
     sql::planner::{NullOrdering, ParserOptions},
 };
-use thalweg_graph::sql_error::SqlErrorCode;
+use thalweg_graph::{Options, options::LEGACY_STATE, sql_error::SqlErrorCode};
 
 use super::{types::FlinkTypes, unnest::UnnestPlanner, window_functions::WindowFunctions};
 use crate::{
     error::PlanError,
-    functions::{collection::by_position, is_callable},
+    functions::{
+        collection::{by_position, legacy_map_union},
+        is_callable,
+    },
 };
 
 /// The result of resolving a table name. An error is reported only if the planner requests the name, which it
@@ -30,13 +34,28 @@ pub type ResolvedTable = std::result::Result<Arc<dyn TableSource>, PlanError>;
 pub struct Context<'a> {
     state: &'a SessionState,
     tables: HashMap<TableReference, ResolvedTable>,
+    has_legacy_state: bool,
+    expr_planners: Vec<Arc<dyn ExprPlanner>>,
     relation_planners: [Arc<dyn RelationPlanner>; 2],
 }
 
 impl<'a> Context<'a> {
     /// Creates a context from tables that are already resolved.
     pub fn new(state: &'a SessionState, tables: HashMap<TableReference, ResolvedTable>) -> Self {
-        Self { state, tables, relation_planners: [Arc::new(WindowFunctions), Arc::new(UnnestPlanner)] }
+        let options = state.config().get_extension::<Options>().unwrap_or_default();
+        let has_legacy_state = options.get(&LEGACY_STATE).unwrap_or_default();
+        let mut expr_planners = state.expr_planners().to_vec();
+        if has_legacy_state {
+            // That state holds the element types that DataFusion gives `ARRAY[...]` and `MAP[...]`.
+            expr_planners.insert(0, Arc::new(NestedFunctionPlanner));
+        }
+        Self {
+            state,
+            tables,
+            has_legacy_state,
+            expr_planners,
+            relation_planners: [Arc::new(WindowFunctions), Arc::new(UnnestPlanner)],
+        }
     }
 }
 
@@ -72,7 +91,7 @@ impl ContextProvider for Context<'_> {
     }
 
     fn get_expr_planners(&self) -> &[Arc<dyn ExprPlanner>] {
-        self.state.expr_planners()
+        &self.expr_planners
     }
 
     fn get_relation_planners(&self) -> &[Arc<dyn RelationPlanner>] {
@@ -84,6 +103,9 @@ impl ContextProvider for Context<'_> {
     }
 
     fn get_function_meta(&self, name: &str) -> Option<Arc<ScalarUDF>> {
+        if self.has_legacy_state && name.eq_ignore_ascii_case("map_union") {
+            return Some(legacy_map_union().into_udf());
+        }
         callable(self.state.scalar_functions(), name).map(by_position)
     }
 

@@ -64,6 +64,13 @@ pub fn functions() -> Vec<Builtin> {
     [accessors(), transformations(), sets(), internal()].concat()
 }
 
+/// Returns `MAP_UNION` with the result type that legacy state holds: that of its first argument.
+pub(crate) fn legacy_map_union() -> Builtin {
+    Builtin::internal("map_union", map::union)
+        .takes_checked(|given| maps(&vec![first(given)?; given.len()]))
+        .returns_by(first)
+}
+
 fn accessors() -> Vec<Builtin> {
     vec![
         Builtin::new(
