@@ -17,7 +17,8 @@ use datafusion::{
     },
     execution::SessionState,
     logical_expr::{
-        Expr, Extension, LogicalPlan, LogicalPlanBuilder, UserDefinedLogicalNodeCore, utils::disjunction,
+        Expr, Extension, LogicalPlan, LogicalPlanBuilder, UserDefinedLogicalNodeCore,
+        utils::{conjunction, disjunction},
     },
 };
 
@@ -36,6 +37,15 @@ struct TableNode {
     number: usize,
     /// The scan, with its watermark and normalization nodes.
     input: LogicalPlan,
+    /// This consumer's filters without columns, which DataFusion pushes into any node. They are held here,
+    /// because the merged scan replaces `input`.
+    conditions: Vec<Expr>,
+}
+
+impl TableNode {
+    fn wrap(number: usize, input: LogicalPlan) -> LogicalPlan {
+        LogicalPlan::Extension(Extension { node: Arc::new(Self { number, input, conditions: Vec::new() }) })
+    }
 }
 
 /// The unoptimized plan of each distinct table in the job.
@@ -69,9 +79,9 @@ impl SharedSources {
         }
         let is_shared = |number: usize| known[number].2 > 1;
         for plan in &mut plans {
-            *plan = replace(std::mem::take(plan), |TableNode { number, input }| {
+            *plan = replace(std::mem::take(plan), |TableNode { number, input, .. }| {
                 let number = number_of[number];
-                Ok(if is_shared(number) { extension(TableNode { number, input }) } else { input })
+                Ok(if is_shared(number) { TableNode::wrap(number, input) } else { input })
             })?;
         }
         Ok((plans, Self(known.into_iter().map(|(table, ..)| table).collect())))
@@ -92,16 +102,16 @@ impl SharedSources {
         });
         let tables = tables.collect::<Result<Vec<_>>>()?;
         let merged = plans.into_iter().map(|plan| {
-            replace(without_common_filters(plan, &demand)?, |TableNode { number, input }| {
+            replace(without_common_filters(plan, &demand)?, |TableNode { number, input, conditions }| {
                 let Some(table) = &tables[number] else { return internal_err!("a table has no readers") };
-                let node = extension(TableNode { number, input: table.clone() });
-                match input.schema().columns() == table.schema().columns() {
-                    true => Ok(node),
-                    false => {
-                        let own = input.schema().columns().into_iter().map(Expr::Column);
-                        LogicalPlanBuilder::from(node).project(own)?.build()
-                    }
+                let mut rows = LogicalPlanBuilder::from(TableNode::wrap(number, table.clone()));
+                if let Some(condition) = conjunction(conditions) {
+                    rows = rows.filter(condition)?;
                 }
+                if input.schema().columns() != table.schema().columns() {
+                    rows = rows.project(input.schema().columns().into_iter().map(Expr::Column))?;
+                }
+                rows.build()
             })
         });
         merged.collect()
@@ -113,7 +123,7 @@ impl SharedSources {
         let mut uses: Vec<Vec<LogicalPlan>> = self.0.iter().map(|_| Vec::new()).collect();
         for plan in &plans {
             plan.apply(|node| {
-                if let Some(TableNode { number, input }) = table_node(node) {
+                if let Some(TableNode { number, input, .. }) = table_node(node) {
                     uses[*number].push(input.clone());
                 }
                 Ok(TreeNodeRecursion::Continue)
@@ -121,7 +131,7 @@ impl SharedSources {
         }
         let tables = uses.into_iter().map(read_fields::merge_scans).collect::<Result<Vec<_>>>()?;
         let finished = plans.into_iter().map(|plan| {
-            replace(plan, |TableNode { number, input }| Ok(tables[number].clone().unwrap_or(input)))
+            replace(plan, |TableNode { number, input, .. }| Ok(tables[number].clone().unwrap_or(input)))
         });
         finished.collect()
     }
@@ -153,7 +163,7 @@ fn marked(plan: LogicalPlan, found: &mut Vec<LogicalPlan>) -> Result<LogicalPlan
         Kind::Table => {
             let number = found.len();
             found.push(node.clone());
-            let leaf = extension(TableNode { number, input: node });
+            let leaf = TableNode::wrap(number, node);
             Ok(Transformed::new(leaf, true, TreeNodeRecursion::Jump))
         }
         Kind::Unshareable => Ok(Transformed::new(node, false, TreeNodeRecursion::Jump)),
@@ -220,7 +230,7 @@ async fn reads(table: &LogicalPlan, state: &SessionState) -> Result<Vec<Bytes>> 
 
 /// Records the columns of each `TableNode` in an optimized plan, and the filter directly above it.
 fn collect(plan: &LogicalPlan, filter: Option<&Expr>, demand: &mut [Demand]) {
-    if let Some(TableNode { number, input }) = table_node(plan) {
+    if let Some(TableNode { number, input, .. }) = table_node(plan) {
         demand[*number].columns.extend(input.schema().columns());
         demand[*number].filters.insert(filter.cloned());
         return;
@@ -243,10 +253,6 @@ fn without_common_filters(plan: LogicalPlan, demand: &[Demand]) -> Result<Logica
         Ok(if is_common { Transformed::yes(filter.input.as_ref().clone()) } else { Transformed::no(node) })
     });
     without.data()
-}
-
-fn extension(node: TableNode) -> LogicalPlan {
-    LogicalPlan::Extension(Extension { node: Arc::new(node) })
 }
 
 fn table_node(plan: &LogicalPlan) -> Option<&TableNode> {
@@ -290,7 +296,17 @@ impl UserDefinedLogicalNodeCore for TableNode {
         let Ok([input]) = <[LogicalPlan; 1]>::try_from(inputs) else {
             return internal_err!("a shared table node must have exactly one input");
         };
-        Ok(Self { number: self.number, input })
+        let mut conditions = self.conditions.clone();
+        let input = match input {
+            LogicalPlan::Filter(filter)
+                if !filter.predicate.any_column_refs() && !matches!(self.input, LogicalPlan::Filter(_)) =>
+            {
+                conditions.push(filter.predicate);
+                Arc::unwrap_or_clone(filter.input)
+            }
+            other => other,
+        };
+        Ok(Self { number: self.number, input, conditions })
     }
 
     fn prevent_predicate_push_down_columns(&self) -> HashSet<String> {
