@@ -83,7 +83,10 @@ fn select(select: &mut Select, order_by: Option<&mut OrderBy>) -> Result<(), Sql
         return Err(invalid("a query can group by only one window".to_owned(), second));
     }
     let Some(mut window) = GroupWindow::of(&call) else { return Ok(()) };
-    window.is_over_join = !matches!(&select.from[..], [from] if from.joins.is_empty() && !matches!(from.relation, TableFactor::NestedJoin { .. }));
+    window.is_over_join = match &select.from[..] {
+        [from] => !from.joins.is_empty() || matches!(from.relation, TableFactor::NestedJoin { .. }),
+        _ => true,
+    };
     window.check(&call)?;
     let keys = group_by.clone();
     // Always group by `window_start` and `window_end`. `window_time` is added only if the query uses it.

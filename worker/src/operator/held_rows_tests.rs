@@ -63,7 +63,8 @@ proptest! {
                 Step::Watermark => {
                     now += 1;
                     let taken = held.take_until(now).unwrap();
-                    let ids = taken.iter().flat_map(|rows| rows.column(0).as_primitive::<Int64Type>().values());
+                    let ids =
+                        taken.iter().flat_map(|rows| rows.column(0).as_primitive::<Int64Type>().values());
                     let due = arrived.iter().filter(|[_, time]| *time == now).map(|[id, _]| id);
                     prop_assert_eq!(ids.collect::<Vec<_>>(), due.collect::<Vec<_>>());
                 }

@@ -24,7 +24,7 @@ impl SortOrder {
         Self { parts }
     }
 
-    /// Removes a last key `arrival() DESC`, which only orders rows within one batch. Returns whether there was one.
+    /// Removes a last key `arrival() DESC`, which only orders rows in one batch. Returns whether it did.
     pub fn take_newest_first(&mut self) -> bool {
         self.parts.pop_if(|(key, options)| is_newest_first(key, *options)).is_some()
     }

@@ -145,8 +145,8 @@ impl Translator<'_> {
         Ok(joined)
     }
 
-    /// Makes the retraction of a left row retract exactly what was emitted for it. By then, the version that it
-    /// matched may be forgotten, replaced or deleted.
+    /// Makes the retraction of a left row retract exactly what was emitted for it. By then, the version that
+    /// it matched may be forgotten, replaced or deleted.
     fn match_retractions(
         &mut self,
         left: &Stream,

@@ -94,7 +94,7 @@ impl Translator<'_> {
         }
     }
 
-    /// Plans a sort with a fetch as a Top-N. Any other must be by time, or at the top of a query (see `result`).
+    /// Plans a sort with a fetch as a Top-N. Any other must be by time, or at the top of a query.
     pub(super) async fn sort(&mut self, sort: &Sort) -> Result<Stream, PlanError> {
         let input = self.translate(&sort.input).await?;
         match sort.fetch {
