@@ -168,8 +168,8 @@ impl Cli {
 
 /// The default log filter of servers. openraft logs every step at `info`, which is too much.
 const SERVER_LOG: &str = "info,openraft=warn";
-/// Clients log only errors, and the columns of files that are left out or read as NULL.
-const CLIENT_LOG: &str = "error,thalweg_connectors::format::schema=warn";
+/// Clients log only errors, and what the readers of files leave out or read as NULL.
+const CLIENT_LOG: &str = "error,thalweg_connectors::format=warn";
 
 /// By shell convention, 128 plus the signal number.
 const SIGINT_CODE: u8 = 130;

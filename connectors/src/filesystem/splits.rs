@@ -1,4 +1,4 @@
-//! Divides CSV, JSON and ORC files into splits and assigns them to plan partitions.
+//! Divides CSV, JSON, Avro and ORC files into splits and assigns them to plan partitions.
 //!
 //! A split is a byte range if the format is splittable, and a whole file otherwise.
 

@@ -25,7 +25,8 @@ pub fn attach(file: &mut PartitionedFile, footer: Arc<Statistics>) {
     }
 }
 
-/// Divides the files into groups and sums up their statistics. If only some files have any, extrapolates by size.
+/// Divides the files into groups and sums up their statistics. If only some files have any, extrapolates by
+/// size.
 pub fn grouped(
     files: Vec<PartitionedFile>,
     groups: usize,
@@ -51,8 +52,8 @@ fn scaled(sample: Statistics, factor: f64) -> Statistics {
     for column in &mut statistics.column_statistics {
         column.byte_size = column.byte_size.map(grow);
         column.null_count = column.null_count.map(grow);
-        // DataFusion relies even on inexact bounds, and other files may exceed those of the sample. Their range
-        // still estimates the number of join keys.
+        // DataFusion relies even on inexact bounds, and other files may exceed those of the sample. Their
+        // range still estimates the number of join keys.
         let (min, max) = (std::mem::take(&mut column.min_value), std::mem::take(&mut column.max_value));
         let range = min.get_value().zip(max.get_value()).and_then(|(min, max)| max.distance_u64(min));
         if let Some(range) = range {

@@ -15,7 +15,6 @@ use datafusion::{
     common::{DFSchema, ScalarValue, TableReference, cast::as_boolean_array, project_schema},
     datasource::{
         TableType,
-        file_format::{FileFormat as _, avro::AvroFormat},
         listing::{PartitionedFile, helpers::expr_applicable_for_cols},
         physical_plan::FileScanConfigBuilder,
         source::DataSourceExec,
@@ -163,8 +162,7 @@ impl FilesystemTable {
         Ok(Arc::new(ConnectorSourceExec::new(scan, schema, vec![Vec::new(); partitions])))
     }
 
-    /// Plans a scan of one Parquet or Avro file. Rows keep their order if the session has one target
-    /// partition.
+    /// Plans a scan of one Parquet file. Rows keep their order if the session has one target partition.
     pub(super) async fn file_plan(
         &self,
         session: &dyn Session,
@@ -192,14 +190,9 @@ impl FilesystemTable {
             let file = PartitionedFile::new_from_meta(file.object_meta()?).with_partition_values(values);
             partitioned.push(file.with_table_reference(Some(name.clone())));
         }
-        let source = match self.options.format {
-            FileFormat::Avro => AvroFormat.file_source(table_schema.clone()),
-            _ => {
-                let columns = self.parquet_columns(session, projection)?;
-                self.attach_statistics(session, &mut partitioned, &columns).await?;
-                parquet::scan::source(session, table_schema.clone(), &columns.time)
-            }
-        };
+        let columns = self.parquet_columns(session, projection)?;
+        self.attach_statistics(session, &mut partitioned, &columns).await?;
+        let source = parquet::scan::source(session, table_schema.clone(), &columns.time);
         let partitions = session.config().target_partitions();
         let (groups, statistics) = statistics::grouped(partitioned, partitions, table_schema.table_schema())?;
         let url = ObjectStoreUrl::parse(self.location.file_system.root())?;

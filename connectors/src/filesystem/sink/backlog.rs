@@ -1,4 +1,5 @@
-//! Holds the rows of partitions that a writer does not encode at once, and returns them partition by partition.
+//! Holds the rows of partitions that a writer does not encode at once, and returns them partition by
+//! partition.
 //!
 //! This is a stable external sort by partition number: if memory is short, sorted runs go to local disk.
 
@@ -96,7 +97,8 @@ impl Backlog {
         !self.runs.is_empty()
     }
 
-    /// Returns whether the rows should be written now, because a merge might exceed the limit for spill files.
+    /// Returns whether the rows should be written now, because a merge might exceed the limit for spill
+    /// files.
     pub fn is_full(&self) -> bool {
         let disks = &self.runtime.disk_manager;
         self.has_spilled() && disks.used_disk_space() > disks.max_temp_directory_size() / 2

@@ -65,8 +65,8 @@ pub fn file_schema(root: &RootDataType) -> Schema {
     root.create_arrow_schema_with_options(&HashMap::new(), options)
 }
 
-/// Gives a field, and the fields within it, the table's names. Rows that have the same number of fields but no
-/// name in common match by position.
+/// Gives a field, and the fields within it, the table's names. Rows that have the same number of fields but
+/// no name in common match by position.
 fn renamed(file: &Field, table: &Field) -> FieldRef {
     let (from, to) = (schema::children(file.data_type()), schema::children(table.data_type()));
     let mut positions = schema::match_fields(&from.into(), &to.into());

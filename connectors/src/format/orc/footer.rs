@@ -1,7 +1,8 @@
 //! Reads the footers of an ORC file and of its stripes, and amends them for `orc-rust`.
 //!
 //! The library refuses or panics on valid files: those without stripe statistics or decimal precisions (Hive
-//! 0.11), and those whose writer named its zone as only Java does. Statistics are left out, as nothing uses them.
+//! 0.11), and those whose writer named its zone as only Java does. Statistics are left out, as nothing uses
+//! them.
 
 use std::io::Read as _;
 

@@ -1,7 +1,7 @@
 //! Rewrites a scan's projection and filter from the table's columns to those of one file.
 //!
-//! DataFusion's own adapter does the work wherever its cast is right, because it can prune by a cast column and
-//! read single fields of it. The other columns go through [`Converted`], which it cannot look into.
+//! DataFusion's own adapter does the work wherever its cast is right, because it can prune by a cast column
+//! and read single fields of it. The other columns go through [`Converted`], which it cannot look into.
 
 use std::{
     cmp::Ordering,
@@ -37,8 +37,8 @@ type Expr = Arc<dyn PhysicalExpr>;
 
 const NOTE: &str = "thalweg.note";
 
-/// What the adapter must know about a file. DataFusion shows it only the file's schema, so this travels as a footer
-/// key, which becomes metadata of the schema.
+/// What the adapter must know about a file. DataFusion shows it only the file's schema, so this travels as a
+/// footer key, which becomes metadata of the schema.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Serialize, Deserialize)]
 pub struct Note {
     pub shift: Shift,
@@ -114,7 +114,8 @@ fn is_finer_than_millis(expr: &Expr) -> bool {
 /// Decides where DataFusion's casts give the right values.
 struct Casts {
     note: Note,
-    /// Whether timestamps may be cast to a finer unit. In a comparison, DataFusion truncates the literal instead.
+    /// Whether timestamps may be cast to a finer unit. In a comparison, DataFusion truncates the literal
+    /// instead.
     may_refine: bool,
 }
 

@@ -1,7 +1,7 @@
 //! Removes the statistics that cannot be trusted from a footer.
 //!
-//! DataFusion believes every bound and null count. All its ways of skipping data start from the footer, so what
-//! is removed here can mislead none of them.
+//! DataFusion believes every bound and null count. All its ways of skipping data start from the footer, so
+//! what is removed here can mislead none of them.
 
 use std::sync::Arc;
 

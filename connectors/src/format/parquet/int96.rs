@@ -1,7 +1,7 @@
 //! INT96, the timestamps of Hive, Impala, Spark and Flink: the nanoseconds of the day, then the Julian day.
 //!
-//! The Parquet library cannot write them, and silently wraps those that overflow the unit it reads. Their pages
-//! are the same as those of 12-byte arrays, so it handles them as such and only the footer is changed.
+//! The Parquet library cannot write them, and silently wraps those that overflow the unit it reads. Their
+//! pages are the same as those of 12-byte arrays, so it handles them as such and only the footer is changed.
 
 use std::sync::Arc;
 

@@ -1,5 +1,5 @@
-//! Sets up DataFusion's Parquet scan, so that it checks each file's schema, sees only vetted footers and adapts
-//! columns by our rules.
+//! Sets up DataFusion's Parquet scan, so that it checks each file's schema, sees only vetted footers and
+//! adapts columns by our rules.
 
 use std::{collections::HashSet, ops::Range, sync::Arc};
 

@@ -1,7 +1,8 @@
 //! Converts between `TIMESTAMP` values and what Parquet files store for them.
 //!
 //! Flink and Hive store the instant at which the writer's clock showed the value, and shift it back when they
-//! read. Most other writers store the value itself. `parquet.utc-timezone` chooses; if it is unset, the file does.
+//! read. Most other writers store the value itself. `parquet.utc-timezone` chooses; if it is unset, the file
+//! does.
 
 use std::sync::Arc;
 
@@ -161,7 +162,8 @@ impl WriteTime {
         }
     }
 
-    /// Converts values that are not nested to their stored type. Values that already have it stay as they are.
+    /// Converts values that are not nested to their stored type. Values that already have it stay as they
+    /// are.
     pub fn write(&self, array: &ArrayRef, to: &DataType) -> Result<ArrayRef, ArrowError> {
         match (array.data_type(), self.zone) {
             (from, _) if from == to => Ok(Arc::clone(array)),

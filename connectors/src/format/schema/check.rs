@@ -20,8 +20,8 @@ pub fn check(path: &str, file: &Schema, table: &Schema) -> Result<()> {
     columns.try_for_each(|(field, found)| check.field(field.name(), file.fields(), found, field))
 }
 
-/// Like [`check`], but only for the columns of `table` that are also in `wanted`, so that an unreadable column
-/// does not block the others. Returns the columns and nested fields that the file lacks.
+/// Like [`check`], but only for the columns of `table` that are also in `wanted`, so that an unreadable
+/// column does not block the others. Returns the columns and nested fields that the file lacks.
 pub fn check_columns(path: &str, file: &Schema, table: &Schema, wanted: &Schema) -> Result<Vec<String>> {
     let mut check = Check { path, missing: Vec::new() };
     let positions = match_columns(file.fields(), table.fields());
@@ -40,8 +40,8 @@ pub fn check_columns(path: &str, file: &Schema, table: &Schema, wanted: &Schema)
     Ok(check.missing)
 }
 
-/// Warns that a file lacks fields. That is normal after a table has gained one, but a misspelled name looks the
-/// same.
+/// Warns that a file lacks fields. That is normal after a table has gained one, but a misspelled name looks
+/// the same.
 pub fn warn_missing(path: &str, missing: &[String]) {
     tracing::warn!("`{path}` lacks {}, which will be read as NULL", listed(missing.iter()));
 }

@@ -18,8 +18,8 @@ use crate::error::{Error, Result};
 /// Converts an array that is not nested.
 type ConvertLeaf<'a> = &'a dyn Fn(&ArrayRef, &DataType) -> Result<ArrayRef, ArrowError>;
 
-/// Converts a file's batch to `target`: matches columns and nested fields by name, casts them, and fills missing
-/// ones with NULL.
+/// Converts a file's batch to `target`: matches columns and nested fields by name, casts them, and fills
+/// missing ones with NULL.
 pub fn adapt(path: &str, batch: &RecordBatch, target: &SchemaRef) -> Result<RecordBatch> {
     convert_batch(batch, target, &cast).map_err(|error| unfit(path, &error))
 }

@@ -132,7 +132,8 @@ impl FilesystemWriter {
         self.open.values().map(OpenFile::held_bytes).sum::<usize>() + self.backlog.held_bytes()
     }
 
-    /// Reserves what the writer holds, plus `other_bytes`. While the pool refuses, empties the largest buffer.
+    /// Reserves what the writer holds, plus `other_bytes`. While the pool refuses, empties the largest
+    /// buffer.
     pub(super) async fn reserve_memory(&mut self, other_bytes: usize) -> Result<()> {
         while self.memory.try_resize(self.held_bytes() + other_bytes).is_err() {
             let largest =

@@ -33,8 +33,8 @@ pub enum Due {
 }
 
 impl FilesystemWriter {
-    /// Writes the backlog, closes all files, stages the partitions that are due and keeps the others as parts.
-    /// Returns the partitions to announce as complete.
+    /// Writes the backlog, closes all files, stages the partitions that are due and keeps the others as
+    /// parts. Returns the partitions to announce as complete.
     pub(super) async fn roll(&mut self, due: Due) -> Result<Vec<String>> {
         let complete = self.complete_partitions(due).await?;
         let due_of = |folder: &String| if complete.contains(folder) { Due::All } else { due };
@@ -112,7 +112,8 @@ impl FilesystemWriter {
             || now_ms().saturating_sub(since_ms) >= options.rollover_interval.as_millis() as i64
     }
 
-    /// Queues a closed output for the next commit. A small one may stay in memory until the end of the next roll.
+    /// Queues a closed output for the next commit. A small one may stay in memory until the end of the next
+    /// roll.
     pub(super) async fn stage(&mut self, closed: ClosedFile) -> Result<()> {
         let ClosedFile { partition, written, rows, .. } = closed;
         let bytes = written.bytes;
