@@ -14,8 +14,8 @@ ROOT = Path(__file__).resolve().parents[2]
 MODES = ("BATCH", "STREAMING")
 # As in `integration/tests/sql.rs`.
 STREAMING_FOLDERS = ("window", "updating", "join", "nested", "sets")
-# These tests read checked-in Parquet and ORC files, and the oracle has only text formats.
-COLUMNAR_FOLDER = "columnar"
+# The oracle cannot read checked-in Parquet and ORC files, and its connectors cannot change stored rows.
+NOT_COMPARABLE = ("columnar/*.slt", "table/mutations.slt")
 SET_MODE = re.compile(r"SET\s+'execution.runtime-mode'\s*=\s*'(batch|streaming)'", re.IGNORECASE)
 # Examples that are abridged, need a service, or never end.
 NOT_RUNNABLE = re.compile(
@@ -35,7 +35,7 @@ class Script:
 def tests() -> Iterator[Script]:
     """Yields the `.slt` files."""
     for file in sorted(ROOT.glob("integration/sql/**/*.slt")):
-        if file.parent.name == COLUMNAR_FOLDER:
+        if any(map(file.match, NOT_COMPARABLE)):
             continue
         records = list(slt.parse(file.read_text(encoding="utf-8")))
         for mode in MODES if file.parent.name in STREAMING_FOLDERS else MODES[:1]:

@@ -32,6 +32,7 @@ WAYS = {
     "parallel stream": STREAM | PARALLEL,
     "stream on lsm": STREAM | {"state.backend.type": "lsm"},
 }
+SET_MODE = "SET 'execution.runtime-mode' = '{}'"
 # The restore test demands a number of savepoints, which fewer queries might not reach.
 SEEDS_PER_ROUND = 3
 REDUCTION_ATTEMPTS_MAX = 200
@@ -63,7 +64,9 @@ class Trial:
                         found = self._reduce(way, queries[index], found)
                     report.add(f"seed {self.seed}, query {index}", found)
                     del agreed[index]
-        records = [Record("statement ok", sql) for sql in self.setup]
+        # An interrupted INSERT would write several files, and reading those could make rows late.
+        setup = [SET_MODE.format("BATCH"), *self.setup, SET_MODE.format("STREAMING")]
+        records = [Record("statement ok", sql) for sql in setup]
         for index, answer in agreed.items():
             report.counts["same, without DuckDB" if self.duckdb.answer(queries[index]).error else "same"] += 1
             records.append(Record("query T rowsort", queries[index].sql(), tuple(answer.lines())))
