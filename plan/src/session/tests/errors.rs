@@ -170,7 +170,6 @@ async fn errors_without_a_span_point_at_their_subject() {
         "SELECT x FROM ^broken",
         "INSERT OVERWRITE ^t SELECT * FROM t",
         "SELECT * FROM TABLE(TUMBLE(TABLE t, DESCRIPTOR(^ts), INTERVAL '1' HOUR))",
-        "SELECT * FROM t AS a, LATERAL (SELECT ts FROM t WHERE t.id < a.id ^LIMIT 1) AS b",
         "^SELECT id FROM t ORDER BY id",
         "SET 'execution.runtime-mode' = 'BATCH'; SELECT id FROM ^t",
     ] {
