@@ -34,7 +34,7 @@ pub fn single_value(value: Expr, rows: Expr) -> Expr {
 }
 
 fn single_value_function() -> Builtin {
-    Builtin::internal("single_value", check_single)
+    Builtin::internal("scalar_subquery_value", check_single)
         .takes_checked(|types| Ok(types.to_vec()))
         .returns_by(first)
 }
