@@ -40,9 +40,9 @@ pub fn columns(aggregate: &AggregateExec, updating: bool) -> Result<Option<Schem
     for function in aggregate.aggr_expr() {
         let argument =
             function.expressions().first().map(|argument| argument.data_type(&rows)).transpose()?;
+        let is_distinct = function.is_distinct() || function.fun().name() == "distinct_values";
         let is_extreme = matches!(function.fun().name(), "min" | "max");
-        if updating && !honors_weights(function.fun().name(), argument.as_ref())
-            || function.is_distinct() && !is_extreme
+        if updating && !honors_weights(function.fun().name(), argument.as_ref()) || is_distinct && !is_extreme
         {
             return Ok(None);
         }
