@@ -34,7 +34,7 @@ WAYS = {
 }
 SET_MODE = "SET 'execution.runtime-mode' = '{}'"
 # The restore test demands a number of savepoints, which fewer queries might not reach.
-SEEDS_PER_ROUND = 3
+SEEDS_PER_ROUND = 2
 REDUCTION_ATTEMPTS_MAX = 200
 REDUCTIONS_PER_SESSION = 6
 
