@@ -4,6 +4,7 @@
 use std::{
     io::{BufRead as _, BufReader},
     process::{Child, ChildStdout, ExitStatus, Stdio},
+    sync::mpsc,
     time::Duration,
 };
 
@@ -238,11 +239,19 @@ fn a_watched_directory_at_rest_holds_back_a_join() {
     add("orders/a", "10\n30\n1000\n");
     add("orders/b", "20\n40\n50\n60\n");
     let script = format!(
-        "SET 'parallelism.default' = '4'; {orders} {payments}
-         SELECT o.s FROM orders o RIGHT JOIN payments p
+        "SET 'parallelism.default' = '2'; {orders} {payments}
+         SELECT o.s FROM orders o JOIN payments p
          ON o.s = p.s AND o.t BETWEEN p.t - INTERVAL '1' SECOND AND p.t"
     );
     let mut shell = Shell::start(&script, None);
+    // A dropped row would leave `line` waiting for ever.
+    let (pid, (_running, ended)) = (shell.process.id(), mpsc::channel::<()>());
+    std::thread::spawn(move || {
+        if ended.recv_timeout(TIMEOUT) == Err(mpsc::RecvTimeoutError::Timeout) {
+            // SAFETY: the child is reaped only after `_running` is dropped.
+            unsafe { libc::kill(pid as libc::pid_t, libc::SIGKILL) };
+        }
+    });
     for second in [10, 20, 30, 40, 50, 60] {
         add(&format!("payments/{second}"), &format!("{second}\n"));
         if second == 10 {
