@@ -227,11 +227,11 @@ fn a_watched_directory_at_rest_holds_back_a_join() {
         std::fs::write(&draft, seconds).unwrap();
         std::fs::rename(draft, path).unwrap();
     };
-    let [orders, payments] = ["orders", "payments"].map(|name| {
+    let [orders, payments] = [("orders", 20), ("payments", 500)].map(|(name, interval)| {
         format!(
             "CREATE TABLE {name} (s BIGINT, t AS TO_TIMESTAMP_LTZ(s * 1000, 3), WATERMARK FOR t AS t)
              WITH ('connector' = 'filesystem', 'path' = '{}/{name}', 'format' = 'csv',
-                   'source.monitor-interval' = '300 ms');",
+                   'source.monitor-interval' = '{interval} ms');",
             folder.path().display()
         )
     });
@@ -255,8 +255,9 @@ fn a_watched_directory_at_rest_holds_back_a_join() {
     for second in [10, 20, 30, 40, 50, 60] {
         add(&format!("payments/{second}"), &format!("{second}\n"));
         if second == 10 {
-            assert_eq!(shell.line(), "op,s");
+            assert_eq!(shell.line(), "s");
         }
-        assert_eq!(shell.line(), format!("+I,{second}"));
+        assert_eq!(shell.line(), second.to_string());
+        add(&format!("orders/{second}"), &format!("{}\n", 1000 + second));
     }
 }
