@@ -26,7 +26,8 @@ use datafusion::{
     physical_plan::{ExecutionPlan, empty::EmptyExec},
 };
 use thalweg_graph::{
-    SqlError,
+    Options, SqlError,
+    options::LEGACY_STATE,
     table::{TableDescriptor, TablePath},
 };
 use thalweg_plan::{
@@ -47,7 +48,7 @@ use crate::{
     file_system::Location,
     format::{
         FileFormat, infer,
-        options::with_session_zone,
+        options::{LEGACY_ROWS, with_session_zone},
         parquet::{self, time::ReadTime},
         schema,
     },
@@ -138,7 +139,13 @@ impl FilesystemTable {
     }
 
     fn in_session(&self, session: &dyn Session) -> TableDescriptor {
-        with_session_zone(&self.descriptor, session.config_options())
+        let mut table = with_session_zone(&self.descriptor, session.config_options());
+        let given = session.config().get_extension::<Options>().unwrap_or_default();
+        let is_text = matches!(self.options.format, FileFormat::Csv | FileFormat::Json);
+        if is_text && given.get(&LEGACY_STATE).unwrap_or_default() {
+            table.options.insert(LEGACY_ROWS.name.to_owned(), true.to_string());
+        }
+        table
     }
 
     fn typed_constants(&self, file: &TableFile) -> Result<Vec<ScalarValue>> {

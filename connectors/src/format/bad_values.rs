@@ -10,7 +10,7 @@ const SHOWN_CHARS: usize = 80;
 /// Applies `ignore-parse-errors` to single values.
 #[derive(Debug)]
 pub struct BadValues {
-    are_null: bool,
+    pub are_null: bool,
     warned_of_null: bool,
     warned_of_fraction: bool,
 }

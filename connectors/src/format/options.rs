@@ -1,7 +1,7 @@
 //! The options of each file format. They use Flink's names if Flink has the option.
 
 use datafusion::common::config::ConfigOptions;
-use thalweg_graph::table::TableDescriptor;
+use thalweg_graph::{options::LEGACY_STATE, table::TableDescriptor};
 use thalweg_plan::functions::zone::Zone;
 
 use super::{FileFormat, bytes_text::ENCODINGS, compression::COMPRESSIONS};
@@ -10,11 +10,16 @@ use crate::options::{Known, TableOptions, Takes, known};
 /// Carries the session's time zone from the planner to a scan's readers, among the table's options.
 pub(crate) const SESSION_ZONE: Known = known("table.local-time-zone", Takes::Text);
 
+/// Makes CSV and JSON readers drop the rows that earlier releases dropped. A file position counts rows, so
+/// those in their checkpoints are right only then.
+pub(crate) const LEGACY_ROWS: Known = known(LEGACY_STATE.name, Takes::Bool);
+
 /// The values that `parquet.compression` accepts.
 pub const PARQUET_COMPRESSIONS: &[&str] =
     &["uncompressed", "none", "snappy", "gzip", "zstd", "lz4_raw", "lz4"];
 
 const CSV: &[Known] = &[
+    LEGACY_ROWS,
     SESSION_ZONE,
     known("csv.field-delimiter", Takes::Character),
     known("csv.disable-quote-character", Takes::Bool),
@@ -33,6 +38,7 @@ const CSV: &[Known] = &[
 ];
 
 const JSON: &[Known] = &[
+    LEGACY_ROWS,
     SESSION_ZONE,
     known("json.fail-on-missing-field", Takes::Bool),
     known("json.ignore-parse-errors", Takes::Bool),

@@ -16,6 +16,7 @@ use crate::{
     error::{Error, Result},
     format::{
         bad_values::{BadValues, no_value, utf8},
+        options::LEGACY_ROWS,
         records::Quoting,
         scalar::{self, ScalarBuilder, Spelling},
         text::DecodeRecords,
@@ -31,6 +32,8 @@ pub struct CsvDecoder {
     matching: Matching,
     splitter: Splitter,
     bad_values: BadValues,
+    /// An empty line is how Flink writes a row of one empty string.
+    empty_is_record: bool,
     /// All columns that the table expects in a file.
     declared: Fields,
     layout: Layout,
@@ -63,6 +66,8 @@ impl CsvDecoder {
             matching: Matching::Auto,
             splitter: Splitter::new(&options),
             bad_values: BadValues::new(options.ignore_parse_errors),
+            empty_is_record: !options.header
+                && matches!(&file.fields()[..], [only] if only.data_type().is_string()),
             declared: file.fields().clone(),
             layout: Layout::by_position(file.fields().len()),
             schema: Arc::new(file.project(&wanted).map_err(|error| Error::Rows(error.into()))?),
@@ -73,7 +78,11 @@ impl CsvDecoder {
 
     /// Like [`Self::new`], with all of a table's options.
     pub fn of(options: TableOptions<'_>, file: &Schema, wanted: &[usize]) -> Result<Self> {
-        let decoder = Self::new(CsvOptions::of(options), file, wanted.to_vec())?;
+        let mut decoder = Self::new(CsvOptions::of(options), file, wanted.to_vec())?;
+        if options.is_set(LEGACY_ROWS.name) {
+            decoder.bad_values.are_null = false;
+            decoder.empty_is_record = false;
+        }
         Ok(Self { spelling: Spelling::of(options, "csv"), matching: Matching::of(options), ..decoder })
     }
 
@@ -104,11 +113,8 @@ impl CsvDecoder {
 
     /// Appends the records of `text`, and returns their number.
     fn push_records(&mut self, mut text: &str, rows: &mut Rows) -> Result<usize, String> {
-        // An empty line is how Flink writes a row of one empty string.
-        let empty_is_record =
-            !self.options.header && matches!(&self.declared[..], [only] if only.data_type().is_string());
         let before = rows.count;
-        while self.splitter.find_record(&mut text, empty_is_record) {
+        while self.splitter.find_record(&mut text, self.empty_is_record) {
             self.push_record(&mut text, rows)?;
             rows.count += 1;
         }
@@ -129,7 +135,7 @@ impl CsvDecoder {
                 failure.get_or_insert(reason);
             }
         })?;
-        if has_surplus || fields < width && !self.options.ignore_parse_errors {
+        if has_surplus || fields < width && !self.bad_values.are_null {
             return Err(wrong_width(width, fields));
         }
         for column in columns {

@@ -17,6 +17,7 @@ use crate::{
     format::{
         bad_values::{BadValues, utf8},
         blocks::BYTE_ORDER_MARK,
+        options::LEGACY_ROWS,
         records::{Framing, Quoting},
         scalar::Spelling,
         text::DecodeRecords,
@@ -63,7 +64,9 @@ impl JsonDecoder {
     /// Creates a decoder with all of a table's options, for the columns of `file` that `wanted` lists.
     pub fn of(options: TableOptions<'_>, file: &Schema, wanted: &[usize]) -> Result<Self> {
         let schema = Arc::new(file.project(wanted).map_err(|error| Error::Rows(error.into()))?);
-        let decoder = Self::with_spelling(JsonOptions::of(options), Spelling::of(options, "json"), schema);
+        let mut decoder =
+            Self::with_spelling(JsonOptions::of(options), Spelling::of(options, "json"), schema);
+        decoder.rules.bad_values.are_null &= !options.is_set(LEGACY_ROWS.name);
         Ok(Self { declared: file.fields().clone(), ..decoder })
     }
 

@@ -55,6 +55,19 @@ fn every_stream_of_a_compressed_file_is_read() {
     }
 }
 
+#[test]
+fn legacy_state_drops_the_rows_that_earlier_releases_dropped() {
+    for (format, columns, text, row) in [
+        (Csv, "a INT, b INT", "x,1\n2\n3,4\n", "3|4"),
+        (Csv, "a STRING", "\nx\n", "x"),
+        (Json, "a INT", "{\"a\":\"x\"}\n{\"a\":1}\n", "1"),
+    ] {
+        let mut t = table(format, columns).with("ignore-parse-errors", "true");
+        t.options.insert("table.exec.legacy-state".to_owned(), "true".to_owned());
+        assert_eq!(t.read(text), [row]);
+    }
+}
+
 proptest! {
     #[test]
     fn no_text_fails_a_read_that_ignores_errors(text in r#"(\{"a":|[\[\]{}",:\\\r\n #1u.é-]){0,24}"#) {

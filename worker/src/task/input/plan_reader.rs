@@ -68,8 +68,8 @@ impl PlanReader {
         let mut emitted: BTreeMap<_, _> =
             later_ranges.map(|name| (name.to_owned(), Progress::default())).collect();
         for at in restored.into_iter().flatten() {
-            if splits.iter().any(|split| split.name == at.split) {
-                emitted.insert(at.split.clone(), Progress::decode(&at.position)?);
+            if let Some(split) = splits.iter().find(|split| is_same_split(&split.name, &at.split)) {
+                emitted.insert(split.name.clone(), Progress::decode(&at.position)?);
             }
         }
         Ok(Self { splits, context, emitted, announced: 0, current: 0, rows: None, batch_rows, rest: None })
@@ -161,6 +161,13 @@ impl Progress {
     }
 }
 
+/// DataFusion's scans spell a local file `file:/a`, and the connectors' scans `file:///a`. Older checkpoints
+/// have the first spelling for Avro files.
+fn is_same_split(planned: &str, saved: &str) -> bool {
+    planned == saved
+        || planned.strip_prefix("file://").is_some_and(|path| saved.strip_prefix("file:") == Some(path))
+}
+
 /// Parses the name of a file's split, `url[start..end]`.
 fn file_range(split: &str) -> Option<(&str, Range<u64>)> {
     let (url, range) = split.strip_suffix(']')?.rsplit_once('[').filter(|(url, _)| url.contains(":/"))?;
@@ -202,6 +209,12 @@ mod tests {
         };
         let saved: Vec<_> = saved.iter().map(position).collect();
         check_ranges([format!("file:/{planned}").as_str()].into_iter(), &saved).is_ok()
+    }
+
+    #[test]
+    fn a_local_file_is_found_under_its_older_spelling() {
+        assert!(is_same_split("file:///a[0..9]", "file:/a[0..9]"));
+        assert!(!is_same_split("file:///a[0..9]", "file:/b[0..9]"));
     }
 
     #[test]
