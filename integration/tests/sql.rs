@@ -255,20 +255,28 @@ async fn run_streams_in_mini_batches(place: Place) {
 /// Runs the streaming files, stopping and restoring each job at random times.
 async fn run_stopped_streams(place: Place) {
     let stopped = Arc::new(AtomicUsize::new(0));
-    run_folders(&Run::Stopped(place, rand::random(), Arc::clone(&stopped)), STREAMING_DIRS, [STREAMING])
-        .await;
-    let stopped = stopped.load(Ordering::Relaxed);
-    assert!(stopped > STOPPED_MIN, "only {stopped} savepoints were taken before their jobs ended");
+    run_interrupted(|seed| Run::Stopped(place, seed, Arc::clone(&stopped)), &stopped, STOPPED_MIN).await;
 }
 
 /// Runs the streaming files, killing a worker after a random checkpoint of each job.
 async fn run_crashed_streams() {
     let crashes = Crashes::start().await;
-    run_folders(&Run::Crashed(Arc::clone(&crashes), rand::random()), STREAMING_DIRS, [STREAMING]).await;
-    let restored = crashes.restored.load(Ordering::Relaxed);
-    assert!(restored > RESTORED_MIN, "only {restored} jobs were restored from a checkpoint");
+    run_interrupted(|seed| Run::Crashed(Arc::clone(&crashes), seed), &crashes.restored, RESTORED_MIN).await;
 }
 
+/// Runs the streaming files until more than `min` jobs were restored. That takes several passes on a busy
+/// machine, where many jobs end before their first checkpoint.
+async fn run_interrupted(run: impl Fn(u64) -> Run, restored: &AtomicUsize, min: usize) {
+    for _ in 0..PASSES_MAX {
+        run_folders(&run(rand::random()), STREAMING_DIRS, [STREAMING]).await;
+        if restored.load(Ordering::Relaxed) > min {
+            return;
+        }
+    }
+    panic!("only {restored:?} jobs were restored in {PASSES_MAX} passes");
+}
+
+const PASSES_MAX: usize = 4;
 const STREAMING: (&str, &str) = ("execution.runtime-mode", "STREAMING");
 const LATE_TABLE: &str = "late_rows";
 const CREATE_LATE_TABLE: &str = "CREATE TEMPORARY TABLE late_rows (operator STRING, event_time TIMESTAMP(3), \

@@ -22,7 +22,7 @@ const WORKERS: usize = 3;
 const SLOTS: u32 = 2;
 const PARALLELISM_MAX: u32 = 4;
 /// The worker is killed after at most this many checkpoints.
-const CHECKPOINTS_MAX: u64 = 4;
+const CHECKPOINTS_MAX: u64 = 3;
 /// The maximum extra delay, which lets the kill fall between checkpoints or during the next one.
 const KILL_DELAY_MS_MAX: u64 = 10;
 const POLL_INTERVAL: Duration = Duration::from_millis(2);
