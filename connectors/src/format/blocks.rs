@@ -17,8 +17,9 @@ use crate::error::{Error, Result};
 pub const CHUNK_BYTES: u64 = 2 << 20;
 /// This much of a file decides its framing.
 pub const HEAD_BYTES: u64 = 64 << 10;
-/// The small chunks of a decompressor are gathered to this size, so that batches are full.
-const BLOCK_BYTES_MIN: usize = 1 << 20;
+/// The small chunks of a decompressor are gathered to this size, so that batches are not tiny. With much
+/// larger ones, the two sorts of a join do not fit into the smallest memory pool.
+const BLOCK_BYTES_MIN: usize = 128 << 10;
 /// A longer record is an error: it suggests an unclosed quote or another format.
 const RECORD_BYTES_MAX: usize = 64 << 20;
 pub const BYTE_ORDER_MARK: &[u8] = &[0xef, 0xbb, 0xbf];
