@@ -150,6 +150,10 @@ impl Topics {
         made.into_values().collect::<Result<Vec<()>, _>>()?;
         let producer = self.kafka.producer().build().await?;
         let deadline = Instant::now() + TIMEOUT;
+        // The producer alone would be satisfied by what it remembers of a deleted topic with this name.
+        while !self.exists(topic).await? {
+            ensure!(Instant::now() < deadline, "topic `{topic}` is not listed in time");
+        }
         while producer.partitions_for(topic).await.map_or(0, |found| found.len()) < partitions as usize {
             ensure!(Instant::now() < deadline, "topic `{topic}` was not created in time");
             tokio::task::yield_now().await;
@@ -177,7 +181,15 @@ impl Topics {
         let options = DeleteTopicsOptions::default().timeout(TIMEOUT);
         let deleted = self.kafka.admin().delete_topics([topic], options).await?;
         deleted.into_values().collect::<Result<Vec<()>, _>>()?;
+        let deadline = Instant::now() + TIMEOUT;
+        while self.exists(topic).await? {
+            ensure!(Instant::now() < deadline, "topic `{topic}` was not deleted in time");
+        }
         Ok(())
+    }
+
+    async fn exists(&self, topic: &str) -> Result<bool> {
+        Ok(self.kafka.admin().list_topics(Default::default()).await?.iter().any(|name| name == topic))
     }
 
     /// Writes records in order and waits until all are acknowledged.
