@@ -45,7 +45,7 @@ QUERIES = {
 BACKENDS = {"memory": list(QUERIES), "lsm": ["aggregate", "join", "top_n", "tumble"]}
 
 PARTS = ["quorum", "history", "savepoints"]
-# Fixed, because the archived savepoints refer to their files by absolute path.
+# Fixed, because the archived quorum and history refer to files by absolute path.
 HOME = "/tmp/thalweg-released"
 
 
