@@ -55,3 +55,18 @@ async fn an_overwrite_that_died_midway_is_finished_by_the_next() {
     assert_eq!(t.query("SELECT a, b FROM t ORDER BY a").await.unwrap(), ["3|x", "4|y"]);
     assert_eq!(t.files().len(), 2);
 }
+
+#[tokio::test]
+async fn other_spellings_of_a_partition_are_overwritten_too() {
+    let t = fixture(&["n INT", "a INT", "b STRING"], &["a", "b"], &[("format", "csv")]);
+    for replaced in ["a=1/b=__DEFAULT_PARTITION__", "A=01/b=__HIVE_DEFAULT_PARTITION__"] {
+        t.file(&format!("{replaced}/old.csv"), "1\n");
+    }
+    for kept in ["A=01/b=x", "a=10/b=__HIVE_DEFAULT_PARTITION__"] {
+        t.file(&format!("{kept}/old.csv"), "2\n");
+    }
+    let mut sink = t.overwrite();
+    sink.static_partition = [("a".to_owned(), Some("1".to_owned())), ("b".to_owned(), None)].into();
+    t.insert(&sink, job(1), &[]).await;
+    assert_eq!(t.query("SELECT n FROM t").await.unwrap(), ["2", "2"]);
+}

@@ -20,6 +20,7 @@ use thalweg_graph::{
 };
 
 use super::{
+    aliases,
     committable::StagedFiles,
     manifest::{Manifest, Replace, folder_of},
     staging,
@@ -184,6 +185,12 @@ async fn plan(
                 let values: Vec<_> = keys.iter().map(|key| sink.static_partition[key].clone()).collect();
                 let folder = partition::folder(keys, &values, &options.default_partition_name);
                 files_by_partition.entry(folder).or_default();
+            }
+            let partitions: Vec<_> = files_by_partition.keys().cloned().collect();
+            for alias in
+                aliases::find(location, &sink.table, &options.default_partition_name, &partitions).await?
+            {
+                files_by_partition.entry(alias).or_default();
             }
             Replace::Partitions
         }

@@ -7,6 +7,7 @@
 pub mod committable;
 pub mod staging;
 mod manifest;
+mod aliases;
 pub mod target;
 mod output;
 mod part;
