@@ -95,10 +95,11 @@ RESTORE_TEST := cargo test $(CARGO_FLAGS) --quiet --test integration sql::stream
 .PHONY: test
 test: services lint lint-sim lint-python ## Runs everything that CI runs (see docs/testing.md).
 	cargo test $(CARGO_FLAGS)
-	integration/released/check.sh "$(CARGO_TARGET_DIR)/debug/thalweg"
 	$(COMPARE) --stored
 	$(SEARCH) --restore $(RESTORE_TEST)
-	cd integration/sim && CARGO_TARGET_DIR="$(SIM_TARGET_DIR)" cargo test --locked
+	@# The release check mostly waits for throttled streams, so the simulation runs beside it.
+	trap wait EXIT; integration/released/check.sh "$(CARGO_TARGET_DIR)/debug/thalweg" & \
+	  cd integration/sim; CARGO_TARGET_DIR="$(SIM_TARGET_DIR)" cargo test --locked; wait $$!
 	$(MAKE) --no-print-directory fuzz TIME=5
 
 .PHONY: test-flink
