@@ -11,6 +11,7 @@ mod adapter;
 mod statistics;
 mod footer;
 pub(crate) mod scan;
+mod encoding;
 pub(super) mod writer;
 
 pub(crate) use self::footer::{Columns, footers_for};

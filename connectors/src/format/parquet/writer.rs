@@ -8,7 +8,7 @@ use arrow::{
 };
 use bytes::Bytes;
 use parquet::{
-    arrow::{ArrowWriter, arrow_writer::ArrowWriterOptions},
+    arrow::arrow_writer::ArrowWriterOptions,
     basic::{Compression, GzipLevel, ZstdLevel},
     errors::ParquetError,
     file::{
@@ -19,7 +19,7 @@ use parquet::{
 };
 use thalweg_graph::options::MemorySize;
 
-use super::{int96, origin, time::WriteTime};
+use super::{encoding::FileWriter, int96, origin, time::WriteTime};
 use crate::{
     error::{Error, Result},
     format::{encode::EncodeFile, schema},
@@ -32,7 +32,7 @@ const ROW_GROUP_BYTES: u64 = 64 << 20;
 
 /// The encoder of the `parquet` format.
 pub struct ParquetEncoder {
-    writer: ArrowWriter<Vec<u8>>,
+    writer: FileWriter,
     time: WriteTime,
     /// The columns with their timestamps as they are stored.
     stored: SchemaRef,
@@ -49,7 +49,7 @@ impl ParquetEncoder {
         let settings = ArrowWriterOptions::new()
             .with_properties(properties(options)?)
             .with_skip_arrow_metadata(time.is_int96);
-        let writer = ArrowWriter::try_new_with_options(Vec::new(), Arc::clone(&stored), settings);
+        let writer = FileWriter::new(Arc::clone(&stored), settings);
         Ok(Self { writer: writer.map_err(unwritable)?, time, stored, has_nan: false })
     }
 }
@@ -69,22 +69,20 @@ impl EncodeFile for ParquetEncoder {
     }
 
     fn take(&mut self) -> Bytes {
-        std::mem::take(self.writer.inner_mut()).into()
+        std::mem::take(self.writer.output()).into()
     }
 
     fn held_bytes(&self) -> usize {
-        self.writer.memory_size() + self.writer.inner().len()
+        self.writer.held_bytes()
     }
 
     fn finish(mut self: Box<Self>) -> Result<Bytes> {
-        for (key, holds) in [(origin::NO_NAN, !self.has_nan), (origin::INSTANTS, self.time.zone.is_some())] {
-            if holds {
-                self.writer.append_key_value_metadata(KeyValue::new(key.to_owned(), "true".to_owned()));
-            }
-        }
-        let footer = self.writer.finish().map_err(unwritable)?;
+        let facts = [(origin::NO_NAN, !self.has_nan), (origin::INSTANTS, self.time.zone.is_some())];
+        let facts = facts.into_iter().filter(|(_, holds)| *holds);
+        let keys = facts.map(|(key, _)| KeyValue::new(key.to_owned(), "true".to_owned()));
+        let footer = self.writer.finish(keys).map_err(unwritable)?;
         if self.time.is_int96 {
-            declare_int96(self.writer.inner_mut(), &footer).map_err(unwritable)?;
+            declare_int96(self.writer.output(), &footer).map_err(unwritable)?;
         }
         Ok(self.take())
     }
