@@ -12,6 +12,8 @@ use xxhash_rust::xxh3::xxh3_64_with_seed;
 const GOLDEN: u64 = 0x9E37_79B9_7F4A_7C15;
 const EMPTY: u32 = u32::MAX;
 const SLOTS_MIN: usize = 256;
+/// A table that outgrows its first size takes this one at once, which is enough for a small file.
+const GROWN_SLOTS_MIN: usize = 8192;
 /// Smaller tables are kept sparse and grow in large steps, because collisions cost more than their memory.
 const SPARSE_SLOTS_MAX: usize = 1 << 16;
 
@@ -93,7 +95,8 @@ impl Interner {
     }
 
     fn grow(&mut self, factor: usize) {
-        self.slots = vec![EMPTY; self.slots.len() * factor];
+        self.slots = vec![EMPTY; GROWN_SLOTS_MIN.max(self.slots.len() * factor)];
+        self.keys.reserve(self.slots.len() / factor - self.keys.len());
         self.bits = self.slots.len().ilog2();
         for index in 0..self.keys.len() {
             let slot = self.slot(self.keys[index]);

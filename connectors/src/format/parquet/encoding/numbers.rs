@@ -21,6 +21,11 @@ use super::{
 
 /// Bounds are kept for this many interleaved subsequences, which the processor works on at once.
 const LANES: usize = 4;
+/// The widest range of keys that a dictionary looks up by position.
+const WINDOW_KEYS_MAX: u64 = 1 << 16;
+/// The window moves at most once in this many lookups that it could not answer.
+const WINDOW_MISSES_MIN: usize = 4096;
+const UNKNOWN: u32 = u32::MAX;
 
 /// A number as Parquet stores it.
 pub trait Number: ArrowNativeType {
@@ -28,23 +33,21 @@ pub trait Number: ArrowNativeType {
     const LOWEST: Self;
     const HIGHEST: Self;
 
-    /// Returns the bits. They tell -0.0 from 0.0, and one NaN from another.
+    /// Returns the bits, extended by their sign. They tell -0.0 from 0.0, and one NaN from another.
     fn key(self) -> u64;
     fn from_plain(bytes: &[u8]) -> Self;
     fn bounds(min: Self, max: Self) -> Bounds;
 }
 
 macro_rules! number {
-    ($native:ty, $arrow:ty, $bound:ident, $lowest:ident, $highest:ident, $low_zero:expr, $zero:expr) => {
+    ($native:ty, $bits:ty, $arrow:ty, $bound:ident, $lowest:ident, $highest:ident, $low_zero:expr, $zero:expr) => {
         impl Number for $native {
             type Arrow = $arrow;
             const LOWEST: Self = Self::$lowest;
             const HIGHEST: Self = Self::$highest;
 
             fn key(self) -> u64 {
-                let mut bytes = [0; 8];
-                bytes[..size_of::<Self>()].copy_from_slice(&self.to_le_bytes());
-                u64::from_le_bytes(bytes)
+                <$bits>::from_le_bytes(self.to_le_bytes()) as u64
             }
 
             fn from_plain(bytes: &[u8]) -> Self {
@@ -61,10 +64,10 @@ macro_rules! number {
     };
 }
 
-number!(i32, Int32Type, Int32, MIN, MAX, 0, 0);
-number!(i64, Int64Type, Int64, MIN, MAX, 0, 0);
-number!(f32, Float32Type, Float, NEG_INFINITY, INFINITY, -0.0, 0.0);
-number!(f64, Float64Type, Double, NEG_INFINITY, INFINITY, -0.0, 0.0);
+number!(i32, i32, Int32Type, Int32, MIN, MAX, 0, 0);
+number!(i64, i64, Int64Type, Int64, MIN, MAX, 0, 0);
+number!(f32, i32, Float32Type, Float, NEG_INFINITY, INFINITY, -0.0, 0.0);
+number!(f64, i64, Float64Type, Double, NEG_INFINITY, INFINITY, -0.0, 0.0);
 
 /// The values of a column that is stored as `T`.
 #[derive(Default)]
@@ -108,21 +111,55 @@ impl<T: Number> Values for Numbers<T> {
     }
 
     fn dictionary(&self) -> Box<dyn Dictionary> {
-        Box::new(NumberDictionary::<T>(Interner::default(), PhantomData))
+        Box::new(NumberDictionary::<T>::default())
     }
 }
 
-/// The interner's keys are the entries.
-struct NumberDictionary<T>(Interner, PhantomData<T>);
+#[derive(Default)]
+struct NumberDictionary<T> {
+    /// Its keys are the entries.
+    interner: Interner,
+    /// The indices of the keys from `window_start` on, as far as they were looked up. Dates and codes lie
+    /// close together, and this takes a fraction of the cache that the hash table does.
+    window: Vec<u32>,
+    window_start: u64,
+    window_misses: usize,
+    stored: PhantomData<T>,
+}
+
+impl<T> NumberDictionary<T> {
+    /// Lays the window over all entries, if they are close enough.
+    fn move_window(&mut self) {
+        let keys = self.interner.keys().iter().map(|key| *key as i64);
+        let (min, max) = keys.fold((i64::MAX, i64::MIN), |(min, max), key| (min.min(key), max.max(key)));
+        let span = max.abs_diff(min);
+        self.window = if span < WINDOW_KEYS_MAX { vec![UNKNOWN; span as usize + 1] } else { Vec::new() };
+        (self.window_start, self.window_misses) = (min as u64, 0);
+    }
+}
 
 impl<T: Number> Dictionary for NumberDictionary<T> {
     fn intern(&mut self, array: &dyn Array, indices: &mut Vec<u32>) {
         let values = array.as_primitive::<T::Arrow>().values();
-        indices.extend(values.iter().map(|value| self.0.index(value.key())));
+        if self.window_misses > WINDOW_MISSES_MIN.max(2 * self.entries()) {
+            self.move_window();
+        }
+        let (window, window_start) = (&mut self.window[..], self.window_start);
+        let (interner, misses) = (&mut self.interner, &mut self.window_misses);
+        indices.extend(values.iter().map(move |value| {
+            let Some(index) = window.get_mut(value.key().wrapping_sub(window_start) as usize) else {
+                *misses += 1;
+                return interner.index(value.key());
+            };
+            if *index == UNKNOWN {
+                *index = interner.index(value.key());
+            }
+            *index
+        }));
     }
 
     fn entries(&self) -> usize {
-        self.0.keys().len()
+        self.interner.keys().len()
     }
 
     fn plain_bytes(&self) -> usize {
@@ -130,7 +167,7 @@ impl<T: Number> Dictionary for NumberDictionary<T> {
     }
 
     fn write_plain(&self, indices: &[u32], out: &mut Vec<u8>) {
-        let (keys, start) = (self.0.keys(), out.len());
+        let (keys, start) = (self.interner.keys(), out.len());
         out.resize(start + indices.len() * size_of::<T>(), 0);
         for (value, index) in out[start..].chunks_exact_mut(size_of::<T>()).zip(indices) {
             value.copy_from_slice(&keys[*index as usize].to_le_bytes()[..size_of::<T>()]);
@@ -138,6 +175,6 @@ impl<T: Number> Dictionary for NumberDictionary<T> {
     }
 
     fn held_bytes(&self) -> usize {
-        self.0.held_bytes()
+        self.interner.held_bytes() + self.window.capacity() * size_of::<u32>()
     }
 }
