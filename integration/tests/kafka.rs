@@ -5,6 +5,7 @@ mod formats;
 mod source;
 mod source_faults;
 mod sink;
+mod producer;
 mod transactions;
 mod expiry;
 mod sql;

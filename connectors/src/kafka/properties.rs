@@ -118,7 +118,8 @@ impl Properties {
         self.text(name).and_then(|text| text.trim().parse().ok())
     }
 
-    fn bytes(&self, name: &str) -> Option<usize> {
+    /// Returns a setting that is a number of bytes.
+    pub fn bytes(&self, name: &str) -> Option<usize> {
         self.number(name).and_then(|number| usize::try_from(number).ok())
     }
 
@@ -126,7 +127,8 @@ impl Properties {
         self.number(name).map(|number| i32::try_from(number).unwrap_or(i32::MAX))
     }
 
-    fn duration(&self, name: &str) -> Option<Duration> {
+    /// Returns a setting that is a number of milliseconds.
+    pub fn duration(&self, name: &str) -> Option<Duration> {
         self.number(name).map(Duration::from_millis)
     }
 
@@ -257,33 +259,39 @@ impl Properties {
         builder
     }
 
-    /// Returns a producer builder with these settings applied.
+    /// Returns which replicas must have a record before it is acknowledged. The default is all.
+    pub fn acks(&self) -> Acks {
+        match self.text("acks") {
+            Some("0") => Acks::None,
+            Some("1") => Acks::Leader,
+            _ => Acks::All,
+        }
+    }
+
+    /// Returns whether brokers drop repeated batches, which is the default if all replicas acknowledge.
+    pub fn is_idempotent(&self) -> bool {
+        self.text("enable.idempotence").map_or(self.acks() == Acks::All, |is| is.eq_ignore_ascii_case("true"))
+    }
+
+    /// Returns the codec for written batches.
+    pub fn compression(&self) -> Compression {
+        match self.text("compression.type").unwrap_or_default().to_ascii_lowercase().as_str() {
+            "gzip" => Compression::Gzip,
+            "snappy" => Compression::Snappy,
+            "lz4" => Compression::Lz4,
+            _ => Compression::None,
+        }
+    }
+
+    /// Returns a builder of the client library's producer with these settings applied.
     pub fn producer(&self, kafka: &Kafka) -> ProducerBuilder {
-        let mut builder = kafka.producer().metrics_push(false);
-        if let Some(acks) = self.text("acks") {
-            let acks = match acks {
-                "0" => Acks::None,
-                "1" => Acks::Leader,
-                _ => Acks::All,
-            };
-            builder = builder.acks(acks).idempotent(acks == Acks::All);
-        }
-        if let Some(idempotent) = self.text("enable.idempotence") {
-            builder = builder.idempotent(idempotent.eq_ignore_ascii_case("true"));
-        }
+        let builder = kafka.producer().metrics_push(false).compression(self.compression());
+        let mut builder = builder.acks(self.acks()).idempotent(self.is_idempotent());
         if let Some(bytes) = self.bytes("batch.size") {
             builder = builder.batch_size(bytes);
         }
         if let Some(linger) = self.duration("linger.ms") {
             builder = builder.linger(linger);
-        }
-        if let Some(compression) = self.text("compression.type") {
-            builder = builder.compression(match compression.to_ascii_lowercase().as_str() {
-                "gzip" => Compression::Gzip,
-                "snappy" => Compression::Snappy,
-                "lz4" => Compression::Lz4,
-                _ => Compression::None,
-            });
         }
         if let Some(bytes) = self.bytes("buffer.memory") {
             builder = builder.buffer_memory(bytes);

@@ -5,19 +5,12 @@
 //! committer therefore describes the id first, and falls back to reading a witness record. See
 //! `docs/decisions/0006-kafka-client.md`.
 
-use std::{
-    sync::Arc,
-    time::{Duration, Instant},
-};
+use std::time::{Duration, Instant};
 
-use bytes::{Bytes, BytesMut};
+use bytes::BytesMut;
 use krafka::{
-    __private::{
-        kafka_metadata, kafka_pool,
-        network::BrokerConnection,
-        protocol::{ApiKey, EndTxnRequest, EndTxnResponse, FindCoordinatorRequest, FindCoordinatorResponse},
-    },
-    Kafka, KrafkaError,
+    __private::protocol::{ApiKey, EndTxnRequest, EndTxnResponse},
+    KrafkaError,
     admin::{DescribeTransactionsOptions, TransactionDescription},
     error::ErrorCode,
 };
@@ -33,6 +26,7 @@ use super::{
         options::{Guarantee, KafkaOptions},
     },
     committable::Transaction,
+    coordinator::coordinator,
     ids,
     transactions::{OPEN_STATES, fence, list},
     witness::{self, Verdict},
@@ -47,7 +41,6 @@ use crate::{
 const COMMIT_POLL_INTERVAL: Duration = Duration::from_millis(10);
 /// Request versions. Version 3 is the first with compact strings, and `EndTxn` 5 selects transaction protocol
 /// v2.
-const FIND_COORDINATOR: i16 = 3;
 const END_V1: i16 = 3;
 const END_V2: i16 = 5;
 
@@ -256,34 +249,6 @@ async fn send_end_txn(client: &Client, transaction: &Transaction) -> Result<Comm
         | ErrorCode::InvalidProducerIdMapping => Ok(CommitStatus::Unknown),
         code => Err(KrafkaError::broker(code, "EndTxn was refused")),
     }
-}
-
-/// Connects to the transaction coordinator of a transactional id.
-async fn coordinator(kafka: &Kafka, id: &str) -> Result<Arc<BrokerConnection>, KrafkaError> {
-    let pool = kafka_pool(kafka);
-    let mut failure = KrafkaError::broker(ErrorCode::CoordinatorNotAvailable, "no broker is known");
-    for broker in kafka_metadata(kafka).brokers() {
-        let lookup = async {
-            let connection = pool.get_connection_by_id(broker.id(), broker.address()).await?;
-            let request = FindCoordinatorRequest::for_transaction(id);
-            let encode = |buffer: &mut BytesMut| request.encode_v3(buffer);
-            let mut response: Bytes =
-                connection.send_request(ApiKey::FindCoordinator, FIND_COORDINATOR, encode).await?;
-            let found = FindCoordinatorResponse::decode_v3(&mut response)?;
-            match found.error_code {
-                ErrorCode::None => {
-                    let address = format!("{}:{}", found.host, found.port);
-                    pool.get_connection_by_id(found.node_id, &address).await
-                }
-                code => Err(KrafkaError::broker(code, "no coordinator was found")),
-            }
-        };
-        match lookup.await {
-            Ok(connection) => return Ok(connection),
-            Err(error) => failure = error,
-        }
-    }
-    Err(failure)
 }
 
 #[cfg(test)]

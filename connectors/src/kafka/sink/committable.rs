@@ -14,7 +14,7 @@ pub struct Transaction {
     /// Whether the producer uses transaction protocol v2, in which each transaction has its own epoch.
     pub is_v2: bool,
     pub rows: u64,
-    /// The estimated size of the records.
+    /// The length of the records' keys and values.
     pub bytes: u64,
     /// One of the transaction's records. Its visibility reveals the outcome after the coordinator has
     /// forgotten it.

@@ -10,8 +10,9 @@
 
 mod committable;
 mod ids;
+mod coordinator;
+mod producer;
 mod records;
-mod deliveries;
 mod plain;
 mod transactions;
 mod witness;

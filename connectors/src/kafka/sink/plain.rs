@@ -2,10 +2,12 @@
 
 use arrow::array::RecordBatch;
 use async_trait::async_trait;
-use krafka::producer::Producer;
 use thalweg_graph::{CheckpointId, table::Committable};
 
-use super::{super::client::failed, deliveries::Deliveries, records::RecordEncoder};
+use super::{
+    producer::{Partitioner, Producer},
+    records::RecordEncoder,
+};
 use crate::{
     error::Result,
     writer::{SinkOutcome, SinkWriter},
@@ -15,41 +17,29 @@ use crate::{
 pub struct PlainWriter {
     pub producer: Producer,
     pub encoder: RecordEncoder,
-    pub topic: String,
+    pub partitioner: Partitioner,
     /// Whether a checkpoint waits for acknowledgements. If not, a failure may lose rows.
     pub flush_on_checkpoint: bool,
-    pub deliveries: Deliveries,
     pub bytes_written: u64,
-}
-
-impl PlainWriter {
-    async fn flush(&mut self) -> Result<()> {
-        self.producer.flush().await.map_err(|error| failed("write to", &self.topic, error))?;
-        self.deliveries.wait_for_acks(&self.topic).await
-    }
 }
 
 #[async_trait]
 impl SinkWriter for PlainWriter {
     async fn write(&mut self, batch: RecordBatch) -> Result<()> {
-        for record in self.encoder.encode(&batch)? {
-            self.bytes_written += record.estimated_size() as u64;
-            let delivery = self.producer.enqueue(record).await;
-            self.deliveries.push(delivery.map_err(|error| failed("write to", &self.topic, error))?);
-        }
-        self.deliveries.poll_acks(&self.topic)
+        let records = self.encoder.encode(&batch)?;
+        self.bytes_written += self.producer.send(records, &mut self.partitioner).await?;
+        Ok(())
     }
 
     async fn prepare(&mut self, _checkpoint: CheckpointId) -> Result<Option<Committable>> {
         if self.flush_on_checkpoint {
-            self.flush().await?;
+            self.producer.flush().await?;
         }
         Ok(None)
     }
 
-    async fn finish(mut self: Box<Self>) -> Result<SinkOutcome> {
-        self.flush().await?;
-        self.producer.close().await.map_err(|error| failed("write to", &self.topic, error))?;
+    async fn finish(self: Box<Self>) -> Result<SinkOutcome> {
+        self.producer.flush().await?;
         Ok(SinkOutcome { committable: None, bytes_written: self.bytes_written })
     }
 

@@ -5,13 +5,15 @@ use arrow::{
     datatypes::Int64Type,
 };
 use bytes::Bytes;
-use krafka::Record;
 use thalweg_graph::table::SinkDescriptor;
 use thalweg_plan::stream::changelog::is_updating;
 
-use super::super::{
-    columns::{ColumnSource, RecordSchemas},
-    options::KafkaOptions,
+use super::{
+    super::{
+        columns::{ColumnSource, RecordSchemas},
+        options::KafkaOptions,
+    },
+    producer::Record,
 };
 use crate::{
     error::{Error, Result},
@@ -22,7 +24,6 @@ use crate::{
 
 /// Encodes batches as records for the sink's topic.
 pub struct RecordEncoder {
-    topic: String,
     kind: Kind,
     /// The indices of the key columns, and their encoder.
     key: Option<(Vec<usize>, Box<dyn EncodeRecords>)>,
@@ -64,7 +65,7 @@ impl RecordEncoder {
             false if options.is_upsert() => Kind::Upserts,
             false => Kind::Rows,
         };
-        Ok(Self { topic: options.sink_topic()?.to_owned(), kind, key, value: (columns, encoder) })
+        Ok(Self { kind, key, value: (columns, encoder) })
     }
 
     /// Encodes a batch in row order. An updating batch has its weights in the last column.
@@ -97,7 +98,7 @@ impl RecordEncoder {
         }
         let keys = self.keys(rows)?;
         let values = self.value.1.encode(&project(rows, &self.value.0)?, None)?;
-        Ok(self.records(keys, values.into_iter().map(Some)))
+        Ok(records(keys, values.into_iter().map(Some)))
     }
 
     fn changes(&mut self, rows: &RecordBatch, weights: Option<&Int64Array>) -> Result<Vec<Record>> {
@@ -109,7 +110,7 @@ impl RecordEncoder {
             *keys = keys.iter().zip(weights.values()).flat_map(repeated).collect();
         }
         let values = self.value.1.encode(&project(rows, &self.value.0)?, weights)?;
-        Ok(self.records(keys, values.into_iter().map(Some)))
+        Ok(records(keys, values.into_iter().map(Some)))
     }
 
     /// Compacts an updating batch to one record per key: the new row, or a tombstone.
@@ -117,26 +118,18 @@ impl RecordEncoder {
         let keys = self.keys(rows)?.unwrap_or_default();
         let values = self.value.1.encode(&project(rows, &self.value.0)?, None)?;
         let Some(weights) = weights else {
-            return Ok(self.records(Some(keys), values.into_iter().map(Some)));
+            return Ok(records(Some(keys), values.into_iter().map(Some)));
         };
         let last = last_of_each_key(&keys, &values, Some(weights));
         let keys: Vec<Bytes> = last.iter().map(|(row, _)| keys[*row].clone()).collect();
         let values = last.iter().map(|(row, exists)| exists.then(|| values[*row].clone()));
-        Ok(self.records(Some(keys), values))
+        Ok(records(Some(keys), values))
     }
+}
 
-    fn records(&self, keys: Option<Vec<Bytes>>, values: impl Iterator<Item = Option<Bytes>>) -> Vec<Record> {
-        let mut keys = keys.into_iter().flatten();
-        let record = |value: Option<Bytes>| {
-            let key = keys.next();
-            match (key, value) {
-                (Some(key), Some(value)) => Record::new(self.topic.as_str(), value).key(key),
-                (Some(key), None) => Record::tombstone(self.topic.as_str(), key),
-                (None, value) => Record::new(self.topic.as_str(), value.unwrap_or_default()),
-            }
-        };
-        values.map(record).collect()
-    }
+fn records(keys: Option<Vec<Bytes>>, values: impl Iterator<Item = Option<Bytes>>) -> Vec<Record> {
+    let mut keys = keys.into_iter().flatten();
+    values.map(|value| Record { key: keys.next(), value }).collect()
 }
 
 fn project(rows: &RecordBatch, columns: &[usize]) -> Result<RecordBatch> {

@@ -1,7 +1,8 @@
 //! Validates a Kafka sink during planning, and opens the writer for its delivery guarantee in each task.
 
+use std::sync::Arc;
+
 use arrow::datatypes::Schema;
-use krafka::producer::{Partitioner, ProducerBuilder, RoundRobinPartitioner};
 use thalweg_graph::{Attempt, SubtaskId, table::SinkDescriptor};
 
 use super::{
@@ -9,11 +10,11 @@ use super::{
         client::{Client, failed},
         columns::RecordSchemas,
         creation::ensure_topic,
-        options::{Guarantee, KafkaOptions, SinkPartitioner},
+        options::{Guarantee, KafkaOptions},
     },
-    deliveries::Deliveries,
     ids::IdSpace,
     plain::PlainWriter,
+    producer::{Destination, Identity, Partitioner, Producer, Settings},
     records::RecordEncoder,
     transactional::TransactionalWriter,
     transactions::Transactions,
@@ -22,15 +23,6 @@ use crate::{
     error::{Error, Result},
     writer::SinkWriter,
 };
-
-/// The `fixed` partitioner: the subtask index modulo the partition count.
-struct Fixed(u32);
-
-impl Partitioner for Fixed {
-    fn partition(&self, _topic: &str, _key: Option<&[u8]>, partitions: usize) -> i32 {
-        (self.0 as usize % partitions.max(1)) as i32
-    }
-}
 
 /// Checks that rows of `schema` can be written to the table.
 pub fn validate(sink: &SinkDescriptor, schema: &Schema) -> Result<()> {
@@ -59,34 +51,25 @@ pub async fn open(sink: &SinkDescriptor, attempt: Attempt, partition: u32) -> Re
     let options = KafkaOptions::of(&sink.table)?;
     let topic = options.sink_topic()?.to_owned();
     let encoder = RecordEncoder::new(sink, &options)?;
+    let settings = Settings::of(&options.properties)?;
+    let partitioner = Partitioner::new(options.partitioner, partition, &settings);
     let client = Client::connect(&options).await?;
-    let partitioner = options.partitioner;
     ensure_topic(&client, &topic).await?;
-    let configure = move |client: &Client| configured(client, partitioner, partition);
+    let destination = Arc::new(Destination { kafka: client.kafka.clone(), topic, settings });
     if options.guarantee == Guarantee::ExactlyOnce {
         // A batch task may write several plan partitions, so each gets ids as if it were a subtask.
         let subtask = SubtaskId { vertex: attempt.subtask.vertex, index: partition };
         let ids = IdSpace::new(&options.transactional_id_prefix, Attempt { subtask, ..attempt });
-        let transactions = Transactions::open(client, ids, Box::new(configure)).await?;
-        return Ok(Box::new(TransactionalWriter::new(transactions, encoder, topic)));
+        let transactions = Transactions::open(client, ids).await?;
+        return Ok(Box::new(TransactionalWriter::new(transactions, encoder, partitioner, destination)));
     }
-    let producer = configure(&client).build().await;
-    let producer = producer.map_err(|error| failed("write to", &topic, error))?;
+    let identity = Identity::plain(&destination.kafka, &destination.settings).await;
+    let identity = identity.map_err(|error| failed("write to", &destination.topic, error))?;
     Ok(Box::new(PlainWriter {
-        producer,
+        producer: Producer::start(destination, identity),
         encoder,
-        topic,
+        partitioner,
         flush_on_checkpoint: options.guarantee != Guarantee::None,
-        deliveries: Deliveries::default(),
         bytes_written: 0,
     }))
-}
-
-fn configured(client: &Client, partitioner: SinkPartitioner, partition: u32) -> ProducerBuilder {
-    let builder = client.properties.producer(&client.kafka);
-    match partitioner {
-        SinkPartitioner::Default => builder,
-        SinkPartitioner::Fixed => builder.partitioner(Fixed(partition)),
-        SinkPartitioner::RoundRobin => builder.partitioner(RoundRobinPartitioner::new()),
-    }
 }

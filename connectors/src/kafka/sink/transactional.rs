@@ -1,12 +1,13 @@
 //! The exactly-once Kafka sink writer. Its rows become visible when their checkpoint is committed.
 
+use std::sync::Arc;
+
 use arrow::array::RecordBatch;
 use async_trait::async_trait;
 use thalweg_graph::{CheckpointId, table::Committable};
 
 use super::{
-    super::client::failed,
-    deliveries::Deliveries,
+    producer::{Destination, Identity, Partitioner, Producer},
     records::RecordEncoder,
     transactions::{NumberedProducer, Transactions},
 };
@@ -19,7 +20,7 @@ use crate::{
 /// The transaction that is currently receiving rows.
 struct ActiveTransaction {
     transaction: NumberedProducer,
-    deliveries: Deliveries,
+    producer: Producer,
     rows: u64,
     bytes: u64,
 }
@@ -28,24 +29,28 @@ struct ActiveTransaction {
 pub struct TransactionalWriter {
     transactions: Transactions,
     encoder: RecordEncoder,
-    topic: String,
+    partitioner: Partitioner,
+    destination: Arc<Destination>,
     open: Option<ActiveTransaction>,
     bytes_written: u64,
 }
 
 impl TransactionalWriter {
     /// Creates a writer with no open transaction.
-    pub fn new(transactions: Transactions, encoder: RecordEncoder, topic: String) -> Self {
-        Self { transactions, encoder, topic, open: None, bytes_written: 0 }
+    pub fn new(
+        transactions: Transactions,
+        encoder: RecordEncoder,
+        partitioner: Partitioner,
+        destination: Arc<Destination>,
+    ) -> Self {
+        Self { transactions, encoder, partitioner, destination, open: None, bytes_written: 0 }
     }
 
-    async fn ensure_open(&mut self) -> Result<&mut ActiveTransaction> {
-        if self.open.is_none() {
-            let transaction = self.transactions.begin().await?;
-            self.open =
-                Some(ActiveTransaction { transaction, deliveries: Deliveries::default(), rows: 0, bytes: 0 });
-        }
-        self.open.as_mut().ok_or_else(|| crate::Error::Internal("no transaction is open".to_owned()))
+    async fn begin(&mut self) -> Result<ActiveTransaction> {
+        let transaction = self.transactions.begin().await?;
+        let identity = Identity::of_transaction(&transaction.producer);
+        let producer = Producer::start(Arc::clone(&self.destination), identity);
+        Ok(ActiveTransaction { transaction, producer, rows: 0, bytes: 0 })
     }
 
     /// Pre-commits: flushes the open transaction and returns its committable.
@@ -53,15 +58,11 @@ impl TransactionalWriter {
     /// The transaction stays in `self.open` until the flush succeeds, so that `abort` finds it after an error
     /// or a cancellation.
     async fn pre_commit(&mut self) -> Result<Option<Committable>> {
-        let topic = &self.topic;
-        if let Some(open) = &mut self.open {
-            open.transaction.producer.flush().await.map_err(|error| failed("write to", topic, error))?;
-            open.deliveries.wait_for_acks(topic).await?;
-        }
-        let Some(mut open) = self.open.take() else { return Ok(None) };
+        let Some(open) = &self.open else { return Ok(None) };
+        let witness = open.producer.flush().await?;
+        let Some(open) = self.open.take() else { return Ok(None) };
         let mut transaction = self.transactions.prepared(open.transaction);
-        (transaction.rows, transaction.bytes) = (open.rows, open.bytes);
-        transaction.witness = open.deliveries.witness.take();
+        (transaction.rows, transaction.bytes, transaction.witness) = (open.rows, open.bytes, witness);
         committable::encode(&transaction).map(Some)
     }
 }
@@ -73,18 +74,16 @@ impl SinkWriter for TransactionalWriter {
         if records.is_empty() {
             return Ok(());
         }
-        let topic = self.topic.clone();
-        let mut written = 0;
-        let open = self.ensure_open().await?;
-        for record in records {
-            written += record.estimated_size() as u64;
-            let delivery = open.transaction.producer.enqueue(record).await;
-            open.deliveries.push(delivery.map_err(|error| failed("write to", &topic, error))?);
-            open.rows += 1;
-        }
-        open.bytes += written;
-        open.deliveries.poll_acks(&topic)?;
-        self.bytes_written += written;
+        let open = match self.open.take() {
+            Some(open) => open,
+            None => self.begin().await?,
+        };
+        let open = self.open.insert(open);
+        let rows = records.len() as u64;
+        let bytes = open.producer.send(records, &mut self.partitioner).await?;
+        open.rows += rows;
+        open.bytes += bytes;
+        self.bytes_written += bytes;
         Ok(())
     }
 
@@ -99,6 +98,7 @@ impl SinkWriter for TransactionalWriter {
 
     async fn abort(mut self: Box<Self>) {
         let Some(open) = self.open.take() else { return };
+        open.producer.discard().await;
         let producer = open.transaction.producer;
         if let Err(error) = producer.abort().await {
             let transaction = producer.transactional_id();

@@ -1,7 +1,7 @@
 //! A subtask's pool of transactional producers.
 //!
 //! A producer alternates between writing and prepared. It can write again once the JobManager has committed
-//! its transaction.
+//! its transaction. These producers only begin and end transactions: the records go through `producer`.
 
 use std::time::{Duration, SystemTime, UNIX_EPOCH};
 
@@ -9,7 +9,7 @@ use krafka::{
     KrafkaError,
     admin::{DescribeTransactionsOptions, ListTransactionsOptions},
     error::ErrorCode,
-    producer::{ProducerBuilder, TransactionalProducer},
+    producer::TransactionalProducer,
 };
 
 use super::{
@@ -37,7 +37,6 @@ pub struct NumberedProducer {
 pub struct Transactions {
     client: Client,
     ids: IdSpace,
-    configure: Box<dyn Fn(&Client) -> ProducerBuilder + Send + Sync>,
     /// Producers whose transaction was handed to the JobManager, oldest first.
     prepared: Vec<NumberedProducer>,
     /// The next unused sequence number.
@@ -50,11 +49,7 @@ impl Transactions {
     ///
     /// Aborting is safe because the transactions of completed checkpoints are committed before a new attempt
     /// starts.
-    pub async fn open(
-        client: Client,
-        ids: IdSpace,
-        configure: Box<dyn Fn(&Client) -> ProducerBuilder + Send + Sync>,
-    ) -> Result<Self> {
+    pub async fn open(client: Client, ids: IdSpace) -> Result<Self> {
         // Read the clock first. If this process stalls, it must not abort transactions started in the
         // meantime.
         let opened = SystemTime::now().duration_since(UNIX_EPOCH).unwrap_or_default();
@@ -85,13 +80,13 @@ impl Transactions {
                 fence(&client, &id).await?;
             }
         }
-        Ok(Self { client, ids, configure, prepared: Vec::new(), next: 0 })
+        Ok(Self { client, ids, prepared: Vec::new(), next: 0 })
     }
 
     async fn producer(&self, number: u32) -> Result<TransactionalProducer> {
         let id = self.ids.id(number);
         let timeout = self.client.properties.transaction_timeout();
-        let builder = (self.configure)(&self.client).transaction_timeout(timeout);
+        let builder = self.client.properties.producer(&self.client.kafka).transaction_timeout(timeout);
         let built = builder.build_transactional(&id).await;
         built.map_err(|error| match &error {
             KrafkaError::Broker { code: ErrorCode::InvalidTransactionTimeout, .. } => Error::InvalidOption(format!(
