@@ -166,10 +166,33 @@ bins:
 	cargo build $(CARGO_FLAGS) --profile $(PROFILE) --bins
 
 .PHONY: bench
-bench: bins ## Prints every benchmark (ROUNDS=3); JSON goes to the cache folder.
+bench: bins peers ## Prints every benchmark, and at the end the goals; JSON goes to the cache folder.
 	mkdir -p "$(THALWEG_CACHE)/bench"
 	for name in tpch cluster latency startup scheduling nexmark; do $(BENCH) $$name --json "$(THALWEG_CACHE)/bench/$$name.json"; done
 	cargo bench $(CARGO_FLAGS) --profile $(PROFILE) --bench exchange
+	$(MAKE) --no-print-directory bench-goals PROFILE=$(PROFILE)
+
+PEERS := $(THALWEG_CACHE)/duckdb
+PEERS_PYTHON := "$(PEERS)/bin/python" -B
+GOALS := etl tpch-memory kafka
+
+.PHONY: bench-goals
+bench-goals: bins peers ## Runs the benchmarks that have a goal, and prints the goals beside the other engines.
+	rm -f "$(THALWEG_CACHE)"/bench/goal-*.json
+	for name in $(GOALS); do $(MAKE) --no-print-directory bench-$$name PROFILE=$(PROFILE) ARGS=; done
+	$(PEERS_PYTHON) integration/bench/report.py
+
+.PHONY: bench-etl
+bench-etl: bins peers ## Copies between CSV, JSON and Parquet, beside DuckDB and Polars (ARGS=--help).
+	$(PEERS_PYTHON) integration/bench/etl.py "$(THALWEG)" $(ARGS)
+
+.PHONY: bench-tpch-memory
+bench-tpch-memory: bins peers ## Runs TPC-H at scale factor 10 in 512 MB, beside DuckDB (ARGS=--help).
+	$(PEERS_PYTHON) integration/bench/tpch_memory.py "$(THALWEG)" $(ARGS)
+
+.PHONY: bench-kafka
+bench-kafka: bins peers ## Writes JSON to a real Kafka, beside Flink (ARGS=--help).
+	$(PEERS_PYTHON) integration/bench/kafka.py "$(THALWEG)" $(ARGS)
 
 .PHONY: bench-nexmark
 bench-nexmark: bins ## Prints Nexmark's queries (ARGS="--queries q0,q5 --events 3000000 -D execution.checkpointing.interval=1s").
@@ -196,11 +219,12 @@ drill-yarn: bins ## Kills containers and Hadoop daemons under a batch and a stre
 	integration/services/require.sh strip
 	$(BENCH) yarn drill --rounds $(or $(ROUNDS),50) $(if $(SEED),--seed $(SEED))
 
-.PHONY: duckdb
-duckdb: ## Installs DuckDB for comparison into the cache folder.
+.PHONY: peers duckdb
+peers: ## Installs DuckDB and Polars for comparison into the cache folder.
 	integration/services/require.sh python3
-	python3 -m venv "$(THALWEG_CACHE)/duckdb"
-	"$(THALWEG_CACHE)/duckdb/bin/pip" install --quiet duckdb
+	test -x "$(PEERS)/bin/pip" || python3 -m venv "$(PEERS)"
+	"$(PEERS)/bin/pip" install --quiet --disable-pip-version-check -r integration/bench/requirements.txt
+duckdb: peers ## Another name for `peers`.
 
 .PHONY: test-tpch-long
 test-tpch-long: bins ## Checks all 22 answers at scale factor 1 at parallelism 1, 2 and 4: embedded, on two workers, pipelined, blocking.

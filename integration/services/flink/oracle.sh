@@ -3,21 +3,11 @@
 # The first run downloads Flink's jars from Maven Central into the cache.
 set -euo pipefail
 here=$(cd "$(dirname "${BASH_SOURCE[0]}")" && pwd)
-cache=${THALWEG_CACHE:-${XDG_CACHE_HOME:-$HOME/.cache}/thalweg}/flink
-jars=$cache/jars-$(sha256sum <"$here/pom.xml" | cut -c1-12)
-"$here/../require.sh" javac mvn
-mkdir -p "$cache"
-scratch=$(mktemp -d "$cache/.oracle-XXXXXX")
+jars=$("$here/jars.sh")
+"$here/../require.sh" javac
+scratch=$(mktemp -d "$(dirname "$jars")/.oracle-XXXXXX")
 trap 'rm -rf "$scratch"' EXIT
 cd "$scratch"
-
-if [ ! -d "$jars" ]; then
-  echo "fetching Flink's jars with Maven into $jars" >&2
-  cp "$here/pom.xml" .
-  mvn -q -B dependency:copy-dependencies -DincludeScope=runtime -DoutputDirectory=jars >&2
-  # The rename makes sure that a partial download is never used.
-  mv -T jars "$jars" 2>/dev/null || [ -d "$jars" ]
-fi
 
 # Each query generates classes that run once, so the optimising compiler would not pay off.
 jvm=(-Xms1g -Xmx3g -Xss8m -XX:+UseSerialGC -XX:TieredStopAtLevel=1 -XX:ReservedCodeCacheSize=256m)

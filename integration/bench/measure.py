@@ -1,0 +1,51 @@
+"""Runs a program in a process of its own, and measures what it takes.
+
+A child's peak memory starts at that of its parent, so the benchmarks import no engine themselves.
+"""
+
+import os
+import statistics
+import subprocess
+import tempfile
+import time
+from collections.abc import Mapping, Sequence
+from dataclasses import dataclass
+from pathlib import Path
+
+
+@dataclass(frozen=True)
+class Cost:
+    """What a process took, with all the children that it waited for."""
+
+    cpu_s: float
+    wall_s: float
+    peak_mb: float
+    output: str = ""
+
+
+def run(command: Sequence[str | Path], stdin: str = "", env: Mapping[str, str] | None = None) -> Cost:
+    """Runs the command to its end. Exits with its error output if it fails."""
+    with tempfile.TemporaryDirectory() as folder:
+        given, output, errors = (Path(folder, name) for name in ("stdin", "stdout", "stderr"))
+        given.write_text(stdin)
+        with given.open() as source, output.open("w") as out, errors.open("w") as err:
+            start = time.perf_counter()
+            process = subprocess.Popen(
+                command, stdin=source, stdout=out, stderr=err, env={**os.environ, **(env or {})}
+            )
+            _, status, used = os.wait4(process.pid, 0)
+            wall_s = time.perf_counter() - start
+        process.returncode = os.waitstatus_to_exitcode(status)
+        if process.returncode:
+            raise SystemExit(f"{command[0]} ended with {process.returncode}:\n{errors.read_text()[-4000:]}")
+        return Cost(used.ru_utime + used.ru_stime, wall_s, used.ru_maxrss / 1024, output.read_text())
+
+
+def typical(rounds: Sequence[Cost]) -> Cost:
+    """Returns the medians of the times, the highest peak and the last output."""
+    return Cost(
+        statistics.median(cost.cpu_s for cost in rounds),
+        statistics.median(cost.wall_s for cost in rounds),
+        max(cost.peak_mb for cost in rounds),
+        rounds[-1].output,
+    )
