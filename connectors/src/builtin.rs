@@ -405,7 +405,7 @@ impl OpenSource for BuiltinConnectors {
         scan: FileScanConfig,
         runtime: &RuntimeEnv,
     ) -> datafusion::error::Result<FileScanConfig> {
-        parquet::scan::prepare(scan, runtime)
+        parquet::scan::prepare(scan, runtime).map(filesystem::many_files::lighten)
     }
 
     fn open(

@@ -15,8 +15,12 @@ pub fn create_dir_all(path: &Path) -> io::Result<()> {
 
 /// Syncs the directory in which `path` was created, renamed or deleted.
 pub fn sync_parent(path: &Path) -> io::Result<()> {
-    let Some(parent) = path.parent() else { return Ok(()) };
-    let synced = File::open(Path::new(".").join(parent)).and_then(|directory| directory.sync_all());
+    path.parent().map_or(Ok(()), sync_directory)
+}
+
+/// Syncs the names in a directory.
+pub fn sync_directory(path: &Path) -> io::Result<()> {
+    let synced = File::open(Path::new(".").join(path)).and_then(|directory| directory.sync_all());
     synced.or_else(|error| match error.kind() {
         // The directory was deleted meanwhile, is write-only, or is on a file system that cannot sync one.
         ErrorKind::NotFound

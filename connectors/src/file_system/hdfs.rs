@@ -10,13 +10,13 @@ use std::{
 
 use async_trait::async_trait;
 use bytes::Bytes;
-use futures::FutureExt;
+use futures::{FutureExt, StreamExt as _, TryStreamExt as _};
 use hdfs_native::{Client, ClientBuilder, HdfsError, WriteOptions, client, file};
 use object_store::ObjectStore;
 use tokio::{runtime::Handle, time::timeout};
 
 use super::{
-    BlockHosts, FileStatus, FileSystem, FileWriter,
+    BlockHosts, Contents, FileStatus, FileSystem, FileWriter,
     block_locations::BlockLocations,
     hadoop_conf::HadoopConf,
     hdfs_access::AccessCheck,
@@ -58,6 +58,15 @@ impl Hdfs {
         let connection =
             Arc::new(Connection { root, conf, patience, runtime, access, client: RwLock::new(None) });
         Self { connection, locations }
+    }
+
+    /// Fetches pages of a directory's entries until it has `enough`.
+    async fn entries(&self, folder: &str, enough: usize) -> Result<Vec<FileStatus>> {
+        let list = |client: Client| {
+            let entries = client.list_status_iter(folder, false).into_stream();
+            entries.take(enough).map_ok(file_status).try_collect()
+        };
+        self.connection.run("list", folder, list).await
     }
 }
 
@@ -213,9 +222,7 @@ impl FileSystem for Hdfs {
     }
 
     async fn list(&self, folder: &str) -> Result<Vec<FileStatus>> {
-        let list = on_client!(client, [folder], client.list_status(&folder, false));
-        let found = self.connection.run("list", folder, list).await?;
-        let mut statuses: Vec<_> = found.into_iter().map(file_status).collect();
+        let mut statuses = self.entries(folder, usize::MAX).await?;
         statuses.sort();
         Ok(statuses)
     }
@@ -272,6 +279,15 @@ impl FileSystem for Hdfs {
 
     async fn block_hosts(&self, path: &str) -> Result<Vec<BlockHosts>> {
         self.locations.of(path).await
+    }
+
+    async fn contents(&self, folder: &str, enough: usize) -> Result<Contents> {
+        let entries = self.entries(folder, enough).await?;
+        Ok(Contents { is_partial: entries.len() == enough, ..entries.into_iter().collect() })
+    }
+
+    async fn dates_changes(&self, _folder: &str) -> bool {
+        true
     }
 }
 

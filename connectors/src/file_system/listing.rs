@@ -1,15 +1,19 @@
 //! Lists a table's files recursively, by path or glob pattern, skipping hidden files and directories.
+//!
+//! A [`Guide`] keeps the listing out of directories that the caller does not need.
 
 use futures::{StreamExt, TryStreamExt, stream};
 
 use super::{
-    FileStatus, Location,
+    Contents, FileStatus, FileSystem, Location, file_name,
     glob::{Glob, is_glob},
 };
 use crate::error::{Error, Result};
 
 /// The maximum number of directories listed concurrently.
-const LISTING_CONCURRENCY: usize = 16;
+pub(crate) const CONCURRENCY: usize = 16;
+/// The entries that a NameNode returns in one call by default (`dfs.ls.limit`).
+const PAGE_ENTRIES: usize = 1000;
 
 /// Returns whether readers skip this name. Staging directories, success files and checksums are hidden,
 /// and so is a file that `hdfs dfs -put` is still writing.
@@ -17,54 +21,124 @@ pub fn is_hidden(name: &str) -> bool {
     name.starts_with(['.', '_']) || name.ends_with("._COPYING_")
 }
 
+/// Decides which directories a listing enters. By default, all.
+pub(crate) trait Guide: Sync {
+    /// Returns whether [`name`](Self::name) is worth asking.
+    fn may_name(&self) -> bool {
+        false
+    }
+
+    /// Given the `first` subdirectories of a large directory, names all that are needed of it.
+    fn name(&self, _first: &[String]) -> Option<&[String]> {
+        None
+    }
+
+    /// Removes the directories that are not needed. All are below `base`, at the same depth.
+    fn choose(&self, _base: &str, _folders: &mut Vec<String>) {}
+}
+
+/// The guide that leaves nothing out.
+pub(crate) struct Everything;
+
+impl Guide for Everything {}
+
+/// The file or directory at which the listing of a path or pattern starts.
+pub(crate) struct Root {
+    pub status: FileStatus,
+    glob: Option<Glob>,
+}
+
+impl Root {
+    /// Fails with `NotFound` if there is none. A path that exists literally is not treated as a pattern.
+    pub async fn of(location: &Location) -> Result<Self> {
+        let Location { file_system, path } = location;
+        let (mut status, mut glob) = (file_system.status(path).await?, None);
+        if status.is_none() && is_glob(path) {
+            status = file_system.status(&glob.insert(Glob::new(path)).base).await?;
+        }
+        Ok(Self { status: status.ok_or_else(|| Error::NotFound { path: location.url() })?, glob })
+    }
+
+    pub fn is_pattern(&self) -> bool {
+        self.glob.is_some()
+    }
+
+    /// Returns whether a file below the root belongs to the table.
+    pub fn includes(&self, file: &FileStatus) -> bool {
+        self.glob.as_ref().is_none_or(|glob| glob.matches(&file.path))
+    }
+}
+
 /// Lists the files under a path or pattern, sorted by path.
 ///
 /// Fails with `NotFound` if the path does not exist or the pattern matches nothing.
 pub async fn list_files(location: &Location) -> Result<Vec<FileStatus>> {
-    let not_found = || Error::NotFound { path: location.url() };
-    let glob = is_glob(&location.path).then(|| Glob::new(&location.path));
-    let base = glob.as_ref().map_or(location.path.as_str(), |glob| &glob.base);
-    // If the path exists literally, do not treat it as a pattern.
-    let (base, glob) = match (glob.is_some(), location.file_system.status(&location.path).await?) {
-        (true, Some(_)) => (location.path.as_str(), None),
-        (_, None) if glob.is_none() => return Err(not_found()),
-        _ => (base, glob.as_ref()),
-    };
-    let start = location.file_system.status(base).await?.ok_or_else(not_found)?;
-    if !start.is_dir {
-        return Ok(vec![start]);
+    list_guided(location, &Everything).await
+}
+
+/// Like [`list_files`], without the directories that `guide` leaves out.
+pub(crate) async fn list_guided(location: &Location, guide: &dyn Guide) -> Result<Vec<FileStatus>> {
+    let (root, file_system) = (Root::of(location).await?, location.file_system.as_ref());
+    if !root.status.is_dir {
+        return Ok(vec![root.status]);
     }
-    let mut files = list_recursively(location, base).await?;
-    if let Some(glob) = glob {
-        files.retain(|file| glob.matches(&file.path));
-        if files.is_empty() {
-            return Err(not_found());
-        }
+    let mut files = walk(file_system, &root, guide).await?;
+    if files.is_empty() && root.is_pattern() && walk(file_system, &root, &Everything).await?.is_empty() {
+        return Err(Error::NotFound { path: location.url() });
     }
-    files.sort();
+    files.sort_unstable();
     Ok(files)
 }
 
-async fn list_recursively(location: &Location, base: &str) -> Result<Vec<FileStatus>> {
-    let mut files = Vec::new();
-    let mut folders = vec![base.to_owned()];
-    while !folders.is_empty() {
-        let listings = stream::iter(std::mem::take(&mut folders)).map(|folder| async move {
-            match location.file_system.list(&folder).await {
+async fn walk(file_system: &dyn FileSystem, root: &Root, guide: &dyn Guide) -> Result<Vec<FileStatus>> {
+    let base = root.status.path.as_str();
+    let (mut files, mut level) = (Vec::new(), vec![base.to_owned()]);
+    while !level.is_empty() {
+        let listings = stream::iter(std::mem::take(&mut level)).map(|folder| async move {
+            match needed_contents(file_system, &folder, guide).await {
                 // The directory was deleted after its parent was listed.
-                Err(Error::NotFound { .. }) if folder != base => Ok(Vec::new()),
-                listing => listing,
+                Err(Error::NotFound { .. }) if folder != base => Ok(Contents::default()),
+                contents => contents,
             }
         });
-        let levels: Vec<Vec<FileStatus>> = listings.buffered(LISTING_CONCURRENCY).try_collect().await?;
-        for status in levels.into_iter().flatten().filter(|status| !is_hidden(status.name())) {
-            match status.is_dir {
-                true => folders.push(status.path),
-                false => files.push(status),
-            }
+        let mut listings = listings.buffered(CONCURRENCY);
+        while let Some(contents) = listings.try_next().await? {
+            files.extend(contents.files.into_iter().filter(|file| root.includes(file)));
+            level.extend(contents.folders);
+        }
+        if !level.is_empty() {
+            guide.choose(base, &mut level);
         }
     }
     Ok(files)
+}
+
+/// Stops after the first page if the guide can name what it needs, and all of that exists. A missing
+/// directory may have another spelling, which only the whole listing shows.
+async fn needed_contents(file_system: &dyn FileSystem, folder: &str, guide: &dyn Guide) -> Result<Contents> {
+    let enough = if guide.may_name() { PAGE_ENTRIES } else { usize::MAX };
+    let first = visible(file_system.contents(folder, enough).await?);
+    if !first.is_partial {
+        return Ok(first);
+    }
+    if first.files.is_empty()
+        && !first.folders.is_empty()
+        && let Some(names) = guide.name(&first.folders)
+    {
+        let paths: Vec<_> = names.iter().map(|name| [folder.trim_end_matches('/'), name].join("/")).collect();
+        let statuses = stream::iter(paths).map(|path| async move { file_system.status(&path).await });
+        let statuses: Vec<_> = statuses.buffered(CONCURRENCY).try_collect().await?;
+        if let Some(named) = statuses.into_iter().collect() {
+            return Ok(visible(named));
+        }
+    }
+    Ok(visible(file_system.contents(folder, usize::MAX).await?))
+}
+
+fn visible(mut contents: Contents) -> Contents {
+    contents.files.retain(|file| !is_hidden(file.name()));
+    contents.folders.retain(|folder| !is_hidden(file_name(folder)));
+    contents
 }
 
 #[cfg(test)]

@@ -3,18 +3,33 @@
 //! Every change also syncs the directories that it touches. Syncing a file does not make its name survive a
 //! power cut.
 
-use std::{io, path::Path, sync::Arc, time::UNIX_EPOCH};
+use std::{
+    collections::BTreeSet, ffi::CString, io, mem::MaybeUninit, path::Path, sync::Arc, time::UNIX_EPOCH,
+};
 
 use async_trait::async_trait;
 use bytes::Bytes;
+use futures::future::join_all;
 use object_store::{ObjectStore, local::LocalFileSystem};
-use tokio::{fs, io::AsyncWriteExt};
+use tokio::{fs, task::spawn_blocking};
 
-use super::{BlockHosts, FileStatus, FileSystem, FileWriter, allowed::Allowed, durable, parent};
+use super::{
+    BlockHosts, Contents, FileStatus, FileSystem, FileWriter, RefusedMove,
+    allowed::Allowed,
+    durable,
+    local_writer::{self, LocalWriter},
+    parent,
+};
 use crate::error::{Error, Result};
 
-/// The maximum number of bytes passed to tokio's blocking pool in one write.
-const WRITE_BUFFER_BYTES: usize = 1 << 20;
+/// The number of threads that sync at once. A disk serves them with one flush of its cache.
+const SYNC_THREADS: usize = 16;
+/// Renames between directories take turns in the kernel, so more threads would only spin.
+const RENAME_THREADS: usize = 2;
+/// The `statfs` types of ext2 to ext4, XFS, Btrfs, ZFS, F2FS, tmpfs and overlayfs. Network and FUSE file
+/// systems may cache a directory's time or make it up.
+const DATING_TYPES: [u32; 7] =
+    [0xef53, 0x5846_5342, 0x9123_683e, 0x2fc1_2fc1, 0xf2f5_2010, 0x0102_1994, 0x794c_7630];
 
 /// The file system of this machine.
 #[derive(Debug)]
@@ -36,16 +51,47 @@ impl Local {
         Self { allowed: Some(allowed), ..Self::default() }
     }
 
-    /// Fails if the entry is a symbolic link that points outside the allowlist.
-    async fn check_link(&self, entry: &fs::DirEntry, path: &str) -> Result<()> {
-        let Some(allowed) = &self.allowed else { return Ok(()) };
-        let is_link = entry.file_type().await.is_ok_and(|kind| kind.is_symlink());
-        if is_link && !allowed.admits_link(path) {
-            let allowed = allowed.shown();
-            return Err(Error::NotAllowed { path: format!("file://{path}"), allowed });
-        }
-        Ok(())
+    /// Reads a directory in one go. Without `stats_folders`, subdirectories have no modification time.
+    async fn entries(&self, folder: &str, stats_folders: bool) -> Result<Vec<FileStatus>> {
+        let (owned, allowed) = (folder.to_owned(), self.allowed.clone());
+        let entries = spawn_blocking(move || entries(&owned, allowed.as_deref(), stats_folders)).await;
+        entries.map_err(|error| Error::from_io("list", folder, error.into()))?
     }
+}
+
+fn entries(folder: &str, allowed: Option<&Allowed>, stats_folders: bool) -> Result<Vec<FileStatus>> {
+    let failed = |error| Error::from_io("list", folder, error);
+    let mut statuses = Vec::new();
+    for entry in std::fs::read_dir(folder).map_err(failed)? {
+        let entry = entry.map_err(failed)?;
+        let name = entry.file_name().into_string().map_err(|name| {
+            failed(io::Error::new(io::ErrorKind::InvalidData, format!("the name {name:?} is not UTF-8")))
+        })?;
+        let path = [folder.trim_end_matches('/'), &name].join("/");
+        let metadata = match entry.file_type() {
+            Ok(kind) if kind.is_dir() && !stats_folders => {
+                statuses.push(FileStatus { path, is_dir: true, bytes: 0, modified_ms: 0 });
+                continue;
+            }
+            Ok(kind) if kind.is_symlink() => match allowed.filter(|allowed| !allowed.admits_link(&path)) {
+                Some(allowed) => {
+                    return Err(Error::NotAllowed {
+                        path: format!("file://{path}"),
+                        allowed: allowed.shown(),
+                    });
+                }
+                None => std::fs::metadata(&path),
+            },
+            kind => kind.and_then(|_| entry.metadata()),
+        };
+        match metadata {
+            Ok(metadata) => statuses.push(file_status(&path, &metadata)),
+            // The file was deleted during the listing.
+            Err(error) if error.kind() == io::ErrorKind::NotFound => {}
+            Err(error) => return Err(Error::from_io("look at", &path, error)),
+        }
+    }
+    Ok(statuses)
 }
 
 fn file_status(path: &str, metadata: &std::fs::Metadata) -> FileStatus {
@@ -79,31 +125,13 @@ impl FileSystem for Local {
     }
 
     async fn list(&self, folder: &str) -> Result<Vec<FileStatus>> {
-        let failed = |error| Error::from_io("list", folder, error);
-        let mut entries = fs::read_dir(folder).await.map_err(failed)?;
-        let mut statuses = Vec::new();
-        while let Some(entry) = entries.next_entry().await.map_err(failed)? {
-            let name = entry.file_name().into_string().map_err(|name| {
-                failed(io::Error::new(io::ErrorKind::InvalidData, format!("the name {name:?} is not UTF-8")))
-            })?;
-            let path = if folder == "/" { format!("/{name}") } else { format!("{folder}/{name}") };
-            self.check_link(&entry, &path).await?;
-            // Follow symbolic links, and skip files that are deleted during the listing.
-            match fs::metadata(&path).await {
-                Ok(metadata) => statuses.push(file_status(&path, &metadata)),
-                Err(error) if error.kind() == io::ErrorKind::NotFound => {}
-                Err(error) => return Err(Error::from_io("look at", &path, error)),
-            }
-        }
+        let mut statuses = self.entries(folder, true).await?;
         statuses.sort();
         Ok(statuses)
     }
 
     async fn create(&self, path: &str) -> Result<Box<dyn FileWriter>> {
-        self.create_dirs(parent(path)).await?;
-        let mut file = fs::File::create(path).await.map_err(|error| Error::from_io("write", path, error))?;
-        file.set_max_buf_size(WRITE_BUFFER_BYTES);
-        Ok(Box::new(LocalWriter { path: path.to_owned(), file }))
+        Ok(Box::new(LocalWriter::create(path).await?))
     }
 
     async fn create_dirs(&self, path: &str) -> Result<()> {
@@ -113,13 +141,7 @@ impl FileSystem for Local {
     }
 
     async fn rename(&self, from: &str, to: &str) -> Result<()> {
-        rename_with(from, to, libc::RENAME_NOREPLACE).await.map_err(|error| match error.kind() {
-            io::ErrorKind::AlreadyExists | io::ErrorKind::DirectoryNotEmpty => {
-                Error::AlreadyExists { path: to.to_owned() }
-            }
-            io::ErrorKind::NotFound => Error::NotFound { path: from.to_owned() },
-            _ => Error::from_io("move a file to", to, error),
-        })
+        rename_with(from, to, libc::RENAME_NOREPLACE).await.map_err(|error| rename_error(from, to, error))
     }
 
     async fn exchange(&self, one: &str, other: &str) -> Result<bool> {
@@ -158,6 +180,92 @@ impl FileSystem for Local {
     async fn block_hosts(&self, _path: &str) -> Result<Vec<BlockHosts>> {
         Ok(Vec::new())
     }
+
+    async fn contents(&self, folder: &str, _enough: usize) -> Result<Contents> {
+        Ok(self.entries(folder, false).await?.into_iter().collect())
+    }
+
+    async fn dates_changes(&self, folder: &str) -> bool {
+        let folder = folder.to_owned();
+        matches!(spawn_blocking(move || type_of(&folder)).await, Ok(Some(kind)) if DATING_TYPES.contains(&kind))
+    }
+
+    async fn write_all(&self, files: Vec<(String, Vec<Bytes>)>) -> Result<()> {
+        in_shares(files, SYNC_THREADS, local_writer::write_files).await.map(drop)
+    }
+
+    /// Syncs each directory once, at the end. That includes those of refused moves, because an earlier
+    /// process may have died between such a move and its sync.
+    async fn rename_all(&self, moves: Vec<(String, String)>) -> Result<Vec<RefusedMove>> {
+        let mut touched = BTreeSet::new();
+        for (from, to) in &moves {
+            touched.insert(Path::new(parent(from)));
+            for folder in Path::new(to).ancestors().skip(1) {
+                touched.insert(folder);
+                if Path::new(from).starts_with(folder) {
+                    break;
+                }
+            }
+        }
+        let touched: Vec<_> = touched.into_iter().map(Path::to_owned).collect();
+        let refused = in_shares(moves, RENAME_THREADS, rename_unsynced).await?;
+        in_shares(touched, SYNC_THREADS, |folders| {
+            folders.iter().try_for_each(|folder| {
+                let synced = durable::sync_directory(folder);
+                synced.map_err(|error| Error::from_io("move a file to", &folder.to_string_lossy(), error))
+            })
+        })
+        .await?;
+        Ok(refused.into_iter().flatten().collect())
+    }
+}
+
+/// Divides the items among blocking threads, and waits for all of those even if one fails.
+async fn in_shares<T: Send + Sync + 'static, R: Send + 'static>(
+    items: Vec<T>,
+    threads: usize,
+    work: fn(&[T]) -> Result<R>,
+) -> Result<Vec<R>> {
+    let (share, items) = (items.len().div_ceil(threads).max(1), Arc::new(items));
+    let shares = (0..items.len()).step_by(share).map(|start| {
+        let items = Arc::clone(&items);
+        spawn_blocking(move || work(&items[start..items.len().min(start + share)]))
+    });
+    let outcomes = join_all(shares).await.into_iter();
+    outcomes.map(|outcome| outcome.map_err(|error| Error::Internal(error.to_string()))?).collect()
+}
+
+fn rename_unsynced(moves: &[(String, String)]) -> Result<Vec<RefusedMove>> {
+    let mut refused = Vec::new();
+    for siblings in moves.chunk_by(|one, other| parent(&one.1) == parent(&other.1)) {
+        let folder = parent(&siblings[0].1);
+        std::fs::create_dir_all(folder).map_err(|error| Error::from_io("create folder", folder, error))?;
+        for (from, to) in siblings {
+            let renamed =
+                rename(from, to, libc::RENAME_NOREPLACE).map_err(|error| rename_error(from, to, error));
+            refused.extend(RefusedMove::of(renamed, from, to)?);
+        }
+    }
+    Ok(refused)
+}
+
+fn rename_error(from: &str, to: &str, error: io::Error) -> Error {
+    match error.kind() {
+        io::ErrorKind::AlreadyExists | io::ErrorKind::DirectoryNotEmpty => {
+            Error::AlreadyExists { path: to.to_owned() }
+        }
+        io::ErrorKind::NotFound => Error::NotFound { path: from.to_owned() },
+        _ => Error::from_io("move a file to", to, error),
+    }
+}
+
+/// Returns the magic number of the file system that holds `path`.
+fn type_of(path: &str) -> Option<u32> {
+    let (path, mut found) = (CString::new(path).ok()?, MaybeUninit::uninit());
+    // SAFETY: the path is NUL-terminated, and `statfs` fills the whole struct if it succeeds.
+    unsafe {
+        (libc::statfs(path.as_ptr(), found.as_mut_ptr()) == 0).then(|| found.assume_init().f_type as u32)
+    }
 }
 
 /// How many times to try deleting a directory that is being modified concurrently.
@@ -169,21 +277,25 @@ fn is_race(error: &io::Error) -> bool {
 
 /// Calls `renameat2`. If the file system lacks `RENAME_NOREPLACE`, falls back to a non-atomic check and
 /// rename.
+fn rename(from: &str, to: &str, flags: libc::c_uint) -> io::Result<()> {
+    match renameat2(from, to, flags) {
+        Err(error)
+            if flags == libc::RENAME_NOREPLACE
+                && matches!(error.raw_os_error(), Some(libc::EINVAL | libc::ENOSYS)) =>
+        {
+            if Path::new(to).exists() {
+                return Err(io::ErrorKind::AlreadyExists.into());
+            }
+            std::fs::rename(from, to)
+        }
+        result => result,
+    }
+}
+
 async fn rename_with(from: &str, to: &str, flags: libc::c_uint) -> io::Result<()> {
     let (from, to) = (from.to_owned(), to.to_owned());
     blocking(move || {
-        match renameat2(&from, &to, flags) {
-            Err(error)
-                if flags == libc::RENAME_NOREPLACE
-                    && matches!(error.raw_os_error(), Some(libc::EINVAL | libc::ENOSYS)) =>
-            {
-                if Path::new(&to).exists() {
-                    return Err(io::ErrorKind::AlreadyExists.into());
-                }
-                std::fs::rename(&from, &to)?;
-            }
-            result => result?,
-        }
+        rename(&from, &to, flags)?;
         durable::sync_parent(Path::new(&to))?;
         if parent(&from) == parent(&to) { Ok(()) } else { durable::sync_parent(Path::new(&from)) }
     })
@@ -196,38 +308,17 @@ async fn sync_parent(path: &str) -> io::Result<()> {
 }
 
 async fn blocking(call: impl FnOnce() -> io::Result<()> + Send + 'static) -> io::Result<()> {
-    tokio::task::spawn_blocking(call).await?
+    spawn_blocking(call).await?
 }
 
 fn renameat2(from: &str, to: &str, flags: libc::c_uint) -> io::Result<()> {
-    let from = std::ffi::CString::new(from)?;
-    let to = std::ffi::CString::new(to)?;
+    let from = CString::new(from)?;
+    let to = CString::new(to)?;
     // SAFETY: both pointers refer to NUL-terminated strings that outlive the call, and `AT_FDCWD` needs no
     // open file descriptor.
     let status =
         unsafe { libc::renameat2(libc::AT_FDCWD, from.as_ptr(), libc::AT_FDCWD, to.as_ptr(), flags) };
     if status == 0 { Ok(()) } else { Err(io::Error::last_os_error()) }
-}
-
-struct LocalWriter {
-    path: String,
-    file: fs::File,
-}
-
-#[async_trait]
-impl FileWriter for LocalWriter {
-    async fn write(&mut self, bytes: Bytes) -> Result<()> {
-        self.file.write_all(&bytes).await.map_err(|error| Error::from_io("write", &self.path, error))
-    }
-
-    async fn close(&mut self) -> Result<()> {
-        let synced = async {
-            self.file.flush().await?;
-            self.file.sync_data().await?;
-            sync_parent(&self.path).await
-        };
-        synced.await.map_err(|error| Error::from_io("write", &self.path, error))
-    }
 }
 
 #[cfg(test)]
@@ -251,6 +342,41 @@ mod tests {
         fs.rename(&path("a"), &path("c")).await.unwrap();
         assert!(matches!(fs.rename(&path("a"), &path("d")).await, Err(Error::NotFound { .. })));
         assert_eq!(fs.read(&path("c")).await.unwrap(), "1");
+    }
+
+    #[tokio::test]
+    async fn pieces_of_any_size_arrive_in_order() {
+        let folder = tempfile::tempdir().unwrap();
+        let path = format!("{}/new/file", folder.path().display());
+        let pieces = [1, 0, 3 << 20, 6 << 20, 7].map(|bytes: usize| vec![(bytes % 251) as u8; bytes]);
+        let mut writer = Local::default().create(&path).await.unwrap();
+        for piece in &pieces {
+            writer.write(piece.clone().into()).await.unwrap();
+        }
+        writer.close().await.unwrap();
+        assert!(std::fs::read(&path).unwrap() == pieces.concat());
+    }
+
+    #[tokio::test]
+    async fn a_failed_write_is_reported_by_the_next_call() {
+        let mut writer = Local::default().create("/dev/full").await.unwrap();
+        writer.write(Bytes::from_static(b"1")).await.unwrap();
+        assert!(matches!(writer.close().await, Err(Error::DiskFull { .. })));
+    }
+
+    #[tokio::test]
+    async fn many_files_are_written_and_moved() {
+        let folder = tempfile::tempdir().unwrap();
+        let path = |name: String| format!("{}/{name}", folder.path().display());
+        let (from, to) = (|n| path(format!("staged/{n}")), |n| path(format!("a={}/b={}/{n}", n / 9, n / 3)));
+        let fs = Local::default();
+        let file = |n: u8| (from(n), vec![Bytes::from(vec![n]), Bytes::from_static(b"!")]);
+        fs.write_all((0..50).map(file).collect()).await.unwrap();
+        let refused = fs.rename_all((0..51).map(|n| (from(n), to(n))).collect()).await.unwrap();
+        assert!(
+            matches!(&refused[..], [RefusedMove { error: Error::NotFound { path }, .. }] if *path == from(50))
+        );
+        (0..50).for_each(|n| assert_eq!(std::fs::read(to(n)).unwrap(), [n, b'!']));
     }
 
     #[tokio::test]

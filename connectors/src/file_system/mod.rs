@@ -12,19 +12,24 @@ pub mod hdfs;
 mod hdfs_access;
 pub mod hdfs_store;
 pub mod listing;
+mod local_writer;
 pub mod local;
 pub mod registry;
 pub mod retry;
 mod umask;
 
-use std::{fmt::Debug, sync::Arc};
+use std::{collections::BTreeSet, fmt::Debug, sync::Arc};
 
 use async_trait::async_trait;
 use bytes::Bytes;
+use futures::{StreamExt as _, TryStreamExt as _, stream};
 use object_store::ObjectStore;
 pub use thalweg_plan::locality::BlockHosts;
 
 use crate::error::{Error, Result};
+
+/// The number of calls that are made at once for many files, because each mostly waits.
+const CALL_CONCURRENCY: usize = 16;
 
 /// The metadata of a file or directory.
 #[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord)]
@@ -45,6 +50,29 @@ impl FileStatus {
     }
 }
 
+/// A directory's entries, in any order, for a caller that needs no metadata of subdirectories.
+#[derive(Debug, Default)]
+pub struct Contents {
+    pub files: Vec<FileStatus>,
+    /// The absolute paths of the subdirectories.
+    pub folders: Vec<String>,
+    /// Whether there may be more entries.
+    pub is_partial: bool,
+}
+
+impl FromIterator<FileStatus> for Contents {
+    fn from_iter<I: IntoIterator<Item = FileStatus>>(entries: I) -> Self {
+        let mut contents = Self::default();
+        for entry in entries {
+            match entry.is_dir {
+                true => contents.folders.push(entry.path),
+                false => contents.files.push(entry),
+            }
+        }
+        contents
+    }
+}
+
 /// Returns the last component of a path.
 pub fn file_name(path: &str) -> &str {
     path.rsplit('/').next().unwrap_or(path)
@@ -55,6 +83,25 @@ pub fn parent(path: &str) -> &str {
     match path.rfind('/') {
         Some(0) | None => "/",
         Some(end) => &path[..end],
+    }
+}
+
+/// A rename whose source was missing or whose target existed.
+#[derive(Debug)]
+pub struct RefusedMove {
+    pub from: String,
+    pub to: String,
+    pub error: Error,
+}
+
+impl RefusedMove {
+    fn of(renamed: Result<()>, from: &str, to: &str) -> Result<Option<Self>> {
+        match renamed {
+            Err(error @ (Error::NotFound { .. } | Error::AlreadyExists { .. })) => {
+                Ok(Some(Self { from: from.to_owned(), to: to.to_owned(), error }))
+            }
+            renamed => renamed.map(|()| None),
+        }
     }
 }
 
@@ -93,6 +140,41 @@ pub trait FileSystem: Debug + Send + Sync {
     async fn read(&self, path: &str) -> Result<Bytes>;
     /// Returns the hosts that store each block of a file. The result is empty for local files.
     async fn block_hosts(&self, path: &str) -> Result<Vec<BlockHosts>>;
+
+    /// Lists a directory. A file system that lists page by page may stop after `enough` entries.
+    async fn contents(&self, folder: &str, _enough: usize) -> Result<Contents> {
+        Ok(self.list(folder).await?.into_iter().collect())
+    }
+
+    /// Returns whether the directory's modification time is known to move when it gains or loses an entry.
+    async fn dates_changes(&self, _folder: &str) -> bool {
+        false
+    }
+
+    /// Creates files from their paths and contents, durably. Waits for all even if one fails, so that none
+    /// appears after the caller has cleaned up.
+    async fn write_all(&self, files: Vec<(String, Vec<Bytes>)>) -> Result<()> {
+        let writes = stream::iter(files).map(|(path, content)| async move {
+            let mut writer = self.create(&path).await?;
+            for bytes in content {
+                writer.write(bytes).await?;
+            }
+            writer.close().await
+        });
+        writes.buffer_unordered(CALL_CONCURRENCY).collect::<Vec<_>>().await.into_iter().collect()
+    }
+
+    /// Makes many renames, each from the first path to the second, and creates the directories that they
+    /// need. Returns those that failed with `NotFound` or `AlreadyExists`, as a repeated one does.
+    async fn rename_all(&self, moves: Vec<(String, String)>) -> Result<Vec<RefusedMove>> {
+        let folders: BTreeSet<String> = moves.iter().map(|(_, to)| parent(to).to_owned()).collect();
+        let creations = stream::iter(folders).map(|folder| async move { self.create_dirs(&folder).await });
+        creations.buffer_unordered(CALL_CONCURRENCY).try_collect::<()>().await?;
+        let renames = stream::iter(moves)
+            .map(|(from, to)| async move { RefusedMove::of(self.rename(&from, &to).await, &from, &to) });
+        let refused: Vec<_> = renames.buffer_unordered(CALL_CONCURRENCY).try_collect().await?;
+        Ok(refused.into_iter().flatten().collect())
+    }
 }
 
 impl dyn FileSystem + '_ {

@@ -1,5 +1,7 @@
 //! Lists a table's files together with their partition values and metadata column values.
 
+use std::sync::atomic::{AtomicBool, Ordering};
+
 use chrono::DateTime;
 use object_store::{ObjectMeta, path::Path};
 use thalweg_graph::table::TableDescriptor;
@@ -7,7 +9,11 @@ use thalweg_graph::table::TableDescriptor;
 use super::{metadata, options::FilesystemOptions, partition};
 use crate::{
     error::{Error, Result},
-    file_system::{FileStatus, Location, listing},
+    file_system::{
+        FileStatus, Location,
+        listing::{self, Everything, Guide},
+    },
+    format::parquet,
 };
 
 /// A data file, with the values that all its rows share.
@@ -19,6 +25,18 @@ pub struct TableFile {
 }
 
 impl TableFile {
+    /// Finds a file's partition and metadata values.
+    pub(super) fn of(
+        status: FileStatus,
+        options: &FilesystemOptions,
+        table: &TableDescriptor,
+    ) -> Result<Self> {
+        let name = &options.default_partition_name;
+        let mut constants = partition::values_in_path(&status.path, &table.partition_keys, name)?;
+        constants.extend(metadata::values(&table.metadata, &status)?);
+        Ok(Self { status, constants })
+    }
+
     /// Converts the file's metadata to the form that object stores use.
     pub fn object_meta(&self) -> Result<ObjectMeta> {
         let location = Path::parse(&self.status.path)
@@ -39,12 +57,49 @@ pub async fn list(
     options: &FilesystemOptions,
     table: &TableDescriptor,
 ) -> Result<Vec<TableFile>> {
-    let files = listing::list_files(location).await?;
-    let table_file = |status: FileStatus| {
-        let name = &options.default_partition_name;
-        let mut constants = partition::values_in_path(&status.path, &table.partition_keys, name)?;
-        constants.extend(metadata::values(&table.metadata, &status)?);
-        Ok(TableFile { status, constants })
-    };
-    files.into_iter().filter(|file| file.bytes > 0).map(table_file).collect()
+    list_guided(location, options, table, &Everything).await
+}
+
+/// Like [`list`], without the directories that `guide` leaves out.
+pub(super) async fn list_guided(
+    location: &Location,
+    options: &FilesystemOptions,
+    table: &TableDescriptor,
+    guide: &dyn Guide,
+) -> Result<Vec<TableFile>> {
+    let files = listing::list_guided(location, guide).await?;
+    files.into_iter().filter(|file| file.bytes > 0).map(|file| TableFile::of(file, options, table)).collect()
+}
+
+/// Lists enough files to draw a sample from. Of very many directories, it enters only a sample.
+pub(super) async fn list_some(
+    location: &Location,
+    options: &FilesystemOptions,
+    table: &TableDescriptor,
+) -> Result<Vec<TableFile>> {
+    let sampling = Sampling::default();
+    let files = list_guided(location, options, table, &sampling).await?;
+    match sampling.has_left_out.into_inner() && files.len() < SAMPLED_FILES_MIN {
+        true => list(location, options, table).await,
+        false => Ok(files),
+    }
+}
+
+/// A sample has more directories than this. With fewer files, many are empty, and all files may fit a sample.
+const SAMPLED_FILES_MIN: usize = 512;
+
+#[derive(Default)]
+struct Sampling {
+    has_left_out: AtomicBool,
+}
+
+impl Guide for Sampling {
+    fn choose(&self, _base: &str, folders: &mut Vec<String>) {
+        let sample = parquet::sample(folders.len());
+        if sample.len() < folders.len() {
+            self.has_left_out.store(true, Ordering::Relaxed);
+            folders.sort_unstable();
+            *folders = sample.into_iter().map(|position| std::mem::take(&mut folders[position])).collect();
+        }
+    }
 }

@@ -1,8 +1,11 @@
 //! Hive-style partition directories: one `key=value` level per partition column, escaped as in Hive and
 //! Flink.
 
+use std::borrow::Cow;
+
 use arrow::{
-    array::ArrayRef,
+    array::{ArrayRef, StringArray},
+    compute::cast,
     datatypes::{DataType, SchemaRef},
     util::display::{ArrayFormatter, FormatOptions},
 };
@@ -67,44 +70,62 @@ pub fn folder(keys: &[String], values: &[Option<String>], default_name: &str) ->
 /// Extracts the partition values from a file's path, in the order of `keys`. `default_name` and Hive's
 /// name for NULL become `None`. A folder may spell its key in another case.
 pub fn values_in_path(path: &str, keys: &[String], default_name: &str) -> Result<Vec<Option<String>>> {
-    let folders: Vec<(String, &str)> = path
-        .split('/')
-        .rev()
-        .skip(1)
-        .filter_map(|part| part.split_once('='))
-        .map(|(key, value)| (unescape(key), value))
-        .collect();
+    let folder = path.rsplit_once('/').map_or("", |(folder, _)| folder);
     let value = |key: &String| {
-        let exact = folders.iter().find(|(name, _)| name == key);
-        let found =
-            exact.or_else(|| folders.iter().find(|(name, _)| name.to_lowercase() == key.to_lowercase()));
-        let (_, value) = found.ok_or_else(|| {
+        let spelled = spelled_value(folder, key).ok_or_else(|| {
             Error::Invalid(format!(
                 "`{path}` is not in a folder `{key}=...`, but the table is partitioned by `{key}`; move the file or \
                  drop PARTITIONED BY"
             ))
         })?;
-        let value = unescape(value);
-        Ok((value != default_name && value != HIVE_DEFAULT_NAME).then_some(value))
+        Ok(value_of(spelled, default_name))
     };
     keys.iter().map(value).collect()
 }
 
+/// Returns the value of `key` as the path of a directory spells it. The innermost level with that key counts,
+/// and one in another case only if there is none.
+pub(super) fn spelled_value<'a>(folder: &'a str, key: &str) -> Option<&'a str> {
+    let levels = || folder.rsplit('/').filter_map(|level| level.split_once('='));
+    let exact =
+        levels().find(|(name, _)| if name.contains('%') { unescape(name) == key } else { *name == key });
+    let found =
+        exact.or_else(|| levels().find(|(name, _)| unescape(name).to_lowercase() == key.to_lowercase()));
+    found.map(|(_, value)| value)
+}
+
+/// Unescapes a value from a directory's name. Returns `None` for the NULL partition.
+pub(super) fn value_of(spelled: &str, default_name: &str) -> Option<String> {
+    let value = if spelled.contains('%') { unescape(spelled) } else { spelled.to_owned() };
+    (value != default_name && value != HIVE_DEFAULT_NAME).then_some(value)
+}
+
 /// Casts a partition value to its column's type. `path` and `column` are used in the error.
 pub fn typed(path: &str, column: &str, value: Option<&str>, data_type: &DataType) -> Result<ScalarValue> {
-    let Some(value) =
-        value.filter(|value| !value.is_empty() || data_type.is_string() || data_type.is_binary())
-    else {
+    let Some(text) = text_to_cast(value, data_type) else {
         return ScalarValue::try_from(data_type).map_err(Error::Rows);
     };
-    let text = if matches!(data_type, DataType::Timestamp(..)) { with_seconds(value) } else { value.into() };
     ScalarValue::try_from_string(text.into_owned(), data_type).map_err(|_| Error::SchemaMismatch {
         path: path.to_owned(),
         column: column.to_owned(),
-        found: format!("STRING (the partition value `{value}`)"),
+        found: format!("STRING (the partition value `{}`)", value.unwrap_or_default()),
         expected: type_text(data_type),
         advice: "change the column's type in the table, or rename the folder",
     })
+}
+
+/// Like [`typed`] for many values, with NULL for those that do not fit. Returns `None` if strings cannot be
+/// cast to the type at all.
+pub(super) fn typed_or_null<'a>(
+    values: impl Iterator<Item = Option<&'a str>>,
+    data_type: &DataType,
+) -> Option<ArrayRef> {
+    cast(&values.map(|value| text_to_cast(value, data_type)).collect::<StringArray>(), data_type).ok()
+}
+
+fn text_to_cast<'a>(value: Option<&'a str>, data_type: &DataType) -> Option<Cow<'a, str>> {
+    let value = value.filter(|value| !value.is_empty() || data_type.is_string() || data_type.is_binary())?;
+    Some(if matches!(data_type, DataType::Timestamp(..)) { with_seconds(value) } else { value.into() })
 }
 
 /// Formats the partition values of a batch's rows as strings.

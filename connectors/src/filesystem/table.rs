@@ -1,8 +1,8 @@
 //! Plans scans of `filesystem` tables.
 //!
-//! Planning lists the files and prunes them by filters on partition and metadata columns. Parquet files
-//! then go to DataFusion's file scan. CSV, JSON, Avro and ORC files go to this crate's readers, and so do
-//! the Parquet files of a table that skips damaged ones.
+//! Planning lists the partitions that the filters leave, and prunes their files by partition and metadata
+//! columns. Parquet files then go to DataFusion's file scan. CSV, JSON, Avro and ORC files go to this crate's
+//! readers, and so do the Parquet files of a table that skips damaged ones.
 
 use std::sync::Arc;
 
@@ -33,7 +33,6 @@ use thalweg_graph::{
 };
 use thalweg_plan::{
     exec::{ConnectorScan, ConnectorSourceExec},
-    locality::CutAtBlocks,
     sql_type::SqlType,
 };
 
@@ -42,7 +41,9 @@ use super::{
     files::{self, TableFile},
     metadata,
     options::FilesystemOptions,
-    partition, splits, statistics,
+    partition,
+    pruning::Pruning,
+    splits, statistics,
 };
 use crate::{
     error::{Error, Result},
@@ -97,7 +98,8 @@ impl FilesystemTable {
         if self.options.monitor_interval.is_some() {
             return self.watched_scan(session, projection);
         }
-        let files = files::list(&self.location, &self.options, &self.descriptor).await?;
+        let pruning = self.pruning(session, filters)?;
+        let files = files::list_guided(&self.location, &self.options, &self.descriptor, &pruning).await?;
         let files = self.prune(session, files, filters)?;
         if files.is_empty() {
             return Ok(Arc::new(EmptyExec::new(project_schema(&self.schema, projection)?)));
@@ -108,6 +110,16 @@ impl FilesystemTable {
             true => self.file_scan(session, files, projection, limit).await,
             false => self.connector_scan(session, files, projection, limit).await,
         }
+    }
+
+    fn pruning(&self, session: &dyn Session, filters: &[Expr]) -> Result<Pruning<'_>> {
+        let keys: Vec<&str> = self.descriptor.partition_keys.iter().map(String::as_str).collect();
+        let on_keys = |filter: &&Expr| !keys.is_empty() && expr_applicable_for_cols(&keys, filter);
+        let filters: Vec<&Expr> = filters.iter().filter(on_keys).collect();
+        // Above its own level, a key has no value yet.
+        let fields = self.constant_schema.fields()[..keys.len()].iter();
+        let fields: Vec<_> = fields.map(|field| Field::clone(field).with_nullable(true)).collect();
+        Pruning::new(session, Arc::new(Schema::new(fields)), &self.options.default_partition_name, &filters)
     }
 
     fn is_on_constants(&self, filter: &Expr) -> bool {
@@ -266,16 +278,9 @@ impl FilesystemTable {
         self.warn_of_missing_columns(&files, &schema).await?;
         let statistics = splits::estimate(&self.schema, &files, projection);
         let partitions = session.config().target_partitions();
-        let cuts_at_blocks = session.config().get_extension::<CutAtBlocks>().is_some();
-        let splits = splits::assign(
-            &self.location,
-            &self.options,
-            &self.descriptor,
-            files,
-            partitions,
-            cuts_at_blocks,
-        )
-        .await?;
+        let cuts = splits::Cuts::of(session, limit);
+        let splits =
+            splits::assign(&self.location, &self.options, &self.descriptor, files, partitions, cuts).await?;
         let scan = ConnectorScan::new(self.in_session(session), projection.cloned(), limit);
         Ok(Arc::new(ConnectorSourceExec::new(scan, schema, splits).with_statistics(statistics)))
     }
@@ -337,7 +342,7 @@ pub async fn infer_schema(
     options: &FilesystemOptions,
     table: &TableDescriptor,
 ) -> Result<Schema> {
-    let files = files::list(location, options, table).await?;
+    let files = files::list_some(location, options, table).await?;
     if files.is_empty() {
         return Err(Error::Invalid(format!(
             "`{}` has no files to take the columns from; declare the table's columns",

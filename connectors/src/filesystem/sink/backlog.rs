@@ -2,6 +2,8 @@
 //! partition.
 //!
 //! This is a stable external sort by partition number: if memory is short, sorted runs go to local disk.
+//! Rows are first sorted in chunks while they are in the CPU's cache, so that a partition is later gathered
+//! from a few stretches of memory instead of row by row.
 
 use std::sync::Arc;
 
@@ -35,6 +37,8 @@ const NAME: &str = "filesystem sink";
 const PARTITION: &str = "$partition";
 /// This many runs of one level are merged into a run of the next.
 const FAN_IN: usize = 32;
+/// The size at which the newest batches become a sorted chunk.
+const CHUNK_BYTES: usize = 16 << 20;
 const BATCH_ROWS_MIN: usize = 64;
 const BATCH_ROWS_MAX: usize = 8192;
 
@@ -46,8 +50,11 @@ pub struct Backlog {
     runtime: Arc<RuntimeEnv>,
     spills: SpillManager,
     schema: SchemaRef,
-    batches: Vec<RecordBatch>,
-    bytes: usize,
+    chunks: Vec<RecordBatch>,
+    chunk_bytes: usize,
+    /// The batches since the last chunk, as they arrived.
+    newest: Vec<RecordBatch>,
+    newest_bytes: usize,
     /// Oldest first.
     runs: Vec<Run>,
     /// The batch size within runs, chosen so that merging them needs no more memory than one of them did.
@@ -71,8 +78,10 @@ impl Backlog {
             runtime,
             spills,
             schema,
-            batches: Vec::new(),
-            bytes: 0,
+            chunks: Vec::new(),
+            chunk_bytes: 0,
+            newest: Vec::new(),
+            newest_bytes: 0,
             runs: Vec::new(),
             run_batch_rows: BATCH_ROWS_MAX,
         }
@@ -80,17 +89,31 @@ impl Backlog {
 
     /// Adds rows, with the number of each one's partition.
     pub fn push(&mut self, partitions: UInt32Array, rows: &RecordBatch) -> Result<()> {
-        let mut columns = compact_slice(rows, 0, rows.num_rows()).columns().to_vec();
-        columns.insert(0, Arc::new(partitions));
+        let columns = [&[Arc::new(partitions) as _], rows.columns()].concat();
         let batch = RecordBatch::try_new(Arc::clone(&self.schema), columns)?;
-        self.bytes += get_record_batch_memory_size(&batch) + batch.num_rows() * size_of::<RowIndex>();
-        self.batches.push(batch);
+        self.newest_bytes += held_bytes(&batch);
+        self.newest.push(batch);
+        if self.newest_bytes >= CHUNK_BYTES { self.end_chunk() } else { Ok(()) }
+    }
+
+    fn end_chunk(&mut self) -> Result<()> {
+        let batches = std::mem::take(&mut self.newest);
+        let sorted = gather(&batches, &counting_sort(&batches))?;
+        let chunk = compact_slice(&sorted, 0, sorted.num_rows());
+        self.newest_bytes = 0;
+        self.chunk_bytes += held_bytes(&chunk);
+        self.chunks.push(chunk);
         Ok(())
     }
 
     /// Returns the memory needed to hold and sort the rows that are not spilled.
     pub fn held_bytes(&self) -> usize {
-        self.bytes
+        self.chunk_bytes + self.newest_bytes
+    }
+
+    /// Frees memory. Ending the chunk may be enough, because a batch can be a slice of a much larger one.
+    pub async fn shrink(&mut self) -> Result<()> {
+        if self.newest.is_empty() { self.spill().await } else { self.end_chunk() }
     }
 
     fn has_spilled(&self) -> bool {
@@ -106,7 +129,7 @@ impl Backlog {
 
     /// Moves the rows from memory to disk.
     pub async fn spill(&mut self) -> Result<()> {
-        let rows: usize = self.batches.iter().map(RecordBatch::num_rows).sum();
+        let rows: usize = self.chunks.iter().chain(&self.newest).map(RecordBatch::num_rows).sum();
         if !self.has_spilled() {
             self.run_batch_rows = (rows / (2 * FAN_IN)).clamp(BATCH_ROWS_MIN, BATCH_ROWS_MAX);
         }
@@ -125,7 +148,7 @@ impl Backlog {
     /// Removes all rows and returns them in the order of their partitions.
     pub async fn take(&mut self) -> Result<SortedRows> {
         let (held_bytes, rest) = match self.has_spilled() {
-            false => (self.bytes, self.sort(BATCH_ROWS_MAX)),
+            false => (self.held_bytes(), self.sort(BATCH_ROWS_MAX)),
             true => {
                 self.spill().await?;
                 (0, self.merge(0)?)
@@ -139,14 +162,12 @@ impl Backlog {
     }
 
     fn sort(&mut self, batch_rows: usize) -> SendableRecordBatchStream {
-        self.bytes = 0;
-        let batches = std::mem::take(&mut self.batches);
+        (self.chunk_bytes, self.newest_bytes) = (0, 0);
+        let batches: Vec<_> = self.chunks.drain(..).chain(self.newest.drain(..)).collect();
         let order = counting_sort(&batches);
-        let sorted = (0..order.len()).step_by(batch_rows).map(move |start| {
-            let rows = order[start..].iter().take(batch_rows);
-            let rows: Vec<_> = rows.map(|(batch, row)| (*batch as usize, *row as usize)).collect();
-            Ok(interleave_record_batch(&batches.iter().collect::<Vec<_>>(), &rows)?)
-        });
+        let sorted = (0..order.len())
+            .step_by(batch_rows)
+            .map(move |start| gather(&batches, &order[start..order.len().min(start + batch_rows)]));
         Box::pin(RecordBatchStreamAdapter::new(Arc::clone(&self.schema), stream::iter(sorted)))
     }
 
@@ -201,6 +222,15 @@ impl SortedRows {
         self.batch = self.batch.slice(count, self.batch.num_rows() - count);
         Ok(Some(rows))
     }
+}
+
+fn held_bytes(batch: &RecordBatch) -> usize {
+    get_record_batch_memory_size(batch) + batch.num_rows() * size_of::<RowIndex>()
+}
+
+fn gather(batches: &[RecordBatch], rows: &[RowIndex]) -> Result<RecordBatch> {
+    let rows: Vec<_> = rows.iter().map(|(batch, row)| (*batch as usize, *row as usize)).collect();
+    Ok(interleave_record_batch(&batches.iter().collect::<Vec<_>>(), &rows)?)
 }
 
 fn partitions(batch: &RecordBatch) -> &[u32] {

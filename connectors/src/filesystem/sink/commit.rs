@@ -13,7 +13,7 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use futures::{StreamExt, TryStreamExt, stream};
+use futures::{StreamExt as _, stream::FuturesUnordered};
 use thalweg_graph::{
     JobId,
     table::{Committable, SinkDescriptor},
@@ -28,13 +28,15 @@ use super::{
 };
 use crate::{
     error::{Error, Result},
-    file_system::{FileSystem, Location, file_name, listing::is_hidden, parent, registry::FileSystems},
+    file_system::{
+        FileSystem, Location, RefusedMove, file_name, listing::is_hidden, parent, registry::FileSystems,
+    },
     filesystem::{options::FilesystemOptions, partition},
     writer::CommitOutcome,
 };
 
-/// The maximum number of concurrent renames.
-const RENAME_CONCURRENCY: usize = 16;
+/// The maximum number of partitions or files that are worked on at once.
+const CONCURRENCY: usize = 16;
 
 /// Commits the staged files at the end of a job, or resumes a commit that was interrupted.
 pub async fn commit(
@@ -90,10 +92,6 @@ pub async fn commit_checkpoint(
             files_by_partition.entry(file.partition.clone()).or_default().push(file);
         }
     }
-    let table_path = location.path.clone();
-    for partition in files_by_partition.keys() {
-        file_system.create_dirs(&folder_of(&table_path, partition)).await?;
-    }
     let mut outcome = CommitOutcome::default();
     let mut moves = Vec::new();
     for (partition, files) in &files_by_partition {
@@ -101,12 +99,12 @@ pub async fn commit_checkpoint(
             outcome.files += 1;
             outcome.rows += file.rows;
             outcome.bytes += file.bytes;
-            let folder = folder_of(&table_path, partition);
+            let folder = folder_of(&location.path, partition);
             let to = format!("{}/{}", folder.trim_end_matches('/'), file_name(&file.staged));
-            moves.push(async move { move_once(file_system, &file.staged, &to).await });
+            moves.push((file.staged.clone(), to));
         }
     }
-    stream::iter(moves).buffer_unordered(RENAME_CONCURRENCY).try_collect::<Vec<()>>().await?;
+    move_once(file_system, moves).await?;
     if let (Some(success_file), Some(staging)) = (&options.success_file, staging) {
         commit_partitions(&location, &staging, &options.partition_commit, success_file, &progress).await?;
     }
@@ -267,45 +265,47 @@ async fn apply_manifest(file_system: &dyn FileSystem, staging: &str, manifest: &
             move_into_place(file_system, manifest).await?;
         }
         Replace::Partitions => {
-            for (number, partition) in manifest.files_by_partition.keys().enumerate() {
-                replace_partition(file_system, staging, manifest, number, partition).await?;
-            }
+            let partitions = manifest.files_by_partition.keys().enumerate();
+            let steps = partitions
+                .map(|(number, name)| replace_partition(file_system, staging, manifest, number, name));
+            concurrently(steps.collect()).await?;
         }
     }
     let Some(success_file) = &manifest.success_file else { return Ok(()) };
-    for partition in manifest.files_by_partition.keys() {
-        write_success_file(file_system, &manifest.folder(partition), success_file).await?;
+    let folders: Vec<_> =
+        manifest.files_by_partition.keys().map(|partition| manifest.folder(partition)).collect();
+    concurrently(folders.iter().map(|folder| write_success_file(file_system, folder, success_file)).collect())
+        .await
+}
+
+/// After a failure, starts no more steps but lets the others end, so that none stops between two renames.
+async fn concurrently(steps: Vec<impl Future<Output = Result<()>>>) -> Result<()> {
+    let mut waiting = steps.into_iter();
+    let mut running: FuturesUnordered<_> = waiting.by_ref().take(CONCURRENCY).collect();
+    let mut outcome = Ok(());
+    while let Some(ended) = running.next().await {
+        outcome = outcome.and(ended);
+        running.extend(waiting.next().filter(|_| outcome.is_ok()));
     }
-    Ok(())
+    outcome
 }
 
 async fn move_into_place(file_system: &dyn FileSystem, manifest: &Manifest) -> Result<()> {
-    let folders: Vec<_> =
-        manifest.files_by_partition.keys().map(|partition| manifest.folder(partition)).collect();
-    let creations: Vec<_> = folders.iter().map(|folder| file_system.create_dirs(folder)).collect();
-    stream::iter(creations).buffer_unordered(RENAME_CONCURRENCY).try_collect::<Vec<()>>().await?;
-    let moves = manifest.files().map(|(partition, file)| async move {
-        move_once(file_system, &file.staged, &manifest.final_path(partition, file)).await
-    });
-    let moves: Vec<_> = moves.collect();
-    stream::iter(moves).buffer_unordered(RENAME_CONCURRENCY).try_collect::<Vec<()>>().await?;
-    Ok(())
+    let moves =
+        manifest.files().map(|(partition, file)| (file.staged.clone(), manifest.final_path(partition, file)));
+    move_once(file_system, moves.collect()).await
 }
 
-/// Renames a file or directory. Succeeds if an earlier call already did.
-async fn move_once(file_system: &dyn FileSystem, from: &str, to: &str) -> Result<()> {
-    match file_system.rename(from, to).await {
-        Ok(()) => Ok(()),
-        Err(error @ (Error::NotFound { .. } | Error::AlreadyExists { .. })) => {
-            let exists = (file_system.status(from).await?.is_some(), file_system.status(to).await?.is_some());
-            match exists {
-                (false, true) => Ok(()),
-                (false, false) => Err(missing_staged_file(file_system, from)),
-                _ => Err(error),
-            }
+/// Renames files, each from the first path to the second. Succeeds if an earlier call already did.
+async fn move_once(file_system: &dyn FileSystem, moves: Vec<(String, String)>) -> Result<()> {
+    let check = |RefusedMove { from, to, error }| async move {
+        match (file_system.status(&from).await?.is_some(), file_system.status(&to).await?.is_some()) {
+            (false, true) => Ok(()),
+            (false, false) => Err(missing_staged_file(file_system, &from)),
+            _ => Err(error),
         }
-        Err(error) => Err(error),
-    }
+    };
+    concurrently(file_system.rename_all(moves).await?.into_iter().map(check).collect()).await
 }
 
 /// Moves an entry that is about to be deleted. Succeeds if it is gone, and leaves a newer entry of the same
@@ -333,10 +333,11 @@ async fn replace_partition(
     {
         return Ok(());
     }
-    file_system.create_dirs(&new).await?;
-    for file in files {
-        move_once(file_system, &file.staged, &format!("{new}/{}", file_name(&file.staged))).await?;
+    if files.is_empty() {
+        file_system.create_dirs(&new).await?;
     }
+    let moves = files.iter().map(|file| (file.staged.clone(), format!("{new}/{}", file_name(&file.staged))));
+    move_once(file_system, moves.collect()).await?;
     let existed = file_system.status(&folder).await?.is_some();
     if existed && !files.is_empty() && file_system.exchange(&new, &folder).await? {
         return Ok(());

@@ -10,6 +10,7 @@ mod manifest;
 mod aliases;
 pub mod target;
 mod output;
+mod write_behind;
 mod part;
 mod merge;
 mod rolling;

@@ -102,16 +102,3 @@ impl Output {
         }
     }
 }
-
-impl ClosedOutput {
-    /// Writes the content to its file if it is still in memory.
-    pub async fn into_file(mut self, file_system: &dyn FileSystem) -> Result<Self> {
-        let Some(buffered) = self.buffered.take() else { return Ok(self) };
-        let mut writer = file_system.create(&self.path).await?;
-        for bytes in buffered {
-            writer.write(bytes).await?;
-        }
-        writer.close().await?;
-        Ok(self)
-    }
-}

@@ -23,6 +23,8 @@ pub struct Partition {
     pub since_ms: i64,
     /// Whether rows wait in the backlog. Later rows must then wait too, to stay in order.
     pub is_deferred: bool,
+    /// Its index among the groups of rows of the last batch that had any for it.
+    pub group: usize,
 }
 
 /// Numbers the partitions in the order of their first rows.
@@ -88,6 +90,7 @@ impl Partitioner {
                 folder: folder.clone(),
                 since_ms: now_ms(),
                 is_deferred: false,
+                group: 0,
             });
             self.partitions.len() as u32 - 1
         })

@@ -2,7 +2,10 @@
 //!
 //! A file's rows always come in the same order, so a restored reader can skip the rows it already emitted.
 
-use std::sync::Arc;
+use std::{
+    sync::Arc,
+    time::{Duration, Instant},
+};
 
 use arrow::{array::RecordBatch, datatypes::SchemaRef};
 use datafusion::{
@@ -12,17 +15,16 @@ use datafusion::{
 };
 use futures::{StreamExt as _, stream::BoxStream};
 use thalweg_plan::exec::ConnectorScan;
+use tokio::sync::Mutex;
 
-use super::closing::wait_until_readable;
+use super::{
+    closing::wait_until_readable,
+    tree::{Look, Tree},
+};
 use crate::{
     error::{Error, Result},
-    file_system::{Location, registry::FileSystems},
-    filesystem::{
-        files::{self, TableFile},
-        options::FilesystemOptions,
-        reader,
-        splits::FileSplit,
-    },
+    file_system::{FileStatus, Location, registry::FileSystems},
+    filesystem::{files::TableFile, options::FilesystemOptions, reader, splits::FileSplit},
     source::OpenReader,
 };
 
@@ -33,6 +35,7 @@ pub type Rows = BoxStream<'static, Result<RecordBatch>>;
 pub struct FileRows {
     options: FilesystemOptions,
     location: Location,
+    tree: Mutex<Tree>,
     file_systems: Arc<FileSystems>,
     scan: ConnectorScan,
     /// The schema of the emitted batches.
@@ -51,8 +54,10 @@ impl FileRows {
     ) -> Result<Self> {
         let options = FilesystemOptions::of(&request.scan.table)?;
         let config = SessionConfig::new().with_batch_size(request.batch_rows);
+        let location = file_systems.locate(&options.path)?;
         Ok(Self {
-            location: file_systems.locate(&options.path)?,
+            tree: Mutex::new(Tree::new(location.clone(), Instant::now())),
+            location,
             options,
             file_systems: Arc::clone(file_systems),
             scan: request.scan.clone(),
@@ -62,12 +67,17 @@ impl FileRows {
         })
     }
 
-    /// Lists the non-empty files. Returns `None` if the directory does not exist.
-    pub async fn list(&self) -> Result<Option<Vec<TableFile>>> {
-        match files::list(&self.location, &self.options, &self.scan.table).await {
-            Err(Error::NotFound { .. }) => Ok(None),
-            files => files.map(Some),
+    /// Looks for changes. A directory that does not exist counts as unchanged.
+    pub async fn look(&self) -> Result<Look> {
+        match self.tree.lock().await.look(Instant::now()).await {
+            Err(Error::NotFound { .. }) => Ok(Look::Unchanged { pause: Duration::ZERO }),
+            look => look,
         }
+    }
+
+    /// Adds a file's partition and metadata values.
+    pub fn describe(&self, status: FileStatus) -> Result<TableFile> {
+        TableFile::of(status, &self.options, &self.scan.table)
     }
 
     /// Waits until a listed file is fully readable, then opens it.

@@ -1,10 +1,11 @@
 //! Watched directories (`source.monitor-interval`): unbounded tables that read each new file once.
 //!
-//! Every subtask lists the directory at the same wall-clock instants, and reads the files assigned to it in
+//! Every subtask looks for changes at the same wall-clock instants, and reads the files assigned to it in
 //! order of modification time. Files are identified by path, so one that is overwritten after it was read
 //! is not read again.
 
 mod closing;
+mod tree;
 mod file_rows;
 mod reading;
 mod reader;

@@ -17,10 +17,11 @@ use tokio::time::{Instant, Sleep, sleep};
 use super::{
     file_rows::{FileRows, Rows},
     reading::{Reading, Verdict},
+    tree::Look,
 };
 use crate::{
     error::{Error, Result},
-    file_system::registry::FileSystems,
+    file_system::{FileStatus, registry::FileSystems},
     filesystem::{
         bucket::{Bucket, FileId, UnderWay, is_own},
         digest::Digester,
@@ -46,6 +47,8 @@ pub struct WatchedDirectoryReader {
     digester: Digester,
     share: Share,
     interval: Duration,
+    /// How long the next listing may wait, if that is more than `interval`.
+    pause: Duration,
     /// The read progress of this subtask's buckets, created on first use.
     buckets: BTreeMap<u8, Bucket>,
     /// The files still to read, in order.
@@ -62,7 +65,7 @@ pub struct WatchedDirectoryReader {
 /// The reader's current state. It owns the pending future, which makes `next` cancel safe.
 enum Step {
     Waiting(Pin<Box<Sleep>>),
-    Listing(BoxFuture<'static, Result<Option<Vec<TableFile>>>>),
+    Listing(BoxFuture<'static, Result<Look>>),
     Opening(TableFile, BoxFuture<'static, Result<Rows>>),
     Reading(TableFile, Reading, Rows),
 }
@@ -90,6 +93,7 @@ pub async fn open_reader(
         digester: Digester::new(&request.schema, &metadata::constant_columns(&request.scan.table))?,
         share: request.share,
         interval,
+        pause: Duration::ZERO,
         buckets,
         queue: VecDeque::new(),
         step: Step::Waiting(Box::pin(sleep(interval))),
@@ -99,30 +103,34 @@ pub async fn open_reader(
         failing_since: None,
     };
     // List at once, so that existing files hold back the watermark from the start in every subtask.
-    if let Some(listed) = reader.files.list().await? {
-        reader.apply_listing(listed);
-    }
+    let look = reader.files.look().await?;
+    reader.apply(look)?;
     reader.advance();
     Ok(Box::new(reader))
 }
 
 impl WatchedDirectoryReader {
-    /// Queues the new files of a listing and forgets the deleted ones.
-    fn apply_listing(&mut self, listed: Vec<TableFile>) {
-        let mut existing = HashSet::with_capacity(listed.len());
+    fn apply(&mut self, look: Look) -> Result<()> {
+        self.pause = Duration::ZERO;
+        match look {
+            Look::Changed { existing, new } => self.apply_change(&existing, new)?,
+            Look::Unchanged { pause } => self.pause = pause,
+        }
+        Ok(())
+    }
+
+    /// Queues this subtask's unread files among those `found`, and forgets the deleted ones.
+    fn apply_change(&mut self, existing: &HashSet<FileId>, found: Vec<FileStatus>) -> Result<()> {
         let mut new = Vec::new();
-        for file in listed {
-            let id = FileId::of(&file.status.path);
-            if is_own(id.bucket(), self.share) {
-                existing.insert(id);
-                let known = self.buckets.get(&id.bucket());
-                if !known.is_some_and(|bucket| bucket.is_done(id)) {
-                    new.push(file);
-                }
+        for status in found {
+            let id = FileId::of(&status.path);
+            let is_done = self.buckets.get(&id.bucket()).is_some_and(|bucket| bucket.is_done(id));
+            if is_own(id.bucket(), self.share) && !is_done {
+                new.push(self.files.describe(status)?);
             }
         }
         for bucket in self.buckets.values_mut() {
-            bucket.retain(&existing);
+            bucket.retain(existing);
             if let Some(file) = bucket.under_way().filter(|file| !existing.contains(&FileId::of(&file.path)))
             {
                 let UnderWay { path, rows, .. } = file;
@@ -137,6 +145,7 @@ impl WatchedDirectoryReader {
             (self.progress_of(file).is_none(), file.status.modified_ms, file.status.path.clone())
         });
         self.queue = new.into();
+        Ok(())
     }
 
     fn progress_of(&self, file: &TableFile) -> Option<&UnderWay> {
@@ -147,20 +156,18 @@ impl WatchedDirectoryReader {
     /// Starts opening the next queued file, or schedules the next listing.
     fn advance(&mut self) {
         let Some(file) = self.queue.pop_front() else {
-            self.step = Step::Waiting(Box::pin(sleep(until_next(self.interval))));
+            self.step = Step::Waiting(Box::pin(sleep(until_next(stretched(self.interval, self.pause)))));
             return;
         };
         let (files, opened) = (Arc::clone(&self.files), file.clone());
         self.step = Step::Opening(file, Box::pin(async move { files.open(opened).await }));
     }
 
-    fn listed(&mut self, listed: Result<Option<Vec<TableFile>>>) -> Result<()> {
-        match listed {
-            Ok(listed) => {
+    fn listed(&mut self, look: Result<Look>) -> Result<()> {
+        match look {
+            Ok(look) => {
                 self.failing_since = None;
-                if let Some(listed) = listed {
-                    self.apply_listing(listed);
-                }
+                self.apply(look)?;
             }
             Err(error) => {
                 let is_transient = matches!(error.kind(), FailureKind::Io | FailureKind::Unreachable);
@@ -224,6 +231,13 @@ impl WatchedDirectoryReader {
     }
 }
 
+/// Doubles `interval` as often as `pause` allows, so that subtasks with different pauses still meet.
+fn stretched(interval: Duration, pause: Duration) -> Duration {
+    let doubled =
+        |interval: &Duration| interval.checked_mul(2).filter(|next| next > interval && *next <= pause);
+    std::iter::successors(Some(interval), doubled).last().unwrap_or(interval)
+}
+
 /// Returns the time until the next multiple of `interval` on the wall clock. Subtasks list at the same
 /// instants, so that files which arrive together are read together.
 fn until_next(interval: Duration) -> Duration {
@@ -245,7 +259,7 @@ impl SourceReader for WatchedDirectoryReader {
                 Step::Waiting(sleep) => {
                     sleep.await;
                     let files = Arc::clone(&self.files);
-                    self.step = Step::Listing(Box::pin(async move { files.list().await }));
+                    self.step = Step::Listing(Box::pin(async move { files.look().await }));
                 }
                 Step::Listing(listing) => {
                     let listed = listing.await;

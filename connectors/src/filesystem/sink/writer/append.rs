@@ -1,6 +1,6 @@
 //! Sends a writer's rows to open files or to the backlog, and keeps both within the writer's memory.
 
-use std::{collections::BTreeMap, sync::Arc};
+use std::sync::Arc;
 
 use arrow::{
     array::{RecordBatch, UInt32Array},
@@ -25,7 +25,7 @@ use crate::{
 const OPEN_FILES_MAX: usize = 64;
 /// If memory allows only smaller row groups than this, partitions are better written one after another.
 const ROW_GROUP_BYTES_MIN: usize = 4 << 20;
-/// A smaller backlog is not worth a spill file.
+/// A smaller backlog is not worth a spill file, and fewer unwritten bytes are not worth waiting for.
 const SPILL_BYTES_MIN: usize = 256 << 10;
 
 /// The file to which a partition's rows are being written.
@@ -68,22 +68,27 @@ impl FilesystemWriter {
         let numbers = self.partition_numbers(batch)?;
         let batch = batch.project(&self.file_positions).map_err(|error| Error::Rows(error.into()))?;
         let (groups, mut deferred) = self.group(&numbers);
+        let buffer_bytes_max = if self.rolling.is_some() { BUFFER_BYTES_MAX } else { SMALL_FILE_BYTES };
         for (number, rows) in groups {
             let partition = &mut self.partitioner.partitions[number as usize];
+            let is_open = self.open.contains_key(&partition.folder);
             // Encoding a few rows of every batch is slow, and would take the place of a larger partition.
             let deserves_file =
                 self.open.len() < OPEN_FILES_MAX && rows.len() >= numbers.len() / OPEN_FILES_MAX;
-            if self.defers_all || !(deserves_file || self.open.contains_key(&partition.folder)) {
+            if self.defers_all || !(deserves_file || is_open) {
                 partition.is_deferred = true;
                 deferred.extend(rows);
                 continue;
             }
             let folder = partition.folder.clone();
-            let rows = if rows.len() == numbers.len() { batch.clone() } else { take(&batch, rows)? };
-            self.append(&folder, now_ms(), &rows).await?;
-            self.reserve_memory(0).await?;
+            self.append(&folder, now_ms(), &take(&batch, rows)?, buffer_bytes_max).await?;
+            if !is_open {
+                self.reserve_memory(0).await?;
+            }
         }
-        if !deferred.is_empty() {
+        if deferred.len() == numbers.len() {
+            self.backlog.push(numbers.into(), &batch)?;
+        } else if !deferred.is_empty() {
             let numbers = deferred.iter().map(|row| numbers[*row as usize]);
             self.backlog.push(UInt32Array::from_iter_values(numbers), &take(&batch, deferred)?)?;
         }
@@ -101,21 +106,37 @@ impl FilesystemWriter {
     }
 
     /// Returns the row indices of each partition that is not deferred, and those of all others.
-    fn group(&self, numbers: &[u32]) -> (BTreeMap<u32, Vec<u32>>, Vec<u32>) {
-        let (mut groups, mut deferred, mut start) = (BTreeMap::new(), Vec::new(), 0);
-        for run in numbers.chunk_by(u32::eq) {
-            let is_deferred = self.partitioner.partitions[run[0] as usize].is_deferred;
-            let rows = if is_deferred { &mut deferred } else { groups.entry(run[0]).or_default() };
-            rows.extend(start..start + run.len() as u32);
-            start += run.len() as u32;
+    fn group(&mut self, numbers: &[u32]) -> (Vec<(u32, Vec<u32>)>, Vec<u32>) {
+        let partitions = &mut self.partitioner.partitions;
+        let (mut groups, mut deferred) = (Vec::<(u32, Vec<u32>)>::new(), Vec::new());
+        for (row, &number) in (0..).zip(numbers) {
+            let partition = &mut partitions[number as usize];
+            if partition.is_deferred {
+                deferred.push(row);
+                continue;
+            }
+            match groups.get_mut(partition.group).filter(|(owner, _)| *owner == number) {
+                Some((_, rows)) => rows.push(row),
+                None => {
+                    partition.group = groups.len();
+                    groups.push((number, vec![row]));
+                }
+            }
         }
         (groups, deferred)
     }
 
-    /// Writes rows that arrived at `since_ms` to their partition's file, and stages that if it is full.
-    pub(super) async fn append(&mut self, folder: &str, since_ms: i64, rows: &RecordBatch) -> Result<()> {
+    /// Writes rows that arrived at `since_ms` to their partition's file, and stages that if it is full. A new
+    /// file stays in memory up to `buffer_bytes_max`.
+    pub(super) async fn append(
+        &mut self,
+        folder: &str,
+        since_ms: i64,
+        rows: &RecordBatch,
+        buffer_bytes_max: u64,
+    ) -> Result<()> {
         if !self.open.contains_key(folder) {
-            let file = self.create(since_ms)?;
+            let file = self.create(since_ms, buffer_bytes_max)?;
             self.open.insert(folder.to_owned(), file);
         }
         let file = self.open.get_mut(folder).expect("the file was opened above");
@@ -128,9 +149,11 @@ impl FilesystemWriter {
         Ok(())
     }
 
-    /// Returns the memory that the open files and the backlog use.
+    /// Returns the memory that the open files, the unwritten ones and the backlog use.
     pub(super) fn held_bytes(&self) -> usize {
-        self.open.values().map(OpenFile::held_bytes).sum::<usize>() + self.backlog.held_bytes()
+        self.open.values().map(OpenFile::held_bytes).sum::<usize>()
+            + self.unwritten.held_bytes()
+            + self.backlog.held_bytes()
     }
 
     /// Reserves what the writer holds, plus `other_bytes`. While the pool refuses, empties the largest
@@ -140,8 +163,10 @@ impl FilesystemWriter {
             let largest =
                 self.open.values_mut().filter(|file| !file.is_flushed).max_by_key(|file| file.held_bytes());
             let file_bytes = largest.as_ref().map_or(0, |file| file.held_bytes());
-            if self.backlog.held_bytes() >= file_bytes.max(SPILL_BYTES_MIN) {
-                self.backlog.spill().await?;
+            if self.unwritten.held_bytes() >= SPILL_BYTES_MIN {
+                self.unwritten.flush().await?;
+            } else if self.backlog.held_bytes() >= file_bytes.max(SPILL_BYTES_MIN) {
+                self.backlog.shrink().await?;
             } else if let Some(file) = largest {
                 self.defers_all |= file_bytes < ROW_GROUP_BYTES_MIN && self.partitioner.partitions.len() > 1;
                 file.flush().await?;
@@ -155,11 +180,10 @@ impl FilesystemWriter {
         Ok(())
     }
 
-    fn create(&mut self, since_ms: i64) -> Result<OpenFile> {
+    fn create(&mut self, since_ms: i64, buffer_bytes_max: u64) -> Result<OpenFile> {
         let path = self.next_path();
         let Layout { format, compression, options, schema } = self.layout();
         let encoder = Compressed::of(encoder(format, options, schema)?, compression)?;
-        let buffer_bytes_max = if self.rolling.is_some() { BUFFER_BYTES_MAX } else { SMALL_FILE_BYTES };
         let output = Output::new(Arc::clone(self.file_system()), path, buffer_bytes_max);
         Ok(OpenFile { encoder, output, rows: 0, since_ms, is_flushed: true })
     }
@@ -176,6 +200,10 @@ impl FilesystemWriter {
     }
 }
 
+/// Copies some of a batch's rows. If they are all, they must be in order.
 fn take(batch: &RecordBatch, rows: Vec<u32>) -> Result<RecordBatch> {
+    if rows.len() == batch.num_rows() {
+        return Ok(batch.clone());
+    }
     take_record_batch(batch, &UInt32Array::from(rows)).map_err(|error| Error::Rows(error.into()))
 }

@@ -35,13 +35,13 @@ use super::{
     backlog::Backlog,
     committable::{StagedFile, StagedFiles},
     merge::{Layout, Piece},
-    output::ClosedOutput,
     part::Slice,
     partition_commits::PartitionCommits,
     partitioner::Partitioner,
     rolling::{self, PendingParts},
     staging,
     target::Target,
+    write_behind::WriteBehind,
 };
 use crate::{
     error::{Error, Result},
@@ -52,10 +52,10 @@ use crate::{
     writer::{Prepared, SinkOutcome, SinkWriter, StreamSink},
 };
 
-/// Files up to this size are completed in memory, so that several can be written at once.
+/// A file whose rows are still arriving is created at this size, unless the job takes checkpoints.
 const SMALL_FILE_BYTES: u64 = 256 << 10;
-/// A streaming job buffers this many bytes before it creates a file, because the next barrier may turn them
-/// into a part instead.
+/// Other files stay in memory up to this size. The next barrier may turn them into a part, or they are about
+/// to end, and can then be written while the next ones are encoded.
 const BUFFER_BYTES_MAX: u64 = 8 << 20;
 
 /// Writes one plan partition of one attempt into staged files.
@@ -74,7 +74,7 @@ pub struct FilesystemWriter {
     defers_all: bool,
     finished: Vec<StagedFile>,
     /// The outputs of `finished` that may still be in memory.
-    unwritten: Vec<ClosedOutput>,
+    unwritten: WriteBehind,
     /// The uncommitted parts. Set only in streaming jobs with checkpoints.
     rolling: Option<PendingParts>,
     /// Set only in streaming jobs that write success files into partitions.
@@ -124,6 +124,7 @@ impl FilesystemWriter {
         Ok(Self {
             partitioner: Partitioner::new(&target, partition_positions)?,
             backlog: Backlog::new(Arc::clone(&runtime), &file_schema),
+            unwritten: WriteBehind::new(Arc::clone(&target.location.file_system)),
             defers_all: false,
             file_schema: Arc::new(file_schema),
             file_positions,
@@ -133,7 +134,6 @@ impl FilesystemWriter {
             partition,
             open: HashMap::new(),
             finished: Vec::new(),
-            unwritten: Vec::new(),
             rolling: None,
             commits: None,
             handed_out: false,
@@ -304,6 +304,7 @@ impl SinkWriter for FilesystemWriter {
 
     /// Keeps the files that were handed out in a committable, because their checkpoint may have completed.
     async fn abort(mut self: Box<Self>) {
+        self.unwritten.abort().await;
         let mut paths: Vec<String> =
             std::mem::take(&mut self.open).into_values().map(|file| file.output.path().to_owned()).collect();
         paths.extend(self.finished.iter().map(|file| file.staged.clone()));

@@ -2,9 +2,9 @@
 
 use std::{collections::BTreeSet, sync::Arc};
 
-use futures::{TryStreamExt as _, future::join_all};
+use futures::TryStreamExt as _;
 
-use super::{BUFFER_BYTES_MAX, FilesystemWriter, SMALL_FILE_BYTES};
+use super::{BUFFER_BYTES_MAX, FilesystemWriter};
 use crate::{
     error::Result,
     file_system::Location,
@@ -18,9 +18,6 @@ use crate::{
         staging,
     },
 };
-
-/// The number of small files that are written at once, because each mostly waits for the file system.
-const WRITE_CONCURRENCY: usize = 16;
 
 /// Selects the partitions whose rows a barrier turns into staged files.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -45,7 +42,7 @@ impl FilesystemWriter {
         let mut backlog = self.take_backlog().await?;
         for (number, partition) in (0..).zip(self.partitioner.take()) {
             while let Some(rows) = backlog.next_of(number).await? {
-                self.append(&partition.folder, partition.since_ms, &rows).await?;
+                self.append(&partition.folder, partition.since_ms, &rows, BUFFER_BYTES_MAX).await?;
                 self.reserve_memory(backlog.held_bytes).await?;
             }
             quiet.remove(&partition.folder);
@@ -57,7 +54,7 @@ impl FilesystemWriter {
         if let Some(file) = file {
             file.close().await?;
         }
-        self.write_staged().await?;
+        self.unwritten.flush().await?;
         self.defers_all = false;
         self.memory.free();
         Ok(complete)
@@ -120,18 +117,7 @@ impl FilesystemWriter {
         let ClosedFile { partition, written, rows, .. } = closed;
         let bytes = written.bytes;
         self.finished.push(StagedFile { staged: written.path.clone(), partition, rows, bytes });
-        self.unwritten.push(written);
-        if bytes > SMALL_FILE_BYTES || self.unwritten.len() >= WRITE_CONCURRENCY {
-            self.write_staged().await?;
-        }
-        Ok(())
-    }
-
-    /// Waits for all files even if one fails, so that none appears after the writer has cleaned up.
-    async fn write_staged(&mut self) -> Result<()> {
-        let file_system = self.target.location.file_system.as_ref();
-        let writes = join_all(self.unwritten.drain(..).map(|output| output.into_file(file_system)));
-        writes.await.into_iter().try_for_each(|written| written.map(drop))
+        self.unwritten.push(written).await
     }
 
     /// Merges pieces into a new output. A single piece is copied without re-encoding.
