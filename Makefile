@@ -174,7 +174,7 @@ bench: bins peers ## Prints every benchmark, and at the end the goals; JSON goes
 
 PEERS := $(THALWEG_CACHE)/duckdb
 PEERS_PYTHON := "$(PEERS)/bin/python" -B
-GOALS := etl tpch-memory kafka
+GOALS := etl tpch-memory kafka tables state
 
 .PHONY: bench-goals
 bench-goals: bins peers ## Runs the benchmarks that have a goal, and prints the goals beside the other engines.
@@ -193,6 +193,15 @@ bench-tpch-memory: bins peers ## Runs TPC-H at scale factor 10 in 512 MB, beside
 .PHONY: bench-kafka
 bench-kafka: bins peers ## Writes JSON to a real Kafka, beside Flink (ARGS=--help).
 	$(PEERS_PYTHON) integration/bench/kafka.py "$(THALWEG)" $(ARGS)
+
+.PHONY: bench-tables
+bench-tables: bins peers ## Reads one of 30,000 partitions on a real HDFS, and watches 10,000 files (ARGS=--help).
+	integration/services/require.sh java mvn curl ss
+	$(PEERS_PYTHON) integration/bench/tables.py "$(THALWEG)" $(ARGS)
+
+.PHONY: bench-state
+bench-state: bins peers ## Counts 60 million keys in a stream with 1 GB and default settings (ARGS=--help).
+	$(PEERS_PYTHON) integration/bench/state.py "$(THALWEG)" $(ARGS)
 
 .PHONY: bench-nexmark
 bench-nexmark: bins ## Prints Nexmark's queries (ARGS="--queries q0,q5 --events 3000000 -D execution.checkpointing.interval=1s").
