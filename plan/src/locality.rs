@@ -27,6 +27,11 @@ pub struct BlockHosts {
 #[derive(Debug)]
 pub struct CutAtBlocks;
 
+/// A session extension of all batch jobs. Their scans need not keep the order of the rows in a file, and save
+/// no positions, so they may cut files that a stream reads whole.
+#[derive(Debug)]
+pub struct BatchJob;
+
 /// Divides `start..end` into ranges of at most `bytes_max` that do not span blocks with different hosts.
 pub fn cut(start: u64, end: u64, bytes_max: u64, blocks: &[BlockHosts]) -> Vec<(u64, u64)> {
     let differ =

@@ -3,11 +3,14 @@
 //! A split is a byte range if the format is splittable, and a whole file otherwise.
 
 use arrow::datatypes::SchemaRef;
-use datafusion::common::{ColumnStatistics, Statistics, stats::Precision};
+use datafusion::{
+    catalog::Session,
+    common::{ColumnStatistics, Statistics, stats::Precision},
+};
 use futures::{StreamExt, stream};
 use serde::{Deserialize, Serialize};
 use thalweg_graph::{source::Split, table::TableDescriptor};
-use thalweg_plan::locality;
+use thalweg_plan::locality::{self, BatchJob, CutAtBlocks};
 
 use super::{files::TableFile, options::FilesystemOptions};
 use crate::{
@@ -19,6 +22,10 @@ use crate::{
 
 /// The maximum split size for splittable files.
 const SPLIT_BYTES_MAX: u64 = 64 << 20;
+/// The limits of the split size for CSV records that may span lines. They are high, because in a file without
+/// quotes each split has to look far back.
+const MULTI_LINE_BYTES_MIN: u64 = 8 << 20;
+const MULTI_LINE_BYTES_MAX: u64 = 512 << 20;
 /// The maximum number of concurrent block location requests.
 const LOCATION_CONCURRENCY: usize = 8;
 /// A scan of more files than this skips locality, which costs one request per file.
@@ -54,6 +61,26 @@ impl FileSplit {
     }
 }
 
+/// Where a scan may cut files.
+#[derive(Debug, Clone, Copy, Default)]
+pub(super) struct Cuts {
+    /// Whether no range may span blocks that have different hosts.
+    at_blocks: bool,
+    /// Whether to cut CSV files whose records may span lines. A stream reads them whole: its results depend on
+    /// the order of the rows, and its saved positions on the ranges.
+    multi_line: bool,
+}
+
+impl Cuts {
+    /// A scan with a `limit` is short, and people expect a file's first rows of it.
+    pub(super) fn of(session: &dyn Session, limit: Option<usize>) -> Self {
+        Self {
+            at_blocks: session.config().get_extension::<CutAtBlocks>().is_some(),
+            multi_line: session.config().get_extension::<BatchJob>().is_some() && limit.is_none(),
+        }
+    }
+}
+
 /// Creates the splits and assigns them to at most `partitions` plan partitions, by size and by host.
 pub async fn deal(
     location: &Location,
@@ -62,30 +89,32 @@ pub async fn deal(
     files: Vec<TableFile>,
     partitions: usize,
 ) -> Result<Vec<Vec<Split>>> {
-    assign(location, options, table, files, partitions, false).await
+    assign(location, options, table, files, partitions, Cuts::default()).await
 }
 
-/// Like [`deal`]. With `cuts_at_blocks`, no range spans blocks that have different hosts.
+/// Like [`deal`], with further cuts.
 pub(super) async fn assign(
     location: &Location,
     options: &FilesystemOptions,
     table: &TableDescriptor,
     files: Vec<TableFile>,
     partitions: usize,
-    cuts_at_blocks: bool,
+    cuts: Cuts,
 ) -> Result<Vec<Vec<Split>>> {
     let total: u64 = files.iter().map(|file| file.status.bytes).sum();
-    let bytes_max = (total / partitions.max(1) as u64 + 1).clamp(1 << 20, SPLIT_BYTES_MAX);
+    let share = total / partitions.max(1) as u64 + 1;
+    let bytes_max =
+        split_bytes(options, TableOptions(&table.options), share, cuts.multi_line && partitions > 1);
     let locate = files.len() <= LOCATED_FILES_MAX;
     let split_file = |file: TableFile| async move {
         let blocks = match locate {
             true => location.file_system.block_hosts(&file.status.path).await.unwrap_or_default(),
             false => Vec::new(),
         };
-        let cut_at = if cuts_at_blocks { blocks.as_slice() } else { &[] };
-        let ranges = match is_splittable(options, &file.status.path, TableOptions(&table.options)) {
-            true => locality::cut(0, file.status.bytes, bytes_max, cut_at),
-            false => vec![(0, file.status.bytes)],
+        let cut_at = if cuts.at_blocks { blocks.as_slice() } else { &[] };
+        let ranges = match bytes_max.filter(|_| can_seek(options.format, &file.status.path)) {
+            Some(bytes_max) => locality::cut(0, file.status.bytes, bytes_max, cut_at),
+            None => vec![(0, file.status.bytes)],
         };
         let split = |(start, end): (u64, u64)| {
             let url = location.file_system.url(&file.status.path);
@@ -107,15 +136,28 @@ pub(super) async fn assign(
     Ok(locality::group(splits, count))
 }
 
-fn is_splittable(table: &FilesystemOptions, path: &str, options: TableOptions<'_>) -> bool {
+/// Returns the maximum split size if each partition is to read `share` bytes, or `None` to keep files whole.
+fn split_bytes(
+    table: &FilesystemOptions,
+    options: TableOptions<'_>,
+    share: u64,
+    multi_line: bool,
+) -> Option<u64> {
     match table.format {
         // Dead letters count lines from the start of the file, and must not depend on the parallelism.
-        _ if table.dead_letter_path.is_some() => false,
-        FileFormat::Orc => true,
-        FileFormat::Json => Compression::of(path) == Compression::None,
-        FileFormat::Csv => Compression::of(path) == Compression::None && !csv::rows_may_span_lines(options),
-        FileFormat::Parquet | FileFormat::Avro => false,
+        _ if table.dead_letter_path.is_some() => None,
+        FileFormat::Csv if csv::rows_may_span_lines(options) => {
+            let equal_parts = share.div_ceil(share.div_ceil(MULTI_LINE_BYTES_MAX));
+            (multi_line && csv::has_clear_syntax(options)).then_some(equal_parts.max(MULTI_LINE_BYTES_MIN))
+        }
+        FileFormat::Csv | FileFormat::Json | FileFormat::Orc => Some(share.clamp(1 << 20, SPLIT_BYTES_MAX)),
+        FileFormat::Parquet | FileFormat::Avro => None,
     }
+}
+
+/// An ORC file compresses its stripes itself, whatever its name.
+fn can_seek(format: FileFormat, path: &str) -> bool {
+    format == FileFormat::Orc || Compression::of(path) == Compression::None
 }
 
 /// Estimates the row count and data size from the file sizes and column widths.

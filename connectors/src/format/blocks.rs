@@ -7,9 +7,10 @@ use futures::{StreamExt, TryStreamExt, stream, stream::BoxStream};
 use object_store::{ObjectMeta, ObjectStore, ObjectStoreExt, path::Path};
 
 use super::{
+    ahead::ahead,
     compression::Compression,
     decompress,
-    records::{Framing, Quoting},
+    records::{Framing, Scanner, line_ends},
 };
 use crate::error::{Error, Result};
 
@@ -22,6 +23,10 @@ pub const HEAD_BYTES: u64 = 64 << 10;
 const BLOCK_BYTES_MIN: usize = 128 << 10;
 /// A longer record is an error: it suggests an unclosed quote or another format.
 const RECORD_BYTES_MAX: usize = 64 << 20;
+/// Every record of this length is refused, wherever the chunks of an uncompressed file happen to end.
+pub const REFUSED_RECORD_BYTES: u64 = RECORD_BYTES_MAX as u64 + 2 * CHUNK_BYTES;
+/// A smaller compressed file is not worth other threads.
+const OVERLAPPED_BYTES_MIN: u64 = 4 << 20;
 pub const BYTE_ORDER_MARK: &[u8] = &[0xef, 0xbb, 0xbf];
 
 /// A byte range of a text file. It covers the records that start within it, wherever they end.
@@ -54,6 +59,28 @@ impl TextRange {
     /// reader can tell whether a record starts exactly at the range's start.
     pub fn bytes(&self) -> Result<BoxStream<'static, Result<Bytes>>> {
         self.plain_chunks(CHUNK_BYTES)
+    }
+
+    /// Returns whether this is a large compressed file. It cannot be cut, so the stages of reading it overlap.
+    pub(super) fn overlaps_stages(&self) -> bool {
+        Compression::of(&self.url) != Compression::None && self.range.end >= OVERLAPPED_BYTES_MIN
+    }
+
+    /// Fetches any part of the file as it is stored.
+    pub(super) async fn fetch(&self, part: Range<u64>) -> Result<Bytes> {
+        let bytes = self.store.get_range(&self.location, part).await;
+        bytes.map_err(|error| vanished(Error::from_store("read", &self.url, error)))
+    }
+
+    /// Counts the lines of an uncompressed file that end before a record's `offset`.
+    pub(super) async fn lines_before(&self, offset: u64) -> Result<u64> {
+        let mut chunks = Self { range: 0..offset, file_bytes: offset, ..self.clone() }.chunks(CHUNK_BYTES);
+        let (mut lines, mut follows_return) = (0, false);
+        while let Some(chunk) = chunks.try_next().await? {
+            lines += line_ends(&chunk) - u64::from(follows_return && chunk.starts_with(b"\n"));
+            follows_return = chunk.ends_with(b"\r");
+        }
+        Ok(lines)
     }
 
     fn plain_chunks(&self, chunk_bytes: u64) -> Result<BoxStream<'static, Result<Bytes>>> {
@@ -113,6 +140,7 @@ impl Blocks {
             true => decompress::verified(Compression::of(&file.url), &file.url, fetch).await?,
             false => file.plain_chunks(chunk_bytes)?,
         };
+        let chunks = if range.overlaps_stages() { ahead(chunks) } else { chunks };
         let mut blocks = Self { defers_damage: care.verifies || care.tolerates, ..Self::new(&file, chunks) };
         blocks.fill(HEAD_BYTES as usize).await?;
         if let [0xff, 0xfe, ..] | [0xfe, 0xff, ..] = blocks.buffer[..] {
@@ -124,11 +152,19 @@ impl Blocks {
         Ok(blocks)
     }
 
-    /// Opens a range in the middle of a file, at the first line that starts in it.
-    pub async fn at_next_line(range: &TextRange) -> Result<Self> {
+    /// Opens a range in the middle of a file, at the first record that starts in it. `scanner` must stand
+    /// before the byte that precedes the range.
+    pub async fn at_next_record(range: &TextRange, mut scanner: Scanner) -> Result<Self> {
         let mut blocks = Self::new(range, range.bytes()?);
-        // In the middle of a line, an opening quote cannot be told from a closing one.
-        blocks.next_record(Framing::Lines(Quoting::default())).await?;
+        while blocks.offset < range.range.end {
+            blocks.fill(1).await?;
+            let end = scanner.first_end(&blocks.buffer);
+            let has_ended = blocks.buffer.is_empty();
+            blocks.take(end.unwrap_or(blocks.buffer.len()));
+            if has_ended || end.is_some() && blocks.offset >= range.range.start {
+                break;
+            }
+        }
         Ok(blocks)
     }
 
@@ -149,8 +185,14 @@ impl Blocks {
     }
 
     /// Returns some of the next records that start before the offset `end`, or `None` if there are none.
-    pub async fn next_block(&mut self, framing: Framing, end: u64) -> Result<Option<Bytes>> {
-        let left = usize::try_from(end.saturating_sub(self.offset)).unwrap_or(usize::MAX);
+    /// Only a single record may be longer than `bytes_max`.
+    pub async fn next_block(
+        &mut self,
+        framing: Framing,
+        end: u64,
+        bytes_max: usize,
+    ) -> Result<Option<Bytes>> {
+        let left = usize::try_from(end.saturating_sub(self.offset)).unwrap_or(usize::MAX).min(bytes_max);
         if left == 0 {
             return Ok(None);
         }

@@ -12,6 +12,8 @@ use crate::error::{Cause, Error, Result};
 
 /// The output space of each call to a decoder. It bounds memory however well a file is compressed.
 const OUTPUT_BYTES: usize = 256 << 10;
+/// The text of a verified file is kept up to this size, which saves decompressing it again.
+const KEPT_BYTES_MAX: usize = 16 << 20;
 /// The largest window that the gzip format allows.
 const GZIP_WINDOW_BITS: u8 = 15;
 /// The reason given for a file that ends within a stream.
@@ -26,18 +28,20 @@ pub fn plain(compression: Compression, url: &str, chunks: Chunks) -> Result<Chun
     Ok(stream::try_unfold(Streams::new(start, url, chunks), next).boxed())
 }
 
-/// Like [`plain`], but gives nothing of a corrupt stream. `fetch` is called twice.
+/// Like [`plain`], but gives nothing of a corrupt stream. `fetch` may be called twice.
 ///
 /// A decoder turns corrupt bytes into wrong text, and notices only at the checksum. So the file is
-/// decompressed once in advance. What precedes the end of a truncated file is right, and is given.
+/// decompressed in advance, and again unless it is small and sound. What precedes the end of a truncated file is right, and is given.
 pub(super) async fn verified(
     compression: Compression,
     url: &str,
     fetch: impl Fn() -> Chunks,
 ) -> Result<Chunks> {
     let Some(start) = starter(compression) else { return Ok(fetch()) };
-    let Some((sound_bytes, error)) = Streams::new(start, url, fetch()).find_corruption().await? else {
-        return plain(compression, url, fetch());
+    let (sound_bytes, error) = match Streams::new(start, url, fetch()).verify().await? {
+        Verdict::Kept(outputs) => return Ok(stream::iter(outputs).map(Ok).boxed()),
+        Verdict::NotCorrupt => return plain(compression, url, fetch()),
+        Verdict::Corrupt { sound_bytes, error } => (sound_bytes, error),
     };
     let sound = stream::try_unfold(
         (plain(compression, url, fetch())?, sound_bytes),
@@ -82,6 +86,15 @@ trait Decode: Send {
 }
 
 type Start = fn() -> Result<Box<dyn Decode>, Cause>;
+
+enum Verdict {
+    /// The whole text of a small, sound file.
+    Kept(Vec<Bytes>),
+    /// The file is large or truncated.
+    NotCorrupt,
+    /// `sound_bytes` is the decompressed size of the streams before the corrupt one.
+    Corrupt { sound_bytes: u64, error: Error },
+}
 
 struct Streams {
     url: String,
@@ -134,16 +147,24 @@ impl Streams {
         Ok(plain.into())
     }
 
-    /// Reads the whole file. If a stream is corrupt, returns the decompressed size of those before it, and
-    /// the error.
-    async fn find_corruption(mut self) -> Result<Option<(u64, Error)>> {
-        let (mut bytes, mut sound_bytes) = (0, 0);
+    /// Reads the whole file.
+    async fn verify(mut self) -> Result<Verdict> {
+        let (mut bytes, mut sound_bytes, mut kept, mut kept_bytes) = (0, 0, Some(Vec::new()), 0);
         loop {
             match self.next().await {
-                Ok(Some(plain)) => bytes += plain.len() as u64,
-                Ok(None) => return Ok(None),
-                Err(Error::DamagedFile { reason, .. }) if reason == TRUNCATED => return Ok(None),
-                Err(error @ Error::DamagedFile { .. }) => return Ok(Some((sound_bytes, error))),
+                Ok(Some(plain)) => {
+                    bytes += plain.len() as u64;
+                    kept_bytes += plain.len().max(OUTPUT_BYTES);
+                    match &mut kept {
+                        Some(kept) if kept_bytes <= KEPT_BYTES_MAX => kept.push(plain),
+                        _ => kept = None,
+                    }
+                }
+                Ok(None) => return Ok(kept.map_or(Verdict::NotCorrupt, Verdict::Kept)),
+                Err(Error::DamagedFile { reason, .. }) if reason == TRUNCATED => {
+                    return Ok(Verdict::NotCorrupt);
+                }
+                Err(error @ Error::DamagedFile { .. }) => return Ok(Verdict::Corrupt { sound_bytes, error }),
                 Err(error) => return Err(error),
             }
             if self.open.is_none() {
@@ -202,5 +223,29 @@ impl Decode for hadoop_snappy::Decoder {
     /// A block begins with its length, whose first byte is zero.
     fn may_be_padded(&self) -> bool {
         false
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use std::cell::Cell;
+
+    use futures::executor::block_on;
+
+    use super::*;
+
+    #[test]
+    fn only_a_large_file_is_decompressed_twice() {
+        for (bytes, expected) in [(1 << 20, 1), (KEPT_BYTES_MAX + 1, 2)] {
+            let (text, fetches) = (vec![b'a'; bytes], Cell::new(0));
+            let file = Bytes::from(zstd::encode_all(&text[..], 1).unwrap());
+            let fetch = || {
+                fetches.set(fetches.get() + 1);
+                stream::iter([Ok(file.clone())]).boxed()
+            };
+            let chunks = block_on(verified(Compression::Zstd, "f", fetch)).unwrap();
+            assert!(block_on(chunks.try_collect::<Vec<_>>()).unwrap().concat() == text);
+            assert_eq!(fetches.get(), expected);
+        }
     }
 }

@@ -80,6 +80,10 @@ impl DecodeRecords for LegacyRows {
         self.decoder.quoting()
     }
 
+    fn may_span_lines(&self) -> bool {
+        self.decoder.may_span_lines()
+    }
+
     fn header_records(&self) -> usize {
         self.decoder.header_records()
     }

@@ -1,6 +1,10 @@
 //! Finds record boundaries in text files. A record ends at a line end (LF, CRLF or CR) outside quotes.
 
-use memchr::{memchr, memchr_iter, memrchr_iter, memrchr2};
+use std::ops::Range;
+
+use memchr::{memchr, memchr_iter, memchr2_iter, memrchr_iter, memrchr2};
+
+use super::lanes::{self, Window};
 
 /// The syntax that decides whether a newline ends a record. With the default, every newline does.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
@@ -12,6 +16,14 @@ pub struct Quoting {
     pub delimiter: u8,
     /// Starts a comment line, in which quotes have no meaning.
     pub comment: Option<u8>,
+}
+
+impl Quoting {
+    /// Returns whether no byte has two meanings, as when the delimiter is also the quote.
+    pub(crate) fn is_unambiguous(self) -> bool {
+        let special = [self.quote, self.escape, self.comment, Some(self.delimiter), Some(b'\n'), Some(b'\r')];
+        (0..special.len()).all(|at| special[at].is_none() || !special[..at].contains(&special[at]))
+    }
 }
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -30,7 +42,7 @@ enum State {
 }
 
 /// A state machine that finds record boundaries across chunks of input.
-#[derive(Debug, Clone)]
+#[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Scanner {
     quoting: Quoting,
     state: State,
@@ -40,6 +52,60 @@ impl Scanner {
     /// Creates a scanner positioned at the start of a record.
     pub fn new(quoting: Quoting) -> Self {
         Self { quoting, state: State::RecordStart }
+    }
+
+    /// Creates a scanner in each state that it may be in at an unknown place of a file.
+    pub(super) fn in_every_state(quoting: Quoting) -> Vec<Self> {
+        use State::*;
+        let mut states = vec![RecordStart, FieldStart, Plain, EscapedInPlain, Comment, Return];
+        if quoting.quote.is_some() {
+            states.extend([Quoted, QuoteInQuoted, EscapedInQuoted]);
+        }
+        states.into_iter().map(|state| Self { quoting, state }).collect()
+    }
+
+    /// Scans the next chunk from one quote or escape to the next. Returns the offset just past the last record
+    /// that ends in it.
+    pub(super) fn last_end(&mut self, bytes: &[u8]) -> Option<usize> {
+        let (mut from, mut last) = (0, None);
+        let Quoting { quote, escape, .. } = self.quoting;
+        let stops = quote.or(escape).map(|one| memchr2_iter(one, escape.unwrap_or(one), bytes));
+        // A final CR leaves open where its record ends, so it must not hide the line end before it.
+        let final_byte = bytes.len().checked_sub(1)?;
+        for stop in stops.into_iter().flatten().filter(|stop| *stop < final_byte).chain([final_byte]) {
+            self.pass(bytes, from..stop, &mut last);
+            self.step(bytes, stop, &mut last);
+            from = stop + 1;
+        }
+        last
+    }
+
+    /// Consumes a run without quotes and escapes. Only its first and last bytes matter, and its last line end
+    /// with the byte after that.
+    fn pass(&mut self, bytes: &[u8], mut run: Range<usize>, last: &mut Option<usize>) {
+        let Some(first) = run.next() else { return };
+        self.step(bytes, first, last);
+        if self.state == State::Quoted {
+            return;
+        }
+        if let Some(line_end) = memrchr2(b'\n', b'\r', &bytes[run.clone()]) {
+            self.step(bytes, run.start + line_end, last);
+            run.start += line_end + 1;
+        }
+        for at in [run.next(), run.next_back()].into_iter().flatten() {
+            self.step(bytes, at, last);
+        }
+    }
+
+    /// Consumes the byte at `at`, and notes in `last` where a record ends.
+    fn step(&mut self, bytes: &[u8], at: usize, last: &mut Option<usize>) {
+        if self.state == State::Return && bytes[at] != b'\n' {
+            (self.state, *last) = (State::RecordStart, Some(at));
+        }
+        self.state = self.after(bytes[at]);
+        if self.state == State::RecordStart {
+            *last = Some(at + 1);
+        }
     }
 
     /// Scans the next chunk and yields the offset just past each record that ends in it.
@@ -115,11 +181,12 @@ impl Framing {
 
     /// Returns the offset just past the last complete record.
     pub(super) fn last_end(self, bytes: &[u8]) -> Option<usize> {
-        let quick = match self {
-            Framing::Lines(quoting) => last_line_end(quoting, bytes),
-            Framing::Objects | Framing::Array => None,
-        };
-        quick.or_else(|| self.ends(bytes).last())
+        match self {
+            Framing::Lines(quoting) => {
+                last_line_end(quoting, bytes).or_else(|| Scanner::new(quoting).last_end(bytes))
+            }
+            Framing::Objects | Framing::Array => self.ends(bytes).last(),
+        }
     }
 }
 
@@ -137,24 +204,44 @@ fn last_line_end(quoting: Quoting, bytes: &[u8]) -> Option<usize> {
     let special = [quote, quoting.escape.unwrap_or(quote), quoting.delimiter, b'\n', b'\r'];
     let closes = |&at: &usize| at > 0 && !special.contains(&bytes[at - 1]) && bytes[at + 1] != quote;
     let start = memrchr_iter(quote, &bytes[..line_end]).find(closes)? + 1;
-    Some(start + Framing::Lines(quoting).ends(&bytes[start..]).last()?)
+    Some(start + Scanner::new(quoting).last_end(&bytes[start..])?)
 }
 
 fn object_end(bytes: &[u8]) -> Option<usize> {
-    let (mut depth, mut in_string) = (0_usize, false);
-    let mut bytes = bytes.iter().enumerate();
-    while let Some((position, byte)) = bytes.next() {
-        match byte {
-            b'"' => in_string = !in_string,
-            b'\\' => _ = bytes.next(),
-            _ if in_string => {}
-            b'{' => depth += 1,
-            b'}' if depth <= 1 => return Some(position + 1),
-            b'}' => depth -= 1,
-            _ => {}
+    let (mut depth, mut in_string, mut is_escaped) = (0_usize, false, false);
+    for at in (0..bytes.len()).step_by(Window::BYTES) {
+        let window = Window::of(&bytes[at..]);
+        let mut escaped = u64::from(std::mem::take(&mut is_escaped));
+        for place in lanes::places(window.equal(b'\\')) {
+            if escaped >> place & 1 == 0 {
+                escaped |= 2 << place;
+                is_escaped = place == Window::BYTES - 1;
+            }
+        }
+        let strings = lanes::quoted(window.equal(b'"') & !escaped, in_string);
+        in_string = strings >> 63 == 1;
+        for place in lanes::places((window.equal(b'{') | window.equal(b'}')) & !strings & !escaped) {
+            match bytes[at + place] {
+                b'{' => depth += 1,
+                _ if depth <= 1 => return Some(at + place + 1),
+                _ => depth -= 1,
+            }
         }
     }
     None
+}
+
+/// Copies Kafka records into one text, with a line end behind each, and returns where they are in it.
+pub(super) fn joined<'a>(records: impl Iterator<Item = &'a [u8]> + Clone) -> (Vec<u8>, Vec<Range<usize>>) {
+    let mut text = Vec::with_capacity(records.clone().map(|record| record.len() + 1).sum());
+    let ranges = records.map(|record| {
+        let start = text.len();
+        text.extend_from_slice(record);
+        text.push(b'\n');
+        start..start + record.len()
+    });
+    let ranges = ranges.collect();
+    (text, ranges)
 }
 
 /// Counts the line ends in `bytes`.
@@ -208,6 +295,26 @@ mod tests {
     }
 
     proptest::proptest! {
+        #![proptest_config(proptest::test_runner::Config::with_cases(2000))]
+
+        #[test]
+        fn skipping_agrees_with_a_full_scan(text in r#"(aa|[a",#\\\r\n]){0,16}"#) {
+            for (quote, escape) in [(CSV.quote, None), (CSV.quote, Some(b'\\')), (None, Some(b'\\')), (None, None)] {
+                for mut skipping in Scanner::in_every_state(Quoting { quote, escape, ..CSV }) {
+                    let mut full = skipping.clone();
+                    assert_eq!(skipping.last_end(text.as_bytes()), full.ends(text.as_bytes()).last());
+                    assert_eq!(skipping, full);
+                }
+            }
+        }
+
+        #[test]
+        fn an_object_ends_where_serde_says(key in r#"[a{}"\\]{0,70}"#, value in r#"[a{}"\\]{0,70}"#) {
+            let object = serde_json::json!({ key: { "k": value } }).to_string();
+            assert_eq!(object_end(format!("{object},{object}").as_bytes()), Some(object.len()));
+            assert_eq!(object_end(&object.as_bytes()[..object.len() - 1]), None);
+        }
+
         #[test]
         fn the_search_from_behind_agrees_with_a_full_scan(text in r#"(a"|[a",\\\r\n]){0,16}"#) {
             for escape in [None, Some(b'\\')] {

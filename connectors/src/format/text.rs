@@ -13,13 +13,18 @@ use futures::{StreamExt, TryStreamExt, future::ready, stream, stream::BoxStream}
 pub(crate) use super::blocks::Care;
 pub use super::blocks::{TextRange, vanished};
 use super::{
+    ahead::ahead,
     blocks::{Blocks, CHUNK_BYTES, HEAD_BYTES},
+    look_back,
     malformed::{Decoded, Malformed},
-    records::{Framing, Quoting, line_ends},
+    records::{Framing, Quoting, Scanner, line_ends},
     schema, signature,
 };
 use crate::error::{Error, Result};
 
+/// Blocks are cut for about this many rows. That is a little less than the usual batch size, because a larger
+/// batch has to be sliced and its strings copied.
+const BLOCK_ROWS: usize = 7800;
 const UNEXPECTED_HEADER: &str = "the first line is a header that names the columns, but the table reads it as a row; set `csv.header` to `true`";
 
 /// What the first record of a file seems to be, in a table that expects no header.
@@ -44,6 +49,11 @@ pub trait DecodeRecords: Send {
     fn skips_malformed(&self) -> bool;
     /// Decodes a block of whole records, or fails with a reason if any is malformed.
     fn decode(&mut self, block: &[u8]) -> Result<RecordBatch, String>;
+
+    /// Returns whether a range may start in a field that holds line ends.
+    fn may_span_lines(&self) -> bool {
+        false
+    }
 
     /// Decides from the first bytes of a file how it is divided into records.
     fn detect_framing(&mut self, _head: &[u8]) -> Framing {
@@ -91,11 +101,12 @@ pub(crate) fn decode(
 ) -> BoxStream<'static, Result<Decoded>> {
     let next = |mut reader: Reader| async move { Ok(reader.next().await?.map(|item| (item, reader))) };
     let opened = async move {
-        let is_first_range = range.range.start == 0;
+        let (is_first_range, overlaps_stages) = (range.range.start == 0, range.overlaps_stages());
         match Reader::open(range, decoder, care).await {
             Ok(reader) => {
                 reader.warn_of_missing_columns();
-                Ok(stream::try_unfold(reader, next).boxed())
+                let decoded = stream::try_unfold(reader, next).boxed();
+                Ok(if overlaps_stages { ahead(decoded) } else { decoded })
             }
             Err(error) if care.tolerates => {
                 let file = Malformed { line: 1, reason: error.into_fault()?, record: None };
@@ -120,8 +131,11 @@ struct Reader {
     framing: Framing,
     decoder: Box<dyn DecodeRecords>,
     tolerates: bool,
-    /// The number of the next line, counted from the start of the range.
+    /// The number of the next line, counted from the offset `first_line`.
     line: u64,
+    first_line: u64,
+    /// The size of a block with [`BLOCK_ROWS`] rows like the last ones.
+    block_bytes: usize,
     /// The line of the file's first record, and what that seems to be. Only the first range knows it,
     /// until it has been decoded.
     first: Option<(u64, FirstRecord)>,
@@ -130,8 +144,15 @@ struct Reader {
     /// What the last block gave and `next` has yet to return.
     pending: VecDeque<Decoded>,
     /// Ends the read after the rows before it, so that a stream can get as far as the fault.
-    failure: Option<Error>,
+    failure: Option<Failure>,
     has_ended: bool,
+}
+
+/// A malformed record in a table that does not tolerate it.
+struct Failure {
+    line: u64,
+    reason: String,
+    is_header: bool,
 }
 
 impl Reader {
@@ -147,6 +168,8 @@ impl Reader {
             decoder,
             tolerates: care.tolerates,
             line: 1,
+            first_line: 0,
+            block_bytes: usize::MAX,
             first: None,
             in_array: false,
             pending: VecDeque::new(),
@@ -159,10 +182,24 @@ impl Reader {
             let record = &head[..framing.first_end(head).unwrap_or(head.len())];
             reader.first = Some((reader.line, reader.decoder.judge_first(record)));
         } else if reader.range.range.start > reader.blocks.offset && matches!(framing, Framing::Lines(_)) {
-            reader.blocks = Blocks::at_next_line(&reader.range).await?;
-            reader.line = 1;
+            reader.skip_to_range().await?;
         }
         Ok(reader)
+    }
+
+    /// Moves from the file's first record to the first that starts in the range.
+    async fn skip_to_range(&mut self) -> Result<()> {
+        let (first_record, place) = (self.blocks.offset, self.range.range.start - 1);
+        let scanner = match self.decoder.may_span_lines() {
+            true => look_back::scanner_at(&self.range, self.decoder.quoting(), first_record, place).await?,
+            false => Some(Scanner::new(Quoting::default())),
+        };
+        match scanner {
+            Some(scanner) => self.blocks = Blocks::at_next_record(&self.range, scanner).await?,
+            None => self.has_ended = true,
+        }
+        (self.line, self.first_line) = (1, self.blocks.offset);
+        Ok(())
     }
 
     async fn read_header(&mut self) -> Result<()> {
@@ -198,7 +235,7 @@ impl Reader {
 
     async fn next(&mut self) -> Result<Option<Decoded>> {
         while self.pending.is_empty() && self.failure.is_none() && !self.has_ended {
-            match self.blocks.next_block(self.framing, self.end()).await {
+            match self.blocks.next_block(self.framing, self.end(), self.block_bytes).await {
                 Ok(Some(block)) => self.decode(&block)?,
                 Ok(None) if self.in_array => {
                     self.has_ended = true;
@@ -212,10 +249,16 @@ impl Reader {
                 Err(error) => return Err(error),
             }
         }
-        match self.pending.pop_front() {
-            None => self.failure.take().map_or(Ok(None), Err),
-            decoded => Ok(decoded),
+        if let Some(decoded) = self.pending.pop_front() {
+            return Ok(Some(decoded));
         }
+        let Some(Failure { line, reason, is_header }) = self.failure.take() else { return Ok(None) };
+        let line = line + self.range.lines_before(self.first_line).await?;
+        let (path, place) = (self.range.url.clone(), format!("line {line}"));
+        Err(match is_header {
+            true => Error::Invalid(format!("`{path}`, {place}: {reason}")),
+            false => Error::MalformedRow { path, place, format: self.decoder.format(), reason },
+        })
     }
 
     fn decode(&mut self, block: &Bytes) -> Result<()> {
@@ -228,7 +271,11 @@ impl Reader {
         }
         self.line += line_ends(block);
         self.in_array = self.framing == Framing::Array && !block.trim_ascii_end().ends_with(b"]");
-        self.pending.extend(batch.filter(|batch| batch.num_rows() > 0).map(Decoded::Rows));
+        if let Some(batch) = batch.filter(|batch| batch.num_rows() > 0) {
+            self.block_bytes =
+                (block.len().saturating_mul(BLOCK_ROWS) / batch.num_rows()).max(HEAD_BYTES as usize);
+            self.pending.push_back(Decoded::Rows(batch));
+        }
         Ok(())
     }
 
@@ -277,15 +324,7 @@ impl Reader {
         if self.tolerates {
             return self.pending.push_back(Decoded::Malformed(Malformed { line, reason, record }));
         }
-        let path = self.range.url.clone();
-        let place = match self.range.range.start {
-            0 => format!("line {line}"),
-            start => format!("line {line} counted from byte {start}"),
-        };
-        self.failure = Some(match first {
-            Some(FirstRecord::Header) => Error::Invalid(format!("`{path}`, {place}: {reason}")),
-            _ => Error::MalformedRow { path, place, format: self.decoder.format(), reason },
-        });
+        self.failure = Some(Failure { line, reason, is_header: first == Some(FirstRecord::Header) });
     }
 }
 

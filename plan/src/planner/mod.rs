@@ -16,7 +16,7 @@ mod recovery;
 mod stream_report;
 mod streaming;
 
-use std::{borrow::Cow, sync::Arc};
+use std::sync::Arc;
 
 use datafusion::{
     common::tree_node::TreeNode,
@@ -52,7 +52,7 @@ use crate::{
     error::PlanError,
     exec::codec,
     hinted::HintPlanner,
-    locality::CutAtBlocks,
+    locality::{BatchJob, CutAtBlocks},
     sql_type::result_types,
     target::Target,
     versions::{self, Asking},
@@ -173,9 +173,10 @@ fn key_groups(given: &Options, parallelism: u32) -> Result<u16, PlanError> {
 
 /// Plans the vertices and edges of a batch job.
 async fn batch(request: &PlanRequest<'_>) -> Result<(Vec<JobVertex>, Vec<JobEdge>), PlanError> {
-    let mut state = Cow::Borrowed(request.state);
+    let mut state = request.state.clone();
+    state.config_mut().set_extension(Arc::new(BatchJob));
     if matches!(request.target, Target::Cluster { .. }) {
-        state.to_mut().config_mut().set_extension(Arc::new(CutAtBlocks));
+        state.config_mut().set_extension(Arc::new(CutAtBlocks));
     }
     let mut fragmenter = Fragmenter::default();
     for root in &request.roots {

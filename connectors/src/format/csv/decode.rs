@@ -1,24 +1,29 @@
-//! Decodes CSV records in one pass: each field that the query reads is parsed straight into its column.
+//! Decodes CSV records. Each field that the query reads is parsed straight into its column.
+//!
+//! Runs of regular records are indexed, and then parsed column by column. Any other record is split field by
+//! field, which also finds the reason why it is malformed.
 
 use std::sync::Arc;
 
 use arrow::{
     array::{RecordBatch, RecordBatchOptions},
-    datatypes::{DataType, FieldRef, Fields, Schema, SchemaRef},
+    datatypes::{Fields, Schema, SchemaRef},
 };
 
 use super::{
+    column::Column,
     fields::Splitter,
     header::{Header, Layout, Matching, announced_delimiter, check_delimiter},
-    options::CsvOptions,
+    index::Index,
+    options::{CsvOptions, rows_may_span_lines},
 };
 use crate::{
     error::{Error, Result},
     format::{
-        bad_values::{BadValues, no_value, utf8},
+        bad_values::{BadValues, utf8},
         options::LEGACY_ROWS,
-        records::{Framing, Quoting},
-        scalar::{self, ScalarBuilder, Spelling},
+        records::{Framing, Quoting, joined},
+        scalar::{Cell, Spelling},
         text::{DecodeRecords, FirstRecord},
     },
     options::TableOptions,
@@ -34,6 +39,7 @@ pub struct CsvDecoder {
     bad_values: BadValues,
     /// An empty line is how Flink writes a row of one empty string.
     empty_is_record: bool,
+    may_span_lines: bool,
     /// The delimiter that the file's first line announces, until that line has been read.
     announced: Option<u8>,
     /// All columns that the table expects in a file.
@@ -49,17 +55,10 @@ struct Rows {
     columns: Vec<Column>,
     /// For each field of a record, the index in `columns` if it is read.
     targets: Vec<Option<usize>>,
-    lacks_columns: bool,
+    /// The indices in `columns` of those that the file lacks.
+    lacking: Vec<usize>,
     count: usize,
-}
-
-struct Column {
-    field: FieldRef,
-    is_string: bool,
-    may_be_hex: bool,
-    /// The position of the column's field in a record.
-    position: Option<usize>,
-    values: Box<dyn ScalarBuilder>,
+    cells: Vec<Cell>,
 }
 
 impl CsvDecoder {
@@ -72,6 +71,7 @@ impl CsvDecoder {
             bad_values: BadValues::new(options.ignore_parse_errors),
             empty_is_record: !options.header
                 && matches!(&file.fields()[..], [only] if only.data_type().is_string()),
+            may_span_lines: true,
             announced: None,
             declared: file.fields().clone(),
             layout: Layout::by_position(file.fields().len()),
@@ -88,18 +88,31 @@ impl CsvDecoder {
             decoder.bad_values.are_null = false;
             decoder.empty_is_record = false;
         }
+        decoder.may_span_lines = rows_may_span_lines(options);
         Ok(Self { spelling: Spelling::of(options, "csv"), matching: Matching::of(options), ..decoder })
     }
 
     /// Decodes Kafka records, each of which must be one line.
     pub(crate) fn decode_each(&mut self, records: &[&[u8]]) -> Result<RecordBatch, String> {
-        let mut rows = self.start();
-        for record in records {
-            match self.push_records(utf8(record)?, &mut rows)? {
-                1 => {}
-                lines => return Err(format!("found {lines} lines, but a record must be one line")),
+        let Some(mut index) = self.index() else { return self.split_each(records) };
+        let (mut rows, (bytes, ranges)) = (self.start(), joined(records.iter().copied()));
+        let text = utf8(&bytes)?;
+        for range in ranges {
+            let is_indexed = index.add_one(&bytes, range.start..range.end + 1);
+            if !is_indexed || index.is_full() {
+                self.push_indexed(text, &mut index, &mut rows)?;
+            }
+            if !is_indexed {
+                self.push_line(&text[range], &mut rows)?;
             }
         }
+        self.push_indexed(text, &mut index, &mut rows)?;
+        self.finish(rows)
+    }
+
+    fn split_each(&mut self, records: &[&[u8]]) -> Result<RecordBatch, String> {
+        let mut rows = self.start();
+        records.iter().try_for_each(|record| self.push_line(utf8(record)?, &mut rows))?;
         self.finish(rows)
     }
 
@@ -107,39 +120,55 @@ impl CsvDecoder {
         self.declared.iter().map(|field| field.name().as_str()).collect()
     }
 
+    fn index(&self) -> Option<Index> {
+        Index::new(self.options.quoting(), self.layout.width, self.empty_is_record)
+    }
+
     fn start(&self) -> Rows {
-        let mut rows = Rows {
-            columns: Vec::new(),
-            targets: vec![None; self.layout.width],
-            lacks_columns: false,
-            count: 0,
-        };
+        let (mut columns, mut targets, mut lacking) = (Vec::new(), vec![None; self.layout.width], Vec::new());
         for &index in &self.wanted {
             let (field, position) = (Arc::clone(&self.declared[index]), self.layout.positions[index]);
             match position {
-                Some(position) => rows.targets[position] = Some(rows.columns.len()),
-                None => rows.lacks_columns = true,
+                Some(position) => targets[position] = Some(columns.len()),
+                None => lacking.push(columns.len()),
             }
-            let values = scalar::builder(field.data_type(), self.spelling);
-            let is_string = field.data_type().is_string();
-            let may_be_hex = self.spelling.may_be_hex && *field.data_type() == DataType::Binary;
-            rows.columns.push(Column { is_string, may_be_hex, field, position, values });
+            columns.push(Column::new(field, position, &self.options, self.spelling));
         }
-        rows
+        Rows { columns, targets, lacking, count: 0, cells: Vec::new() }
     }
 
-    /// Appends the records of `text`, and returns their number.
-    fn push_records(&mut self, mut text: &str, rows: &mut Rows) -> Result<usize, String> {
+    /// Appends the records of the index, and clears it.
+    fn push_indexed(&mut self, text: &str, index: &mut Index, rows: &mut Rows) -> Result<(), String> {
+        if index.records() > 0 {
+            // In this order, a record has the same first fault as when it is split.
+            for &column in rows.lacking.iter().chain(rows.targets.iter().flatten()) {
+                rows.columns[column].extend(
+                    text,
+                    index,
+                    &mut rows.cells,
+                    &mut self.splitter,
+                    &mut self.bad_values,
+                )?;
+            }
+        }
+        rows.count += index.records();
+        index.clear();
+        Ok(())
+    }
+
+    fn push_line(&mut self, mut text: &str, rows: &mut Rows) -> Result<(), String> {
         let before = rows.count;
         while self.splitter.find_record(&mut text, self.empty_is_record) {
             self.push_record(&mut text, rows)?;
-            rows.count += 1;
         }
-        Ok(rows.count - before)
+        match rows.count - before {
+            1 => Ok(()),
+            lines => Err(format!("found {lines} lines, but a record must be one line")),
+        }
     }
 
     fn push_record(&mut self, text: &mut &str, rows: &mut Rows) -> Result<(), String> {
-        let (null, width) = (self.options.null_literal.as_deref(), self.layout.width);
+        let width = self.layout.width;
         let (columns, targets) = (&mut rows.columns[..], &rows.targets[..]);
         // A wrong number of fields explains a bad value, so it is reported first.
         let (mut has_surplus, mut failure) = (false, None);
@@ -147,7 +176,7 @@ impl CsvDecoder {
             if position >= width {
                 has_surplus |= !text.trim().is_empty();
             } else if let Some(column) = targets[position]
-                && let Err(reason) = columns[column].push(text, null, &mut self.bad_values)
+                && let Err(reason) = columns[column].push(text, &mut self.bad_values)
             {
                 failure.get_or_insert(reason);
             }
@@ -155,20 +184,18 @@ impl CsvDecoder {
         if has_surplus || fields < width && !self.bad_values.are_null {
             return Err(wrong_width(width, fields));
         }
-        if fields < width || rows.lacks_columns {
+        if fields < width || !rows.lacking.is_empty() {
             let absent = columns.iter_mut().filter(|column| column.position.is_none_or(|at| at >= fields));
             for column in absent {
                 column.push_null()?;
             }
         }
+        rows.count += 1;
         failure.map_or(Ok(()), Err)
     }
 
-    fn finish(&self, mut rows: Rows) -> Result<RecordBatch, String> {
-        let finish = |Column { field, values, .. }: &mut Column| {
-            values.finish().map_err(|error| format!("column `{}`: {error}", field.name()))
-        };
-        let columns = rows.columns.iter_mut().map(finish).collect::<Result<_, _>>()?;
+    fn finish(&self, rows: Rows) -> Result<RecordBatch, String> {
+        let columns = rows.columns.into_iter().map(Column::finish).collect::<Result<_, _>>()?;
         let options = RecordBatchOptions::new().with_row_count(Some(rows.count));
         RecordBatch::try_new_with_options(Arc::clone(&self.schema), columns, &options)
             .map_err(|error| error.to_string())
@@ -181,43 +208,6 @@ pub fn wrong_width(width: usize, fields: usize) -> String {
     format!("incorrect number of fields, expected {width} got {fields}{hint}")
 }
 
-impl Column {
-    fn push(&mut self, text: &str, null: Option<&str>, bad_values: &mut BadValues) -> Result<(), String> {
-        let text = if self.is_string { text } else { trimmed(text) };
-        if Some(text) == null || text.is_empty() && self.empty_is_null(null) {
-            return self.push_null();
-        }
-        let name = self.field.name();
-        if !(self.may_be_hex && bad_values.is_hex(name, text)) && self.values.push(text) {
-            return Ok(());
-        }
-        let hint = if text.eq_ignore_ascii_case(name) {
-            " (a header needs `csv.header`, and no lines above it)"
-        } else {
-            ""
-        };
-        bad_values.tolerate(name, self.field.data_type(), text).map_err(|reason| reason + hint)?;
-        self.push_null()
-    }
-
-    fn empty_is_null(&self, null: Option<&str>) -> bool {
-        !self.is_string && (null.is_none() || *self.field.data_type() != DataType::Binary)
-    }
-
-    fn push_null(&mut self) -> Result<(), String> {
-        self.values.push_null();
-        if self.field.is_nullable() { Ok(()) } else { Err(no_value(self.field.name())) }
-    }
-}
-
-/// Like `str::trim`, without decoding characters where there is plainly nothing to trim.
-fn trimmed(text: &str) -> &str {
-    match text.as_bytes() {
-        [b'!'..=b'~'] | [b'!'..=b'~', .., b'!'..=b'~'] => text,
-        _ => text.trim(),
-    }
-}
-
 impl DecodeRecords for CsvDecoder {
     fn format(&self) -> &'static str {
         "csv"
@@ -225,6 +215,10 @@ impl DecodeRecords for CsvDecoder {
 
     fn quoting(&self) -> Quoting {
         self.options.quoting()
+    }
+
+    fn may_span_lines(&self) -> bool {
+        self.may_span_lines
     }
 
     fn header_records(&self) -> usize {
@@ -236,8 +230,18 @@ impl DecodeRecords for CsvDecoder {
     }
 
     fn decode(&mut self, block: &[u8]) -> Result<RecordBatch, String> {
-        let mut rows = self.start();
-        self.push_records(utf8(block)?, &mut rows)?;
+        let (mut text, mut rows, mut index) = (utf8(block)?, self.start(), self.index());
+        while !text.is_empty() {
+            let mut indexed = 0;
+            if let Some(index) = &mut index {
+                indexed = index.add(text.as_bytes(), 0..text.len());
+                self.push_indexed(text, index, &mut rows)?;
+            }
+            text = &text[indexed..];
+            if indexed == 0 && self.splitter.find_record(&mut text, self.empty_is_record) {
+                self.push_record(&mut text, &mut rows)?;
+            }
+        }
         self.finish(rows)
     }
 
@@ -274,7 +278,7 @@ impl DecodeRecords for CsvDecoder {
 mod tests {
     use std::collections::BTreeMap;
 
-    use arrow::datatypes::Field;
+    use arrow::datatypes::{DataType, Field};
 
     use super::*;
 
@@ -312,6 +316,25 @@ mod tests {
         assert_eq!(batch.num_rows(), 1);
         let batch = decoder(&[("csv.disable-quote-character", "true")]).decode(b"1,\"a,2\n").unwrap();
         assert_eq!(batch.num_rows(), 1);
+    }
+
+    proptest::proptest! {
+        #![proptest_config(proptest::test_runner::Config::with_cases(1000))]
+
+        #[test]
+        fn the_index_agrees_with_the_splitter(
+            line in r##"#?(1|"1"||\\N|x),([a,"\\\r\n ]{0,3}|a{50,70}|"(a{20}|""|[,\n]){0,6}"),(1.5|"2" ?|0|),?[\r\n]{0,2}"##,
+            options in proptest::sample::subsequence(&[
+                ("csv.escape-character", "\\"),
+                ("csv.allow-comments", "true"),
+                ("csv.null-literal", "0"),
+                ("csv.disable-quote-character", "true"),
+                ("csv.ignore-parse-errors", "true"),
+            ], 0..=3),
+        ) {
+            let records = [b"7,a,1", line.as_bytes(), b"8,\"b\",2"];
+            assert_eq!(decoder(&options).decode_each(&records), decoder(&options).split_each(&records));
+        }
     }
 
     #[test]

@@ -3,10 +3,13 @@
 mod options;
 mod fields;
 mod header;
+mod index;
+mod column;
 mod decode;
 mod infer;
 mod encode;
 
+pub(crate) use self::options::has_clear_syntax;
 pub use self::{
     decode::CsvDecoder,
     options::{CsvOptions, check_columns, rows_may_span_lines},

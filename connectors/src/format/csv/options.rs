@@ -52,10 +52,15 @@ impl CsvOptions {
     }
 }
 
-/// Returns whether fields may contain newlines, in which case a file cannot be split.
+/// Returns whether fields may contain newlines, in which case a line need not be a record.
 pub fn rows_may_span_lines(options: TableOptions<'_>) -> bool {
     let csv = CsvOptions::of(options);
     (csv.quote.is_some() || csv.escape.is_some()) && options.value("csv.multi-line").unwrap_or(true)
+}
+
+/// Returns whether records can be found from the middle of a file, even if they span lines.
+pub(crate) fn has_clear_syntax(options: TableOptions<'_>) -> bool {
+    CsvOptions::of(options).quoting().is_unambiguous()
 }
 
 /// Rejects nested column types, which CSV cannot represent.

@@ -13,11 +13,11 @@ use xxhash_rust::xxh3::xxh3_64;
 
 use super::{
     keys::{Keys, Named},
-    value::{Kind, Value},
+    value::{Kind, Token, Value},
 };
 use crate::format::{
     bad_values::{BadValues, no_value},
-    scalar::{self, ScalarBuilder, Spelling},
+    scalar::{self, Cell, ScalarBuilder, Spelling},
 };
 
 /// The table's rules for values.
@@ -31,7 +31,7 @@ pub struct Rules {
 /// Builds the columns of a table, or the fields of a `ROW`.
 pub struct Row {
     columns: Vec<Column>,
-    keys: Keys,
+    pub keys: Keys,
     /// For each column, the place of its value in the current object.
     places: Vec<Option<usize>>,
 }
@@ -47,8 +47,39 @@ impl Row {
         }
     }
 
-    /// Appends an object. Of repeated keys, the last one counts.
-    pub fn push(&mut self, object: Value<'_>, rules: &mut Rules) -> Result<(), String> {
+    pub fn width(&self) -> usize {
+        self.columns.len()
+    }
+
+    /// Appends objects column by column. `places` has each object's value for each column, as a place in
+    /// `tokens`, which point into `text`. `cells` is room to work in.
+    pub fn extend(
+        &mut self,
+        text: &str,
+        tokens: &[Token<'_>],
+        mut places: &[Option<usize>],
+        cells: &mut Vec<Cell>,
+        rules: &mut Rules,
+    ) -> Result<(), String> {
+        let (width, mut outcome) = (self.width(), Ok(()));
+        for (index, column) in self.columns.iter_mut().enumerate() {
+            let value = |object: &[Option<usize>]| object[index].map(|place| Value(&tokens[place..]));
+            column.find_cells(text, places.chunks_exact(width).map(value), cells, rules);
+            let mut row = column.extend(text, cells);
+            while row < cells.len() {
+                if let Err(reason) = column.push_field(value(&places[row * width..]), rules) {
+                    // The fault of the first object is reported, so the other columns stop before this one.
+                    (places, outcome) = (&places[..row * width], Err(reason));
+                    break;
+                }
+                row += 1 + column.extend(text, &cells[row + 1..]);
+            }
+        }
+        outcome
+    }
+
+    /// Appends a nested object. Of repeated keys, the last one counts.
+    fn push(&mut self, object: Value<'_>, rules: &mut Rules) -> Result<(), String> {
         for (position, (key, value)) in object.entries().enumerate() {
             match self.keys.find(position, &key.text()) {
                 Named::Exactly(column) => self.places[column] = Some(object.place_of(value)),
@@ -57,13 +88,7 @@ impl Row {
             }
         }
         for (column, place) in self.columns.iter_mut().zip(&mut self.places) {
-            match place.take() {
-                Some(place) => column.push(object.at(place), rules)?,
-                None if rules.fail_on_missing_field => {
-                    return Err(format!("the field `{}` is missing", column.path));
-                }
-                None => column.push_null()?,
-            }
+            column.push_field(place.take().map(|place| object.at(place)), rules)?;
         }
         Ok(())
     }
@@ -103,6 +128,44 @@ impl Column {
             other => Values::Scalar(scalar::builder(other, spelling)),
         };
         Self { field: Arc::clone(field), path: path.to_owned(), values, nulls: NullBufferBuilder::new(0) }
+    }
+
+    /// Fills `cells` with what a scalar builder may take of each value without the rules of [`push_scalar`].
+    fn find_cells<'a>(
+        &self,
+        whole: &str,
+        values: impl Iterator<Item = Option<Value<'a>>>,
+        cells: &mut Vec<Cell>,
+        rules: &Rules,
+    ) {
+        let null = if self.field.is_nullable() { Cell::Null } else { Cell::Other };
+        let missing = if rules.fail_on_missing_field { Cell::Other } else { null };
+        let needs_quotes = self.field.data_type().is_temporal();
+        let cell = |value: Value<'_>| {
+            let Token { kind, text, .. } = value.0[0];
+            if kind == Kind::String || matches!(kind, Kind::Number | Kind::Boolean) && !needs_quotes {
+                let start = text.as_ptr().addr() - whole.as_ptr().addr();
+                return Cell::Text { start, end: start + text.len() };
+            }
+            if kind == Kind::Null { null } else { Cell::Other }
+        };
+        cells.clear();
+        cells.extend(values.map(|value| value.map_or(missing, cell)));
+    }
+
+    fn extend(&mut self, text: &str, cells: &[Cell]) -> usize {
+        match &mut self.values {
+            Values::Scalar(values) => values.extend(text, cells),
+            _ => 0,
+        }
+    }
+
+    fn push_field(&mut self, value: Option<Value<'_>>, rules: &mut Rules) -> Result<(), String> {
+        match value {
+            Some(value) => self.push(value, rules),
+            None if rules.fail_on_missing_field => Err(format!("the field `{}` is missing", self.path)),
+            None => self.push_null(),
+        }
     }
 
     fn push(&mut self, value: Value<'_>, rules: &mut Rules) -> Result<(), String> {
@@ -147,7 +210,7 @@ impl Column {
     fn finish(mut self) -> Result<ArrayRef, ArrowError> {
         let (rows, nulls) = (self.nulls.len(), self.nulls.finish());
         Ok(match self.values {
-            Values::Scalar(mut values) => values.finish()?,
+            Values::Scalar(values) => values.finish()?,
             Values::Row(fields, row) => {
                 Arc::new(StructArray::try_new_with_length(fields, row.finish()?, nulls, rows)?)
             }

@@ -1,6 +1,6 @@
 //! Decodes the JSON objects of files and Kafka records into batches.
 
-use std::sync::Arc;
+use std::{ops::Range, sync::Arc};
 
 use arrow::{
     array::{RecordBatch, RecordBatchOptions},
@@ -10,6 +10,7 @@ use arrow::{
 use super::{
     columns::{Row, Rules},
     framing,
+    objects::Objects,
     tape::Tape,
 };
 use crate::{
@@ -18,7 +19,7 @@ use crate::{
         bad_values::{BadValues, utf8},
         blocks::BYTE_ORDER_MARK,
         options::LEGACY_ROWS,
-        records::{Framing, Quoting},
+        records::{Framing, Quoting, joined},
         scalar::Spelling,
         text::DecodeRecords,
     },
@@ -85,25 +86,43 @@ impl JsonDecoder {
     pub(crate) fn decode_each(
         &mut self,
         texts: &[&[u8]],
+        check: impl FnMut(&str, usize) -> Result<(), String>,
+    ) -> Result<RecordBatch, String> {
+        let (bytes, ranges) = joined(texts.iter().map(|text| without_mark(text)));
+        self.decode_ranges(utf8(&bytes)?, &ranges, check)
+    }
+
+    fn decode_ranges(
+        &mut self,
+        whole: &str,
+        texts: &[Range<usize>],
         mut check: impl FnMut(&str, usize) -> Result<(), String>,
     ) -> Result<RecordBatch, String> {
-        let mut row = Row::new(self.schema.fields(), &self.declared, "", self.rules.spelling);
-        let (mut tape, mut rows) = (Tape::default(), 0);
-        for text in texts {
-            let (text, before) = (utf8(text.strip_prefix(BYTE_ORDER_MARK).unwrap_or(text))?, rows);
-            tape.for_each_object(text, self.framing, |object| {
+        let mut objects =
+            Objects::new(Row::new(self.schema.fields(), &self.declared, "", self.rules.spelling));
+        let (mut tape, mut rows) = (Tape::new(whole), 0);
+        let parsed = texts.iter().try_for_each(|text| {
+            let before = rows;
+            tape.read_objects(text.clone(), self.framing, |tape| {
                 rows += 1;
-                row.push(object, &mut self.rules)
+                objects.read(tape, &mut self.rules)
             })?;
-            check(text, rows - before)?;
-        }
+            check(&whole[text.clone()], rows - before)
+        });
+        // A bad value in a pending object lies before the place where parsing failed.
+        objects.flush(&mut tape, &mut self.rules).and(parsed)?;
         let options = RecordBatchOptions::new().with_row_count(Some(rows));
-        row.finish()
+        objects
+            .finish()
             .and_then(|columns| {
                 RecordBatch::try_new_with_options(Arc::clone(&self.schema), columns, &options)
             })
             .map_err(|error| error.to_string())
     }
+}
+
+fn without_mark(text: &[u8]) -> &[u8] {
+    text.strip_prefix(BYTE_ORDER_MARK).unwrap_or(text)
 }
 
 impl DecodeRecords for JsonDecoder {
@@ -125,7 +144,8 @@ impl DecodeRecords for JsonDecoder {
     }
 
     fn decode(&mut self, block: &[u8]) -> Result<RecordBatch, String> {
-        self.decode_each(&[block], |_, _| Ok(()))
+        let text = utf8(without_mark(block))?;
+        self.decode_ranges(text, &[0..text.len()], |_, _| Ok(()))
     }
 
     fn detect_framing(&mut self, head: &[u8]) -> Framing {

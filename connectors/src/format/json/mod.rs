@@ -1,12 +1,14 @@
 //! JSON objects as rows, with fields matched to columns by name.
 //!
-//! Each object is parsed onto a small, reused tape of tokens, and appended from there to the columns.
+//! The values of some objects are parsed onto a small, reused tape of tokens, and appended from there column by
+//! column.
 
 mod value;
 mod tape;
 mod framing;
 mod keys;
 mod columns;
+mod objects;
 mod decode;
 mod infer;
 mod encode;

@@ -29,6 +29,13 @@ pub struct Token<'a> {
     pub text: &'a str,
 }
 
+impl<'a> Token<'a> {
+    /// Returns a scalar's text with its escapes resolved.
+    pub fn content(self) -> Cow<'a, str> {
+        if self.kind == Kind::Escaped { Cow::Owned(unescape(self.text)) } else { Cow::Borrowed(self.text) }
+    }
+}
+
 /// The value that begins with the first of these tokens. They reach to the end of the tape.
 #[derive(Debug, Clone, Copy)]
 pub struct Value<'a>(pub &'a [Token<'a>]);
@@ -41,13 +48,12 @@ impl<'a> Value<'a> {
     /// Returns the content of a string, or the compact JSON text of any other value.
     pub fn text(self) -> Cow<'a, str> {
         match self.kind() {
-            Kind::Escaped => Cow::Owned(unescape(self.0[0].text)),
             Kind::Array | Kind::Object => {
                 let mut text = String::new();
                 self.write(&mut text);
                 Cow::Owned(text)
             }
-            _ => Cow::Borrowed(self.0[0].text),
+            _ => self.0[0].content(),
         }
     }
 

@@ -1,5 +1,12 @@
 //! Reading and inferring CSV.
 
+use std::sync::Arc;
+
+use arrow::array::{
+    ArrayRef, Date32Array, Decimal128Array, Float64Array, Int64Array, RecordBatch, StringViewArray,
+};
+use proptest::{collection::vec, option, prelude::*};
+
 use super::{Table, table};
 use crate::format::FileFormat::Csv;
 
@@ -87,4 +94,27 @@ fn inference_loses_no_digits_and_no_columns() {
     );
     assert_eq!(infer(&[",a,a\n1,2,3\n"]), "_c0 BIGINT, a BIGINT, a_c2 BIGINT");
     assert!(infer(&["a,b\n1\n"]).contains("line 2: incorrect number of fields"));
+}
+
+proptest! {
+    #![proptest_config(ProptestConfig::with_cases(20))]
+
+    #[test]
+    fn what_arrow_writes_is_read_back(
+        values in vec((option::of(any::<i64>()), 0..64_u32, -700_000..2_900_000, "[a-zé\",\r\n ]{0,30}"), 1..1500),
+    ) {
+        let numbers = || values.iter().map(|(number, shift, ..)| number.map(|number| number >> shift));
+        let decimals = Decimal128Array::from_iter(numbers().map(|number| number.map(i128::from)));
+        let columns: Vec<ArrayRef> = vec![
+            Arc::new(Int64Array::from_iter(numbers())),
+            Arc::new(decimals.with_precision_and_scale(20, 3).unwrap()),
+            Arc::new(Float64Array::from_iter(numbers().map(|number| Some(number? as f64 / 100.0)))),
+            Arc::new(Date32Array::from_iter_values(values.iter().map(|(_, _, day, _)| *day))),
+            Arc::new(StringViewArray::from_iter_values(values.iter().map(|(.., text)| text))),
+        ];
+        let t = table(Csv, "i BIGINT, d DECIMAL(20, 3), f DOUBLE, t DATE, s STRING").with("header", "true");
+        let (batch, mut text) = (RecordBatch::try_new(Arc::clone(&t.schema), columns).unwrap(), Vec::new());
+        arrow::csv::Writer::new(&mut text).write(&batch).unwrap();
+        prop_assert_eq!(t.batch(text), batch);
+    }
 }

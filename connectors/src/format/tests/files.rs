@@ -5,6 +5,7 @@ use proptest::prelude::*;
 use super::{file, rows, table};
 use crate::format::{
     FileFormat::{Csv, Json},
+    blocks::{CHUNK_BYTES, REFUSED_RECORD_BYTES, TextRange},
     compress::Compressor,
     compression::Compression,
 };
@@ -28,6 +29,39 @@ fn a_file_may_be_split_at_any_byte() {
                 assert_eq!(rows, ["1|}", "2|y"], "{text:?} cut at {cut}");
             }
         }
+    }
+}
+
+#[test]
+fn a_range_may_start_deep_in_a_field_that_looks_like_records() {
+    let t = table(Csv, "a INT, b STRING");
+    let text = format!("1,5\" pipe\n2,\"{}\"\n3,z\n", "9,\"\"\n".repeat(60_000));
+    let end = text.len() as u64;
+    for cut in [20, 70_000, 200_001, end - 6] {
+        assert_eq!(t.read_range(&text, 0..cut).len(), 2);
+        assert_eq!(t.read_range(&text, cut..end), ["3|z"]);
+    }
+}
+
+#[test]
+fn a_range_looks_back_only_as_far_as_a_record_can_reach() {
+    let t = table(Csv, "a INT");
+    let far = (REFUSED_RECORD_BYTES + 2 * CHUNK_BYTES) as usize;
+    let last_bytes = |text: String| t.read_range(&text, text.len() as u64 - 4..text.len() as u64);
+    assert_eq!(last_bytes("1\n".repeat(far / 2) + "2\n3\n"), ["2", "3"]);
+    // The first range refuses this record.
+    assert!(last_bytes("1".repeat(far)).is_empty());
+}
+
+#[test]
+fn a_later_range_names_the_line_of_the_file() {
+    // A CRLF lies across the end of the first chunk.
+    let csv = format!("1,\"\n{}\"\r\n2,b\r3,c\nx,d\n", "a".repeat(CHUNK_BYTES as usize - 6));
+    let json = "{}\n{}\n{}\n{}\n{\"a\":\"x\"}\n".to_owned();
+    for (format, text, start) in [(Csv, csv, CHUNK_BYTES + 2), (Json, json, 4)] {
+        let range = TextRange { range: start..text.len() as u64, ..file("f", text.as_bytes()) };
+        let error = table(format, "a INT, b STRING").scan(range, &[0]).unwrap_err();
+        assert!(error.contains("line 5: column `a`"), "{error}");
     }
 }
 
@@ -122,6 +156,18 @@ fn hexadecimal_digits_are_base64_only_on_request() {
 }
 
 proptest! {
+    #[test]
+    fn ranges_of_any_csv_give_the_rows_of_the_whole_file(text in r#"(a,"|"\n|[a",\\\r\n#]){2,24}"#) {
+        let plain = || table(Csv, "a STRING, b STRING").with("ignore-parse-errors", "true");
+        let escaping = || plain().with("escape-character", "\\").with("allow-comments", "true");
+        for t in [plain(), escaping(), escaping().with("disable-quote-character", "true")] {
+            let (whole, end) = (t.read(&text), text.len() as u64);
+            for cut in (1..end).step_by(3) {
+                prop_assert_eq!(&[t.read_range(&text, 0..cut), t.read_range(&text, cut..end)].concat(), &whole);
+            }
+        }
+    }
+
     #[test]
     fn no_text_fails_a_read_that_ignores_errors(text in r#"(\{"a":|[\[\]{}",:\\\r\n #1u.é-]){0,24}"#) {
         let csv = table(Csv, "a INT, b STRING").with("escape-character", "\\").with("allow-comments", "true");

@@ -70,6 +70,22 @@ fn a_broken_document_is_named() {
 }
 
 #[test]
+fn the_first_fault_of_a_line_is_named() {
+    let t = table(Json, "a INT, b INT");
+    t.refuses(r#"[{"a":1,"b":"x"},{"a":"y"},{]"#, "column `b`: 'x'");
+    t.refuses("{\"a\":1,\"b\":2}\n{\"a\":1,\"b\":", "line 2: the object does not end");
+}
+
+#[test]
+fn a_record_does_not_go_on_in_the_next() {
+    let t = table(Json, "a STRING");
+    let mut records = decoder(RecordFormat::Json, t.options(), &t.schema, &[0]).unwrap();
+    for (start, rest) in [(r#"{"a":"x"#, r#""}"#), ("{", r#""a":1}"#), (r#"{"a":1"#, "}")] {
+        assert!(records.decode(&[b"{\n\"a\":1}", start.as_bytes(), rest.as_bytes()]).is_err(), "{start}");
+    }
+}
+
+#[test]
 fn a_record_may_be_an_array() {
     let t = table(Json, "a INT");
     let mut records = decoder(RecordFormat::Json, t.options(), &t.schema, &[0]).unwrap();
@@ -98,5 +114,24 @@ proptest! {
         let object = serde_json::json!({ key: [text, n, null, { "k": [] }] });
         let file = serde_json::to_string_pretty(&serde_json::json!({ "s": object })).unwrap();
         prop_assert_eq!(table(Json, "s STRING").read(file), [object.to_string()]);
+    }
+}
+
+proptest! {
+    #![proptest_config(ProptestConfig::with_cases(20))]
+
+    #[test]
+    fn keys_may_change_from_object_to_object(
+        objects in prop::collection::vec(
+            prop::collection::vec(("(a|ab|a_key_of_many_bytes_)[12]", r#"[a"\\é\n]{0,20}"#), 0..5),
+            1..1200,
+        ),
+    ) {
+        let names = ["a1", "ab1", "ab2", "a_key_of_many_bytes_1", "a_key_of_many_bytes_2"];
+        let objects: Vec<serde_json::Value> = objects.into_iter().map(serde_json::Value::from_iter).collect();
+        let file: String = objects.iter().map(|object| format!("{object}\n")).collect();
+        let row = |object: &serde_json::Value| names.map(|name| object[name].as_str().unwrap_or("NULL")).join("|");
+        let t = table(Json, &names.map(|name| format!("{name} STRING")).join(", "));
+        prop_assert_eq!(t.read(file), objects.iter().map(row).collect::<Vec<_>>());
     }
 }
