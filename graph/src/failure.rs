@@ -18,7 +18,7 @@ pub enum FailureKind {
     Unreachable,
     /// Memory or disk ran out on one worker.
     ResourceExhausted,
-    /// Memory ran out on a worker that holds hash join build sides. The job reruns with joins that spill.
+    /// Memory ran out in a hash join. Only the stored jobs of earlier releases have this kind.
     OutOfMemory,
     /// The task panicked. The same panic twice counts as deterministic.
     Panic,

@@ -29,8 +29,6 @@ pub struct TaskDescriptor {
     pub inputs: Vec<InputGate>,
     pub outputs: Vec<ResultPartitionDescriptor>,
     pub output: Arc<VertexOutput>,
-    /// Use only joins that can spill, because an earlier attempt ran out of memory.
-    pub spills_joins: bool,
     pub options: Arc<Options>,
     /// Set only for streaming jobs.
     pub checkpoints: Option<CheckpointFolder>,

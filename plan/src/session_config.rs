@@ -19,7 +19,7 @@ use thalweg_graph::{
 use crate::{
     functions::{self, declared::DeclaredTypes, zone::Zone},
     memory::{batch_rows, pool_bytes},
-    rules::{self, SpillableJoins},
+    rules,
     target::Target,
 };
 
@@ -27,10 +27,13 @@ use crate::{
 /// threads. Sharing copies nothing and is cheaper than partitioning both sides, but the other threads wait
 /// while one builds the table.
 const EMBEDDED_COLLECT_BYTES: usize = 256 << 20;
+/// A shared build side must also be expected to fit in this fraction of the memory. If it spills, each thread
+/// reads all of it again.
+const COLLECT_MEMORY_DIVISOR: u64 = 3;
 
 /// Up to this many join keys reach the probe side's scan as an `IN` list. The scan estimates the filter's
 /// selectivity from the list's length.
-const RUNTIME_FILTER_VALUES_MAX: usize = 2_000;
+const RUNTIME_FILTER_VALUES_MAX: usize = 10_000;
 
 /// The number of concurrent sorts assumed when sizing their reservations.
 const CONCURRENT_SORTS: u64 = 8;
@@ -55,13 +58,8 @@ pub fn planning_state(options: &Options, runtime: Arc<RuntimeEnv>, target: Targe
         .with_analyzer_rule(Arc::new(functions::aggregate::LowerAggregates));
     let mut logical = rules::logical_rules();
     let mut physical = match target {
-        Target::Embedded { threads } => {
-            rules::physical_rules(SpillableJoins { memory_bytes, partitions_each: threads.into() })
-        }
-        Target::Cluster { .. } => {
-            let slots = options.get(&options::TASK_SLOTS).unwrap_or(1);
-            rules::physical_rules_for_cutting(SpillableJoins { memory_bytes, partitions_each: slots.into() })
-        }
+        Target::Embedded { .. } => rules::physical_rules(),
+        Target::Cluster { .. } => rules::physical_rules_for_cutting(),
     };
     if !options.get(&options::OPTIMIZER_ENABLED).unwrap_or(true) {
         logical.retain(|rule| rules::REQUIRED.contains(&rule.name()));
@@ -104,7 +102,8 @@ fn session_config(options: &Options, target: Target, memory_bytes: u64) -> Sessi
         Target::Cluster { .. } => disable_single_process_optimizations(settings),
         Target::Embedded { .. } => {
             let threshold = &mut settings.optimizer.hash_join_single_partition_threshold;
-            *threshold = (*threshold).max(EMBEDDED_COLLECT_BYTES / target.partitions());
+            let fits = usize::try_from(memory_bytes / COLLECT_MEMORY_DIVISOR).unwrap_or(usize::MAX);
+            *threshold = (*threshold).max(fits.min(EMBEDDED_COLLECT_BYTES / target.partitions()));
         }
     }
     config

@@ -143,11 +143,6 @@ impl<T: Task> Attempts<T> {
         record.filter_map(AttemptState::task).cloned().collect()
     }
 
-    /// Returns the running tasks of one job.
-    pub fn running_of(&self, job: JobId) -> impl Iterator<Item = &Arc<T>> {
-        self.jobs.get(&job).into_iter().flat_map(|job| job.attempts.values()).filter_map(AttemptState::task)
-    }
-
     /// Describes the running tasks for a registration.
     pub fn running_tasks(&self) -> Vec<RunningTask> {
         let record = self.jobs.values().flat_map(|job| &job.attempts);

@@ -20,6 +20,7 @@ pub mod attempts;
 pub mod state;
 pub mod operator;
 pub mod exchange;
+mod batch;
 pub mod task;
 mod leftovers;
 pub mod task_table;

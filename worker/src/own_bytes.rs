@@ -4,9 +4,12 @@
 use std::sync::Arc;
 
 use arrow::{
-    array::{Array as _, ArrayRef, AsArray as _, RecordBatch, RecordBatchOptions},
+    array::{
+        Array as _, ArrayData, ArrayRef, AsArray as _, GenericByteViewArray, RecordBatch, RecordBatchOptions,
+        make_array,
+    },
     buffer::Buffer,
-    datatypes::DataType,
+    datatypes::{ByteViewType, DataType},
     error::ArrowError,
 };
 
@@ -15,46 +18,65 @@ pub fn batch_bytes(batch: &RecordBatch) -> usize {
     batch.columns().iter().map(column_bytes).sum()
 }
 
-fn column_bytes(column: &ArrayRef) -> usize {
-    let sliced = column.to_data().get_slice_memory_size().unwrap_or_else(|_| column.get_array_memory_size());
-    sliced
-        + match column.data_type() {
-            DataType::Utf8View => column.as_string_view().total_buffer_bytes_used(),
-            DataType::BinaryView => column.as_binary_view().total_buffer_bytes_used(),
-            _ => 0,
-        }
+/// Returns the size of the column's own rows.
+pub fn column_bytes(column: &ArrayRef) -> usize {
+    let data = column.to_data();
+    data.get_slice_memory_size().unwrap_or_else(|_| column.get_array_memory_size()) + viewed_bytes(&data)
 }
 
-/// Drops unreferenced data from string and binary view columns, because IPC writes their buffers in full.
-pub fn compacted(batch: &RecordBatch) -> Result<RecordBatch, ArrowError> {
-    if batch.columns().iter().all(|column| view_waste_bytes(column) == 0) {
-        return Ok(batch.clone());
+/// Returns the size of the strings that views in the column refer to, at any depth.
+fn viewed_bytes(data: &ArrayData) -> usize {
+    match data.data_type() {
+        DataType::Utf8View | DataType::BinaryView => view_bytes(&make_array(data.clone())).used,
+        _ => data.child_data().iter().map(viewed_bytes).sum(),
     }
-    let compact = |column: &ArrayRef| -> ArrayRef {
-        match column.data_type() {
-            _ if view_waste_bytes(column) == 0 => Arc::clone(column),
-            DataType::Utf8View => Arc::new(column.as_string_view().gc()),
-            _ => Arc::new(column.as_binary_view().gc()),
-        }
-    };
-    let columns = batch.columns().iter().map(compact).collect();
-    let options = RecordBatchOptions::new().with_row_count(Some(batch.num_rows()));
-    RecordBatch::try_new_with_options(batch.schema(), columns, &options)
 }
 
-/// Returns the unreferenced bytes in a view column's buffers, or 0 if they are too few to justify a copy.
-fn view_waste_bytes(column: &ArrayRef) -> usize {
-    let (buffers, used) = match column.data_type() {
-        DataType::Utf8View => {
-            let views = column.as_string_view();
-            (views.data_buffers(), views.total_buffer_bytes_used())
+/// Drops unreferenced data from string and binary views, because IPC writes their buffers in full.
+pub fn compacted(batch: &RecordBatch) -> Result<RecordBatch, ArrowError> {
+    let columns = batch.columns().iter().map(compacted_column).collect::<Result<_, _>>()?;
+    let options = RecordBatchOptions::new().with_row_count(Some(batch.num_rows()));
+    RecordBatch::try_new_with_options(batch.schema(), columns, &options.with_match_field_names(false))
+}
+
+fn compacted_column(column: &ArrayRef) -> Result<ArrayRef, ArrowError> {
+    Ok(match column.data_type() {
+        DataType::Utf8View if view_bytes(column).is_wasteful() => Arc::new(column.as_string_view().gc()),
+        DataType::BinaryView if view_bytes(column).is_wasteful() => Arc::new(column.as_binary_view().gc()),
+        nested if nested.is_nested() && has_waste(&column.to_data()) => {
+            let data = column.to_data();
+            let compact = |child: &ArrayData| Ok(compacted_column(&make_array(child.clone()))?.to_data());
+            let children = data.child_data().iter().map(compact).collect::<Result<_, ArrowError>>()?;
+            make_array(data.into_builder().child_data(children).build()?)
         }
-        DataType::BinaryView => {
-            let views = column.as_binary_view();
-            (views.data_buffers(), views.total_buffer_bytes_used())
-        }
-        _ => return 0,
-    };
-    let held: usize = buffers.iter().map(Buffer::len).sum();
-    if held > used + used / 2 { held - used } else { 0 }
+        _ => Arc::clone(column),
+    })
+}
+
+fn has_waste(data: &ArrayData) -> bool {
+    match data.data_type() {
+        DataType::Utf8View | DataType::BinaryView => view_bytes(&make_array(data.clone())).is_wasteful(),
+        _ => data.child_data().iter().any(has_waste),
+    }
+}
+
+/// The bytes in a view column's buffers, and how many of them its rows refer to.
+struct ViewBytes {
+    held: usize,
+    used: usize,
+}
+
+impl ViewBytes {
+    /// Returns whether a copy would save enough.
+    fn is_wasteful(&self) -> bool {
+        self.held > self.used + self.used / 2
+    }
+}
+
+fn view_bytes(column: &ArrayRef) -> ViewBytes {
+    fn of<T: ByteViewType>(views: &GenericByteViewArray<T>) -> ViewBytes {
+        let held = views.data_buffers().iter().map(Buffer::len).sum();
+        ViewBytes { held, used: if held == 0 { 0 } else { views.total_buffer_bytes_used() } }
+    }
+    column.as_string_view_opt().map_or_else(|| of(column.as_binary_view()), of)
 }

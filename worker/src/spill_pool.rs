@@ -15,7 +15,7 @@ use datafusion::{
 };
 use parking_lot::Mutex;
 
-/// A third of the pool is available only to consumers that cannot spill.
+/// Of the memory that the other consumers leave, a third is not shared out.
 const HEADROOM_DIVISOR: usize = 3;
 
 /// The name prefix of the consumers in DataFusion's exchange between threads.
@@ -83,8 +83,8 @@ impl MemoryPool for SpillPool {
         let mut state = self.state.lock();
         let (wanted, available) = match reservation.consumer().can_spill() {
             true => {
-                let shared = self.bytes - self.bytes / HEADROOM_DIVISOR;
-                let share = shared.saturating_sub(state.unspillable) / state.spillers.max(1);
+                let left = self.bytes.saturating_sub(state.unspillable);
+                let share = (left - left / HEADROOM_DIVISOR) / state.spillers.max(1);
                 (reservation.size() + additional, share)
             }
             false => (additional, self.bytes.saturating_sub(state.spillable + state.unspillable)),
@@ -137,9 +137,9 @@ mod tests {
         assert!(other.try_grow(1).is_err());
         one.free();
         let two = spiller();
-        assert!(two.try_grow(151).is_err());
-        two.try_grow(150).unwrap();
-        assert_eq!(pool.reserved(), 450);
+        assert!(two.try_grow(201).is_err());
+        two.try_grow(200).unwrap();
+        assert_eq!(pool.reserved(), 500);
         let exchange = MemoryConsumer::new("RepartitionExec[0]").with_can_spill(true).register(&pool);
         exchange.try_grow(1000).unwrap();
         drop((one, two, other, exchange));

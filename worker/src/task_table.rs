@@ -18,8 +18,8 @@ use datafusion::{
 use parking_lot::Mutex;
 use thalweg_connectors::BuiltinConnectors;
 use thalweg_graph::{
-    Attempt, CheckpointId, Failure, FailureKind, JobId, Options, TaskDescriptor, TaskReport, Term,
-    checkpoint::Barrier, exchange::ResultPartitionId,
+    Attempt, CheckpointId, Failure, JobId, Options, TaskDescriptor, TaskReport, Term, checkpoint::Barrier,
+    exchange::ResultPartitionId,
 };
 use thalweg_plan::session_config;
 use thalweg_rpc::{JobLog, RunningTask, TaskUpdate, ToLeader};
@@ -179,12 +179,6 @@ impl TaskTable {
             }
             Err(Ended::Canceled) => TaskUpdate::Canceled,
             Err(Ended::Failed { kind, message }) => {
-                let kind = match kind {
-                    FailureKind::OutOfMemory if !self.holds_build_sides(attempt.job) => {
-                        &FailureKind::ResourceExhausted
-                    }
-                    kind => kind,
-                };
                 let name = &task.descriptor.name;
                 tracing::info!(task = %name, kind = kind.code(), reason = %message, "task failed");
                 let failure = Failure::new(kind.clone(), message).of(attempt, self.exchange.worker.clone());
@@ -201,13 +195,6 @@ impl TaskTable {
             Err(Ended::Failed { message, .. }) => format!("its task failed: {message}"),
         };
         given_up.iter().for_each(|output| output.fail(&why));
-    }
-
-    /// Returns whether any of the job's tasks here would need less memory with sort-merge joins. Only then is
-    /// an out-of-memory failure worth a retry with those.
-    fn holds_build_sides(&self, job: JobId) -> bool {
-        let state = self.state.lock();
-        state.attempts.running_of(job).any(|task| task.holds_build_sides())
     }
 
     async fn begun(&self, attempt: Attempt) {

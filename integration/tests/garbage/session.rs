@@ -82,7 +82,6 @@ fn to_worker() -> Vec<ToWorker> {
             subpartitions: 4,
         }],
         output: Arc::new(VertexOutput::Edges),
-        spills_joins: false,
         options: Arc::new([("a", "b")].into_iter().collect::<Options>()),
         checkpoints: Some(CheckpointFolder { folder: "file:///c".to_owned(), restored: None }),
     };

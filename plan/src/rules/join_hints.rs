@@ -6,7 +6,7 @@
 use std::sync::Arc;
 
 use datafusion::{
-    arrow::datatypes::Schema,
+    arrow::{compute::SortOptions, datatypes::Schema},
     common::{
         JoinSide, NullEquality, Result,
         tree_node::{Transformed, TransformedResult, TreeNode},
@@ -21,15 +21,12 @@ use datafusion::{
     physical_plan::{
         ExecutionPlan,
         filter::FilterExec,
-        joins::{HashJoinExec, NestedLoopJoinExec, PartitionMode, utils::JoinFilter},
+        joins::{HashJoinExec, NestedLoopJoinExec, PartitionMode, SortMergeJoinExec, utils::JoinFilter},
         projection::ProjectionExec,
     },
 };
 
-use super::{
-    spillable_joins::{can_merge, sort_merge},
-    unmatched_build_rows::emits_unmatched_build_rows,
-};
+use super::unmatched_build_rows::emits_unmatched_build_rows;
 use crate::hinted::{HintedExec, JoinStrategy, JoinWish};
 
 type Plan = Arc<dyn ExecutionPlan>;
@@ -105,9 +102,8 @@ fn apply_to_hash_join(join: &HashJoinExec, side: JoinSide, strategy: JoinStrateg
     let join_type = if swap { join.join_type().swap() } else { *join.join_type() };
     let can_swap = !swap || join.join_type().supports_swap() && !join.null_aware;
     Ok(match strategy {
-        JoinStrategy::ShuffleMerge if can_merge(join) => {
-            Some(sort_merge(join, [Arc::clone(join.left()), Arc::clone(join.right())])?)
-        }
+        // A null-aware anti join depends on all rows of the other side, which a merge does not see at once.
+        JoinStrategy::ShuffleMerge if !join.null_aware => Some(sort_merge(join)?),
         JoinStrategy::ShuffleHash if can_swap => {
             Some(with_build_side(join, swap, PartitionMode::Partitioned)?)
         }
@@ -121,6 +117,26 @@ fn apply_to_hash_join(join: &HashJoinExec, side: JoinSide, strategy: JoinStrateg
         }
         _ => None,
     })
+}
+
+/// Builds a sort-merge join with the same condition and output as `join`.
+fn sort_merge(join: &HashJoinExec) -> Result<Plan> {
+    let merged: Plan = Arc::new(SortMergeJoinExec::try_new(
+        Arc::clone(join.left()),
+        Arc::clone(join.right()),
+        join.on().to_vec(),
+        join.filter().cloned(),
+        *join.join_type(),
+        vec![SortOptions::default(); join.on().len()],
+        join.null_equality(),
+    )?);
+    let Some(kept) = &join.projection else { return Ok(merged) };
+    let schema = merged.schema();
+    let columns = kept.iter().map(|position| {
+        let name = schema.field(*position).name();
+        (Arc::new(Column::new(name, *position)) as _, name.clone())
+    });
+    Ok(Arc::new(ProjectionExec::try_new(columns.collect::<Vec<_>>(), merged)?))
 }
 
 fn with_build_side(join: &HashJoinExec, swap: bool, mode: PartitionMode) -> Result<Plan> {

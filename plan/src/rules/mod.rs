@@ -6,8 +6,6 @@ mod join_hints;
 mod join_order;
 mod partitionwise_union;
 mod runtime_filters;
-mod spillable_joins;
-mod build_sides;
 mod unmatched_build_rows;
 
 use std::sync::Arc;
@@ -22,14 +20,12 @@ use guards::{
     RemoveFalseKeys, SeparateInLists, SoundOrderings,
 };
 
-pub use build_sides::{holds_build_sides, without_build_sides};
 pub use filter_constants::FilterConstants;
 pub(crate) use guards::remove_false_keys;
 pub use join_hints::JoinHints;
 pub use join_order::JoinOrder;
 pub use partitionwise_union::PartitionwiseUnions;
 pub use runtime_filters::{RuntimeFilters, add_runtime_filters};
-pub use spillable_joins::SpillableJoins;
 pub use unmatched_build_rows::{UnmatchedBuildRows, emits_unmatched_build_rows};
 
 type LogicalRule = Arc<dyn OptimizerRule + Send + Sync>;
@@ -51,7 +47,6 @@ pub(crate) const REQUIRED: &[&str] = &[
     "OutputRequirements",
     "join_selection",
     "join_hints",
-    "spillable_joins",
     "partitionwise_unions",
     "unmatched_build_rows",
     "padded_columns",
@@ -84,11 +79,11 @@ pub fn logical_rules() -> Vec<LogicalRule> {
 }
 
 /// Returns the physical rules for a plan that runs in one process.
-pub fn physical_rules(spillable_joins: SpillableJoins) -> Vec<Rule> {
+pub fn physical_rules() -> Vec<Rule> {
     let mut rules = PhysicalOptimizer::new().rules;
     let join_selection =
         rules.iter().position(|rule| rule.name() == "join_selection").unwrap_or(rules.len() - 1);
-    let ours: [Rule; 3] = [Arc::new(JoinOrder), Arc::new(JoinHints), Arc::new(spillable_joins)];
+    let ours: [Rule; 2] = [Arc::new(JoinOrder), Arc::new(JoinHints)];
     rules.splice(join_selection + 1..join_selection + 1, ours);
     rules.insert(before_requirements(&rules), Arc::new(PaddedColumns));
     rules.insert(before_requirements(&rules), Arc::new(SoundOrderings));
@@ -100,8 +95,8 @@ pub fn physical_rules(spillable_joins: SpillableJoins) -> Vec<Rule> {
 }
 
 /// Returns [`physical_rules`] plus the rules that prepare a plan for splitting into distributed fragments.
-pub fn physical_rules_for_cutting(spillable_joins: SpillableJoins) -> Vec<Rule> {
-    let mut rules = physical_rules(spillable_joins);
+pub fn physical_rules_for_cutting() -> Vec<Rule> {
+    let mut rules = physical_rules();
     let at = before_requirements(&rules);
     let ours: [Rule; 2] = [Arc::new(PartitionwiseUnions), Arc::new(UnmatchedBuildRows)];
     rules.splice(at..at, ours);
@@ -119,8 +114,7 @@ mod tests {
     #[test]
     fn the_required_rules_exist() {
         let logical = logical_rules();
-        let physical =
-            physical_rules_for_cutting(SpillableJoins { memory_bytes: 1 << 30, partitions_each: 1 });
+        let physical = physical_rules_for_cutting();
         let names: Vec<&str> =
             logical.iter().map(|rule| rule.name()).chain(physical.iter().map(|rule| rule.name())).collect();
         for name in REQUIRED {
@@ -130,13 +124,12 @@ mod tests {
 
     #[test]
     fn ours_run_before_distribution_is_decided() {
-        let rules = physical_rules_for_cutting(SpillableJoins { memory_bytes: 1 << 30, partitions_each: 1 });
+        let rules = physical_rules_for_cutting();
         let at = |name| rules.iter().position(|rule| rule.name() == name);
         assert!(at("EnsureRequirements").is_some());
         assert!(at("partitionwise_unions") < at("EnsureRequirements"));
         assert!(at("join_selection") < at("join_order"));
-        assert!(at("join_order") < at("spillable_joins"));
-        assert!(at("spillable_joins") < at("unmatched_build_rows"));
+        assert!(at("join_order") < at("unmatched_build_rows"));
         assert_eq!(at("runtime_filters"), Some(rules.len() - 1));
     }
 }

@@ -16,8 +16,6 @@ use super::execution_graph::ExecutionGraph;
 #[derive(Clone)]
 pub(super) struct Deployment {
     pub epoch: JobEpoch,
-    /// Whether to use joins that can spill, in place of hash joins.
-    pub spills_joins: bool,
     /// Streaming only: the checkpoint directory and the restore point.
     pub checkpoints: Option<CheckpointFolder>,
 }
@@ -47,7 +45,6 @@ impl ExecutionGraph {
             inputs,
             outputs,
             output: execution.output.clone(),
-            spills_joins: deployment.spills_joins,
             options: options.clone(),
             checkpoints: deployment.checkpoints,
         })

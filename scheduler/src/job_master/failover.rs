@@ -41,22 +41,10 @@ impl JobMaster {
                 false => self.fail(failure, now),
             };
         }
-        if failure.kind == FailureKind::OutOfMemory && !self.spills_joins {
-            return self.spill_joins(failure, now);
-        }
         match self.permanent_failure(&failure) {
             Some(failure) => self.fail(failure, now),
             None => self.recover([region].into(), failure, already_known, now),
         }
-    }
-
-    /// Restarts all running regions with joins that can spill. This happens at most once per job,
-    /// immediately, and regardless of the restart strategy.
-    fn spill_joins(&mut self, failure: Failure, now: Timestamp) {
-        self.spills_joins = true;
-        let has_tasks = |id: &RegionId| matches!(self.regions[*id].phase, Phase::Running);
-        let running = self.regions.ids().filter(has_tasks).collect();
-        self.recover(running, failure, true, now);
     }
 
     /// Marks a producer's output as lost after a consumer failed to fetch it. Returns whether the loss was

@@ -175,8 +175,6 @@ pub struct JobMaster {
     restarts: u32,
     last_restart: Timestamp,
     alignment: AlignmentGroups,
-    /// Set after an out-of-memory failure. Tasks are then deployed with joins that can spill.
-    spills_joins: bool,
     failure: Option<Failure>,
     actions: Vec<Action>,
 }
@@ -221,7 +219,6 @@ impl JobMaster {
             restarts: 0,
             last_restart: now,
             alignment: AlignmentGroups::default(),
-            spills_joins: false,
             failure: None,
             actions: Vec::new(),
         }
@@ -409,8 +406,7 @@ impl JobMaster {
         }
         // Descriptors list the producers' locations, so they are built after every subtask has its slot.
         let mut by_worker = BTreeMap::<&WorkerId, Vec<_>>::new();
-        let (epoch, spills_joins) = (self.epoch, self.spills_joins);
-        let deployment = Deployment { epoch, spills_joins, checkpoints: self.checkpoint_folder() };
+        let deployment = Deployment { epoch: self.epoch, checkpoints: self.checkpoint_folder() };
         for subtask in subtasks {
             let descriptor = self.execution.descriptor(subtask, deployment.clone(), &self.options);
             let location = &slots[(subtask.index - first) as usize].location;

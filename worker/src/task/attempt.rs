@@ -26,7 +26,7 @@ use thalweg_graph::{
     table::Committable,
     task::SPLITS_REPORTED_MAX,
 };
-use thalweg_plan::{rules::holds_build_sides, sql_type::result_types, stream::late_columns};
+use thalweg_plan::{sql_type::result_types, stream::late_columns};
 use thalweg_rpc::{LIVE_CHUNKS_MAX, ToLeader};
 use tokio::{
     sync::{Semaphore, mpsc, watch},
@@ -231,11 +231,6 @@ impl TaskAttempt {
     pub fn report(&self) -> TaskReport {
         let splits = self.counters.event_time.slowest_splits(SPLITS_REPORTED_MAX);
         TaskReport { attempt: self.descriptor.attempt, metrics: self.metrics(), splits }
-    }
-
-    /// Returns whether the task has an in-memory hash join that a retry could run as a sort-merge join.
-    pub fn holds_build_sides(&self) -> bool {
-        !self.descriptor.spills_joins && self.plan.get().is_some_and(holds_build_sides)
     }
 
     /// Runs the attempt to its end, on the compute runtime. `running` is awaited once the operators are

@@ -1,8 +1,5 @@
 //! Builds the executable DataFusion plan of a batch task from its fragment, the encoded part of the physical
 //! plan that its vertex runs.
-//!
-//! If an earlier attempt ran out of memory (`spills_joins`), `without_build_sides` replaces hash joins with
-//! sort-merge joins, which can spill.
 
 use std::sync::Arc;
 
@@ -10,10 +7,11 @@ use datafusion::{error::DataFusionError, execution::TaskContext, physical_plan::
 use thalweg_graph::{BUILD_ID, EARLIER_BUILD_IDS, FailureKind, TaskDescriptor};
 use thalweg_plan::{
     exec::{ConnectorReader, ExchangeReader, OpenExchange, OpenSource, codec, own_partition, put_splits},
-    rules::{add_runtime_filters, without_build_sides},
+    rules::add_runtime_filters,
 };
 
 use super::ended::Ended;
+use crate::batch::lower;
 
 /// A decoded batch fragment that is ready to execute.
 pub struct Runnable {
@@ -50,16 +48,9 @@ pub fn build(descriptor: &TaskDescriptor, context: Arc<TaskContext>) -> Result<R
     let rejected = |error: DataFusionError| Ended::rejected(&error);
     let plan = codec::decode(&descriptor.fragment.plan, &context).map_err(rejected)?;
     let plan = put_splits(plan, &descriptor.splits).map_err(rejected)?;
-    let config = context.session_config().options();
-    let is_whole = descriptor.parallelism == 1;
-    let plan = match descriptor.spills_joins && is_whole {
-        true => without_build_sides(plan, config, true).map_err(rejected)?,
-        false => plan,
-    };
     let (count, expected) =
         (plan.properties().partitioning.partition_count(), descriptor.fragment.partitions);
-    // Switching to sort-merge joins may add partitions if a single subtask runs the whole plan.
-    if (count != expected as usize && !(is_whole && descriptor.spills_joins)) || descriptor.parallelism == 0 {
+    if count != expected as usize || descriptor.parallelism == 0 {
         let message = format!(
             "the fragment has {count} partitions, but its descriptor expects {expected} for {} subtasks",
             descriptor.parallelism
@@ -74,13 +65,11 @@ pub fn build(descriptor: &TaskDescriptor, context: Arc<TaskContext>) -> Result<R
     if let [only] = partitions[..]
         && let Some(plan) = own_partition(&plan, only.index).map_err(rejected)?
     {
-        let plan = match descriptor.spills_joins && !is_whole {
-            true => without_build_sides(plan, config, false).map_err(rejected)?,
-            false => plan,
-        };
-        let plan = add_runtime_filters(plan, config).map_err(rejected)?;
+        let plan = add_runtime_filters(plan, context.session_config().options()).map_err(rejected)?;
+        let plan = lower(plan, true).map_err(rejected)?;
         return Ok(Runnable { plan, context, partitions: vec![RunPartition { index: 0, ..only }] });
     }
+    let plan = lower(plan, partitions.len() == count).map_err(rejected)?;
     Ok(Runnable { plan, context, partitions })
 }
 

@@ -3,15 +3,11 @@
 use std::sync::Arc;
 
 use arrow::{array::AsArray as _, datatypes::Int64Type};
-use datafusion::{
-    execution::{memory_pool::FairSpillPool, runtime_env::RuntimeEnvBuilder},
-    physical_plan::displayable,
-};
-use thalweg_graph::FailureKind;
+use datafusion::execution::{memory_pool::FairSpillPool, runtime_env::RuntimeEnvBuilder};
 
 use crate::{
     leader::{TestWorker, attempt, task},
-    plans::{fragment, plan, plan_for},
+    plans::{fragment, plan_for},
 };
 
 /// A process budget that results in the minimum pool size, 32 MiB.
@@ -60,28 +56,11 @@ async fn a_sort_of_wide_rows_spills_in_the_smallest_pool() {
     assert!(numbers.iter().copied().eq((1..=60_000).rev()));
 }
 
-/// A join whose build side exceeds the pool. It is planned with unlimited memory, so it becomes a hash join.
-const JOIN: &str = "SELECT count(a.v) AS n FROM (SELECT value * 7919 AS v FROM generate_series(1, 3000000)) a \
-                    JOIN (SELECT value * 7919 AS w FROM generate_series(1, 3000000)) b ON a.v = b.w";
-
 #[tokio::test]
-async fn a_join_that_ran_out_of_memory_says_so_and_spills_when_it_is_told_to() {
-    let mut worker =
-        TestWorker::start_with("little memory", |config| config.memory_bytes = SMALL_MEMORY_BYTES).await;
-    let planned = plan(JOIN, 2, None).await;
-    let text = displayable(planned.as_ref()).indent(false).to_string();
-    assert!(text.contains("HashJoinExec"), "{text}");
-    let whole = fragment(&planned);
-    worker.deploy([task(attempt(0, 0), &whole, 1)]).await;
-    assert_eq!(worker.failure(attempt(0, 0)).await.0, FailureKind::OutOfMemory);
-
-    let mut again = task(attempt(1, 0), &whole, 1);
-    again.spills_joins = true;
-    worker.deploy([again]).await;
-    let rows = worker.rows(attempt(1, 0)).await;
-    let counted: i64 =
-        rows.iter().flat_map(|batch| batch.column(0).as_primitive::<Int64Type>().values().to_vec()).sum();
-    assert_eq!(counted, 3_000_000);
-    assert!(worker.finished(attempt(1, 0)).await.bytes_spilled > 1 << 20);
-    worker.forget().await;
+async fn a_join_spills_and_stays_right() {
+    let sql = "SELECT count(a.v) AS n FROM (SELECT value * 7919 AS v FROM generate_series(1, 2000000)) a \
+               JOIN (SELECT value * 7919 * 2 AS w FROM generate_series(1, 2000000)) b ON a.v = b.w";
+    let (numbers, spilled) = spilling(sql).await;
+    assert!(spilled > 1 << 20, "{spilled} bytes were spilled");
+    assert_eq!(numbers, [1_000_000]);
 }

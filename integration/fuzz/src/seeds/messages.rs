@@ -84,7 +84,6 @@ fn to_worker() -> Vec<ToWorker> {
         inputs: Vec::new(),
         outputs,
         output: Arc::new(VertexOutput::Edges),
-        spills_joins: false,
         options: Arc::new([("a", "b")].into_iter().collect::<Options>()),
         checkpoints: Some(CheckpointFolder { folder: "file:///c".to_owned(), restored: None }),
     };

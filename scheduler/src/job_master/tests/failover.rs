@@ -9,23 +9,6 @@ fn running_task(attempt: Attempt) -> RunningTask {
 }
 
 #[test]
-fn a_job_whose_memory_ran_out_runs_again_at_once_with_joins_that_spill() {
-    let options = [("restart-strategy.type", "none")];
-    let mut world = World::start(graph(1, &[2, 1], &[(0, 1, Pipelined)], &options), 3);
-    world.grant();
-    let first = world.attempt(0, 0);
-    assert!(!world.running[&first].1.spills_joins);
-    world.fail(first, FailureKind::OutOfMemory, "no memory");
-    world.answer_cancels();
-    world.grant();
-    assert_eq!(world.running.len(), 3);
-    assert!(world.running.values().all(|(_, order)| order.spills_joins && order.attempt.number == 1));
-    // The second time, it is an ordinary failure.
-    world.fail(world.attempt(0, 1), FailureKind::OutOfMemory, "no memory");
-    assert_eq!(world.run_to_end(), JobStatus::Failed);
-}
-
-#[test]
 fn a_failed_subtask_of_a_blocking_vertex_runs_again_alone() {
     let mut world = World::start(graph(1, &[2, 1], &[(0, 1, Blocking)], &[]), 2);
     world.grant();

@@ -1,0 +1,199 @@
+//! A hash table of groups with their accumulators.
+
+use std::sync::Arc;
+
+use arrow::{
+    array::{ArrayRef, AsArray as _, BooleanArray, RecordBatch},
+    datatypes::{Schema, SchemaRef},
+};
+use datafusion::{
+    error::Result,
+    execution::memory_pool::MemoryReservation,
+    logical_expr::{EmitTo, GroupsAccumulator},
+    physical_expr::{
+        GroupsAccumulatorAdapter, PhysicalExprRef, aggregate::AggregateFunctionExpr, expressions::Column,
+    },
+    physical_plan::{
+        ExecutionPlan as _,
+        aggregates::{
+            AggregateExec, AggregateInputMode, AggregateMode, aggregate_expressions,
+            group_values::{GroupValues, new_group_values},
+            order::GroupOrdering,
+        },
+    },
+};
+
+use crate::batch::{keys, run::Run};
+
+/// What to group by and what to compute.
+#[derive(Clone)]
+pub struct Aggregation {
+    pub keys: Vec<PhysicalExprRef>,
+    key_schema: SchemaRef,
+    calls: Vec<Call>,
+    /// Whether the input rows are states of groups, and not plain rows.
+    pub merges: bool,
+    /// The keys, followed by the state of each call.
+    pub state_schema: SchemaRef,
+    output_schema: SchemaRef,
+}
+
+#[derive(Clone)]
+struct Call {
+    function: Arc<AggregateFunctionExpr>,
+    arguments: Vec<PhysicalExprRef>,
+    filter: Option<PhysicalExprRef>,
+}
+
+impl Aggregation {
+    /// Describes a node without grouping sets.
+    pub fn of(node: &AggregateExec) -> Result<Self> {
+        let (input, functions) = (node.input().schema(), node.aggr_expr());
+        let keys = node.group_expr().input_exprs();
+        let key_schema = node.group_expr().group_schema(&input)?;
+        let merges = node.mode().input_mode() == AggregateInputMode::Partial;
+        let arguments = aggregate_expressions(functions, node.mode(), keys.len())?;
+        let calls = functions.iter().zip(arguments).enumerate().map(|(index, (function, arguments))| {
+            let filter = node.filter_expr().get(index).cloned().flatten().filter(|_| !merges);
+            Call { function: Arc::clone(function), arguments, filter }
+        });
+        let state_schema = match node.mode() {
+            AggregateMode::Partial => node.schema(),
+            _ if merges => input,
+            _ => {
+                let mut fields = key_schema.fields().to_vec();
+                for function in functions {
+                    fields.extend(function.state_fields()?);
+                }
+                Arc::new(Schema::new(fields))
+            }
+        };
+        let calls = calls.collect();
+        Ok(Self { keys, key_schema, calls, merges, state_schema, output_schema: node.schema() })
+    }
+
+    /// Returns the aggregation that gives the same result from the states of this one.
+    pub fn merging(&self) -> Result<Self> {
+        let functions: Vec<_> = self.calls.iter().map(|call| Arc::clone(&call.function)).collect();
+        let arguments = aggregate_expressions(&functions, &AggregateMode::Final, self.keys.len())?;
+        let call = |(function, arguments)| Call { function, arguments, filter: None };
+        let key = |index| Arc::new(Column::new(self.state_schema.field(index).name(), index)) as _;
+        Ok(Self {
+            keys: (0..self.keys.len()).map(key).collect(),
+            calls: functions.into_iter().zip(arguments).map(call).collect(),
+            merges: true,
+            ..self.clone()
+        })
+    }
+}
+
+impl Call {
+    fn accumulator(&self) -> Result<Box<dyn GroupsAccumulator>> {
+        if self.function.groups_accumulator_supported() {
+            return self.function.create_groups_accumulator();
+        }
+        let function = Arc::clone(&self.function);
+        Ok(Box::new(GroupsAccumulatorAdapter::new(move || function.create_accumulator())))
+    }
+
+    fn inputs(&self, batch: &RecordBatch) -> Result<(Vec<ArrayRef>, Option<BooleanArray>)> {
+        let filter = keys::columns(self.filter.as_slice(), batch)?.pop();
+        Ok((keys::columns(&self.arguments, batch)?, filter.map(|filter| filter.as_boolean().clone())))
+    }
+}
+
+/// The groups of the rows added so far.
+pub struct Groups<'a> {
+    aggregation: &'a Aggregation,
+    keys: Box<dyn GroupValues>,
+    accumulators: Vec<Box<dyn GroupsAccumulator>>,
+    /// The group of each row of the last batch. Groups are numbered in the order of their first rows.
+    pub last_batch: Vec<usize>,
+    pub rows: usize,
+    pub reservation: MemoryReservation,
+}
+
+impl<'a> Groups<'a> {
+    /// Creates an empty table.
+    pub fn new(aggregation: &'a Aggregation, run: &Run) -> Result<Self> {
+        Ok(Self {
+            aggregation,
+            keys: new_group_values(Arc::clone(&aggregation.key_schema), &GroupOrdering::None)?,
+            accumulators: aggregation.calls.iter().map(Call::accumulator).collect::<Result<_>>()?,
+            last_batch: Vec::new(),
+            rows: 0,
+            reservation: run.reserve(),
+        })
+    }
+
+    /// Returns the number of groups.
+    pub fn count(&self) -> usize {
+        self.keys.len()
+    }
+
+    /// Returns the size of the table.
+    pub fn bytes(&self) -> usize {
+        self.keys.size() + self.accumulators.iter().map(|accumulator| accumulator.size()).sum::<usize>()
+    }
+
+    /// Adds rows to their groups.
+    pub fn add(&mut self, batch: &RecordBatch) -> Result<()> {
+        self.keys.intern(&keys::columns(&self.aggregation.keys, batch)?, &mut self.last_batch)?;
+        self.rows += batch.num_rows();
+        let (groups, count) = (&self.last_batch, self.keys.len());
+        for (call, accumulator) in self.aggregation.calls.iter().zip(&mut self.accumulators) {
+            let (arguments, filter) = call.inputs(batch)?;
+            match self.aggregation.merges {
+                true => accumulator.merge_batch(&arguments, groups, count)?,
+                false => accumulator.update_batch(&arguments, groups, filter.as_ref(), count)?,
+            }
+        }
+        Ok(())
+    }
+
+    /// Reserves the table's memory, and returns whether it may stay.
+    pub fn fits(&self, run: &Run) -> bool {
+        self.reservation.resize(self.bytes());
+        run.may_keep(self.reservation.size())
+    }
+
+    /// Turns each plain row into the state of a group of its own. The table is not changed.
+    pub fn states_of_rows(&self, batch: &RecordBatch) -> Result<RecordBatch> {
+        let mut columns = keys::columns(&self.aggregation.keys, batch)?;
+        for (call, accumulator) in self.aggregation.calls.iter().zip(&self.accumulators) {
+            let (arguments, filter) = call.inputs(batch)?;
+            columns.extend(accumulator.convert_to_state(&arguments, filter.as_ref())?);
+        }
+        Ok(RecordBatch::try_new(Arc::clone(&self.aggregation.state_schema), columns)?)
+    }
+
+    /// Returns the state of each group, with the reservation that covers it.
+    pub fn into_states(self) -> Result<(RecordBatch, MemoryReservation)> {
+        let schema = &self.aggregation.state_schema;
+        self.emit(schema, |accumulator| accumulator.state(EmitTo::All))
+    }
+
+    /// Returns the result of each group, with the reservation that covers it.
+    pub fn into_results(self) -> Result<(RecordBatch, MemoryReservation)> {
+        let schema = &self.aggregation.output_schema;
+        self.emit(schema, |accumulator| Ok(vec![accumulator.evaluate(EmitTo::All)?]))
+    }
+
+    fn emit(
+        mut self,
+        schema: &SchemaRef,
+        values: impl Fn(&mut dyn GroupsAccumulator) -> Result<Vec<ArrayRef>>,
+    ) -> Result<(RecordBatch, MemoryReservation)> {
+        if self.keys.is_empty() {
+            return Ok((RecordBatch::new_empty(Arc::clone(schema)), self.reservation));
+        }
+        let mut columns = self.keys.emit(EmitTo::All)?;
+        drop(self.keys);
+        for mut accumulator in self.accumulators {
+            columns.extend(values(accumulator.as_mut())?);
+        }
+        let batch = RecordBatch::try_new(Arc::clone(schema), columns)?;
+        self.reservation.resize(batch.get_array_memory_size());
+        Ok((batch, self.reservation))
+    }
+}

@@ -1,0 +1,75 @@
+//! `GROUP BY` in a hash table. The keys and accumulators are DataFusion's; what is kept, emitted or spilled
+//! is decided here.
+
+mod groups;
+mod partial;
+mod complete;
+
+use std::sync::Arc;
+
+use datafusion::{
+    error::Result,
+    execution::async_try_stream,
+    physical_expr::expressions::Column,
+    physical_plan::{
+        InputOrderMode,
+        aggregates::{AggregateExec, AggregateMode},
+    },
+};
+use futures::StreamExt as _;
+
+use self::groups::Aggregation;
+use super::{
+    node::{BatchOperator, Plan, open},
+    run::{Batches, Run},
+};
+
+/// Aggregates each partition by key.
+pub struct HashAggregate {
+    aggregation: Arc<Aggregation>,
+    is_partial: bool,
+}
+
+impl HashAggregate {
+    /// Returns `None` for an aggregate without keys, with a limit, with grouping sets or over sorted input.
+    /// The final aggregate of grouping sets is an ordinary one.
+    pub fn of(node: &AggregateExec) -> Result<Option<Self>> {
+        let by = node.group_expr();
+        let applies = by.is_single()
+            && !by.expr().is_empty()
+            && node.limit_options().is_none()
+            && *node.input_order_mode() == InputOrderMode::Linear
+            && *node.mode() != AggregateMode::PartialReduce;
+        if !applies {
+            return Ok(None);
+        }
+        let aggregation = Aggregation::of(node)?;
+        // States are spilled as they arrive, so their keys must be where `merging` reads them.
+        let mut columns = aggregation.keys.iter().map(|key| key.downcast_ref::<Column>()).enumerate();
+        if aggregation.merges && !columns.all(|(index, key)| key.is_some_and(|key| key.index() == index)) {
+            return Ok(None);
+        }
+        Ok(Some(Self {
+            aggregation: Arc::new(aggregation),
+            is_partial: *node.mode() == AggregateMode::Partial,
+        }))
+    }
+}
+
+impl BatchOperator for HashAggregate {
+    fn name(&self) -> &'static str {
+        "HashAggregate"
+    }
+
+    fn start(&self, inputs: &[Plan], run: Run) -> Result<Batches> {
+        let (aggregation, is_partial) = (Arc::clone(&self.aggregation), self.is_partial);
+        let input = open(&inputs[0], &run)?;
+        Ok(async_try_stream(move |mut output| async move {
+            match is_partial {
+                true => partial::aggregate(&aggregation, input, &run, &mut output).await,
+                false => complete::aggregate(&aggregation, input, &run, &mut output).await,
+            }
+        })
+        .boxed())
+    }
+}

@@ -1,0 +1,145 @@
+//! A hybrid hash join: it keeps as much of the build side in memory as fits, and joins the rest from disk.
+
+mod key_set;
+mod index;
+mod spec;
+mod table;
+mod spilled;
+mod runtime_filter;
+mod key_filter;
+mod build;
+mod in_order;
+
+use std::{any::Any, sync::Arc};
+
+use datafusion::{
+    error::{DataFusionError, Result},
+    execution::async_try_stream,
+    physical_plan::{
+        ExecutionPlan as _, ExecutionPlanProperties as _,
+        joins::{HashJoinExec, PartitionMode},
+    },
+};
+use futures::{
+    FutureExt as _, StreamExt as _, TryFutureExt as _, TryStreamExt as _,
+    future::{BoxFuture, Shared},
+};
+use parking_lot::Mutex;
+
+use self::{
+    build::{Build, Side},
+    key_filter::Place,
+    runtime_filter::{Reporter, RuntimeFilter},
+    spec::Join,
+};
+use super::{
+    node::{BatchOperator, Plan, coalesced, open},
+    run::{Batches, Run},
+};
+
+type Building = Shared<BoxFuture<'static, Result<Arc<Build>, Arc<DataFusionError>>>>;
+
+/// Joins two inputs on equal keys.
+pub struct HashJoin {
+    join: Arc<Join>,
+    /// Whether all partitions probe one build side. Otherwise each has its own.
+    shares_build: bool,
+    keeps_order: bool,
+    fetch: Option<usize>,
+    filter: Option<Arc<RuntimeFilter>>,
+    /// The shared build side, once for each partition that has not started. Its memory is thus freed with
+    /// the last partition, and not with the plan.
+    unclaimed: Mutex<Vec<Building>>,
+}
+
+impl HashJoin {
+    /// Returns the operator and its inputs. `is_whole` says that all partitions run in this task.
+    ///
+    /// Returns `None` for `NOT IN` on nullable columns, where each row's result depends on all other keys.
+    pub fn of(node: &HashJoinExec, is_whole: bool) -> Result<Option<(Self, Vec<Plan>)>> {
+        let (build, mut probe) = (Arc::clone(node.left()), Arc::clone(node.right()));
+        for (build_key, probe_key) in node.on() {
+            if node.null_aware
+                || build_key.data_type(&build.schema())? != probe_key.data_type(&probe.schema())?
+            {
+                return Ok(None);
+            }
+        }
+        let join = Arc::new(Join::of(node));
+        let shares_build = *node.partition_mode() == PartitionMode::CollectLeft;
+        let keeps_order = node.maintains_input_order()[1] && probe.output_ordering().is_some();
+        let mut filter = None;
+        if is_whole && join.drops_unmatched_probe_rows() {
+            let produced = node.dynamic_expressions_produced().pop();
+            let scan_filter =
+                produced.and_then(|filter| (filter as Arc<dyn Any + Send + Sync>).downcast().ok());
+            let place = Place::find(&probe, &join.probe_keys);
+            if scan_filter.is_some() || place.is_some() {
+                let tables = build.output_partitioning().partition_count();
+                let filter = filter.insert(RuntimeFilter::new(
+                    &join,
+                    probe.schema(),
+                    scan_filter,
+                    place.is_some(),
+                    tables,
+                ));
+                probe = place.map_or(Ok(Arc::clone(&probe)), |place| place.insert(&probe, filter))?;
+            }
+        }
+        let operator = Self {
+            join,
+            shares_build,
+            keeps_order,
+            fetch: node.fetch(),
+            filter,
+            unclaimed: Mutex::default(),
+        };
+        Ok(Some((operator, vec![build, probe])))
+    }
+
+    fn build(&self, input: &Plan, probers: usize, run: Run) -> Result<Building> {
+        let side = Side { batches: open(input, &run)?, schema: input.schema() };
+        let reporter = self.filter.clone().map(Reporter);
+        let reading = Build::read(Arc::clone(&self.join), side, probers, reporter, run);
+        Ok(reading.map_ok(Arc::new).map_err(Arc::new).boxed().shared())
+    }
+
+    fn claim_shared_build(&self, input: &Plan, run: &Run) -> Result<Building> {
+        let mut unclaimed = self.unclaimed.lock();
+        if let Some(building) = unclaimed.pop() {
+            return Ok(building);
+        }
+        let mut alone = run.clone();
+        (alone.partition, alone.peers) = (0, 1);
+        let building = self.build(input, run.peers, alone)?;
+        unclaimed.resize(run.peers - 1, building.clone());
+        Ok(building)
+    }
+}
+
+impl BatchOperator for HashJoin {
+    fn name(&self) -> &'static str {
+        "HashJoin"
+    }
+
+    fn start(&self, inputs: &[Plan], run: Run) -> Result<Batches> {
+        let building = match self.shares_build {
+            true => self.claim_shared_build(&inputs[0], &run)?,
+            false => self.build(&inputs[0], 1, run.clone())?,
+        };
+        let side = Side { batches: open(&inputs[1], &run)?, schema: inputs[1].schema() };
+        let (join, keeps_order, probing) = (Arc::clone(&self.join), self.keeps_order, run.clone());
+        let joined = async_try_stream(move |mut output| async move {
+            let build = building.await.map_err(DataFusionError::Shared)?;
+            if !(keeps_order && build.has_spilled()) {
+                return build.probe(&join, side, &probing, &mut output).await;
+            }
+            let mut ordered = in_order::probe(build, &join, side, probing);
+            while let Some(batch) = ordered.try_next().await? {
+                output.emit(batch).await;
+            }
+            Ok(())
+        });
+        Ok(coalesced(joined.boxed(), Arc::clone(&self.join.schema), self.fetch, &run))
+    }
+}

@@ -1,0 +1,172 @@
+//! Publishes the keys of a join's build side, so that probe rows without a partner are dropped early.
+//!
+//! A Parquet scan gets the keys' range and, if they are few, their list, and skips row groups and pages by
+//! those. A [`KeyFilter`](super::key_filter::KeyFilter) gets the set itself. A join that spills publishes nothing.
+
+use std::{sync::Arc, time::Duration};
+
+use arrow::{
+    array::{Array, ArrayRef},
+    compute::concat,
+    datatypes::{DataType, SchemaRef},
+};
+use datafusion::{
+    error::Result,
+    execution::memory_pool::MemoryReservation,
+    functions_aggregate::min_max::{MaxAccumulator, MinAccumulator},
+    logical_expr::{Accumulator, Operator},
+    physical_expr::{
+        PhysicalExprRef, conjunction,
+        expressions::{BinaryExpr, DynamicFilterPhysicalExpr, InListExpr, lit},
+    },
+};
+use parking_lot::Mutex;
+use tokio_util::sync::CancellationToken;
+
+use super::{key_set::KeySet, spec::Join, table::Table};
+use crate::batch::run::Run;
+
+/// How long a partition waits for the keys of the others. They finish at about the same time, and probing
+/// without the filter is only slower.
+const WAIT: Duration = Duration::from_secs(1);
+
+/// The filter of one join. It is published once all of the join's tables are built.
+pub struct RuntimeFilter {
+    join: Arc<Join>,
+    probe_schema: SchemaRef,
+    scan_filter: Option<Arc<DynamicFilterPhysicalExpr>>,
+    has_key_filter: bool,
+    tables: usize,
+    state: Mutex<State>,
+    /// Fires when the filter is published, or it is clear that it will not be.
+    settled: CancellationToken,
+}
+
+#[derive(Default)]
+struct State {
+    reported: Vec<Vec<ArrayRef>>,
+    keys: Option<Arc<KeySet>>,
+    reservation: Option<MemoryReservation>,
+    finished: usize,
+}
+
+impl RuntimeFilter {
+    /// Creates the filter of a join that builds `tables` tables in this process.
+    pub fn new(
+        join: &Arc<Join>,
+        probe_schema: SchemaRef,
+        scan_filter: Option<Arc<DynamicFilterPhysicalExpr>>,
+        has_key_filter: bool,
+        tables: usize,
+    ) -> Arc<Self> {
+        let (state, settled) = Default::default();
+        Arc::new(Self {
+            join: Arc::clone(join),
+            probe_schema,
+            scan_filter,
+            has_key_filter,
+            tables,
+            state,
+            settled,
+        })
+    }
+
+    /// Returns the keys, from when they are published until the join has ended.
+    pub fn keys(&self) -> Option<Arc<KeySet>> {
+        self.state.lock().keys.clone()
+    }
+
+    fn publish(&self, tables: &[Vec<ArrayRef>], last: &Table, run: &Run) -> Result<()> {
+        if self.has_key_filter {
+            let reservation = run.reserve();
+            let mut keys = Arc::clone(&last.index.keys);
+            if tables.len() > 1 {
+                keys = Arc::new(KeySet::new(tables, self.join.nulls_match, run.room_bytes())?.0);
+                reservation.grow(keys.bytes());
+            }
+            let mut state = self.state.lock();
+            (state.keys, state.reservation) = (Some(keys), Some(reservation));
+        }
+        if let Some(filter) = &self.scan_filter {
+            filter.update(self.predicate(tables, run)?)?;
+            filter.mark_complete();
+        }
+        Ok(())
+    }
+
+    fn predicate(&self, tables: &[Vec<ArrayRef>], run: &Run) -> Result<PhysicalExprRef> {
+        let listed_max =
+            run.context.session_config().options().optimizer.hash_join_inlist_pushdown_max_distinct_values;
+        let mut conditions: Vec<PhysicalExprRef> = Vec::new();
+        for (index, key) in self.join.probe_keys.iter().enumerate() {
+            let columns: Vec<&ArrayRef> = tables.iter().map(|keys| &keys[index]).collect();
+            let rows: usize = columns.iter().map(|column| column.len()).sum();
+            let nulls: usize = columns.iter().map(|column| column.logical_null_count()).sum();
+            let data_type = columns[0].data_type();
+            if !has_bounds(data_type) || rows == nulls || (nulls > 0 && self.join.nulls_match) {
+                continue;
+            }
+            let bounds: [(Operator, Box<dyn Accumulator>); 2] = [
+                (Operator::GtEq, Box::new(MinAccumulator::try_new(data_type)?)),
+                (Operator::LtEq, Box::new(MaxAccumulator::try_new(data_type)?)),
+            ];
+            for (operator, mut bound) in bounds {
+                columns.iter().try_for_each(|column| bound.update_batch(std::slice::from_ref(column)))?;
+                conditions.push(Arc::new(BinaryExpr::new(Arc::clone(key), operator, lit(bound.evaluate()?))));
+            }
+            if rows <= listed_max {
+                let list =
+                    concat(&columns.iter().map(|column| column.as_ref()).collect::<Vec<&dyn Array>>())?;
+                conditions.push(Arc::new(InListExpr::try_new_from_array(
+                    Arc::clone(key),
+                    list,
+                    false,
+                    &self.probe_schema,
+                )?));
+            }
+        }
+        Ok(conjunction(conditions))
+    }
+}
+
+/// Floats are left out, because file statistics ignore NaN.
+fn has_bounds(data_type: &DataType) -> bool {
+    use DataType::{Date32, Decimal128, LargeUtf8, Timestamp, Utf8, Utf8View};
+    data_type.is_integer()
+        || matches!(data_type, Date32 | Timestamp(..) | Decimal128(..) | Utf8 | LargeUtf8 | Utf8View)
+}
+
+/// One table's part in a [`RuntimeFilter`]. Drop it when the table is no longer probed.
+pub struct Reporter(pub Arc<RuntimeFilter>);
+
+impl Reporter {
+    /// Adds the keys of a complete table, and waits for those of the others.
+    pub async fn report(&self, table: &Table, run: &Run) -> Result<()> {
+        let filter = &self.0;
+        let all = {
+            let mut state = filter.state.lock();
+            if !filter.settled.is_cancelled() {
+                state.reported.push(table.keys.clone());
+            }
+            (state.reported.len() == filter.tables).then(|| std::mem::take(&mut state.reported))
+        };
+        if let Some(tables) = all {
+            filter.publish(&tables, table, run)?;
+            filter.settled.cancel();
+        }
+        let _ = tokio::time::timeout(WAIT, filter.settled.cancelled()).await;
+        Ok(())
+    }
+}
+
+impl Drop for Reporter {
+    fn drop(&mut self) {
+        let mut state = self.0.state.lock();
+        self.0.settled.cancel();
+        state.reported.clear();
+        state.finished += 1;
+        if state.finished == self.0.tables {
+            (state.keys, state.reservation) = (None, None);
+        }
+    }
+}

@@ -1,0 +1,239 @@
+//! Joins probe batches with build rows that are in memory. The output follows the order of the probe rows.
+
+use std::{
+    ops::Range,
+    sync::atomic::{AtomicBool, Ordering::Relaxed},
+};
+
+use arrow::{
+    array::{ArrayRef, AsArray as _, BooleanArray, RecordBatch, UInt32Array, UInt32Builder},
+    compute::{filter, take},
+    datatypes::UInt32Type,
+};
+use datafusion::{error::Result, execution::memory_pool::MemoryReservation};
+
+use super::{
+    index::{Candidates, Index, Pairs},
+    spec::{Alone, Join, Joined, Picked},
+};
+use crate::batch::{
+    held::Held,
+    keys,
+    run::{Output, Run},
+};
+
+/// The most that the index takes for each row while it is built, unless there is memory to spare.
+pub const INDEX_BYTES_PER_ROW: usize = 16;
+
+/// Indexed build rows. Several threads may probe them at once.
+pub struct Table {
+    rows: RecordBatch,
+    pub keys: Vec<ArrayRef>,
+    pub index: Index,
+    /// Whether each row has found a partner. Empty if the join does not need to know.
+    matched: Vec<AtomicBool>,
+    _reservation: MemoryReservation,
+}
+
+/// A probe batch, and which of its rows have found a partner.
+pub struct Probe {
+    pub batch: RecordBatch,
+    pub matched: Vec<bool>,
+    /// Whether no other table will be probed with this batch.
+    pub is_last: bool,
+}
+
+impl Probe {
+    /// Describes a batch that probes only one table.
+    pub fn once(batch: RecordBatch) -> Self {
+        Self { matched: vec![false; batch.num_rows()], batch, is_last: true }
+    }
+}
+
+impl Table {
+    /// Indexes rows that were held with [`INDEX_BYTES_PER_ROW`].
+    pub fn new(join: &Join, held: Held, run: &Run) -> Result<Self> {
+        let _busy = run.busy();
+        let (rows, reservation) = held.concat()?;
+        let keys = keys::evaluate(&join.build_keys, &rows)?;
+        let index = Index::new(&keys, join.nulls_match, run.room_bytes())?;
+        let tracked = if join.build_alone().is_some() { rows.num_rows() } else { 0 };
+        reservation
+            .resize(reservation.size() - rows.num_rows() * INDEX_BYTES_PER_ROW + index.bytes() + tracked);
+        let matched = (0..tracked).map(|_| AtomicBool::new(false)).collect();
+        Ok(Self { rows, keys, index, matched, _reservation: reservation })
+    }
+
+    /// Returns whether there are no build rows.
+    pub fn is_empty(&self) -> bool {
+        self.rows.num_rows() == 0
+    }
+
+    /// Emits the result for a probe batch.
+    pub async fn probe(&self, join: &Join, probe: &mut Probe, run: &Run, output: &mut Output) -> Result<()> {
+        let busy = run.busy();
+        let keys = keys::evaluate(&join.probe_keys, &probe.batch)?;
+        let mut candidates = self.index.find(&keys)?;
+        drop(busy);
+        if !join.emits_pairs() && join.filter.is_none() && self.index.keys.is_exact() {
+            self.mark_all(&candidates, &mut probe.matched);
+        } else {
+            self.emit_pairs(join, &mut candidates, &keys, probe, run, output).await?;
+        }
+        if let Some(alone) = join.probe_alone().filter(|_| probe.is_last && !join.emits_pairs()) {
+            let (rows, marks) = pick(alone, 0..probe.batch.num_rows(), |row| probe.matched[row]);
+            let joined =
+                Joined { build: Picked::Nulls, probe: picked(&probe.batch, &rows), marks, rows: rows.len() };
+            emit(join, &joined, run, output).await?;
+        }
+        Ok(())
+    }
+
+    /// Emits the build rows that depend on all probe rows. Call it once, after the last probe.
+    pub async fn finish(&self, join: &Join, run: &Run, output: &mut Output) -> Result<()> {
+        let Some(alone) = join.build_alone() else { return Ok(()) };
+        for start in (0..self.matched.len()).step_by(run.batch_rows()) {
+            tokio::task::consume_budget().await;
+            let range = start..self.matched.len().min(start + run.batch_rows());
+            let (rows, marks) = pick(alone, range, |row| self.matched[row].load(Relaxed));
+            let joined = Joined {
+                build: Picked::Rows(&self.rows, &rows),
+                probe: Picked::Nulls,
+                marks,
+                rows: rows.len(),
+            };
+            emit(join, &joined, run, output).await?;
+        }
+        Ok(())
+    }
+
+    /// Marks candidates that are known to match, without listing each pair.
+    fn mark_all(&self, candidates: &Candidates<'_>, probe_matched: &mut [bool]) {
+        for (probe, build) in candidates.by_probe_row() {
+            probe_matched[probe as usize] = true;
+            if !self.matched.is_empty() && !self.matched[build[0] as usize].load(Relaxed) {
+                build.iter().for_each(|row| self.matched[*row as usize].store(true, Relaxed));
+            }
+        }
+    }
+
+    /// Checks the candidates a batch at a time, marks those that match, and emits them if the join has pairs.
+    async fn emit_pairs(
+        &self,
+        join: &Join,
+        candidates: &mut Candidates<'_>,
+        keys: &[ArrayRef],
+        probe: &mut Probe,
+        run: &Run,
+        output: &mut Output,
+    ) -> Result<()> {
+        let (emits_pairs, tracks_probe) = (join.emits_pairs(), join.probe_alone().is_some());
+        let mut done = 0;
+        while done < probe.batch.num_rows() {
+            tokio::task::consume_budget().await;
+            let busy = run.busy();
+            let (mut build, mut rows) =
+                self.matching(join, candidates.next_pairs(run.batch_rows()), keys, &probe.batch)?;
+            if !self.matched.is_empty() {
+                build.values().iter().for_each(|row| self.matched[*row as usize].store(true, Relaxed));
+            }
+            if tracks_probe {
+                rows.values().iter().for_each(|row| probe.matched[*row as usize] = true);
+            }
+            // One partner is enough for a semi or anti join.
+            if !emits_pairs && candidates.next_probe_row().is_some_and(|row| probe.matched[row]) {
+                candidates.skip_probe_row();
+            }
+            let complete = done..candidates.next_probe_row().unwrap_or(probe.batch.num_rows());
+            done = complete.end;
+            if emits_pairs && tracks_probe && probe.is_last {
+                (build, rows) = with_unmatched(&build, &rows, complete.filter(|row| !probe.matched[*row]));
+            }
+            drop(busy);
+            if emits_pairs {
+                let (build, probe) = (Picked::Rows(&self.rows, &build), picked(&probe.batch, &rows));
+                emit(join, &Joined { build, probe, marks: None, rows: rows.len() }, run, output).await?;
+            }
+        }
+        Ok(())
+    }
+
+    /// Keeps the pairs whose keys are equal and that pass the filter.
+    fn matching(
+        &self,
+        join: &Join,
+        pairs: Pairs,
+        keys: &[ArrayRef],
+        batch: &RecordBatch,
+    ) -> Result<(UInt32Array, UInt32Array)> {
+        let (mut build, mut probe) = (UInt32Array::from(pairs.build), UInt32Array::from(pairs.probe));
+        for (build_key, probe_key) in self.keys.iter().zip(keys).filter(|_| !self.index.keys.is_exact()) {
+            let same = keys::same(&take(build_key, &build, None)?, &take(probe_key, &probe, None)?)?;
+            (build, probe) = (kept(&build, &same)?, kept(&probe, &same)?);
+        }
+        if let Some(condition) = join.filter.as_ref().filter(|_| !build.is_empty()) {
+            let sides = (Picked::Rows(&self.rows, &build), Picked::Rows(batch, &probe));
+            let joined = Joined { build: sides.0, probe: sides.1, marks: None, rows: build.len() };
+            let joined = joined.batch(condition.column_indices(), condition.schema())?;
+            let passes = condition.expression().evaluate(&joined)?.into_array(build.len())?;
+            let passes =
+                passes.as_boolean_opt().cloned().unwrap_or_else(|| BooleanArray::new_null(build.len()));
+            (build, probe) = (kept(&build, &passes)?, kept(&probe, &passes)?);
+        }
+        Ok((build, probe))
+    }
+}
+
+async fn emit(join: &Join, joined: &Joined<'_>, run: &Run, output: &mut Output) -> Result<()> {
+    if joined.rows > 0 {
+        let busy = run.busy();
+        let batch = joined.batch(&join.columns, &join.schema)?;
+        drop(busy);
+        output.emit(batch).await;
+    }
+    Ok(())
+}
+
+fn kept(rows: &UInt32Array, keep: &BooleanArray) -> Result<UInt32Array> {
+    Ok(filter(rows, keep)?.as_primitive::<UInt32Type>().clone())
+}
+
+/// Avoids the copy if each probe row is picked once, as in a join on a foreign key.
+fn picked<'a>(batch: &'a RecordBatch, rows: &'a UInt32Array) -> Picked<'a> {
+    let is_whole = rows.len() == batch.num_rows() && rows.values().iter().copied().eq(0..rows.len() as u32);
+    if is_whole { Picked::Whole(batch) } else { Picked::Rows(batch, rows) }
+}
+
+/// Returns the rows to emit without a partner, and their marks for a mark join.
+fn pick(
+    alone: Alone,
+    rows: Range<usize>,
+    matched: impl Fn(usize) -> bool,
+) -> (UInt32Array, Option<BooleanArray>) {
+    let marks = (alone == Alone::All).then(|| rows.clone().map(&matched).collect::<Vec<_>>().into());
+    let wanted = rows.filter(|row| alone == Alone::All || matched(*row) == (alone == Alone::Matched));
+    (wanted.map(|row| row as u32).collect::<Vec<_>>().into(), marks)
+}
+
+/// Merges probe rows without a partner into the pairs, keeping the order of the probe rows.
+fn with_unmatched(
+    build: &UInt32Array,
+    probe: &UInt32Array,
+    unmatched: impl Iterator<Item = usize>,
+) -> (UInt32Array, UInt32Array) {
+    let (mut all_build, mut all_probe) =
+        (UInt32Builder::with_capacity(build.len()), Vec::with_capacity(build.len()));
+    let mut pairs = build.values().iter().zip(probe.values()).peekable();
+    for unmatched in unmatched.map(|row| Some(row as u32)).chain([None]) {
+        while let Some((build, probe)) = pairs.next_if(|(_, probe)| unmatched.is_none_or(|row| **probe < row))
+        {
+            all_build.append_value(*build);
+            all_probe.push(*probe);
+        }
+        if let Some(row) = unmatched {
+            all_build.append_null();
+            all_probe.push(row);
+        }
+    }
+    (all_build.finish(), all_probe.into())
+}

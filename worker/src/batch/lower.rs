@@ -1,0 +1,39 @@
+//! Swaps DataFusion's joins, aggregates and sorts in a plan for this module's operators.
+
+use std::sync::Arc;
+
+use datafusion::{
+    common::tree_node::{Transformed, TransformedResult as _, TreeNode as _},
+    error::Result,
+    physical_plan::{aggregates::AggregateExec, joins::HashJoinExec, sorts::sort::SortExec},
+};
+
+use super::{
+    aggregate::HashAggregate,
+    join::HashJoin,
+    node::{OperatorExec, Plan},
+    sort::Sort,
+};
+
+/// Returns a plan with the same rows, partitions and order, whose operators spill when memory is short. It
+/// can be run once. `is_whole` says that all its partitions will be run.
+pub fn lower(plan: Plan, is_whole: bool) -> Result<Plan> {
+    // From the top, because a join looks for the place of its key filter among DataFusion's nodes.
+    plan.transform_down(|node| {
+        Ok(replacement(&node, is_whole)?.map_or(Transformed::no(node), Transformed::yes))
+    })
+    .data()
+}
+
+fn replacement(node: &Plan, is_whole: bool) -> Result<Option<Plan>> {
+    let inputs = || node.children().into_iter().map(Arc::clone).collect();
+    Ok(if let Some(join) = node.downcast_ref::<HashJoinExec>() {
+        HashJoin::of(join, is_whole)?.map(|(join, inputs)| OperatorExec::plan(join, inputs, node))
+    } else if let Some(aggregate) = node.downcast_ref::<AggregateExec>() {
+        HashAggregate::of(aggregate)?.map(|aggregate| OperatorExec::plan(aggregate, inputs(), node))
+    } else if let Some(sort) = node.downcast_ref::<SortExec>() {
+        Sort::of(sort)?.map(|sort| OperatorExec::plan(sort, inputs(), node))
+    } else {
+        None
+    })
+}

@@ -1,0 +1,19 @@
+//! The batch operators that hold rows: join, aggregate and sort. Each works in memory while its rows fit, and
+//! spills the rest (docs/decisions/0029).
+//!
+//! The planner uses DataFusion's nodes. A task calls [`lower`] to swap them for these just before it runs.
+
+mod run;
+mod node;
+mod held;
+mod keys;
+mod spill_file;
+mod partitioner;
+mod sort;
+mod aggregate;
+mod join;
+mod lower;
+#[cfg(test)]
+mod tests;
+
+pub use lower::lower;

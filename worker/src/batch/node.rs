@@ -1,0 +1,124 @@
+//! Puts a batch operator into a DataFusion plan.
+
+use std::{fmt, sync::Arc};
+
+use arrow::datatypes::SchemaRef;
+use datafusion::{
+    common::tree_node::TreeNodeRecursion,
+    error::Result,
+    execution::{SendableRecordBatchStream, TaskContext, async_try_stream},
+    physical_expr::PhysicalExprRef,
+    physical_plan::{
+        DisplayAs, DisplayFormatType, ExecutionPlan, PlanProperties,
+        coalesce::{LimitedBatchCoalescer, PushBatchStatus},
+        metrics::{ExecutionPlanMetricsSet, MetricsSet},
+        stream::RecordBatchStreamAdapter,
+    },
+};
+use futures::{StreamExt as _, TryStreamExt as _};
+
+use super::run::{Batches, Run};
+
+/// A node of a physical plan, with its inputs.
+pub type Plan = Arc<dyn ExecutionPlan>;
+
+/// Computes the partitions of one node.
+pub trait BatchOperator: Send + Sync + 'static {
+    /// The name in plans and in out-of-memory errors.
+    fn name(&self) -> &'static str;
+
+    /// Opens the inputs of one partition. They are not read before the result is polled.
+    fn start(&self, inputs: &[Plan], run: Run) -> Result<Batches>;
+}
+
+/// The plan node of a [`BatchOperator`].
+pub struct OperatorExec {
+    operator: Arc<dyn BatchOperator>,
+    inputs: Vec<Plan>,
+    properties: Arc<PlanProperties>,
+    metrics: ExecutionPlanMetricsSet,
+}
+
+impl OperatorExec {
+    /// Creates a node whose output has the columns, partitioning and order of `like`.
+    pub fn plan(operator: impl BatchOperator, inputs: Vec<Plan>, like: &Plan) -> Plan {
+        let properties = Arc::clone(like.properties());
+        Arc::new(Self { operator: Arc::new(operator), inputs, properties, metrics: Default::default() })
+    }
+}
+
+/// Opens the partition of `input` that belongs to `run`.
+pub fn open(input: &Plan, run: &Run) -> Result<Batches> {
+    Ok(input.execute(run.partition, Arc::clone(&run.context))?.boxed())
+}
+
+/// Combines small batches into full ones, and stops after `fetch` rows.
+pub fn coalesced(mut input: Batches, schema: SchemaRef, fetch: Option<usize>, run: &Run) -> Batches {
+    let mut coalescer = LimitedBatchCoalescer::new(schema, run.batch_rows(), fetch);
+    async_try_stream(|mut output| async move {
+        while let Some(batch) = input.try_next().await? {
+            if coalescer.push_batch(batch)? == PushBatchStatus::LimitReached {
+                break;
+            }
+            while let Some(batch) = coalescer.next_completed_batch() {
+                output.emit(batch).await;
+            }
+        }
+        drop(input);
+        coalescer.finish()?;
+        while let Some(batch) = coalescer.next_completed_batch() {
+            output.emit(batch).await;
+        }
+        Ok(())
+    })
+    .boxed()
+}
+
+impl fmt::Debug for OperatorExec {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.debug_tuple(self.name()).field(&self.inputs).finish()
+    }
+}
+
+impl DisplayAs for OperatorExec {
+    fn fmt_as(&self, _: DisplayFormatType, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.write_str(self.name())
+    }
+}
+
+impl ExecutionPlan for OperatorExec {
+    fn name(&self) -> &str {
+        self.operator.name()
+    }
+
+    fn properties(&self) -> &Arc<PlanProperties> {
+        &self.properties
+    }
+
+    fn children(&self) -> Vec<&Plan> {
+        self.inputs.iter().collect()
+    }
+
+    fn apply_expressions(
+        &self,
+        _: &mut dyn FnMut(&PhysicalExprRef) -> Result<TreeNodeRecursion>,
+    ) -> Result<TreeNodeRecursion> {
+        Ok(TreeNodeRecursion::Continue)
+    }
+
+    fn with_new_children(self: Arc<Self>, inputs: Vec<Plan>) -> Result<Plan> {
+        let (operator, properties) = (Arc::clone(&self.operator), Arc::clone(&self.properties));
+        Ok(Arc::new(Self { operator, inputs, properties, metrics: Default::default() }))
+    }
+
+    fn execute(&self, partition: usize, context: Arc<TaskContext>) -> Result<SendableRecordBatchStream> {
+        let peers = self.properties.partitioning.partition_count();
+        let run = Run::new(self.name(), partition, peers, context, &self.metrics);
+        let batches = self.operator.start(&self.inputs, run)?;
+        Ok(Box::pin(RecordBatchStreamAdapter::new(self.schema(), batches)))
+    }
+
+    fn metrics(&self) -> Option<MetricsSet> {
+        Some(self.metrics.clone_inner())
+    }
+}

@@ -1,0 +1,58 @@
+use datafusion::error::DataFusionError;
+
+use super::*;
+
+const CALLS: &str = "count(*), sum(id), min(string), avg(dense), count(DISTINCT few), median(id), \
+                     max(id) FILTER (WHERE few = 1), first_value(viewed ORDER BY id)";
+
+#[tokio::test]
+async fn groups_are_right_in_any_memory() {
+    let rows = table(3_000, 700, 2);
+    for keys in ["dense", "sparse, few", "viewed", "string, float", "nested", "id"] {
+        // One partition aggregates in one step, several in a partial and a final one.
+        for partitions in [1, 3] {
+            let sql = format!("SELECT {keys}, {CALLS} FROM t GROUP BY {keys}");
+            let planned = async || plan(&sql, config().with_target_partitions(partitions), &[&rows]).await;
+            let right = expected(planned().await).await.sorted();
+            for pool_bytes in [PLENTY_BYTES, 2 * LITTLE_BYTES] {
+                let answer = actual(planned().await, pool_bytes).await;
+                assert_eq!(
+                    answer.spilled_bytes > 0,
+                    pool_bytes < PLENTY_BYTES,
+                    "{keys}, {partitions} partitions"
+                );
+                assert!(answer.sorted() == right, "{keys}, {partitions} partitions, {pool_bytes} bytes");
+            }
+        }
+    }
+}
+
+#[tokio::test]
+async fn parts_that_are_too_large_are_divided_again() {
+    let (rows, sql) = (table(40_000, 30_000, 3), "SELECT dense, sum(id) FROM t GROUP BY dense");
+    let planned = async || plan(sql, config().with_target_partitions(1), &[&rows]).await;
+    let once = actual(planned().await, LITTLE_BYTES).await;
+    let again = actual(planned().await, HARDLY_ANY_BYTES).await;
+    assert!(again.spilled_bytes > 2 * once.spilled_bytes);
+    assert!(again.sorted() == expected(planned().await).await.sorted());
+}
+
+#[tokio::test]
+async fn many_clustered_or_unique_keys_pass_the_partial_aggregate() {
+    for key in ["value / 3", "value", "value * 7919 % 100003"] {
+        let groups = format!(
+            "SELECT {key} AS k, sum(value) AS s, count(*) AS n FROM generate_series(1, 400000) GROUP BY k"
+        );
+        let sql = format!("SELECT count(*), sum(k * n), sum(s % 1000) FROM ({groups})");
+        let planned = async || plan(&sql, config().with_target_partitions(2), &[]).await;
+        assert_eq!(actual(planned().await, PLENTY_BYTES).await.rows, expected(planned().await).await.rows);
+    }
+}
+
+#[tokio::test]
+async fn a_group_that_is_larger_than_memory_is_an_error() {
+    let sql = "SELECT id / 1000000, array_agg(string) FROM t GROUP BY id / 1000000";
+    let planned = plan(sql, config().with_target_partitions(1), &[&table(20_000, 700, 4)]).await;
+    let error = run(lower(planned, true).unwrap(), LITTLE_BYTES).await.err().unwrap();
+    assert!(matches!(error.find_root(), DataFusionError::ResourcesExhausted(_)), "{error}");
+}

@@ -1,0 +1,25 @@
+use super::*;
+
+#[tokio::test]
+async fn a_sort_is_right_and_stable_in_any_memory() {
+    let rows = table(3_000, 700, 1);
+    let one = || config().with_target_partitions(1);
+    for keys in
+        ["dense", "sparse DESC, dense NULLS FIRST", "few, viewed DESC", "string", "float DESC", "nested"]
+    {
+        let stable =
+            expected(plan(&format!("SELECT * FROM t ORDER BY {keys}, id"), one(), &[&rows]).await).await;
+        for pool_bytes in [PLENTY_BYTES, LITTLE_BYTES, HARDLY_ANY_BYTES] {
+            let sort = plan(&format!("SELECT * FROM t ORDER BY {keys}"), one(), &[&rows]).await;
+            let answer = actual(sort, pool_bytes).await;
+            assert!(answer.rows == stable.rows, "{keys} in {pool_bytes} bytes");
+            assert_eq!(answer.spilled_bytes > 0, pool_bytes < PLENTY_BYTES);
+        }
+    }
+}
+
+#[tokio::test]
+async fn a_sort_of_no_rows_is_empty() {
+    let sort = plan("SELECT * FROM t WHERE id < 0 ORDER BY viewed", config(), &[&table(100, 10, 1)]).await;
+    assert!(actual(sort, LITTLE_BYTES).await.rows.is_empty());
+}
