@@ -26,7 +26,7 @@ use self::scratch_checkpoints::ScratchCheckpoints;
 use crate::{
     backend::{Backend, JobLine, Jobs, ProgressStream},
     checkpoint_files::CheckpointFiles,
-    connectors, job_id, memory,
+    connectors, job_id, memory, resident,
     rows::Rows,
     script_planner::ScriptPlanner,
     table_committer::TableCommitter,
@@ -60,6 +60,7 @@ impl Embedded {
             memory_bytes: memory_bytes(options)?,
             ..WorkerConfig::from_options(&without_trust(options), HOST)?
         };
+        resident::limit_to(config.memory_bytes);
         let connectors = connectors::open_for(options, &config)?;
         let planner = Arc::new(ScriptPlanner::new(connectors.clone()));
         let committer = Arc::new(TableCommitter::new(connectors.clone()));

@@ -5,6 +5,9 @@
 
 use std::alloc::{GlobalAlloc, Layout, System};
 
+#[cfg(target_os = "linux")]
+use crate::resident::before_allocating;
+
 /// Smaller buffers come from the heap. This is the highest mmap threshold that glibc accepts.
 pub(crate) const MAPPED_BYTES_MIN: usize = 32 << 20;
 
@@ -90,6 +93,7 @@ fn is_mapped(bytes: usize, align: usize) -> bool {
 #[cfg(target_os = "linux")]
 unsafe impl GlobalAlloc for LargeBuffers {
     unsafe fn alloc(&self, layout: Layout) -> *mut u8 {
+        before_allocating(layout.size());
         if is_mapped(layout.size(), layout.align()) {
             return mapped::map(layout.size());
         }
@@ -98,6 +102,7 @@ unsafe impl GlobalAlloc for LargeBuffers {
     }
 
     unsafe fn alloc_zeroed(&self, layout: Layout) -> *mut u8 {
+        before_allocating(layout.size());
         if is_mapped(layout.size(), layout.align()) {
             return mapped::map(layout.size());
         }
@@ -115,6 +120,7 @@ unsafe impl GlobalAlloc for LargeBuffers {
     }
 
     unsafe fn realloc(&self, buffer: *mut u8, layout: Layout, bytes: usize) -> *mut u8 {
+        before_allocating(bytes.saturating_sub(layout.size()));
         match (is_mapped(layout.size(), layout.align()), is_mapped(bytes, layout.align())) {
             // SAFETY: a buffer of this size is from `map` or `remap`.
             (true, true) => unsafe { mapped::remap(buffer, layout.size(), bytes) },

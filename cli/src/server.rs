@@ -12,8 +12,8 @@ use thalweg_scheduler::{JobManager, JobManagerConfig, LogRing};
 use thalweg_worker::{LeaderLink, Worker, WorkerConfig};
 
 use crate::{
-    checkpoint_files::CheckpointFiles, connectors, interrupt::Shutdown, script_planner::ScriptPlanner,
-    shared_files, table_committer::TableCommitter,
+    checkpoint_files::CheckpointFiles, connectors, interrupt::Shutdown, resident,
+    script_planner::ScriptPlanner, shared_files, table_committer::TableCommitter,
 };
 
 /// Opens the stores that the options name, and starts a JobManager with them. It serves no port yet.
@@ -55,6 +55,7 @@ pub async fn start_worker(
     config: WorkerConfig,
     job_managers: Vec<String>,
 ) -> Result<Worker> {
+    resident::limit_to(config.memory_bytes);
     let connectors = connectors::open_for(options, &config)?;
     Ok(Worker::start(config, connectors, LeaderLink::Remote { addresses: job_managers }).await?)
 }
