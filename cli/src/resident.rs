@@ -1,8 +1,8 @@
 //! Returns freed memory to the kernel when the process nears its limit.
 //!
-//! glibc keeps what is freed, which saves page faults. But a large buffer gets a mapping of its own and cannot
-//! reuse that memory, so the process would hold both. The allocator therefore reports what it hands out, and
-//! every few megabytes this module compares the resident size with the limit.
+//! glibc keeps what is freed, which saves page faults. But a large buffer gets a mapping of its own and
+//! cannot reuse that memory, so the process would hold both. The allocator therefore reports what it hands
+//! out, and every few megabytes this module compares the resident size with the limit.
 
 use std::{
     cell::Cell,

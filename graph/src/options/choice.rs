@@ -42,9 +42,12 @@ choices! {
     }
 
     /// Where streaming operators keep their state.
-    StateBackend expects "`memory` or `lsm`" {
+    StateBackend expects "`auto`, `memory` or `lsm`" {
+        /// Like `Memory` while an operator's state fits, and like `Lsm` from then on.
+        Auto = "auto",
+        /// A job fails if its state does not fit into memory.
         Memory = "memory" | "hashmap",
-        /// Operators that can spill move state to the local disk when memory is full.
+        /// Operators that can spill keep a share of memory, and the rest of their state on the local disk.
         Lsm = "lsm" | "rocksdb",
     }
 

@@ -52,9 +52,10 @@ keys! {
     /// Number of key groups, and so the highest parallelism of a stateful vertex. A job restored from a
     /// savepoint keeps its original number.
     MAX_PARALLELISM: u32 = "pipeline.max-parallelism", "128";
-    /// Where streaming operators keep state: `memory`, or `lsm`, which keeps recently used keys in memory and
-    /// spills the rest to the worker's disk. Flink's `hashmap` and `rocksdb` are aliases.
-    STATE_BACKEND: StateBackend = "state.backend.type", "memory";
+    /// Where streaming operators keep state. `memory` fails if it does not fit. `lsm` keeps recently used
+    /// keys in memory and the rest on the worker's disk. `auto` is `memory` while the state fits, and `lsm`
+    /// from then on. Flink's `hashmap` and `rocksdb` are aliases.
+    STATE_BACKEND: StateBackend = "state.backend.type", "auto";
     /// Time without an update after which a key expires from a non-windowed aggregation, join or Top-N. 0
     /// means never.
     STATE_TTL: Duration = "table.exec.state.ttl", "0 ms";

@@ -22,8 +22,8 @@ pub fn changelog_modes(graph: &JobGraph) -> Result<Vec<String>, SqlError> {
 pub fn growing(graph: &JobGraph) -> Result<Vec<String>, SqlError> {
     let has_ttl = !graph.options.get(&options::STATE_TTL).unwrap_or_default().is_zero();
     let grows = |hinted_ms: Option<u64>| hinted_ms.map_or(!has_ttl, |hinted_ms| hinted_ms == 0);
-    let on_disk = graph.options.get(&options::STATE_BACKEND) == Ok(StateBackend::Lsm);
-    // Some operators keep their state in memory even with the disk backend.
+    let on_disk = graph.options.get(&options::STATE_BACKEND) != Ok(StateBackend::Memory);
+    // Some operators keep their state in memory even if the backend may spill.
     let in_memory = if on_disk { ", in memory" } else { "" };
     let mut growing = Vec::new();
     for vertex in &graph.vertices {

@@ -121,7 +121,8 @@ pub async fn config(State(api): State<Api>, JobPath(job): JobPath) -> Result<Jso
         "checkpoints_after_tasks_finish": true,
         "state_backend": match job.options.get(&options::STATE_BACKEND) {
             Ok(StateBackend::Lsm) => "lsm",
-            _ => "memory",
+            Ok(StateBackend::Memory) => "memory",
+            Ok(StateBackend::Auto) | Err(_) => "auto",
         },
         "checkpoint_storage": job.options.get(&options::CHECKPOINT_DIR).unwrap_or_default(),
     })))

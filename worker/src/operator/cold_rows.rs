@@ -11,8 +11,8 @@ use std::sync::Arc;
 use crate::state::{
     ChunkId, StateChunk, StoredRows,
     key_group::key_groups,
+    local_disk::LocalDisk,
     lsm::{Known, LsmTable},
-    state_disk::StateDisk,
 };
 use arrow::{
     array::{
@@ -21,9 +21,8 @@ use arrow::{
     },
     compute::{concat, filter, filter_record_batch, is_not_null, take},
     datatypes::{DataType, Field, Int64Type, Schema, SchemaRef, UInt64Type},
-    row::{RowConverter, SortField},
 };
-use datafusion::error::{DataFusionError, Result};
+use datafusion::error::Result;
 
 /// The assumed size of a row if there are no rows in memory to measure.
 const ROW_BYTES_DEFAULT: usize = 128;
@@ -113,13 +112,11 @@ pub fn bytes_about(rows: i64, held_bytes: usize, held_rows: usize) -> usize {
 impl ColdRows {
     /// Returns whether all key and data column types can be stored on disk.
     pub fn supports(keys: &Schema, columns: &Schema) -> bool {
-        let fields = keys.fields().iter().chain(columns.fields());
-        let fields: Vec<_> = fields.map(|field| SortField::new(field.data_type().clone())).collect();
-        RowConverter::supports_fields(&fields)
+        LsmTable::supports(keys.fields()) && LsmTable::supports(columns.fields())
     }
 
     /// Creates an empty table. With `is_timed`, each row also stores its last update time, for state TTL.
-    pub fn create(disk: &Arc<StateDisk>, keys: &Schema, columns: &Schema, is_timed: bool) -> Result<Self> {
+    pub fn create(disk: &LocalDisk, keys: &Schema, columns: &Schema, is_timed: bool) -> Result<Self> {
         let field = |name: String, data_type: &DataType| Field::new(name, data_type.clone(), true);
         let mut fields: Vec<Field> = Vec::new();
         fields.extend(
@@ -132,13 +129,18 @@ impl ColdRows {
         fields.push(field("count".to_owned(), &DataType::Int64));
         let layout = Layout { keys: keys.fields().len(), columns: columns.fields().len() };
         let schema = Arc::new(Schema::new(fields));
-        let table = LsmTable::create(disk, schema, layout.keys + 1, is_timed)?;
+        let table = LsmTable::numbered(disk, schema, layout.keys + 1, is_timed)?;
         Ok(Self { routing_keys: layout.keys, table, layout, is_timed, is_empty: true, all_wanted: false })
     }
 
     /// Derives key groups from the first `keys` key columns only, for input that is partitioned by those.
     pub fn routed_by(self, keys: usize) -> Self {
         Self { routing_keys: keys, ..self }
+    }
+
+    /// Makes `-0.0` and `0.0` two keys, like [`LsmTable::telling_zeros_apart`].
+    pub fn telling_zeros_apart(self) -> Self {
+        Self { table: self.table.telling_zeros_apart(), ..self }
     }
 
     /// Looks up the headers of `keys`, without reading their rows.
@@ -154,13 +156,10 @@ impl ColdRows {
     /// Reads all rows of `keys`.
     pub fn all_of(&self, keys: &[ArrayRef]) -> Result<Found> {
         let found = self.table.scan(keys)?;
-        let [number] = &found.rest[..] else {
-            return Err(DataFusionError::Internal("spilled rows have no row number column".to_owned()));
-        };
-        let is_row = is_not_null(number)?;
+        let is_row = is_not_null(&found.numbers)?;
         let places = found.places.iter().enumerate().filter(|(at, _)| is_row.value(*at));
         let places = places.map(|(_, place)| *place).collect();
-        let numbers = filter(number, &is_row)?;
+        let numbers = filter(&found.numbers, &is_row)?;
         let values = found.values.iter().map(|column| Ok(filter(column, &is_row)?));
         let numbers = numbers.as_primitive::<UInt64Type>().values().to_vec();
         Ok(Found { places, rows: self.split_metadata(numbers, values.collect::<Result<_>>()?) })

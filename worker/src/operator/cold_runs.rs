@@ -150,7 +150,7 @@ impl ColdRuns {
         self.disk.share_bytes() / BLOCK_DIVISOR
     }
 
-    /// Spills rows. Each of `parts` becomes a separate sorted run.
+    /// Spills rows. Each of `parts` becomes at least one sorted run of its own.
     pub fn leave(&mut self, parts: impl IntoIterator<Item = Result<Vec<RecordBatch>>>) -> Result<()> {
         let Written(blocks) = self.write(parts)?;
         self.blocks.extend(blocks);
@@ -162,7 +162,10 @@ impl ColdRuns {
         let mut writer = ChunkWriter::create(&self.disk)?;
         let mut blocks = Vec::new();
         for part in parts {
-            self.write_part(&part?, &mut writer, &mut blocks)?;
+            // Sorting takes memory, and the first spill can be far larger than the share.
+            for run in in_parts(&part?, self.disk.share_bytes()) {
+                self.write_part(&run, &mut writer, &mut blocks)?;
+            }
         }
         writer.finish()?;
         Ok(Written(blocks))
@@ -174,7 +177,8 @@ impl ColdRuns {
         writer: &mut ChunkWriter<'_>,
         blocks: &mut Vec<Block>,
     ) -> Result<()> {
-        let mut sorted: Vec<(Place, u32, u32)> = Vec::new();
+        let mut sorted: Vec<(Place, u32, u32)> =
+            Vec::with_capacity(batches.iter().map(RecordBatch::num_rows).sum());
         for (at, batch) in batches.iter().enumerate() {
             let places = self.order.places(batch)?.into_iter().enumerate();
             sorted.extend(places.map(|(row, place)| (place, at as u32, row as u32)));
@@ -196,7 +200,7 @@ impl ColdRuns {
     }
 
     /// Stores a restored checkpoint chunk as a block, if it is sorted and at least half a block in size.
-    /// Returns whether it did.
+    /// Returns whether it did. A disk that is a last resort takes none.
     pub fn adopt(&mut self, chunk: &Arc<StateChunk>) -> Result<bool> {
         let Some((first, last)) = self.range_as_block(chunk)? else { return Ok(false) };
         let bytes = batch_bytes(&chunk.rows);
@@ -209,7 +213,7 @@ impl ColdRuns {
 
     /// Returns the first and last position of a chunk that [`Self::adopt`] accepts.
     pub fn range_as_block(&self, chunk: &StateChunk) -> Result<Option<(Place, Place)>> {
-        if batch_bytes(&chunk.rows) < self.block_bytes() / 2 {
+        if self.disk.is_last_resort() || batch_bytes(&chunk.rows) < self.block_bytes() / 2 {
             return Ok(None);
         }
         let places = self.order.places(&chunk.rows)?;
@@ -362,6 +366,26 @@ impl ColdRuns {
         let chunks = self.blocks.iter().map(|block| Arc::clone(&block.chunk) as Arc<_>);
         snapshot.on_disk.extend(chunks);
     }
+}
+
+/// Divides `batches` into consecutive parts with equally many rows, each about once to twice `bytes` in size.
+pub fn in_parts(batches: &[RecordBatch], bytes: usize) -> Vec<Vec<RecordBatch>> {
+    let count = (batches.iter().map(batch_bytes).sum::<usize>() / bytes.max(1)).max(1);
+    let part_rows = batches.iter().map(RecordBatch::num_rows).sum::<usize>().div_ceil(count);
+    let (mut parts, mut room) = (Vec::<Vec<RecordBatch>>::new(), 0);
+    for batch in batches {
+        let mut first = 0;
+        while first < batch.num_rows() {
+            if room == 0 {
+                parts.push(Vec::new());
+                room = part_rows;
+            }
+            let rows = room.min(batch.num_rows() - first);
+            parts.last_mut().expect("there is room only in a part").push(batch.slice(first, rows));
+            (first, room) = (first + rows, room - rows);
+        }
+    }
+    parts
 }
 
 /// Takes the start and size of each block, and returns split points that keep each part within `bytes_max`. A

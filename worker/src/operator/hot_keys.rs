@@ -4,13 +4,11 @@
 //! Keys are identified by their dense ids. The budget also covers the state log, in which the operator
 //! records changes for the next incremental checkpoint.
 
-use std::sync::Arc;
-
 use arrow::array::{ArrayRef, RecordBatch};
 use datafusion::{error::Result, execution::memory_pool::MemoryReservation};
 
 use super::state_log::StateLog;
-use crate::state::{local_disk::LocalDisk, state_disk::StateDisk};
+use crate::state::local_disk::LocalDisk;
 
 /// One batch may load at most the memory budget divided by this.
 const LOAD_DIVISOR: usize = 4;
@@ -20,9 +18,7 @@ const LOG_DIVISOR: usize = 4;
 /// Tracks when each in-memory key was last used, for approximate LRU eviction.
 pub struct HotKeys {
     /// Holds the evicted keys and the spilled state log.
-    pub disk: Arc<StateDisk>,
-    /// Bytes that state in memory may use before it is spilled.
-    bytes_max: usize,
+    pub disk: LocalDisk,
     /// For each key, the sequence number of the last batch that used it.
     last_used: Vec<u32>,
     batch: u32,
@@ -30,9 +26,8 @@ pub struct HotKeys {
 
 impl HotKeys {
     /// Creates an empty tracker whose budget is one operator's share of the worker's memory.
-    pub fn new(disk: &LocalDisk) -> Result<Self> {
-        let bytes_max = disk.share_bytes();
-        Ok(Self { disk: StateDisk::of(disk)?, bytes_max, last_used: Vec::new(), batch: 0 })
+    pub fn new(disk: &LocalDisk) -> Self {
+        Self { disk: disk.clone(), last_used: Vec::new(), batch: 0 }
     }
 
     /// Starts the next input batch. `keys` is the number of keys in memory, including new ones.
@@ -65,17 +60,17 @@ impl HotKeys {
     /// Tries to resize `memory` to `bytes`. Returns `false` if that exceeds the budget or the pool is
     /// exhausted.
     pub fn takes(&self, memory: &MemoryReservation, bytes: usize) -> bool {
-        bytes <= self.bytes_max && memory.try_resize(bytes).is_ok()
+        self.disk.takes_keyed(memory, bytes)
     }
 
     /// Returns whether `bytes` leaves at least a quarter of the budget free.
-    pub fn has_room(&self, bytes: usize) -> bool {
-        bytes <= self.bytes_max / 4 * 3
+    pub fn has_room(&self, memory: &MemoryReservation, bytes: usize) -> bool {
+        bytes <= self.disk.keyed_bytes_max(memory) / 4 * 3
     }
 
     /// Returns how many bytes one batch may load from disk. A batch that needs more is split.
     pub fn load_bytes_max(&self) -> usize {
-        self.bytes_max / LOAD_DIVISOR
+        self.disk.share_bytes() / LOAD_DIVISOR
     }
 
     /// Spills the changes that await the next snapshot, if they use too much memory.
@@ -85,14 +80,14 @@ impl HotKeys {
         groups: u16,
         keys: impl FnMut(&RecordBatch) -> Result<Vec<ArrayRef>>,
     ) -> Result<()> {
-        if log.fresh_bytes() > self.bytes_max / LOG_DIVISOR {
-            log.spill(self.disk.disk(), groups, keys)?;
+        if log.fresh_bytes() > self.disk.share_bytes() / LOG_DIVISOR {
+            log.spill(&self.disk, groups, keys)?;
         }
         Ok(())
     }
 
-    /// Spills the log like [`Self::spill_waiting`], unless it has grown beyond twice the `live` rows. Such a
-    /// log is dropped and `false` is returned: the next snapshot must then be a full one.
+    /// Spills the log like [`Self::spill_waiting`], unless it is [not worth it](StateLog::is_worth_spilling).
+    /// Such a log is dropped and `false` is returned: the next snapshot must then be a full one.
     pub fn spill(
         &self,
         log: &mut StateLog,
@@ -100,7 +95,7 @@ impl HotKeys {
         groups: u16,
         keys: impl FnMut(&RecordBatch) -> Result<Vec<ArrayRef>>,
     ) -> Result<bool> {
-        if log.is_long(live) {
+        if !log.is_worth_spilling(live) {
             log.clear();
             return Ok(false);
         }
@@ -108,7 +103,7 @@ impl HotKeys {
         Ok(true)
     }
 
-    /// Returns the memory used, excluding the LSM block cache.
+    /// Returns the memory used, in bytes.
     pub fn bytes(&self) -> usize {
         self.last_used.capacity() * size_of::<u32>()
     }

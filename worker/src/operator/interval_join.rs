@@ -16,7 +16,7 @@ use super::{
     two_sides::{BatchJoin, LEFT, RIGHT, TwoSides},
 };
 use crate::{
-    state::{Restored, Snapshot, encode_value, local_disk::LocalDisk, state_disk::StateDisk},
+    state::{Restored, Snapshot, encode_value, local_disk::LocalDisk},
     watermark::Watermark,
 };
 
@@ -55,9 +55,9 @@ impl IntervalJoin {
     /// Enables spilling to `disk`. Returns `false`, and keeps all rows in memory, if the join has no equality
     /// keys or its column types cannot be stored.
     pub fn keep_on_disk(&mut self, disk: &LocalDisk) -> Result<bool> {
-        let (disk, TwoSides { left, right, inputs }) = (StateDisk::of(disk)?, &self.sides);
+        let TwoSides { left, right, inputs } = &self.sides;
         let runs = |held: &HeldRows, input, table| {
-            KeyedRuns::create(&disk, held.order().clone(), input, table, held.key_groups())
+            KeyedRuns::create(disk, held.order().clone(), input, table, held.key_groups())
         };
         let (left, right) = (runs(left, &inputs[0], LEFT)?, runs(right, &inputs[1], RIGHT)?);
         self.spilled = left.zip(right).filter(|(left, right)| left.keys() == right.keys()).map(Into::into);

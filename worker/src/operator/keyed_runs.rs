@@ -18,19 +18,19 @@ use datafusion::error::Result;
 
 use super::{
     cold_rows::{ChunkColumns, ColdRows, Heads, Kept, bytes_about},
-    cold_runs::Order,
+    cold_runs::{Order, in_parts},
     key_table::KeyTable,
     keys::evaluated,
     times::times,
 };
 use crate::{
     own_bytes::batch_bytes,
-    state::{Snapshot, StoredRows, local_disk::LocalDisk, state_disk::StateDisk},
+    state::{Snapshot, StoredRows, local_disk::LocalDisk},
 };
 
 /// Rows on disk, indexed by key, in one table per spill.
 pub struct KeyedRuns {
-    disk: Arc<StateDisk>,
+    disk: LocalDisk,
     order: Order,
     columns: SchemaRef,
     keys: SchemaRef,
@@ -51,7 +51,7 @@ struct Run {
 impl KeyedRuns {
     /// Creates an empty set of runs. Returns `None` if there are no keys or a column type cannot be stored.
     pub fn create(
-        disk: &Arc<StateDisk>,
+        disk: &LocalDisk,
         order: Order,
         columns: &SchemaRef,
         table: u16,
@@ -65,13 +65,13 @@ impl KeyedRuns {
         if keys.fields().is_empty() || !ColdRows::supports(&keys, columns) {
             return Ok(None);
         }
-        let (disk, columns) = (Arc::clone(disk), Arc::clone(columns));
+        let (disk, columns) = (disk.clone(), Arc::clone(columns));
         Ok(Some(Self { disk, order, columns, keys, table, key_groups, runs: Vec::new() }))
     }
 
     /// Returns the disk that holds the runs.
     pub fn disk(&self) -> &LocalDisk {
-        self.disk.disk()
+        &self.disk
     }
 
     /// Returns the schema of the lookup key.
@@ -84,8 +84,12 @@ impl KeyedRuns {
         self.runs.is_empty()
     }
 
-    /// Spills `batches` as a new run.
+    /// Spills `batches` as a new run, or as several if they exceed the operator's share many times.
     pub fn leave(&mut self, batches: &[RecordBatch]) -> Result<()> {
+        in_parts(batches, self.disk.share_bytes()).iter().try_for_each(|part| self.write_run(part))
+    }
+
+    fn write_run(&mut self, batches: &[RecordBatch]) -> Result<()> {
         let rows = concat_batches(&self.columns, batches)?;
         let times = times(rows.column(self.order.time))?.iter().flatten();
         let range = times.fold(None, |range: Option<(i64, i64)>, time| match range {

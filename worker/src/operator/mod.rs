@@ -10,7 +10,7 @@
 //! - [`state_log`] records changes for incremental checkpoints.
 //! - [`held_rows`] buffers rows until the watermark passes them, and [`progress`] tracks late rows.
 //! - [`cold_rows`], [`cold_runs`] and [`keyed_runs`] hold spilled ("cold") state, and [`hot_keys`] decides
-//!   what to evict.
+//!   what to evict. [`overflow`] decides when keyed state starts to spill.
 //!
 //! A row's weight is its multiplicity in the changelog; a negative weight retracts it. An operator's state
 //! consists of numbered state tables, which are checkpointed in immutable batches called chunks.
@@ -53,6 +53,7 @@ pub mod integer_keys;
 pub mod key_table;
 pub mod state_log;
 pub mod expiry;
+pub mod overflow;
 pub mod hot_keys;
 pub mod cold_rows;
 pub mod keyed_runs;

@@ -32,6 +32,8 @@ pub struct StateLog {
     released: Option<Vec<ChunkId>>,
     /// The chunks held in memory.
     chunks: Vec<Arc<StateChunk>>,
+    /// Whether `chunks` has a restored chunk that this job's checkpoint files lack.
+    has_unstored: bool,
     /// Changes that wait on the local disk for the next snapshot.
     spilled: Vec<Arc<dyn StoredRows>>,
     /// Changes that have not been turned into chunks yet.
@@ -47,6 +49,7 @@ impl StateLog {
             table,
             released: None,
             chunks: Vec::new(),
+            has_unstored: false,
             spilled: Vec::new(),
             fresh: Vec::new(),
             fresh_bytes: 0,
@@ -68,29 +71,51 @@ impl StateLog {
     pub fn push(&mut self, batch: RecordBatch) {
         self.rows += batch.num_rows();
         if batch.num_rows() > 0 {
-            self.fresh_bytes += batch.get_array_memory_size();
+            self.fresh_bytes += match self.released {
+                Some(_) => batch.get_array_memory_size(),
+                // The operator's rows account for the buffers of string views, which no copy duplicates.
+                None => {
+                    batch.columns().iter().flat_map(|column| column.to_data().get_slice_memory_size()).sum()
+                }
+            };
             self.fresh.push(batch);
         }
     }
 
     /// Appends a restored chunk that this job's checkpoint files already contain.
     pub fn restore(&mut self, chunk: Arc<StateChunk>) {
+        self.rows += chunk.rows.num_rows();
         // Released chunks are replayed first. Once one chunk is held, later ones must be held too, to keep
         // their order.
         match self.released.as_mut().filter(|_| self.chunks.is_empty()) {
-            Some(released) => {
-                self.rows += chunk.rows.num_rows();
-                released.push(chunk.id());
-            }
-            None => self.restore_unstored(chunk),
+            Some(released) => released.push(chunk.id()),
+            None => self.chunks.push(chunk),
         }
     }
 
-    /// Appends a restored chunk that is not in this job's checkpoint files. It stays in memory at least until
-    /// the next snapshot.
-    pub fn restore_unstored(&mut self, chunk: Arc<StateChunk>) {
+    /// Appends a restored chunk like [`Self::restore`]. If it is `unstored`, this job's checkpoint files lack
+    /// it, and it stays in memory at least until the next snapshot.
+    pub fn restore_or_hold(&mut self, chunk: Arc<StateChunk>, unstored: bool) {
+        if !unstored {
+            return self.restore(chunk);
+        }
         self.rows += chunk.rows.num_rows();
         self.chunks.push(chunk);
+        self.has_unstored = true;
+    }
+
+    /// Frees the chunks in memory, and goes on like a log created by [`Self::outside`]. Returns `false` if
+    /// they could not be replaced by their ids: the log is then empty, and the next snapshot must be a full
+    /// one.
+    #[must_use]
+    pub fn release(&mut self) -> bool {
+        let held = self.chunks.drain(..).filter(|chunk| chunk.rows.num_rows() > 0);
+        self.released.get_or_insert_default().extend(held.map(|chunk| chunk.id()));
+        let is_intact = !self.has_unstored;
+        if !is_intact {
+            self.clear();
+        }
+        is_intact
     }
 
     /// Returns the size of the changes pushed since the last snapshot or spill.
@@ -127,13 +152,19 @@ impl StateLog {
         self.rows > 2 * live_rows + SLACK_ROWS
     }
 
+    /// Returns whether the log will make the next snapshot cheaper than a full one. It does not if it is too
+    /// long, or if no snapshot has any of it, as in a job without checkpoints.
+    pub fn is_worth_spilling(&self, live_rows: usize) -> bool {
+        !self.is_long(live_rows) && self.released.as_ref().is_some_and(|released| !released.is_empty())
+    }
+
     /// Discards the log. The caller must supply the full state before the next snapshot.
     pub fn clear(&mut self) {
         self.chunks.clear();
         self.released.iter_mut().for_each(Vec::clear);
         self.spilled.clear();
         self.fresh.clear();
-        (self.fresh_bytes, self.rows) = (0, 0);
+        (self.fresh_bytes, self.rows, self.has_unstored) = (0, 0, false);
     }
 
     /// Returns the memory used. Pending batches count only in a log created by [`Self::outside`]; otherwise
@@ -141,6 +172,12 @@ impl StateLog {
     pub fn bytes(&self) -> usize {
         let pending = self.released.as_ref().map(|_| self.fresh_bytes);
         self.chunks.iter().map(|chunk| chunk.bytes()).sum::<usize>() + pending.unwrap_or_default()
+    }
+
+    /// Returns the memory used, if pending batches share no buffers with the operator's rows. A row store
+    /// copies rows when it merges or compacts its blocks.
+    pub fn unshared_bytes(&self) -> usize {
+        self.chunks.iter().map(|chunk| chunk.bytes()).sum::<usize>() + self.fresh_bytes
     }
 
     /// Adds the whole log to `snapshot`, referring to released chunks by id. `keys` extracts a batch's key
@@ -159,6 +196,7 @@ impl StateLog {
         }
         let fresh = self.take_fresh(groups, keys)?;
         self.chunks.extend(fresh);
+        self.has_unstored = false;
         self.chunks.iter().for_each(|chunk| snapshot.chunk(chunk));
         if let Some(released) = &mut self.released {
             let given = self.chunks.drain(..).filter(|chunk| chunk.rows.num_rows() > 0);

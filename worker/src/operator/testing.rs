@@ -1,14 +1,23 @@
 //! A test harness for event-time operators. It runs an operator with and without spilling, and restores it
 //! into two subtasks at every point of its input.
 
-use std::{collections::BTreeMap, ops::Range, path::Path, sync::Arc};
+use std::{
+    collections::BTreeMap,
+    fmt,
+    ops::Range,
+    path::Path,
+    sync::{
+        Arc,
+        atomic::{AtomicUsize, Ordering::Relaxed},
+    },
+};
 
 use arrow::{
     array::{Array as _, AsArray as _, Int64Array, RecordBatch, TimestampMillisecondArray},
     datatypes::{DataType, Field, Int64Type, Schema, SchemaRef, TimeUnit, TimestampMillisecondType},
 };
 use datafusion::execution::memory_pool::{
-    GreedyMemoryPool, MemoryConsumer, MemoryPool, MemoryReservation, UnboundedMemoryPool,
+    GreedyMemoryPool, MemoryConsumer, MemoryLimit, MemoryPool, MemoryReservation, UnboundedMemoryPool,
 };
 use tempfile::TempDir;
 
@@ -19,6 +28,9 @@ use crate::{
 };
 
 pub const KEY_GROUPS: u16 = 128;
+
+/// Half of this is less than any operator with a row uses.
+const SHRUNK_BYTES: usize = 64;
 
 pub const TIME: DataType = DataType::Timestamp(TimeUnit::Millisecond, None);
 
@@ -31,6 +43,51 @@ pub fn memory() -> MemoryReservation {
 /// Returns a disk to which operators spill when they exceed their share of `pool`.
 pub fn disk(dir: &Path, pool: &Arc<dyn MemoryPool>) -> LocalDisk {
     LocalDisk::new(dir, pool, &Arc::default())
+}
+
+/// Returns a disk that is a last resort. All state fits at the operator's first `checks` checks of its
+/// memory, and then next to none.
+pub fn overflowing_disk(dir: &Path, checks: usize) -> LocalDisk {
+    let pool: Arc<dyn MemoryPool> = Arc::new(ShrinkingPool(AtomicUsize::new(checks)));
+    disk(dir, &pool).last_resort()
+}
+
+/// Pairs each case with no disk, and with several arguments for [`overflowing_disk`].
+pub fn with_overflows<T: Copy>(cases: [T; 2]) -> impl Iterator<Item = (T, Option<usize>)> {
+    cases.into_iter().flat_map(|case| [None, Some(0), Some(1), Some(2)].map(|checks| (case, checks)))
+}
+
+/// A pool that refuses nothing, and claims to be small once it has been asked for its use so many times.
+#[derive(Debug)]
+struct ShrinkingPool(AtomicUsize);
+
+impl MemoryPool for ShrinkingPool {
+    fn name(&self) -> &str {
+        "shrinking"
+    }
+
+    fn grow(&self, _: &MemoryReservation, _: usize) {}
+
+    fn shrink(&self, _: &MemoryReservation, _: usize) {}
+
+    fn try_grow(&self, _: &MemoryReservation, _: usize) -> datafusion::error::Result<()> {
+        Ok(())
+    }
+
+    fn reserved(&self) -> usize {
+        self.0.store(self.0.load(Relaxed).saturating_sub(1), Relaxed);
+        0
+    }
+
+    fn memory_limit(&self) -> MemoryLimit {
+        if self.0.load(Relaxed) > 0 { MemoryLimit::Infinite } else { MemoryLimit::Finite(SHRUNK_BYTES) }
+    }
+}
+
+impl fmt::Display for ShrinkingPool {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.write_str(self.name())
+    }
 }
 
 /// Builds a schema of `BIGINT` columns followed by a timestamp.
@@ -135,11 +192,12 @@ impl Any {
         };
         if in_parts {
             for chunk in chunks.drain(..) {
-                self.restore_part(Restored { chunks: vec![chunk], ..Restored::default() });
+                self.restore_part(Restored { chunks: vec![chunk], unstored: true, values: Vec::new() });
             }
         }
         let values = snapshot.value.clone().into_iter().collect();
-        self.restore_part(Restored { chunks, unstored: false, values });
+        self.restore_part(Restored { chunks, unstored: true, values });
+        assert_eq!(self.snapshot().kept, [], "no checkpoint of this job has the restored chunks");
     }
 
     fn restore_part(&mut self, restored: Restored) {
@@ -175,6 +233,14 @@ pub fn run(make: impl Fn(Option<&LocalDisk>) -> Any, inputs: &[Input]) -> Vec<Ve
     let rows = rows_of(&run_to_end(&mut [make(None)], inputs, |_| 0));
     let (dir, disk) = small_disk();
     assert_eq!(rows_of(&run_to_end(&mut [make(Some(&disk))], inputs, |_| 0)), rows, "with spilling");
+    for checks in [inputs.len() / 2, inputs.len()] {
+        let disk = overflowing_disk(dir.path(), checks);
+        assert_eq!(
+            rows_of(&run_to_end(&mut [make(Some(&disk))], inputs, |_| 0)),
+            rows,
+            "after {checks} checks"
+        );
+    }
     assert_eq!(dir.path().read_dir().unwrap().count(), 0, "spill files were not removed");
     rows
 }
@@ -186,11 +252,15 @@ pub fn run_restored(
     inputs: &[Input],
     key_group_of: impl Fn(Side, &RecordBatch, usize) -> KeyGroup + Copy,
 ) -> Vec<Vec<Vec<Option<i64>>>> {
-    let (_dir, disk) = small_disk();
-    let make = |on_disk: bool| make(on_disk.then_some(&disk));
+    let (dir, disk) = small_disk();
+    let make = |backend: usize| match backend % 3 {
+        0 => make(None),
+        1 => make(Some(&disk)),
+        _ => make(Some(&overflowing_disk(dir.path(), backend / 3))),
+    };
     let from = |at: usize| {
         let (before, after) = inputs.split_at(at);
-        let mut whole = make(at % 2 == 1);
+        let mut whole = make(at);
         let mut out = Vec::new();
         for input in before {
             out.extend(feed(&mut whole, input));
@@ -199,7 +269,7 @@ pub fn run_restored(
         let halves = [0..KEY_GROUPS / 2, KEY_GROUPS / 2..KEY_GROUPS];
         let mut operators: Vec<Any> = Vec::new();
         for (number, half) in halves.iter().enumerate() {
-            let mut operator = make((at / 2 + number) % 2 == 1);
+            let mut operator = make(at / 3 + number);
             operator.restore(&snapshot, half);
             operators.push(operator);
         }

@@ -237,16 +237,16 @@ impl<F: Fn() -> Any, G: Fn() -> Any> SpillComparison<F, G> {
     }
 }
 
-/// Asserts that two spilling subtasks stayed within their shares of `small` plus one block cache, and that
-/// the in-memory run used far more.
+/// Asserts that two spilling subtasks stayed within their shares of `small` plus a quarter for the filters
+/// and indexes of their tables, and that the in-memory run used far more.
 pub fn assert_memory_within_shares(
     small: &Arc<dyn MemoryPool>,
     memory_bytes: usize,
     large: &Arc<dyn MemoryPool>,
 ) {
-    let shares = 2 * memory_bytes / 8 + memory_bytes / 8;
+    let shares = 2 * memory_bytes / 8 + memory_bytes / 4;
     assert!(small.reserved() <= shares, "{} bytes", small.reserved());
-    assert!(large.reserved() > 8 * shares, "{} bytes", large.reserved());
+    assert!(large.reserved() > 6 * shares, "{} bytes", large.reserved());
 }
 
 /// An event to inject between two batches.

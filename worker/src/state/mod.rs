@@ -4,14 +4,14 @@
 //! one. Every row of a chunk belongs to a key group. Key groups are the unit in which state moves between
 //! subtasks when a job is restored at another parallelism.
 
+pub mod heap;
 pub mod key_group;
 mod chunk;
 pub mod file;
 mod snapshot;
 pub mod local_disk;
+mod spill_file;
 pub mod spilled;
-pub mod state_disk;
-mod key_filter;
 pub mod lsm;
 pub mod store;
 #[cfg(test)]

@@ -1,13 +1,10 @@
 //! Spills state chunks (immutable batches of an operator's state rows) to temporary files on the local disk.
 
 use std::{
-    fs::{self, File},
-    io::{self, BufWriter, Read as _, Seek as _, SeekFrom, Write as _},
-    path::{Path, PathBuf},
-    sync::{
-        Arc,
-        atomic::{AtomicU64, Ordering::Relaxed},
-    },
+    fs::File,
+    io::{BufWriter, Write as _},
+    os::unix::fs::FileExt as _,
+    sync::Arc,
 };
 
 use arrow::ipc::CompressionType;
@@ -20,44 +17,39 @@ use super::{
     file,
     local_disk::LocalDisk,
     snapshot::StoredRows,
+    spill_file::SpillFile,
 };
 
 /// Appends chunks to a new spill file.
 pub struct ChunkWriter<'a> {
     disk: &'a LocalDisk,
-    file: Arc<ChunkFile>,
+    file: Arc<SpillFile>,
     writer: BufWriter<File>,
     offset: u64,
 }
-
-/// A spill file, deleted when its last chunk is dropped.
-struct ChunkFile(PathBuf);
 
 /// A chunk in a spill file. It keeps its id, so a checkpoint that already has the chunk does not store it
 /// again.
 pub struct SpilledChunk {
     id: ChunkId,
-    file: Arc<ChunkFile>,
+    file: Arc<SpillFile>,
     stored: StoredChunk,
 }
 
 impl<'a> ChunkWriter<'a> {
     /// Creates an empty file in the spill directory.
     pub fn create(disk: &'a LocalDisk) -> Result<Self> {
-        static NEXT: AtomicU64 = AtomicU64::new(0);
-        let path = disk.folder().join(format!("chunks-{}", NEXT.fetch_add(1, Relaxed)));
-        let file = File::create_new(&path).map_err(|error| failed(&path, error))?;
-        Ok(Self { disk, file: Arc::new(ChunkFile(path)), writer: BufWriter::new(file), offset: 0 })
+        let (file, opened) = SpillFile::create(disk.folder(), "chunks")?;
+        Ok(Self { disk, file: Arc::new(file), writer: BufWriter::new(opened), offset: 0 })
     }
 
     /// Appends a chunk, which becomes readable after [`Self::finish`].
     pub fn append(&mut self, chunk: &StateChunk) -> Result<SpilledChunk> {
-        let path = &self.file.0;
         let block = file::encode(chunk, Some(CompressionType::LZ4_FRAME))?;
-        self.writer.write_all(&block).map_err(|error| failed(path, error))?;
+        self.writer.write_all(&block).map_err(|error| self.file.failed(error))?;
         let stored = StoredChunk {
             table: chunk.table,
-            file: path.display().to_string(),
+            file: self.file.path().display().to_string(),
             offset: self.offset,
             bytes: block.len() as u64,
             rows: chunk.key_groups.len() as u64,
@@ -70,7 +62,7 @@ impl<'a> ChunkWriter<'a> {
 
     /// Flushes the file and counts the spilled bytes.
     pub fn finish(mut self) -> Result<()> {
-        self.writer.flush().map_err(|error| failed(&self.file.0, error))?;
+        self.writer.flush().map_err(|error| self.file.failed(error))?;
         self.disk.wrote(self.offset);
         Ok(())
     }
@@ -80,12 +72,8 @@ impl SpilledChunk {
     /// Reads the chunk back into memory.
     pub fn read(&self) -> Result<Arc<StateChunk>> {
         let mut block = vec![0; self.stored.bytes as usize];
-        let mut read = || {
-            let mut file = File::open(&self.file.0)?;
-            file.seek(SeekFrom::Start(self.stored.offset))?;
-            file.read_exact(&mut block)
-        };
-        read().map_err(|error| failed(&self.file.0, error))?;
+        let read = self.file.open()?.read_exact_at(&mut block, self.stored.offset);
+        read.map_err(|error| self.file.failed(error))?;
         let chunk = file::decode(&self.stored, Bytes::from(block));
         chunk.map_err(|error| DataFusionError::External(Box::new(error)))
     }
@@ -98,13 +86,6 @@ impl StoredRows for SpilledChunk {
 
     fn chunks(&self) -> Box<dyn Iterator<Item = Result<Arc<StateChunk>>> + Send + '_> {
         Box::new(std::iter::once_with(|| self.read()))
-    }
-}
-
-impl Drop for ChunkFile {
-    fn drop(&mut self) {
-        // If this fails, the file is removed later with the worker's directory.
-        let _ = fs::remove_file(&self.0);
     }
 }
 
@@ -134,15 +115,10 @@ impl StoredRows for SpilledChunks {
     }
 }
 
-fn failed(path: &Path, error: io::Error) -> DataFusionError {
-    DataFusionError::Context(
-        format!("the state in `{}` on the local disk cannot be used", path.display()),
-        Box::new(DataFusionError::IoError(error)),
-    )
-}
-
 #[cfg(test)]
 mod tests {
+    use std::{fs, path::Path};
+
     use arrow::array::{ArrayRef, Int64Array, RecordBatch};
     use datafusion::execution::memory_pool::{MemoryPool, UnboundedMemoryPool};
 

@@ -30,8 +30,9 @@ use super::{
     snapshot::{Restored, Snapshot, StoredRows},
 };
 
-/// How many chunks a restore reads ahead.
-const READ_AHEAD_CHUNKS: usize = 3;
+/// How many chunks a restore reads ahead. Wide rows make large chunks, of which it reads fewer.
+const READ_AHEAD_CHUNKS: u64 = 3;
+const READ_AHEAD_BYTES: u64 = 32 << 20;
 
 /// A failure to store or restore state.
 #[derive(Debug, thiserror::Error)]
@@ -193,9 +194,10 @@ impl SnapshotStore {
         }
         // Read and decode the next chunks while the operator restores the current one.
         let (file_systems, groups) = (Arc::clone(&self.file_systems), groups.clone());
+        let largest = wanted_chunks.iter().map(|(_, stored)| stored.bytes).fold(1, u64::max);
         let reading = stream::iter(wanted_chunks)
             .map(|(uid, stored)| read_chunk(Arc::clone(&file_systems), uid, stored, groups.clone()));
-        let mut reading = reading.buffered(READ_AHEAD_CHUNKS);
+        let mut reading = reading.buffered((READ_AHEAD_BYTES / largest).clamp(1, READ_AHEAD_CHUNKS) as usize);
         while let Some(read) = reading.next().await {
             let ReadChunk { uid, stored, chunk, is_whole } = read?;
             // Later checkpoints can reuse a stored chunk if it was not filtered and its file belongs to this

@@ -344,6 +344,7 @@ impl Building<'_> {
     fn enable_spilling(&self, operator: &str, enable: impl FnOnce(&LocalDisk) -> Result<bool>) -> Result<()> {
         if let Some(disk) = self.disk()?
             && !enable(&disk)?
+            && self.state_backend == StateBackend::Lsm
         {
             tracing::info!(operator, "the operator cannot spill its state and keeps it in memory");
         }
@@ -358,10 +359,11 @@ impl Building<'_> {
         let dirs = self.context.runtime_env().disk_manager.temp_dir_paths();
         let dir = dirs.first().ok_or_else(|| {
             DataFusionError::ResourcesExhausted(
-                "the `lsm` state backend has no temporary directory; check `io.tmp.dirs`".to_owned(),
+                "the state backend has no temporary directory; check `io.tmp.dirs`".to_owned(),
             )
         })?;
-        Ok(Some(LocalDisk::new(dir, self.context.memory_pool(), self.counters)))
+        let disk = LocalDisk::new(dir, self.context.memory_pool(), self.counters);
+        Ok(Some(if self.state_backend == StateBackend::Auto { disk.last_resort() } else { disk }))
     }
 
     fn zone(&self) -> Zone {

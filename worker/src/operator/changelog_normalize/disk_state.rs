@@ -5,13 +5,17 @@ use std::{collections::HashMap, sync::Arc};
 use arrow::{
     array::{ArrayRef, Int64Array, RecordBatch},
     datatypes::{Field, Schema, SchemaRef},
-    row::{RowConverter, SortField},
 };
 use datafusion::error::Result;
 
 use crate::{
     operator::{hot_keys::HotKeys, marks::Marks},
-    state::{ChunkId, StateChunk, StoredRows, local_disk::LocalDisk, lsm::LsmTable},
+    state::{
+        ChunkId, StateChunk, StoredRows,
+        heap::{heap_bytes, table_bytes},
+        local_disk::LocalDisk,
+        lsm::LsmTable,
+    },
 };
 
 /// The LSM table, and the in-memory changes that have not been flushed to it.
@@ -36,9 +40,8 @@ pub struct SpilledRows {
 }
 
 impl SpilledRows {
-    /// Creates an empty table keyed by the columns at `keys`. Returns `None` if a column type cannot be
-    /// stored.
-    pub fn create(disk: &LocalDisk, columns: &Schema, keys: &[usize]) -> Result<Option<Self>> {
+    /// Creates an empty table keyed by the columns at `keys`.
+    pub fn create(disk: &LocalDisk, columns: &Schema, keys: &[usize]) -> Result<Self> {
         let key_fields = keys.iter().map(|key| columns.field(*key));
         let fields = key_fields.chain(columns.fields().iter().map(Arc::as_ref)).enumerate();
         let fields: Vec<Field> = fields
@@ -46,21 +49,17 @@ impl SpilledRows {
                 Field::new(format!("column{at}"), field.data_type().clone(), field.is_nullable())
             })
             .collect();
-        let sorted: Vec<_> = fields.iter().map(|field| SortField::new(field.data_type().clone())).collect();
-        if !RowConverter::supports_fields(&sorted) {
-            return Ok(None);
-        }
-        let (budget, schema) = (HotKeys::new(disk)?, Arc::new(Schema::new(fields)));
-        Ok(Some(Self {
-            table: LsmTable::create(&budget.disk, schema, keys.len(), false)?,
+        Ok(Self {
+            table: LsmTable::create(disk, Arc::new(Schema::new(fields)), keys.len(), false)?
+                .telling_zeros_apart(),
             unflushed: Marks::default(),
             deleted: HashMap::new(),
             live: 0,
             is_empty: true,
             needs_full_snapshot: false,
-            budget,
+            budget: HotKeys::new(disk),
             keys: keys.len(),
-        }))
+        })
     }
 
     /// Records that `row` is the latest row of `key`. `is_new` means that the key had no row.
@@ -83,10 +82,10 @@ impl SpilledRows {
         Ok(Arc::new(Weighted { all, keys: self.keys, schema: Arc::clone(schema) }))
     }
 
-    /// Returns the memory used, excluding the LSM block cache.
+    /// Returns the memory used, in bytes.
     pub fn bytes(&self) -> usize {
-        let deleted = self.deleted.keys().map(|key| key.len() + size_of::<(Box<[u8]>, u32)>());
-        self.unflushed.bytes() + deleted.sum::<usize>()
+        let deleted: usize = self.deleted.keys().map(|key| heap_bytes(key.len())).sum();
+        self.unflushed.bytes() + table_bytes(&self.deleted) + deleted
     }
 }
 

@@ -1,6 +1,6 @@
 //! Turns an upsert stream into a full changelog: a new row for a key also retracts the key's previous row.
 //!
-//! `operator` keeps the latest row of each key. With the `lsm` backend, `spill` moves the least recently
+//! `operator` keeps the latest row of each key. When memory is short, `spill` moves the least recently
 //! updated keys to `disk_state`.
 
 mod disk_state;

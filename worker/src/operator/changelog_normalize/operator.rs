@@ -23,10 +23,15 @@ use crate::{
     operator::{
         changelog,
         link::{Next, Operator},
+        overflow::Overflow,
         row_store::RowStore,
         state_log::StateLog,
     },
-    state::{Restored, Snapshot, check_schema, key_group::hashes},
+    state::{
+        Restored, Snapshot, check_schema,
+        heap::{heap_bytes, table_bytes},
+        key_group::hashes,
+    },
 };
 
 /// The row store is compacted when dead rows outnumber live rows by more than this.
@@ -51,6 +56,8 @@ pub struct ChangelogNormalize {
     pub(super) schema: SchemaRef,
     /// `None` if all state stays in memory.
     pub(super) spilled: Option<SpilledRows>,
+    /// Where the state goes if it outgrows memory while `spilled` is `None`.
+    pub(super) overflow: Overflow,
     pub(super) key_groups: u16,
     pub(super) memory: MemoryReservation,
 }
@@ -77,6 +84,7 @@ impl ChangelogNormalize {
             log: StateLog::new(0),
             schema: with_weight(&without_weight(input)),
             spilled: None,
+            overflow: Overflow::default(),
             key_groups,
             memory,
         })
@@ -112,11 +120,11 @@ impl ChangelogNormalize {
         for (key, (before, after)) in &changed {
             match (before, after) {
                 (_, Some(after)) => {
-                    self.key_bytes += if before.is_none() { key.len() } else { 0 };
+                    self.key_bytes += if before.is_none() { heap_bytes(key.len()) } else { 0 };
                     self.by_key.insert((*key).into(), *after);
                 }
                 (Some(_), None) => {
-                    self.key_bytes -= key.len();
+                    self.key_bytes -= heap_bytes(key.len());
                     self.by_key.remove(*key);
                 }
                 (None, None) => {}
@@ -211,10 +219,10 @@ impl ChangelogNormalize {
     }
 
     pub(super) fn bytes(&self) -> usize {
-        let keys = self.key_bytes + self.by_key.len() * size_of::<(Box<[u8]>, u32)>();
+        let keys = self.key_bytes + table_bytes(&self.by_key);
         let hashes = self.hashes.capacity() * size_of::<u64>();
         let spilled = self.spilled.as_ref().map_or(0, SpilledRows::bytes);
-        self.rows.bytes() + keys + hashes + self.log.bytes() + spilled
+        self.rows.bytes() + keys + hashes + self.log.unshared_bytes() + spilled
     }
 }
 
@@ -243,20 +251,20 @@ impl Operator for ChangelogNormalize {
     }
 
     fn takes_state_in_parts(&self) -> bool {
-        self.spilled.is_some()
+        self.spilled.is_some() || self.overflow.is_possible()
     }
 
     fn restore(&mut self, restored: Restored) -> Result<()> {
         for chunk in restored.chunks {
             check_schema(&chunk.rows, &self.schema)?;
             self.apply(&chunk.rows)?;
-            self.log.restore(chunk);
+            self.log.restore_or_hold(chunk, restored.unstored && self.spilled.is_none());
             if let Some(spilled) = &mut self.spilled {
                 // Chunks that are not in this job's checkpoint files (`unstored`) force a full snapshot.
                 spilled.needs_full_snapshot |= restored.unstored;
                 self.compact()?;
-                self.reserve_or_spill()?;
             }
+            self.reserve_or_spill()?;
         }
         self.reserve_or_spill()
     }

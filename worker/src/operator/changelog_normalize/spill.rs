@@ -6,7 +6,10 @@
 //! A flush writes changes to disk and keeps them in memory; an eviction then frees the memory. The state log
 //! (`log`) records changes for incremental checkpoints.
 
-use std::{collections::HashSet, sync::Arc};
+use std::{
+    collections::{HashMap, HashSet},
+    sync::Arc,
+};
 
 use arrow::{
     array::{ArrayRef, RecordBatch, UInt32Array},
@@ -17,19 +20,38 @@ use datafusion::error::Result;
 
 use super::{disk_state::SpilledRows, operator::ChangelogNormalize};
 use crate::{
-    operator::state_log::StateLog,
-    state::{Snapshot, key_group::hashes, local_disk::LocalDisk, lsm::Known},
+    operator::overflow::part_length,
+    state::{
+        Snapshot,
+        heap::heap_bytes,
+        key_group::hashes,
+        local_disk::LocalDisk,
+        lsm::{Known, LsmTable},
+    },
 };
 
 impl ChangelogNormalize {
     /// Enables spilling to `disk`. Returns `false`, and keeps all state in memory, if a column type cannot be
     /// stored.
     pub fn keep_on_disk(&mut self, disk: &LocalDisk) -> Result<bool> {
-        self.spilled = SpilledRows::create(disk, self.rows.schema(), &self.keys)?;
-        if self.spilled.is_some() {
-            self.log = StateLog::outside(self.log.table());
+        if !LsmTable::supports(self.rows.schema().fields()) {
+            return Ok(false);
         }
-        Ok(self.spilled.is_some())
+        if !self.overflow.defers(disk) {
+            self.move_to_disk(disk)?;
+        }
+        Ok(true)
+    }
+
+    /// Creates the table on `disk`, and moves all rows there.
+    fn move_to_disk(&mut self, disk: &LocalDisk) -> Result<()> {
+        let mut spilled = SpilledRows::create(disk, self.rows.schema(), &self.keys)?;
+        (spilled.live, spilled.needs_full_snapshot) = (self.by_key.len(), !self.log.release());
+        self.spilled = Some(spilled);
+        let live = self.live_rows();
+        self.by_key = HashMap::new();
+        live.chunks(part_length(live.len())).try_for_each(|part| self.write(part, part.len()))?;
+        self.evict_all_but(Vec::new())
     }
 
     /// Loads the spilled rows of `keys` into memory.
@@ -52,7 +74,7 @@ impl ChangelogNormalize {
         self.rows.push(found.values, found.places.len())?;
         for (number, place) in (first..).zip(found.places) {
             let key = converted.row(at.value(place as usize) as usize).data();
-            self.key_bytes += key.len();
+            self.key_bytes += heap_bytes(key.len());
             self.by_key.insert(key.into(), number);
         }
         Ok(())
@@ -61,13 +83,17 @@ impl ChangelogNormalize {
     /// Resizes the memory reservation to fit the state, spilling first if necessary.
     pub(super) fn reserve_or_spill(&mut self) -> Result<()> {
         let bytes = self.bytes();
-        let Some(spilled) = &self.spilled else { return self.memory.try_resize(bytes) };
-        // `takes` reserves the memory if the budget and the pool allow it.
-        if !spilled.budget.takes(&self.memory, bytes) {
-            self.spill()?;
-            self.memory.try_resize(self.bytes())?;
+        match &self.spilled {
+            // `takes` reserves the memory if the budget and the pool allow it.
+            Some(spilled) if spilled.budget.takes(&self.memory, bytes) => return Ok(()),
+            Some(_) => {}
+            None => match self.overflow.reserve(&self.memory, bytes)? {
+                Some(disk) => self.move_to_disk(&disk)?,
+                None => return Ok(()),
+            },
         }
-        Ok(())
+        self.spill()?;
+        self.memory.try_resize(self.bytes())
     }
 
     /// Flushes, then evicts the older half of the keys, or all keys if that frees too little.
@@ -81,7 +107,7 @@ impl ChangelogNormalize {
         let mut kept = self.live_rows();
         self.evict_all_but(kept.split_off(kept.len().div_ceil(2)))?;
         let bytes = self.bytes();
-        if self.spilled.as_ref().is_some_and(|spilled| !spilled.budget.has_room(bytes)) {
+        if self.spilled.as_ref().is_some_and(|spilled| !spilled.budget.has_room(&self.memory, bytes)) {
             self.evict_all_but(Vec::new())?;
         }
         Ok(())
@@ -92,7 +118,7 @@ impl ChangelogNormalize {
         let first = kept.first().copied().unwrap_or(u32::MAX);
         self.by_key.retain(|_, row| *row >= first);
         self.by_key.shrink_to_fit();
-        self.key_bytes = self.by_key.keys().map(|key| key.len()).sum();
+        self.key_bytes = self.by_key.keys().map(|key| heap_bytes(key.len())).sum();
         self.keep(&kept)
     }
 
@@ -104,10 +130,13 @@ impl ChangelogNormalize {
             self.by_key.values().copied().filter(|row| unflushed.contains(row)).collect();
         let live = rows.len();
         rows.extend(std::mem::take(&mut spilled.deleted).into_values());
-        if rows.is_empty() {
-            return Ok(());
-        }
-        let values = self.rows.take(&rows)?;
+        if rows.is_empty() { Ok(()) } else { self.write(&rows, live) }
+    }
+
+    /// Writes the first `live` of `rows`, and deletes the keys of the others.
+    fn write(&mut self, rows: &[u32], live: usize) -> Result<()> {
+        let Some(spilled) = &mut self.spilled else { return Ok(()) };
+        let values = self.rows.take(rows)?;
         let keys: Vec<ArrayRef> = self.keys.iter().map(|key| Arc::clone(&values[*key])).collect();
         spilled.table.put(&keys, |places| {
             let at = UInt32Array::from(places.to_vec());

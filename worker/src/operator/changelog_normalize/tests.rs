@@ -8,7 +8,7 @@ use proptest::prelude::*;
 use super::{ChangelogNormalize, operator::COMPACTION_SLACK};
 use crate::operator::{
     link::{Next, Operator as _, Side},
-    testing::disk,
+    testing::{disk, overflowing_disk},
     zset::{
         Any, Event, KEY_GROUPS, Row, Run, SpillComparison, ZSet, assert_memory_within_shares, batch, memory,
         memory_of, pool, random, schema,
@@ -65,6 +65,26 @@ proptest! {
     fn spilling_does_not_change_the_result(batches in batches(), each in any::<bool>(), memory_bytes in 8usize..40) {
         let dir = tempfile::tempdir().unwrap();
         let mut run = Run::new([Some(0), None], || on_disk(each, dir.path(), &pool(memory_bytes << 10)));
+        let mut last = BTreeMap::new();
+        for (ops, event) in batches {
+            run.rows(Side::Left, &batch(&schema(&["k", "v"], true), &rows_of(&ops)));
+            last.extend(ops);
+            prop_assert_eq!(&run.total, &expected(&last));
+            run.inject([Event::Nothing, Event::Checkpoint, Event::Restart][event]);
+        }
+    }
+}
+
+proptest! {
+    #![proptest_config(ProptestConfig::with_cases(100))]
+    #[test]
+    fn moving_to_disk_does_not_change_the_result(batches in batches(), each in any::<bool>(), checks in 0usize..8) {
+        let dir = tempfile::tempdir().unwrap();
+        let mut run = Run::new([Some(0), None], || {
+            let mut operator = normalize(each, memory());
+            assert!(operator.keep_on_disk(&overflowing_disk(dir.path(), checks)).unwrap());
+            Any::One(Box::new(operator))
+        });
         let mut last = BTreeMap::new();
         for (ops, event) in batches {
             run.rows(Side::Left, &batch(&schema(&["k", "v"], true), &rows_of(&ops)));

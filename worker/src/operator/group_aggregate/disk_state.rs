@@ -47,8 +47,8 @@ impl SpilledGroups {
         self.unflushed.reset();
     }
 
-    /// Returns the memory used, excluding the LSM block cache.
+    /// Returns the memory used, in bytes.
     pub fn bytes(&self) -> usize {
-        self.hot.bytes()
+        self.hot.bytes() + self.unflushed.bytes()
     }
 }

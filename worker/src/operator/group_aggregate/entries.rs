@@ -145,7 +145,7 @@ impl Entries {
         self.live().chunks(PART_ROWS).map(|numbers| self.changes(numbers, 1)).collect()
     }
 
-    fn live(&self) -> Vec<u32> {
+    pub(super) fn live(&self) -> Vec<u32> {
         (0..self.counts.len() as u32).filter(|at| self.counts[*at as usize] > 0).collect()
     }
 
@@ -216,10 +216,7 @@ impl Entries {
             let before = std::mem::replace(&mut self.counts[number], *count);
             self.live = self.live + usize::from(*count > 0) - usize::from(before > 0);
         }
-        match unstored {
-            true => self.log.restore_unstored(chunk),
-            false => self.log.restore(chunk),
-        }
+        self.log.restore_or_hold(chunk, unstored);
         Ok(())
     }
 
@@ -258,7 +255,8 @@ impl Entries {
     /// Returns the memory used, including the state log.
     pub fn bytes(&self) -> usize {
         let spilled = self.spilled.as_ref().map_or(0, SpilledEntries::bytes);
-        self.table.bytes() + self.counts.capacity() * size_of::<i64>() + self.log.bytes() + spilled
+        let marks = self.touched.bytes() + self.dirty.bytes();
+        self.table.bytes() + self.counts.capacity() * size_of::<i64>() + marks + self.log.bytes() + spilled
     }
 }
 

@@ -25,6 +25,7 @@ use crate::{
         key_table::KeyTable,
         link::{Next, Operator},
         marks::Marks,
+        overflow::Overflow,
         state_log::StateLog,
         window_aggregate::Kernel,
     },
@@ -60,6 +61,8 @@ pub struct GroupAggregate {
     started: bool,
     /// `None` if all state stays in memory.
     pub(super) spilled: Option<SpilledGroups>,
+    /// Where the state goes if it outgrows memory while `spilled` is `None`.
+    pub(super) overflow: Overflow,
     /// The state TTL. If it is set, `changed_ms` has the last update time of each group in memory.
     pub(super) expiry: Option<Expiry>,
     pub(super) changed_ms: Vec<i64>,
@@ -138,6 +141,7 @@ impl GroupAggregate {
             live: 0,
             started: false,
             spilled: None,
+            overflow: Overflow::default(),
             expiry: None,
             changed_ms: Vec::new(),
             key_groups,
@@ -147,6 +151,10 @@ impl GroupAggregate {
 
     pub(super) fn is_keyless(&self) -> bool {
         self.kernel.key_schema().fields().is_empty()
+    }
+
+    fn may_spill(&self) -> bool {
+        self.spilled.is_some() || self.overflow.is_possible()
     }
 
     fn is_live(&self, group: usize) -> bool {
@@ -366,7 +374,8 @@ impl GroupAggregate {
         let aggregates: usize = self.aggregates.iter().map(|aggregate| aggregate.bytes()).sum();
         let spilled = self.spilled.as_ref().map_or(0, SpilledGroups::bytes);
         let numbers = self.weights.capacity() + self.changed_ms.capacity();
-        self.keys.bytes() + numbers * size_of::<i64>() + aggregates + self.log.bytes() + spilled
+        let marks = self.touched.bytes() + self.dirty.bytes();
+        self.keys.bytes() + numbers * size_of::<i64>() + marks + aggregates + self.log.bytes() + spilled
     }
 
     pub(super) fn append_to_log(&mut self, groups: &[u32]) -> Result<()> {
@@ -467,7 +476,7 @@ impl Operator for GroupAggregate {
     fn takes_state_in_parts(&self) -> bool {
         // Without spilling, accumulators are rebuilt from their entries once, so all chunks must arrive
         // together.
-        self.spilled.is_some() || !self.has_entries
+        self.may_spill() || !self.has_entries
     }
 
     fn restore(&mut self, restored: Restored) -> Result<()> {
@@ -485,13 +494,12 @@ impl Operator for GroupAggregate {
                     spilled.needs_full_snapshot |= restored.unstored;
                     self.log.restore(chunk);
                 }
-                None if restored.unstored => self.log.restore_unstored(chunk),
-                None => self.log.restore(chunk),
+                None => self.log.restore_or_hold(chunk, restored.unstored),
             }
             self.reserve_or_spill()?;
         }
         for chunk in entries {
-            if self.spilled.is_some() {
+            if self.may_spill() {
                 self.restore_entries(chunk, restored.unstored)?;
                 continue;
             }
@@ -501,7 +509,7 @@ impl Operator for GroupAggregate {
             }
         }
         self.resize();
-        if self.spilled.is_none() {
+        if !self.may_spill() {
             self.aggregates.iter_mut().try_for_each(|aggregate| aggregate.rebuild())?;
         }
         self.reserve_or_spill()

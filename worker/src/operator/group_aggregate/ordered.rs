@@ -15,6 +15,7 @@ use super::{
     accumulators::{Accumulators, Rows},
     entries::{Changes, Entries},
 };
+use crate::state::heap::heap_bytes;
 
 /// The distinct values of each group, in sorted order.
 pub struct RetractableMinMax {
@@ -39,7 +40,7 @@ impl RetractableMinMax {
         let rows = self.converter.convert_columns(&changes.columns[..1])?;
         for (row, group) in changes.groups.iter().enumerate() {
             let value: Box<[u8]> = rows.row(row).as_ref().into();
-            let bytes = value.len();
+            let bytes = heap_bytes(value.len());
             if changes.weights.value(row) > 0 {
                 self.values.insert((*group as u32, value));
                 self.value_bytes += bytes;
@@ -116,7 +117,7 @@ impl Accumulators for RetractableMinMax {
             let all = self.values.range(least..).take_while(|(group, _)| group == old);
             kept.extend(all.map(|(_, value)| (new as u32, value.clone())));
         }
-        self.value_bytes = kept.iter().map(|(_, value)| value.len()).sum();
+        self.value_bytes = kept.iter().map(|(_, value)| heap_bytes(value.len())).sum();
         self.values = kept;
         Ok(())
     }

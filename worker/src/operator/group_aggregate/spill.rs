@@ -18,8 +18,12 @@ use super::{
     operator::GroupAggregate,
 };
 use crate::{
-    operator::{expiry::Expiry, hot_keys::HotKeys},
-    state::{StateChunk, local_disk::LocalDisk, lsm::Known},
+    operator::{expiry::Expiry, hot_keys::HotKeys, overflow::part_length},
+    state::{
+        StateChunk,
+        local_disk::LocalDisk,
+        lsm::{Known, LsmTable},
+    },
 };
 
 /// While spilling, the size of the state log is checked after each batch of this many groups.
@@ -32,23 +36,36 @@ impl GroupAggregate {
         self.expiry = (!self.is_keyless()).then_some(expiry);
     }
 
-    /// Enables spilling to `disk`. Returns `false`, and keeps all state in memory, if there are no keys, or
-    /// if an aggregate counts individual values that have a TTL or cannot be stored.
+    /// Enables spilling to `disk`. Returns `false`, and keeps all state in memory, if there are no keys,
+    /// if an aggregate counts individual values that have a TTL, or if a type cannot be stored.
     pub fn keep_on_disk(&mut self, disk: &LocalDisk) -> Result<bool> {
         let is_timed = self.expiry.is_some();
         let keys = &self.keys;
         let can_spill = entries_of(&mut self.aggregates).all(|entries| !is_timed && entries.can_spill(keys));
-        if self.is_keyless() || !can_spill {
+        if self.is_keyless() || !can_spill || !LsmTable::supports(self.state_schema.fields()) {
             return Ok(false);
         }
-        let keys = self.kernel.key_schema().fields().len();
-        let hot = HotKeys::new(disk)?;
-        for entries in entries_of(&mut self.aggregates) {
-            entries.keep_on_disk(&hot.disk, &self.keys)?;
+        if !self.overflow.defers(disk) {
+            self.move_to_disk(disk)?;
         }
-        let schema = Arc::clone(&self.state_schema);
-        self.spilled = Some(SpilledGroups::create(hot, schema, keys, is_timed)?);
         Ok(true)
+    }
+
+    /// Creates the tables on `disk`, and writes all state to them.
+    fn move_to_disk(&mut self, disk: &LocalDisk) -> Result<()> {
+        let (schema, keys) = (Arc::clone(&self.state_schema), self.kernel.key_schema().fields().len());
+        let mut spilled = SpilledGroups::create(HotKeys::new(disk), schema, keys, self.expiry.is_some())?;
+        spilled.needs_full_snapshot = !self.log.release();
+        for entries in entries_of(&mut self.aggregates) {
+            spilled.needs_full_snapshot |= !entries.log.release();
+            entries.keep_on_disk(disk, &self.keys)?;
+            entries.write_all(&self.keys)?;
+        }
+        // During a restore, entries can precede their group.
+        spilled.is_empty = self.keys.count() == 0;
+        self.spilled = Some(spilled);
+        let live = self.live_groups();
+        live.chunks(part_length(live.len())).try_for_each(|part| self.write(part))
     }
 
     /// Returns the group id of each row, loading spilled groups and creating new ones.
@@ -91,7 +108,7 @@ impl GroupAggregate {
         let at = usize::from(chunk.table).saturating_sub(1);
         let Some(aggregate) = self.aggregates.get_mut(at) else { return Ok(()) };
         if let Some(entries) = aggregate.entries() {
-            let changes = entries.restore_part(chunk, &groups)?;
+            let changes = entries.restore_part(chunk, &groups, unstored)?;
             aggregate.entries_changed(&changes)?;
         }
         if let Some(spilled) = &mut self.spilled {
@@ -128,21 +145,24 @@ impl GroupAggregate {
     /// Resizes the memory reservation to fit the state, spilling first if necessary.
     pub(super) fn reserve_or_spill(&mut self) -> Result<()> {
         let bytes = self.bytes();
-        let Some(spilled) = &self.spilled else { return self.memory.try_resize(bytes) };
-        // `takes` reserves the memory if the budget and the pool allow it.
-        if !spilled.hot.takes(&self.memory, bytes) {
-            self.spill()?;
-            self.memory.try_resize(self.bytes())?;
+        match &self.spilled {
+            // `takes` reserves the memory if the budget and the pool allow it.
+            Some(spilled) if spilled.hot.takes(&self.memory, bytes) => return Ok(()),
+            Some(_) => {}
+            None => match self.overflow.reserve(&self.memory, bytes)? {
+                Some(disk) => self.move_to_disk(&disk)?,
+                None => return Ok(()),
+            },
         }
-        Ok(())
+        self.spill()?;
+        self.memory.try_resize(self.bytes())
     }
 
     /// Flushes, then evicts the least recently used groups, or all groups if that frees too little.
     fn spill(&mut self) -> Result<()> {
         let changed = self.dirty.take();
         let Some(spilled) = &mut self.spilled else { return Ok(()) };
-        // Once the log is more than twice the live state, a full snapshot is cheaper than keeping it.
-        spilled.needs_full_snapshot |= self.log.is_long(self.live);
+        spilled.needs_full_snapshot |= !self.log.is_worth_spilling(self.live);
         for entries in entries_of(&mut self.aggregates) {
             spilled.needs_full_snapshot |= entries.is_long();
         }
@@ -165,7 +185,7 @@ impl GroupAggregate {
         hot.retain(|group| self.weights[*group as usize] > 0);
         self.evict_all_but(&hot)?;
         let bytes = self.bytes();
-        if self.spilled.as_ref().is_some_and(|spilled| !spilled.hot.has_room(bytes)) {
+        if self.spilled.as_ref().is_some_and(|spilled| !spilled.hot.has_room(&self.memory, bytes)) {
             self.evict_all_but(&[])?;
         }
         Ok(())
@@ -200,10 +220,16 @@ impl GroupAggregate {
         if groups.is_empty() {
             return Ok(());
         }
+        self.write(&groups)?;
+        entries_of(&mut self.aggregates).try_for_each(|entries| entries.flush(&groups, &self.keys))
+    }
+
+    fn write(&mut self, groups: &[u32]) -> Result<()> {
+        let Some(spilled) = &mut self.spilled else { return Ok(()) };
         let (weights, aggregates) = (&self.weights, &mut self.aggregates);
         let changed_ms = self.expiry.is_some().then_some(&self.changed_ms);
-        spilled.table.put(&self.keys.take(&groups)?, |places| {
-            let part = gather(&groups, places);
+        spilled.table.put(&self.keys.take(groups)?, |places| {
+            let part = gather(groups, places);
             let mut states: Vec<ArrayRef> = vec![Arc::new(Int64Array::from(gather(weights, &part)))];
             for aggregate in aggregates.iter_mut() {
                 states.extend(aggregate.states(&part)?);
@@ -215,9 +241,6 @@ impl GroupAggregate {
             Ok(Known { values: states, gone })
         })?;
         spilled.is_empty = false;
-        for entries in entries_of(&mut self.aggregates) {
-            entries.flush(&groups, &self.keys)?;
-        }
         Ok(())
     }
 }

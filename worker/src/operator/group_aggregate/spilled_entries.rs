@@ -22,8 +22,9 @@ use crate::{
         hot_keys::HotKeys,
         key_table::KeyTable,
         marks::Marks,
+        overflow::part_length,
     },
-    state::{Snapshot, StateChunk, check_schema, key_group::hashes, state_disk::StateDisk},
+    state::{Snapshot, StateChunk, check_schema, key_group::hashes, local_disk::LocalDisk},
 };
 
 /// The spilled entries, and the flush status of those in memory.
@@ -63,7 +64,7 @@ impl SpilledEntries {
         self.unflushed.reset();
     }
 
-    /// Returns the memory used, excluding the LSM block cache.
+    /// Returns the memory used, in bytes.
     pub fn bytes(&self) -> usize {
         self.unflushed.bytes() + self.group_sizes.capacity() * size_of::<i64>()
     }
@@ -76,11 +77,27 @@ impl Entries {
     }
 
     /// Enables spilling to a new table on `disk`.
-    pub fn keep_on_disk(&mut self, disk: &Arc<StateDisk>, keys: &KeyTable) -> Result<()> {
+    pub fn keep_on_disk(&mut self, disk: &LocalDisk, keys: &KeyTable) -> Result<()> {
         let values = &self.schema.fields()[self.key_columns..self.schema.fields().len() - 1];
         let values = Schema::new(values.to_vec());
         let rows = ColdRows::create(disk, keys.schema(), &values, false)?;
         self.spilled = Some(SpilledEntries { rows, unflushed: Marks::default(), group_sizes: Vec::new() });
+        Ok(())
+    }
+
+    /// Writes all entries to the new table, after [`Self::keep_on_disk`].
+    pub fn write_all(&mut self, keys: &KeyTable) -> Result<()> {
+        let live = self.live();
+        for part in live.chunks(part_length(live.len())) {
+            let groups = group_numbers(&self.table.take(part)?[0]);
+            if let Some(spilled) = &mut self.spilled {
+                groups.iter().for_each(|group| spilled.count_one(*group, 1));
+            }
+            // A later part overwrites the headers of the groups that it adds to.
+            let mut changed = Marks::default();
+            groups.into_iter().for_each(|group| _ = changed.mark(group));
+            self.write(part, changed.list(), keys)?;
+        }
         Ok(())
     }
 
@@ -138,10 +155,13 @@ impl Entries {
         let Some(spilled) = &mut self.spilled else { return Ok(()) };
         spilled.mark_changed(&dirty);
         let numbers = spilled.unflushed.take();
-        if numbers.is_empty() {
-            return Ok(());
-        }
-        let mut columns = self.table.take(&numbers)?;
+        if numbers.is_empty() { Ok(()) } else { self.write(&numbers, groups, keys) }
+    }
+
+    /// Writes the entries with the ids `numbers`, and the headers of `groups`.
+    fn write(&mut self, numbers: &[u32], groups: &[u32], keys: &KeyTable) -> Result<()> {
+        let Some(spilled) = &mut self.spilled else { return Ok(()) };
+        let mut columns = self.table.take(numbers)?;
         let row_groups: Vec<u32> =
             group_numbers(&columns.remove(0)).into_iter().map(|group| group as u32).collect();
         let kept = Kept {
@@ -169,8 +189,13 @@ impl Entries {
     }
 
     /// Restores a chunk and returns the values that appeared or disappeared. `groups` gives the group of each
-    /// row; those groups must be loaded.
-    pub fn restore_part(&mut self, chunk: Arc<StateChunk>, groups: &[usize]) -> Result<Changes> {
+    /// row; those groups must be loaded. `unstored` means that this job's checkpoint files lack the chunk.
+    pub fn restore_part(
+        &mut self,
+        chunk: Arc<StateChunk>,
+        groups: &[usize],
+        unstored: bool,
+    ) -> Result<Changes> {
         let rows = check_schema(&chunk.rows, &self.schema)?;
         let last = rows.num_columns() - 1;
         let group_ids = UInt32Array::from_iter_values(groups.iter().map(|group| *group as u32));
@@ -196,7 +221,7 @@ impl Entries {
         let columns = columns.collect::<Result<_>>()?;
         let changes = Changes { groups, columns, weights: Int64Array::from(signs) };
         self.spilled.iter_mut().for_each(|spilled| spilled.count(&changes));
-        self.log.restore(chunk);
+        self.log.restore_or_hold(chunk, unstored && self.spilled.is_none());
         Ok(changes)
     }
 }

@@ -31,7 +31,7 @@ use crate::{
     operator::{
         expiry::Expiry,
         link::{Element, Next, Operator, Side},
-        testing::disk,
+        testing::{disk, overflowing_disk, with_overflows},
         window_aggregate::Kernel,
         zset::{
             Any, Event, KEY_GROUPS, Row, Run, SpillComparison, Table, ZSet, assert_memory_within_shares,
@@ -249,6 +249,27 @@ proptest! {
     }
 }
 
+proptest! {
+    #![proptest_config(ProptestConfig::with_cases(100))]
+    #[test]
+    fn moving_to_disk_does_not_change_the_result(batches in batches(), updating in any::<bool>(), checks in 0usize..12) {
+        let (dir, input) = (tempfile::tempdir().unwrap(), schema(&["k", "v"], updating));
+        let mut run = Run::new([Some(0), None], || {
+            let mut aggregate = all_functions(updating, memory());
+            assert!(aggregate.keep_on_disk(&overflowing_disk(dir.path(), checks)).unwrap());
+            Any::One(Box::new(aggregate))
+        });
+        let mut table = Table::default();
+        for (ops, event) in batches {
+            let changes: Vec<(Row, i64)> =
+                ops.into_iter().map(|(key, value, remove)| table.change(vec![key, value], remove && updating)).collect();
+            run.rows(Side::Left, &batch(&input, &changes));
+            prop_assert_eq!(&run.total, &expected(&table.rows, true));
+            run.inject(event);
+        }
+    }
+}
+
 #[test]
 fn a_mini_batch_is_flushed_when_its_timer_fires() {
     let input = schema(&["k", "v"], false);
@@ -319,6 +340,23 @@ fn snapshots_of_spilled_groups_are_incremental() {
 }
 
 #[test]
+fn state_that_fits_makes_no_files_and_moving_it_stores_nothing_again() {
+    let (dir, input) = (tempfile::tempdir().unwrap(), schema(&["k", "v"], false));
+    let mut aggregate = aggregate_of(Arriving::Rows { updating: false }, true, 2);
+    assert!(aggregate.keep_on_disk(&overflowing_disk(dir.path(), 1)).unwrap());
+    let mut files_and_new_rows = |keys: std::ops::Range<i64>| {
+        let rows: Vec<(Row, i64)> = keys.map(|key| (vec![Some(key), Some(1)], 1)).collect();
+        aggregate.rows(batch(&input, &rows), &mut Next::new(&mut [], &mut Vec::new())).unwrap();
+        let snapshot = aggregate.snapshot().unwrap();
+        let on_disk = snapshot.on_disk.iter().flat_map(|rows| rows.chunks()).map(Result::unwrap);
+        let rows: usize = on_disk.chain(snapshot.chunks.clone()).map(|chunk| chunk.rows.num_rows()).sum();
+        (dir.path().read_dir().unwrap().count() > 0, rows)
+    };
+    assert_eq!(files_and_new_rows(0..1000), (false, 1000));
+    assert_eq!(files_and_new_rows(995..1005), (true, 10));
+}
+
+#[test]
 fn a_keyless_aggregation_emits_a_result_for_empty_input() {
     let mut run = Run::new([None, None], || aggregate(false, false));
     run.end();
@@ -351,14 +389,14 @@ thread_local! {
 fn idle_groups_expire() {
     const KEYS: i64 = 40;
     let dir = tempfile::tempdir().unwrap();
-    for (is_on_disk, changes_ms) in [(false, 10), (true, 10), (false, 99), (true, 99)] {
+    for (changes_ms, checks) in with_overflows([10, 99]) {
         NOW_MS.set(0);
         let input = schema(&["k", "v"], false);
         let make = || {
             let mut aggregate = aggregate_of(Arriving::Rows { updating: false }, true, 2);
             aggregate.forget_after(Expiry::by_clock(Duration::from_millis(100), || NOW_MS.get()));
-            if is_on_disk {
-                assert!(aggregate.keep_on_disk(&disk(dir.path(), &pool(8 << 10))).unwrap());
+            if let Some(checks) = checks {
+                assert!(aggregate.keep_on_disk(&overflowing_disk(dir.path(), checks)).unwrap());
             }
             Any::One(Box::new(aggregate))
         };
@@ -380,6 +418,6 @@ fn idle_groups_expire() {
         let second = if changes_ms == 10 { vec![result(1, 2), result(1, 1)] } else { vec![result(1, 3)] };
         expected.remove(&result(1, 1).0);
         expected.extend(second);
-        assert_eq!(run.total, expected, "on disk: {is_on_disk}, changed at {changes_ms}");
+        assert_eq!(run.total, expected, "overflow: {checks:?}, changed at {changes_ms}");
     }
 }

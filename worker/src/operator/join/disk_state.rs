@@ -22,8 +22,8 @@ pub struct SpilledSide {
 }
 
 impl SpilledSide {
-    /// Creates the state for a side that spills to `rows`.
-    pub fn new(rows: ColdRows) -> Self {
+    /// Creates the state for a side that spills to `rows`, where all allocated ids are less than `next_id`.
+    pub fn new(rows: ColdRows, next_id: u64) -> Self {
         Self {
             rows,
             counts: Vec::new(),
@@ -31,7 +31,7 @@ impl SpilledSide {
             unflushed_keys: Marks::default(),
             unflushed: Marks::default(),
             on_disk: Vec::new(),
-            next_id: 0,
+            next_id,
         }
     }
 

@@ -31,6 +31,7 @@ use crate::{
         key_table::KeyTable,
         link::{Next, PairOperator, Side},
         marks::Marks,
+        overflow::Overflow,
     },
     state::{Restored, Snapshot, check_schema, key_group::KeyGroup},
     watermark::Watermark,
@@ -84,6 +85,8 @@ pub struct Join {
     pub(super) touched: Marks,
     /// The LRU tracking and memory budget for spilling; `None` if all state stays in memory.
     pub(super) hot: Option<HotKeys>,
+    /// Where the state goes if it outgrows memory while `hot` is `None`.
+    pub(super) overflow: Overflow,
     pub(super) key_groups: u16,
     own_key_groups: Range<KeyGroup>,
     pub(super) memory: MemoryReservation,
@@ -155,6 +158,7 @@ impl Join {
             single_rows,
             touched: Marks::default(),
             hot: None,
+            overflow: Overflow::default(),
             key_groups,
             own_key_groups: 0..key_groups,
             memory,
@@ -544,7 +548,7 @@ impl PairOperator for Join {
     }
 
     fn takes_state_in_parts(&self) -> bool {
-        self.hot.is_some()
+        self.hot.is_some() || self.overflow.is_possible()
     }
 
     fn own_key_groups(&mut self, groups: Range<KeyGroup>) {

@@ -372,7 +372,7 @@ impl SideRows {
     /// Registers a restored chunk in the state log, after its rows have been applied. `unstored` means that
     /// this job's checkpoint files do not contain the chunk yet.
     pub fn restored(&mut self, chunk: Arc<StateChunk>, unstored: bool) {
-        self.log.restore(chunk);
+        self.log.restore_or_hold(chunk, unstored && self.spilled.is_none());
         match &mut self.spilled {
             Some(spilled) => spilled.rows.all_wanted |= unstored,
             None => _ = self.rows.seal(),
@@ -429,6 +429,13 @@ impl SideRows {
         self.spilled.iter_mut().for_each(SpilledSide::reset_rows);
         self.link();
         Ok(())
+    }
+
+    /// Frees all rows and keys. They still count as live, because they are on disk.
+    pub(super) fn free(&mut self) {
+        self.rows = RowStore::new(Arc::clone(&self.schema));
+        (self.first, self.next, self.key_of, self.hashes) = Default::default();
+        (self.weights, self.totals, self.match_counts, self.changed_ms) = Default::default();
     }
 
     /// Clears the lists after keys were renumbered. The caller must relink the rows.
@@ -492,7 +499,12 @@ impl SideRows {
             + self.changed_ms.capacity()
             + self.match_counts.capacity();
         let spilled = self.spilled.as_ref().map_or(0, SpilledSide::bytes);
-        self.rows.bytes() + numbers * size_of::<u32>() + wide * size_of::<i64>() + self.log.bytes() + spilled
+        let log = match self.updating || self.spilled.is_some() {
+            true => self.log.unshared_bytes(),
+            // The log's chunks are the row store's own blocks.
+            false => self.rows.count() * size_of::<KeyGroup>(),
+        };
+        self.rows.bytes() + numbers * size_of::<u32>() + wide * size_of::<i64>() + log + spilled
     }
 }
 

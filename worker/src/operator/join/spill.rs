@@ -16,7 +16,6 @@ use datafusion::error::Result;
 use thalweg_plan::stream::changelog::with_weight;
 
 use super::{
-    disk_state::SpilledSide,
     operator::Join,
     side::{Incoming, SideRows, keys_of},
 };
@@ -24,9 +23,7 @@ use crate::{
     operator::{
         cold_rows::{ChunkColumns, ColdRows, Found, Heads, Kept, bytes_about},
         expiry::Expiry,
-        hot_keys::HotKeys,
         key_table::KeyTable,
-        state_log::StateLog,
     },
     state::{Snapshot, local_disk::LocalDisk},
 };
@@ -35,20 +32,14 @@ impl Join {
     /// Enables spilling to `disk`. Returns `false`, and keeps all rows in memory, if the join has no equality
     /// keys or a column type cannot be stored. Call it after [`Self::forget_after`].
     pub fn keep_on_disk(&mut self, disk: &LocalDisk) -> Result<bool> {
-        let keys = Arc::clone(self.keys.schema());
-        let supported = self.sides.iter().all(|side| ColdRows::supports(&keys, &side.schema));
+        let keys = self.keys.schema();
+        let supported = self.sides.iter().all(|side| ColdRows::supports(keys, &side.schema));
         if keys.fields().is_empty() || !supported {
             return Ok(false);
         }
-        let hot = HotKeys::new(disk)?;
-        for side in &mut self.sides {
-            let is_timed = side.expiry.is_some();
-            let rows = ColdRows::create(&hot.disk, &keys, &side.schema, is_timed)?;
-            side.spilled = Some(SpilledSide::new(rows));
-            side.log = StateLog::outside(side.log.table());
+        if !self.overflow.defers(disk) {
+            self.move_to_disk(disk)?;
         }
-        self.keys = KeyTable::new(keys)?;
-        self.hot = Some(hot);
         Ok(true)
     }
 
@@ -95,13 +86,17 @@ impl Join {
     /// Resizes the memory reservation to fit the state, spilling first if necessary.
     pub(super) fn reserve_or_spill(&mut self) -> Result<()> {
         let bytes = self.bytes();
-        let Some(hot) = &self.hot else { return self.memory.try_resize(bytes) };
-        // `takes` reserves the memory if the budget and the pool allow it.
-        if !hot.takes(&self.memory, bytes) {
-            self.spill()?;
-            self.memory.try_resize(self.bytes())?;
+        match &self.hot {
+            // `takes` reserves the memory if the budget and the pool allow it.
+            Some(hot) if hot.takes(&self.memory, bytes) => return Ok(()),
+            Some(_) => {}
+            None => match self.overflow.reserve(&self.memory, bytes)? {
+                Some(disk) => self.move_to_disk(&disk)?,
+                None => return Ok(()),
+            },
         }
-        Ok(())
+        self.spill()?;
+        self.memory.try_resize(self.bytes())
     }
 
     /// Flushes, then evicts the least recently used keys, or all keys if that frees too little.
@@ -119,7 +114,7 @@ impl Join {
         }
         self.keep_keys(&kept)?;
         let bytes = self.bytes();
-        if self.hot.as_ref().is_some_and(|hot| !hot.has_room(bytes)) {
+        if self.hot.as_ref().is_some_and(|hot| !hot.has_room(&self.memory, bytes)) {
             self.keep_keys(&[])?;
         }
         Ok(())

@@ -20,7 +20,7 @@ use crate::{
     operator::{
         expiry::Expiry,
         link::{Next, PairOperator as _, Side},
-        testing::disk,
+        testing::{disk, overflowing_disk, with_overflows},
         zset::{
             Any, Event, KEY_GROUPS, Row, Run, SpillComparison, Table, ZSet, assert_memory_within_shares,
             batch, memory, memory_of, pool, random, schema,
@@ -195,6 +195,19 @@ proptest! {
     }
 }
 
+proptest! {
+    #![proptest_config(ProptestConfig::with_cases(100))]
+    #[test]
+    fn moving_to_disk_does_not_change_the_result(case in case(), batches in batches(), checks in 0usize..8) {
+        let dir = tempfile::tempdir().unwrap();
+        case.check(batches, || {
+            let mut join = case.operator();
+            assert!(join.keep_on_disk(&overflowing_disk(dir.path(), checks)).unwrap());
+            Any::Pair(Box::new(join))
+        })?;
+    }
+}
+
 /// Covers the three code paths: pairs only, match counts per row, and match counts per key.
 #[test]
 fn state_larger_than_memory_gives_the_same_result() {
@@ -276,8 +289,7 @@ thread_local! {
 #[test]
 fn idle_rows_expire() {
     let dir = tempfile::tempdir().unwrap();
-    let cases = [(false, false), (true, false), (false, true), (true, true)];
-    for (is_updating, is_on_disk) in cases {
+    for (is_updating, checks) in with_overflows([false, true]) {
         NOW_MS.set(0);
         let case =
             Case { kind: JoinKind::Inner, filtered: false, nulls_equal: false, updating: [is_updating; 2] };
@@ -285,8 +297,8 @@ fn idle_rows_expire() {
         let mut run = Run::new([Some(0), Some(0)], || {
             let mut join = case.operator();
             join.forget_after([Some(Expiry::by_clock(Duration::from_millis(100), || NOW_MS.get())); 2]);
-            if is_on_disk {
-                assert!(join.keep_on_disk(&disk(dir.path(), &pool(8 << 10))).unwrap());
+            if let Some(checks) = checks {
+                assert!(join.keep_on_disk(&overflowing_disk(dir.path(), checks)).unwrap());
             }
             Any::Pair(Box::new(join))
         });
@@ -298,11 +310,11 @@ fn idle_rows_expire() {
         NOW_MS.set(120);
         run.rows(Side::Right, &batch(&right, &[row(1, 9), row(2, 9)]));
         let young = ZSet::from([(vec![Some(1), Some(2), Some(1), Some(9)], 1)]);
-        assert_eq!(run.total, young, "updating: {is_updating}, on disk: {is_on_disk}");
+        assert_eq!(run.total, young, "updating: {is_updating}, overflow: {checks:?}");
         // Expired rows must not reappear after a restore.
         run.restart();
         run.rows(Side::Right, &batch(&right, &[row(2, 8)]));
-        assert_eq!(run.total, young, "updating: {is_updating}, on disk: {is_on_disk}");
+        assert_eq!(run.total, young, "updating: {is_updating}, overflow: {checks:?}");
     }
 }
 

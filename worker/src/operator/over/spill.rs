@@ -14,7 +14,7 @@ use datafusion::{
 use super::{Frame, Over, operator::FRAMES};
 use crate::{
     operator::{cold_runs::Order, keyed_runs::KeyedRuns, times::times},
-    state::{local_disk::LocalDisk, state_disk::StateDisk},
+    state::local_disk::LocalDisk,
 };
 
 /// One batch may load at most the operator's memory share divided by this.
@@ -44,8 +44,7 @@ impl Over {
         let keys = self.kept_schema.fields()[..self.shape.keys.len()].iter().enumerate();
         let keys = keys.map(|(at, key)| Arc::new(Column::new(key.name(), at)) as Arc<dyn PhysicalExpr>);
         let order = Order { time: self.shape.keys.len(), keys: keys.collect() };
-        let disk = StateDisk::of(disk)?;
-        let rows = KeyedRuns::create(&disk, order, &self.kept_schema, FRAMES, self.key_groups)?;
+        let rows = KeyedRuns::create(disk, order, &self.kept_schema, FRAMES, self.key_groups)?;
         self.spilled = rows.map(|rows| SpilledFrames { rows, length_ms });
         Ok(())
     }

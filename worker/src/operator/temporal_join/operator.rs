@@ -224,7 +224,7 @@ impl PairOperator for TemporalJoin {
                     check_schema(&chunk.rows, &self.plan.input)?;
                     self.left.restore(chunk)?;
                 }
-                _ => self.versions.restore(chunk)?,
+                _ => self.versions.restore(chunk, restored.unstored)?,
             }
         }
         self.reserve_or_spill()

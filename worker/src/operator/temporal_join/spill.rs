@@ -25,16 +25,21 @@ use crate::{
         cold_rows::{ChunkColumns, ColdRows, Heads, Kept},
         hot_keys::HotKeys,
         keys::evaluated,
+        overflow::part_length,
         row_store::RowStore,
-        state_log::StateLog,
         times::times,
     },
-    state::{Snapshot, key_group::hashes, local_disk::LocalDisk},
+    state::{
+        Snapshot,
+        heap::{heap_bytes, table_bytes},
+        key_group::hashes,
+        local_disk::LocalDisk,
+    },
 };
 
 /// The spilled versions. On disk, a version is identified by its key and its position in the key's list.
 pub struct SpilledVersions {
-    rows: ColdRows,
+    pub rows: ColdRows,
     budget: HotKeys,
     /// For each key that was loaded, the number of its versions on disk.
     on_disk: HashMap<Box<[u8]>, usize>,
@@ -42,24 +47,43 @@ pub struct SpilledVersions {
     disk_only_rows: usize,
 }
 
+impl SpilledVersions {
+    /// Returns the memory used, in bytes.
+    pub fn bytes(&self) -> usize {
+        let key_bytes = self.on_disk.keys().next().map_or(0, |key| heap_bytes(key.len()));
+        table_bytes(&self.on_disk) + self.on_disk.len() * key_bytes
+    }
+}
+
 impl Versions {
     /// Enables spilling to `disk`. Returns `false`, and keeps all versions in memory, if there are no keys or
     /// a column type cannot be stored.
     pub fn keep_on_disk(&mut self, disk: &LocalDisk) -> Result<bool> {
-        let columns = Arc::clone(self.rows.schema());
-        let mut keys = Vec::new();
-        for (at, key) in self.keys.iter().enumerate() {
-            keys.push(Field::new(format!("key{at}"), key.data_type(&columns)?, true));
-        }
-        let keys = Schema::new(keys);
-        if keys.fields().is_empty() || !ColdRows::supports(&keys, &columns) {
+        let keys = self.key_schema()?;
+        if keys.fields().is_empty() || !ColdRows::supports(&keys, self.rows.schema()) {
             return Ok(false);
         }
-        let budget = HotKeys::new(disk)?;
-        let rows = ColdRows::create(&budget.disk, &keys, &columns, false)?;
-        self.spilled = Some(SpilledVersions { rows, budget, on_disk: HashMap::new(), disk_only_rows: 0 });
-        self.log = StateLog::outside(self.log.table());
+        if !self.overflow.defers(disk) {
+            self.open_table(disk)?;
+        }
         Ok(true)
+    }
+
+    fn key_schema(&self) -> Result<Schema> {
+        let mut keys = Vec::new();
+        for (at, key) in self.keys.iter().enumerate() {
+            keys.push(Field::new(format!("key{at}"), key.data_type(self.rows.schema())?, true));
+        }
+        Ok(Schema::new(keys))
+    }
+
+    fn open_table(&mut self, disk: &LocalDisk) -> Result<()> {
+        let mut rows =
+            ColdRows::create(disk, &self.key_schema()?, self.rows.schema(), false)?.telling_zeros_apart();
+        rows.all_wanted = !self.log.release();
+        let budget = HotKeys::new(disk);
+        self.spilled = Some(SpilledVersions { rows, budget, on_disk: HashMap::new(), disk_only_rows: 0 });
+        Ok(())
     }
 
     /// Loads the spilled versions of `keys`, which are the key columns of `rows`.
@@ -100,7 +124,7 @@ impl Versions {
             let versions = self.by_key.entry(key.into()).or_default();
             versions.push(Version { start_ms, row, hash: own[at], weight });
             match versions.len() {
-                1 => self.key_bytes += key.len(),
+                1 => self.key_bytes += heap_bytes(key.len()),
                 2 => self.prunable.push(key.into()),
                 _ => {}
             }
@@ -111,12 +135,18 @@ impl Versions {
     /// If spilling is enabled, tries to reserve memory for the versions plus `others` bytes, and spills if
     /// that fails.
     pub fn fit(&mut self, memory: &MemoryReservation, others: usize) -> Result<()> {
-        let Some(spilled) = &self.spilled else { return Ok(()) };
-        if spilled.budget.disk.disk().takes(memory, self.bytes(), others) {
-            return Ok(());
+        let bytes = self.bytes();
+        let fits = |disk: &LocalDisk| disk.takes(memory, bytes, others);
+        if let Some(disk) = self.overflow.unless(memory, fits) {
+            self.open_table(&disk)?;
         }
-        let keys = &self.keys;
-        spilled.budget.spill_waiting(&mut self.log, self.key_groups, |batch| evaluated(keys, batch))?;
+        let Some(spilled) = self.spilled.as_mut().filter(|spilled| !fits(&spilled.budget.disk)) else {
+            return Ok(());
+        };
+        let (keys, live) = (&self.keys, self.live + spilled.disk_only_rows);
+        let log_is_intact =
+            spilled.budget.spill(&mut self.log, live, self.key_groups, |batch| evaluated(keys, batch))?;
+        spilled.rows.all_wanted |= !log_is_intact;
         self.spill()
     }
 
@@ -124,38 +154,39 @@ impl Versions {
     /// zero deletes a row.
     fn spill(&mut self) -> Result<()> {
         let Some(spilled) = &mut self.spilled else { return Ok(()) };
-        let (retained, evicted): (HashMap<_, _>, HashMap<_, _>) = self
-            .by_key
-            .drain()
-            .partition(|(_, versions): &(_, Vec<Version>)| versions.iter().any(Version::is_retracted));
-        self.by_key = retained;
-        // Delete the disk copies of loaded keys that have since been dropped or that stay in memory.
         let mut on_disk = std::mem::take(&mut spilled.on_disk);
-        let evicted = evicted
-            .into_iter()
-            .map(|(key, versions)| (on_disk.remove(&key).unwrap_or_default(), key, versions));
-        let mut evicted: Vec<KeyToSpill> = evicted.collect();
+        let all = self.by_key.extract_if(|_, versions| !versions.iter().any(Version::is_retracted));
+        let all = all.map(|(key, versions)| (on_disk.remove(&key).unwrap_or_default(), key, versions));
+        let mut evicted: Vec<KeyToSpill> = all.collect();
+        self.by_key.shrink_to_fit();
+        self.prunable.retain(|key| self.by_key.contains_key(key));
+        // Delete the disk copies of loaded keys that have since been dropped or that stay in memory.
         evicted.extend(on_disk.into_iter().map(|(key, on_disk)| (on_disk, key, Vec::new())));
-        if !evicted.is_empty() {
+        // Only the first spill is larger than the share.
+        let length = if spilled.rows.is_empty { part_length(evicted.len()) } else { usize::MAX };
+        for part in evicted.chunks(length) {
             let parser = self.converter.parser();
-            let keys = self.converter.convert_rows(evicted.iter().map(|(_, key, _)| parser.parse(key)))?;
-            spilled.disk_only_rows += evicted.iter().map(|(.., versions)| versions.len()).sum::<usize>();
-            put(&mut spilled.rows, &self.rows, &keys, &evicted)?;
+            let keys = self.converter.convert_rows(part.iter().map(|(_, key, _)| parser.parse(key)))?;
+            spilled.disk_only_rows += part.iter().map(|(.., versions)| versions.len()).sum::<usize>();
+            put(&mut spilled.rows, &self.rows, &keys, part)?;
         }
         self.live = self.by_key.values().map(Vec::len).sum();
-        self.key_bytes = self.by_key.keys().map(|key| key.len()).sum();
+        self.key_bytes = self.by_key.keys().map(|key| heap_bytes(key.len())).sum();
         self.keep_live_rows()
     }
 
-    /// Returns whether the state log is too long for an incremental snapshot.
+    /// Returns whether the state log is incomplete or too long for an incremental snapshot.
     pub(super) fn needs_full_snapshot(&self) -> bool {
-        self.spilled.as_ref().is_some_and(|spilled| self.log.is_long(self.live + spilled.disk_only_rows))
+        self.spilled.as_ref().is_some_and(|spilled| {
+            spilled.rows.all_wanted || self.log.is_long(self.live + spilled.disk_only_rows)
+        })
     }
 
     /// Adds the spilled versions to `snapshot` and restarts the state log with those that stay in memory.
     pub(super) fn snapshot_full(&mut self, snapshot: &mut Snapshot) -> Result<()> {
         self.spill()?;
-        if let Some(spilled) = &self.spilled {
+        if let Some(spilled) = &mut self.spilled {
+            spilled.rows.all_wanted = false;
             let columns = self.rows.schema();
             let schema = if self.updating { with_weight(columns) } else { Arc::clone(columns) };
             let chunk_columns = ChunkColumns { keys: false, weight: self.updating };

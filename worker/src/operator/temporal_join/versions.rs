@@ -12,8 +12,15 @@ use thalweg_plan::stream::changelog::{is_updating, with_weight, without_weight};
 
 use super::spill::SpilledVersions;
 use crate::{
-    operator::{changelog, keys::evaluated, row_store::RowStore, state_log::StateLog, times::times},
-    state::{Snapshot, StateChunk, check_schema, key_group::hashes},
+    operator::{
+        changelog, keys::evaluated, overflow::Overflow, row_store::RowStore, state_log::StateLog,
+        times::times,
+    },
+    state::{
+        Snapshot, StateChunk, check_schema,
+        heap::{heap_bytes, table_bytes},
+        key_group::hashes,
+    },
 };
 
 /// The row store is compacted when dead rows outnumber live rows by more than this.
@@ -53,6 +60,8 @@ pub struct Versions {
     pub(super) log: StateLog,
     /// `None` if all versions stay in memory.
     pub(super) spilled: Option<SpilledVersions>,
+    /// Where the state goes if it outgrows memory while `spilled` is `None`.
+    pub(super) overflow: Overflow,
     pub(super) key_groups: u16,
 }
 
@@ -78,6 +87,7 @@ impl Versions {
             updating: is_updating(input),
             log: StateLog::new(table),
             spilled: None,
+            overflow: Overflow::default(),
             key_groups,
         })
     }
@@ -85,7 +95,10 @@ impl Versions {
     /// Applies a batch of new versions and retractions.
     pub fn add(&mut self, batch: &RecordBatch) -> Result<()> {
         self.apply(batch)?;
-        self.log.push(batch.clone());
+        // A pending full snapshot (`all_wanted`) makes logging unnecessary.
+        if !self.spilled.as_ref().is_some_and(|spilled| spilled.rows.all_wanted) {
+            self.log.push(batch.clone());
+        }
         self.compact()
     }
 
@@ -117,7 +130,7 @@ impl Versions {
 
     fn insert(&mut self, key: &[u8], version: Version) {
         let Some(versions) = self.by_key.get_mut(key) else {
-            self.key_bytes += key.len();
+            self.key_bytes += heap_bytes(key.len());
             self.by_key.insert(key.into(), vec![version]);
             self.live += 1;
             return;
@@ -196,7 +209,7 @@ impl Versions {
             self.live -= obsolete;
             match &versions[..] {
                 [only] if only.is_retracted() && only.start_ms <= time_ms => {
-                    self.key_bytes -= key.len();
+                    self.key_bytes -= heap_bytes(key.len());
                     self.live -= 1;
                     self.by_key.remove(&key);
                 }
@@ -251,9 +264,9 @@ impl Versions {
 
     /// Returns the memory used, including the state log.
     pub fn bytes(&self) -> usize {
-        let lists =
-            self.by_key.len() * size_of::<(Box<[u8]>, Vec<Version>)>() + self.live * size_of::<Version>();
-        self.rows.bytes() + self.key_bytes + lists + self.log.bytes()
+        let lists = table_bytes(&self.by_key) + self.live * heap_bytes(size_of::<Version>());
+        let spilled = self.spilled.as_ref().map_or(0, SpilledVersions::bytes);
+        self.rows.bytes() + self.key_bytes + lists + self.log.unshared_bytes() + spilled
     }
 
     /// Adds the versions to a snapshot, incrementally if possible.
@@ -265,15 +278,16 @@ impl Versions {
         self.log.snapshot(snapshot, self.key_groups, |batch| evaluated(keys, batch))
     }
 
-    /// Replays a chunk of a checkpoint.
-    pub fn restore(&mut self, chunk: Arc<StateChunk>) -> Result<()> {
+    /// Replays a chunk of a checkpoint. `unstored` means that this job's checkpoint files lack the chunk.
+    pub fn restore(&mut self, chunk: Arc<StateChunk>, unstored: bool) -> Result<()> {
         let schema = match self.updating {
             true => with_weight(self.rows.schema()),
             false => Arc::clone(self.rows.schema()),
         };
         check_schema(&chunk.rows, &schema)?;
         self.apply(&chunk.rows)?;
-        self.log.restore(chunk);
+        self.log.restore_or_hold(chunk, unstored && self.spilled.is_none());
+        self.spilled.iter_mut().for_each(|spilled| spilled.rows.all_wanted |= unstored);
         Ok(())
     }
 }

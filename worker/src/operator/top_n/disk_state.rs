@@ -23,8 +23,8 @@ pub struct SpilledPartitions {
 }
 
 impl SpilledPartitions {
-    /// Creates the state for an operator that spills to `rows`.
-    pub fn new(rows: ColdRows, hot: HotKeys) -> Self {
+    /// Creates the state for an operator that spills to `rows`, where all ids are less than `next_id`.
+    pub fn new(rows: ColdRows, hot: HotKeys, next_id: u64) -> Self {
         Self {
             rows,
             hot,
@@ -35,7 +35,7 @@ impl SpilledPartitions {
             unflushed: Marks::default(),
             unflushed_partitions: Marks::default(),
             disk_only_rows: 0,
-            next_id: 0,
+            next_id,
         }
     }
 
@@ -63,7 +63,7 @@ impl SpilledPartitions {
         self.unflushed.reset();
     }
 
-    /// Returns the memory used, excluding the LSM block cache.
+    /// Returns the memory used, in bytes.
     pub fn bytes(&self) -> usize {
         (self.missing.capacity() + self.numbers.capacity()) * size_of::<u64>()
             + self.partition_of.capacity() * size_of::<u32>()

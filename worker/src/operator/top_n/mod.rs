@@ -2,7 +2,7 @@
 //! `Rank`, or `Limit` if there is no order.
 //!
 //! With insert-only input, each partition keeps only its first `OFFSET + LIMIT` rows. With updating input it
-//! keeps all rows, because a retraction can move any of them up. With the `lsm` backend, `spill` moves the
+//! keeps all rows, because a retraction can move any of them up. When memory is short, `spill` moves the
 //! least recently used partitions to `disk_state`.
 
 mod rows;

@@ -27,10 +27,11 @@ use crate::{
         key_table::KeyTable,
         link::{Next, Operator},
         marks::Marks,
+        overflow::Overflow,
         sort_order::SortOrder,
         state_log::StateLog,
     },
-    state::{Restored, Snapshot, check_schema},
+    state::{Restored, Snapshot, check_schema, heap::heap_bytes},
 };
 
 /// The row store is compacted when dead rows outnumber live rows by more than this.
@@ -77,6 +78,8 @@ pub struct TopN {
     pub(super) changed_ms: Vec<i64>,
     /// `None` if all state stays in memory.
     pub(super) spilled: Option<SpilledPartitions>,
+    /// Where the state goes if it outgrows memory while `spilled` is `None`.
+    pub(super) overflow: Overflow,
     pub(super) log: StateLog,
     pub(super) key_groups: u16,
     pub(super) memory: MemoryReservation,
@@ -123,6 +126,7 @@ impl TopN {
             expiry: None,
             changed_ms: Vec::new(),
             spilled: None,
+            overflow: Overflow::default(),
             log: StateLog::new(0),
             key_groups,
             memory,
@@ -235,10 +239,11 @@ impl TopN {
             return Ok(());
         }
         self.store(&new, &partitions, &touched, next.is_some(), batch)?;
-        if let Some(next) = next {
-            self.emit(&self.changes(&touched, &before), next)?;
-        }
-        self.compact()
+        // A restore must leave the log alone, because later chunks would precede the rewritten rows.
+        let Some(next) = next else { return self.compact() };
+        self.emit(&self.changes(&touched, &before), next)?;
+        self.compact()?;
+        if self.spilled.is_none() && self.log.is_long(self.live) { self.rewrite_log() } else { Ok(()) }
     }
 
     /// Inserts a row of the batch into its partition's list. Ties are ordered by arrival.
@@ -388,10 +393,7 @@ impl TopN {
             self.flush()?;
             self.drop_dead_rows()?;
         }
-        if self.spilled.is_some() {
-            return Ok(());
-        }
-        if self.log.is_long(self.live) { self.rewrite_log() } else { Ok(()) }
+        Ok(())
     }
 
     /// Removes the rows that are in no list. With spilling, this requires a preceding flush.
@@ -437,11 +439,12 @@ impl TopN {
     }
 
     pub(super) fn bytes(&self) -> usize {
-        let lists = self.lists.len() * size_of::<Vec<u32>>()
+        let lists = self.lists.capacity() * size_of::<Vec<u32>>()
+            + self.lists.len() * heap_bytes(size_of::<u32>())
             + self.live * size_of::<u32>()
             + self.changed_ms.capacity() * size_of::<i64>();
         let spilled = self.spilled.as_ref().map_or(0, SpilledPartitions::bytes);
-        self.partitions.bytes() + self.rows.bytes() + lists + self.log.bytes() + spilled
+        self.partitions.bytes() + self.rows.bytes() + lists + self.log.unshared_bytes() + spilled
     }
 }
 
@@ -472,20 +475,20 @@ impl Operator for TopN {
     }
 
     fn takes_state_in_parts(&self) -> bool {
-        self.spilled.is_some()
+        self.spilled.is_some() || self.overflow.is_possible()
     }
 
     fn restore(&mut self, restored: Restored) -> Result<()> {
         let schema = if self.updating { with_weight(&self.columns) } else { Arc::clone(&self.columns) };
         for chunk in restored.chunks {
             check_schema(&chunk.rows, &schema)?;
-            self.log.restore(Arc::clone(&chunk));
+            self.log.restore_or_hold(Arc::clone(&chunk), restored.unstored && self.spilled.is_none());
             self.process(&chunk.rows, None)?;
             if let Some(spilled) = &mut self.spilled {
                 // Chunks that are not in this job's checkpoint files (`unstored`) force a full snapshot.
                 spilled.rows.all_wanted |= restored.unstored;
-                self.reserve_or_spill()?;
             }
+            self.reserve_or_spill()?;
         }
         self.reserve_or_spill()
     }

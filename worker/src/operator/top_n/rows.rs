@@ -11,7 +11,10 @@ use arrow::{
 use datafusion::error::Result;
 use thalweg_plan::stream::MATCHES;
 
-use crate::{operator::row_store::RowStore, state::key_group::hashes};
+use crate::{
+    operator::row_store::RowStore,
+    state::{heap::heap_bytes, key_group::hashes},
+};
 
 /// What a retraction removes from its partition.
 #[derive(Clone, Copy)]
@@ -109,7 +112,7 @@ impl RankedRows {
         self.rows.push(columns, rows.len())?;
         for row in rows {
             let key: Box<[u8]> = new.sort_key(*row as usize).into();
-            self.key_bytes += key.len() + size_of::<Box<[u8]>>();
+            self.key_bytes += heap_bytes(key.len());
             self.sort_keys.push(key);
         }
         if !new.tags.is_empty() {
@@ -128,7 +131,7 @@ impl RankedRows {
         self.rows.keep(numbers)?;
         let keys = numbers.iter().map(|number| std::mem::take(&mut self.sort_keys[*number as usize]));
         self.sort_keys = keys.collect();
-        self.key_bytes = self.sort_keys.iter().map(|key| key.len() + size_of::<Box<[u8]>>()).sum();
+        self.key_bytes = self.sort_keys.iter().map(|key| heap_bytes(key.len())).sum();
         if !self.tags.is_empty() {
             self.tags = numbers.iter().map(|number| self.tags[*number as usize]).collect();
         }
@@ -137,6 +140,7 @@ impl RankedRows {
 
     /// Returns the memory used, in bytes.
     pub fn bytes(&self) -> usize {
-        self.rows.bytes() + self.key_bytes + self.tags.capacity() * size_of::<u64>()
+        let sort_keys = self.sort_keys.capacity() * size_of::<Box<[u8]>>() + self.key_bytes;
+        self.rows.bytes() + sort_keys + self.tags.capacity() * size_of::<u64>()
     }
 }

@@ -7,14 +7,17 @@
 
 use std::sync::Arc;
 
-use arrow::array::RecordBatch;
+use arrow::{
+    array::{RecordBatch, RecordBatchOptions, UInt32Array},
+    compute::take_arrays,
+};
 use datafusion::error::Result;
 use thalweg_plan::stream::changelog::with_weight;
 
 use super::{
     disk_state::SpilledPartitions,
     operator::{TopN, partition_keys},
-    rows::NewRows,
+    rows::{NewRows, RankedRows},
 };
 use crate::{
     operator::{
@@ -22,7 +25,7 @@ use crate::{
         expiry::Expiry,
         hot_keys::HotKeys,
         key_table::KeyTable,
-        state_log::StateLog,
+        overflow::part_length,
     },
     state::{Snapshot, local_disk::LocalDisk},
 };
@@ -35,12 +38,66 @@ impl TopN {
         if keys.fields().is_empty() || !ColdRows::supports(&keys, &self.columns) {
             return Ok(false);
         }
-        let (hot, is_timed) = (HotKeys::new(disk)?, self.expiry.is_some());
-        let rows = ColdRows::create(&hot.disk, &keys, &self.columns, is_timed)?.routed_by(self.routing_keys);
-        self.spilled = Some(SpilledPartitions::new(rows, hot));
-        self.partitions = KeyTable::new(keys)?;
-        self.log = StateLog::outside(self.log.table());
+        if !self.overflow.defers(disk) {
+            self.move_to_disk(disk)?;
+        }
         Ok(true)
+    }
+
+    /// Creates the table on `disk`, and moves all partitions there.
+    fn move_to_disk(&mut self, disk: &LocalDisk) -> Result<()> {
+        let keys = Arc::clone(self.partitions.schema());
+        let is_timed = self.expiry.is_some();
+        let mut cold = ColdRows::create(disk, &keys, &self.columns, is_timed)?.routed_by(self.routing_keys);
+        cold.all_wanted = !self.log.release();
+        self.partitions = KeyTable::new(keys)?;
+        let (mut part, mut rows) = (Vec::new(), 0);
+        for partition in (0..self.lists.len()).filter(|partition| !self.lists[*partition].is_empty()) {
+            part.push(partition);
+            rows += self.lists[partition].len();
+            if rows >= part_length(self.live) {
+                self.write_whole(&std::mem::take(&mut part), &mut cold)?;
+                rows = 0;
+            }
+        }
+        self.write_whole(&part, &mut cold)?;
+        let mut spilled = SpilledPartitions::new(cold, HotKeys::new(disk), self.rows.len() as u64);
+        spilled.disk_only_rows = std::mem::take(&mut self.live);
+        self.spilled = Some(spilled);
+        self.rows = RankedRows::new(Arc::clone(&self.columns));
+        (self.lists, self.changed_ms) = (Vec::new(), Vec::new());
+        Ok(())
+    }
+
+    /// Writes `partitions`, which have rows and have never been spilled. Row ids are in arrival order, so
+    /// they serve as numbers on disk.
+    fn write_whole(&self, partitions: &[usize], cold: &mut ColdRows) -> Result<()> {
+        if partitions.is_empty() {
+            return Ok(());
+        }
+        let (mut kept, mut rows, mut places) = (Kept::default(), Vec::new(), Vec::new());
+        for (place, partition) in (0u32..).zip(partitions) {
+            let mut list = self.lists[*partition].clone();
+            list.sort_unstable();
+            for copies in list.chunk_by(u32::eq) {
+                rows.push(copies[0]);
+                places.push(place);
+                kept.weights.push(copies.len() as i64);
+                kept.changed_ms.extend(self.changed_ms.get(*partition));
+            }
+        }
+        kept.numbers = rows.iter().map(|row| u64::from(*row)).collect();
+        kept.columns = self.rows.take(&rows)?;
+        // The key table was one-way, so recompute each key from the partition's first row.
+        let firsts: Vec<u32> = partitions.iter().map(|partition| self.lists[*partition][0]).collect();
+        let options = RecordBatchOptions::new().with_row_count(Some(firsts.len()));
+        let firsts =
+            RecordBatch::try_new_with_options(Arc::clone(&self.columns), self.rows.take(&firsts)?, &options)?;
+        let keys = partition_keys(&self.plan.partition_by, &firsts)?;
+        let lengths: Vec<i64> =
+            partitions.iter().map(|partition| self.lists[*partition].len() as i64).collect();
+        let heads = Heads { places: Vec::new(), totals: lengths.clone(), rows: lengths };
+        cold.put((&take_arrays(&keys, &UInt32Array::from(places), None)?, &kept), (&keys, &heads))
     }
 
     /// Loads the spilled rows of `partitions`. Ids from `known` upwards are new in memory. If there is too
@@ -145,13 +202,17 @@ impl TopN {
     /// Resizes the memory reservation to fit the state, spilling first if necessary.
     pub(super) fn reserve_or_spill(&mut self) -> Result<()> {
         let bytes = self.bytes();
-        let Some(spilled) = &self.spilled else { return self.memory.try_resize(bytes) };
-        // `takes` reserves the memory if the budget and the pool allow it.
-        if !spilled.hot.takes(&self.memory, bytes) {
-            self.spill()?;
-            self.memory.try_resize(self.bytes())?;
+        match &self.spilled {
+            // `takes` reserves the memory if the budget and the pool allow it.
+            Some(spilled) if spilled.hot.takes(&self.memory, bytes) => return Ok(()),
+            Some(_) => {}
+            None => match self.overflow.reserve(&self.memory, bytes)? {
+                Some(disk) => self.move_to_disk(&disk)?,
+                None => return Ok(()),
+            },
         }
-        Ok(())
+        self.spill()?;
+        self.memory.try_resize(self.bytes())
     }
 
     /// Flushes, then evicts the least recently used partitions, or all of them if that frees too little.
@@ -166,7 +227,7 @@ impl TopN {
         let hot = spilled.hot.hot();
         self.evict_all_but(&hot)?;
         let bytes = self.bytes();
-        if self.spilled.as_ref().is_some_and(|spilled| !spilled.hot.has_room(bytes)) {
+        if self.spilled.as_ref().is_some_and(|spilled| !spilled.hot.has_room(&self.memory, bytes)) {
             self.evict_all_but(&[])?;
         }
         Ok(())

@@ -14,7 +14,7 @@ use crate::operator::{
     expiry::Expiry,
     link::{Next, Operator as _, Side},
     sort_order::SortOrder,
-    testing::disk,
+    testing::{disk, overflowing_disk, with_overflows},
     zset::{
         Any, Event, KEY_GROUPS, Row, Run, SpillComparison, Table, ZSet, assert_memory_within_shares, batch,
         memory, memory_of, pool, random, schema,
@@ -141,6 +141,19 @@ proptest! {
     }
 }
 
+proptest! {
+    #![proptest_config(ProptestConfig::with_cases(100))]
+    #[test]
+    fn moving_to_disk_does_not_change_the_result(case in case(), batches in batches(), checks in 0usize..8) {
+        let dir = tempfile::tempdir().unwrap();
+        case.check(batches, || {
+            let mut top_n = case.operator();
+            assert!(top_n.keep_on_disk(&overflowing_disk(dir.path(), checks)).unwrap());
+            Any::One(Box::new(top_n))
+        })?;
+    }
+}
+
 #[test]
 fn state_larger_than_memory_gives_the_same_result() {
     const MEMORY_BYTES: usize = 512 << 10;
@@ -219,15 +232,15 @@ thread_local! {
 #[test]
 fn idle_partitions_expire() {
     let dir = tempfile::tempdir().unwrap();
-    for (updating, is_on_disk) in [(false, false), (true, false), (false, true), (true, true)] {
+    for (updating, checks) in with_overflows([false, true]) {
         NOW_MS.set(0);
         let case = Case { skip: 0, fetch: 1, descending: true, with_rank: false, updating };
         let input = schema(&["k", "v"], updating);
         let mut run = Run::new([Some(0), None], || {
             let mut top_n = case.operator();
             top_n.forget_after(Expiry::by_clock(Duration::from_millis(100), || NOW_MS.get()));
-            if is_on_disk {
-                assert!(top_n.keep_on_disk(&disk(dir.path(), &pool(8 << 10))).unwrap());
+            if let Some(checks) = checks {
+                assert!(top_n.keep_on_disk(&overflowing_disk(dir.path(), checks)).unwrap());
             }
             Any::One(Box::new(top_n))
         });
@@ -246,7 +259,7 @@ fn idle_partitions_expire() {
         assert_eq!(
             run.total,
             ZSet::from([out(1, 5), out(2, 5), out(2, 4), out(3, 5)]),
-            "updating: {updating}, on disk: {is_on_disk}"
+            "updating: {updating}, overflow: {checks:?}"
         );
     }
 }

@@ -1,0 +1,269 @@
+//! A table of Arrow columns in an LSM tree. Keys and values use Arrow's row format, which orders keys by
+//! their bytes and is not stable across builds.
+
+use std::sync::Arc;
+
+use arrow::{
+    array::{ArrayRef, AsArray as _, BooleanArray, RecordBatch, RecordBatchOptions},
+    compute::filter_record_batch,
+    datatypes::{DataType, FieldRef, Int64Type, SchemaRef},
+    row::{RowConverter, Rows, SortField},
+};
+use datafusion::{common::utils::normalize_float_zero, error::Result};
+
+use super::{
+    block::{Entry, leading_bytes},
+    merge::{Merged, RunFile},
+    tree::{Matches, Tree},
+};
+use crate::state::{
+    chunk::{ChunkId, StateChunk},
+    key_group::key_groups,
+    local_disk::LocalDisk,
+    snapshot::StoredRows,
+};
+
+/// When a snapshot is read, a chunk ends at this many rows or bytes.
+const CHUNK_ROWS: u32 = 64 << 10;
+const CHUNK_BYTES: usize = 4 << 20;
+
+/// How many rows' values `put` requests at a time.
+const PUT_ROWS: usize = 4 << 10;
+
+/// The size of a `UInt64` in the row format.
+const NUMBER_BYTES: usize = 9;
+
+/// An on-disk map from key columns to value columns.
+pub struct LsmTable {
+    tree: Tree,
+    keys: RowConverter,
+    values: RowConverter,
+    layout: Layout,
+    tells_zeros_apart: bool,
+}
+
+/// How a table's columns divide into key and value.
+#[derive(Clone)]
+struct Layout {
+    schema: SchemaRef,
+    /// The number of leading columns that form the key.
+    keys: usize,
+    /// Whether the values end with an extra column: the time of the last update in milliseconds, for state
+    /// TTL.
+    is_timed: bool,
+}
+
+impl Layout {
+    fn converters(&self) -> Result<(RowConverter, RowConverter)> {
+        let mut keys = sort_fields(self.schema.fields());
+        let mut values = keys.split_off(self.keys);
+        values.extend(self.is_timed.then(|| SortField::new(DataType::Int64)));
+        Ok((RowConverter::new(keys)?, RowConverter::new(values)?))
+    }
+}
+
+fn sort_fields(fields: &[FieldRef]) -> Vec<SortField> {
+    fields.iter().map(|field| SortField::new(field.data_type().clone())).collect()
+}
+
+/// The values that [`LsmTable::put`] should write for a set of keys.
+pub struct Known {
+    /// The value columns, with one row per key.
+    pub values: Vec<ArrayRef>,
+    /// For each key, whether to delete it instead.
+    pub gone: Vec<bool>,
+}
+
+/// The result of [`LsmTable::get`], with one row per key that exists.
+pub struct Found {
+    /// Each found key's row index in the request.
+    pub places: Vec<u32>,
+    pub values: Vec<ArrayRef>,
+}
+
+/// The result of [`LsmTable::scan`], with one row per matching entry.
+pub struct Scanned {
+    /// For each entry, the row index of the prefix that it matched.
+    pub places: Vec<u32>,
+    /// The last key column.
+    pub numbers: ArrayRef,
+    pub values: Vec<ArrayRef>,
+}
+
+impl LsmTable {
+    /// Returns whether columns of these types can be stored.
+    pub fn supports(fields: &[FieldRef]) -> bool {
+        RowConverter::supports_fields(&sort_fields(fields))
+    }
+
+    /// Creates an empty table whose first `keys` columns are the key. If `is_timed`, the values have an extra
+    /// last column with the update time in milliseconds.
+    pub fn create(disk: &LocalDisk, schema: SchemaRef, keys: usize, is_timed: bool) -> Result<Self> {
+        Self::of(Tree::new(disk, 0), Layout { schema, keys, is_timed })
+    }
+
+    /// Creates a table that can be [scanned](Self::scan). Its last key column must be a `UInt64`, which
+    /// numbers the entries that agree in the other key columns.
+    pub fn numbered(disk: &LocalDisk, schema: SchemaRef, keys: usize, is_timed: bool) -> Result<Self> {
+        assert_eq!(schema.field(keys - 1).data_type(), &DataType::UInt64);
+        Self::of(Tree::new(disk, NUMBER_BYTES), Layout { schema, keys, is_timed })
+    }
+
+    fn of(tree: Tree, layout: Layout) -> Result<Self> {
+        let (keys, values) = layout.converters()?;
+        Ok(Self { tree, keys, values, layout, tells_zeros_apart: false })
+    }
+
+    /// Makes `-0.0` and `0.0` two keys, for an operator that compares keys in the row format. Otherwise they
+    /// are one, as in a hash table of keys.
+    pub fn telling_zeros_apart(self) -> Self {
+        Self { tells_zeros_apart: true, ..self }
+    }
+
+    fn key_rows(&self, converter: &RowConverter, keys: &[ArrayRef]) -> Result<Rows> {
+        Ok(match self.tells_zeros_apart {
+            true => converter.convert_columns(keys)?,
+            false => converter.convert_columns(&keys.iter().map(normalize_float_zero).collect::<Vec<_>>())?,
+        })
+    }
+
+    /// Looks up a batch of keys. The results are in no particular order.
+    pub fn get(&self, keys: &[ArrayRef]) -> Result<Found> {
+        let matches = self.tree.get(&bytes_of(&self.key_rows(&self.keys, keys)?))?;
+        let places = matches.iter().map(|(place, ..)| place).collect();
+        Ok(Found { places, values: columns_of(&self.values, matches.iter().map(|(.., value)| value))? })
+    }
+
+    /// Returns the entries of a [numbered](Self::numbered) table that match one of `prefixes`, which are all
+    /// key columns but the last. The entries of one prefix are in the order of their numbers.
+    pub fn scan(&self, prefixes: &[ArrayRef]) -> Result<Scanned> {
+        let mut fields = sort_fields(&self.layout.schema.fields()[..self.layout.keys]);
+        let number = RowConverter::new(fields.split_off(self.layout.keys - 1))?;
+        let matches = self.tree.scan(&bytes_of(&self.key_rows(&RowConverter::new(fields)?, prefixes)?))?;
+        let numbers = matches.iter().map(|(_, key, _)| &key[key.len() - NUMBER_BYTES..]);
+        Ok(Scanned {
+            places: matches.iter().map(|(place, ..)| place).collect(),
+            numbers: columns_of(&number, numbers)?.swap_remove(0),
+            values: columns_of(&self.values, matches.iter().map(|(.., value)| value))?,
+        })
+    }
+
+    /// Writes or deletes a batch of distinct keys. The callback supplies the values: it is called repeatedly
+    /// with row indices into `keys`, in key order.
+    pub fn put(
+        &mut self,
+        keys: &[ArrayRef],
+        mut values_for: impl FnMut(&[u32]) -> Result<Known>,
+    ) -> Result<()> {
+        let keys = self.key_rows(&self.keys, keys)?;
+        let mut writer = self.tree.writer(keys.num_rows())?;
+        for part in sorted_indices(&keys).chunks(PUT_ROWS) {
+            let Known { values, gone } = values_for(part)?;
+            let values = self.values.convert_columns(&values)?;
+            // Fetching the keys in a loop of their own lets the cache misses overlap.
+            let mut own_keys = self.keys.empty_rows(part.len(), 0);
+            let scattered: Vec<_> = part.iter().map(|row| keys.row(*row as usize)).collect();
+            scattered.into_iter().for_each(|key| own_keys.push(key));
+            for (at, key) in own_keys.iter().enumerate() {
+                writer.push(Entry { key: key.data(), value: (!gone[at]).then(|| values.row(at).data()) })?;
+            }
+        }
+        self.tree.add(writer)
+    }
+
+    /// Returns a snapshot for a checkpoint, which can be read while the table changes. `table` is the
+    /// operator's id for this state table, and `groups` is the number of key groups. Rows last updated at or
+    /// before `oldest_ms` have expired and are skipped.
+    pub fn all(&self, table: u16, groups: u16, oldest_ms: Option<i64>) -> Result<Arc<dyn StoredRows>> {
+        let (keys, values) = self.layout.converters()?;
+        Ok(Arc::new(TableSnapshot {
+            id: ChunkId::next(),
+            files: self.tree.files(),
+            keys,
+            values,
+            layout: self.layout.clone(),
+            oldest_ms,
+            table,
+            groups,
+        }))
+    }
+}
+
+fn bytes_of(rows: &Rows) -> Vec<&[u8]> {
+    rows.iter().map(|row| row.data()).collect()
+}
+
+fn columns_of<'a>(converter: &RowConverter, rows: impl Iterator<Item = &'a [u8]>) -> Result<Vec<ArrayRef>> {
+    let parser = converter.parser();
+    let rows: Vec<&[u8]> = rows.collect();
+    Ok(converter.convert_rows(rows.iter().map(|row| parser.parse(row)))?)
+}
+
+/// Returns the row indices in the order of the rows' bytes.
+fn sorted_indices(rows: &Rows) -> Vec<u32> {
+    // Twelve bytes of a row and its index make one number, which sorts without touching the rows.
+    let packed = |(row, index): (arrow::row::Row<'_>, u128)| leading_bytes(row.data()) >> 32 << 32 | index;
+    let mut order: Vec<u128> = rows.iter().zip(0..).map(packed).collect();
+    order.sort_unstable();
+    for ties in order.chunk_by_mut(|one, other| one >> 32 == other >> 32) {
+        ties.sort_unstable_by_key(|packed| rows.row(*packed as u32 as usize));
+    }
+    order.iter().map(|packed| *packed as u32).collect()
+}
+
+/// A point-in-time snapshot of a table.
+struct TableSnapshot {
+    id: ChunkId,
+    files: Vec<RunFile>,
+    keys: RowConverter,
+    values: RowConverter,
+    layout: Layout,
+    oldest_ms: Option<i64>,
+    table: u16,
+    groups: u16,
+}
+
+impl TableSnapshot {
+    fn next_chunk(&self, merged: &mut Merged) -> Result<Option<Arc<StateChunk>>> {
+        let (mut entries, mut rows) = (Matches::default(), 0);
+        while rows < CHUNK_ROWS
+            && entries.bytes() < CHUNK_BYTES
+            && let Some(entry) = merged.next_entry()?
+        {
+            if entry.value.is_some() {
+                entries.push(rows, entry);
+                rows += 1;
+            }
+        }
+        (rows > 0).then(|| self.chunk(&entries, rows as usize)).transpose()
+    }
+
+    fn chunk(&self, entries: &Matches, rows: usize) -> Result<Arc<StateChunk>> {
+        let mut columns = columns_of(&self.keys, entries.iter().map(|(_, key, _)| key))?;
+        columns.extend(columns_of(&self.values, entries.iter().map(|(.., value)| value))?);
+        let times = if self.layout.is_timed { columns.pop() } else { None };
+        let options = RecordBatchOptions::new().with_row_count(Some(rows));
+        let mut batch =
+            RecordBatch::try_new_with_options(Arc::clone(&self.layout.schema), columns, &options)?;
+        if let (Some(times), Some(oldest_ms)) = (times, self.oldest_ms) {
+            let times = times.as_primitive::<Int64Type>().values().iter();
+            let is_live: BooleanArray = times.map(|time| Some(*time > oldest_ms)).collect();
+            batch = filter_record_batch(&batch, &is_live)?;
+        }
+        let key_groups = key_groups(&batch.columns()[..self.layout.keys], batch.num_rows(), self.groups)?;
+        Ok(StateChunk::new(self.table, batch, key_groups))
+    }
+}
+
+impl StoredRows for TableSnapshot {
+    fn id(&self) -> ChunkId {
+        self.id
+    }
+
+    fn chunks(&self) -> Box<dyn Iterator<Item = Result<Arc<StateChunk>>> + Send + '_> {
+        match Merged::open(&self.files) {
+            Ok(mut merged) => Box::new(std::iter::from_fn(move || self.next_chunk(&mut merged).transpose())),
+            Err(error) => Box::new(std::iter::once(Err(error))),
+        }
+    }
+}
