@@ -2,6 +2,7 @@
 
 use arrow::{
     array::{Array, AsArray as _, RecordBatch},
+    buffer::NullBuffer,
     datatypes::{DataType, Schema},
     error::ArrowError,
     util::display::{ArrayFormatter, FormatOptions},
@@ -9,7 +10,11 @@ use arrow::{
 
 use super::options::CsvOptions;
 use crate::{
-    format::{bytes_text::BytesEncoding, records::Quoting},
+    format::{
+        bytes_text::BytesEncoding,
+        records::Quoting,
+        spelling::{Numbers, Strings, has_any},
+    },
     options::TableOptions,
 };
 
@@ -22,94 +27,140 @@ pub struct CsvWriter {
     quoting: Quoting,
     null_literal: String,
     bytes: BytesEncoding,
-    /// For each byte, whether a field that has it needs quotes or escapes.
-    is_special: [bool; 256],
+    /// The bytes that make a field need quotes or escapes.
+    special: [u8; 5],
+    /// Whether numbers and times never need quotes, as they do if the delimiter is a space or a colon.
+    are_numbers_plain: bool,
+}
+
+/// One column of a batch.
+struct Column<'a> {
+    array: &'a dyn Array,
+    nulls: Option<NullBuffer>,
+    values: Values<'a>,
+    formatter: ArrayFormatter<'a>,
+}
+
+enum Values<'a> {
+    Numbers(Numbers<'a>),
+    Strings(Strings<'a>),
+    Other,
+}
+
+impl<'a> Column<'a> {
+    fn of(array: &'a dyn Array) -> Result<Self, ArrowError> {
+        let numbers = Numbers::of(array, Some(b' ')).map(Values::Numbers);
+        let values = numbers.or_else(|| Strings::of(array).map(Values::Strings)).unwrap_or(Values::Other);
+        let nulls = array.logical_nulls().filter(|nulls| nulls.null_count() > 0);
+        Ok(Self { array, nulls, values, formatter: ArrayFormatter::try_new(array, &TIMES)? })
+    }
 }
 
 impl CsvWriter {
     pub fn new(options: TableOptions<'_>) -> Self {
         let csv = CsvOptions::of(options);
-        let quoting = csv.quoting();
-        let mut is_special = [false; 256];
-        for byte in [quoting.delimiter, b'\n', b'\r'].into_iter().chain(quoting.quote).chain(quoting.escape) {
-            is_special[usize::from(byte)] = true;
+        let quoting @ Quoting { quote, escape, delimiter, comment } = csv.quoting();
+        let special = [delimiter, b'\n', b'\r', quote.unwrap_or(delimiter), escape.unwrap_or(delimiter)];
+        Self {
+            quoting,
+            null_literal: csv.null_literal.unwrap_or_default(),
+            bytes: BytesEncoding::of(options, "csv"),
+            special,
+            are_numbers_plain: !special.iter().chain(&comment).any(|byte| Numbers::ALPHABET.contains(byte)),
         }
-        let null_literal = csv.null_literal.unwrap_or_default();
-        Self { quoting, null_literal, bytes: BytesEncoding::of(options, "csv"), is_special }
     }
 
     /// Appends the line of column names.
     pub fn write_header(&self, schema: &Schema, out: &mut Vec<u8>) {
         let start = out.len();
         for field in schema.fields() {
-            self.write_field(field.name(), start, out);
+            self.write_field(field.name().as_bytes(), start, out);
         }
         self.end_line(start, out);
     }
 
     /// Appends one line for each row.
     pub fn write(&self, batch: &RecordBatch, out: &mut Vec<u8>) -> Result<(), ArrowError> {
-        let mut columns = Vec::with_capacity(batch.num_columns());
-        for array in batch.columns() {
-            columns.push((array.as_ref(), array.logical_nulls(), ArrayFormatter::try_new(array, &TIMES)?));
-        }
-        let mut text = String::new();
+        let columns = batch.columns().iter().map(|array| Column::of(array));
+        let columns = columns.collect::<Result<Vec<_>, _>>()?;
+        let (mut digits, mut text) = (Vec::new(), String::new());
         for row in 0..batch.num_rows() {
             let start = out.len();
-            for (array, nulls, formatter) in &columns {
-                match nulls {
-                    Some(nulls) if nulls.is_null(row) => self.write_field(&self.null_literal, start, out),
-                    _ => self.write_field(self.spell(*array, formatter, row, &mut text)?, start, out),
-                }
+            for column in &columns {
+                let field = match &column.values {
+                    _ if column.nulls.as_ref().is_some_and(|nulls| nulls.is_null(row)) => {
+                        self.null_literal.as_bytes()
+                    }
+                    Values::Strings(strings) => strings.value(row).as_bytes(),
+                    Values::Numbers(numbers) if self.are_numbers_plain && numbers.write(row, out) => {
+                        out.push(self.quoting.delimiter);
+                        continue;
+                    }
+                    _ => self.spell(column, row, &mut digits, &mut text)?,
+                };
+                self.write_field(field, start, out);
             }
             self.end_line(start, out);
         }
         Ok(())
     }
 
+    /// Spells a value that may need quotes, in one of the two buffers.
     fn spell<'a>(
         &self,
-        array: &dyn Array,
-        formatter: &ArrayFormatter<'_>,
+        column: &Column<'_>,
         row: usize,
+        digits: &'a mut Vec<u8>,
         text: &'a mut String,
-    ) -> Result<&'a str, ArrowError> {
+    ) -> Result<&'a [u8], ArrowError> {
+        digits.clear();
         text.clear();
-        let data_type = array.data_type();
-        match data_type {
-            DataType::Binary => self.bytes.encode(array.as_binary::<i32>().value(row), text),
-            _ => formatter.value(row).write(text)?,
+        let data_type = column.array.data_type();
+        match (&column.values, data_type) {
+            (Values::Numbers(numbers), _) if numbers.write(row, digits) => return Ok(digits),
+            (_, DataType::Binary) => self.bytes.encode(column.array.as_binary::<i32>().value(row), text),
+            _ => column.formatter.value(row).write(text)?,
         }
         Ok(match (data_type.is_floating(), text.as_str()) {
-            (true, "inf") => "Infinity",
-            (true, "-inf") => "-Infinity",
-            (_, text) => text,
+            (true, "inf") => b"Infinity",
+            (true, "-inf") => b"-Infinity",
+            (_, text) => text.as_bytes(),
         })
     }
 
     /// Appends a field and a delimiter to the line that begins at `line_start`.
-    fn write_field(&self, text: &str, line_start: usize, out: &mut Vec<u8>) {
-        let Quoting { quote, escape, delimiter, comment } = self.quoting;
-        let bytes = text.as_bytes();
+    #[inline]
+    fn write_field(&self, field: &[u8], line_start: usize, out: &mut Vec<u8>) {
         let looks_like_comment =
-            comment.is_some_and(|mark| out.len() == line_start && bytes.starts_with(&[mark]));
-        if looks_like_comment || bytes.iter().any(|byte| self.is_special[*byte as usize]) {
-            out.extend(quote);
-            for &byte in bytes {
-                let needs_escape = match quote {
-                    Some(quote) => byte == quote || Some(byte) == escape,
-                    None => self.is_special[usize::from(byte)] || Some(byte) == comment,
-                };
-                if needs_escape {
-                    out.extend(escape.or(quote));
-                }
-                out.push(byte);
-            }
-            out.extend(quote);
-        } else {
-            out.extend_from_slice(bytes);
+            self.quoting.comment.is_some_and(|mark| out.len() == line_start && field.starts_with(&[mark]));
+        match looks_like_comment || has_any(field, |byte| self.is_special(byte)) {
+            true => self.write_quoted(field, out),
+            false => out.extend_from_slice(field),
         }
-        out.push(delimiter);
+        out.push(self.quoting.delimiter);
+    }
+
+    #[inline]
+    fn is_special(&self, byte: u8) -> bool {
+        self.special.iter().fold(false, |found, special| found | (byte == *special))
+    }
+
+    fn write_quoted(&self, field: &[u8], out: &mut Vec<u8>) {
+        let Quoting { quote, escape, comment, .. } = self.quoting;
+        let needs_escape = |byte: &u8| match quote {
+            Some(quote) => *byte == quote || Some(*byte) == escape,
+            None => self.is_special(*byte) || Some(*byte) == comment,
+        };
+        out.extend(quote);
+        let mut rest = field;
+        while let Some(position) = rest.iter().position(needs_escape) {
+            out.extend_from_slice(&rest[..position]);
+            out.extend(escape.or(quote));
+            out.push(rest[position]);
+            rest = &rest[position + 1..];
+        }
+        out.extend_from_slice(rest);
+        out.extend(quote);
     }
 
     /// Replaces the last delimiter with a line end.

@@ -1,26 +1,37 @@
 //! Writes rows as JSON lines from which Flink reads the same values.
 //!
-//! Arrow's writer does the work, except for bytes, numbers that are not finite, and maps.
+//! Arrow's encoders walk the rows and arrays. Numbers, times and strings have faster encoders here.
+//! Bytes, numbers that are not finite and maps have encoders that follow Flink.
 
 use std::sync::{Arc, LazyLock};
 
 use arrow::{
-    array::{Array, AsArray as _, BinaryArray, MapArray, RecordBatch},
+    array::{Array, AsArray as _, BinaryArray, MapArray, RecordBatch, StructArray},
     compute::cast,
-    datatypes::{DataType, FieldRef, Float64Type},
+    datatypes::{DataType, Field, FieldRef, Float64Type},
     error::ArrowError,
     json::{
-        Encoder, EncoderFactory, EncoderOptions, WriterBuilder,
-        writer::{LineDelimited, NullableEncoder, make_encoder},
+        Encoder, EncoderFactory, EncoderOptions,
+        writer::{NullableEncoder, make_encoder},
     },
+    util::display::{ArrayFormatter, FormatOptions},
 };
 
-use crate::{format::bytes_text::BytesEncoding, options::TableOptions};
+use crate::{
+    format::{
+        bytes_text::BytesEncoding,
+        spelling::{Numbers, Strings, has_any},
+    },
+    options::TableOptions,
+};
+
+const SQL_TIMESTAMP: &str = "%Y-%m-%d %H:%M:%S%.f";
+const ISO_TIMESTAMP: &str = "%Y-%m-%dT%H:%M:%S%.f";
 
 /// Returns the chrono format that the option `name` selects: `SQL` (the default) or `ISO-8601`.
 pub fn timestamp_format(options: TableOptions<'_>, name: &str) -> &'static str {
     let standard = options.text(name).unwrap_or("SQL");
-    if standard.eq_ignore_ascii_case("SQL") { "%Y-%m-%d %H:%M:%S%.f" } else { "%Y-%m-%dT%H:%M:%S%.f" }
+    if standard.eq_ignore_ascii_case("SQL") { SQL_TIMESTAMP } else { ISO_TIMESTAMP }
 }
 
 /// Appends JSON lines to a buffer.
@@ -44,14 +55,31 @@ impl JsonWriter {
 
     /// Appends one line for each row.
     pub fn write(&self, batch: &RecordBatch, out: &mut Vec<u8>) -> Result<(), ArrowError> {
-        let mut writer = WriterBuilder::new()
+        if batch.num_rows() == 0 {
+            return Ok(());
+        }
+        let options = EncoderOptions::default()
             .with_explicit_nulls(self.explicit_nulls)
             .with_timestamp_format(self.timestamp_format.to_owned())
             .with_timestamp_tz_format(format!("{}Z", self.timestamp_format))
-            .with_encoder_factory(Arc::new(*self))
-            .build::<_, LineDelimited>(out);
-        writer.write(batch)?;
-        writer.finish()
+            .with_encoder_factory(Arc::new(*self));
+        let field = Arc::new(Field::new_struct("", batch.schema().fields().clone(), false));
+        let rows = StructArray::from(batch.clone());
+        let mut encoder = make_encoder(&field, &rows, &options)?;
+        for row in 0..batch.num_rows() {
+            encoder.encode(row, out);
+            out.push(b'\n');
+        }
+        Ok(())
+    }
+
+    /// Returns what stands between the date and the time, unless the format is none of the standards.
+    fn separator(&self) -> Option<u8> {
+        match self.timestamp_format {
+            SQL_TIMESTAMP => Some(b' '),
+            ISO_TIMESTAMP => Some(b'T'),
+            _ => None,
+        }
     }
 }
 
@@ -66,10 +94,51 @@ impl EncoderFactory for JsonWriter {
             DataType::Binary => binaries(array.as_binary(), self.bytes),
             DataType::Float32 | DataType::Float64 => floats(field, array)?,
             DataType::Map(..) => maps(field, array.as_map(), options)?,
-            _ => return Ok(None),
+            _ => match (Numbers::of(array, self.separator()), Strings::of(array)) {
+                (Some(values), _) => numbers(values, array, options)?,
+                (_, Some(values)) => strings(values),
+                (None, None) => return Ok(None),
+            },
         };
         Ok(Some(NullableEncoder::new(encoder, array.nulls().cloned())))
     }
+}
+
+fn numbers<'a>(
+    values: Numbers<'a>,
+    array: &'a dyn Array,
+    options: &'a EncoderOptions,
+) -> Result<Box<dyn Encoder + 'a>, ArrowError> {
+    let formats = FormatOptions::new()
+        .with_timestamp_format(options.timestamp_format())
+        .with_timestamp_tz_format(options.timestamp_tz_format());
+    let formatter = ArrayFormatter::try_new(array, &formats)?;
+    let write = move |row, out: &mut Vec<u8>| {
+        if !values.write(row, out) {
+            out.extend_from_slice(formatter.value(row).to_string().as_bytes());
+        }
+    };
+    Ok(match array.data_type().is_temporal() {
+        true => encoder(move |row, out| quoted(out, |out| write(row, out))),
+        false => encoder(write),
+    })
+}
+
+fn strings(values: Strings<'_>) -> Box<dyn Encoder + '_> {
+    encoder(move |row, out| {
+        let text = values.value(row);
+        match has_any(text.as_bytes(), |byte| (byte < b' ') | (byte == b'"') | (byte == b'\\')) {
+            true => serde_json::to_writer(out, text).expect("a string is always written to a vector"),
+            false => quoted(out, |out| out.extend_from_slice(text.as_bytes())),
+        }
+    })
+}
+
+#[inline]
+fn quoted(out: &mut Vec<u8>, write: impl FnOnce(&mut Vec<u8>)) {
+    out.push(b'"');
+    write(out);
+    out.push(b'"');
 }
 
 fn binaries(array: &BinaryArray, encoding: BytesEncoding) -> Box<dyn Encoder + '_> {
@@ -77,9 +146,7 @@ fn binaries(array: &BinaryArray, encoding: BytesEncoding) -> Box<dyn Encoder + '
     encoder(move |row, out| {
         text.clear();
         encoding.encode(array.value(row), &mut text);
-        out.push(b'"');
-        out.extend_from_slice(text.as_bytes());
-        out.push(b'"');
+        quoted(out, |out| out.extend_from_slice(text.as_bytes()));
     })
 }
 

@@ -68,7 +68,7 @@ impl<'a> Numbers<'a> {
     }
 
     /// Appends the value of a row. Returns `false`, and appends nothing, for a value that is left to Arrow.
-    #[inline]
+    #[inline(always)]
     pub fn write(&self, row: usize, out: &mut Vec<u8>) -> bool {
         let integer = match *self {
             Self::Int8(values) => values[row].into(),

@@ -10,9 +10,10 @@ use arrow::{
     datatypes::{DataType, Field, TimeUnit},
     json,
 };
+use chrono::{DateTime, TimeDelta};
 use proptest::{collection::vec, option, prelude::*};
 
-use super::has_any;
+use super::{has_any, times};
 use crate::{
     format::{csv::CsvWriter, json::JsonWriter},
     options::TableOptions,
@@ -140,6 +141,15 @@ fn the_ends_of_each_range_are_spelled_as_by_arrow() {
         let within = [0, 0, 1, per_second / 1_000, per_second / 1_000_000, day - 1];
         assert_same_as_arrow(&typed(within.map(Some), &time_type(unit)));
         assert_same_as_arrow(&typed([0, -1, day].map(Some), &time_type(unit)));
+    }
+}
+
+#[test]
+fn every_day_of_a_calendar_cycle_is_spelled_as_by_chrono() {
+    for days in -100_000..50_000 {
+        let mut text = Vec::new();
+        assert!(times::date(days, &mut text));
+        assert_eq!(text, (DateTime::UNIX_EPOCH.date_naive() + TimeDelta::days(days)).to_string().as_bytes());
     }
 }
 
