@@ -29,6 +29,14 @@ pub trait EncodeFile: Send {
     fn held_bytes(&self) -> usize;
     /// Returns the file's remaining bytes, including any footer.
     fn finish(self: Box<Self>) -> Result<Bytes>;
+    /// Like [`take`](Self::take), without joining bytes that the encoder holds in several pieces.
+    fn take_pieces(&mut self) -> Vec<Bytes> {
+        vec![self.take()]
+    }
+    /// Like [`finish`](Self::finish), without joining the pieces.
+    fn finish_pieces(self: Box<Self>) -> Result<Vec<Bytes>> {
+        Ok(vec![self.finish()?])
+    }
 }
 
 /// Creates an encoder for one file. Fails for a read-only format.
