@@ -64,9 +64,9 @@ pub struct Batch {
 }
 
 impl Batch {
-    /// Creates an empty batch.
-    pub fn new(first: Arrival) -> Self {
-        Self { records: Vec::new(), count: 0, first, latest_ms: first.epoch_ms }
+    /// Creates an empty batch with room for `bytes`.
+    pub fn new(first: Arrival, bytes: usize) -> Self {
+        Self { records: Vec::with_capacity(bytes), count: 0, first, latest_ms: first.epoch_ms }
     }
 
     /// Returns the length of the encoded records.
@@ -175,7 +175,7 @@ mod tests {
             is_transactional: bool,
         ) {
             let first = Arrival { epoch_ms: 1_700_000_000_000, instant: Instant::now() };
-            let (mut ours, mut theirs) = (Batch::new(first), RecordBatch::new());
+            let (mut ours, mut theirs) = (Batch::new(first, 0), RecordBatch::new());
             (theirs.base_timestamp, theirs.max_timestamp) = (first.epoch_ms, first.epoch_ms);
             for (offset, (key, value, delay_ms)) in (0..).zip(records) {
                 let record = protocol::Record::new(key.clone(), value.clone());

@@ -62,7 +62,11 @@ impl Queue {
             self.batches.back_mut().filter(|open| may_grow && open.has_room(record, self.batch_bytes_max));
         let batch = match open {
             Some(open) => open,
-            None => self.batches.push_back_mut(Batch::new(arrival)),
+            None => {
+                // A batch that grew by doubling would take up to twice what `buffer.memory` counts.
+                let likely = self.batches.back().map_or(0, |last| 2 * last.bytes());
+                self.batches.push_back_mut(Batch::new(arrival, likely.min(self.batch_bytes_max)))
+            }
         };
         self.bytes -= batch.bytes();
         batch.push(record, arrival.epoch_ms);
