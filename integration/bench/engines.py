@@ -42,7 +42,7 @@ class Engines:
 def parser(description: str | None, rounds: int) -> argparse.ArgumentParser:
     """Returns a parser with the arguments that all comparisons take."""
     made = argparse.ArgumentParser(description=description)
-    made.add_argument("binary", type=Path, help="an optimised thalweg")
+    made.add_argument("binary", type=lambda path: Path(path).resolve(), help="an optimised thalweg")
     made.add_argument("--threads", type=int, default=2)
     made.add_argument("--rounds", type=int, default=rounds)
     return made
