@@ -93,10 +93,10 @@ async fn merge_parquet(layout: &Layout<'_>, pieces: Vec<Piece>, output: &mut Out
         let mut rows = rows.with_batch_size(BATCH_ROWS).build().map_err(corrupt)?;
         while let Some(batch) = rows.try_next().await.map_err(corrupt)? {
             encoder.write(&batch)?;
-            output.write(encoder.take()).await?;
+            output.write_pieces(encoder.take_pieces()).await?;
         }
     }
-    output.write(encoder.finish()?).await
+    output.write_pieces(encoder.finish_pieces()?).await
 }
 
 /// Adapts a piece to the asynchronous Parquet reader.

@@ -61,6 +61,14 @@ impl Output {
         self.flush().await
     }
 
+    /// Appends several pieces.
+    pub async fn write_pieces(&mut self, pieces: Vec<Bytes>) -> Result<()> {
+        for piece in pieces {
+            self.write(piece).await?;
+        }
+        Ok(())
+    }
+
     /// Empties the buffer into the file, creating that if needed.
     pub async fn flush(&mut self) -> Result<()> {
         if self.writer.is_none() {

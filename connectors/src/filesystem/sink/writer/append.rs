@@ -51,13 +51,13 @@ impl OpenFile {
         self.encoder.write(rows)?;
         self.rows += rows.num_rows() as u64;
         self.is_flushed = false;
-        self.output.write(self.encoder.take()).await
+        self.output.write_pieces(self.encoder.take_pieces()).await
     }
 
     async fn flush(&mut self) -> Result<()> {
         self.encoder.flush()?;
         self.is_flushed = true;
-        self.output.write(self.encoder.take()).await?;
+        self.output.write_pieces(self.encoder.take_pieces()).await?;
         self.output.flush().await
     }
 }
@@ -193,7 +193,7 @@ impl FilesystemWriter {
         let Some(OpenFile { encoder, mut output, rows, since_ms, .. }) = self.open.remove(folder) else {
             return Ok(None);
         };
-        output.write(encoder.finish()?).await?;
+        output.write_pieces(encoder.finish_pieces()?).await?;
         let written = output.close().await?;
         self.bytes_written += written.bytes;
         Ok(Some(ClosedFile { partition: folder.to_owned(), written, rows, since_ms }))
