@@ -54,6 +54,11 @@ impl Held {
         self.reservation.size()
     }
 
+    /// Returns the batches.
+    pub fn batches(&self) -> &[RecordBatch] {
+        &self.batches
+    }
+
     /// Adds a batch, even if the memory is full.
     pub fn push(&mut self, batch: &RecordBatch) -> Result<()> {
         if batch.num_rows() == 0 {

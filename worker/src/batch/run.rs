@@ -1,7 +1,7 @@
 //! What one running partition of an operator gets from its task: memory, a batch size and counters.
 //!
 //! An operator's partitions together may hold as much memory as they leave free. The first operator thus
-//! gets half of the pool, the next a quarter, and the free half covers the copy that ends a build or a sort.
+//! gets half of the pool, the next a quarter, and the free half covers the copy that ends a build.
 
 use std::sync::Arc;
 

@@ -4,20 +4,32 @@
 //! high bytes of numbers. The first ones that differ are packed with the row number into one integer, and
 //! the sort compares only those integers.
 
+use std::sync::Arc;
+
 use arrow::{
-    array::{RecordBatch, UInt32Array},
+    array::RecordBatch,
+    datatypes::Schema,
     row::{RowConverter, Rows, SortField},
 };
 use datafusion::{error::Result, physical_expr::LexOrdering};
+
+use crate::batch::keys::columns;
 
 /// The key bytes that fit beside a row number in a `u128`.
 const PACKED_BYTES: usize = 12;
 /// Bytes that differ are sought this far into the key.
 const EXAMINED_BYTES: usize = 64;
 
-/// Returns the row numbers in sorted order. Rows with equal keys keep their order.
-pub fn sorted_rows(batch: &RecordBatch, ordering: &LexOrdering) -> Result<UInt32Array> {
-    let keys = encode(batch, ordering)?;
+/// Returns the numbers of the rows, counted across the batches, in sorted order. Rows with equal keys keep
+/// their order.
+pub fn sorted_rows(batches: &[RecordBatch], ordering: &LexOrdering) -> Result<Vec<u32>> {
+    let Some(first) = batches.first() else { return Ok(Vec::new()) };
+    let converter = RowConverter::new(sort_fields(ordering, first.schema_ref())?)?;
+    let expressions: Vec<_> = ordering.iter().map(|key| Arc::clone(&key.expr)).collect();
+    let mut keys = converter.empty_rows(batches.iter().map(RecordBatch::num_rows).sum(), 0);
+    for batch in batches {
+        converter.append(&mut keys, &columns(&expressions, batch)?)?;
+    }
     let (positions, is_whole_key) = differing_bytes(&keys);
     let pack = |(row, key): (usize, &[u8])| {
         let mut bytes = [0; size_of::<u128>()];
@@ -33,17 +45,15 @@ pub fn sorted_rows(batch: &RecordBatch, ordering: &LexOrdering) -> Result<UInt32
             tied.sort_by_key(|packed| keys.row(*packed as u32 as usize));
         }
     }
-    Ok(UInt32Array::from_iter_values(packed.into_iter().map(|packed| packed as u32)))
+    Ok(packed.iter().map(|packed| *packed as u32).collect())
 }
 
-fn encode(batch: &RecordBatch, ordering: &LexOrdering) -> Result<Rows> {
-    let (mut fields, mut columns) = (Vec::new(), Vec::new());
-    for key in ordering {
-        let column = key.expr.evaluate(batch)?.into_array(batch.num_rows())?;
-        fields.push(SortField::new_with_options(column.data_type().clone(), key.options));
-        columns.push(column);
-    }
-    Ok(RowConverter::new(fields)?.convert_columns(&columns)?)
+/// Describes how each key is encoded.
+pub fn sort_fields(ordering: &LexOrdering, schema: &Schema) -> Result<Vec<SortField>> {
+    ordering
+        .iter()
+        .map(|key| Ok(SortField::new_with_options(key.expr.data_type(schema)?, key.options)))
+        .collect()
 }
 
 /// Returns the first positions at which keys differ, and whether there are no others. A short key counts as
