@@ -163,7 +163,7 @@ impl ColdRuns {
         let mut blocks = Vec::new();
         for part in parts {
             // Sorting takes memory, and the first spill can be far larger than the share.
-            for run in in_parts(&part?, self.disk.share_bytes()) {
+            for run in in_parts(&part?, self.disk.share_bytes(), 0) {
                 self.write_part(&run, &mut writer, &mut blocks)?;
             }
         }
@@ -369,9 +369,11 @@ impl ColdRuns {
 }
 
 /// Divides `batches` into consecutive parts with equally many rows, each about once to twice `bytes` in size.
-pub fn in_parts(batches: &[RecordBatch], bytes: usize) -> Vec<Vec<RecordBatch>> {
-    let count = (batches.iter().map(batch_bytes).sum::<usize>() / bytes.max(1)).max(1);
-    let part_rows = batches.iter().map(RecordBatch::num_rows).sum::<usize>().div_ceil(count);
+/// That size includes `extra_row_bytes` for each row.
+pub fn in_parts(batches: &[RecordBatch], bytes: usize, extra_row_bytes: usize) -> Vec<Vec<RecordBatch>> {
+    let rows: usize = batches.iter().map(RecordBatch::num_rows).sum();
+    let total = batches.iter().map(batch_bytes).sum::<usize>() + rows * extra_row_bytes;
+    let part_rows = rows.div_ceil((total / bytes.max(1)).max(1));
     let (mut parts, mut room) = (Vec::<Vec<RecordBatch>>::new(), 0);
     for batch in batches {
         let mut first = 0;

@@ -170,12 +170,23 @@ impl HeldRows {
         let end = Place::end_of(until_ms);
         let in_memory = (self.first_ms <= until_ms).then_some(end);
         let Some(spilled) = &self.spilled else { return Ok(in_memory) };
+        let at_once_bytes = spilled.step_bytes().max(spilled.disk().at_once_bytes());
         match spilled.bytes_to(end) {
-            0 => return Ok(in_memory),
+            0 if self.bytes <= at_once_bytes || self.due_bytes(until_ms) <= at_once_bytes => {
+                return Ok(in_memory);
+            }
             bytes if bytes + self.bytes <= spilled.step_bytes() => return Ok(Some(end)),
             _ => self.leave()?,
         }
         Ok(self.spilled.as_ref().and_then(|spilled| spilled.reach(end)))
+    }
+
+    /// Returns the size of the batches in memory that have rows at or before `until_ms`.
+    fn due_bytes(&self, until_ms: i64) -> usize {
+        if self.first_ms > until_ms {
+            return 0;
+        }
+        self.parts.iter().filter(|part| part.first_ms <= until_ms).map(|part| part.bytes).sum()
     }
 
     /// Removes and returns the rows up to and including `upto`.

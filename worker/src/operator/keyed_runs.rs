@@ -28,6 +28,11 @@ use crate::{
     state::{Snapshot, StoredRows, local_disk::LocalDisk},
 };
 
+/// The memory that counting the rows of each key takes, per row.
+const COUNTING_ROW_BYTES: usize = 48;
+/// A run is written in this many pieces, because writing narrow rows takes ten times their size in memory.
+const PIECES: usize = 6;
+
 /// Rows on disk, indexed by key, in one table per spill.
 pub struct KeyedRuns {
     disk: LocalDisk,
@@ -86,7 +91,9 @@ impl KeyedRuns {
 
     /// Spills `batches` as a new run, or as several if they exceed the operator's share many times.
     pub fn leave(&mut self, batches: &[RecordBatch]) -> Result<()> {
-        in_parts(batches, self.disk.share_bytes()).iter().try_for_each(|part| self.write_run(part))
+        in_parts(batches, self.disk.share_bytes(), COUNTING_ROW_BYTES)
+            .iter()
+            .try_for_each(|part| self.write_run(part))
     }
 
     fn write_run(&mut self, batches: &[RecordBatch]) -> Result<()> {
@@ -98,26 +105,37 @@ impl KeyedRuns {
         });
         // Every time is NULL, so no row can ever match.
         let Some((first_ms, last_ms)) = range else { return Ok(()) };
-        let count = rows.num_rows();
-        let keys = evaluated(&self.order.keys, &rows)?;
-        let mut known = KeyTable::new(Arc::clone(&self.keys))?;
-        known.intern(&keys, count)?;
-        let mut counts = vec![0i64; known.count()];
-        known.numbers().iter().for_each(|key| counts[*key] += 1);
-        let heads = Heads { places: Vec::new(), totals: counts.clone(), rows: counts };
-        let size = (batch_bytes(&rows), count);
-        let kept = Kept {
-            numbers: (0..count as u64).collect(),
-            columns: rows.columns().to_vec(),
-            weights: vec![1; count],
-            ..Kept::default()
-        };
-        let mut rows = ColdRows::create(&self.disk, &self.keys, &self.columns, false)?;
-        rows.put((&keys, &kept), (&all_keys(&known)?, &heads))?;
+        let size = (batch_bytes(&rows), rows.num_rows());
+        let rows = self.table_of(&rows)?;
         let chunk_columns = ChunkColumns { keys: false, weight: false };
         let stored = rows.all(self.table, self.key_groups, None, &self.columns, chunk_columns)?;
         self.runs.push(Run { rows, stored, times: first_ms..=last_ms, size });
         Ok(())
+    }
+
+    fn table_of(&self, rows: &RecordBatch) -> Result<ColdRows> {
+        let keys = evaluated(&self.order.keys, rows)?;
+        let mut known = KeyTable::new(Arc::clone(&self.keys))?;
+        known.intern(&keys, rows.num_rows())?;
+        let mut counts = vec![0i64; known.count()];
+        known.numbers().iter().for_each(|key| counts[*key] += 1);
+        let mut table = ColdRows::create(&self.disk, &self.keys, &self.columns, false)?;
+        for piece in 0..PIECES {
+            let piece_of = |count: usize| count * piece / PIECES..count * (piece + 1) / PIECES;
+            let (own_rows, own_keys) = (piece_of(rows.num_rows()), piece_of(counts.len()));
+            let cut = |column: &ArrayRef| column.slice(own_rows.start, own_rows.len());
+            let kept = Kept {
+                numbers: own_rows.clone().map(|row| row as u64).collect(),
+                columns: rows.columns().iter().map(cut).collect(),
+                weights: vec![1; own_rows.len()],
+                ..Kept::default()
+            };
+            let counts = counts[own_keys.clone()].to_vec();
+            let heads = Heads { places: Vec::new(), totals: counts.clone(), rows: counts };
+            let head_keys = known.take(&own_keys.map(|key| key as u32).collect::<Vec<_>>())?;
+            table.put((&keys.iter().map(cut).collect::<Vec<_>>(), &kept), (&head_keys, &heads))?;
+        }
+        Ok(table)
     }
 
     /// Reads all rows of `keys` from the runs that overlap `times`. Some rows may lie outside `times`.

@@ -25,6 +25,9 @@ const KEYED_DIVISOR: usize = 2;
 const WAITING_DIVISOR: usize = 3;
 /// However full the pool is, a worker's operators may divide a quarter of it among them.
 const ASSURED_DIVISOR: usize = 4;
+/// A worker's operators may divide a sixth of the pool for rows that they sort or join at once. DataFusion's
+/// sort reserves twice its input, from what the pool has left.
+const AT_ONCE_DIVISOR: usize = 6;
 /// The assumed size of an unbounded pool.
 const MEMORY_BYTES_DEFAULT: usize = 1 << 30;
 
@@ -102,6 +105,11 @@ impl LocalDisk {
     /// Returns the most that an operator that spills may keep in memory.
     pub fn share_bytes(&self) -> usize {
         self.memory_bytes() / SHARE_DIVISOR
+    }
+
+    /// Returns the most rows, in bytes, that an operator can process in one go.
+    pub fn at_once_bytes(&self) -> usize {
+        self.memory_bytes() / AT_ONCE_DIVISOR / self.totals().operators.load(Relaxed)
     }
 
     /// Tries to resize `memory` to `bytes + others`, where `bytes` is state that waits for the watermark and

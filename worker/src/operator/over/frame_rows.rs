@@ -9,6 +9,7 @@ use super::frame::Frame;
 use crate::{
     operator::{row_store::RowStore, times::times},
     own_bytes::compacted,
+    state::heap::heap_bytes,
 };
 
 /// No compaction runs with fewer rows than this.
@@ -146,7 +147,9 @@ impl FrameRows {
     /// Returns the memory used, in bytes.
     pub fn bytes(&self) -> usize {
         let index = self.store.count() * (size_of::<u32>() + size_of::<i64>());
-        self.store.bytes() + index + self.keys.len() * size_of::<KeyRows>()
+        // A vector starts with room for four elements.
+        let lists = self.keys.len() * (heap_bytes(4 * size_of::<u32>()) + heap_bytes(4 * size_of::<i64>()));
+        self.store.bytes() + index + lists + self.keys.capacity() * size_of::<KeyRows>()
     }
 
     fn gather<'a>(&self, ids: impl Iterator<Item = &'a [u32]>) -> Result<RecordBatch> {

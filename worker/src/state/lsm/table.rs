@@ -156,6 +156,9 @@ impl LsmTable {
         mut values_for: impl FnMut(&[u32]) -> Result<Known>,
     ) -> Result<()> {
         let keys = self.key_rows(&self.keys, keys)?;
+        if keys.num_rows() == 0 {
+            return Ok(());
+        }
         let mut writer = self.tree.writer(keys.num_rows())?;
         for part in sorted_indices(&keys).chunks(PUT_ROWS) {
             let Known { values, gone } = values_for(part)?;
