@@ -1,7 +1,7 @@
 //! Tests queries that exceed the smallest memory pool, embedded and on a cluster.
 //!
 //! Batch jobs must spill even if size estimates are far off. Streaming jobs must keep their state on disk
-//! when the `lsm` backend is selected.
+//! unless the `memory` backend is selected.
 
 use tempfile::TempDir;
 use thalweg::Client;
@@ -94,7 +94,7 @@ const STREAMING_QUERIES: [(&str, &str); 3] = [
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn state_that_is_larger_than_memory_is_kept_on_the_disk() {
     let folder = tempfile::tempdir().unwrap();
-    for backend in ["memory", "lsm"] {
+    for backend in ["memory", "lsm", "auto"] {
         let streaming = [
             ("parallelism.default", "2"),
             ("execution.runtime-mode", "STREAMING"),
@@ -113,4 +113,47 @@ async fn state_that_is_larger_than_memory_is_kept_on_the_disk() {
             }
         }
     }
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn a_window_that_fits_but_is_too_large_to_sort_is_ranked_in_steps() {
+    let streaming = [("parallelism.default", "1"), ("execution.runtime-mode", "STREAMING")];
+    let mut client = Client::embedded(options(&streaming)).await.unwrap();
+    // The rows take 9 MB, a little less than the third of the pool at which they would spill.
+    let ranked = "CREATE TABLE events (k BIGINT, s STRING, \
+          ts AS CAST(TIMESTAMPADD(SECOND, CAST(k AS INT), TIMESTAMP '2026-01-01 00:00:00') AS TIMESTAMP(3)), \
+          WATERMARK FOR ts AS ts) \
+        WITH ('connector' = 'datagen', 'number-of-rows' = '9000', 'fields.k.kind' = 'sequence', \
+          'fields.k.start' = '0', 'fields.k.end' = '8999', 'fields.s.length' = '1000'); \
+        SELECT COUNT(*), SUM(CHAR_LENGTH(s)) FROM (SELECT s, \
+          ROW_NUMBER() OVER (PARTITION BY window_start, window_end, k ORDER BY s) AS n \
+          FROM TABLE(TUMBLE(TABLE events, DESCRIPTOR(ts), INTERVAL '1' DAY))) WHERE n <= 2";
+    assert_eq!(text(&client.sql(ranked).await.unwrap()), "9000,9000000");
+}
+
+#[cfg(target_os = "linux")]
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn by_default_a_worker_holds_more_keys_than_fit_and_stays_within_its_memory() {
+    const MEMORY_MB: u64 = 384;
+    let mut config = ClusterConfig::new(binary(), 1, 2);
+    config.options = [("taskmanager.memory.process.size", format!("{MEMORY_MB}m"))].into_iter().collect();
+    let cluster = Cluster::start(config).await.unwrap();
+    let folder = tempfile::tempdir().unwrap();
+    let checkpoints = format!("file://{}", folder.path().display());
+    let options = [
+        ("parallelism.default", "2"),
+        ("execution.runtime-mode", "STREAMING"),
+        ("execution.checkpointing.interval", "1 s"),
+        ("execution.checkpointing.dir", &checkpoints),
+        ("restart-strategy.type", "none"),
+    ];
+    let mut client = Client::remote(&cluster.address, options.into_iter().collect()).await.unwrap();
+    // In memory, the 600,000 keys would take 480 MB. They come in no order, and 50,000 of them twice.
+    let counts = "CREATE TABLE numbers (id BIGINT) WITH ('connector' = 'datagen', 'number-of-rows' = '650000', \
+          'fields.id.kind' = 'sequence', 'fields.id.start' = '0', 'fields.id.end' = '649999'); \
+        SELECT COUNT(*), SUM(n), SUM(n * n) FROM (SELECT k, COUNT(*) AS n FROM ( \
+          SELECT CAST(MOD(id * 7919, 600000) AS STRING) || REPEAT('x', 400) AS k FROM numbers) GROUP BY k)";
+    assert_eq!(text(&client.sql(counts).await.unwrap()), "600000,650000,750000");
+    let peak_mb = cluster.with_workers(|workers| workers[0].memory_bytes("VmHWM")).unwrap() >> 20;
+    assert!(peak_mb < MEMORY_MB, "the worker took {peak_mb} MB");
 }

@@ -150,7 +150,7 @@ impl Database {
             let Ok(savepoint) = jobs.stop_with_savepoint(job, false).await else { break };
             stops.count.fetch_add(1, Ordering::Relaxed);
             let parallelism = stops.random.random_range(1..=STOPPED_PARALLELISM_MAX);
-            let backend = if stops.random.random() { "lsm" } else { "memory" };
+            let backend = ["auto", "lsm", "memory"][stops.random.random_range(0..3)];
             self.client.wait(job).await?;
             if is_query {
                 results.extend(self.client.rows(job).await?.collect().await?);

@@ -1,6 +1,6 @@
 //! Tests windows, joins and `OVER` aggregates whose state is several times larger than the worker's memory.
 //!
-//! The state must spill to disk, and savepoints must move it between the `lsm` and `memory` backends.
+//! The state must spill to disk, and savepoints must move it from backend to backend.
 
 use std::time::Duration;
 
@@ -119,7 +119,7 @@ async fn state_of_windows_and_joins_is_larger_than_memory() {
     let error = format!("{:#}", client.wait(job).await.unwrap_err());
     assert!(error.contains("allocation failed"), "{error}");
     for (query, expected) in QUERIES {
-        let job = submit(&mut client, "lsm", query).await;
+        let job = submit(&mut client, "auto", query).await;
         assert_eq!(answer(&client, job).await, expected, "{query}\n{}", cluster.logs());
         let spilled = spilled_bytes(&cluster, job).await;
         assert!(spilled > ROWS * ROW_BYTES / 2, "{query}: {spilled} bytes on the disk");
@@ -147,7 +147,7 @@ async fn savepoints_move_large_state_between_backends() {
         tokio::time::timeout(TIMEOUT, spilling).await.expect("the state should spill");
         let mut savepoint = on_disk.jobs().stop_with_savepoint(job, false).await.unwrap();
         on_disk.wait(job).await.unwrap();
-        for (client, backend, is_last) in [(&mut in_memory, "memory", false), (&mut on_disk, "lsm", true)] {
+        for (client, backend, is_last) in [(&mut in_memory, "memory", false), (&mut on_disk, "auto", true)] {
             let set = format!("SET 'execution.state-recovery.path' = '{savepoint}'");
             client.sql(&set).await.unwrap();
             job = submit(client, backend, query).await;

@@ -60,7 +60,7 @@ impl Crashes {
         let more: Options = [
             ("table.exec.source.rows-per-second", rate.as_str()),
             ("parallelism.default", parallelism.as_str()),
-            ("state.backend.type", if random.random() { "lsm" } else { "memory" }),
+            ("state.backend.type", ["auto", "lsm", "memory"][random.random_range(0..3)]),
             ("execution.checkpointing.interval", "10 ms"),
             ("execution.checkpointing.dir", checkpoints.as_str()),
         ]
