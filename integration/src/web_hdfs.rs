@@ -51,6 +51,11 @@ impl WebHdfs {
         Ok(())
     }
 
+    /// Sets the modification time of a file or directory.
+    pub async fn set_modified(&self, path: &str, epoch_ms: u64) -> Result<()> {
+        self.call(Method::PUT, path, &format!("SETTIMES&modificationtime={epoch_ms}")).await.map(drop)
+    }
+
     /// Copies local files into an HDFS directory.
     pub async fn put_files(
         &self,

@@ -4,18 +4,25 @@ use std::sync::Arc;
 
 use arrow::array::{ArrayRef, Int32Array, Int64Array, RecordBatch, StringArray};
 use datafusion::{
-    common::{Statistics, stats::Precision},
-    datasource::file_format::file_compression_type::FileCompressionType,
+    common::{
+        Statistics,
+        stats::Precision,
+        tree_node::{Transformed, TreeNode as _},
+    },
+    datasource::{
+        file_format::file_compression_type::FileCompressionType, physical_plan::FileScanConfig,
+        source::DataSourceExec,
+    },
     parquet::arrow::ArrowWriter,
     physical_plan::{
-        ExecutionPlan,
+        ExecutionPlan, collect,
         statistics::{StatisticsArgs, StatisticsContext},
     },
 };
 use futures::{StreamExt, TryStreamExt};
-use thalweg_plan::Connectors;
+use thalweg_plan::{Connectors, exec::OpenSource as _};
 
-use crate::harness::fixture;
+use crate::harness::{fixture, rows};
 
 fn parquet(batch: &RecordBatch) -> Vec<u8> {
     let mut bytes = Vec::new();
@@ -104,6 +111,31 @@ async fn a_sample_of_the_footers_gives_no_bounds() {
         (found.num_rows, &found.column_statistics[0].max_value),
         (Precision::Inexact(1030), &Precision::Absent)
     );
+}
+
+#[tokio::test]
+async fn a_scan_of_many_files_keeps_few_metrics() {
+    const FILES: i32 = 1030;
+    let t = fixture(&["p INT", "a INT"], &["p"], &[("format", "parquet")]);
+    (0..FILES).for_each(|n| t.file(&format!("p={n}/f"), parquet(&ints("a", vec![n, -1]))));
+    let context = t.context().await.unwrap().task_ctx();
+    let planned = t.plan("SELECT sum(a + p) AS s FROM t WHERE a >= 1000").await.unwrap();
+    // A worker completes the scan like this.
+    let mut scan = None;
+    let plan = planned.transform(|node| {
+        let source = node.downcast_ref::<DataSourceExec>().map(DataSourceExec::data_source);
+        let Some(config) = source.and_then(|source| source.downcast_ref::<FileScanConfig>()) else {
+            return Ok(Transformed::no(node));
+        };
+        let config = t.connectors.file_scan(config.clone(), &context.runtime_env())?;
+        Ok(Transformed::yes(Arc::clone(scan.insert(DataSourceExec::from_data_source(config))) as _))
+    });
+    let sum: i32 = (1000..FILES).map(|n| 2 * n).sum();
+    assert_eq!(rows(collect(plan.unwrap().data, context).await).unwrap(), [sum.to_string()]);
+    let metrics = scan.unwrap().metrics().unwrap();
+    assert!(metrics.iter().count() < 2 * FILES as usize, "{}", metrics.iter().count());
+    assert!(metrics.sum_by_name("bytes_scanned").unwrap().as_usize() > 0);
+    assert_eq!(metrics.output_rows(), Some(60), "row groups are still pruned");
 }
 
 #[tokio::test]

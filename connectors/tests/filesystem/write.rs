@@ -4,7 +4,7 @@ use std::sync::Arc;
 
 use arrow::array::{ArrayRef, Int32Array, RecordBatch, StringArray, TimestampMillisecondArray};
 use parquet::arrow::arrow_reader::ParquetRecordBatchReader;
-use thalweg_connectors::{BuiltinConnectors, ConnectorsConfig, commit};
+use thalweg_connectors::{BuiltinConnectors, ConnectorsConfig, commit, filesystem::sink::staging};
 use thalweg_plan::Connectors;
 
 use crate::harness::{attempt, fixture, job};
@@ -112,6 +112,48 @@ async fn each_partition_gets_one_file_with_its_rows_in_order() {
         }
         assert_eq!(t.connectors.runtime_env().disk_manager.used_disk_space(), 0);
     }
+}
+
+#[tokio::test]
+async fn deferred_strings_and_nulls_keep_their_order_across_chunks() {
+    const ROWS: i32 = 60_000;
+    const PARTITIONS: i32 = 150;
+    let text = |a: i32| (a % 7 != 0).then(|| format!("{a:0width$}", width = a as usize % 900));
+    for pool_bytes in [1 << 30, 4 << 20] {
+        let mut t = fixture(&["a STRING", "b INT"], &["b"], &[("format", "parquet")]);
+        let pool = Arc::new(datafusion::execution::memory_pool::GreedyMemoryPool::new(pool_bytes));
+        let config = ConnectorsConfig { memory_pool: Some(pool), ..Default::default() };
+        t.connectors = BuiltinConnectors::new(config).unwrap();
+        let batch = |start: i32| {
+            let a: StringArray = (start..start + 1000).map(text).collect();
+            let b = Int32Array::from_iter_values((start..start + 1000).map(|a| a % PARTITIONS));
+            RecordBatch::try_from_iter([("a", Arc::new(a) as ArrayRef), ("b", Arc::new(b))]).unwrap()
+        };
+        t.insert(&t.sink(), job(1), &(0..ROWS).step_by(1000).map(batch).collect::<Vec<_>>()).await;
+        assert_eq!(t.files().len(), PARTITIONS as usize);
+        for name in t.files() {
+            let first: i32 = name.split(['=', '/']).nth(1).unwrap().parse().unwrap();
+            let file = std::fs::File::open(t.path().join(&name)).unwrap();
+            let read =
+                ParquetRecordBatchReader::try_new(file, ROWS as usize).unwrap().next().unwrap().unwrap();
+            let expected: StringArray = (first..ROWS).step_by(PARTITIONS as usize).map(text).collect();
+            let read = arrow::compute::cast(&read["a"], &arrow::datatypes::DataType::Utf8).unwrap();
+            assert!(read.as_ref() == &expected, "{name}");
+        }
+    }
+}
+
+#[tokio::test]
+async fn a_file_that_cannot_be_written_in_the_background_fails_the_writer() {
+    let t = fixture(&["a INT", "b STRING"], &["b"], &[("format", "csv")]);
+    let (attempt, table) = (attempt(job(1), 0, 0), t.path().to_str().unwrap());
+    // A directory has the name of an early file.
+    let name = staging::file_name(attempt, 0, 3, "csv");
+    std::fs::create_dir_all(format!("{}/{name}", staging::of_writer(table, attempt, 0))).unwrap();
+    let names: Vec<String> = (0..300).map(|n| format!("p{n}")).collect();
+    let rows: Vec<_> = names.iter().map(|name| (1, Some(name.as_str()))).collect();
+    let error = t.stage(&t.sink(), attempt, &[batch(&rows)]).await.unwrap_err().chain();
+    assert!(error.contains(&name), "{error}");
 }
 
 #[tokio::test]

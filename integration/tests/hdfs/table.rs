@@ -4,17 +4,28 @@
 use std::{collections::BTreeMap, process::Command, sync::Arc, time::Duration};
 
 use arrow::{
-    array::{ArrayRef, Int32Array, RecordBatch, StringArray},
+    array::{ArrayRef, AsArray as _, Int32Array, RecordBatch, StringArray},
+    datatypes::Int32Type,
     util::pretty::pretty_format_batches,
 };
 use datafusion::prelude::{SessionConfig, SessionContext};
-use thalweg_connectors::{BuiltinConnectors, ConnectorsConfig, commit, file_system::retry::Patience, sink};
+use thalweg_connectors::{
+    BuiltinConnectors, ConnectorsConfig, commit,
+    file_system::retry::Patience,
+    sink,
+    source::{OpenReader, Share, SourceEvent},
+};
 use thalweg_graph::{
     Attempt, JobId, SubtaskId, VertexId,
     table::{Column, Committable, SinkDescriptor, TableDescriptor, TablePath},
 };
 use thalweg_integration::hadoop::Hdfs;
-use thalweg_plan::{Connectors, connect::FileRange, exec::ConnectorReader, sql_type};
+use thalweg_plan::{
+    Connectors,
+    connect::FileRange,
+    exec::{ConnectorReader, ConnectorScan},
+    sql_type,
+};
 
 /// A table of `a INT, b STRING`, partitioned by `b`.
 struct Table {
@@ -104,6 +115,71 @@ async fn tables_are_written_read_and_overwritten() {
         let files = hdfs.client().files(&format!("/rw/{format}")).await.unwrap();
         assert_eq!(files.len(), 3, "{files:?}");
     }
+}
+
+#[tokio::test]
+async fn a_filter_goes_straight_to_one_of_many_partitions() {
+    let hdfs = Hdfs::shared();
+    let mut table = Table::new(hdfs, "hdfs:///many", "csv", Patience::default());
+    table.descriptor.columns[1].data_type = "INT".to_owned();
+    let (client, files) =
+        (hdfs.client(), table.connectors.file_systems().locate("hdfs:///").unwrap().file_system);
+    let folders = (1..=1100).map(|b| format!("/many/b={b}")).collect::<Vec<_>>();
+    futures::future::try_join_all(folders.iter().map(|folder| files.create_dirs(folder))).await.unwrap();
+    let put = async |name: &str, row: &str| client.put(&format!("/many/{name}"), row.into()).await.unwrap();
+    let sum = async |filter: &str| table.query(&format!("SELECT sum(a) AS s FROM t WHERE {filter}")).await;
+    put("b=777/f", "1").await;
+    put("b=999/f", "2").await;
+    // This file is an error, but only a listing beyond the first page finds it.
+    put("stray", "0").await;
+    assert_eq!(sum("b = 777").await.unwrap(), ["1"]);
+    assert_eq!(sum("b IN (5, 6, 777, 999, NULL)").await.unwrap(), ["3"]);
+    for filter in ["b > 776", "b = 5000", "b = 777 OR b IS NULL"] {
+        assert!(sum(filter).await.unwrap_err().contains("/many/stray"), "{filter}");
+    }
+    client.remove("/many/stray").await.unwrap();
+    for spelling in ["b=0777", "B=777", "b=+777", "b=%3777"] {
+        files.write_all(vec![(format!("/many/{spelling}/f"), vec!["10".into()])]).await.unwrap();
+        assert_eq!(sum("b = 777").await.unwrap(), ["11"], "{spelling}");
+        files.delete(&format!("/many/{spelling}")).await.unwrap();
+    }
+}
+
+#[tokio::test]
+async fn a_watched_directory_at_rest_shows_every_kind_of_new_file() {
+    let hdfs = Hdfs::shared();
+    let mut table = Table::new(hdfs, "hdfs:///rest", "csv", Patience::default());
+    table.descriptor.options.insert("source.monitor-interval".to_owned(), "20 ms".to_owned());
+    let (client, files) =
+        (hdfs.client(), table.connectors.file_systems().locate("hdfs:///").unwrap().file_system);
+    for name in ["created", "renamed", "closed"] {
+        files.create_dirs(&format!("/rest/b={name}")).await.unwrap();
+    }
+    let mut open = files.create("/rest/b=closed/f").await.unwrap();
+    for folder in ["", "/b=created", "/b=renamed", "/b=closed"] {
+        client.set_modified(&format!("/rest{folder}"), 1_700_000_000_000).await.unwrap();
+    }
+    let scan = ConnectorScan::new(table.descriptor.clone(), None, None);
+    let schema = Arc::new(sql_type::schema(&table.descriptor.columns).unwrap());
+    let share = Share { subtask: 0, parallelism: 1 };
+    let request = OpenReader { scan: &scan, schema, batch_rows: 10, share, splits: &[], restored: None };
+    let mut reader = table.connectors.open_reader(request).await.unwrap().unwrap();
+    let mut next = async || loop {
+        let event = tokio::time::timeout(Duration::from_secs(120), reader.next()).await.unwrap();
+        if let Some(SourceEvent::Rows { batch, .. }) = event.unwrap() {
+            return batch["a"].as_primitive::<Int32Type>().value(0);
+        }
+    };
+    client.put("/rest/b=created/f", "1".into()).await.unwrap();
+    assert_eq!(next().await, 1);
+    client.put("/rest-outside", "2".into()).await.unwrap();
+    client.rename("/rest-outside", "/rest/b=renamed/f").await.unwrap();
+    assert_eq!(next().await, 2);
+    open.write("3".into()).await.unwrap();
+    open.close().await.unwrap();
+    assert_eq!(next().await, 3);
+    client.put("/rest/b=new/f", "4".into()).await.unwrap();
+    assert_eq!(next().await, 4);
 }
 
 #[tokio::test]
