@@ -38,8 +38,8 @@ impl Lanes {
     }
 
     #[inline(always)]
-    pub fn equal_each(self, bytes: [u8; 16]) -> u16 {
-        native::equal(self.0, bytes)
+    pub fn equal_each(self, other: Self) -> u16 {
+        native::equal(self.0, other.0)
     }
 
     #[inline(always)]

@@ -48,6 +48,15 @@ pub struct Scanner {
     state: State,
 }
 
+/// What a scanner has met in a chunk.
+#[derive(Debug, Default)]
+pub(super) struct Found {
+    /// The offset just past the last record that ends in the chunk.
+    pub last_end: Option<usize>,
+    /// Whether a field goes on after its closing quote, which makes its record malformed.
+    pub text_after_quote: bool,
+}
+
 impl Scanner {
     /// Creates a scanner positioned at the start of a record.
     pub fn new(quoting: Quoting) -> Self {
@@ -64,47 +73,48 @@ impl Scanner {
         states.into_iter().map(|state| Self { quoting, state }).collect()
     }
 
-    /// Scans the next chunk from one quote or escape to the next. Returns the offset just past the last record
-    /// that ends in it.
-    pub(super) fn last_end(&mut self, bytes: &[u8]) -> Option<usize> {
-        let (mut from, mut last) = (0, None);
+    /// Scans the next chunk from one quote or escape to the next.
+    pub(super) fn skim(&mut self, bytes: &[u8]) -> Found {
+        let (mut from, mut found) = (0, Found::default());
         let Quoting { quote, escape, .. } = self.quoting;
         let stops = quote.or(escape).map(|one| memchr2_iter(one, escape.unwrap_or(one), bytes));
         // A final CR leaves open where its record ends, so it must not hide the line end before it.
-        let final_byte = bytes.len().checked_sub(1)?;
+        let Some(final_byte) = bytes.len().checked_sub(1) else { return found };
         for stop in stops.into_iter().flatten().filter(|stop| *stop < final_byte).chain([final_byte]) {
-            self.pass(bytes, from..stop, &mut last);
-            self.step(bytes, stop, &mut last);
+            self.pass(bytes, from..stop, &mut found);
+            self.step(bytes, stop, &mut found);
             from = stop + 1;
         }
-        last
+        found
     }
 
     /// Consumes a run without quotes and escapes. Only its first and last bytes matter, and its last line end
     /// with the byte after that.
-    fn pass(&mut self, bytes: &[u8], mut run: Range<usize>, last: &mut Option<usize>) {
+    fn pass(&mut self, bytes: &[u8], mut run: Range<usize>, found: &mut Found) {
         let Some(first) = run.next() else { return };
-        self.step(bytes, first, last);
+        self.step(bytes, first, found);
         if self.state == State::Quoted {
             return;
         }
         if let Some(line_end) = memrchr2(b'\n', b'\r', &bytes[run.clone()]) {
-            self.step(bytes, run.start + line_end, last);
+            self.step(bytes, run.start + line_end, found);
             run.start += line_end + 1;
         }
         for at in [run.next(), run.next_back()].into_iter().flatten() {
-            self.step(bytes, at, last);
+            self.step(bytes, at, found);
         }
     }
 
-    /// Consumes the byte at `at`, and notes in `last` where a record ends.
-    fn step(&mut self, bytes: &[u8], at: usize, last: &mut Option<usize>) {
+    /// Consumes the byte at `at`.
+    fn step(&mut self, bytes: &[u8], at: usize, found: &mut Found) {
         if self.state == State::Return && bytes[at] != b'\n' {
-            (self.state, *last) = (State::RecordStart, Some(at));
+            (self.state, found.last_end) = (State::RecordStart, Some(at));
         }
+        let follows_quote = self.state == State::QuoteInQuoted;
         self.state = self.after(bytes[at]);
+        found.text_after_quote |= follows_quote && self.state == State::Plain && !b" \t".contains(&bytes[at]);
         if self.state == State::RecordStart {
-            *last = Some(at + 1);
+            found.last_end = Some(at + 1);
         }
     }
 
@@ -183,7 +193,7 @@ impl Framing {
     pub(super) fn last_end(self, bytes: &[u8]) -> Option<usize> {
         match self {
             Framing::Lines(quoting) => {
-                last_line_end(quoting, bytes).or_else(|| Scanner::new(quoting).last_end(bytes))
+                last_line_end(quoting, bytes).or_else(|| Scanner::new(quoting).skim(bytes).last_end)
             }
             Framing::Objects | Framing::Array => self.ends(bytes).last(),
         }
@@ -204,7 +214,7 @@ fn last_line_end(quoting: Quoting, bytes: &[u8]) -> Option<usize> {
     let special = [quote, quoting.escape.unwrap_or(quote), quoting.delimiter, b'\n', b'\r'];
     let closes = |&at: &usize| at > 0 && !special.contains(&bytes[at - 1]) && bytes[at + 1] != quote;
     let start = memrchr_iter(quote, &bytes[..line_end]).find(closes)? + 1;
-    Some(start + Scanner::new(quoting).last_end(&bytes[start..])?)
+    Some(start + Scanner::new(quoting).skim(&bytes[start..]).last_end?)
 }
 
 fn object_end(bytes: &[u8]) -> Option<usize> {
@@ -302,7 +312,7 @@ mod tests {
             for (quote, escape) in [(CSV.quote, None), (CSV.quote, Some(b'\\')), (None, Some(b'\\')), (None, None)] {
                 for mut skipping in Scanner::in_every_state(Quoting { quote, escape, ..CSV }) {
                     let mut full = skipping.clone();
-                    assert_eq!(skipping.last_end(text.as_bytes()), full.ends(text.as_bytes()).last());
+                    assert_eq!(skipping.skim(text.as_bytes()).last_end, full.ends(text.as_bytes()).last());
                     assert_eq!(skipping, full);
                 }
             }

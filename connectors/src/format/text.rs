@@ -191,7 +191,16 @@ impl Reader {
     async fn skip_to_range(&mut self) -> Result<()> {
         let (first_record, place) = (self.blocks.offset, self.range.range.start - 1);
         let scanner = match self.decoder.may_span_lines() {
-            true => look_back::scanner_at(&self.range, self.decoder.quoting(), first_record, place).await?,
+            true => {
+                look_back::scanner_at(
+                    &self.range,
+                    self.decoder.quoting(),
+                    first_record,
+                    place,
+                    self.tolerates,
+                )
+                .await?
+            }
             false => Some(Scanner::new(Quoting::default())),
         };
         match scanner {

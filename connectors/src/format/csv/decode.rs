@@ -29,6 +29,9 @@ use crate::{
     options::TableOptions,
 };
 
+/// While records stay irregular, the index is tried ever less often, down to once in this many.
+const SPLIT_RECORDS_MAX: usize = 64;
+
 /// Decodes blocks of CSV records into batches of the projected columns.
 #[derive(Debug)]
 pub struct CsvDecoder {
@@ -231,16 +234,22 @@ impl DecodeRecords for CsvDecoder {
 
     fn decode(&mut self, block: &[u8]) -> Result<RecordBatch, String> {
         let (mut text, mut rows, mut index) = (utf8(block)?, self.start(), self.index());
+        let mut to_split = 1;
         while !text.is_empty() {
-            let mut indexed = 0;
             if let Some(index) = &mut index {
-                indexed = index.add(text.as_bytes(), 0..text.len());
+                let indexed = index.add(text.as_bytes(), 0..text.len());
                 self.push_indexed(text, index, &mut rows)?;
+                if indexed > 0 {
+                    (text, to_split) = (&text[indexed..], 1);
+                    continue;
+                }
             }
-            text = &text[indexed..];
-            if indexed == 0 && self.splitter.find_record(&mut text, self.empty_is_record) {
-                self.push_record(&mut text, &mut rows)?;
+            for _ in 0..to_split {
+                if self.splitter.find_record(&mut text, self.empty_is_record) {
+                    self.push_record(&mut text, &mut rows)?;
+                }
             }
+            to_split = SPLIT_RECORDS_MAX.min(2 * to_split);
         }
         self.finish(rows)
     }

@@ -47,11 +47,16 @@ impl Keys {
             Some(_) => {}
             None => self.recent.push((String::new(), Named::Nothing)),
         }
-        let found = self.known.get(key).copied().unwrap_or_else(|| self.find_in_other_case(key));
+        let found = self.look_up(key);
         let (recent, named) = &mut self.recent[position];
         key.clone_into(recent);
         *named = found;
         found
+    }
+
+    /// Looks up a key wherever it stands.
+    pub fn look_up(&mut self, key: &str) -> Named {
+        self.known.get(key).copied().unwrap_or_else(|| self.find_in_other_case(key))
     }
 
     fn find_in_other_case(&mut self, key: &str) -> Named {

@@ -3,7 +3,7 @@
 //! It also accepts what common writers produce beyond the standard: `NaN` and `Infinity`, leading zeros,
 //! trailing commas, and control characters in strings.
 
-use std::{borrow::Cow, ops::Range};
+use std::ops::Range;
 
 use super::value::{Kind, Token, Value, escape};
 use crate::format::{bad_values::shortened, lanes::Lanes, records::Framing};
@@ -71,9 +71,9 @@ impl<'a> Tape<'a> {
         Ok(())
     }
 
-    /// Consumes all before an object's next value, and returns the key and the consumed text. At the end of
+    /// Consumes all before an object's next value, and returns the key and what it consumed. At the end of
     /// the object, it consumes that and returns `None`.
-    pub fn lead(&mut self, is_first: bool) -> Result<Option<(Cow<'a, str>, &'a str)>, String> {
+    pub fn lead(&mut self, is_first: bool) -> Result<Option<(Token<'a>, Range<usize>)>, String> {
         let start = self.position;
         match self.peek() {
             Some(b'{') if is_first => self.position += 1,
@@ -87,22 +87,22 @@ impl<'a> Tape<'a> {
         }
         let key = self.key()?;
         self.peek();
-        Ok(Some((key.content(), &self.text[start..self.position])))
+        Ok(Some((key, start..self.position)))
     }
 
     /// Consumes the first `length` bytes of `expected`, if the text goes on with them.
     #[inline(always)]
-    pub fn skip(&mut self, expected: &[[u8; Lanes::BYTES]], length: usize) -> bool {
-        let (mut at, end) = (self.position, self.position + length);
+    pub fn skip(&mut self, expected: &[u8], length: usize) -> bool {
+        let (mut done, end) = (0, self.position + length);
         if end > self.text.len() {
             return false;
         }
-        for lanes in expected {
-            let equal = self.lanes(at).equal_each(*lanes);
-            if equal != u16::MAX && at + (equal.trailing_ones() as usize) < end {
+        while done < length {
+            let equal = self.lanes(self.position + done).equal_each(Lanes::of(&expected[done..]));
+            if done + (equal.trailing_ones() as usize) < length.min(done + Lanes::BYTES) {
                 return false;
             }
-            at += Lanes::BYTES;
+            done += Lanes::BYTES;
         }
         self.position = end;
         true

@@ -54,6 +54,17 @@ fn a_range_looks_back_only_as_far_as_a_record_can_reach() {
 }
 
 #[test]
+fn a_range_is_certain_even_if_every_quote_could_open_a_field() {
+    let (t, record) = (table(Csv, "a STRING"), format!("\"{}\n\"\n", "x".repeat(100_000)));
+    for bytes in [1 << 20, REFUSED_RECORD_BYTES + 2 * CHUNK_BYTES] {
+        let text = record.repeat(bytes as usize / record.len()) + "\"y\n\"\n";
+        let end = text.len() as u64;
+        assert_eq!(t.read_range(&text, end - 7..end), ["y\n"]);
+        assert!(t.read_range(&text, end - 3..end).is_empty());
+    }
+}
+
+#[test]
 fn a_later_range_names_the_line_of_the_file() {
     // A CRLF lies across the end of the first chunk.
     let csv = format!("1,\"\n{}\"\r\n2,b\r3,c\nx,d\n", "a".repeat(CHUNK_BYTES as usize - 6));

@@ -77,6 +77,12 @@ fn the_first_fault_of_a_line_is_named() {
 }
 
 #[test]
+fn keys_may_be_data() {
+    let file: String = (0..3000).map(|n| format!("{{\"k{n}\":0,\"a\":{n}}}\n")).collect();
+    assert_eq!(table(Json, "a INT").read(file), Vec::from_iter((0..3000).map(|n| n.to_string())));
+}
+
+#[test]
 fn a_record_does_not_go_on_in_the_next() {
     let t = table(Json, "a STRING");
     let mut records = decoder(RecordFormat::Json, t.options(), &t.schema, &[0]).unwrap();
