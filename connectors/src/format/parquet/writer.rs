@@ -69,22 +69,34 @@ impl EncodeFile for ParquetEncoder {
     }
 
     fn take(&mut self) -> Bytes {
-        std::mem::take(self.writer.output()).into()
+        self.take_pieces().concat().into()
+    }
+
+    fn take_pieces(&mut self) -> Vec<Bytes> {
+        self.writer.take()
     }
 
     fn held_bytes(&self) -> usize {
         self.writer.held_bytes()
     }
 
-    fn finish(mut self: Box<Self>) -> Result<Bytes> {
+    fn finish(self: Box<Self>) -> Result<Bytes> {
+        Ok(self.finish_pieces()?.concat().into())
+    }
+
+    fn finish_pieces(mut self: Box<Self>) -> Result<Vec<Bytes>> {
+        self.flush()?;
+        let mut pieces = self.writer.take();
         let facts = [(origin::NO_NAN, !self.has_nan), (origin::INSTANTS, self.time.zone.is_some())];
         let facts = facts.into_iter().filter(|(_, holds)| *holds);
         let keys = facts.map(|(key, _)| KeyValue::new(key.to_owned(), "true".to_owned()));
         let footer = self.writer.finish(keys).map_err(unwritable)?;
+        let mut tail = self.writer.take().concat();
         if self.time.is_int96 {
-            declare_int96(self.writer.output(), &footer).map_err(unwritable)?;
+            declare_int96(&mut tail, &footer).map_err(unwritable)?;
         }
-        Ok(self.take())
+        pieces.push(tail.into());
+        Ok(pieces)
     }
 }
 

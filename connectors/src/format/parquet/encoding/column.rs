@@ -294,7 +294,13 @@ fn used_entries(indices: &[u32], entries: usize) -> Vec<u32> {
         return indices.to_vec();
     }
     let mut is_used = vec![false; entries];
-    indices.iter().for_each(|index| is_used[*index as usize] = true);
+    for part in indices.chunks(256 + entries * 8) {
+        part.iter().for_each(|index| is_used[*index as usize] = true);
+        // A small dictionary is soon used in full.
+        if !is_used.contains(&false) {
+            break;
+        }
+    }
     // Without a branch, which would be mispredicted whenever a page uses only some of the entries.
     let (mut used, mut count) = (vec![0; indices.len().min(entries) + 1], 0);
     for (index, is_used) in (0..).zip(is_used) {

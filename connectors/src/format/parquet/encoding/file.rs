@@ -3,6 +3,7 @@
 use std::sync::Arc;
 
 use arrow::{array::RecordBatch, datatypes::SchemaRef};
+use bytes::Bytes;
 use parquet::{
     arrow::{ArrowWriter, arrow_writer::ArrowWriterOptions},
     errors::Result,
@@ -12,12 +13,12 @@ use parquet::{
     },
 };
 
-use super::{column::Limits, row_group::RowGroup};
+use super::{column::Limits, output::Output, row_group::RowGroup};
 
 /// Writes one Parquet file with pages of format version 1.
 pub struct FileWriter {
     schema: SchemaRef,
-    file: SerializedFileWriter<Vec<u8>>,
+    file: SerializedFileWriter<Output>,
     limits: Limits,
     /// Is `None` rather than empty, so that a flushed file holds no buffers.
     open: Option<RowGroup>,
@@ -26,7 +27,7 @@ pub struct FileWriter {
 impl FileWriter {
     /// Starts a file. The library chooses its logical and physical types.
     pub fn new(schema: SchemaRef, options: ArrowWriterOptions) -> Result<Self> {
-        let library = ArrowWriter::try_new_with_options(Vec::new(), Arc::clone(&schema), options)?;
+        let library = ArrowWriter::try_new_with_options(Output::default(), Arc::clone(&schema), options)?;
         let (file, _) = library.into_serialized_writer()?;
         Ok(Self { schema, limits: Limits::of(file.properties()), file, open: None })
     }
@@ -61,14 +62,14 @@ impl FileWriter {
         self.file.finish()
     }
 
-    /// Returns the bytes that are written, which the caller may take away.
-    pub fn output(&mut self) -> &mut Vec<u8> {
-        self.file.inner_mut()
+    /// Takes the bytes that were written since the last call.
+    pub fn take(&mut self) -> Vec<Bytes> {
+        self.file.inner_mut().take()
     }
 
     /// Returns the memory that the open row group and the output use.
     pub fn held_bytes(&self) -> usize {
-        self.open.as_ref().map_or(0, RowGroup::held_bytes) + self.file.inner().len()
+        self.open.as_ref().map_or(0, RowGroup::held_bytes) + self.file.inner().bytes()
     }
 }
 

@@ -4,6 +4,7 @@
 mod hybrid;
 mod codec;
 mod bound;
+mod output;
 mod pages;
 mod interner;
 mod values;

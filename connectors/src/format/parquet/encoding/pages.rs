@@ -23,6 +23,7 @@ use super::{
     bound::{self, Bounds},
     codec::Codec,
     hybrid::write_varint,
+    output::Output,
 };
 
 /// What the footer says about a data page.
@@ -100,7 +101,7 @@ impl Pages {
     }
 
     /// Writes the chunk as the next column of `group`.
-    pub fn append_to(self, group: &mut SerializedRowGroupWriter<'_, Vec<u8>>) -> Result<()> {
+    pub fn append_to(self, group: &mut SerializedRowGroupWriter<'_, Output>) -> Result<()> {
         let metadata = self.metadata()?;
         let closed = ColumnCloseResult {
             bytes_written: self.compressed_bytes as u64,

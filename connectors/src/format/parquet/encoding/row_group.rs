@@ -19,6 +19,7 @@ use parquet::{
 use super::{
     codec::Codec,
     column::{Column, Scratch},
+    output::Output,
 };
 
 /// Buffers encoded rows until they are appended to the file.
@@ -36,7 +37,7 @@ enum Encoder {
 
 impl RowGroup {
     /// Starts a row group of `file`, whose columns are those of `schema`.
-    pub fn new(schema: &Schema, file: &SerializedFileWriter<Vec<u8>>) -> Result<Self> {
+    pub fn new(schema: &Schema, file: &SerializedFileWriter<Output>) -> Result<Self> {
         let (stored, properties) = (file.schema_descr(), file.properties());
         let mut encoders: Vec<Encoder> = Vec::with_capacity(schema.fields().len());
         let mut leaves = (0..stored.num_columns()).peekable();
@@ -96,7 +97,7 @@ impl RowGroup {
     }
 
     /// Writes the row group into `file`, and frees each column as it goes.
-    pub fn append_to(mut self, file: &mut SerializedFileWriter<Vec<u8>>) -> Result<()> {
+    pub fn append_to(mut self, file: &mut SerializedFileWriter<Output>) -> Result<()> {
         file.inner_mut().reserve(self.estimated_bytes());
         let mut group = file.next_row_group()?;
         for encoder in self.encoders {
@@ -114,7 +115,7 @@ impl RowGroup {
 }
 
 /// The library makes writers only for all columns of a file, so they come from a file of just this field.
-fn library_writers(field: &FieldRef, file: &SerializedFileWriter<Vec<u8>>) -> Result<Vec<ArrowColumnWriter>> {
+fn library_writers(field: &FieldRef, file: &SerializedFileWriter<Output>) -> Result<Vec<ArrowColumnWriter>> {
     let properties = file.properties().as_ref().clone();
     let options = ArrowWriterOptions::new().with_properties(properties).with_skip_arrow_metadata(true);
     let schema = Arc::new(Schema::new([Arc::clone(field)]));

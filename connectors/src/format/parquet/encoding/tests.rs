@@ -36,11 +36,11 @@ fn written(batch: &RecordBatch, step: usize, properties: &WriterPropertiesBuilde
     let (mut writer, mut file) = (FileWriter::new(batch.schema(), options).unwrap(), Vec::new());
     for start in (0..batch.num_rows()).step_by(step) {
         writer.write(&batch.slice(start, step.min(batch.num_rows() - start))).unwrap();
-        file.append(writer.output());
+        file.extend(writer.take());
     }
     writer.finish([]).unwrap();
-    file.append(writer.output());
-    file.into()
+    file.extend(writer.take());
+    file.concat().into()
 }
 
 fn written_by_library(batch: &RecordBatch, properties: &WriterPropertiesBuilder) -> Bytes {
@@ -359,7 +359,8 @@ fn buffered_rows_are_accounted_and_a_flush_frees_them() {
     let bytes = batch.column(0).as_primitive::<Int64Type>().values().inner().len();
     assert!((bytes..3 * bytes).contains(&writer.held_bytes()), "{}", writer.held_bytes());
     writer.flush().unwrap();
-    writer.output().clear();
+    assert!(writer.held_bytes() > bytes / 2);
+    writer.take();
     assert_eq!(writer.held_bytes(), 0);
 }
 
