@@ -7,7 +7,7 @@ use std::{collections::HashSet, sync::Arc};
 
 use arrow::{
     array::{Array as _, ArrayRef, AsArray as _, RecordBatch},
-    datatypes::{DataType, Field, SchemaRef},
+    datatypes::{Field, SchemaRef},
 };
 use datafusion::{
     catalog::Session,
@@ -155,7 +155,9 @@ impl Guide for Pruning<'_> {
 fn folder_names(key: &Field, values: impl IntoIterator<Item = ScalarValue>) -> Option<Vec<String>> {
     let data_type = key.data_type();
     let values = ScalarValue::iter_to_array(values).ok()?;
-    let has_one_spelling = data_type.is_integer() || data_type.is_string() || *data_type == DataType::Date32;
+    // Other spellings must sort first to show on the first page. `2026-1-5` and lower-case keys sort last.
+    let has_one_spelling =
+        (data_type.is_integer() || data_type.is_string()) && !key.name().chars().any(char::is_uppercase);
     if !has_one_spelling || values.data_type() != data_type || values.len() > NAMED_VALUES_MAX {
         return None;
     }
