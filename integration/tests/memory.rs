@@ -116,19 +116,24 @@ async fn state_that_is_larger_than_memory_is_kept_on_the_disk() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn a_window_that_fits_but_is_too_large_to_sort_is_ranked_in_steps() {
+async fn a_window_that_fits_is_ranked() {
     let streaming = [("parallelism.default", "1"), ("execution.runtime-mode", "STREAMING")];
-    let mut client = Client::embedded(options(&streaming)).await.unwrap();
-    // The rows take 9 MB, a little less than the third of the pool at which they would spill.
-    let ranked = "CREATE TABLE events (k BIGINT, s STRING, \
-          ts AS CAST(TIMESTAMPADD(SECOND, CAST(k AS INT), TIMESTAMP '2026-01-01 00:00:00') AS TIMESTAMP(3)), \
-          WATERMARK FOR ts AS ts) \
-        WITH ('connector' = 'datagen', 'number-of-rows' = '9000', 'fields.k.kind' = 'sequence', \
-          'fields.k.start' = '0', 'fields.k.end' = '8999', 'fields.s.length' = '1000'); \
-        SELECT COUNT(*), SUM(CHAR_LENGTH(s)) FROM (SELECT s, \
-          ROW_NUMBER() OVER (PARTITION BY window_start, window_end, k ORDER BY s) AS n \
-          FROM TABLE(TUMBLE(TABLE events, DESCRIPTOR(ts), INTERVAL '1' DAY))) WHERE n <= 2";
-    assert_eq!(text(&client.sql(ranked).await.unwrap()), "9000,9000000");
+    // The wide rows take a little less than the third of the pool at which they would spill, which is too
+    // much to sort at once. The narrow rows are sorted at once, in many batches.
+    for (rows, length) in [(9000, 1000), (60_000, 1)] {
+        let mut client = Client::embedded(options(&streaming)).await.unwrap();
+        let ranked = format!(
+            "CREATE TABLE events (k BIGINT, s STRING, \
+               ts AS CAST(TIMESTAMPADD(SECOND, CAST(k AS INT), TIMESTAMP '2026-01-01 00:00:00') AS TIMESTAMP(3)), \
+               WATERMARK FOR ts AS ts) \
+             WITH ('connector' = 'datagen', 'number-of-rows' = '{rows}', 'fields.k.kind' = 'sequence', \
+               'fields.k.start' = '1', 'fields.k.end' = '{rows}', 'fields.s.length' = '{length}'); \
+             SELECT COUNT(*), SUM(CHAR_LENGTH(s)) FROM (SELECT s, \
+               ROW_NUMBER() OVER (PARTITION BY window_start, window_end, k ORDER BY s) AS n \
+               FROM TABLE(TUMBLE(TABLE events, DESCRIPTOR(ts), INTERVAL '1' DAY))) WHERE n <= 2"
+        );
+        assert_eq!(text(&client.sql(&ranked).await.unwrap()), format!("{rows},{}", rows * length));
+    }
 }
 
 #[cfg(target_os = "linux")]

@@ -37,6 +37,8 @@ const STEP_DIVISOR: usize = 4;
 /// The rest of a block is written back in this many pieces, so that the next watermark rewrites less.
 const REST_PIECES: usize = 4;
 const PIECE_ROWS_MIN: usize = 1024;
+/// A spill is not divided into smaller runs than this, because every run slows reads down.
+const PART_BYTES_MIN: usize = 1 << 20;
 
 /// A row's position in the sort order: by time, then by key hash.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
@@ -373,7 +375,7 @@ impl ColdRuns {
 pub fn in_parts(batches: &[RecordBatch], bytes: usize, extra_row_bytes: usize) -> Vec<Vec<RecordBatch>> {
     let rows: usize = batches.iter().map(RecordBatch::num_rows).sum();
     let total = batches.iter().map(batch_bytes).sum::<usize>() + rows * extra_row_bytes;
-    let part_rows = rows.div_ceil((total / bytes.max(1)).max(1));
+    let part_rows = rows.div_ceil((total / bytes.max(PART_BYTES_MIN)).max(1));
     let (mut parts, mut room) = (Vec::<Vec<RecordBatch>>::new(), 0);
     for batch in batches {
         let mut first = 0;

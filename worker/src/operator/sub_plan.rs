@@ -1,11 +1,15 @@
 //! Runs a DataFusion plan to completion over in-memory rows, from inside a streaming operator.
 //!
 //! The call is synchronous, so the plan must never spawn a task and wait for it. To ensure that, it has one
-//! partition, sorts a single batch in place, and cannot spill.
+//! partition, sorts in place, and cannot spill.
 
 use std::sync::Arc;
 
-use arrow::{array::RecordBatch, compute::concat_batches, datatypes::SchemaRef};
+use arrow::{
+    array::{RecordBatch, UInt64Array},
+    compute::{concat_batches, take_record_batch},
+    datatypes::SchemaRef,
+};
 use datafusion::{
     common::tree_node::{Transformed, TransformedResult as _, TreeNode as _},
     datasource::memory::MemorySourceConfig,
@@ -20,7 +24,7 @@ use datafusion::{
     },
 };
 
-use crate::with_schema::with_schema;
+use crate::{own_bytes::compacted, with_schema::with_schema};
 
 /// A reusable plan whose `EmptyExec` leaves are placeholders for input rows.
 pub struct SubPlan {
@@ -78,7 +82,10 @@ impl SubPlan {
             let batches = if self.accepts_multiple_batches {
                 batches
             } else {
-                vec![concat_batches(&schema, &batches)?]
+                in_own_batches(
+                    concat_batches(&schema, &batches)?,
+                    self.context.session_config().batch_size(),
+                )?
             };
             let source = MemorySourceConfig::try_new_exec(&[batches], schema, None)?;
             Ok(Transformed::yes(source as Arc<dyn ExecutionPlan>))
@@ -92,4 +99,18 @@ impl SubPlan {
         let computed = computed.iter().filter(|batch| batch.num_rows() > 0);
         computed.map(|batch| Ok(with_schema(batch, &self.schema)?)).collect()
     }
+}
+
+/// Divides `rows` into batches with buffers of their own. DataFusion would cut them into slices, and a sort
+/// would reserve the memory of all rows for each slice.
+fn in_own_batches(rows: RecordBatch, batch_rows: usize) -> Result<Vec<RecordBatch>> {
+    let count = rows.num_rows();
+    if count <= batch_rows || rows.num_columns() == 0 {
+        return Ok(vec![rows]);
+    }
+    let copy = |first: usize| {
+        let own = UInt64Array::from_iter_values(first as u64..count.min(first + batch_rows) as u64);
+        Ok(compacted(&take_record_batch(&rows, &own)?)?)
+    };
+    (0..count).step_by(batch_rows).map(copy).collect()
 }

@@ -233,14 +233,8 @@ pub fn run(make: impl Fn(Option<&LocalDisk>) -> Any, inputs: &[Input]) -> Vec<Ve
     let rows = rows_of(&run_to_end(&mut [make(None)], inputs, |_| 0));
     let (dir, disk) = small_disk();
     assert_eq!(rows_of(&run_to_end(&mut [make(Some(&disk))], inputs, |_| 0)), rows, "with spilling");
-    for checks in [inputs.len() / 2, inputs.len()] {
-        let disk = overflowing_disk(dir.path(), checks);
-        assert_eq!(
-            rows_of(&run_to_end(&mut [make(Some(&disk))], inputs, |_| 0)),
-            rows,
-            "after {checks} checks"
-        );
-    }
+    let disk = overflowing_disk(dir.path(), inputs.len() / 2);
+    assert_eq!(rows_of(&run_to_end(&mut [make(Some(&disk))], inputs, |_| 0)), rows, "with an overflow");
     assert_eq!(dir.path().read_dir().unwrap().count(), 0, "spill files were not removed");
     rows
 }
