@@ -1,2 +1,1 @@
-skip 'make duckdb' 'It downloads DuckDB.'
 skip 'make bench' 'It needs an optimised build and an idle machine.'
