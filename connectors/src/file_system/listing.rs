@@ -1,6 +1,6 @@
 //! Lists a table's files recursively, by path or glob pattern, skipping hidden files and directories.
 //!
-//! A [`Guide`] keeps the listing out of directories that the caller does not need.
+//! A `Guide` keeps the listing out of directories that the caller does not need.
 
 use futures::{StreamExt, TryStreamExt, stream};
 
