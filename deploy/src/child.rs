@@ -46,13 +46,16 @@ fn stop_with_parent(command: &mut Command) -> &mut Command {
     unsafe { command.pre_exec(request_signal) }
 }
 
-/// Sends `SIGTERM` and waits for the process to exit. Kills it after `timeout`.
+/// Asks the process to stop without draining, and waits for it to exit. Kills it after `timeout`.
 pub(crate) async fn stop(mut child: Child, timeout: Duration) -> io::Result<()> {
     let Some(pid) = child.id() else { return Ok(()) };
     let pid = libc::pid_t::try_from(pid).map_err(io::Error::other)?;
-    // SAFETY: `kill` takes no pointers. The child has not been reaped, so its pid cannot have been reused.
-    if unsafe { libc::kill(pid, libc::SIGTERM) } != 0 {
-        return Err(io::Error::last_os_error());
+    // `SIGTERM` alone starts a drain. `SIGINT` alone is ignored by a background process that is still starting.
+    for signal in [libc::SIGTERM, libc::SIGINT] {
+        // SAFETY: `kill` takes no pointers. The child has not been reaped, so its pid cannot have been reused.
+        if unsafe { libc::kill(pid, signal) } != 0 {
+            return Err(io::Error::last_os_error());
+        }
     }
     match time::timeout(timeout, child.wait()).await {
         Ok(ended) => ended.map(drop),

@@ -4,9 +4,14 @@
 //! gives orders to a driver, whose contract is in `system`. `local` is the driver for child processes. A
 //! [`Deployment`] is the simpler alternative: it starts a fixed number of workers once.
 //!
+//! A system that can also run the JobManagers implements `hosted` for the command line.
+//!
 //! Workers that are started externally do not need this crate: they simply register with the JobManager.
 
+pub mod application;
 pub mod system;
+pub mod launch;
+pub mod hosted;
 pub mod fleet;
 #[cfg(test)]
 mod testing;

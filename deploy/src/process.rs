@@ -170,8 +170,8 @@ mod tests {
     }
 
     #[tokio::test]
-    async fn a_worker_that_ignores_sigterm_is_killed() {
-        let process = shell("trap '' TERM; while :; do :; done", Duration::from_millis(50));
+    async fn a_worker_that_ignores_signals_is_killed() {
+        let process = shell("trap '' TERM INT; while :; do :; done", Duration::from_millis(50));
         let containers = process.start_workers("host:1", 1).await.unwrap();
         process.stop_all().await.unwrap();
         assert!(!is_alive(&containers[0]));

@@ -8,17 +8,36 @@ use std::{
     collections::{BTreeMap, BTreeSet},
     fmt,
     net::IpAddr,
+    path::PathBuf,
     sync::Arc,
 };
 
 use async_trait::async_trait;
 use bytes::Bytes;
 use serde::{Deserialize, Serialize};
-use thalweg_graph::WorkerId;
+use thalweg_graph::{Options, WorkerId};
 use tokio::sync::{mpsc, watch};
+
+use crate::application::Outcome;
 
 /// The path prefix under which a JobManager serves [`ContainerSystem::answer`]. The next segment is the call.
 pub const CALL_PATH: &str = "/internal/containers";
+
+/// The path prefix under which a JobManager serves [`ContainerSystem::file`]. The next segment is the name.
+pub const FILE_PATH: &str = "/container-files";
+
+/// What a driver knows about the JobManager that it runs in.
+#[derive(Clone)]
+pub struct Setup {
+    /// The JobManager's options, with its secrets.
+    pub options: Options,
+    /// Where other hosts reach its control port.
+    pub address: String,
+    /// Whether it was started with `--insecure`, which its workers then need too.
+    pub insecure: bool,
+    /// This program's file, for a system that ships it.
+    pub binary: PathBuf,
+}
 
 /// The driver of one container system.
 #[async_trait]
@@ -33,6 +52,18 @@ pub trait ContainerSystem: fmt::Debug + Send + Sync {
     /// Answers a call from another authenticated process of the cluster. Followers get calls too.
     async fn answer(&self, call: &str, _body: Bytes) -> Result<Bytes, String> {
         Err(format!("`{}` has no call `{call}`", self.name()))
+    }
+
+    /// Returns a file that containers download before they start. They cannot log in, so the file must hold
+    /// no secret.
+    fn file(&self, _name: &str) -> Option<PathBuf> {
+        None
+    }
+
+    /// Ends the whole cluster, because its script has ended or a user has asked for it. Called on the leader,
+    /// and again on a new one. If the system runs this JobManager, it stops it instead of returning.
+    async fn finish(&self, _outcome: Outcome) -> Result<(), Deposed> {
+        Ok(())
     }
 
     /// Stops the containers that must not outlive this process.

@@ -16,8 +16,25 @@ const CRATES: &[(&str, &[&str])] = &[
     ("worker", &["graph", "rpc", "plan", "connectors"]),
     ("deploy", &["graph"]),
     ("deploy/yarn", &["graph", "rpc", "hadoop", "deploy"]),
+    ("deploy/mesos", &["graph", "rpc", "deploy"]),
+    ("deploy/kubernetes", &["graph", "rpc", "deploy"]),
     ("scheduler", &["graph", "rpc", "deploy"]),
-    ("cli", &["graph", "rpc", "plan", "hadoop", "connectors", "worker", "deploy", "yarn", "scheduler"]),
+    (
+        "cli",
+        &[
+            "graph",
+            "rpc",
+            "plan",
+            "hadoop",
+            "connectors",
+            "worker",
+            "deploy",
+            "yarn",
+            "mesos",
+            "kubernetes",
+            "scheduler",
+        ],
+    ),
 ];
 
 fn root() -> PathBuf {

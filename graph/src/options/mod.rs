@@ -69,7 +69,7 @@ impl Options {
         T::parse(&text).ok_or_else(|| invalid::<T>(T::KEY.name, &text))
     }
 
-    /// Returns the options that sessions and jobs may see: all except `security.*` and the client's token.
+    /// Returns the options that sessions and jobs may see: all except `security.*` and credentials.
     pub fn of_jobs(&self) -> Options {
         let options = self.0.iter().filter(|(name, _)| !is_operators(name));
         Options(options.map(|(name, value)| (name.clone(), value.clone())).collect())
@@ -99,7 +99,7 @@ impl<K: Into<String>, V: Into<String>> FromIterator<(K, V)> for Options {
 /// Returns whether an option is reserved for the cluster's administrator. Sessions and jobs can neither set
 /// nor see such an option.
 pub fn is_operators(name: &str) -> bool {
-    name.starts_with("security.") || name.starts_with("rest.token")
+    name.starts_with("security.") || name.starts_with("rest.token") || name == MESOS_SECRET.name
 }
 
 fn invalid<T: Value>(key: &str, value: &str) -> InvalidValue {

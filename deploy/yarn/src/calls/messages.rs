@@ -2,6 +2,7 @@
 
 use bytes::Bytes;
 use serde::{Deserialize, Serialize, de::DeserializeOwned};
+use thalweg_deploy::application::Outcome;
 use thalweg_hadoop::token::Token;
 
 use super::seal::token_bytes;
@@ -55,21 +56,6 @@ pub(crate) enum Admission {
 impl Call for Join {
     const NAME: &'static str = "join";
     type Answer = Admission;
-}
-
-/// How an application ends, as YARN will show it.
-#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
-pub struct Outcome {
-    pub status: FinalStatus,
-    pub diagnostics: String,
-}
-
-/// An application's own verdict on its work.
-#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
-pub enum FinalStatus {
-    Succeeded,
-    Failed,
-    Killed,
 }
 
 /// Ends the application. It is answered once an outcome is committed.

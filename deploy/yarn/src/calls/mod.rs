@@ -8,11 +8,11 @@ use std::{collections::BTreeSet, time::Duration};
 use futures::{StreamExt as _, stream::FuturesUnordered};
 use http::{Method, StatusCode};
 use parking_lot::Mutex;
+pub use thalweg_deploy::application::{FinalStatus, Outcome};
 use thalweg_deploy::system::CALL_PATH;
 use thalweg_rpc::{Trust, upgrade};
 use tokio::time::{Instant, sleep, timeout};
 
-pub use self::messages::{FinalStatus, Outcome};
 use self::{
     messages::{Call, Finish, REPLY, Reply},
     seal::Seal,

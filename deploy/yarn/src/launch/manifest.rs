@@ -3,7 +3,7 @@
 use std::{collections::BTreeMap, fmt, fs, os::unix::fs::DirBuilderExt as _, path::Path};
 
 use serde::{Deserialize, Serialize};
-use thalweg_deploy::system::Role;
+use thalweg_deploy::{application::Script, system::Role};
 use thalweg_graph::{Options, options};
 
 use super::resource::Resource;
@@ -42,15 +42,6 @@ pub struct Manifest {
     pub(crate) timestamp_ms: u64,
     #[serde(skip)]
     pub(crate) size_bytes: u64,
-}
-
-/// The SQL script that an application runs.
-#[derive(Clone, Serialize, Deserialize)]
-pub struct Script {
-    pub name: String,
-    pub text: String,
-    /// Whether the submitter waits for the results.
-    pub attached: bool,
 }
 
 /// The login of the JobManagers.
@@ -109,12 +100,5 @@ impl Manifest {
 impl fmt::Debug for Manifest {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         f.debug_struct("Manifest").field("directory", &self.directory).finish_non_exhaustive()
-    }
-}
-
-/// Omits the text, which can contain passwords.
-impl fmt::Debug for Script {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.debug_struct("Script").field("name", &self.name).finish_non_exhaustive()
     }
 }

@@ -1,33 +1,11 @@
-//! Every option with its type and default. The doc comments become the table in `docs/configuration.md`.
+//! The options of jobs, of processes, and of clusters on YARN.
 
 use std::time::Duration;
 
-use super::{Choice, Key, Known, MemorySize, Value, choice::*};
-use crate::job_queues::JobQueues;
-
-macro_rules! keys {
-    ($($(#[doc = $doc:literal])+ $ident:ident: $type:ty $(as $choice:ty)? = $name:literal, $default:literal;)*) => {
-        $($(#[doc = $doc])+ pub const $ident: Key<$type> =
-            Key { name: $name, default: $default, doc: concat!($($doc),+), parse: <$type as Value>::parse };)*
-
-        $($(impl Choice for $choice {
-            const KEY: Key<String> = $ident;
-        })?)*
-
-        /// All options that the engine knows.
-        pub const KNOWN: &[Known] = &[$(Known {
-            name: $name,
-            default: $default,
-            doc: concat!($($doc),+),
-            check: |text| expected::<$type>(text)$(.or(expected::<$choice>(text)))?,
-        }),*];
-    };
-}
-
-/// Returns what `T` expects if `text` is not a valid `T`.
-fn expected<T: Value>(text: &str) -> Option<&'static str> {
-    T::parse(text).is_none().then_some(T::EXPECTED)
-}
+use crate::{
+    job_queues::JobQueues,
+    options::{MemorySize, choice::*},
+};
 
 keys! {
     /// Default number of subtasks per vertex. In embedded mode, 0 means the number of cores.
@@ -167,6 +145,9 @@ keys! {
     CLUSTER_SECRET: String = "security.cluster.secret", "";
     /// File that holds the cluster secret. Only the cluster's user should be able to read it.
     CLUSTER_SECRET_FILE: String = "security.cluster.secret-file", "";
+    /// A token with the role `admin` that a cluster on Mesos or Kubernetes accepts from its start. The
+    /// commands that create such a cluster generate one.
+    ADMIN_TOKEN: String = "security.admin-token", "";
     /// Whether the control and data ports require TLS. Set it on all processes and clients; a client may use
     /// an `https://` address instead.
     SSL_ENABLED: bool = "security.ssl.enabled", "false";
@@ -238,8 +219,8 @@ keys! {
     EXPONENTIAL_MAX: Duration = "restart-strategy.exponential-delay.max-backoff", "1 min";
     /// Factor by which each delay of `exponential-delay` grows.
     EXPONENTIAL_MULTIPLIER: f64 = "restart-strategy.exponential-delay.backoff-multiplier", "1.5";
-    /// Maximum number of restarts with `exponential-delay` before the job fails. A YARN application
-    /// defaults to 30.
+    /// Maximum number of restarts with `exponential-delay` before the job fails. A cluster on YARN, Mesos
+    /// or Kubernetes defaults to 30.
     EXPONENTIAL_ATTEMPTS: u32 = "restart-strategy.exponential-delay.attempts-before-reset-backoff", "10";
     /// Time without a restart after which `exponential-delay` resets its delay and its count of restarts.
     EXPONENTIAL_RESET: Duration = "restart-strategy.exponential-delay.reset-backoff-threshold", "1 h";
@@ -280,9 +261,9 @@ keys! {
     /// How long a task waits for a slot or container on a host that stores its input, before it takes any
     /// other. Applies where the cluster starts its own workers.
     LOCALITY_WAIT: Duration = "scheduler.locality-wait", "3 s";
-    /// Slots that a cluster on YARN keeps even when it is idle.
+    /// Slots that a cluster on YARN, Mesos or Kubernetes keeps even when it is idle.
     SLOTS_MIN: u32 = "slotmanager.number-of-slots.min", "0";
-    /// Most slots that a cluster on YARN starts workers for.
+    /// Most slots that a cluster on YARN, Mesos or Kubernetes starts workers for.
     SLOTS_MAX: u32 = "slotmanager.number-of-slots.max", "2147483647";
     /// Time after which an idle worker that the cluster started is released.
     WORKER_IDLE_TIMEOUT: Duration = "resourcemanager.taskmanager-timeout", "30 s";
@@ -294,8 +275,18 @@ keys! {
     WORKER_ID: String = "taskmanager.resource-id", "";
     /// Size of a JobManager's container.
     JOB_MANAGER_MEMORY: MemorySize = "jobmanager.memory.process.size", "512mb";
+    /// How long a worker that gets SIGTERM may take to hand over its tasks before it stops. Keep it below
+    /// the notice that the worker gets. With 0, it stops at once.
+    WORKER_DRAIN_TIMEOUT: Duration = "taskmanager.drain-timeout", "25 s";
+    /// Further arguments of `ssh` for `start-cluster` and `stop-cluster`, such as `-p 2222 -l thalweg`.
+    SSH_OPTIONS: String = "env.ssh.opts", "";
+    /// Where `start-cluster` keeps pid files on each host. Defaults to `~/.local/state/thalweg/run`.
+    PID_DIR: String = "env.pid.dir", "";
+    /// Where the processes of `start-cluster` log on each host. Defaults to `~/.local/state/thalweg/log`.
+    LOG_DIR: String = "env.log.dir", "";
 
-    /// Default for `run --target`: `remote`, `yarn-application` or `yarn-session`.
+    /// Default for `run --target`: `remote`, `yarn-application`, `yarn-session`, `mesos`, `mesos-session`,
+    /// `kubernetes-application` or `kubernetes-session`.
     EXECUTION_TARGET: String = "execution.target", "remote";
     /// The YARN application that client commands talk to.
     YARN_APPLICATION_ID: String = "yarn.application.id", "";

@@ -1,0 +1,1 @@
+//! Creates clusters on Kubernetes and runs workers as pods.

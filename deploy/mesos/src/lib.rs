@@ -1,0 +1,1 @@
+//! Registers a framework with Mesos and runs workers as its tasks.
