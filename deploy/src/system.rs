@@ -187,12 +187,18 @@ impl fmt::Debug for Grant {
 }
 
 /// Free resources on one host, which the system holds back until they are accepted or declined.
-#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+#[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Offer {
     pub id: String,
     pub host: String,
     pub cores: u32,
     pub memory_bytes: u64,
+    /// How many containers its other resources, such as ports and disk, suffice for. `None` is no limit.
+    #[serde(default)]
+    pub containers_max: Option<u32>,
+    /// The [`Grant::details`] of its containers. By default they are the offer's id.
+    #[serde(default)]
+    pub details: Option<Bytes>,
 }
 
 /// Something that happened in the container system.

@@ -1,7 +1,10 @@
 //! How the fleet reacts to a driver's report. Any event may arrive twice, or after its container has ended.
 
-use super::{Effect, Fleet, Held, Phase};
-use crate::system::{Ask, Cause, ContainerId, Event, Grant, IntentId, Offer, Order, Report, short_host};
+use super::{
+    Effect, Fleet, Held, Phase,
+    placement::{fill, placement},
+};
+use crate::system::{Ask, Cause, ContainerId, Event, Grant, IntentId, Offer, Order, Report};
 
 impl Fleet {
     pub(super) fn report(&mut self, report: Report, effects: &mut Vec<Effect>) {
@@ -65,24 +68,18 @@ impl Fleet {
         preferred.or_else(nearest).map(|ask| ask.intent)
     }
 
-    /// Fills an offer with asks, first with those that name its host. A slot takes one core.
     fn offered(&mut self, offer: Offer) -> Order {
-        let Offer { id, host, mut cores, mut memory_bytes } = offer;
-        if !self.answered_offers.insert(&id) || self.excluded_hosts.contains(&host) {
-            return Order::Decline { offer: id };
+        if !self.answered_offers.insert(&offer.id) || self.excluded_hosts.contains(&offer.host) {
+            return Order::Decline { offer: offer.id };
         }
-        let asks = self.asks.values().map(|ask| (placement(ask, &host), ask.intent, ask.shape));
-        let mut asks: Vec<_> = asks.filter(|(placement, ..)| *placement != Placement::Elsewhere).collect();
-        asks.sort();
+        let asks = fill(&offer, self.asks.values());
+        let asks: Vec<_> = asks.into_iter().map(|ask| (ask.intent, ask.shape)).collect();
+        let Offer { id, host, details, .. } = offer;
+        let details = details.unwrap_or_else(|| id.clone().into());
         let mut containers = Vec::new();
-        for (_, intent, shape) in asks {
-            let left =
-                cores.checked_sub(shape.slots.max(1)).zip(memory_bytes.checked_sub(shape.memory_bytes));
-            let Some(left) = left else { continue };
-            (cores, memory_bytes) = left;
+        for (intent, shape) in asks {
             let container = ContainerId(format!("{id}-{}", intent.0));
-            // A new leader's `Launch` needs the offer's id.
-            let grant = Grant { container, host: host.clone(), shape, details: id.clone().into() };
+            let grant = Grant { container, host: host.clone(), shape, details: details.clone() };
             self.bind(intent, grant.clone());
             containers.push((intent, grant));
         }
@@ -108,23 +105,5 @@ impl Fleet {
         self.surplus.remove(container);
         let in_use = self.containers.remove(container).filter(|held| held.phase != Phase::Releasing);
         effects.extend(in_use.map(|held| Effect::Retired { grant: held.grant, cause, reason }));
-    }
-}
-
-/// Where an ask wants its container, relative to one host. The best match comes first.
-#[derive(PartialEq, Eq, PartialOrd, Ord)]
-enum Placement {
-    Here,
-    Anywhere,
-    Elsewhere,
-}
-
-fn placement(ask: &Ask, host: &str) -> Placement {
-    match ask.hosts.as_slice() {
-        [] => Placement::Anywhere,
-        hosts if hosts.iter().any(|wanted| short_host(wanted).eq_ignore_ascii_case(short_host(host))) => {
-            Placement::Here
-        }
-        _ => Placement::Elsewhere,
     }
 }

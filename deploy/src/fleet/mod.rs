@@ -6,6 +6,7 @@
 
 mod change;
 mod recent;
+mod placement;
 mod events;
 
 use std::{
@@ -15,8 +16,11 @@ use std::{
 
 use serde::{Deserialize, Serialize};
 
-pub use self::change::{Change, Decision, Effect, Tenure};
 use self::recent::Recent;
+pub use self::{
+    change::{Change, Decision, Effect, Tenure},
+    placement::fill,
+};
 use crate::system::{Ask, Cause, ContainerId, Deposed, Grant, IntentId, Notes, Order};
 
 /// The containers that a cluster wants, has and is giving back.

@@ -27,7 +27,8 @@ fn run(fleet: &mut Fleet, change: Change) -> String {
 }
 
 fn offered(id: &str, host: &str, cores: u32) -> Change {
-    report(Event::Offered(Offer { id: id.to_owned(), host: host.to_owned(), cores, memory_bytes: 600 }))
+    let (id, host) = (id.to_owned(), host.to_owned());
+    report(Event::Offered(Offer { id, host, cores, memory_bytes: 600, ..Offer::default() }))
 }
 
 #[test]
@@ -49,6 +50,17 @@ fn an_offer_is_filled_once_and_within_its_resources() {
     assert_eq!(run(fleet, offered("o", "n1", 5)), "decline o");
     run(fleet, Change::Decide(Decision { exclude: Some(["n2".to_owned()].into()), ..Decision::default() }));
     assert_eq!(run(fleet, offered("p", "n2", 5)), "decline p");
+}
+
+#[test]
+fn an_offer_limits_its_containers_and_gives_them_its_details() {
+    let fleet = &mut Fleet::default();
+    run(fleet, ask(&[(SMALL, ""); 3]));
+    let (containers_max, details) = (Some(2), Some("agent".into()));
+    let offer =
+        Offer { id: "o".into(), host: "n1".into(), cores: 9, memory_bytes: 900, containers_max, details };
+    assert_eq!(run(fleet, report(Event::Offered(offer))), "accept o-1 o-2; ask [3]");
+    assert_eq!(fleet.containers()[&id("o-2")].grant.details, "agent");
 }
 
 #[test]

@@ -253,7 +253,13 @@ fn fleet_commands() -> Vec<Command> {
     let grant = Grant { container: id("a"), host: host(), shape, details: Bytes::from_static(b"\x00token") };
     let events = vec![
         Event::Granted { grant, intent: Some(IntentId(1)) },
-        Event::Offered(Offer { id: "o".to_owned(), host: host(), cores: 3, memory_bytes: 300 }),
+        Event::Offered(Offer {
+            id: "o".to_owned(),
+            host: host(),
+            cores: 3,
+            memory_bytes: 300,
+            ..Offer::default()
+        }),
         Event::Started(id("o-2")),
         Event::Reclaimed { container: id("o-3"), reason: reason() },
         Event::Lost { container: id("o-4"), cause: Cause::Failed, reason: reason() },

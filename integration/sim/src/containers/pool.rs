@@ -182,7 +182,7 @@ impl State {
             self.offers.insert(id.clone(), host.clone());
         }
         let Shape { slots: cores, memory_bytes, .. } = self.shape;
-        self.events.push(Event::Offered(Offer { id, host, cores, memory_bytes }));
+        self.events.push(Event::Offered(Offer { id, host, cores, memory_bytes, ..Offer::default() }));
     }
 
     fn allocate(&mut self, container: ContainerId, host: String) {
