@@ -155,6 +155,7 @@ services: ## Installs the packages and jars that the test services need.
 	integration/services/require.sh c++ java mvn curl jq openssl ss ip pg_ctlcluster strip krb5kdc kadmin.local kinit faketime strace
 	integration/services/hadoop/fetch.sh
 	integration/services/kafka/fetch.sh
+	integration/services/kubernetes/fetch.sh
 
 # Numbers come from optimised builds only.
 bench drill test-tpch-long: PROFILE = profiling
