@@ -1,0 +1,65 @@
+//! TLS to a master, which is verified against the operator's CA or else those of the system.
+
+use std::{env, fs, io, path::PathBuf, sync::Arc};
+
+use rustls::pki_types::{CertificateDer, ServerName, pem::PemObject as _};
+use tokio::net::TcpStream;
+use tokio_rustls::{TlsConnector, client::TlsStream};
+
+use super::{
+    address::Address,
+    error::{Error, Miss},
+};
+
+/// Where Debian, Red Hat, SUSE and Alpine keep their trusted certificates.
+const CA_BUNDLES: [&str; 4] = [
+    "/etc/ssl/certs/ca-certificates.crt",
+    "/etc/pki/tls/certs/ca-bundle.crt",
+    "/etc/ssl/ca-bundle.pem",
+    "/etc/ssl/cert.pem",
+];
+
+pub(super) fn connector(ca_pem: Option<&str>) -> Result<TlsConnector, Error> {
+    let pem = ca_pem.map_or_else(system_bundle, Vec::from);
+    let mut roots = rustls::RootCertStore::empty();
+    roots.add_parsable_certificates(CertificateDer::pem_slice_iter(&pem).flatten());
+    if roots.is_empty() {
+        let holder = if ca_pem.is_some() { "`mesos.ssl.ca-file`" } else { "this machine" };
+        return Err(Error::Settings(format!(
+            "{holder} has no CA certificate; set `mesos.ssl.ca-file` to a PEM file with the masters' CA"
+        )));
+    }
+    let config = rustls::ClientConfig::builder_with_provider(rustls::crypto::ring::default_provider().into())
+        .with_safe_default_protocol_versions()
+        .expect("ring supports the default versions")
+        .with_root_certificates(roots)
+        .with_no_client_auth();
+    Ok(Arc::new(config).into())
+}
+
+pub(super) async fn secure(
+    connector: &TlsConnector,
+    master: &Address,
+    stream: TcpStream,
+) -> Result<TlsStream<TcpStream>, Miss> {
+    let name = ServerName::try_from(master.host.clone()).map_err(Miss::io)?;
+    connector.connect(name, stream).await.map_err(|error| explain(master, &error))
+}
+
+fn system_bundle() -> Vec<u8> {
+    let named = env::var_os("SSL_CERT_FILE").map(PathBuf::from);
+    let mut paths = named.into_iter().chain(CA_BUNDLES.map(PathBuf::from));
+    paths.find_map(|path| fs::read(path).ok()).unwrap_or_default()
+}
+
+fn explain(master: &Address, error: &io::Error) -> Miss {
+    let advice = match error.get_ref().and_then(|cause| cause.downcast_ref()) {
+        Some(rustls::Error::InvalidCertificate(_)) => {
+            "check the host name, and set `mesos.ssl.ca-file` to a PEM file with the masters' CA"
+        }
+        Some(_) => "if it serves plain HTTP, use no `https://` in `mesos.master` and no `mesos.ssl` option",
+        // A master without TLS just hangs up, but so does one that is ending.
+        None => return Miss::Unavailable(format!("it may not speak TLS ({error})")),
+    };
+    Miss::Unusable(format!("cannot use TLS with the Mesos master `{master}`: {error}; {advice}"))
+}
