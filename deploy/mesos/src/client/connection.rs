@@ -89,7 +89,15 @@ impl Connection {
         let request = request.body(Full::new(body)).map_err(Miss::io)?;
         match timeout(self.transport.answer_timeout, self.sender.send_request(request)).await {
             Ok(Ok(response)) => Ok(response),
-            Ok(Err(error)) if error.is_parse() => Err(self.not_mesos("it does not speak plain HTTP")),
+            Ok(Err(error)) if error.is_parse() => Err(Miss::Unusable(format!(
+                "`{}` does not answer in HTTP; check `mesos.master`, and set `mesos.ssl.enabled` if the masters \
+                 use TLS",
+                self.master
+            ))),
+            // This is also how a master with TLS turns plain HTTP away.
+            Ok(Err(error)) if self.transport.tls.is_none() && stream_id.is_none() && !error.is_user() => {
+                Err(Miss::Unavailable("it hangs up (if it uses TLS, set `mesos.ssl.enabled`)".into()))
+            }
             Ok(Err(error)) => Err(Miss::io(error)),
             Err(_) => Err(Miss::silent()),
         }

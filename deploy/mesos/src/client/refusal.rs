@@ -60,11 +60,11 @@ impl Asked {
                 return Error::Disconnected { master: self.master.clone(), reason: excerpt(message) };
             }
             () if has("Not authorized") => ACLS,
-            () if has("principal") => PRINCIPAL,
             () if has("--root_submissions") => "set `mesos.resourcemanager.framework.user` to another user",
             () if has("--roles") || has("invalid role") => {
                 "set `mesos.resourcemanager.framework.role` to a role that the master knows"
             }
+            () if has("principal") => PRINCIPAL,
             () if has("failover_timeout") => "set `mesos.failover-timeout` to fewer seconds",
             () => PROXY_OR_BUG,
         };

@@ -46,7 +46,7 @@ pub struct Events {
 pub struct Calls {
     framework_id: FrameworkId,
     master: Address,
-    transport: Transport,
+    pub(super) transport: Transport,
     stream_id: HeaderValue,
     idle: Option<Connection>,
 }

@@ -196,3 +196,9 @@ messages! {
         2 agent_id: Option<AgentId>,
     }
 }
+
+#[cfg(test)]
+#[test]
+fn calls_have_mesos_numbers() {
+    super::tests::assert_matches_mesos::<Envelope>("scheduler.Call");
+}

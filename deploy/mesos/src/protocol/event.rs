@@ -137,3 +137,9 @@ messages! {
         1 message: String,
     }
 }
+
+#[cfg(test)]
+#[test]
+fn events_have_mesos_numbers() {
+    super::tests::assert_matches_mesos::<Envelope>("scheduler.Event");
+}

@@ -139,9 +139,34 @@ scalar!(i64, int64, "a whole number", Json::from, number);
 scalar!(u32, uint32, "a whole number", Json::from, number);
 scalar!(u64, uint64, "a whole number", Json::from, number);
 scalar!(f64, double, "a number", double_to_json, number);
-scalar!(String, string, "a string", Json::from, text);
 scalar!(Hidden | 0, string, "a string", Json::from, |json| text(json).map(Hidden));
 scalar!(Blob | 0, bytes, "base64", |bytes| Json::from(BASE64_STANDARD.encode(bytes)), blob);
+
+impl Value for String {
+    fn write(&self, number: u32, out: &mut impl bytes::BufMut) {
+        encoding::string::encode(number, self, out);
+    }
+
+    fn length(&self, number: u32) -> usize {
+        encoding::string::encoded_len(number, self)
+    }
+
+    /// Proto2 does not check UTF-8. An update with other bytes would else end every subscription anew.
+    fn read(&mut self, input: Input<impl bytes::Buf>) -> Result<(), prost::DecodeError> {
+        let mut blob = Blob::default();
+        blob.read(input)?;
+        *self = String::from_utf8_lossy(&blob.0).into();
+        Ok(())
+    }
+
+    fn to_json(&self) -> Json {
+        self.as_str().into()
+    }
+
+    fn from_json(json: &Json) -> Result<Self, String> {
+        text(json).ok_or_else(|| "expected a string".into())
+    }
+}
 
 fn text(json: &Json) -> Option<String> {
     json.as_str().map(str::to_owned)
