@@ -1,1 +1,5 @@
-fn main() {}
+//! Runs the test master until it is killed.
+
+fn main() -> std::process::ExitCode {
+    thalweg_test_mesos::main()
+}

@@ -1,0 +1,62 @@
+//! What an agent and its command executor do for one task: fetch its files, run it, check it and kill it.
+
+mod reaper;
+mod fetcher;
+mod health;
+mod command;
+
+use std::{
+    path::PathBuf,
+    sync::{Arc, atomic::AtomicBool},
+    time::Duration,
+};
+
+pub use command::run;
+pub use fetcher::Fetcher;
+pub use reaper::{Reaper, signal_group};
+use serde_json::Value;
+
+/// What the tasks of one agent share.
+pub struct Host {
+    pub address: String,
+    pub fetcher: Fetcher,
+    pub reaper: Arc<Reaper>,
+    pub client: reqwest::Client,
+    /// A frozen machine checks nobody's health.
+    pub is_paused: AtomicBool,
+}
+
+pub struct Launch {
+    pub host: Arc<Host>,
+    pub framework: String,
+    /// The `TaskInfo`.
+    pub info: Value,
+    pub sandbox: PathBuf,
+    /// Each persistent volume's path in the sandbox, and its folder.
+    pub volumes: Vec<(PathBuf, PathBuf)>,
+}
+
+pub enum Order {
+    /// SIGTERM, then SIGKILL after the grace period, which is the task's own unless one is given.
+    Kill(Option<Duration>),
+    /// SIGKILL from outside the executor.
+    Crash { out_of_memory: bool },
+}
+
+pub enum Progress {
+    Spawned {
+        pid: u32,
+    },
+    /// The fields of a `TaskStatus` that the executor knows.
+    Status(Value),
+}
+
+/// Returns a client that ignores the environment's proxies.
+pub fn http_client() -> reqwest::Result<reqwest::Client> {
+    reqwest::Client::builder().no_proxy().build()
+}
+
+/// Reads a `DurationInfo`.
+pub fn duration(info: &Value) -> Option<Duration> {
+    info["nanoseconds"].as_u64().map(Duration::from_nanos)
+}
