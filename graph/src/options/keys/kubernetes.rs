@@ -7,8 +7,8 @@ use crate::options::MemorySize;
 keys! {
     /// Name of the cluster on Kubernetes. Commands select a cluster by it.
     KUBERNETES_CLUSTER_ID: String = "kubernetes.cluster-id", "";
-    /// The kubeconfig file. Defaults to `$KUBECONFIG`, then `~/.kube/config`, then the account of the pod that
-    /// the command runs in.
+    /// The kubeconfig file. Defaults to `$KUBECONFIG`, then `~/.kube/config`, then the account of the pod
+    /// that the command runs in.
     KUBERNETES_CONFIG_FILE: String = "kubernetes.config.file", "";
     /// The kubeconfig's context. Defaults to its current one.
     KUBERNETES_CONTEXT: String = "kubernetes.context", "";
@@ -22,8 +22,8 @@ keys! {
     KUBERNETES_PULL_POLICY: String = "kubernetes.container.image.pull-policy", "";
     /// Secrets that give access to the image's registry, separated by semicolons or commas.
     KUBERNETES_PULL_SECRETS: String = "kubernetes.container.image.pull-secrets", "";
-    /// An existing service account for all pods. By default JobManagers get a new one with the least role, and
-    /// workers get no token.
+    /// An existing service account for all pods. By default JobManagers get a new one with the least role,
+    /// and workers get no token.
     KUBERNETES_SERVICE_ACCOUNT: String = "kubernetes.service-account", "";
     /// The JobManagers' service account, if it differs from `kubernetes.service-account`.
     KUBERNETES_JOB_MANAGER_SERVICE_ACCOUNT: String = "kubernetes.jobmanager.service-account", "";
@@ -37,7 +37,7 @@ keys! {
     /// Storage class of the JobManagers' volume claims. Defaults to the default class of Kubernetes.
     KUBERNETES_STORAGE_CLASS: String = "kubernetes.jobmanager.volume.storage-class", "";
     /// Whether each JobManager's pod also runs a worker, so that a small job waits for no second pod. The pod
-    /// grows by a worker's memory and CPU. An attached application with one JobManager defaults to `true`.
+    /// grows by a worker's memory. An attached application with one JobManager defaults to `true`.
     KUBERNETES_INNER_WORKER: bool = "kubernetes.jobmanager.with-worker", "false";
     /// CPUs that a JobManager's pod requests.
     KUBERNETES_JOB_MANAGER_CPU: f64 = "kubernetes.jobmanager.cpu.amount", "1.0";
@@ -55,7 +55,8 @@ keys! {
     KUBERNETES_JOB_MANAGER_NODE_SELECTOR: String = "kubernetes.jobmanager.node-selector", "";
     /// Labels that a worker's node must have, as `disk:ssd,zone:a`.
     KUBERNETES_WORKER_NODE_SELECTOR: String = "kubernetes.taskmanager.node-selector", "";
-    /// Tolerations of JobManagers, separated by semicolons, each as `key:spot,operator:Exists,effect:NoSchedule`.
+    /// Tolerations of JobManagers, separated by semicolons, each as
+    /// `key:spot,operator:Exists,effect:NoSchedule`.
     KUBERNETES_JOB_MANAGER_TOLERATIONS: String = "kubernetes.jobmanager.tolerations", "";
     /// Tolerations of workers, separated by semicolons, each as `key:spot,operator:Exists,effect:NoSchedule`.
     KUBERNETES_WORKER_TOLERATIONS: String = "kubernetes.taskmanager.tolerations", "";

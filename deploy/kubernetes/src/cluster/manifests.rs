@@ -1,0 +1,127 @@
+//! The objects of a cluster, as they are sent to the API server.
+
+use k8s_openapi::api::rbac::v1::PolicyRule;
+use serde_json::{Value, json};
+use thalweg_deploy::system::Role;
+
+use super::design::Design;
+use crate::{names, owner::Owner, pod::STATE_VOLUME};
+
+/// Returns the StatefulSet without replicas. It comes first because it owns the rest, but its pods must come
+/// last: the kubelet waits for seconds after it has missed a Secret.
+pub fn stateful_set(design: &Design) -> Value {
+    let id = &design.id;
+    let mut spec = json!({
+        "replicas": 0,
+        "ordinals": { "start": 1 },
+        "podManagementPolicy": "Parallel",
+        "serviceName": id.as_str(),
+        "selector": { "matchLabels": id.pod_labels(Role::JobManager) },
+        "template": design.member.pod,
+        "persistentVolumeClaimRetentionPolicy": { "whenDeleted": "Delete", "whenScaled": "Retain" },
+    });
+    if design.volume_bytes > 0 {
+        spec["volumeClaimTemplates"] =
+            json!([{ "metadata": id.metadata(STATE_VOLUME), "spec": claim_spec(design) }]);
+    }
+    json!({ "metadata": id.metadata(id.as_str()), "spec": spec })
+}
+
+/// Returns a member's volume claim. The StatefulSet would create it too, but without an owner at first, and
+/// would take up that of an earlier cluster with its jobs.
+pub fn claim(design: &Design, owner: &Owner, member: i32) -> Value {
+    let mut metadata = owner.dependent(&format!("{STATE_VOLUME}-{}-{member}", owner.id));
+    metadata["labels"][names::COMPONENT_LABEL] = names::component(Role::JobManager).into();
+    metadata["ownerReferences"][0]["controller"] = true.into();
+    json!({ "metadata": metadata, "spec": claim_spec(design) })
+}
+
+fn claim_spec(design: &Design) -> Value {
+    let size = format!("{}Mi", design.volume_bytes.div_ceil(1 << 20));
+    let mut spec =
+        json!({ "accessModes": ["ReadWriteOnce"], "resources": { "requests": { "storage": size } } });
+    if !design.storage_class.is_empty() {
+        spec["storageClassName"] = design.storage_class.as_str().into();
+    }
+    spec
+}
+
+pub fn secret(design: &Design, owner: &Owner) -> Value {
+    json!({ "metadata": metadata(owner), "stringData": design.secrets })
+}
+
+pub fn config_map(design: &Design, owner: &Owner) -> Value {
+    json!({ "metadata": metadata(owner), "data": design.config_files })
+}
+
+pub fn hadoop_config_map(design: &Design, owner: &Owner) -> Value {
+    json!({ "metadata": owner.dependent(&owner.id.hadoop_config_map()), "data": design.hadoop_files })
+}
+
+/// Returns the Service that gives the members their names, also before they are ready.
+pub fn headless_service(owner: &Owner) -> Value {
+    let mut spec = service_spec(owner);
+    (spec["clusterIP"], spec["publishNotReadyAddresses"]) = ("None".into(), true.into());
+    json!({ "metadata": metadata(owner), "spec": spec })
+}
+
+pub fn rest_service(design: &Design, owner: &Owner) -> Value {
+    let (mut metadata, mut spec) = (owner.dependent(&owner.id.rest_service()), service_spec(owner));
+    metadata["annotations"] = json!(design.service_annotations);
+    match design.service_type {
+        "Headless_ClusterIP" => spec["clusterIP"] = "None".into(),
+        kind => spec["type"] = kind.into(),
+    }
+    json!({ "metadata": metadata, "spec": spec })
+}
+
+fn service_spec(owner: &Owner) -> Value {
+    let ports = json!([{ "name": "rest", "port": names::CONTROL_PORT }]);
+    json!({ "selector": owner.id.pod_labels(Role::JobManager), "ports": ports })
+}
+
+/// Returns the budget that makes a node drain take one member at a time.
+pub fn disruption_budget(owner: &Owner) -> Value {
+    let spec = json!({
+        "selector": { "matchLabels": owner.id.pod_labels(Role::JobManager) },
+        "maxUnavailable": 1,
+        "unhealthyPodEvictionPolicy": "AlwaysAllow",
+    });
+    json!({ "metadata": metadata(owner), "spec": spec })
+}
+
+pub fn service_account(owner: &Owner) -> Value {
+    json!({ "metadata": metadata(owner) })
+}
+
+/// Returns the role with what the driver needs, and `further` rules.
+pub fn role(owner: &Owner, further: &[PolicyRule]) -> Value {
+    let id = &owner.id;
+    let mut rules = vec![
+        json!({ "apiGroups": [""], "resources": ["pods"], "verbs": ["create", "list", "watch", "delete"] }),
+        json!({ "apiGroups": [""], "resources": ["events"], "verbs": ["create"] }),
+        json!({ "apiGroups": [""], "resources": ["services"], "resourceNames": [id.rest_service()], "verbs": ["patch"] }),
+        json!({
+            "apiGroups": ["apps"],
+            "resources": ["statefulsets"],
+            "resourceNames": [id.as_str()],
+            "verbs": ["get", "patch", "delete"],
+        }),
+        json!({ "apiGroups": ["discovery.k8s.io"], "resources": ["endpointslices"], "verbs": ["list", "watch"] }),
+    ];
+    rules.extend(further.iter().map(|rule| json!(rule)));
+    json!({ "metadata": metadata(owner), "rules": rules })
+}
+
+pub fn role_binding(owner: &Owner) -> Value {
+    let name = owner.id.as_str();
+    json!({
+        "metadata": metadata(owner),
+        "roleRef": { "apiGroup": "rbac.authorization.k8s.io", "kind": "Role", "name": name },
+        "subjects": [{ "kind": "ServiceAccount", "name": name }],
+    })
+}
+
+fn metadata(owner: &Owner) -> Value {
+    owner.dependent(owner.id.as_str())
+}
