@@ -81,6 +81,13 @@ impl LeaderLease {
         let since = self.renewed.lock().unwrap_or(self.started);
         since + self.duration + LEASE_MARGIN + TURN_LENGTH * rank
     }
+
+    /// Like [`turn`](Self::turn), in a quorum that has never had a leader to wait for. Its first campaign
+    /// starts with the member, and fails if the others are not up yet.
+    fn founding_turn(&self, rank: u32) -> Instant {
+        let has_voted = self.renewed.lock().is_some();
+        if has_voted { self.turn(rank) } else { self.started + TURN_LENGTH * (rank + 1) }
+    }
 }
 
 /// Returns how many voters take their turn before `member`, or `None` if it is not a voter. Turns go by id,
@@ -121,6 +128,8 @@ impl Candidate {
             let rank = rank(self.member, last_leader, &voters).filter(|_| seen.state != ServerState::Leader);
             let turn = rank.map(|rank| match voters.len() {
                 1 => not_before,
+                // The log holds only the initial members.
+                _ if seen.last_log_index == Some(0) => self.leader_lease.founding_turn(rank).max(not_before),
                 _ => self.leader_lease.turn(rank).max(not_before),
             });
             let now = Instant::now();
@@ -224,5 +233,13 @@ mod tests {
         let renewed = leader_lease.started + Duration::from_millis(200);
         leader_lease.renew(renewed);
         assert_eq!(leader_lease.turn(2), renewed + lease + LEASE_MARGIN + TURN_LENGTH * 2);
+    }
+
+    #[test]
+    fn a_new_quorum_waits_for_no_lease_until_somebody_campaigns() {
+        let leader_lease = LeaderLease::new(Duration::from_secs(3));
+        assert_eq!(leader_lease.founding_turn(0), leader_lease.started + TURN_LENGTH);
+        leader_lease.renew(leader_lease.started);
+        assert_eq!(leader_lease.founding_turn(0), leader_lease.turn(0));
     }
 }
