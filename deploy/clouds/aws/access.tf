@@ -1,0 +1,71 @@
+# Who may reach the instances, and what they may read: the package and the secret.
+
+data "aws_partition" "current" {}
+
+data "aws_subnet" "first" {
+  id = var.subnet_ids[0]
+}
+
+locals {
+  security_groups = concat([aws_security_group.cluster.id], var.security_group_ids)
+}
+
+resource "aws_security_group" "cluster" {
+  name_prefix = "${var.name}-"
+  description = "Thalweg JobManagers and workers"
+  vpc_id      = data.aws_subnet.first.vpc_id
+}
+
+resource "aws_vpc_security_group_ingress_rule" "cluster" {
+  for_each                     = module.node.ports
+  security_group_id            = aws_security_group.cluster.id
+  referenced_security_group_id = aws_security_group.cluster.id
+  ip_protocol                  = "tcp"
+  from_port                    = each.value
+  to_port                      = each.value
+}
+
+resource "aws_vpc_security_group_ingress_rule" "clients" {
+  for_each          = toset(var.client_cidrs)
+  security_group_id = aws_security_group.cluster.id
+  cidr_ipv4         = each.value
+  ip_protocol       = "tcp"
+  from_port         = module.node.ports.control
+  to_port           = module.node.ports.control
+}
+
+resource "aws_vpc_security_group_egress_rule" "all" {
+  security_group_id = aws_security_group.cluster.id
+  cidr_ipv4         = "0.0.0.0/0"
+  ip_protocol       = "-1"
+}
+
+resource "aws_iam_role" "node" {
+  name_prefix = "${var.name}-"
+
+  assume_role_policy = jsonencode({
+    Version   = "2012-10-17"
+    Statement = [{ Effect = "Allow", Action = "sts:AssumeRole", Principal = { Service = "ec2.amazonaws.com" } }]
+  })
+}
+
+resource "aws_iam_role_policy" "node" {
+  role = aws_iam_role.node.id
+
+  policy = jsonencode({
+    Version = "2012-10-17"
+    Statement = [
+      {
+        Effect   = "Allow"
+        Action   = "s3:GetObject"
+        Resource = "arn:${data.aws_partition.current.partition}:s3:::${trimprefix(var.package_url, "s3://")}"
+      },
+      { Effect = "Allow", Action = "secretsmanager:GetSecretValue", Resource = var.secret_arn },
+    ]
+  })
+}
+
+resource "aws_iam_instance_profile" "node" {
+  name_prefix = "${var.name}-"
+  role        = aws_iam_role.node.name
+}
