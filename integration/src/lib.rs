@@ -18,6 +18,7 @@ pub mod certificates;
 pub mod node;
 pub mod processes;
 pub mod yarn;
+pub mod mesos;
 pub mod kubernetes;
 pub mod batch_drill;
 pub mod stream_drill;

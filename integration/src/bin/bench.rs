@@ -301,8 +301,13 @@ fn option(text: &str) -> Result<(String, String), String> {
 }
 
 fn main() -> Result<ExitCode> {
+    let is_named = |name| std::env::args().next().is_some_and(|path| path.rsplit('/').next() == Some(name));
+    // Cargo rebuilds this binary with the tests, and not the test master's own.
+    if is_named("mesos-master") {
+        return Ok(thalweg_test_mesos::main());
+    }
     // YARN containers and the manual's examples run a copy of this binary under that name, and pass no `node`.
-    if std::env::args().next().is_some_and(|program| program.rsplit('/').next() == Some("thalweg")) {
+    if is_named("thalweg") {
         thalweg::memory::keep_freed_buffers();
         // SAFETY: no other thread has been started.
         return Ok(unsafe { thalweg::command::main() });
