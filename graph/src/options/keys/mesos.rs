@@ -7,10 +7,10 @@ keys! {
     MESOS_MASTER: String = "mesos.master", "";
     /// Whether the Mesos masters are reached over TLS.
     MESOS_SSL_ENABLED: bool = "mesos.ssl.enabled", "false";
-    /// PEM file with the authorities that sign the Mesos masters' certificates.
-    MESOS_SSL_CA: String = "mesos.ssl.ca", "";
-    /// Whether calls and events are protobuf instead of JSON.
-    MESOS_PROTOBUF: bool = "mesos.client.protobuf", "false";
+    /// PEM file with the authorities that sign the Mesos masters' certificates. Defaults to the system's.
+    MESOS_SSL_CA: String = "mesos.ssl.ca-file", "";
+    /// The encoding of calls and events: `protobuf` or `json`.
+    MESOS_CONTENT_TYPE: String = "mesos.content-type", "protobuf";
     /// How long a command retries when no Mesos master leads.
     MESOS_CLIENT_TIMEOUT: Duration = "mesos.client.retry-timeout", "30 s";
     /// How long a command waits for Mesos to start or to remove a cluster.

@@ -1,0 +1,244 @@
+//! The leader's decisions as a Mesos scheduler, without clock or I/O.
+//!
+//! The fleet's orders and the master's events come in. Calls for the master and events for the fleet go out.
+//! `now` is Unix time that never decreases.
+
+mod tasks;
+mod offers;
+#[cfg(test)]
+mod tests;
+
+use std::{
+    collections::{BTreeMap, BTreeSet},
+    mem,
+    sync::Arc,
+    time::Duration,
+};
+
+use thalweg_deploy::system::{self, Ask, Grant, IntentId, Order};
+
+use self::{
+    offers::{PATIENCE_MIN, Pending},
+    tasks::{Retry, Task},
+};
+use crate::{
+    charter::Charter,
+    launcher::{Launcher, Workers},
+    protocol::{Call, Event, OfferId, TaskId, TaskStatus},
+    roster::{Duty, Roster, explain},
+    settings::Settings,
+};
+
+/// Reconciling all tasks finds those that the fleet does not know. It is repeated soon, because agents return
+/// one by one to a new master, and then ever less often.
+const CENSUS_PAUSE_MIN: Duration = Duration::from_secs(2);
+const CENSUS_PAUSE_MAX: Duration = Duration::from_secs(600);
+/// Each `REVIVE` makes the master run an allocation.
+const REVIVE_PAUSE: Duration = Duration::from_millis(250);
+const TICK: Duration = Duration::from_secs(1);
+
+/// The state of one period of leadership.
+pub struct Scheduler {
+    settings: Arc<Settings>,
+    pub workers: Workers,
+    /// `None` if the JobManagers stand outside Mesos.
+    charter: Option<Arc<Charter>>,
+    roster: Roster,
+    /// Set once the hosted cluster is to end.
+    remover: Option<Launcher>,
+
+    asks: BTreeMap<IntentId, Ask>,
+    excluded_hosts: BTreeSet<String>,
+    /// Offers that the fleet is deciding on.
+    pending: BTreeMap<OfferId, Pending>,
+    /// How long an offer may wait for the fleet.
+    patience: Duration,
+    /// Why the last offer fitted no ask.
+    misfit: Option<String>,
+    flow: Flow,
+    revive_after: Duration,
+
+    tasks: BTreeMap<TaskId, Task>,
+    census: Retry,
+
+    calls: Vec<Call>,
+    news: News,
+}
+
+/// Events for the fleet, and the acknowledgements that must wait until these and all earlier ones are
+/// committed.
+#[derive(Debug, Default, PartialEq)]
+pub struct News {
+    pub events: Vec<system::Event>,
+    pub acknowledgements: Vec<Call>,
+}
+
+/// What the master holds back.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+enum Flow {
+    Suppressed,
+    Open,
+    /// Some resources were refused for a time.
+    Filtered,
+    /// What was refused may be of use now.
+    Stale,
+}
+
+impl Scheduler {
+    /// Takes over the containers that the fleet holds.
+    pub fn new(workers: Workers, charter: Option<Arc<Charter>>, containers: &[Grant]) -> Self {
+        Self {
+            settings: workers.launcher.settings.clone(),
+            workers,
+            charter,
+            roster: Roster::default(),
+            remover: None,
+            asks: BTreeMap::new(),
+            excluded_hosts: BTreeSet::new(),
+            pending: BTreeMap::new(),
+            patience: PATIENCE_MIN,
+            misfit: None,
+            flow: Flow::Suppressed,
+            revive_after: Duration::ZERO,
+            tasks: containers.iter().map(|grant| (tasks::id(&grant.container), Task::of(grant))).collect(),
+            census: Retry::at(Duration::ZERO),
+            calls: Vec::new(),
+            news: News::default(),
+        }
+    }
+
+    /// Begins a subscription, which must be suppressed. Offers and updates of the last one are lost.
+    pub fn subscribed(&mut self, now: Duration) {
+        self.calls.clear();
+        self.pending.clear();
+        self.roster.doubt();
+        self.flow = Flow::Suppressed;
+        self.tasks.values_mut().for_each(|task| task.doubt(now));
+        self.census = Retry::at(now);
+        self.tick(now);
+    }
+
+    pub fn order(&mut self, order: Order, now: Duration) {
+        match order {
+            Order::Ask { asks, excluded_hosts } => self.ask(asks, excluded_hosts),
+            Order::Accept { offer, containers } => self.accept(&offer.as_str().into(), containers, now),
+            Order::Decline { offer } => self.give_back(&offer.as_str().into(), now),
+            // The offer is gone with the leader that accepted it. Only Mesos knows whether it did so in time.
+            Order::Launch { grant, .. } => self.inquire(&grant, now),
+            Order::Release(container) => self.kill(tasks::id(&container), now),
+        }
+    }
+
+    pub fn event(&mut self, event: Event, now: Duration) {
+        match event {
+            Event::Offers(offers) => self.offers(offers, now),
+            Event::Rescind(offer) => self.rescinded(&offer),
+            Event::InverseOffers(offers) => {
+                offers.into_iter().for_each(|offer| self.inverse_offer(offer, now))
+            }
+            // It has been answered already.
+            Event::RescindInverseOffer(_) => {}
+            Event::Update(status) => {
+                self.news.acknowledgements.extend(Call::acknowledge(&status));
+                match Duty::of(&status.task_id) {
+                    Some(duty) => self.roster_update(duty, &status),
+                    None => self.worker_update(status, now),
+                }
+            }
+            Event::AgentLost(agent) => self.tasks_on(&agent).for_each(|(_, task)| task.doubt(now)),
+        }
+    }
+
+    /// Gives up the workers, and launches the task that removes this hosted cluster.
+    pub fn finish(&mut self, remover: Launcher, now: Duration) {
+        self.remover = Some(remover);
+        self.asks.clear();
+        self.reconsider();
+        for task in Vec::from_iter(self.tasks.keys().cloned()) {
+            self.kill(task, now);
+        }
+    }
+
+    /// Does what is due.
+    pub fn tick(&mut self, now: Duration) {
+        self.expire_offers(now);
+        self.repeat_calls(now);
+        if self.census.is_due(now, CENSUS_PAUSE_MIN, CENSUS_PAUSE_MAX) {
+            self.calls.push(Call::Reconcile(Vec::new()));
+        }
+    }
+
+    /// Returns by when to call `tick` and `take_calls` again.
+    pub fn next_tick(&self, now: Duration) -> Duration {
+        let revive = (self.wants_offers() && self.must_revive()).then_some(self.revive_after);
+        let deadlines = self.pending.values().map(|pending| pending.since + self.patience);
+        deadlines.chain(revive).fold(now + TICK, Duration::min)
+    }
+
+    /// Returns the calls to make now.
+    pub fn take_calls(&mut self, now: Duration) -> Vec<Call> {
+        if !self.wants_offers() && self.flow != Flow::Suppressed {
+            self.flow = Flow::Suppressed;
+            self.calls.push(Call::Suppress);
+        } else if self.wants_offers() && self.must_revive() && now >= self.revive_after {
+            (self.flow, self.revive_after) = (Flow::Open, now + REVIVE_PAUSE);
+            self.calls.push(Call::Revive);
+        }
+        mem::take(&mut self.calls)
+    }
+
+    /// Returns what to commit next.
+    pub fn take_news(&mut self) -> News {
+        mem::take(&mut self.news)
+    }
+
+    /// Says why asks are open.
+    pub fn wait_reason(&self) -> Option<String> {
+        let silence = || format!("Mesos has offered no more resources to the role `{}`", self.settings.role);
+        (!self.asks.is_empty() && self.pending.is_empty())
+            .then(|| self.misfit.clone().unwrap_or_else(silence))
+    }
+
+    fn ask(&mut self, asks: Vec<Ask>, excluded_hosts: BTreeSet<String>) {
+        if self.remover.is_some() {
+            return;
+        }
+        if excluded_hosts != self.excluded_hosts
+            || asks.iter().any(|ask| self.asks.get(&ask.intent) != Some(ask))
+        {
+            self.reconsider();
+        }
+        self.asks = asks.into_iter().map(|ask| (ask.intent, ask)).collect();
+        self.excluded_hosts = excluded_hosts;
+        if self.asks.is_empty() {
+            self.misfit = None;
+        }
+    }
+
+    fn roster_update(&mut self, duty: Duty, status: &TaskStatus) {
+        if self.roster.update(duty, status) {
+            tracing::warn!(task = status.task_id.value, reason = explain(status), "lost a Mesos task");
+            self.reconsider();
+        }
+    }
+
+    /// Has the master offer again what was refused.
+    fn reconsider(&mut self) {
+        if self.flow == Flow::Filtered {
+            self.flow = Flow::Stale;
+        }
+    }
+
+    fn must_revive(&self) -> bool {
+        matches!(self.flow, Flow::Suppressed | Flow::Stale)
+    }
+
+    fn wants_offers(&self) -> bool {
+        match (&self.remover, &self.charter) {
+            (Some(_), _) => !self.roster.runs(Duty::Remover),
+            (None, charter) => {
+                !self.asks.is_empty() || charter.as_ref().is_some_and(|it| self.roster.has_vacancy(it))
+            }
+        }
+    }
+}

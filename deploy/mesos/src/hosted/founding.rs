@@ -1,0 +1,174 @@
+//! The decisions of the command that starts a cluster, without clock or I/O.
+//!
+//! Each member must be told the addresses of all. So every seat is reserved first, and the members are
+//! launched once each seat has come back in an offer, which is how Mesos confirms a reservation.
+
+use std::{
+    collections::{BTreeMap, BTreeSet},
+    time::Duration,
+};
+
+use crate::{
+    charter::Charter,
+    error::Error,
+    launcher::Launcher,
+    protocol::{Call, Event, Offer, Operation, Resource, TaskId, TaskState, TaskStatus},
+    roster::{Duty, Roster, explain},
+    seat::{self, Seat, is_reserved_by},
+    stock::Stock,
+};
+
+/// How long to insist on spreading the seats over the agents.
+const SPREAD_WAIT: Duration = Duration::from_secs(15);
+/// After this time a reservation that has not come back counts as void. Mesos does not report that.
+const CONFIRMATION_WAIT: Duration = Duration::from_secs(15);
+const ATTEMPTS: usize = 3;
+
+/// A cluster whose members are being started.
+pub struct Founding {
+    pub charter: Charter,
+    launcher: Launcher,
+    size: usize,
+    /// Seats on one agent, while the spread is insisted on.
+    crowd_max: usize,
+    spread_until: Duration,
+    /// The seats that have not come back yet, with the time of their reservation.
+    unconfirmed: BTreeMap<String, Duration>,
+    roster: Roster,
+    failed: BTreeMap<Duty, BTreeSet<TaskId>>,
+    /// The last thing that went wrong.
+    trouble: Option<String>,
+}
+
+impl Founding {
+    /// A charter that has seats keeps them. `agents` is how many could hold a seat.
+    pub fn new(charter: Charter, launcher: Launcher, agents: usize, now: Duration) -> Self {
+        let size = match charter.seats.len() {
+            0 => launcher.settings.job_managers as usize,
+            size => size,
+        };
+        let (crowd_max, spread_until) = (size.div_ceil(agents.max(1)), now + SPREAD_WAIT);
+        let (unconfirmed, roster, failed, trouble) = Default::default();
+        Self { charter, launcher, size, crowd_max, spread_until, unconfirmed, roster, failed, trouble }
+    }
+
+    /// Returns whether the seats are final.
+    pub fn is_seated(&self) -> bool {
+        self.charter.seats.len() == self.size && self.unconfirmed.is_empty()
+    }
+
+    /// Says what the cluster waits for.
+    pub fn wait_reason(&self) -> String {
+        let role = &self.launcher.settings.role;
+        match &self.trouble {
+            Some(trouble) => trouble.clone(),
+            None if self.is_seated() => {
+                let addresses: Vec<_> = self.charter.seats.iter().map(Seat::address).collect();
+                format!("most of the JobManagers at {} do not answer", addresses.join(", "))
+            }
+            None => format!("Mesos has offered too little to the role `{role}`"),
+        }
+    }
+
+    /// Returns the calls that answer an event, or fails if a member does so again and again.
+    pub fn event(&mut self, event: Event, now: Duration) -> Result<Vec<Call>, Error> {
+        Ok(match event {
+            Event::Offers(offers) => self.offers(&offers, now),
+            Event::Update(status) => {
+                self.update(&status)?;
+                Vec::from_iter(Call::acknowledge(&status))
+            }
+            Event::InverseOffers(offers) => {
+                let offer_ids = offers.into_iter().map(|offer| offer.id).collect();
+                vec![Call::DeclineInverseOffers { offer_ids, refuse: self.launcher.settings.refuse }]
+            }
+            Event::Rescind(_) | Event::RescindInverseOffer(_) | Event::AgentLost(_) => Vec::new(),
+        })
+    }
+
+    fn offers(&mut self, offers: &[Offer], now: Duration) -> Vec<Call> {
+        for seat in &self.charter.seats {
+            if offers.iter().any(|offer| seat.share_in(offer).is_some())
+                && self.unconfirmed.remove(&seat.id).is_some()
+            {
+                self.trouble = None;
+            }
+        }
+        for (id, _) in self.unconfirmed.extract_if(.., |_, since| now >= *since + CONFIRMATION_WAIT) {
+            self.charter.seats.retain(|seat| seat.id != id);
+            let trouble = "Mesos has not made a reservation, so its ACLs may forbid this principal to reserve \
+                           resources or to create volumes";
+            self.trouble = Some(trouble.to_owned());
+        }
+        let answer = |offer: &Offer| {
+            let operations = self.operations(offer, now);
+            // The same resources may be needed a moment later, and this lasts only seconds.
+            let (offer_ids, refuse) = (vec![offer.id.clone()], Duration::from_millis(100));
+            match operations.is_empty() {
+                true => Call::Decline { offer_ids, refuse },
+                false => Call::Accept { offer_ids, operations, refuse },
+            }
+        };
+        offers.iter().map(answer).collect()
+    }
+
+    fn operations(&mut self, offer: &Offer, now: Duration) -> Vec<Operation> {
+        let Charter { framework, seats, .. } = &self.charter;
+        let is_stray =
+            |it: &&Resource| is_reserved_by(it, framework) && !seats.iter().any(|seat| seat.holds(it));
+        let mut operations = seat::release(offer.resources.iter().filter(is_stray));
+        if !self.is_seated() {
+            self.reserve(offer, &mut operations, now);
+            return operations;
+        }
+        let tasks = self.roster.members(&self.charter, &self.launcher, offer, now);
+        operations.extend((!tasks.is_empty()).then(|| Operation::launch(tasks)));
+        operations
+    }
+
+    fn reserve(&mut self, offer: &Offer, operations: &mut Vec<Operation>, now: Duration) {
+        let (settings, seats) = (&self.launcher.settings, &mut self.charter.seats);
+        let here = seats.iter().filter(|seat| seat.agent == offer.agent_id).count();
+        let crowd_max = if now < self.spread_until { self.crowd_max } else { self.size };
+        let mut stock = Stock::unreserved(offer);
+        // Even without the spread, one offer must leave seats for the others of its round.
+        for _ in here..crowd_max.min(here + self.crowd_max) {
+            let is_free = |member: &u32| seats.iter().all(|seat| seat.member != *member);
+            let Some(member) = (1..=self.size as u32).find(is_free) else { return };
+            let objection = settings.constraints.objection(offer, now);
+            match objection.map_or_else(|| stock.take(settings.job_manager), Err) {
+                Ok(share) => {
+                    let (seat, reserve) =
+                        Seat::reserve(member, offer, share, &self.charter.framework, settings);
+                    operations.extend(reserve);
+                    self.unconfirmed.insert(seat.id.clone(), now);
+                    seats.push(seat);
+                }
+                Err(objection) => {
+                    let host = &offer.hostname;
+                    self.trouble = Some(format!(
+                        "no offer has unreserved room for a JobManager: the last, from `{host}`, {objection}"
+                    ));
+                    return;
+                }
+            }
+        }
+    }
+
+    fn update(&mut self, status: &TaskStatus) -> Result<(), Error> {
+        let Some(duty @ Duty::Member(member)) = Duty::of(&status.task_id) else { return Ok(()) };
+        let failed = self.failed.entry(duty).or_default();
+        if status.state == TaskState::Failed {
+            failed.insert(status.task_id.clone());
+        }
+        if failed.len() < ATTEMPTS && status.state != TaskState::Error {
+            return Ok(());
+        }
+        let seat = self.charter.seats.iter().find(|seat| seat.member == member);
+        Err(Error::Member {
+            member,
+            host: seat.map(|seat| seat.host.clone()).unwrap_or_default(),
+            reason: explain(status),
+        })
+    }
+}

@@ -1,0 +1,82 @@
+//! The file in which a user's commands find a cluster by its name. It holds the cluster's secrets.
+
+use std::{
+    env,
+    fs::{self, DirBuilder, OpenOptions},
+    io::{self, Write as _},
+    os::unix::fs::{DirBuilderExt as _, OpenOptionsExt as _},
+    path::PathBuf,
+};
+
+use crate::{charter::Charter, error::Error};
+
+/// Where one cluster's charter is kept. A task has no home, and needs no record.
+#[derive(Debug)]
+pub struct Record(Option<PathBuf>);
+
+impl Record {
+    /// `name` must be fit for a file.
+    pub fn of(name: &str) -> Self {
+        Self(env::home_dir().map(|home| home.join(".thalweg/mesos").join(format!("{name}.json"))))
+    }
+
+    pub fn read(&self) -> Result<Option<Charter>, Error> {
+        let Some(path) = &self.0 else { return Ok(None) };
+        match fs::read_to_string(path) {
+            Ok(text) => Charter::decode(&text, format!("`{}`", path.display())).map(Some),
+            Err(error) if error.kind() == io::ErrorKind::NotFound => Ok(None),
+            Err(source) => Err(Error::File { action: "read", path: path.clone(), source }),
+        }
+    }
+
+    /// Replaces the file atomically.
+    pub fn write(&self, charter: &Charter) -> Result<(), Error> {
+        let path = self.0.as_ref().ok_or(Error::NoHome)?;
+        let write = || -> io::Result<()> {
+            DirBuilder::new()
+                .recursive(true)
+                .mode(0o700)
+                .create(path.parent().expect("it is in a folder"))?;
+            let draft = path.with_extension(format!("{:x}", rand::random::<u64>()));
+            let mut file = OpenOptions::new().write(true).create_new(true).mode(0o600).open(&draft)?;
+            file.write_all(charter.encode().as_bytes())?;
+            file.sync_all()?;
+            fs::rename(draft, path)
+        };
+        write().map_err(|source| Error::File { action: "write", path: path.clone(), source })
+    }
+
+    /// Removes the file, unless it is of another cluster by now.
+    pub fn forget(&self, charter: &Charter) {
+        if let Some(path) = &self.0
+            && self.read().is_ok_and(|noted| noted.is_some_and(|noted| noted.framework == charter.framework))
+        {
+            // A stale record only leads to the answer that the cluster has ended.
+            _ = fs::remove_file(path);
+        }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use std::os::unix::fs::PermissionsExt as _;
+
+    use super::*;
+
+    /// Later versions read this, to reach clusters that are still running.
+    const STORED: &str = r#"{"framework": "F", "options": {"a": "b"}, "ca_pem": null, "script": null,
+        "seats": [{"id": "v", "member": 1, "agent": "S", "host": "::1", "port": 31000}]}"#;
+
+    #[test]
+    fn a_record_is_private_and_outlives_an_older_cluster_of_its_name() {
+        let home = tempfile::tempdir().unwrap();
+        let path = home.path().join("new/a.json");
+        let (record, charter) = (Record(Some(path.clone())), Charter::decode(STORED, String::new()).unwrap());
+        record.write(&charter).unwrap();
+        assert_eq!(fs::metadata(&path).unwrap().permissions().mode() & 0o777, 0o600);
+        record.forget(&Charter { framework: "older".into(), ..charter.clone() });
+        assert_eq!(record.read().unwrap().unwrap().seats[0].address(), "[::1]:31000");
+        record.forget(&charter);
+        assert!(record.read().unwrap().is_none());
+    }
+}

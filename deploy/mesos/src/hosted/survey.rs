@@ -1,0 +1,132 @@
+//! What the master says about one framework. It is read without subscribing, so the leader is not disturbed.
+
+use thalweg_deploy::{hosted::ContainerStatus, system::Role};
+
+use crate::{
+    charter::Charter,
+    client::{self, Client},
+    protocol::{Agent, AgentId, Framework, FrameworkId, Frameworks, Resource, Task, TaskState},
+    roster::{Duty, explain},
+    seat::is_reserved_by,
+};
+
+/// Whether a framework exists.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub enum Standing {
+    Live {
+        name: String,
+    },
+    Removed,
+    /// A new master knows a framework only once an agent or its scheduler has returned.
+    Unknown,
+}
+
+impl Standing {
+    pub fn is_live(&self) -> bool {
+        matches!(self, Self::Live { .. })
+    }
+
+    pub fn of(framework: &FrameworkId, Frameworks { frameworks, completed_frameworks }: &Frameworks) -> Self {
+        let find = |list: &[Framework]| {
+            list.iter()
+                .map(|it| &it.framework_info)
+                .find(|it| it.id.as_ref() == Some(framework))
+                .map(|it| it.name.clone())
+        };
+        match (find(frameworks), find(completed_frameworks)) {
+            (Some(name), _) => Self::Live { name },
+            (None, Some(_)) => Self::Removed,
+            (None, None) => Self::Unknown,
+        }
+    }
+}
+
+/// A framework with its tasks, and all agents.
+#[derive(Debug)]
+pub struct Survey {
+    pub framework: FrameworkId,
+    pub standing: Standing,
+    /// Those that have not ended.
+    pub tasks: Vec<Task>,
+    /// Those that have, as far as the master remembers, oldest first.
+    pub ended: Vec<Task>,
+    pub agents: Vec<Agent>,
+}
+
+impl Survey {
+    pub async fn take(client: &Client, framework: &FrameworkId) -> Result<Self, client::Error> {
+        let (frameworks, tasks, agents) =
+            tokio::try_join!(client.frameworks(), client.tasks(), client.agents())?;
+        let tasks = [tasks.completed_tasks, tasks.tasks, tasks.unreachable_tasks].into_iter().flatten();
+        let tasks = tasks.filter(|task| task.framework_id == *framework);
+        let (ended, tasks) = tasks.partition(|task| task.state.is_terminal());
+        Ok(Self {
+            framework: framework.clone(),
+            standing: Standing::of(framework, &frameworks),
+            tasks,
+            ended,
+            agents,
+        })
+    }
+
+    /// Iterates over what the framework has reserved.
+    pub fn reservations(&self) -> impl Iterator<Item = (&Agent, &Resource)> {
+        let all =
+            self.agents.iter().flat_map(|agent| agent.total_resources.iter().map(move |it| (agent, it)));
+        all.filter(|(_, resource)| is_reserved_by(resource, &self.framework))
+    }
+
+    pub fn agent(&self, id: &AgentId) -> Option<&Agent> {
+        self.agents.iter().find(|agent| agent.agent_info.id == *id)
+    }
+
+    /// Returns how many members run, or are being started.
+    pub fn members(&self) -> usize {
+        let is_member = |task: &&Task| matches!(Duty::of(&task.task_id), Some(Duty::Member(_)));
+        self.tasks.iter().filter(is_member).filter(|task| task.state != TaskState::Unreachable).count()
+    }
+
+    /// Lists the tasks, members first. A member that does not run is shown by its last task.
+    pub fn containers(&self, charter: &Charter) -> Vec<ContainerStatus> {
+        let mut containers = Vec::new();
+        for seat in &charter.seats {
+            let sits = |task: &&Task| Duty::of(&task.task_id) == Some(Duty::Member(seat.member));
+            let task = self.tasks.iter().find(sits).or_else(|| self.ended.iter().rfind(sits));
+            containers.push(match task {
+                Some(task) => {
+                    ContainerStatus { host: seat.host.clone(), ..self.status(task, Role::JobManager) }
+                }
+                None => ContainerStatus {
+                    name: format!("jobmanager-{}", seat.member),
+                    role: Role::JobManager,
+                    host: seat.host.clone(),
+                    state: TaskState::Unknown.to_string(),
+                    reason: "the master knows no such task".to_owned(),
+                },
+            });
+        }
+        let workers = self.tasks.iter().filter(|task| Duty::of(&task.task_id).is_none());
+        containers.extend(workers.map(|task| self.status(task, Role::Worker)));
+        containers
+    }
+
+    fn status(&self, task: &Task, role: Role) -> ContainerStatus {
+        let trouble = task.statuses.last().filter(|_| task.state != TaskState::Running);
+        let trouble = trouble.filter(|status| status.message.is_some() || status.reason.is_some());
+        ContainerStatus {
+            name: task.task_id.value.clone(),
+            role,
+            host: self
+                .agent(&task.agent_id)
+                .map(|agent| agent.agent_info.hostname.clone())
+                .unwrap_or_default(),
+            state: task.state.to_string(),
+            reason: trouble.map(explain).unwrap_or_default(),
+        }
+    }
+}
+
+/// Returns whether the master offers an agent's resources.
+pub fn is_offered(agent: &Agent) -> bool {
+    agent.active && !agent.deactivated
+}

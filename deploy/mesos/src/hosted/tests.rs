@@ -1,0 +1,116 @@
+//! The founding of a cluster. The tests play the master.
+
+use std::{fs, os::unix::fs::PermissionsExt as _, process::Command};
+
+use thalweg_deploy::application::Script;
+
+use super::founding::Founding;
+use crate::{
+    charter::Charter,
+    protocol::{Call, Event, Offer, TaskState},
+    testing::*,
+};
+
+fn founding(agents: usize) -> Founding {
+    Founding::new(empty_charter(), launcher(&[]), agents, at(0))
+}
+
+fn answer(founding: &mut Founding, offers: impl Into<Vec<Offer>>, ms: u64) -> Vec<Call> {
+    founding.event(Event::Offers(offers.into()), at(ms)).unwrap()
+}
+
+/// Offers what a call has reserved.
+fn reserved(id: &str, host: &str, call: &Call) -> Offer {
+    Offer { resources: reserved_by(operations(call)), ..offer(id, host, 0.0) }
+}
+
+fn hosts(founding: &Founding) -> Vec<&str> {
+    founding.charter.seats.iter().map(|seat| seat.host.as_str()).collect()
+}
+
+#[test]
+fn members_are_launched_once_all_seats_have_come_back() {
+    let founding = &mut founding(4);
+    let calls = answer(founding, ["n1", "n2", "n3", "n4"].map(|host| offer(host, host, 8.0)), 0);
+    assert_eq!(
+        describe(&calls),
+        "accept n1 RESERVE CREATE; accept n2 RESERVE CREATE; accept n3 RESERVE CREATE; decline n4 for 100ms"
+    );
+    let seats =
+        [reserved("a", "n1", &calls[0]), reserved("b", "n2", &calls[1]), reserved("c", "n3", &calls[2])];
+    assert_eq!(describe(&answer(founding, &seats[..1], 1)), "decline a for 100ms");
+    let tasks = launched(&answer(founding, seats, 2));
+    assert_eq!(tasks.len(), 3);
+    assert_eq!(
+        tasks[1].command.arguments.join(" "),
+        "./thalweg jobmanager --mesos -Dhigh-availability.raft.dir=volume/raft -Dhigh-availability.raft.member=2 \
+         -Dhigh-availability.raft.members=1@n1:31000,2@n2:31000,3@n3:31000 -Dhigh-availability.type=raft \
+         -Drest.address=n2 -Drest.bind-address=0.0.0.0 -Drest.port=31000"
+    );
+}
+
+#[test]
+fn seats_share_an_agent_only_if_there_is_no_other_or_none_is_offered() {
+    let lone = &mut founding(1);
+    answer(lone, [offer("a", "n1", 8.0)], 0);
+    assert_eq!(Vec::from_iter(lone.charter.seats.iter().map(|seat| seat.port)), [31000, 31001, 31002]);
+
+    let busy = &mut founding(3);
+    let first = answer(busy, [offer("a", "n1", 8.0)], 0);
+    answer(busy, [reserved("b", "n1", &first[0]), offer("c", "n1", 7.0)], 14_000);
+    assert_eq!(hosts(busy), ["n1"]);
+    answer(busy, [offer("d", "n1", 7.0), offer("e", "n2", 7.0)], 15_000);
+    assert_eq!(hosts(busy), ["n1", "n1", "n2"]);
+}
+
+#[test]
+fn a_reservation_that_does_not_come_back_is_made_again_and_freed_if_it_is_late() {
+    let founding =
+        &mut Founding::new(empty_charter(), launcher(&[("mesos.jobmanager.replicas", "1")]), 2, at(0));
+    answer(founding, [offer("small", "n1", 0.5)], 0);
+    assert!(founding.wait_reason().ends_with("from `n1`, has 0.5 `cpus` of the 1 needed"));
+    let first = answer(founding, [offer("a", "n1", 8.0)], 0);
+    assert_eq!(describe(&answer(founding, [offer("b", "n2", 8.0)], 15_000)), "accept b RESERVE CREATE");
+    assert!(founding.wait_reason().contains("ACLs"));
+    assert_eq!(
+        describe(&answer(founding, [reserved("c", "n1", &first[0])], 15_001)),
+        "accept c DESTROY UNRESERVE"
+    );
+    assert_eq!((hosts(founding), founding.is_seated()), (vec!["n2"], false));
+}
+
+#[test]
+fn the_third_failure_of_a_member_fails_the_start() {
+    let founding = &mut Founding::new(charter(&["n1"]).0, launcher(&[]), 1, at(0));
+    let mut fail = |task| founding.event(update(task, TaskState::Failed), at(0));
+    for task in ["jobmanager-1.a", "jobmanager-1.a", "jobmanager-1.b"] {
+        assert_eq!(describe(&fail(task).unwrap()), format!("acknowledge {task}"));
+    }
+    let error = fail("jobmanager-1.c").unwrap_err().to_string();
+    assert!(error.starts_with("JobManager 1 has failed to start on `n1`: TASK_FAILED."), "{error}");
+}
+
+#[test]
+fn a_script_reaches_its_member_unchanged_and_unseen() {
+    let text = "SELECT '$HOME `id` %s \\n \"s3cret\"';\n\n";
+    let script = Some(Script { name: "a b.sql".into(), text: text.into(), attached: true });
+    let charter = Charter { script, ..charter(&["n1"]).0 };
+    let launcher = launcher(&[("mesos.resourcemanager.tasks.binary", "/bin/echo")]);
+    let process = charter.member(&charter.seats[0], "t".into(), &launcher);
+    assert!(!process.arguments.concat().contains("s3cret"));
+
+    let sandbox = tempfile::tempdir().unwrap();
+    let mut command = Command::new(&process.arguments[0]);
+    for variable in process.variables {
+        let value = variable.secret.unwrap().value.unwrap().data.0;
+        command.env(variable.name, str::from_utf8(&value).unwrap());
+    }
+    let output = command.args(&process.arguments[1..]).current_dir(&sandbox).output().unwrap();
+    assert!(output.stdout.starts_with(b"jobmanager --mesos --script script.sql --attached -D"));
+    let file = sandbox.path().join("script.sql");
+    assert_eq!(fs::read_to_string(&file).unwrap(), text);
+    assert_eq!(fs::metadata(file).unwrap().permissions().mode() & 0o777, 0o600);
+
+    let script = Some(Script { name: String::new(), text: "-".repeat(128 << 10), attached: false });
+    assert!(charter.check_size().is_ok() && Charter { script, ..charter }.check_size().is_err());
+}
