@@ -45,6 +45,10 @@ pub enum Error {
         MESOS_MASTER.name
     )]
     OtherMaster { name: String, master: String },
+    #[error(
+        "cluster `{name}` has no JobManagers yet. If its start was interrupted, run `thalweg mesos stop {name}`"
+    )]
+    Unseated { name: String },
     #[error("framework {id} is named `{name}`. Give that name too, if it is the one to remove")]
     OtherName { id: String, name: String },
 }

@@ -68,49 +68,41 @@ impl HostedCluster for Cluster {
     }
 
     async fn create(&self, blueprint: &Blueprint, progress: Progress) -> Result<Endpoints, hosted::Error> {
-        if let Some(known) = self.known()? {
-            let survey = self.survey(&known).await?;
-            let (Known { charter, settings }, name) = (&known, &self.name);
-            let is_over = !survey.standing.is_live();
-            let has_stalled = !charter.seats.is_empty() && survey.members() < charter.majority();
-            if !is_over && has_stalled && blueprint.script.is_none() {
-                progress("Most JobManagers are down. Starting them again, with the options that they had");
-                let id = Some(charter.framework.clone());
-                let session = start::subscribe(settings, id).await.map_err(Error::from)?;
-                let (agents, binary) = (&survey.agents, &blueprint.binary);
-                let started =
-                    start::start(settings, session, charter.clone(), agents, &self.record, binary, progress);
-                return Ok(endpoints(&started.await?)?);
-            }
-            if !is_over || survey.reservations().next().is_some() {
-                let state = if is_over { "has ended, but still holds volumes" } else { "exists already" };
-                return Err(hosted::Error::Exists(format!(
-                    "cluster `{name}` {state}. Remove it with `thalweg mesos stop {name}`, or choose another name"
-                )));
-            }
+        let Some(known) = self.known()? else { return self.found(blueprint, progress).await };
+        let (survey, charter) = (self.survey(&known).await?, &known.charter);
+        let has_stalled = !charter.seats.is_empty() && survey.members() < charter.majority();
+        if survey.standing.is_live() && has_stalled && blueprint.script.is_none() {
+            progress("Most JobManagers are down. Starting them again, with the options that they had");
+            return Ok(self.revive(known, &survey, blueprint, progress).await?);
         }
-        self.found(blueprint, progress).await
+        let state = match exists(charter, &survey).await {
+            true => "exists already",
+            false if survey.reservations().next().is_some() => "has ended, but still holds volumes",
+            false => return self.found(blueprint, progress).await,
+        };
+        Err(hosted::Error::Exists(format!(
+            "cluster `{0}` {state}. Remove it with `thalweg mesos stop {0}`, or choose another name",
+            self.name
+        )))
     }
 
     async fn locate(&self) -> Result<Endpoints, hosted::Error> {
         let known = self.known()?.ok_or_else(|| self.unknown())?;
-        let Known { charter, settings } = &known;
-        let standing = async || Ok(Standing::of(&charter.framework, &settings.client.frameworks().await?));
-        let is_answering = async || join_all(charter.seats.iter().map(start::answers)).await.contains(&true);
-        let standing = match timeout(LOOKUP_TIMEOUT, standing()).await {
-            Ok(Ok(standing @ (Standing::Live { .. } | Standing::Removed))) => standing,
-            // Jobs go on while the masters are down, or have not heard from the agents yet.
-            _ if is_answering().await => return Ok(endpoints(charter)?),
-            _ => retry(settings.client_timeout, &standing).await.map_err(Error::from)?,
+        let (Known { charter, settings }, name) = (&known, &self.name);
+        let exists = match timeout(LOOKUP_TIMEOUT, settings.client.frameworks()).await {
+            Ok(Ok(frameworks)) if Standing::of(&charter.framework, &frameworks).is_live() => true,
+            // Jobs go on while the masters are down.
+            Ok(Err(_)) | Err(_) if any_answers(charter.seats.iter()).await => true,
+            _ => exists(charter, &self.survey(&known).await?).await,
         };
-        self.check_master(&known, &standing)?;
-        match standing {
-            Standing::Live { .. } if !charter.seats.is_empty() => Ok(endpoints(charter)?),
-            Standing::Live { .. } => Err(hosted::Error::System(
-                format!("cluster `{0}` has no JobManagers yet. If its start was interrupted, run `thalweg mesos stop {0}`", self.name).into(),
-            )),
-            _ => Err(hosted::Error::Absent(format!("cluster `{}` has ended. `thalweg mesos start` starts a new one", self.name))),
+        if !exists {
+            let text = format!("cluster `{name}` has ended. `thalweg mesos start {name}` starts a new one");
+            return Err(hosted::Error::Absent(text));
         }
+        if charter.seats.is_empty() {
+            return Err(Error::Unseated { name: name.clone() }.into());
+        }
+        Ok(endpoints(charter)?)
     }
 
     async fn containers(&self) -> Result<Vec<ContainerStatus>, hosted::Error> {
@@ -185,6 +177,19 @@ impl Cluster {
         Err(error.into())
     }
 
+    /// A failure removes nothing, because the volumes hold the cluster's jobs.
+    async fn revive(
+        &self,
+        Known { charter, settings }: Known,
+        survey: &Survey,
+        blueprint: &Blueprint,
+        progress: Progress,
+    ) -> Result<Endpoints, Error> {
+        let session = start::subscribe(&settings, Some(charter.framework.clone())).await?;
+        let (agents, binary) = (&survey.agents, &blueprint.binary);
+        endpoints(&start::start(&settings, session, charter, agents, &self.record, binary, progress).await?)
+    }
+
     /// Returns a charter without seats. Its options do not depend on this host or user.
     fn draft(&self, framework: FrameworkId, mut options: Options) -> Result<Known, Error> {
         let settings = Settings::read(&options, None)?;
@@ -210,22 +215,16 @@ impl Cluster {
         Ok(Some(Known { charter, settings: Arc::new(settings) }))
     }
 
-    async fn survey(&self, known: &Known) -> Result<Survey, Error> {
-        let Known { charter, settings } = known;
+    async fn survey(&self, Known { charter, settings }: &Known) -> Result<Survey, Error> {
         let survey =
             retry(settings.client_timeout, || Survey::take(&settings.client, &charter.framework)).await?;
-        self.check_master(known, &survey.standing)?;
-        Ok(survey)
-    }
-
-    /// Another Mesos must not make a running cluster look ended, or its record would be lost.
-    fn check_master(&self, known: &Known, standing: &Standing) -> Result<(), Error> {
-        let master = known.charter.options.get(&options::MESOS_MASTER)?;
+        // Another Mesos must not make a running cluster look ended, or its record would be lost.
+        let master = charter.options.get(&options::MESOS_MASTER)?;
         match self.options.get_optional(&options::MESOS_MASTER)? {
-            Some(given) if given != master && *standing == Standing::Unknown => {
+            Some(given) if given != master && survey.standing == Standing::Unknown => {
                 Err(Error::OtherMaster { name: self.name.clone(), master: without_password(&master) })
             }
-            _ => Ok(()),
+            _ => Ok(survey),
         }
     }
 
@@ -237,6 +236,16 @@ impl Cluster {
             options::MESOS_FRAMEWORK_NAME.name
         ))
     }
+}
+
+/// A new master knows nothing of a cluster until one of its agents has returned.
+async fn exists(charter: &Charter, survey: &Survey) -> bool {
+    let away = charter.seats.iter().filter(|seat| survey.agent(&seat.agent).is_none());
+    survey.standing.is_live() || (survey.standing == Standing::Unknown && any_answers(away).await)
+}
+
+async fn any_answers(seats: impl Iterator<Item = &Seat>) -> bool {
+    join_all(seats.map(start::answers)).await.contains(&true)
 }
 
 fn endpoints(charter: &Charter) -> Result<Endpoints, Error> {
