@@ -85,6 +85,9 @@ pub enum ToLeader {
     Goodbye { reason: String },
     /// Answers [`ToWorker::ReadLog`].
     Log { request: u64, log: JobLog },
+    /// The worker will soon be gone, and wants no new tasks. The leader replies with [`ToWorker::Stop`] once
+    /// no job needs it. Repeated in each later session.
+    Draining,
 }
 
 /// The events about one job in the part of a process's log that it keeps in memory.

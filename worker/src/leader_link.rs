@@ -9,10 +9,13 @@ use std::{sync::Arc, time::Duration};
 
 use thalweg_graph::{Term, WorkerId};
 use thalweg_rpc::{Registration, Session, ToLeader, ToWorker, Trust, call, upgrade};
-use tokio::time::{Instant, MissedTickBehavior, interval, sleep, timeout};
+use tokio::{
+    sync::mpsc::{OwnedPermit, Sender},
+    time::{Instant, MissedTickBehavior, interval, sleep, timeout},
+};
 use tokio_util::sync::CancellationToken;
 
-use crate::task_table::TaskTable;
+use crate::{ending::Ending, task_table::TaskTable};
 
 const WELCOME_TIMEOUT: Duration = Duration::from_secs(10);
 const GOODBYE_TIMEOUT: Duration = Duration::from_secs(1);
@@ -28,6 +31,8 @@ const OPEN_TIMEOUT: Duration = Duration::from_secs(2);
 const PROBE_AFTER: Duration = Duration::from_millis(500);
 const PROBE_INTERVAL: Duration = Duration::from_millis(500);
 const PROBE_TIMEOUT: Duration = Duration::from_millis(500);
+/// How long a draining worker waits for the next leader. If none comes, the whole cluster is being stopped.
+const DRAINING_SEARCH_DURATION: Duration = Duration::from_secs(10);
 
 /// How a worker reaches its leader.
 pub enum LeaderLink {
@@ -63,15 +68,26 @@ pub async fn run(
     tasks: Arc<TaskTable>,
     stop: CancellationToken,
 ) -> Stopped {
+    run_until(link, trust, registration, tasks, Ending { stop, ..Ending::default() }).await
+}
+
+/// Like [`run`], for a worker that may also be asked to drain.
+pub async fn run_until(
+    link: LeaderLink,
+    trust: Trust,
+    registration: Registration,
+    tasks: Arc<TaskTable>,
+    ending: Ending,
+) -> Stopped {
     match link {
         LeaderLink::InProcess(session) => {
-            match run_session(session, &registration, &tasks, &stop, None).await {
+            match run_session(session, &registration, &tasks, &ending, None).await {
                 SessionEnd::Stopped(stopped) => stopped,
                 SessionEnd::Broken(why) => Stopped::InOrder(why),
             }
         }
         LeaderLink::Remote { addresses } => {
-            stay_connected(Members::new(addresses, trust), registration, &tasks, &stop).await
+            stay_connected(Members::new(addresses, trust), registration, &tasks, &ending).await
         }
     }
 }
@@ -80,7 +96,7 @@ async fn stay_connected(
     mut members: Members,
     registration: Registration,
     tasks: &Arc<TaskTable>,
-    stop: &CancellationToken,
+    ending: &Ending,
 ) -> Stopped {
     let mut backoff = BACKOFF_MIN;
     let mut lost = Instant::now();
@@ -89,7 +105,7 @@ async fn stay_connected(
         let mut refused = false;
         let connecting = tokio::select! {
             connecting = timeout(OPEN_TIMEOUT, upgrade::connect(&address, &members.trust)) => connecting,
-            () = stop.cancelled() => return stopped_locally(),
+            () = ending.stop.cancelled() => return stopped_locally(),
         };
         let why = match connecting {
             Err(_) => format!("`{address}` did not answer within {} ms", OPEN_TIMEOUT.as_millis()),
@@ -100,7 +116,7 @@ async fn stay_connected(
             }
             Ok(Ok(session)) => {
                 members.set_leader(&address);
-                match run_session(session, &registration, tasks, stop, Some(&mut members)).await {
+                match run_session(session, &registration, tasks, ending, Some(&mut members)).await {
                     SessionEnd::Stopped(stopped) => return stopped,
                     SessionEnd::Broken(why) => {
                         (backoff, lost) = (BACKOFF_MIN, Instant::now());
@@ -109,6 +125,9 @@ async fn stay_connected(
                 }
             }
         };
+        if ending.drain.is_cancelled() && !awaits_next_leader(&members, tasks, lost) {
+            return Stopped::InOrder(format!("it lost the JobManager while it was draining: {why}"));
+        }
         if refused {
             // Authentication will keep failing until the configuration is fixed.
             backoff = BACKOFF_MAX;
@@ -116,13 +135,19 @@ async fn stay_connected(
         tracing::warn!(%why, retry_ms = backoff.as_millis() as u64, "no session with the JobManager");
         tokio::select! {
             () = sleep(backoff) => {}
-            () = stop.cancelled() => return stopped_locally(),
+            () = ending.stop.cancelled() => return stopped_locally(),
         }
         // Retry quickly at first, because a quorum elects a new leader within a second or two.
         let max =
             if lost.elapsed() < EAGER_SEARCH_DURATION && !refused { BACKOFF_EAGER_MAX } else { BACKOFF_MAX };
         backoff = (backoff * 2).min(max);
     }
+}
+
+/// Returns whether a draining worker has something to hand over, and may still get a leader for that.
+fn awaits_next_leader(members: &Members, tasks: &TaskTable, lost: Instant) -> bool {
+    let has_work = !tasks.running_tasks().is_empty() || !tasks.partitions().is_empty();
+    has_work && members.is_quorum && lost.elapsed() < DRAINING_SEARCH_DURATION
 }
 
 /// The JobManagers that the worker knows. It tries them in turn and follows redirects.
@@ -135,12 +160,14 @@ struct Members {
     redirects: usize,
     /// The address of the latest session.
     leader: String,
+    /// Whether the leader has named another member, which could succeed it.
+    is_quorum: bool,
     trust: Trust,
 }
 
 impl Members {
     fn new(known: Vec<String>, trust: Trust) -> Self {
-        Self { known, turn: 0, redirect: None, redirects: 0, leader: String::new(), trust }
+        Self { known, turn: 0, redirect: None, redirects: 0, leader: String::new(), is_quorum: false, trust }
     }
 
     fn set_leader(&mut self, address: &str) {
@@ -150,6 +177,7 @@ impl Members {
     /// Adopts the member list from the leader. The list is empty without high availability, and is then
     /// ignored.
     fn replace(&mut self, addresses: Vec<String>) {
+        self.is_quorum = addresses.len() > 1;
         if !addresses.is_empty() {
             self.known = addresses;
         }
@@ -187,7 +215,7 @@ async fn run_session(
     mut session: Session<ToLeader, ToWorker>,
     registration: &Registration,
     tasks: &Arc<TaskTable>,
-    stop: &CancellationToken,
+    ending: &Ending,
     mut members: Option<&mut Members>,
 ) -> SessionEnd {
     let running = tasks.running_tasks();
@@ -202,7 +230,7 @@ async fn run_session(
     }
     let response = tokio::select! {
         response = timeout(WELCOME_TIMEOUT, session.receiver.recv()) => response,
-        () = stop.cancelled() => return SessionEnd::Stopped(stopped_locally()),
+        () = ending.stop.cancelled() => return SessionEnd::Stopped(stopped_locally()),
     };
     let (term, heartbeat_period, leader_timeout) = match response {
         Ok(Some(ToWorker::Welcome { term, heartbeat_interval, heartbeat_timeout, job_managers })) => {
@@ -229,7 +257,7 @@ async fn run_session(
     tracing::info!(term = term.0, "registered with the JobManager");
     let mut watch =
         LeaderWatch { max: leader_timeout, probe_after: heartbeat_period + PROBE_AFTER, members, term };
-    let end = serve_commands(&mut session, tasks, stop, heartbeat_period, &mut watch).await;
+    let end = serve_commands(&mut session, tasks, ending, heartbeat_period, &mut watch).await;
     tasks.disconnect();
     if let SessionEnd::Stopped(Stopped::InOrder(reason)) = &end {
         let goodbye = ToLeader::Goodbye { reason: reason.clone() };
@@ -276,7 +304,7 @@ impl LeaderWatch<'_> {
 async fn serve_commands(
     session: &mut Session<ToLeader, ToWorker>,
     tasks: &Arc<TaskTable>,
-    stop: &CancellationToken,
+    ending: &Ending,
     heartbeat_interval: Duration,
     watch: &mut LeaderWatch<'_>,
 ) -> SessionEnd {
@@ -285,9 +313,17 @@ async fn serve_commands(
     let mut probe = interval(PROBE_INTERVAL);
     probe.set_missed_tick_behavior(MissedTickBehavior::Delay);
     let mut last_received = Instant::now();
+    let mut has_announced_drain = false;
     loop {
         tokio::select! {
-            () = stop.cancelled() => return SessionEnd::Stopped(stopped_locally()),
+            () = ending.stop.cancelled() => return SessionEnd::Stopped(stopped_locally()),
+            room = room_to_announce(ending, &session.sender), if !has_announced_drain => {
+                has_announced_drain = true;
+                // A closed session is noticed at the next receive.
+                if let Some(room) = room {
+                    room.send(ToLeader::Draining);
+                }
+            }
             _ = heartbeat.tick() => {
                 if watch.has_timed_out(last_received.elapsed()) {
                     return SessionEnd::Broken(format!("silent for {} ms", watch.max.as_millis()));
@@ -314,6 +350,12 @@ async fn serve_commands(
             }
         }
     }
+}
+
+/// Waits until the worker drains and the queue has room to say so. A full queue must not hold up a stop.
+async fn room_to_announce(ending: &Ending, sender: &Sender<ToLeader>) -> Option<OwnedPermit<ToLeader>> {
+    ending.drain.cancelled().await;
+    sender.clone().reserve_owned().await.ok()
 }
 
 async fn handle_command(

@@ -24,6 +24,7 @@ mod batch;
 pub mod task;
 mod leftovers;
 pub mod task_table;
+pub mod ending;
 pub mod leader_link;
 pub mod worker;
 

@@ -125,6 +125,11 @@ impl TaskTable {
         self.leader.disconnect();
     }
 
+    /// Returns whether the worker is registered with a leader.
+    pub fn is_connected(&self) -> bool {
+        self.leader.session().is_some()
+    }
+
     /// Starts a task, unless the attempt is already known or its job epoch is stale.
     pub fn deploy(self: &Arc<Self>, descriptor: Arc<TaskDescriptor>) {
         let job = descriptor.attempt.job;

@@ -14,10 +14,10 @@ use thalweg_graph::{JobId, WorkerId};
 use thalweg_plan::connect::Connectors as _;
 use thalweg_rpc::JobLog;
 use tokio::{net::TcpListener, runtime::Handle, task::JoinHandle};
-use tokio_util::sync::CancellationToken;
 
 use crate::{
     config::{self, WorkerConfig},
+    ending::Ending,
     exchange::{
         self, Exchange, data_client::DataClient, data_server::DataServer, partition_store::PartitionStore,
     },
@@ -35,7 +35,7 @@ const STOP_TIMEOUT: Duration = Duration::from_secs(5);
 /// A running worker. It stops on request, when the leader rejects it, or when this handle is dropped.
 pub struct Worker {
     id: WorkerId,
-    stop: CancellationToken,
+    ending: Ending,
     tasks: Arc<TaskTable>,
     data_address: Option<SocketAddr>,
     running: JoinHandle<Stopped>,
@@ -111,20 +111,21 @@ impl Worker {
             data_address.map_or(String::new(), |address| advertised_address(&config.host, address));
         let registration =
             leader_link::introduction(id.clone(), config.host, advertised, config.slots, config.memory_bytes);
-        let stop = CancellationToken::new();
+        let ending = Ending::default();
         let resources = (server, compute, tmp_dirs);
         let running = tokio::spawn({
-            let (tasks, stop) = (Arc::clone(&tasks), stop.clone());
+            let (tasks, ending) = (Arc::clone(&tasks), ending.clone());
             async move {
                 let stopped =
-                    leader_link::run(link, config.trust, registration, Arc::clone(&tasks), stop).await;
+                    leader_link::run_until(link, config.trust, registration, Arc::clone(&tasks), ending)
+                        .await;
                 tasks.stop(STOP_TIMEOUT).await;
                 // Drop the data server, threads and directories only after the tasks have stopped.
                 drop(resources);
                 stopped
             }
         });
-        Ok(Worker { id, stop, tasks, data_address, running })
+        Ok(Worker { id, ending, tasks, data_address, running })
     }
 
     /// Lets the leader read the process's log lines about a job. Only the first call has an effect.
@@ -134,7 +135,16 @@ impl Worker {
 
     /// Starts a graceful shutdown: the worker notifies the leader and cancels its tasks.
     pub fn stop(&self) {
-        self.stop.cancel();
+        self.ending.stop.cancel();
+    }
+
+    /// Hands the worker's tasks over and then stops it, after `timeout` at the latest. Without a leader to
+    /// hand them to, it stops at once.
+    pub fn drain(&self, timeout: Duration) {
+        match self.tasks.is_connected() && !timeout.is_zero() {
+            true => self.ending.drain_for(timeout),
+            false => self.stop(),
+        }
     }
 
     /// Waits until the worker has stopped and returns the reason. This method is cancel safe.
@@ -169,7 +179,7 @@ impl Worker {
 
 impl Drop for Worker {
     fn drop(&mut self) {
-        self.stop.cancel();
+        self.ending.stop.cancel();
     }
 }
 

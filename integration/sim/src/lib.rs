@@ -26,6 +26,8 @@ pub mod leader;
 pub mod attempts;
 pub mod task;
 pub mod task_table;
+#[path = "../../../worker/src/ending.rs"]
+pub mod ending;
 #[path = "../../../worker/src/leader_link.rs"]
 pub mod leader_link;
 pub mod hosts;

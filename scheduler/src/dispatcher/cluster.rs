@@ -15,6 +15,7 @@ mod rescaling;
 mod scheduling;
 mod slots;
 mod containers;
+mod departures;
 mod workers;
 
 use std::{
@@ -34,8 +35,8 @@ use thalweg_rpc::ToWorker;
 
 pub(super) use self::containers::ToSystem;
 use self::{
-    containers::Containers, failed_checkpoints::FailedCheckpoints, late_manifests::LateManifests,
-    leadership::Role, timers::Timers,
+    containers::Containers, departures::Departures, failed_checkpoints::FailedCheckpoints,
+    late_manifests::LateManifests, leadership::Role, timers::Timers,
 };
 use super::Error;
 use crate::{
@@ -141,6 +142,7 @@ pub struct Cluster {
     manifests: LateManifests,
     failed_checkpoints: FailedCheckpoints,
     containers: Containers,
+    departures: Departures,
     effects: Vec<Effect>,
 }
 
@@ -167,6 +169,7 @@ impl Cluster {
             manifests: LateManifests::default(),
             failed_checkpoints: FailedCheckpoints::default(),
             containers: Containers::default(),
+            departures: Departures::default(),
             effects: Vec::new(),
         }
     }
@@ -185,7 +188,13 @@ impl Cluster {
 
     /// Returns when [`tick`](Self::tick) must be called next.
     pub fn deadline(&self) -> Option<Timestamp> {
-        self.timers.next().into_iter().chain(self.resources.deadline()).chain(self.reconcile_deadline()).min()
+        let deadlines = [
+            self.timers.next(),
+            self.resources.deadline(),
+            self.reconcile_deadline(),
+            self.departures.deadline(),
+        ];
+        deadlines.into_iter().flatten().min()
     }
 
     /// Fires all timers that are due at `now`.
@@ -198,6 +207,7 @@ impl Cluster {
         }
         self.end_reconciliation_if_due(now);
         self.grant_slots(now);
+        self.review_departures(now);
     }
 
     /// Validates a planned job and returns the command that submits it.

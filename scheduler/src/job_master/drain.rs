@@ -6,7 +6,7 @@
 
 use std::collections::BTreeSet;
 
-use thalweg_graph::{Failure, FailureKind, TaskState, WorkerId};
+use thalweg_graph::{Failure, FailureKind, SubtaskId, TaskState, WorkerId};
 
 use super::{JobMaster, RegionId, Stage, restart_strategy::RestartStrategy};
 use crate::clock::Timestamp;
@@ -20,18 +20,29 @@ impl JobMaster {
         }
     }
 
-    /// Returns the workers that hold blocking result partitions which the job still needs.
+    /// Returns the workers that hold result partitions which the job still needs.
     pub fn partition_holders(&self) -> BTreeSet<&WorkerId> {
         if self.stage != Stage::Executing {
             return BTreeSet::new();
         }
         let holders = self.execution.subtask_ids().filter_map(|id| {
             let subtask = self.execution.subtask(id);
-            let holds =
-                subtask.state() == TaskState::Finished && !subtask.output_lost && self.output_needed(id);
+            let is_needed = || self.output_needed(id) || self.may_have_queued_output(id);
+            let holds = subtask.state() == TaskState::Finished && !subtask.output_lost && is_needed();
             subtask.location().filter(|_| holds)
         });
         holders.map(|location| &location.worker).collect()
+    }
+
+    /// A task finishes when its last rows are queued, which may be long before a slow consumer takes them.
+    /// A stream's consumers need not ever finish, so they cannot be waited for.
+    fn may_have_queued_output(&self, id: SubtaskId) -> bool {
+        let mut edges = self.execution.vertices[id.vertex.index()].outputs.iter();
+        !self.is_stream()
+            && edges.any(|edge| {
+                let target = self.execution.graph.edges[edge.index()].target;
+                self.execution.is_pipelined(*edge) && !self.execution.vertex_finished(target)
+            })
     }
 
     /// Makes the next periodic checkpoint due now, if a task runs on a draining worker.

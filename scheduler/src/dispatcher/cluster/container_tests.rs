@@ -4,7 +4,7 @@ use std::time::Duration;
 
 use bytes::Bytes;
 use thalweg_deploy::{
-    fleet::Change,
+    fleet::{Change, Phase},
     scaler::Policy,
     system::{Cause, ContainerId, Event, Grant, Report},
 };
@@ -68,6 +68,22 @@ fn a_worker_gets_no_task_while_its_release_is_being_replicated() {
         let is_deploy = |effect: &Effect| matches!(effect, Effect::Send(_, ToWorker::Deploy { .. }));
         assert_eq!(cluster.take_effects().iter().any(is_deploy), gets_task);
     }
+}
+
+#[test]
+fn a_departing_worker_is_replaced_while_it_still_works() {
+    let mut cluster = leader();
+    let policy = Policy::from_options(&Options::default()).unwrap();
+    cluster.manage_containers("fake", Policy { slots_min: 1, ..policy });
+    cluster.propose(cluster.submission(graph(7, &[1], &[], &[]), START).unwrap());
+    apply_proposals(&mut cluster);
+    cluster.worker_said(SessionId(1), &WorkerId("a".into()), thalweg_rpc::ToLeader::Draining, START);
+    apply_proposals(&mut cluster);
+    cluster.scale(START);
+    apply_proposals(&mut cluster);
+    let fleet = cluster.state.fleet();
+    assert_eq!(fleet.containers()[&ContainerId("a".into())].phase, Phase::Draining);
+    assert_eq!(fleet.asks().len(), 1);
 }
 
 #[test]

@@ -6,7 +6,7 @@ use std::time::Duration;
 use thalweg_deploy::{
     fleet::{self, Change, Phase, Tenure},
     scaler::{Activity, Policy, Scaler},
-    system::{Cause, ContainerId, Grant, Notes, Order},
+    system::{Cause, ContainerId, Event, Grant, Notes, Order, Report},
 };
 use thalweg_graph::WorkerId;
 use thalweg_rpc::ToWorker;
@@ -209,6 +209,16 @@ impl Cluster {
         self.resources.worker_left(&worker, &reason, &mut actions, now);
         self.execute_resource_actions(actions, now);
         self.reconciled_with(&worker, now);
+    }
+
+    /// Has the fleet replace a draining worker's container, as if the system had reclaimed it.
+    pub(super) fn replace_container(&mut self, worker: &WorkerId) {
+        let container = ContainerId(worker.0.clone());
+        if self.state.fleet().containers().get(&container).is_some_and(|held| held.phase < Phase::Draining) {
+            let events = vec![Event::Reclaimed { container, reason: "its worker got SIGTERM".to_owned() }];
+            let change = Change::Report(Report { events, ..Report::default() });
+            self.propose(Command::Fleet { tenure: self.containers.tenure, change });
+        }
     }
 
     pub(super) fn is_retired(&self, worker: &WorkerId) -> bool {

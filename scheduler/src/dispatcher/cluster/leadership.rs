@@ -123,6 +123,7 @@ impl Cluster {
         self.agenda = Agenda::default();
         self.timers = Timers::default();
         self.deployments.clear();
+        self.departures = Default::default();
         self.proposals.clear();
         self.resources = self.resources.successor(self.state.term());
         let sessions = std::mem::take(&mut self.sessions);

@@ -145,6 +145,7 @@ impl Cluster {
                 self.resources.worker_left(worker, &reason, &mut actions, now);
                 self.execute_resource_actions(actions, now);
             }
+            ToLeader::Draining => self.worker_departs(worker, now),
             ToLeader::Snapshot { attempt, checkpoint, snapshot } => {
                 self.dispatch_event(attempt.job, Event::Snapshot { attempt, checkpoint, snapshot }, now);
             }
