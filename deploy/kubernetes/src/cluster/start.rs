@@ -1,6 +1,9 @@
 //! Waits until a majority of a new cluster's members answers, and fails as soon as one of them cannot start.
 
-use std::time::Duration;
+use std::{
+    ops::ControlFlow::{self, Break, Continue},
+    time::Duration,
+};
 
 use futures::future::join_all;
 use k8s_openapi::api::{
@@ -44,17 +47,19 @@ pub struct Start<'a> {
     pub members: usize,
 }
 
+/// What Events said when they were last read.
+struct Warnings {
+    due: Instant,
+    last: Option<String>,
+}
+
 impl Start<'_> {
     pub async fn wait(&self, patience: &Patience) -> Result<Started, Error> {
-        let (mut events_due, mut warning) = (Instant::now() + EVENTS_INTERVAL, None);
+        let mut warnings = Warnings { due: Instant::now() + EVENTS_INTERVAL, last: None };
         loop {
-            let reads_events = Instant::now() >= events_due;
-            if reads_events {
-                events_due = Instant::now() + EVENTS_INTERVAL;
-            }
-            let obstacle = match self.look(reads_events, &mut warning).await {
-                Ok(Ok(started)) => return Ok(started),
-                Ok(Err(obstacle)) => obstacle,
+            let obstacle = match self.look(&mut warnings).await {
+                Ok(Break(started)) => return Ok(started),
+                Ok(Continue(obstacle)) => obstacle,
                 Err(error @ Error::Unavailable { .. }) => error.to_string(),
                 Err(error) => return Err(error),
             };
@@ -62,12 +67,8 @@ impl Start<'_> {
         }
     }
 
-    /// Returns what is still missing as the inner error. `warning` keeps what Events said last.
-    async fn look(
-        &self,
-        reads_events: bool,
-        warning: &mut Option<String>,
-    ) -> Result<Result<Started, String>, Error> {
+    /// Returns how the start has ended, or what is still missing.
+    async fn look(&self, warnings: &mut Warnings) -> Result<ControlFlow<Started, String>, Error> {
         let mut pods = self.server.labelled::<Pod>(&self.owner.id.role_selector(Role::JobManager)).await?;
         pods.retain(|pod| self.owner.owns(&pod.metadata) && pod.metadata.deletion_timestamp.is_none());
         let statuses: Vec<_> = pods.iter().map(PodStatus::of).collect();
@@ -80,18 +81,19 @@ impl Start<'_> {
         let answering =
             answers.into_iter().collect::<Result<Vec<_>, _>>()?.into_iter().filter(|yes| *yes).count();
         if answering > self.members / 2 {
-            return Ok(Ok(Started::Reachable));
+            return Ok(Break(Started::Reachable));
         }
-        if reads_events {
+        if Instant::now() >= warnings.due {
             let set = self.server.get::<StatefulSet>(self.owner.id.as_str()).await?;
             if set.is_none_or(|set| Owner::stateful_set(&self.owner.id, &set) != *self.owner) {
-                return Ok(Ok(Started::Gone));
+                return Ok(Break(Started::Gone));
             }
-            *warning = self.read_warnings(&pods).await?;
+            *warnings =
+                Warnings { last: self.read_warnings(&pods).await?, due: Instant::now() + EVENTS_INTERVAL };
         }
-        let complaint = warning.clone().or_else(|| statuses.iter().find_map(PodStatus::complaint));
-        Ok(Err(
-            complaint.unwrap_or_else(|| format!("{answering} of {} JobManagers have started", self.members))
+        let complaint = warnings.last.clone().or_else(|| statuses.iter().find_map(PodStatus::complaint));
+        Ok(Continue(
+            complaint.unwrap_or_else(|| format!("{answering} of {} JobManagers have started", self.members)),
         ))
     }
 

@@ -9,7 +9,7 @@ mod ledger;
 mod tenure;
 mod first_start;
 
-use std::{convert::Infallible, env, fmt, fs, future::pending};
+use std::{convert::Infallible, env, fmt, future::pending};
 
 use async_trait::async_trait;
 use k8s_openapi::api::{
@@ -95,7 +95,7 @@ impl Driver {
         let server = ApiServer::from_options(options).await?;
         let seat = match env::var(names::POD_NAME_VARIABLE) {
             Ok(pod) => Seat::Member(pod),
-            Err(_) => Seat::Outside { cluster_secret: cluster_secret(&setup)? },
+            Err(_) => Seat::Outside { cluster_secret: options.get(&options::CLUSTER_SECRET)? },
         };
         let driver = Self { setup, server, id, recipe, seat };
         match driver.seat {
@@ -158,15 +158,6 @@ impl fmt::Debug for Driver {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         f.debug_struct("Driver").field("server", &self.server).field("id", &self.id).finish_non_exhaustive()
     }
-}
-
-fn cluster_secret(Setup { options, .. }: &Setup) -> Result<String, Error> {
-    let file = options.get(&options::CLUSTER_SECRET_FILE)?;
-    if file.is_empty() {
-        return Ok(options.get(&options::CLUSTER_SECRET)?);
-    }
-    let unreadable = |error| Error::Invalid(format!("cannot read the cluster secret in `{file}`: {error}"));
-    Ok(fs::read_to_string(&file).map_err(unreadable)?.trim().to_owned())
 }
 
 async fn stateful_set(server: &ApiServer, id: &ClusterId) -> Result<StatefulSet, Error> {
