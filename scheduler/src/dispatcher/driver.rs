@@ -382,6 +382,7 @@ impl Driver {
             Request::SavepointStatus(job, trigger, reply) => {
                 drop(reply.send(self.cluster.savepoint_status(job, &trigger)));
             }
+            Request::RestorePoint(job, reply) => drop(reply.send(self.cluster.restore_point(job))),
             Request::Jobs(reply) => drop(reply.send(Ok(self.cluster.jobs()))),
             Request::Job(job, reply) => drop(reply.send(self.cluster.job(job))),
             Request::Status(job, reply) => {

@@ -88,6 +88,14 @@ impl DispatcherHandle {
         self.or_in_history(job, response, |ended| ended.savepoints.get(trigger).cloned()).await
     }
 
+    /// Returns the directory from which another job would go on where this one is, or has ended.
+    pub async fn restore_point(&self, job: JobId) -> Result<Option<String>, Error> {
+        let response = self.call(|reply| Request::RestorePoint(job, reply)).await;
+        // The history lists only some checkpoints, so for a stream it is better not to know than to guess.
+        let is_stream = |ended: &EndedJob| ended.details.mode == Some(thalweg_graph::RuntimeMode::Streaming);
+        self.or_in_history(job, response, |ended| (!is_stream(ended)).then_some(None)).await
+    }
+
     /// Restarts a streaming job from its latest checkpoint with a new parallelism. Returns once the quorum
     /// has recorded the change, without waiting for the new tasks.
     pub async fn rescale(&self, job: JobId, parallelism: u32) -> Result<(), Error> {

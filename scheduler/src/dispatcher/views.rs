@@ -93,6 +93,11 @@ impl Cluster {
         Ok(Arc::new(JobDetails { plan, ..details }))
     }
 
+    /// Returns the directory from which another job would go on where this one is, or has ended.
+    pub fn restore_point(&self, job: JobId) -> Result<Option<String>, Error> {
+        self.state.job(job).map(JobRecord::restore_point).ok_or(Error::UnknownJob(job))
+    }
+
     /// Returns the job's plan in Flink's JSON format, which is cached, with its present input locality.
     pub(super) fn plan(&mut self, job: JobId) -> Option<Arc<serde_json::Value>> {
         let master = self.masters.get(&job)?;

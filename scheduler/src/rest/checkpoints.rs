@@ -102,6 +102,10 @@ pub(super) fn min_max_avg(values: impl Iterator<Item = u64> + Clone) -> Value {
     })
 }
 
+pub async fn restore_point(State(api): State<Api>, JobPath(job): JobPath) -> Result<Json<Value>, ApiError> {
+    Ok(Json(json!({ "location": api.dispatcher.restore_point(job).await? })))
+}
+
 pub async fn config(State(api): State<Api>, JobPath(job): JobPath) -> Result<Json<Value>, ApiError> {
     let job = api.dispatcher.job(job).await?;
     let ms = |key| job.options.get::<std::time::Duration>(key).unwrap_or_default().as_millis() as u64;

@@ -155,6 +155,7 @@ pub const ROUTES: &[Route] = &[
     Route { parameters: &["timeout"], ..route("get", "/jobs/{jobid}/wait", "JobEnd", "Waits for a job's end.", || get(jobs::wait)) },
     Route { media: "text/event-stream", ..route("get", "/jobs/{jobid}/progress", "", "Streams a job's progress as server-sent events until its end.", || get(jobs::progress)) },
     route("get", "/jobs/{jobid}/event-time", "EventTime", "Returns each vertex's watermark and the split that holds it back.", || get(metrics::event_time)),
+    route("get", "/jobs/{jobid}/restore-point", "RestorePoint", "Returns the checkpoint or savepoint from which another job would go on.", || get(checkpoints::restore_point)),
     route("get", "/jobs/{jobid}/why", "Diagnosis", "Explains why a job waits, restarts, is slow or late, or has failed.", || get(jobs::why)),
     route("get", "/jobs/{jobid}/logs", "JobLogs", "Returns the log lines about a job from all JobManagers and workers.", || get(job_logs::merged)),
     route("get", "/jobs/{jobid}/jobmanager/config", "JobManagerConfig", "Returns the options of a job's JobManager.", || get(job_manager::config_of_job)),
@@ -229,6 +230,7 @@ pub const ROUTES: &[Route] = &[
     route("get", "/schedules/{schedule}/runs", "ScheduleRuns", "Returns a schedule's recent runs, newest first.", || get(schedules::runs)),
 
     needs_submit(Route { status: 202, body: "ScriptRequest", body_max: BodyLimit::Bytes(SCRIPT_BODY_BYTES), ..route("post", "/sql/jobs", "ScriptAccepted", "Runs a SQL script.", || post(sql::submit)) }),
+    needs_submit(Route { body: "ScriptRequest", body_max: BodyLimit::Bytes(SCRIPT_BODY_BYTES), ..route("post", "/sql/check", "ScriptChecked", "Checks the syntax and options of a submission, and runs nothing.", || post(sql::check)) }),
     needs_submit(Route { parameters: &["token", "format"], ..route("get", "/sql/jobs/{jobid}/result", "ResultPage", "Returns a page of a query's rows, or all as an Arrow IPC stream.", || get(sql::result)) }),
     on_any_member(route("get", "/openapi.json", "Description", "Returns this OpenAPI document.", || get(openapi_document))),
 ];

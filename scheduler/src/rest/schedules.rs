@@ -9,12 +9,11 @@ use axum::{
 };
 use serde::Deserialize;
 use serde_json::{Map, Value, json};
-use thalweg_graph::{options, secret::is_secret};
+use thalweg_graph::secret::is_secret;
 
-use super::{api::Api, error::ApiError, ids::SchedulePath, parameters};
+use super::{api::Api, error::ApiError, ids::SchedulePath, parameters, sql};
 use crate::{
     access::{Caller, Role},
-    beside::beside,
     clock::Timestamp,
     dispatcher::{Error, ScriptRequest},
     schedules::{
@@ -258,27 +257,16 @@ async fn check(api: &Api, schedule: &Schedule, now: Timestamp) -> Result<(), Api
     let timing = schedule.check(now)?;
     let time = timing.next(now).unwrap_or(now);
     let text = substitute(schedule, &timing, time)?;
-    let options = ScriptRequest::of_schedule(schedule).session_options(&api.options).map_err(Error::from)?;
-    let queues = api.options.get(&options::JOB_QUEUES).map_err(Error::from)?;
-    let queue = options.get(&options::JOB_QUEUE).map_err(Error::from)?;
-    if !queues.has(&queue) {
-        return Err(Error::UnknownQueue { queue, known: queues.to_string() }.into());
-    }
-    let slots = api.dispatcher.overview().await?.slots_total;
-    let planner = api.planner.clone();
-    let opening =
-        beside(move || planner.open(&text, &options, slots).map(|script| script.statements().to_vec()));
-    let statements = opening.await.map_err(|error| {
-        let text = format!("the script could not be parsed: {error}");
-        ApiError::new(StatusCode::INTERNAL_SERVER_ERROR, "internal", text)
+    let jobs =
+        sql::jobs_of(api, ScriptRequest { script: text, ..ScriptRequest::of_schedule(schedule) }).await;
+    let jobs = jobs.map_err(|error| match error {
+        Error::Sql(error) => Error::Sql(place_in_script(error, schedule, &timing, time)),
+        error => error,
     })?;
-    let statements =
-        statements.map_err(|error| Error::Sql(place_in_script(error, schedule, &timing, time)))?;
-    let mut jobs = statements.into_iter().filter(|statement| statement.makes_job).peekable();
-    if jobs.peek().is_none() {
+    if jobs.is_empty() {
         return Err(ApiError::bad_request("no-job", "the script has no statement that starts a job"));
     }
-    match jobs.find(|statement| statement.is_query) {
+    match jobs.iter().find(|statement| statement.is_query) {
         None => Ok(()),
         Some(query) => {
             let text = "nobody reads the rows of a scheduled query: write them to a table with INSERT";

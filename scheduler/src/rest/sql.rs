@@ -9,10 +9,15 @@ use axum::{
 };
 use serde::Deserialize;
 use serde_json::{Value, json};
-use thalweg_graph::{JobId, table::Column};
+use thalweg_graph::{JobId, SqlError, options, sql_error::SqlErrorCode, table::Column};
 
 use super::{access::StartedJobs, api::Api, error::ApiError, ids::JobPath, parameters};
-use crate::{dispatcher::ScriptRequest, result_store::page::Page};
+use crate::{
+    beside::beside,
+    dispatcher::{Error, ScriptRequest},
+    planner::ScriptStatement,
+    result_store::page::Page,
+};
 
 /// The media type of an Arrow IPC stream, the format in which results are stored.
 const ARROW_STREAM: &str = "application/vnd.apache.arrow.stream";
@@ -24,6 +29,30 @@ pub async fn submit(
     let request: ScriptRequest = parameters::body(&body)?;
     let accepted = api.dispatcher.submit_script(request).await?;
     Ok((StatusCode::ACCEPTED, Extension(StartedJobs::of(&accepted)), Json(json!(accepted))))
+}
+
+pub async fn check(State(api): State<Api>, body: Bytes) -> Result<Json<Value>, ApiError> {
+    let request: ScriptRequest = parameters::body(&body)?;
+    let jobs = jobs_of(&api, request).await?;
+    let queries = jobs.iter().filter(|job| job.is_query).count();
+    Ok(Json(json!({ "jobs": jobs.len(), "queries": queries })))
+}
+
+/// Validates a request as a submission would, and returns the statements that start a job.
+pub(super) async fn jobs_of(api: &Api, request: ScriptRequest) -> Result<Vec<ScriptStatement>, Error> {
+    let options = request.session_options(&api.options)?;
+    let (queues, queue) = (api.options.get(&options::JOB_QUEUES)?, options.get(&options::JOB_QUEUE)?);
+    if !queues.has(&queue) {
+        return Err(Error::UnknownQueue { queue, known: queues.to_string() });
+    }
+    let (planner, slots) = (api.planner.clone(), api.dispatcher.overview().await?.slots_total);
+    let opening = beside(move || {
+        planner.open(&request.script, &options, slots).map(|script| script.statements().to_vec())
+    });
+    let statements = opening.await.unwrap_or_else(|error| {
+        Err(SqlError::new(SqlErrorCode::Internal, format!("the script could not be parsed: {error}")))
+    })?;
+    Ok(statements.into_iter().filter(|statement| statement.makes_job).collect())
 }
 
 #[derive(Deserialize)]

@@ -7,7 +7,9 @@ use std::{
 
 use serde::{Deserialize, Serialize};
 use thalweg_graph::{
-    CheckpointId, Failure, JobGraph, JobId, JobStatus, checkpoint::CompletedCheckpoint, table::SinkOutput,
+    CheckpointId, Failure, JobGraph, JobId, JobStatus,
+    checkpoint::{AfterBarrier, CompletedCheckpoint},
+    table::SinkOutput,
 };
 
 use crate::{
@@ -118,6 +120,17 @@ impl JobRecord {
         let order = self.savepoints.values().find(|savepoint| savepoint.outcome == outcome)?.order.clone();
         // A leader that inherits a request writes to another directory than the one that was ordered.
         Some(SavepointOrder { folder: order.folder.and(Some(folder)), ..order })
+    }
+
+    /// Returns the directory from which another job would go on where this one is, or has ended. There is none
+    /// before its first checkpoint or savepoint, and none if it has finished other than by a `stop`.
+    pub fn restore_point(&self) -> Option<String> {
+        if self.status() == JobStatus::Finished {
+            let stops =
+                self.savepoints.values().filter(|savepoint| savepoint.order.then != AfterBarrier::GoOn);
+            return stops.filter_map(|stop| stop.outcome.clone()?.ok()).next();
+        }
+        Some(self.restored.as_ref()?.trim_end_matches("/_metadata").to_owned())
     }
 
     /// Returns `Initializing`, `Created` or the terminal status. Only the job master knows the statuses in

@@ -92,3 +92,32 @@ fn an_ended_job_never_changes_again() {
     assert_eq!(state.apply(Command::CancelJob { job: JobId(1) }, TERM), Ok(vec![]));
     assert_eq!(state.job(JobId(1)).map(JobRecord::status), Some(JobStatus::Canceled));
 }
+
+#[test]
+fn an_ended_job_keeps_its_restore_point_unless_it_has_read_all_its_input() {
+    use thalweg_graph::{
+        CheckpointId,
+        checkpoint::{AfterBarrier, CompletedCheckpoint},
+    };
+
+    let after = |then: AfterBarrier, status: JobStatus| {
+        let (mut state, job, trigger) = (State::default(), JobId(1), "t".to_owned());
+        accept(&mut state, "a", 1).unwrap();
+        assert_eq!(state.job(job).unwrap().restore_point(), None);
+        let order = crate::job_master::SavepointOrder { trigger: trigger.clone(), folder: None, then };
+        let manifest = "file:///s/_metadata".to_owned();
+        let completed = CompletedCheckpoint { checkpoint: CheckpointId(1), manifest, savepoint: true };
+        for command in [
+            Command::OrderSavepoint { job, order },
+            Command::CompleteCheckpoint { job, completed, sinks: Vec::new(), trigger: Some(trigger) },
+            Command::EndJob { job, end: JobEnd { status, failure: None }, at: Timestamp(2), ended_max: 9 },
+        ] {
+            state.apply(command, TERM).unwrap();
+        }
+        state.job(job).unwrap().restore_point()
+    };
+    assert_eq!(after(AfterBarrier::GoOn, JobStatus::Failed).as_deref(), Some("file:///s"));
+    assert_eq!(after(AfterBarrier::GoOn, JobStatus::Canceled).as_deref(), Some("file:///s"));
+    assert_eq!(after(AfterBarrier::Stop, JobStatus::Finished).as_deref(), Some("file:///s"));
+    assert_eq!(after(AfterBarrier::GoOn, JobStatus::Finished), None);
+}
