@@ -34,7 +34,17 @@ build: ## Builds the thalweg binary (PROFILE=quick|dev|profiling|release).
 install: ## Builds the optimised binary and installs it into ~/.cargo/bin.
 	cargo install --locked --path cli
 
-run run-cluster run-yarn run-stream sql: PROFILE = quick
+DIST ?= $(THALWEG_CACHE)/dist
+PACKAGE = deploy/standalone/package.sh "$(THALWEG)" "$(DIST)"
+
+dist: PROFILE = release
+
+.PHONY: dist
+dist: build ## Builds a tarball and a Debian package into DIST=FOLDER (COMPRESSION=1 is fastest).
+	integration/services/require.sh strip
+	@$(PACKAGE) $(COMPRESSION)
+
+run run-cluster run-yarn run-mesos run-kubernetes run-stream sql: PROFILE = quick
 
 .PHONY: run
 run: build ## Builds, makes sample data, runs the example ETL script in this process and shows what it wrote.
@@ -48,6 +58,15 @@ run-cluster: build ## Starts three JobManagers and two workers, and kills the le
 run-yarn: build ## Starts a real Hadoop, runs the example ETL script as a YARN application and shows its output in HDFS.
 	@examples/yarn.sh "$(THALWEG)"
 
+.PHONY: run-mesos
+run-mesos: build ## Starts a Mesos test master, runs the example ETL script as an application there and shows its output.
+	cargo build $(CARGO_FLAGS) --profile $(PROFILE) --bin mesos-master
+	@examples/mesos.sh "$(THALWEG)" "$(dir $(THALWEG))mesos-master"
+
+.PHONY: run-kubernetes
+run-kubernetes: build ## Starts a real Kubernetes (as root), runs the example ETL script on it, and a stream as a ThalwegJob.
+	@examples/kubernetes.sh "$(THALWEG)"
+
 .PHONY: run-stream
 run-stream: build ## Counts auction bids per second until Ctrl-C.
 	@"$(THALWEG)" sql -f examples/stream.sql
@@ -56,7 +75,21 @@ run-stream: build ## Counts auction bids per second until Ctrl-C.
 sql: build ## Opens the interactive SQL shell.
 	@"$(THALWEG)" sql
 
+IMAGE ?= localhost/thalweg:$(shell sed -n 's/^version = "\(.*\)"/\1/p' Cargo.toml)
+ARCHIVE ?= $(THALWEG_CACHE)/thalweg-image.tar
+
+.PHONY: image
+image: PROFILE = release
+image: build ## Writes the container image as an OCI archive, without Docker or root (IMAGE=NAME:TAG ARCHIVE=FILE).
+	integration/services/require.sh strip openssl
+	deploy/kubernetes/image/build.sh "$(THALWEG)" "$(IMAGE)" "$(ARCHIVE)"
+	@echo "Wrote $(IMAGE) to $(ARCHIVE)"
+
 ## ---- Changing it
+
+.PHONY: manifests
+manifests: ## Regenerates the plain Kubernetes manifests from the Helm chart.
+	PATH="$$(integration/services/kubernetes/fetch.sh)/bin:$$PATH" deploy/kubernetes/render.sh deploy/kubernetes/manifests
 
 .PHONY: fmt
 fmt: ## Formats the code.
@@ -89,6 +122,16 @@ lint-python: python-tools ## Checks format, lints and types of the Python script
 	"$(PYTHON_TOOLS)/bin/ruff" check --no-cache integration
 	"$(PYTHON_TOOLS)/bin/mypy" --strict --cache-dir "$(PYTHON_TOOLS)/cache" integration/{bench,nexmark,oracle}
 
+.PHONY: lint-deploy
+lint-deploy: ## Checks the systemd units, and the scripts of the packages and the clouds.
+	integration/services/require.sh shellcheck systemd-analyze
+	shellcheck $$(find deploy/standalone deploy/clouds integration/dist -name '*.sh' -o -name 'p*inst' -o -name 'p*rm')
+	integration/dist/units.sh
+
+.PHONY: lint-clouds
+lint-clouds: ## Checks the Terraform modules against the real providers, offline (needs micromamba).
+	integration/dist/clouds.sh
+
 .PHONY: deny
 deny: ## Checks licences, sources and advisories of all dependencies (installs cargo-deny if it is missing).
 	command -v cargo-deny >/dev/null || cargo install --locked --target-dir "$(THALWEG_CACHE)/tools" cargo-deny
@@ -101,8 +144,9 @@ SEARCH = "$(PYTHON_TOOLS)/bin/python" integration/oracle/search.py "$(THALWEG)"
 RESTORE_TEST := cargo test $(CARGO_FLAGS) --quiet --test integration sql::streams_stopped_at_random_barriers
 
 .PHONY: test
-test: services lint lint-sim lint-python ## Runs everything that CI runs (see docs/testing.md).
+test: services lint lint-sim lint-python lint-deploy ## Runs everything that CI runs (see docs/testing.md).
 	cargo test $(CARGO_FLAGS)
+	integration/dist/quick.sh "$(CARGO_TARGET_DIR)/debug/thalweg"
 	$(COMPARE) --stored
 	$(SEARCH) --restore $(RESTORE_TEST)
 	@# The release check mostly waits for throttled streams, so the simulation runs beside it.
@@ -121,6 +165,12 @@ test-flink: build python-tools ## Compares SQL tests, examples and generated que
 .PHONY: test-generated
 test-generated: build python-tools ## Checks generated queries for TIME=3600 seconds (SEED=... repeats a run).
 	$(SEARCH) --seed $(or $(SEED),$$(date +%s)) --time $(or $(TIME),3600) --restore $(RESTORE_TEST)
+
+.PHONY: test-dist
+test-dist: DIST = $(THALWEG_CACHE)/test-dist
+test-dist: build ## Installs the tarball and the package on a minimal Debian, and runs jobs under systemd (as root).
+	integration/services/require.sh strip
+	files=$$($(PACKAGE) 1); integration/dist/bare.sh $$files
 
 .PHONY: test-released
 test-released: build ## Checks that this build keeps the interfaces and stored formats of every release.
@@ -152,7 +202,7 @@ fuzz: ## Fuzzes the decoders and the SQL parser for TIME=60 seconds each (TARGET
 
 .PHONY: services
 services: ## Installs the packages and jars that the test services need.
-	integration/services/require.sh c++ java mvn curl jq openssl ss ip pg_ctlcluster strip krb5kdc kadmin.local kinit faketime strace
+	integration/services/require.sh c++ java mvn curl jq openssl ss ip pg_ctlcluster strip krb5kdc kadmin.local kinit faketime strace sshd
 	integration/services/hadoop/fetch.sh
 	integration/services/kafka/fetch.sh
 	integration/services/kubernetes/fetch.sh
@@ -217,6 +267,11 @@ bench-yarn: bins ## Measures on a real YARN, beside Flink (PARTS="latency startu
 	  $(BENCH) yarn $$part --json "$(THALWEG_CACHE)/bench/yarn-$$part.json"; \
 	done
 
+.PHONY: bench-kubernetes
+bench-kubernetes: bins ## Measures an application's first row on a real Kubernetes, beside a bare pod (as root).
+	mkdir -p "$(THALWEG_CACHE)/bench"
+	$(BENCH) kubernetes --json "$(THALWEG_CACHE)/bench/kubernetes.json"
+
 .PHONY: test-yarn-versions
 test-yarn-versions: services ## Runs the YARN tests that need no second cluster on VERSIONS="3.2.4 3.3.6 3.5.0".
 	for version in $(or $(VERSIONS),3.2.4 3.3.6 3.5.0); do \
@@ -228,6 +283,22 @@ test-yarn-versions: services ## Runs the YARN tests that need no second cluster 
 drill-yarn: bins ## Kills containers and Hadoop daemons under a batch and a stream on YARN (ROUNDS=50, SEED=...).
 	integration/services/require.sh strip
 	$(BENCH) yarn drill --rounds $(or $(ROUNDS),50) $(if $(SEED),--seed $(SEED))
+
+.PHONY: bench-mesos
+bench-mesos: bins ## Starts TASKS=1000 workers on the test master's agents, and measures time and the leader's CPU.
+	integration/services/require.sh strip
+	mkdir -p "$(THALWEG_CACHE)/bench"
+	$(BENCH) mesos scale --tasks $(or $(TASKS),1000) --json "$(THALWEG_CACHE)/bench/mesos-scale.json"
+
+.PHONY: drill-mesos
+drill-mesos: bins ## Injects faults of tasks, agents and the test master under a batch and a stream (ROUNDS=20, SEED=...).
+	integration/services/require.sh strip
+	$(BENCH) mesos drill --rounds $(or $(ROUNDS),20) $(if $(SEED),--seed $(SEED))
+
+.PHONY: drill-kubernetes
+drill-kubernetes: bins ## Injects faults of pods and a real Kubernetes under a batch and a stream (as root; ROUNDS=20, SEED=...).
+	integration/services/require.sh strip
+	$(BENCH) kubernetes-drill --rounds $(or $(ROUNDS),20) $(if $(SEED),--seed $(SEED))
 
 .PHONY: peers duckdb
 peers: ## Installs DuckDB and Polars for comparison into the cache folder.

@@ -26,12 +26,13 @@ if [ $# -gt 0 ]; then
 fi
 
 # The lock keeps a new cluster from taking these addresses before their cgroups are gone.
+[ -z "$net" ] || { exec 9>/run/thalweg-kubernetes.lock && flock 9; }
 if alive; then
-  exec 9>/run/thalweg-kubernetes.lock
-  flock 9
   ip link delete "tw-$net" 2>/dev/null || true
   kill -9 "$(cat "$data/pid")"
-  # A cgroup can be removed only when its processes are gone.
+fi
+# If the link exists now, it is another cluster's. A cgroup can be removed only when its processes are gone.
+if [ -n "$net" ] && [ ! -e "/sys/class/net/tw-$net" ]; then
   deadline=$((SECONDS + 60))
   while alive || ! find /sys/fs/cgroup/*/ -depth -type d -path "*/thalweg-$net*" -delete 2>/dev/null; do
     [ $SECONDS -lt $deadline ] || { echo "containers in the cgroup \`thalweg-$net\` do not end" >&2; exit 1; }

@@ -1,0 +1,13 @@
+#!/usr/bin/env bash
+# Writes the plain manifests: what the Helm chart gives with its defaults, but without a Secret.
+#
+# usage: render.sh FOLDER
+set -euo pipefail
+[ $# = 1 ] || { sed -n '2,4s/^# \{0,1\}//p' "$0" >&2; exit 2; }
+chart=$(dirname "$(readlink -f "$0")")/chart
+header='# Generated from the Helm chart by `make manifests`. See docs/kubernetes-jobs.md.'
+
+mkdir -p "$1"
+{ echo "$header"; cat "$chart/crds/thalwegjobs.yaml"; } >"$1/resource-definition.yaml"
+cluster=$(helm template thalweg "$chart" --set createSecret=false | sed '/^# Source: /d; /^$/d')
+printf '%s\n' "$header" "$cluster" >"$1/cluster.yaml"
