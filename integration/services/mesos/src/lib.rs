@@ -1,12 +1,13 @@
-//! A Mesos master and its agents for tests, written from the real ones' sources and not from Thalweg's client.
+//! A Mesos master and its agents for tests, written from Mesos's sources and not from Thalweg's client.
 //!
-//! The program `mesos-master` serves the scheduler API and runs tasks as real processes. A test starts it with
-//! [`TestMaster`], injects a [`Fault`] and reads the [`Report`].
+//! The program `mesos-master` serves the scheduler API and runs tasks as real processes. A test starts it
+//! with [`TestMaster`], injects a [`Fault`] and reads the [`Report`].
 //!
 //! Modules are listed in dependency order. Each may use only those listed before it.
 
 pub mod wire;
 mod names;
+mod reservation;
 mod resources;
 mod rules;
 mod flags;

@@ -109,6 +109,10 @@ pub struct TaskReport {
     pub agent: usize,
     /// Such as `TASK_RUNNING`. It is never `TASK_UNREACHABLE`, which only a master says.
     pub state: String,
+    /// When the master accepted it, in Unix milliseconds.
+    pub accepted_ms: u64,
+    /// When its process started.
+    pub started_ms: Option<u64>,
     /// The process and its group, once it has started.
     pub pid: Option<u32>,
     /// Its working directory, with the files `stdout` and `stderr`.

@@ -5,7 +5,11 @@ use std::{collections::BTreeMap, fmt};
 use anyhow::{Context as _, Result, bail, ensure};
 use serde_json::{Value, json};
 
-use crate::{names, wire::Fields as _};
+use crate::{
+    names,
+    reservation::{Format, Reservation},
+    wire::Fields as _,
+};
 
 /// Scalars have three decimals.
 const SCALE: f64 = 1_000.0;
@@ -24,14 +28,6 @@ pub struct Kind {
     is_foreign: bool,
 }
 
-#[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord)]
-pub struct Reservation {
-    pub role: String,
-    pub is_dynamic: bool,
-    pub principal: Option<String>,
-    labels: Vec<(String, Option<String>)>,
-}
-
 #[derive(Debug, Clone, PartialEq)]
 enum Amount {
     Scalar(i64),
@@ -39,16 +35,6 @@ enum Amount {
     Ranges(Vec<(u64, u64)>),
     /// A size that cannot be divided, and the `DiskInfo`.
     Volume(i64, Value),
-}
-
-/// How reservations are written.
-#[derive(Clone, Copy, PartialEq)]
-pub enum Format {
-    /// `role` and `reservation`, for frameworks without RESERVATION_REFINEMENT
-    Old,
-    Refined,
-    /// Both, as the operator API has it
-    Endpoint,
 }
 
 impl Resources {
@@ -236,50 +222,6 @@ impl Amount {
             Self::Scalar(size) | Self::Volume(size, _) => *size <= 0,
             Self::Ranges(ranges) => ranges.is_empty(),
         }
-    }
-}
-
-impl Reservation {
-    /// Reads a resource's reservations in either format.
-    pub fn read(resource: &Value) -> Vec<Self> {
-        let read = |info: &Value, role: &str, is_dynamic| {
-            let text = |value: &Value| value.as_str().map(str::to_owned);
-            let labels = info["labels"]["labels"].items().iter();
-            let mut labels: Vec<_> =
-                labels.map(|l| (l["key"].text().to_owned(), text(&l["value"]))).collect();
-            labels.sort();
-            Self { role: role.to_owned(), is_dynamic, principal: text(&info["principal"]), labels }
-        };
-        match (resource["reservations"].items(), resource["role"].as_str()) {
-            ([], None | Some("*")) => Vec::new(),
-            ([], Some(role)) => vec![read(&resource["reservation"], role, resource.has("reservation"))],
-            (all, _) => {
-                all.iter().map(|one| read(one, one["role"].text(), one["type"] == "DYNAMIC")).collect()
-            }
-        }
-    }
-
-    fn write(all: &[Self], format: Format, resource: &mut Value) {
-        if format != Format::Refined && all.len() <= 1 {
-            resource["role"] = json!(all.first().map_or("*", |only| &only.role));
-            if let Some(only) = all.first().filter(|only| only.is_dynamic) {
-                resource["reservation"] = only.owner();
-            }
-        }
-        if format != Format::Old && !all.is_empty() {
-            let write = |one: &Self| {
-                let mut info = one.owner();
-                info["type"] = json!(if one.is_dynamic { "DYNAMIC" } else { "STATIC" });
-                info["role"] = json!(one.role);
-                info
-            };
-            resource["reservations"] = all.iter().map(write).collect();
-        }
-    }
-
-    fn owner(&self) -> Value {
-        let labels: Vec<_> = self.labels.iter().map(|(k, v)| json!({"key": k, "value": v})).collect();
-        json!({"principal": self.principal, "labels": (!labels.is_empty()).then(|| json!({"labels": labels}))})
     }
 }
 

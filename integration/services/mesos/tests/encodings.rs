@@ -88,7 +88,8 @@ async fn only_old_frameworks_see_the_role_field() {
     let mut old = mesos.subscribe(json!({"user": "svc", "name": "old"})).await;
     assert_eq!(resource(&old.offer().await, "cpus")["role"], "*");
     drop(old);
-    let cpus = json!({"name": "cpus", "type": "SCALAR", "scalar": {"value": 4.0}, "allocation_info": {"role": "etl"}});
+    let cpus = json!({"name": "cpus", "type": "SCALAR", "scalar": {"value": 4.0},
+        "allocation_info": {"role": "etl"}});
     assert_eq!(resource(&mesos.subscribe(framework()).await.offer().await, "cpus"), &cpus);
 }
 

@@ -142,9 +142,11 @@ async fn a_volume_outlasts_its_task_and_is_offered_only_to_its_role() {
     let mut scheduler = mesos.subscribe(with(framework(), json!({"principal": "engine"}))).await;
     let reservations = json!([{"principal": "engine", "type": "DYNAMIC", "role": ROLE}]);
     let disk = with(scalar("disk", 100.0), json!({"reservations": reservations}));
-    let info = json!({"persistence": {"id": "raft-1", "principal": "engine"}, "volume": {"mode": "RW", "container_path": "raft"}});
+    let info = json!({"persistence": {"id": "raft-1", "principal": "engine"},
+        "volume": {"mode": "RW", "container_path": "raft"}});
     let volume = with(disk.clone(), json!({"disk": info}));
-    let operation = |kind: &str, field: &str, resource: &Value| json!({"type": kind, kind.to_lowercase(): {field: [resource]}});
+    let operation =
+        |kind: &str, field: &str, one: &Value| json!({"type": kind, kind.to_lowercase(): {field: [one]}});
     let using =
         |offer: &Value, id, script| launch(&[with(task(offer, id, script), json!({"resources": [volume]}))]);
 

@@ -46,8 +46,8 @@ async fn a_request_is_checked_in_the_masters_order() {
     assert_eq!(typed("application/json; charset=utf-8").await, refusal(415, text));
 
     let with_id = |info| post().json(&subscribe(info)).header("Mesos-Stream-Id", "x");
-    let text = "Failed to validate scheduler::Call: Authenticated principal 'engine' does not match principal \
-                'q' set in `FrameworkInfo`";
+    let text = "Failed to validate scheduler::Call: Authenticated principal 'engine' does not match \
+                principal 'q' set in `FrameworkInfo`";
     let stranger = with_id(with(framework(), json!({"principal": "q"})));
     assert_eq!(answer(stranger.header("Accept", "text/html")).await, refusal(400, text));
     let text = "Expecting 'Accept' to allow 'application/x-protobuf' or 'application/json'";

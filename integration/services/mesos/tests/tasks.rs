@@ -46,7 +46,8 @@ async fn a_task_gets_its_files_arguments_and_environment() {
         "environment": {"variables": [{"name": "PLAIN", "value": "plain"},
             {"name": "HIDDEN", "type": "SECRET", "secret": {"type": "VALUE", "value": {"data": "aGk="}}}]},
         "uris": [{"value": folder.join("a.tgz")},
-            {"value": format!("http://127.0.0.1:{port}/x"), "executable": true, "cache": true, "output_file": "bin/say"}],
+            {"value": format!("http://127.0.0.1:{port}/x"), "executable": true, "cache": true,
+                "output_file": "bin/say"}],
     });
     for (index, id) in ["first", "second"].into_iter().enumerate() {
         scheduler.launch(id, "", json!({"command": command})).await;
@@ -135,7 +136,8 @@ async fn an_unhealthy_task_is_killed() {
     let mesos = Mesos::start("").await;
     let mut scheduler = mesos.subscribe(framework()).await;
     let (port, _) = serve("").await;
-    let timing = json!({"delay_seconds": 0, "interval_seconds": 0.02, "grace_period_seconds": 0, "consecutive_failures": 2});
+    let timing = json!({"delay_seconds": 0, "interval_seconds": 0.02, "grace_period_seconds": 0,
+        "consecutive_failures": 2});
     let check = |fields| json!({"health_check": with(timing.clone(), fields)});
     scheduler.launch("well", "sleep 600", check(json!({"type": "TCP", "tcp": {"port": port}}))).await;
     assert_eq!(scheduler.expect(&["TASK_STARTING", "TASK_RUNNING", "TASK_RUNNING"]).await["healthy"], true);

@@ -9,7 +9,7 @@ use std::{
 use anyhow::{Context as _, Result, bail, ensure};
 use serde_json::{Value, json};
 
-use super::{Cluster, Offer, Task, take_one, updates::new_uuid};
+use super::{Cluster, Offer, Task, since_epoch, take_one, updates::new_uuid};
 use crate::{
     executor::{self, Launch},
     names,
@@ -77,8 +77,8 @@ impl Cluster {
         let Some((_, first)) = offers.first() else { return Ok(()) };
         if let Some((id, offer)) = offers.iter().find(|(_, offer)| offer.role != first.role) {
             bail!(
-                "Aggregated offers must be allocated to the same role. Offer {id} uses role '{}' but another is \
-                 using role '{}",
+                "Aggregated offers must be allocated to the same role. Offer {id} uses role '{}' but \
+                 another is using role '{}",
                 offer.role,
                 first.role
             );
@@ -86,7 +86,8 @@ impl Cluster {
         if let Some((id, offer)) = offers.iter().find(|(_, offer)| offer.agent != first.agent) {
             let [own, other] = [offer.agent, first.agent].map(|index| &self.agents[index].id);
             bail!(
-                "Aggregated offers must belong to one single agent. Offer {id} uses agent {own} and agent {other}"
+                "Aggregated offers must belong to one single agent. Offer {id} uses agent {own} and \
+                 agent {other}"
             );
         }
         Ok(())
@@ -202,6 +203,8 @@ impl Cluster {
             role: offer.role.clone(),
             resources,
             sandbox,
+            accepted_ms: since_epoch().as_millis() as u64,
+            started_ms: None,
             pid: None,
             state: "TASK_STAGING".to_owned(),
             pending: [].into(),

@@ -5,10 +5,7 @@ use std::time::{Duration, Instant};
 use serde_json::{Value, json};
 
 use super::{Cluster, framework::Filter};
-use crate::{
-    resources::{Format, Resources},
-    wire::Fields as _,
-};
+use crate::{reservation::Format, resources::Resources, wire::Fields as _};
 
 const REFUSAL: Duration = Duration::from_secs(5);
 const REFUSAL_MAX: Duration = Duration::from_secs(365 * 24 * 3_600);

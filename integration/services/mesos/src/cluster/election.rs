@@ -43,8 +43,8 @@ impl Election {
         let address = self.masters[self.winner];
         let (ip, port) = (address.ip().to_string(), address.port());
         json!({
-            "id": self.master_id, "ip": u32::from_le_bytes(address.ip().octets()), "port": port, "hostname": ip,
-            "pid": format!("master@{address}"), "version": "1.11.0",
+            "id": self.master_id, "ip": u32::from_le_bytes(address.ip().octets()), "port": port,
+            "hostname": ip, "pid": format!("master@{address}"), "version": "1.11.0",
             "address": {"hostname": ip, "ip": ip, "port": port},
         })
     }

@@ -8,7 +8,8 @@ use tokio::sync::mpsc::{UnboundedReceiver, UnboundedSender, unbounded_channel};
 
 use crate::{
     fault::Chunks,
-    resources::{Format, Resources},
+    reservation::Format,
+    resources::Resources,
     rules,
     wire::{Encoding, Fields as _},
 };

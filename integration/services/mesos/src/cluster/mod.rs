@@ -1,4 +1,4 @@
-//! The state of the masters and the agents, behind one lock. Calls, faults, executors and the clock change it.
+//! The state of masters and agents, behind one lock. Calls, faults, executors and the clock change it.
 
 mod agent;
 mod framework;

@@ -19,6 +19,8 @@ pub struct Task {
     pub role: String,
     pub resources: Resources,
     pub sandbox: PathBuf,
+    pub accepted_ms: u64,
+    pub started_ms: Option<u64>,
     pub pid: Option<u32>,
     pub state: String,
     /// Updates that are not acknowledged yet. Only the first is sent.

@@ -29,7 +29,7 @@ impl Cluster {
         let mut status = match progress {
             Progress::Status(status) => status,
             Progress::Spawned { pid } => {
-                task.pid = Some(pid);
+                (task.pid, task.started_ms) = (Some(pid), Some(since_epoch().as_millis() as u64));
                 if agent.host.is_paused.load(Ordering::Relaxed) {
                     executor::signal_group(pid, libc::SIGSTOP);
                 }
@@ -200,9 +200,9 @@ impl Cluster {
         let task = &self.tasks[index];
         let (agent, last) = (&self.agents[task.agent], task.forwarded.last().unwrap_or(&Value::Null));
         let status = json!({
-            "task_id": task.info["task_id"], "executor_id": task.info["task_id"], "agent_id": {"value": agent.id},
-            "healthy": last["healthy"], "container_status": last["container_status"],
-            "unreachable_time": agent.unreachable_time,
+            "task_id": task.info["task_id"], "executor_id": task.info["task_id"],
+            "agent_id": {"value": agent.id}, "healthy": last["healthy"],
+            "container_status": last["container_status"], "unreachable_time": agent.unreachable_time,
         });
         self.send_from_master(task.framework, status, state, reason, message);
     }

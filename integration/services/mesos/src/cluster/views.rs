@@ -5,7 +5,7 @@ use serde_json::{Value, json};
 use super::{Agent, Cluster, Framework, Task};
 use crate::{
     report::{AgentReport, AgentState, FrameworkReport, InverseOffers, Report, TaskReport, VolumeReport},
-    resources::Format,
+    reservation::Format,
     wire::Fields as _,
 };
 
@@ -58,8 +58,8 @@ impl Cluster {
                 "attributes": agent.attributes})
         };
         let describe = |agent: &Agent| {
-            json!({"agent_info": info(agent), "active": agent.is_connected(), "deactivated": agent.is_draining,
-                "version": "1.11.0", "total_resources": agent.total.write(Format::Endpoint, None)})
+            json!({"agent_info": info(agent), "active": agent.is_connected(), "version": "1.11.0",
+                "deactivated": agent.is_draining, "total_resources": agent.total.write(Format::Endpoint, None)})
         };
         let registered: Vec<_> =
             self.agents.iter().filter(|agent| agent.is_registered()).map(describe).collect();
@@ -94,6 +94,8 @@ impl Cluster {
             framework: self.frameworks[task.framework].id().to_owned(),
             agent: task.agent,
             state: task.state.clone(),
+            accepted_ms: task.accepted_ms,
+            started_ms: task.started_ms,
             pid: task.pid,
             sandbox: task.sandbox.clone(),
             unacknowledged: task.pending.len(),

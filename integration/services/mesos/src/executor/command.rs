@@ -26,7 +26,6 @@ const GRACE_PERIOD: Duration = Duration::from_secs(3);
 
 /// Runs a task to its end. The last status that it reports is terminal, and then no process is left.
 pub async fn run(launch: Launch, mut orders: UnboundedReceiver<Order>, report: impl Fn(Progress)) {
-    let by_agent = |state, reason, message: &str| json!({"state": state, "source": "SOURCE_AGENT", "reason": reason, "message": message});
     let end = tokio::select! {
         prepared = prepare(&launch) => match prepared {
             Ok(()) => execute(&launch, &mut orders, &report).await,
@@ -37,12 +36,19 @@ pub async fn run(launch: Launch, mut orders: UnboundedReceiver<Order>, report: i
         },
         Some(order) = orders.recv() => match order {
             Order::Kill(_) => {
-                by_agent("TASK_KILLED", "REASON_TASK_KILLED_DURING_LAUNCH", "Killed before delivery to the executor")
+                let message = "Killed before delivery to the executor";
+                by_agent("TASK_KILLED", "REASON_TASK_KILLED_DURING_LAUNCH", message)
             }
-            Order::Crash { .. } => by_agent("TASK_FAILED", "REASON_EXECUTOR_TERMINATED", "Executor terminated"),
+            Order::Crash { .. } => {
+                by_agent("TASK_FAILED", "REASON_EXECUTOR_TERMINATED", "Executor terminated")
+            }
         },
     };
     report(Progress::Status(end));
+}
+
+fn by_agent(state: &str, reason: &str, message: &str) -> Value {
+    json!({"state": state, "source": "SOURCE_AGENT", "reason": reason, "message": message})
 }
 
 async fn prepare(launch: &Launch) -> Result<()> {
@@ -115,8 +121,8 @@ async fn execute(
                 Order::Kill(grace) => grace,
                 Order::Crash { out_of_memory } => {
                     if out_of_memory {
-                        end = json!({"state": "TASK_FAILED", "source": "SOURCE_AGENT",
-                            "reason": "REASON_CONTAINER_LIMITATION_MEMORY", "message": "Memory limit exceeded"});
+                        let reason = "REASON_CONTAINER_LIMITATION_MEMORY";
+                        end = by_agent("TASK_FAILED", reason, "Memory limit exceeded");
                     }
                     signal_group(group.pid, libc::SIGKILL);
                     break group.child.wait().await;

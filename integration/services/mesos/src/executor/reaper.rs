@@ -1,7 +1,7 @@
 //! Makes sure that no task outlives this program, even if it gets SIGKILL.
 //!
-//! Each task is a process group. A shell outside this process reads the groups from a pipe, and kills those that
-//! remain when the pipe closes.
+//! Each task is a process group. A shell outside this process reads the groups from a pipe, and kills those
+//! that remain when the pipe closes.
 
 use std::{
     io::{self, Write as _},
@@ -12,7 +12,8 @@ use std::{
 use parking_lot::Mutex;
 
 /// A positive number adds a group, and its negative removes it.
-const SCRIPT: &str = r#"awk '$1 > 0 { live[$1] } $1 < 0 { delete live[-$1] } END { for (group in live) print group }' |
+const SCRIPT: &str = r#"
+awk '$1 > 0 { live[$1] } $1 < 0 { delete live[-$1] } END { for (group in live) print group }' |
 while read -r group; do kill -s KILL -- "-$group"; done"#;
 
 pub struct Reaper(Mutex<Child>);

@@ -55,7 +55,8 @@ pub fn check_allocation(body: &Value) -> Result<()> {
     for (role, _) in body["offer_constraints"]["role_constraints"].as_object().into_iter().flatten() {
         ensure!(
             own.contains(&role.as_str()),
-            "Offer constraints specify `role_constraints` for a role '{role}'not contained in the set of roles"
+            "Offer constraints specify `role_constraints` for a role '{role}'not contained in the set of \
+             roles"
         );
     }
     Ok(())

@@ -1,4 +1,6 @@
-//! The master's checks (`master/validation.cpp`), in its order. An error's chain, printed with `{:#}`, is its text.
+//! The master's checks (`master/validation.cpp`), in its order.
+//!
+//! An error's chain, printed with `{:#}`, is its text.
 
 pub mod call;
 pub mod framework;

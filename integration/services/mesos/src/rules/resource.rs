@@ -3,11 +3,7 @@
 use anyhow::{Context as _, Result, bail, ensure};
 use serde_json::Value;
 
-use crate::{
-    names,
-    resources::{Reservation, ranges},
-    wire::Fields as _,
-};
+use crate::{names, reservation::Reservation, resources::ranges, wire::Fields as _};
 
 pub fn check(resources: &[Value]) -> Result<()> {
     for resource in resources {
