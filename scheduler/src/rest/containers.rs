@@ -1,11 +1,15 @@
-//! `GET /containers`, and the internal route on which a container system's processes call each other.
+//! `GET /containers`, the internal route on which a container system's processes call each other, and the one
+//! from which containers download their files.
 
 use axum::{
     Json,
+    body::Body,
     extract::{Extension, Path, Request, State},
-    http::StatusCode,
+    http::{StatusCode, header},
     response::{IntoResponse as _, Response},
 };
+use tokio::fs::File;
+use tokio_util::io::ReaderStream;
 
 use super::{
     api::Api,
@@ -16,6 +20,7 @@ use crate::dispatcher::ContainerOverview;
 
 /// Size limit of a call, which carries a few tokens at most.
 const CALL_BYTES_MAX: usize = 1 << 20;
+const FILE_CHUNK_BYTES: usize = 256 << 10;
 
 pub async fn list(State(api): State<Api>) -> Result<Json<ContainerOverview>, ApiError> {
     Ok(Json(api.dispatcher.containers().await?))
@@ -33,4 +38,22 @@ pub async fn call(
         None => Err("this JobManager manages no containers".to_owned()),
     };
     Ok(answer.map_err(|why| (StatusCode::SERVICE_UNAVAILABLE, why)).into_response())
+}
+
+/// Needs no login, because a container has none before it starts.
+pub async fn file(State(api): State<Api>, Path(name): Path<String>) -> Result<Response, ApiError> {
+    let path = api.dispatcher.container_system.get().and_then(|system| system.file(&name));
+    let path = path.ok_or_else(|| {
+        ApiError::new(StatusCode::NOT_FOUND, "unknown-path", format!("containers have no file `{name}`"))
+    })?;
+    let opening = async {
+        let file = File::open(&path).await?;
+        std::io::Result::Ok((file.metadata().await?.len(), file))
+    };
+    let (length, file) = opening.await.map_err(|error| {
+        tracing::warn!(%error, path = %path.display(), "cannot read a file for a container");
+        ApiError::new(StatusCode::INTERNAL_SERVER_ERROR, "internal", format!("cannot read `{name}`: {error}"))
+    })?;
+    let body = Body::from_stream(ReaderStream::with_capacity(file, FILE_CHUNK_BYTES));
+    Ok(([(header::CONTENT_LENGTH, length)], body).into_response())
 }

@@ -63,6 +63,7 @@ use axum::{
     middleware,
     routing::{MethodFilter, MethodRouter, get, on},
 };
+use thalweg_deploy::system::FILE_PATH;
 
 pub use self::api::Api;
 use self::{
@@ -87,6 +88,7 @@ pub fn routes(api: Api, times: Times) -> Router {
         .merge(public.clone())
         .nest("/v1", public)
         .route(metrics.path, guarded(metrics_handler, &api, metrics))
+        .route(&format!("{FILE_PATH}/{{name}}"), get(containers::file))
         .merge(internal::calls(&api, times))
         .method_not_allowed_fallback(wrong_method)
         .fallback(unknown_path)
