@@ -12,6 +12,7 @@ use tokio::runtime::{Builder, Runtime};
 
 use crate::{
     config::{self, ConfigArgs},
+    hosted::System,
     logging::{self, LogArgs},
     output,
     runner::{Interrupted, StatementFailed},
@@ -24,6 +25,7 @@ mod cluster;
 mod application_flags;
 
 mod cancel;
+mod hosted;
 mod info;
 mod jobmanager;
 mod list;
@@ -34,6 +36,7 @@ mod run;
 mod savepoint;
 mod schedule;
 mod sql;
+mod standalone;
 mod token;
 mod transactions;
 mod why;
@@ -70,13 +73,21 @@ enum Command {
     Checkpoint(savepoint::CheckpointArgs),
     Rescale(rescale::Args),
     Transactions(transactions::Args),
+    StartCluster(standalone::StartArgs),
+    StopCluster(standalone::StopArgs),
     YarnSession(yarn_session::Args),
+    /// Starts, inspects and stops clusters on Mesos
+    Mesos(hosted::Args),
+    /// Starts, inspects and stops clusters on Kubernetes
+    Kubernetes(hosted::Args),
     Logs(logs::Args),
     /// The same as `run -t yarn-application`
     #[command(hide = true)]
     RunApplication(run::Args),
     #[command(hide = true)]
     YarnContainer(yarn_container::Args),
+    #[command(hide = true)]
+    ClusterHost,
 }
 
 /// Parses the process's arguments, sets up its Kerberos login and runs the command.
@@ -168,7 +179,12 @@ impl Cli {
             Command::Transactions(args) => runtime.block_on(transactions::run(args)),
             Command::Rescale(args) => runtime.block_on(rescale::run(args)),
             Command::Checkpoint(args) => runtime.block_on(savepoint::checkpoint(args)),
+            Command::StartCluster(args) => runtime.block_on(standalone::start(args)),
+            Command::StopCluster(args) => runtime.block_on(standalone::stop(args)),
+            Command::ClusterHost => runtime.block_on(standalone::serve()),
             Command::YarnSession(args) => runtime.block_on(yarn_session::run(args)),
+            Command::Mesos(args) => runtime.block_on(hosted::run(System::Mesos, args)),
+            Command::Kubernetes(args) => runtime.block_on(hosted::run(System::Kubernetes, args)),
             Command::Logs(args) => runtime.block_on(logs::run(args)),
             Command::RunApplication(args) => runtime.block_on(run::run(args.in_application())),
             Command::YarnContainer(args) => runtime.block_on(yarn_container::run(args, log)),

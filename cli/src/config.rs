@@ -68,12 +68,15 @@ const FLINK_PREFIXES: [&str; 45] = [
 ];
 
 /// Options whose items are separated by semicolons, as in Flink.
-const SEMICOLON_LISTS: [&str; 5] = [
+const SEMICOLON_LISTS: [&str; 8] = [
     options::YARN_SHIP_FILES.name,
     options::YARN_SHIP_ARCHIVES.name,
     options::YARN_PROVIDED_LIB_DIRS.name,
     options::EXTERNAL_RESOURCES.name,
     options::KERBEROS_FILE_SYSTEMS.name,
+    options::KUBERNETES_JOB_MANAGER_TOLERATIONS.name,
+    options::KUBERNETES_WORKER_TOLERATIONS.name,
+    options::KUBERNETES_SECRET_VARIABLES.name,
 ];
 
 /// The flags that set options.
@@ -139,7 +142,7 @@ fn parse_environment(text: &str) -> Result<Vec<(String, String)>> {
 }
 
 /// Finds the configuration file. A location named by a flag or variable must exist; the default one need not.
-fn find(named: Option<&Path>) -> Result<Option<PathBuf>> {
+pub(crate) fn find(named: Option<&Path>) -> Result<Option<PathBuf>> {
     if let Some(path) = named {
         return match in_folder(path) {
             Some(file) => Ok(Some(file)),
@@ -232,6 +235,10 @@ fn map_flink_names(options: &mut BTreeMap<String, String>) -> Vec<String> {
         (options::REST_ADDRESS.name, "jobmanager.rpc.address"),
         (options::REST_PORT.name, "rest.bind-port"),
         (options::RESTART_STRATEGY.name, "restart-strategy"),
+        (options::KUBERNETES_IMAGE.name, "kubernetes.container.image"),
+        (options::KUBERNETES_POD_TEMPLATE.name, "kubernetes.pod-template-file"),
+        (options::KUBERNETES_JOB_MANAGER_CPU.name, "kubernetes.jobmanager.cpu"),
+        (options::KUBERNETES_WORKER_CPU.name, "kubernetes.taskmanager.cpu"),
     ];
     for (ours, theirs) in renamed {
         let Some(value) = options.remove(theirs) else { continue };

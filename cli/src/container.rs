@@ -7,7 +7,6 @@ mod ports;
 mod node;
 mod membership;
 mod tracking;
-mod leader;
 pub mod worker;
 pub mod job_manager;
 

@@ -39,7 +39,9 @@ pub mod terminal;
 pub mod runner;
 pub mod shell;
 mod server;
+mod application;
 pub mod yarn;
+mod hosted;
 mod container;
 pub mod command;
 

@@ -27,6 +27,7 @@ mod job_managers;
 mod rest;
 mod operator;
 
+pub(crate) use job_managers::{Ended, Registry};
 pub use operator::Operator;
 pub use rest::{Rest, ScriptJob};
 

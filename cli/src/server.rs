@@ -60,9 +60,10 @@ pub async fn start_worker(
     Ok(Worker::start(config, connectors, LeaderLink::Remote { addresses: job_managers }).await?)
 }
 
-/// Runs a worker until a signal or the JobManager stops it.
+/// Runs a worker until a signal or the JobManager stops it. If the first signal is SIGTERM, it drains.
 pub async fn run_worker(options: &Options, config: WorkerConfig, job_managers: Vec<String>) -> Result<()> {
     let mut shutdown = Shutdown::listen()?;
+    let mut drain_timeout = Some(options.get(&options::WORKER_DRAIN_TIMEOUT)?);
     let (slots, address) = (config.slots, job_managers.join(","));
     let mut worker = start_worker(options, config, job_managers).await?;
     worker.serve_log(|job| LogRing::of_process().about(job));
@@ -72,12 +73,15 @@ pub async fn run_worker(options: &Options, config: WorkerConfig, job_managers: V
         "Worker {} ready with {slots} slots for the JobManager at {address}",
         worker.id()
     )?;
-    let reason = tokio::select! {
-        reason = worker.stopped() => reason,
-        signal = shutdown.requested() => {
-            tracing::info!(signal, "stopping");
-            worker.stop();
-            worker.stopped().await
+    let reason = loop {
+        let signal = tokio::select! {
+            reason = worker.stopped() => break reason,
+            signal = shutdown.requested() => signal,
+        };
+        tracing::info!(signal, "stopping");
+        match drain_timeout.take().filter(|_| signal == "SIGTERM") {
+            Some(timeout) => worker.drain(timeout),
+            None => worker.stop(),
         }
     };
     let reason = reason.context("the worker stopped")?;

@@ -2,7 +2,6 @@
 //! to stderr. What runs inside an application is in `container`.
 
 pub(crate) mod last_session;
-pub(crate) mod script;
 mod cluster;
 mod lifecycle;
 

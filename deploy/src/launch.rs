@@ -8,10 +8,41 @@ use crate::system::Grant;
 const NOT_FOR_WORKERS: [&str; 5] =
     ["high-availability.", "rest.", "mesos.", "kubernetes.", options::ADMIN_TOKEN.name];
 
+/// Prefixes of options that describe the client's host or another cluster.
+const NOT_INHERITED: [&str; 14] = [
+    "rest.",
+    "security.cluster.",
+    options::HA_TYPE.name,
+    options::HA_MEMBER.name,
+    options::HA_MEMBERS.name,
+    options::HA_DIR.name,
+    options::TMP_DIRS.name,
+    options::UPLOAD_DIR.name,
+    options::AUDIT_PATH.name,
+    options::WORKER_HOST.name,
+    options::WORKER_BIND_HOST.name,
+    options::WORKER_DATA_PORT.name,
+    options::WORKER_ID.name,
+    options::EXECUTION_TARGET.name,
+];
+
+/// Returns the client's options that apply to a cluster that it creates.
+pub fn inherited_options(submitted: &Options) -> Options {
+    without(submitted, &NOT_INHERITED)
+}
+
+/// Returns 256 random bits in hexadecimal.
+pub fn random_secret() -> String {
+    format!("{:032x}{:032x}", rand::random::<u128>(), rand::random::<u128>())
+}
+
 /// Returns the options that all workers of a JobManager with `options` share.
 pub fn shared_options(options: &Options) -> Options {
-    let is_shared = |name: &str| !NOT_FOR_WORKERS.iter().any(|prefix| name.starts_with(prefix));
-    options.0.iter().filter(|(name, _)| is_shared(name)).collect()
+    without(options, &NOT_FOR_WORKERS)
+}
+
+fn without(options: &Options, prefixes: &[&str]) -> Options {
+    options.0.iter().filter(|(name, _)| !prefixes.iter().any(|prefix| name.starts_with(prefix))).collect()
 }
 
 /// Returns the options that make a worker fit its container. They hold no secret.

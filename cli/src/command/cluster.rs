@@ -1,7 +1,8 @@
 //! Selects the cluster of a client command.
 //!
-//! `-m` wins. Then come `-yid`, `yarn.application.id`, the last YARN session if the target is `yarn-session`,
-//! and finally the configured addresses.
+//! `-m` wins. Then come `-yid`, the named cluster if the target is on Mesos or Kubernetes,
+//! `yarn.application.id`, the last YARN session if the target is `yarn-session`, and finally the configured
+//! addresses.
 
 use anyhow::{Context as _, Result, bail};
 use clap::ValueEnum;
@@ -11,6 +12,7 @@ use thalweg_yarn::id::ApplicationId;
 use super::{address::AddressArgs, warn};
 use crate::{
     config,
+    hosted::{self, System},
     remote::{Operator, Rest},
     yarn::{self, last_session},
 };
@@ -37,8 +39,27 @@ pub enum Target {
     YarnSession,
     #[value(alias = "yarn-per-job")]
     YarnApplication,
+    MesosSession,
+    #[value(name = "mesos", alias = "mesos-application")]
+    MesosApplication,
+    KubernetesSession,
+    KubernetesApplication,
     #[value(hide = true)]
     Local,
+}
+
+impl Target {
+    pub fn hosted_by(self) -> Option<System> {
+        match self {
+            Target::MesosSession | Target::MesosApplication => Some(System::Mesos),
+            Target::KubernetesSession | Target::KubernetesApplication => Some(System::Kubernetes),
+            Target::Remote | Target::YarnSession | Target::YarnApplication | Target::Local => None,
+        }
+    }
+
+    fn is_application(self) -> bool {
+        matches!(self, Target::YarnApplication | Target::MesosApplication | Target::KubernetesApplication)
+    }
 }
 
 impl ClusterArgs {
@@ -68,14 +89,17 @@ impl ClusterArgs {
     /// Like [`rest`](Self::rest), for requests that may log in with the cluster secret.
     pub async fn operator(&self) -> Result<Operator> {
         let options = self.load()?;
-        match self.application(&options)? {
-            Some(_) => Ok(self.connect(&options).await?.into()),
-            None => Operator::new(&self.address.job_managers(&options)?, &options),
+        match self.hosted_by(&options)?.is_some() || self.application(&options)?.is_some() {
+            true => Ok(self.connect(&options).await?.into()),
+            false => Operator::new(&self.address.job_managers(&options)?, &options),
         }
     }
 
     /// Connects to the cluster.
     pub async fn connect(&self, options: &Options) -> Result<Rest> {
+        if let Some(system) = self.hosted_by(options)? {
+            return hosted::Cluster::session(system, options).await?.connect().await;
+        }
         match self.application(options)? {
             Some(id) => Ok(yarn::Cluster::connect(&yarn::find(id, options).await?, options).await?.rest),
             None => Rest::new(&self.address.job_managers(options)?, options),
@@ -94,27 +118,45 @@ impl ClusterArgs {
         if !is_chosen {
             return Ok(None);
         }
-        if self.target.is_none() && self.wants_new_application(options)? {
+        if self.target.is_none() && self.new_application(options)? == Some(Target::YarnApplication) {
             bail!("name the application with `-yid`");
         }
         self.connect(options).await.map(Some)
     }
 
-    /// Returns whether a script is to run in a YARN application of its own.
-    pub fn wants_new_application(&self, options: &Options) -> Result<bool> {
-        if self.target(options) != Some(Target::YarnApplication) {
-            return Ok(false);
-        }
-        let names_cluster = self.address.jobmanager.is_some() || self.application.is_some();
-        match self.target {
-            Some(_) if names_cluster => {
-                bail!(
-                    "`-t yarn-application` starts a new cluster; leave it out to use the one of `-m` or `-yid`"
-                )
+    /// Returns the target if a script is to run in a cluster of its own.
+    pub fn new_application(&self, options: &Options) -> Result<Option<Target>> {
+        let Some(target) = self.target(options).filter(|target| target.is_application()) else {
+            return Ok(None);
+        };
+        match (self.target, self.names_cluster()) {
+            (Some(_), true) => {
+                let target = target.to_possible_value().context("a target has no name")?;
+                let target = target.get_name();
+                bail!("`-t {target}` starts a new cluster; leave it out to use the one of `-m` or `-yid`")
             }
-            Some(_) => Ok(true),
-            None => Ok(!names_cluster && named_application(None, options)?.is_none()),
+            (None, true) => Ok(None),
+            (None, false) if target == Target::YarnApplication => {
+                Ok(named_application(None, options)?.is_none().then_some(target))
+            }
+            (_, false) => Ok(Some(target)),
         }
+    }
+
+    fn names_cluster(&self) -> bool {
+        self.address.jobmanager.is_some() || self.application.is_some()
+    }
+
+    /// Returns the system on which to look for the cluster. An application has no default name.
+    fn hosted_by(&self, options: &Options) -> Result<Option<System>> {
+        let Some(target) = self.target(options).filter(|_| !self.names_cluster()) else { return Ok(None) };
+        if let Some(system) = target.hosted_by()
+            && target.is_application()
+            && options.get(&system.name_key())?.is_empty()
+        {
+            bail!("name the application with `-D{}=NAME`", system.name_key().name);
+        }
+        Ok(target.hosted_by())
     }
 
     fn application(&self, options: &Options) -> Result<Option<ApplicationId>> {

@@ -2,15 +2,17 @@
 //! port.
 
 mod state_dir;
+mod containers;
 
 use std::{
     env,
     io::{self, Write as _},
     net::{IpAddr, Ipv4Addr, Ipv6Addr, SocketAddr},
+    path::PathBuf,
 };
 
 use anyhow::{Context as _, Result, bail};
-use thalweg_deploy::{ProcessConfig, local::Workers, scaler::Policy};
+use thalweg_deploy::{ProcessConfig, launch, local::Workers, scaler::Policy, system};
 use thalweg_graph::{
     Options,
     options::{self, HighAvailability},
@@ -22,9 +24,11 @@ use thalweg_scheduler::{
 use thalweg_yarn::master::{Setup, YarnDriver};
 use tokio::net::TcpListener;
 
+use self::containers::ContainerArgs;
 use super::{address, warn};
 use crate::{
     config::{self, Config, ConfigArgs},
+    hosted::Member,
     interrupt::Shutdown,
     server,
 };
@@ -43,47 +47,68 @@ pub struct Args {
     #[arg(long, value_name = "N|MIN..MAX", default_value = "0")]
     workers: Workers,
 
-    /// Start workers in YARN containers as jobs need them, through an unmanaged application
-    #[arg(long)]
-    yarn: bool,
+    #[command(flatten)]
+    containers: ContainerArgs,
 }
 
 /// Serves until a signal or a REST request shuts the JobManager down.
 pub async fn run(args: Args, log: LogRing) -> Result<()> {
-    if args.yarn && args.workers.min != args.workers.max {
-        bail!("with `--yarn`, YARN supplies the workers that come and go: give `--workers` a fixed number");
-    }
     let Config { options, warnings } = config::load(&args.config)?;
     warn(&warnings);
+    let options = args.containers.adapt(options, args.workers)?;
     let trust = Trust::from_options(&options)?;
     let listener = bind(&options, &trust, args.insecure).await?;
     let (bound, scheme) = (listener.local_addr()?, trust.scheme());
     // The workers must not share an id from the configuration.
     let no_id = Options::from_iter([(options::WORKER_ID.name, "")]);
-    let workers = ProcessConfig::this_binary(&options.overridden_by(&no_id), args.insecure)?;
+    let of_workers =
+        args.containers.system().map_or_else(|| options.clone(), |_| launch::shared_options(&options));
+    let workers = ProcessConfig::this_binary(&of_workers.overridden_by(&no_id), args.insecure)?;
     let quorum = quorum(&options)?;
-    let login = match (args.insecure, options.get(&options::LOOPBACK_LOGIN)?) {
+    // Other users' containers may run on the same node.
+    let has_admin = args.containers.system().is_some() && !options.get(&options::ADMIN_TOKEN)?.is_empty();
+    let login = match (args.insecure, has_admin || options.get(&options::LOOPBACK_LOGIN)?) {
         (_, true) => Login::Everybody,
         (false, false) => Login::Others,
         (true, false) => Login::Nobody,
     };
     let config = JobManagerConfig { options, quorum, trust, login, log, ..JobManagerConfig::default() };
     let mut shutdown = Shutdown::listen()?;
-    let job_manager = match (args.yarn, &config.quorum) {
+    let member = match args.containers.system() {
+        Some(system) => {
+            let (options, address) = (config.options.clone(), container_address(&config, bound)?);
+            let setup = system::Setup { options, address, insecure: args.insecure, binary: this_binary()? };
+            Some(Member::new(system, setup, args.containers.script()?).await?)
+        }
+        None => None,
+    };
+    let job_manager = match (args.containers.yarn, &config.quorum) {
         (true, _) => start_with_yarn(config, bound).await?,
         (false, Some(_)) => server::start_job_manager(config).await?,
         (false, None) => start_alone(config, bound).await?,
     };
+    if let Some(member) = &member {
+        member.attach(&job_manager).await?;
+    }
     job_manager.lead_if_sole_voter().await?;
     job_manager.start_local_workers(workers, &local_address(bound).to_string(), args.workers).await?;
     // Scripts and tests wait for this line.
     writeln!(io::stdout(), "JobManager ready at {scheme}://{bound}")?;
-    tokio::select! {
-        served = job_manager.serve(listener) => served.context("the control port failed")?,
-        signal = shutdown.requested() => tracing::info!(signal, "stopping"),
-    }
+    let serving = async {
+        match &member {
+            Some(member) => member.serve(&job_manager, listener, args.workers.min).await,
+            None => job_manager.serve(listener).await.context("the control port failed"),
+        }
+    };
+    let result = tokio::select! {
+        served = serving => served,
+        signal = shutdown.requested() => {
+            tracing::info!(signal, "stopping");
+            Ok(())
+        }
+    };
     job_manager.stop().await;
-    Ok(())
+    result
 }
 
 /// Binds the control port, unless that would open it to callers who are not authenticated.
@@ -120,20 +145,28 @@ async fn start_alone(mut config: JobManagerConfig, bound: SocketAddr) -> Result<
 
 /// Starts a JobManager that gets its workers from YARN whenever it leads.
 async fn start_with_yarn(config: JobManagerConfig, bound: SocketAddr) -> Result<JobManager> {
+    let policy = Policy::from_options(&config.options)?;
+    let address = container_address(&config, bound)?;
+    // YARN does not put its web proxy in front of an unmanaged application.
+    let tracking_url = format!("{}://{address}/overview", config.trust.scheme());
+    let setup = Setup { options: config.options.clone(), trust: config.trust.clone(), address, tracking_url };
+    let driver = YarnDriver::unmanaged(setup, this_binary()?).await?;
+    let job_manager = server::start_job_manager(config).await?;
+    job_manager.manage_containers(driver, policy).await;
+    Ok(job_manager)
+}
+
+fn this_binary() -> Result<PathBuf> {
+    env::current_exe().context("cannot find this program's file")
+}
+
+/// Returns the address at which containers reach the control port.
+fn container_address(config: &JobManagerConfig, bound: SocketAddr) -> Result<String> {
     if bound.ip().is_loopback() {
         let name = options::REST_BIND_ADDRESS.name;
         tracing::warn!("`{name}` is a loopback address, which containers on other hosts cannot reach");
     }
-    let policy = Policy::from_options(&config.options)?;
-    let address = advertised_address(&config, bound)?;
-    // YARN does not put its web proxy in front of an unmanaged application.
-    let tracking_url = format!("{}://{address}/overview", config.trust.scheme());
-    let setup = Setup { options: config.options.clone(), trust: config.trust.clone(), address, tracking_url };
-    let binary = env::current_exe().context("cannot find this program's file")?;
-    let driver = YarnDriver::unmanaged(setup, binary).await?;
-    let job_manager = server::start_job_manager(config).await?;
-    job_manager.manage_containers(driver, policy).await;
-    Ok(job_manager)
+    advertised_address(config, bound)
 }
 
 /// Returns the address at which other hosts reach the control port.

@@ -3,12 +3,14 @@
 
 mod jobs;
 mod application;
+mod yarn;
+mod hosted;
 
 use std::{fs, io, path::PathBuf};
 
 use anyhow::{Context as _, Result};
+use thalweg_deploy::application::Script;
 use thalweg_graph::{Options, SqlError, options};
-use thalweg_yarn::launch::Script;
 
 use super::{
     application_flags::ApplicationArgs,
@@ -17,7 +19,7 @@ use super::{
 };
 use crate::{client::JobError, output::Format, report, runner::StatementFailed};
 
-/// Submits a script to a cluster, or with `-t yarn-application` to a new one on YARN
+/// Submits a script to a cluster, or with `-t` to a new one on YARN, Mesos or Kubernetes
 #[derive(Debug, clap::Args)]
 pub struct Args {
     #[command(flatten)]
@@ -80,9 +82,13 @@ pub async fn run(args: Args) -> Result<()> {
     let options = args.cluster.load()?.overridden_by(&args.options());
     let script = fs::read_to_string(&args.script)
         .with_context(|| format!("cannot read the script `{}`", args.script.display()))?;
-    let result = match args.cluster.wants_new_application(&options)? {
-        true => run_in_application(args, &script, options).await,
-        false => run_on_cluster(args, &script, options).await,
+    let new = args.cluster.new_application(&options)?;
+    if args.new != ApplicationArgs::default() && new != Some(Target::YarnApplication) {
+        warn(&["flags such as `-ynm` and `-yqu` have no effect without `-t yarn-application`".to_owned()]);
+    }
+    let result = match new {
+        Some(target) => run_in_application(args, target, &script, options).await,
+        None => run_on_cluster(args, &script, options).await,
     };
     match result {
         Err(error) if error.is::<SqlError>() || error.is::<JobError>() => {
@@ -93,17 +99,19 @@ pub async fn run(args: Args) -> Result<()> {
     }
 }
 
-async fn run_in_application(args: Args, script: &str, mut options: Options) -> Result<()> {
-    args.new.apply_to(&mut options)?;
+async fn run_in_application(args: Args, target: Target, script: &str, mut options: Options) -> Result<()> {
     let name = args.script.file_name().unwrap_or_default().to_string_lossy().into_owned();
     let script = Script { name, text: script.to_owned(), attached: !args.detached };
-    application::run(script, args.output, &options).await
+    match target.hosted_by() {
+        Some(system) => hosted::run(system, script, args.output, &options).await,
+        None => {
+            args.new.apply_to(&mut options)?;
+            yarn::run(script, args.output, &options).await
+        }
+    }
 }
 
 async fn run_on_cluster(args: Args, script: &str, options: Options) -> Result<()> {
-    if args.new != ApplicationArgs::default() {
-        warn(&["flags such as `-ynm` and `-yqu` have no effect without `-t yarn-application`".to_owned()]);
-    }
     let rest = args.cluster.connect(&options).await?;
     let jobs = rest.submit(script, args.name.as_deref(), &options, args.parallelism).await?;
     match args.detached {

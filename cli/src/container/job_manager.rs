@@ -3,7 +3,7 @@
 //! SIGTERM stops only this process, because YARN also sends it when it preempts a container or drains a node.
 //! `DELETE /cluster` ends the whole application.
 
-use std::sync::Arc;
+use std::{future, sync::Arc, time::Duration};
 
 use anyhow::{Context as _, Result};
 use thalweg_deploy::scaler::Policy;
@@ -20,11 +20,20 @@ use thalweg_yarn::{
 };
 use tokio::net::TcpListener;
 
-use super::{leader::Leader, membership::Quorum, node::Container, ports::Ports, tracking::Tracking, worker};
-use crate::{interrupt::Shutdown, server, yarn::script};
+use super::{membership::Quorum, node::Container, ports::Ports, tracking::Tracking, worker};
+use crate::{
+    application::{
+        self,
+        leader::{Admin, Leader},
+        script,
+    },
+    interrupt::Shutdown,
+    server,
+};
 
 /// In the working directory. A member never outlives its container.
 const RAFT_DIR: &str = "thalweg-raft";
+const TOKEN_NAME: &str = "yarn-submitter";
 
 /// Runs a JobManager until the application ends or a signal arrives. `peers` is empty for the anchor.
 pub async fn run(container: Container, peers: Vec<String>, log: LogRing) -> Result<()> {
@@ -112,8 +121,19 @@ impl Member {
                 tracing::info!(?reason, "the worker beside this JobManager has stopped");
             });
         }
-        let leader = Leader { manifest: &self.container.manifest, dispatcher, driver: &self.driver };
-        match leader.run(self.quorum()).await {}
+        let manifest = &self.container.manifest;
+        let leader = Leader {
+            dispatcher,
+            system: &*self.driver,
+            options: &manifest.options,
+            admin: Some(Admin { name: TOKEN_NAME, token: manifest.rest_token(), by: manifest.user.clone() }),
+            script: manifest.script.as_ref().map(|script| (manifest.application.to_string(), script)),
+            own_workers: 0,
+            life_min: Duration::ZERO,
+        };
+        leader.run(Some(self.quorum())).await;
+        // The driver ends this process.
+        future::pending().await
     }
 
     fn quorum(&self) -> &QuorumMember {
@@ -146,17 +166,17 @@ fn cluster_options(container: &Container) -> Result<Options> {
     let Container { manifest, options, .. } = container;
     let mut derived = vec![(options::HA_STORAGE_DIR.name, format!("{}/quorum", manifest.directory))];
     if manifest.script.is_some() {
-        // The idempotency key is evicted with the script's jobs, and a new leader would then run it again.
-        let kept =
-            options.get(&options::JOB_STORE_MAX)?.max(Options::default().get(&options::JOB_STORE_MAX)?);
-        derived.push((options::JOB_STORE_MAX.name, kept.to_string()));
         // A script that sets no parallelism stays within the anchor's slots, if it has any.
         if options.get(&options::PARALLELISM_DEFAULT)? == 0 {
             let slots = options.get(&options::YARN_MASTER_SLOTS)?;
             derived.push((options::PARALLELISM_DEFAULT.name, slots.to_string()));
         }
     }
-    Ok(options.overridden_by(&Options::from_iter(derived)))
+    let mut options = options.overridden_by(&Options::from_iter(derived));
+    if manifest.script.is_some() {
+        application::keep_jobs(&mut options)?;
+    }
+    Ok(options)
 }
 
 fn member_config(driver: &YarnDriver, address: &str, options: &Options) -> Result<MemberConfig> {

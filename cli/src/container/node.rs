@@ -12,12 +12,7 @@ use thalweg_graph::{Options, options};
 use thalweg_yarn::launch::Manifest;
 use tokio::net::lookup_host;
 
-/// The delays of this many restarts outlast the 10 to 15 minutes for which a NameNode still sends writers to
-/// a dead DataNode.
-const RESTARTS: u32 = 30;
-
-/// A node's disks are shared with other containers, so syncing the Raft log can stall for a while.
-const ELECTION_TIMEOUT: &str = "3 s";
+use crate::application;
 
 /// The YARN container of this process.
 pub struct Container {
@@ -36,11 +31,8 @@ impl Container {
         let resolved = lookup_host((host.as_str(), 0)).await;
         let resolved = resolved.with_context(|| format!("cannot resolve this node's name `{host}`"))?;
         let bind = bind_address(&resolved.map(|address| address.ip()).collect::<Vec<_>>());
-        let defaults = Options::from_iter([
-            (options::PATHS_ALLOW.name, allowed_paths(&manifest)),
-            (options::EXPONENTIAL_ATTEMPTS.name, RESTARTS.to_string()),
-            (options::HA_ELECTION_TIMEOUT.name, ELECTION_TIMEOUT.to_owned()),
-        ]);
+        let mut defaults = application::defaults();
+        defaults.0.insert(options::PATHS_ALLOW.name.to_owned(), allowed_paths(&manifest));
         let of_node = Options::from_iter([
             (options::TMP_DIRS.name, create_tmp_dirs(&id)?),
             (options::WORKER_ID.name, id),

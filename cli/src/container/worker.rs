@@ -1,19 +1,13 @@
 //! Workers on YARN: in a container of their own, or beside the anchor.
 
-use std::time::Duration;
-
 use anyhow::Result;
 use thalweg_graph::{Options, options};
 use thalweg_scheduler::DispatcherHandle;
 use thalweg_worker::{Worker, WorkerConfig};
 use thalweg_yarn::master;
-use tokio::time::{Instant, sleep};
 
-use super::{leader::TAKE_OVER_POLL, node::Container};
-use crate::server;
-
-/// After this long, jobs start without the anchor's worker.
-const REGISTRATION_TIMEOUT: Duration = Duration::from_secs(10);
+use super::node::Container;
+use crate::{application::leader::wait_for_workers, server};
 
 /// Runs a worker's container until it is released.
 pub async fn run(container: Container, job_managers: Vec<String>) -> Result<()> {
@@ -39,15 +33,8 @@ pub(super) async fn start_beside_anchor(
     let starting = server::start_worker(options, config, vec![address.to_owned()]);
     let Some(dispatcher) = founder else { return starting.await.map(Some) };
     // A worker that finds no leader backs off for longer than the first election takes.
-    wait_until(async || dispatcher.overview().await.is_ok()).await;
+    wait_for_workers(async || dispatcher.overview().await.is_ok()).await;
     let worker = starting.await?;
-    wait_until(async || dispatcher.worker(worker.id()).await.is_ok()).await;
+    wait_for_workers(async || dispatcher.worker(worker.id()).await.is_ok()).await;
     Ok(Some(worker))
-}
-
-async fn wait_until(condition: impl AsyncFn() -> bool) {
-    let deadline = Instant::now() + REGISTRATION_TIMEOUT;
-    while !condition().await && Instant::now() < deadline {
-        sleep(TAKE_OVER_POLL).await;
-    }
 }

@@ -9,7 +9,7 @@ use thalweg_graph::JobId;
 use thalweg_scheduler::JobProgress;
 use tokio::time::sleep;
 
-use super::rest::Rest;
+use super::{job_managers::Ended, rest::Rest};
 use crate::backend::ProgressStream;
 
 /// Maximum number of consecutive reconnects. The delay doubles each time.
@@ -66,8 +66,7 @@ impl Watch {
                     self.events = Some(events);
                     return Ok(());
                 }
-                // The YARN application has ended.
-                Err(error) if error.is::<thalweg_yarn::Error>() => return Err(error),
+                Err(error) if error.is::<Ended>() => return Err(error),
                 Err(error) => problem = error,
             }
         }

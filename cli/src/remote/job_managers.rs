@@ -1,16 +1,16 @@
 //! The addresses at which a client looks for the leader.
 //!
-//! A standalone cluster has a fixed list. On YARN every JobManager can be replaced, so the list is read again
-//! from the application's staging directory when none of the known ones leads.
+//! A standalone cluster has a fixed list. On a container system JobManagers come and go, so the list is read
+//! again from its registry when none of the known ones leads.
 
 use std::{
     collections::VecDeque,
-    sync::{Mutex, MutexGuard, PoisonError},
+    sync::{Arc, Mutex, MutexGuard, PoisonError},
     time::Duration,
 };
 
 use anyhow::Result;
-use thalweg_yarn::application::Application;
+use async_trait::async_trait;
 use tokio::time::{Instant, sleep, timeout};
 
 /// How long to search for a leader.
@@ -18,16 +18,31 @@ const SEARCH_TIMEOUT: Duration = Duration::from_secs(15);
 /// The pause between attempts grows, so that a JobManager that is just starting is found without delay.
 const PAUSE_MIN: Duration = Duration::from_millis(5);
 const PAUSE_MAX: Duration = Duration::from_millis(100);
-/// Limits the load that a search puts on the NameNode and the ResourceManager.
+/// Limits the load that a search puts on a registry.
 const LOOKUP_INTERVAL: Duration = Duration::from_millis(250);
-/// The application outlives an outage of either server, so the search must not wait for them.
-const LOOKUP_TIMEOUT: Duration = Duration::from_secs(3);
+/// A cluster outlives an outage of its registry, so the search must not wait for that.
+const LOOKUP_TIMEOUT: Duration = Duration::from_secs(4);
+
+/// Where a container system says which JobManagers a cluster has.
+#[async_trait]
+pub trait Registry: Send + Sync {
+    /// Returns how long the cluster may be without a leader and still recover.
+    fn leader_timeout(&self) -> Duration;
+
+    /// Reads the current addresses. Fails with [`Ended`] if the cluster is gone.
+    async fn job_managers(&self) -> Result<Vec<String>>;
+}
+
+/// The cluster no longer exists, so there is no point in retrying.
+#[derive(Debug, thiserror::Error)]
+#[error("{0}")]
+pub struct Ended(pub String);
 
 /// The known JobManagers of one cluster.
 pub struct JobManagers {
     /// In the order in which to try them. Never empty.
     addresses: Mutex<VecDeque<String>>,
-    application: Option<Application>,
+    registry: Option<Arc<dyn Registry>>,
     search_timeout: Duration,
 }
 
@@ -35,17 +50,17 @@ impl JobManagers {
     /// Takes comma-separated `host:port` addresses.
     pub fn fixed(addresses: &str) -> Self {
         let addresses = Mutex::new(addresses.split(',').map(str::to_owned).collect());
-        Self { addresses, application: None, search_timeout: SEARCH_TIMEOUT }
+        Self { addresses, registry: None, search_timeout: SEARCH_TIMEOUT }
     }
 
-    /// Follows a YARN application. A search outlasts `quorum_timeout`, after which a leaderless one fails.
-    pub fn on_yarn(application: Application, addresses: &[String], quorum_timeout: Duration) -> Self {
-        let search_timeout = quorum_timeout.saturating_add(SEARCH_TIMEOUT);
-        Self { application: Some(application), search_timeout, ..Self::fixed(&addresses.join(",")) }
+    /// Starts with `addresses`, and follows the registry.
+    pub fn following(registry: Arc<dyn Registry>, addresses: &[String]) -> Self {
+        let search_timeout = registry.leader_timeout().saturating_add(SEARCH_TIMEOUT);
+        Self { registry: Some(registry), search_timeout, ..Self::fixed(&addresses.join(",")) }
     }
 
-    pub fn are_on_yarn(&self) -> bool {
-        self.application.is_some()
+    pub fn are_in_containers(&self) -> bool {
+        self.registry.is_some()
     }
 
     /// Returns the address to try next.
@@ -57,9 +72,9 @@ impl JobManagers {
         self.addresses().iter().cloned().collect()
     }
 
-    /// Notes who served a request. On YARN, a redirect may have led to a member that was not known yet.
+    /// Notes who served a request. With a registry, a redirect may have led to a new member.
     pub fn served_by(&self, address: String) {
-        if self.are_on_yarn() {
+        if self.are_in_containers() {
             let mut addresses = self.addresses();
             addresses.retain(|known| *known != address);
             addresses.push_front(address);
@@ -72,20 +87,12 @@ impl JobManagers {
         Search { job_managers: self, started: now, looked_up: now, untried: self.addresses().len() }
     }
 
-    /// Reads the application's current members. Fails only if it has ended.
-    async fn look_up(&self, application: &Application) -> Result<()> {
-        let (report, members) = tokio::join!(
-            timeout(LOOKUP_TIMEOUT, application.report()),
-            timeout(LOOKUP_TIMEOUT, application.directory().members())
-        );
-        match (report, members) {
-            (Ok(Ok(report)), _) if report.state.has_ended() => {
-                return Err(thalweg_yarn::Error::Ended(Box::new(report)).into());
-            }
-            (_, Ok(Ok(members))) if !members.is_empty() => {
-                *self.addresses() = members.into_iter().map(|member| member.address).collect();
-            }
-            (_, members) => tracing::warn!(?members, "found no JobManagers in the staging directory"),
+    /// Reads the current members. Fails only if the cluster has ended.
+    async fn look_up(&self, registry: &dyn Registry) -> Result<()> {
+        match timeout(LOOKUP_TIMEOUT, registry.job_managers()).await {
+            Ok(Err(error)) if error.is::<Ended>() => return Err(error),
+            Ok(Ok(members)) if !members.is_empty() => *self.addresses() = members.into(),
+            members => tracing::warn!(?members, "found no JobManagers in the cluster's registry"),
         }
         Ok(())
     }
@@ -109,14 +116,14 @@ impl Search<'_> {
     pub async fn advance(&mut self, problem: anyhow::Error) -> Result<()> {
         let job_managers = self.job_managers;
         self.untried = self.untried.saturating_sub(1);
-        let has_no_other = !job_managers.are_on_yarn() && job_managers.addresses().len() == 1;
+        let has_no_other = !job_managers.are_in_containers() && job_managers.addresses().len() == 1;
         if has_no_other || self.untried == 0 && self.started.elapsed() >= job_managers.search_timeout {
             return Err(problem);
         }
         job_managers.addresses().rotate_left(1);
-        match &job_managers.application {
-            Some(application) if self.untried == 0 && self.looked_up.elapsed() >= LOOKUP_INTERVAL => {
-                job_managers.look_up(application).await?;
+        match &job_managers.registry {
+            Some(registry) if self.untried == 0 && self.looked_up.elapsed() >= LOOKUP_INTERVAL => {
+                job_managers.look_up(&**registry).await?;
                 (self.looked_up, self.untried) = (Instant::now(), job_managers.addresses().len());
             }
             _ => sleep((self.started.elapsed() / 4).clamp(PAUSE_MIN, PAUSE_MAX)).await,

@@ -14,17 +14,16 @@ use thalweg_graph::{
     sql_error::{Position, SqlErrorCode},
 };
 
-use thalweg_rpc::{Tls, Trust, trust};
+use thalweg_rpc::{Network, Tcp, Tls, Trust, trust};
 use thalweg_scheduler::{
     MemberAddress, QuorumStatus, ScriptRequest, diagnosis::Diagnosis, log_ring::MergedLog,
     view::VertexEventTime,
 };
-use thalweg_yarn::application::{Application, Endpoints};
 
 use super::{
     events,
     http::{self as calls, Http, Response},
-    job_managers::JobManagers,
+    job_managers::{JobManagers, Registry},
 };
 use crate::{
     backend::{JobLine, Jobs, ProgressStream},
@@ -86,23 +85,28 @@ struct ErrorBody {
 impl Rest {
     /// Creates a client for comma-separated `host:port` addresses, without connecting.
     pub fn new(addresses: &str, options: &Options) -> Result<Rest> {
-        Rest::with(JobManagers::fixed(addresses), token(options)?.as_deref(), options)
+        Rest::with(JobManagers::fixed(addresses), token(options)?.as_deref(), options, Arc::new(Tcp))
     }
 
-    /// Creates a client that follows a YARN application's JobManagers as they are replaced.
-    pub(crate) fn on_yarn(
-        application: Application,
-        endpoints: &Endpoints,
+    /// Creates a client that follows a cluster's JobManagers as its container system replaces them.
+    pub(crate) fn following(
+        registry: Arc<dyn Registry>,
+        addresses: &[String],
+        token: &str,
         options: &Options,
+        network: Arc<dyn Network>,
     ) -> Result<Rest> {
-        let quorum_timeout = options.get(&options::YARN_QUORUM_TIMEOUT)?;
-        let job_managers = JobManagers::on_yarn(application, &endpoints.job_managers, quorum_timeout);
-        Rest::with(job_managers, Some(&endpoints.token), options)
+        Rest::with(JobManagers::following(registry, addresses), Some(token), options, network)
     }
 
-    fn with(job_managers: JobManagers, token: Option<&str>, options: &Options) -> Result<Rest> {
+    fn with(
+        job_managers: JobManagers,
+        token: Option<&str>,
+        options: &Options,
+        network: Arc<dyn Network>,
+    ) -> Result<Rest> {
         // Skip the cluster secret: a client with a token may not be able to read its file.
-        let http = Http::new(Trust { tls: Tls::from_options(options)?, ..Trust::default() });
+        let http = Http::new(Trust { secret: None, tls: Tls::from_options(options)?, network });
         Ok(Rest { job_managers: Arc::new(job_managers), http, token: token.map(Arc::from) })
     }
 
@@ -152,8 +156,8 @@ impl Rest {
     ) -> Result<Vec<ScriptJob>> {
         // Never send `security.*` options or the token as job options.
         let mut configuration = options.of_jobs();
-        if self.job_managers.are_on_yarn() {
-            configuration.0.retain(|name, value| overrides_yarn_session(name, value));
+        if self.job_managers.are_in_containers() {
+            configuration.0.retain(|name, value| overrides_session(name, value));
         }
         let request = ScriptRequest {
             script: script.to_owned(),
@@ -301,7 +305,7 @@ impl Rest {
         match code {
             Some("no-leader" | "not-leader" | "stopping") => true,
             // The application is starting, or another one has taken over a dead member's port.
-            Some("unknown-token") => self.job_managers.are_on_yarn(),
+            Some("unknown-token") => self.job_managers.are_in_containers(),
             _ => false,
         }
     }
@@ -326,16 +330,18 @@ impl Rest {
     }
 }
 
-/// Returns whether a client's option applies to its jobs on a YARN session. The gateway's configuration also
-/// describes its own disks and ports, and the applications that it would start.
-fn overrides_yarn_session(name: &str, value: &str) -> bool {
-    const OF_PROCESSES: [&str; 9] = [
+/// Returns whether a client's option applies to its jobs on a session in containers. The configuration
+/// also describes its own disks and ports, and the applications that it would start.
+fn overrides_session(name: &str, value: &str) -> bool {
+    const OF_PROCESSES: [&str; 11] = [
         "containerized.",
         "external-resource",
         "flink.",
         "high-availability.",
         "io.tmp.",
         "jobmanager.",
+        "kubernetes.",
+        "mesos.",
         "rest.",
         "taskmanager.",
         "yarn.",
@@ -443,9 +449,9 @@ mod tests {
 
     #[test]
     fn a_gateway_only_overrides_the_job_options_of_a_yarn_session() {
-        assert!(overrides_yarn_session("parallelism.default", "2"));
-        assert!(!overrides_yarn_session("parallelism.default", "0"));
-        assert!(!overrides_yarn_session("io.tmp.dirs", "/scratch"));
+        assert!(overrides_session("parallelism.default", "2"));
+        assert!(!overrides_session("parallelism.default", "0"));
+        assert!(!overrides_session("io.tmp.dirs", "/scratch"));
     }
 
     #[test]

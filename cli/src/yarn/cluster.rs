@@ -1,14 +1,21 @@
 //! A client's connection to the cluster inside a YARN application.
 
+use std::{sync::Arc, time::Duration};
+
 use anyhow::Result;
-use thalweg_graph::Options;
-use thalweg_rpc::{Tls, Trust};
+use async_trait::async_trait;
+use thalweg_graph::{Options, options};
+use thalweg_rpc::{Tcp, Tls, Trust};
 use thalweg_yarn::{
     application::Application,
     calls::{self, Outcome},
 };
+use tokio::time::timeout;
 
-use crate::remote::Rest;
+use crate::remote::{Ended, Registry, Rest};
+
+/// Each of the ResourceManager and the NameNode must be heard even if the other is down.
+const LOOKUP_TIMEOUT: Duration = Duration::from_secs(3);
 
 /// The cluster of one application, with the rights of its submitter.
 pub struct Cluster {
@@ -21,13 +28,43 @@ impl Cluster {
     pub async fn connect(application: &Application, options: &Options) -> Result<Self> {
         let tls = Tls::from_options(options)?;
         let endpoints = application.locate(progress).await?;
-        let rest = Rest::on_yarn(application.clone(), &endpoints, options)?;
+        let quorum_timeout = options.get(&options::YARN_QUORUM_TIMEOUT)?;
+        let staging = Arc::new(Staging { application: application.clone(), quorum_timeout });
+        let rest =
+            Rest::following(staging, &endpoints.job_managers, &endpoints.token, options, Arc::new(Tcp))?;
         Ok(Self { rest, trust: Trust { secret: Some(endpoints.secret), tls, ..Trust::default() } })
     }
 
     /// Tells the leader to end the application, and returns once that is committed.
     pub async fn finish(&self, outcome: Outcome) -> Result<()> {
         Ok(calls::finish(&self.trust, &self.rest.job_managers(), outcome).await?)
+    }
+}
+
+/// Reads an application's JobManagers from its staging directory.
+struct Staging {
+    application: Application,
+    quorum_timeout: Duration,
+}
+
+#[async_trait]
+impl Registry for Staging {
+    fn leader_timeout(&self) -> Duration {
+        self.quorum_timeout
+    }
+
+    async fn job_managers(&self) -> Result<Vec<String>> {
+        let (report, members) = tokio::join!(
+            timeout(LOOKUP_TIMEOUT, self.application.report()),
+            timeout(LOOKUP_TIMEOUT, self.application.directory().members())
+        );
+        match report {
+            Ok(Ok(report)) if report.state.has_ended() => {
+                let report = anyhow::Error::new(thalweg_yarn::Error::Ended(Box::new(report)));
+                Err(report.context(Ended("the cluster has ended".to_owned())))
+            }
+            _ => Ok(members??.into_iter().map(|member| member.address).collect()),
+        }
     }
 }
 

@@ -11,11 +11,9 @@ use thalweg_yarn::{
     submit,
 };
 
-use super::{
-    cluster::{Cluster, progress},
-    script,
-};
+use super::cluster::{Cluster, progress};
 use crate::{
+    application::script,
     interrupt::Shutdown,
     runner::{Interrupted, interruptible},
 };

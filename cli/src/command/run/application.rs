@@ -1,76 +1,27 @@
-//! Runs a script in a YARN application of its own.
+//! What a client does with the script of a new application, on whichever system.
 //!
 //! The application needs no client: its leader runs the script and then ends it. An attached client follows
 //! the same jobs, and the leader leaves it time to read their results.
 
-use std::{
-    io::{self, Write as _},
-    time::Duration,
-};
-
-use anyhow::{Context as _, Result};
+use anyhow::Result;
+use thalweg_deploy::application::Outcome;
 use thalweg_graph::{Options, SqlError};
-use thalweg_plan::{Session, StatementKind};
-use thalweg_yarn::{Error, application::Application, launch::Script};
 use tokio::time::{sleep, timeout};
 
 use super::jobs;
 use crate::{
+    application::script,
     client::JobError,
-    interrupt::Shutdown,
     output::{self, Format},
-    remote::{Rest, ScriptJob},
-    runner::{Interrupted, interruptible},
-    yarn::{self, Cluster, script},
+    remote::{Ended, Rest, ScriptJob},
+    runner::Interrupted,
 };
 
-/// How long the command waits for YARN to confirm the end. The script's result is known by then.
-const END_TIMEOUT: Duration = Duration::from_secs(30);
-
-/// Submits the application. Unless it is detached, returns the script's result once it has ended.
-pub async fn run(script: Script, format: Format, options: &Options) -> Result<()> {
-    // A syntax error should not cost a wait in the queue.
-    let statements = Session::parse(&script.text)?;
-    let expects_rows =
-        script.attached && statements.iter().any(|statement| statement.kind() == StatementKind::Query);
-    let application = yarn::create(options).await?;
-    let Err(error) = start_and_follow(&application, script, format, options).await else { return Ok(()) };
-    let Some(Error::Ended(report)) = error.downcast_ref() else { return Err(error) };
-    // An application that was killed could not clean up. If this fails too, the next submission does it.
-    let _ = application.directory().remove().await;
-    match report.final_status.as_str() {
-        "SUCCEEDED" if expects_rows => Err(error.context("the results were not read in time")),
-        "SUCCEEDED" => Ok(writeln!(io::stdout(), "Application {} has finished", application.id())?),
-        _ => Err(error),
-    }
-}
-
-async fn start_and_follow(
-    application: &Application,
-    script: Script,
-    format: Format,
-    options: &Options,
-) -> Result<()> {
-    let (request, attached) = (script::request(application.id(), &script.text), script.attached);
-    let mut shutdown = Shutdown::listen()?;
-    let cluster = yarn::start(application, options, Some(script), &mut shutdown).await?;
-    let result = match interruptible(&mut shutdown, cluster.rest.submit_request(&request)).await {
-        Ok(jobs) if attached => {
-            let result = jobs::follow(&cluster.rest, &jobs, format, options).await;
-            if may_have_been_stopped(&cluster.rest, &jobs, &result).await {
-                sleep(script::STOP_LINGER).await;
-            }
-            result
-        }
-        Ok(jobs) => {
-            writeln!(io::stdout(), "Application {} is running", application.id())?;
-            return jobs::announce(&jobs, io::stdout());
-        }
-        Err(error) => Err(error),
-    };
-    // A new listener, because the first has also seen the signal that cancelled the job.
-    if let Err(error) = interruptible(&mut Shutdown::listen()?, end(application, &cluster, &result)).await {
-        eprintln!("[WARNING] application `{}` may still be running: {error:#}", application.id());
+/// Shows the jobs until they have ended, and until the application may end too.
+pub async fn follow(rest: &Rest, jobs: &[ScriptJob], format: Format, options: &Options) -> Result<()> {
+    let result = jobs::follow(rest, jobs, format, options).await;
+    if may_have_been_stopped(rest, jobs, &result).await {
+        sleep(script::STOP_LINGER).await;
     }
     result
 }
@@ -86,26 +37,25 @@ async fn may_have_been_stopped(rest: &Rest, jobs: &[ScriptJob], result: &Result<
     }
 }
 
-/// Ends the application if `result` is the end of its script. A client that merely lost track of the jobs
-/// leaves them running.
-async fn end(application: &Application, cluster: &Cluster, result: &Result<()>) -> Result<()> {
-    let (outcome, is_abandoned) = match result {
-        Err(error) if matches!(error.downcast_ref(), Some(Error::Ended(_))) => return Ok(()),
-        Err(error) if error.is::<Interrupted>() || output::is_closed_pipe(error) => {
-            (script::outcome_of_stop(true), true)
+/// What a client's result means for its application.
+pub enum Ending {
+    /// The application is gone already.
+    Gone,
+    /// The script has ended.
+    Done(Outcome),
+    /// The user no longer wants the results.
+    Abandoned,
+    /// The client has lost track of the jobs, which go on.
+    Unknown,
+}
+
+impl Ending {
+    pub fn of(result: &Result<()>) -> Self {
+        match result {
+            Err(error) if error.is::<Ended>() => Ending::Gone,
+            Err(error) if error.is::<Interrupted>() || output::is_closed_pipe(error) => Ending::Abandoned,
+            Err(error) if !error.is::<JobError>() && !error.is::<SqlError>() => Ending::Unknown,
+            _ => Ending::Done(script::outcome(result)),
         }
-        Err(error) if !error.is::<JobError>() && !error.is::<SqlError>() => {
-            anyhow::bail!("it ends when its script does")
-        }
-        _ => (script::outcome(result), false),
-    };
-    let reason = outcome.diagnostics.clone();
-    // If the call fails after the script's end, the leader finishes the application by itself.
-    if cluster.finish(outcome).await.is_err() && is_abandoned {
-        application.kill(&reason).await?;
     }
-    timeout(END_TIMEOUT, application.wait_until_ended())
-        .await
-        .context("YARN has not confirmed its end")??;
-    Ok(())
 }

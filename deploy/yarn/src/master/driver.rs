@@ -122,6 +122,10 @@ impl ContainerSystem for YarnDriver {
         leader.run().await
     }
 
+    async fn finish(&self, outcome: Outcome) -> Result<(), Deposed> {
+        YarnDriver::finish(self, outcome).await
+    }
+
     async fn answer(&self, call: &str, body: Bytes) -> Result<Bytes, String> {
         let is_managed = self.process.resident().is_some();
         Ok(match call {

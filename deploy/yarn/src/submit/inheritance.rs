@@ -2,7 +2,7 @@
 
 use std::{collections::BTreeMap, env, fs};
 
-use thalweg_deploy::system::Role;
+use thalweg_deploy::{launch, system::Role};
 use thalweg_graph::{Options, options};
 use thalweg_hadoop::conf::Conf;
 
@@ -12,30 +12,20 @@ use crate::{
     launch::{CONF_DIR, KRB5_CONF, shell},
 };
 
-/// Prefixes of options that describe the submitting host or another cluster, or that submission consumes.
+/// Prefixes of further options that submission consumes or replaces.
 const NOT_INHERITED: &[&str] = &[
-    "rest.",
     "high-availability.",
-    "security.cluster.",
     "security.kerberos.login.",
     "flink.hadoop.",
     "flink.yarn.",
     "containerized.",
-    options::TMP_DIRS.name,
-    options::UPLOAD_DIR.name,
-    options::AUDIT_PATH.name,
-    options::WORKER_HOST.name,
-    options::WORKER_BIND_HOST.name,
-    options::WORKER_DATA_PORT.name,
-    options::WORKER_ID.name,
-    options::EXECUTION_TARGET.name,
     options::YARN_APPLICATION_ID.name,
     options::YARN_SESSION_FILE_DIR.name,
 ];
 
 /// Returns the options of all containers.
 pub fn options(submitted: &Options, cluster_secret: String) -> Options {
-    let mut inherited = submitted.clone();
+    let mut inherited = launch::inherited_options(submitted);
     inherited.0.retain(|name, value| {
         if name == options::ARCHIVE_DIR.name {
             return hdfs::is_url(value);

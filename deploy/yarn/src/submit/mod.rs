@@ -6,6 +6,7 @@ mod package;
 use std::{fs, path::Path};
 
 use serde_json::{Value, json};
+use thalweg_deploy::launch::random_secret;
 use thalweg_graph::{Options, options};
 use thalweg_rpc::secret::ClusterSecret;
 
@@ -16,7 +17,7 @@ use crate::{
     launch::{Manifest, Script},
     sizes, staging,
 };
-use package::{Package, random_secret};
+use package::Package;
 
 const SESSION_NAME: &str = "Thalweg session";
 

@@ -2,6 +2,7 @@
 
 use std::{collections::BTreeMap, path::Path};
 
+use thalweg_deploy::launch::random_secret;
 use thalweg_graph::{
     Options,
     options::{self, Key},
@@ -134,11 +135,6 @@ impl<'a> Package<'a> {
         }
         Ok(())
     }
-}
-
-/// Returns 256 random bits in hexadecimal.
-pub fn random_secret() -> String {
-    format!("{:032x}{:032x}", rand::random::<u128>(), rand::random::<u128>())
 }
 
 async fn create_directories(application: &Application) -> Result<(), Error> {

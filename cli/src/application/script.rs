@@ -3,11 +3,8 @@
 use std::time::Duration;
 
 use anyhow::Result;
+use thalweg_deploy::application::{FinalStatus, Outcome};
 use thalweg_scheduler::ScriptRequest;
-use thalweg_yarn::{
-    calls::{FinalStatus, Outcome},
-    id::ApplicationId,
-};
 
 use crate::client::JobError;
 
@@ -19,15 +16,15 @@ pub const STOP_LINGER: Duration = Duration::from_secs(2);
 /// others learn its jobs.
 ///
 /// The key only matches an identical request, so this has no options. They are the cluster's instead.
-pub fn request(application: ApplicationId, text: &str) -> ScriptRequest {
+pub fn request(key: &str, text: &str) -> ScriptRequest {
     ScriptRequest {
         script: text.to_owned(),
-        idempotency_key: Some(application.to_string()),
+        idempotency_key: Some(key.to_owned()),
         ..ScriptRequest::default()
     }
 }
 
-/// Returns what to tell YARN about a script that ended with `result`.
+/// Returns what to tell the container system about a script that ended with `result`.
 pub fn outcome(result: &Result<()>) -> Outcome {
     let Err(error) = result else {
         return Outcome { status: FinalStatus::Succeeded, diagnostics: String::new() };
@@ -39,7 +36,7 @@ pub fn outcome(result: &Result<()>) -> Outcome {
     Outcome { status, diagnostics: format!("{error:#}") }
 }
 
-/// Returns what to tell YARN when a user stops the cluster. That is how a session is meant to end, but it
+/// Returns what to tell the container system when a user stops the cluster. That is how a session is meant to end, but it
 /// cuts a script short.
 pub fn outcome_of_stop(has_script: bool) -> Outcome {
     let status = if has_script { FinalStatus::Killed } else { FinalStatus::Succeeded };

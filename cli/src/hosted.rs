@@ -1,0 +1,14 @@
+//! Clusters on Mesos and Kubernetes: the client's side, and that of their JobManagers. Only `system` knows
+//! one from the other.
+
+mod system;
+mod blueprint;
+mod cluster;
+mod member;
+
+pub use cluster::Cluster;
+pub use member::Member;
+pub use system::System;
+
+/// The idempotency key of an application's script. A hosted cluster has at most one.
+const SCRIPT_KEY: &str = "application";

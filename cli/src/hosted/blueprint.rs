@@ -1,0 +1,41 @@
+//! Turns the client's options into those of a new cluster.
+
+use std::env;
+
+use anyhow::{Context as _, Result};
+use thalweg_deploy::{application::Script, hosted::Blueprint, launch, scaler::Policy};
+use thalweg_graph::{Options, options};
+
+/// The rest of a container's disk holds credentials, and output written there is lost with the container.
+const ALLOWED_PATHS: &str = "hdfs://";
+
+/// Describes a new cluster with credentials of its own. Rejects values on which its processes would fail.
+pub fn new(submitted: &Options, script: Option<Script>) -> Result<Blueprint> {
+    Policy::from_options(submitted)?;
+    let binary = env::current_exe().context("cannot find this program's file")?;
+    let mut options = launch::inherited_options(submitted);
+    if options.get(&options::PATHS_ALLOW)?.trim().is_empty() {
+        options.0.insert(options::PATHS_ALLOW.name.to_owned(), ALLOWED_PATHS.to_owned());
+    }
+    options.0.insert(options::CLUSTER_SECRET.name.to_owned(), launch::random_secret());
+    if options.get(&options::ADMIN_TOKEN)?.is_empty() {
+        options.0.insert(options::ADMIN_TOKEN.name.to_owned(), launch::random_secret());
+    }
+    Ok(Blueprint { options, script, binary })
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_new_cluster_has_its_own_credentials_and_no_access_to_local_files() {
+        let submitted = Options::from_iter([("security.cluster.secret", "old"), ("rest.token", "old")]);
+        let [first, second] = [(); 2].map(|()| new(&submitted, None).unwrap().options);
+        assert!(first.0.values().all(|value| value != "old"), "{first:?}");
+        for key in [options::CLUSTER_SECRET, options::ADMIN_TOKEN] {
+            assert_ne!(first.get(&key), second.get(&key));
+        }
+        assert_eq!(first.get(&options::PATHS_ALLOW).unwrap(), "hdfs://");
+    }
+}
