@@ -4,7 +4,7 @@ use anyhow::{Context as _, Result, bail};
 use serde_json::Value;
 
 use super::cluster::{ADMIN_TOKEN, Mesos};
-use crate::yarn::until_some;
+use crate::{node::Node, yarn::until_some};
 
 /// A cluster that takes jobs, as its clients see it.
 #[derive(Debug)]
@@ -45,6 +45,11 @@ impl Session<'_> {
     /// Runs a client's command, such as `run` or `list`, on this cluster, and returns its standard output.
     pub async fn succeed(&self, arguments: &[&str]) -> Result<String> {
         self.mesos.succeed(&[arguments, &self.target.each_ref().map(String::as_str)].concat()).await
+    }
+
+    /// Starts a client's command on this cluster in the background.
+    pub fn spawn(&self, arguments: &[&str]) -> Result<Node> {
+        self.mesos.spawn(&[arguments, &self.target.each_ref().map(String::as_str)].concat())
     }
 
     /// Runs statements, and returns the rows of the one query among them as CSV.
