@@ -50,7 +50,7 @@ impl Constraints {
 /// Returns how long tasks may stay on an agent with planned maintenance, or `None` if that is over.
 pub fn time_to_vacate(planned: Unavailability, now: Duration) -> Option<Duration> {
     let start = Duration::from(planned.start);
-    let is_over = planned.duration.is_some_and(|duration| start + duration.into() <= now);
+    let is_over = planned.duration.is_some_and(|duration| start + Duration::from(duration) <= now);
     (!is_over).then(|| start.saturating_sub(now + NOTICE))
 }
 

@@ -29,11 +29,8 @@ pub enum Error {
     TooLarge { bytes: usize, bytes_max: usize },
     #[error("cannot serve the binary to Mesos's agents on `{address}`")]
     Serve { address: String, source: io::Error },
-    #[error(
-        "JobManager {member} has failed to start on `{host}`: {reason}. Its sandbox there has the file \
-         `stderr`"
-    )]
-    Member { member: u32, host: String, reason: String },
+    #[error("JobManager {member} has failed to start on `{host}`: {reason}. {advice}")]
+    Member { member: u32, host: String, reason: String, advice: &'static str },
     #[error(
         "the cluster was not {goal} within {timeout:?}: {reason}. `{}` sets how long to wait",
         MESOS_CLUSTER_TIMEOUT.name

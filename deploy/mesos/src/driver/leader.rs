@@ -102,7 +102,7 @@ impl<'a> Leader<'a> {
             match error {
                 // Mesos has killed the tasks, and will say so when the new framework asks about them.
                 client::Error::Removed { id } if self.context.charter.is_none() => {
-                    tracing::info!(framework = id.value, "Mesos has removed the framework; registering anew");
+                    tracing::warn!(framework = id.value, "Mesos has removed the framework and its tasks");
                     self.framework = None;
                 }
                 error => {
@@ -138,7 +138,13 @@ impl<'a> Leader<'a> {
             return Ok(End::Lost(error));
         }
         session.send([Call::Teardown]);
-        Ok(session.close().await.map_or_else(End::Lost, |()| End::TornDown))
+        if let Err(error) = session.close().await {
+            return Ok(End::Lost(error));
+        }
+        // If this fails, the master tells the next leader that the framework has been removed.
+        let notes = [(FRAMEWORK_NOTE.to_owned(), None)].into();
+        _ = self.link.journal.commit(Report { notes, ..Report::default() }).await;
+        Ok(End::TornDown)
     }
 
     /// Runs the scheduler until the subscription fails, or returns `None` when it is time to tear down.

@@ -12,7 +12,7 @@ use crate::{
     charter::Charter,
     error::Error,
     launcher::Launcher,
-    protocol::{Call, Event, Offer, Operation, Resource, TaskId, TaskState, TaskStatus},
+    protocol::{Call, Event, Offer, Operation, Reason, Resource, TaskId, TaskState, TaskStatus},
     roster::{Duty, Roster, explain},
     seat::{self, Seat, is_reserved_by},
     stock::Stock,
@@ -165,10 +165,18 @@ impl Founding {
             return Ok(());
         }
         let seat = self.charter.seats.iter().find(|seat| seat.member == member);
-        Err(Error::Member {
-            member,
-            host: seat.map(|seat| seat.host.clone()).unwrap_or_default(),
-            reason: explain(status),
-        })
+        let host = seat.map(|seat| seat.host.clone()).unwrap_or_default();
+        Err(Error::Member { member, host, reason: explain(status), advice: advice(status) })
+    }
+}
+
+fn advice(status: &TaskStatus) -> &'static str {
+    match (status.state, status.reason) {
+        (TaskState::Error, _) => "Check `mesos.resourcemanager.framework.user`, and the master's ACLs",
+        (_, Some(Reason::ContainerLaunchFailed)) => {
+            "If the agents cannot download the binary, set `mesos.resourcemanager.artifactserver.host` to a \
+             name under which they reach this host, or check `mesos.resourcemanager.tasks.binary`"
+        }
+        _ => "Its sandbox there has the file `stderr`",
     }
 }

@@ -138,6 +138,7 @@ impl Cluster {
         let client = &settings.client;
         let look = || async { tokio::try_join!(client.frameworks(), client.agents()) };
         let (frameworks, agents) = retry(settings.client_timeout, look).await.map_err(Error::from)?;
+        self.record.sweep(|charter| survey::is_gone(charter, &frameworks, &agents));
         if let Some(other) = frameworks.frameworks.iter().find(|it| it.framework_info.name == self.name) {
             let (name, id) = (&self.name, other.framework_info.id.clone().unwrap_or_default());
             return Err(hosted::Error::Exists(format!(

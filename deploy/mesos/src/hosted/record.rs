@@ -46,6 +46,18 @@ impl Record {
         write().map_err(|source| Error::File { action: "write", path: path.clone(), source })
     }
 
+    /// Removes the records of the user's clusters that are gone. A detached application cannot remove its own.
+    pub fn sweep(&self, is_gone: impl Fn(&Charter) -> bool) {
+        let entries = self.0.as_ref().and_then(|path| fs::read_dir(path.parent()?).ok());
+        for record in entries.into_iter().flatten().flatten().map(|entry| Self(Some(entry.path()))) {
+            if let Ok(Some(charter)) = record.read()
+                && is_gone(&charter)
+            {
+                record.forget(&charter);
+            }
+        }
+    }
+
     /// Removes the file, unless it is of another cluster by now.
     pub fn forget(&self, charter: &Charter) {
         if let Some(path) = &self.0
@@ -78,5 +90,12 @@ mod tests {
         assert_eq!(record.read().unwrap().unwrap().seats[0].address(), "[::1]:31000");
         record.forget(&charter);
         assert!(record.read().unwrap().is_none());
+
+        record.write(&charter).unwrap();
+        let other = Record(Some(path.with_file_name("b.json")));
+        other.sweep(|_| false);
+        assert!(path.exists());
+        other.sweep(|_| true);
+        assert!(!path.exists());
     }
 }

@@ -6,8 +6,8 @@ use crate::{
     charter::Charter,
     client::{self, Client},
     protocol::{Agent, AgentId, Framework, FrameworkId, Frameworks, Resource, Task, TaskState},
-    roster::{Duty, explain},
-    seat::is_reserved_by,
+    roster::{Duty, cause},
+    seat::{Seat, is_reserved_by},
 };
 
 /// Whether a framework exists.
@@ -112,7 +112,6 @@ impl Survey {
 
     fn status(&self, task: &Task, role: Role) -> ContainerStatus {
         let trouble = task.statuses.last().filter(|_| task.state != TaskState::Running);
-        let trouble = trouble.filter(|status| status.message.is_some() || status.reason.is_some());
         ContainerStatus {
             name: task.task_id.value.clone(),
             role,
@@ -121,9 +120,20 @@ impl Survey {
                 .map(|agent| agent.agent_info.hostname.clone())
                 .unwrap_or_default(),
             state: task.state.to_string(),
-            reason: trouble.map(explain).unwrap_or_default(),
+            reason: trouble.and_then(cause).unwrap_or_default(),
         }
     }
+}
+
+/// Returns whether a cluster has ended, and is known to have left no seat behind.
+pub fn is_gone(charter: &Charter, frameworks: &Frameworks, agents: &[Agent]) -> bool {
+    let is_free = |seat: &Seat| {
+        let agent = agents.iter().find(|agent| agent.agent_info.id == seat.agent);
+        agent.is_some_and(|agent| !agent.total_resources.iter().any(|resource| seat.holds(resource)))
+    };
+    Standing::of(&charter.framework, frameworks) == Standing::Removed
+        && !charter.seats.is_empty()
+        && charter.seats.iter().all(is_free)
 }
 
 /// Returns whether the master offers an agent's resources.

@@ -1,13 +1,13 @@
-//! The founding of a cluster. The tests play the master.
+//! The founding and the end of a cluster. The tests play the master.
 
 use std::{fs, os::unix::fs::PermissionsExt as _, process::Command};
 
 use thalweg_deploy::application::Script;
 
-use super::founding::Founding;
+use super::{founding::Founding, survey::is_gone};
 use crate::{
     charter::Charter,
-    protocol::{Call, Event, Offer, TaskState},
+    protocol::{Agent, AgentInfo, Call, Event, Framework, FrameworkInfo, Frameworks, Offer, TaskState},
     testing::*,
 };
 
@@ -113,4 +113,20 @@ fn a_script_reaches_its_member_unchanged_and_unseen() {
 
     let script = Some(Script { name: String::new(), text: "-".repeat(128 << 10), attached: false });
     assert!(charter.check_size().is_ok() && Charter { script, ..charter }.check_size().is_err());
+}
+
+#[test]
+fn a_cluster_is_gone_only_if_the_master_shows_each_seat_free() {
+    let (charter, mut reserved) = charter(&["n1"]);
+    let framework_info = FrameworkInfo { id: Some(charter.framework.clone()), ..FrameworkInfo::default() };
+    let completed_frameworks = vec![Framework { framework_info, ..Framework::default() }];
+    let removed = Frameworks { completed_frameworks, ..Frameworks::default() };
+    let agent = |total_resources| {
+        let agent_info = AgentInfo { id: charter.seats[0].agent.clone(), ..AgentInfo::default() };
+        [Agent { agent_info, total_resources, ..Agent::default() }]
+    };
+    assert!(is_gone(&charter, &removed, &agent(Vec::new())));
+    assert!(!is_gone(&charter, &removed, &agent(reserved.remove(0))));
+    assert!(!is_gone(&charter, &removed, &[]));
+    assert!(!is_gone(&charter, &Frameworks::default(), &agent(Vec::new())));
 }
