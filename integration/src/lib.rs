@@ -26,5 +26,7 @@ pub mod quorum_drill;
 pub mod folder_drill;
 pub mod network_drill;
 pub mod exactly_once;
+pub mod drill_jobs;
 pub mod yarn_drill;
+pub mod container_drill;
 pub mod bench;

@@ -22,6 +22,7 @@ mod layout;
 mod live;
 mod manual;
 mod memory;
+mod mesos;
 mod metrics;
 mod nexmark;
 mod partitions;

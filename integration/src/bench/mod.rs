@@ -17,3 +17,6 @@ pub mod scale;
 pub mod submissions;
 pub mod nexmark;
 pub mod yarn;
+pub mod container_drill;
+pub mod mesos;
+pub mod kubernetes;

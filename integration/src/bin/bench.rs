@@ -23,6 +23,7 @@ use thalweg_integration::{
         submissions::Submissions,
         window_latency::WindowLatency,
     },
+    container_drill,
     exactly_once::{self, ExactlyOnceDrill, Fault},
     network_drill::{self, Fault as NetworkFault, NetworkDrill},
     nexmark,
@@ -220,6 +221,16 @@ enum Command {
     /// Measures Thalweg on a real YARN cluster, or injects faults there
     #[command(subcommand)]
     Yarn(bench::yarn::Part),
+    /// Measures Thalweg on the test master for Mesos, or injects faults there
+    #[command(subcommand)]
+    Mesos(bench::mesos::Part),
+    /// Injects faults on a real Kubernetes during a batch job and a stream, and checks every row (needs root)
+    KubernetesDrill(bench::container_drill::Schedule<container_drill::kubernetes::Fault>),
+    /// Compares the time to an application's first row on a real Kubernetes with that of a bare pod (needs root)
+    Kubernetes {
+        #[arg(long, default_value_t = 9)]
+        repetitions: usize,
+    },
     /// Runs TPC-H on one engine in this process; used by `tpch` and `cluster`
     #[command(hide = true)]
     Engine {
@@ -410,6 +421,9 @@ async fn on_cluster(command: Command) -> Result<Report> {
             exactly_once_drill(config, drill).await
         }
         Command::Yarn(part) => part.run(&binary.path).await,
+        Command::Mesos(part) => part.run(&binary).await,
+        Command::KubernetesDrill(schedule) => schedule.run(&binary).await,
+        Command::Kubernetes { repetitions } => bench::kubernetes::run(&binary.path, repetitions).await,
         _ => unreachable!("the other commands need no cluster"),
     }
 }

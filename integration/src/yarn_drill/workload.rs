@@ -3,26 +3,18 @@
 use anyhow::{Result, ensure};
 
 use crate::{
+    drill_jobs::{StreamInput, batch_output, batch_script, stream_script},
     stream_drill::{RowCounts, compare},
     yarn::{Application, Gateway, Yarn, items, until, until_some},
 };
 
-const ROWS_PER_FILE: i64 = 2_000;
-const BATCH_ROWS: u64 = 200_000;
-const BATCH_KEYS: u64 = 1_000;
-
-const RESTARTS: &str = "SET 'restart-strategy.type' = 'fixed-delay';
-    SET 'restart-strategy.fixed-delay.attempts' = '100';";
-
-/// A checkpointed job that watches a directory. It copies each id, which shows lost and repeated input, and
-/// adds its negative on first sight, which shows lost state.
+/// The job of [`stream_script`].
 pub struct Stream<'a> {
     pub job: String,
     /// Holds the input, output and checkpoints.
     pub directory: String,
     yarn: &'a Yarn,
-    files: i64,
-    expected: RowCounts,
+    input: StreamInput,
 }
 
 impl<'a> Stream<'a> {
@@ -30,39 +22,20 @@ impl<'a> Stream<'a> {
     pub async fn start(gateway: &Gateway<'a>, arguments: &[&str]) -> Result<Self> {
         let (yarn, directory) = (gateway.yarn, new_directory());
         yarn.hdfs.client_as("alice").make_folder(&format!("{directory}/in"), "755").await?;
-        let url = yarn.hdfs.url_of(&directory);
-        let script = format!(
-            "{RESTARTS}
-             SET 'execution.runtime-mode' = 'STREAMING';
-             SET 'execution.checkpointing.interval' = '1 s';
-             SET 'execution.checkpointing.dir' = '{url}/checkpoints';
-             SET 'execution.checkpointing.tolerable-failed-checkpoints' = '1000';
-             CREATE TABLE ids (id BIGINT) WITH ('connector' = 'filesystem',
-               'path' = '{url}/in', 'format' = 'csv', 'source.monitor-interval' = '200 ms');
-             CREATE TABLE copies (id BIGINT) WITH ('connector' = 'filesystem',
-               'path' = '{url}/out', 'format' = 'csv', 'sink.rolling-policy.rollover-interval' = '1 ms');
-             INSERT INTO copies SELECT id FROM ids UNION ALL SELECT DISTINCT -id FROM ids;"
-        );
+        let script = stream_script(&yarn.hdfs.url_of(&directory));
         let job = submit(gateway, &script, arguments).await?;
-        let mut stream = Self { job, directory, yarn, files: 0, expected: RowCounts::new() };
+        let mut stream = Self { job, directory, yarn, input: StreamInput::default() };
         stream.advance().await?;
         Ok(stream)
     }
 
-    /// Adds an input file. Half of its ids were also in the previous one.
+    /// Adds an input file.
     pub async fn feed(&mut self) -> Result<()> {
-        let first = 1 + self.files * ROWS_PER_FILE / 2;
-        self.files += 1;
-        let mut text = String::new();
-        for id in first..first + ROWS_PER_FILE {
-            text += &format!("{id}\n");
-            *self.expected.entry(id.to_string()).or_default() += 1;
-            self.expected.insert((-id).to_string(), 1);
-        }
+        let text = self.input.next_file();
         let (hdfs, draft) = (self.yarn.hdfs.client_as("alice"), format!("{}/draft", self.directory));
         // The NameNode may name a DataNode that was just killed.
         until("an upload", async || hdfs.put(&draft, text.clone().into()).await.map(|()| true)).await?;
-        hdfs.rename(&draft, &format!("{}/in/{}.csv", self.directory, self.files)).await
+        hdfs.rename(&draft, &format!("{}/in/{}.csv", self.directory, self.input.files)).await
     }
 
     /// Shows that the job works: adds a file and checks all output so far.
@@ -73,11 +46,11 @@ impl<'a> Stream<'a> {
 
     /// Waits for the output of all files, and fails if a row is lost or doubled.
     pub async fn check(&self) -> Result<()> {
-        check_output(self.yarn, &format!("{}/out", self.directory), &self.expected).await
+        check_output(self.yarn, &format!("{}/out", self.directory), &self.input.expected).await
     }
 }
 
-/// An aggregation that a throttled second sink keeps running for about ten seconds on any machine.
+/// The job of [`batch_script`].
 pub struct Batch<'a> {
     session: &'a Application<'a>,
     job: String,
@@ -88,20 +61,7 @@ impl<'a> Batch<'a> {
     /// Submits the job, and waits until a task has started.
     pub async fn start(gateway: &Gateway<'_>, session: &'a Application<'a>) -> Result<Self> {
         let directory = new_directory();
-        let script = format!(
-            "{RESTARTS}
-             SET 'execution.runtime-mode' = 'BATCH';
-             CREATE TABLE ids (id BIGINT) WITH ('connector' = 'datagen',
-               'fields.id.kind' = 'sequence', 'fields.id.start' = '1', 'fields.id.end' = '{BATCH_ROWS}');
-             CREATE TABLE brake (id BIGINT)
-               WITH ('connector' = 'blackhole', 'sink.rows-per-second' = '10000');
-             CREATE TABLE counts (k BIGINT, n BIGINT)
-               WITH ('connector' = 'filesystem', 'path' = 'hdfs://{directory}', 'format' = 'csv');
-             EXECUTE STATEMENT SET BEGIN
-               INSERT INTO brake SELECT id FROM ids;
-               INSERT INTO counts SELECT id % {BATCH_KEYS}, COUNT(*) FROM ids GROUP BY id % {BATCH_KEYS};
-             END;"
-        );
+        let script = batch_script(&format!("hdfs://{directory}"));
         let job = submit(gateway, &script, &["-yid", &session.id, "-p", "2"]).await?;
         until("the batch job to start", async || {
             let details = session.get(&format!("/v1/jobs/{job}")).await?;
@@ -119,8 +79,7 @@ impl<'a> Batch<'a> {
         })
         .await?;
         ensure!(details["state"] == "FINISHED", "the batch job failed: {}", details["failure"]);
-        let expected = (0..BATCH_KEYS).map(|key| (format!("{key},{}", BATCH_ROWS / BATCH_KEYS), 1));
-        check_output(self.session.yarn, &self.directory, &expected.collect()).await?;
+        check_output(self.session.yarn, &self.directory, &batch_output()).await?;
         Ok(end_ms)
     }
 }
