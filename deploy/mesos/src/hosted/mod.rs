@@ -21,6 +21,7 @@ use tokio::time::timeout;
 
 use self::{
     record::Record,
+    start::Start,
     survey::{Standing, Survey},
 };
 use crate::{
@@ -142,8 +143,8 @@ impl Cluster {
         if let Some(other) = frameworks.frameworks.iter().find(|it| it.framework_info.name == self.name) {
             let (name, id) = (&self.name, other.framework_info.id.clone().unwrap_or_default());
             return Err(hosted::Error::Exists(format!(
-                "Mesos already has a framework named `{name}`, which was not started from here. Choose another \
-                 name, or remove it with `thalweg mesos stop {name} -D{}={id}`",
+                "Mesos already has a framework named `{name}`, which was not started from here. Choose \
+                 another name, or remove it with `thalweg mesos stop {name} -D{}={id}`",
                 options::MESOS_FRAMEWORK_ID.name
             )));
         }
@@ -152,16 +153,9 @@ impl Cluster {
         progress(&format!("Registered the Mesos framework {}", charter.framework));
         let started = async {
             self.record.write(&charter)?;
-            start::start(
-                &settings,
-                session,
-                charter.clone(),
-                &agents,
-                &self.record,
-                &blueprint.binary,
-                progress,
-            )
-            .await
+            let (record, binary) = (&self.record, &blueprint.binary);
+            let start = Start { settings: &settings, agents: &agents, record, binary, progress };
+            start.run(session, charter.clone()).await
         };
         let error = match started.await {
             Ok(charter) => return Ok(endpoints(&charter)?),
@@ -187,8 +181,9 @@ impl Cluster {
         progress: Progress,
     ) -> Result<Endpoints, Error> {
         let session = start::subscribe(&settings, Some(charter.framework.clone())).await?;
-        let (agents, binary) = (&survey.agents, &blueprint.binary);
-        endpoints(&start::start(&settings, session, charter, agents, &self.record, binary, progress).await?)
+        let (agents, record, binary) = (&survey.agents, &self.record, &blueprint.binary);
+        let start = Start { settings: &settings, agents, record, binary, progress };
+        endpoints(&start.run(session, charter).await?)
     }
 
     /// Returns a charter without seats. Its options do not depend on this host or user.

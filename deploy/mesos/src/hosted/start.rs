@@ -37,76 +37,74 @@ pub async fn subscribe(settings: &Settings, id: Option<FrameworkId>) -> Result<S
     retry(settings.client_timeout, || Session::open(&settings.client, &info, false)).await
 }
 
-/// Starts the members of a charter, in new seats if it has none, and returns it with the seats.
-pub async fn start(
-    settings: &Arc<Settings>,
-    session: Session,
-    charter: Charter,
-    agents: &[Agent],
-    record: &Record,
-    binary: &Path,
-    progress: Progress,
-) -> Result<Charter, Error> {
-    let local = session.local_ip.to_string();
-    let artifact = match &settings.artifact_host {
-        Some(host) => Artifact::serve(settings.clone(), binary, host, &bind_host(host)).await?,
-        None => Artifact::serve(settings.clone(), binary, &local, &local).await?,
-    };
-    let fit =
-        agents.iter().filter(|it| is_offered(it) && settings.constraints.admit(&it.agent_info.attributes));
-    let clock = Clock::start();
-    let mut founding = Founding::new(charter, artifact.launcher.clone(), fit.count(), clock.now());
-    let seated = watch::Sender::new(Vec::new());
-    let started = async {
-        tokio::select! {
-            Err(error) = schedule(settings, session, &mut founding, record, &seated, clock, progress) => Err(error),
-            () = wait_for_members(seated.subscribe()) => Ok(()),
-        }
-    };
-    match timeout(settings.cluster_timeout, started).await {
-        Ok(started) => started.map(|()| founding.charter),
-        Err(_) => Err(Error::Timeout {
-            goal: "started",
-            timeout: settings.cluster_timeout,
-            reason: founding.wait_reason(),
-        }),
-    }
+/// One attempt to start a cluster's members.
+pub struct Start<'a> {
+    pub settings: &'a Arc<Settings>,
+    pub agents: &'a [Agent],
+    pub record: &'a Record,
+    pub binary: &'a Path,
+    pub progress: Progress,
 }
 
-/// Answers the master until the members' leader takes over.
-async fn schedule(
-    settings: &Settings,
-    mut session: Session,
-    founding: &mut Founding,
-    record: &Record,
-    seated: &watch::Sender<Vec<Seat>>,
-    clock: Clock,
-    progress: Progress,
-) -> Result<(), Error> {
-    let mut explanations = interval_at(Instant::now() + EXPLAIN_AFTER, 6 * EXPLAIN_AFTER);
-    loop {
-        let event = tokio::select! {
-            event = session.next() => event,
-            _ = explanations.tick() => {
-                progress(&format!("Still waiting: {}", founding.wait_reason()));
-                continue;
+impl Start<'_> {
+    /// Starts the members, in new seats if the charter has none, and returns it with the seats.
+    pub async fn run(&self, session: Session, charter: Charter) -> Result<Charter, Error> {
+        let Self { settings, agents, binary, .. } = *self;
+        let (host, bound) = match &settings.artifact_host {
+            Some(host) => (host.clone(), bind_host(host)),
+            None => (session.local_ip.to_string(), session.local_ip.to_string()),
+        };
+        let artifact = Artifact::serve(settings.clone(), binary, &host, &bound).await?;
+        let is_fit = |it: &&Agent| is_offered(it) && settings.constraints.admit(&it.agent_info.attributes);
+        let (fit, clock) = (agents.iter().filter(is_fit).count(), Clock::start());
+        let mut founding = Founding::new(charter, artifact.launcher.clone(), fit, clock.now());
+        let seated = watch::Sender::new(Vec::new());
+        let started = async {
+            tokio::select! {
+                Err(error) = self.schedule(session, &mut founding, &seated, clock) => Err(error),
+                () = wait_for_members(seated.subscribe()) => Ok(()),
             }
         };
-        match event {
-            Ok(event) => {
-                let calls = founding.event(event, clock.now())?;
-                if founding.is_seated() && seated.borrow().is_empty() {
-                    record.write(&founding.charter)?;
-                    announce(&founding.charter.seats, progress);
-                    seated.send_replace(founding.charter.seats.clone());
+        let Ok(started) = timeout(settings.cluster_timeout, started).await else {
+            let (timeout, reason) = (settings.cluster_timeout, founding.wait_reason());
+            return Err(Error::Timeout { goal: "started", timeout, reason });
+        };
+        started.map(|()| founding.charter)
+    }
+
+    /// Answers the master until the members' leader takes over.
+    async fn schedule(
+        &self,
+        mut session: Session,
+        founding: &mut Founding,
+        seated: &watch::Sender<Vec<Seat>>,
+        clock: Clock,
+    ) -> Result<(), Error> {
+        let mut explanations = interval_at(Instant::now() + EXPLAIN_AFTER, 6 * EXPLAIN_AFTER);
+        loop {
+            let event = tokio::select! {
+                event = session.next() => event,
+                _ = explanations.tick() => {
+                    (self.progress)(&format!("Still waiting: {}", founding.wait_reason()));
+                    continue;
                 }
-                session.send(calls);
-            }
-            Err(client::Error::FailedOver { .. }) if founding.is_seated() => return Ok(()),
-            Err(error) if error.remedy() == Remedy::Fatal => return Err(error.into()),
-            Err(_) => {
-                sleep(PROBE_PAUSE).await;
-                session = subscribe(settings, Some(founding.charter.framework.clone())).await?;
+            };
+            match event {
+                Ok(event) => {
+                    let calls = founding.event(event, clock.now())?;
+                    if founding.is_seated() && seated.borrow().is_empty() {
+                        self.record.write(&founding.charter)?;
+                        announce(&founding.charter.seats, self.progress);
+                        seated.send_replace(founding.charter.seats.clone());
+                    }
+                    session.send(calls);
+                }
+                Err(client::Error::FailedOver { .. }) if founding.is_seated() => return Ok(()),
+                Err(error) if error.remedy() == Remedy::Fatal => return Err(error.into()),
+                Err(_) => {
+                    sleep(PROBE_PAUSE).await;
+                    session = subscribe(self.settings, Some(founding.charter.framework.clone())).await?;
+                }
             }
         }
     }
