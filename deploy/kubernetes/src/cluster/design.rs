@@ -92,6 +92,9 @@ fn defaults(given: &Options, script: Option<&Script>) -> Result<Options, Error> 
             (options::KUBERNETES_VOLUME_SIZE.name, "0".to_owned()),
             (options::KUBERNETES_INNER_WORKER.name, "true".to_owned()),
         ]);
+        if given.get(&options::SLOTS_MIN)? == 0 {
+            defaults.push((options::PARALLELISM_DEFAULT.name, given.get(&options::TASK_SLOTS)?.to_string()));
+        }
     }
     if let Ok(user) = env::var("HADOOP_USER_NAME") {
         defaults.push(("containerized.master.env.HADOOP_USER_NAME", user.clone()));

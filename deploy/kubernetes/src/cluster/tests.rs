@@ -29,6 +29,10 @@ fn only_an_attached_application_defaults_to_one_pod() {
     assert_eq!(shape(Some(true), &[("kubernetes.jobmanager.replicas", "3")]), (3, 1 << 30, false));
     assert_eq!(shape(Some(false), &[]), (3, 1 << 30, false));
     assert_eq!(shape(None, &[]), (3, 1 << 30, false));
+
+    let config = |attached| design(attached, &[("taskmanager.numberOfTaskSlots", "2")]).unwrap().config_files;
+    assert!(config(Some(true))["config.yaml"].contains("parallelism.default: '2'"));
+    assert!(!config(Some(false))["config.yaml"].contains("parallelism.default"));
 }
 
 #[test]

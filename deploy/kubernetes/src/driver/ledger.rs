@@ -94,10 +94,12 @@ impl Ledger {
     /// Takes note of a new or changed pod.
     pub fn saw(&mut self, pod: WorkerPod, now: Instant) {
         let name = ContainerId(pod.status.name.clone());
-        // The worker's session often breaks first, so this may be all that is left of a released pod.
         let had_failed = self.pods.get(&name).is_some_and(|before| before.status.has_failed());
         if let Some(complaint) = pod.status.complaint().filter(|_| pod.status.has_failed() && !had_failed) {
-            self.last_failure = Some((now, complaint.clone()));
+            // The worker's session often breaks first, and then the fleet no longer listens.
+            if self.stages.get(&name) == Some(&Stage::Released) {
+                self.last_failure = Some((now, complaint.clone()));
+            }
             self.next.failures.push((name.clone(), complaint));
         }
         self.schedule.saw(&name, pod.order.as_ref());
@@ -186,11 +188,24 @@ impl Ledger {
         let is_wanted =
             |name: &ContainerId| self.stages.get(name).is_none_or(|stage| *stage == Stage::Granted);
         let stuck = || {
-            self.pods.iter().filter(|(name, _)| is_wanted(name)).find_map(|(_, pod)| pod.status.complaint())
+            self.pods
+                .iter()
+                .filter(|(name, _)| is_wanted(name))
+                .find_map(|(_, pod)| self.complaint(&pod.status))
         };
         let failure =
             || self.last_failure.clone().filter(|(at, _)| now - *at < FAILURE_MEMORY).map(|(_, why)| why);
         self.schedule.obstacle().or_else(stuck).or_else(failure)
+    }
+
+    /// The scheduler blames the pod's affinity for the exclusions, which the user has not written.
+    fn complaint(&self, pod: &PodStatus) -> Option<String> {
+        let complaint = pod.complaint()?;
+        if self.excluded_nodes.is_empty() || !pod.node.is_empty() {
+            return Some(complaint);
+        }
+        let nodes = Vec::from_iter(self.excluded_nodes.iter().map(String::as_str)).join("`, `");
+        Some(format!("with `{nodes}` excluded after failed starts, {complaint}"))
     }
 }
 

@@ -192,11 +192,9 @@ impl Recipe {
     fn add_secrets(&mut self, options: &Options) -> Result<(), Error> {
         // A Secret's name may be too long for a volume, or have dots.
         for (index, (secret, path)) in lists::map(options, &options::KUBERNETES_SECRETS)?.iter().enumerate() {
-            self.mount(
-                &format!("thalweg-secret-{index}"),
-                path,
-                json!({ "secret": { "secretName": secret } }),
-            );
+            // Thalweg refuses a private key that everybody may read. The pod's `fsGroup` gives it access.
+            let volume = json!({ "secret": { "secretName": secret, "defaultMode": 0o440 } });
+            self.mount(&format!("thalweg-secret-{index}"), path, volume);
         }
         let key = options::KUBERNETES_SECRET_VARIABLES;
         for map in lists::maps(options, &key, &["env", "secret", "key"])? {

@@ -10,6 +10,8 @@ use crate::names;
 
 /// Reasons for waiting that are part of every start.
 const STARTING: [&str; 2] = ["ContainerCreating", "PodInitializing"];
+/// The exit status after SIGKILL.
+const KILLED: i32 = 137;
 /// How much of a failed process's log a message quotes.
 const LOG_LINES: usize = 8;
 
@@ -137,6 +139,10 @@ impl PodStatus {
             }
             State::Exited { reason, code: None, message } => {
                 format!("was stopped ({reason}): {}", sentence(message))
+            }
+            // The container runtime does not always learn of a memory kill before it reports the exit.
+            State::Exited { code: Some(KILLED), .. } => {
+                "was killed, perhaps for exceeding its memory limit".to_owned()
             }
             State::Exited { code: Some(code), message, .. } if message.is_empty() => {
                 format!("exited with status {code}")
