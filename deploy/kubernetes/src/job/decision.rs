@@ -142,8 +142,8 @@ impl Decision<'_> {
         self.status.job_id = Some(last.id);
         let left = jobs.iter().rev().find_map(|job| job.restore_point.clone());
         let is_complete = last.status == JobStatus::Finished && left.is_none();
-        // A run that has taken no checkpoint leaves the state as it found it.
-        if left.is_some() || is_complete {
+        // A run that has taken no checkpoint leaves the state as it found it, unless it has used it up.
+        if left.is_some() || (is_complete && jobs.iter().any(|job| job.is_stream)) {
             self.status.savepoint = left;
             self.status.used_savepoint_path.clone_from(&run.savepoint_path);
         }
@@ -163,6 +163,7 @@ impl Decision<'_> {
             return None;
         }
         let state = std::mem::replace(&mut self.status.state, State::Pending);
+        self.status.error = None;
         match self.verdict() {
             None => return Some(Action::Check(self.submission())),
             Some(false) => {

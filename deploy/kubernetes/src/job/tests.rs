@@ -198,6 +198,16 @@ fn a_script_that_fails_loses_no_state() {
 }
 
 #[test]
+fn a_batch_in_place_of_the_stream_loses_no_state() {
+    let mut world = World::with("stream");
+    world.edit(script("batch"));
+    world.put(2, JobStatus::Finished, None);
+    assert_eq!(world.settle(), State::Finished);
+    world.edit(script("stream"));
+    assert_eq!(world.starts.last().unwrap(), "savepoint-1");
+}
+
+#[test]
 fn a_job_that_has_failed_or_was_cancelled_goes_on_from_its_checkpoint_on_request() {
     let mut world = World::with("stream");
     world.put(1, JobStatus::Failed, Some("chk-1"));
