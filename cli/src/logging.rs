@@ -95,9 +95,12 @@ fn install(
         fmt::layer().with_writer(move || ring.clone()).with_ansi(false).map_event_format(Counted::text)
     });
     let finest = filter.max_level_hint().unwrap_or(LevelFilter::TRACE);
-    // Below `info`, the HDFS client logs token passwords and encryption keys.
-    let no_secrets =
-        Targets::new().with_default(finest).with_target("hdfs_native", finest.min(LevelFilter::INFO));
+    // Below `info`, the HDFS client logs token passwords and encryption keys. The Kubernetes client logs the
+    // answers that it cannot parse, and errors that its callers expect.
+    let no_secrets = Targets::new()
+        .with_default(finest)
+        .with_target("hdfs_native", finest.min(LevelFilter::INFO))
+        .with_targets([("kube_client", LevelFilter::OFF), ("kube_runtime", LevelFilter::OFF)]);
     tracing_subscriber::registry().with(filter).with(no_secrets).with(repeats).with(lines).with(kept).init();
     Ok(())
 }

@@ -57,8 +57,15 @@ pub(crate) fn print(diagnosis: &Diagnosis) {
     }
 }
 
-/// A finding's code and vertex. Its texts change with every measurement.
+/// A finding's code, and what it is about. Its texts change with every measurement.
 type Subject = (String, Option<String>);
+
+/// A finding is about its vertex. A wait for workers is about its reason, which is often learnt only later.
+fn subject(Finding { code, vertex, cause, .. }: &Finding) -> Subject {
+    // Names and numbers differ from one container to the next.
+    let words = || cause.split('`').step_by(2).flat_map(|text| text.matches(char::is_alphabetic)).collect();
+    (code.clone(), if code == "waits-for-workers" { Some(words()) } else { vertex.clone() })
+}
 
 /// What the user has been told since the job last restarted.
 #[derive(Default)]
@@ -79,7 +86,7 @@ impl Told {
         let previous = std::mem::take(&mut self.previous);
         let mut news = Vec::new();
         for finding in diagnosis.findings.iter().filter(|finding| finding.level == Level::Warning) {
-            let subject = (finding.code.clone(), finding.vertex.clone());
+            let subject = subject(finding);
             let is_news = match finding.is_restart() {
                 true => !std::mem::replace(&mut self.of_restart, true),
                 false => previous.contains(&subject) && self.subjects.insert(subject.clone()),
@@ -118,5 +125,15 @@ mod tests {
         assert_eq!(poll(1, &["restarting", "no-workers"]), "no-workers");
         assert_eq!(poll(1, &["restarted", "no-workers"]), "");
         assert_eq!(poll(2, &["restarted"]), "restarted");
+    }
+
+    #[test]
+    fn a_wait_for_workers_is_told_again_only_for_another_reason() {
+        let of = |cause: &str| {
+            let (code, cause) = ("waits-for-workers".to_owned(), cause.to_owned());
+            subject(&Finding { code, level: Level::Warning, vertex: None, cause, advice: None })
+        };
+        assert_eq!(of("needs 4 slots; pod `a` has no node"), of("needs 3 slots; pod `b` has no node"));
+        assert_ne!(of("needs 4 slots; pod `a` has no node"), of("needs 4 slots; pod `a` has no image"));
     }
 }
