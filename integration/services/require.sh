@@ -24,6 +24,11 @@ package_of() {
     strace) echo strace ;;
     protoc) echo protobuf-compiler ;;
     strip) echo binutils ;;
+    sshd) echo openssh-server ;;
+    shellcheck) echo shellcheck ;;
+    systemd-analyze) echo systemd ;;
+    systemd-nspawn) echo systemd-container ;;
+    debootstrap) echo debootstrap ;;
     *) echo "require.sh: unknown command \`$1\`" >&2; exit 2 ;;
   esac
 }

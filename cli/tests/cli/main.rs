@@ -6,6 +6,7 @@
 mod bad_files;
 mod cluster;
 mod configuration_page;
+mod drain;
 mod job_logs;
 mod job_states;
 mod messages;
@@ -17,6 +18,8 @@ mod scripts;
 mod shell;
 mod site;
 mod sql;
+mod sshd;
+mod standalone;
 mod terminal;
 mod thalweg;
 mod upgrade;

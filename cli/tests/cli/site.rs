@@ -112,6 +112,10 @@ impl Process {
         wait_until(text, || self.output(), |output| output.contains(text))
     }
 
+    pub fn id(&self) -> u32 {
+        self.child.id()
+    }
+
     pub fn signal(&self, signal: libc::c_int) {
         // SAFETY: only `wait` and `drop` reap the child, and both consume it, so its pid is not reused.
         unsafe { libc::kill(self.child.id() as libc::pid_t, signal) };
