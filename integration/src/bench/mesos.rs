@@ -1,6 +1,11 @@
 //! The benchmarks on Mesos. Each starts its own test master.
 
-use std::time::Duration;
+use std::{
+    fs::{self, Permissions},
+    os::unix::fs::PermissionsExt as _,
+    path::PathBuf,
+    time::Duration,
+};
 
 use anyhow::{Context as _, Result, ensure};
 use chrono::Utc;
@@ -12,7 +17,7 @@ use crate::{
     container_drill::mesos::Fault,
     mesos::Mesos,
     node::{self, Binary},
-    yarn::until,
+    yarn::{stripped, until},
 };
 
 /// An agent's 99 ports are enough for these and a JobManager.
@@ -26,6 +31,9 @@ pub enum Part {
     Scale {
         #[arg(long, default_value_t = 1_000)]
         tasks: usize,
+        /// Starts `sleep` in place of each worker, which measures only offers and launches
+        #[arg(long)]
+        light: bool,
     },
     /// Injects faults during a batch job and a stream, and checks every row
     Drill {
@@ -41,27 +49,36 @@ impl Part {
     /// Runs this benchmark with the given `thalweg` binary.
     pub async fn run(self, binary: &Binary) -> Result<Report> {
         match self {
-            Self::Scale { tasks } => scale(binary, tasks).await,
+            Self::Scale { tasks, light } => scale(binary, tasks, light).await,
             Self::Drill { schedule, offer_deadline_ms } => schedule.run(binary, offer_deadline_ms).await,
         }
     }
 }
 
-async fn scale(binary: &Binary, workers: usize) -> Result<Report> {
+async fn scale(binary: &Binary, workers: usize, is_light: bool) -> Result<Report> {
     let agents = workers.div_ceil(WORKERS_PER_AGENT).max(3).to_string();
     let resources = format!("cpus:{};mem:4194304;disk:100000", WORKERS_PER_AGENT + 1);
     let flags = ["--agents", &agents, "--resources", &resources, "--allocation-interval-ms", "1000"];
     let mesos = Mesos::start(binary, &[&flags[..], &["--retry-interval-ms", "10000"]].concat()).await?;
     let slots = format!("-Dslotmanager.number-of-slots.min={workers}");
+    let program = format!(
+        "-Dmesos.resourcemanager.tasks.binary={}",
+        write_wrapper(binary, &mesos, is_light)?.display()
+    );
 
     let start_ms = Utc::now().timestamp_millis();
-    let session = mesos.start_session("scale", &["-Dtaskmanager.numberOfTaskSlots=1", &slots]).await?;
+    let session =
+        mesos.start_session("scale", &["-Dtaskmanager.numberOfTaskSlots=1", &slots, &program]).await?;
     let address = session.leader().await?;
-    let all_registered = async || Ok(session.get("/v1/overview").await?["taskmanagers"] == workers);
-    mesos.explain(until("all workers to register", all_registered).await).await?;
-    let registered_ms = Utc::now().timestamp_millis();
+    let is_complete = async || {
+        Ok(match is_light {
+            true => mesos.master().started_tasks().await? >= session.job_managers.len() + workers,
+            false => session.get("/v1/overview").await?["taskmanagers"] == workers,
+        })
+    };
+    mesos.explain(until("all workers", is_complete).await).await?;
+    let complete_ms = Utc::now().timestamp_millis();
 
-    // Only now, because a report of a thousand tasks takes the master's time.
     let state = mesos.report().await?;
     let (launched, members): (Vec<_>, Vec<_>) =
         state.tasks.iter().partition(|task| task.name.ends_with("worker"));
@@ -79,21 +96,39 @@ async fn scale(binary: &Binary, workers: usize) -> Result<Report> {
 
     let seconds = |time_ms: i64| (time_ms - start_ms) as f64 / 1_000.0;
     let last = |time: fn(&TaskReport) -> Option<u64>| launched.iter().filter_map(|task| time(task)).max();
-    let figures = [
+    let mut figures = vec![
         ("all accepted s", seconds(last(|task| Some(task.accepted_ms)).unwrap_or_default() as i64)),
         ("all started s", seconds(last(|task| task.started_ms).unwrap_or_default() as i64)),
-        ("all registered s", seconds(registered_ms)),
         ("longest offer wait s", state.offer_wait_ms_max as f64 / 1_000.0),
         ("leader CPU s", starting_cpu.as_secs_f64()),
         ("idle leader % of a core", 100.0 * idle_cpu.div_duration_f64(IDLE_TIME)),
         ("leader peak MB", (leader_bytes >> 20) as f64),
     ];
+    if !is_light {
+        figures.insert(2, ("all registered s", seconds(complete_ms)));
+    }
+    let kind =
+        if is_light { "`sleep` processes in place of workers" } else { "workers at the lowest priority" };
     let method = format!(
-        "Three JobManagers and {workers} worker processes on {agents} agents of the test master, which have the \
+        "Three JobManagers and {workers} {kind}, on {agents} agents of the test master that have the \
          binary. Times count from the start of `thalweg mesos start`."
     );
-    let mut report = Report::new("A large Mesos session", &method, &figures.map(|(name, _)| name));
-    report.row(figures.map(|(_, value)| format!("{value:.2}")));
+    let columns: Vec<_> = figures.iter().map(|(name, _)| *name).collect();
+    let mut report = Report::new("A large Mesos session", &method, &columns);
+    report.row(figures.iter().map(|(_, value)| format!("{value:.2}")));
     report.figures = figures.into_iter().map(|(name, value)| (name, json!(value))).collect();
     Ok(report)
+}
+
+/// Real agents have cores of their own. Here the workers must give way, or their start deposes the leader.
+fn write_wrapper(binary: &Binary, mesos: &Mesos, is_light: bool) -> Result<PathBuf> {
+    let (path, thalweg) = (mesos.folder().join("thalweg"), stripped(&binary.path)?);
+    let thalweg = format!("'{}' \"$@\"", thalweg.display());
+    let worker = if is_light { "sleep 3600" } else { &thalweg };
+    fs::write(
+        &path,
+        format!("#!/bin/sh\n[ \"$1\" = worker ] && exec nice -n 19 {worker}\nexec {thalweg}\n"),
+    )?;
+    fs::set_permissions(&path, Permissions::from_mode(0o755))?;
+    Ok(path)
 }

@@ -41,6 +41,11 @@ impl TestMaster {
         Ok(())
     }
 
+    /// Counts the tasks whose process was ever started. With many tasks this is much cheaper than a report.
+    pub async fn started_tasks(&self) -> Result<usize> {
+        Ok(self.client.get(format!("http://{}/started", self.control)).send().await?.json().await?)
+    }
+
     /// Returns the cluster's true state.
     pub async fn report(&self) -> Result<Report> {
         Ok(self.client.get(format!("http://{}/state", self.control)).send().await?.json().await?)

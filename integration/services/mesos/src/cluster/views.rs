@@ -67,6 +67,10 @@ impl Cluster {
         json!({"agents": registered, "recovered_agents": recovered.map(info).collect::<Vec<_>>()})
     }
 
+    pub fn started_tasks(&self) -> usize {
+        self.tasks.iter().filter(|task| task.pid.is_some()).count()
+    }
+
     pub fn report(&self) -> Report {
         let waits = self.offers.values().map(|offer| offer.sent_at.elapsed());
         let late = self.offers.iter().filter_map(|(id, offer)| self.lateness(id, offer));

@@ -99,7 +99,7 @@ async fn serve(flags: Flags) -> Result<Infallible> {
 }
 
 fn control_routes(cluster: &Shared, ports: Arc<[Port]>) -> Router {
-    let (observed, cluster) = (cluster.clone(), cluster.clone());
+    let [observed, counted, cluster] = [(); 3].map(|()| cluster.clone());
     let inject = async move |Json(fault): Json<Fault>| {
         if let Fault::FailOver { election_ms, .. } = fault {
             let leader = cluster.lock().election.winner;
@@ -113,6 +113,7 @@ fn control_routes(cluster: &Shared, ports: Arc<[Port]>) -> Router {
     Router::new()
         .route("/fault", post(inject))
         .route("/state", get(async move || Json(observed.lock().report())))
+        .route("/started", get(async move || Json(counted.lock().started_tasks())))
 }
 
 fn bad_fault(error: anyhow::Error) -> (StatusCode, String) {
