@@ -47,7 +47,7 @@ mkdir -p "$ROOT/tmp" "$TMPDIR" "$built" "$tools" "$MANUAL_SCRATCH/clone"
 cd "$MANUAL_SCRATCH/clone"
 
 cp -r "$repository"/{Makefile,bin,conf,examples} .
-ln -s "$repository/integration" .
+ln -s "$repository"/{deploy,integration} .
 sed -i "s#/tmp/thalweg-example#$ROOT&#g" examples/*
 sed -i "s#\\b8081\\b#$PORT#" conf/config.yaml
 export THALWEG_CONF_DIR=$PWD/conf THALWEG_EXAMPLE_PORT=$PORT
