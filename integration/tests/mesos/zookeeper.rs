@@ -63,6 +63,6 @@ async fn a_cluster_follows_the_election() {
     relaying.abort();
     assert_eq!(session.sql(SUM).await.unwrap(), "5050");
     let config = session.get("/v1/jobmanager/config").await.unwrap().to_string();
-    assert!(!config.contains("hunter2"), "{config}");
     session.stop().await.unwrap();
+    assert!(!config.contains("hunter2"), "{config}");
 }
