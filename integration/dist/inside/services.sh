@@ -12,7 +12,7 @@ says '^Seccomp:\s+2' cat "/proc/$worker/status"
 says 'Read-only' nsenter --target "$worker" --mount touch /etc/thalweg/written
 
 start_stream
-systemctl stop thalweg-jobmanager thalweg-worker
+systemctl stop thalweg-worker thalweg-jobmanager
 eventually says 'it was drained' journalctl --unit thalweg-worker
 systemctl start thalweg-jobmanager thalweg-worker
 eventually says '\(RUNNING\)' thalweg list
