@@ -67,7 +67,7 @@ pub(crate) async fn control(client: Client, setup: &Setup, cluster: &str) -> Inf
     let kind = ApiResource::from_gvk_with_plural(&GroupVersionKind::gvk(GROUP, VERSION, KIND), PLURAL);
     let controller = Controller {
         api: Api::default_namespaced_with(client, &kind),
-        job_manager: JobManager { address: setup.address.clone(), trust },
+        job_manager: JobManager::new(setup, trust),
         cluster,
     };
     let mut reported = None;

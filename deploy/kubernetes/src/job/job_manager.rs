@@ -6,7 +6,8 @@ use bytes::Bytes;
 use http::{Method, StatusCode};
 use serde::{Deserialize, de::DeserializeOwned};
 use serde_json::{Value, json};
-use thalweg_graph::{JobId, JobStatus, RuntimeMode, failure::chain};
+use thalweg_deploy::system::Setup;
+use thalweg_graph::{JobId, JobStatus, RuntimeMode, failure::chain, options};
 use thalweg_rpc::{Trust, call::call};
 
 use super::{
@@ -33,8 +34,8 @@ struct Refusal {
 
 /// A client that logs in with the cluster secret.
 pub(super) struct JobManager {
-    pub address: String,
-    pub trust: Trust,
+    address: String,
+    trust: Trust,
 }
 
 /// A line of `/jobs/overview`.
@@ -51,6 +52,19 @@ struct List<T> {
 }
 
 impl JobManager {
+    /// Creates a client of the JobManager that this runs in.
+    pub fn new(setup: &Setup, trust: Trust) -> Self {
+        // A new pod's name does not resolve at first, and DNS would remember the miss for the workers too. A
+        // certificate is only valid for the name, though.
+        let listens_everywhere =
+            setup.options.get(&options::REST_BIND_ADDRESS).is_ok_and(|host| host == "0.0.0.0");
+        let address = match setup.options.get(&options::REST_PORT) {
+            Ok(port @ 1..) if listens_everywhere && trust.tls.is_none() => format!("127.0.0.1:{port}"),
+            _ => setup.address.clone(),
+        };
+        Self { address, trust }
+    }
+
     /// Returns the jobs that have not ended, newest first.
     pub async fn open_jobs(&self) -> Result<Vec<Listed>, Unavailable> {
         let list: Option<List<Listed>> = self.get("/jobs/overview").await?;
