@@ -17,6 +17,7 @@ mod garbage;
 mod hdfs;
 mod kafka;
 mod kill;
+mod kubernetes;
 mod late_rows;
 mod layout;
 mod live;

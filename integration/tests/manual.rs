@@ -19,10 +19,10 @@ use sandbox::Sandbox;
 /// Limits the run to the pages whose names contain one of its words.
 const PAGES_VARIABLE: &str = "THALWEG_MANUAL_PAGES";
 
-/// The other pages run among the YARN tests, so that their clusters do not idle beside all tests until then.
+/// The other pages run among the tests of YARN and Kubernetes, so that their clusters do not idle until then.
 #[tokio::test]
 async fn examples_run_as_written() {
-    run_pages(|fixture| !fixture.needs_yarn()).await;
+    run_pages(|fixture| !fixture.needs_yarn() && !fixture.needs_kubernetes()).await;
 }
 
 #[test]

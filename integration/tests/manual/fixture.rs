@@ -6,9 +6,16 @@ use std::{
 };
 
 use anyhow::{Result, bail};
-use thalweg_integration::{hadoop::Hdfs, kafka::Kafka, postgres::Postgres, yarn::Yarn};
+use thalweg_integration::{
+    hadoop::Hdfs,
+    kafka::Kafka,
+    kubernetes::{Kubernetes, Namespace},
+    postgres::Postgres,
+    yarn::Yarn,
+};
 
 use super::page::Page;
+use crate::place::binary;
 
 /// A page's script in `integration/manual/pages`. Most pages need none.
 #[derive(Debug)]
@@ -38,9 +45,21 @@ impl Fixture {
         self.needs.iter().any(|need| yarn_named(need).is_some())
     }
 
+    pub fn needs_kubernetes(&self) -> bool {
+        self.needs.iter().any(|need| need == "kubernetes")
+    }
+
     /// Returns the cluster to which the page submits applications.
     pub fn yarn(&self) -> Option<&'static Yarn> {
         self.needs.iter().find_map(|need| yarn_named(need)).map(|start| start())
+    }
+
+    /// Creates the page's namespace, if it needs Kubernetes.
+    pub async fn namespace(&self) -> Result<Option<Namespace<'static>>> {
+        if !self.needs_kubernetes() {
+            return Ok(None);
+        }
+        Namespace::new(Kubernetes::shared(), "manual", &binary().path).await.map(Some)
     }
 
     /// Starts the services, and returns the variables that lead to them.
@@ -53,6 +72,9 @@ impl Fixture {
                     set("HADOOP_CONF_DIR", &Hdfs::shared().conf_dir().display().to_string());
                     set("HADOOP_USER_NAME", &Hdfs::shared().client().user);
                     set("MANUAL_HDFS", &Hdfs::shared().url);
+                }
+                ("kubernetes", "") => {
+                    set("THALWEG_KUBERNETES", &Kubernetes::shared().folder.display().to_string());
                 }
                 ("postgres", "") => set("MANUAL_POSTGRES", &Postgres::shared().server),
                 ("kafka", topics) => {

@@ -14,6 +14,7 @@ use anyhow::{Context as _, Result, bail};
 use tempfile::TempDir;
 use thalweg_integration::{
     cache,
+    kubernetes::Namespace,
     yarn::{Yarn, application_id, stripped, until},
 };
 use tokio::{process::Command, time::timeout};
@@ -37,6 +38,7 @@ pub struct Sandbox {
     scratch: TempDir,
     script: Command,
     yarn: Option<&'static Yarn>,
+    _namespace: Option<Namespace<'static>>,
     _port_claim: TcpListener,
 }
 
@@ -61,11 +63,16 @@ impl Sandbox {
             .env_clear()
             .envs(env::vars().filter(|(name, _)| ["PATH", "JAVA_HOME"].contains(&name.as_str())));
         script.envs(fixture.start_services().await?);
+        let namespace = fixture.namespace().await?;
+        if let Some(namespace) = &namespace {
+            script.envs(&namespace.environment).env("MANUAL_NAMESPACE", &namespace.name);
+            script.env("MANUAL_IMAGE", &namespace.image).env("MANUAL_SHARED", namespace.shared());
+        }
         script.env(SCRATCH_VARIABLE, scratch.path()).env("MANUAL_BINARY", stripped(&binary().path)?);
         script.env("MANUAL_PORT", (claim.local_addr()?.port() + 1).to_string());
         script.env("MANUAL_CACHE", cache::folder());
         script.stdin(Stdio::piped()).stdout(report.try_clone()?).stderr(report).process_group(0);
-        Ok(Self { scratch, script, yarn: fixture.yarn(), _port_claim: claim })
+        Ok(Self { scratch, script, yarn: fixture.yarn(), _namespace: namespace, _port_claim: claim })
     }
 
     /// Runs the page. Returns how many examples ran, or the report of the first that failed.
