@@ -77,6 +77,8 @@ stop() {
 terminate() {
     local name=$1 pid=$2
     if kill "$pid"; then
+        # A second signal keeps a worker from draining: the others of this host are stopped next.
+        [ "$name" != taskmanager ] || kill -INT "$pid" 2>/dev/null || true
         for _ in $(seq 300); do
             [ -n "$(command_line "$pid")" ] || { echo "stopped $name (process $pid)"; return; }
             sleep 0.1
