@@ -4,5 +4,6 @@
 pub fn is_secret(name: &str) -> bool {
     let name = name.to_ascii_lowercase();
     let words = ["password", "secret", "token", "apikey", "api-key", "credential", "jaas"];
-    words.iter().any(|word| name.contains(word))
+    // The masters' address may include a ZooKeeper login.
+    name == "mesos.master" || words.iter().any(|word| name.contains(word))
 }
