@@ -1,5 +1,5 @@
 //! Fault injection: crashes, one-way and two-way partitions, slow links, messages that are held and then
-//! released at once, failed syncs, full and slow disks, and corrupt checkpoints.
+//! released at once, failed syncs, full and slow disks, corrupt checkpoints, lost nodes, and SIGTERM.
 //!
 //! Every fault is repaired after a random time, except that a corrupt checkpoint stays corrupt.
 
@@ -9,6 +9,7 @@ use rand::{Rng as _, rngs::StdRng};
 use turmoil::Sim;
 
 use crate::{
+    containers::Pool,
     disk::SimDisk,
     event::Event,
     hosts::{self, MEMBERS, WORKERS},
@@ -33,6 +34,10 @@ enum Fault {
     Held(String, String),
     Slow(String, String),
     Disk(usize),
+    /// The node with the JobManager and the worker of this number has no power.
+    NodeDown(u32),
+    /// The node's processes go on, but neither other nodes nor the container system reach them.
+    NodeCutOff(u32),
 }
 
 /// Injects and repairs the faults of one run.
@@ -40,6 +45,7 @@ pub struct Faults {
     world: World,
     random: StdRng,
     disks: Vec<SimDisk>,
+    pool: Option<Pool>,
     /// The active faults, each with the time at which it is repaired.
     active: Vec<(Duration, Fault)>,
     next: Duration,
@@ -49,13 +55,14 @@ pub struct Faults {
 
 impl Faults {
     /// Creates an injector that stops at time `heal`. `disks` are the JobManagers' disks, in member order.
-    pub fn new(world: World, disks: Vec<SimDisk>, heal: Duration) -> Self {
+    pub fn new(world: World, disks: Vec<SimDisk>, pool: Option<Pool>, heal: Duration) -> Self {
         let random = world.generator("faults");
         // A quorum takes about a second to form, so some runs get their first fault during startup.
         Self {
             world,
             random,
             disks,
+            pool,
             active: Vec::new(),
             next: Duration::from_millis(700),
             heal,
@@ -100,7 +107,7 @@ impl Faults {
         let one = hosts[self.random.random_range(0..hosts.len())].clone();
         // One end is always a JobManager, because workers use the simulated network only to reach those.
         let other = hosts[self.random.random_range(0..MEMBERS as usize)].clone();
-        let fault = match self.random.random_range(0..110) {
+        let fault = match self.random.random_range(0..145) {
             0..25 => Fault::Crashed(one),
             25..45 if one != other => Fault::Partitioned(one, other),
             45..60 if one != other => Fault::OneWay(one, other),
@@ -114,6 +121,16 @@ impl Faults {
                 }
                 return;
             }
+            110..120 => Fault::NodeDown(self.random.random_range(1..=WORKERS)),
+            120..130 => Fault::NodeCutOff(self.random.random_range(1..=WORKERS)),
+            130..145 => {
+                // The worker ends by itself, and is then restarted like any process that has exited.
+                let host = hosts::worker_host(self.random.random_range(1..=WORKERS));
+                if self.world.terminate(&host) {
+                    self.world.record(Event::Fault(format!("Terminated {host}")));
+                }
+                return;
+            }
             _ => return,
         };
         // Skip a second fault on the same target, because repairing one would repair both.
@@ -121,7 +138,16 @@ impl Faults {
             return;
         }
         self.world.record(Event::Fault(format!("{fault:?} for {} ms", (until - now).as_millis())));
-        match &fault {
+        self.begin(sim, &fault);
+        self.active.push((until, fault));
+    }
+
+    fn begin(&mut self, sim: &mut Sim<'_>, fault: &Fault) {
+        match fault {
+            Fault::NodeDown(node) | Fault::NodeCutOff(node) => {
+                self.set_lost(*node, true);
+                fault.parts().iter().for_each(|part| self.begin(sim, part));
+            }
             Fault::Crashed(host) => self.crash(sim, host),
             Fault::Partitioned(a, b) => sim.partition(a.as_str(), b.as_str()),
             Fault::OneWay(a, b) => sim.partition_oneway(a.as_str(), b.as_str()),
@@ -139,7 +165,10 @@ impl Faults {
                 }
             }
         }
-        self.active.push((until, fault));
+    }
+
+    fn set_lost(&self, node: u32, is_lost: bool) {
+        self.pool.iter().for_each(|pool| pool.set_lost(&hosts::worker_host(node), is_lost));
     }
 
     fn crash(&mut self, sim: &mut Sim<'_>, host: &str) {
@@ -154,6 +183,10 @@ impl Faults {
     fn repair(&mut self, sim: &mut Sim<'_>, fault: Fault) {
         self.world.record(Event::Fault(format!("{fault:?} is over")));
         match fault {
+            Fault::NodeDown(node) | Fault::NodeCutOff(node) => {
+                self.set_lost(node, false);
+                fault.parts().into_iter().for_each(|part| self.repair(sim, part));
+            }
             Fault::Crashed(host) => sim.bounce(host.as_str()),
             Fault::Partitioned(a, b) => sim.repair(a.as_str(), b.as_str()),
             Fault::OneWay(a, b) => sim.repair_oneway(a.as_str(), b.as_str()),
@@ -165,8 +198,28 @@ impl Faults {
 }
 
 impl Fault {
+    /// Returns the faults of single hosts and links that the loss of a node consists of.
+    fn parts(&self) -> Vec<Fault> {
+        let hosts_of = |node: u32| [hosts::job_manager_host(node.into()), hosts::worker_host(node)];
+        match *self {
+            Fault::NodeDown(node) => hosts_of(node).map(Fault::Crashed).into(),
+            Fault::NodeCutOff(node) => {
+                let outside = (1..=WORKERS).filter(|other| *other != node).flat_map(hosts_of);
+                outside
+                    .flat_map(|far| hosts_of(node).map(|near| Fault::Partitioned(near, far.clone())))
+                    .collect()
+            }
+            _ => Vec::new(),
+        }
+    }
+
     fn has_same_target(&self, other: &Fault) -> bool {
         match (self, other) {
+            (Fault::NodeDown(_) | Fault::NodeCutOff(_), Fault::NodeDown(_) | Fault::NodeCutOff(_)) => true,
+            (node @ (Fault::NodeDown(_) | Fault::NodeCutOff(_)), single)
+            | (single, node @ (Fault::NodeDown(_) | Fault::NodeCutOff(_))) => {
+                node.parts().iter().any(|part| part.has_same_target(single))
+            }
             (Fault::Crashed(a), Fault::Crashed(b)) => a == b,
             (Fault::Disk(a), Fault::Disk(b)) => a == b,
             _ => match (self.link(), other.link()) {
@@ -181,7 +234,7 @@ impl Fault {
             Fault::Partitioned(a, b) | Fault::OneWay(a, b) | Fault::Held(a, b) | Fault::Slow(a, b) => {
                 Some((a, b))
             }
-            Fault::Crashed(_) | Fault::Disk(_) => None,
+            Fault::Crashed(_) | Fault::Disk(_) | Fault::NodeDown(_) | Fault::NodeCutOff(_) => None,
         }
     }
 }

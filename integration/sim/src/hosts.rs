@@ -13,12 +13,12 @@ use thalweg_rpc::Trust;
 use thalweg_scheduler::{
     Ground, JobManager, JobManagerConfig, LogLimits, Login, MemberAddress, MemberConfig, clock::Timestamp,
 };
-use tokio_util::sync::CancellationToken;
 use turmoil::net::TcpListener;
 
 use crate::{
     containers::Pool,
     disk::SimDisk,
+    ending::Ending,
     event::Event,
     leader_link::{self, LeaderLink},
     network::{SimListener, SimNetwork},
@@ -38,6 +38,8 @@ const SLOTS: u32 = 2;
 pub const SHAPE: Shape = Shape { role: Role::Worker, slots: SLOTS, memory_bytes: 1 << 30 };
 /// How often a host checks whether to start or kill a container.
 const NODE_INTERVAL: Duration = Duration::from_millis(20);
+/// Short enough that some drains run out of time.
+const DRAIN_TIMEOUT: Duration = Duration::from_secs(1);
 const PORT: u16 = 8081;
 const ELECTION_TIMEOUT: Duration = Duration::from_millis(500);
 
@@ -180,7 +182,7 @@ async fn work_in_container(world: &World, host: &str, pool: &Pool) -> String {
         }
     };
     let killed = async {
-        while pool.counts(&container) {
+        while pool.lets_run(host, &container) {
             tokio::time::sleep(NODE_INTERVAL).await;
         }
     };
@@ -192,7 +194,7 @@ async fn work_in_container(world: &World, host: &str, pool: &Pool) -> String {
 
 /// Runs a worker and returns why it stopped.
 async fn work(world: &World, host: &str, worker: WorkerId) -> String {
-    world.worker_started(host, worker.clone());
+    let sigterm = world.worker_started(host, worker.clone());
     world.record(Event::Offers { worker: worker.clone(), slots: SLOTS });
     let network = Arc::new(SimNetwork::default());
     let tasks = Arc::new(TaskTable::new(world.clone(), worker.clone(), network.clone()));
@@ -209,13 +211,13 @@ async fn work(world: &World, host: &str, worker: WorkerId) -> String {
     let turn = world.generator(&format!("addresses of {worker}")).random_range(0..MEMBERS);
     let addresses = (0..MEMBERS).map(|next| address((turn + next) % MEMBERS + 1)).collect();
     let link = LeaderLink::Remote { addresses };
-    let stopped = leader_link::run(
-        link,
-        Trust { network, ..Trust::default() },
-        registration,
-        tasks,
-        CancellationToken::new(),
-    )
-    .await;
+    let ending = Ending::default();
+    let on_sigterm = ending.clone();
+    tokio::spawn(async move {
+        sigterm.cancelled().await;
+        on_sigterm.drain_for(DRAIN_TIMEOUT);
+    });
+    let trust = Trust { network, ..Trust::default() };
+    let stopped = leader_link::run_until(link, trust, registration, tasks, ending).await;
     format!("{stopped:?}")
 }

@@ -102,7 +102,7 @@ fn simulate(seed: u64) -> RunResult {
     let scheduled = (0..random.random_range(0..3)).map(|number| Scheduled::random(&mut random, number, heal));
     let scheduled = scheduled.collect();
     sim.client("scheduling-client", schedules::run(world.clone(), scheduled));
-    let mut faults = Faults::new(world.clone(), disks, heal);
+    let mut faults = Faults::new(world.clone(), disks, pool.clone(), heal);
     let mut clients_ended = None;
     loop {
         world.set_now(sim.elapsed().as_millis());
@@ -126,9 +126,10 @@ fn simulate(seed: u64) -> RunResult {
     RunResult { seed, trace: world.trace(), violation: world.violation(), elapsed: sim.elapsed() }
 }
 
-/// Returns the run's container system. Half of the seeds have standing workers instead.
+/// Returns the run's container system. A quarter of the seeds have standing workers instead.
 fn pool(world: &World, seed: u64) -> Option<Pool> {
     let style = match seed % 4 {
+        1 => Style::Declaring,
         2 => Style::Granting,
         3 => Style::Offering,
         _ => return None,

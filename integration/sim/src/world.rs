@@ -14,6 +14,7 @@ use thalweg_graph::{
     checkpoint::{Barrier, Manifest},
     exchange::ResultPartitionId,
 };
+use tokio_util::sync::CancellationToken;
 
 use crate::{
     event::Event,
@@ -45,8 +46,8 @@ struct Inner {
     /// Hosts whose process exited on its own and is waiting to be restarted.
     stopped: BTreeSet<String>,
     incarnations: BTreeMap<String, u32>,
-    /// The running workers, by host.
-    workers: BTreeMap<String, WorkerId>,
+    /// The running workers, by host, each with the token that stands for SIGTERM.
+    workers: BTreeMap<String, (WorkerId, CancellationToken)>,
     manifests: BTreeMap<String, Manifest>,
     /// Checkpoints whose completion was announced to a worker.
     complete: BTreeSet<(JobId, CheckpointId)>,
@@ -166,14 +167,21 @@ impl World {
         *count
     }
 
-    /// Notes the worker that now runs on `host`.
-    pub fn worker_started(&self, host: &str, worker: WorkerId) {
-        self.inner.lock().workers.insert(host.to_owned(), worker);
+    /// Notes the worker that now runs on `host`. Returns a token that is cancelled when it gets SIGTERM.
+    pub fn worker_started(&self, host: &str, worker: WorkerId) -> CancellationToken {
+        let sigterm = CancellationToken::new();
+        self.inner.lock().workers.insert(host.to_owned(), (worker, sigterm.clone()));
+        sigterm
+    }
+
+    /// Sends SIGTERM to the worker on `host`. Returns whether there is one.
+    pub fn terminate(&self, host: &str) -> bool {
+        self.inner.lock().workers.get(host).inspect(|(_, sigterm)| sigterm.cancel()).is_some()
     }
 
     /// Records that the worker on `host` is gone, if there is one.
     pub fn worker_ended(&self, host: &str) {
-        let Some(worker) = self.inner.lock().workers.remove(host) else { return };
+        let Some((worker, _)) = self.inner.lock().workers.remove(host) else { return };
         self.record(Event::WorkerGone { worker });
     }
 

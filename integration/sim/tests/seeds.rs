@@ -43,9 +43,15 @@ fn no_seed_breaks_an_invariant() {
         "Preempted",
         "Reclaimed",
         "Unreachable",
+        "Stranded",
     ];
-    for fault in ["Crashed", "Partitioned", "OneWay", "Held", "Slow", "Disk"].iter().chain(&of_containers) {
+    let of_hosts =
+        ["Crashed", "Partitioned", "OneWay", "Held", "Slow", "Disk", "NodeDown", "NodeCutOff", "Terminated"];
+    for fault in of_hosts.iter().chain(&of_containers) {
         assert!(count(&|line| line.contains(&format!("FAULT {fault}"))) > 10, "{fault}");
+    }
+    for end in ["InOrder(\"it was drained", "InOrder(\"the worker was asked to stop"] {
+        assert!(count(&|line| line.contains(end)) > 0, "{end}");
     }
     assert!(count(&|line| line.contains("is planned for")) > 500, "schedule fire times");
     assert!(count(&|line| line.contains("FAULT Corrupted")) > 10, "corrupt checkpoints");

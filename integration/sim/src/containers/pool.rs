@@ -3,7 +3,11 @@
 //! Like a real system, it delivers an event once, to the driver that registered last. If that driver's leader
 //! dies before committing it, the next learns only which containers exist and which have ended.
 
-use std::{collections::BTreeMap, fmt, sync::Arc};
+use std::{
+    collections::{BTreeMap, BTreeSet},
+    fmt,
+    sync::Arc,
+};
 
 use bytes::Bytes;
 use parking_lot::{Mutex, MutexGuard};
@@ -19,6 +23,8 @@ pub enum Style {
     Granting,
     /// It offers whatever is free, like Mesos.
     Offering,
+    /// It starts what was declared to it without being told to launch, like Kubernetes.
+    Declaring,
 }
 
 /// A handle to the container system of one run.
@@ -32,6 +38,8 @@ pub(super) struct State {
     /// What fits on one host.
     shape: Shape,
     hosts: Vec<String>,
+    /// The hosts that the system cannot reach. It starts and kills nothing there.
+    lost_hosts: BTreeSet<String>,
     ids_made: u64,
     containers: BTreeMap<ContainerId, Container>,
     /// The open offers, with their hosts.
@@ -68,6 +76,7 @@ impl Pool {
             style,
             shape,
             hosts,
+            lost_hosts: BTreeSet::new(),
             ids_made,
             containers,
             offers,
@@ -82,15 +91,27 @@ impl Pool {
     pub fn start_on(&self, host: &str) -> Option<ContainerId> {
         let state = &mut *self.lock();
         let (id, container) = state.containers.iter_mut().find(|(_, container)| container.host == host)?;
-        let Stage::Launched(intent) = container.stage else { return None };
+        let (Stage::Launched(intent), false) = (container.stage, state.lost_hosts.contains(host)) else {
+            return None;
+        };
         container.stage = Stage::Running;
         state.world.record(Traced::ContainerStarted { container: id.clone(), intent });
         Some(id.clone())
     }
 
-    /// Returns whether the container still exists.
-    pub fn counts(&self, container: &ContainerId) -> bool {
-        self.lock().containers.contains_key(container)
+    /// Returns whether `host` lets the container's process run. A lost host does not learn that it has ended.
+    pub fn lets_run(&self, host: &str, container: &ContainerId) -> bool {
+        let state = self.lock();
+        state.containers.contains_key(container) || state.lost_hosts.contains(host)
+    }
+
+    /// Cuts a host off from the system, or brings it back.
+    pub fn set_lost(&self, host: &str, is_lost: bool) {
+        let lost_hosts = &mut self.lock().lost_hosts;
+        match is_lost {
+            true => lost_hosts.insert(host.to_owned()),
+            false => lost_hosts.remove(host),
+        };
     }
 
     /// Ends the container whose process ran on `host` before the host restarted.
@@ -154,12 +175,18 @@ impl State {
 
     /// Hands out a free host, perhaps injects a fault, and returns the events since the last heartbeat.
     pub(super) fn heartbeat(&mut self, ask: Option<&Ask>, is_excluded: impl Fn(&str) -> bool) -> Vec<Event> {
-        let taken: Vec<_> =
-            self.containers.values().map(|held| &held.host).chain(self.offers.values()).collect();
+        let taken: Vec<_> = self
+            .containers
+            .values()
+            .map(|held| &held.host)
+            .chain(self.offers.values())
+            .chain(&self.lost_hosts)
+            .collect();
         let free = self.hosts.iter().filter(|host| !taken.contains(host)).choose(&mut self.random).cloned();
         if let Some(host) = free.filter(|_| ask.is_some() || self.strikes(0.03, "Surplus")) {
             match self.style {
-                Style::Granting if is_excluded(&host) => {}
+                Style::Granting | Style::Declaring if is_excluded(&host) => {}
+                Style::Declaring => self.schedule(host, ask.map(|ask| ask.intent)),
                 Style::Granting => self.grant(host, ask.map(|ask| ask.intent)),
                 Style::Offering => self.offer(host),
             }
@@ -174,6 +201,29 @@ impl State {
         self.allocate(container.clone(), host.clone());
         let grant = Grant { container, host, shape: self.shape, details: Bytes::new() };
         self.events.push(Event::Granted { grant, intent: intent.filter(|_| self.random.random()) });
+    }
+
+    /// Starts the container of an intent, which has its name. One without an intent is a leftover.
+    fn schedule(&mut self, host: String, intent: Option<IntentId>) {
+        let name =
+            intent.map_or_else(|| format!("leftover-{}", self.next_id()), |intent| format!("p{}", intent.0));
+        let container = ContainerId(name);
+        let has_ended =
+            |event: &Event| matches!(event, Event::Ended { container: it, .. } if *it == container);
+        if self.events.iter().any(has_ended) {
+            return;
+        }
+        let host = match self.containers.get(&container) {
+            Some(known) => known.host.clone(),
+            None => {
+                self.allocate(container.clone(), host.clone());
+                host
+            }
+        };
+        let Some(intent) = intent else { return self.events.push(Event::Found(container)) };
+        let grant = Grant { container: container.clone(), host, shape: self.shape, details: Bytes::new() };
+        self.events.push(Event::Granted { grant, intent: Some(intent) });
+        self.launch(container, intent);
     }
 
     fn offer(&mut self, host: String) {
@@ -217,7 +267,16 @@ impl State {
         self.events.extend(repeated);
         let Some(container) = self.containers.keys().choose(&mut self.random).cloned() else { return };
         let reason = "a fault was injected".to_owned();
-        if self.strikes(0.01, "Preempted") {
+        let is_stranded = self.lost_hosts.contains(&self.containers[&container].host);
+        if is_stranded && self.strikes(0.2, "Stranded") {
+            // Kubernetes can only mark it for deletion. The others declare it lost.
+            self.events.push(match self.style {
+                Style::Declaring => Event::Reclaimed { container, reason },
+                Style::Granting | Style::Offering => {
+                    Event::Lost { container, cause: Cause::Withdrawn, reason }
+                }
+            });
+        } else if self.strikes(0.01, "Preempted") {
             self.end(container, Cause::Withdrawn, "it was preempted");
         } else if self.strikes(0.02, "Reclaimed") {
             self.events.push(Event::Reclaimed { container, reason });
