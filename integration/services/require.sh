@@ -50,6 +50,11 @@ done
 if [ "$(id -u)" = 0 ] && command -v apt-get >/dev/null; then
   echo "installing ${packages[*]} with apt-get" >&2
   export DEBIAN_FRONTEND=noninteractive
+  # The tests start an sshd of their own. Debian would also start one that the whole network can reach.
+  if [[ " ${packages[*]} " == *" openssh-server "* ]]; then
+    echo "the ssh service stays off until you remove /etc/ssh/sshd_not_to_be_run" >&2
+    install -D -m 644 /dev/null /etc/ssh/sshd_not_to_be_run
+  fi
   apt-get update -qq >&2
   apt-get install -y -qq --no-install-recommends "${packages[@]}" >&2
 else
