@@ -10,7 +10,7 @@ run 'thalweg kubernetes start'
 run 'thalweg run -t kubernetes-session'
 table hello kubernetes
 run 'thalweg kubernetes status'
-prints 'thalweg-3 +jobmanager' 'thalweg-worker-.* Running' FINISHED
+prints 'thalweg-3 +jobmanager' 'thalweg-worker-.* worker' FINISHED
 run 'thalweg kubernetes stop'
 
 take 'kind: Pod'

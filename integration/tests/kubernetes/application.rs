@@ -63,7 +63,7 @@ async fn a_script_whose_state_is_lost_does_not_run_again() {
     let error = namespace.fail(&["kubernetes", "status", "etl"]).await.unwrap();
     assert!(error.contains("has ended as FAILED: the only JobManager lost its pod"), "{error}");
     let rows = stream.rows().unwrap();
-    assert_eq!(rows, Vec::from_iter(1..=rows.len() as u32));
+    assert!(rows.is_sorted_by(|earlier, later| earlier < later), "{rows:?}");
 }
 
 #[tokio::test]

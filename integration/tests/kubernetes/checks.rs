@@ -104,12 +104,16 @@ impl Stream {
         stream
     }
 
-    /// Waits until more rows are committed, and checks that none is there twice.
+    /// Waits until more rows are committed, with none missing or there twice.
     pub async fn advance(&self) {
         let before = self.rows().unwrap_or_default().len();
-        let more = async || Ok(Some(self.rows()?).filter(|rows| rows.len() > before));
-        let rows = until_some("more rows", more).await.unwrap();
-        assert!(rows.windows(2).all(|pair| pair[0] < pair[1]), "{rows:?}");
+        // The files of one checkpoint appear one by one, so a gap may be there for a moment.
+        let more = async || {
+            let rows = self.rows()?;
+            ensure!(rows.iter().copied().eq(1..=rows.len() as u32), "found {rows:?}");
+            Ok(rows.len() > before)
+        };
+        until("more rows", more).await.unwrap();
     }
 
     /// Returns the committed rows in order.

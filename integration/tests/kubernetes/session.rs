@@ -72,8 +72,6 @@ async fn a_quorum_keeps_a_stream_running_through_evictions() {
     assert!(["thalweg-3", &second, &stream.job].iter().all(|part| status.contains(part)), "{status}");
     namespace.succeed(&["kubernetes", "stop"]).await.unwrap();
     check_nothing_left(&namespace).await.unwrap();
-    let rows = stream.rows().unwrap();
-    assert_eq!(rows, Vec::from_iter(1..=rows.len() as u32));
 }
 
 #[tokio::test]
