@@ -15,6 +15,9 @@ ln -s "$MANUAL_CACHE/hadoop" "$HOME/.cache/thalweg/hadoop"
 TMPDIR=$(dirname "$MANUAL_SCRATCH") run 'make run-yarn'
 prints 'revenue/order_month=2025-06/'
 
+skip 'make run-mesos' 'It builds a second binary. The fixture of docs/mesos.md runs its script.'
+skip 'make run-kubernetes' 'The fixture of docs/kubernetes-jobs.md runs it.'
+skip 'make dist' 'The optimised build takes more than an hour. `make test` checks what its script makes.'
 skip 'make test' 'It is what runs this.'
 skip 'make install' 'The optimised build takes more than an hour.'
 
@@ -35,4 +38,4 @@ run 'thalweg run etl.sql'
 prints '2025-06'
 
 take 'graph/ '
-for directory in $(cut -d ' ' -f 1 <<<"$example"); do test -f "$repository/$directory/Cargo.toml"; done
+for directory in $(cut -d ' ' -f 1 <<<"$example"); do compgen -G "$repository/${directory}Cargo.toml"; done

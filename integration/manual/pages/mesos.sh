@@ -2,6 +2,9 @@
 
 # The binary under test is the test master when it has this name.
 ln -s "$MANUAL_BINARY" "$tools/mesos-master"
+own "$repository/examples/mesos.sh" "$MANUAL_BINARY" "$tools/mesos-master"
+prints 'revenue/order_month=2025-06/'
+
 start_until masters "mesos-master --work-dir $ROOT/agents --allocation-interval-ms 100"
 master=$(printed '127[0-9.]+:[0-9]+')
 
