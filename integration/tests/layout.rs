@@ -16,7 +16,7 @@ const CRATES: &[(&str, &[&str])] = &[
     ("worker", &["graph", "rpc", "plan", "connectors"]),
     ("deploy", &["graph"]),
     ("deploy/yarn", &["graph", "rpc", "hadoop", "deploy"]),
-    ("deploy/mesos", &["graph", "rpc", "deploy"]),
+    ("deploy/mesos", &["graph", "deploy"]),
     ("deploy/kubernetes", &["graph", "rpc", "deploy"]),
     ("scheduler", &["graph", "rpc", "deploy"]),
     (
