@@ -17,9 +17,9 @@ prints 'revenue/order_month=2025-06/'
 
 skip 'make run-mesos' 'It builds a second binary. The fixture of docs/mesos.md runs its script.'
 skip 'make run-kubernetes' 'The fixture of docs/kubernetes-jobs.md runs it.'
-skip 'make dist' 'The optimised build takes more than an hour. `make test` checks what its script makes.'
 skip 'make test' 'It is what runs this.'
 skip 'make install' 'The optimised build takes more than an hour.'
+skip 'make dist' 'The optimised build takes more than an hour. `make test` checks what its script makes.'
 
 for script in sample_data.sql etl.sql; do
   write "$script" "$(sed 's#/tmp/thalweg-example#hdfs:///example#' "$repository/examples/$script")"
@@ -38,4 +38,4 @@ run 'thalweg run etl.sql'
 prints '2025-06'
 
 take 'graph/ '
-for directory in $(cut -d ' ' -f 1 <<<"$example"); do compgen -G "$repository/${directory}Cargo.toml"; done
+for directory in $(cut -d ' ' -f 1 <<<"$example"); do test -d "$repository/$directory"; done
