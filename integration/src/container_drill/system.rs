@@ -13,6 +13,7 @@ pub const JOB_MANAGERS: usize = 3;
 // The drill is one task, so these futures need not be `Send`.
 #[expect(async_fn_in_trait)]
 pub trait System {
+    /// The kinds of fault that this system can suffer.
     type Fault: Copy + Debug + PartialEq + clap::ValueEnum + serde::Serialize;
 
     /// Returns a folder that the session's processes and this one have at the same path.

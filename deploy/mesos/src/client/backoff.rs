@@ -13,6 +13,7 @@ pub struct Backoff {
 }
 
 impl Backoff {
+    /// Returns how long to wait before the next attempt.
     pub fn next_delay(&mut self) -> Duration {
         self.ceiling = (self.ceiling * 2).clamp(FIRST, LONGEST);
         self.ceiling.mul_f64(rand::random_range(0.5..=1.0))

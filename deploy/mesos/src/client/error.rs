@@ -42,6 +42,7 @@ pub enum Error {
 }
 
 impl Error {
+    /// Returns what the caller can do about it.
     pub fn remedy(&self) -> Remedy {
         match self {
             Self::NoLeader { .. } => Remedy::Retry,

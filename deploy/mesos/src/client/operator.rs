@@ -20,14 +20,17 @@ const LIST_BYTES_MAX: usize = 256 << 20;
 const LIST_PATIENCE: u32 = 4;
 
 impl Client {
+    /// Lists the frameworks that the master knows.
     pub async fn frameworks(&self) -> Result<Frameworks, Error> {
         self.list(RequestType::GetFrameworks, "to list frameworks", |all| all.get_frameworks).await
     }
 
+    /// Lists the tasks of all frameworks.
     pub async fn tasks(&self) -> Result<Tasks, Error> {
         self.list(RequestType::GetTasks, "to list tasks", |all| all.get_tasks).await
     }
 
+    /// Lists the agents with their resources.
     pub async fn agents(&self) -> Result<Vec<Agent>, Error> {
         self.list(RequestType::GetAgents, "to list agents", |all| Some(all.get_agents?.agents)).await
     }

@@ -34,6 +34,7 @@ pub enum Record {
 }
 
 impl Record {
+    /// Decodes one record of the event stream.
     pub fn decode(bytes: &[u8], encoding: Encoding) -> Result<Self, Malformed> {
         let body: Envelope = encoding.decode(bytes)?;
         let kind = body.kind;

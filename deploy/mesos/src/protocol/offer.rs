@@ -99,22 +99,27 @@ enums! {
 }
 
 impl Operation {
+    /// Starts tasks.
     pub fn launch(task_infos: Vec<TaskInfo>) -> Self {
         Self { kind: OperationType::Launch, launch: Some(Launch { task_infos }), ..Self::default() }
     }
 
+    /// Reserves resources for the role that they name.
     pub fn reserve(resources: Vec<Resource>) -> Self {
         Self { kind: OperationType::Reserve, reserve: Some(Resources { resources }), ..Self::default() }
     }
 
+    /// Gives up reservations.
     pub fn unreserve(resources: Vec<Resource>) -> Self {
         Self { kind: OperationType::Unreserve, unreserve: Some(Resources { resources }), ..Self::default() }
     }
 
+    /// Creates persistent volumes on reserved disk.
     pub fn create(volumes: Vec<Resource>) -> Self {
         Self { kind: OperationType::Create, create: Some(Volumes { volumes }), ..Self::default() }
     }
 
+    /// Deletes persistent volumes with their data.
     pub fn destroy(volumes: Vec<Resource>) -> Self {
         Self { kind: OperationType::Destroy, destroy: Some(Volumes { volumes }), ..Self::default() }
     }

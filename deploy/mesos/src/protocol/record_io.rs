@@ -20,6 +20,7 @@ impl Records {
         Self { buffer: BytesMut::new(), record_bytes_max }
     }
 
+    /// Appends bytes of the stream, which may end inside a record.
     pub fn push(&mut self, chunk: &[u8]) {
         self.buffer.extend_from_slice(chunk);
     }
