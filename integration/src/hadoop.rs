@@ -5,16 +5,14 @@
 use std::{
     collections::BTreeMap,
     fs,
-    io::{BufRead as _, BufReader},
-    os::unix::process::CommandExt as _,
     path::{Path, PathBuf},
     process::{Child, Command, Stdio},
     sync::OnceLock,
 };
 
-use anyhow::{Context as _, Result, bail, ensure};
+use anyhow::{Context as _, Result, ensure};
 
-use crate::{namespaces::Namespaces, web_hdfs::WebHdfs};
+use crate::{namespaces::Namespaces, service, web_hdfs::WebHdfs};
 
 /// The user who starts HDFS is its superuser.
 const SUPERUSER_VARIABLE: &str = "USER";
@@ -79,24 +77,9 @@ impl Hdfs {
         Self::run(network.inside(node, &command)?)
     }
 
-    pub(crate) fn run(mut command: Command) -> Result<Self> {
-        let mut guard = command
-            .stdin(Stdio::piped())
-            .stdout(Stdio::piped())
-            // A separate process group keeps Ctrl-C from killing the script before it can clean up.
-            .process_group(0)
-            .spawn()
-            .context("run.sh")?;
-        let output = guard.stdout.take().expect("standard output is piped");
-        let mut folder = None;
-        for line in BufReader::new(output).lines() {
-            let line = line?;
-            if line == "ready" {
-                return Self::open(folder.context("run.sh named no directory")?, Some(guard));
-            }
-            folder = line.strip_prefix("data=").map(PathBuf::from).or(folder);
-        }
-        bail!("Hadoop exited during startup ({})", guard.wait()?)
+    pub(crate) fn run(command: Command) -> Result<Self> {
+        let (folder, guard) = service::start("Hadoop", command)?;
+        Self::open(folder, Some(guard))
     }
 
     /// Refers to the cluster that `start.sh` started in `folder`.

@@ -11,6 +11,7 @@ pub mod tpch_check;
 pub mod tpch_data;
 pub mod web_hdfs;
 pub mod namespaces;
+mod service;
 pub mod hadoop;
 pub mod kafka;
 pub mod postgres;

@@ -36,8 +36,8 @@ pub fn outcome(result: &Result<()>) -> Outcome {
     Outcome { status, diagnostics: format!("{error:#}") }
 }
 
-/// Returns what to tell the container system when a user stops the cluster. That is how a session is meant to end, but it
-/// cuts a script short.
+/// Returns what to tell the container system when a user stops the cluster. That is how a session is
+/// meant to end, but it cuts a script short.
 pub fn outcome_of_stop(has_script: bool) -> Outcome {
     let status = if has_script { FinalStatus::Killed } else { FinalStatus::Succeeded };
     Outcome { status, diagnostics: "stopped by a user".to_owned() }

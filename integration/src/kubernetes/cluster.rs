@@ -3,15 +3,16 @@
 use std::{
     env,
     fs::{self, File},
-    io::{BufRead as _, BufReader},
-    os::unix::{fs::MetadataExt as _, process::CommandExt as _},
+    os::unix::fs::MetadataExt as _,
     path::{Path, PathBuf},
     process::{Child, Command, Stdio},
     sync::OnceLock,
 };
 
-use anyhow::{Context as _, Result, bail, ensure};
+use anyhow::{Context as _, Result, ensure};
 use tokio::sync::Semaphore;
+
+use crate::service;
 
 /// An image with a shell and the usual tools. It has no entry point.
 pub const BUSYBOX: &str = "localhost/busybox:test";
@@ -51,23 +52,8 @@ impl Kubernetes {
 
     /// Starts a cluster and waits until it runs pods.
     pub fn start() -> Result<Self> {
-        let mut guard = Command::new(script("run.sh"))
-            .stdin(Stdio::piped())
-            .stdout(Stdio::piped())
-            // A separate process group keeps Ctrl-C from killing the script before it can clean up.
-            .process_group(0)
-            .spawn()
-            .context("run.sh")?;
-        let output = guard.stdout.take().expect("standard output is piped");
-        let mut folder = None;
-        for line in BufReader::new(output).lines() {
-            let line = line?;
-            if line == "ready" {
-                return Self::open(folder.context("run.sh named no directory")?, Some(guard));
-            }
-            folder = line.strip_prefix("data=").map(PathBuf::from).or(folder);
-        }
-        bail!("`run.sh` ended with {}; it has printed why", guard.wait()?)
+        let (folder, guard) = service::start("Kubernetes", Command::new(script("run.sh")))?;
+        Self::open(folder, Some(guard))
     }
 
     fn open(folder: PathBuf, guard: Option<Child>) -> Result<Self> {
