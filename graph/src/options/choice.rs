@@ -131,4 +131,12 @@ choices! {
         /// JobManagers, workers and REST clients.
         All = "all",
     }
+
+    /// How the connection to a mail server is encrypted.
+    MailEncryption expects "`starttls`, `tls` or `none`" {
+        /// The connection begins in clear text, and must be upgraded before anything is sent.
+        StartTls = "starttls",
+        Tls = "tls",
+        None = "none",
+    }
 }

@@ -26,19 +26,24 @@ macro_rules! keys {
 mod engine;
 mod mesos;
 mod kubernetes;
+mod alerts;
 
+pub use alerts::*;
 pub use engine::*;
 pub use kubernetes::*;
 pub use mesos::*;
 
 /// All options that the engine knows.
 pub const KNOWN: &[Known] = &{
-    let mut all = [engine::LIST[0]; engine::LIST.len() + mesos::LIST.len() + kubernetes::LIST.len()];
+    const LEN: usize = engine::LIST.len() + mesos::LIST.len() + kubernetes::LIST.len() + alerts::LIST.len();
+    let mut all = [engine::LIST[0]; LEN];
     let (of_engine, rest) = all.split_at_mut(engine::LIST.len());
-    let (of_mesos, of_kubernetes) = rest.split_at_mut(mesos::LIST.len());
+    let (of_mesos, rest) = rest.split_at_mut(mesos::LIST.len());
+    let (of_kubernetes, of_alerts) = rest.split_at_mut(kubernetes::LIST.len());
     of_engine.copy_from_slice(engine::LIST);
     of_mesos.copy_from_slice(mesos::LIST);
     of_kubernetes.copy_from_slice(kubernetes::LIST);
+    of_alerts.copy_from_slice(alerts::LIST);
     all
 };
 
