@@ -171,10 +171,7 @@ impl Driver {
                 let unread = self.results.expire(now);
                 unread.into_iter().for_each(|job| self.cancel_unread(job, now));
             }
-            let wall = (self.wall_clock)();
-            if self.cluster.schedules_deadline().is_some_and(|at| at <= wall) {
-                self.cluster.attend_schedules(wall);
-            }
+            self.cluster.attend_schedules((self.wall_clock)());
             self.cluster.scale(now);
             self.propose_pending(now);
             self.instruct_container_system();
@@ -376,6 +373,10 @@ impl Driver {
             }
             Request::ChangeSchedule(command, reply) => {
                 let decided = |outcome: Result<(), Undecided>| drop(reply.send(outcome.map_err(Error::from)));
+                let extension = self.cluster.state.schedules().extension_for(&command);
+                if let Some(extension) = extension {
+                    self.propose(Command::Schedule(extension), Box::new(|_| {}), now);
+                }
                 self.propose(Command::Schedule(command), Box::new(decided), now);
             }
             Request::Schedules(reply) => drop(reply.send(Ok(self.cluster.schedules()))),

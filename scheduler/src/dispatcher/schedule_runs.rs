@@ -16,7 +16,7 @@ use crate::{
     clock::Timestamp,
     planner::Script,
     quorum::{AcceptedScript, Command, ScriptRecord},
-    schedules::{self, Schedule, Start, Timing, substitute},
+    schedules::{self, Start, expand},
 };
 
 /// The parsed script of a run.
@@ -52,19 +52,18 @@ pub(super) fn open(driver: &mut Driver, start: Start) {
 /// Builds the run's script, job name and session options.
 fn record_of(start: &Start, cluster: &Options) -> Result<Box<ScriptRecord>, String> {
     let schedule = start.schedule.as_ref();
-    let (text, name) = script_and_name(schedule, start.time).map_err(|error| error.to_string())?;
+    let (text, name) = script_and_name(start).map_err(|error| error.to_string())?;
     let options =
         ScriptRequest::of_schedule(schedule).session_options(cluster).map_err(|error| error.to_string())?;
-    Ok(Box::new(ScriptRecord { text, name: Some(name), options }))
+    Ok(Box::new(ScriptRecord { text, name: Some(name), options, skipped: 0 }))
 }
 
 /// Returns the script with its variables substituted, and the name for its jobs. The name contains the
 /// schedule and the time, so that the jobs can be found after the run's record is evicted.
-fn script_and_name(schedule: &Schedule, time: Timestamp) -> Result<(String, String), schedules::Error> {
-    let timing = Timing::of(schedule)?;
-    let shown = timing.local(time).map(|time| time.format(" %Y-%m-%d %H:%M:%S").to_string());
-    let name = format!("{}{}", schedule.name, shown.unwrap_or_default());
-    Ok((substitute(schedule, &timing, time)?, name))
+fn script_and_name(start: &Start) -> Result<(String, String), schedules::Error> {
+    let (schedule, timing) = (start.schedule.as_ref(), start.timing()?);
+    let text = expand(&schedule.script, schedule, &timing, start.time, start.arrival.as_deref())?;
+    Ok((text, format!("{} {}", schedule.name, timing.shown(start.time))))
 }
 
 /// Proposes the run's jobs. If the script is invalid or has no jobs, proposes that the attempt fail.
@@ -75,19 +74,27 @@ pub(super) fn accept(driver: &mut Driver, start: Start, opened: Result<OpenedRun
         return driver.cluster.postpone_run(&start, at);
     }
     driver.cluster.run_proposed(&start, at);
-    let Start { run, attempt, .. } = start;
+    let (run, attempt) = (start.run.clone(), start.attempt);
     let refuse = |why: String| {
         let command = schedules::Command::Refuse { run: run.clone(), attempt, why, at };
         Command::Schedule(command)
     };
-    let OpenedRun { script, record } = match opened {
+    let OpenedRun { script, mut record } = match opened {
         Ok(opened) => opened,
         Err(why) => return driver.propose(refuse(why), Box::new(|_| {}), now),
     };
-    let jobs = script::jobs_of(script.as_ref(), record.name.as_deref());
+    let mut jobs = script::jobs_of(script.as_ref(), record.name.as_deref());
     if jobs.is_empty() {
         let why = "no statement of the script makes a job".to_owned();
         return driver.propose(refuse(why), Box::new(|_| {}), now);
+    }
+    let skipped = start.skips(jobs.iter().map(|job| job.statement.as_str()));
+    jobs.drain(..skipped);
+    record.skipped = skipped as u32;
+    if jobs.is_empty() {
+        // The statement that failed has been removed from the script.
+        let complete = schedules::Command::Complete { run, attempt, at };
+        return driver.propose(Command::Schedule(complete), Box::new(|_| {}), now);
     }
     let Some(runner) = script::runner(driver) else { return };
     let command = Command::StartRun { run, attempt, script: record.clone(), jobs: jobs.clone(), at };

@@ -103,7 +103,8 @@ pub(super) fn start(
         Ok(options) => options,
         Err(error) => return drop(reply.send(Err(error.into()))),
     };
-    let record = ScriptRecord { text: request.script.clone(), name: request.name.clone(), options };
+    let record =
+        ScriptRecord { text: request.script.clone(), name: request.name.clone(), options, skipped: 0 };
     let record = Box::new(record);
     let command = Command::AcceptScript { key, script: record.clone(), jobs: jobs.clone(), at: now };
     let decided = move |outcome| match outcome {

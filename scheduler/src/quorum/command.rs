@@ -203,6 +203,9 @@ pub struct ScriptRecord {
     pub name: Option<String>,
     /// The session options, already merged with the cluster's.
     pub options: Options,
+    /// Number of leading job statements that get no job, because an earlier run has finished them.
+    #[serde(default)]
+    pub skipped: u32,
 }
 
 /// A job of an accepted script. It has its id from the start, but is planned only when its statement is

@@ -4,7 +4,8 @@
 //! Fields are stored by name, so a newer build can read older data as long as new fields have defaults.
 //!
 //! Only values that hold container records get version 2. A build that knows no containers then refuses them
-//! instead of silently dropping the records, and can still share a quorum that uses none.
+//! instead of silently dropping the records, and can still share a quorum that uses none. Version 3 does the
+//! same for schedules that wait, notify or are rerun.
 
 use openraft::EntryPayload;
 use serde::{Serialize, de::DeserializeOwned};
@@ -12,24 +13,40 @@ use serde::{Serialize, de::DeserializeOwned};
 use super::{command::Command, state::State, types::Entry};
 
 /// The highest format version that this build reads.
-const VERSION: u8 = 2;
+const VERSION: u8 = 3;
 /// Bytes of the version and the checksum.
 const HEADER: usize = 5;
 
 /// The lowest format version that can hold a value.
-#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 pub(super) enum Format {
     Plain = 1,
     Containers = 2,
+    Extended = 3,
 }
 
 impl Format {
     pub(super) fn of_entries<'a>(entries: impl IntoIterator<Item = &'a Entry>) -> Self {
-        let is_fleet = |entry: &Entry| matches!(entry.payload, EntryPayload::Normal(Command::Fleet { .. }));
-        if entries.into_iter().any(is_fleet) { Self::Containers } else { Self::Plain }
+        let of_entry = |entry: &Entry| match &entry.payload {
+            EntryPayload::Normal(command) => Self::of_command(command),
+            _ => Self::Plain,
+        };
+        entries.into_iter().map(of_entry).max().unwrap_or(Self::Plain)
+    }
+
+    pub(super) fn of_command(command: &Command) -> Self {
+        match command {
+            Command::Schedule(command) if command.is_extended() => Self::Extended,
+            Command::StartRun { script, .. } if script.skipped > 0 => Self::Extended,
+            Command::Fleet { .. } => Self::Containers,
+            _ => Self::Plain,
+        }
     }
 
     pub(super) fn of_state(state: &State) -> Self {
+        if state.schedules().is_extended() {
+            return Self::Extended;
+        }
         if state.fleet().is_unused() { Self::Plain } else { Self::Containers }
     }
 }
@@ -49,12 +66,12 @@ pub enum Error {
     Encode(#[from] rmp_serde::encode::Error),
 }
 
-/// Serializes a value that holds no container records, with the version and checksum header.
+/// Serializes a value that every build can read, with the version and checksum header.
 pub fn encode(value: &impl Serialize) -> Result<Vec<u8>, Error> {
     encode_as(Format::Plain, value)
 }
 
-/// Like [`encode`], for a value that may hold container records.
+/// Like [`encode`], for a value that may need a later version.
 pub(super) fn encode_as(format: Format, value: &impl Serialize) -> Result<Vec<u8>, Error> {
     let mut bytes = vec![0; HEADER];
     rmp_serde::encode::write_named(&mut bytes, value)?;

@@ -24,7 +24,7 @@ use crate::{
     digest::Digest,
     graph_store::StoredGraph,
     job_master::SavepointOrder,
-    schedules::{self, CatchUp, Cause, Moment, Overlap, RunId, RunStatus, Schedule},
+    schedules::{self, CatchUp, Cause, Moment, OnTimeout, Overlap, RunId, RunStatus, Schedule},
     testing::graph,
     view::JobEnd,
 };
@@ -48,7 +48,7 @@ fn commands() -> Vec<Command> {
     let (name, statement) = ("nightly".to_owned(), "INSERT INTO t SELECT 1".to_owned());
     let jobs = vec![PlannedLater { job, name, statement, line: 3, is_query: false }];
     let options = [("parallelism.default", "2")].into_iter().collect();
-    let script = Box::new(ScriptRecord { text: "INSERT".to_owned(), name: None, options });
+    let script = Box::new(ScriptRecord { text: "INSERT".to_owned(), name: None, options, skipped: 0 });
     let failure = Some(Failure::new(FailureKind::Io, "the disk is gone"));
     let completed = CompletedCheckpoint {
         checkpoint: CheckpointId(4),
@@ -157,6 +157,13 @@ fn schedule_commands() -> Vec<Command> {
             retries: 1,
             retry_delay: "1 min".to_owned(),
             deadline: Some("1 h".to_owned()),
+            when: Vec::new(),
+            wait_at_most: None,
+            on_timeout: OnTimeout::Fail,
+            after: Vec::new(),
+            late_after: None,
+            notify: Vec::new(),
+            group: None,
         })
     };
     let (etl, time) = (|| "etl".to_owned(), Timestamp);
@@ -164,13 +171,20 @@ fn schedule_commands() -> Vec<Command> {
     let (job, key) = (JobId(9), Some("k".to_owned()));
     let (name, statement) = ("etl 1970".to_owned(), "INSERT INTO t SELECT '1970-01-01'".to_owned());
     let jobs = vec![PlannedLater { job, name, statement: statement.clone(), line: 1, is_query: false }];
-    let script = Box::new(ScriptRecord { text: statement, name: None, options: Default::default() });
+    let script =
+        Box::new(ScriptRecord { text: statement, name: None, options: Default::default(), skipped: 0 });
     let end = JobEnd { status: JobStatus::Finished, failure: None };
     use schedules::Command as Change;
     let by = || "token ci".to_owned();
     let (create, fire) = (
         |name, paused| Change::Create { schedule: schedule(name), by: by(), paused, at: time(5) },
-        Change::Fire { schedule: etl(), settled: time(5), time: time(60_000), at: time(60_001) },
+        Change::Fire {
+            schedule: etl(),
+            settled: time(5),
+            time: time(60_000),
+            utc_offset_s: None,
+            at: time(60_001),
+        },
     );
     let first = [Command::Schedule(create("etl", false)), Command::Schedule(fire)];
     let job = [
@@ -184,7 +198,15 @@ fn schedule_commands() -> Vec<Command> {
         Change::Expire { run: run(2), at: time(63_000) },
         Change::Pause { schedule: etl() },
         Change::Resume { schedule: etl(), at },
-        Change::Miss { schedule: etl(), settled: time(60_000), upto: at, times, left_out: 2, at },
+        Change::Miss {
+            schedule: etl(),
+            settled: time(60_000),
+            upto: at,
+            times,
+            left_out: 2,
+            utc_offset_s: None,
+            at,
+        },
         Change::Backfill { schedule: etl(), times: vec![time(1), time(2)], at_once: 1, key, at },
         Change::Replace { schedule: schedule("etl"), by: by(), at },
         Change::Cancel { schedule: etl(), only_backfill: true, at },

@@ -16,9 +16,7 @@ use crate::{
     access::{Caller, Role},
     clock::Timestamp,
     dispatcher::{Error, ScriptRequest},
-    schedules::{
-        self, Command, Moment, RunRecord, Schedule, ScheduleRecord, Timing, place_in_script, substitute,
-    },
+    schedules::{self, Command, Moment, RunRecord, Schedule, ScheduleRecord, place_in_script, substitute},
 };
 
 /// Number of upcoming times in a schedule's details.
@@ -160,7 +158,7 @@ pub async fn trigger(
     let record = api.dispatcher.schedule(&name).await?;
     let at = (api.wall_clock)();
     let time = match time {
-        Some(time) => Timing::of(&record.schedule)?.time(&time)?,
+        Some(time) => record.timing()?.time(&time)?,
         None => at,
     };
     api.dispatcher.change_schedule(Command::Trigger { schedule: name, time, key, at }).await?;
@@ -190,7 +188,7 @@ pub async fn backfill(
     if !(1..=CONCURRENCY_MAX).contains(&at_once) {
         return Err(schedules::Error::Concurrency(at_once).into());
     }
-    let timing = Timing::of(&record.schedule)?;
+    let timing = record.timing()?;
     let (from, to) = timing.range(&from, &to)?;
     let at = (api.wall_clock)();
     // The range includes `from`. It stops at the present, because future times will fire normally.
@@ -278,7 +276,7 @@ async fn check(api: &Api, schedule: &Schedule, now: Timestamp) -> Result<(), Api
 /// Returns the next `count` times that have not fired. The first may just have become due.
 fn next(record: &ScheduleRecord, count: usize) -> Vec<Timestamp> {
     // The timing was validated at creation, so no error is expected here.
-    let timing = Timing::of(&record.schedule).ok().filter(|_| !record.paused);
+    let timing = record.timing().ok().filter(|_| !record.paused);
     timing.iter().flat_map(|timing| timing.following(record.settled).take(count)).collect()
 }
 

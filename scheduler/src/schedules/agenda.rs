@@ -1,6 +1,6 @@
 //! The leader's timer queue for schedules (SQL scripts that run periodically). It tracks when to check each
-//! schedule next and which attempts are being started. An *attempt* is the first try or a retry of one run of
-//! the script.
+//! schedule next, which schedules wait for which, and which attempts are being started. An *attempt* is the
+//! first try or a retry of one run of the script.
 //!
 //! The queue is not replicated: a new leader rebuilds it from the replicated state.
 
@@ -10,7 +10,8 @@ use std::{
 };
 
 use super::{
-    due::{Start, Todo, due},
+    due::{Due, Start, Todo, due},
+    settle::LATE_MAX,
     state::Schedules,
 };
 use crate::clock::Timestamp;
@@ -20,22 +21,38 @@ const PROPOSAL_TIMEOUT: Duration = Duration::from_secs(30);
 /// Maximum number of schedules checked per call. Thousands can be due at once, and the dispatcher must handle
 /// messages from workers in between.
 const CHECKS_MAX: usize = 500;
+/// Earlier than any clock.
+const AT_ONCE: Timestamp = Timestamp(0);
 
 /// Tells the leader which schedules need action, and when.
 #[derive(Debug, Default)]
 pub struct Agenda {
-    next_check: BTreeMap<String, Timestamp>,
-    /// The entries of `next_check`, ordered by time.
+    entries: BTreeMap<String, Entry>,
+    /// The next checks of `entries`, ordered by time.
     order: BTreeSet<(Timestamp, String)>,
+    /// For each upstream, the schedules to check when it changes. They enter again if they still wait.
+    waiters: BTreeMap<String, BTreeSet<String>>,
+    /// The latest time that the clock has shown since it was last set back.
+    clock: Timestamp,
+}
+
+/// What the leader remembers about one schedule between two checks.
+#[derive(Debug, Default)]
+struct Entry {
+    next_check: Option<Timestamp>,
     /// The attempts being started, keyed by run number and attempt. The value is `None` while the script is
     /// being parsed, which may have to queue. Once the jobs are proposed, it is the time at which to retry.
     starting: BTreeMap<(u64, u32), Option<Timestamp>>,
+    last_look: Option<Timestamp>,
 }
 
 impl Agenda {
-    /// Queues a schedule to be checked as soon as possible.
+    /// Queues a schedule that has changed, and those that wait for it, to be checked as soon as possible.
     pub fn look_at(&mut self, schedule: &str) {
-        self.set_next_check(schedule, Some(Timestamp::default()));
+        self.check_by(schedule, AT_ONCE);
+        for waiter in self.waiters.remove(schedule).unwrap_or_default() {
+            self.check_by(&waiter, AT_ONCE);
+        }
     }
 
     /// Returns when the next schedule has to be checked.
@@ -43,58 +60,93 @@ impl Agenda {
         self.order.first().map(|(at, _)| *at)
     }
 
-    /// Defers an attempt that cannot be started yet. Its schedule is checked again at `until`.
+    /// Notes what the clock shows. If it was set back, the planned checks may be far too late, so all schedules
+    /// are checked at once. Call this now and then, even if nothing is due.
+    pub fn observe(&mut self, now: Timestamp) {
+        if now.after(LATE_MAX) >= self.clock {
+            self.clock = self.clock.max(now);
+            return;
+        }
+        self.clock = now;
+        self.order = self.entries.keys().map(|name| (AT_ONCE, name.clone())).collect();
+        for entry in self.entries.values_mut() {
+            entry.starting.retain(|_, retry| retry.is_none());
+            (entry.next_check, entry.last_look) = (Some(AT_ONCE), None);
+        }
+    }
+
+    /// Defers an attempt that cannot be started yet. Its schedule is checked again by `until`.
     pub fn postpone(&mut self, start: &Start, until: Timestamp) {
-        self.starting.remove(&start.key());
-        self.set_next_check(&start.run.schedule, Some(until));
+        self.entry(&start.run.schedule).starting.remove(&start.key());
+        self.check_by(&start.run.schedule, until);
     }
 
     /// Records that an attempt's jobs were proposed to the quorum, and starts the retry timeout.
     pub fn proposed(&mut self, start: &Start, now: Timestamp) {
-        self.starting.insert(start.key(), Some(now.after(PROPOSAL_TIMEOUT)));
+        let retry = now.after(PROPOSAL_TIMEOUT);
+        self.entry(&start.run.schedule).starting.insert(start.key(), Some(retry));
+        self.check_by(&start.run.schedule, retry);
     }
 
     /// Returns the actions that are due at `now`. The work per call is bounded. If some is left,
     /// [`deadline`](Self::deadline) is not later than `now`.
     pub fn due(&mut self, schedules: &Schedules, now: Timestamp) -> Vec<Todo> {
+        self.observe(now);
         let mut all = Vec::new();
         for _ in 0..CHECKS_MAX {
-            let Some((at, name)) = self.order.first().filter(|(at, _)| *at <= now).cloned() else { break };
-            self.order.remove(&(at, name.clone()));
-            self.next_check.remove(&name);
-            let Some(record) = schedules.get(&name) else { continue };
-            let (todo, next) = due(record, now).unwrap_or_else(|error| {
-                // The schedule was valid at creation, so a different build must have accepted it.
-                tracing::error!(schedule = name, %error, "this build cannot parse a stored schedule; replace it");
-                (Vec::new(), None)
-            });
-            // An applied proposal triggers a new check at once. This timer covers proposals that get lost.
-            let again = (!todo.is_empty()).then(|| now.after(PROPOSAL_TIMEOUT));
-            self.set_next_check(&name, next.into_iter().chain(again).min());
-            all.extend(todo.into_iter().filter(|todo| self.is_new(todo, now)));
+            if self.deadline().is_none_or(|at| at > now) {
+                break;
+            }
+            let Some((_, name)) = self.order.pop_first() else { break };
+            self.check(&name, schedules, now, &mut all);
         }
-        self.starting.retain(|_, until| until.is_none_or(|until| until > now));
         all
     }
 
-    /// Returns `false` for an attempt that is already being started. Otherwise records it as starting.
-    fn is_new(&mut self, todo: &Todo, now: Timestamp) -> bool {
-        let Todo::Start(start) = todo else { return true };
-        let is_underway = |until: &Option<Timestamp>| until.is_none_or(|until| until > now);
-        if self.starting.get(&start.key()).is_some_and(is_underway) {
-            return false;
+    fn check(&mut self, name: &str, schedules: &Schedules, now: Timestamp, all: &mut Vec<Todo>) {
+        let Some(record) = schedules.get(name) else { return drop(self.entries.remove(name)) };
+        let before = std::mem::take(self.entry(name));
+        let due = due(record, schedules, now, before.last_look).unwrap_or_else(|error| {
+            // The schedule was valid at creation, so a different build must have accepted it.
+            tracing::error!(schedule = name, %error, "this build cannot parse a stored schedule; replace it");
+            Due::default()
+        });
+        for upstream in record.schedule.upstreams().filter(|_| due.awaits_upstream) {
+            self.waiters.entry(upstream.to_owned()).or_default().insert(name.to_owned());
         }
-        self.starting.insert(start.key(), None);
-        true
+        // An applied proposal triggers a new check at once. This timer covers proposals that get lost.
+        let again = (!due.todo.is_empty()).then(|| now.after(PROPOSAL_TIMEOUT));
+        if let Some(at) = due.next.into_iter().chain(again).min() {
+            self.check_by(name, at);
+        }
+        let entry = self.entry(name);
+        entry.last_look = due.last_look;
+        for todo in due.todo {
+            if let Todo::Start(start) = &todo {
+                let underway =
+                    before.starting.get(&start.key()).filter(|retry| retry.is_none_or(|at| at > now));
+                entry.starting.insert(start.key(), underway.copied().flatten());
+                if underway.is_some() {
+                    continue;
+                }
+            }
+            all.push(todo);
+        }
     }
 
-    fn set_next_check(&mut self, schedule: &str, at: Option<Timestamp>) {
-        if let Some(before) = self.next_check.remove(schedule) {
-            self.order.remove(&(before, schedule.to_owned()));
+    fn entry(&mut self, schedule: &str) -> &mut Entry {
+        self.entries.entry(schedule.to_owned()).or_default()
+    }
+
+    /// Makes sure that the schedule is checked at `at` or earlier.
+    fn check_by(&mut self, schedule: &str, at: Timestamp) {
+        let next_check = &mut self.entry(schedule).next_check;
+        if next_check.is_some_and(|planned| planned <= at) {
+            return;
         }
-        if let Some(at) = at {
-            self.next_check.insert(schedule.to_owned(), at);
-            self.order.insert((at, schedule.to_owned()));
+        if let Some(planned) = next_check.replace(at) {
+            self.order.remove(&(planned, schedule.to_owned()));
         }
+        self.order.insert((at, schedule.to_owned()));
     }
 }

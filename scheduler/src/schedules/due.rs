@@ -1,23 +1,27 @@
 //! Computes what the leader must do for a schedule (a SQL script that runs periodically), as a pure function
-//! of its record and the current time. The resulting Raft proposals are idempotent, so computing them twice
-//! is harmless.
-//!
-//! A scheduled time is *settled* once it has started a run of the script, was queued or was skipped.
+//! of the replicated state and the current time. The resulting Raft proposals are idempotent, so computing
+//! them twice is harmless.
 
 use std::{sync::Arc, time::Duration};
 
 use super::{
+    arrivals::Arrival,
+    command::Command,
+    dependencies::{Dependencies, Obstacle},
     error::Error,
-    record::{RunId, ScheduleRecord},
-    schedule::{CatchUp, Schedule},
-    state::Command,
+    outcomes::Blocker,
+    record::ScheduleRecord,
+    run::{Fingerprint, RunId, RunRecord, RunStatus, Stage},
+    schedule::{OnTimeout, Schedule, Times},
+    settle::LATE_MAX,
+    state::Schedules,
     timing::Timing,
 };
 use crate::clock::Timestamp;
 
-/// A scheduled time that is overdue by this much counts as missed. The margin covers a failover, which takes
-/// a second or two, and a restart of the quorum.
-pub(super) const LATE_MAX: Duration = Duration::from_secs(60);
+/// A leader that finds a wait for data overdue by this much was away, or its clock has jumped. It then allows
+/// this long for a look at the data, which may have come in time.
+const LAST_LOOK: Duration = Duration::from_secs(10);
 
 /// An action that the leader must take for a schedule.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -37,65 +41,173 @@ pub struct Start {
     pub schedule: Arc<Schedule>,
     /// The scheduled time, which fills the script's variables.
     pub time: Timestamp,
+    /// Fills the script's `arrival` variables.
+    pub arrival: Option<Arc<Arrival>>,
+    times: Vec<Times>,
+    /// What the failed run had finished, if this is its rerun.
+    finished: Vec<Fingerprint>,
 }
 
 impl Start {
+    /// Parses the schedule's timing, or that of the upstream which it follows.
+    pub fn timing(&self) -> Result<Timing, Error> {
+        Timing::of_chain(&self.times)
+    }
+
+    /// Returns how many of the script's job statements to leave out: the leading ones that have finished and
+    /// have not been edited since. What follows an edited statement may read its output, so it runs again.
+    pub fn skips<'a>(&self, statements: impl Iterator<Item = &'a str>) -> usize {
+        self.finished.iter().zip(statements).take_while(|(finished, text)| finished.matches(text)).count()
+    }
+
     /// Returns a key that identifies the attempt. Run numbers are unique across schedules.
     pub(super) fn key(&self) -> (u64, u32) {
         (self.run.number, self.attempt)
     }
 }
 
-/// Returns the actions that are due, and the time of the next check if the record does not change first.
-pub(super) fn due(record: &ScheduleRecord, now: Timestamp) -> Result<(Vec<Todo>, Option<Timestamp>), Error> {
-    let mut todo = Vec::new();
-    let mut later = Vec::new();
-    let schedule = &record.schedule;
-    let (deadline, delay) = (schedule.deadline()?, schedule.retry_delay()?);
+/// What is due for one schedule, and when that can change.
+#[derive(Debug, Default)]
+pub(super) struct Due {
+    pub(super) todo: Vec<Todo>,
+    /// The time of the next check, if no record changes first.
+    pub(super) next: Option<Timestamp>,
+    /// Whether a change to an upstream matters.
+    pub(super) awaits_upstream: bool,
+    /// Until when overdue waits for data are spared. The next check gets it back.
+    pub(super) last_look: Option<Timestamp>,
+}
+
+/// One check of one schedule.
+struct Check<'a> {
+    record: &'a ScheduleRecord,
+    now: Timestamp,
+    /// From the check before this one.
+    last_look: Option<Timestamp>,
+    due: Due,
+}
+
+/// Checks a schedule. `last_look` is from the result of its previous check.
+pub(super) fn due(
+    record: &ScheduleRecord,
+    schedules: &Schedules,
+    now: Timestamp,
+    last_look: Option<Timestamp>,
+) -> Result<Due, Error> {
+    let timing = record.timing()?;
+    let mut check = Check { record, now, last_look, due: Due::default() };
+    let awaits_upstream = record.open_runs().any(|(_, run)| run.waits_for() == Some(Stage::Upstream));
+    let dependencies = awaits_upstream.then(|| Dependencies::of(record, schedules)).transpose()?;
+    check.due.awaits_upstream = awaits_upstream;
     for (number, run) in record.open_runs() {
-        let id = RunId { schedule: schedule.name.clone(), number };
-        let end = deadline.filter(|_| run.stopping.is_none()).map(|deadline| run.began.after(deadline));
-        if end.is_some_and(|end| end <= now) {
-            todo.push(Todo::Propose(Command::Expire { run: id, at: now }));
-            continue;
+        let id = RunId { schedule: record.schedule.name.clone(), number };
+        match run.waits_for() {
+            Some(Stage::Upstream) => {
+                let obstacle = dependencies.as_ref().and_then(|all| all.obstacle(run, &timing, now));
+                check.upstream(id, run, obstacle)?;
+            }
+            Some(Stage::Data) => check.data(id, run)?,
+            Some(Stage::Turn) => {}
+            None => check.attempt(id, run)?,
         }
-        later.extend(end);
+    }
+    if !record.paused
+        && let Some(time) = record.next_time(&timing, now)
+        && check.has_reached(time)
+    {
+        check.due.todo.extend(record.settling(&timing, now).map(Todo::Propose));
+    }
+    Ok(check.due)
+}
+
+impl Check<'_> {
+    /// Returns whether it is `time` or later. If not, asks for another check then.
+    fn has_reached(&mut self, time: Timestamp) -> bool {
+        if time > self.now {
+            self.due.next = Some(self.due.next.map_or(time, |next| next.min(time)));
+        }
+        time <= self.now
+    }
+
+    fn propose(&mut self, command: Command) {
+        self.due.todo.push(Todo::Propose(command));
+    }
+
+    fn upstream(&mut self, id: RunId, run: &RunRecord, obstacle: Option<Obstacle>) -> Result<(), Error> {
+        let at = self.now;
+        let limit = self.record.schedule.wait_at_most()?.map(|wait| run.began.after(wait));
+        match obstacle {
+            None => self.propose(Command::Clear { run: id, at }),
+            Some(Obstacle { blocker, verdict: status @ Some(_), why }) => {
+                let (stage, blocker) = (Stage::Upstream, Some(blocker));
+                self.propose(Command::GiveUp { run: id, stage, status, why, blocker, at });
+            }
+            Some(Obstacle { blocker, why, .. }) if limit.is_some_and(|limit| self.has_reached(limit)) => {
+                self.time_out(id, Stage::Upstream, Some(&why), Some(blocker));
+            }
+            Some(Obstacle { why, .. }) if run.reason() != Some(&why) => {
+                self.propose(Command::Defer { run: id, why })
+            }
+            Some(_) => {}
+        }
+        Ok(())
+    }
+
+    /// The poller looks at the data. Only the timeout is decided here.
+    fn data(&mut self, id: RunId, run: &RunRecord) -> Result<(), Error> {
+        let Some(wait) = self.record.schedule.wait_at_most()? else { return Ok(()) };
+        let mut limit = run.began.after(wait);
+        if limit.after(LAST_LOOK) < self.now {
+            limit = self.last_look.unwrap_or(self.now.after(LAST_LOOK));
+            self.due.last_look = Some(limit);
+        }
+        if self.has_reached(limit) {
+            self.time_out(id, Stage::Data, run.reason(), None);
+        }
+        Ok(())
+    }
+
+    fn time_out(&mut self, run: RunId, stage: Stage, reason: Option<&str>, blocker: Option<Blocker>) {
+        let schedule = &self.record.schedule;
+        let status = match schedule.on_timeout {
+            OnTimeout::Fail => Some(RunStatus::Failed),
+            OnTimeout::Skip => Some(RunStatus::Skipped),
+            OnTimeout::Run => None,
+        };
+        let (waited, reason) =
+            (schedule.wait_at_most.as_deref().unwrap_or_default(), reason.unwrap_or("waits for data"));
+        let why = format!("timed out after {waited}: {reason}");
+        self.propose(Command::GiveUp { run, stage, status, why, blocker, at: self.now });
+    }
+
+    fn attempt(&mut self, id: RunId, run: &RunRecord) -> Result<(), Error> {
+        let (record, now) = (self.record, self.now);
+        let deadline = record.schedule.deadline()?.filter(|_| run.stopping.is_none());
+        if deadline
+            .is_some_and(|deadline| self.has_reached(run.released.unwrap_or(run.began).after(deadline)))
+        {
+            self.propose(Command::Expire { run: id, at: now });
+            return Ok(());
+        }
         // A failure time in the future came from a clock that has since been corrected, so skip the retry
         // delay.
         let waits = run.attempt > 0 && run.since <= now.after(LATE_MAX);
-        let begins = if waits { run.since.after(delay) } else { now };
-        if run.jobs.is_empty() && begins <= now {
-            let (schedule, attempt, time) = (schedule.clone(), run.attempt, run.time);
-            todo.push(Todo::Start(Start { run: id, attempt, schedule, time }));
-        } else if run.jobs.is_empty() {
-            later.push(begins);
+        let begins = if waits { run.since.after(record.schedule.retry_delay()?) } else { now };
+        if run.jobs.is_empty() && self.has_reached(begins) {
+            self.due.todo.push(Todo::Start(Start {
+                run: id,
+                attempt: run.attempt,
+                schedule: record.schedule.clone(),
+                time: run.time,
+                arrival: run.arrival.clone(),
+                times: record.times(),
+                finished: run
+                    .progress
+                    .as_ref()
+                    .map(|progress| progress.inherited.clone())
+                    .unwrap_or_default(),
+            }));
         }
+        Ok(())
     }
-    if !record.paused {
-        let timing = Timing::of(schedule)?;
-        match timing.next(record.settled) {
-            Some(time) if time > now => later.push(time),
-            Some(time) => todo.push(Todo::Propose(settle(record, &timing, time, now))),
-            None => {}
-        }
-    }
-    Ok((todo, later.into_iter().min()))
-}
-
-/// Returns the command for the first unsettled `time`: `Fire` if it is recent, or else one `Miss` that covers
-/// all missed times.
-fn settle(record: &ScheduleRecord, timing: &Timing, time: Timestamp, now: Timestamp) -> Command {
-    let (schedule, settled) = (record.schedule.name.clone(), record.settled);
-    let too_late = Timestamp(now.0.saturating_sub(LATE_MAX.as_millis() as u64));
-    let missed_upto = too_late.max(record.missed_until).min(now);
-    if time > missed_upto {
-        return Command::Fire { schedule, settled, time, at: now };
-    }
-    let kept = match record.schedule.catch_up {
-        CatchUp::None => 0,
-        CatchUp::Last => 1,
-        CatchUp::All => record.schedule.catch_up_max as usize,
-    };
-    let (times, left_out) = timing.newest(settled, missed_upto, kept);
-    Command::Miss { schedule, settled, upto: missed_upto, times: times.into(), left_out, at: now }
 }

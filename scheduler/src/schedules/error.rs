@@ -5,7 +5,7 @@ use std::time::Duration;
 
 use thalweg_graph::options::Value as _;
 
-use super::{schedule::CATCH_UP_MAX, timing::TIMES_MAX};
+use super::{notify::InvalidNotify, schedule::CATCH_UP_MAX, timing::TIMES_MAX};
 
 /// The reason why a schedule or a request about it is invalid.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
@@ -14,8 +14,12 @@ pub enum Error {
         "a schedule cannot be called `{0}`: a name has 1 to 64 letters, digits, `-`, `_` and `.`, and does not begin with a dot"
     )]
     Name(String),
-    /// Neither or both of `cron` and `every` are set.
-    #[error("a schedule needs exactly one of `cron`, such as `0 2 * * *`, and `every`, such as `15 min`")]
+    #[error("a group cannot be called `{0}`: a name has 1 to 64 letters, digits, `-`, `_` and `.`")]
+    Group(String),
+    /// Both `cron` and `every` are set, or nothing would start a run.
+    #[error(
+        "a schedule needs exactly one of `cron`, such as `0 2 * * *`, and `every`, such as `15 min`; with neither it needs another schedule in `after`, or only conditions in `when`"
+    )]
     When,
     #[error(
         "`{line}` is not a valid cron expression ({why}): expected minute, hour, day of month, month and day of week, or `@hourly`, `@daily`, `@weekly`, `@monthly` or `@yearly`"
@@ -47,6 +51,20 @@ pub enum Error {
     CatchUpMax(u32),
     #[error("`retries` cannot be {0}: expected at most 100")]
     Retries(u32),
+    #[error(
+        "`after` cannot be `{0}`: expected a schedule's name, or a name and an offset such as `orders@-1d`, in `s`, `min`, `h`, `d` or `w`"
+    )]
+    After(String),
+    #[error("`{0}` can run only after an earlier time of its own, such as `{0}@-1d`")]
+    AfterItself(String),
+    #[error("`{field}` has {count} entries, more than the limit of {max}")]
+    TooLong { field: &'static str, count: usize, max: usize },
+    #[error("`waitAtMost` has no effect, because the runs wait for nothing: add `after` or a condition")]
+    NothingAwaited,
+    #[error("`onTimeout` has no effect without `waitAtMost`: say how long a run may wait")]
+    NoTimeout,
+    #[error(transparent)]
+    Notify(#[from] InvalidNotify),
     /// The schedule is too large for the replicated state.
     #[error("the schedule and its script take {bytes} bytes, more than the limit of {max}")]
     TooLarge { bytes: usize, max: usize },
@@ -64,6 +82,13 @@ pub enum Error {
     OpenVariable {
         /// The line number, starting at 1.
         line: usize,
+    },
+    /// An `arrival` variable has no value in this run.
+    #[error("line {line} of the script: {why}")]
+    ArrivalVariable {
+        /// The line number, starting at 1.
+        line: usize,
+        why: String,
     },
     /// The backfill range contains no scheduled time.
     #[error("the schedule has no time from `from` to `to`")]
@@ -85,7 +110,9 @@ impl Error {
     /// Returns the stable `code` of the REST error response.
     pub fn code(&self) -> &'static str {
         match self {
-            Error::Variable { .. } | Error::OpenVariable { .. } => "unknown-variable",
+            Error::Variable { .. } | Error::OpenVariable { .. } | Error::ArrivalVariable { .. } => {
+                "unknown-variable"
+            }
             Error::NoTimes | Error::TooManyTimes => "invalid-range",
             _ => "invalid-schedule",
         }

@@ -1,23 +1,38 @@
-//! Runs SQL scripts periodically, on a cron expression or at a fixed interval.
+//! Runs SQL scripts periodically, when data has arrived, or after each other.
 //!
-//! Each *scheduled time* starts at most one *run*. A run has one *attempt* plus one per retry, and each
-//! attempt submits the script's jobs. A time is *settled* once it has started a run, was queued or was
-//! skipped.
+//! Each *scheduled time* starts at most one *run*. A run may wait for *upstream* schedules and for data. It then
+//! has one *attempt* plus one per retry, and each attempt submits the script's jobs. A time is *settled* once it
+//! has started a run, was queued or was skipped.
 //!
 //! The replicated state has no clock. The leader watches the time and proposes to settle each time that is
 //! due. A second proposal for the same time is rejected, so a failover neither repeats nor loses a run.
 //!
 //! - `schedule` is the user's definition, `timing` computes its times and `variables` puts them into the
 //!   script.
-//! - `record` and `state` are the replicated state machine.
-//! - `due` and `agenda` run on the leader and decide what to propose, and when.
+//! - `command`, `record` and `state` are the replicated state machine.
+//! - `settle`, `dependencies`, `due` and `agenda` run on the leader and decide what to propose, and when.
 
+mod condition;
+mod notify;
 mod error;
+mod moment;
+mod offset;
+mod after;
 mod schedule;
 mod timing;
+mod arrivals;
 mod variables;
+mod run;
+mod outbox;
+mod outcomes;
+mod rerun;
+mod refusal;
+mod command;
 mod record;
+mod standing;
 mod state;
+mod settle;
+mod dependencies;
 mod due;
 mod agenda;
 #[cfg(test)]
@@ -25,12 +40,24 @@ mod tests;
 
 pub(crate) use self::schedule::is_name;
 pub use self::{
+    after::After,
     agenda::Agenda,
+    arrivals::{Arrival, Arrivals, Known, MATCHES_MAX, Match, Report},
+    command::Command,
+    condition::{Condition, partition_values, quiet_period},
     due::{Start, Todo},
     error::Error,
-    record::{Cause, RunId, RunRecord, RunStatus, ScheduleRecord},
-    schedule::{CatchUp, Moment, Overlap, Schedule},
-    state::{Changed, Command, Refusal, Schedules},
+    moment::Moment,
+    notify::{Event, InvalidNotify, Notify, Target},
+    offset::Offset,
+    outbox::{Notice, NoticeStatus, Outbox, OutboxChange, Receipt, Undelivered},
+    outcomes::Blocker,
+    record::ScheduleRecord,
+    refusal::Refusal,
+    rerun::{Rerun, RerunRequest},
+    run::{Cause, RunId, RunRecord, RunStatus, Stage, Wait},
+    schedule::{CatchUp, OnTimeout, Overlap, Schedule},
+    state::{Changed, Schedules},
     timing::{TIMES_MAX, Timing},
-    variables::{place_in_script, substitute},
+    variables::{expand, place_in_script, substitute},
 };

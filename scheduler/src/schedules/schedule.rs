@@ -1,14 +1,15 @@
-//! The definition of a schedule: its script, its times and its policies for overlaps, missed times and
-//! failures. The same type is used in the REST API and in the Raft log.
+//! The definition of a schedule: its script, its times, what it waits for and its policies for overlaps, missed
+//! times and failures. The same type is used in the REST API and in the Raft log.
 
 use std::time::Duration;
 
-use chrono::{DateTime, Days, NaiveDate, NaiveDateTime, NaiveTime, TimeDelta, TimeZone as _, Timelike as _};
-use chrono_tz::Tz;
 use serde::{Deserialize, Serialize};
 use thalweg_graph::{Options, options::Value as _};
 
-use super::{error::Error, timing::Timing, variables};
+use super::{
+    after::After, condition::Condition, error::Error, moment::Moment, notify::Notify, timing::Timing,
+    variables,
+};
 use crate::{access::token, clock::Timestamp};
 
 /// Maximum serialized size of a schedule, most of which is its script. Every member stores it and includes it
@@ -17,6 +18,9 @@ const BYTES_MAX: usize = 256 << 10;
 /// Upper limit for `catchUpMax`.
 pub(super) const CATCH_UP_MAX: u32 = 1_000;
 const RETRIES_MAX: u32 = 100;
+/// Upper limits for the lengths of `after` and `when`. The leader goes through them for each waiting run.
+const AFTER_MAX: usize = 1_000;
+const WHEN_MAX: usize = 100;
 
 /// A SQL script and the times at which to run it.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
@@ -34,7 +38,8 @@ pub struct Schedule {
     /// A five-field cron expression or an alias such as `@daily`.
     #[serde(default)]
     pub cron: Option<String>,
-    /// A fixed interval, such as `15 min`. Exactly one of `cron` and `every` must be set.
+    /// A fixed interval, such as `15 min`. With neither this nor `cron`, the schedule follows its first
+    /// upstream. If it has none, it runs whenever its first condition has a new match.
     #[serde(default)]
     pub every: Option<String>,
     /// The IANA time zone that applies to `cron`, `start`, `end` and the variables.
@@ -63,6 +68,50 @@ pub struct Schedule {
     /// Time limit for a run, including retries. When it expires, the jobs are cancelled and the run fails.
     #[serde(default)]
     pub deadline: Option<String>,
+    /// The data that a run waits for, after its upstreams. All conditions must hold.
+    #[serde(default)]
+    pub when: Vec<Condition>,
+    /// Time limit for waiting, from the creation of a run. `deadline` counts from the end of the wait.
+    #[serde(default)]
+    pub wait_at_most: Option<String>,
+    #[serde(default)]
+    pub on_timeout: OnTimeout,
+    /// The schedules whose runs must succeed first, each as [`After`] parses it.
+    #[serde(default)]
+    pub after: Vec<String>,
+    /// A run is late if it has not ended this long after its scheduled time.
+    #[serde(default)]
+    pub late_after: Option<String>,
+    /// Whom to tell about the runs.
+    #[serde(default)]
+    pub notify: Vec<Notify>,
+    /// Names the set of schedules that are applied and pruned together. It has no effect on runs.
+    #[serde(default)]
+    pub group: Option<String>,
+}
+
+/// The fields of a schedule that determine its times.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+pub(super) struct Times {
+    pub(super) cron: Option<String>,
+    pub(super) every: Option<String>,
+    /// `None` for the default, which a follower replaces with the zone of its upstream.
+    pub(super) zone: Option<String>,
+    pub(super) start: Option<Moment>,
+    pub(super) end: Option<Moment>,
+}
+
+/// What becomes of a run that is still waiting after `waitAtMost`.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Default, Serialize, Deserialize)]
+#[serde(rename_all = "kebab-case")]
+pub enum OnTimeout {
+    /// It fails without a retry, and so do its downstream runs.
+    #[default]
+    Fail,
+    /// It starts all the same.
+    Run,
+    /// It is skipped, and so are its downstream runs.
+    Skip,
 }
 
 fn utc() -> String {
@@ -105,19 +154,9 @@ pub enum Overlap {
     Allow,
 }
 
-/// A point in time as a user wrote it, not yet resolved in a time zone.
-#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
-#[serde(untagged)]
-pub enum Moment {
-    /// Milliseconds since the Unix epoch.
-    Ms(u64),
-    /// `2026-12-01`, `2026-12-01 02:00` (optionally with seconds or `T`), or RFC 3339 with an offset.
-    Text(String),
-}
-
 impl Schedule {
-    /// Validates all fields and the script's variables, and returns the timing. Fails if no time follows
-    /// `now`.
+    /// Validates all fields and the script's variables, and returns the timing. Fails if the schedule has
+    /// times and none follows `now`. Whether its upstreams exist is for the state machine to say.
     pub fn check(&self, now: Timestamp) -> Result<Timing, Error> {
         if !is_name(&self.name) {
             return Err(Error::Name(self.name.clone()));
@@ -134,10 +173,40 @@ impl Schedule {
         }
         self.retry_delay()?;
         self.deadline()?;
+        self.late_after()?;
+        self.check_waiting()?;
+        Notify::check_all(&self.notify, self.late_after.is_some())?;
+        if let Some(group) = self.group.as_ref().filter(|group| !is_name(group)) {
+            return Err(Error::Group(group.clone()));
+        }
+        if !self.has_rule() && self.follows().is_none() && !self.runs_on_arrival() {
+            return Err(Error::When);
+        }
         let timing = Timing::of(self)?;
-        let Some(next) = timing.next(now) else { return Err(Error::Over) };
+        let next = if timing.has_times() { timing.next(now).ok_or(Error::Over)? } else { now };
         variables::substitute(self, &timing, next)?;
         Ok(timing)
+    }
+
+    fn check_waiting(&self) -> Result<(), Error> {
+        for (field, count, max) in
+            [("after", self.after.len(), AFTER_MAX), ("when", self.when.len(), WHEN_MAX)]
+        {
+            if count > max {
+                return Err(Error::TooLong { field, count, max });
+            }
+        }
+        for text in &self.after {
+            let after = After::parse(text)?;
+            if after.schedule == self.name && !after.offset.is_negative() {
+                return Err(Error::AfterItself(after.schedule));
+            }
+        }
+        let has_timeout = self.wait_at_most()?.is_some();
+        if has_timeout && self.after.is_empty() && self.awaited_conditions().is_empty() {
+            return Err(Error::NothingAwaited);
+        }
+        if !has_timeout && self.on_timeout != OnTimeout::Fail { Err(Error::NoTimeout) } else { Ok(()) }
     }
 
     /// Parses the delay between a failure and the retry.
@@ -150,12 +219,66 @@ impl Schedule {
         self.deadline.as_deref().map(|text| duration("deadline", text)).transpose()
     }
 
-    /// Returns whether all fields that determine the scheduled times are equal.
-    pub(super) fn has_same_timing(&self, other: &Schedule) -> bool {
-        let times = |of: &Schedule| {
-            (of.cron.clone(), of.every.clone(), of.time_zone.clone(), of.start.clone(), of.end.clone())
-        };
-        times(self) == times(other)
+    /// Parses the time limit for waiting, if there is one.
+    pub fn wait_at_most(&self) -> Result<Option<Duration>, Error> {
+        self.wait_at_most.as_deref().map(|text| duration("waitAtMost", text)).transpose()
+    }
+
+    /// Parses the time after which a run is late, if there is one.
+    pub fn late_after(&self) -> Result<Option<Duration>, Error> {
+        self.late_after.as_deref().map(|text| duration("lateAfter", text)).transpose()
+    }
+
+    /// Returns whether each new match of the first condition starts a run.
+    pub fn runs_on_arrival(&self) -> bool {
+        !self.has_rule() && self.after.is_empty() && !self.when.is_empty()
+    }
+
+    /// Returns the conditions that a run waits for: all but the one whose matches start the runs.
+    pub fn awaited_conditions(&self) -> &[Condition] {
+        &self.when[usize::from(self.runs_on_arrival())..]
+    }
+
+    /// Iterates over the other schedules in `after`. One that is named with several offsets comes as often.
+    pub fn upstreams(&self) -> impl Iterator<Item = &str> {
+        self.named_in_after().filter(|name| *name != self.name)
+    }
+
+    /// Returns the upstream whose times or arrivals this schedule takes, if it has no times of its own.
+    pub fn follows(&self) -> Option<&str> {
+        self.upstreams().next().filter(|_| !self.has_rule())
+    }
+
+    pub(super) fn named_in_after(&self) -> impl Iterator<Item = &str> {
+        self.after.iter().map(|text| After::name_in(text))
+    }
+
+    fn has_rule(&self) -> bool {
+        self.cron.is_some() || self.every.is_some()
+    }
+
+    /// Returns the fields that determine the times, unless none is set.
+    pub(super) fn times(&self) -> Option<Times> {
+        let zone = Some(self.time_zone.clone()).filter(|zone| *zone != utc());
+        let (start, end) = (self.start.clone(), self.end.clone());
+        let is_set = self.has_rule() || zone.is_some() || start.is_some() || end.is_some();
+        is_set.then(|| Times { cron: self.cron.clone(), every: self.every.clone(), zone, start, end })
+    }
+
+    /// Returns how many of the newest missed times are run.
+    pub(super) fn caught_up_max(&self) -> usize {
+        match self.catch_up {
+            CatchUp::None => 0,
+            CatchUp::Last => 1,
+            CatchUp::All => self.catch_up_max as usize,
+        }
+    }
+
+    /// Returns whether a field is set that a build which reads only the quorum's format 2 would drop.
+    pub(super) fn is_extended(&self) -> bool {
+        let has_list = !self.when.is_empty() || !self.after.is_empty() || !self.notify.is_empty();
+        let has_text = self.wait_at_most.is_some() || self.late_after.is_some() || self.group.is_some();
+        has_list || has_text || self.on_timeout != OnTimeout::Fail
     }
 }
 
@@ -168,147 +291,5 @@ fn duration(field: &'static str, text: &str) -> Result<Duration, Error> {
     Duration::parse(text).ok_or_else(|| Error::Duration { field, value: text.to_owned() })
 }
 
-impl Moment {
-    /// Resolves the moment in `zone`. A plain date means the start of the day. Errors name `field`.
-    pub fn first(&self, field: &'static str, zone: Tz) -> Result<Timestamp, Error> {
-        self.read(zone, |day| day.and_time(NaiveTime::MIN)).ok_or_else(|| self.parse_error(field))
-    }
-
-    /// Resolves the moment in `zone`. A plain date means the last millisecond of the day. Errors name
-    /// `field`.
-    pub fn last(&self, field: &'static str, zone: Tz) -> Result<Timestamp, Error> {
-        let is_day = matches!(self, Moment::Text(text) if text.trim().parse::<NaiveDate>().is_ok());
-        let next_day =
-            |day: NaiveDate| day.checked_add_days(Days::new(1)).unwrap_or(day).and_time(NaiveTime::MIN);
-        let read = self.read(zone, next_day).ok_or_else(|| self.parse_error(field))?;
-        Ok(if is_day { Timestamp(read.0.saturating_sub(1)) } else { read })
-    }
-
-    fn read(&self, zone: Tz, of_day: impl FnOnce(NaiveDate) -> NaiveDateTime) -> Option<Timestamp> {
-        let text = match self {
-            Moment::Ms(ms) => {
-                return DateTime::from_timestamp_millis((*ms).try_into().ok()?).map(|_| Timestamp(*ms));
-            }
-            Moment::Text(text) => text.trim(),
-        };
-        if let Ok(with_offset) = DateTime::parse_from_rfc3339(text) {
-            return timestamp(&with_offset);
-        }
-        if let Ok(day) = text.parse::<NaiveDate>() {
-            return resolve_local_time(of_day(day), zone);
-        }
-        let formats = ["%Y-%m-%d %H:%M", "%Y-%m-%d %H:%M:%S", "%Y-%m-%dT%H:%M", "%Y-%m-%dT%H:%M:%S"];
-        let read = formats.iter().find_map(|format| NaiveDateTime::parse_from_str(text, format).ok());
-        resolve_local_time(read?, zone)
-    }
-
-    fn parse_error(&self, field: &'static str) -> Error {
-        let value = match self {
-            Moment::Ms(ms) => ms.to_string(),
-            Moment::Text(text) => text.clone(),
-        };
-        Error::Moment { field, value }
-    }
-}
-
-/// Resolves a local time. At a daylight saving change, an ambiguous time maps to its first occurrence and a
-/// skipped time to the end of the gap.
-fn resolve_local_time(mut shown: NaiveDateTime, zone: Tz) -> Option<Timestamp> {
-    /// No time zone has skipped more than a day.
-    const GAP_MINUTES_MAX: u32 = 24 * 60;
-    for _ in 0..=GAP_MINUTES_MAX {
-        if let Some(time) = zone.from_local_datetime(&shown).earliest() {
-            return timestamp(&time);
-        }
-        shown = shown.with_second(0)?.checked_add_signed(TimeDelta::minutes(1))?;
-    }
-    None
-}
-
-/// Returns `None` for a time before 1970.
-fn timestamp<Z: chrono::TimeZone>(time: &DateTime<Z>) -> Option<Timestamp> {
-    time.timestamp_millis().try_into().ok().map(Timestamp)
-}
-
 #[cfg(test)]
-mod tests {
-    use serde_json::{Value, json};
-
-    use super::{super::tests::schedule, *};
-
-    /// A time in December 2026.
-    const NOW: Timestamp = Timestamp(1_797_000_000_000);
-
-    fn refused(fields: Value) -> String {
-        schedule(fields).check(NOW).unwrap_err().to_string()
-    }
-
-    #[test]
-    fn validation_errors_name_the_problem_and_the_fix() {
-        for (fields, expected) in [
-            (json!({ "name": "a/b", "every": "1 h" }), "a schedule cannot be called `a/b`: a name has"),
-            (json!({ "name": "..", "every": "1 h" }), "a schedule cannot be called `..`"),
-            (json!({}), "a schedule needs exactly one of `cron`"),
-            (json!({ "cron": "@daily", "every": "1 h" }), "a schedule needs exactly one of `cron`"),
-            (json!({ "cron": "31 2 30 2 *" }), "`31 2 30 2 *` names a time that never comes"),
-            (json!({ "cron": "61 2 * * *" }), "`61 2 * * *` is not a valid cron expression ("),
-            (
-                json!({ "cron": "0 2 * *" }),
-                "`0 2 * *` is not a valid cron expression (it has 4 fields): expected minute",
-            ),
-            (
-                json!({ "cron": "0 0 2 * * *" }),
-                "`0 0 2 * * *` is not a valid cron expression (it has 6 fields)",
-            ),
-            (
-                json!({ "cron": "@reboot" }),
-                "`@reboot` is not a valid cron expression (there is no such name)",
-            ),
-            (json!({ "cron": "" }), "`` is not a valid cron expression (it has 0 fields)"),
-            (json!({ "every": "500 ms" }), "`every` cannot be `500 ms`: expected from `1 s`"),
-            (json!({ "every": "often" }), "`every` cannot be `often`"),
-            (json!({ "every": "1 h", "timeZone": "Europe/Brelin" }), "there is no time zone `Europe/Brelin`"),
-            (json!({ "every": "1 h", "start": "tomorrow" }), "`start` cannot be `tomorrow`: expected a day"),
-            (json!({ "every": "1 h", "end": u64::MAX }), "`end` cannot be `18446744073709551615`"),
-            (json!({ "every": "1 h", "end": "2020-01-01" }), "the schedule would never run"),
-            (
-                json!({ "every": "1 h", "catchUpMax": 1_000_000 }),
-                "`catchUpMax` cannot be 1000000: expected 1 to 1000",
-            ),
-            (json!({ "every": "1 h", "retries": 101 }), "`retries` cannot be 101"),
-            (
-                json!({ "every": "1 h", "retryDelay": "soon" }),
-                "`retryDelay` cannot be `soon`: expected a duration",
-            ),
-            (json!({ "every": "1 h", "deadline": "-1 h" }), "`deadline` cannot be `-1 h`"),
-            (
-                json!({ "every": "1 h", "script": "x".repeat(300_000) }),
-                "the schedule and its script take 3000",
-            ),
-        ] {
-            let error = refused(fields.clone());
-            assert!(error.starts_with(expected), "{fields}: {error}");
-        }
-        let zone = refused(json!({ "every": "1 h", "timeZone": "Europe/Brelin" }));
-        assert!(zone.ends_with("did you mean `Europe/Berlin`?"), "{zone}");
-    }
-
-    #[test]
-    fn moments_are_days_or_times_of_the_zone() {
-        let zone: Tz = "Europe/Berlin".parse().unwrap();
-        let first = |text: &str| Moment::Text(text.to_owned()).first("from", zone).map(|time| time.0);
-        let midnight = 1_796_079_600_000;
-        assert_eq!(first("2026-12-01"), Ok(midnight));
-        assert_eq!(first(" 2026-12-01 02:00"), Ok(midnight + 7_200_000));
-        assert_eq!(first("2026-12-01T02:00:05"), Ok(midnight + 7_205_000));
-        assert_eq!(first("2026-12-01T02:00:00Z"), Ok(midnight + 3 * 3_600_000));
-        // 02:37 is skipped when daylight saving time starts.
-        assert_eq!(first("2026-03-29 02:37"), first("2026-03-29 03:00"));
-        let last = Moment::Text("2026-12-01".to_owned()).last("to", zone);
-        assert_eq!(last, Ok(Timestamp(midnight + 24 * 3_600_000 - 1)));
-        for wrong in ["", "2026-13-01", "2026-12-01 25:00", "1969-12-31", "99999-01-01", "+262142-12-31"] {
-            let moment = Moment::Text(wrong.to_owned());
-            assert!(moment.last("to", zone).is_err() || wrong.len() > 10, "{wrong}");
-        }
-    }
-}
+mod tests;

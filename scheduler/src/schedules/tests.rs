@@ -60,7 +60,7 @@ impl World {
     fn commit(&mut self, command: Command) {
         // A stale proposal is rejected and changes nothing.
         if let Ok(changed) = self.state.apply(command) {
-            self.agenda.look_at(&changed.schedule);
+            changed.schedules.iter().for_each(|name| self.agenda.look_at(name));
             for job in changed.cancel {
                 self.end(job, JobStatus::Canceled);
             }
@@ -116,7 +116,7 @@ impl World {
     fn end(&mut self, job: JobId, status: JobStatus) {
         let failure = (status == JobStatus::Failed).then(|| Failure::new(FailureKind::Io, "it broke"));
         if let Some(changed) = self.state.job_ended(job, &JobEnd { status, failure }, self.now) {
-            self.agenda.look_at(&changed.schedule);
+            changed.schedules.iter().for_each(|name| self.agenda.look_at(name));
         }
         self.note_runs();
     }

@@ -7,7 +7,7 @@
 
 use std::{collections::VecDeque, time::Duration};
 
-use chrono::{DateTime, Utc};
+use chrono::{DateTime, Offset as _, Utc};
 use chrono_tz::Tz;
 use croner::{
     Cron, CronError,
@@ -17,7 +17,8 @@ use thalweg_graph::{options::Value as _, table::nearest};
 
 use super::{
     error::Error,
-    schedule::{Moment, Schedule},
+    moment::Moment,
+    schedule::{Schedule, Times},
 };
 use crate::clock::Timestamp;
 
@@ -43,26 +44,62 @@ pub struct Timing {
 
 #[derive(Debug, Clone)]
 enum Rule {
-    Cron(Box<Cron>),
-    /// Fires at `first`, `first + ms`, `first + 2 * ms` and so on.
-    Every {
-        ms: u64,
-        first: Timestamp,
+    /// The schedule runs on arrivals, or what it follows is not known yet.
+    None,
+    Cron {
+        cron: Box<Cron>,
+        /// A follower may show the times in another zone than the one that the expression is read in.
+        zone: Tz,
+        /// Whether it fires in every hour, so that no change of the zone's offset moves its times.
+        is_hourly: bool,
     },
+    /// Fires at `first`, `first + ms`, `first + 2 * ms` and so on.
+    Every { ms: u64, first: Timestamp },
 }
 
 impl Timing {
-    /// Parses the timing fields of a schedule.
+    /// Parses the schedule's own timing fields. For one that may follow another, use
+    /// [`ScheduleRecord::timing`](super::ScheduleRecord::timing).
     pub fn of(schedule: &Schedule) -> Result<Self, Error> {
-        let zone = zone(&schedule.time_zone)?;
-        let start = schedule.start.as_ref().map(|start| start.first("start", zone)).transpose()?;
-        let end = schedule.end.as_ref().map(|end| end.last("end", zone)).transpose()?;
-        let rule = match (&schedule.cron, &schedule.every) {
-            (Some(line), None) => Rule::Cron(Box::new(cron(line)?)),
+        Self::of_chain(schedule.times().as_slice())
+    }
+
+    /// Parses the times of a schedule and then of its followers. Each may change the zone, and narrow the span.
+    pub(super) fn of_chain(chain: &[Times]) -> Result<Self, Error> {
+        chain
+            .iter()
+            .try_fold(Self { rule: Rule::None, zone: Tz::UTC, start: None, end: None }, Self::followed_by)
+    }
+
+    fn followed_by(self, times: &Times) -> Result<Self, Error> {
+        let zone = times.zone.as_deref().map_or(Ok(self.zone), zone)?;
+        let start = times.start.as_ref().map(|start| start.first("start", zone)).transpose()?;
+        let end = times.end.as_ref().map(|end| end.last("end", zone)).transpose()?;
+        let rule = match (&times.cron, &times.every) {
+            (Some(line), None) => {
+                Rule::Cron { cron: Box::new(cron(line)?), zone, is_hourly: is_hourly(line) }
+            }
             (None, Some(every)) => Rule::Every { ms: interval(every)?, first: start.unwrap_or_default() },
-            _ => return Err(Error::When),
+            (None, None) => self.rule,
+            (Some(_), Some(_)) => return Err(Error::When),
         };
-        Ok(Self { rule, zone, start, end })
+        Ok(Self { rule, zone, start: start.max(self.start), end: end.into_iter().chain(self.end).min() })
+    }
+
+    /// Returns whether there is a cron expression or an interval.
+    pub fn has_times(&self) -> bool {
+        !matches!(self.rule, Rule::None)
+    }
+
+    /// Returns the zone in which times are read and shown.
+    pub fn zone(&self) -> Tz {
+        self.zone
+    }
+
+    /// Returns the zone's distance from UTC at `time`, if the rule's times move when that distance does.
+    pub(super) fn utc_offset_s(&self, time: Timestamp) -> Option<i32> {
+        let Rule::Cron { zone, is_hourly: false, .. } = &self.rule else { return None };
+        Some(self.local(time)?.with_timezone(zone).offset().fix().local_minus_utc())
     }
 
     /// Returns the first time later than `after` that lies between the schedule's start and end.
@@ -77,18 +114,24 @@ impl Timing {
         self.previous_ever(before).filter(|time| self.start.is_none_or(|start| *time >= start))
     }
 
+    /// Returns the newest time that is not later than `limit` and lies between the schedule's start and end.
+    pub fn at_or_before(&self, limit: Timestamp) -> Option<Timestamp> {
+        self.previous(Timestamp(self.end.map_or(limit, |end| end.min(limit)).0.saturating_add(1)))
+    }
+
     /// Returns the rule's first time later than `after`, without applying the start and end bounds.
     pub fn next_ever(&self, after: Timestamp) -> Option<Timestamp> {
         match &self.rule {
+            Rule::None => None,
             Rule::Every { first, .. } if after < *first => Some(*first),
             Rule::Every { ms, first } => {
                 let passed = after.since_ms(*first) / ms;
                 Some(Timestamp(first.0.checked_add((passed + 1).checked_mul(*ms)?)?))
             }
-            Rule::Cron(cron) => {
+            Rule::Cron { cron, zone, .. } => {
                 // Cron times are whole seconds, so truncating the milliseconds skips none.
                 let after = DateTime::<Utc>::from_timestamp((after.0 / 1_000).try_into().ok()?, 0)?;
-                let next = cron.find_next_occurrence(&after.with_timezone(&self.zone), false).ok()?;
+                let next = cron.find_next_occurrence(&after.with_timezone(zone), false).ok()?;
                 next.timestamp_millis().try_into().ok().map(Timestamp)
             }
         }
@@ -173,6 +216,12 @@ impl Timing {
         Some(time.with_timezone(&self.zone))
     }
 
+    /// Formats a timestamp as `2026-12-01 02:00:00`, in the schedule's time zone.
+    pub fn shown(&self, time: Timestamp) -> String {
+        self.local(time)
+            .map_or_else(|| time.0.to_string(), |time| time.format("%Y-%m-%d %H:%M:%S").to_string())
+    }
+
     /// Resolves a backfill range in the schedule's time zone. A plain date as `to` includes that whole day.
     pub fn range(&self, from: &Moment, to: &Moment) -> Result<(Timestamp, Timestamp), Error> {
         Ok((from.first("from", self.zone)?, to.last("to", self.zone)?))
@@ -217,6 +266,10 @@ fn cron(line: &str) -> Result<Cron, Error> {
         Ok(_) => Ok(cron),
         Err(_) => Err(Error::Never(line.to_owned())),
     }
+}
+
+fn is_hourly(line: &str) -> bool {
+    line.trim().eq_ignore_ascii_case("@hourly") || line.split_whitespace().nth(1) == Some("*")
 }
 
 fn interval(text: &str) -> Result<u64, Error> {

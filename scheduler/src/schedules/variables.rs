@@ -1,13 +1,20 @@
 //! Substitutes variables such as `${scheduled.date}` into a scheduled script.
 //!
 //! The substitution is textual. That is safe because a value is either a validated schedule name or consists
-//! of digits, `-`, `:` and spaces. It cannot close a string literal or start a statement.
+//! of digits, `-`, `:` and spaces. It cannot close a string literal or start a statement. The values of
+//! `arrival` variables come from file names, and `arrivals` says what makes those safe.
 
 use chrono::{DateTime, Utc};
 use chrono_tz::Tz;
 use thalweg_graph::{SqlError, sql_error::Position};
 
-use super::{error::Error, schedule::Schedule, timing::Timing};
+use super::{
+    arrivals::{self, Arrival},
+    error::Error,
+    offset::Offset,
+    schedule::Schedule,
+    timing::Timing,
+};
 use crate::clock::Timestamp;
 
 /// The suffixes of time variables and their `strftime` formats.
@@ -28,9 +35,10 @@ const UTC_TIME: &str = "utc";
 /// Error columns on longer lines are not mapped back, because the search is quadratic.
 const LINE_BYTES_MAX: usize = 1_000;
 
-/// Returns the schedule's script with its variables replaced for the scheduled `time`.
+/// Returns the schedule's script with its variables replaced for the scheduled `time`, and with a made-up
+/// arrival if its runs have one. This is for validating a script.
 pub fn substitute(schedule: &Schedule, timing: &Timing, time: Timestamp) -> Result<String, Error> {
-    expand(&schedule.script, schedule, timing, time)
+    expand(&schedule.script, schedule, timing, time, arrivals::sample(schedule).as_ref())
 }
 
 /// Maps an error position in the substituted script back to the script as written. The line is the same, but
@@ -41,8 +49,9 @@ pub fn place_in_script(error: SqlError, schedule: &Schedule, timing: &Timing, ti
     if text.len() > LINE_BYTES_MAX {
         return error;
     }
+    let arrival = arrivals::sample(schedule);
     let is_before = |end: usize| {
-        let before = expand(&text[..end], schedule, timing, time);
+        let before = expand(&text[..end], schedule, timing, time, arrival.as_ref());
         // A prefix that ends inside a variable fails to substitute and is skipped.
         before.is_ok_and(|before| before.chars().count() as u64 + 1 >= column)
     };
@@ -51,7 +60,14 @@ pub fn place_in_script(error: SqlError, schedule: &Schedule, timing: &Timing, ti
     SqlError { position: Some(Position { line, column }), ..error }
 }
 
-fn expand(script: &str, schedule: &Schedule, timing: &Timing, time: Timestamp) -> Result<String, Error> {
+/// Replaces the variables in a script or a condition with their values for one run.
+pub fn expand(
+    script: &str,
+    schedule: &Schedule,
+    timing: &Timing,
+    time: Timestamp,
+    arrival: Option<&Arrival>,
+) -> Result<String, Error> {
     let mut text = String::with_capacity(script.len());
     let mut rest = script;
     while let Some(at) = rest.find("${") {
@@ -66,12 +82,13 @@ fn expand(script: &str, schedule: &Schedule, timing: &Timing, time: Timestamp) -
         let line = 1 + script[..script.len() - variable.len()].matches('\n').count();
         let end = variable.find('}').ok_or(Error::OpenVariable { line })?;
         let name = &variable[2..end];
-        let value = value(name, schedule, timing, time);
-        text.push_str(&value.ok_or_else(|| Error::Variable {
-            line,
-            name: truncated(name),
-            known: known(),
-        })?);
+        let unknown = || Error::Variable { line, name: truncated(name), known: known() };
+        text.push_str(&match name.strip_prefix("arrival.") {
+            Some(name) => {
+                arrivals::value(arrival, name).map_err(|why| Error::ArrivalVariable { line, why })?
+            }
+            None => value(name, schedule, timing, time).ok_or_else(unknown)?,
+        });
         rest = &variable[end + 1..];
     }
     text.push_str(rest);
@@ -83,6 +100,10 @@ fn value(name: &str, schedule: &Schedule, timing: &Timing, time: Timestamp) -> O
         return Some(schedule.name.clone());
     }
     let (prefix, suffix) = name.split_once('.')?;
+    let (prefix, offset) = match prefix.find(['+', '-']) {
+        Some(sign) => (&prefix[..sign], Offset::parse(&prefix[sign..])?),
+        None => (prefix, Offset::ZERO),
+    };
     let time = match prefix {
         "scheduled" => Some(time),
         // Without a previous or next time, fall back to `time` so that the variable is always defined.
@@ -90,7 +111,7 @@ fn value(name: &str, schedule: &Schedule, timing: &Timing, time: Timestamp) -> O
         "next" => Some(timing.next_ever(time).unwrap_or(time)),
         _ => None,
     }?;
-    format_time(timing.local(time)?, suffix)
+    format_time(timing.local(offset.added_to(time, timing.zone())?)?, suffix)
 }
 
 fn format_time(time: DateTime<Tz>, suffix: &str) -> Option<String> {
@@ -107,7 +128,7 @@ fn format_time(time: DateTime<Tz>, suffix: &str) -> Option<String> {
 fn known() -> String {
     let names = TIME_FORMATS.iter().map(|(name, _)| *name).chain([UTC_TIME]).collect::<Vec<_>>().join("`, `");
     format!(
-        "`schedule.name` and the prefixes `scheduled.`, `previous.` and `next.` followed by one of `{names}`"
+        "`schedule.name` and the prefixes `scheduled.`, `previous.` and `next.` followed by one of `{names}`, where a prefix may have an offset as in `scheduled-1d.date`"
     )
 }
 
@@ -143,6 +164,8 @@ mod tests {
             ("${scheduled.utc}|${scheduled.epoch_ms}", "2026-03-30 00:30:00|1774830600000"),
             ("${previous.time}, ${next.date_nodash}", "2026-03-29 03:00:00, 20260331"),
             ("${scheduled.year}/${scheduled.month}/${scheduled.day}/${scheduled.hour}", "2026/03/30/02"),
+            ("${scheduled-1d.time}|${scheduled+90min.hour}", "2026-03-29 03:00:00|04"),
+            ("${next-1w.date}", "2026-03-24"),
             ("${schedule.name} $${scheduled.date} $1 {}", "etl ${scheduled.date} $1 {}"),
         ] {
             assert_eq!(substituted(script).as_deref(), Ok(expected));
@@ -176,7 +199,15 @@ mod tests {
             "{error}"
         );
         assert_eq!(substituted("a\n\n${scheduled.date"), Err(Error::OpenVariable { line: 3 }));
-        for wrong in ["${}", "${scheduled}", "${date}", "${scheduled.date }", "${tomorrow.date}"] {
+        for wrong in [
+            "${}",
+            "${scheduled}",
+            "${date}",
+            "${scheduled.date }",
+            "${tomorrow.date}",
+            "${scheduled-1.date}",
+            "${arrival.path}",
+        ] {
             assert_eq!(substituted(wrong).unwrap_err().code(), "unknown-variable", "{wrong}");
         }
     }

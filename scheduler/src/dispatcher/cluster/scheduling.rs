@@ -19,7 +19,8 @@ impl Cluster {
         self.agenda.deadline()
     }
 
-    /// Proposes the schedule changes and starts the runs that are due at the wall-clock time `now`.
+    /// Proposes the schedule changes and starts the runs that are due at the wall-clock time `now`. Call it
+    /// even if nothing is due, so that a clock that was set back is noticed.
     pub fn attend_schedules(&mut self, now: Timestamp) {
         for todo in self.agenda.due(self.state.schedules(), now) {
             match todo {

@@ -635,7 +635,12 @@ fn accept(world: &mut World, job: u128) {
         line: 1,
         is_query: false,
     };
-    let script = quorum::ScriptRecord { text: "INSERT".to_owned(), name: None, options: Options::default() };
+    let script = quorum::ScriptRecord {
+        text: "INSERT".to_owned(),
+        name: None,
+        options: Options::default(),
+        skipped: 0,
+    };
     let (script, jobs, at) = (Box::new(script), vec![later], world.now);
     world.decide(Command::AcceptScript { key: None, script, jobs, at }).unwrap();
 }

@@ -1,7 +1,7 @@
 //! Runs the statements of an accepted script in order. Each job must finish before the next statement runs.
 //!
 //! After a leader change, the script is replayed from the start to rebuild its session. Jobs that were
-//! already submitted are only awaited.
+//! already submitted are only awaited. A rerun replays in the same way what its failed run has finished.
 
 use std::{collections::VecDeque, sync::Arc};
 
@@ -84,7 +84,7 @@ impl Runner {
         if self.is_fully_planned(&jobs).await? {
             return Ok(());
         }
-        let ScriptRecord { text, name, options } = *record;
+        let ScriptRecord { text, name, options, mut skipped } = *record;
         let opened = match opened {
             Some(script) => Ok(script),
             None => open(self.planner.clone(), text, options, self.slots).await,
@@ -105,22 +105,30 @@ impl Runner {
                 return Ok(());
             }
             let (makes_job, line) = (opened.statements()[index].makes_job, opened.statements()[index].line);
-            let job = makes_job.then(|| jobs[0].job);
-            // A previous leader may have submitted this job. The statement still runs, for its effect on the
-            // session.
-            let planned = match job {
-                Some(job) => self.is_planned(job).await?,
-                None => false,
-            };
+            let is_skipped = makes_job && skipped > 0;
+            let job = (makes_job && !is_skipped).then(|| jobs[0].job);
+            // If the next job has finished in an earlier run, or a previous leader has submitted it, then all up
+            // to it has run before. That is only replayed, for its effect on the session.
+            let planned = skipped > 0 || self.is_planned(jobs[0].job).await?;
             let held = match permit.take() {
                 Some(permit) => Some(permit),
                 None => self.acquire_permit().await,
             };
-            let outcome = opened.run(index, job.unwrap_or(JobId(0))).await;
+            let outcome = match planned {
+                true => opened.replay(index, job.unwrap_or(JobId(0))).await,
+                false => opened.run(index, job.unwrap_or(JobId(0))).await,
+            };
             let counting = opened.plan_statistics(index).await;
             drop(held);
             if let Err(error) = self.gather_statistics(opened.as_mut(), index, counting).await {
                 tracing::warn!(line, %error, "cannot gather statistics; the script goes on without them");
+            }
+            if is_skipped {
+                skipped -= 1;
+                if let Err(error) = outcome {
+                    tracing::warn!(line, %error, "cannot replay a statement that an earlier run has finished");
+                }
+                continue;
             }
             if makes_job && jobs.len() == 1 {
                 // Free the session before waiting for the last job, which may run indefinitely.

@@ -148,7 +148,7 @@ impl State {
         self.drop_script(script);
         let mut effects = vec![Effect::Ended(job)];
         let of_run = self.schedules.job_ended(job, &end, at);
-        effects.extend(of_run.map(|changed| Effect::LookAtSchedule(changed.schedule)));
+        effects.extend(self.schedule_changed(of_run.unwrap_or_default()));
         effects.extend(graph.map(|graph| Effect::DropGraph(job, graph)));
         while self.ended.len() > ended_max {
             let oldest =

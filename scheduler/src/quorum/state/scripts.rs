@@ -67,10 +67,11 @@ impl State {
         at: Timestamp,
     ) -> Result<Vec<Effect>, Refusal> {
         self.schedules.check_awaited(&run, attempt)?;
-        let ids: Vec<_> = jobs.iter().map(|script_job| script_job.job).collect();
-        let mut effects = self.accept_script(None, script, jobs, at)?;
-        let changed = self.schedules.accepted(run, ids.into_iter(), at);
-        effects.extend(changed.map(|changed| Effect::LookAtSchedule(changed.schedule)));
+        let skipped = script.skipped;
+        let mut effects = self.accept_script(None, script, jobs.clone(), at)?;
+        self.schedules.note_statements(&run, skipped, jobs.iter().map(|job| job.statement.as_str()));
+        let changed = self.schedules.accepted(run, jobs.iter().map(|job| job.job), at);
+        effects.extend(self.schedule_changed(changed.unwrap_or_default()));
         Ok(effects)
     }
 

@@ -18,7 +18,8 @@ fn script_job(job: u128) -> PlannedLater {
 
 fn accept(state: &mut State, key: &str, job: u128) -> Result<Vec<Effect>, Refusal> {
     let (key, jobs) = (Some((key.to_owned(), 7)), vec![script_job(job)]);
-    let script = ScriptRecord { text: "INSERT".to_owned(), name: None, options: Default::default() };
+    let script =
+        ScriptRecord { text: "INSERT".to_owned(), name: None, options: Default::default(), skipped: 0 };
     state.apply(Command::AcceptScript { key, script: Box::new(script), jobs, at: Timestamp(1) }, TERM)
 }
 

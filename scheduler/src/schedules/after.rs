@@ -1,0 +1,32 @@
+//! One entry of a schedule's `after`: the *upstream* schedule whose run must succeed first. This is the
+//! definition only. `dependencies` decides whether it holds for a run.
+
+use super::{error::Error, offset::Offset, schedule::is_name};
+
+/// A parsed dependency, written as `orders` or `orders@-1d`.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub struct After {
+    pub schedule: String,
+    /// Added to a run's time. The upstream's newest time at or before the sum must have succeeded.
+    pub offset: Offset,
+}
+
+impl After {
+    /// Parses a schedule's name with an optional offset.
+    pub fn parse(text: &str) -> Result<After, Error> {
+        let (name, offset) = match text.split_once('@') {
+            Some((name, offset)) => (name, Offset::parse(offset)),
+            None => (text, Some(Offset::ZERO)),
+        };
+        match offset.filter(|_| is_name(name)) {
+            Some(offset) => Ok(After { schedule: name.to_owned(), offset }),
+            None => Err(Error::After(text.to_owned())),
+        }
+    }
+
+    /// Returns the name in an entry without parsing its offset. The state machine uses only this, so that
+    /// members need not agree on what offsets there are.
+    pub(super) fn name_in(text: &str) -> &str {
+        text.split_once('@').map_or(text, |(name, _)| name)
+    }
+}
