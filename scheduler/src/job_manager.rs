@@ -27,6 +27,7 @@ use crate::{
     checkpoint_storage::CheckpointStorage,
     clock::Clock,
     committer::Committer,
+    courier::{Courier, NoCourier},
     dispatcher::{
         DispatcherHandle,
         cluster::{Cluster, WorkerSettings},
@@ -79,6 +80,8 @@ pub struct JobManagerConfig {
     pub graphs: Option<Arc<GraphStore>>,
     /// Quorum only: stores uploaded artifacts where every leader can read them.
     pub artifacts: Option<SharedArtifacts>,
+    /// Delivers the notices of schedules. With `None`, a schedule that names a target is refused.
+    pub courier: Option<Arc<dyn Courier>>,
 }
 
 /// Why a JobManager could not start.
@@ -140,8 +143,19 @@ impl JobManager {
         committer: Arc<dyn Committer>,
         storage: Arc<dyn CheckpointStorage>,
     ) -> Result<JobManager, Error> {
-        let JobManagerConfig { options, quorum, trust, login, log, history, graphs, artifacts, ground } =
-            config;
+        let JobManagerConfig {
+            options,
+            quorum,
+            trust,
+            login,
+            log,
+            history,
+            graphs,
+            artifacts,
+            courier,
+            ground,
+        } = config;
+        let courier = courier.unwrap_or_else(|| Arc::new(NoCourier));
         let workers = WorkerSettings {
             heartbeat_interval: options.get(&options::HEARTBEAT_INTERVAL)?,
             heartbeat_timeout: options.get(&options::HEARTBEAT_TIMEOUT)?,
@@ -174,6 +188,7 @@ impl JobManager {
         let services = driver::Services {
             planner: planner.clone(),
             committer,
+            courier: courier.clone(),
             storage: storage.clone(),
             graphs,
             history: history.clone(),
@@ -199,6 +214,7 @@ impl JobManager {
             options: Arc::new(options),
             planner,
             storage,
+            courier,
             disposals: Disposals::default(),
             artifacts,
             log,

@@ -45,7 +45,7 @@ use crate::{
     job_master::{self, Event, ExecutionGraph, JobMaster, SavepointOrder},
     quorum::{self, AcceptedScript, Command, KeyRecord, MemberId, Refusal},
     resource_manager::{self, ResourceManager},
-    schedules::{Agenda, Start},
+    schedules::{Agenda, Delivery, Rounds, Start},
     view::{EndedJob, JobEnd, SavepointStatus},
 };
 
@@ -107,6 +107,8 @@ pub enum Effect {
     ResumeScript(Box<AcceptedScript>),
     /// Parse the script of a scheduled run and propose its jobs.
     StartRun(Start),
+    /// Try to deliver a notice about a scheduled run.
+    Deliver(Box<Delivery>),
 }
 
 /// Heartbeat and queue settings. Workers receive the heartbeat settings when they register.
@@ -135,6 +137,8 @@ pub struct Cluster {
     sessions: BTreeMap<WorkerId, SessionId>,
     /// When each schedule next needs attention.
     agenda: Agenda,
+    /// When each schedule's outbox next needs attention.
+    rounds: Rounds,
     /// Task deployments, buffered per worker so that they go out in few messages.
     deployments: BTreeMap<WorkerId, Vec<Arc<TaskDescriptor>>>,
     /// Manifest writes that may outlive their job and then need cleaning up. Kept after a loss of leadership,
@@ -165,6 +169,7 @@ impl Cluster {
             plans: BTreeMap::new(),
             sessions: BTreeMap::new(),
             agenda: Agenda::default(),
+            rounds: Rounds::default(),
             deployments: BTreeMap::new(),
             manifests: LateManifests::default(),
             failed_checkpoints: FailedCheckpoints::default(),
@@ -424,7 +429,7 @@ impl Cluster {
                 self.effects.push(Effect::WithdrawOutput(job, damaged));
             }
             quorum::Effect::Ended(job) => self.ended(job),
-            quorum::Effect::LookAtSchedule(schedule) => self.agenda.look_at(&schedule),
+            quorum::Effect::LookAtSchedule(schedule) => self.look_at_schedule(&schedule),
             quorum::Effect::DropGraph(job, stored) => self.effects.push(Effect::DropGraph(job, stored)),
             quorum::Effect::Fleet(effect) => self.execute_fleet_effect(effect, now),
             quorum::Effect::Led(_) | quorum::Effect::Forgotten(_) => {}

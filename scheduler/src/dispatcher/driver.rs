@@ -22,6 +22,7 @@ use super::{
     Error,
     cluster::{Cluster, Effect, SessionId},
     commit,
+    deliveries::Deliveries,
     input::{Input, Outbox},
     large_graphs, recover,
     request::Request,
@@ -33,6 +34,7 @@ use crate::{
     checkpoint_storage::CheckpointStorage,
     clock::{Clock, Timestamp},
     committer::Committer,
+    courier::Courier,
     graph_store::GraphStore,
     history::History,
     planner::Planner,
@@ -76,6 +78,7 @@ pub(crate) struct Driver {
     graphs: Option<Arc<GraphStore>>,
     pub(super) history: Option<History>,
     system_task: Option<SystemTask>,
+    deliveries: Deliveries,
     outboxes: BTreeMap<SessionId, Outbox>,
     watchers: BTreeMap<JobId, Watcher>,
     changed: BTreeSet<JobId>,
@@ -98,6 +101,7 @@ pub(crate) struct Settings {
 pub(crate) struct Services {
     pub(crate) planner: Arc<dyn Planner>,
     pub(crate) committer: Arc<dyn Committer>,
+    pub(crate) courier: Arc<dyn Courier>,
     pub(crate) storage: Arc<dyn CheckpointStorage>,
     pub(crate) graphs: Option<Arc<GraphStore>>,
     pub(crate) history: Option<History>,
@@ -114,7 +118,7 @@ pub(crate) struct Channels {
 impl Driver {
     pub(crate) fn new(cluster: Cluster, settings: Settings, services: Services, channels: Channels) -> Self {
         let Settings { options, open_jobs_max, clock, wall_clock } = settings;
-        let Services { planner, committer, storage, graphs, history, results } = services;
+        let Services { planner, committer, courier, storage, graphs, history, results } = services;
         let Channels { inbox, quorum, tokens } = channels;
         let cores = std::thread::available_parallelism().map_or(1, NonZeroUsize::get);
         Self {
@@ -135,6 +139,7 @@ impl Driver {
             graphs,
             history,
             system_task: None,
+            deliveries: Deliveries::new(courier),
             outboxes: BTreeMap::new(),
             watchers: BTreeMap::new(),
             changed: BTreeSet::new(),
@@ -255,6 +260,9 @@ impl Driver {
             // The next leader starts this run again.
             Input::RunOpened { .. } if !self.cluster.leads() => {}
             Input::RunOpened { start, opened } => schedule_runs::accept(self, *start, opened, now),
+            Input::Attempted { delivery, failure } => {
+                self.cluster.attempted(&delivery, failure, (self.wall_clock)());
+            }
             Input::Replanned { reply, .. } if !self.cluster.leads() => {
                 drop(reply.send(Err(Error::NotLeader { leader: self.leadership.leader.clone() })));
             }
@@ -428,6 +436,7 @@ impl Driver {
     /// Drops all leader-only state. Clients that wait for progress or results must ask the next leader.
     fn step_down(&mut self) {
         self.cluster.step_down();
+        self.deliveries.abort();
         self.results.forget_all();
         self.watchers.clear();
         self.changed.clear();
@@ -525,6 +534,7 @@ impl Driver {
                 }
                 Effect::ResumeScript(accepted) => script::resume(self, *accepted),
                 Effect::StartRun(start) => schedule_runs::open(self, start),
+                Effect::Deliver(delivery) => self.deliveries.start(delivery, self.inbox.clone()),
             }
         }
     }

@@ -21,7 +21,7 @@ use crate::{
     graph_store::StoredGraph,
     planner::Script,
     quorum::{Leadership, ToState},
-    schedules::Start,
+    schedules::{Delivery, Start, Undelivered},
     view::JobEnd,
 };
 
@@ -38,6 +38,11 @@ pub(crate) enum Input {
     RunOpened {
         start: Box<Start>,
         opened: Result<OpenedRun, String>,
+    },
+    /// The result of `Effect::Deliver`.
+    Attempted {
+        delivery: Box<Delivery>,
+        failure: Option<Undelivered>,
     },
     /// A job was replanned for a new parallelism.
     Replanned {

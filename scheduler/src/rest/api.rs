@@ -9,7 +9,7 @@ use tokio_util::sync::CancellationToken;
 use super::disposal::Disposals;
 use crate::{
     access::Access, artifact_store::ArtifactStore, audit::AuditLog, checkpoint_storage::CheckpointStorage,
-    clock::Timestamp, dispatcher::DispatcherHandle, log_ring::LogRing, planner::Planner,
+    clock::Timestamp, courier::Courier, dispatcher::DispatcherHandle, log_ring::LogRing, planner::Planner,
     quorum::QuorumMember, worker_gateway::WorkerGateway,
 };
 
@@ -32,6 +32,8 @@ pub struct Api {
     pub planner: Arc<dyn Planner>,
     /// Checks savepoint paths and deletes savepoints.
     pub storage: Arc<dyn CheckpointStorage>,
+    /// Says which targets a schedule may notify.
+    pub courier: Arc<dyn Courier>,
     pub disposals: Disposals,
     pub artifacts: Arc<ArtifactStore>,
     /// The recent log lines that `/jobmanager/log` serves.

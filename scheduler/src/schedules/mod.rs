@@ -11,6 +11,8 @@
 //!   script.
 //! - `command`, `record` and `state` are the replicated state machine.
 //! - `settle`, `dependencies`, `due` and `agenda` run on the leader and decide what to propose, and when.
+//! - `notify` says whom to tell about runs, `outbox` holds the notices, `message` words them, and `rounds`
+//!   runs on the leader and decides when to send which.
 
 mod condition;
 mod notify;
@@ -24,6 +26,7 @@ mod arrivals;
 mod variables;
 mod run;
 mod outbox;
+mod message;
 mod outcomes;
 mod rerun;
 mod refusal;
@@ -35,6 +38,7 @@ mod settle;
 mod dependencies;
 mod due;
 mod agenda;
+mod rounds;
 #[cfg(test)]
 mod tests;
 
@@ -47,6 +51,7 @@ pub use self::{
     condition::{Condition, partition_values, quiet_period},
     due::{Start, Todo},
     error::Error,
+    message::Message,
     moment::Moment,
     notify::{Event, InvalidNotify, Notify, Target},
     offset::Offset,
@@ -55,6 +60,7 @@ pub use self::{
     record::ScheduleRecord,
     refusal::Refusal,
     rerun::{Rerun, RerunRequest},
+    rounds::{Delivery, Errand, Rounds},
     run::{Cause, RunId, RunRecord, RunStatus, Stage, Wait},
     schedule::{CatchUp, OnTimeout, Overlap, Schedule},
     state::{Changed, Schedules},

@@ -15,7 +15,7 @@ use xxhash_rust::xxh3::xxh3_128;
 
 use super::{
     notify::{Event, Target},
-    run::{Cause, RunRecord, RunStatus, truncated},
+    run::{RunRecord, RunStatus, truncated},
     schedule::Schedule,
 };
 use crate::clock::Timestamp;
@@ -177,8 +177,7 @@ impl Outbox {
     pub(super) fn late_at(&self, schedule: &Schedule, number: u64, run: &RunRecord) -> Option<Timestamp> {
         let allowed = Duration::parse(schedule.late_after.as_deref()?)?;
         // A run that somebody asked for is usually for a time long past.
-        let is_regular = matches!(run.cause, Cause::Schedule | Cause::CatchUp);
-        (is_regular && !self.is_late(number)).then(|| run.time.after(allowed))
+        (run.cause.is_regular() && !self.is_late(number)).then(|| run.time.after(allowed))
     }
 
     /// Returns the oldest pending notice of each target. Only these are tried, so that a recovery never
@@ -244,7 +243,7 @@ impl Outbox {
                 time: run.time,
                 status: run.status(),
                 job: run.jobs.iter().find(|(_, end)| *end != Some(JobStatus::Finished)).map(|(job, _)| *job),
-                reason: run.failure.clone(),
+                reason: run.reason().or(run.failure.as_deref()).map(str::to_owned),
             });
         }
     }

@@ -16,7 +16,7 @@ use crate::{
     clock::Timestamp,
     job_master::{Event, JobMaster, Remembered, SavepointOrder},
     quorum::{self, Command, JobRecord},
-    schedules::Agenda,
+    schedules::{Agenda, Rounds},
     view::{EndedJob, JobEnd},
 };
 
@@ -69,7 +69,8 @@ impl Cluster {
         open.into_iter().for_each(|job| self.take_over(job, now));
         let scripts: Vec<_> = self.state.scripts().cloned().map(Box::new).collect();
         self.effects.extend(scripts.into_iter().map(Effect::ResumeScript));
-        self.state.schedules().iter().for_each(|(schedule, _)| self.agenda.look_at(schedule));
+        let schedules: Vec<_> = self.state.schedules().iter().map(|(schedule, _)| schedule.clone()).collect();
+        schedules.iter().for_each(|schedule| self.look_at_schedule(schedule));
         self.end_reconciliation_if_due(now);
     }
 
@@ -121,6 +122,7 @@ impl Cluster {
         self.leave_fleet();
         self.masters.clear();
         self.agenda = Agenda::default();
+        self.rounds = Rounds::default();
         self.timers = Timers::default();
         self.deployments.clear();
         self.departures = Default::default();

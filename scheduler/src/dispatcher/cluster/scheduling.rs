@@ -7,7 +7,7 @@ use super::{Cluster, Effect};
 use crate::{
     clock::Timestamp,
     quorum::Command,
-    schedules::{ScheduleRecord, Start, Todo},
+    schedules::{Delivery, Errand, ScheduleRecord, Start, Todo, Undelivered},
 };
 
 /// Delay before retrying a run that hit the limit on open (waiting or running) jobs.
@@ -16,7 +16,13 @@ const JOB_LIMIT_RETRY_DELAY: Duration = Duration::from_secs(1);
 impl Cluster {
     /// Returns the wall-clock time at which to call [`attend_schedules`](Self::attend_schedules) next.
     pub fn schedules_deadline(&self) -> Option<Timestamp> {
-        self.agenda.deadline()
+        [self.agenda.deadline(), self.rounds.deadline()].into_iter().flatten().min()
+    }
+
+    /// Queues a schedule that has changed to be checked as soon as possible.
+    pub(super) fn look_at_schedule(&mut self, schedule: &str) {
+        self.agenda.look_at(schedule);
+        self.rounds.look_at(schedule);
     }
 
     /// Proposes the schedule changes and starts the runs that are due at the wall-clock time `now`. Call it
@@ -28,6 +34,17 @@ impl Cluster {
                 Todo::Start(start) => self.effects.push(Effect::StartRun(start)),
             }
         }
+        for errand in self.rounds.due(self.state.schedules(), now) {
+            match errand {
+                Errand::Propose(command) => self.propose(Command::Schedule(command)),
+                Errand::Deliver(delivery) => self.effects.push(Effect::Deliver(delivery)),
+            }
+        }
+    }
+
+    /// Takes the outcome of an attempt to deliver a notice. A member that no longer leads ignores it.
+    pub fn attempted(&mut self, delivery: &Delivery, failure: Option<Undelivered>, now: Timestamp) {
+        self.rounds.attempted(delivery, failure, now);
     }
 
     /// Retries a run a little later, because too many jobs are open.
