@@ -193,7 +193,8 @@ impl Driver {
             if proposals.is_empty() {
                 return;
             }
-            for command in proposals {
+            for mut command in proposals {
+                schedule_runs::date_end(self, &mut command);
                 // The result can be ignored. A rejection means that the command is obsolete, and lost
                 // leadership arrives as a separate input.
                 self.propose(command, Box::new(|_| {}), now);

@@ -77,17 +77,27 @@ impl Outcome {
         self.setback.as_ref()?.blocker.as_ref()
     }
 
+    fn can_be_rerun(&self) -> bool {
+        self.status == RunStatus::Failed || self.blocker().is_some()
+    }
+
     /// Merges in the outcome of a later run for the same time.
     fn update(&mut self, cause: Cause, later: Outcome) {
-        let manual = self.manual && matches!(cause, Cause::Trigger | Cause::Rerun);
-        let status = match (self.status, later.status) {
+        match later.status {
             // The output of the earlier run is still there.
-            (RunStatus::Finished, RunStatus::Canceled | RunStatus::Skipped) => return,
-            // The failure is not mended, so a rerun must still find it.
-            (RunStatus::Failed, RunStatus::Canceled) => RunStatus::Failed,
-            (_, status) => status,
-        };
-        *self = Outcome { manual, status, ..later };
+            RunStatus::Canceled | RunStatus::Skipped if self.status == RunStatus::Finished => {}
+            // Nothing is mended, so a rerun must still find the earlier run, and repeat the work of neither.
+            RunStatus::Canceled if self.can_be_rerun() => {
+                let is_further = later.finished().len() > self.finished().len();
+                if let Some(setback) = self.setback.as_mut().filter(|_| is_further) {
+                    setback.finished = later.finished().to_vec();
+                }
+            }
+            _ => {
+                *self =
+                    Outcome { manual: self.manual && matches!(cause, Cause::Trigger | Cause::Rerun), ..later }
+            }
+        }
     }
 }
 
@@ -110,8 +120,7 @@ impl Outcomes {
             Err(index) => self.0.insert(index, outcome),
         }
         let (Ok(index) | Err(index)) = position;
-        let can_be_rerun = self.0[index].status == RunStatus::Failed || self.0[index].blocker().is_some();
-        if !has_downstream && !can_be_rerun {
+        if !has_downstream && !self.0[index].can_be_rerun() {
             self.0.remove(index);
         }
         if self.0.len() > OUTCOMES_MAX {

@@ -6,6 +6,8 @@ use serde::{Deserialize, Serialize};
 pub(super) const SCRIPTS_BYTES_MAX: usize = 64 << 20;
 /// Limit on the size of one `Apply`, which is a single entry of the Raft log.
 pub(super) const APPLY_BYTES_MAX: usize = 32 << 20;
+/// Limit on the runs of one `Rerun`, for the same reason.
+pub(super) const RERUNS_MAX: usize = 100_000;
 /// Number of schedules of a cycle that its message names.
 const CYCLE_SHOWN: usize = 20;
 
@@ -51,6 +53,10 @@ pub enum Refusal {
         "the schedules take {bytes} bytes, more than the limit of {APPLY_BYTES_MAX} at once: apply them in parts"
     )]
     LargeApply { bytes: usize },
+    #[error(
+        "{0} runs would be repeated, more than the limit of {RERUNS_MAX} at once: narrow the range of times"
+    )]
+    LargeRerun(usize),
 }
 
 fn circle(names: &[String]) -> String {
@@ -71,7 +77,7 @@ impl Refusal {
             }
             Refusal::Settled | Refusal::NotAwaited => "settled",
             Refusal::BackfillGoesOn(_) => "backfill-goes-on",
-            Refusal::TooManyTriggered { .. } => "too-many-runs",
+            Refusal::TooManyTriggered { .. } | Refusal::LargeRerun(_) => "too-many-runs",
             Refusal::UnknownUpstream { .. } => "unknown-upstream",
             Refusal::Cycle(_) => "schedule-cycle",
             Refusal::HasDownstream { .. } => "has-downstream",

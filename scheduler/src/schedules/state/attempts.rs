@@ -59,6 +59,11 @@ impl Schedules {
         });
     }
 
+    /// Returns whether a job belongs to a run and has not ended.
+    pub fn has_job(&self, job: JobId) -> bool {
+        self.of_job.contains_key(&job)
+    }
+
     /// Records the end of a job. Returns `None` if the job belongs to no existing schedule.
     pub fn job_ended(&mut self, job: JobId, end: &JobEnd, at: Timestamp) -> Option<Changed> {
         let run = self.of_job.remove(&job)?;

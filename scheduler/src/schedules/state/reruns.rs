@@ -9,7 +9,7 @@ use crate::{
     schedules::{
         outcomes::Blocker,
         record::ScheduleRecord,
-        refusal::Refusal,
+        refusal::{RERUNS_MAX, Refusal},
         rerun::{Again, Rerun, RerunRequest},
         run::RunStatus,
     },
@@ -37,6 +37,10 @@ impl Schedules {
             let times = mended.map(|standing| standing.time).chain(runs[name].iter().map(|again| again.time));
             let blockers = times.map(|time| Blocker { schedule: name.to_owned(), time }).collect();
             self.select_blocked(blockers, &mut runs);
+        }
+        let count = runs.values().map(Vec::len).sum();
+        if count > RERUNS_MAX {
+            return Err(Refusal::LargeRerun(count));
         }
         runs.retain(|_, runs| !runs.is_empty());
         runs.values_mut().for_each(|runs| runs.sort_by_key(|again| again.time));
