@@ -21,6 +21,7 @@ pub mod writer;
 mod committable;
 mod last_rows;
 pub mod filesystem;
+pub mod awaited;
 pub mod numbered;
 pub mod datagen;
 pub mod nexmark;

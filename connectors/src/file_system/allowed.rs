@@ -152,7 +152,7 @@ fn resolve_links(path: &Path) -> io::Result<PathBuf> {
                 return Ok(real);
             }
             // Reject a dangling link: a file created through it would end up somewhere else.
-            Err(error) if error.kind() != io::ErrorKind::NotFound || existing.is_symlink() => {
+            Err(error) if !is_missing(existing, &error) || existing.is_symlink() => {
                 return Err(error);
             }
             Err(error) => match (existing.parent(), existing.file_name()) {
@@ -163,6 +163,17 @@ fn resolve_links(path: &Path) -> io::Result<PathBuf> {
                 _ => return Err(error),
             },
         }
+    }
+}
+
+/// Returns whether the error shows that nothing can be opened at the path.
+fn is_missing(path: &Path, error: &io::Error) -> bool {
+    const NAME_BYTES_MAX: usize = 255;
+    match error.kind() {
+        io::ErrorKind::NotFound | io::ErrorKind::NotADirectory => true,
+        // Such as a pattern with many alternatives. If only the resolved path is too long, it can be opened.
+        io::ErrorKind::InvalidFilename => path.iter().any(|name| name.len() > NAME_BYTES_MAX),
+        _ => false,
     }
 }
 

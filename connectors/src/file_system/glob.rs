@@ -29,6 +29,12 @@ impl Glob {
         }
     }
 
+    /// Returns the components that follow the base, for each alternative.
+    pub fn below_base(&self) -> Vec<Vec<String>> {
+        let depth = self.base.split('/').filter(|part| !part.is_empty()).count();
+        self.alternatives.iter().map(|parts| parts.iter().skip(depth).cloned().collect()).collect()
+    }
+
     /// Returns whether the path, or one of its parent directories, matches.
     pub fn matches(&self, path: &str) -> bool {
         self.matched_parts(path).is_some()
@@ -56,7 +62,8 @@ fn parts_match(pattern: &[String], parts: &[&str]) -> bool {
     }
 }
 
-fn part_matches(pattern: &str, part: &str) -> bool {
+/// Returns whether one component matches a pattern with `*`, `?` and sets.
+pub fn part_matches(pattern: &str, part: &str) -> bool {
     let pattern: Vec<char> = pattern.chars().collect();
     let part: Vec<char> = part.chars().collect();
     characters_match(&pattern, &part)

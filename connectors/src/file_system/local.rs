@@ -17,6 +17,7 @@ use super::{
     BlockHosts, Contents, FileStatus, FileSystem, FileWriter, RefusedMove,
     allowed::Allowed,
     durable,
+    glob::is_glob,
     local_writer::{self, LocalWriter},
     parent,
 };
@@ -120,6 +121,8 @@ impl FileSystem for Local {
             Err(error) if matches!(error.kind(), io::ErrorKind::NotFound | io::ErrorKind::NotADirectory) => {
                 Ok(None)
             }
+            // A pattern that lists many alternatives is longer than any name.
+            Err(error) if error.kind() == io::ErrorKind::InvalidFilename && is_glob(path) => Ok(None),
             Err(error) => Err(Error::from_io("look at", path, error)),
         }
     }

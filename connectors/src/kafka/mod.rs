@@ -10,6 +10,7 @@ mod columns;
 mod topics;
 mod creation;
 mod offsets;
+mod progress;
 mod rows;
 mod dead_letters;
 mod poller;
@@ -18,6 +19,7 @@ mod table;
 pub mod sink;
 
 pub use self::{
+    progress::{Progress, progress},
     reader::open_reader,
     table::{KafkaTable, open},
 };

@@ -195,7 +195,7 @@ async fn request_offsets(
 
 /// Returns the offset of the first record at or after `time`, or -1 if there is none. It uses a consumer,
 /// because the admin client would keep retrying on -1.
-async fn at_time(client: &Client, partitions: &[TopicPartition], time: i64) -> Result<Offsets> {
+pub async fn at_time(client: &Client, partitions: &[TopicPartition], time: i64) -> Result<Offsets> {
     let request_error = |error| failed("look for offsets at", &client.servers, error);
     let consumer = client.properties.consumer(&client.kafka, 1).build().await.map_err(request_error)?;
     let request: Vec<(&str, i32)> =
