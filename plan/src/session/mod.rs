@@ -7,6 +7,7 @@ mod alter;
 mod analyze;
 mod create;
 mod create_table;
+mod declared;
 mod describe;
 mod drop;
 mod explain;
