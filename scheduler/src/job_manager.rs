@@ -47,6 +47,7 @@ use crate::{
         serve::{Connections, Listener},
     },
     result_store::ResultStore,
+    sensor::Sensing,
     worker_gateway::WorkerGateway,
 };
 
@@ -80,6 +81,8 @@ pub struct JobManagerConfig {
     pub graphs: Option<Arc<GraphStore>>,
     /// Quorum only: stores uploaded artifacts where every leader can read them.
     pub artifacts: Option<SharedArtifacts>,
+    /// Looks for the data that schedules wait for.
+    pub sensing: Sensing,
     /// Delivers the notices of schedules. With `None`, a schedule that names a target is refused.
     pub courier: Option<Arc<dyn Courier>>,
 }
@@ -154,6 +157,7 @@ impl JobManager {
             artifacts,
             courier,
             ground,
+            sensing,
         } = config;
         let courier = courier.unwrap_or_else(|| Arc::new(NoCourier));
         let workers = WorkerSettings {
@@ -188,6 +192,7 @@ impl JobManager {
         let services = driver::Services {
             planner: planner.clone(),
             committer,
+            sensing: sensing.clone(),
             courier: courier.clone(),
             storage: storage.clone(),
             graphs,
@@ -213,6 +218,7 @@ impl JobManager {
             gateway,
             options: Arc::new(options),
             planner,
+            sensing,
             storage,
             courier,
             disposals: Disposals::default(),

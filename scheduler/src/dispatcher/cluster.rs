@@ -13,6 +13,7 @@ mod late_manifests;
 mod leadership;
 mod rescaling;
 mod scheduling;
+mod waiting;
 mod slots;
 mod containers;
 mod departures;
@@ -45,7 +46,7 @@ use crate::{
     job_master::{self, Event, ExecutionGraph, JobMaster, SavepointOrder},
     quorum::{self, AcceptedScript, Command, KeyRecord, MemberId, Refusal},
     resource_manager::{self, ResourceManager},
-    schedules::{Agenda, Delivery, Rounds, Start},
+    schedules::{Agenda, Delivery, Look, Poller, Rounds, Start},
     view::{EndedJob, JobEnd, SavepointStatus},
 };
 
@@ -107,6 +108,8 @@ pub enum Effect {
     ResumeScript(Box<AcceptedScript>),
     /// Parse the script of a scheduled run and propose its jobs.
     StartRun(Start),
+    /// Have the sensor evaluate a condition, and pass its answer to `looked`.
+    Look(Look),
     /// Try to deliver a notice about a scheduled run.
     Deliver(Box<Delivery>),
 }
@@ -137,6 +140,9 @@ pub struct Cluster {
     sessions: BTreeMap<WorkerId, SessionId>,
     /// When each schedule next needs attention.
     agenda: Agenda,
+    poller: Poller,
+    /// The schedules that have changed since the poller was last told.
+    unfollowed: BTreeSet<String>,
     /// When each schedule's outbox next needs attention.
     rounds: Rounds,
     /// Task deployments, buffered per worker so that they go out in few messages.
@@ -169,6 +175,8 @@ impl Cluster {
             plans: BTreeMap::new(),
             sessions: BTreeMap::new(),
             agenda: Agenda::default(),
+            poller: Poller::default(),
+            unfollowed: BTreeSet::new(),
             rounds: Rounds::default(),
             deployments: BTreeMap::new(),
             manifests: LateManifests::default(),

@@ -24,7 +24,7 @@ use super::{
     commit,
     deliveries::Deliveries,
     input::{Input, Outbox},
-    large_graphs, recover,
+    large_graphs, looks, recover,
     request::Request,
     rescale, rollback, schedule_runs, script,
     system_task::SystemTask,
@@ -40,6 +40,7 @@ use crate::{
     planner::Planner,
     quorum::{Command, Decided, Leadership, MemberId, Quorum, ToState, Undecided},
     result_store::ResultStore,
+    sensor::Sensing,
     view::{JobEnd, JobProgress},
 };
 
@@ -73,6 +74,7 @@ pub(crate) struct Driver {
     tokens: watch::Sender<Arc<Tokens>>,
     leadership: Leadership,
     committer: Arc<dyn Committer>,
+    sensing: Sensing,
     storage: Arc<dyn CheckpointStorage>,
     /// Stores graphs that are too large for the quorum's log.
     graphs: Option<Arc<GraphStore>>,
@@ -101,6 +103,7 @@ pub(crate) struct Settings {
 pub(crate) struct Services {
     pub(crate) planner: Arc<dyn Planner>,
     pub(crate) committer: Arc<dyn Committer>,
+    pub(crate) sensing: Sensing,
     pub(crate) courier: Arc<dyn Courier>,
     pub(crate) storage: Arc<dyn CheckpointStorage>,
     pub(crate) graphs: Option<Arc<GraphStore>>,
@@ -118,7 +121,7 @@ pub(crate) struct Channels {
 impl Driver {
     pub(crate) fn new(cluster: Cluster, settings: Settings, services: Services, channels: Channels) -> Self {
         let Settings { options, open_jobs_max, clock, wall_clock } = settings;
-        let Services { planner, committer, courier, storage, graphs, history, results } = services;
+        let Services { planner, committer, sensing, courier, storage, graphs, history, results } = services;
         let Channels { inbox, quorum, tokens } = channels;
         let cores = std::thread::available_parallelism().map_or(1, NonZeroUsize::get);
         Self {
@@ -135,6 +138,7 @@ impl Driver {
             results,
             inbox,
             committer,
+            sensing,
             storage,
             graphs,
             history,
@@ -177,6 +181,7 @@ impl Driver {
                 unread.into_iter().for_each(|job| self.cancel_unread(job, now));
             }
             self.cluster.attend_schedules((self.wall_clock)());
+            self.cluster.poll_conditions((self.wall_clock)());
             self.cluster.scale(now);
             self.propose_pending(now);
             self.instruct_container_system();
@@ -227,7 +232,8 @@ impl Driver {
     }
 
     fn schedules_deadline(&self) -> Option<Instant> {
-        let at = self.cluster.schedules_deadline()?;
+        let at =
+            self.cluster.schedules_deadline().into_iter().chain(self.cluster.polling_deadline()).min()?;
         let wait = Duration::from_millis(at.since_ms((self.wall_clock)()));
         Some(Instant::now() + wait.min(WALL_CLOCK_POLL_INTERVAL))
     }
@@ -264,6 +270,7 @@ impl Driver {
             Input::Attempted { delivery, failure } => {
                 self.cluster.attempted(&delivery, failure, (self.wall_clock)());
             }
+            Input::Looked(look, seen) => self.cluster.looked(look, seen, (self.wall_clock)()),
             Input::Replanned { reply, .. } if !self.cluster.leads() => {
                 drop(reply.send(Err(Error::NotLeader { leader: self.leadership.leader.clone() })));
             }
@@ -535,6 +542,9 @@ impl Driver {
                 }
                 Effect::ResumeScript(accepted) => script::resume(self, *accepted),
                 Effect::StartRun(start) => schedule_runs::open(self, start),
+                Effect::Look(look) => {
+                    looks::spawn(look, (self.wall_clock)(), self.sensing.clone(), self.inbox.clone())
+                }
                 Effect::Deliver(delivery) => self.deliveries.start(delivery, self.inbox.clone()),
             }
         }

@@ -21,7 +21,7 @@ use crate::{
     graph_store::StoredGraph,
     planner::Script,
     quorum::{Leadership, ToState},
-    schedules::{Delivery, Start, Undelivered},
+    schedules::{Delivery, LookId, Seen, Start, Undelivered},
     view::JobEnd,
 };
 
@@ -44,6 +44,8 @@ pub(crate) enum Input {
         delivery: Box<Delivery>,
         failure: Option<Undelivered>,
     },
+    /// The answer to `Effect::Look`.
+    Looked(LookId, Seen),
     /// A job was replanned for a new parallelism.
     Replanned {
         graph: Box<JobGraph>,

@@ -19,6 +19,7 @@ mod rollback;
 mod rescale;
 mod script;
 mod schedule_runs;
+mod looks;
 mod deliveries;
 pub(crate) mod driver;
 

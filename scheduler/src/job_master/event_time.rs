@@ -21,6 +21,17 @@ pub fn explain(execution: &ExecutionGraph) -> Vec<VertexEventTime> {
     vertices.collect()
 }
 
+/// Returns the watermark that has reached all sinks. Where every subtask is idle or finished, time stands at the
+/// furthest of them.
+pub fn at_sinks(execution: &ExecutionGraph) -> Option<i64> {
+    let sinks = execution.vertices.iter().filter(|vertex| vertex.outputs.is_empty());
+    let reached = sinks.map(|vertex| match slowest(execution, &[vertex.id]) {
+        Some((_, subtask)) => subtask.metrics.watermark_ms,
+        None => vertex.subtasks.iter().filter_map(|subtask| subtask.metrics.watermark_ms).max(),
+    });
+    reached.min().flatten()
+}
+
 /// Follows the slowest input upstream until it reaches a source.
 fn source_of(execution: &ExecutionGraph, vertex: VertexId) -> Option<VertexId> {
     let mut at = vertex;

@@ -10,7 +10,7 @@ use super::disposal::Disposals;
 use crate::{
     access::Access, artifact_store::ArtifactStore, audit::AuditLog, checkpoint_storage::CheckpointStorage,
     clock::Timestamp, courier::Courier, dispatcher::DispatcherHandle, log_ring::LogRing, planner::Planner,
-    quorum::QuorumMember, worker_gateway::WorkerGateway,
+    quorum::QuorumMember, sensor::Sensing, worker_gateway::WorkerGateway,
 };
 
 /// The state shared by all REST handlers. Cheap to clone.
@@ -30,6 +30,8 @@ pub struct Api {
     pub options: Arc<Options>,
     /// Plans scripts without running them, to show a plan or validate a schedule.
     pub planner: Arc<dyn Planner>,
+    /// Tries the conditions of a schedule before it is stored.
+    pub sensing: Sensing,
     /// Checks savepoint paths and deletes savepoints.
     pub storage: Arc<dyn CheckpointStorage>,
     /// Says which targets a schedule may notify.

@@ -11,6 +11,7 @@
 //!   script.
 //! - `command`, `record` and `state` are the replicated state machine.
 //! - `settle`, `dependencies`, `due` and `agenda` run on the leader and decide what to propose, and when.
+//! - `condition` is the data that a run waits for, `poller` looks for it, and `arrivals` starts runs from it.
 //! - `notify` says whom to tell about runs, `outbox` holds the notices, `message` words them, and `rounds`
 //!   runs on the leader and decides when to send which.
 
@@ -38,6 +39,7 @@ mod settle;
 mod dependencies;
 mod due;
 mod agenda;
+mod poller;
 mod rounds;
 #[cfg(test)]
 mod tests;
@@ -57,6 +59,7 @@ pub use self::{
     offset::Offset,
     outbox::{Notice, NoticeStatus, Outbox, OutboxChange, Receipt, Undelivered},
     outcomes::Blocker,
+    poller::{Look, LookId, Poller, Probe, Refused, Scope, Seen},
     record::ScheduleRecord,
     refusal::Refusal,
     rerun::{Rerun, RerunRequest},

@@ -38,6 +38,7 @@ const LINE_BYTES_MAX: usize = 1_000;
 /// Returns the schedule's script with its variables replaced for the scheduled `time`, and with a made-up
 /// arrival if its runs have one. This is for validating a script.
 pub fn substitute(schedule: &Schedule, timing: &Timing, time: Timestamp) -> Result<String, Error> {
+    arrivals::check_quoted(&schedule.script)?;
     expand(&schedule.script, schedule, timing, time, arrivals::sample(schedule).as_ref())
 }
 

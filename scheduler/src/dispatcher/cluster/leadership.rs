@@ -122,6 +122,8 @@ impl Cluster {
         self.leave_fleet();
         self.masters.clear();
         self.agenda = Agenda::default();
+        self.poller.clear();
+        self.unfollowed.clear();
         self.rounds = Rounds::default();
         self.timers = Timers::default();
         self.deployments.clear();

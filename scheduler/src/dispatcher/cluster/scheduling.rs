@@ -23,6 +23,7 @@ impl Cluster {
     pub(super) fn look_at_schedule(&mut self, schedule: &str) {
         self.agenda.look_at(schedule);
         self.rounds.look_at(schedule);
+        self.unfollowed.insert(schedule.to_owned());
     }
 
     /// Proposes the schedule changes and starts the runs that are due at the wall-clock time `now`. Call it

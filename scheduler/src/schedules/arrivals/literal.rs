@@ -1,5 +1,7 @@
 //! Checks that a script uses `${arrival.…}` only where a file's name cannot be taken for SQL.
 
+use super::super::error::Error;
+
 const VARIABLE: &str = "${arrival.";
 
 /// The text that begins each kind of quote or comment, the text that ends it, and whether a value is harmless
@@ -8,16 +10,15 @@ const ENCLOSURES: [(&str, &str, bool); 5] =
     [("'", "'", true), ("--", "\n", true), ("`", "`", false), ("\"", "\"", false), ("/*", "*/", false)];
 
 /// Fails if an arrival's variable stands anywhere but in a string literal or a `--` comment.
-pub fn check_quoted(script: &str) -> Result<(), String> {
+pub fn check_quoted(script: &str) -> Result<(), Error> {
     let (mut at, mut inside) = (0, None);
     while let Some(next) = script[at..].chars().next() {
         let rest = &script[at..];
         let is_variable = rest.starts_with(VARIABLE) && !script[..at].ends_with('$');
         if is_variable && !matches!(inside, Some((_, true))) {
             let line = 1 + script[..at].matches('\n').count();
-            return Err(format!(
-                "line {line} of the script: an `${{arrival.…}}` must stand between single quotes, or a file's name could change the statement; for a number write `CAST('${{arrival.…}}' AS INT)`"
-            ));
+            let why = "an `${arrival.…}` must stand between single quotes, or a file's name could change the statement; for a number write `CAST('${arrival.…}' AS INT)`";
+            return Err(Error::ArrivalVariable { line, why: why.to_owned() });
         }
         at += match inside {
             Some((end, _)) if rest.starts_with(end) => {

@@ -4,7 +4,7 @@ use std::sync::Arc;
 
 use serde_json::{Value, json};
 
-use super::{super::tests::schedule, pattern::Pattern, source::GROUP_MAX, *};
+use super::{super::tests::schedule, ledger::Stale, pattern::Pattern, source::GROUP_MAX, *};
 use crate::clock::Timestamp;
 
 /// When the schedule was added: 2027-01-15 08:00 UTC.
@@ -168,7 +168,10 @@ fn a_variable_must_stand_in_a_string() {
     for script in
         ["'a'\n${arrival.name}", "-- '\n${arrival.name}", "/* ' */\n`${arrival.name}`", "`'`\n${arrival.x}"]
     {
-        assert!(check_quoted(script).unwrap_err().starts_with("line 2 of the script"), "{script}");
+        assert!(
+            check_quoted(script).unwrap_err().to_string().starts_with("line 2 of the script"),
+            "{script}"
+        );
     }
 }
 

@@ -1,0 +1,17 @@
+//! The leader's one poller for the conditions of all schedules. It does no I/O: it hands out looks, and the
+//! dispatcher has a [`Sensor`](crate::Sensor) answer them.
+//!
+//! Nothing here is replicated. A new leader rebuilds it from the runs that wait and the ledgers of arrivals.
+
+mod look;
+mod turns;
+mod watches;
+mod waiter;
+mod polling;
+#[cfg(test)]
+mod tests;
+
+pub use self::{
+    look::{Look, LookId, Probe, Refused, Scope, Seen},
+    polling::Poller,
+};

@@ -1,0 +1,247 @@
+//! The [`Poller`] itself: it follows the replicated state, hands out looks and turns their answers into
+//! proposals.
+
+use std::{
+    collections::{BTreeMap, BTreeSet},
+    sync::Arc,
+    time::Duration,
+};
+
+use super::{
+    super::{Command, RunId, ScheduleRecord, Schedules, arrivals::Match, run::truncated},
+    look::{Look, LookId, Seen},
+    waiter::Waiter,
+    watches::{Watches, Who},
+};
+use crate::clock::Timestamp;
+
+/// How long to wait for a proposal to be applied before looking again. Duplicates are harmless.
+const PROPOSAL_TIMEOUT: Duration = Duration::from_secs(30);
+
+/// Tells the leader what to look for and when, and what to propose about it.
+///
+/// Every `now` is the wall clock, which may jump. Call [`take_proposals`](Self::take_proposals) after the other
+/// methods.
+#[derive(Debug, Default)]
+pub struct Poller {
+    waiters: BTreeMap<Who, Waiter>,
+    watches: Watches,
+    /// The waiters whose proposal is under way, by `rests_until`.
+    resting: BTreeSet<(Timestamp, Who)>,
+    proposals: Vec<Command>,
+    wall: Timestamp,
+    /// Advances with `wall` but never goes back, so that a corrected clock does not stop the looks.
+    steady: Timestamp,
+}
+
+impl Poller {
+    /// Takes note of a schedule that has changed or is gone. A new leader calls it for every schedule.
+    pub fn follow(&mut self, schedules: &Schedules, name: &str, now: Timestamp) {
+        self.set_time(now);
+        let (record, schedule) = (schedules.get(name), Arc::<str>::from(name));
+        let who = |run| Who { schedule: schedule.clone(), run };
+        let mut wanted = record.map(|record| waiting_in(record)).unwrap_or_default();
+        let mut outdated = Vec::new();
+        for (who, waiter) in self.waiters.range(who(None)..=who(Some(u64::MAX))) {
+            let is_current = record.is_some_and(|record| {
+                let has_reported =
+                    waiter.rests_until.is_some() && waiter.version != record.arrivals.version();
+                waiter.schedule == record.schedule && !(who.run.is_none() && has_reported)
+            });
+            if !(is_current && wanted.remove(&who.run)) {
+                outdated.push(who.clone());
+            }
+        }
+        outdated.iter().for_each(|who| self.remove(who));
+        if let Some(record) = record {
+            wanted.into_iter().for_each(|run| self.add(record, who(run)));
+        }
+    }
+
+    /// Returns when to call [`due`](Self::due) next, if nothing else happens first.
+    pub fn deadline(&self) -> Option<Timestamp> {
+        let first = self.watches.deadline().into_iter().chain(self.resting.first().map(|(until, _)| *until));
+        Some(self.wall.after(Duration::from_millis(first.min()?.since_ms(self.steady))))
+    }
+
+    /// Returns the looks to begin now. Each must be answered, however late: it takes up a place until then.
+    pub fn due(&mut self, schedules: &Schedules, now: Timestamp) -> Vec<Look> {
+        self.set_time(now);
+        while let Some((_, who)) = self.resting.first().filter(|(until, _)| *until <= self.steady).cloned() {
+            self.remove(&who);
+            self.follow(schedules, &who.schedule, now);
+        }
+        while let Some((silent, why)) = self.watches.take_silent(self.steady) {
+            silent.into_iter().for_each(|id| self.tell_all(schedules, id, &why, true));
+        }
+        let mut looks = Vec::new();
+        while let Some((id, probe)) = self.watches.begin(self.steady) {
+            let known = probe.source_of.as_deref().and_then(|name| {
+                let ledger = &schedules.get(name)?.arrivals;
+                self.waiters.get_mut(&Who { schedule: name.into(), run: None })?.version = ledger.version();
+                Some(ledger.known().clone())
+            });
+            looks.push(Look { id, probe, known });
+        }
+        looks
+    }
+
+    /// Takes the answer to a look.
+    pub fn answer(&mut self, schedules: &Schedules, id: LookId, seen: Seen, now: Timestamp) {
+        self.set_time(now);
+        let Some(took) = self.watches.end(id, matches!(seen, Seen::Failed(_)), self.steady) else { return };
+        match seen {
+            Seen::Holds => self.waiters_of(id).into_iter().for_each(|who| self.go_on(schedules, who)),
+            Seen::NotYet(why) => self.tell_all(schedules, id, &why, false),
+            Seen::Failed(why) => self.tell_all(schedules, id, &why, true),
+            Seen::Found(matches) => {
+                let began = Timestamp(now.0.saturating_sub(took.as_millis() as u64));
+                self.report(schedules, id, matches, began);
+            }
+        }
+    }
+
+    /// Returns the commands to propose.
+    pub fn take_proposals(&mut self) -> Vec<Command> {
+        std::mem::take(&mut self.proposals)
+    }
+
+    /// Returns the number of distinct probes that are being looked for.
+    pub fn probes(&self) -> usize {
+        self.watches.len()
+    }
+
+    /// Forgets everything, when leadership ends. Answers to earlier looks are ignored.
+    pub fn clear(&mut self) {
+        self.watches.clear();
+        *self = Self { watches: std::mem::take(&mut self.watches), ..Self::default() };
+    }
+
+    fn set_time(&mut self, now: Timestamp) {
+        self.steady = self.steady.after(Duration::from_millis(now.since_ms(self.wall)));
+        self.wall = now;
+    }
+
+    fn add(&mut self, record: &ScheduleRecord, who: Who) {
+        match Waiter::new(record, who.run) {
+            Ok(waiter) => {
+                self.waiters.insert(who.clone(), waiter);
+                self.watch_or_release(who);
+            }
+            Err(why) => self.proposals.extend(telling(record, &who, &truncated(&why), self.wall)),
+        }
+    }
+
+    fn remove(&mut self, who: &Who) {
+        let Some(waiter) = self.waiters.remove(who) else { return };
+        match (waiter.rests_until, waiter.probe()) {
+            (Some(until), _) => _ = self.resting.remove(&(until, who.clone())),
+            (None, Some(probe)) => self.watches.leave(probe, who),
+            (None, None) => {}
+        }
+    }
+
+    fn waiters_of(&mut self, id: LookId) -> Vec<Who> {
+        self.watches.get_mut(id).map(|watch| watch.waiters.iter().cloned().collect()).unwrap_or_default()
+    }
+
+    /// Moves a run past the condition that has held.
+    fn go_on(&mut self, schedules: &Schedules, who: Who) {
+        let Some(waiter) = self.waiters.get_mut(&who).filter(|_| who.run.is_some()) else { return };
+        // The conditions may have been replaced since the schedule was last followed.
+        if schedules.get(&who.schedule).is_none_or(|record| record.schedule != waiter.schedule) {
+            return;
+        }
+        if let Some(probe) = waiter.probe() {
+            self.watches.leave(probe, &who);
+        }
+        waiter.held();
+        self.watch_or_release(who);
+    }
+
+    fn watch_or_release(&mut self, who: Who) {
+        match (self.waiters.get(&who).and_then(Waiter::probe), who.run) {
+            (Some(probe), _) => self.watches.join(probe, who),
+            (None, Some(number)) => {
+                let run = RunId { schedule: who.schedule.to_string(), number };
+                self.propose_and_rest(Command::Release { run, at: self.wall }, who);
+            }
+            (None, None) => {}
+        }
+    }
+
+    fn propose_and_rest(&mut self, command: Command, who: Who) {
+        let Some(waiter) = self.waiters.get_mut(&who) else { return };
+        if let Some(probe) = waiter.probe() {
+            self.watches.leave(probe, &who);
+        }
+        self.proposals.push(command);
+        self.resting.insert((*waiter.rests_until.insert(self.steady.after(PROPOSAL_TIMEOUT)), who));
+    }
+
+    /// Has all who wait for a probe show why it does not hold.
+    fn tell_all(&mut self, schedules: &Schedules, id: LookId, why: &str, is_failure: bool) {
+        let why = truncated(why);
+        let Some(watch) = self.watches.get_mut(id).filter(|watch| watch.told.as_ref() != Some(&why)) else {
+            return;
+        };
+        let mut all_show_it = true;
+        for who in &watch.waiters {
+            let Some((waiter, record)) = self.waiters.get_mut(who).zip(schedules.get(&who.schedule)) else {
+                continue;
+            };
+            waiter.start_over();
+            if let Some(command) = telling(record, who, &why, self.wall) {
+                all_show_it = false;
+                self.proposals.extend(waiter.may_tell(is_failure, self.steady).then_some(command));
+            }
+        }
+        watch.told = all_show_it.then_some(why);
+    }
+
+    /// Proposes what is new in the listing of a source.
+    fn report(&mut self, schedules: &Schedules, id: LookId, matches: Vec<Match>, began: Timestamp) {
+        let Some(watch) = self.watches.get_mut(id) else { return };
+        watch.told = None;
+        let Some(who) = watch.waiters.first().cloned() else { return };
+        let Some((waiter, record)) = self.waiters.get_mut(&who).zip(schedules.get(&who.schedule)) else {
+            return;
+        };
+        // The sensor has taken the known matches on trust, so its listing fits only that ledger.
+        let is_current = waiter.version == record.arrivals.version() && waiter.schedule == record.schedule;
+        let Some(source) = waiter.source.as_ref().filter(|_| is_current) else {
+            return;
+        };
+        let report = source.report(&record.arrivals, matches, record.room_for_arrivals(), began);
+        let (is_news, has_new_problem) =
+            (!report.is_only_problem(), report.problem() != record.arrivals.problem());
+        let is_failure = report.problem().is_some();
+        let command = Command::Arrive { schedule: who.schedule.to_string(), report, at: self.wall };
+        if is_news {
+            self.propose_and_rest(command, who);
+        } else if has_new_problem && waiter.may_tell(is_failure, self.steady) {
+            self.proposals.push(command);
+        }
+    }
+}
+
+/// Returns the runs that wait for data, and `None` if the schedule has room for an arrival.
+fn waiting_in(record: &ScheduleRecord) -> BTreeSet<Option<u64>> {
+    let runs = record.open_runs().filter(|(_, run)| run.awaits_data()).map(|(number, _)| Some(number));
+    let takes_arrivals = record.schedule.runs_on_arrival() && record.room_for_arrivals() > 0;
+    runs.chain(takes_arrivals.then_some(None)).collect()
+}
+
+/// Returns the command that makes a waiter show `why`, unless it does already.
+fn telling(record: &ScheduleRecord, who: &Who, why: &str, at: Timestamp) -> Option<Command> {
+    let schedule = who.schedule.to_string();
+    match who.run {
+        Some(number) => (record.runs.get(&number)?.reason() != Some(why))
+            .then(|| Command::Explain { run: RunId { schedule, number }, why: why.to_owned() }),
+        None => (record.arrivals.problem() != Some(why)).then(|| Command::Arrive {
+            schedule,
+            report: record.arrivals.report_of(Some(why.to_owned())),
+            at,
+        }),
+    }
+}
