@@ -28,6 +28,7 @@ pub mod table_committer;
 pub mod checkpoint_files;
 pub mod shared_files;
 pub mod script_planner;
+mod data_sensor;
 pub mod embedded;
 pub mod remote;
 pub mod client;

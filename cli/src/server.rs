@@ -8,11 +8,11 @@ use std::{
 
 use anyhow::{Context as _, Result};
 use thalweg_graph::{Options, WorkerId, options};
-use thalweg_scheduler::{JobManager, JobManagerConfig, LogRing};
+use thalweg_scheduler::{JobManager, JobManagerConfig, LogRing, Sensing};
 use thalweg_worker::{LeaderLink, Worker, WorkerConfig};
 
 use crate::{
-    checkpoint_files::CheckpointFiles, connectors, interrupt::Shutdown, resident,
+    checkpoint_files::CheckpointFiles, connectors, data_sensor::DataSensor, interrupt::Shutdown, resident,
     script_planner::ScriptPlanner, shared_files, table_committer::TableCommitter,
 };
 
@@ -28,6 +28,7 @@ pub async fn start_lone_job_manager(config: JobManagerConfig) -> Result<JobManag
 
 async fn start(mut config: JobManagerConfig, is_alone: bool) -> Result<JobManager> {
     let connectors = connectors::open(&config.options)?;
+    config.sensing = Sensing(Some(Arc::new(DataSensor::new(connectors.clone(), &config.options))));
     config.history = shared_files::history(&config.options, &connectors)?;
     if config.quorum.is_some() && !is_alone {
         (config.graphs, config.artifacts) = shared_files::of_quorum(&config.options, &connectors)?.unzip();

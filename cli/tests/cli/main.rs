@@ -23,4 +23,5 @@ mod standalone;
 mod terminal;
 mod thalweg;
 mod upgrade;
+mod waiting;
 mod yarn;

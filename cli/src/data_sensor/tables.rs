@@ -1,0 +1,82 @@
+//! Resolves the table that a condition names. The answers are kept for a while, so that a script is not parsed
+//! again for every look.
+
+use std::{
+    collections::BTreeMap,
+    fmt,
+    sync::{Arc, Mutex, MutexGuard, PoisonError},
+    time::Duration,
+};
+
+use thalweg_connectors::BuiltinConnectors;
+use thalweg_graph::{Options, table::TableDescriptor};
+use thalweg_plan::{Session, Target};
+use thalweg_scheduler::schedules::{Probe, Scope};
+use tokio::{task::spawn_blocking, time::Instant};
+
+use super::Blind;
+
+/// How long it can take until a waiting run notices that a table of a lasting catalog was altered.
+const KEPT_FOR: Duration = Duration::from_secs(60);
+
+type Resolved = BTreeMap<(Arc<Scope>, String), Arc<TableDescriptor>>;
+
+pub(super) struct Tables {
+    connectors: Arc<BuiltinConnectors>,
+    /// The cluster's options that a session starts with.
+    options: Options,
+    /// The resolved tables, and when they were last dropped.
+    kept: Mutex<(Resolved, Instant)>,
+}
+
+/// Shows nothing, because options may hold passwords.
+impl fmt::Debug for Tables {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.debug_struct("Tables").finish_non_exhaustive()
+    }
+}
+
+impl Tables {
+    pub(super) fn new(connectors: Arc<BuiltinConnectors>, cluster: &Options) -> Self {
+        Self { connectors, options: cluster.of_jobs(), kept: Mutex::new((Resolved::new(), Instant::now())) }
+    }
+
+    /// Returns the table of a probe's condition.
+    pub(super) async fn of(&self, probe: &Probe) -> Result<Arc<TableDescriptor>, Blind> {
+        let key = key_of(probe).ok_or_else(|| Blind::lasting("the condition names no table"))?;
+        if let Some(table) = self.kept().0.get(&key) {
+            return Ok(table.clone());
+        }
+        let table = Arc::new(self.resolve(key.0.clone(), &key.1).await?);
+        self.kept().0.insert(key, table.clone());
+        Ok(table)
+    }
+
+    /// Makes the next call for this probe resolve its table anew.
+    pub(super) fn forget(&self, probe: &Probe) {
+        if let Some(key) = key_of(probe) {
+            self.kept().0.remove(&key);
+        }
+    }
+
+    async fn resolve(&self, scope: Arc<Scope>, name: &str) -> Result<TableDescriptor, Blind> {
+        let options = self.options.overridden_by(&Options(scope.configuration.clone()));
+        let parsed = spawn_blocking(move || Session::parse(&scope.script)).await.map_err(Blind::lasting)?;
+        let script = parsed.map_err(Blind::lasting)?;
+        let target = Target::Cluster { parallelism: 1, max_slots: 1 };
+        let session = Session::new(self.connectors.clone(), options, target);
+        session.declared_table(&script, name).await.map_err(Blind::lasting)
+    }
+
+    fn kept(&self) -> MutexGuard<'_, (Resolved, Instant)> {
+        let mut kept = self.kept.lock().unwrap_or_else(PoisonError::into_inner);
+        if kept.1.elapsed() >= KEPT_FOR {
+            *kept = (Resolved::new(), Instant::now());
+        }
+        kept
+    }
+}
+
+fn key_of(probe: &Probe) -> Option<(Arc<Scope>, String)> {
+    Some((probe.scope.clone()?, probe.condition.table()?.to_owned()))
+}
