@@ -38,5 +38,6 @@ mod state_on_disk;
 mod stream_kill;
 mod tls;
 mod tpch;
+mod waiting;
 mod watched_folder;
 mod yarn;
