@@ -39,6 +39,7 @@ pub mod interrupt;
 pub mod terminal;
 pub mod runner;
 pub mod shell;
+mod courier;
 mod server;
 mod application;
 pub mod yarn;

@@ -12,8 +12,9 @@ use thalweg_scheduler::{JobManager, JobManagerConfig, LogRing, Sensing};
 use thalweg_worker::{LeaderLink, Worker, WorkerConfig};
 
 use crate::{
-    checkpoint_files::CheckpointFiles, connectors, data_sensor::DataSensor, interrupt::Shutdown, resident,
-    script_planner::ScriptPlanner, shared_files, table_committer::TableCommitter,
+    checkpoint_files::CheckpointFiles, connectors, courier::ListedCourier, data_sensor::DataSensor,
+    interrupt::Shutdown, resident, script_planner::ScriptPlanner, shared_files,
+    table_committer::TableCommitter,
 };
 
 /// Opens the stores that the options name, and starts a JobManager with them. It serves no port yet.
@@ -27,6 +28,7 @@ pub async fn start_lone_job_manager(config: JobManagerConfig) -> Result<JobManag
 }
 
 async fn start(mut config: JobManagerConfig, is_alone: bool) -> Result<JobManager> {
+    config.courier = Some(Arc::new(ListedCourier::new(&config.options)?));
     let connectors = connectors::open(&config.options)?;
     config.sensing = Sensing(Some(Arc::new(DataSensor::new(connectors.clone(), &config.options))));
     config.history = shared_files::history(&config.options, &connectors)?;

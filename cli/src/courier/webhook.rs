@@ -1,0 +1,197 @@
+//! Posts a message as JSON to a URL that the operator allows, signed as Standard Webhooks specifies.
+//!
+//! Only the status of the response is read. No redirect is followed and no proxy is used, so a request goes
+//! to the listed host and nowhere else, and a schedule's author cannot read what that host serves.
+
+use std::{pin::pin, sync::Arc};
+
+use anyhow::{Context as _, Result, bail};
+use base64::{
+    Engine as _,
+    engine::general_purpose::{STANDARD, STANDARD_NO_PAD},
+};
+use bytes::Bytes;
+use http::{Request, StatusCode, Uri, header, uri::Scheme};
+use http_body_util::Full;
+use hyper_util::rt::TokioIo;
+use ring::hmac;
+use rustls::{ClientConfig, RootCertStore, pki_types::ServerName};
+use thalweg_graph::{
+    Options,
+    options::{ALERTS_CA, ALERTS_WEBHOOK_ALLOW, ALERTS_WEBHOOK_SECRET, ALERTS_WEBHOOK_SECRET_FILE},
+};
+use thalweg_scheduler::{
+    clock::Timestamp,
+    schedules::{Message, Target, Undelivered},
+};
+use tokio::{
+    io::{AsyncRead, AsyncWrite},
+    net::TcpStream,
+};
+use tokio_rustls::TlsConnector;
+
+use super::{lane::Lane, settings};
+
+/// The shortest key that Standard Webhooks allows.
+const KEY_BYTES_MIN: usize = 24;
+
+/// The entries of `security.alerts.webhook.allow`.
+pub(super) struct Webhooks(Vec<Endpoint>);
+
+/// A listed URL, which allows itself and everything under it.
+pub(super) struct Endpoint {
+    prefix: Uri,
+    /// Set for `https`.
+    tls: Option<TlsConnector>,
+    key: Option<hmac::Key>,
+    lane: Lane,
+}
+
+impl Webhooks {
+    pub(super) fn new(options: &Options) -> Result<Self> {
+        let prefixes = settings::list(options, &ALERTS_WEBHOOK_ALLOW)?;
+        let prefixes = prefixes.iter().map(|entry| prefix(entry)).collect::<Result<Vec<_>>>()?;
+        let tls = prefixes.iter().any(is_https).then(|| connector(options)).transpose()?;
+        let key = key(options)?;
+        let endpoint = |prefix: Uri| {
+            let tls = tls.clone().filter(|_| is_https(&prefix));
+            Ok(Endpoint { prefix, tls, key: key.clone(), lane: Lane::new(options)? })
+        };
+        prefixes.into_iter().map(endpoint).collect::<Result<_>>().map(Self)
+    }
+
+    /// Returns the first entry that allows `url`.
+    pub(super) fn find(&self, url: &Uri) -> Result<&Endpoint, String> {
+        let unlisted = || format!("the operator has not listed this URL in `{}`", ALERTS_WEBHOOK_ALLOW.name);
+        self.0.iter().find(|endpoint| endpoint.allows(url)).ok_or_else(unlisted)
+    }
+}
+
+impl Endpoint {
+    fn allows(&self, url: &Uri) -> bool {
+        let origin = |url: &Uri| (is_https(url), host(url).to_ascii_lowercase(), port(url));
+        let folder = self.prefix.path().trim_end_matches('/');
+        let Some(rest) = url.path().strip_prefix(folder) else { return false };
+        // Servers differ in what they decode before they resolve dots, so none of these may follow a folder.
+        let climbs = ["..", "\\", "%2e", "%2f", "%5c", "%25"];
+        let may_leave =
+            !folder.is_empty() && climbs.iter().any(|way| rest.to_ascii_lowercase().contains(way));
+        origin(url) == origin(&self.prefix) && (rest.is_empty() || rest.starts_with('/')) && !may_leave
+    }
+
+    /// Posts the message to `url`, which this endpoint allows.
+    pub(super) async fn call(&self, url: &Uri, message: &Message) -> Result<(), Undelivered> {
+        let attempt = async {
+            let posted = self.post(url, message).await;
+            judge(posted.map_err(|error| Undelivered::for_now(format!("{error:#}")))?)
+        };
+        self.lane.pass("it did not answer", attempt).await
+    }
+
+    async fn post(&self, url: &Uri, message: &Message) -> Result<StatusCode> {
+        let request = self.request(url, message).context("cannot build the request")?;
+        let host = host(&self.prefix);
+        let stream = TcpStream::connect((host, port(&self.prefix))).await.context("cannot connect")?;
+        let Some(tls) = &self.tls else { return exchange(stream, request).await };
+        let secured = tls.connect(ServerName::try_from(host.to_owned())?, stream).await;
+        let advice = || format!("TLS failed (check the URL and `{}`)", ALERTS_CA.name);
+        exchange(secured.with_context(advice)?, request).await
+    }
+
+    fn request(&self, url: &Uri, message: &Message) -> http::Result<Request<Full<Bytes>>> {
+        let (body, seconds) = (message.to_json(), Timestamp::wall().0 / 1_000);
+        let query = url.query().map(|query| format!("?{query}")).unwrap_or_default();
+        let mut request = Request::post(format!("{}{query}", url.path()))
+            .header(header::HOST, self.prefix.authority().map_or("", |authority| authority.as_str()))
+            .header(header::USER_AGENT, concat!("thalweg/", env!("CARGO_PKG_VERSION")))
+            .header(header::CONTENT_TYPE, "application/json")
+            .header(header::CONNECTION, "close")
+            .header("webhook-id", &message.id)
+            .header("webhook-timestamp", seconds);
+        if let Some(key) = &self.key {
+            let signature = hmac::sign(key, format!("{}.{seconds}.{body}", message.id).as_bytes());
+            request = request.header("webhook-signature", format!("v1,{}", STANDARD.encode(signature)));
+        }
+        request.body(body.into())
+    }
+}
+
+/// Drives the connection in place rather than in a task, so that a timeout closes it.
+async fn exchange(
+    stream: impl AsyncRead + AsyncWrite + Send + Unpin + 'static,
+    request: Request<Full<Bytes>>,
+) -> Result<StatusCode> {
+    let (mut sender, connection) = hyper::client::conn::http1::handshake(TokioIo::new(stream)).await?;
+    let mut response = pin!(sender.send_request(request));
+    let response = tokio::select! {
+        response = &mut response => response,
+        // A connection that ends has passed on its response or its error.
+        _ = connection => response.await,
+    };
+    Ok(response.context("it sent no HTTP response")?.status())
+}
+
+fn judge(status: StatusCode) -> Result<(), Undelivered> {
+    let answered = format!("it answered {status}");
+    match status.as_u16() {
+        200..300 => Ok(()),
+        300..400 => Err(Undelivered::for_good(format!(
+            "{answered}; redirects are not followed, so give the final URL"
+        ))),
+        // The first two pass once a new key has reached both sides.
+        401 | 403 | 408 | 429 => Err(Undelivered::for_now(answered)),
+        400..500 => Err(Undelivered::for_good(answered)),
+        _ => Err(Undelivered::for_now(answered)),
+    }
+}
+
+fn prefix(entry: &str) -> Result<Uri> {
+    match Target::parse(entry) {
+        Ok(Target::Webhook(url)) if !entry.contains(['*', '?', '#']) => Ok(url),
+        _ => bail!(
+            "`{}` cannot list `{}`: expected a URL such as `https://hooks.example.com/etl`, without a login, \
+             a query or wildcards",
+            ALERTS_WEBHOOK_ALLOW.name,
+            Target::masked(entry)
+        ),
+    }
+}
+
+/// Reads the key as the libraries for Standard Webhooks do, so that the same text serves both sides.
+fn key(options: &Options) -> Result<Option<hmac::Key>> {
+    let Some(text) = settings::secret(options, &ALERTS_WEBHOOK_SECRET, &ALERTS_WEBHOOK_SECRET_FILE)? else {
+        return Ok(None);
+    };
+    let text: String = text.split_whitespace().collect();
+    match STANDARD_NO_PAD.decode(text.strip_prefix("whsec_").unwrap_or(&text).trim_end_matches('=')) {
+        Ok(key) if key.len() >= KEY_BYTES_MIN => Ok(Some(hmac::Key::new(hmac::HMAC_SHA256, &key))),
+        _ => bail!(
+            "the key that signs webhooks must be at least {KEY_BYTES_MIN} bytes in Base64; make one with \
+             `openssl rand -base64 32`"
+        ),
+    }
+}
+
+fn connector(options: &Options) -> Result<TlsConnector> {
+    let mut roots = RootCertStore::empty();
+    roots.add_parsable_certificates(settings::authorities(options)?);
+    let config = ClientConfig::builder_with_provider(rustls::crypto::ring::default_provider().into())
+        .with_safe_default_protocol_versions()
+        .expect("ring supports the default versions")
+        .with_root_certificates(roots)
+        .with_no_client_auth();
+    Ok(Arc::new(config).into())
+}
+
+fn is_https(url: &Uri) -> bool {
+    url.scheme() == Some(&Scheme::HTTPS)
+}
+
+/// Returns the host, without the brackets of an IPv6 address.
+fn host(url: &Uri) -> &str {
+    url.host().unwrap_or_default().trim_matches(['[', ']'])
+}
+
+fn port(url: &Uri) -> u16 {
+    url.port_u16().unwrap_or(if is_https(url) { 443 } else { 80 })
+}
