@@ -395,7 +395,7 @@ impl Driver {
                 }
                 self.propose(Command::Schedule(command), Box::new(decided), now);
             }
-            Request::Schedules(reply) => drop(reply.send(Ok(self.cluster.schedules()))),
+            Request::ReadSchedules(read) => read(Ok(self.cluster.state.schedules())),
             Request::SavepointStatus(job, trigger, reply) => {
                 drop(reply.send(self.cluster.savepoint_status(job, &trigger)));
             }

@@ -30,7 +30,7 @@ use crate::{
     history::History,
     job_master::SavepointOrder,
     result_store::{Finished, JobResult, Live, ResultStore, live::End, live_pages::NoPage, page::Page},
-    schedules::{self, ScheduleRecord},
+    schedules::{self, ScheduleRecord, Schedules},
     view::{
         EndedJob, JobDetails, JobEnd, JobProgress, JobSummary, Overview, SavepointStatus, SubtaskDetails,
         VertexDetails, VertexEventTime, WorkerDetails,
@@ -119,13 +119,24 @@ impl DispatcherHandle {
 
     /// Returns all schedules with their runs, sorted by name.
     pub async fn schedules(&self) -> Result<Vec<Arc<ScheduleRecord>>, Error> {
-        self.call(Request::Schedules).await
+        self.read_schedules(|all| all.iter().map(|(_, record)| record.clone()).collect()).await
     }
 
     /// Returns the schedule with this name, including its runs.
     pub async fn schedule(&self, name: &str) -> Result<Arc<ScheduleRecord>, Error> {
-        let found = self.schedules().await?.into_iter().find(|record| record.schedule.name == name);
-        found.ok_or_else(|| schedules::Refusal::Unknown(name.to_owned()).into())
+        let name = name.to_owned();
+        Ok(self
+            .read_schedules(|all| all.get(&name).cloned().ok_or(schedules::Refusal::Unknown(name)))
+            .await??)
+    }
+
+    /// Calls `read` with the schedules of one instant. It runs on the dispatcher, so it should only pick out
+    /// what it needs.
+    pub(crate) async fn read_schedules<T: Send + 'static>(
+        &self,
+        read: impl FnOnce(&Schedules) -> T + Send + 'static,
+    ) -> Result<T, Error> {
+        self.call(|reply| Request::ReadSchedules(Box::new(|all| drop(reply.send(all.map(read)))))).await
     }
 
     /// Returns all known jobs, including those in the history, newest first.

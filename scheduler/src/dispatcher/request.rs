@@ -13,7 +13,7 @@ use super::{ContainerOverview, Error};
 use crate::access::TokenRecord;
 use crate::diagnosis::Facts;
 use crate::job_master::SavepointOrder;
-use crate::schedules::{self, Schedule, ScheduleRecord};
+use crate::schedules::{self, Schedule, Schedules};
 use crate::view::{
     JobDetails, JobProgress, JobSummary, Overview, SavepointStatus, SubtaskDetails, VertexDetails,
     VertexEventTime, WorkerDetails,
@@ -87,6 +87,9 @@ pub struct ScriptJob {
 
 pub(crate) type Reply<T> = oneshot::Sender<Result<T, Error>>;
 
+/// Takes what it needs from the schedules, and replies by itself.
+pub(crate) type ScheduleReader = Box<dyn FnOnce(Result<&Schedules, Error>) + Send>;
+
 /// A request from a [`DispatcherHandle`](super::DispatcherHandle), with the channel for its reply.
 pub(crate) enum Request {
     Submit(Box<JobGraph>, Reply<JobId>),
@@ -99,7 +102,7 @@ pub(crate) enum Request {
     CreateToken(TokenRecord, Reply<()>),
     RevokeToken(String, Reply<()>),
     ChangeSchedule(schedules::Command, Reply<()>),
-    Schedules(Reply<Vec<Arc<ScheduleRecord>>>),
+    ReadSchedules(ScheduleReader),
     Jobs(Reply<Vec<JobSummary>>),
     Job(JobId, Reply<Arc<JobDetails>>),
     Status(JobId, Reply<JobStatus>),
@@ -123,7 +126,7 @@ impl Request {
             }
             Request::CreateToken(_, reply) | Request::RevokeToken(_, reply) => drop(reply.send(Err(error))),
             Request::ChangeSchedule(_, reply) => drop(reply.send(Err(error))),
-            Request::Schedules(reply) => drop(reply.send(Err(error))),
+            Request::ReadSchedules(read) => read(Err(error)),
             Request::SavepointStatus(_, _, reply) => drop(reply.send(Err(error))),
             Request::RestorePoint(_, reply) => drop(reply.send(Err(error))),
             Request::Jobs(reply) => drop(reply.send(Err(error))),

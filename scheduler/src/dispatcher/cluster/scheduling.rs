@@ -1,13 +1,13 @@
 //! Drives schedules (SQL scripts that run periodically) on the leader. Work that is due becomes a Raft
 //! proposal, or a `StartRun` effect that starts one run of the script. Task scheduling is in `job_master`.
 
-use std::{sync::Arc, time::Duration};
+use std::time::Duration;
 
 use super::{Cluster, Effect};
 use crate::{
     clock::Timestamp,
     quorum::Command,
-    schedules::{Delivery, Errand, ScheduleRecord, Start, Todo, Undelivered},
+    schedules::{Delivery, Errand, Start, Todo, Undelivered},
 };
 
 /// Delay before retrying a run that hit the limit on open (waiting or running) jobs.
@@ -56,10 +56,5 @@ impl Cluster {
     /// Records that a run's jobs, or the reason why it cannot start, are being proposed.
     pub fn run_proposed(&mut self, start: &Start, now: Timestamp) {
         self.agenda.proposed(start, now);
-    }
-
-    /// Returns all schedules, sorted by name.
-    pub fn schedules(&self) -> Vec<Arc<ScheduleRecord>> {
-        self.state.schedules().iter().map(|(_, record)| record.clone()).collect()
     }
 }
