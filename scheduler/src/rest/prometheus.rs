@@ -1,7 +1,7 @@
 //! Serves `/metrics` in the Prometheus text format
 //! (<https://prometheus.io/docs/instrumenting/exposition_formats/>).
 
-use std::{fmt::Write as _, sync::Arc};
+use std::fmt::Write as _;
 
 use axum::{
     extract::State,
@@ -11,10 +11,9 @@ use axum::{
 use thalweg_graph::JobStatus;
 
 use super::{api::Api, error::ApiError, metrics::job_metrics};
-use crate::{
-    schedules::{RunStatus, ScheduleRecord},
-    view::{JobDetails, SubtaskDetails, VertexDetails},
-};
+use crate::view::{JobDetails, SubtaskDetails, VertexDetails};
+
+mod schedules;
 
 const CONTENT_TYPE: &str = "text/plain; version=0.0.4; charset=utf-8";
 
@@ -101,7 +100,7 @@ pub async fn serve(State(api): State<Api>) -> Result<Response, ApiError> {
         let count = jobs.iter().filter(|job| job.status == status).count();
         write_sample(&mut text, "thalweg_jobs", &[("state", &status.to_string())], count as f64);
     }
-    write_schedules(&mut text, &api.dispatcher.schedules().await?);
+    schedules::write(&mut text, &api.dispatcher.schedules().await?, schedules::LABELLED_MAX);
     let mut running = Vec::new();
     for job in jobs.iter().filter(|job| !job.status.is_terminal()) {
         // Skips a job that has disappeared since the listing.
@@ -153,55 +152,6 @@ fn write_jobs<'a>(text: &mut String, jobs: impl Iterator<Item = &'a JobDetails> 
             }
         }
     }
-}
-
-/// Writes the run counts and start delays of each schedule.
-fn write_schedules(text: &mut String, schedules: &[Arc<ScheduleRecord>]) {
-    let name_of = |record: &ScheduleRecord| record.schedule.name.clone();
-    write_header(
-        text,
-        "thalweg_schedule_runs_total",
-        "counter",
-        "Runs of a schedule that have ended, by outcome.",
-    );
-    for record in schedules {
-        for end in RunStatus::ENDS {
-            let labels = [("schedule", name_of(record)), ("outcome", end.name().to_owned())];
-            let labels = labels.each_ref().map(|(name, value)| (*name, value.as_str()));
-            let count = record.ends.get(&end).copied().unwrap_or_default();
-            write_sample(text, "thalweg_schedule_runs_total", &labels, count as f64);
-        }
-    }
-    let mut each = |name: &str, kind: &str, help: &str, value: fn(&ScheduleRecord) -> f64| {
-        write_header(text, name, kind, help);
-        schedules
-            .iter()
-            .for_each(|record| write_sample(text, name, &[("schedule", &name_of(record))], value(record)));
-    };
-    each("thalweg_schedule_runs_open", "gauge", "Active runs of a schedule.", |record| {
-        record.open_runs().count() as f64
-    });
-    each(
-        "thalweg_schedule_missed_total",
-        "counter",
-        "Scheduled times without a run: missed, or cancelled while queued.",
-        |record| record.missed_count as f64,
-    );
-    each(
-        "thalweg_schedule_started_total",
-        "counter",
-        "Started runs of a schedule, excluding catch-ups, triggers and backfills.",
-        |record| record.lateness.runs as f64,
-    );
-    each(
-        "thalweg_schedule_late_seconds_total",
-        "counter",
-        "Total delay from the scheduled time until a run's jobs were accepted.",
-        |record| seconds(record.lateness.total_ms),
-    );
-    each("thalweg_schedule_late_seconds", "gauge", "Start delay of the latest scheduled run.", |record| {
-        seconds(record.lateness.newest_ms)
-    });
 }
 
 fn write_tasks(
