@@ -17,7 +17,7 @@ pub struct ApiError {
     body: Body,
 }
 
-#[derive(Debug, Serialize)]
+#[derive(Debug, Default, Serialize)]
 struct Body {
     errors: Vec<String>,
     code: String,
@@ -25,18 +25,42 @@ struct Body {
     line: Option<u64>,
     #[serde(skip_serializing_if = "Option::is_none")]
     column: Option<u64>,
+    /// The schedule at fault, in a request that has several.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    schedule: Option<String>,
+    /// The field of a schedule that is at fault, such as `cron` or `when[1]`.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    field: Option<String>,
 }
 
 impl ApiError {
     /// Creates an error response. Clients match on `code`, so it must stay stable.
     pub fn new(status: StatusCode, code: &str, text: impl Into<String>) -> Self {
-        let body = Body { errors: vec![text.into()], code: code.to_owned(), line: None, column: None };
+        let body = Body { errors: vec![text.into()], code: code.to_owned(), ..Body::default() };
         Self { status, body }
     }
 
     /// Creates a 400 response.
     pub fn bad_request(code: &str, text: impl Into<String>) -> Self {
         Self::new(StatusCode::BAD_REQUEST, code, text)
+    }
+
+    /// Names the schedule at fault.
+    pub fn about(mut self, schedule: &str) -> Self {
+        self.body.schedule = Some(schedule.to_owned());
+        self
+    }
+
+    /// Names the field of a schedule that is at fault.
+    pub fn in_field(mut self, field: impl Into<Option<String>>) -> Self {
+        self.body.field = field.into();
+        self
+    }
+
+    /// Names the line of a script that is at fault, counted from 1.
+    pub fn at_line(mut self, line: u64) -> Self {
+        self.body.line = Some(line);
+        self
     }
 }
 

@@ -60,6 +60,7 @@ fn operation(route: &Route) -> Value {
             "TokenRequest",
             "ScheduleRequest",
             "BackfillRequest",
+            "ApplyRequest",
         ]
         .contains(&route.body);
         operation["requestBody"] = json!({ "required": required, "content": content });
@@ -68,7 +69,7 @@ fn operation(route: &Route) -> Value {
 }
 
 fn parameter(name: &str, place: &str) -> Value {
-    let schema = if place == "query" && ["token", "maxExceptions", "parallelism"].contains(&name) {
+    let schema = if place == "query" && ["token", "maxExceptions", "parallelism", "limit"].contains(&name) {
         "integer"
     } else {
         "string"

@@ -1,9 +1,17 @@
 //! Parses query strings and JSON bodies, and turns parse errors into 400 responses.
 
 use axum::extract::{Query, rejection::QueryRejection};
-use serde::de::DeserializeOwned;
+use serde::{Deserialize, de::DeserializeOwned};
 
 use super::error::ApiError;
+
+/// The query of a route that can say what it would do, and not do it.
+#[derive(Deserialize)]
+#[serde(rename_all = "camelCase")]
+pub struct DryRun {
+    #[serde(default)]
+    pub dry_run: bool,
+}
 
 /// Unwraps axum's query extractor, mapping a rejection to `malformed-query`.
 pub fn query<T>(query: Result<Query<T>, QueryRejection>) -> Result<T, ApiError> {

@@ -217,7 +217,8 @@ pub const ROUTES: &[Route] = &[
     unsupported("get", "/applications/{applicationid}/exceptions", NO_APPLICATION),
     unsupported("get", "/applications/{applicationid}/jobmanager/config", NO_APPLICATION),
 
-    route("get", "/schedules", "Schedules", "Lists a summary of each schedule.", || get(schedules::list)),
+    Route { parameters: &["after", "limit", "group"], ..route("get", "/schedules", "Schedules", "Lists a summary of each schedule, or a page of them.", || get(schedules::list)) },
+    needs_submit(Route { parameters: &["dryRun"], body: "ApplyRequest", body_max: BodyLimit::Bytes(SCRIPT_BODY_BYTES), ..route("patch", "/schedules", "ScheduleChanges", "Creates, replaces and removes schedules in one step.", || patch(schedules::apply)) }),
     needs_submit(Route { parameters: &["dryRun"], status: 201, body: "ScheduleRequest", body_max: BodyLimit::Bytes(SCHEDULE_BODY_BYTES), ..route("post", "/schedules", "Schedule", "Creates a schedule. With `dryRun`, only returns its next times.", || post(schedules::create)) }),
     route("get", "/schedules/{schedule}", "Schedule", "Returns a schedule and its next times.", || get(schedules::details)),
     needs_submit(Route { parameters: &["dryRun"], body: "ScheduleRequest", body_max: BodyLimit::Bytes(SCHEDULE_BODY_BYTES), ..route("put", "/schedules/{schedule}", "Schedule", "Replaces a schedule's definition.", || put(schedules::replace)) }),
@@ -226,8 +227,10 @@ pub const ROUTES: &[Route] = &[
     needs_submit(route("post", "/schedules/{schedule}/resume", "Empty", "Resumes a paused schedule.", || post(schedules::resume))),
     needs_submit(Route { status: 202, body: "TriggerRequest", ..route("post", "/schedules/{schedule}/trigger", "Triggering", "Starts a run of a schedule immediately.", || post(schedules::trigger)) }),
     needs_submit(Route { status: 202, body: "BackfillRequest", ..route("post", "/schedules/{schedule}/backfill", "Backfilling", "Runs a schedule for each of its past times in a range.", || post(schedules::backfill)) }),
+    needs_submit(Route { parameters: &["dryRun"], status: 202, body: "RerunRequest", ..route("post", "/schedules/{schedule}/rerun", "Rerunning", "Starts a schedule's failed runs again.", || post(schedules::rerun)) }),
     needs_submit(Route { status: 202, body: "CancelRunsRequest", ..route("post", "/schedules/{schedule}/cancel", "Empty", "Cancels a schedule's active and queued runs.", || post(schedules::cancel)) }),
     route("get", "/schedules/{schedule}/runs", "ScheduleRuns", "Returns a schedule's recent runs, newest first.", || get(schedules::runs)),
+    route("get", "/schedules/{schedule}/graph", "Schedules", "Lists a schedule with all its upstream and downstream schedules.", || get(schedules::graph)),
 
     needs_submit(Route { status: 202, body: "ScriptRequest", body_max: BodyLimit::Bytes(SCRIPT_BODY_BYTES), ..route("post", "/sql/jobs", "ScriptAccepted", "Runs a SQL script.", || post(sql::submit)) }),
     needs_submit(Route { body: "ScriptRequest", body_max: BodyLimit::Bytes(SCRIPT_BODY_BYTES), ..route("post", "/sql/check", "ScriptChecked", "Checks the syntax and options of a submission, and runs nothing.", || post(sql::check)) }),

@@ -1,0 +1,118 @@
+//! `PATCH /schedules`: makes the stored schedules match a list of definitions, in one step or not at all.
+
+use std::{
+    collections::{BTreeMap, BTreeSet},
+    sync::Arc,
+};
+
+use axum::{
+    Json,
+    body::Bytes,
+    extract::{Extension, Query, State, rejection::QueryRejection},
+};
+use serde::Deserialize;
+use serde_json::{Map, Value, json};
+
+use super::{
+    definition::{self, malformed, shown_in_difference},
+    plan::{Change, Scope, plan},
+    validation::{Draft, Fault},
+};
+use crate::{
+    access::Caller,
+    rest::{
+        api::Api,
+        error::ApiError,
+        parameters::{self, DryRun},
+    },
+    schedules::{self, Command, Schedule},
+};
+
+#[derive(Deserialize)]
+#[serde(rename_all = "camelCase", deny_unknown_fields)]
+struct ApplyBody {
+    schedules: Vec<Map<String, Value>>,
+    group: Option<String>,
+    #[serde(default)]
+    prune: bool,
+    #[serde(default)]
+    adopt: bool,
+    #[serde(default)]
+    require_overlap: bool,
+    #[serde(default)]
+    paused: bool,
+}
+
+/// Applies the definitions and returns what has happened to each schedule. Unchanged ones are not validated
+/// again, so that one whose `end` has passed does not hold up the others.
+pub async fn apply(
+    State(api): State<Api>,
+    Extension(caller): Extension<Caller>,
+    query: Result<Query<DryRun>, QueryRejection>,
+    body: Bytes,
+) -> Result<Json<Value>, ApiError> {
+    let DryRun { dry_run } = parameters::query(query)?;
+    let ApplyBody { schedules, group, prune, adopt, require_overlap, paused } = parameters::body(&body)?;
+    match &group {
+        None if prune => return Err(malformed("`prune` needs a `group` to remove from")),
+        Some(group) if !schedules::is_name(group) => {
+            return Err(schedules::Error::Group(group.clone()).into());
+        }
+        _ => {}
+    }
+    let wanted = schedules.into_iter().map(parse).collect::<Result<Vec<_>, _>>()?;
+    let stored = concerned(&api, &wanted, group.clone()).await?;
+    let changes = plan(wanted, &stored, &Scope { group, prune, adopt, require_overlap })?;
+    let removed = changes.iter().filter(|(_, change)| matches!(change, Change::Remove(_)));
+    let draft = Draft {
+        save: changes.values().filter_map(Change::saved).cloned().collect(),
+        remove: removed.map(|(name, _)| name.clone()).collect(),
+        by: caller.who.to_string(),
+        paused,
+        at: (api.wall_clock)(),
+    };
+    draft.check(&api).await.map_err(Fault::named)?;
+    if !dry_run && (!draft.save.is_empty() || !draft.remove.is_empty()) {
+        let (save, remove, by) = (draft.save.clone(), draft.remove.clone(), draft.by.clone());
+        // Validation takes a while, and the times during it were not missed.
+        let apply = Command::Apply { save, remove, by, paused, at: (api.wall_clock)() };
+        api.dispatcher.change_schedule(apply).await.map_err(|error| draft.fault_of(error).named())?;
+    }
+    let changes = changes.iter().map(|(name, change)| change_json(name, change));
+    Ok(Json(Value::from_iter([("changes", Value::from_iter(changes))])))
+}
+
+fn parse(fields: Map<String, Value>) -> Result<Schedule, ApiError> {
+    match fields.get("name").and_then(Value::as_str).map(str::to_owned) {
+        Some(name) => definition::parse(fields).map_err(|error| error.about(&name)),
+        None => Err(malformed("a schedule has no `name`")),
+    }
+}
+
+/// Returns the stored definitions that have a wanted name or are in the group.
+async fn concerned(
+    api: &Api,
+    wanted: &[Schedule],
+    group: Option<String>,
+) -> Result<BTreeMap<String, Arc<Schedule>>, ApiError> {
+    let names: BTreeSet<String> = wanted.iter().map(|schedule| schedule.name.clone()).collect();
+    let reading = api.dispatcher.read_schedules(move |all| {
+        let named = names.iter().filter_map(|name| all.get(name));
+        let members =
+            group.iter().flat_map(|_| all.page(None).filter(|record| record.schedule.group == group));
+        named.chain(members).map(|record| (record.schedule.name.clone(), record.schedule.clone())).collect()
+    });
+    Ok(reading.await?)
+}
+
+fn change_json(name: &str, change: &Change) -> Value {
+    let (action, before) = match change {
+        Change::Create(_) => ("create", None),
+        Change::Replace { before, .. } => ("replace", Some(before.as_ref())),
+        Change::Keep => ("keep", None),
+        Change::Remove(before) => ("remove", Some(before.as_ref())),
+        Change::Leave => ("leave", None),
+    };
+    let [before, after] = [before, change.saved()].map(|schedule| schedule.map(shown_in_difference));
+    json!({ "name": name, "action": action, "before": before, "after": after })
+}

@@ -1,0 +1,111 @@
+//! The routes that read schedules: the list, a schedule's graph, its details and its runs.
+
+use std::{collections::BTreeMap, num::NonZeroUsize, sync::Arc};
+
+use axum::{
+    Json,
+    extract::{Extension, Query, State, rejection::QueryRejection},
+    http::StatusCode,
+};
+use serde::Deserialize;
+use serde_json::{Value, json};
+
+use super::view;
+use crate::{
+    access::Caller,
+    beside::beside,
+    dispatcher::Error,
+    rest::{api::Api, error::ApiError, ids::SchedulePath, parameters},
+    schedules::{Refusal, ScheduleRecord, Schedules},
+};
+
+/// Selects a page of the list. Without parameters the page is the whole list.
+#[derive(Deserialize)]
+pub struct ListQuery {
+    after: Option<String>,
+    limit: Option<NonZeroUsize>,
+    group: Option<String>,
+}
+
+/// Lists schedules by name. If the limit has cut the list, `more` is the `after` of the next page.
+pub async fn list(
+    State(api): State<Api>,
+    query: Result<Query<ListQuery>, QueryRejection>,
+) -> Result<Json<Value>, ApiError> {
+    let ListQuery { after, limit, group } = parameters::query(query)?;
+    let reading = api.dispatcher.read_schedules(move |all| {
+        let mut selected =
+            all.page(after.as_deref()).filter(|it| group.is_none() || it.schedule.group == group);
+        let page: Vec<_> =
+            selected.by_ref().take(limit.map_or(usize::MAX, NonZeroUsize::get)).cloned().collect();
+        let more = selected.next().and(page.last()).map(|last| last.schedule.name.clone());
+        (page, more)
+    });
+    let (page, more) = reading.await?;
+    let mut response = summaries(&api, page).await?;
+    if let Some(more) = more {
+        response["more"] = json!(more);
+    }
+    Ok(Json(response))
+}
+
+/// Lists a schedule with all that it waits for and all that waits for it, directly or not.
+pub async fn graph(
+    State(api): State<Api>,
+    SchedulePath(name): SchedulePath,
+) -> Result<Json<Value>, ApiError> {
+    let related = api.dispatcher.read_schedules(move |all| related(all, &name)).await?;
+    Ok(Json(summaries(&api, related.map_err(Error::from)?).await?))
+}
+
+fn related(all: &Schedules, name: &str) -> Result<Vec<Arc<ScheduleRecord>>, Refusal> {
+    let start = all.get(name).ok_or_else(|| Refusal::Unknown(name.to_owned()))?;
+    let mut found = BTreeMap::from([(name, start)]);
+    // There are no cycles, so only `start` is both upstream and downstream.
+    for is_upwards in [true, false] {
+        let mut open = vec![start];
+        while let Some(record) = open.pop() {
+            let next: Vec<&str> = match is_upwards {
+                true => record.schedule.upstreams().collect(),
+                false => all.downstream(&record.schedule.name).collect(),
+            };
+            for name in next {
+                open.extend(all.get(name).filter(|record| found.insert(name, record).is_none()));
+            }
+        }
+    }
+    Ok(found.into_values().cloned().collect())
+}
+
+/// Each entry evaluates a cron expression, so a long list must not hold up the thread that serves heartbeats.
+async fn summaries(api: &Api, records: Vec<Arc<ScheduleRecord>>) -> Result<Value, ApiError> {
+    let now = (api.wall_clock)();
+    let entries = beside(move || records.iter().map(|record| view::summary(record, now)).collect()).await;
+    let entries: Value = entries.map_err(|error| {
+        ApiError::new(
+            StatusCode::INTERNAL_SERVER_ERROR,
+            "internal",
+            format!("cannot list the schedules: {error}"),
+        )
+    })?;
+    // Unlike `json!`, this does not copy the entries.
+    Ok(Value::from_iter([("schedules", entries)]))
+}
+
+/// Returns a schedule, without the secrets that the caller may not see.
+pub async fn details(
+    State(api): State<Api>,
+    Extension(caller): Extension<Caller>,
+    SchedulePath(name): SchedulePath,
+) -> Result<Json<Value>, ApiError> {
+    let record = api.dispatcher.schedule(&name).await?;
+    Ok(Json(view::details(&record, caller.role, (api.wall_clock)())))
+}
+
+/// Lists a schedule's open and recent runs, newest first.
+pub async fn runs(State(api): State<Api>, SchedulePath(name): SchedulePath) -> Result<Json<Value>, ApiError> {
+    let record = api.dispatcher.schedule(&name).await?;
+    let runs: Vec<_> =
+        record.runs.iter().rev().map(|(number, run)| view::run(&record, *number, run)).collect();
+    Ok(Json(json!({ "runs": runs })))
+}

@@ -1,0 +1,111 @@
+//! The routes that create, replace and remove one schedule.
+
+use axum::{
+    Json,
+    body::Bytes,
+    extract::{Extension, Query, State, rejection::QueryRejection},
+    http::StatusCode,
+};
+use serde_json::{Map, Value, json};
+
+use super::{
+    definition::{self, malformed},
+    validation::Draft,
+    view,
+};
+use crate::{
+    access::Caller,
+    rest::{
+        api::Api,
+        error::ApiError,
+        ids::SchedulePath,
+        parameters::{self, DryRun},
+    },
+    schedules::{Command, Schedule},
+};
+
+/// Creates a schedule. Creating the same one again does nothing, so that a client can retry.
+pub async fn create(
+    State(api): State<Api>,
+    Extension(caller): Extension<Caller>,
+    query: Result<Query<DryRun>, QueryRejection>,
+    body: Bytes,
+) -> Result<(StatusCode, Json<Value>), ApiError> {
+    let DryRun { dry_run } = parameters::query(query)?;
+    let mut body: Map<String, Value> = parameters::body(&body)?;
+    let paused = match body.remove("paused") {
+        None => false,
+        Some(Value::Bool(paused)) => paused,
+        Some(other) => return Err(malformed(&format!("`paused` cannot be {other}"))),
+    };
+    let schedule = definition::parse(body)?;
+    let preview = check(&api, &caller, &schedule, paused).await?;
+    if dry_run {
+        return Ok((StatusCode::OK, preview));
+    }
+    let (name, by, at) = (schedule.name.clone(), caller.who.to_string(), (api.wall_clock)());
+    api.dispatcher.change_schedule(Command::Create { schedule: Box::new(schedule), by, paused, at }).await?;
+    Ok((StatusCode::CREATED, stored(&api, &caller, &name).await?))
+}
+
+/// Replaces a definition. It keeps its name, its masked secrets, and its group unless it names one.
+pub async fn replace(
+    State(api): State<Api>,
+    Extension(caller): Extension<Caller>,
+    SchedulePath(name): SchedulePath,
+    query: Result<Query<DryRun>, QueryRejection>,
+    body: Bytes,
+) -> Result<Json<Value>, ApiError> {
+    let DryRun { dry_run } = parameters::query(query)?;
+    let mut body: Map<String, Value> = parameters::optional_body(&body)?;
+    let schedule = match body.is_empty() {
+        true => None,
+        false => {
+            body.entry("name").or_insert_with(|| json!(name));
+            Some(definition::parse(body)?)
+        }
+    };
+    let record = api.dispatcher.schedule(&name).await?;
+    let Some(mut schedule) = schedule else { return Err(malformed("it is empty")) };
+    if schedule.name != name {
+        return Err(malformed(&format!(
+            "`{name}` cannot become `{}`: a schedule keeps its name",
+            schedule.name
+        )));
+    }
+    definition::inherit(&mut schedule, &record.schedule);
+    let preview = check(&api, &caller, &schedule, record.paused).await?;
+    if dry_run {
+        return Ok(preview);
+    }
+    let (by, at) = (caller.who.to_string(), (api.wall_clock)());
+    api.dispatcher.change_schedule(Command::Replace { schedule: Box::new(schedule), by, at }).await?;
+    stored(&api, &caller, &name).await
+}
+
+/// Removes a schedule, unless another waits for it.
+pub async fn remove(
+    State(api): State<Api>,
+    SchedulePath(schedule): SchedulePath,
+) -> Result<Json<Value>, ApiError> {
+    api.dispatcher.change_schedule(Command::Remove { schedule }).await?;
+    Ok(Json(json!({})))
+}
+
+/// Validates a schedule, and returns its details as they would be.
+async fn check(
+    api: &Api,
+    caller: &Caller,
+    schedule: &Schedule,
+    paused: bool,
+) -> Result<Json<Value>, ApiError> {
+    let (by, at) = (caller.who.to_string(), (api.wall_clock)());
+    let draft = Draft { save: vec![schedule.clone()], remove: Vec::new(), by, paused, at };
+    let records = draft.check(api).await.map_err(|fault| fault.error)?;
+    Ok(Json(view::details(&records[0], caller.role, at)))
+}
+
+async fn stored(api: &Api, caller: &Caller, name: &str) -> Result<Json<Value>, ApiError> {
+    let record = api.dispatcher.schedule(name).await?;
+    Ok(Json(view::details(&record, caller.role, (api.wall_clock)())))
+}
