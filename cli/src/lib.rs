@@ -20,6 +20,7 @@ pub mod logging;
 pub mod config;
 pub mod output;
 pub mod job_id;
+mod schedules;
 mod statistics;
 pub mod connectors;
 pub mod rows;

@@ -26,10 +26,13 @@ mod http;
 mod job_managers;
 mod rest;
 mod operator;
+mod schedules;
 
 pub(crate) use job_managers::{Ended, Registry};
 pub use operator::Operator;
+pub(crate) use rest::{Culprit, Refusal};
 pub use rest::{Rest, ScriptJob};
+pub(crate) use schedules::{Applying, Listing, Rerunning};
 
 /// One SQL session's connection to a cluster.
 pub struct Remote {

@@ -80,6 +80,27 @@ struct ErrorBody {
     code: Option<String>,
     line: Option<u64>,
     column: Option<u64>,
+    schedule: Option<String>,
+    field: Option<String>,
+}
+
+/// A JobManager's refusal of anything but a SQL script.
+#[derive(Debug, thiserror::Error)]
+#[error("{text}")]
+pub(crate) struct Refusal {
+    pub code: Option<String>,
+    text: String,
+}
+
+/// The context of an error that is about one of several schedules in a request.
+#[derive(Debug, thiserror::Error)]
+#[error("schedule `{schedule}`")]
+pub(crate) struct Culprit {
+    pub schedule: String,
+    /// The field at fault, such as `cron` or `when[1]`.
+    pub field: Option<String>,
+    /// The line of the script.
+    pub line: Option<u64>,
 }
 
 impl Rest {
@@ -436,11 +457,18 @@ fn to_error(status: u16, body: ErrorBody) -> anyhow::Error {
         true => format!("the JobManager answered with status {status}"),
         false => body.errors.join("; "),
     };
-    let code = body.code.as_deref().and_then(|code| code.strip_prefix("sql-"));
-    let Some(code) = code else { return anyhow!(text) };
-    let code = serde_json::from_value(json!(code)).unwrap_or(SqlErrorCode::Invalid);
-    let position = body.line.zip(body.column).map(|(line, column)| Position { line, column });
-    SqlError { code, message: text, position }.into()
+    let error: anyhow::Error = match body.code.as_deref().and_then(|code| code.strip_prefix("sql-")) {
+        None => Refusal { code: body.code, text }.into(),
+        Some(code) => {
+            let code = serde_json::from_value(json!(code)).unwrap_or(SqlErrorCode::Invalid);
+            let position = body.line.zip(body.column).map(|(line, column)| Position { line, column });
+            SqlError { code, message: text, position }.into()
+        }
+    };
+    match body.schedule {
+        Some(schedule) => error.context(Culprit { schedule, field: body.field, line: body.line }),
+        None => error,
+    }
 }
 
 #[cfg(test)]

@@ -1,0 +1,240 @@
+//! Finds and reads the schedule files under a path, as editors and version control leave them.
+//!
+//! A file that should be a schedule but cannot be read is always an error. If it were left out, `--prune`
+//! would remove its schedule.
+
+use std::{
+    collections::{BTreeMap, BTreeSet},
+    fs,
+    path::{Path, PathBuf},
+};
+
+use anyhow::{Context as _, Result, anyhow, bail};
+
+use super::file::ScheduleFile;
+
+/// Larger files are not read. The cluster's limit for a schedule is lower still.
+const FILE_BYTES_MAX: u64 = 2 << 20;
+/// Number of faulty files that one error lists.
+const ERRORS_SHOWN: usize = 20;
+
+/// A schedule's file and where it was found.
+#[derive(Debug)]
+pub struct Source {
+    pub path: PathBuf,
+    /// The decoded text.
+    pub text: String,
+    pub file: ScheduleFile,
+}
+
+impl Source {
+    /// Formats a place in the file as compilers do, so that editors can jump to it.
+    pub fn place(&self, line: Option<usize>) -> String {
+        line.map_or_else(|| self.path.display().to_string(), |line| format!("{}:{line}", self.path.display()))
+    }
+}
+
+/// Reads one file, or all files in a folder and its sub-folders. Returns them by the schedule's name.
+pub fn read(path: &Path) -> Result<BTreeMap<String, Source>> {
+    let paths = match metadata(path)?.is_dir() {
+        true => paths(path)?,
+        false if is_sql(path) => vec![path.to_owned()],
+        false => bail!("{}: the file of a schedule is called `NAME.sql`", path.display()),
+    };
+    let mut sources = BTreeMap::<String, Source>::new();
+    let mut errors = Vec::new();
+    for path in paths {
+        match read_file(path) {
+            Ok(source) => match sources.get(&source.file.schedule.name) {
+                None => drop(sources.insert(source.file.schedule.name.clone(), source)),
+                Some(first) => errors.push(format!(
+                    "{}: `{}` already defines the schedule `{}`: rename one of the files",
+                    source.path.display(),
+                    first.path.display(),
+                    first.file.schedule.name
+                )),
+            },
+            Err(error) => errors.push(format!("{error:#}")),
+        }
+    }
+    match errors.as_slice() {
+        [] => Ok(sources),
+        [only] => bail!("{only}"),
+        all => bail!("{} files have errors:\n{}", all.len(), all[..all.len().min(ERRORS_SHOWN)].join("\n")),
+    }
+}
+
+/// Lists the schedule files in a folder and its sub-folders, in order. Follows links, to each folder once.
+pub fn paths(folder: &Path) -> Result<Vec<PathBuf>> {
+    let mut found = Vec::new();
+    find(folder, &mut BTreeSet::new(), &mut found)?;
+    Ok(found)
+}
+
+/// Returns the name of the schedule that a file defines.
+pub fn name_of(path: &Path) -> String {
+    path.file_stem().unwrap_or_default().to_string_lossy().into_owned()
+}
+
+fn find(folder: &Path, seen: &mut BTreeSet<PathBuf>, found: &mut Vec<PathBuf>) -> Result<()> {
+    let unreadable = || format!("cannot read the folder `{}`", folder.display());
+    if !seen.insert(folder.canonicalize().with_context(unreadable)?) {
+        return Ok(());
+    }
+    let entries = fs::read_dir(folder).and_then(|entries| entries.map(|entry| Ok(entry?.path())).collect());
+    let paths: BTreeSet<PathBuf> = entries.with_context(unreadable)?;
+    for path in paths {
+        let name = path.file_name().unwrap_or_default().to_string_lossy().into_owned();
+        if is_leftover(&name) {
+            continue;
+        }
+        // A link that leads nowhere is an error here: it may have led to a folder of schedules.
+        match metadata(&path)?.is_dir() {
+            true if !name.starts_with('_') => find(&path, seen, found)?,
+            false if is_sql(&path) => found.push(path),
+            _ => {}
+        }
+    }
+    Ok(())
+}
+
+fn metadata(path: &Path) -> Result<fs::Metadata> {
+    fs::metadata(path).with_context(|| format!("cannot read `{}`", path.display()))
+}
+
+fn is_sql(path: &Path) -> bool {
+    path.extension().is_some_and(|extension| extension.eq_ignore_ascii_case("sql"))
+}
+
+/// Recognizes hidden files, editors' locks and backups, and the copies that `git mergetool` makes.
+fn is_leftover(name: &str) -> bool {
+    let stem = name.rsplit_once('.').map_or(name, |(stem, _)| stem);
+    let is_merge_copy = stem.rsplit_once('_').is_some_and(|(rest, process)| {
+        process.parse::<u32>().is_ok()
+            && ["_BACKUP", "_BASE", "_LOCAL", "_REMOTE"].iter().any(|side| rest.ends_with(side))
+    });
+    name.starts_with(['.', '#', '~']) || name.ends_with('~') || is_merge_copy
+}
+
+/// Reads one file. The error starts with its path and line.
+pub fn read_file(path: PathBuf) -> Result<Source> {
+    let (shown, metadata) = (path.display(), metadata(&path)?);
+    if !metadata.is_file() {
+        bail!("{shown}: it is not a regular file");
+    }
+    if metadata.len() > FILE_BYTES_MAX {
+        bail!("{shown}: it has {} bytes, far more than a schedule may have", metadata.len());
+    }
+    let bytes = fs::read(&path).with_context(|| format!("cannot read `{shown}`"))?;
+    let text =
+        decode(&bytes).map_err(|line| anyhow!("{shown}:{line}: this is not text: save the file as UTF-8"))?;
+    let file = ScheduleFile::parse(&name_of(&path), &text)
+        .map_err(|error| anyhow!("{shown}:{}: {}", error.line, error.message))?;
+    Ok(Source { path, text, file })
+}
+
+/// Decodes UTF-8, or UTF-16 with a byte order mark, and ends lines with `\n`, so that checkouts on different
+/// systems define the same schedule. The error is the line of the first invalid byte.
+fn decode(bytes: &[u8]) -> Result<String, usize> {
+    let text = match bytes {
+        [0xFF, 0xFE, rest @ ..] => decode_utf16(rest, u16::from_le_bytes)?,
+        [0xFE, 0xFF, rest @ ..] => decode_utf16(rest, u16::from_be_bytes)?,
+        [0xEF, 0xBB, 0xBF, rest @ ..] | rest => {
+            str::from_utf8(rest).map_err(|error| last_line(&rest[..error.valid_up_to()]))?.to_owned()
+        }
+    };
+    match text.find('\0') {
+        Some(at) => Err(last_line(&text.as_bytes()[..at])),
+        None if text.contains('\n') => Ok(text.replace("\r\n", "\n")),
+        None => Ok(text.replace('\r', "\n")),
+    }
+}
+
+fn decode_utf16(bytes: &[u8], unit: fn([u8; 2]) -> u16) -> Result<String, usize> {
+    let (pairs, odd) = bytes.as_chunks();
+    let mut text = String::new();
+    for decoded in char::decode_utf16(pairs.iter().copied().map(unit)) {
+        text.push(decoded.map_err(|_| last_line(text.as_bytes()))?);
+    }
+    if odd.is_empty() { Ok(text) } else { Err(last_line(text.as_bytes())) }
+}
+
+fn last_line(bytes: &[u8]) -> usize {
+    bytes.split(|byte| *byte == b'\n').count()
+}
+
+#[cfg(test)]
+mod tests {
+    use std::os::unix::fs::symlink;
+
+    use super::*;
+
+    const FILE: &str = "-- @cron @daily\n\nINSERT 'ä';\n";
+
+    fn folder_of(files: &[(&str, &[u8])]) -> tempfile::TempDir {
+        let folder = tempfile::tempdir().unwrap();
+        for (name, bytes) in files {
+            let path = folder.path().join(name);
+            fs::create_dir_all(path.parent().unwrap()).unwrap();
+            fs::write(path, bytes).unwrap();
+        }
+        folder
+    }
+
+    #[test]
+    fn every_way_to_save_a_file_gives_the_same_text() {
+        let windows = format!("\u{feff}{}", FILE.replace('\n', "\r\n"));
+        let utf16 = |bytes: fn(u16) -> [u8; 2]| windows.encode_utf16().flat_map(bytes).collect::<Vec<_>>();
+        let old_mac = FILE.replace('\n', "\r");
+        for bytes in
+            [utf16(u16::to_le_bytes), utf16(u16::to_be_bytes), old_mac.into(), windows.clone().into()]
+        {
+            assert_eq!(decode(&bytes).as_deref(), Ok(FILE));
+        }
+        assert_eq!(decode(b"a\nb\n\xE4"), Err(3));
+        assert_eq!(decode(b"a\0\n\0"), Err(1));
+        assert_eq!(decode(b"\xFF\xFEa\0\n\0b"), Err(2));
+    }
+
+    #[test]
+    fn sub_folders_are_read_and_leftovers_are_not() {
+        let leftovers = [
+            "a.sql~",
+            ".a.sql.swp",
+            "#a.sql#",
+            "a.sql.orig",
+            "._a.sql",
+            "a_BASE_41.sql",
+            ".git/x.sql",
+            "_ddl/t.sql",
+        ];
+        let mut files = leftovers.map(|name| (name, &b"\xFF"[..])).to_vec();
+        files.extend(["a.sql", "sales/eu/b.v2.SQL", "_c.sql"].map(|name| (name, FILE.as_bytes())));
+        let folder = folder_of(&files);
+        symlink("someone@host.1234", folder.path().join(".#a.sql")).unwrap();
+        symlink("..", folder.path().join("sales/up")).unwrap();
+        assert_eq!(read(folder.path()).unwrap().keys().collect::<Vec<_>>(), ["_c", "a", "b.v2"]);
+    }
+
+    #[test]
+    fn all_faulty_files_are_named_at_once() {
+        let files = [
+            ("a.sql", FILE.as_bytes()),
+            ("b.sql", b"\n-- @retries x"),
+            ("c.sql", b"\xE4"),
+            ("old/a.sql", FILE.as_bytes()),
+        ];
+        let folder = folder_of(&files);
+        let error =
+            read(folder.path()).unwrap_err().to_string().replace(folder.path().to_str().unwrap(), "etl");
+        assert_eq!(
+            error,
+            "3 files have errors:\n\
+             etl/b.sql:2: `retries` cannot be `x`: expected a whole number\n\
+             etl/c.sql:1: this is not text: save the file as UTF-8\n\
+             etl/old/a.sql: `etl/a.sql` already defines the schedule `a`: rename one of the files"
+        );
+        symlink("gone", folder.path().join("mounted")).unwrap();
+        assert!(read(folder.path()).unwrap_err().to_string().ends_with("mounted`"));
+    }
+}
