@@ -47,7 +47,7 @@ use crate::{
         self, options::FilesystemOptions, sink::target::Target, table::FilesystemTable,
         table_folder::TableFolder,
     },
-    format::parquet,
+    format::{csv::SKIP_ROWS, parquet},
     jdbc::{self, JdbcLookup, JdbcTable},
     kafka::{self, KafkaTable},
     lookup::{FullCache, KeyedLookup, KeyedSource, LookupSource, WholeTable},
@@ -87,7 +87,7 @@ pub struct BuiltinConnectors {
     runtime_env: Arc<RuntimeEnv>,
 }
 
-const CONNECTORS: &[&str] =
+pub(crate) const CONNECTORS: &[&str] =
     &["filesystem", "kafka", "upsert-kafka", "jdbc", "datagen", "nexmark", "print", "blackhole"];
 
 impl BuiltinConnectors {
@@ -282,6 +282,12 @@ impl Connectors for BuiltinConnectors {
         sql_type::columns(&schema)
     }
 
+    async fn discover(&self, mut table: TableDescriptor) -> Result<TableDescriptor, SqlError> {
+        let session = SessionStateBuilder::new().with_runtime_env(self.runtime_env()).build();
+        let schema = filesystem::discover::complete(&session, &self.file_systems, &mut table).await?;
+        Ok(TableDescriptor { columns: sql_type::columns(&schema)?, ..table })
+    }
+
     async fn table_provider(
         &self,
         table: &TableDescriptor,
@@ -313,6 +319,11 @@ impl Connectors for BuiltinConnectors {
     fn validate_sink(&self, sink: &SinkDescriptor, schema: &Schema) -> Result<(), SqlError> {
         self.check(&sink.table)?;
         match sink.table.connector() {
+            "filesystem" if sink.table.options.contains_key(SKIP_ROWS) => Err(Error::Unsupported(format!(
+                "a table with `{SKIP_ROWS}` cannot be written, because it would skip the first rows of its own \
+                 files; declare another table without the option"
+            ))
+            .into()),
             "filesystem" => Ok(Target::of(&self.file_systems, sink, schema).map(|_| ())?),
             "kafka" | "upsert-kafka" => Ok(kafka::sink::validate(sink, schema)?),
             "jdbc" => Ok(jdbc::sink::validate(sink, schema)?),

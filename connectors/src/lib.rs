@@ -30,6 +30,7 @@ pub mod jdbc;
 pub mod print;
 pub mod blackhole;
 pub mod builtin;
+pub mod vocabulary;
 mod not_null;
 mod mutation;
 pub mod sink;

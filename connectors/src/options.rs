@@ -47,7 +47,7 @@ pub const fn known(name: &'static str, takes: Takes) -> Known {
 }
 
 /// Options that every connector accepts.
-const COMMON_OPTIONS: &[Known] = &[
+pub(crate) const COMMON_OPTIONS: &[Known] = &[
     known(watermark::MAX_AHEAD, Takes::Duration),
     known(watermark::ALIGNMENT_GROUP, Takes::Text),
     known(watermark::ALIGNMENT_MAX_DRIFT, Takes::Duration),

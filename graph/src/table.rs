@@ -14,8 +14,23 @@ pub struct TablePath {
     pub table: String,
 }
 
+impl TablePath {
+    /// Names the files that a query reads by their path. They are in no catalog.
+    pub fn of_files(path: &str) -> Self {
+        Self { catalog: String::new(), database: String::new(), table: path.to_owned() }
+    }
+
+    /// Returns whether this is a name from [`of_files`](Self::of_files).
+    pub fn is_of_files(&self) -> bool {
+        self.catalog.is_empty() && self.database.is_empty()
+    }
+}
+
 impl fmt::Display for TablePath {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        if self.is_of_files() {
+            return f.write_str(&self.table);
+        }
         write!(f, "{}.{}.{}", self.catalog, self.database, self.table)
     }
 }

@@ -81,6 +81,12 @@ pub trait Connectors: Debug + Send + Sync {
     /// any.
     async fn infer_columns(&self, table: &TableDescriptor) -> Result<Vec<Column>, SqlError>;
 
+    /// Completes a `filesystem` table that has a `path` and no columns from its files: it gains the columns,
+    /// the partition keys, and the format with its options. The options that it has are kept.
+    async fn discover(&self, table: TableDescriptor) -> Result<TableDescriptor, SqlError> {
+        Ok(TableDescriptor { columns: self.infer_columns(&table).await?, ..table })
+    }
+
     /// Reads the manifest of a checkpoint or savepoint. `url` names the manifest or its directory.
     async fn checkpoint(&self, url: &str) -> Result<Manifest, SqlError>;
 

@@ -19,7 +19,7 @@ use crate::{
 };
 
 /// The per-column options, written as `fields.<column>.<name>`.
-pub(super) const OPTIONS: &[Known] = &[
+pub(crate) const COLUMN_OPTIONS: &[Known] = &[
     known("kind", Takes::OneOf(&["random", "sequence"])),
     known("min", Takes::Text),
     known("max", Takes::Text),

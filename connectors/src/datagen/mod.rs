@@ -25,6 +25,7 @@ use thalweg_plan::{
     sql_type,
 };
 
+pub(crate) use self::generator::COLUMN_OPTIONS;
 use self::generator::Generator;
 use crate::{
     error::{Error, Result},
@@ -34,6 +35,13 @@ use crate::{
 };
 
 const CONNECTOR: &str = "datagen";
+
+pub(crate) const OPTIONS: &[Known] = &[
+    known("connector", Takes::Text),
+    known("number-of-rows", Takes::Number),
+    known("rows-per-second", Takes::Number),
+    known("scan.parallelism", Takes::Number),
+];
 
 /// The default rate of an unbounded table, the same as in Flink.
 const ROWS_PER_SECOND: u64 = 10_000;
@@ -82,16 +90,10 @@ fn check_names(table: &TableDescriptor) -> Result<()> {
             )));
         }
         let one = std::collections::BTreeMap::from([(attribute.to_owned(), value.clone())]);
-        options::check("datagen", &one, generator::OPTIONS)?;
+        options::check("datagen", &one, COLUMN_OPTIONS)?;
         general.remove(name);
     }
-    const GENERAL: &[Known] = &[
-        known("connector", Takes::Text),
-        known("number-of-rows", Takes::Number),
-        known("rows-per-second", Takes::Number),
-        known("scan.parallelism", Takes::Number),
-    ];
-    options::check(CONNECTOR, &general, GENERAL)
+    options::check(CONNECTOR, &general, OPTIONS)
 }
 
 /// The DataFusion table provider for `datagen`.

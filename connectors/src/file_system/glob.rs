@@ -40,6 +40,16 @@ impl Glob {
         self.matched_parts(path).is_some()
     }
 
+    /// Returns whether anything below a directory can match.
+    pub fn may_match_below(&self, folder: &str) -> bool {
+        let leads_on = |pattern: &Vec<String>| {
+            let before_any_depth = pattern.iter().take_while(|part| *part != "**");
+            let parts = folder.split('/').filter(|part| !part.is_empty());
+            before_any_depth.zip(parts).all(|(pattern, part)| part_matches(pattern, part))
+        };
+        self.alternatives.iter().any(leads_on)
+    }
+
     /// Returns the number of components in the shortest matching prefix of the path.
     ///
     /// For example, `/d/y=*` matches 2 components of `/d/y=1/m=2/f.csv`.

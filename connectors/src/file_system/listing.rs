@@ -67,6 +67,12 @@ impl Root {
     pub fn includes(&self, file: &FileStatus) -> bool {
         self.glob.as_ref().is_none_or(|glob| glob.matches(&file.path))
     }
+
+    /// Returns whether a directory below the root may hold files of the table. `*.csv` does not search a whole
+    /// home directory.
+    fn leads_into(&self, folder: &str) -> bool {
+        self.glob.as_ref().is_none_or(|glob| glob.may_match_below(folder))
+    }
 }
 
 /// Lists the files under a path or pattern, sorted by path.
@@ -104,7 +110,7 @@ async fn walk(file_system: &dyn FileSystem, root: &Root, guide: &dyn Guide) -> R
         let mut listings = listings.buffered(CONCURRENCY);
         while let Some(contents) = listings.try_next().await? {
             files.extend(contents.files.into_iter().filter(|file| root.includes(file)));
-            level.extend(contents.folders);
+            level.extend(contents.folders.into_iter().filter(|folder| root.leads_into(folder)));
         }
         if !level.is_empty() {
             guide.choose(base, &mut level);
@@ -174,6 +180,7 @@ mod tests {
         let folder = folder_of(&["y=1/a.csv", "y=2/b.csv", "y=2/c.txt", "z/d.csv"]);
         assert_eq!(names(&folder, "y=*").await.unwrap(), ["y=1/a.csv", "y=2/b.csv", "y=2/c.txt"]);
         assert_eq!(names(&folder, "{y=2,z}/*.csv").await.unwrap(), ["y=2/b.csv", "z/d.csv"]);
+        assert_eq!(names(&folder, "**/d.csv").await.unwrap(), ["z/d.csv"]);
         assert!(matches!(names(&folder, "*.orc").await, Err(Error::NotFound { .. })));
     }
 

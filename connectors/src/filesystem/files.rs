@@ -39,16 +39,21 @@ impl TableFile {
 
     /// Converts the file's metadata to the form that object stores use.
     pub fn object_meta(&self) -> Result<ObjectMeta> {
-        let location = Path::parse(&self.status.path)
-            .map_err(|error| Error::from_store("read", &self.status.path, error.into()))?;
-        Ok(ObjectMeta {
-            location,
-            last_modified: DateTime::from_timestamp_millis(self.status.modified_ms).unwrap_or_default(),
-            size: self.status.bytes,
-            e_tag: None,
-            version: None,
-        })
+        object_meta(&self.status)
     }
+}
+
+/// Converts a file's metadata to the form that object stores use.
+pub(super) fn object_meta(status: &FileStatus) -> Result<ObjectMeta> {
+    let location =
+        Path::parse(&status.path).map_err(|error| Error::from_store("read", &status.path, error.into()))?;
+    Ok(ObjectMeta {
+        location,
+        last_modified: DateTime::from_timestamp_millis(status.modified_ms).unwrap_or_default(),
+        size: status.bytes,
+        e_tag: None,
+        version: None,
+    })
 }
 
 /// Lists the table's data files, skipping empty ones.
@@ -71,18 +76,17 @@ pub(super) async fn list_guided(
     files.into_iter().filter(|file| file.bytes > 0).map(|file| TableFile::of(file, options, table)).collect()
 }
 
-/// Lists enough files to draw a sample from. Of very many directories, it enters only a sample.
-pub(super) async fn list_some(
-    location: &Location,
-    options: &FilesystemOptions,
-    table: &TableDescriptor,
-) -> Result<Vec<TableFile>> {
+/// Lists enough files to draw a sample from, skipping empty ones. Of very many directories, it enters only a
+/// sample.
+pub(super) async fn some_statuses(location: &Location) -> Result<Vec<FileStatus>> {
     let sampling = Sampling::default();
-    let files = list_guided(location, options, table, &sampling).await?;
-    match sampling.has_left_out.into_inner() && files.len() < SAMPLED_FILES_MIN {
-        true => list(location, options, table).await,
-        false => Ok(files),
+    let mut files = listing::list_guided(location, &sampling).await?;
+    files.retain(|file| file.bytes > 0);
+    if sampling.has_left_out.into_inner() && files.len() < SAMPLED_FILES_MIN {
+        files = listing::list_files(location).await?;
+        files.retain(|file| file.bytes > 0);
     }
+    Ok(files)
 }
 
 /// A sample has more directories than this. With fewer files, many are empty, and all files may fit a sample.

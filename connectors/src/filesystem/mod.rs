@@ -14,6 +14,7 @@ mod digest;
 pub mod bucket;
 mod statistics;
 pub mod table;
+pub(crate) mod discover;
 mod parquet_files;
 pub(crate) mod many_files;
 pub(crate) mod dead_letters;

@@ -18,7 +18,7 @@ const CONNECTOR: &str = "filesystem";
 /// wondering where their rows are.
 const ROLLOVER_INTERVAL: Duration = Duration::from_secs(60);
 
-const OPTIONS: &[Known] = &[
+pub(crate) const OPTIONS: &[Known] = &[
     known("connector", Takes::Text),
     known("path", Takes::Text),
     known("format", Takes::Text),

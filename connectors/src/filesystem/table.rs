@@ -8,7 +8,7 @@ use std::sync::Arc;
 
 use arrow::{
     array::RecordBatch,
-    datatypes::{Field, Schema, SchemaRef},
+    datatypes::{Field, Fields, Schema, SchemaRef},
 };
 use async_trait::async_trait;
 use datafusion::{
@@ -342,13 +342,28 @@ pub async fn infer_schema(
     options: &FilesystemOptions,
     table: &TableDescriptor,
 ) -> Result<Schema> {
-    let files = files::list_some(location, options, table).await?;
+    let files = files::some_statuses(location).await?.into_iter();
+    let files = files.map(|status| TableFile::of(status, options, table)).collect::<Result<Vec<_>>>()?;
     if files.is_empty() {
         return Err(Error::Invalid(format!(
             "`{}` has no files to take the columns from; declare the table's columns",
             location.url()
         )));
     }
+    let keys =
+        table.partition_keys.iter().map(|key| Field::new(key, SqlType::String.to_arrow(), true)).collect();
+    schema_of_files(session, location, options, table, &files, keys).await
+}
+
+/// Returns the columns of a sample of `files`, followed by the partition columns `keys`.
+pub(super) async fn schema_of_files(
+    session: &dyn Session,
+    location: &Location,
+    options: &FilesystemOptions,
+    table: &TableDescriptor,
+    files: &[TableFile],
+    keys: Fields,
+) -> Result<Schema> {
     let sample: Vec<_> = parquet::sample(files.len()).into_iter().map(|position| &files[position]).collect();
     let metas = sample.iter().map(|file| file.object_meta()).collect::<Result<Vec<_>>>()?;
     let store = location.file_system.object_store();
@@ -367,8 +382,6 @@ pub async fn infer_schema(
         FileFormat::Parquet => parquet::infer(session, &store, root, metas).await?,
         format => infer::infer(format, &store, root, metas, TableOptions(&table.options)).await?,
     };
-    let keys =
-        table.partition_keys.iter().map(|key| Field::new(key, SqlType::String.to_arrow(), true)).collect();
     let stored_keys = schema::match_fields(in_files.fields(), &keys);
     let fields = in_files.fields().iter().enumerate();
     let fields = fields.filter(|(position, field)| {

@@ -21,7 +21,7 @@ use crate::{
 };
 
 /// The maximum number of text files sampled, and of stored schemas fetched at once.
-const FILES_MAX: usize = 16;
+pub(super) const FILES_MAX: usize = 16;
 /// The number of bytes sampled from the start of each text file.
 const SAMPLE_BYTES: u64 = 2 << 20;
 
@@ -37,7 +37,7 @@ pub async fn infer(
     let first = &files[..files.len().min(FILES_MAX)];
     let skips_malformed = malformed::is_tolerated(format, options);
     match (format, first) {
-        (FileFormat::Csv, [file, ..]) if !options.is_set("csv.header") => Err(Error::Invalid(format!(
+        (FileFormat::Csv, [file, ..]) if !options.contains_key("csv.header") => Err(Error::Invalid(format!(
             "the columns of `{}` have no names; declare the table's columns, or set `csv.header` = `true` if \
              the first line names them",
             file.url

@@ -33,6 +33,7 @@ pub mod orc;
 pub mod parquet;
 pub mod parquet_damage;
 pub mod infer;
+pub(crate) mod detect;
 pub(crate) mod missing;
 pub mod encode;
 pub mod compress;
@@ -66,12 +67,17 @@ const NAMES: &[(&str, FileFormat)] = &[
 ];
 
 impl FileFormat {
+    /// Returns the names of all formats.
+    pub(crate) fn names() -> impl Iterator<Item = &'static str> {
+        NAMES.iter().map(|(name, _)| *name)
+    }
+
     /// Parses the `format` option. The error suggests a similar name.
     pub fn parse(name: &str) -> Result<Self> {
         if let Some((_, format)) = NAMES.iter().find(|(known, _)| *known == name) {
             return Ok(*format);
         }
-        let names: Vec<_> = NAMES.iter().map(|(name, _)| *name).collect();
+        let names: Vec<_> = Self::names().collect();
         Err(Error::InvalidOption(match nearest(name, names.iter().copied()) {
             Some(near) => format!("there is no format `{name}`; did you mean `{near}`?"),
             None => format!("there is no format `{name}`; expected one of `{}`", names.join("`, `")),

@@ -29,6 +29,7 @@ const CSV: &[Known] = &[
     known("csv.escape-character", Takes::Character),
     known("csv.null-literal", Takes::Text),
     known("csv.header", Takes::Bool),
+    known("csv.skip-rows", Takes::Number),
     known("csv.match-columns", Takes::OneOf(&["auto", "name", "position"])),
     known("csv.bytes-encoding", ENCODINGS),
     known("csv.multi-line", Takes::Bool),

@@ -14,7 +14,7 @@ use crate::{
 /// The value of the `connector` option.
 pub const CONNECTOR: &str = "jdbc";
 
-const OPTIONS: &[Known] = &[
+pub(crate) const OPTIONS: &[Known] = &[
     known("connector", Takes::Text),
     known("url", Takes::Text),
     known("table-name", Takes::Text),

@@ -279,14 +279,19 @@ impl KafkaOptions {
     }
 }
 
+/// Returns the connector's options without those of its formats.
+pub(crate) fn general(connector: &str) -> Vec<Known> {
+    let special = if connector == "kafka" { KAFKA } else { UPSERT };
+    [COMMON, special, properties::KNOWN].concat()
+}
+
 fn check_names(
     connector: &str,
     all: &BTreeMap<String, String>,
     key: Option<RecordFormat>,
     value: RecordFormat,
 ) -> Result<()> {
-    let special = if connector == "kafka" { KAFKA } else { UPSERT };
-    let general: Vec<Known> = [COMMON, special, properties::KNOWN].concat();
+    let general = general(connector);
     let mut rest = all.clone();
     // Format options may have a `key.` or `value.` prefix.
     for (prefix, format) in [("key.", key), ("value.", Some(value)), ("", Some(value))] {

@@ -26,6 +26,7 @@ use datafusion::execution::{SendableRecordBatchStream, TaskContext};
 use thalweg_graph::{source::Split, table::TableDescriptor};
 use thalweg_plan::{exec::ConnectorScan, sql_type};
 
+pub(crate) use self::options::OPTIONS;
 use self::{columns::Column, table::WantedKinds};
 pub use self::{columns::EVENT_TYPE, options::NexmarkOptions, rows::NexmarkRows, table::NexmarkTable};
 use crate::{

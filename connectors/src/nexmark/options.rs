@@ -14,7 +14,7 @@ use crate::{
 
 const CONNECTOR: &str = "nexmark";
 
-const OPTIONS: &[Known] = &[
+pub(crate) const OPTIONS: &[Known] = &[
     known("connector", Takes::Text),
     known("events.num", Takes::Number),
     known("stop-at", Takes::Text),

@@ -116,6 +116,18 @@ pub struct Known {
     check: fn(&str) -> Option<&'static str>,
 }
 
+impl Known {
+    /// Returns values to offer: all of an option that takes a few words, otherwise its default.
+    pub fn examples(&self) -> Vec<&'static str> {
+        // No choice accepts this, and the answer quotes those that it does.
+        let expected = (self.check)("\0").filter(|expected| expected.starts_with('`'));
+        match expected {
+            Some(words) => words.split('`').skip(1).step_by(2).collect(),
+            None => [self.default].into_iter().filter(|default| !default.is_empty()).collect(),
+        }
+    }
+}
+
 /// Validates a value and returns whether the option is known.
 ///
 /// An unknown name is not an error, because Flink scripts set many options that have no meaning here.
@@ -144,6 +156,15 @@ mod tests {
     fn every_default_is_a_value_of_its_option() {
         for known in KNOWN {
             assert_eq!(check(known.name, known.default), Ok(true), "{}", known.name);
+        }
+    }
+
+    #[test]
+    fn every_example_is_a_value_of_its_option() {
+        for known in KNOWN {
+            for example in known.examples() {
+                assert_eq!(check(known.name, example), Ok(true), "{}", known.name);
+            }
         }
     }
 

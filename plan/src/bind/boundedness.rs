@@ -9,7 +9,7 @@ use thalweg_graph::{
 };
 
 use super::{
-    Binder,
+    Binder, paths,
     relations::{self, HintedTable},
     tables::VIEW_DEPTH_MAX,
 };
@@ -34,6 +34,7 @@ impl Binder<'_> {
         wanted: Wanted<'_>,
     ) -> Result<Option<TablePath>, SqlError> {
         let mut ast = query.ast.clone();
+        paths::normalize(&mut ast, self.catalogs);
         let hinted = relations::extract_hinted(&mut ast, &query.hints);
         for HintedTable { name, options, .. } in &hinted {
             if let Some(found) = self.find_in_relation(name, options, wanted)? {
@@ -56,6 +57,9 @@ impl Binder<'_> {
         hint: &BTreeMap<String, String>,
         wanted: Wanted<'_>,
     ) -> Result<Option<TablePath>, SqlError> {
+        if let Some(files) = self.undiscovered(name, hint) {
+            return Ok(wanted(&files).then_some(files.path));
+        }
         let Ok((path, entry)) = self.catalogs.get(name) else { return Ok(None) };
         match entry {
             Entry::Table(table) => Ok(wanted(&table.descriptor(&path, hint)).then_some(path)),

@@ -30,9 +30,11 @@ mod sort_aliases;
 mod partitions;
 mod public;
 mod relations;
+mod paths;
 mod scopes;
 mod set_operations;
 mod statistics;
+mod summary;
 mod tables;
 mod types;
 mod unnest;
@@ -103,6 +105,7 @@ impl<'a> Binder<'a> {
     pub(crate) async fn bind_query(&self, query: &Query) -> Result<LogicalPlan, PlanError> {
         depth::check(&query.ast)?;
         let mut ast = query.ast.clone();
+        paths::normalize(&mut ast, self.catalogs);
         values::rewrite(&mut ast)?;
         unnest::normalize(&mut ast);
         comma_joins::expose_earlier_tables(&mut ast);

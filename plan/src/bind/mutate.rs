@@ -123,7 +123,7 @@ impl Binder<'_> {
         })
     }
 
-    async fn bind_over(
+    pub(super) async fn bind_over(
         &self,
         query: &Query,
         target: Arc<dyn TableProvider>,

@@ -185,7 +185,8 @@ impl Visitor for CteCollector {
     }
 }
 
-fn to_name(name: &ObjectName) -> Name {
+/// Converts a name of the AST.
+pub fn to_name(name: &ObjectName) -> Name {
     let start = name.span().start;
     Name {
         parts: name.0.iter().filter_map(|part| part.as_ident()).map(|ident| ident.value.clone()).collect(),

@@ -26,6 +26,7 @@ use thalweg_graph::{
 use super::{
     Binder, column,
     context::ResolvedTable,
+    paths::selects_all,
     relations::HintedTable,
     statistics::with_statistics,
     view_inputs::{InputColumns, ViewInputs},
@@ -87,6 +88,12 @@ impl Binder<'_> {
     ) -> Result<Arc<dyn TableProvider>, PlanError> {
         if let Some(target) = self.surroundings.target.filter(|_| name.parts == [MUTATION_TARGET]) {
             return Ok(Arc::clone(target));
+        }
+        if let Some((path, table)) = self.files(name, hint).await? {
+            return self
+                .table(&path, &table, &BTreeMap::new())
+                .await
+                .map_err(|error| error.at(name.position));
         }
         let (path, entry) = self.catalogs.get(name)?;
         let provider = match entry {
@@ -211,6 +218,12 @@ impl Binder<'_> {
         inner.surroundings.known_columns = self.surroundings.view_inputs.and_then(|inputs| inputs.of(view));
         let plan = inner.bind_query(&query).await?;
         let names = view.columns.iter().map(|column| column.name.as_str());
+        // Files may have gained columns or changed their order since `*` was expanded for the view.
+        let is_present = |name| plan.schema().has_column_with_unqualified_name(name);
+        if selects_all(&query.ast) && names.clone().all(is_present) && inner.reads_paths(&query)? {
+            let plan = LogicalPlanBuilder::from(plan).project(names.map(column))?.build()?;
+            return Ok(Arc::new(ViewTable::new(plan, Some(view.query.clone()))));
+        }
         let exprs: Vec<Expr> = plan
             .schema()
             .iter()

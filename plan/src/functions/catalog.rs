@@ -142,8 +142,10 @@ pub fn find(name: &str) -> Option<FunctionDoc> {
     names().into_iter().find(|function| function.name.eq_ignore_ascii_case(name))
 }
 
-/// The functions that `ROW(...)`, `MAP[...]`, casts, `IFNULL` and cells of `VALUES` are rewritten to.
-const REWRITE_TARGETS: [&str; 5] = ["named_struct", "make_map", FIT, LEGACY_IF_NULL, "opaque"];
+/// The functions that `ROW(...)`, `MAP[...]`, casts, `IFNULL`, cells of `VALUES` and `SUMMARIZE` are
+/// rewritten to.
+const REWRITE_TARGETS: [&str; 6] =
+    ["named_struct", "make_map", FIT, LEGACY_IF_NULL, "opaque", aggregate::QUARTILES];
 
 /// Returns whether a query may call the function `name`, ignoring case.
 ///

@@ -21,27 +21,29 @@ impl Session {
 
     /// Describes the columns of a table or view whose names pass `wanted`.
     pub(super) fn described(&self, name: &Name, wanted: impl Fn(&str) -> bool) -> Result<Rows, SqlError> {
-        let (mut rows, mut has_comments) = (Rows::new(&COLUMNS), false);
-        match self.catalogs.get(name)?.1 {
-            Entry::View(view) => {
-                for column in view.columns.iter().filter(|column| wanted(&column.name)) {
-                    rows.push(view_row(column));
-                }
-            }
-            Entry::Table(table) => {
-                has_comments = table.columns.iter().any(|column| column.comment.is_some());
-                let state = self.state();
-                for column in self
-                    .binder(&state, RuntimeMode::Batch)
-                    .columns(table)?
-                    .iter()
-                    .filter(|column| wanted(&column.name))
-                {
-                    rows.push(table_row(table, column));
-                }
-            }
+        let view = match self.catalogs.get(name)?.1 {
+            Entry::View(view) => view,
+            Entry::Table(table) => return self.described_table(table, wanted),
+        };
+        let mut rows = Rows::new(&COLUMNS);
+        for column in view.columns.iter().filter(|column| wanted(&column.name)) {
+            rows.push(view_row(column));
         }
-        if !has_comments {
+        rows.drop_last();
+        Ok(rows)
+    }
+
+    pub(super) fn described_table(
+        &self,
+        table: &Table,
+        wanted: impl Fn(&str) -> bool,
+    ) -> Result<Rows, SqlError> {
+        let mut rows = Rows::new(&COLUMNS);
+        let columns = self.binder(&self.state(), RuntimeMode::Batch).columns(table)?;
+        for column in columns.iter().filter(|column| wanted(&column.name)) {
+            rows.push(table_row(table, column));
+        }
+        if table.columns.iter().all(|column| column.comment.is_none()) {
             rows.drop_last();
         }
         Ok(rows)

@@ -21,6 +21,7 @@ impl Session {
         let state = self.state();
         let (roots, mode) = match wanted.command.as_ref() {
             Command::Query(query) => self.explained_query(query, &state).await?,
+            Command::Summarize(query) => (vec![self.summary_root(query, &state).await?], RuntimeMode::Batch),
             Command::Insert(insert) => self.explained_inserts(std::slice::from_ref(insert), &state).await?,
             Command::StatementSet(inserts) => self.explained_inserts(inserts, &state).await?,
             Command::Mutate(mutate) => (vec![self.mutation_root(mutate, &state).await?], RuntimeMode::Batch),

@@ -2,6 +2,7 @@
 
 const STATEMENTS: &[(&str, &str)] = &[
     ("SELECT ... / WITH ... / VALUES ...", "Runs a query and shows its rows."),
+    ("SELECT * FROM 'data/*.parquet'", "Reads files without declaring a table."),
     ("INSERT INTO | OVERWRITE t ...", "Writes a query's rows to a table."),
     ("EXECUTE STATEMENT SET BEGIN ...; END", "Runs several INSERTs as one job."),
     ("DELETE | UPDATE | TRUNCATE TABLE ...", "Changes the rows that a table holds."),
@@ -9,7 +10,8 @@ const STATEMENTS: &[(&str, &str)] = &[
     ("CREATE TABLE t WITH (...) AS SELECT ...", "Declares a table and fills it."),
     ("CREATE [TEMPORARY] VIEW v AS SELECT ...", "Names a query."),
     ("CREATE | DROP | ALTER | USE ...", "Changes catalogs, databases, tables and views."),
-    ("DESCRIBE t", "Shows the columns of a table or view."),
+    ("DESCRIBE t | 'path'", "Shows the columns of a table, a view or files."),
+    ("SUMMARIZE t | 'path' | SELECT ...", "Shows each column's range, NULLs, distinct values and quartiles."),
     ("ANALYZE TABLE t COMPUTE STATISTICS", "Counts a table's rows for the optimizer."),
     ("EXPLAIN [JSON_EXECUTION_PLAN] ...", "Shows how a statement would run."),
     ("SHOW CATALOGS | DATABASES | TABLES | ...", "Lists catalog objects."),

@@ -11,6 +11,7 @@ mod declared;
 mod describe;
 mod drop;
 mod explain;
+mod explore;
 mod help;
 mod job;
 mod legacy_state;
@@ -136,6 +137,7 @@ impl Session {
         let prepared = deep_stack::run(async {
             self.check_options()?;
             let inserts = match statement.command()? {
+                command if self.is_left_to_cluster(&command) => return Ok(Prepared::Job { declared: None }),
                 Command::Query(query) => {
                     let state = self.state();
                     let mode = self.mode(&[&query], &state)?;
@@ -191,6 +193,8 @@ impl Session {
             Command::Show(show) => Ok(self.show(&show)?),
             Command::ShowPartitions(name, clause) => self.show_partitions(&name, &clause).await,
             Command::Describe(name) => Ok(self.describe(&name)?),
+            Command::DescribePath(path) => self.describe_path(&path).await,
+            Command::Summarize(query) => self.summary_job(&query, text, job).await,
             Command::DescribeContainer { kind, name, extended } => {
                 Ok(self.describe_container(kind, &name, extended)?)
             }

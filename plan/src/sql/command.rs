@@ -51,6 +51,9 @@ pub enum Command {
     Show(Show),
     /// `DESCRIBE` of a table or view.
     Describe(Name),
+    DescribePath(DescribePath),
+    /// `SUMMARIZE` of a query, to which that of a table or path is expanded.
+    Summarize(Query),
     /// `DESCRIBE CATALOG` or `DESCRIBE DATABASE`.
     DescribeContainer {
         kind: ContainerKind,
@@ -200,6 +203,16 @@ pub struct CreateCatalog {
     pub if_not_exists: bool,
     pub comment: Option<String>,
     pub options: BTreeMap<String, String>,
+}
+
+/// `DESCRIBE` or `SHOW CREATE TABLE` of a name that is a path, unless a table has it.
+#[derive(Debug)]
+pub struct DescribePath {
+    pub name: Name,
+    /// The options of an `OPTIONS` hint on the path.
+    pub hint: BTreeMap<String, String>,
+    /// Set for `SHOW CREATE TABLE`.
+    pub as_statement: bool,
 }
 
 /// Whether a `DESCRIBE` statement refers to a catalog or a database.

@@ -122,7 +122,7 @@ fn check(script: &Arc<str>, StatementSpan { range, position }: StatementSpan) ->
 
 fn kind_of(command: &Command) -> StatementKind {
     match command {
-        Command::Query(_) => StatementKind::Query,
+        Command::Query(_) | Command::Summarize(_) => StatementKind::Query,
         Command::Insert(_) | Command::Mutate(_) => StatementKind::Insert,
         Command::StatementSet(_) => StatementKind::StatementSet,
         Command::CreateTable(create) if create.query.is_some() => StatementKind::CreateTableAs,

@@ -1,5 +1,6 @@
-//! Expands the tokens of two short forms of a query: `VALUES 1, 2` becomes `VALUES (1), (2)`, and `TABLE t`
-//! becomes `SELECT * FROM t`. A dialect cannot change how `sqlparser` parses the body of a query.
+//! Expands the tokens of the short forms of a query: `VALUES 1, 2` becomes `VALUES (1), (2)`, and `TABLE t`
+//! becomes `SELECT * FROM t`, as does the `t` of `SUMMARIZE t`. A dialect cannot change how `sqlparser` parses
+//! the body of a query.
 
 use sqlparser::tokenizer::{Token, TokenWithSpan};
 
@@ -22,10 +23,13 @@ pub(super) fn expand(tokens: &[TokenWithSpan]) -> Vec<TokenWithSpan> {
     let (mut place, mut enclosing) = (Place::Elsewhere, Vec::new());
     for (at, token) in tokens.iter().enumerate() {
         let starts = |word| is_word(token, word) && starts_query(tokens, at, enclosing.is_empty());
-        if starts("TABLE") && tokens.get(at + 1).is_some_and(is_name) {
-            let select = [Token::make_keyword("SELECT"), Token::Mul, Token::make_keyword("FROM")];
-            output.extend(select.map(|part| TokenWithSpan::new(part, token.span)));
+        if starts("TABLE") && tokens.get(at + 1).is_some_and(is_table) {
+            output.extend(select_all(token));
             continue;
+        }
+        if is_summarize(&tokens[..at]) && is_table(token) && !is_one_of(token, &["SELECT", "WITH", "VALUES"])
+        {
+            output.extend(select_all(token));
         }
         let is_end = ends_row(token);
         match place {
@@ -55,6 +59,20 @@ pub(super) fn expand(tokens: &[TokenWithSpan]) -> Vec<TokenWithSpan> {
     output
 }
 
+fn select_all(at: &TokenWithSpan) -> [TokenWithSpan; 3] {
+    let words = [Token::make_keyword("SELECT"), Token::Mul, Token::make_keyword("FROM")];
+    words.map(|word| TokenWithSpan::new(word, at.span))
+}
+
+/// Returns whether the tokens are all that precedes the query of a `SUMMARIZE`.
+fn is_summarize(tokens: &[TokenWithSpan]) -> bool {
+    match tokens {
+        [first] => is_word(first, "SUMMARIZE"),
+        [first, second] => is_word(first, "EXPLAIN") && is_word(second, "SUMMARIZE"),
+        _ => false,
+    }
+}
+
 #[derive(Clone, Copy)]
 enum Place {
     BeforeRow,
@@ -79,7 +97,9 @@ fn starts_query(tokens: &[TokenWithSpan], at: usize, is_outermost: bool) -> bool
     let (before, Some(next)) = (&tokens[..at], tokens.get(at + 1)) else { return false };
     let Some(last) = before.iter().rposition(|token| token.token != Token::LParen) else { return true };
     let (previous, is_in_parentheses) = (&before[last], last + 1 < before.len());
-    if is_one_of(previous, &["UNION", "EXCEPT", "INTERSECT", "ALL", "EXPLAIN"]) {
+    if is_one_of(previous, &["UNION", "EXCEPT", "INTERSECT", "ALL", "EXPLAIN"])
+        || is_summarize(&before[..=last])
+    {
         return true;
     }
     let is_literal = matches!(next.token, Token::Number(..) | Token::SingleQuotedString(_));
@@ -97,6 +117,10 @@ fn starts_query(tokens: &[TokenWithSpan], at: usize, is_outermost: bool) -> bool
     is_in("INSERT") && !name_follows
         || is_outermost && declares && is_word(previous, "AS")
         || is_literal && previous.token == Token::RParen
+}
+
+fn is_table(token: &TokenWithSpan) -> bool {
+    is_name(token) || matches!(token.token, Token::SingleQuotedString(_))
 }
 
 fn is_name(token: &TokenWithSpan) -> bool {

@@ -9,7 +9,7 @@ use super::{
     literals, short_queries,
     source::{Source, position},
 };
-use crate::{error, sql_type::split_shift_right};
+use crate::{error, file_name, sql_type::split_shift_right};
 
 /// The tokens and hints of one statement.
 #[derive(Debug, Default)]
@@ -33,6 +33,10 @@ pub fn tokenise(source: Source<'_>) -> Result<Tokens, SqlError> {
     for token in raw {
         match &token.token {
             Token::Whitespace(Whitespace::MultiLineComment(comment)) if comment.starts_with('+') => {
+                let has_options = comment.to_ascii_uppercase().contains("OPTIONS");
+                if let Some(before) = tokens.list.last_mut().filter(|_| has_options) {
+                    name_path(before);
+                }
                 hint::read(&comment[1..], &token, tokens.list.last(), &mut tokens.hints)?;
             }
             Token::Whitespace(_) => {}
@@ -42,6 +46,14 @@ pub fn tokenise(source: Source<'_>) -> Result<Tokens, SqlError> {
     tokens.list = split_shift_right(short_queries::expand(&literals::merge(&tokens.list)?));
     check_names(&tokens.list)?;
     Ok(tokens)
+}
+
+/// Turns a string that has a hint into a quoted name. It can only be a path, and `sqlparser` would drop the
+/// location by which the hint finds it.
+fn name_path(token: &mut TokenWithSpan) {
+    if let Token::SingleQuotedString(path) = &token.token {
+        token.token = Token::make_word(&file_name::as_path(path), Some('`'));
+    }
 }
 
 fn check_names(tokens: &[TokenWithSpan]) -> Result<(), SqlError> {

@@ -95,7 +95,7 @@ impl Column {
             return Ok(());
         }
         let hint = if text.eq_ignore_ascii_case(name) {
-            " (a header needs `csv.header`, and no lines above it)"
+            " (a header needs `csv.header`, and lines above it `csv.skip-rows`)"
         } else {
             ""
         };

@@ -45,6 +45,8 @@ pub struct CsvDecoder {
     may_span_lines: bool,
     /// The delimiter that the file's first line announces, until that line has been read.
     announced: Option<u8>,
+    /// The rows above the header that have not been read yet.
+    rows_to_skip: usize,
     /// All columns that the table expects in a file.
     declared: Fields,
     layout: Layout,
@@ -76,6 +78,7 @@ impl CsvDecoder {
                 && matches!(&file.fields()[..], [only] if only.data_type().is_string()),
             may_span_lines: true,
             announced: None,
+            rows_to_skip: 0,
             declared: file.fields().clone(),
             layout: Layout::by_position(file.fields().len()),
             schema: Arc::new(file.project(&wanted).map_err(|error| Error::Rows(error.into()))?),
@@ -225,7 +228,7 @@ impl DecodeRecords for CsvDecoder {
     }
 
     fn header_records(&self) -> usize {
-        usize::from(self.announced.is_some()) + usize::from(self.options.header)
+        usize::from(self.announced.is_some()) + self.options.skip_rows + usize::from(self.options.header)
     }
 
     fn skips_malformed(&self) -> bool {
@@ -256,12 +259,17 @@ impl DecodeRecords for CsvDecoder {
 
     fn detect_framing(&mut self, head: &[u8]) -> Framing {
         self.announced = announced_delimiter(head);
+        self.rows_to_skip = self.options.skip_rows;
         Framing::Lines(self.quoting())
     }
 
     fn read_header(&mut self, record: &[u8]) -> Result<bool, String> {
         if let Some(announced) = self.announced.take() {
             return check_delimiter(announced, self.options.delimiter).map(|()| true);
+        }
+        if self.rows_to_skip > 0 {
+            self.rows_to_skip -= 1;
+            return Ok(true);
         }
         let Some(header) = Header::parse(&mut self.splitter, record)? else { return Ok(false) };
         if self.matching != Matching::ByPosition {

@@ -62,6 +62,11 @@ impl Header {
         Ok(Some(header))
     }
 
+    /// Returns the names of a file that has no header.
+    pub fn unnamed(width: usize) -> Self {
+        Self { names: (0..width).map(|position| format!("_c{position}")).collect(), width }
+    }
+
     fn push(&mut self, position: usize, name: &str) {
         let mut unique = String::new();
         if !name.trim().is_empty() {

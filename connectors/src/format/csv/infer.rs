@@ -1,4 +1,4 @@
-//! Infers a table's columns from CSV files with headers. A column whose values agree on no type is `STRING`.
+//! Infers a table's columns from CSV files. A column whose values agree on no type is `STRING`.
 
 use arrow::{
     compute::kernels::cast_utils::string_to_datetime,
@@ -21,6 +21,8 @@ pub struct CsvSample {
     columns: Vec<Column>,
     /// The current file's header, and for each of its fields the index in `columns`.
     file: Option<(Header, Vec<usize>)>,
+    /// The rows above the current file's header that have not been read yet.
+    rows_to_skip: usize,
 }
 
 struct Column {
@@ -33,7 +35,7 @@ struct Column {
 
 impl CsvSample {
     pub fn new(options: CsvOptions) -> Self {
-        Self { splitter: Splitter::new(&options), options, columns: Vec::new(), file: None }
+        Self { splitter: Splitter::new(&options), options, columns: Vec::new(), file: None, rows_to_skip: 0 }
     }
 
     fn add_header(&mut self, header: Header) {
@@ -48,24 +50,35 @@ impl CsvSample {
         }
         self.file = Some((header, targets));
     }
+
+    /// Reads a record of a file whose columns are not known yet.
+    fn add_leading(&mut self, record: &[u8]) -> Result<(), String> {
+        if let Some(announced) = announced_delimiter(record) {
+            return check_delimiter(announced, self.options.delimiter);
+        }
+        if self.rows_to_skip > 0 {
+            self.rows_to_skip -= 1;
+            return Ok(());
+        }
+        let Some(header) = Header::parse(&mut self.splitter, record)? else { return Ok(()) };
+        if self.options.header {
+            self.add_header(header);
+            return utf8(record).map(drop);
+        }
+        self.add_header(Header::unnamed(header.names.len()));
+        self.add(record)
+    }
 }
 
 impl Sample for CsvSample {
     fn start_file(&mut self, _head: &[u8]) -> Framing {
         self.file = None;
+        self.rows_to_skip = self.options.skip_rows;
         Framing::Lines(self.options.quoting())
     }
 
     fn add(&mut self, record: &[u8]) -> Result<(), String> {
-        let Some((header, targets)) = &self.file else {
-            if let Some(announced) = announced_delimiter(record) {
-                return check_delimiter(announced, self.options.delimiter);
-            }
-            if let Some(header) = Header::parse(&mut self.splitter, record)? {
-                self.add_header(header);
-            }
-            return utf8(record).map(drop);
-        };
+        let Some((header, targets)) = &self.file else { return self.add_leading(record) };
         let mut text = utf8(record)?;
         if !self.splitter.find_record(&mut text, false) {
             return Ok(());
@@ -94,7 +107,8 @@ impl Sample for CsvSample {
     }
 }
 
-fn type_of(text: &str) -> DataType {
+/// Returns the narrowest type that holds a field.
+pub(super) fn type_of(text: &str) -> DataType {
     let unsigned = text.strip_prefix('-').unwrap_or(text);
     match unsigned.as_bytes() {
         _ if text.is_empty() => DataType::Null,
@@ -123,7 +137,8 @@ fn temporal_type(text: &str) -> DataType {
     }
 }
 
-fn widen(known: &mut DataType, found: DataType) {
+/// Makes `known` hold values of the type `found` too.
+pub(super) fn widen(known: &mut DataType, found: DataType) {
     use DataType::{Date32, Float64, Int64, Null, Timestamp, Utf8};
     match (&*known, &found) {
         _ if *known == found => {}

@@ -7,11 +7,16 @@ mod index;
 mod column;
 mod decode;
 mod infer;
+mod dialect;
 mod encode;
 
-pub(crate) use self::options::has_clear_syntax;
+pub(crate) use self::options::{SKIP_ROWS, has_clear_syntax};
 pub use self::{
     decode::CsvDecoder,
     options::{CsvOptions, check_columns, rows_may_span_lines},
 };
-pub(super) use self::{encode::CsvWriter, infer::CsvSample};
+pub(super) use self::{
+    dialect::{Dialect, FirstRow},
+    encode::CsvWriter,
+    infer::CsvSample,
+};

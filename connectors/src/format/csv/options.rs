@@ -8,6 +8,9 @@ use crate::{
     options::TableOptions,
 };
 
+/// The option for rows above the header, such as a title.
+pub(crate) const SKIP_ROWS: &str = "csv.skip-rows";
+
 /// The `csv.*` options, shared by the reader and the writer.
 #[derive(Debug, Clone)]
 pub struct CsvOptions {
@@ -24,6 +27,8 @@ pub struct CsvOptions {
     pub null_literal: Option<String>,
     /// Whether the first line holds the column names.
     pub header: bool,
+    /// The rows to skip at the start of a file, before any header. Empty ones count.
+    pub skip_rows: usize,
 }
 
 impl CsvOptions {
@@ -38,6 +43,7 @@ impl CsvOptions {
             ignore_parse_errors: options.is_set("csv.ignore-parse-errors"),
             null_literal: options.text("csv.null-literal").map(str::to_owned),
             header: options.is_set("csv.header"),
+            skip_rows: options.value::<u64>(SKIP_ROWS).unwrap_or(0).min(u32::MAX.into()) as usize,
         }
     }
 

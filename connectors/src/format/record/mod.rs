@@ -50,12 +50,17 @@ const NAMES: &[(&str, RecordFormat)] = &[
 ];
 
 impl RecordFormat {
+    /// Returns the names of all formats.
+    pub(crate) fn names() -> impl Iterator<Item = &'static str> {
+        NAMES.iter().map(|(name, _)| *name)
+    }
+
     /// Parses a format option. The error suggests a similar name.
     pub fn parse(name: &str) -> Result<Self> {
         if let Some((_, format)) = NAMES.iter().find(|(known, _)| *known == name) {
             return Ok(*format);
         }
-        let names: Vec<_> = NAMES.iter().map(|(name, _)| *name).collect();
+        let names: Vec<_> = Self::names().collect();
         Err(Error::InvalidOption(match nearest(name, names.iter().copied()) {
             Some(near) => format!("there is no record format `{name}`; did you mean `{near}`?"),
             None => format!("there is no record format `{name}`; expected one of `{}`", names.join("`, `")),

@@ -379,6 +379,8 @@ keys! {
     RESULT_MODE: String as ResultMode = "sql-client.execution.result-mode", "tableau";
     /// Maximum number of rows that the shell prints. 0 means all.
     RESULT_MAX_ROWS: u64 = "sql-client.execution.max-table-result.rows", "1000000";
+    /// Rows of a result that a table at a terminal shows, before it says how many more there are. 0 means all.
+    PREVIEW_ROWS: u64 = "sql-client.display.preview-rows", "40";
     /// Width at which the shell truncates a column.
     COLUMN_WIDTH_MAX: u32 = "sql-client.display.max-column-width", "30";
     /// Whether the shell prints all causes of an error.

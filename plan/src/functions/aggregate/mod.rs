@@ -14,6 +14,7 @@ mod sum;
 mod sliding_distinct;
 mod declared;
 mod percentile;
+mod quartiles;
 mod distinct;
 mod frame_value;
 mod tuple;
@@ -36,6 +37,7 @@ pub use finish::functions as finishing_functions;
 pub use forms::shift_arguments;
 pub use frame_value::FrameValue;
 pub use lower::LowerAggregates;
+pub use quartiles::QUARTILES;
 pub use sum::SAFE_PRECISION;
 pub use tuple::PACKED_TUPLE;
 
@@ -88,7 +90,7 @@ pub fn functions() -> Vec<Declared> {
 /// Returns the aggregates that only the planner calls.
 pub fn internal_functions() -> Vec<Arc<AggregateUDF>> {
     let of_frames = [FrameValue::First, FrameValue::Last, FrameValue::Lag].map(FrameValue::into_udaf);
-    of_frames.into_iter().chain([distinct::distinct_values()]).collect()
+    of_frames.into_iter().chain([distinct::distinct_values(), quartiles::quartiles()]).collect()
 }
 
 fn numbers() -> Vec<Declared> {

@@ -112,10 +112,10 @@ fn percentile_arrays(
 }
 
 /// Numbers in ascending order, each with its cumulative frequency.
-struct Sorted(Vec<(f64, i64)>);
+pub(super) struct Sorted(Vec<(f64, i64)>);
 
 impl Sorted {
-    fn of(entries: impl Iterator<Item = (f64, i64)>) -> Self {
+    pub(super) fn of(entries: impl Iterator<Item = (f64, i64)>) -> Self {
         let mut entries: Vec<_> = entries.collect();
         entries.sort_by(|(left, _), (right, _)| left.total_cmp(right));
         let mut count = 0i64;
@@ -127,7 +127,7 @@ impl Sorted {
     }
 
     /// Returns the interpolated value at the zero-based rank `fraction * (count - 1)`.
-    fn at(&self, fraction: f64) -> Result<f64> {
+    pub(super) fn at(&self, fraction: f64) -> Result<f64> {
         if !(0.0..=1.0).contains(&fraction) {
             return exec_err!("PERCENTILE takes a fraction from 0 to 1, not {fraction}");
         }

@@ -180,16 +180,15 @@ async fn errors_without_a_span_point_at_their_subject() {
 }
 
 #[tokio::test]
-async fn a_path_in_place_of_a_table_says_how_to_declare_one() {
+async fn a_path_that_cannot_be_read_says_what_to_write() {
     for (statement, column, options) in [
-        ("SELECT * FROM 'data/x.csv'", 15, "'path' = 'data/x.csv', 'format' = 'csv'"),
-        ("SELECT * FROM `hdfs:///logs`", 15, "'path' = 'hdfs:///logs', 'format' = '<format>'"),
-        ("SELECT * FROM x.parquet", 15, "'path' = 'x.parquet', 'format' = 'parquet'"),
+        ("TRUNCATE TABLE `hdfs:///logs`", 16, "'path' = 'hdfs:///logs', 'format' = '<format>'"),
+        ("SELECT * FROM x.parquet", 15, "SELECT * FROM 'x.parquet'"),
         ("INSERT INTO 'x.json.gz' SELECT 1", 13, "'path' = 'x.json.gz', 'format' = 'json'"),
-        ("SELECT * FROM read_csv_auto('x')", 15, "'path' = '<path>', 'format' = 'csv'"),
+        ("SELECT * FROM read_csv_auto('x')", 15, "FROM 'data/*.csv'"),
     ] {
         let error = error_of(&mut session(), statement).await;
-        assert!(error.message.contains("CREATE TABLE") && error.message.contains(options), "{error}");
+        assert!(error.message.contains(options), "{error}");
         assert_eq!(error.position.map(|at| (at.line, at.column)), Some((1, column)), "{error}");
     }
 }

@@ -1,10 +1,15 @@
-//! Parses `DESCRIBE` and `EXPLAIN`.
+//! Parses `DESCRIBE`, `SUMMARIZE` and `EXPLAIN`.
 
 use sqlparser::tokenizer::Token;
 
 use super::{Parsed, StatementParser};
 use crate::{
-    sql::command::{Command, ContainerKind, Explain},
+    catalog::Name,
+    file_name,
+    sql::{
+        command::{Command, ContainerKind, DescribePath, Explain},
+        source::position,
+    },
     words::take_one_of,
 };
 
@@ -29,10 +34,34 @@ impl StatementParser<'_> {
             let extended = self.take(&["EXTENDED"]);
             return Ok(Command::DescribeFunction { extended, name: self.name()? });
         }
-        if matches!(self.parser.peek_nth_token_ref(1).token, Token::Word(_)) {
+        if matches!(self.parser.peek_nth_token_ref(1).token, Token::Word(_) | Token::SingleQuotedString(_)) {
             self.take(&["EXTENDED"]);
         }
-        Ok(Command::Describe(self.name()?))
+        self.path(false).map_or_else(|| self.name().map(Command::Describe), Ok)
+    }
+
+    /// Parses a path with its hint, if one comes next.
+    pub(super) fn path(&mut self, as_statement: bool) -> Option<Command> {
+        let (token, next) = (self.parser.peek_token(), &self.parser.peek_nth_token_ref(1).token);
+        let path = match &token.token {
+            _ if *next == Token::Period => return None,
+            Token::SingleQuotedString(path) => path,
+            Token::Word(word) if file_name::is_path(&word.value) => &word.value,
+            _ => return None,
+        };
+        self.parser.next_token();
+        let name = Name { parts: vec![path.clone()], position: position(&token) };
+        let hint = self.hints.options.remove(&token.span.start).map(|hint| hint.options).unwrap_or_default();
+        Some(Command::DescribePath(DescribePath { name, hint, as_statement }))
+    }
+
+    /// Parses `SUMMARIZE query`. The tokens of `SUMMARIZE t` have been expanded to that form.
+    pub(super) fn summarize(&mut self) -> Parsed<Command> {
+        self.expect(&["SUMMARIZE"])?;
+        if !matches!(self.parser.peek_token_ref().token, Token::Word(_) | Token::LParen) {
+            return self.expected("a table, a path in single quotes or a query after `SUMMARIZE`");
+        }
+        Ok(Command::Summarize(self.query()?))
     }
 
     pub(super) fn explain(&mut self) -> Parsed<Command> {
@@ -62,6 +91,7 @@ impl StatementParser<'_> {
         };
         let is_planned = match &command {
             Command::Query(_) | Command::Insert(_) | Command::StatementSet(_) | Command::Mutate(_) => true,
+            Command::Summarize(_) => true,
             Command::CreateTable(create) => create.query.is_some(),
             _ => false,
         };

@@ -144,6 +144,7 @@ impl StatementParser<'_> {
             "RESET" => self.reset(),
             "SHOW" => self.show(),
             "DESCRIBE" | "DESC" => self.describe(),
+            "SUMMARIZE" => self.summarize(),
             "EXPLAIN" => self.explain(),
             "STOP" => self.stop_job(),
             "HELP" => self.bare(Command::Help),

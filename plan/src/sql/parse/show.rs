@@ -20,6 +20,11 @@ impl StatementParser<'_> {
             (["CREATE", "CATALOG"], ShowKind::CreateCatalog),
         ] {
             if self.take(&words) {
+                if kind == ShowKind::CreateTable
+                    && let Some(path) = self.path(true)
+                {
+                    return Ok(path);
+                }
                 return Ok(Command::Show(Show { kind, scope: Some(self.name()?), filter: None }));
             }
         }
