@@ -1,4 +1,4 @@
-//! Prints result rows to stdout as a table, CSV or JSON. All other output goes to stderr.
+//! Prints result rows to stdout as a table, CSV, JSON or Markdown. All other output goes to stderr.
 
 use std::{
     io::{self, Write},
@@ -13,6 +13,7 @@ pub mod cell;
 pub mod changelog;
 mod csv;
 mod json;
+mod markdown;
 mod screen;
 mod table;
 
@@ -25,6 +26,29 @@ pub enum Format {
     Csv,
     /// One JSON object per line.
     Json,
+}
+
+/// The values of `--output`. [`Format`] is public and cannot gain a variant.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, ValueEnum)]
+pub(crate) enum Notation {
+    /// An ASCII table, like Flink's `tableau` mode.
+    Table,
+    /// Comma-separated with a header, quoted as in RFC 4180.
+    Csv,
+    /// One JSON object per line.
+    Json,
+    /// A table in GitHub's Markdown.
+    Markdown,
+}
+
+impl From<Format> for Notation {
+    fn from(format: Format) -> Self {
+        match format {
+            Format::Table => Self::Table,
+            Format::Csv => Self::Csv,
+            Format::Json => Self::Json,
+        }
+    }
 }
 
 /// Display settings for result rows.
@@ -75,41 +99,75 @@ enum Printer {
     Table(table::Table),
     Csv(csv::Csv),
     Json,
+    Markdown(markdown::Markdown),
+}
+
+impl Printer {
+    fn new(notation: Notation, schema: SchemaRef, style: Style) -> Self {
+        match notation {
+            Notation::Table => Self::Table(table::Table::new(schema, style)),
+            Notation::Csv => Self::Csv(csv::Csv::new(schema, style)),
+            Notation::Json => Self::Json,
+            Notation::Markdown => Self::Markdown(markdown::Markdown::new(schema, style)),
+        }
+    }
 }
 
 impl<W: Write> RowPrinter<W> {
     /// Creates a printer for a finished result.
     pub fn new(format: Format, schema: SchemaRef, style: Style, out: W) -> Self {
-        let printer = match format {
-            Format::Table => Printer::Table(table::Table::new(schema, style)),
-            Format::Csv => Printer::Csv(csv::Csv::new(schema, style)),
-            Format::Json => Printer::Json,
-        };
-        Self { out, printer, rows: 0, live: None }
+        Self::in_notation(format.into(), schema, style, out)
+    }
+
+    /// Like [`Self::new`], for any value of `--output`.
+    pub(crate) fn in_notation(notation: Notation, schema: SchemaRef, style: Style, out: W) -> Self {
+        Self { out, printer: Printer::new(notation, schema, style), rows: 0, live: None }
     }
 
     /// Creates a printer for a live result. It prints the header at once and flushes after each batch.
     ///
     /// A table always has an `op` column. CSV and JSON have one only if the result is updating.
     pub fn live(format: Format, schema: &SchemaRef, style: Style, out: W) -> io::Result<Self> {
-        let shows_op = format == Format::Table || changelog::has_changes(schema);
+        Self::live_in_notation(format.into(), schema, style, out)
+    }
+
+    /// Like [`Self::live`], for any value of `--output`.
+    pub(crate) fn live_in_notation(
+        notation: Notation,
+        schema: &SchemaRef,
+        style: Style,
+        out: W,
+    ) -> io::Result<Self> {
+        let shows_op = notation == Notation::Table || changelog::has_changes(schema);
         let (columns, live) = match shows_op {
             true => (changelog::with_op(schema), LiveColumns::Changes(changelog::with_op(schema))),
             false => (schema.clone(), LiveColumns::Rows),
         };
-        let printer = match format {
-            Format::Table => Printer::Table(table::Table::live(columns, style)),
-            Format::Csv => Printer::Csv(csv::Csv::new(columns, style)),
-            Format::Json => Printer::Json,
+        let printer = match notation {
+            Notation::Table => Printer::Table(table::Table::live(columns, style)),
+            other => Printer::new(other, columns, style),
         };
         let mut printer = Self { out, printer, rows: 0, live: Some(live) };
-        match &mut printer.printer {
-            Printer::Table(table) => table.begin(&mut printer.out)?,
-            Printer::Csv(csv) => csv.finish(&mut printer.out)?,
+        printer.flush()?;
+        Ok(printer)
+    }
+
+    /// Prints the header, and the rows that are held back to choose column widths.
+    pub(crate) fn flush(&mut self) -> io::Result<()> {
+        match &mut self.printer {
+            Printer::Table(table) => table.begin(&mut self.out)?,
+            Printer::Csv(csv) => csv.finish(&mut self.out)?,
+            Printer::Markdown(markdown) => markdown.begin(&mut self.out)?,
             Printer::Json | Printer::Screen(_) => {}
         }
-        printer.out.flush()?;
-        Ok(printer)
+        self.out.flush()
+    }
+
+    /// Makes a table's footer say that the result has more rows than were printed.
+    pub(crate) fn leave_out(&mut self, rows: u64) {
+        if let Printer::Table(table) = &mut self.printer {
+            table.left_out += rows;
+        }
     }
 
     /// Creates a printer that materializes a live result and redraws it in place.
@@ -143,6 +201,7 @@ impl<W: Write> RowPrinter<W> {
             Printer::Table(table) => table.write(batch, &mut self.out),
             Printer::Csv(csv) => csv.write(batch, &mut self.out),
             Printer::Json => json::write(batch, &mut self.out),
+            Printer::Markdown(markdown) => markdown.write(batch, &mut self.out),
         }
     }
 
@@ -152,6 +211,7 @@ impl<W: Write> RowPrinter<W> {
             Printer::Screen(screen) => screen.draw(&mut self.out)?,
             Printer::Table(table) => table.finish(took, &mut self.out)?,
             Printer::Csv(csv) => csv.finish(&mut self.out)?,
+            Printer::Markdown(markdown) => markdown.finish(&mut self.out)?,
             Printer::Json => {}
         }
         self.out.flush()?;

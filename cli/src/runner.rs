@@ -14,11 +14,8 @@ use arrow::{
     datatypes::{DataType, Schema, SchemaRef},
 };
 use futures::{StreamExt as _, stream};
-use thalweg_graph::{
-    JobId, JobStatus, Options,
-    options::{self, ResultMode},
-};
-use thalweg_plan::{Session, Statement, session_config::session_zone};
+use thalweg_graph::{JobId, JobStatus, Options, options};
+use thalweg_plan::{Session, Statement};
 use thalweg_scheduler::{JobProgress, diagnosis::Diagnosis};
 use tokio::time::sleep;
 
@@ -27,18 +24,21 @@ use crate::{
     client::{Client, Execution, ended},
     interrupt::Shutdown,
     notices,
-    output::{Format, RowPrinter, ScreenSize, Style},
+    output::{Format, Notation, RowPrinter, Style},
     progress::{Bars, QUIET_TIME},
     report,
-    rows::Rows,
-    terminal::{self, Unechoed},
+    terminal::Unechoed,
 };
+
+mod print;
+
+use print::{print_live_rows, print_rows, screen, style};
 
 /// Runs statements and prints their results.
 pub struct Runner {
     client: Client,
     follower: Follower,
-    format: Format,
+    notation: Notation,
     interactive: bool,
     /// Inserts that were not awaited because `table.dml-sync` is off.
     unwatched: Vec<JobId>,
@@ -75,8 +75,13 @@ pub struct StatementFailed;
 impl Runner {
     /// Creates a runner. Must be called inside a tokio runtime.
     pub fn new(client: Client, format: Format, interactive: bool) -> io::Result<Self> {
+        Self::in_notation(client, format.into(), interactive)
+    }
+
+    /// Like [`Self::new`], for any value of `--output`.
+    pub(crate) fn in_notation(client: Client, notation: Notation, interactive: bool) -> io::Result<Self> {
         let follower = Follower::new(client.jobs())?;
-        Ok(Self { client, follower, format, interactive, unwatched: Vec::new() })
+        Ok(Self { client, follower, notation, interactive, unwatched: Vec::new() })
     }
 
     /// Returns the underlying client.
@@ -132,7 +137,9 @@ impl Runner {
             Execution::Listing { schema, batches } => self.print_listing(schema, &batches, started)?,
             Execution::Job { job, is_query: true } => {
                 let started = self.interactive.then_some(started);
-                self.follower.print_query(job, self.format, self.client.session().options(), started).await?;
+                self.follower
+                    .print_result(job, self.notation, self.client.session().options(), started)
+                    .await?;
             }
             Execution::Job { job, is_query: false } => self.run_insert(job, statement).await?,
             Execution::Quit => return Ok(Next::Quit),
@@ -156,13 +163,14 @@ impl Runner {
 
     fn print_listing(&self, schema: SchemaRef, batches: &[RecordBatch], started: Instant) -> Result<()> {
         let mut stdout = BufWriter::new(io::stdout().lock());
-        if self.format == Format::Table && is_text(&schema) {
-            print_text(batches, &mut stdout)?;
-            return Ok(());
+        match self.notation {
+            Notation::Table if is_text(&schema) => return Ok(print_text(batches, "", &mut stdout)?),
+            Notation::Markdown if is_text(&schema) => return Ok(print_text(batches, "````\n", &mut stdout)?),
+            _ => {}
         }
         // Listings are never truncated, and show NULL as an empty cell like Flink's.
         let style = Style { column_width_max: usize::MAX, null: "", ..self.style()? };
-        let mut printer = RowPrinter::new(self.format, schema, style, stdout);
+        let mut printer = RowPrinter::in_notation(self.notation, schema, style, stdout);
         for batch in batches {
             printer.write(batch)?;
         }
@@ -189,10 +197,13 @@ fn is_text(schema: &Schema) -> bool {
     matches!(schema.fields().as_ref(), [field] if field.name() == "result")
 }
 
-fn print_text(batches: &[RecordBatch], out: &mut impl Write) -> io::Result<()> {
+/// Prints the lines between two copies of `fence`.
+fn print_text(batches: &[RecordBatch], fence: &str, out: &mut impl Write) -> io::Result<()> {
+    write!(out, "{fence}")?;
     for text in batches.iter().flat_map(rows_of_first_column) {
         writeln!(out, "{}", text.trim_end())?;
     }
+    write!(out, "{fence}")?;
     out.flush()
 }
 
@@ -225,13 +236,24 @@ impl Follower {
         options: &Options,
         started: Option<Instant>,
     ) -> Result<()> {
+        self.print_result(job, format.into(), options, started).await
+    }
+
+    /// Like [`Self::print_query`], for any value of `--output`.
+    pub(crate) async fn print_result(
+        &mut self,
+        job: JobId,
+        notation: Notation,
+        options: &Options,
+        started: Option<Instant>,
+    ) -> Result<()> {
         let progress = self.jobs.watch(job).await?;
         if let Some(progress) = self.show(job, progress, Until::LiveResult).await? {
-            return self.print_live(job, progress, format, options, started).await;
+            return self.print_live(job, progress, notation, options, started).await;
         }
         let rows = self.jobs.result(job).await?;
         tokio::select! {
-            printed = print_rows(rows, format, options, started) => printed,
+            printed = print_rows(rows, notation, options, started) => printed,
             _ = self.shutdown.requested() => {
                 if started.is_some() {
                     eprintln!("[INFO] The output was interrupted.");
@@ -246,13 +268,13 @@ impl Follower {
         &mut self,
         job: JobId,
         progress: ProgressStream,
-        format: Format,
+        notation: Notation,
         options: &Options,
         started: Option<Instant>,
     ) -> Result<()> {
-        let printing = print_live_rows(self.jobs.live_result(job), format, options, started);
+        let printing = print_live_rows(self.jobs.live_result(job), notation, options, started);
         // Once the job runs, a result that is redrawn in place has the screen to itself.
-        let has_screen = started.is_some() && screen(format, options)?.is_some();
+        let has_screen = started.is_some() && screen(notation, options)?.is_some();
         let is_wanted = |diagnosis: &Diagnosis| !has_screen || diagnosis.status != JobStatus::Running;
         let printing = notices::during(self.jobs.clone(), job, is_wanted, printing);
         let outcome = tokio::select! {
@@ -336,108 +358,4 @@ enum Until {
     Canceled,
     /// When the job ends or a live result becomes available.
     LiveResult,
-}
-
-/// Prints rows as they arrive. The footer is printed even if this future is dropped.
-async fn print_live_rows(
-    rows: impl Future<Output = Result<Rows>>,
-    format: Format,
-    options: &Options,
-    started: Option<Instant>,
-) -> Result<()> {
-    let mut rows = rows.await?;
-    let style = style(options, started.is_some())?;
-    let out = BufWriter::new(io::stdout());
-    let schema = rows.schema();
-    let printer = match screen(format, options)? {
-        Some(size) if started.is_some() => RowPrinter::on_screen(&schema, style, size, out)?,
-        _ => RowPrinter::live(format, &schema, style, out)?,
-    };
-    let mut guard = FooterGuard { printer: Some(printer), started };
-    while let Some(batch) = rows.next().await? {
-        if let Some(printer) = &mut guard.printer {
-            printer.write(&batch)?;
-        }
-        // Yield, so that a stream that is always ready does not starve Ctrl-C.
-        tokio::task::yield_now().await;
-    }
-    guard.finish()
-}
-
-/// Returns the screen size if the result mode is `table` and stdout is a terminal.
-fn screen(format: Format, options: &Options) -> Result<Option<ScreenSize>> {
-    let wanted = format == Format::Table && options.choice() == Ok(ResultMode::Table);
-    let Some(lines) = terminal::height().filter(|_| wanted) else { return Ok(None) };
-    Ok(Some(ScreenSize { lines, rows_max: options.get(&options::RESULT_MAX_ROWS)? }))
-}
-
-/// Prints a result's footer, at the latest when dropped.
-struct FooterGuard {
-    printer: Option<RowPrinter<BufWriter<io::Stdout>>>,
-    started: Option<Instant>,
-}
-
-impl FooterGuard {
-    fn finish(&mut self) -> Result<()> {
-        let Some(printer) = self.printer.take() else { return Ok(()) };
-        printer.finish(self.started.map(|started| started.elapsed()))?;
-        Ok(())
-    }
-}
-
-impl Drop for FooterGuard {
-    fn drop(&mut self) {
-        // If stdout is closed, nobody needs the footer.
-        let _ = self.finish();
-    }
-}
-
-async fn print_rows(
-    mut rows: Rows,
-    format: Format,
-    options: &Options,
-    started: Option<Instant>,
-) -> Result<()> {
-    let limit = match format {
-        Format::Table => options.get(&options::RESULT_MAX_ROWS)?,
-        // Machine-readable output is never truncated.
-        Format::Csv | Format::Json => 0,
-    };
-    let mut left = if limit == 0 { u64::MAX } else { limit };
-    let mut printer = RowPrinter::new(
-        format,
-        rows.schema(),
-        style(options, started.is_some())?,
-        BufWriter::new(io::stdout()),
-    );
-    let mut truncated = false;
-    while let Some(batch) = rows.next().await? {
-        let shown = usize::try_from(left).map_or(batch.num_rows(), |left| left.min(batch.num_rows()));
-        truncated = shown < batch.num_rows();
-        if shown > 0 {
-            printer.write(&batch.slice(0, shown))?;
-            left -= shown as u64;
-        }
-        if truncated {
-            break;
-        }
-        // Yield, so that a stream that is always ready does not starve Ctrl-C.
-        tokio::task::yield_now().await;
-    }
-    printer.finish(started.map(|started| started.elapsed()))?;
-    if truncated {
-        let key = options::RESULT_MAX_ROWS.name;
-        eprintln!("[INFO] The result has more rows; `SET '{key}' = '0';` shows all.");
-    }
-    Ok(())
-}
-
-/// Builds the display settings. Interactive output is fitted to the terminal.
-fn style(options: &Options, interactive: bool) -> Result<Style> {
-    Ok(Style {
-        time_zone: session_zone(options),
-        column_width_max: options.get(&options::COLUMN_WIDTH_MAX)? as usize,
-        width_max: interactive.then(terminal::width).flatten(),
-        ..Style::default()
-    })
 }

@@ -29,10 +29,13 @@ mod keywords;
 mod lexer;
 mod validator;
 mod highlighter;
+mod file_names;
+mod option_lists;
 mod completer;
 mod prompt;
 
 use completer::{Completer, Names, SharedNames};
+use option_lists::Declared;
 
 const HISTORY_ENTRIES: usize = 10_000;
 /// reedline's name for the menu that Tab opens.
@@ -103,7 +106,14 @@ async fn known_names(client: &mut Client) -> Names {
     let mut columns: Vec<String> = entries.values().flat_map(|entry| column_names(entry)).collect();
     columns.sort();
     columns.dedup();
-    Names { tables: entries.into_keys().collect(), columns, functions }
+    let declared = |(name, entry): (&String, &&Entry)| match entry {
+        Entry::Table(table) => {
+            Some((name.clone(), Declared { options: table.options.clone(), columns: column_names(entry) }))
+        }
+        Entry::View(_) => None,
+    };
+    let declared = entries.iter().filter_map(declared).collect();
+    Names { tables: entries.into_keys().collect(), declared, columns, functions }
 }
 
 fn column_names(entry: &Entry) -> Vec<String> {

@@ -17,7 +17,7 @@ use super::{
     cluster::{ClusterArgs, Target},
     savepoint, warn,
 };
-use crate::{client::JobError, output::Format, report, runner::StatementFailed};
+use crate::{client::JobError, output::Notation, report, runner::StatementFailed};
 
 /// Submits a script to a cluster, or with `-t` to a new one on YARN, Mesos or Kubernetes
 #[derive(Debug, clap::Args)]
@@ -39,7 +39,7 @@ pub struct Args {
 
     /// Output format of query results
     #[arg(long, short = 'o', value_enum, default_value = "table", value_name = "FORMAT")]
-    output: Format,
+    output: Notation,
 
     /// Savepoint or checkpoint to start from
     #[arg(short = 's', long = "fromSavepoint", value_name = "PATH", value_parser = savepoint::location)]

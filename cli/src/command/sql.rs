@@ -16,7 +16,7 @@ use super::cluster::ClusterArgs;
 use crate::{
     backend::Jobs,
     client::Client,
-    output::Format,
+    output::Notation,
     runner::{Next, Runner},
     shell,
 };
@@ -44,7 +44,7 @@ pub struct Args {
 
     /// Output format of query results
     #[arg(long, short = 'o', value_enum, default_value = "table", value_name = "FORMAT")]
-    output: Format,
+    output: Notation,
 
     /// File for the shell's history
     #[arg(long, value_name = "FILE")]
@@ -67,7 +67,7 @@ pub fn run(runtime: &Runtime, args: Args) -> Result<()> {
             Some(rest) => Client::connect(rest, options).await?,
             None => Client::embedded(options).await?,
         };
-        anyhow::Ok(Runner::new(client, args.output, script.is_none())?)
+        anyhow::Ok(Runner::in_notation(client, args.output, script.is_none())?)
     })?;
     let outcome = run_all(runtime, &mut runner, init, script, args.history);
     if is_embedded {

@@ -30,6 +30,8 @@ pub struct Table {
     /// Set once the header is printed.
     layout: Option<Layout>,
     rows: u64,
+    /// The rows of the result that a preview does not show.
+    pub left_out: u64,
     is_live: bool,
 }
 
@@ -43,7 +45,7 @@ enum Layout {
 
 impl Table {
     pub fn new(schema: SchemaRef, style: Style) -> Self {
-        Self { schema, style, sample: Vec::new(), layout: None, rows: 0, is_live: false }
+        Self { schema, style, sample: Vec::new(), layout: None, rows: 0, left_out: 0, is_live: false }
     }
 
     /// Creates a table that prints rows without buffering a sample.
@@ -51,7 +53,7 @@ impl Table {
         Self { is_live: true, ..Self::new(schema, style) }
     }
 
-    /// Prints the header of a live table.
+    /// Prints the header and any buffered rows.
     pub fn begin(&mut self, out: &mut impl Write) -> io::Result<()> {
         self.print_sample(out).map(drop)
     }
@@ -101,6 +103,9 @@ impl Table {
         let rows = if self.rows == 1 { "row" } else { "rows" };
         match self.is_live {
             true => writeln!(out, "Received a total of {} {rows}{took}", self.rows),
+            false if self.left_out > 0 => {
+                writeln!(out, "{} {rows} shown, {} more{took}", grouped(self.rows), grouped(self.left_out))
+            }
             false => writeln!(out, "{} {rows} in set{took}", self.rows),
         }
     }
@@ -159,6 +164,14 @@ impl Table {
                 })
             }
         }
+    }
+}
+
+/// Formats a count with commas between groups of three digits.
+fn grouped(count: u64) -> String {
+    match count / 1000 {
+        0 => count.to_string(),
+        thousands => format!("{},{:03}", grouped(thousands), count % 1000),
     }
 }
 
@@ -289,6 +302,11 @@ str: <NULL>
         let text = printed(&many);
         assert_eq!(text.lines().count(), 2500 + 5);
         assert!(text.ends_with("2500 rows in set\n"));
+    }
+
+    #[test]
+    fn counts_are_grouped_by_thousands() {
+        assert_eq!([0, 999, 1000, 12_003_045].map(grouped), ["0", "999", "1,000", "12,003,045"]);
     }
 
     #[test]

@@ -1,34 +1,22 @@
-//! Tab completion for keywords, tables, columns and functions, and for option names in `SET` and
-//! `WITH (...)`.
+//! Tab completion for keywords, tables, columns and functions, and within quotes for options and paths.
 
-use std::sync::{Arc, Mutex, PoisonError};
-
-use reedline::{CompletionResult, Span, Suggestion};
-use thalweg_graph::options;
-
-use super::{
-    keywords::{KEYWORDS, is_keyword},
-    lexer::{Kind, Token, tokens},
+use std::{
+    collections::BTreeMap,
+    sync::{Arc, Mutex, PoisonError},
 };
 
-/// The most common connector and format options.
-const TABLE_OPTIONS: &[&str] = &[
-    "connector",
-    "csv.field-delimiter",
-    "csv.ignore-parse-errors",
-    "fields.#.kind",
-    "format",
-    "number-of-rows",
-    "parquet.compression",
-    "partition.default-name",
-    "path",
-    "print-identifier",
-    "rows-per-second",
-    "sink.partition-commit.policy.kind",
-    "sink.rolling-policy.file-size",
-];
+use reedline::{CompletionResult, Span, Suggestion};
+
+use super::{
+    file_names,
+    keywords::{KEYWORDS, is_keyword},
+    lexer::{Kind, Token, tokens},
+    option_lists::{self, Declared},
+};
+
 /// Keywords that are followed by a table name.
-const BEFORE_TABLE: [&str; 7] = ["FROM", "JOIN", "INTO", "OVERWRITE", "TABLE", "DESCRIBE", "DESC"];
+const BEFORE_TABLE: [&str; 8] =
+    ["FROM", "JOIN", "INTO", "OVERWRITE", "TABLE", "DESCRIBE", "DESC", "SUMMARIZE"];
 /// Keywords that are followed by a column name.
 const BEFORE_COLUMN: [&str; 7] = ["SELECT", "WHERE", "BY", "ON", "AND", "OR", "HAVING"];
 const SUGGESTIONS_MAX: usize = 200;
@@ -38,6 +26,7 @@ const SUGGESTIONS_MAX: usize = 200;
 pub struct Names {
     /// Tables and views of the current database.
     pub tables: Vec<String>,
+    pub declared: BTreeMap<String, Declared>,
     pub columns: Vec<String>,
     pub functions: Vec<String>,
 }
@@ -60,7 +49,7 @@ impl reedline::Completer for Completer {
         let names = self.names.lock().unwrap_or_else(PoisonError::into_inner);
         let (start, values) = suggestions(&line[..pos], &names);
         let suggestion = |value: String| Suggestion {
-            append_whitespace: !value.ends_with(['(', '\'', '`']),
+            append_whitespace: !value.ends_with(['(', '\'', '`', '/']),
             value,
             span: Span::new(start, pos),
             ..Suggestion::default()
@@ -71,20 +60,26 @@ impl reedline::Completer for Completer {
 
 /// Completes the end of `text`. Returns the byte offset to replace from, and the candidates.
 fn suggestions(text: &str, names: &Names) -> (usize, Vec<String>) {
-    let tokens = tokens(text);
-    let Some(last) = tokens.last() else { return (0, Vec::new()) };
-    let before: Vec<_> = tokens[..tokens.len() - 1]
+    let mut tokens = tokens(text);
+    if let Some(hint) = tokens.last().and_then(option_lists::within_hint) {
+        tokens.pop();
+        tokens.extend(hint);
+    }
+    let Some((last, earlier)) = tokens.split_last() else { return (0, Vec::new()) };
+    let statement = earlier.rsplit(|token| token.kind == Kind::Semicolon).next().unwrap_or_default();
+    let before: Vec<_> = statement
         .iter()
+        .copied()
         .filter(|token| !matches!(token.kind, Kind::Space | Kind::Comment))
         .collect();
     match last.kind {
-        Kind::Text if !last.closed => (last.start + 1, option_names(&last.text[1..], &before)),
+        Kind::Text if !last.closed => (last.start + 1, strings(&last.text[1..], &before, names)),
         Kind::Name if !last.closed => (last.start, quoted_names(&last.text[1..], names)),
-        Kind::Word => (last.start, words(last.text, before.last().copied(), names)),
-        Kind::Space if before.last().is_some_and(|token| precedes_table(token)) => {
+        Kind::Word => (last.start, words(last.text, before.last(), names)),
+        Kind::Space if before.last().is_some_and(precedes_table) => {
             (text.len(), names.tables.iter().map(|name| quote_if_needed(name)).collect())
         }
-        Kind::Space if before.last().is_some_and(|token| precedes_column(token)) => {
+        Kind::Space if before.last().is_some_and(precedes_column) => {
             (text.len(), names.columns.iter().map(|name| quote_if_needed(name)).collect())
         }
         Kind::Symbol if last.text == "." => {
@@ -110,17 +105,25 @@ fn quote_if_needed(name: &str) -> String {
     if plain { name.to_owned() } else { format!("`{}`", name.replace('`', "``")) }
 }
 
-fn option_names(prefix: &str, before: &[&Token<'_>]) -> Vec<String> {
-    let first = before.iter().rev().take_while(|token| token.kind != Kind::Semicolon).last();
-    let is_set = first.is_some_and(|token| token.is_word("SET") || token.is_word("RESET"));
-    let is_value = before.last().is_some_and(|token| token.text == "=");
-    let names: Vec<&str> = match (is_value, is_set) {
-        (true, _) => return Vec::new(),
-        (_, true) => options::KNOWN.iter().map(|known| known.name).collect(),
-        (_, false) => TABLE_OPTIONS.to_vec(),
+/// Completes an open string: a path, or the name or value of an option.
+fn strings(prefix: &str, before: &[Token<'_>], names: &Names) -> Vec<String> {
+    let mut strings = match before.last().is_some_and(precedes_table) {
+        true => file_names::candidates(&prefix.replace("''", "'")),
+        false => {
+            let options = option_lists::candidates(before, &names.declared).unwrap_or_default();
+            options
+                .into_iter()
+                .filter(|option| starts_like(option, prefix))
+                .map(|option| option + "'")
+                .collect()
+        }
     };
-    let names = names.into_iter().filter(|name| name.starts_with(prefix));
-    names.map(|name| format!("{name}'")).collect()
+    strings.truncate(SUGGESTIONS_MAX);
+    strings
+}
+
+fn starts_like(name: &str, prefix: &str) -> bool {
+    name.get(..prefix.len()).is_some_and(|start| start.eq_ignore_ascii_case(prefix))
 }
 
 fn quoted_names(prefix: &str, names: &Names) -> Vec<String> {
@@ -129,13 +132,15 @@ fn quoted_names(prefix: &str, names: &Names) -> Vec<String> {
 }
 
 fn words(prefix: &str, before: Option<&Token<'_>>, names: &Names) -> Vec<String> {
-    let starts =
-        |name: &str| name.get(..prefix.len()).is_some_and(|start| start.eq_ignore_ascii_case(prefix));
+    let starts = |name: &str| starts_like(name, prefix);
     let match_case = |word: &str| match prefix.chars().all(char::is_lowercase) {
         true => word.to_ascii_lowercase(),
         false => word.to_owned(),
     };
     let tables = names.tables.iter().filter(|name| starts(name)).map(|name| quote_if_needed(name));
+    if before.is_some_and(|token| token.is_word("SUMMARIZE")) {
+        return tables.chain(starts("SELECT").then(|| match_case("SELECT"))).collect();
+    }
     if before.is_some_and(precedes_table) {
         return tables.collect();
     }
@@ -157,7 +162,11 @@ mod tests {
 
     fn complete(text: &str) -> Vec<String> {
         let list = |names: &[&str]| names.iter().map(|name| (*name).to_owned()).collect();
+        let options = [("connector", "filesystem"), ("format", "json")];
+        let orders =
+            Declared { options: options.map(|(k, v)| (k.into(), v.into())).into(), columns: Vec::new() };
         let names = Names {
+            declared: BTreeMap::from([("orders".to_owned(), orders)]),
             tables: list(&["orders", "order items"]),
             columns: list(&["order_id"]),
             functions: list(&["upper"]),
@@ -188,9 +197,58 @@ mod tests {
     }
 
     #[test]
-    fn quotes_hold_option_names() {
+    fn session_options_and_their_values_complete() {
         assert_eq!(complete("SET 'rest.p"), ["rest.port'"]);
-        assert_eq!(complete("CREATE TABLE t (a INT) WITH ('conn"), ["connector'"]);
-        assert!(complete("SET 'rest.port' = '").is_empty());
+        assert_eq!(complete("SELECT 1; RESET 'sql-client.display.p"), ["sql-client.display.preview-rows'"]);
+        assert_eq!(complete("SET 'execution.runtime-mode' = '"), ["AUTOMATIC'", "BATCH'", "STREAMING'"]);
+        assert_eq!(complete("SET 'execution.runtime-mode' = 'st"), ["STREAMING'"]);
+        assert_eq!(complete("SET 'table.dml-sync' = '"), ["true'", "false'"]);
+        assert_eq!(complete("SET 'rest.port' = '"), ["8081'"]);
+        assert!(complete("SET 'security.").is_empty());
+    }
+
+    #[test]
+    fn table_options_follow_the_connector_and_the_format() {
+        let with =
+            |list: &str| complete(&format!("CREATE TABLE t (a DECIMAL(5, 2), `b c` INT) WITH ({list}"));
+        assert_eq!(with("'"), ["connector'"]);
+        assert_eq!(with("'connector' = 'k"), ["kafka'"]);
+        assert_eq!(with("'connector' = 'kafka', 'top"), ["topic'", "topic-pattern'"]);
+        assert_eq!(with("'connector' = 'kafka', 'topic' = 't', 'top"), ["topic-pattern'"]);
+        assert_eq!(with("'connector' = 'kafka', 'scan.startup.mode' = 'e"), ["earliest-offset'"]);
+        assert_eq!(with("'connector' = 'filesystem', 'format' = 'p"), ["parquet'"]);
+        assert_eq!(with("'connector' = 'filesystem',\n 'format' = 'csv', 'csv.h"), ["csv.header'"]);
+        assert!(with("'connector' = 'filesystem', 'format' = 'json', 'csv.").is_empty());
+        assert_eq!(with("'connector' = 'datagen', 'fields.b c.k"), ["fields.b c.kind'"]);
+    }
+
+    #[test]
+    fn hints_and_alter_table_know_the_table() {
+        assert_eq!(complete("ALTER TABLE orders SET ('json.c"), ["json.compression'"]);
+        assert_eq!(complete("ALTER TABLE orders RESET ('path', 'json.c"), ["json.compression'"]);
+        assert_eq!(complete("SELECT * FROM orders /*+ OPTIONS('json.compression' = 'g"), ["gzip'"]);
+        assert_eq!(complete("SELECT * FROM 'a.tsv' /*+ OPTIONS('csv.s"), ["csv.skip-rows'"]);
+    }
+
+    #[test]
+    fn other_strings_do_not_complete() {
+        for text in ["SELECT '", "SELECT 1 WHERE 'format' = '", "SELECT upper('", "UPDATE orders SET a = '"] {
+            assert!(complete(text).is_empty(), "{text}");
+        }
+    }
+
+    #[test]
+    fn a_path_completes_from_the_disk() {
+        let directory = tempfile::tempdir().unwrap();
+        std::fs::create_dir(directory.path().join("days")).unwrap();
+        for name in ["data.csv", "_SUCCESS"] {
+            std::fs::write(directory.path().join(name), "").unwrap();
+        }
+        let path = directory.path().display();
+        assert_eq!(
+            complete(&format!("SUMMARIZE '{path}/")),
+            [format!("{path}/data.csv'"), format!("{path}/days/")]
+        );
+        assert_eq!(complete("summ"), ["summarize"]);
     }
 }

@@ -12,14 +12,14 @@ use super::jobs;
 use crate::{
     application::script,
     client::JobError,
-    output::{self, Format},
+    output::{self, Notation},
     remote::{Ended, Rest, ScriptJob},
     runner::Interrupted,
 };
 
 /// Shows the jobs until they have ended, and until the application may end too.
-pub async fn follow(rest: &Rest, jobs: &[ScriptJob], format: Format, options: &Options) -> Result<()> {
-    let result = jobs::follow(rest, jobs, format, options).await;
+pub async fn follow(rest: &Rest, jobs: &[ScriptJob], notation: Notation, options: &Options) -> Result<()> {
+    let result = jobs::follow(rest, jobs, notation, options).await;
     if may_have_been_stopped(rest, jobs, &result).await {
         sleep(script::STOP_LINGER).await;
     }

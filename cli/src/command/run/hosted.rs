@@ -14,12 +14,12 @@ use super::{
 use crate::{
     hosted::{Cluster, System},
     interrupt::Shutdown,
-    output::Format,
+    output::Notation,
     runner::interruptible,
 };
 
 /// Creates the cluster. Unless it is detached, returns the script's result once the cluster is gone.
-pub async fn run(system: System, script: Script, format: Format, options: &Options) -> Result<()> {
+pub async fn run(system: System, script: Script, notation: Notation, options: &Options) -> Result<()> {
     // A syntax error should not cost a cluster.
     Session::parse(&script.text)?;
     let cluster = Cluster::application(system, options).await?;
@@ -30,7 +30,7 @@ pub async fn run(system: System, script: Script, format: Format, options: &Optio
     let result = match interruptible(&mut shutdown, rest.submit_request(&request)).await {
         Ok(jobs) if attached => {
             eprintln!("{running}");
-            application::follow(&rest, &jobs, format, options).await
+            application::follow(&rest, &jobs, notation, options).await
         }
         Ok(jobs) => {
             writeln!(io::stdout(), "{running}")?;

@@ -11,7 +11,7 @@ use thalweg_graph::Options;
 use tokio::time::timeout;
 
 use crate::{
-    output::Format,
+    output::Notation,
     remote::{Rest, ScriptJob},
     runner::Follower,
 };
@@ -25,13 +25,13 @@ pub fn announce(jobs: &[ScriptJob], mut out: impl Write) -> Result<()> {
 }
 
 /// Shows each job's progress and result in turn. Stdout is reserved for rows.
-pub async fn follow(rest: &Rest, jobs: &[ScriptJob], format: Format, options: &Options) -> Result<()> {
+pub async fn follow(rest: &Rest, jobs: &[ScriptJob], notation: Notation, options: &Options) -> Result<()> {
     let mut follower = Follower::new(Arc::new(rest.clone()))?;
     announce(jobs, io::stderr())?;
     for &ScriptJob { jobid, is_query } in jobs {
         let started = Instant::now();
         match is_query {
-            true => follower.print_query(jobid, format, options, None).await?,
+            true => follower.print_result(jobid, notation, options, None).await?,
             false => follower.follow(jobid).await?,
         }
         eprintln!("Job with JobID {jobid} has finished.\nJob Runtime: {} ms", started.elapsed().as_millis());

@@ -19,7 +19,7 @@ use super::{
 use crate::{
     application::script,
     interrupt::Shutdown,
-    output::Format,
+    output::Notation,
     runner::interruptible,
     yarn::{self, Cluster},
 };
@@ -28,13 +28,13 @@ use crate::{
 const END_TIMEOUT: Duration = Duration::from_secs(30);
 
 /// Submits the application. Unless it is detached, returns the script's result once it has ended.
-pub async fn run(script: Script, format: Format, options: &Options) -> Result<()> {
+pub async fn run(script: Script, notation: Notation, options: &Options) -> Result<()> {
     // A syntax error should not cost a wait in the queue.
     let statements = Session::parse(&script.text)?;
     let expects_rows =
         script.attached && statements.iter().any(|statement| statement.kind() == StatementKind::Query);
     let application = yarn::create(options).await?;
-    let Err(error) = start_and_follow(&application, script, format, options).await else { return Ok(()) };
+    let Err(error) = start_and_follow(&application, script, notation, options).await else { return Ok(()) };
     let Some(Error::Ended(report)) = error.downcast_ref() else { return Err(error) };
     // An application that was killed could not clean up. If this fails too, the next submission does it.
     let _ = application.directory().remove().await;
@@ -48,14 +48,14 @@ pub async fn run(script: Script, format: Format, options: &Options) -> Result<()
 async fn start_and_follow(
     application: &Application,
     script: Script,
-    format: Format,
+    notation: Notation,
     options: &Options,
 ) -> Result<()> {
     let (request, attached) = (script::request(&application.id().to_string(), &script.text), script.attached);
     let mut shutdown = Shutdown::listen()?;
     let cluster = yarn::start(application, options, Some(script), &mut shutdown).await?;
     let result = match interruptible(&mut shutdown, cluster.rest.submit_request(&request)).await {
-        Ok(jobs) if attached => follow(&cluster.rest, &jobs, format, options).await,
+        Ok(jobs) if attached => follow(&cluster.rest, &jobs, notation, options).await,
         Ok(jobs) => {
             writeln!(io::stdout(), "Application {} is running", application.id())?;
             return jobs::announce(&jobs, io::stdout());
