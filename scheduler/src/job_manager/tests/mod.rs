@@ -14,6 +14,7 @@ mod rest_bad_input;
 mod rest_page;
 mod rest_paths;
 mod schedules;
+mod schedules_apply;
 
 /// Callers match the start error exhaustively, so a new variant would break them.
 const _: fn(super::Error) = |error| match error {
