@@ -117,7 +117,7 @@ fn a_mistake_in_the_settings_is_named_and_no_secret_is_shown() {
         (&[("timeout", "0 s")], "`security.alerts.timeout` cannot be 0"),
     ];
     for (options, expected) in cases {
-        let error = format!("{:#}", courier(&[&MAIL, *options].concat()).unwrap_err());
+        let error = format!("{:#}", courier(&[&MAIL[..], *options].concat()).unwrap_err());
         assert!(error.contains(expected) && !error.contains("s3cret"), "{options:?}: {error}");
     }
 }

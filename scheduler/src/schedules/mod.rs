@@ -43,6 +43,8 @@ mod poller;
 mod rounds;
 #[cfg(test)]
 mod tests;
+#[cfg(test)]
+mod notice_tests;
 
 pub(crate) use self::schedule::is_name;
 pub use self::{
