@@ -16,6 +16,7 @@ pub mod hadoop;
 pub mod kafka;
 pub mod postgres;
 pub mod certificates;
+pub mod receivers;
 pub mod node;
 pub mod processes;
 pub mod yarn;

@@ -9,6 +9,7 @@
 mod expect;
 mod place;
 
+mod alerts;
 mod bad_input;
 mod docs;
 mod encoding;
