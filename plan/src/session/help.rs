@@ -18,6 +18,8 @@ const STATEMENTS: &[(&str, &str)] = &[
     ("SHOW CREATE TABLE t", "Shows the statement that creates a table."),
     ("EXPLAIN WATERMARK 'id'", "Shows a job's watermark and what holds it back."),
     ("SHOW JOBS / STOP JOB 'id' [WITH SAVEPOINT]", "Lists jobs; cancels one, or stops it with a savepoint."),
+    ("CREATE SCHEDULE s WITH (...) AS ...", "Has the cluster run statements at set times."),
+    ("SHOW SCHEDULES / ALTER | DROP SCHEDULE s", "Lists, changes, suspends and removes schedules."),
     ("SET ['key' = 'value'] / RESET ['key']", "Changes or lists the session's options."),
     ("CLEAR", "Clears the screen."),
     ("QUIT / EXIT", "Ends the session."),

@@ -20,10 +20,11 @@ mod mutate;
 mod replay;
 mod restore;
 mod rows;
+mod schedule;
 mod set;
 mod show;
 
-use std::sync::Arc;
+use std::{collections::BTreeSet, sync::Arc};
 
 use datafusion::execution::SessionState;
 use thalweg_graph::{JobGraph, JobId, Options, RuntimeMode, SqlError, options, table::TablePath};
@@ -35,12 +36,13 @@ use crate::{
     deep_stack,
     error::PlanError,
     session_config::planning_state,
-    sql::{self, Command, Statement, command::StopMode},
+    sql::{self, Command, Statement, command::StopMode, schedule::ScheduleCommand},
     target::Target,
 };
 
 pub use analyze::Analysis;
 pub use rows::Rows;
+pub use schedule::Preamble;
 
 /// The result of a statement, or the action that the client must take for it.
 #[derive(Debug)]
@@ -57,6 +59,8 @@ pub enum Outcome {
     StopJob(JobId, StopMode),
     /// `EXPLAIN WATERMARK`: the client should report what holds back this job's watermark.
     ExplainWatermark(JobId),
+    /// The client should carry out this statement about schedules on its cluster.
+    Schedule(ScheduleCommand),
     /// `QUIT`: the client should exit.
     Quit,
     /// `CLEAR`: the client should clear the screen.
@@ -89,6 +93,8 @@ pub struct Session {
     /// The options at the start of the session, which `RESET` restores.
     initial: Options,
     options: Options,
+    /// The options that `SET` has given a value.
+    set_keys: BTreeSet<String>,
     target: Target,
 }
 
@@ -101,6 +107,7 @@ impl Session {
             view_inputs: ViewInputs::default(),
             initial: options.clone(),
             options,
+            set_keys: BTreeSet::new(),
             target,
         }
     }
@@ -202,6 +209,7 @@ impl Session {
             Command::Explain(explain) => self.explain(&explain, text, job).await,
             Command::StopJob(job, mode) => Ok(Outcome::StopJob(job, mode)),
             Command::ExplainWatermark(job) => Ok(Outcome::ExplainWatermark(job)),
+            Command::Schedule(command) => Ok(Outcome::Schedule(command)),
             Command::Help => Ok(Outcome::Help(help::text())),
             Command::Clear => Ok(Outcome::Clear),
             Command::Quit => Ok(Outcome::Quit),

@@ -28,6 +28,7 @@ impl Session {
         if key == options::LOCAL_TIME_ZONE.name {
             check_zone(&value).map_err(|error| error.sql.at(position))?;
         }
+        self.set_keys.insert(key.clone());
         self.options.0.insert(key, value);
         Ok(Outcome::Ok { message })
     }
@@ -44,8 +45,10 @@ impl Session {
     pub(super) fn reset(&mut self, key: Option<(String, Position)>) -> Result<Outcome, SqlError> {
         let Some((key, _)) = key else {
             self.options = self.initial.clone();
+            self.set_keys.clear();
             return Ok(DONE);
         };
+        self.set_keys.remove(&key);
         match self.initial.0.get(&key) {
             Some(value) => self.options.0.insert(key, value.clone()),
             None => self.options.0.remove(&key),

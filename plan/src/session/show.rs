@@ -106,11 +106,17 @@ fn function_names(user: bool) -> Vec<String> {
 }
 
 fn passes(filter: Option<&ShowFilter>, name: &str) -> bool {
-    let Some(filter) = filter else { return true };
-    let fold = |text: &str| if filter.case_insensitive { text.to_lowercase() } else { text.to_owned() };
-    let (pattern, name): (Vec<char>, Vec<char>) =
-        (fold(&filter.pattern).chars().collect(), fold(name).chars().collect());
-    matches_pattern(&pattern, &name) != filter.negated
+    filter.is_none_or(|filter| filter.passes(name))
+}
+
+impl ShowFilter {
+    /// Returns whether the listing includes `name`.
+    pub fn passes(&self, name: &str) -> bool {
+        let fold = |text: &str| if self.case_insensitive { text.to_lowercase() } else { text.to_owned() };
+        let (pattern, name): (Vec<char>, Vec<char>) =
+            (fold(&self.pattern).chars().collect(), fold(name).chars().collect());
+        matches_pattern(&pattern, &name) != self.negated
+    }
 }
 
 /// Matches a SQL `LIKE` pattern. It backtracks only to the last `%`, so it never takes exponential time.

@@ -6,7 +6,7 @@ use std::collections::BTreeMap;
 use sqlparser::ast;
 use thalweg_graph::{JobId, sql_error::Position};
 
-use super::hint::Hints;
+use super::{hint::Hints, schedule::ScheduleCommand};
 use crate::catalog::{
     ColumnPlace, Distribution, LikeOption, Name, PrimaryKey, Table, TableColumn, Watermark,
 };
@@ -30,6 +30,7 @@ pub enum Command {
     Query(Query),
     Insert(Insert),
     StatementSet(Vec<Insert>),
+    Schedule(ScheduleCommand),
     StopJob(JobId, StopMode),
     ExplainWatermark(JobId),
     CreateTable(Box<CreateTable>),

@@ -13,6 +13,7 @@ pub mod hint;
 mod lookup_hint;
 mod parse;
 pub mod refuse;
+pub mod schedule;
 mod script;
 mod source;
 mod split;
@@ -28,5 +29,6 @@ pub use self::{
     parse::{parse, parse_expression, parse_name},
     script::{STATEMENT_BYTES_MAX, Statement, StatementKind, parse_script},
     source::Source,
+    split::awaits_end,
     tokens::{Tokens, tokenise},
 };

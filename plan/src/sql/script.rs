@@ -52,6 +52,7 @@ pub struct Statement {
     position: Position,
     kind: StatementKind,
     is_mutation: bool,
+    is_about_schedules: bool,
 }
 
 impl Statement {
@@ -73,6 +74,11 @@ impl Statement {
     /// Returns whether the next statement must wait for this one's job, even if `table.dml-sync` is off.
     pub fn is_synchronous(&self) -> bool {
         self.is_mutation || self.kind == StatementKind::CreateTableAs
+    }
+
+    /// Returns whether the statement creates, changes or shows schedules, which only a client can do.
+    pub fn is_about_schedules(&self) -> bool {
+        self.is_about_schedules
     }
 
     /// Parses the statement again. Only the text is stored, because the ASTs of a long script would use far
@@ -117,7 +123,8 @@ fn check(script: &Arc<str>, StatementSpan { range, position }: StatementSpan) ->
     }
     let command = parse(Source { text: &script[range.clone()], start: position })?;
     let is_mutation = matches!(command, Command::Mutate(_));
-    Ok(Statement { script: Arc::clone(script), range, position, kind: kind_of(&command), is_mutation })
+    let (kind, is_about_schedules) = (kind_of(&command), matches!(command, Command::Schedule(_)));
+    Ok(Statement { script: Arc::clone(script), range, position, kind, is_mutation, is_about_schedules })
 }
 
 fn kind_of(command: &Command) -> StatementKind {

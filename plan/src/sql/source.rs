@@ -1,5 +1,7 @@
 //! Maps between the text of one statement and line and column positions in its script.
 
+use std::ops::Range;
+
 use sqlparser::tokenizer::{Location, Span, TokenWithSpan};
 use thalweg_graph::sql_error::Position;
 
@@ -14,6 +16,15 @@ impl<'a> Source<'a> {
     /// Wraps a standalone text, which starts at line 1, column 1.
     pub fn new(text: &'a str) -> Self {
         Self { text, start: Position { line: 1, column: 1 } }
+    }
+
+    /// Returns a part of the text with its own position.
+    pub fn slice(&self, range: Range<usize>) -> Source<'a> {
+        let before = &self.text[..range.start];
+        let lines = before.matches('\n').count() as u64;
+        let last = before.rsplit('\n').next().unwrap_or_default().chars().count() as u64;
+        let column = if lines == 0 { self.start.column + last } else { last + 1 };
+        Source { text: &self.text[range], start: Position { line: self.start.line + lines, column } }
     }
 
     /// Converts a span relative to the statement into one relative to the script.
@@ -31,11 +42,8 @@ impl<'a> Source<'a> {
 
     /// Returns the position after the last non-whitespace character.
     pub fn end(&self) -> Position {
-        let text = self.text.trim_end();
-        let lines = text.matches('\n').count() as u64;
-        let last = text.rsplit('\n').next().unwrap_or_default().chars().count() as u64;
-        let column = if lines == 0 { self.start.column + last } else { last + 1 };
-        Position { line: self.start.line + lines, column }
+        let end = self.text.trim_end().len();
+        self.slice(end..end).start
     }
 
     /// Returns the text between two script locations, without trailing whitespace.

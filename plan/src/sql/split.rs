@@ -14,33 +14,87 @@ pub struct StatementSpan {
     pub position: Position,
 }
 
-/// Splits a script at semicolons, except those in strings, quoted identifiers, comments and statement sets.
+/// Splits a script at semicolons, except those in strings, quoted identifiers, comments, statement sets and
+/// the blocks of schedules.
 pub fn split(script: &str) -> Vec<StatementSpan> {
-    let mut scanner = Scanner { script, at: 0, line: 1, counted_to: 0, counted_chars: 0 };
+    let mut scanner = Scanner::new(script);
     let mut statements: Vec<StatementSpan> = Vec::new();
-    let mut set: Option<StatementSpan> = None;
-    while let Some(statement) = scanner.next_statement() {
-        let first = first_words(&script[statement.range.clone()]);
-        let statement = match set.take() {
-            Some(mut open) => {
-                open.range.end = statement.range.end;
-                if first.first().is_some_and(|word| word == "END") {
-                    open
-                } else {
-                    set = Some(open);
-                    continue;
-                }
-            }
-            None if opens_set(&first) => {
-                set = Some(statement);
-                continue;
-            }
-            None => statement,
-        };
-        statements.push(statement);
+    let mut open = Open::default();
+    while let Some(piece) = scanner.next_statement() {
+        let text = &script[piece.range.clone()];
+        // If an `END` is missing, the statement takes the rest of the script, and the parser reports it.
+        match statements.last_mut().filter(|_| open.set || open.block) {
+            Some(statement) => statement.range.end = piece.range.end,
+            None => statements.push(piece),
+        }
+        open = open.after(text);
     }
-    statements.extend(set); // the parser reports the missing `END`
     statements
+}
+
+/// Returns whether the script ends inside a statement set or the block of a schedule.
+pub fn awaits_end(script: &str) -> bool {
+    let mut scanner = Scanner::new(script);
+    let pieces = std::iter::from_fn(|| scanner.next_statement());
+    let open = pieces.fold(Open::default(), |open, piece| open.after(&script[piece.range]));
+    open.set || open.block
+}
+
+/// The constructs that wait for their `END`. A statement set can stand in a block, but nothing else nests.
+#[derive(Debug, Clone, Copy, Default)]
+struct Open {
+    block: bool,
+    set: bool,
+}
+
+impl Open {
+    /// Returns what is open after the text up to the next semicolon.
+    fn after(self, piece: &str) -> Open {
+        let words = first_words(piece);
+        if words.first().is_some_and(|word| word == "END") {
+            return Open { block: self.block && self.set, set: false };
+        }
+        if self.set || self.block {
+            return Open { set: self.set || opens_set(&words), ..self };
+        }
+        match schedule_body(piece) {
+            Some(Body { start, is_block }) => {
+                let words = first_words(&piece[start..]);
+                let is_empty = words.first().is_some_and(|word| word == "END");
+                Open { block: is_block && !is_empty, set: opens_set(&words) }
+            }
+            None => Open { block: false, set: opens_set(&words) },
+        }
+    }
+}
+
+/// Where the statements of a `CREATE SCHEDULE` begin.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub struct Body {
+    /// The byte offset after `AS`, or after `AS BEGIN`.
+    pub start: usize,
+    /// Whether `BEGIN` and `END` enclose the statements.
+    pub is_block: bool,
+}
+
+/// Finds the body of a `CREATE SCHEDULE`. It is no valid SQL until its variables are replaced, so it is cut
+/// off before the statement is tokenised.
+pub fn schedule_body(statement: &str) -> Option<Body> {
+    let words = first_words(statement);
+    let words: Vec<&str> = words.iter().map(String::as_str).collect();
+    if !matches!(words[..], ["CREATE", "SCHEDULE", ..] | ["CREATE", "OR", "REPLACE", "SCHEDULE", ..]) {
+        return None;
+    }
+    let mut scanner = Scanner::new(statement);
+    while !scanner.next_word()?.eq_ignore_ascii_case("AS") {}
+    let words = first_words(&statement[scanner.at..]);
+    // `BEGIN STATEMENT SET` is one statement.
+    let is_block = words.first().is_some_and(|word| word == "BEGIN")
+        && words.get(1).is_none_or(|word| word != "STATEMENT");
+    if is_block {
+        scanner.next_word();
+    }
+    Some(Body { start: scanner.at, is_block })
 }
 
 /// Returns whether these leading words open a statement set, which continues until `END`.
@@ -85,7 +139,32 @@ struct Scanner<'a> {
     counted_chars: u64,
 }
 
-impl Scanner<'_> {
+impl<'a> Scanner<'a> {
+    fn new(script: &'a str) -> Self {
+        Self { script, at: 0, line: 1, counted_to: 0, counted_chars: 0 }
+    }
+
+    /// Returns the next word that is neither quoted nor in a comment.
+    fn next_word(&mut self) -> Option<&'a str> {
+        let bytes = self.script.as_bytes();
+        let is_part = |byte: &&u8| byte.is_ascii_alphanumeric() || !byte.is_ascii() || b"_$".contains(byte);
+        while let Some(byte) = bytes.get(self.at) {
+            let start = self.at;
+            match byte {
+                b'-' if bytes[start..].starts_with(b"--") => self.skip_line(),
+                b'/' if bytes[start..].starts_with(b"/*") => self.skip_block_comment(),
+                b'\'' => self.skip_quoted(b'\'', is_escape_string(&bytes[..start])),
+                b'`' | b'"' => self.skip_quoted(*byte, false),
+                _ if is_part(&byte) => {
+                    self.at += bytes[start..].iter().take_while(is_part).count();
+                    return self.script.get(start..self.at);
+                }
+                _ => self.at += 1,
+            }
+        }
+        None
+    }
+
     /// Returns the text up to the next semicolon or the end of the script. Skips statements that hold only
     /// whitespace and comments.
     fn next_statement(&mut self) -> Option<StatementSpan> {
@@ -222,6 +301,25 @@ mod tests {
             texts(&format!("{set};\n{old}; {explained};SELECT 3;")),
             [set, old, explained, "SELECT 3"]
         );
+    }
+
+    #[test]
+    fn a_schedule_is_one_statement_with_its_block_and_the_sets_in_it() {
+        let set = "EXECUTE STATEMENT SET BEGIN INSERT INTO a SELECT 1; END";
+        for schedule in [
+            "CREATE SCHEDULE s WITH ('as' = 'AS BEGIN') AS INSERT INTO a SELECT ${scheduled.day}".to_owned(),
+            "create or replace schedule `as` /* as */ as\nbegin SET 'a' = 'b'; SELECT 1; end".to_owned(),
+            "CREATE SCHEDULE s AS BEGIN STATEMENT SET; INSERT INTO a SELECT 1; END".to_owned(),
+            "CREATE SCHEDULE s AS BEGIN END".to_owned(),
+            format!("CREATE SCHEDULE s AS {set}"),
+            format!("CREATE SCHEDULE s AS BEGIN {set}; {set}; END"),
+            "CREATE SCHEDULE s AS BEGIN BEGIN STATEMENT SET; INSERT INTO a SELECT 1; END; END".to_owned(),
+        ] {
+            let script = format!("{schedule}; SELECT 3;");
+            assert_eq!(texts(&script), [schedule.as_str(), "SELECT 3"]);
+            assert!(!awaits_end(&script), "{script}");
+        }
+        assert!(awaits_end(&format!("CREATE SCHEDULE s AS BEGIN {set};")));
     }
 
     #[test]

@@ -9,6 +9,7 @@ mod mini_batch;
 mod errors;
 mod mode;
 mod query;
+mod schedule;
 mod subplan_reuse;
 mod upgrade;
 

@@ -10,6 +10,7 @@ mod describe;
 mod insert;
 mod mutate;
 mod query;
+mod schedule;
 mod set;
 mod show;
 mod unsupported;
@@ -28,7 +29,7 @@ use super::{
     dialect::FlinkDialect,
     hint::Hints,
     source::{Source, position, position_of},
-    tokens,
+    split, tokens,
 };
 use crate::{
     catalog::Name,
@@ -39,14 +40,24 @@ use crate::{
 /// The parser's recursion limit. Each parenthesis or subquery uses a few levels.
 const RECURSION_LIMIT: usize = 4000;
 
-/// Parses one statement. A statement set, with its inner semicolons, counts as one.
+/// Parses one statement. A statement set or a schedule, with its inner semicolons, counts as one.
 pub fn parse(source: Source<'_>) -> Result<Command, SqlError> {
+    match split::schedule_body(source.text) {
+        Some(body) => schedule::create(source, body),
+        None => parse_with(source, |statement| statement.complete_statement()),
+    }
+}
+
+fn parse_with<T>(
+    source: Source<'_>,
+    rule: impl FnOnce(&mut StatementParser<'_>) -> Parsed<T>,
+) -> Result<T, SqlError> {
     let tokens = tokens::tokenise(source)?;
     let parser = Parser::new(&FlinkDialect)
         .with_recursion_limit(RECURSION_LIMIT)
         .with_tokens_with_locations(tokens.list);
     let mut statement = StatementParser { parser, source, hints: tokens.hints };
-    statement.complete_statement().map_err(|cause| {
+    rule(&mut statement).map_err(|cause| {
         let cause = strip_wrong_position(&statement.parser, cause);
         let start = error_position(&statement.parser, &cause).unwrap_or(source.end());
         error::from_parser(cause, start)
@@ -124,6 +135,9 @@ impl StatementParser<'_> {
 
     fn command(&mut self) -> Parsed<Command> {
         unsupported::check_statement(&self.parser)?;
+        if let Some(command) = self.schedule_command()? {
+            return Ok(Command::Schedule(command));
+        }
         let token = self.parser.peek_token();
         let Token::Word(word) = &token.token else { return self.query_command() };
         match word.value.to_uppercase().as_str() {

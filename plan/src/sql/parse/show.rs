@@ -29,7 +29,7 @@ impl StatementParser<'_> {
             }
         }
         self.expected(
-            "`CATALOGS`, `DATABASES`, `TABLES`, `VIEWS`, `COLUMNS`, `PARTITIONS`, `FUNCTIONS`, `MODULES`, `JOBS`, `CREATE` or `CURRENT` after `SHOW`",
+            "`CATALOGS`, `DATABASES`, `TABLES`, `VIEWS`, `COLUMNS`, `PARTITIONS`, `FUNCTIONS`, `MODULES`, `JOBS`, `SCHEDULES`, `CREATE` or `CURRENT` after `SHOW`",
         )
     }
 
@@ -42,7 +42,7 @@ impl StatementParser<'_> {
         Ok(Command::Show(Show { kind, scope, filter: self.show_filter()? }))
     }
 
-    fn show_filter(&mut self) -> Parsed<Option<ShowFilter>> {
+    pub(super) fn show_filter(&mut self) -> Parsed<Option<ShowFilter>> {
         let negated = self.take(&["NOT"]);
         let case_insensitive = self.take(&["ILIKE"]);
         if case_insensitive || self.take(&["LIKE"]) {
