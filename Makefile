@@ -118,8 +118,8 @@ python-tools:
 
 .PHONY: lint-python
 lint-python: python-tools ## Checks format, lints and types of the Python scripts.
-	"$(PYTHON_TOOLS)/bin/ruff" format --no-cache --check integration
-	"$(PYTHON_TOOLS)/bin/ruff" check --no-cache integration
+	"$(PYTHON_TOOLS)/bin/ruff" format --no-cache --check integration deploy/airflow
+	"$(PYTHON_TOOLS)/bin/ruff" check --no-cache integration deploy/airflow
 	"$(PYTHON_TOOLS)/bin/mypy" --strict --cache-dir "$(PYTHON_TOOLS)/cache" integration/{bench,nexmark,oracle}
 
 .PHONY: lint-deploy
@@ -165,6 +165,19 @@ test-flink: build python-tools ## Compares SQL tests, examples and generated que
 .PHONY: test-generated
 test-generated: build python-tools ## Checks generated queries for TIME=3600 seconds (SEED=... repeats a run).
 	$(SEARCH) --seed $(or $(SEED),$$(date +%s)) --time $(or $(TIME),3600) --restore $(RESTORE_TEST)
+
+AIRFLOW := $(THALWEG_CACHE)/airflow
+
+.PHONY: test-airflow
+test-airflow: export THALWEG := $(THALWEG)
+test-airflow: export AIRFLOW_HOME := $(AIRFLOW)/home
+test-airflow: build ## Type-checks the Airflow provider, and tests it in a real Airflow from PyPI (ARGS="-k hook").
+	integration/services/require.sh python3 openssl
+	test -x "$(AIRFLOW)/bin/pip" || python3 -m venv "$(AIRFLOW)"
+	"$(AIRFLOW)/bin/pip" install --quiet --disable-pip-version-check --no-deps --no-compile \
+	  -r deploy/airflow/tests/requirements.txt -e deploy/airflow
+	cd deploy/airflow && "$(AIRFLOW)/bin/mypy" --cache-dir "$(AIRFLOW)/cache" thalweg_provider examples tests
+	cd deploy/airflow && "$(AIRFLOW)/bin/pytest" -p no:cacheprovider $(ARGS)
 
 .PHONY: test-dist
 test-dist: DIST = $(THALWEG_CACHE)/test-dist
