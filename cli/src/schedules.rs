@@ -9,3 +9,4 @@ pub mod folder;
 pub mod status;
 pub mod difference;
 pub mod tree;
+pub mod import;

@@ -17,6 +17,7 @@ mod add;
 mod apply;
 mod export;
 mod graph;
+mod import;
 
 /// Runs scripts on a schedule: adds, lists, pauses and removes schedules, and shows their runs
 #[derive(Debug, clap::Args)]
@@ -31,6 +32,7 @@ enum Verb {
     Apply(apply::Args),
     Export(export::Args),
     Graph(graph::Args),
+    Import(import::Args),
     /// Lists the schedules with their next run times
     List {
         #[command(flatten)]
@@ -130,6 +132,7 @@ pub async fn run(args: Args) -> Result<()> {
         Verb::Apply(args) => apply::run(args, out).await,
         Verb::Export(args) => export::run(args, out).await,
         Verb::Graph(args) => graph::run(args, out).await,
+        Verb::Import(args) => import::run(&args, out),
         Verb::List { cluster, group, after, limit } => {
             let listing = Listing { group, after, limit: limit.map(|limit| limit as usize) };
             let schedules = cluster.rest().await?.schedules(&listing).await?;

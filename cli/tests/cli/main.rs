@@ -14,6 +14,7 @@ mod partition_commits;
 mod process_logs;
 mod quorum;
 mod recovery;
+mod schedule_import;
 mod scripts;
 mod shell;
 mod site;

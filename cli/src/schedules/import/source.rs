@@ -1,0 +1,61 @@
+//! Reads the files to import, and finds those that they name.
+
+use std::{
+    fs::File,
+    io::Read as _,
+    path::{Path, PathBuf},
+};
+
+use anyhow::{Context as _, Result, ensure};
+
+/// Far above any crontab, workflow or script. A larger file was named by mistake.
+const BYTES_MAX: u64 = 1 << 20;
+
+/// A file and its text.
+#[derive(Debug, Clone)]
+pub struct Source {
+    pub path: PathBuf,
+    pub text: String,
+}
+
+impl Source {
+    /// Reads a text file. Its lines end with `\n` afterwards.
+    pub fn read(path: &Path) -> Result<Self> {
+        let read = || {
+            let mut bytes = Vec::new();
+            File::open(path)?.take(BYTES_MAX + 1).read_to_end(&mut bytes)?;
+            ensure!(bytes.len() as u64 <= BYTES_MAX, "it has more than {BYTES_MAX} bytes");
+            String::from_utf8(bytes).ok().context("it is not text in UTF-8")
+        };
+        let text = read().with_context(|| format!("cannot read `{}`", path.display()))?;
+        Ok(Self { path: path.to_owned(), text: text.trim_start_matches('\u{feff}').replace("\r\n", "\n") })
+    }
+
+    /// Returns the folder that holds the file.
+    pub fn folder(&self) -> &Path {
+        self.path.parent().unwrap_or(Path::new(""))
+    }
+
+    /// Names a line for a note.
+    pub(super) fn place(&self, line: usize) -> String {
+        format!("{}:{line}", self.path.display())
+    }
+
+    /// Finds the local copy of a file that this one names by its path on another host or in HDFS. That is the
+    /// file with the longest end of the path, in this file's folder or the one above.
+    pub(super) fn find(&self, path: &str) -> Option<PathBuf> {
+        let here = self.folder();
+        let local = here.join(path.strip_prefix("file://").unwrap_or(path));
+        let above = match here.parent().filter(|_| here.file_name().is_some()) {
+            Some(parent) => parent.to_owned(),
+            None => here.join(".."),
+        };
+        let mut ends = vec![path];
+        ends.extend(path.match_indices('/').map(|(slash, _)| &path[slash + 1..]));
+        let copies = ends.into_iter().filter(|end| !end.starts_with('/')).flat_map(|end| {
+            // A bare name in the folder above would be another application's file.
+            [Some(here.join(end)), end.contains('/').then(|| above.join(end))].into_iter().flatten()
+        });
+        std::iter::once(local).chain(copies).find(|candidate| candidate.is_file())
+    }
+}

@@ -1,0 +1,109 @@
+//! Prepares a script of another system to be part of a schedule's script.
+
+use std::collections::BTreeMap;
+
+use thalweg_plan::{Session, StatementKind};
+
+/// The values of a script's `${name}`, as Hive, Beeline and Spark replace them.
+pub type Parameters = BTreeMap<String, String>;
+
+/// A script that is ready to be included, and what is wrong with it.
+pub struct Converted {
+    /// Whole lines, with the last statement ended.
+    pub text: String,
+    pub starts_job: bool,
+    /// Each with its line.
+    pub problems: Vec<(usize, String)>,
+}
+
+/// Fills in the parameters and checks the syntax. Without `parameters`, `${` has no meaning in the script.
+pub fn convert(script: &str, parameters: Option<&Parameters>) -> Converted {
+    let mut problems = Vec::new();
+    let mut text = String::new();
+    for (line, written) in (1..).zip(script.trim_end().lines()) {
+        let (filled, unknown) = fill(written, parameters);
+        if let Some(name) = unknown.filter(|_| !written.trim_start().starts_with("--")) {
+            problems.push((line, format!("`${{{name}}}` has no value")));
+        }
+        text.push_str(&filled);
+        text.push('\n');
+    }
+    let last = text.lines().rfind(|line| !line.trim().is_empty() && !line.trim_start().starts_with("--"));
+    if last.is_some_and(|last| !last.trim_end().ends_with(';')) {
+        let ends_in_comment = text.lines().next_back().is_some_and(|line| line.contains("--"));
+        text.truncate(text.len() - usize::from(!ends_in_comment));
+        text.push_str(";\n");
+    }
+    let mut starts_job = false;
+    match Session::parse(&with_numbers(&text)) {
+        Ok(statements) => {
+            starts_job = statements.iter().any(|statement| statement.kind().makes_job());
+            for query in statements.iter().filter(|statement| statement.kind() == StatementKind::Query) {
+                let problem = "nobody reads the rows of a scheduled query: write them to a table with INSERT";
+                problems.push((query.position().line as usize, problem.to_owned()));
+            }
+        }
+        Err(error) => {
+            let line = error.position.map_or(1, |position| position.line as usize);
+            problems.push((line, format!("rewrite this in Flink SQL: {}", error.message)));
+        }
+    }
+    Converted { text, starts_job, problems }
+}
+
+/// Returns the line with its parameters replaced and any other `${` escaped, and the first unknown name.
+fn fill<'a>(line: &'a str, parameters: Option<&Parameters>) -> (String, Option<&'a str>) {
+    let (mut filled, mut unknown) = (String::new(), None);
+    let mut rest = line;
+    while let Some((before, after)) = rest.split_once("${") {
+        filled.push_str(before);
+        rest = after;
+        let Some((parameters, (name, after))) = parameters.zip(after.split_once('}')) else {
+            filled.push_str("$${");
+            continue;
+        };
+        let bare = name.trim_start_matches("hivevar:").trim_start_matches("hiveconf:");
+        match parameters.get(bare) {
+            Some(value) => filled.push_str(value),
+            None => {
+                unknown.get_or_insert(name);
+                filled.push_str(&format!("$${{{name}}}"));
+            }
+        }
+        rest = after;
+    }
+    (filled + rest, unknown)
+}
+
+/// Replaces each variable with a number, so that the script parses as a run's would.
+fn with_numbers(script: &str) -> String {
+    let mut parts = script.split("${");
+    let mut text = parts.next().unwrap_or_default().to_owned();
+    for part in parts {
+        match part.split_once('}').filter(|(name, _)| !name.contains(['\n', '\''])) {
+            Some((_, after)) => text.extend(["1", after]),
+            None => text.push_str(part),
+        }
+    }
+    text
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn parameters_are_filled_in_and_other_variables_are_escaped() {
+        let parameters = Parameters::from([("DAY".to_owned(), "${scheduled.day}".to_owned())]);
+        let script = "-- ${note}\nINSERT INTO t SELECT ${DAY}, ${hivevar:DAY},\n'${env:HOME}'";
+        let converted = convert(script, Some(&parameters));
+        assert_eq!(
+            converted.text,
+            "-- $${note}\nINSERT INTO t SELECT ${scheduled.day}, ${scheduled.day},\n'$${env:HOME}';\n"
+        );
+        assert_eq!(converted.problems, [(3, "`${env:HOME}` has no value".to_owned())]);
+        let plain = convert("INSERT INTO t SELECT '${DAY}' -- end", None);
+        assert_eq!(plain.text, "INSERT INTO t SELECT '$${DAY}' -- end\n;\n");
+        assert!(plain.starts_job && plain.problems.is_empty());
+    }
+}

@@ -1,0 +1,98 @@
+//! Writes the date formats of `date` and of Java as the variables of a schedule.
+//!
+//! A *template* is a text with the variables `${scheduled.year}` to `${scheduled.minute}`. [`shifted`] moves
+//! them by an offset.
+
+pub const YEAR: &str = "${scheduled.year}";
+pub const MONTH: &str = "${scheduled.month}";
+pub const DAY: &str = "${scheduled.day}";
+pub const HOUR: &str = "${scheduled.hour}";
+pub const MINUTE: &str = "${scheduled.minute}";
+
+pub const HOUR_MINUTES: i64 = 60;
+pub const DAY_MINUTES: i64 = 24 * HOUR_MINUTES;
+
+/// Returns the template for a format of `date`, such as `%Y/%m/%d`.
+pub fn from_strftime(format: &str) -> Result<String, String> {
+    let mut template = String::new();
+    let mut chars = format.chars();
+    while let Some(c) = chars.next() {
+        if c != '%' {
+            template.push(c);
+            continue;
+        }
+        template.push_str(&match chars.next() {
+            Some('Y') => YEAR.to_owned(),
+            Some('m') => MONTH.to_owned(),
+            Some('d') => DAY.to_owned(),
+            Some('H') => HOUR.to_owned(),
+            Some('M') => MINUTE.to_owned(),
+            Some('S') => "00".to_owned(),
+            Some('F') => format!("{YEAR}-{MONTH}-{DAY}"),
+            Some('T') => format!("{HOUR}:{MINUTE}:00"),
+            Some('%') | None => "%".to_owned(),
+            Some(other) => return Err(format!("there is no variable for `%{other}`")),
+        });
+    }
+    Ok(template)
+}
+
+/// Returns the template for a pattern of Java's `SimpleDateFormat`, such as `yyyy-MM-dd'T'HH`.
+pub fn from_java(pattern: &str) -> Result<String, String> {
+    let mut template = String::new();
+    // Every second part is quoted.
+    for (index, part) in pattern.split('\'').enumerate() {
+        if index % 2 == 1 {
+            template.push_str(if part.is_empty() { "'" } else { part });
+            continue;
+        }
+        let mut rest = part;
+        while let Some(first) = rest.chars().next() {
+            let (letters, after) = rest.split_at(rest.len() - rest.trim_start_matches(first).len());
+            template.push_str(match letters {
+                "yyyy" => YEAR,
+                "MM" => MONTH,
+                "dd" => DAY,
+                "HH" => HOUR,
+                "mm" => MINUTE,
+                "ss" => "00",
+                _ if first.is_ascii_alphabetic() => {
+                    return Err(format!("there is no variable for `{letters}`"));
+                }
+                _ => letters,
+            });
+            rest = after;
+        }
+    }
+    Ok(template)
+}
+
+/// Returns the template with its shortest variables, for a time that is `minutes` after the scheduled one.
+pub fn shifted(template: &str, minutes: i64) -> String {
+    let offset = match minutes {
+        0 => String::new(),
+        _ if minutes % DAY_MINUTES == 0 => format!("{:+}d", minutes / DAY_MINUTES),
+        _ if minutes % HOUR_MINUTES == 0 => format!("{:+}h", minutes / HOUR_MINUTES),
+        _ => format!("{minutes:+}min"),
+    };
+    template
+        .replace(&format!("{YEAR}-{MONTH}-{DAY}"), "${scheduled.date}")
+        .replace(&format!("{YEAR}{MONTH}{DAY}"), "${scheduled.date_nodash}")
+        .replace("${scheduled.", &format!("${{scheduled{offset}."))
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn formats_become_the_shortest_variables() {
+        assert_eq!(shifted(&from_strftime("%F 100%%").unwrap(), -DAY_MINUTES), "${scheduled-1d.date} 100%");
+        assert_eq!(
+            shifted(&from_java("yyyyMMdd'T'HH").unwrap(), 90),
+            "${scheduled+90min.date_nodash}T${scheduled+90min.hour}"
+        );
+        assert_eq!(from_strftime("%V").unwrap_err(), "there is no variable for `%V`");
+        assert_eq!(from_java("d MMM").unwrap_err(), "there is no variable for `d`");
+    }
+}

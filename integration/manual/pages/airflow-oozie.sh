@@ -1,0 +1,11 @@
+save 'CRON_TZ' crontab
+cat >revenue.hql <<'END'
+INSERT OVERWRITE revenue PARTITION (dt = '${day}') SELECT SUM(amount) FROM orders WHERE dt = '${day}';
+END
+run 'thalweg schedule import crontab'
+shown 'etl/revenue.sql'
+grep -qF "dt = '\${scheduled-1d.date}'" etl/revenue.sql
+
+cp -r "$repository/cli/tests/oozie/aggregator" .
+run 'thalweg schedule import aggregator'
+grep -q '@when-exists' etl/_todo/aggregator-coord.sql
