@@ -23,11 +23,16 @@ use crate::{
 };
 
 mod analyze;
+mod schedules;
 
 /// A SQL session together with the backend that runs its jobs.
 pub struct Client {
     session: Session,
     backend: Box<dyn Backend>,
+    /// The cluster that keeps schedules. An embedded engine has none.
+    cluster: Option<Rest>,
+    /// The options from the command line, which schedules keep.
+    defined: Options,
 }
 
 /// The outcome of one statement.
@@ -63,7 +68,8 @@ impl Client {
     /// Starts an engine in this process, without opening ports. Requires a multi-threaded tokio runtime.
     pub async fn embedded(options: Options) -> Result<Client> {
         let embedded = Embedded::start(&options).await?;
-        Ok(Client { session: embedded.session(options), backend: Box::new(embedded) })
+        let session = embedded.session(options);
+        Ok(Client { session, backend: Box::new(embedded), cluster: None, defined: Options::default() })
     }
 
     /// Connects to the JobManager at `address` (`host:port`), using the token in `options` if there is one.
@@ -73,8 +79,9 @@ impl Client {
 
     /// Connects to the cluster behind a REST client, such as that of a [YARN session](crate::yarn::Cluster).
     pub async fn connect(rest: Rest, options: Options) -> Result<Client> {
-        let remote = Remote::over(rest).await?;
-        Ok(Client { session: remote.session(options)?, backend: Box::new(remote) })
+        let remote = Remote::over(rest.clone()).await?;
+        let session = remote.session(options)?;
+        Ok(Client { session, backend: Box::new(remote), cluster: Some(rest), defined: Options::default() })
     }
 
     /// Runs one statement. If it starts a job, this returns without waiting for the job.
@@ -99,6 +106,7 @@ impl Client {
             Outcome::ShowJobs => self.show_jobs().await?,
             Outcome::StopJob(job, mode) => self.stop_job(job, mode).await?,
             Outcome::ExplainWatermark(job) => self.explain_watermark(job).await?,
+            Outcome::Schedule(command) => self.run_schedule_command(command).await?,
             Outcome::Quit => Execution::Quit,
             Outcome::Clear => Execution::Clear,
             Outcome::Help(text) => Execution::Help(text),

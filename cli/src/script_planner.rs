@@ -30,6 +30,11 @@ impl Planner for ScriptPlanner {
             .map_err(|error| SqlError::new(SqlErrorCode::InvalidOption, error.to_string()))?;
         let target = Target::Cluster { parallelism, max_slots: slots.max(1) };
         let parsed = Session::parse(script)?;
+        // Refused before anything runs, because the statements after a script's last job are never reached.
+        if let Some(statement) = parsed.iter().find(|statement| statement.is_about_schedules()) {
+            let text = "a submitted script cannot manage schedules: run this script with `thalweg sql`";
+            return Err(SqlError::new(SqlErrorCode::Unsupported, text).at(statement.position()));
+        }
         let statements = parsed.iter().map(describe).collect();
         let connectors = self.connectors.clone();
         let session = Session::new(connectors.clone(), options.clone(), target);
@@ -113,6 +118,7 @@ impl Script for SessionScript {
             Outcome::Rows { .. }
             | Outcome::ShowJobs
             | Outcome::ExplainWatermark(_)
+            | Outcome::Schedule(_)
             | Outcome::Quit
             | Outcome::Clear
             | Outcome::Help(_) => Ok(StatementOutcome::Done { message: None }),

@@ -63,10 +63,11 @@ pub fn run(runtime: &Runtime, args: Args) -> Result<()> {
     let rest = runtime.block_on(args.cluster.connect_if_chosen(&options))?;
     let is_embedded = rest.is_none();
     let mut runner = runtime.block_on(async {
-        let client = match rest {
+        let mut client = match rest {
             Some(rest) => Client::connect(rest, options).await?,
             None => Client::embedded(options).await?,
         };
+        client.keep_in_schedules(args.cluster.defined());
         anyhow::Ok(Runner::in_notation(client, args.output, script.is_none())?)
     })?;
     let outcome = run_all(runtime, &mut runner, init, script, args.history);

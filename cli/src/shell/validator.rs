@@ -1,9 +1,10 @@
-//! Decides whether Enter submits the input or starts a new line. A statement ends at `;`, a statement set at
-//! `END;`.
+//! Decides whether Enter submits the input or starts a new line. A statement ends at `;`, a statement set or
+//! the block of a schedule at `END;`.
 
 use reedline::ValidationResult;
+use thalweg_plan::sql::awaits_end;
 
-use super::lexer::{Kind, Token, tokens};
+use super::lexer::{Kind, tokens};
 
 /// Commands that need no `;`.
 const BARE: [&str; 5] = ["quit", "exit", "help", "clear", "reset"];
@@ -27,29 +28,8 @@ pub fn is_complete(text: &str) -> bool {
     match tokens.as_slice() {
         [] => true,
         [word] => word.kind == Kind::Semicolon || BARE.iter().any(|bare| word.is_word(bare)),
-        [.., last] => last.kind == Kind::Semicolon && !in_statement_set(&tokens),
+        [.., last] => last.kind == Kind::Semicolon && !awaits_end(text),
     }
-}
-
-/// Returns whether a statement set is still missing its `END;`. The last token must be `;`.
-fn in_statement_set(tokens: &[Token<'_>]) -> bool {
-    let mut open = false;
-    let mut statement_start = 0;
-    for (position, token) in tokens.iter().enumerate() {
-        if token.kind != Kind::Semicolon {
-            continue;
-        }
-        let statement = &tokens[statement_start..position];
-        statement_start = position + 1;
-        open = match statement {
-            [first, statement, set, ..] if statement.is_word("statement") && set.is_word("set") => {
-                first.is_word("begin") || first.is_word("execute")
-            }
-            [only] if only.is_word("end") => false,
-            _ => open,
-        };
-    }
-    open
 }
 
 #[cfg(test)]
@@ -73,5 +53,14 @@ mod tests {
         assert!(is_complete(&format!("{set} INSERT INTO b SELECT 1; END;")));
         assert!(!is_complete("BEGIN STATEMENT SET;"));
         assert!(is_complete("BEGIN STATEMENT SET; INSERT INTO a SELECT 1; END;"));
+    }
+
+    #[test]
+    fn a_schedule_is_over_at_the_end_of_its_block() {
+        let head = "CREATE SCHEDULE s WITH ('cron' = '@daily') AS";
+        assert!(is_complete(&format!("{head} INSERT INTO a SELECT 1;")));
+        let open = format!("{head} BEGIN EXECUTE STATEMENT SET BEGIN INSERT INTO a SELECT 1; END;");
+        assert!(!is_complete(&open));
+        assert!(is_complete(&format!("{open} END;")));
     }
 }

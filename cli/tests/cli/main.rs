@@ -15,6 +15,7 @@ mod process_logs;
 mod quorum;
 mod recovery;
 mod schedule_import;
+mod schedule_statements;
 mod scripts;
 mod shell;
 mod site;
