@@ -16,6 +16,7 @@ pub mod exchange;
 pub mod job_graph;
 pub mod explain;
 pub mod sql_error;
+pub mod catalog;
 pub mod status;
 pub mod task;
 

@@ -145,6 +145,13 @@ keys! {
     CLUSTER_SECRET: String = "security.cluster.secret", "";
     /// File that holds the cluster secret. Only the cluster's user should be able to read it.
     CLUSTER_SECRET_FILE: String = "security.cluster.secret-file", "";
+    /// File with the keys for the secrets in lasting catalogs, one per line. The first encrypts, and all
+    /// decrypt. JobManagers and workers need the same file. Without it, the cluster secret is the key.
+    CATALOG_KEY_FILE: String = "security.catalog.key-file", "";
+    /// Embedded mode: the local directory that has a folder for each lasting catalog. If it is set, sessions
+    /// have the catalog `thalweg` from the start. Otherwise `CREATE CATALOG` uses `thalweg/catalogs` in
+    /// `XDG_DATA_HOME` or `~/.local/share`.
+    CATALOG_DIR: String = "table.catalog.dir", "";
     /// A token with the role `admin` that a cluster on Mesos or Kubernetes accepts from its start. The
     /// commands that create such a cluster generate one.
     ADMIN_TOKEN: String = "security.admin-token", "";
