@@ -3,7 +3,9 @@
 use std::sync::Arc;
 
 use anyhow::{Context as _, Result};
-use thalweg_connectors::{BuiltinConnectors, ConnectorsConfig, file_system::retry::Patience};
+use thalweg_connectors::{
+    BuiltinConnectors, ConnectorsConfig, file_system::retry::Patience, keyring::Keyring,
+};
 use thalweg_graph::{Options, options};
 use thalweg_worker::WorkerConfig;
 use tokio::runtime::Handle;
@@ -28,6 +30,7 @@ fn open_with(options: &Options, config: ConnectorsConfig) -> Result<Arc<BuiltinC
         io_runtime: Some(Handle::current()),
         allowed_paths: split_list(&options.get(&options::PATHS_ALLOW)?),
         state_paths: folders.into_iter().filter(|folder| !folder.is_empty()).collect(),
+        keyring: Keyring::of(options),
         ..config
     };
     BuiltinConnectors::new(config).context("cannot set up the connectors")

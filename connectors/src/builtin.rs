@@ -3,6 +3,7 @@
 //! The planner calls it through the `Connectors` trait, and tasks call it through `OpenSource`.
 
 use std::{
+    borrow::Cow,
     collections::{BTreeMap, BTreeSet},
     path::PathBuf,
     sync::Arc,
@@ -50,6 +51,7 @@ use crate::{
     format::{csv::SKIP_ROWS, parquet},
     jdbc::{self, JdbcLookup, JdbcTable},
     kafka::{self, KafkaTable},
+    keyring::{self, Keyring},
     lookup::{FullCache, KeyedLookup, KeyedSource, LookupSource, WholeTable},
     nexmark::{self, NexmarkOptions, NexmarkTable},
     options, print,
@@ -78,6 +80,8 @@ pub struct ConnectorsConfig {
     pub allowed_paths: Vec<String>,
     /// Additional prefixes that are allowed for checkpoints and savepoints only.
     pub state_paths: Vec<String>,
+    /// The keys for the secrets of lasting tables.
+    pub keyring: Keyring,
 }
 
 /// The connectors that come with the engine.
@@ -85,6 +89,7 @@ pub struct ConnectorsConfig {
 pub struct BuiltinConnectors {
     file_systems: Arc<FileSystems>,
     runtime_env: Arc<RuntimeEnv>,
+    keyring: Keyring,
 }
 
 pub(crate) const CONNECTORS: &[&str] =
@@ -109,12 +114,25 @@ impl BuiltinConnectors {
             builder = builder.with_memory_pool(pool);
         }
         let runtime_env = builder.build_arc().map_err(Error::Rows)?;
-        Ok(Arc::new(Self { file_systems, runtime_env }))
+        Ok(Arc::new(Self { file_systems, runtime_env, keyring: config.keyring }))
     }
 
     /// Returns the registry that resolves table paths to file systems.
     pub fn file_systems(&self) -> &Arc<FileSystems> {
         &self.file_systems
+    }
+
+    /// Returns the keys for the secrets of lasting tables.
+    pub fn keyring(&self) -> &Keyring {
+        &self.keyring
+    }
+
+    /// Returns the scan with its table's secrets decrypted.
+    fn revealed<'a>(&self, scan: &'a ConnectorScan) -> Result<Cow<'a, ConnectorScan>> {
+        Ok(match self.keyring.revealed(&scan.table)? {
+            Cow::Borrowed(_) => Cow::Borrowed(scan),
+            Cow::Owned(table) => Cow::Owned(ConnectorScan { table, ..scan.clone() }),
+        })
     }
 
     /// Opens a table's reader for a streaming job.
@@ -129,7 +147,10 @@ impl BuiltinConnectors {
                 filesystem::watched::open_reader(&self.file_systems, runtime, request).await.map(Some)
             }
             "filesystem" | "jdbc" => Ok(None),
-            "kafka" | "upsert-kafka" => kafka::open_reader(request).await.map(Some),
+            "kafka" | "upsert-kafka" => {
+                let scan = self.revealed(request.scan)?;
+                kafka::open_reader(OpenReader { scan: &scan, ..request }).await.map(Some)
+            }
             other => Err(unknown_connector(other)),
         }
     }
@@ -165,11 +186,13 @@ impl BuiltinConnectors {
         };
         let schema = readable_schema(table)?;
         let columns = |indices: &[usize]| schema.project(indices).map_err(|error| Error::Rows(error.into()));
-        let source = JdbcLookup::new(table, Arc::new(columns(projection)?), columns(key)?)?;
+        let table = self.keyring.revealed(table)?;
+        let source = JdbcLookup::new(&table, Arc::new(columns(projection)?), columns(key)?)?;
         Ok((Arc::new(source), lookup))
     }
 
     fn check(&self, table: &TableDescriptor) -> Result<()> {
+        keyring::check_address(&table.options)?;
         match (table.connector(), table.metadata.first()) {
             ("filesystem", _) => filesystem::metadata::check(table)?,
             ("kafka" | "upsert-kafka", _) => kafka::check(table)?,
@@ -306,8 +329,10 @@ impl Connectors for BuiltinConnectors {
             }
             "datagen" => Ok(Arc::new(DatagenTable::new(table.clone(), schema)?)),
             "nexmark" => Ok(Arc::new(NexmarkTable::new(table.clone(), schema)?)),
-            "kafka" | "upsert-kafka" => Ok(Arc::new(KafkaTable::new(table.clone(), schema)?)),
-            "jdbc" => Ok(Arc::new(JdbcTable::new(table.clone(), schema)?)),
+            "kafka" | "upsert-kafka" => {
+                Ok(Arc::new(KafkaTable::new(table.clone(), schema, self.keyring.clone())?))
+            }
+            "jdbc" => Ok(Arc::new(JdbcTable::new(table.clone(), schema, self.keyring.clone())?)),
             "print" | "blackhole" => {
                 let connector = table.connector();
                 Err(Error::Unsupported(format!("connector `{connector}` can be written but not read")).into())
@@ -441,8 +466,8 @@ impl OpenSource for BuiltinConnectors {
             }
             "datagen" => Ok(datagen::open(scan, splits, schema, &context)?),
             "nexmark" => Ok(nexmark::open(scan, splits, schema, &context)?),
-            "kafka" | "upsert-kafka" => Ok(kafka::open(scan, splits, schema, &context)?),
-            "jdbc" => Ok(jdbc::open(scan, splits, schema)?),
+            "kafka" | "upsert-kafka" => Ok(kafka::open(&*self.revealed(scan)?, splits, schema, &context)?),
+            "jdbc" => Ok(jdbc::open(&*self.revealed(scan)?, splits, schema)?),
             other => Err(unknown_connector(other).into()),
         }
     }

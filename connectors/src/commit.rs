@@ -24,7 +24,9 @@ pub async fn commit(
         "filesystem" => {
             filesystem::sink::commit::commit(connectors.file_systems(), job, sink, committables).await
         }
-        "kafka" | "upsert-kafka" => kafka::sink::commit(sink, committables).await,
+        "kafka" | "upsert-kafka" => {
+            kafka::sink::commit(&connectors.keyring().revealed_sink(sink)?, committables).await
+        }
         _ => Ok(CommitOutcome::default()),
     }
 }
@@ -40,7 +42,9 @@ pub async fn commit_checkpoint(
         "filesystem" => {
             filesystem::sink::commit::commit_checkpoint(connectors.file_systems(), sink, committables).await
         }
-        "kafka" | "upsert-kafka" => kafka::sink::commit(sink, committables).await,
+        "kafka" | "upsert-kafka" => {
+            kafka::sink::commit(&connectors.keyring().revealed_sink(sink)?, committables).await
+        }
         _ => Ok(CommitOutcome::default()),
     }
 }
@@ -65,7 +69,7 @@ pub async fn abort(connectors: &BuiltinConnectors, job: JobId, sink: &SinkDescri
     }
     match sink.table.connector() {
         "filesystem" => filesystem::sink::commit::abort(connectors.file_systems(), job, sink).await,
-        "kafka" | "upsert-kafka" => kafka::sink::abort(job, sink).await,
+        "kafka" | "upsert-kafka" => kafka::sink::abort(job, &connectors.keyring().revealed_sink(sink)?).await,
         _ => Ok(()),
     }
 }

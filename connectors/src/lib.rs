@@ -12,6 +12,7 @@ pub mod error;
 mod outage;
 mod random;
 pub mod options;
+pub mod keyring;
 pub mod file_system;
 pub mod format;
 pub mod checkpoint_storage;

@@ -35,7 +35,7 @@ impl MutationSink {
         schema: &SchemaRef,
     ) -> Result<Box<dyn SinkWriter>> {
         match self.table.connector() {
-            "jdbc" => jdbc::mutation::open(&self.table, job, schema).await,
+            "jdbc" => jdbc::mutation::open(&*connectors.keyring().revealed(&self.table)?, job, schema).await,
             _ => filesystem::mutation::open(self.folder(connectors)?, self.mutation, job).await,
         }
     }
@@ -48,7 +48,15 @@ impl MutationSink {
         staged: &[Committable],
     ) -> Result<CommitOutcome> {
         match self.table.connector() {
-            "jdbc" => jdbc::mutation::commit(&self.table, self.mutation, job, staged).await,
+            "jdbc" => {
+                jdbc::mutation::commit(
+                    &*connectors.keyring().revealed(&self.table)?,
+                    self.mutation,
+                    job,
+                    staged,
+                )
+                .await
+            }
             _ => filesystem::mutation::commit(&self.folder(connectors)?, self.mutation, job, staged).await,
         }
     }
@@ -56,7 +64,7 @@ impl MutationSink {
     /// Discards the staged changes.
     pub async fn abort(&self, connectors: &BuiltinConnectors, job: JobId) -> Result<()> {
         match self.table.connector() {
-            "jdbc" => jdbc::mutation::abort(&self.table, job).await,
+            "jdbc" => jdbc::mutation::abort(&*connectors.keyring().revealed(&self.table)?, job).await,
             _ => filesystem::mutation::abort(&self.folder(connectors)?, job).await,
         }
     }

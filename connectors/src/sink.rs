@@ -80,8 +80,10 @@ async fn open_for_insert(
             }
             Box::new(writer)
         }
-        "kafka" | "upsert-kafka" => kafka::sink::open(sink, attempt, partition).await?,
-        "jdbc" => jdbc::sink::open(sink, &schema).await?,
+        "kafka" | "upsert-kafka" => {
+            kafka::sink::open(&connectors.keyring().revealed_sink(sink)?, attempt, partition).await?
+        }
+        "jdbc" => jdbc::sink::open(&connectors.keyring().revealed_sink(sink)?, &schema).await?,
         other => return Err(unknown_connector(other)),
     })
 }

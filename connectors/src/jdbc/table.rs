@@ -25,7 +25,10 @@ use super::{
     relation::Relation,
     session::Session,
 };
-use crate::error::{Error, Result};
+use crate::{
+    error::{Error, Result},
+    keyring::Keyring,
+};
 
 /// The DataFusion table provider for `jdbc`.
 #[derive(Debug)]
@@ -33,13 +36,14 @@ pub struct JdbcTable {
     descriptor: TableDescriptor,
     options: JdbcOptions,
     schema: SchemaRef,
+    keyring: Keyring,
 }
 
 impl JdbcTable {
     /// Creates the provider without connecting. `schema` holds the table's physical columns.
-    pub fn new(descriptor: TableDescriptor, schema: SchemaRef) -> Result<Self> {
+    pub fn new(descriptor: TableDescriptor, schema: SchemaRef, keyring: Keyring) -> Result<Self> {
         let options = JdbcOptions::of(&descriptor)?;
-        Ok(Self { descriptor, options, schema })
+        Ok(Self { descriptor, options, schema, keyring })
     }
 
     async fn plan(
@@ -49,7 +53,8 @@ impl JdbcTable {
         filters: &[Expr],
         limit: Option<usize>,
     ) -> Result<ConnectorSourceExec> {
-        let session = Session::open(&self.options).await?;
+        let revealed = JdbcOptions::of(&*self.keyring.revealed(&self.descriptor)?)?;
+        let session = Session::open(&revealed).await?;
         let relation = Relation::of(&session, &self.options).await?;
         let schema = project_schema(&self.schema, projection)?;
         schema.fields().iter().try_for_each(|field| relation.read(field).map(drop))?;

@@ -9,6 +9,8 @@ use krafka::{
     producer::{Acks, ProducerBuilder},
 };
 
+use thalweg_graph::secret::is_sealed;
+
 use crate::{
     error::{Error, Result},
     options::{Known, Takes, known},
@@ -198,6 +200,8 @@ impl Properties {
         let jaas = self.text("sasl.jaas.config").unwrap_or_default();
         let given = |name: &str, in_jaas: &str| {
             let text = self.text(name).map(str::to_owned).or_else(|| quoted(jaas, in_jaas));
+            // A table is checked with its secrets still encrypted.
+            let text = text.or_else(|| is_sealed(jaas).then(String::new));
             text.ok_or_else(|| {
                 Error::InvalidOption(format!(
                     "`properties.security.protocol` requires credentials: set \

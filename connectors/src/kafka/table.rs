@@ -32,6 +32,7 @@ use super::{
 use crate::{
     error::{Error, Result},
     format::options::with_session_zone,
+    keyring::Keyring,
     source::{SourceEvent, SourceReader as _},
 };
 
@@ -50,18 +51,20 @@ pub struct KafkaTable {
     descriptor: TableDescriptor,
     options: KafkaOptions,
     schema: SchemaRef,
+    keyring: Keyring,
 }
 
 impl KafkaTable {
     /// Creates the provider without connecting. `schema` holds the physical and metadata columns.
-    pub fn new(descriptor: TableDescriptor, schema: SchemaRef) -> Result<Self> {
+    pub fn new(descriptor: TableDescriptor, schema: SchemaRef, keyring: Keyring) -> Result<Self> {
         let options = KafkaOptions::of(&descriptor)?;
         options.check_source()?;
-        Ok(Self { descriptor, options, schema })
+        Ok(Self { descriptor, options, schema, keyring })
     }
 
     async fn kafka_splits(&self) -> Result<Vec<KafkaSplit>> {
-        let client = Client::connect(&self.options).await?;
+        let revealed = KafkaOptions::of(&*self.keyring.revealed(&self.descriptor)?)?;
+        let client = Client::connect(&revealed).await?;
         let partitions = topics::partitions(&client, &self.options.topics).await?;
         let ranges = offsets::ranges(&client, &self.options, partitions).await?;
         let ranges = offsets::check_start_offsets(&client, ranges).await?;

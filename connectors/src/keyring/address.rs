@@ -1,0 +1,43 @@
+//! The options that say where a table's secrets are sent, and what they open there.
+
+use std::collections::BTreeMap;
+
+use ring::digest::{Context, SHA256};
+use thalweg_graph::secret::is_table_secret;
+
+const NAMES: [&str; 4] = ["table-name", "topic", "topic-pattern", "username"];
+/// Whoever can turn off TLS or choose the mechanism `PLAIN` can read a password off the wire.
+const PREFIXES: [&str; 3] = ["properties.sasl.", "properties.security.", "properties.ssl."];
+const SUFFIXES: [&str; 2] = ["url", ".servers"];
+
+/// A digest of a table's address.
+pub(super) type Address = [u8; 32];
+
+/// Returns the digest of a table's address. Stored secrets depend on it, so it must never change for a table
+/// that an earlier release could use.
+pub(super) fn of(options: &BTreeMap<String, String>) -> Address {
+    let mut digest = Context::new(&SHA256);
+    for (name, value) in options.iter().filter(|(name, _)| is_part(name)) {
+        for text in [name, value] {
+            digest.update(&(text.len() as u64).to_le_bytes());
+            digest.update(text.as_bytes());
+        }
+    }
+    let mut address = Address::default();
+    address.copy_from_slice(digest.finish().as_ref());
+    address
+}
+
+/// Lists the table's options that are part of its address, for a message.
+pub(super) fn names(options: &BTreeMap<String, String>) -> String {
+    let names = options.keys().filter(|name| is_part(name));
+    names.map(|name| format!("`{name}`")).collect::<Vec<_>>().join(", ")
+}
+
+fn is_part(name: &str) -> bool {
+    let is_named = NAMES.contains(&name)
+        || PREFIXES.iter().any(|prefix| name.starts_with(prefix))
+        || SUFFIXES.iter().any(|suffix| name.ends_with(suffix));
+    // The name of a statistic ends with that of a column.
+    is_named && !is_table_secret(name) && !name.starts_with("statistics.")
+}
