@@ -18,13 +18,13 @@ use thalweg_graph::table::TablePath;
 
 use super::{Binder, column, relations};
 use crate::{
-    catalog::{Catalogs, Entry, View},
+    catalog::{Catalogs, Entry, Name, View},
     error::PlanError,
     sql::command::Query,
 };
 
 /// The column names of each table and view that a query reads directly.
-pub(super) type InputColumns = BTreeMap<TablePath, Vec<String>>;
+pub(crate) type InputColumns = BTreeMap<TablePath, Vec<String>>;
 
 /// The input columns of a session's views. An entry follows its view through renames and ends with it.
 #[derive(Debug, Clone, Default)]
@@ -36,11 +36,28 @@ impl ViewInputs {
         let names = relations::references(&query.ast);
         let inputs = names.iter().filter_map(|name| catalogs.get(name).ok());
         let columns = inputs.map(|(path, entry)| (path, column_names(entry))).collect();
-        self.0.retain(|(view, _)| view.strong_count() > 0);
+        self.forget_dropped();
+        self.insert(view, columns);
+    }
+
+    /// Returns the tables and views that a query names directly.
+    pub(crate) fn read_by(query: &Query, catalogs: &Catalogs) -> Vec<(Name, TablePath)> {
+        let with = relations::cte_names(&query.ast);
+        let names = relations::references(&query.ast).into_iter();
+        let names = names.filter(|name| name.parts.len() > 1 || !with.iter().any(|cte| cte == name.last()));
+        names.filter_map(|name| catalogs.get(&name).ok().map(|(path, _)| (name, path))).collect()
+    }
+
+    /// Adds a view whose input columns were recorded elsewhere.
+    pub(crate) fn insert(&mut self, view: &Arc<View>, columns: InputColumns) {
         self.0.push((Arc::downgrade(view), columns));
     }
 
-    pub(super) fn of(&self, view: &View) -> Option<&InputColumns> {
+    pub(crate) fn forget_dropped(&mut self) {
+        self.0.retain(|(view, _)| view.strong_count() > 0);
+    }
+
+    pub(crate) fn of(&self, view: &View) -> Option<&InputColumns> {
         self.0.iter().find(|(known, _)| ptr::eq(known.as_ptr(), view)).map(|(_, columns)| columns)
     }
 }

@@ -1,13 +1,16 @@
 //! The in-memory catalogs of a session: their databases, tables and views, and the current catalog and
 //! database.
 //!
-//! As in Flink, a temporary object shadows a permanent one with the same name.
+//! As in Flink, a temporary object shadows a permanent one with the same name. A lasting catalog is
+//! here as a copy, which the session refreshes from its `store`.
 
 mod alter;
 mod like;
 mod name;
+mod overlay;
 mod show_create;
 mod statistics;
+mod store;
 mod table;
 
 use std::{collections::BTreeMap, sync::Arc};
@@ -23,10 +26,12 @@ pub use self::{
     like::{LikeFeature, LikeOption, LikeStrategy, merge_like},
     name::Name,
     show_create::{show_create_catalog, show_create_table, show_create_view},
+    store::{CatalogStore, CatalogStores},
     table::{ColumnKind, Distribution, PrimaryKey, Table, TableColumn, View, Watermark},
 };
 
 pub(crate) use self::{
+    overlay::name_below,
     show_create::{literal, quote, quote_path},
     statistics::{DISTINCT_COUNT, NULL_COUNT, ROW_COUNT, TableStatistics},
 };
@@ -71,6 +76,8 @@ pub struct Catalog {
     pub comment: Option<String>,
     pub options: BTreeMap<String, String>,
     pub databases: BTreeMap<String, Database>,
+    /// Whether it has the type `thalweg`, and so outlives the session.
+    pub is_lasting: bool,
 }
 
 impl Catalog {
@@ -96,7 +103,7 @@ impl Default for Catalogs {
     fn default() -> Self {
         let databases = BTreeMap::from([(DEFAULT_DATABASE.to_owned(), Database::default())]);
         let options = BTreeMap::from([("type".to_owned(), "generic_in_memory".to_owned())]);
-        let catalog = Catalog { databases, options, comment: None };
+        let catalog = Catalog { databases, options, ..Catalog::default() };
         Self {
             catalogs: BTreeMap::from([(DEFAULT_CATALOG.to_owned(), catalog)]),
             temporary: BTreeMap::new(),
@@ -180,7 +187,7 @@ impl Catalogs {
         let path = self.resolve(name)?;
         match self.find(&path) {
             Some(entry) => Ok((path, entry)),
-            None => Err(self.unknown(&path).at(name.position)),
+            None => self.below(name, &path).ok_or_else(|| self.unknown(&path).at(name.position)),
         }
     }
 
@@ -212,16 +219,12 @@ impl Catalogs {
         if let Some(error) = as_file(&path.table) {
             return error;
         }
-        let database = match self.get_database(&path.catalog, &path.database) {
-            Ok(database) => database,
+        let entries = match self.list(&path.catalog, &path.database) {
+            Ok(entries) => entries,
             // An unquoted `orders.csv` parses as a database and a table.
             Err(error) => return as_file(&format!("{}.{}", path.database, path.table)).unwrap_or(error),
         };
-        let in_database = |(other, _): &(&TablePath, &Entry)| {
-            (&other.catalog, &other.database) == (&path.catalog, &path.database)
-        };
-        let temporary = self.temporary.iter().filter(in_database).map(|(path, _)| path.table.as_str());
-        let names = database.entries.keys().map(String::as_str).chain(temporary);
+        let names = entries.keys().map(String::as_str);
         not_found("table or view", &format!("{path}"), nearest(&path.table, names))
     }
 
@@ -277,9 +280,11 @@ impl Catalogs {
         database.entries.remove(&path.table)
     }
 
-    /// Returns the tables and views of a database by name, including temporary ones.
+    /// Returns the tables and views of a database by name, including temporary ones and those below it.
     pub fn list(&self, catalog: &str, database: &str) -> Result<BTreeMap<String, &Entry>, SqlError> {
-        let permanent = self.get_database(catalog, database)?.entries.iter();
+        let below = self.database_below(catalog, database);
+        let own = self.get_database(catalog, database).or_else(|error| below.ok_or(error))?;
+        let permanent = below.into_iter().chain([own]).flat_map(|database| &database.entries);
         let mut list: BTreeMap<String, &Entry> =
             permanent.map(|(name, entry)| (name.clone(), entry)).collect();
         let temporary = self.temporary.iter();

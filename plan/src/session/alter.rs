@@ -14,7 +14,8 @@ use crate::{
 
 impl Session {
     pub(super) fn alter_table(&mut self, alter: AlterTable) -> Result<Outcome, PlanError> {
-        let (path, table) = match self.catalogs.get_table(&alter.name) {
+        let found = self.catalogs.check_own(&alter.name).and_then(|()| self.catalogs.get_table(&alter.name));
+        let (path, table) = match found {
             Err(error) if alter.if_exists && error.code == SqlErrorCode::UnknownTable => return Ok(DONE),
             found => found?,
         };
@@ -28,6 +29,7 @@ impl Session {
     }
 
     pub(super) async fn alter_view(&mut self, alter: AlterView) -> Result<Outcome, PlanError> {
+        self.catalogs.check_own(&alter.name)?;
         let (path, view) = self.catalogs.get_view(&alter.name)?;
         match alter.action {
             AlterViewAction::Rename(to) => self.rename(&path, &to),
@@ -89,6 +91,12 @@ impl Session {
         action: AlterCatalogAction,
     ) -> Result<Outcome, PlanError> {
         self.catalogs.get_catalog(name.last()).map_err(|error| error.at(name.position))?;
+        if self.catalogs.is_lasting(name.last()) {
+            let message = format!(
+                "catalog `{name}` cannot be altered: DROP it, which keeps its tables, and CREATE it again"
+            );
+            return Err(name.error(SqlErrorCode::Unsupported, message).into());
+        }
         let Some(catalog) = self.catalogs.catalogs.get_mut(name.last()) else { return Ok(DONE) };
         let former = catalog.first_database().to_owned();
         match action {

@@ -67,6 +67,15 @@ impl Session {
         })
     }
 
+    /// Like [`analysis`](Self::analysis), but finds a table that a lasting catalog has gained meanwhile.
+    pub async fn fresh_analysis(&mut self, statement: &Statement) -> Result<Option<Analysis>, SqlError> {
+        if !deep_stack::call(|| matches!(statement.command(), Ok(Command::Analyze(_)))) {
+            return Ok(None);
+        }
+        self.refresh_catalogs().await?;
+        self.analysis(statement)
+    }
+
     /// Only checks the statement, for a caller that runs no counting job.
     pub(super) fn check_analyze(&self, analyze: &Analyze) -> Result<Outcome, PlanError> {
         let table = self.analysis_of(analyze)?.path;

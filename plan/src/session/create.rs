@@ -2,11 +2,11 @@
 
 use std::sync::Arc;
 
-use thalweg_graph::{RuntimeMode, SqlError, sql_error::SqlErrorCode, table::Column};
+use thalweg_graph::{RuntimeMode, SqlError, catalog::LASTING, sql_error::SqlErrorCode, table::Column};
 
 use super::{DONE, Outcome, Session};
 use crate::{
-    catalog::{Catalog, DEFAULT_DATABASE_OPTION, Database, Entry, FIRST_DATABASE, Name, View},
+    catalog::{Catalog, DEFAULT_DATABASE_OPTION, Database, Entry, FIRST_DATABASE, Name, View, name_below},
     error::PlanError,
     sql::command::{CreateCatalog, CreateDatabase, CreateView, Query},
     words::NOT_YET,
@@ -65,8 +65,10 @@ impl Session {
         let (catalog, database) = self.catalogs.database_as_written(&create.name)?;
         let at = |error: SqlError| error.at(create.name.position);
         self.catalogs.get_catalog(&catalog).map_err(at)?;
+        let lasts = self.catalogs.is_lasting(&catalog);
+        let database = if lasts { name_below(&database).to_owned() } else { database };
         // Scripts for earlier releases create `default` themselves.
-        let claims_first = database == FIRST_DATABASE && self.catalogs.has_alias(&catalog);
+        let claims_first = !lasts && database == FIRST_DATABASE && self.catalogs.has_alias(&catalog);
         if !claims_first && self.catalogs.get_database(&catalog, &database).is_ok() {
             return exists(create.if_not_exists, "database", &create.name);
         }
@@ -80,15 +82,21 @@ impl Session {
         Ok(DONE)
     }
 
-    pub(super) fn create_catalog(&mut self, create: CreateCatalog) -> Result<Outcome, PlanError> {
+    pub(super) async fn create_catalog(&mut self, create: CreateCatalog) -> Result<Outcome, PlanError> {
         let name = create.name.last();
-        if self.catalogs.catalogs.contains_key(name) {
+        if !self.is_free_for_catalog(name) {
             return exists(create.if_not_exists, "catalog", &create.name);
         }
         match create.options.get("type").map(String::as_str) {
             Some("generic_in_memory") => {}
+            Some(LASTING) => {
+                let position = create.name.position;
+                self.create_lasting_catalog(create).await.map_err(|error| error.at(position))?;
+                return Ok(DONE);
+            }
             Some(other) => {
-                let message = format!("the catalog type `{other}` {NOT_YET}: use `generic_in_memory`");
+                let message =
+                    format!("the catalog type `{other}` {NOT_YET}: use `generic_in_memory` or `{LASTING}`");
                 return Err(create.name.error(SqlErrorCode::Unsupported, message).into());
             }
             None => {

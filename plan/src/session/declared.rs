@@ -21,6 +21,8 @@ impl Session {
         name: &str,
     ) -> Result<TableDescriptor, SqlError> {
         let name = parse_name(name)?;
+        self.rehearse();
+        self.refresh_catalogs().await?;
         // A declaration that fails matters only if the table is missing in the end.
         let mut first_error = None;
         for statement in script {

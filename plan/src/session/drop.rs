@@ -29,6 +29,7 @@ impl Session {
             let message = format!("no temporary table or view `{path}` exists");
             return Err(SqlError::new(SqlErrorCode::UnknownTable, message));
         }
+        self.catalogs.check_own(&drop.name)?;
         let (_, entry) = self.catalogs.get(&drop.name)?;
         let fits = matches!(
             (entry, drop.kind),

@@ -14,6 +14,7 @@ mod explain;
 mod explore;
 mod help;
 mod job;
+mod lasting;
 mod legacy_state;
 mod mode;
 mod mutate;
@@ -29,6 +30,7 @@ use std::{collections::BTreeSet, sync::Arc};
 use datafusion::execution::SessionState;
 use thalweg_graph::{JobGraph, JobId, Options, RuntimeMode, SqlError, options, table::TablePath};
 
+use self::lasting::Lasting;
 use crate::{
     bind::{Binder, ViewInputs, with_position},
     catalog::Catalogs,
@@ -41,6 +43,7 @@ use crate::{
 };
 
 pub use analyze::Analysis;
+pub use lasting::{LastingStatement, ParsedTables, check_edit, lasting_statements};
 pub use rows::Rows;
 pub use schedule::Preamble;
 
@@ -90,6 +93,7 @@ pub struct Session {
     connectors: Arc<dyn Connectors>,
     catalogs: Catalogs,
     view_inputs: ViewInputs,
+    lasting: Lasting,
     /// The options at the start of the session, which `RESET` restores.
     initial: Options,
     options: Options,
@@ -105,6 +109,7 @@ impl Session {
             connectors,
             catalogs: Catalogs::default(),
             view_inputs: ViewInputs::default(),
+            lasting: Lasting::default(),
             initial: options.clone(),
             options,
             set_keys: BTreeSet::new(),
@@ -127,13 +132,15 @@ impl Session {
     pub async fn execute(&mut self, statement: &Statement, job: JobId) -> Result<Outcome, SqlError> {
         let outcome = deep_stack::run(async {
             let command = statement.command()?;
-            let Some(mut legacy) = self.with_legacy_state(statement, &command).await else {
-                return self.run(command, statement.text(), job).await;
-            };
-            let outcome = legacy.run(command, statement.text(), job).await;
-            // `CREATE TABLE AS` has declared its table in the copy.
-            self.catalogs = legacy.catalogs;
-            outcome
+            let addressed = self.addressed_catalog(&command);
+            self.lasting.took_last = addressed.is_some();
+            if let Some(catalog) = addressed {
+                return Box::pin(self.change_lasting(&catalog, statement, job)).await;
+            }
+            if lasting::looks_up(&command) {
+                self.refresh_catalogs().await?;
+            }
+            self.run_for_state(statement, command, job).await
         });
         outcome.await.map_err(|error| with_position(error, statement.source()))
     }
@@ -143,7 +150,11 @@ impl Session {
     pub async fn prepare(&mut self, statement: &Statement) -> Result<Prepared, SqlError> {
         let prepared = deep_stack::run(async {
             self.check_options()?;
-            let inserts = match statement.command()? {
+            self.refresh_catalogs().await?;
+            let command = statement.command()?;
+            let addressed = self.addressed_catalog(&command);
+            self.lasting.took_last = addressed.is_some();
+            let inserts = match command {
                 command if self.is_left_to_cluster(&command) => return Ok(Prepared::Job { declared: None }),
                 Command::Query(query) => {
                     let state = self.state();
@@ -154,6 +165,9 @@ impl Session {
                 }
                 Command::Insert(insert) => vec![insert],
                 Command::StatementSet(inserts) => inserts,
+                Command::CreateTable(create) if let Some(catalog) = &addressed => {
+                    return Box::pin(self.prepare_lasting(catalog, *create)).await;
+                }
                 Command::CreateTable(create) => return self.prepare_table_as(*create).await,
                 Command::Mutate(mutate) => return self.prepare_mutation(&mutate),
                 _ => return Ok(Prepared::Nothing),
@@ -177,6 +191,22 @@ impl Session {
         &self.catalogs
     }
 
+    /// Runs a statement so that its job fits the state that it restores.
+    async fn run_for_state(
+        &mut self,
+        statement: &Statement,
+        command: Command,
+        job: JobId,
+    ) -> Result<Outcome, PlanError> {
+        let Some(mut legacy) = self.with_legacy_state(statement, &command).await else {
+            return self.run(command, statement.text(), job).await;
+        };
+        let outcome = legacy.run(command, statement.text(), job).await;
+        // `CREATE TABLE AS` has declared its table in the copy.
+        self.catalogs = legacy.catalogs;
+        outcome
+    }
+
     async fn run(&mut self, command: Command, text: &str, job: JobId) -> Result<Outcome, PlanError> {
         match command {
             Command::Query(query) => self.query_job(&query, text, job).await,
@@ -187,7 +217,7 @@ impl Session {
             Command::CreateTable(create) => self.create_table(*create, text, job).await,
             Command::CreateView(create) => self.create_view(*create).await,
             Command::CreateDatabase(create) => self.create_database(create),
-            Command::CreateCatalog(create) => self.create_catalog(create),
+            Command::CreateCatalog(create) => self.create_catalog(create).await,
             Command::Drop(drop) => Ok(self.drop_object(&drop)?),
             Command::AlterTable(alter) => self.alter_table(alter),
             Command::AlterView(alter) => self.alter_view(alter).await,

@@ -30,7 +30,9 @@ impl Session {
 
     /// Checks only the target's name. Binding lists partitions, which a remote client may be unable to do.
     pub(super) fn prepare_mutation(&self, mutate: &Mutate) -> Result<Prepared, PlanError> {
-        if mutate.if_exists && self.catalogs.get(&mutate.target).is_err() {
+        // A script that cleans up after itself with `IF EXISTS` must not reach a lasting table's data.
+        let own = self.catalogs.check_own(&mutate.target).and_then(|()| self.catalogs.get(&mutate.target));
+        if mutate.if_exists && own.is_err() {
             return Ok(Prepared::Nothing);
         }
         self.catalogs.get_table(&mutate.target)?;

@@ -136,6 +136,10 @@ impl<'a> Copier<'a> {
     }
 
     fn copy(&mut self, path: TablePath) {
+        // A run finds a lasting table by itself, and must see later changes to it.
+        if self.catalogs.is_lasting(&path.catalog) && !self.catalogs.temporary.contains_key(&path) {
+            return self.declare_containers(&Place { catalog: path.catalog, database: None });
+        }
         let declaration = match self.catalogs.find(&path) {
             None => return,
             Some(Entry::Table(table)) => show_create_table(&path, table, true),
@@ -174,6 +178,7 @@ impl<'a> Copier<'a> {
         }
         if let Some(name) = database
             && (catalog == DEFAULT_CATALOG || name != found.first_database())
+            && !found.is_lasting
             && found.databases.contains_key(name)
             && self.containers.insert((catalog.clone(), database.clone()))
         {

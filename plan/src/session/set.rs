@@ -7,7 +7,7 @@ use thalweg_graph::{
     sql_error::{Position, SqlErrorCode},
 };
 
-use super::{DONE, Outcome, Rows, Session};
+use super::{DONE, Outcome, Rows, Session, lasting::Restatement};
 use crate::{
     catalog::{DEFAULT_CATALOG, DEFAULT_DATABASE, Name},
     error::PlanError,
@@ -17,6 +17,9 @@ use crate::{
 
 impl Session {
     pub(super) fn set(&mut self, setting: Option<Setting>) -> Result<Outcome, SqlError> {
+        if let Some(restatement) = setting.as_ref().and_then(Restatement::parse) {
+            return self.restate(restatement).map(|()| DONE);
+        }
         let Some(Setting { key, value, position }) = setting else { return self.list_options() };
         if options::is_operators(&key) {
             let text = format!("`{key}` can only be set in the process configuration, not by a session");
@@ -69,9 +72,10 @@ impl Session {
 
     pub(super) fn use_database(&mut self, name: &Name) -> Result<Outcome, SqlError> {
         let (catalog, database) = self.catalogs.resolve_database(name)?;
-        self.catalogs.get_database(&catalog, &database).map_err(|error| error.at(name.position))?;
-        self.catalogs.current_catalog = catalog;
-        self.catalogs.current_database = Some(database);
+        if self.catalogs.database_below(&catalog, &database).is_none() {
+            self.catalogs.get_database(&catalog, &database).map_err(|error| error.at(name.position))?;
+        }
+        self.enter_database(catalog, database);
         Ok(DONE)
     }
 }

@@ -1,10 +1,14 @@
 //! Executes the `SHOW` statements, including their `LIKE` filters.
 
-use thalweg_graph::{SqlError, sql_error::SqlErrorCode};
+use thalweg_graph::{
+    SqlError,
+    secret::{MASK, is_sealed},
+    sql_error::SqlErrorCode,
+};
 
 use super::{Outcome, Rows, Session};
 use crate::{
-    catalog::{Entry, Name, show_create_catalog, show_create_table, show_create_view},
+    catalog::{Entry, Name, Table, show_create_catalog, show_create_table, show_create_view},
     functions,
     sql::command::{Show, ShowFilter, ShowKind},
 };
@@ -47,11 +51,10 @@ impl Session {
     }
 
     fn databases(&self, scope: Option<&Name>) -> Result<Vec<String>, SqlError> {
-        let catalog = match scope {
-            Some(name) => self.catalogs.get_catalog(name.last()).map_err(|error| error.at(name.position))?,
-            None => self.catalogs.get_catalog(&self.catalogs.current_catalog)?,
-        };
-        Ok(catalog.databases.keys().cloned().collect())
+        match scope {
+            Some(name) => self.catalogs.database_names(name.last()).map_err(|error| error.at(name.position)),
+            None => self.catalogs.database_names(&self.catalogs.current_catalog),
+        }
     }
 
     fn entries(
@@ -88,11 +91,18 @@ impl Session {
             }
             _ => {
                 let (path, table) = self.catalogs.get_table(name)?;
-                show_create_table(&path, &table, self.catalogs.temporary.contains_key(&path))
+                show_create_table(&path, &masked(&table), self.catalogs.temporary.contains_key(&path))
             }
         };
         Rows::of("result", [text]).outcome()
     }
+}
+
+/// Hides the secrets that a lasting catalog has encrypted.
+fn masked(table: &Table) -> Table {
+    let mut table = table.clone();
+    table.options.values_mut().filter(|value| is_sealed(value)).for_each(|value| *value = MASK.to_owned());
+    table
 }
 
 fn function_names(user: bool) -> Vec<String> {

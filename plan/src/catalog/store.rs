@@ -1,0 +1,35 @@
+//! The planner's interface to the places that keep lasting catalogs. `cli` implements it for a cluster and
+//! for a folder, so this crate does no I/O.
+
+use std::{collections::BTreeMap, fmt::Debug, sync::Arc};
+
+use async_trait::async_trait;
+use thalweg_graph::{
+    SqlError,
+    catalog::{Change, Contents},
+};
+
+/// The lasting catalogs that a session can reach.
+pub trait CatalogStores: Debug + Send + Sync {
+    /// Returns the store of the catalog `thalweg`, if a session has that from its start.
+    fn built_in(&self) -> Option<Arc<dyn CatalogStore>>;
+
+    /// Returns the store that `CREATE CATALOG` names. `options` are those of the statement, without `type`.
+    fn open(&self, name: &str, options: &BTreeMap<String, String>)
+    -> Result<Arc<dyn CatalogStore>, SqlError>;
+}
+
+/// One lasting catalog.
+#[async_trait]
+pub trait CatalogStore: Debug + Send + Sync {
+    /// Returns the version in which the current statement looks up names.
+    async fn read(&self) -> Result<Arc<Contents>, SqlError>;
+
+    /// Returns the version on which the current statement bases its change.
+    async fn read_for_change(&self) -> Result<Arc<Contents>, SqlError> {
+        self.read().await
+    }
+
+    /// Encrypts the secrets in a change and applies it. Returns `false` if another change came first.
+    async fn commit(&self, change: Change) -> Result<bool, SqlError>;
+}
