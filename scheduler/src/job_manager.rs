@@ -209,6 +209,9 @@ impl JobManager {
         };
         let gateway = WorkerGateway::new(inputs.clone(), results.clone());
         let dispatcher = DispatcherHandle { inputs, results, history, container_system: Arc::default() };
+        if let Some(sensor) = &sensing.0 {
+            sensor.use_catalogs(dispatcher.rehearsal());
+        }
         let api = Api {
             dispatcher,
             quorum,

@@ -19,6 +19,7 @@ pub mod access;
 pub mod audit;
 pub mod log_ring;
 pub mod view;
+pub mod catalogs;
 pub mod planner;
 pub mod committer;
 pub mod checkpoint_storage;

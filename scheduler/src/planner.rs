@@ -1,13 +1,22 @@
 //! The control plane's interface to the SQL planner: parse a script, then run its statements one by one.
 
+use std::sync::Arc;
+
 use async_trait::async_trait;
-use thalweg_graph::{JobGraph, JobId, Options, SqlError};
+use thalweg_graph::{JobGraph, JobId, Options, SqlError, catalog::Change};
+
+use crate::catalogs::CatalogAccess;
 
 /// Parses SQL scripts, each into a session of its own.
 #[async_trait]
 pub trait Planner: Send + Sync {
     /// Parses a script. `slots` is the cluster's total slot count, which jobs are planned to fit if possible.
     fn open(&self, script: &str, options: &Options, slots: u32) -> Result<Box<dyn Script>, SqlError>;
+
+    /// Checks a client's change to a lasting catalog, and encrypts the secrets in it.
+    fn admit(&self, change: Change) -> Result<Change, SqlError> {
+        Ok(change)
+    }
 }
 
 /// A parsed script with its SQL session.
@@ -15,6 +24,9 @@ pub trait Planner: Send + Sync {
 pub trait Script: Send {
     /// Returns the script's statements, in order.
     fn statements(&self) -> &[ScriptStatement];
+
+    /// Gives the session the cluster's lasting catalogs. Call it before the first statement runs.
+    fn use_catalogs(&mut self, _catalogs: Arc<dyn CatalogAccess>) {}
 
     /// Sets the parallelism of all later statements, overriding the session's options.
     fn set_parallelism(&mut self, parallelism: u32);

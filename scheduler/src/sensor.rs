@@ -8,6 +8,7 @@ use chrono::DateTime;
 use futures::future::join_all;
 
 use crate::{
+    catalogs::CatalogAccess,
     clock::Timestamp,
     schedules::{Condition, Look, Probe, Refused, Schedule, Seen, Timing},
 };
@@ -18,6 +19,9 @@ const CHECK_TIMEOUT: Duration = Duration::from_secs(5);
 /// Evaluates conditions on storage.
 #[async_trait]
 pub trait Sensor: Debug + Send + Sync {
+    /// Called once, before the first look, with read-only access to the lasting catalogs.
+    fn use_catalogs(&self, _catalogs: Arc<dyn CatalogAccess>) {}
+
     /// Evaluates a look at the wall-clock time `now`. It must change nothing.
     async fn look(&self, look: &Look, now: Timestamp) -> Seen;
 

@@ -412,6 +412,11 @@ impl Driver {
             Request::Overview(reply) => drop(reply.send(Ok(self.cluster.overview()))),
             Request::Workers(reply) => drop(reply.send(Ok(self.cluster.workers()))),
             Request::Containers(reply) => drop(reply.send(Ok(self.cluster.container_overview()))),
+            Request::Catalogs(look) => look(Ok(self.cluster.state.catalogs())),
+            Request::ChangeCatalog(command, reply) => {
+                let decided = |outcome: Result<(), Undecided>| drop(reply.send(outcome.map_err(Error::from)));
+                self.propose(Command::Catalog(*command), Box::new(decided), now);
+            }
         }
     }
 

@@ -3,6 +3,7 @@
 use thalweg_graph::{Failure, JobId, SqlError, VertexId, job_graph, options};
 
 use crate::{
+    catalogs,
     quorum::{Refusal, Undecided},
     schedules,
 };
@@ -93,6 +94,8 @@ pub enum Error {
     TooManyJobs(usize),
     #[error(transparent)]
     Schedule(#[from] schedules::Refusal),
+    #[error(transparent)]
+    Catalog(catalogs::Refusal),
     /// This JobManager is a follower, or no leader is elected.
     #[error("this JobManager does not lead{}", leader_hint(.leader.as_deref()))]
     NotLeader {
@@ -131,6 +134,7 @@ impl From<Refusal> for Error {
             Refusal::UnknownToken(name) => Error::UnknownToken(name),
             Refusal::TooManyTokens(max) => Error::TooManyTokens(max),
             Refusal::Schedule(refusal) => Error::Schedule(refusal),
+            Refusal::Catalog(refusal) => Error::Catalog(refusal),
             Refusal::Deposed => Error::NotLeader { leader: None },
         }
     }
@@ -168,6 +172,7 @@ impl Error {
             Error::UnknownToken(_) => "unknown-token",
             Error::TooManyTokens(_) => "too-many-tokens",
             Error::Schedule(refusal) => refusal.code(),
+            Error::Catalog(refusal) => refusal.code(),
             Error::NotLeader { .. } => "not-leader",
             Error::Stopped => "stopping",
         }

@@ -318,7 +318,7 @@ impl DispatcherHandle {
         self.call(Request::Containers).await
     }
 
-    async fn call<T>(&self, request: impl FnOnce(Reply<T>) -> Request) -> Result<T, Error> {
+    pub(super) async fn call<T>(&self, request: impl FnOnce(Reply<T>) -> Request) -> Result<T, Error> {
         let (reply, answer) = oneshot::channel();
         self.inputs.send(Input::Request(request(reply))).await.map_err(|_| Error::Stopped)?;
         answer.await.map_err(|_| Error::Stopped)?

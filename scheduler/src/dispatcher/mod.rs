@@ -11,6 +11,7 @@ mod facts;
 mod views;
 pub(crate) mod input;
 pub mod handle;
+mod catalog_link;
 mod system_task;
 mod commit;
 mod large_graphs;

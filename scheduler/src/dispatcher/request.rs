@@ -11,6 +11,7 @@ use tokio::sync::{oneshot, watch};
 
 use super::{ContainerOverview, Error};
 use crate::access::TokenRecord;
+use crate::catalogs::{self, Catalogs};
 use crate::diagnosis::Facts;
 use crate::job_master::SavepointOrder;
 use crate::schedules::{self, Schedule, Schedules};
@@ -90,6 +91,9 @@ pub(crate) type Reply<T> = oneshot::Sender<Result<T, Error>>;
 /// Takes what it needs from the schedules, and replies by itself.
 pub(crate) type ScheduleReader = Box<dyn FnOnce(Result<&Schedules, Error>) + Send>;
 
+/// Reads the lasting catalogs and replies to its caller.
+pub(crate) type CatalogsLook = Box<dyn FnOnce(Result<&Catalogs, Error>) + Send>;
+
 /// A request from a [`DispatcherHandle`](super::DispatcherHandle), with the channel for its reply.
 pub(crate) enum Request {
     Submit(Box<JobGraph>, Reply<JobId>),
@@ -113,6 +117,8 @@ pub(crate) enum Request {
     Overview(Reply<Overview>),
     Workers(Reply<Vec<WorkerDetails>>),
     Containers(Reply<ContainerOverview>),
+    Catalogs(CatalogsLook),
+    ChangeCatalog(Box<catalogs::Command>, Reply<()>),
 }
 
 impl Request {
@@ -139,6 +145,8 @@ impl Request {
             Request::Overview(reply) => drop(reply.send(Err(error))),
             Request::Workers(reply) => drop(reply.send(Err(error))),
             Request::Containers(reply) => drop(reply.send(Err(error))),
+            Request::Catalogs(look) => look(Err(error)),
+            Request::ChangeCatalog(_, reply) => drop(reply.send(Err(error))),
         }
     }
 }

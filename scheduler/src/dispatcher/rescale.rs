@@ -6,8 +6,15 @@ use std::sync::Arc;
 use thalweg_graph::{JobGraph, JobId, SqlError, sql_error::SqlErrorCode};
 use tokio::sync::Semaphore;
 
-use super::{Error, driver::Driver, input::Input, request::Reply, script::runner};
+use super::{
+    DispatcherHandle, Error,
+    driver::Driver,
+    input::Input,
+    request::Reply,
+    script::{self, runner},
+};
 use crate::{
+    catalogs::Author,
     clock::Timestamp,
     planner::{Planner, StatementOutcome},
     quorum::{AcceptedScript, Undecided},
@@ -20,7 +27,9 @@ pub(super) fn start(driver: &Driver, job: JobId, parallelism: u32, reply: Reply<
         Ok(None) => return drop(reply.send(Ok(()))),
         Err(error) => return drop(reply.send(Err(error))),
     };
+    let Some(runner) = script::runner(driver) else { return drop(reply.send(Err(Error::Stopped))) };
     let replanner = Replanner {
+        dispatcher: runner.dispatcher,
         planner: driver.planner.clone(),
         planning: driver.planning.clone(),
         slots: driver.cluster.resources.planning_slots(),
@@ -57,6 +66,7 @@ pub(super) fn propose_graph(driver: &mut Driver, graph: JobGraph, reply: Reply<(
 
 /// Everything needed to replan a job outside the driver.
 struct Replanner {
+    dispatcher: DispatcherHandle,
     planner: Arc<dyn Planner>,
     planning: Arc<Semaphore>,
     slots: u32,
@@ -72,6 +82,10 @@ impl Replanner {
         let _permit = self.planning.acquire_owned().await;
         let record = *accepted.script;
         let mut script = runner::open(self.planner, record.text, record.options, self.slots).await?;
+        if let Some(first) = accepted.jobs.first() {
+            // The script reads the lasting tables as it first did, even if they have been dropped since.
+            script.use_catalogs(self.dispatcher.catalog_link(Author::Script(first.job)));
+        }
         let mut jobs = accepted.jobs.iter().map(|entry| entry.job);
         for index in 0..script.statements().len() {
             let job = if script.statements()[index].makes_job { jobs.next() } else { None };

@@ -14,6 +14,7 @@ use super::{
     request::{Reply, Request, ScriptAccepted, ScriptJob, ScriptRequest},
 };
 use crate::{
+    catalogs::Author,
     clock::Timestamp,
     planner::Script,
     quorum::{AcceptedScript, Command, PlannedLater, Refusal, ScriptRecord, Undecided},
@@ -96,7 +97,10 @@ pub(super) fn start(
     let key = request.idempotency_key.clone().map(|key| (key, fingerprint(&request)));
     let Some(runner) = runner(driver) else { return drop(reply.send(Err(Error::Stopped))) };
     if jobs.is_empty() {
-        tokio::spawn(async move { reply.send(run_without_jobs(script).await) });
+        let id = key.map_or_else(rand::random, |(key, fingerprint)| {
+            xxhash_rust::xxh3::xxh3_64_with_seed(key.as_bytes(), fingerprint)
+        });
+        tokio::spawn(async move { reply.send(run_without_jobs(script, id, runner.dispatcher).await) });
         return;
     }
     let options = match request.session_options(&driver.options) {
@@ -165,11 +169,21 @@ fn shortened(statement: &str) -> String {
     }
 }
 
-/// Runs a script that has no jobs. It changes only its own session, so the client just learns whether it
-/// succeeds.
-async fn run_without_jobs(mut script: Box<dyn Script>) -> Result<ScriptAccepted, Error> {
+/// Runs a script that has no jobs. The quorum does not record it, only its changes to lasting catalogs. If
+/// the client sends it again, with the same `id`, those that were made are skipped.
+async fn run_without_jobs(
+    mut script: Box<dyn Script>,
+    id: u64,
+    dispatcher: DispatcherHandle,
+) -> Result<ScriptAccepted, Error> {
+    let catalogs = dispatcher.catalog_link(Author::Request(id));
+    script.use_catalogs(catalogs.clone());
     for index in 0..script.statements().len() {
-        script.run(index, JobId(0)).await?;
+        let outcome = script.run(index, JobId(0)).await;
+        if catalogs.is_cut() {
+            return Err(Error::NotLeader { leader: None });
+        }
+        outcome?;
     }
     Ok(ScriptAccepted { jobid: None, jobs: Vec::new() })
 }

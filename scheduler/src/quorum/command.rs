@@ -11,6 +11,7 @@ use thalweg_graph::{
 
 use crate::{
     access::TokenRecord,
+    catalogs,
     clock::Timestamp,
     graph_store::StoredGraph,
     job_master::SavepointOrder,
@@ -170,6 +171,8 @@ pub enum Command {
         tenure: Tenure,
         change: Change,
     },
+    /// Changes a lasting catalog.
+    Catalog(catalogs::Command),
 }
 
 impl Command {

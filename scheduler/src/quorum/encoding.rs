@@ -5,7 +5,7 @@
 //!
 //! Only values that hold container records get version 2. A build that knows no containers then refuses them
 //! instead of silently dropping the records, and can still share a quorum that uses none. Version 3 does the
-//! same for schedules that wait, notify or are rerun.
+//! same for lasting catalogs, and for schedules that wait, notify or are rerun.
 
 use openraft::EntryPayload;
 use serde::{Serialize, de::DeserializeOwned};
@@ -38,13 +38,14 @@ impl Format {
         match command {
             Command::Schedule(command) if command.is_extended() => Self::Extended,
             Command::StartRun { script, .. } if script.skipped > 0 => Self::Extended,
+            Command::Catalog(_) => Self::Extended,
             Command::Fleet { .. } => Self::Containers,
             _ => Self::Plain,
         }
     }
 
     pub(super) fn of_state(state: &State) -> Self {
-        if state.schedules().is_extended() {
+        if state.schedules().is_extended() || !state.catalogs().is_unused() {
             return Self::Extended;
         }
         if state.fleet().is_unused() { Self::Plain } else { Self::Containers }

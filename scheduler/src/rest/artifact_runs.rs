@@ -75,11 +75,12 @@ pub async fn plan(
         script_request(&api, &id, parameters::query(query)?, parameters::optional_body(&body)?).await?;
     let options = request.session_options(&api.options).map_err(Error::from)?;
     let slots = api.dispatcher.overview().await?.slots_total;
-    let planner = api.planner.clone();
+    let (planner, catalogs) = (api.planner.clone(), api.dispatcher.rehearsal());
     // Plan on a blocking thread: a large script is slow to plan, and a panic must not drop the connection.
     let runtime = tokio::runtime::Handle::current();
     let planning = tokio::task::spawn_blocking(move || {
         let mut script = planner.open(&request.script, &options, slots)?;
+        script.use_catalogs(catalogs);
         runtime.block_on(async move {
             for index in 0..script.statements().len() {
                 if let StatementOutcome::Job(graph) = script.run(index, JobId(rand::random())).await? {

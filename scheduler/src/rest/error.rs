@@ -84,6 +84,7 @@ impl From<Error> for ApiError {
             Error::TokenExists(_) | Error::TooManyTokens(_) => StatusCode::CONFLICT,
             Error::Schedule(schedules::Refusal::Unknown(_)) => StatusCode::NOT_FOUND,
             Error::Schedule(_) => StatusCode::CONFLICT,
+            Error::Catalog(_) => StatusCode::CONFLICT,
             Error::NoStream(_) => StatusCode::BAD_REQUEST,
             Error::ResultUnreadable { .. } => StatusCode::INTERNAL_SERVER_ERROR,
             Error::TooManyJobs(_) => StatusCode::TOO_MANY_REQUESTS,

@@ -7,7 +7,7 @@ use axum::{
     http::request::Parts,
 };
 use serde::Deserialize;
-use thalweg_graph::{CheckpointId, JobId, VertexId, WorkerId};
+use thalweg_graph::{CheckpointId, JobId, VertexId, WorkerId, catalog};
 
 use super::error::ApiError;
 use crate::{access::token, schedules};
@@ -28,6 +28,7 @@ struct Ids {
     member: String,
     token: String,
     schedule: String,
+    catalog: String,
 }
 
 macro_rules! paths {
@@ -49,6 +50,8 @@ macro_rules! paths {
 paths! {
     /// Extracts a job id from the path.
     JobPath(job: JobId);
+    /// Extracts the name of a lasting catalog.
+    CatalogPath(catalog: String);
     /// Extracts a job id and a vertex id.
     VertexPath(job: JobId, vertex: VertexId);
     /// Extracts a job id, a vertex id and a subtask index.
@@ -126,6 +129,13 @@ impl Ids {
         match schedules::is_name(&self.schedule) {
             true => Ok(self.schedule.clone()),
             false => Err(malformed(&self.schedule, "the name of a schedule")),
+        }
+    }
+
+    fn catalog(&self) -> Result<String, ApiError> {
+        match catalog::is_name(&self.catalog) {
+            true => Ok(self.catalog.clone()),
+            false => Err(malformed(&self.catalog, "the name of a lasting catalog")),
         }
     }
 

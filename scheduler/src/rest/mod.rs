@@ -45,6 +45,7 @@ mod artifacts;
 mod artifact_runs;
 mod sql;
 mod tokens;
+mod catalogs;
 mod schedules;
 mod quorum;
 mod worker_session;

@@ -58,6 +58,7 @@ fn operation(route: &Route) -> Value {
             "ArtifactUpload",
             "QuorumMemberAddress",
             "TokenRequest",
+            "CatalogChange",
             "ScheduleRequest",
             "BackfillRequest",
             "ApplyRequest",
@@ -69,11 +70,12 @@ fn operation(route: &Route) -> Value {
 }
 
 fn parameter(name: &str, place: &str) -> Value {
-    let schema = if place == "query" && ["token", "maxExceptions", "parallelism", "limit"].contains(&name) {
-        "integer"
-    } else {
-        "string"
-    };
+    let schema =
+        if place == "query" && ["token", "maxExceptions", "parallelism", "limit", "known"].contains(&name) {
+            "integer"
+        } else {
+            "string"
+        };
     json!({ "name": name, "in": place, "required": place == "path", "schema": { "type": schema } })
 }
 

@@ -11,8 +11,8 @@ use serde_json::Value;
 use super::{
     accumulators, aggregated,
     api::Api,
-    artifact_runs, artifacts, checkpoint_details, checkpoints, cluster, containers, job_list, job_logs,
-    job_manager, jobs, metrics, openapi, outcome, quorum, rescale,
+    artifact_runs, artifacts, catalogs, checkpoint_details, checkpoints, cluster, containers, job_list,
+    job_logs, job_manager, jobs, metrics, openapi, outcome, quorum, rescale,
     route::{BodyLimit, Responder, Route, ServedBy},
     savepoint_disposal, savepoints, schedules, sql, subtasks, tokens, vertices, workers,
 };
@@ -26,6 +26,9 @@ const SCRIPT_BODY_BYTES: usize = 40 << 20;
 
 /// Body limit for a schedule, with room for JSON escapes in its script.
 const SCHEDULE_BODY_BYTES: usize = 2 << 20;
+
+/// Body limit for a change to a catalog, which may drop a database with all its tables.
+const CATALOG_BODY_BYTES: usize = 4 << 20;
 
 const fn route(
     method: &'static str,
@@ -131,6 +134,10 @@ pub const ROUTES: &[Route] = &[
     needs_admin(route("get", "/tokens", "Tokens", "Lists the tokens without their secrets or digests.", || get(tokens::list))),
     needs_admin(Route { status: 201, body: "TokenRequest", ..route("post", "/tokens", "TokenCreated", "Creates a token. Only this response contains its secret.", || post(tokens::create)) }),
     needs_admin(route("delete", "/tokens/{token}", "Empty", "Revokes a token.", || delete(tokens::revoke))),
+
+    route("get", "/catalogs", "Catalogs", "Lists the lasting catalogs.", || get(catalogs::list)),
+    Route { parameters: &["known"], ..route("get", "/catalogs/{catalog}", "Catalog", "Returns the databases, tables and views of a lasting catalog.", || get(catalogs::contents)) },
+    needs_submit(Route { body: "CatalogChange", body_max: BodyLimit::Bytes(CATALOG_BODY_BYTES), ..route("patch", "/catalogs/{catalog}", "Empty", "Changes a lasting catalog, if it still has the given version.", || patch(catalogs::change)) }),
 
     route("get", "/jars", "Artifacts", "Lists the uploaded artifacts.", || get(artifacts::list)),
     needs_submit(Route { body: "ArtifactUpload", body_max: BodyLimit::Upload, ..route("post", "/jars/upload", "ArtifactUploaded", "Uploads a SQL script or a zip archive of scripts.", || post(artifacts::upload)) }),

@@ -14,6 +14,7 @@ use tokio::sync::{OwnedSemaphorePermit, Semaphore};
 use super::super::{DispatcherHandle, Error, input::Input};
 use crate::{
     beside::beside,
+    catalogs::Author,
     planner::{Planner, Script, StatementOutcome},
     quorum::{AcceptedScript, PlannedLater, ScriptRecord},
     view::JobEnd,
@@ -89,7 +90,7 @@ impl Runner {
             Some(script) => Ok(script),
             None => open(self.planner.clone(), text, options, self.slots).await,
         };
-        let script = match opened {
+        let mut script = match opened {
             Ok(script) => script,
             Err(error) => {
                 let ids = jobs.into_iter().map(|entry| entry.job);
@@ -97,6 +98,9 @@ impl Runner {
                 return Ok(());
             }
         };
+        // A script without jobs was fully planned.
+        let catalogs = self.dispatcher.catalog_link(Author::Script(jobs[0].job));
+        script.use_catalogs(catalogs.clone());
         let count = script.statements().len();
         let (mut script, mut jobs) = (Some(script), VecDeque::from(jobs));
         for index in 0..count {
@@ -118,6 +122,9 @@ impl Runner {
                 true => opened.replay(index, job.unwrap_or(JobId(0))).await,
                 false => opened.run(index, job.unwrap_or(JobId(0))).await,
             };
+            if catalogs.is_cut() {
+                return Err(Abandoned);
+            }
             let counting = opened.plan_statistics(index).await;
             drop(held);
             if let Err(error) = self.gather_statistics(opened.as_mut(), index, counting).await {

@@ -4,6 +4,7 @@
 use std::{collections::BTreeSet, time::Duration};
 
 use serde_json::Value;
+use thalweg_graph::catalog;
 
 use super::server::Server;
 use crate::rest::{
@@ -124,7 +125,8 @@ async fn malformed_ids_are_rejected() {
     ];
     for route in ROUTES {
         for parameter in parameters(route.path) {
-            for value in values {
+            // A catalog with a well-formed name is never unknown, only empty.
+            for value in values.iter().filter(|value| parameter != "{catalog}" || !catalog::is_name(value)) {
                 // Names have no fixed format, so an odd one may simply not be found.
                 let is_name =
                     ["{jarid}", "{logfile}", "{taskmanagerid}", "{token}", "{schedule}"].contains(&parameter);
@@ -146,7 +148,7 @@ async fn malformed_ids_are_rejected() {
 #[tokio::test]
 async fn unknown_ids_are_not_found() {
     let server = server().await;
-    for route in ROUTES.iter().filter(|route| parameters(route.path).next().is_some()) {
+    for route in ROUTES.iter().filter(|route| parameters(route.path).any(|id| id != "{catalog}")) {
         let expected = if is_unsupported(route) { 501 } else { 404 };
         let request = head(route.method, &with_unknown_ids(route.path)) + "\r\n";
         let code = assert_error(server.raw(request.as_bytes()).await, &[expected], route.path);

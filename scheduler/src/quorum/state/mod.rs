@@ -29,6 +29,7 @@ pub use self::{
 use super::command::Command;
 use crate::{
     access::{TokenRecord, Tokens, token::TOKENS_MAX},
+    catalogs::Catalogs,
     schedules::{Changed, Schedules},
     view::JobEnd,
 };
@@ -51,6 +52,8 @@ pub struct State {
     schedules: Schedules,
     #[serde(default, skip_serializing_if = "Fleet::is_unused")]
     fleet: Fleet,
+    #[serde(default, skip_serializing_if = "Catalogs::is_unused")]
+    catalogs: Catalogs,
 }
 
 impl State {
@@ -135,6 +138,10 @@ impl State {
                 self.start_run(run, attempt, script, jobs, at)
             }
             Command::Fleet { tenure, change } => self.change_fleet(tenure, change),
+            Command::Catalog(command) => {
+                self.catalogs.apply(command, |script| self.scripts.contains_key(&script))?;
+                Ok(Vec::new())
+            }
         }
     }
 
@@ -179,6 +186,11 @@ impl State {
     /// Returns the schedules and their runs.
     pub fn schedules(&self) -> &Schedules {
         &self.schedules
+    }
+
+    /// Returns the lasting catalogs.
+    pub fn catalogs(&self) -> &Catalogs {
+        &self.catalogs
     }
 
     /// Returns the cluster's containers.

@@ -6,7 +6,9 @@ use serde::{Deserialize, Serialize};
 use thalweg_deploy::fleet;
 use thalweg_graph::{CheckpointId, JobGraph, JobId, checkpoint::CompletedCheckpoint, table::SinkOutput};
 
-use crate::{graph_store::StoredGraph, job_master::SavepointOrder, quorum::command::MemberId, schedules};
+use crate::{
+    catalogs, graph_store::StoredGraph, job_master::SavepointOrder, quorum::command::MemberId, schedules,
+};
 
 /// A consequence of an applied command, for the leader to act on. Followers act only on `Led` and
 /// `Forgotten`, apart from the cleanup in `dispatcher/cluster/late_manifests.rs`.
@@ -65,4 +67,6 @@ pub enum Refusal {
     Schedule(#[from] schedules::Refusal),
     #[error("another leader has taken over the containers")]
     Deposed,
+    #[error(transparent)]
+    Catalog(#[from] catalogs::Refusal),
 }

@@ -51,6 +51,7 @@ impl State {
         }
         let queries = jobs.iter().filter(|job| job.is_query).map(|job| job.job).collect();
         if let Some(first) = first {
+            self.catalogs.open_script(first);
             self.scripts.insert(first, AcceptedScript { script, jobs });
         }
         Ok(vec![Effect::Expect(queries)])
@@ -82,7 +83,10 @@ impl State {
             |script_job: &PlannedLater| jobs.get(&script_job.job).is_none_or(|record| record.end.is_some());
         let is_over = |accepted: &AcceptedScript| accepted.jobs.iter().all(has_ended);
         match first {
-            Some(first) if self.scripts.get(&first).is_some_and(is_over) => drop(self.scripts.remove(&first)),
+            Some(first) if self.scripts.get(&first).is_some_and(is_over) => {
+                self.scripts.remove(&first);
+                self.catalogs.close_script(first);
+            }
             Some(_) => {}
             // The job has no script, or an older build accepted it without recording the link.
             None => self.scripts.retain(|_, accepted| !is_over(accepted)),

@@ -1,0 +1,127 @@
+//! Connects the session of a script to the lasting catalogs in the replicated state.
+
+use std::{
+    fmt,
+    sync::{
+        Arc,
+        atomic::{AtomicBool, Ordering},
+    },
+};
+
+use async_trait::async_trait;
+use thalweg_graph::{
+    SqlError,
+    catalog::{self, Change, Contents},
+    sql_error::SqlErrorCode,
+};
+use tokio::sync::mpsc::WeakSender;
+
+use super::{DispatcherHandle, Error, input::Input, request::Request};
+use crate::{
+    catalogs::{Author, CatalogAccess, Catalogs, Command, Purpose, Refusal, Step},
+    result_store::ResultStore,
+};
+
+/// One script's [`CatalogAccess`].
+pub(crate) struct CatalogLink {
+    /// Weak, because the dispatcher's own sensor holds a link.
+    inputs: WeakSender<Input>,
+    results: Arc<ResultStore>,
+    /// `None` for a rehearsal.
+    author: Option<Author>,
+    is_cut: AtomicBool,
+}
+
+impl DispatcherHandle {
+    /// Returns access to the newest lasting catalogs for a script that is only checked or planned.
+    pub fn rehearsal(&self) -> Arc<dyn CatalogAccess> {
+        Arc::new(CatalogLink::new(self, None))
+    }
+
+    /// Returns access to the lasting catalogs for a script that runs.
+    pub(crate) fn catalog_link(&self, author: Author) -> Arc<CatalogLink> {
+        Arc::new(CatalogLink::new(self, Some(author)))
+    }
+
+    /// Calls `look` with the lasting catalogs, in the dispatcher's task. It must be quick.
+    pub(crate) async fn with_catalogs<T: Send + 'static>(
+        &self,
+        look: impl FnOnce(&Catalogs) -> T + Send + 'static,
+    ) -> Result<T, Error> {
+        self.call(|reply| Request::Catalogs(Box::new(move |catalogs| drop(reply.send(catalogs.map(look))))))
+            .await
+    }
+
+    /// Proposes a change to a lasting catalog. Does not validate the definitions.
+    pub(crate) async fn change_catalog(&self, command: Command) -> Result<(), Error> {
+        self.call(|reply| Request::ChangeCatalog(Box::new(command), reply)).await
+    }
+}
+
+impl CatalogLink {
+    fn new(dispatcher: &DispatcherHandle, author: Option<Author>) -> Self {
+        let (inputs, results) = (dispatcher.inputs.downgrade(), dispatcher.results.clone());
+        Self { inputs, results, author, is_cut: AtomicBool::new(false) }
+    }
+
+    /// Returns whether a call failed because this JobManager no longer leads. That is no fault of the script.
+    pub(crate) fn is_cut(&self) -> bool {
+        self.is_cut.load(Ordering::Relaxed)
+    }
+
+    fn dispatcher(&self) -> Result<DispatcherHandle, SqlError> {
+        let inputs = self.inputs.upgrade().ok_or_else(|| self.failure(Error::Stopped))?;
+        Ok(DispatcherHandle {
+            inputs,
+            results: self.results.clone(),
+            history: None,
+            container_system: Arc::default(),
+        })
+    }
+
+    fn failure(&self, error: Error) -> SqlError {
+        if let Error::NotLeader { .. } | Error::Stopped = error {
+            self.is_cut.store(true, Ordering::Relaxed);
+            return SqlError::new(SqlErrorCode::Io, format!("cannot reach the lasting catalog: {error}"));
+        }
+        SqlError::new(SqlErrorCode::Invalid, error.to_string())
+    }
+}
+
+#[async_trait]
+impl CatalogAccess for CatalogLink {
+    async fn read(&self, catalog: &str, statement: u32, purpose: Purpose) -> Result<Arc<Contents>, SqlError> {
+        let (catalog, step) = (catalog.to_owned(), self.author.map(|author| Step { author, statement }));
+        let read =
+            self.dispatcher()?.with_catalogs(move |catalogs| catalogs.read(&catalog, step, purpose)).await;
+        read.map_err(|error| self.failure(error))
+    }
+
+    async fn commit(&self, catalog: &str, statement: u32, change: Change) -> Result<bool, SqlError> {
+        let Some(author) = self.author else {
+            return Err(SqlError::new(SqlErrorCode::Internal, "a rehearsal tried to change a catalog"));
+        };
+        let command = Command { catalog: catalog.to_owned(), step: Step { author, statement }, change };
+        match self.dispatcher()?.change_catalog(command).await {
+            Ok(()) => Ok(true),
+            Err(Error::Catalog(Refusal::Change(catalog::Refusal::Outdated))) => Ok(false),
+            Err(error) => Err(self.failure(error)),
+        }
+    }
+
+    async fn has_run(&self, statement: u32) -> Result<bool, SqlError> {
+        let Some(author) = self.author else { return Ok(false) };
+        let count = self.dispatcher()?.with_catalogs(move |catalogs| catalogs.statements_run(author)).await;
+        count.map(|count| statement < count).map_err(|error| self.failure(error))
+    }
+
+    fn is_rehearsal(&self) -> bool {
+        self.author.is_none()
+    }
+}
+
+impl fmt::Debug for CatalogLink {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.debug_struct("CatalogLink").field("author", &self.author).finish_non_exhaustive()
+    }
+}
