@@ -91,7 +91,7 @@ impl Client {
             let started = self.backend.start(&mut self.session, statement).await?;
             return Ok(started.map_or(Execution::Done(None), |job| Execution::Job { job, is_query }));
         }
-        if let Some(analysis) = self.session.analysis(statement)? {
+        if let Some(analysis) = self.session.fresh_analysis(statement).await? {
             return self.analyze(statement, &analysis).await;
         }
         let outcome = self.session.execute(statement, job_id::random()).await?;

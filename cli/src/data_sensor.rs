@@ -15,6 +15,7 @@ use thalweg_connectors::{
 use thalweg_graph::{FailureKind, Options};
 use thalweg_scheduler::{
     Sensor,
+    catalogs::CatalogAccess,
     clock::Timestamp,
     schedules::{Condition, Known, Look, Match, Probe, Seen, partition_values},
 };
@@ -72,6 +73,7 @@ impl DataSensor {
             Condition::Topic { .. } => {
                 let table = self.tables.of(probe).await?;
                 kafka::files_of(&table).try_for_each(|file| file_systems.check_file(file))?;
+                let table = self.connectors.keyring().revealed(&table)?;
                 let progress = kafka::progress(&table, probe.time.0.try_into().unwrap_or(i64::MAX)).await?;
                 return Ok(verdict::of_topic(&progress, probe.time));
             }
@@ -90,6 +92,10 @@ impl DataSensor {
 
 #[async_trait]
 impl Sensor for DataSensor {
+    fn use_catalogs(&self, catalogs: Arc<dyn CatalogAccess>) {
+        self.tables.use_catalogs(catalogs);
+    }
+
     async fn look(&self, look: &Look, now: Timestamp) -> Seen {
         self.see(&look.probe, look.known.as_ref(), now).await.unwrap_or_else(|blind| Seen::Failed(blind.why))
     }

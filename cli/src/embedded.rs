@@ -13,7 +13,7 @@ use thalweg_graph::{
     checkpoint::AfterBarrier,
     options::{self, MemorySize},
 };
-use thalweg_plan::{Outcome, Session, Statement, Target};
+use thalweg_plan::{Outcome, Session, Statement, Target, session::ParsedTables};
 use thalweg_rpc::Session as RpcSession;
 use thalweg_scheduler::{
     DispatcherHandle, JobManager, JobManagerConfig, JobSummary, SavepointOrder, SavepointStatus,
@@ -25,6 +25,7 @@ use tokio_stream::wrappers::WatchStream;
 use self::scratch_checkpoints::ScratchCheckpoints;
 use crate::{
     backend::{Backend, JobLine, Jobs, ProgressStream},
+    catalog::Folders,
     checkpoint_files::CheckpointFiles,
     connectors, job_id, memory, resident,
     rows::Rows,
@@ -42,6 +43,7 @@ pub struct Embedded {
     job_manager: JobManager,
     worker: Worker,
     connectors: Arc<BuiltinConnectors>,
+    catalogs: Arc<Folders>,
     threads: u32,
     checkpoints: ScratchCheckpoints,
 }
@@ -50,6 +52,7 @@ impl Embedded {
     /// Starts the JobManager and the worker. By default they use all cores and half of the memory.
     pub async fn start(options: &Options) -> Result<Embedded> {
         let threads = threads(options)?;
+        let catalogs = Arc::new(Folders::of(options)?);
         let config = WorkerConfig {
             id: Some(WorkerId(format!("{HOST}:{}", std::process::id()))),
             host: HOST.to_owned(),
@@ -77,6 +80,7 @@ impl Embedded {
             job_manager,
             worker,
             connectors,
+            catalogs,
             threads,
             checkpoints: ScratchCheckpoints::under(&tmp_dir),
         })
@@ -90,7 +94,10 @@ impl Embedded {
             *folder = self.checkpoints.url();
         }
         self.checkpoints.keep_restore_point(&options);
-        Session::new(self.connectors.clone(), options, Target::Embedded { threads: self.threads })
+        let mut session =
+            Session::new(self.connectors.clone(), options, Target::Embedded { threads: self.threads });
+        session.use_catalog_stores(self.catalogs.clone(), ParsedTables::default());
+        session
     }
 }
 

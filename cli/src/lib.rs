@@ -28,6 +28,7 @@ pub mod backend;
 pub mod table_committer;
 pub mod checkpoint_files;
 pub mod shared_files;
+mod catalog;
 pub mod script_planner;
 mod data_sensor;
 pub mod embedded;

@@ -12,7 +12,7 @@ use anyhow::{Context as _, Result};
 use async_trait::async_trait;
 use futures::{StreamExt as _, TryStreamExt as _};
 use thalweg_graph::{Failure, FailureKind, JobId, Options, SqlError, options, sql_error::Position};
-use thalweg_plan::{Prepared, Session, Statement, Target};
+use thalweg_plan::{Prepared, Session, Statement, Target, catalog::CatalogStores, session::ParsedTables};
 use thalweg_scheduler::{JobProgress, diagnosis::Diagnosis, view::VertexEventTime};
 
 use crate::{
@@ -27,7 +27,9 @@ mod job_managers;
 mod rest;
 mod operator;
 mod schedules;
+mod catalog;
 
+pub(crate) use catalog::RemoteCatalogs;
 pub(crate) use job_managers::{Ended, Registry};
 pub use operator::Operator;
 pub(crate) use rest::{Culprit, Refusal};
@@ -38,6 +40,7 @@ pub(crate) use schedules::{Applying, Listing, Rerunning};
 pub struct Remote {
     rest: Rest,
     slots: u32,
+    catalogs: Option<Arc<dyn CatalogStores>>,
     /// For each job, how to map error positions back to the user's script.
     source_maps: Arc<Mutex<BTreeMap<JobId, SourceMap>>>,
     /// The DDL and `SET` statements run so far.
@@ -52,14 +55,19 @@ impl Remote {
 
     pub(crate) async fn over(rest: Rest) -> Result<Remote> {
         let slots = rest.slots().await?;
-        Ok(Remote { rest, slots, source_maps: Default::default(), prelude: String::new() })
+        let catalogs = RemoteCatalogs::of(&rest).await;
+        Ok(Remote { rest, slots, catalogs, source_maps: Default::default(), prelude: String::new() })
     }
 
     /// Creates a SQL session that plans for this cluster.
     pub fn session(&self, options: Options) -> Result<Session> {
         let parallelism = options.get(&options::PARALLELISM_DEFAULT)?;
         let target = Target::Cluster { parallelism, max_slots: self.slots.max(1) };
-        Ok(Session::new(connectors::open(&options)?, options, target))
+        let mut session = Session::new(connectors::open(&options)?, options, target);
+        if let Some(catalogs) = &self.catalogs {
+            session.use_catalog_stores(catalogs.clone(), ParsedTables::default());
+        }
+        Ok(session)
     }
 }
 

@@ -5,21 +5,28 @@ use std::sync::Arc;
 use arrow::ipc::reader::StreamReader;
 use async_trait::async_trait;
 use thalweg_connectors::BuiltinConnectors;
-use thalweg_graph::{JobGraph, JobId, Options, SqlError, options, sql_error::SqlErrorCode};
-use thalweg_plan::{Outcome, Session, Statement, StatementKind, Target};
-use thalweg_scheduler::{Planner, Script, ScriptStatement, StatementOutcome};
+use thalweg_graph::{JobGraph, JobId, Options, SqlError, catalog::Change, options, sql_error::SqlErrorCode};
+use thalweg_plan::{
+    Outcome, Session, Statement, StatementKind, Target,
+    session::{ParsedTables, lasting_statements},
+};
+use thalweg_scheduler::{Planner, Script, ScriptStatement, StatementOutcome, catalogs::CatalogAccess};
 
-use crate::{job_id, statistics};
+use crate::{
+    catalog::{self, QuorumCatalogs},
+    job_id, statistics,
+};
 
 /// Plans each submitted script in a new SQL session.
 pub struct ScriptPlanner {
     connectors: Arc<BuiltinConnectors>,
+    tables: ParsedTables,
 }
 
 impl ScriptPlanner {
     /// Creates a planner that accesses tables through `connectors`.
     pub fn new(connectors: Arc<BuiltinConnectors>) -> Self {
-        Self { connectors }
+        Self { connectors, tables: ParsedTables::default() }
     }
 }
 
@@ -35,11 +42,35 @@ impl Planner for ScriptPlanner {
             let text = "a submitted script cannot manage schedules: run this script with `thalweg sql`";
             return Err(SqlError::new(SqlErrorCode::Unsupported, text).at(statement.position()));
         }
-        let statements = parsed.iter().map(describe).collect();
+        let mut statements: Vec<_> = parsed.iter().map(describe).collect();
+        account_for_lasting_ddl(&parsed, &mut statements)?;
         let connectors = self.connectors.clone();
         let session = Session::new(connectors.clone(), options.clone(), target);
-        Ok(Box::new(SessionScript { connectors, session, parsed, statements }))
+        let tables = self.tables.clone();
+        Ok(Box::new(SessionScript { connectors, session, parsed, statements, tables, catalogs: None }))
     }
+
+    fn admit(&self, change: Change) -> Result<Change, SqlError> {
+        catalog::admit(change, self.connectors.keyring())
+    }
+}
+
+/// The quorum stores the text of a script that has jobs, until its last job ends. So such a script must hold
+/// no secret of a lasting table, and lasting DDL at its end needs a job to stand for it.
+fn account_for_lasting_ddl(parsed: &[Statement], statements: &mut [ScriptStatement]) -> Result<(), SqlError> {
+    let Some(last_job) = statements.iter().rposition(|statement| statement.makes_job) else { return Ok(()) };
+    let lasting = lasting_statements(parsed);
+    if let Some((index, name)) = lasting.iter().find_map(|ddl| Some((ddl.index, ddl.secret.as_ref()?))) {
+        let message = format!(
+            "option `{name}` is a secret of a lasting table, and a script with jobs is stored as it is written: \
+             give the secret in the shell, or in a script without queries and inserts"
+        );
+        return Err(SqlError::new(SqlErrorCode::InvalidOption, message).at(parsed[index].position()));
+    }
+    if let Some(last) = lasting.last().filter(|last| last.index > last_job) {
+        statements[last.index].makes_job = true;
+    }
+    Ok(())
 }
 
 fn describe(statement: &Statement) -> ScriptStatement {
@@ -56,9 +87,19 @@ struct SessionScript {
     session: Session,
     parsed: Vec<Statement>,
     statements: Vec<ScriptStatement>,
+    tables: ParsedTables,
+    catalogs: Option<QuorumCatalogs>,
 }
 
 impl SessionScript {
+    /// Moves to a statement. Returns whether it is lasting DDL that has taken effect and has no job to plan.
+    async fn is_done(&self, index: usize) -> Result<bool, SqlError> {
+        let (Some(catalogs), statement) = (&self.catalogs, &self.parsed[index]) else { return Ok(false) };
+        catalogs.move_to(index);
+        let is_lasting = !statement.kind().makes_job() && self.session.changes_lasting_catalog(statement);
+        Ok(is_lasting && catalogs.has_run().await?)
+    }
+
     /// Rejects checkpoint and savepoint paths outside the allowlist before the job starts.
     fn check_state_paths(&self, options: &Options) -> Result<(), SqlError> {
         for key in [&options::CHECKPOINT_DIR, &options::SAVEPOINT_DIR, &options::RECOVERY_PATH] {
@@ -75,6 +116,15 @@ impl SessionScript {
 impl Script for SessionScript {
     fn statements(&self) -> &[ScriptStatement] {
         &self.statements
+    }
+
+    fn use_catalogs(&mut self, access: Arc<dyn CatalogAccess>) {
+        if access.is_rehearsal() {
+            self.session.rehearse();
+        }
+        let catalogs = QuorumCatalogs::new(access, self.connectors.keyring().clone());
+        self.session.use_catalog_stores(Arc::new(catalogs.clone()), self.tables.clone());
+        self.catalogs = Some(catalogs);
     }
 
     fn set_parallelism(&mut self, parallelism: u32) {
@@ -102,7 +152,18 @@ impl Script for SessionScript {
         statistics::store(&mut self.session, &analysis, &statistics::counts(&batches)).await.map(drop)
     }
 
+    async fn replay(&mut self, index: usize, job: JobId) -> Result<StatementOutcome, SqlError> {
+        // A rerun is a new script, so it has no receipts for what its failed run has changed.
+        if self.session.changes_lasting_catalog(&self.parsed[index]) {
+            return Ok(StatementOutcome::Done { message: None });
+        }
+        self.run(index, job).await
+    }
+
     async fn run(&mut self, index: usize, job: JobId) -> Result<StatementOutcome, SqlError> {
+        if self.is_done(index).await? {
+            return Ok(StatementOutcome::Done { message: None });
+        }
         let statement = &self.parsed[index];
         match self.session.execute(statement, job).await? {
             Outcome::Job(graph) => {

@@ -4,9 +4,10 @@ use std::{
     env, fs,
     path::PathBuf,
     sync::{
-        Arc, PoisonError,
+        Arc, Mutex, PoisonError,
         atomic::{AtomicBool, Ordering},
     },
+    time::Duration,
 };
 
 use anyhow::{Context as _, Result};
@@ -18,6 +19,7 @@ use thalweg_plan::catalog::Entry;
 use tokio::{
     runtime::Runtime,
     signal::unix::{SignalKind, signal},
+    time::timeout,
 };
 
 use crate::{
@@ -33,18 +35,22 @@ mod file_names;
 mod option_lists;
 mod completer;
 mod prompt;
+mod history;
 
 use completer::{Completer, Names, SharedNames};
+use history::{Lasting, MaskingHistory};
 use option_lists::Declared;
 
 const HISTORY_ENTRIES: usize = 10_000;
+const CATALOG_TIMEOUT: Duration = Duration::from_millis(500);
 /// reedline's name for the menu that Tab opens.
 const MENU: &str = "completion";
 
 /// Reads and runs statements until the user quits.
 pub fn run(runtime: &Runtime, runner: &mut Runner, history: Option<PathBuf>) -> Result<()> {
     let names = SharedNames::default();
-    let mut editor = editor(names.clone(), history)?.with_break_signal(terminated(runtime)?);
+    let lasting = Arc::<Mutex<Lasting>>::default();
+    let mut editor = editor(names.clone(), lasting.clone(), history)?.with_break_signal(terminated(runtime)?);
     eprintln!(
         "Thalweg {}. A statement ends with `;`. HELP; lists the commands, Ctrl-C cancels, QUIT; or Ctrl-D exits.",
         env!("CARGO_PKG_VERSION")
@@ -52,6 +58,8 @@ pub fn run(runtime: &Runtime, runner: &mut Runner, history: Option<PathBuf>) -> 
     loop {
         *names.lock().unwrap_or_else(PoisonError::into_inner) =
             runtime.block_on(known_names(runner.client_mut()));
+        *lasting.lock().unwrap_or_else(PoisonError::into_inner) =
+            Lasting::of(runner.client_mut().session().catalogs());
         match editor.read_line(&prompt::Prompt).context("cannot read from the terminal")? {
             Signal::Success(text) => {
                 // Save at once: there is no chance later if the terminal is closed.
@@ -98,6 +106,8 @@ fn with_semicolon(text: &str) -> String {
 
 /// Collects names for completion. Errors are ignored, because completion is best effort.
 async fn known_names(client: &mut Client) -> Names {
+    // This reads the lasting catalog. The prompt does not wait for a cluster that is out of reach.
+    let _ = timeout(CATALOG_TIMEOUT, client.sql("SHOW CATALOGS;")).await;
     let functions = client.sql("SHOW FUNCTIONS;").await.unwrap_or_default();
     let functions = functions.iter().flat_map(rows_of_first_column).collect();
     let catalogs = client.session().catalogs();
@@ -123,7 +133,7 @@ fn column_names(entry: &Entry) -> Vec<String> {
     }
 }
 
-fn editor(names: SharedNames, history: Option<PathBuf>) -> Result<Reedline> {
+fn editor(names: SharedNames, lasting: Arc<Mutex<Lasting>>, history: Option<PathBuf>) -> Result<Reedline> {
     let mut bindings = default_emacs_keybindings();
     let menu = ReedlineEvent::UntilFound(vec![ReedlineEvent::Menu(MENU.to_owned()), ReedlineEvent::MenuNext]);
     bindings.add_binding(KeyModifiers::NONE, KeyCode::Tab, menu);
@@ -148,7 +158,7 @@ fn editor(names: SharedNames, history: Option<PathBuf>) -> Result<Reedline> {
     }
     let history = FileBackedHistory::with_file(HISTORY_ENTRIES, path.clone());
     let history = history.with_context(|| format!("cannot open the history `{}`", path.display()))?;
-    Ok(editor.with_history(Box::new(history)))
+    Ok(editor.with_history(Box::new(MaskingHistory { file: history, lasting })))
 }
 
 /// Returns `thalweg/sql-history` in the XDG state directory.

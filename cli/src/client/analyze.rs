@@ -19,7 +19,9 @@ impl Client {
             Err(other) => other,
         })?;
         if let Some(store) = statistics::store(&mut self.session, analysis, &counts).await? {
-            self.backend.remember(&store);
+            for replayed in self.session.replay_of(&store)? {
+                self.backend.remember(&replayed);
+            }
         }
         Ok(Execution::Done(Some(format!("[INFO] The statistics are:\n{}", analysis.options(&counts)))))
     }

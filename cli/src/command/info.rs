@@ -4,14 +4,17 @@ use std::{
     fs,
     io::{self, Write as _},
     path::PathBuf,
+    sync::Arc,
 };
 
 use anyhow::{Context as _, Result};
 use thalweg_graph::{explain, options};
-use thalweg_plan::{Outcome, Session, Target};
+use thalweg_plan::{Outcome, Session, Target, session::ParsedTables};
 
 use super::cluster::ClusterArgs;
-use crate::{connectors, job_id, output, report, runner::StatementFailed};
+use crate::{
+    catalog::Folders, connectors, job_id, output, remote::RemoteCatalogs, report, runner::StatementFailed,
+};
 
 /// Prints the plan of each job of a script as JSON, without running it; for a cluster's slots with -m or -yid
 #[derive(Debug, clap::Args)]
@@ -35,12 +38,16 @@ pub async fn run(args: Args) -> Result<()> {
         Some(parallelism) => parallelism,
         None => options.get(&options::PARALLELISM_DEFAULT)?,
     };
-    let max_slots = match args.cluster.connect_if_chosen(&options).await? {
-        Some(rest) => rest.slots().await?,
-        None => parallelism,
+    let (max_slots, catalogs) = match args.cluster.connect_if_chosen(&options).await? {
+        Some(rest) => (rest.slots().await?, RemoteCatalogs::of(&rest).await),
+        None => (parallelism, Some(Arc::new(Folders::of(&options)?) as _)),
     };
     let target = Target::Cluster { parallelism, max_slots: max_slots.max(1) };
     let mut session = Session::new(connectors::open(&options)?, options, target);
+    session.rehearse();
+    if let Some(catalogs) = catalogs {
+        session.use_catalog_stores(catalogs, ParsedTables::default());
+    }
     if let Err(error) = print_plans(&mut session, &script).await {
         if output::is_closed_pipe(&error) {
             return Err(error);

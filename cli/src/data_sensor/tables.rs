@@ -4,17 +4,21 @@
 use std::{
     collections::BTreeMap,
     fmt,
-    sync::{Arc, Mutex, MutexGuard, PoisonError},
+    sync::{Arc, Mutex, MutexGuard, OnceLock, PoisonError},
     time::Duration,
 };
 
 use thalweg_connectors::BuiltinConnectors;
 use thalweg_graph::{Options, table::TableDescriptor};
-use thalweg_plan::{Session, Target};
-use thalweg_scheduler::schedules::{Probe, Scope};
+use thalweg_plan::{Session, Target, session::ParsedTables};
+use thalweg_scheduler::{
+    catalogs::CatalogAccess,
+    schedules::{Probe, Scope},
+};
 use tokio::{task::spawn_blocking, time::Instant};
 
 use super::Blind;
+use crate::catalog::QuorumCatalogs;
 
 /// How long it can take until a waiting run notices that a table of a lasting catalog was altered.
 const KEPT_FOR: Duration = Duration::from_secs(60);
@@ -25,6 +29,8 @@ pub(super) struct Tables {
     connectors: Arc<BuiltinConnectors>,
     /// The cluster's options that a session starts with.
     options: Options,
+    catalogs: OnceLock<Arc<QuorumCatalogs>>,
+    parsed: ParsedTables,
     /// The resolved tables, and when they were last dropped.
     kept: Mutex<(Resolved, Instant)>,
 }
@@ -38,7 +44,18 @@ impl fmt::Debug for Tables {
 
 impl Tables {
     pub(super) fn new(connectors: Arc<BuiltinConnectors>, cluster: &Options) -> Self {
-        Self { connectors, options: cluster.of_jobs(), kept: Mutex::new((Resolved::new(), Instant::now())) }
+        Self {
+            connectors,
+            options: cluster.of_jobs(),
+            catalogs: OnceLock::new(),
+            parsed: ParsedTables::default(),
+            kept: Mutex::new((Resolved::new(), Instant::now())),
+        }
+    }
+
+    pub(super) fn use_catalogs(&self, access: Arc<dyn CatalogAccess>) {
+        self.catalogs
+            .get_or_init(|| Arc::new(QuorumCatalogs::new(access, self.connectors.keyring().clone())));
     }
 
     /// Returns the table of a probe's condition.
@@ -64,7 +81,10 @@ impl Tables {
         let parsed = spawn_blocking(move || Session::parse(&scope.script)).await.map_err(Blind::lasting)?;
         let script = parsed.map_err(Blind::lasting)?;
         let target = Target::Cluster { parallelism: 1, max_slots: 1 };
-        let session = Session::new(self.connectors.clone(), options, target);
+        let mut session = Session::new(self.connectors.clone(), options, target);
+        if let Some(catalogs) = self.catalogs.get() {
+            session.use_catalog_stores(catalogs.clone(), self.parsed.clone());
+        }
         session.declared_table(&script, name).await.map_err(Blind::lasting)
     }
 

@@ -1,0 +1,90 @@
+//! The lasting catalogs of a script that a JobManager runs.
+
+use std::{
+    collections::BTreeMap,
+    sync::{
+        Arc,
+        atomic::{AtomicU32, Ordering},
+    },
+};
+
+use async_trait::async_trait;
+use thalweg_connectors::keyring::Keyring;
+use thalweg_graph::{
+    SqlError,
+    catalog::{Change, Contents, LASTING},
+};
+use thalweg_plan::catalog::{CatalogStore, CatalogStores};
+use thalweg_scheduler::catalogs::{CatalogAccess, Purpose};
+
+use super::admission::{admit, refuse_options};
+
+/// The quorum's catalogs, as the current statement of one script sees them.
+#[derive(Debug, Clone)]
+pub struct QuorumCatalogs {
+    access: Arc<dyn CatalogAccess>,
+    keyring: Keyring,
+    statement: Arc<AtomicU32>,
+}
+
+impl QuorumCatalogs {
+    /// Starts at the script's first statement.
+    pub fn new(access: Arc<dyn CatalogAccess>, keyring: Keyring) -> Self {
+        Self { access, keyring, statement: Arc::default() }
+    }
+
+    /// Makes the statement with this index the current one.
+    pub fn move_to(&self, index: usize) {
+        self.statement.store(index as u32, Ordering::Relaxed);
+    }
+
+    /// Returns whether the current statement has made its change already.
+    pub async fn has_run(&self) -> Result<bool, SqlError> {
+        self.access.has_run(self.statement()).await
+    }
+
+    fn statement(&self) -> u32 {
+        self.statement.load(Ordering::Relaxed)
+    }
+
+    fn named(&self, name: &str) -> Arc<dyn CatalogStore> {
+        Arc::new(InQuorum { catalogs: self.clone(), name: name.to_owned() })
+    }
+}
+
+impl CatalogStores for QuorumCatalogs {
+    fn built_in(&self) -> Option<Arc<dyn CatalogStore>> {
+        Some(self.named(LASTING))
+    }
+
+    fn open(
+        &self,
+        name: &str,
+        options: &BTreeMap<String, String>,
+    ) -> Result<Arc<dyn CatalogStore>, SqlError> {
+        refuse_options(options).map(|()| self.named(name))
+    }
+}
+
+#[derive(Debug)]
+struct InQuorum {
+    catalogs: QuorumCatalogs,
+    name: String,
+}
+
+#[async_trait]
+impl CatalogStore for InQuorum {
+    async fn read(&self) -> Result<Arc<Contents>, SqlError> {
+        self.catalogs.access.read(&self.name, self.catalogs.statement(), Purpose::LookUp).await
+    }
+
+    async fn read_for_change(&self) -> Result<Arc<Contents>, SqlError> {
+        self.catalogs.access.read(&self.name, self.catalogs.statement(), Purpose::Change).await
+    }
+
+    async fn commit(&self, change: Change) -> Result<bool, SqlError> {
+        // Even a change without edits gets a receipt: in a replay, `DROP .. IF EXISTS` might find a table.
+        let change = admit(change, &self.catalogs.keyring)?;
+        self.catalogs.access.commit(&self.name, self.catalogs.statement(), change).await
+    }
+}
