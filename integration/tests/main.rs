@@ -11,6 +11,7 @@ mod place;
 
 mod alerts;
 mod bad_input;
+mod catalog;
 mod docs;
 mod encoding;
 mod exactly_once;

@@ -4,6 +4,7 @@
 #![allow(clippy::unwrap_used)]
 
 mod bad_files;
+mod catalog;
 mod cluster;
 mod configuration_page;
 mod drain;

@@ -10,13 +10,13 @@ CREATE TABLE nowhere (id INT) WITH ('connector' = 'blackhole');
 INSERT INTO nowhere VALUES (1);";
 
 /// A site with a control address for each of the members 1 to 3.
-struct Quorum {
-    site: Site,
+pub struct Quorum {
+    pub site: Site,
     ports: [u16; 3],
 }
 
 impl Quorum {
-    fn new() -> Self {
+    pub fn new() -> Self {
         let site = Site::new();
         site.configure("high-availability.type: raft\nhigh-availability.raft.election-timeout: 1 s");
         site.configure("taskmanager.host: 127.0.0.1");
@@ -28,7 +28,7 @@ impl Quorum {
         format!("127.0.0.1:{}", self.ports[member - 1])
     }
 
-    fn all(&self) -> String {
+    pub fn all(&self) -> String {
         [1, 2, 3].map(|member| self.address(member)).join(",")
     }
 
@@ -47,7 +47,7 @@ impl Quorum {
     }
 
     /// Starts three members in the directories `m1` to `m3`, and waits until all have stored a schedule.
-    fn start_three(&self) -> [Process; 3] {
+    pub fn start_three(&self) -> [Process; 3] {
         let members = [1, 2, 3].map(|member| self.start(member, &format!("m{member}"), &[1, 2, 3]));
         self.succeed(&["schedule", "add", "daily", "script.sql", "--cron", "@daily", "--replace"]);
         self.wait_until_level(1, 3);
@@ -55,7 +55,7 @@ impl Quorum {
     }
 
     /// Repeats a command until it succeeds, because a slow machine may hold an election at any time.
-    fn succeed(&self, arguments: &[&str]) -> String {
+    pub fn succeed(&self, arguments: &[&str]) -> String {
         let run = || {
             let ran = self.site.run(&[arguments, &["-m", &self.all()]].concat());
             (ran.code, ran.stdout, ran.stderr)
@@ -95,6 +95,11 @@ impl Quorum {
                 && ends.len() == count
                 && ends.iter().all(|(_, end)| *end == ends[0].1)
         })
+    }
+
+    /// Returns the member that leads, once all three are level.
+    pub fn leader(&self) -> usize {
+        self.wait_until_level(1, 3).members_that("leads")[0]
     }
 
     fn copy(&self, from: &str, to: &str) {
