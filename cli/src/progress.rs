@@ -1,8 +1,10 @@
-//! Progress bars on stderr, one per vertex, for jobs that run long enough to need them.
+//! Progress bars on stderr, one per vertex, for jobs that run long enough to need them, and what a
+//! job has written when it ends.
 
 use std::time::Duration;
 
 use indicatif::{HumanBytes, HumanCount, MultiProgress, ProgressBar, ProgressStyle};
+use thalweg_graph::task::Written;
 use thalweg_scheduler::{JobProgress, view::VertexProgress};
 use tokio::time::Instant;
 
@@ -90,6 +92,23 @@ impl Lines {
             bar.set_message(line(vertex));
         }
     }
+}
+
+/// Prints what each `INSERT` of a finished batch job has written.
+pub(crate) fn print_written(progress: &JobProgress) {
+    for (table, Written { rows, files, bytes }) in
+        progress.vertices.iter().filter_map(VertexProgress::written)
+    {
+        let place = match files {
+            0 => String::new(),
+            _ => format!(" in {} ({})", counted(files, "file"), HumanBytes(bytes)),
+        };
+        eprintln!("[INFO] Wrote {} to `{table}`{place}.", counted(rows, "row"));
+    }
+}
+
+fn counted(count: u64, noun: &str) -> String {
+    format!("{} {noun}{}", HumanCount(count), if count == 1 { "" } else { "s" })
 }
 
 fn line(vertex: &VertexProgress) -> String {

@@ -25,7 +25,7 @@ use crate::{
     interrupt::Shutdown,
     notices,
     output::{Format, Notation, RowPrinter, Style},
-    progress::{Bars, QUIET_TIME},
+    progress::{Bars, QUIET_TIME, print_written},
     report,
     terminal::Unechoed,
 };
@@ -103,18 +103,15 @@ impl Runner {
             self.follower.shutdown.forget_interrupts();
         }
         let _unechoed = self.interactive.then(Unechoed::stdin).flatten();
+        let verifying = self.client.session().verify_checks(&statements);
+        if let Err(error) = interruptible(&mut self.follower.shutdown, verifying).await {
+            return Err(failed(error, script));
+        }
         for statement in &statements {
             match self.run_statement(statement).await {
                 Ok(Next::Continue) => {}
                 Ok(Next::Quit) => return Ok(Next::Quit),
-                // A closed pipe or a signal needs no error message.
-                Err(error) if crate::output::is_closed_pipe(&error) || error.is::<Interrupted>() => {
-                    return Err(error);
-                }
-                Err(error) => {
-                    eprintln!("{}", report::statement_error(&error, script));
-                    return Err(StatementFailed.into());
-                }
+                Err(error) => return Err(failed(error, script)),
             }
         }
         Ok(Next::Continue)
@@ -189,6 +186,16 @@ impl Runner {
         let mut stdout = io::stdout().lock();
         stdout.write_all(b"\x1b[2J\x1b[H").and_then(|()| stdout.flush())
     }
+}
+
+/// Prints why a statement of `script` failed, and returns the error that ends the script.
+fn failed(error: anyhow::Error, script: &str) -> anyhow::Error {
+    // A closed pipe or a signal needs no error message.
+    if crate::output::is_closed_pipe(&error) || error.is::<Interrupted>() {
+        return error;
+    }
+    eprintln!("{}", report::statement_error(&error, script));
+    StatementFailed.into()
 }
 
 /// Returns whether a listing is multi-line text, as from `EXPLAIN` or `SHOW CREATE TABLE`. It is printed
@@ -344,7 +351,11 @@ impl Follower {
                 eprintln!("[INFO] Job {job} was asked to cancel and ended as {}.", last.status);
                 Err(Interrupted.into())
             }
-            Some(last) => ended(job, last.status, last.failure.clone()).map(|()| None),
+            Some(last) => {
+                ended(job, last.status, last.failure.clone())?;
+                print_written(&last);
+                Ok(None)
+            }
             None => anyhow::bail!("the JobManager reported no status for job `{job}`"),
         }
     }

@@ -131,6 +131,10 @@ impl Script for SessionScript {
         self.session.set_parallelism(parallelism);
     }
 
+    async fn verify_checks(&mut self) -> Result<(), SqlError> {
+        self.session.verify_checks(&self.parsed).await
+    }
+
     async fn plan_statistics(&mut self, index: usize) -> Result<Option<Box<JobGraph>>, SqlError> {
         let statement = &self.parsed[index];
         if statement.kind().makes_job() {

@@ -2,7 +2,11 @@
 
 use arrow::datatypes::SchemaRef;
 use datafusion::config::ConfigOptions;
-use thalweg_graph::{Attempt, table::SinkDescriptor};
+use thalweg_graph::{
+    Attempt,
+    table::{Committable, SinkDescriptor},
+    task::Written,
+};
 use thalweg_plan::connect::Connectors as _;
 
 pub use crate::writer::{Prepared, SinkOutcome, SinkWriter, StreamSink};
@@ -10,7 +14,7 @@ use crate::{
     blackhole::Blackhole,
     builtin::{BuiltinConnectors, unknown_connector},
     error::Result,
-    filesystem::sink::{target::Target, writer::FilesystemWriter},
+    filesystem::sink::{committable::StagedFiles, target::Target, writer::FilesystemWriter},
     format::options::with_session_zone,
     jdbc, kafka,
     mutation::MutationSink,
@@ -25,6 +29,23 @@ pub fn in_session(sink: &SinkDescriptor, session: &ConfigOptions) -> SinkDescrip
         "filesystem" => SinkDescriptor { table: with_session_zone(&sink.table, session), ..sink.clone() },
         _ => sink.clone(),
     }
+}
+
+/// Returns what a batch task has written, whose writers took `rows` and handed over `committables`. Returns
+/// `None` for a mutation, whose rows are not the table's.
+pub fn written(sink: &SinkDescriptor, rows: u64, committables: &[Committable]) -> Result<Option<Written>> {
+    if MutationSink::of(sink).is_some() {
+        return Ok(None);
+    }
+    let mut written = Written { rows, ..Written::default() };
+    if sink.table.connector() == "filesystem" {
+        for committable in committables {
+            let StagedFiles { files, .. } = StagedFiles::decode(committable)?;
+            written.files += files.len() as u64;
+            written.bytes += files.iter().map(|file| file.bytes).sum::<u64>();
+        }
+    }
+    Ok(Some(written))
 }
 
 /// Opens a writer for rows with `schema`. A task opens one for each plan partition it runs.

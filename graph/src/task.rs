@@ -81,6 +81,28 @@ pub struct TaskMetrics {
     pub is_idle: bool,
     /// `None` if the task has no lookup cache.
     pub lookup_cache: Option<LookupCacheMetrics>,
+    /// Set when a task has finished its part of a batch `INSERT`.
+    #[serde(default)]
+    pub written: Option<Written>,
+}
+
+/// What an `INSERT` has written to its table.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Default, Serialize, Deserialize)]
+pub struct Written {
+    pub rows: u64,
+    /// 0 for a connector that writes no files.
+    pub files: u64,
+    /// The size of the files.
+    pub bytes: u64,
+}
+
+impl Written {
+    /// Adds what another task has written.
+    pub fn add(&mut self, other: Written) {
+        self.rows += other.rows;
+        self.files += other.files;
+        self.bytes += other.bytes;
+    }
 }
 
 /// Metrics of a task's lookup join caches.
@@ -136,6 +158,9 @@ impl TaskMetrics {
             own.hits += other.hits;
             own.misses += other.misses;
             own.rows += other.rows;
+        }
+        if let Some(other) = other.written {
+            self.written.get_or_insert_default().add(other);
         }
     }
 }

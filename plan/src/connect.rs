@@ -117,6 +117,11 @@ pub trait Connectors: Debug + Send + Sync {
         Ok(Changes::Append)
     }
 
+    /// Returns whether nothing that a batch job writes to the sink is visible before the job's commit.
+    fn stages_output(&self, _sink: &SinkDescriptor) -> bool {
+        false
+    }
+
     /// Returns what `DELETE` and other mutations can change in the table, or `None` if it supports none.
     fn granularity(&self, _table: &TableDescriptor) -> Option<Granularity> {
         None

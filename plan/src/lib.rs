@@ -19,6 +19,7 @@ pub mod sql_type;
 pub mod changes;
 pub mod locality;
 pub mod mutation;
+pub mod check;
 pub mod connect;
 pub mod error;
 pub mod functions;

@@ -41,6 +41,11 @@ pub trait Script: Send {
         self.run(index, job).await
     }
 
+    /// Fails if a `CHECK` of the script is certain not to be planned. Runs nothing.
+    async fn verify_checks(&mut self) -> Result<(), SqlError> {
+        Ok(())
+    }
+
     /// Plans the batch query whose result a statement needs, as `ANALYZE TABLE` needs counts. Such a result
     /// only improves later plans, so a caller that submits no jobs can skip this.
     async fn plan_statistics(&mut self, _index: usize) -> Result<Option<Box<JobGraph>>, SqlError> {

@@ -10,7 +10,7 @@ use std::{
 use serde::{Deserialize, Serialize};
 use thalweg_graph::{
     Attempt, CheckpointId, Failure, JobId, JobStatus, Options, RuntimeMode, SubtaskId, TaskMetrics,
-    TaskState, VertexId, WorkerId, checkpoint::SnapshotStatistics, table::Column,
+    TaskState, VertexId, WorkerId, checkpoint::SnapshotStatistics, table::Column, task::Written,
 };
 
 use crate::clock::Timestamp;
@@ -323,6 +323,16 @@ pub struct VertexProgress {
     pub finished: u32,
     /// Summed over all subtasks.
     pub metrics: TaskMetrics,
+}
+
+impl VertexProgress {
+    /// Returns the table that the vertex of a batch `INSERT` writes, and what its finished subtasks have
+    /// written. That is visible once the job has finished.
+    pub fn written(&self) -> Option<(&str, Written)> {
+        // The planner ends the name of such a vertex with its table.
+        let (_, table) = self.name.rsplit_once("Sink: ")?;
+        Some((table, self.metrics.written?))
+    }
 }
 
 /// A job's terminal status, and the cause if it failed.

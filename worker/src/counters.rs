@@ -4,12 +4,15 @@ use std::{
     collections::BTreeMap,
     future::poll_fn,
     pin::pin,
-    sync::atomic::{AtomicBool, AtomicI64, AtomicU64, Ordering::Relaxed},
+    sync::{
+        OnceLock,
+        atomic::{AtomicBool, AtomicI64, AtomicU64, Ordering::Relaxed},
+    },
     time::{Duration, Instant},
 };
 
 use parking_lot::Mutex;
-use thalweg_graph::task::{LookupCacheMetrics, SplitProgress};
+use thalweg_graph::task::{LookupCacheMetrics, SplitProgress, Written};
 
 use crate::watermark::Watermark;
 
@@ -130,6 +133,8 @@ pub struct TaskCounters {
     pub last_barriers: Counter,
     pub event_time: EventTime,
     pub lookup_cache: LookupCache,
+    /// Set when the task has finished its part of a batch `INSERT`.
+    pub written: OnceLock<Written>,
 }
 
 /// Cache statistics, summed over all lookup joins of a task.

@@ -27,7 +27,10 @@ pub use self::{
 use thalweg_graph::table::TableDescriptor;
 use thalweg_plan::changes::Changes;
 
-use self::{columns::RecordSchemas, options::KafkaOptions};
+use self::{
+    columns::RecordSchemas,
+    options::{Guarantee, KafkaOptions},
+};
 use crate::error::Result;
 
 /// Returns the local TLS files that the table references, for the path allowlist check.
@@ -53,6 +56,11 @@ pub fn changes(table: &TableDescriptor) -> Result<Changes> {
         false if options.is_upsert() => Changes::Upsert,
         false => Changes::Append,
     })
+}
+
+/// Returns whether rows are written to the table in transactions.
+pub fn is_transactional(table: &TableDescriptor) -> Result<bool> {
+    Ok(KafkaOptions::of(table)?.guarantee == Guarantee::ExactlyOnce)
 }
 
 /// Returns whether `scan.bounded.mode` gives the table a stop offset.

@@ -25,6 +25,7 @@ mod decorrelate;
 mod late_rows;
 mod mark_joins;
 mod mutate;
+mod check;
 mod names;
 mod sort_aliases;
 mod partitions;

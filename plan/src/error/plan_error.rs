@@ -10,6 +10,9 @@ use thalweg_graph::{
     sql_error::{Position, SqlErrorCode},
 };
 
+/// Starts the message of an error in a check. A `SqlError` has no field that could say so.
+const IN_CHECK: &str = "in check";
+
 /// A `SqlError` together with the name that it is about.
 #[derive(Debug, Clone, thiserror::Error)]
 #[error("{sql}")]
@@ -33,6 +36,17 @@ impl PlanError {
     /// Sets the position unless the error already has one. A position takes precedence over the subject.
     pub fn at(self, position: Position) -> Self {
         Self { sql: self.sql.at(position), ..self }
+    }
+
+    /// Attributes the error to a check, which starts at `position`.
+    pub fn in_check(mut self, name: &str, position: Position) -> Self {
+        self.sql.message = format!("{IN_CHECK} `{name}`: {}", self.sql.message);
+        self.at(position)
+    }
+
+    /// Returns whether an error has come through [`PlanError::in_check`].
+    pub fn is_in_check(error: &SqlError) -> bool {
+        error.message.starts_with(IN_CHECK)
     }
 
     /// Wraps the error so that it passes through DataFusion unchanged.

@@ -32,6 +32,7 @@ use thalweg_graph::EdgeId;
 
 use super::{
     ConnectorScan, ConnectorSourceExec, ExchangeSourceExec, PartitionwiseUnionExec, RuntimeFilteredScanExec,
+    VerdictExec, ViolationsExec,
     nesting::{self, encode_decodable},
     splits::{self, Scan, ScanSettings},
 };
@@ -133,6 +134,12 @@ impl PhysicalExtensionCodec for FragmentCodec {
             Node::Union(UnionMessage { schema: Some(node.schema().as_ref().try_into()?) })
         } else if node.downcast_ref::<RuntimeFilteredScanExec>().is_some() {
             Node::RuntimeFilteredScan(RuntimeFilteredScanMessage {})
+        } else if node.is::<ViolationsExec>() {
+            Node::Violations(ViolationsMessage {})
+        } else if let Some(verdict) = node.downcast_ref::<VerdictExec>() {
+            Node::Verdict(VerdictMessage {
+                checks_json: serde_json::to_vec(&verdict.checks).map_err(invalid)?,
+            })
         } else {
             return not_impl_err!("operator {} cannot be sent to a worker", node.name());
         };
@@ -159,6 +166,11 @@ impl PhysicalExtensionCodec for FragmentCodec {
                 let scan = required(inputs.first().cloned(), "scan")?;
                 Arc::new(RuntimeFilteredScanExec::new(scan))
             }
+            Node::Violations(_) => Arc::new(ViolationsExec::new(required(inputs.first().cloned(), "query")?)),
+            Node::Verdict(message) => {
+                let checks = serde_json::from_slice(&message.checks_json).map_err(invalid)?;
+                Arc::new(VerdictExec::try_new(checks, inputs.to_vec())?)
+            }
         })
     }
 }
@@ -173,7 +185,7 @@ struct FragmentMessage {
 
 #[derive(Clone, PartialEq, Message)]
 struct NodeMessage {
-    #[prost(oneof = "Node", tags = "1, 2, 3, 4")]
+    #[prost(oneof = "Node", tags = "1, 2, 3, 4, 5, 6")]
     node: Option<Node>,
 }
 
@@ -187,11 +199,24 @@ enum Node {
     Union(UnionMessage),
     #[prost(message, tag = "4")]
     RuntimeFilteredScan(RuntimeFilteredScanMessage),
+    #[prost(message, tag = "5")]
+    Violations(ViolationsMessage),
+    #[prost(message, tag = "6")]
+    Verdict(VerdictMessage),
 }
 
 /// Empty, because the wrapped scan is encoded as the node's input.
 #[derive(Clone, PartialEq, Message)]
 struct RuntimeFilteredScanMessage {}
+
+#[derive(Clone, PartialEq, Message)]
+struct ViolationsMessage {}
+
+#[derive(Clone, PartialEq, Message)]
+struct VerdictMessage {
+    #[prost(bytes = "vec", tag = "1")]
+    checks_json: Vec<u8>,
+}
 
 #[derive(Clone, PartialEq, Message)]
 struct UnionMessage {

@@ -7,6 +7,9 @@ pub mod connector_source;
 pub mod exchange_source;
 pub mod runtime_filtered_scan;
 pub mod union;
+mod inserted_rows;
+mod violations;
+mod verdict;
 
 pub mod splits;
 mod nesting;
@@ -15,7 +18,10 @@ pub mod own_partition;
 
 pub use connector_source::{ConnectorReader, ConnectorScan, ConnectorSourceExec, OpenSource, SKIPPED_ROWS};
 pub use exchange_source::{Channel, ExchangeReader, ExchangeSourceExec, OpenExchange};
+pub(crate) use inserted_rows::{InsertedRows, Tap};
 pub use own_partition::own_partition;
 pub use runtime_filtered_scan::RuntimeFilteredScanExec;
 pub use splits::put_splits;
 pub use union::PartitionwiseUnionExec;
+pub use verdict::VerdictExec;
+pub use violations::ViolationsExec;

@@ -7,6 +7,7 @@
 //! | sort-preserving merge | single | each producer separately, merged in order |
 //! | collected build side of a join | broadcast | all rows |
 //! | union input with fewer partitions | round robin | its own subpartition of every producer |
+//! | the inserted rows in a check | forward | what the sink's subtask of the same index writes |
 //!
 //! A vertex has one subtask per partition of its fragment, and partition `i` of a source always belongs to
 //! subtask `i`. Identical producers, such as a view that is read twice, share one vertex.
@@ -37,14 +38,16 @@ use thalweg_graph::{EdgeId, VertexId, VertexOutput, exchange::Partitioning};
 
 use crate::{
     estimate::estimated_bytes,
-    exec::{ExchangeSourceExec, PartitionwiseUnionExec, codec},
+    exec::{ExchangeSourceExec, PartitionwiseUnionExec, Tap, codec},
     fingerprint::fingerprint,
     rules::emits_unmatched_build_rows,
+    target::Target,
 };
 
 /// Collects the vertices and edges of a batch job, before splits are assigned and fragments are encoded.
-#[derive(Default)]
 pub(super) struct Fragmenter {
+    /// Whether plans are split. In one process, each is a single vertex with one subtask.
+    splits: bool,
     /// In topological order, producers first.
     pub vertices: Vec<DraftVertex>,
     /// Indexed by edge id.
@@ -59,6 +62,9 @@ pub(super) struct DraftVertex {
     pub output: VertexOutput,
     /// Estimated size of the output.
     pub bytes: Option<u64>,
+    /// Whether checks read what it writes. They must then run again whenever it does, however alike its runs
+    /// are expected to be.
+    pub is_tapped: bool,
 }
 
 /// An edge whose exchange kind is not chosen yet.
@@ -66,6 +72,16 @@ pub(super) struct DraftEdge {
     pub source: VertexId,
     pub target: VertexId,
     pub partitioning: Partitioning,
+    pub need: Need,
+}
+
+/// What an edge asks of its exchange kind.
+#[derive(Clone, Copy)]
+pub(super) enum Need {
+    Any,
+    Blocking,
+    /// Pipelined whatever its size, if the job can have such exchanges.
+    RatherPipelined,
 }
 
 /// The input edges of the vertex under construction.
@@ -73,29 +89,87 @@ pub(super) struct DraftEdge {
 struct Inputs(Vec<EdgeId>);
 
 impl Fragmenter {
-    /// Splits a plan into vertices. The last vertex writes to `output`.
-    pub fn add_root(&mut self, plan: &Arc<dyn ExecutionPlan>, output: VertexOutput) -> Result<()> {
-        let plan = coalesce_probe_sides(Arc::clone(plan))?;
-        self.add_vertex(&plan, output)?;
+    /// Starts a job that runs on `target`.
+    pub fn new(target: Target) -> Self {
+        let splits = matches!(target, Target::Cluster { .. });
+        Self { splits, vertices: Vec::new(), edges: Vec::new(), producers: HashMap::new() }
+    }
+
+    /// Adds the vertices of a plan. Returns the last, which writes to `output`.
+    pub fn add_root(&mut self, plan: &Arc<dyn ExecutionPlan>, output: VertexOutput) -> Result<VertexId> {
+        if self.splits {
+            return self.add_vertex(&coalesce_probe_sides(Arc::clone(plan))?, output);
+        }
+        let mut inputs = Inputs::default();
+        let whole = Arc::clone(plan).transform_up(|node| {
+            Ok(self.tap(&node, &mut inputs).map_or(Transformed::no(node), Transformed::yes))
+        });
+        Ok(self.push(whole.data()?, output, estimated_bytes(plan), inputs))
+    }
+
+    /// Adds a last vertex. `plan` is given a reader of all rows of each producer, once those have finished.
+    pub fn add_gatherer(
+        &mut self,
+        producers: &[VertexId],
+        plan: impl FnOnce(Vec<Arc<dyn ExecutionPlan>>) -> Result<Arc<dyn ExecutionPlan>>,
+    ) -> Result<()> {
+        let mut inputs = Inputs::default();
+        let mut readers = Vec::new();
+        for &producer in producers {
+            let edge = self.edge(producer, Partitioning::Single, Need::Blocking, &mut inputs);
+            let columns = unordered(&self.vertices[producer.index()].plan);
+            readers.push(source(edge, false, columns, Distribution::UnknownPartitioning(1)));
+        }
+        self.push(plan(readers)?, VertexOutput::Edges, None, inputs);
         Ok(())
     }
 
-    /// Adds the whole plan as a single vertex.
-    pub fn add_whole(&mut self, plan: Arc<dyn ExecutionPlan>, output: VertexOutput) {
-        let bytes = estimated_bytes(&plan);
-        self.vertices.push(DraftVertex { plan, output, bytes });
+    /// Returns the number of subtasks that a vertex will have.
+    pub fn subtasks(&self, vertex: VertexId) -> usize {
+        if self.splits { partitions(&self.vertices[vertex.index()].plan) } else { 1 }
     }
 
     fn add_vertex(&mut self, plan: &Arc<dyn ExecutionPlan>, output: VertexOutput) -> Result<VertexId> {
-        let bytes = estimated_bytes(plan);
         let mut inputs = Inputs::default();
-        let plan = self.fragment(plan, &mut inputs)?;
+        let fragment = self.fragment(plan, &mut inputs)?;
+        Ok(self.push(fragment, output, estimated_bytes(plan), inputs))
+    }
+
+    fn push(
+        &mut self,
+        plan: Arc<dyn ExecutionPlan>,
+        output: VertexOutput,
+        bytes: Option<u64>,
+        inputs: Inputs,
+    ) -> VertexId {
         let id = VertexId(self.vertices.len() as u32);
         for edge in inputs.0 {
             self.edges[edge.index()].target = id;
         }
-        self.vertices.push(DraftVertex { plan, output, bytes });
-        Ok(id)
+        self.vertices.push(DraftVertex { plan, output, bytes, is_tapped: false });
+        id
+    }
+
+    fn edge(
+        &mut self,
+        source: VertexId,
+        partitioning: Partitioning,
+        need: Need,
+        inputs: &mut Inputs,
+    ) -> EdgeId {
+        let id = EdgeId(self.edges.len() as u32);
+        // `target` is a placeholder. The consumer gets its id after all its inputs, in `push`.
+        self.edges.push(DraftEdge { source, target: source, partitioning, need });
+        inputs.0.push(id);
+        id
+    }
+
+    /// If `node` is a check's scan of the inserted rows, gives it an edge from the sink's vertex.
+    fn tap(&mut self, node: &Arc<dyn ExecutionPlan>, inputs: &mut Inputs) -> Option<Arc<dyn ExecutionPlan>> {
+        let scan = node.downcast_ref::<ExchangeSourceExec>()?;
+        let sink = Tap::sink_of(scan);
+        self.vertices[sink.index()].is_tapped = true;
+        Some(Arc::new(scan.with_edge(self.edge(sink, Partitioning::Forward, Need::Blocking, inputs))))
     }
 
     /// Moves `producer` into its own vertex and returns a new edge from it.
@@ -106,11 +180,7 @@ impl Fragmenter {
         inputs: &mut Inputs,
     ) -> Result<EdgeId> {
         let source = self.producer(producer)?;
-        let id = EdgeId(self.edges.len() as u32);
-        // `target` is a placeholder. The consumer gets its id after all its inputs, in `add_vertex`.
-        self.edges.push(DraftEdge { source, target: source, partitioning });
-        inputs.0.push(id);
-        Ok(id)
+        Ok(self.edge(source, partitioning, Need::Any, inputs))
     }
 
     /// Returns a vertex that computes `plan`, reusing an identical one if possible.
@@ -138,6 +208,9 @@ impl Fragmenter {
         node: &Arc<dyn ExecutionPlan>,
         inputs: &mut Inputs,
     ) -> Result<Arc<dyn ExecutionPlan>> {
+        if let Some(tap) = self.tap(node, inputs) {
+            return Ok(tap);
+        }
         if let Some(repartition) = node.downcast_ref::<RepartitionExec>() {
             return self.repartition(node, repartition, inputs);
         }

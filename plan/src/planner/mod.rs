@@ -6,6 +6,7 @@
 
 mod fragmenter;
 mod split_assigner;
+mod checks;
 mod claims;
 mod determinism;
 mod growth;
@@ -34,13 +35,14 @@ use thalweg_graph::{
     VertexId, VertexOutput,
     exchange::ExchangeKind,
     options::{self, InvalidValue, MemorySize, ShuffleMode},
-    sql_error::SqlErrorCode,
+    sql_error::{Position, SqlErrorCode},
     table::{Column, SinkDescriptor},
 };
 
 pub(crate) use self::recovery::{restore, take_over};
 use self::{
-    fragmenter::{DraftVertex, Fragmenter},
+    checks::Checks,
+    fragmenter::{DraftEdge, DraftVertex, Fragmenter, Need},
     split_assigner::SplitAssigner,
 };
 pub use self::{
@@ -48,9 +50,10 @@ pub use self::{
     stream_report::{changelog_modes, growing},
 };
 use crate::{
+    check::Check,
     connect::Connectors,
     error::PlanError,
-    exec::codec,
+    exec::{Tap, codec},
     hinted::HintPlanner,
     locality::{BatchJob, CutAtBlocks},
     sql_type::result_types,
@@ -65,7 +68,7 @@ pub struct PlanRequest<'a> {
     pub name: String,
     /// The SQL text of the job.
     pub statement: String,
-    /// One root for each query or `INSERT`.
+    /// One root for each query or `INSERT`. The checks of an insert follow it.
     pub roots: Vec<Root>,
     /// The insert into the late rows table, if one is configured.
     pub late: Option<Root>,
@@ -93,6 +96,8 @@ pub enum RootOutput {
         /// Whether the client receives the changelog as it is produced, instead of the final result.
         live: bool,
     },
+    /// The rows violate a check of the insert before this root, which starts at the position.
+    Check(Box<Check>, Position),
 }
 
 /// Builds and validates the job graph. A streaming job that restores from a checkpoint is also fitted to its
@@ -137,7 +142,7 @@ pub(crate) async fn build_job_graph(request: &PlanRequest<'_>) -> Result<JobGrap
     };
     let result_columns = request.roots.iter().find_map(|root| match &root.output {
         RootOutput::Result { columns, .. } => Some(columns.clone()),
-        RootOutput::Sink(_) => None,
+        RootOutput::Sink(_) | RootOutput::Check(..) => None,
     });
     let mut graph = JobGraph {
         job: request.job,
@@ -178,20 +183,23 @@ async fn batch(request: &PlanRequest<'_>) -> Result<(Vec<JobVertex>, Vec<JobEdge
     if matches!(request.target, Target::Cluster { .. }) {
         state.config_mut().set_extension(Arc::new(CutAtBlocks));
     }
-    let mut fragmenter = Fragmenter::default();
+    let (mut fragmenter, mut checks) = (Fragmenter::new(request.target), Checks::default());
     for root in &request.roots {
-        let plan = window::lower(root.plan.clone(), request.state)
-            .and_then(|plan| versions::lower(plan, request.state))?;
-        let plan = physical(&plan, &state).await?;
-        let (plan, output) = match &root.output {
-            RootOutput::Sink(sink) => (plan, VertexOutput::Sink(sink.clone())),
-            RootOutput::Result { .. } => (single_partition(plan), VertexOutput::Result),
-        };
-        match request.target {
-            Target::Embedded { .. } => fragmenter.add_whole(plan, output),
-            Target::Cluster { .. } => fragmenter.add_root(&plan, output)?,
+        let plan = physical(&root.plan, &state).await;
+        match &root.output {
+            RootOutput::Sink(sink) => {
+                let sink = fragmenter.add_root(&plan?, VertexOutput::Sink(sink.clone()))?;
+                state.config_mut().set_extension(Arc::new(Tap { sink, subtasks: fragmenter.subtasks(sink) }));
+            }
+            RootOutput::Result { .. } => {
+                fragmenter.add_root(&single_partition(plan?), VertexOutput::Result)?;
+            }
+            RootOutput::Check(check, position) => plan
+                .and_then(|plan| checks.add(Check::clone(check), plan, &mut fragmenter))
+                .map_err(|error| PlanError::from(error).in_check(&check.name, *position))?,
         }
     }
+    checks.finish(&mut fragmenter)?;
     let edges = edges(request, &fragmenter)?;
     Ok((vertices(request, fragmenter.vertices).await?, edges))
 }
@@ -200,7 +208,8 @@ async fn physical(
     plan: &LogicalPlan,
     state: &SessionState,
 ) -> Result<Arc<dyn ExecutionPlan>, DataFusionError> {
-    let plan = read_fields::push_into_scans(state.optimize(plan)?)?;
+    let plan = versions::lower(window::lower(plan.clone(), state)?, state)?;
+    let plan = read_fields::push_into_scans(state.optimize(&plan)?)?;
     let planner = DefaultPhysicalPlanner::with_extension_planners(vec![Arc::new(HintPlanner)]);
     planner.create_physical_plan(&plan, state).await
 }
@@ -242,7 +251,7 @@ async fn vertices(request: &PlanRequest<'_>, drafts: Vec<DraftVertex>) -> Result
                 partitions,
             },
             sources: assigner.assign_splits(&vertex.plan).await?,
-            deterministic: determinism::is_deterministic(&vertex.plan)?,
+            deterministic: !vertex.is_tapped && determinism::is_deterministic(&vertex.plan)?,
             output: vertex.output,
             estimated_bytes: vertex.bytes,
         });
@@ -264,13 +273,7 @@ fn edges(request: &PlanRequest<'_>, fragmenter: &Fragmenter) -> Result<Vec<JobEd
         source: edge.source,
         target: edge.target,
         partitioning: edge.partitioning.clone(),
-        // One consumer of a shared producer may have to finish before another starts reading, so a pipelined
-        // exchange could stall the producer.
-        kind: if fragmenter.is_shared(edge.source) {
-            ExchangeKind::Blocking
-        } else {
-            choice.kind(fragmenter.vertices[edge.source.index()].bytes)
-        },
+        kind: choice.kind(edge, fragmenter),
     });
     Ok(edges.collect())
 }
@@ -295,13 +298,18 @@ impl ExchangeChoice {
         })
     }
 
-    fn kind(&self, bytes: Option<u64>) -> ExchangeKind {
-        match self {
-            Self::All(kind) => *kind,
-            Self::BlockingAbove(threshold) if bytes.is_some_and(|bytes| bytes > *threshold) => {
+    fn kind(&self, edge: &DraftEdge, fragmenter: &Fragmenter) -> ExchangeKind {
+        let bytes = fragmenter.vertices[edge.source.index()].bytes;
+        match (edge.need, self) {
+            (Need::Blocking, _) => ExchangeKind::Blocking,
+            // One consumer of a shared producer may have to finish before another starts reading, so a
+            // pipelined exchange could stall the producer.
+            (Need::Any, _) if fragmenter.is_shared(edge.source) => ExchangeKind::Blocking,
+            (_, Self::All(kind)) => *kind,
+            (Need::Any, Self::BlockingAbove(threshold)) if bytes.is_some_and(|bytes| bytes > *threshold) => {
                 ExchangeKind::Blocking
             }
-            Self::BlockingAbove(_) => ExchangeKind::Pipelined,
+            (_, Self::BlockingAbove(_)) => ExchangeKind::Pipelined,
         }
     }
 }

@@ -15,9 +15,9 @@ use thalweg_graph::{
 
 use super::{DONE, Outcome, Prepared, Session};
 use crate::{
-    bind::InsertInto,
     catalog::{ColumnKind, Entry, Name, Table, TableColumn, merge_like},
     error::PlanError,
+    planner::Root,
     sql::command::CreateTable,
     sql_type::SqlType,
 };
@@ -32,8 +32,8 @@ impl Session {
         let Some(path) = self.path_to_create(&create)? else { return Ok(DONE) };
         if create.query.is_some() {
             let state = self.state();
-            let (table, insert, mode) = self.table_as(&path, &create, &state).await?;
-            let graph = self.plan(vec![self.sink_root(insert)?], text, job, &state, mode).await?;
+            let (table, roots, mode) = self.table_as(&path, &create, &state).await?;
+            let graph = self.plan(roots, text, job, &state, mode).await?;
             self.put_table(path, table, &create)?;
             return Ok(Outcome::Job(Box::new(graph)));
         }
@@ -107,13 +107,13 @@ impl Session {
         self.binder(&self.state(), RuntimeMode::Batch).validate_table(table)
     }
 
-    /// Binds `CREATE TABLE AS`. Returns the table, the insert that fills it and the runtime mode.
+    /// Binds `CREATE TABLE AS`. Returns the table, the roots of the job that fills it and the runtime mode.
     async fn table_as(
         &self,
         path: &TablePath,
         create: &CreateTable,
         state: &SessionState,
-    ) -> Result<(Table, InsertInto, RuntimeMode), PlanError> {
+    ) -> Result<(Table, Vec<Root>, RuntimeMode), PlanError> {
         let Some(query) = &create.query else {
             return Err(create.name.error(SqlErrorCode::Internal, "this table has no query").into());
         };
@@ -125,7 +125,9 @@ impl Session {
         self.check(&table)?;
         let plan = in_table_order(plan, &table)?;
         let insert = self.binder(state, mode).bind_fill(path, &table, plan, create.replace)?;
-        Ok((table, insert, mode))
+        let roots = self.checked_roots(insert, &create.checks, state).await?;
+        self.refuse_early_output(&roots, mode)?;
+        Ok((table, roots, mode))
     }
 }
 

@@ -111,6 +111,10 @@ fn plans(
                 text.push_str(&format!("Sink: {}{}\n", sink.table.path, mutation.unwrap_or_default()));
                 "  "
             }
+            RootOutput::Check(check, _) => {
+                text.push_str(&format!("Check: {}\n", check.name));
+                "  "
+            }
             RootOutput::Result { .. } => "",
         };
         for line in change(&root.plan)?.display_indent().to_string().lines() {

@@ -99,8 +99,10 @@ impl Session {
     ) -> Result<Vec<Root>, PlanError> {
         let mut roots = Vec::with_capacity(inserts.len());
         for insert in inserts {
-            roots.push(self.sink_root(self.binder(state, mode).bind_insert(insert).await?)?);
+            let bound = self.binder(state, mode).bind_insert(insert).await?;
+            roots.extend(self.checked_roots(bound, &insert.checks, state).await?);
         }
+        self.refuse_early_output(&roots, mode)?;
         Ok(roots)
     }
 

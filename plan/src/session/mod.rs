@@ -5,6 +5,7 @@
 
 mod alter;
 mod analyze;
+mod check;
 mod create;
 mod create_table;
 mod declared;

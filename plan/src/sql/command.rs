@@ -77,6 +77,18 @@ pub enum Command {
     Analyze(Analyze),
 }
 
+impl Command {
+    /// Returns whether the statement writes rows under a check.
+    pub fn has_checks(&self) -> bool {
+        match self {
+            Self::Insert(insert) => !insert.checks.is_empty(),
+            Self::StatementSet(inserts) => inserts.iter().any(|insert| !insert.checks.is_empty()),
+            Self::CreateTable(create) => !create.checks.is_empty(),
+            _ => false,
+        }
+    }
+}
+
 /// A query with its hints.
 #[derive(Debug)]
 pub struct Query {
@@ -97,7 +109,30 @@ pub struct Insert {
     /// The target columns, in the order of the query's columns. `None` means all columns that have no value
     /// in `partition`.
     pub columns: Option<Vec<Name>>,
+    pub checks: Vec<CheckClause>,
     pub query: Query,
+}
+
+/// A `[CONSTRAINT name] CHECK ...` clause. See [`crate::check`].
+#[derive(Debug)]
+pub struct CheckClause {
+    /// The name after `CONSTRAINT`, or else the check's text.
+    pub name: String,
+    pub position: Position,
+    pub kind: CheckKind,
+    /// Returns what violates the check.
+    pub query: Query,
+}
+
+/// The shape of a check's query.
+#[derive(Debug, PartialEq, Eq)]
+pub enum CheckKind {
+    /// `SELECT * FROM inserted WHERE NOT (condition)`, even if the condition has aggregates.
+    Condition,
+    /// Any query whose rows are the offending ones.
+    Rows,
+    /// The query returns each repeated key and its count. Holds the text of the key's parts.
+    Unique(Vec<String>),
 }
 
 /// One entry of a `PARTITION` clause: static (`k = v`), or dynamic (`k`) with its values taken from the
@@ -108,7 +143,8 @@ pub struct PartitionValue {
     pub value: Option<ast::Expr>,
 }
 
-/// The name by which the query of a `DELETE` or `UPDATE` reads its target, with the target's hidden id column.
+/// The name by which the query of a `DELETE` or `UPDATE` reads its target, with the target's hidden id column,
+/// and by which the query of a check reads the inserted rows.
 pub(crate) const MUTATION_TARGET: &str = "$target";
 
 /// A statement that changes what a table holds. See [`crate::mutation`].
@@ -170,6 +206,8 @@ pub struct CreateTable {
     pub like: Option<(Name, Vec<LikeOption>)>,
     /// The bare names in `CREATE TABLE t (b, a) AS ...`, which reorder the query's columns.
     pub column_names: Vec<Name>,
+    /// The checks of the rows that `query` returns.
+    pub checks: Vec<CheckClause>,
     /// The query that fills the table in CTAS.
     pub query: Option<Query>,
 }

@@ -53,6 +53,7 @@ pub struct Statement {
     kind: StatementKind,
     is_mutation: bool,
     is_about_schedules: bool,
+    has_checks: bool,
 }
 
 impl Statement {
@@ -79,6 +80,11 @@ impl Statement {
     /// Returns whether the statement creates, changes or shows schedules, which only a client can do.
     pub fn is_about_schedules(&self) -> bool {
         self.is_about_schedules
+    }
+
+    /// Returns whether the statement writes rows under a check.
+    pub fn has_checks(&self) -> bool {
+        self.has_checks
     }
 
     /// Parses the statement again. Only the text is stored, because the ASTs of a long script would use far
@@ -124,7 +130,15 @@ fn check(script: &Arc<str>, StatementSpan { range, position }: StatementSpan) ->
     let command = parse(Source { text: &script[range.clone()], start: position })?;
     let is_mutation = matches!(command, Command::Mutate(_));
     let (kind, is_about_schedules) = (kind_of(&command), matches!(command, Command::Schedule(_)));
-    Ok(Statement { script: Arc::clone(script), range, position, kind, is_mutation, is_about_schedules })
+    Ok(Statement {
+        script: Arc::clone(script),
+        range,
+        position,
+        kind,
+        is_mutation,
+        is_about_schedules,
+        has_checks: command.has_checks(),
+    })
 }
 
 fn kind_of(command: &Command) -> StatementKind {

@@ -23,7 +23,7 @@ use thalweg_graph::{
     CheckpointId, EdgeId, FailureKind, RuntimeMode, TaskDescriptor, TaskMetrics, TaskReport, VertexOutput,
     checkpoint::{Barrier, SubtaskSnapshot},
     options,
-    table::Committable,
+    table::{Committable, SinkDescriptor},
     task::SPLITS_REPORTED_MAX,
 };
 use thalweg_plan::{sql_type::result_types, stream::late_columns};
@@ -259,9 +259,12 @@ impl TaskAttempt {
             () = self.cancel.cancelled() => return Err(Ended::Canceled),
         };
         let schema = result_types::annotate(&work.schema(), &self.descriptor.options);
+        // The edges of a batch sink carry copies of its rows to checks. Each row must count once.
+        let edge_counters =
+            if self.batch_sink().is_some() { Arc::default() } else { Arc::clone(&self.counters) };
         for output in &self.descriptor.outputs {
             let columns = work.edge_schema(output.id.edge);
-            let edge = ResultPartition::create(output, &columns, &environment.exchange, &self.counters)?;
+            let edge = ResultPartition::create(output, &columns, &environment.exchange, &edge_counters)?;
             edges.push(Arc::new(edge));
         }
         let result = match *self.descriptor.output {
@@ -287,7 +290,20 @@ impl TaskAttempt {
                 .ok_or_else(|| Ended::failed(FailureKind::Internal, "an output is still being written"))?
                 .finish()?;
         }
+        if let Some(sink) = self.batch_sink()
+            && let Some(written) = sink::written(sink, self.counters.records_out.get(), &committables)?
+        {
+            self.counters.written.get_or_init(|| written);
+        }
         Ok(committables)
+    }
+
+    /// Returns the task's sink, unless the job is a stream.
+    fn batch_sink(&self) -> Option<&SinkDescriptor> {
+        match (self.descriptor.output.as_ref(), self.descriptor.fragment.mode) {
+            (VertexOutput::Sink(sink), RuntimeMode::Batch) => Some(sink),
+            _ => None,
+        }
     }
 
     async fn live_result(

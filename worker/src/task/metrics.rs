@@ -28,6 +28,7 @@ pub fn sample(counters: &TaskCounters, plan: Option<&Arc<dyn ExecutionPlan>>) ->
         watermark_ms,
         is_idle,
         lookup_cache: counters.lookup_cache.get(),
+        written: counters.written.get().copied(),
     };
     let mut operators_ns = 0;
     if let Some(plan) = plan {

@@ -46,6 +46,7 @@ use thalweg_graph::{
     checkpoint::StateMeaning,
     exchange::{ExchangeKind, Partitioning},
     options::LEGACY_STATE,
+    sql_error::SqlErrorCode,
 };
 
 pub(super) use self::group_aggregate::MiniBatchOptions;
@@ -140,6 +141,9 @@ pub(super) async fn plan(
             RootOutput::Result { live: false, .. } => {
                 let stream = translator.result(plan).await?;
                 graph.vertices[stream.vertex].output = VertexOutput::Result;
+            }
+            RootOutput::Check(..) => {
+                return Err(PlanError::new(SqlErrorCode::Internal, "a stream cannot have checks"));
             }
         }
     }

@@ -1,5 +1,6 @@
 //! Session tests and their helpers. They use a stub connector whose tables are all empty.
 
+mod checks;
 mod deep;
 mod definition;
 mod hints;
@@ -83,6 +84,10 @@ impl Connectors for StubConnectors {
 
     fn validate_sink(&self, _sink: &SinkDescriptor, _schema: &Schema) -> Result<(), SqlError> {
         Ok(())
+    }
+
+    fn stages_output(&self, sink: &SinkDescriptor) -> bool {
+        sink.table.connector() == "filesystem"
     }
 
     fn sink_changes(&self, _: &SinkDescriptor) -> Result<Changes, SqlError> {

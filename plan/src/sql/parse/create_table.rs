@@ -23,6 +23,7 @@ impl StatementParser<'_> {
             replace,
             like: None,
             column_names: Vec::new(),
+            checks: Vec::new(),
             query: None,
         };
         if self.at_bare_names() {
@@ -40,6 +41,10 @@ impl StatementParser<'_> {
             create.table.partition_keys = last_parts(self.identifiers()?);
         }
         create.table.options = self.with_options()?;
+        create.checks = self.checks()?;
+        if !create.checks.is_empty() && !self.peek(&["AS"]) {
+            return self.expected("`AS` and a query: a check belongs to the statement that writes the rows");
+        }
         self.like_or_as(&mut create)?;
         if replace && create.query.is_none() {
             return self.expected("`AS` and a query: replacing a table requires its new content");

@@ -1,4 +1,4 @@
-//! Parses `INSERT {INTO | OVERWRITE} t [/*+ OPTIONS(..) */] [PARTITION (k = v, ..)] [(columns)] query`.
+//! Parses `INSERT {INTO | OVERWRITE} t [/*+ OPTIONS(..) */] [PARTITION (k = v, ..)] [(columns)] [checks] query`.
 
 use std::collections::BTreeMap;
 
@@ -25,8 +25,9 @@ impl StatementParser<'_> {
         let hint = self.target_hint();
         let partition = self.optional_partition()?;
         let columns = if self.at_column_list() { Some(self.identifiers()?) } else { None };
+        let checks = self.checks()?;
         let query = self.query()?;
-        Ok(Insert { target, overwrite, hint, partition, columns, query })
+        Ok(Insert { target, overwrite, hint, partition, columns, checks, query })
     }
 
     /// Returns whether the next tokens are a column list such as `(a, b)`, rather than a parenthesized query.

@@ -3,6 +3,7 @@
 
 mod alter;
 mod analyze;
+mod check;
 mod column;
 mod create;
 mod create_table;
