@@ -387,6 +387,14 @@ impl Connectors for BuiltinConnectors {
         }
     }
 
+    fn stages_output(&self, sink: &SinkDescriptor) -> bool {
+        match sink.table.connector() {
+            "filesystem" | "blackhole" => true,
+            "kafka" | "upsert-kafka" => kafka::is_transactional(&sink.table).unwrap_or(false),
+            _ => false,
+        }
+    }
+
     fn granularity(&self, table: &TableDescriptor) -> Option<Granularity> {
         match table.connector() {
             "jdbc" => Some(Granularity::Row),

@@ -5,6 +5,7 @@
 
 mod bad_files;
 mod catalog;
+mod checks;
 mod cluster;
 mod configuration_page;
 mod drain;

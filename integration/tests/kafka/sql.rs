@@ -169,3 +169,26 @@ async fn avro_maps_have_the_bytes_of_the_specification() {
     let (m, deep) = ("\x02\x04\x02a\x02\x02\x02b\x00\x00", "\x02\x02\x02\x02\x027\x02\x02z\x00\x00");
     assert_eq!(topics.values("maps").await.unwrap(), [format!("{m}{deep}")]);
 }
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn a_failed_check_aborts_the_transaction() {
+    let topics = Kafka::shared().topics().await.unwrap();
+    for (number, place) in PLACES.into_iter().enumerate() {
+        let topic = format!("checked{number}");
+        topics.create(&topic, 2).await.unwrap();
+        let mut client = place.client().await;
+        client.sql(&format!("CREATE TABLE t (n INT) {}", with(&topic, ""))).await.unwrap();
+        let insert = |values: &str| format!("INSERT INTO t CHECK (n > 0) VALUES {values}");
+        let refusal = client.sql(&insert("(1)")).await.unwrap_err().to_string();
+        assert!(refusal.contains("`exactly-once`"), "{place}: {refusal}");
+        let transactional = format!(
+            "ALTER TABLE t SET ('sink.delivery-guarantee' = 'exactly-once', 'sink.transactional-id-prefix' = '{topic}')"
+        );
+        client.sql(&transactional).await.unwrap();
+        let failed = client.sql(&insert("(2), (-3)")).await.unwrap_err().to_string();
+        assert!(failed.contains("failed for 1 row"), "{place}: {failed}");
+        client.sql(&insert("(4), (5)")).await.unwrap();
+        // An open transaction would hide the later rows from this reader.
+        assert_eq!(text(&client.sql("SELECT COUNT(*), SUM(n) FROM t").await.unwrap()), "2,9", "{place}");
+    }
+}
