@@ -131,6 +131,10 @@ impl Script for SessionScript {
         self.session.set_parallelism(parallelism);
     }
 
+    fn has_checks(&self) -> bool {
+        self.parsed.iter().any(Statement::has_checks)
+    }
+
     async fn verify_checks(&mut self) -> Result<(), SqlError> {
         self.session.verify_checks(&self.parsed).await
     }

@@ -1,11 +1,15 @@
 //! The control plane's interface to the SQL planner: parse a script, then run its statements one by one.
 
-use std::sync::Arc;
+use std::{sync::Arc, time::Duration};
 
 use async_trait::async_trait;
-use thalweg_graph::{JobGraph, JobId, Options, SqlError, catalog::Change};
+use thalweg_graph::{JobGraph, JobId, Options, SqlError, catalog::Change, sql_error::SqlErrorCode};
+use tokio::time::timeout;
 
 use crate::catalogs::CatalogAccess;
+
+/// Binding may wait for a store that is down. After this long, a script's checks are left to its run.
+const VERIFY_TIMEOUT: Duration = Duration::from_secs(10);
 
 /// Parses SQL scripts, each into a session of its own.
 #[async_trait]
@@ -39,6 +43,11 @@ pub trait Script: Send {
     /// run that a rerun continues. It must change only the session, and nothing that outlasts it.
     async fn replay(&mut self, index: usize, job: JobId) -> Result<StatementOutcome, SqlError> {
         self.run(index, job).await
+    }
+
+    /// Returns whether a statement writes rows under a `CHECK`.
+    fn has_checks(&self) -> bool {
+        false
     }
 
     /// Fails if a `CHECK` of the script is certain not to be planned. Runs nothing.
@@ -80,4 +89,20 @@ pub enum StatementOutcome {
     },
     /// The statement was planned as this job, which the caller must submit.
     Job(Box<JobGraph>),
+}
+
+/// Fails if a check of the script is certain not to be planned. `catalogs` must be a rehearsal.
+pub(crate) async fn verify_checks(
+    mut script: Box<dyn Script>,
+    catalogs: Arc<dyn CatalogAccess>,
+) -> Result<(), SqlError> {
+    script.use_catalogs(catalogs);
+    // In a task of its own, so that a panic of the planner becomes an error.
+    let verifying = tokio::spawn(async move { timeout(VERIFY_TIMEOUT, script.verify_checks()).await });
+    match verifying.await {
+        Ok(verified) => verified.unwrap_or(Ok(())),
+        Err(error) => {
+            Err(SqlError::new(SqlErrorCode::Internal, format!("the checks could not be planned: {error}")))
+        }
+    }
 }

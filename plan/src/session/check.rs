@@ -79,6 +79,7 @@ impl Session {
     pub async fn verify_checks(&self, statements: &[Statement]) -> Result<(), SqlError> {
         let Some(last) = statements.iter().rposition(Statement::has_checks) else { return Ok(()) };
         let mut session = self.clone();
+        session.rehearse();
         let mut knows_all_tables = true;
         for statement in &statements[..=last] {
             let followed = match deep_stack::call(|| statement.command().map(|command| Step::of(&command)))? {

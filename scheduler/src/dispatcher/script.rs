@@ -3,6 +3,7 @@
 
 pub(super) mod runner;
 
+use futures::TryFutureExt as _;
 use thalweg_graph::JobId;
 
 use self::runner::Runner;
@@ -16,7 +17,7 @@ use super::{
 use crate::{
     catalogs::Author,
     clock::Timestamp,
-    planner::Script,
+    planner::{Script, verify_checks},
     quorum::{AcceptedScript, Command, PlannedLater, Refusal, ScriptRecord, Undecided},
 };
 
@@ -38,10 +39,18 @@ pub(super) fn open(driver: &mut Driver, request: Box<ScriptRequest>, reply: Repl
     if let Err(error) = driver.cluster.check_queue(&options) {
         return drop(reply.send(Err(error)));
     }
-    let (planner, inbox) = (driver.planner.clone(), driver.inbox.clone());
-    let slots = driver.cluster.resources.planning_slots();
+    let Some(Runner { dispatcher, planner, slots, .. }) = runner(driver) else {
+        return drop(reply.send(Err(Error::Stopped)));
+    };
+    let inbox = driver.inbox.clone();
     tokio::spawn(async move {
-        let opened = runner::open(planner, request.script.clone(), options, slots).await;
+        let verify = |script: Box<dyn Script>| verify_checks(script, dispatcher.rehearsal());
+        let open = || runner::open(planner.clone(), request.script.clone(), options.clone(), slots);
+        let opened = match open().await {
+            // The verification has a session of its own, so that it leaves no trace in the one that runs.
+            Ok(script) if script.has_checks() => open().and_then(verify).await.map(|()| script),
+            opened => opened,
+        };
         match (opened, inbox.upgrade()) {
             (Ok(script), Some(inbox)) => {
                 drop(inbox.send(Input::ScriptOpened { request, script, reply }).await);

@@ -1,7 +1,5 @@
 //! The `/sql/jobs` routes, which submit scripts and fetch query results.
 
-use std::time::Duration;
-
 use axum::{
     Json,
     body::{Body, Bytes},
@@ -12,20 +10,17 @@ use axum::{
 use serde::Deserialize;
 use serde_json::{Value, json};
 use thalweg_graph::{JobId, SqlError, options, sql_error::SqlErrorCode, table::Column};
-use tokio::time::timeout;
 
 use super::{access::StartedJobs, api::Api, error::ApiError, ids::JobPath, parameters};
 use crate::{
     beside::beside,
     dispatcher::{Error, ScriptRequest},
-    planner::{Script, ScriptStatement},
+    planner::{ScriptStatement, verify_checks},
     result_store::page::Page,
 };
 
 /// The media type of an Arrow IPC stream, the format in which results are stored.
 const ARROW_STREAM: &str = "application/vnd.apache.arrow.stream";
-/// Binding may wait for a store that is down. After this long, the checks are left to the run.
-const VERIFY_TIMEOUT: Duration = Duration::from_secs(10);
 
 pub async fn submit(
     State(api): State<Api>,
@@ -56,19 +51,10 @@ pub(super) async fn jobs_of(api: &Api, request: ScriptRequest) -> Result<Vec<Scr
         Err(SqlError::new(SqlErrorCode::Internal, format!("the script could not be parsed: {error}")))
     })?;
     let jobs = script.statements().iter().filter(|statement| statement.makes_job).cloned().collect();
-    verify_checks(script).await?;
-    Ok(jobs)
-}
-
-/// Binds a script's checks, in a task of its own in case that panics.
-async fn verify_checks(mut script: Box<dyn Script>) -> Result<(), SqlError> {
-    let verifying = tokio::spawn(async move { timeout(VERIFY_TIMEOUT, script.verify_checks()).await });
-    match verifying.await {
-        Ok(verified) => verified.unwrap_or(Ok(())),
-        Err(error) => {
-            Err(SqlError::new(SqlErrorCode::Internal, format!("the checks could not be planned: {error}")))
-        }
+    if script.has_checks() {
+        verify_checks(script, api.dispatcher.rehearsal()).await?;
     }
+    Ok(jobs)
 }
 
 #[derive(Deserialize)]
