@@ -165,6 +165,7 @@ impl Run {
                 gates: vec![InputGate { edge: EDGE, kind: self.kind, subpartition, producers }],
                 exchange: Arc::clone(&self.consumer),
                 counters: Arc::default(),
+                opened: Arc::default(),
             };
             let mut rows = gates.open(EDGE, Channel::All, Arc::clone(schema)).expect("the gate exists");
             consumers.spawn(async move {

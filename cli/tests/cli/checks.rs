@@ -92,6 +92,19 @@ fn a_check_sees_the_rows_of_the_run_that_is_written() {
 }
 
 #[test]
+fn a_join_that_never_reads_its_larger_side_leaves_slots_for_the_verdict() {
+    let (site, _servers) = cluster(
+        "SET 'execution.batch-shuffle-mode' = 'ALL_EXCHANGES_PIPELINED';
+         CREATE TABLE many WITH ('fields.n.end' = '20000000') LIKE numbers;
+         INSERT INTO nowhere CHECK (COUNT(*) > 0)
+         SELECT /*+ SHUFFLE_HASH(few) */ many.n FROM numbers few JOIN many ON few.n = many.n
+         WHERE CHAR_LENGTH(CAST(few.n AS STRING)) > 9;",
+    );
+    let ran = site.run(&["run", "script.sql"]);
+    assert!(ran.stderr.contains("failed with COUNT(*) = 0"), "{}", ran.stderr);
+}
+
+#[test]
 fn a_check_that_cannot_be_planned_stops_a_script_before_its_first_job() {
     let (site, _servers) =
         cluster("INSERT INTO parts VALUES (1, 1);\nINSERT INTO parts CHECK (prat > 0) VALUES (2, 2);");

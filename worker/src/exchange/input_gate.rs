@@ -3,9 +3,15 @@
 //! Batch plans read through their [`thalweg_plan::exec::ExchangeSourceExec`] leaves, which get only rows.
 //! Streaming tasks get watermarks and barriers too.
 
-use std::{collections::VecDeque, sync::Arc};
+use std::{
+    collections::{HashSet, VecDeque},
+    sync::Arc,
+};
 
-use arrow::{array::RecordBatch, datatypes::SchemaRef};
+use arrow::{
+    array::RecordBatch,
+    datatypes::{Schema, SchemaRef},
+};
 use datafusion::{
     error::{DataFusionError, Result},
     execution::SendableRecordBatchStream,
@@ -15,9 +21,10 @@ use futures::{
     Stream, StreamExt as _, TryStreamExt as _,
     stream::{self, BoxStream},
 };
+use parking_lot::Mutex;
 use thalweg_graph::{
     EdgeId,
-    exchange::{ExchangeKind, InputGate, ResultPartitionLocation},
+    exchange::{ExchangeKind, InputGate, ResultPartitionId, ResultPartitionLocation},
 };
 use thalweg_plan::exec::{Channel, OpenExchange};
 
@@ -48,6 +55,8 @@ pub struct InputGates {
     pub gates: Vec<InputGate>,
     pub exchange: Arc<Exchange>,
     pub counters: Arc<TaskCounters>,
+    /// The partitions that the task has begun to read.
+    pub opened: Arc<Mutex<HashSet<ResultPartitionId>>>,
 }
 
 impl OpenExchange for InputGates {
@@ -85,6 +94,20 @@ impl InputGates {
         Ok(self.producers(gate, &gate.producers, schema).collect())
     }
 
+    /// Tells the pipelined producers that a finished task has never read that it wants no rows. A join with an
+    /// empty build side leaves such producers. They would wait forever, and keep slots that the job needs.
+    pub fn decline_unread(&self) {
+        let no_columns = Arc::new(Schema::empty());
+        for gate in self.gates.iter().filter(|gate| gate.kind == ExchangeKind::Pipelined) {
+            let mut unread = gate.producers.to_vec();
+            unread.retain(|producer| !self.opened.lock().contains(&producer.id));
+            for mut events in self.producers(gate, &unread, &no_columns) {
+                // Only an answer shows that the queue was taken. Dropping the stream then closes it.
+                tokio::spawn(async move { drop(events.next().await) });
+            }
+        }
+    }
+
     fn gate(&self, edge: EdgeId) -> Result<&InputGate> {
         let found = self.gates.iter().find(|gate| gate.edge == edge);
         found.ok_or_else(|| DataFusionError::Plan(format!("the task has no input for edge {edge}")))
@@ -118,7 +141,7 @@ impl InputGates {
         request: OpenRequest,
         schema: &SchemaRef,
     ) -> impl Stream<Item = Result<Event>> + use<> {
-        let counters = Arc::clone(&self.counters);
+        let (counters, opened) = (Arc::clone(&self.counters), Arc::clone(&self.opened));
         let source = Source::Unopened {
             exchange: Arc::clone(&self.exchange),
             location,
@@ -127,6 +150,9 @@ impl InputGates {
         };
         let schema = Arc::clone(schema);
         stream::try_unfold(source, move |source| {
+            if matches!(source, Source::Unopened { .. }) {
+                opened.lock().insert(request.partition);
+            }
             let (counters, schema) = (Arc::clone(&counters), Arc::clone(&schema));
             async move {
                 let mut source = source.opened().await.map_err(|why| fetch_failed(request, why))?;

@@ -254,8 +254,14 @@ impl TaskAttempt {
         if self.cancel.is_cancelled() {
             return Err(Ended::Canceled);
         }
+        let gates = Arc::new(InputGates {
+            gates: self.descriptor.inputs.clone(),
+            exchange: Arc::clone(&environment.exchange),
+            counters: Arc::clone(&self.counters),
+            opened: Arc::default(),
+        });
         let work = tokio::select! {
-            work = self.build(&environment) => work?,
+            work = self.build(&environment, Arc::clone(&gates)) => work?,
             () = self.cancel.cancelled() => return Err(Ended::Canceled),
         };
         let schema = result_types::annotate(&work.schema(), &self.descriptor.options);
@@ -277,6 +283,9 @@ impl TaskAttempt {
         };
         running.await;
         let committables = self.run_streams(work, &environment, edges, result.as_ref()).await?;
+        if self.descriptor.fragment.mode == RuntimeMode::Batch {
+            gates.decline_unread();
+        }
         if let Some(result) = result.and_then(Arc::into_inner) {
             tokio::select! {
                 finished = result.finish() => finished?,
@@ -319,13 +328,8 @@ impl TaskAttempt {
         }
     }
 
-    async fn build(&self, environment: &TaskEnvironment) -> Result<TaskWork, Ended> {
+    async fn build(&self, environment: &TaskEnvironment, gates: Arc<InputGates>) -> Result<TaskWork, Ended> {
         fragment::check_build(&self.descriptor)?;
-        let gates = Arc::new(InputGates {
-            gates: self.descriptor.inputs.clone(),
-            exchange: Arc::clone(&environment.exchange),
-            counters: Arc::clone(&self.counters),
-        });
         let sources = Arc::clone(&environment.connectors);
         let exchange = Arc::clone(&gates);
         let context = fragment::with_extensions(&self.descriptor, &environment.job, exchange, sources);
