@@ -25,6 +25,7 @@ pub mod kubernetes;
 pub mod batch_drill;
 pub mod stream_drill;
 pub mod quorum_drill;
+pub mod schedule_drill;
 pub mod folder_drill;
 pub mod network_drill;
 pub mod exactly_once;

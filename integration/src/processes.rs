@@ -13,7 +13,10 @@ use std::{
 
 use anyhow::{Context as _, Result, bail, ensure};
 use parking_lot::Mutex;
-use reqwest::header::{self, HeaderMap};
+use reqwest::{
+    Method,
+    header::{self, HeaderMap},
+};
 use serde_json::Value;
 use tempfile::TempDir;
 use thalweg_graph::{Options, options};
@@ -319,9 +322,23 @@ impl Cluster {
 
     /// Sends a PUT request to the leader. An error includes the status and the response body.
     pub async fn put(&self, path: &str, body: &Value) -> Result<()> {
+        self.send(Method::PUT, path, body).await
+    }
+
+    /// Like [`Self::put`], with POST.
+    pub async fn post(&self, path: &str, body: &Value) -> Result<()> {
+        self.send(Method::POST, path, body).await
+    }
+
+    /// Like [`Self::put`], with PATCH.
+    pub async fn patch(&self, path: &str, body: &Value) -> Result<()> {
+        self.send(Method::PATCH, path, body).await
+    }
+
+    async fn send(&self, method: Method, path: &str, body: &Value) -> Result<()> {
         let leader = self.leader(&[]).await?;
         let url = format!("http://{}{path}", self.member_address(leader));
-        let response = self.http.put(url).json(body).send().await?;
+        let response = self.http.request(method, url).json(body).send().await?;
         let status = response.status();
         ensure!(status.is_success(), "{path}: {status}: {}", response.text().await?);
         Ok(())

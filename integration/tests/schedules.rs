@@ -1,9 +1,12 @@
-//! Tests a schedule across two leader failovers. Each scheduled time must produce one partition with one row.
+//! Tests schedules across leader failovers. Each scheduled time must produce one partition with one row.
 
 use std::{collections::BTreeMap, fs, path::Path, time::Duration};
 
 use serde_json::Value;
-use thalweg_integration::processes::{Binary, Cluster, ClusterConfig, Node};
+use thalweg_integration::{
+    processes::{Binary, Cluster, ClusterConfig, Node},
+    schedule_drill::{self, ScheduleDrill},
+};
 
 use crate::place::binary;
 
@@ -97,4 +100,12 @@ async fn each_scheduled_time_runs_once_across_leader_failovers() {
     let expected: BTreeMap<u64, usize> =
         (0..partitions.len() as u64).map(|number| (first + number * INTERVAL_MS, 1)).collect();
     assert_eq!(partitions, expected, "each time has one row\n{}", cluster.logs());
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn runs_wait_for_files_and_upstreams_while_leaders_are_killed() {
+    let (interval, calm_max) = (Duration::from_secs(2), Duration::from_secs(5));
+    let drill = ScheduleDrill { pipelines: 2, interval, times: 5, calm_max, seed: 1 };
+    let outcome = schedule_drill::run(ClusterConfig::new(binary(), 2, 1), drill).await.unwrap();
+    assert!(outcome.runs == 20 && outcome.kills > 0, "{outcome:?}");
 }

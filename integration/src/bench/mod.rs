@@ -15,6 +15,7 @@ pub mod state;
 pub mod scheduling;
 pub mod scale;
 pub mod submissions;
+pub mod schedules;
 pub mod nexmark;
 pub mod yarn;
 pub mod container_drill;

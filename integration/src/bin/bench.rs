@@ -218,6 +218,9 @@ enum Command {
         #[arg(long)]
         seed: Option<u64>,
     },
+    /// Measures schedules, or kills their leaders
+    #[command(subcommand)]
+    Schedules(bench::schedules::Part),
     /// Measures Thalweg on a real YARN cluster, or injects faults there
     #[command(subcommand)]
     Yarn(bench::yarn::Part),
@@ -420,6 +423,7 @@ async fn on_cluster(command: Command) -> Result<Report> {
             let config = ClusterConfig::new(binary, exactly_once::WORKERS, exactly_once::SLOTS);
             exactly_once_drill(config, drill).await
         }
+        Command::Schedules(part) => part.run(binary).await,
         Command::Yarn(part) => part.run(&binary.path).await,
         Command::Mesos(part) => part.run(&binary).await,
         Command::KubernetesDrill(schedule) => schedule.run(&binary).await,
