@@ -48,7 +48,7 @@ cd "$MANUAL_SCRATCH/clone"
 
 cp -r "$repository"/{Makefile,bin,conf,examples} .
 ln -s "$repository"/{deploy,integration} .
-sed -i "s#/tmp/thalweg-example#$ROOT&#g" examples/*
+sed -i "s#/tmp/thalweg-example#$ROOT&#g" examples/*.*
 sed -i "s#\\b8081\\b#$PORT#" conf/config.yaml
 export THALWEG_CONF_DIR=$PWD/conf THALWEG_EXAMPLE_PORT=$PORT
 
