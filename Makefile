@@ -120,7 +120,7 @@ python-tools:
 lint-python: python-tools ## Checks format, lints and types of the Python scripts.
 	"$(PYTHON_TOOLS)/bin/ruff" format --no-cache --check integration deploy/airflow
 	"$(PYTHON_TOOLS)/bin/ruff" check --no-cache integration deploy/airflow
-	"$(PYTHON_TOOLS)/bin/mypy" --strict --cache-dir "$(PYTHON_TOOLS)/cache" integration/{bench,nexmark,oracle}
+	"$(PYTHON_TOOLS)/bin/mypy" --strict --cache-dir "$(PYTHON_TOOLS)/cache" integration/{bench,nexmark,oracle,services/alerts}
 
 .PHONY: lint-deploy
 lint-deploy: ## Checks the systemd units, and the scripts of the packages and the clouds.
@@ -148,6 +148,7 @@ test: services lint lint-sim lint-python lint-deploy ## Runs everything that CI 
 	cargo test $(CARGO_FLAGS)
 	integration/dist/quick.sh "$(CARGO_TARGET_DIR)/debug/thalweg"
 	$(COMPARE) --stored
+	"$(PYTHON_TOOLS)/bin/python" integration/oracle/summaries.py "$(THALWEG)"
 	$(SEARCH) --restore $(RESTORE_TEST)
 	@# The release check mostly waits for throttled streams, so the simulation runs beside it.
 	trap wait EXIT; integration/released/check.sh "$(CARGO_TARGET_DIR)/debug/thalweg" & \
@@ -200,6 +201,10 @@ lint-sim: ## Checks format and lints of the simulation.
 .PHONY: sim
 sim: ## Runs the simulation for SEEDS=2000 (or FROM..TO); ARGS=--trace prints every event.
 	cd integration/sim && CARGO_TARGET_DIR="$(SIM_TARGET_DIR)" cargo run --locked -- $(or $(SEEDS),2000) $(ARGS)
+
+.PHONY: sim-schedules
+sim-schedules: ## Simulates two years of 1,000 schedules for SEEDS=200 (or FROM..TO).
+	cd integration/sim && CARGO_TARGET_DIR="$(SIM_TARGET_DIR)" cargo run --locked -- --calendar $(or $(SEEDS),200) $(ARGS)
 
 # The fuzz targets are another workspace: built with coverage (integration/fuzz/.cargo/config.toml), no DataFusion.
 FUZZ_TARGET_DIR := $(THALWEG_CACHE)/target-fuzz
@@ -336,6 +341,16 @@ drill-quorum: bins ## Injects 100 random faults into a quorum and its workers ov
 drill-network: bins ## Injects 100 random network partitions, kills, pauses and restarts (as root; SEED=...).
 	integration/services/require.sh java mvn curl ip
 	$(BENCH) network --faults 100 $(if $(SEED),--seed $(SEED))
+
+.PHONY: bench-schedules
+bench-schedules: bins ## Measures the start delay of scheduled runs, and 50,000 schedules with a million past runs.
+	$(BENCH) schedules delay
+	$(BENCH) schedules delay --waiting 10000
+	$(BENCH) schedules scale
+
+.PHONY: drill-schedules
+drill-schedules: bins ## Kills leaders under 100 scheduled runs a minute, for 10 minutes (SEED=...).
+	$(BENCH) schedules drill $(if $(SEED),--seed $(SEED))
 
 .PHONY: drill-stream
 drill-stream: bins ## Kills workers at 60 random moments of 20 streams with checkpoints (SEED=... repeats one).
