@@ -9,6 +9,7 @@ mod checks;
 mod cluster;
 mod configuration_page;
 mod drain;
+mod exploring;
 mod job_logs;
 mod job_states;
 mod messages;

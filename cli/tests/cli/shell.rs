@@ -1,6 +1,6 @@
 //! Tests the interactive shell on a pseudo terminal.
 
-use crate::terminal::Terminal;
+use crate::{terminal::Terminal, thalweg::thalweg};
 
 const PROMPT: &str = "Thalweg SQL>";
 /// Printed after a statement without a result.
@@ -140,4 +140,25 @@ fn table_mode_redraws_an_unbounded_result_in_place() {
     terminal.wait("end", |text| text.contains("was asked to cancel and ended as CANCELED."));
     terminal.keys("QUIT;\r");
     assert_eq!(terminal.exit_code(), Some(0));
+}
+
+#[test]
+fn a_terminal_gets_a_preview_and_a_pipe_every_row() {
+    let home = tempfile::tempdir().unwrap();
+    let numbers = home.path().join("numbers.csv");
+    std::fs::write(&numbers, (1..=12_385).map(|number| format!("{number}\n")).collect::<String>()).unwrap();
+    let query = format!("SELECT * FROM '{}';", numbers.display());
+    assert!(thalweg(&["sql", "-e", &query]).stdout.ends_with("| 12385 |\n+-------+\n12385 rows in set\n"));
+
+    let mut terminal = shell(home.path());
+    terminal.keys(&format!("SELECT * FROM '{}/n\t", home.path().display()));
+    terminal.wait_line("numbers.csv'");
+    terminal.keys(";\r");
+    let screen =
+        terminal.wait("hint", |text| text.contains("shows all") && text.trim_end().ends_with(PROMPT));
+    assert!(screen.contains("|  40 |\n+-----+\n40 rows shown, 12,345 more ("), "{screen}");
+    terminal.keys("SET 'sql-client.display.prev\t");
+    terminal.wait_line("preview-rows'");
+    terminal.keys(&format!(" = '2'; {query}\r"));
+    terminal.wait("short preview", |text| text.contains("2 rows shown, 12,383 more"));
 }

@@ -223,3 +223,23 @@ async fn a_namenode_outage_fails_a_job_only_after_the_retry_timeout() {
     let left: Vec<_> = hdfs.client().files("/t").await.unwrap();
     assert!(left.iter().all(|file| !file.path.contains(".staging")), "{left:?}");
 }
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn files_are_queried_and_summarized_by_their_url() {
+    let hdfs = Hdfs::shared();
+    hdfs.client().put("/prices.csv", b"item;price\na;2\nb;5\n".to_vec()).await.unwrap();
+    let prices = hdfs.url_of("/prices.csv");
+    for (number, place) in PLACES.into_iter().enumerate() {
+        let url = hdfs.url_of(&format!("/explored{number}"));
+        let mut client = place.client().await;
+        let insert = format!("INSERT INTO sales SELECT price, item, '2026-01-31' FROM '{prices}'");
+        client.sql(&format!("{}; {insert}", sales_table(&url))).await.unwrap();
+        let query = format!(
+            "SELECT SUM(id * price) FROM '{url}/*/*.parquet' JOIN '{prices}' USING (item) \
+             WHERE sale_day = DATE '2026-01-31'"
+        );
+        assert_eq!(text(&client.sql(&query).await.unwrap()), "29", "{place}");
+        let summary = text(&client.sql(&format!("SUMMARIZE '{url}'")).await.unwrap());
+        assert!(summary.contains("DATE") && summary.contains("4.25"), "{place}: {summary}");
+    }
+}
