@@ -231,6 +231,16 @@ mod tests {
     }
 
     #[test]
+    fn schedules_and_catalogs_have_their_own_options() {
+        assert_eq!(
+            complete("CREATE OR REPLACE SCHEDULE s WITH ('cron' = '0 2 * * *', 'late"),
+            ["late-after'"]
+        );
+        assert_eq!(complete("CREATE SCHEDULE s WITH ('overlap' = 'q"), ["queue'"]);
+        assert_eq!(complete("CREATE CATALOG c WITH ('type' = 't"), ["thalweg'"]);
+    }
+
+    #[test]
     fn other_strings_do_not_complete() {
         for text in ["SELECT '", "SELECT 1 WHERE 'format' = '", "SELECT upper('", "UPDATE orders SET a = '"] {
             assert!(complete(text).is_empty(), "{text}");

@@ -6,6 +6,7 @@ use thalweg_connectors::vocabulary::{Vocabulary, likely_format, table_options};
 use thalweg_graph::options;
 
 use super::lexer::{Kind, Token, tokens};
+use crate::schedules::settings;
 
 /// The options and columns of a declared table, from which its further options follow.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
@@ -71,20 +72,26 @@ fn vocabulary_after(
     given: &BTreeMap<String, String>,
     tables: &BTreeMap<String, Declared>,
 ) -> Option<Vocabulary> {
-    let creates = |kind| {
+    let is_about = |kind| {
         head.iter().take(4).take_while(|token| token.kind == Kind::Word).any(|token| token.is_word(kind))
     };
     let mut table = match head {
+        [.., list]
+            if (list.is_word("WITH") || list.is_word("SET") || list.is_word("RESET"))
+                && is_about("SCHEDULE") =>
+        {
+            return Some(schedule_options());
+        }
         [.., path, hint] if hint.is_word("OPTIONS") && path.kind == Kind::Text => {
             return Some(path_options(&unquoted(path), given));
         }
         [.., name, verb] if ["OPTIONS", "SET", "RESET"].iter().any(|word| verb.is_word(word)) => {
             tables.get(&unquoted(name))?.clone()
         }
-        [.., with] if with.is_word("WITH") && creates("TABLE") => {
+        [.., with] if with.is_word("WITH") && is_about("TABLE") => {
             Declared { options: BTreeMap::new(), columns: column_names(head) }
         }
-        [.., with] if with.is_word("WITH") && creates("CATALOG") => return Some(catalog_options()),
+        [.., with] if with.is_word("WITH") && is_about("CATALOG") => return Some(catalog_options()),
         _ => return None,
     };
     table.options.extend(given.clone());
@@ -101,8 +108,22 @@ fn path_options(path: &str, given: &BTreeMap<String, String>) -> Vocabulary {
     vocabulary
 }
 
+fn schedule_options() -> Vocabulary {
+    let values = |key: &str| match key {
+        "on-timeout" => vec!["fail", "run", "skip"],
+        "catch-up" => vec!["none", "last", "all"],
+        "overlap" => vec!["skip", "queue", "cancel-running", "allow"],
+        _ => Vec::new(),
+    };
+    settings::KEYS.into_iter().map(|key| (key.to_owned(), values(key))).collect()
+}
+
 fn catalog_options() -> Vocabulary {
-    let options = [("type", vec!["generic_in_memory"]), ("default-database", Vec::new())];
+    let options = [
+        ("type", vec!["generic_in_memory", "thalweg"]),
+        ("path", Vec::new()),
+        ("default-database", Vec::new()),
+    ];
     options.map(|(name, values)| (name.to_owned(), values)).into()
 }
 
