@@ -90,7 +90,7 @@ pub struct Schedule {
     pub group: Option<String>,
 }
 
-/// The fields of a schedule that determine its times.
+/// The fields of a schedule that determine when it runs.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub(super) struct Times {
     pub(super) cron: Option<String>,
@@ -99,6 +99,8 @@ pub(super) struct Times {
     pub(super) zone: Option<String>,
     pub(super) start: Option<Moment>,
     pub(super) end: Option<Moment>,
+    /// The condition whose matches start the runs.
+    pub(super) source: Option<Condition>,
 }
 
 /// What becomes of a run that is still waiting after `waitAtMost`.
@@ -184,8 +186,11 @@ impl Schedule {
         }
         let timing = Timing::of(self)?;
         let next = if timing.has_times() { timing.next(now).ok_or(Error::Over)? } else { now };
-        variables::substitute(self, &timing, next)?;
-        Ok(timing)
+        match variables::substitute(self, &timing, next) {
+            // Only the timing of a follower's record tells whether its runs have arrivals.
+            Err(Error::ArrivalVariable { .. }) if self.follows().is_some() => Ok(timing),
+            substituted => substituted.map(|_| timing),
+        }
     }
 
     fn check_waiting(&self) -> Result<(), Error> {
@@ -257,12 +262,14 @@ impl Schedule {
         self.cron.is_some() || self.every.is_some()
     }
 
-    /// Returns the fields that determine the times, unless none is set.
+    /// Returns the fields that determine when it runs, unless none is set.
     pub(super) fn times(&self) -> Option<Times> {
         let zone = Some(self.time_zone.clone()).filter(|zone| *zone != utc());
         let (start, end) = (self.start.clone(), self.end.clone());
-        let is_set = self.has_rule() || zone.is_some() || start.is_some() || end.is_some();
-        is_set.then(|| Times { cron: self.cron.clone(), every: self.every.clone(), zone, start, end })
+        let source = self.when.first().filter(|_| self.runs_on_arrival()).cloned();
+        let is_set =
+            self.has_rule() || source.is_some() || zone.is_some() || start.is_some() || end.is_some();
+        is_set.then(|| Times { cron: self.cron.clone(), every: self.every.clone(), zone, start, end, source })
     }
 
     /// Returns how many of the newest missed times are run.

@@ -16,6 +16,7 @@ use croner::{
 use thalweg_graph::{options::Value as _, table::nearest};
 
 use super::{
+    condition::Condition,
     error::Error,
     moment::Moment,
     schedule::{Schedule, Times},
@@ -44,8 +45,10 @@ pub struct Timing {
 
 #[derive(Debug, Clone)]
 enum Rule {
-    /// The schedule runs on arrivals, or what it follows is not known yet.
+    /// What the schedule follows is not known yet.
     None,
+    /// Each new match of the condition starts a run.
+    Arrivals(Condition),
     Cron {
         cron: Box<Cron>,
         /// A follower may show the times in another zone than the one that the expression is read in.
@@ -80,7 +83,7 @@ impl Timing {
                 Rule::Cron { cron: Box::new(cron(line)?), zone, is_hourly: is_hourly(line) }
             }
             (None, Some(every)) => Rule::Every { ms: interval(every)?, first: start.unwrap_or_default() },
-            (None, None) => self.rule,
+            (None, None) => times.source.clone().map_or(self.rule, Rule::Arrivals),
             (Some(_), Some(_)) => return Err(Error::When),
         };
         Ok(Self { rule, zone, start: start.max(self.start), end: end.into_iter().chain(self.end).min() })
@@ -88,7 +91,12 @@ impl Timing {
 
     /// Returns whether there is a cron expression or an interval.
     pub fn has_times(&self) -> bool {
-        !matches!(self.rule, Rule::None)
+        matches!(self.rule, Rule::Cron { .. } | Rule::Every { .. })
+    }
+
+    /// Returns the condition whose matches start the runs, if the schedule or its root runs on arrivals.
+    pub fn source(&self) -> Option<&Condition> {
+        if let Rule::Arrivals(source) = &self.rule { Some(source) } else { None }
     }
 
     /// Returns the zone in which times are read and shown.
@@ -122,7 +130,7 @@ impl Timing {
     /// Returns the rule's first time later than `after`, without applying the start and end bounds.
     pub fn next_ever(&self, after: Timestamp) -> Option<Timestamp> {
         match &self.rule {
-            Rule::None => None,
+            Rule::None | Rule::Arrivals(_) => None,
             Rule::Every { first, .. } if after < *first => Some(*first),
             Rule::Every { ms, first } => {
                 let passed = after.since_ms(*first) / ms;

@@ -39,7 +39,7 @@ const LINE_BYTES_MAX: usize = 1_000;
 /// arrival if its runs have one. This is for validating a script.
 pub fn substitute(schedule: &Schedule, timing: &Timing, time: Timestamp) -> Result<String, Error> {
     arrivals::check_quoted(&schedule.script)?;
-    expand(&schedule.script, schedule, timing, time, arrivals::sample(schedule).as_ref())
+    expand(&schedule.script, schedule, timing, time, arrivals::sample(timing).as_ref())
 }
 
 /// Maps an error position in the substituted script back to the script as written. The line is the same, but
@@ -50,7 +50,7 @@ pub fn place_in_script(error: SqlError, schedule: &Schedule, timing: &Timing, ti
     if text.len() > LINE_BYTES_MAX {
         return error;
     }
-    let arrival = arrivals::sample(schedule);
+    let arrival = arrivals::sample(timing);
     let is_before = |end: usize| {
         let before = expand(&text[..end], schedule, timing, time, arrival.as_ref());
         // A prefix that ends inside a variable fails to substitute and is skipped.

@@ -10,7 +10,7 @@ use xxhash_rust::xxh3::xxh3_64;
 
 use super::super::{
     condition::{Condition, partition_values},
-    schedule::Schedule,
+    timing::Timing,
 };
 use crate::clock::Timestamp;
 
@@ -146,7 +146,7 @@ impl fmt::Display for Arrival {
 pub fn value(arrival: Option<&Arrival>, name: &str) -> Result<String, String> {
     let Some(arrival) = arrival else {
         return Err(format!(
-            "`${{arrival.{name}}}` has a value only in a run that new data has started, which takes a schedule with conditions and without `cron`, `every` or `after`"
+            "`${{arrival.{name}}}` has a value only in a run that new data has started, which takes a schedule with conditions and without `cron`, `every` or `after`, or one that follows such a schedule"
         ));
     };
     let variables = arrival.variables()?;
@@ -158,9 +158,9 @@ pub fn value(arrival: Option<&Arrival>, name: &str) -> Result<String, String> {
 }
 
 /// Returns an arrival that has the same variables as the schedule's real ones, to validate its script with.
-pub fn sample(schedule: &Schedule) -> Option<Arrival> {
+pub fn sample(timing: &Timing) -> Option<Arrival> {
     let path = "/sample/sample".to_owned();
-    match schedule.when.first().filter(|_| schedule.runs_on_arrival())? {
+    match timing.source()? {
         Condition::Partition { partition, .. } => {
             let keys = partition_values(partition).unwrap_or_default().into_iter();
             Some(Arrival::Partition { path, values: keys.map(|(key, _)| (key.into(), "0".into())).collect() })

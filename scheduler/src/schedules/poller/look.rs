@@ -128,7 +128,7 @@ fn without_line(error: String) -> String {
 impl Probe {
     /// Validates a schedule's conditions, and returns one probe for each as a run at `time` would have them.
     pub fn samples(schedule: &Schedule, timing: &Timing, time: Timestamp) -> Result<Vec<Probe>, Refused> {
-        let arrival = arrivals::sample(schedule);
+        let arrival = arrivals::sample(timing);
         let occasion = Occasion { schedule, timing, time, arrival: arrival.as_ref() };
         let sample = |index: usize, condition: &Condition| {
             condition.check()?;

@@ -49,7 +49,7 @@ impl Waiter {
                 (probes.collect::<Result<_, _>>()?, None)
             }
             None => {
-                let (source, arrival) = (Source::of(schedule)?, arrivals::sample(schedule));
+                let (source, arrival) = (Source::of(schedule)?, arrivals::sample(timing));
                 let occasion = Occasion { schedule, timing, time: record.created, arrival: arrival.as_ref() };
                 (vec![occasion.source_probe(&source)?], Some(source))
             }
