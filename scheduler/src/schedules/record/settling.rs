@@ -35,14 +35,16 @@ impl ScheduleRecord {
 
     /// Applies the overlap policy to a time that has just been settled.
     pub(in crate::schedules) fn fire(&mut self, time: Timestamp, step: &mut Step) {
-        let catches_up = !self.missed.is_empty() || self.is_occupied_by(Cause::CatchUp);
-        let is_free = !catches_up && self.waiting.is_empty() && !self.is_occupied_by(Cause::Schedule);
+        let catches_up = !self.missed.is_empty() || self.is_occupied_by(Cause::CatchUp, time);
+        let is_free = !catches_up && self.waiting.is_empty() && !self.is_occupied_by(Cause::Schedule, time);
         let run = RunRecord::new(time, Cause::Schedule, step.at);
         match self.schedule.overlap {
             Overlap::Allow if self.open_runs().count() < OPEN_MAX => self.begin(run, step),
             Overlap::Allow => self.skip(time, format!("{OPEN_MAX} runs were going on"), step),
             _ if is_free => self.begin(run, step),
-            Overlap::Queue if self.waiting.len() < WAITING_MAX => self.waiting.push_back(time),
+            Overlap::Queue if self.waiting.len() < WAITING_MAX => {
+                self.waiting.insert(self.waiting.partition_point(|queued| *queued < time), time);
+            }
             Overlap::Queue => self.skip(time, format!("{WAITING_MAX} times were waiting"), step),
             Overlap::Skip if self.is_clogged() => {
                 self.skip(time, format!("{OPEN_MAX} runs were waiting"), step);
@@ -103,17 +105,23 @@ impl ScheduleRecord {
         self.reclaimed = Some(time);
         self.missed_count = self.missed_count.saturating_sub(u64::from(was_missed));
         self.fire(time, step);
+        // It may have been queued in front of times that a waiting run holds up.
+        self.advance(step);
         Ok(())
     }
 
     /// Returns how many arrivals may get a run now. The others stay in storage, which is their queue.
     pub fn room_for_arrivals(&self) -> usize {
+        self.room_for_arrivals_at(Timestamp(u64::MAX))
+    }
+
+    pub(super) fn room_for_arrivals_at(&self, time: Timestamp) -> usize {
         let at_once = match self.schedule.overlap {
             _ if self.paused => 0,
             Overlap::Allow => OPEN_MAX,
             _ => 1,
         };
-        at_once.saturating_sub(self.open_runs().filter(|(_, run)| run.cause == Cause::Arrival).count())
+        at_once.saturating_sub(self.ahead_of(time, Cause::Arrival).count())
     }
 
     /// Starts the run for an arrival that [`room_for_arrivals`](Self::room_for_arrivals) had room for.
@@ -128,7 +136,7 @@ impl ScheduleRecord {
     /// skipped. If the queue is full, its run fails, and a rerun finds it.
     pub(in crate::schedules) fn follow(&mut self, time: Timestamp, arrival: Arc<Arrival>, step: &mut Step) {
         if self.arrived.len() < WAITING_MAX {
-            self.arrived.push_back((time, arrival));
+            self.arrived.insert(self.arrived.partition_point(|(queued, _)| *queued <= time), (time, arrival));
             return self.advance(step);
         }
         let run = RunRecord { arrival: Some(arrival), ..RunRecord::new(time, Cause::Arrival, step.at) };

@@ -58,13 +58,12 @@ impl ScheduleRecord {
     pub(in crate::schedules) fn advance(&mut self, step: &mut Step) {
         self.take_turns(step.at);
         while !self.paused
-            && !self.is_busy()
-            && let Some((time, cause)) = self.pop_time()
+            && let Some((time, cause)) = self.next_queued().filter(|(time, _)| !self.is_busy(*time))
         {
+            if cause == Cause::CatchUp { &mut self.missed } else { &mut self.waiting }.pop_front();
             self.begin(RunRecord::new(time, cause, step.at), step);
         }
-        while !self.arrived.is_empty()
-            && self.room_for_arrivals() > 0
+        while self.arrived.front().is_some_and(|(time, _)| self.room_for_arrivals_at(*time) > 0)
             && let Some((time, arrival)) = self.arrived.pop_front()
         {
             self.arrive(time, arrival, step);
@@ -74,12 +73,12 @@ impl ScheduleRecord {
     }
 
     /// Missed times go before waiting ones, unless a run could then wait for an earlier time behind it.
-    fn pop_time(&mut self) -> Option<(Timestamp, Cause)> {
+    fn next_queued(&self) -> Option<(Timestamp, Cause)> {
         let is_earlier = |time: &Timestamp| self.missed.front().is_some_and(|missed| time < missed);
         let is_overtaken = !self.schedule.after.is_empty() && self.waiting.front().is_some_and(is_earlier);
         match is_overtaken || self.missed.is_empty() {
-            true => Some((self.waiting.pop_front()?, Cause::Schedule)),
-            false => Some((self.missed.pop_front()?, Cause::CatchUp)),
+            true => Some((*self.waiting.front()?, Cause::Schedule)),
+            false => Some((*self.missed.front()?, Cause::CatchUp)),
         }
     }
 
@@ -113,27 +112,33 @@ impl ScheduleRecord {
         }
     }
 
-    /// A waiting rerun of a later time does not count against the limit, because it may wait for this one.
     fn has_room_for_rerun(&self) -> bool {
         let Some(next) = self.reruns.queue.front() else { return false };
-        let counts =
-            |run: &RunRecord| run.cause == Cause::Rerun && (run.wait.is_none() || run.time <= next.time);
-        self.open_runs().filter(|(_, run)| counts(run)).count() < self.reruns.at_once as usize
+        self.ahead_of(next.time, Cause::Rerun).count() < self.reruns.at_once as usize
     }
 
-    /// Returns whether an open run blocks the missed and waiting times.
-    fn is_busy(&self) -> bool {
+    /// Returns whether an open run blocks a missed or waiting time.
+    fn is_busy(&self, time: Timestamp) -> bool {
         match self.schedule.overlap {
-            Overlap::Allow => self.is_occupied_by(Cause::CatchUp) || self.open_runs().count() >= OPEN_MAX,
-            _ => self.is_occupied_by(Cause::CatchUp) || self.is_occupied_by(Cause::Schedule),
+            Overlap::Allow => {
+                self.is_occupied_by(Cause::CatchUp, time) || self.open_runs().count() >= OPEN_MAX
+            }
+            _ => self.is_occupied_by(Cause::CatchUp, time) || self.is_occupied_by(Cause::Schedule, time),
         }
     }
 
     /// Returns whether a run with this cause overlaps with a new one. Under `Overlap::Skip` a waiting run does
     /// not, or else one file that never comes would make the schedule skip every later time.
-    pub(super) fn is_occupied_by(&self, cause: Cause) -> bool {
+    pub(super) fn is_occupied_by(&self, cause: Cause, time: Timestamp) -> bool {
         let ignores_waiting = self.schedule.overlap == Overlap::Skip && !self.is_clogged();
-        self.open_runs().any(|(_, run)| run.cause == cause && !(ignores_waiting && run.wait.is_some()))
+        self.ahead_of(time, cause).any(|run| !ignores_waiting || run.wait.is_none())
+    }
+
+    /// Iterates over the open runs with this cause that a run for `time` may have to queue behind. A waiting run
+    /// of a later time is not among them, because it may be waiting for this very time.
+    pub(super) fn ahead_of(&self, time: Timestamp, cause: Cause) -> impl Iterator<Item = &RunRecord> {
+        let open = self.open_runs().map(|(_, run)| run);
+        open.filter(move |run| run.cause == cause && (run.wait.is_none() || run.time <= time))
     }
 
     /// Returns whether as many of the schedule's own runs wait as may.
