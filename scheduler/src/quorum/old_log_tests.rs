@@ -1,6 +1,8 @@
 //! Checks that logs written by earlier builds can still be read. A change to [`Command`] that fails this test
 //! would break every quorum on upgrade.
 
+mod version_3;
+
 use std::sync::Arc;
 
 use bytes::Bytes;

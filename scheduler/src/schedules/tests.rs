@@ -1,6 +1,13 @@
 //! Tests of the schedule state machine. Every scheduled time must be accounted for exactly once, under any
 //! order of failovers, pauses, job outcomes and delayed proposals.
 
+mod site;
+mod applying;
+mod waiting;
+mod reruns;
+mod clocks;
+mod random_graphs;
+
 use std::time::Duration;
 
 use proptest::prelude::*;

@@ -15,6 +15,7 @@ mod rest_page;
 mod rest_paths;
 mod schedules;
 mod schedules_apply;
+mod dependencies;
 
 /// Callers match the start error exhaustively, so a new variant would break them.
 const _: fn(super::Error) = |error| match error {
