@@ -39,8 +39,8 @@ pub trait Script: Send {
     /// with `job` as its id. Statements must be run in order, each at most once.
     async fn run(&mut self, index: usize, job: JobId) -> Result<StatementOutcome, SqlError>;
 
-    /// Like [`run`](Self::run), for a statement that has run before: under an earlier leader, or in the failed
-    /// run that a rerun continues. It must change only the session, and nothing that outlasts it.
+    /// Like [`run`](Self::run), for a statement that has run before: under an earlier leader, or in the
+    /// failed run that a rerun continues. It must change only the session, and nothing that outlasts it.
     async fn replay(&mut self, index: usize, job: JobId) -> Result<StatementOutcome, SqlError> {
         self.run(index, job).await
     }

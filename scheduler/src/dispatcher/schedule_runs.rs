@@ -107,8 +107,9 @@ pub(super) fn accept(driver: &mut Driver, start: Start, opened: Result<OpenedRun
     driver.propose(command, Box::new(decided), now);
 }
 
-/// Dates the end of a run's job by the wall clock. The step may start or release other runs, whose time limits
-/// would count from the dispatcher's own clock otherwise, and expire at once after the wall clock has jumped.
+/// Dates the end of a run's job by the wall clock. The step may start or release other runs, whose time
+/// limits would count from the dispatcher's own clock otherwise, and expire at once after the wall clock has
+/// jumped.
 pub(super) fn date_end(driver: &Driver, command: &mut Command) {
     if let Command::EndJob { job, at, .. } = command
         && driver.cluster.state.schedules().has_job(*job)

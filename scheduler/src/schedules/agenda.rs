@@ -60,8 +60,8 @@ impl Agenda {
         self.order.first().map(|(at, _)| *at)
     }
 
-    /// Notes what the clock shows. If it was set back, the planned checks may be far too late, so all schedules
-    /// are checked at once. Call this now and then, even if nothing is due.
+    /// Notes what the clock shows. If it was set back, the planned checks may be far too late, so all
+    /// schedules are checked at once. Call this now and then, even if nothing is due.
     pub fn observe(&mut self, now: Timestamp) {
         if now.after(LATE_MAX) >= self.clock {
             self.clock = self.clock.max(now);

@@ -137,8 +137,8 @@ pub enum Command {
 }
 
 impl Command {
-    /// Returns whether the command needs the quorum's format 3, because a build that reads only format 2 would
-    /// not understand it or would drop a part of it.
+    /// Returns whether the command needs the quorum's format 3, because a build that reads only format 2
+    /// would not understand it or would drop a part of it.
     pub fn is_extended(&self) -> bool {
         match self {
             Command::Create { schedule, .. } | Command::Replace { schedule, .. } => schedule.is_extended(),

@@ -1,8 +1,8 @@
 //! Runs SQL scripts periodically, when data has arrived, or after each other.
 //!
-//! Each *scheduled time* starts at most one *run*. A run may wait for *upstream* schedules and for data. It then
-//! has one *attempt* plus one per retry, and each attempt submits the script's jobs. A time is *settled* once it
-//! has started a run, was queued or was skipped.
+//! Each *scheduled time* starts at most one *run*. A run may wait for *upstream* schedules and for data. It
+//! then has one *attempt* plus one per retry, and each attempt submits the script's jobs. A time is *settled*
+//! once it has started a run, was queued or was skipped.
 //!
 //! The replicated state has no clock. The leader watches the time and proposes to settle each time that is
 //! due. A second proposal for the same time is rejected, so a failover neither repeats nor loses a run.

@@ -130,9 +130,10 @@ impl Outcomes {
 
     /// Adds the outcomes of those ended runs whose times are missing.
     pub(super) fn complete(&mut self, runs: &BTreeMap<u64, RunRecord>) {
-        // Runs of one time can overlap. The one that ended last counts.
+        // A failure is missing here because a success has mended it, so a success goes first. The order of
+        // their ends cannot tell that, because the clock may have been set back between them.
         let mut runs: Vec<_> = runs.iter().collect();
-        runs.sort_by_key(|(_, run)| run.end.map(|(_, at)| at));
+        runs.sort_by_key(|(number, run)| (run.status() == RunStatus::Finished, **number));
         for outcome in runs.into_iter().rev().filter_map(|(number, run)| Outcome::of(*number, run, None)) {
             if let Err(index) = self.find(&outcome) {
                 self.0.insert(index, outcome);

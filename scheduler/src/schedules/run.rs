@@ -1,7 +1,7 @@
 //! The replicated state of one *run*, which executes a schedule's script for one scheduled time.
 //!
-//! A run may first *wait*: for upstream schedules, then for data, then for its turn. Once it is *released*, it
-//! has one *attempt* plus one per retry, and each attempt submits the script's jobs.
+//! A run may first *wait*: for upstream schedules, then for data, then for its turn. Once it is *released*,
+//! it has one *attempt* plus one per retry, and each attempt submits the script's jobs.
 
 use std::{collections::VecDeque, sync::Arc};
 
@@ -136,7 +136,8 @@ pub(super) struct Progress {
 }
 
 impl Cause {
-    /// Returns whether the schedule itself started the run. Pauses and the overlap policy apply only to those.
+    /// Returns whether the schedule itself started the run. Pauses and the overlap policy apply only to
+    /// those.
     pub fn is_regular(self) -> bool {
         matches!(self, Cause::Schedule | Cause::CatchUp | Cause::Arrival)
     }

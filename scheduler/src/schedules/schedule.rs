@@ -1,5 +1,5 @@
-//! The definition of a schedule: its script, its times, what it waits for and its policies for overlaps, missed
-//! times and failures. The same type is used in the REST API and in the Raft log.
+//! The definition of a schedule: its script, its times, what it waits for and its policies for overlaps,
+//! missed times and failures. The same type is used in the REST API and in the Raft log.
 
 use std::time::Duration;
 

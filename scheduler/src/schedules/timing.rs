@@ -67,7 +67,8 @@ impl Timing {
         Self::of_chain(schedule.times().as_slice())
     }
 
-    /// Parses the times of a schedule and then of its followers. Each may change the zone, and narrow the span.
+    /// Parses the times of a schedule and then of its followers. Each may change the zone, and narrow the
+    /// span.
     pub(super) fn of_chain(chain: &[Times]) -> Result<Self, Error> {
         chain
             .iter()

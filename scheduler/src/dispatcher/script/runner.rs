@@ -111,8 +111,8 @@ impl Runner {
             let (makes_job, line) = (opened.statements()[index].makes_job, opened.statements()[index].line);
             let is_skipped = makes_job && skipped > 0;
             let job = (makes_job && !is_skipped).then(|| jobs[0].job);
-            // If the next job has finished in an earlier run, or a previous leader has submitted it, then all up
-            // to it has run before. That is only replayed, for its effect on the session.
+            // If the next job has finished in an earlier run, or a previous leader has submitted it, then all
+            // up to it has run before. That is only replayed, for its effect on the session.
             let planned = skipped > 0 || self.is_planned(jobs[0].job).await?;
             let held = match permit.take() {
                 Some(permit) => Some(permit),

@@ -127,15 +127,15 @@ impl ScheduleRecord {
         }
     }
 
-    /// Returns whether a run with this cause overlaps with a new one. Under `Overlap::Skip` a waiting run does
-    /// not, or else one file that never comes would make the schedule skip every later time.
+    /// Returns whether a run with this cause overlaps with a new one. Under `Overlap::Skip` a waiting run
+    /// does not, or else one file that never comes would make the schedule skip every later time.
     pub(super) fn is_occupied_by(&self, cause: Cause, time: Timestamp) -> bool {
         let ignores_waiting = self.schedule.overlap == Overlap::Skip && !self.is_clogged();
         self.ahead_of(time, cause).any(|run| !ignores_waiting || run.wait.is_none())
     }
 
-    /// Iterates over the open runs with this cause that a run for `time` may have to queue behind. A waiting run
-    /// of a later time is not among them, because it may be waiting for this very time.
+    /// Iterates over the open runs with this cause that a run for `time` may have to queue behind. A waiting
+    /// run of a later time is not among them, because it may be waiting for this very time.
     pub(super) fn ahead_of(&self, time: Timestamp, cause: Cause) -> impl Iterator<Item = &RunRecord> {
         let open = self.open_runs().map(|(_, run)| run);
         open.filter(move |run| run.cause == cause && (run.wait.is_none() || run.time <= time))

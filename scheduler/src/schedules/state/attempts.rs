@@ -43,8 +43,8 @@ impl Schedules {
         changed.ok()
     }
 
-    /// Records the statements of the jobs that were just accepted, and how many the attempt has left out before
-    /// them. A rerun compares them with its script.
+    /// Records the statements of the jobs that were just accepted, and how many the attempt has left out
+    /// before them. A rerun compares them with its script.
     pub fn note_statements<'a>(
         &mut self,
         run: &RunId,

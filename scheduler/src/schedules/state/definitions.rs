@@ -141,7 +141,8 @@ impl Schedules {
             if before.after != after.after || before.awaited_conditions() != after.awaited_conditions() {
                 record.wait_anew();
             }
-            // A build that reads only format 2 starts nothing here, so neither may this one for its schedules.
+            // A build that reads only format 2 starts nothing here, so neither may this one for its
+            // schedules.
             if before.is_extended() || after.is_extended() {
                 record.advance(step);
             }

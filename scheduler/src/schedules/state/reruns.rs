@@ -73,7 +73,8 @@ impl Schedules {
         }
     }
 
-    /// Queues all reruns in one step. A downstream run therefore finds its upstream's time pending, and waits.
+    /// Queues all reruns in one step. A downstream run therefore finds its upstream's time pending, and
+    /// waits.
     pub(super) fn rerun(&mut self, rerun: Rerun) -> Result<Changed, Refusal> {
         let mut changed = Changed::default();
         if self.record(&rerun.schedule)?.reruns.answer_to(rerun.key.as_deref()).is_some() {

@@ -50,8 +50,9 @@ impl Schedules {
         if is_full { Err(Refusal::TooMany(PLAIN_SCHEDULES_MAX)) } else { Ok(()) }
     }
 
-    /// Returns a command to propose before `command`, if that nears the limit of 10,000 schedules. It only moves
-    /// the state to format 3, which lifts the limit. It comes early, because other proposals may be underway.
+    /// Returns a command to propose before `command`, if that nears the limit of 10,000 schedules. It only
+    /// moves the state to format 3, which lifts the limit. It comes early, because other proposals may be
+    /// underway.
     pub fn extension_for(&self, command: &Command) -> Option<Command> {
         let Command::Create { at, .. } = *command else { return None };
         let (save, remove, by) = Default::default();

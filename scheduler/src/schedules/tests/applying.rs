@@ -1,5 +1,7 @@
 //! Tests of saving and removing schedules that name each other.
 
+use std::ops::Range;
+
 use serde_json::{Value, json};
 
 use super::{
@@ -132,11 +134,16 @@ fn the_limit_of_older_builds_holds_until_the_format_is_extended() {
 
 #[test]
 fn the_size_of_all_scripts_is_known_after_a_snapshot() {
-    let large = |n: usize| json!({ "name": n.to_string(), "every": "1 d", "script": "x".repeat(250 << 10) });
-    let mut site = Site::new((0..100).map(large).collect());
-    assert!(matches!(site.apply((100..240).map(large).collect(), &[]), Err(Refusal::LargeApply { .. })));
-    site.apply((100..200).map(large).collect(), &[]).unwrap();
+    let large = schedule(json!({ "every": "1 d", "script": "x".repeat(250 << 10) }));
+    let apply = |names: Range<usize>, remove: Vec<String>| {
+        let save = names.map(|n| Schedule { name: n.to_string(), ..large.clone() }).collect();
+        Command::Apply { save, remove, by: String::new(), paused: false, at: START }
+    };
+    let mut site = Site::new(json!([]));
+    site.commit(apply(0..100, Vec::new())).unwrap();
+    assert!(matches!(site.commit(apply(100..240, Vec::new())), Err(Refusal::LargeApply { .. })));
+    site.commit(apply(100..200, Vec::new())).unwrap();
     site.elect();
-    assert!(matches!(site.apply((200..263).map(large).collect(), &[]), Err(Refusal::LongScripts { .. })));
-    site.apply((200..263).map(large).collect(), &["0"]).unwrap();
+    assert!(matches!(site.commit(apply(200..263, Vec::new())), Err(Refusal::LongScripts { .. })));
+    site.commit(apply(200..263, vec!["0".to_owned()])).unwrap();
 }

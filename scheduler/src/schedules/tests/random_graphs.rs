@@ -1,5 +1,5 @@
-//! A property test over random graphs of schedules. Under any order of failures, failovers, pauses, reruns and
-//! late proposals, no run starts before its upstreams have succeeded, and none waits forever.
+//! A property test over random graphs of schedules. Under any order of failures, failovers, pauses, reruns
+//! and late proposals, no run starts before its upstreams have succeeded, and none waits forever.
 
 use std::{collections::BTreeSet, time::Duration};
 

@@ -161,3 +161,12 @@ fn a_schedule_that_runs_after_its_own_past_is_mended_day_by_day() {
     site.finish_all();
     assert_eq!(site.written, ["01", "02", "03"]);
 }
+
+#[test]
+fn a_mended_run_stays_mended_when_the_clock_was_set_back() {
+    let mut site = failed_in_the_third_statement();
+    site.jump("01-01 01:00");
+    site.rerun("etl", &everything(false));
+    site.finish("etl");
+    assert_eq!(site.rerun("etl", &everything(false)), []);
+}
