@@ -32,6 +32,8 @@ pub mod versions {
 }
 #[path = "../../../plan/src/mutation.rs"]
 pub mod mutation;
+#[path = "../../../plan/src/check.rs"]
+pub mod check;
 #[path = "../../../plan/src/catalog/mod.rs"]
 pub mod catalog;
 #[path = "../../../plan/src/sql/mod.rs"]
@@ -80,6 +82,8 @@ pub mod job_master {
     pub mod checkpoints;
     pub use self::checkpoints::{SavepointOrder, removable_checkpoints};
 }
+#[path = "../../../scheduler/src/catalogs/mod.rs"]
+pub mod catalogs;
 #[path = "../../../scheduler/src/schedules/mod.rs"]
 pub mod schedules;
 #[path = "../../../scheduler/src/quorum"]
