@@ -1,5 +1,5 @@
-//! Resolves the table that a condition names. The answers are kept for a while, so that a script is not parsed
-//! again for every look.
+//! Resolves the table that a condition names. The answers are kept for a while, so that a script is not
+//! parsed again for every look.
 
 use std::{
     collections::BTreeMap,

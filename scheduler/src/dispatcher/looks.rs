@@ -11,8 +11,8 @@ use crate::{
     sensor::Sensing,
 };
 
-/// When a look is given up. Connectors give up sooner by themselves. This is long because a call to a disk that
-/// hangs keeps its thread even then, and the next look takes another.
+/// When a look is given up. Connectors give up sooner by themselves. This is long because a call to a disk
+/// that hangs keeps its thread even then, and the next look takes another.
 const LOOK_TIMEOUT: Duration = Duration::from_secs(600);
 
 /// Always answers, since a look takes up a place at its store until then.

@@ -21,8 +21,8 @@ pub fn explain(execution: &ExecutionGraph) -> Vec<VertexEventTime> {
     vertices.collect()
 }
 
-/// Returns the watermark that has reached all sinks. Where every subtask is idle or finished, time stands at the
-/// furthest of them.
+/// Returns the watermark that has reached all sinks. Where every subtask is idle or finished, time stands at
+/// the furthest of them.
 pub fn at_sinks(execution: &ExecutionGraph) -> Option<i64> {
     let sinks = execution.vertices.iter().filter(|vertex| vertex.outputs.is_empty());
     let reached = sinks.map(|vertex| match slowest(execution, &[vertex.id]) {

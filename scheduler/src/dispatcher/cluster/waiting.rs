@@ -1,5 +1,5 @@
-//! Drives the poller on the leader. Its looks at storage become effects, and it gets the watermarks of running
-//! jobs from here.
+//! Drives the poller on the leader. Its looks at storage become effects, and it gets the watermarks of
+//! running jobs from here.
 
 use super::{Cluster, Effect};
 use crate::{
@@ -10,8 +10,8 @@ use crate::{
     sensor::shown_in_utc,
 };
 
-/// Maximum number of changed schedules per call. A new leader has all of them to follow, and must handle messages
-/// from workers in between.
+/// Maximum number of changed schedules per call. A new leader has all of them to follow, and must handle
+/// messages from workers in between.
 const FOLLOWED_MAX: usize = 500;
 
 impl Cluster {

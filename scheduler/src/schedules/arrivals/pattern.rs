@@ -1,5 +1,5 @@
-//! A path or partition in which `${scheduled.…}` stands for any time. It becomes a glob for listing, and reads
-//! the time back from each match.
+//! A path or partition in which `${scheduled.…}` stands for any time. It becomes a glob for listing, and
+//! reads the time back from each match.
 
 use chrono::{NaiveDate, NaiveDateTime};
 

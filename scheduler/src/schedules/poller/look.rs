@@ -1,5 +1,5 @@
-//! What the poller asks of a sensor, and what it gets back. A *probe* is a condition with its variables filled
-//! in, and a *look* is one evaluation of a probe.
+//! What the poller asks of a sensor, and what it gets back. A *probe* is a condition with its variables
+//! filled in, and a *look* is one evaluation of a probe.
 
 use std::{collections::BTreeMap, fmt, sync::Arc, time::Duration};
 

@@ -20,8 +20,8 @@ const PROPOSAL_TIMEOUT: Duration = Duration::from_secs(30);
 
 /// Tells the leader what to look for and when, and what to propose about it.
 ///
-/// Every `now` is the wall clock, which may jump. Call [`take_proposals`](Self::take_proposals) after the other
-/// methods.
+/// Every `now` is the wall clock, which may jump. Call [`take_proposals`](Self::take_proposals) after the
+/// other methods.
 #[derive(Debug, Default)]
 pub struct Poller {
     waiters: BTreeMap<Who, Waiter>,

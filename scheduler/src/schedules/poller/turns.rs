@@ -1,5 +1,5 @@
-//! Decides whose turn it is to look. The look that has been due longest goes first, within limits on the rate,
-//! on the looks under way, and on those under way at one store.
+//! Decides whose turn it is to look. The look that has been due longest goes first, within limits on the
+//! rate, on the looks under way, and on those under way at one store.
 
 use std::{
     collections::{BTreeMap, BTreeSet},
