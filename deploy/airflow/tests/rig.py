@@ -21,7 +21,6 @@ T = TypeVar("T")
 
 # Only a failing test waits this long.
 TIMEOUT_S = 240
-TOKEN = uuid.uuid4().hex
 
 SINK = "CREATE TABLE sink (id INT) WITH ('connector' = 'blackhole');"
 ENDLESS = f"""{SINK} SET 'execution.runtime-mode' = 'streaming';
@@ -73,6 +72,17 @@ def thalweg(folder: Path, arguments: Sequence[str], options: Mapping[str, object
 def ask(client: Client, path: str) -> Any:
     """Gets a path of a cluster, once that has a leader."""
     return Patience(TIMEOUT_S).call(lambda: client.request("GET", path))
+
+
+@contextmanager
+def cluster(folder: Path) -> Iterator[tuple[int, str]]:
+    """Runs a JobManager with a worker. Yields its port, and a token with the role `submit`."""
+    port = free_port()
+    options = {"rest.port": port, "taskmanager.numberOfTaskSlots": 4}
+    with thalweg(folder, ["jobmanager", "--workers", "1"], options):
+        local = Client([f"127.0.0.1:{port}"], None, None)
+        ask(local, "/overview")
+        yield port, local.request("POST", "/tokens", {"role": "submit"})["token"]
 
 
 class Run:

@@ -13,7 +13,7 @@ from typing import Any
 
 import pytest
 from airflow.sdk import Connection
-from rig import ENDLESS, SINK, TIMEOUT_S, TOKEN, ask, eventually, free_port, thalweg
+from rig import ENDLESS, SINK, TIMEOUT_S, ask, cluster, eventually, free_port, thalweg
 
 from thalweg_provider.client import ThalwegError, Unavailable
 from thalweg_provider.hook import ThalwegHook
@@ -30,10 +30,7 @@ def hook_for(outage_s: float = TIMEOUT_S, host: str = "127.0.0.1", **fields: Any
 
 @pytest.fixture(scope="module")
 def port(tmp_path_factory: pytest.TempPathFactory) -> Iterator[int]:
-    port = free_port()
-    options = {"rest.port": port, "security.admin-token": TOKEN}
-    with thalweg(tmp_path_factory.mktemp("site") / "cluster", ["jobmanager", "--workers", "1"], options):
-        ask(hook_for(port=port, password=TOKEN).client, "/overview")
+    with cluster(tmp_path_factory.mktemp("site") / "cluster") as (port, _):
         yield port
 
 
@@ -41,17 +38,15 @@ def test_a_submission_whose_answer_is_lost_runs_once(port: int) -> None:
     answers = []
 
     def pass_on_one_request_and_hang_up(server: socket.socket) -> None:
-        with server, server.accept()[0] as caller, socket.create_connection(("127.0.0.1", port)) as cluster:
+        with server, server.accept()[0] as caller, socket.create_connection(("127.0.0.1", port)) as behind:
             request = b""
             while not request.endswith(b"}"):
                 request += caller.recv(65536)
-            cluster.sendall(request)
-            answers.append(cluster.recv(65536))
+            behind.sendall(request)
+            answers.append(behind.recv(65536))
 
     server = socket.create_server(("127.0.0.1", 0))
-    hook = hook_for(
-        port=server.getsockname()[1], password=TOKEN, extra={"job_managers": [f"127.0.0.1:{port}"]}
-    )
+    hook = hook_for(port=server.getsockname()[1], extra={"job_managers": [f"127.0.0.1:{port}"]})
     threading.Thread(target=pass_on_one_request_and_hang_up, args=[server], daemon=True).start()
     [job] = hook.submit(INSERT, "once", name="lost")
     assert answers[0].startswith(b"HTTP/1.1 202")
@@ -119,7 +114,7 @@ def test_a_refusal_is_not_repeated(port: int) -> None:
 
 
 def test_a_forgotten_job_has_ended_but_not_finished(port: int) -> None:
-    hook = hook_for(port=port, password=TOKEN)
+    hook = hook_for(port=port)
     hook.cancel(["0" * 32])
     state = hook.wait("0" * 32)
     assert state.has_ended and not state.has_finished

@@ -7,7 +7,7 @@ from functools import partial
 from pathlib import Path
 
 import pytest
-from rig import ENDLESS, SINK, TOKEN, Run, airflow, ask, eventually, free_port, thalweg
+from rig import ENDLESS, SINK, Run, airflow, ask, cluster, eventually
 
 from thalweg_provider.client import Client
 
@@ -19,14 +19,11 @@ both_ways = pytest.mark.parametrize("way", ["worker", "deferred"])
 @pytest.fixture(scope="module")
 def start(tmp_path_factory: pytest.TempPathFactory) -> Iterator[Start]:
     """Starts a run of a DAG with a script."""
-    folder, port = tmp_path_factory.mktemp("site"), free_port()
-    options = {"rest.port": port, "security.admin-token": TOKEN, "taskmanager.numberOfTaskSlots": 4}
-    connection = {"conn_type": "thalweg", "host": "127.0.0.1", "port": port, "password": TOKEN}
-    with (
-        thalweg(folder / "cluster", ["jobmanager", "--workers", "1"], options),
-        airflow(folder, connection) as api,
-    ):
-        yield partial(Run, api, Client([f"127.0.0.1:{port}"], TOKEN, None))
+    folder = tmp_path_factory.mktemp("site")
+    with cluster(folder / "cluster") as (port, token):
+        connection = {"conn_type": "thalweg", "host": "127.0.0.1", "port": port, "password": token}
+        with airflow(folder, connection) as api:
+            yield partial(Run, api, Client([f"127.0.0.1:{port}"], token, None))
 
 
 def appending(folder: Path) -> str:
@@ -47,7 +44,7 @@ def test_a_script_runs_once_and_again_when_cleared(start: Start, way: str, tmp_p
     assert run.jobs() == dict.fromkeys(jobs, "FINISHED")
     options = ask(run.cluster, f"/jobs/{jobs[0]}/config")["execution-config"]["user-config"]
     assert options["table.local-time-zone"] == "Asia/Tokyo"
-    assert TOKEN not in run.log()
+    assert run.cluster.http.headers["Authorization"].split()[1] not in run.log()
 
     run.clear()
     run.reaches("success", try_number=2)
