@@ -83,6 +83,11 @@ impl Draft {
         self.settings.push(setting);
     }
 
+    /// Returns whether the runs wait for data.
+    pub fn has_conditions(&self) -> bool {
+        self.settings.iter().any(|(key, _)| key.starts_with("when-"))
+    }
+
     /// Sends mail on an event to each address of a list.
     pub fn mail(&mut self, key: &str, addresses: &str, place: &str) {
         for address in addresses.split(',').map(str::trim).filter(|address| !address.is_empty()) {

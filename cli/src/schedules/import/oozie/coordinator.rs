@@ -131,7 +131,7 @@ fn set_controls(coordinator: Element<'_>, scope: &Scope, draft: &mut Draft) -> E
     let control = |name| coordinator.child("controls")?.child(name);
     let number = |name| control(name).map(|element| scope.number(&element.text())).transpose();
     let place = coordinator.child("controls").unwrap_or(coordinator).place();
-    if coordinator.child("input-events").is_some() {
+    if draft.has_conditions() {
         match number("timeout")?.unwrap_or(TIMEOUT_MINUTES) {
             ..0 => {}
             0 => draft.set("wait-at-most", "10 s"),
