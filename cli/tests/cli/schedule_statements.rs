@@ -66,6 +66,21 @@ fn a_schedule_takes_along_the_tables_and_options_of_its_session() {
     assert_eq!(shown(&site, "nightly"), before);
 }
 
+#[test]
+fn a_lasting_table_is_not_copied() {
+    let (site, _job_manager) = cluster();
+    sql(
+        &site,
+        "CREATE DATABASE thalweg.d; CREATE TABLE thalweg.d.kept (a INT) WITH ('connector' = 'blackhole');
+         USE thalweg.d; CREATE TEMPORARY VIEW own AS SELECT 1 AS a;
+         CREATE SCHEDULE s WITH ('cron' = '@yearly') AS INSERT INTO kept SELECT a FROM own",
+    );
+    let script = shown(&site, "s");
+    assert!(script.contains("TEMPORARY VIEW") && !script.contains("blackhole"), "{script}");
+    site.stdout(&["schedule", "trigger", "s"]);
+    wait_until("the run", || sql(&site, "SHOW SCHEDULES"), |listed| listed.contains("FINISHED"));
+}
+
 const BODY: &str =
     "BEGIN CREATE TABLE t (a INT) WITH ('connector' = 'blackhole'); INSERT INTO t VALUES (1); END";
 
