@@ -99,10 +99,10 @@ mod tests {
     use std::sync::Arc;
 
     use proptest::prelude::*;
-    use thalweg_graph::exchange::ExchangeKind::Pipelined;
+    use thalweg_graph::{Term, catalog::Change, exchange::ExchangeKind::Pipelined};
 
     use super::*;
-    use crate::{clock::Timestamp, testing::graph};
+    use crate::{catalogs, clock::Timestamp, testing::graph};
 
     #[test]
     fn a_graph_comes_back_as_it_was() {
@@ -110,6 +110,20 @@ mod tests {
         let command = Command::SubmitJob { graph, at: Timestamp(u64::MAX) };
         let bytes = encode(&command).unwrap();
         assert_eq!(decode::<Command>(&bytes).unwrap(), command);
+    }
+
+    #[test]
+    fn a_build_without_catalogs_refuses_one_that_was_changed() {
+        let step = catalogs::Step { author: catalogs::Author::Request(1), statement: 0 };
+        let change = Change { based_on: 0, edits: Vec::new() };
+        let command = Command::Catalog(catalogs::Command { catalog: "c".to_owned(), step, change });
+        let mut state = State::default();
+        assert_eq!(
+            (Format::of_command(&command), Format::of_state(&state)),
+            (Format::Extended, Format::Plain)
+        );
+        state.apply(command, Term(1)).unwrap();
+        assert_eq!(Format::of_state(&decode(&encode(&state).unwrap()).unwrap()), Format::Extended);
     }
 
     #[test]

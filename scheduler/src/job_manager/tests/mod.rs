@@ -11,6 +11,7 @@ mod rest;
 mod rest_access;
 mod rest_artifacts;
 mod rest_bad_input;
+mod rest_catalogs;
 mod rest_page;
 mod rest_paths;
 mod schedules;

@@ -94,6 +94,21 @@ async fn every_operation_checks_the_token_and_the_role() {
 }
 
 #[tokio::test]
+async fn an_encrypted_secret_is_hidden_from_the_read_role() {
+    let server = server(Login::Others).await;
+    let sealed = "$thalweg-sealed$AQ";
+    let table = json!({ "kind": "table", "statement": "CREATE TABLE t", "options": { "password": sealed } });
+    let edit = json!({ "key": { "database": "d", "name": "t" }, "definition": table });
+    let change = json!({ "basedOn": 0, "edits": [edit] }).to_string();
+    assert_eq!(server.json(Method::PATCH, "/catalogs/thalweg", change).await.0, 200);
+    for (role, expected) in [(Role::Read, "******"), (Role::Submit, sealed)] {
+        let token = create_token(&server, &role.to_string(), role, None).await;
+        let (_, _, shown) = send_with_token(&server, "get", "/catalogs/thalweg", Some(&token)).await;
+        assert_eq!(shown["objects"][0]["definition"]["options"]["password"], expected, "{shown}");
+    }
+}
+
+#[tokio::test]
 async fn a_scheduled_script_is_hidden_from_the_read_role() {
     let server = server(Login::Others).await;
     let script = "insert -- 'password' = 's3cret'";
