@@ -82,21 +82,33 @@ fn a_shell_goes_on_after_what_its_session_used_has_changed() {
 }
 
 #[test]
+fn verifying_the_checks_of_a_script_does_not_run_its_ddl() {
+    let cluster = Cluster::new();
+    let (site, shell, _processes) = (&cluster.site, cluster.shell(), cluster.start(&[]));
+    let script = |name| {
+        let create = format!("USE CATALOG thalweg; CREATE TABLE {name} (id INT) {}", files(site, name));
+        format!("{create}; INSERT INTO {name} CHECK (COUNT(*) > 0) SELECT 1;")
+    };
+    shell.rows(&script("a"));
+    site.write("b.sql", &script("b"));
+    site.stdout(&["run", "b.sql"]);
+    assert_eq!(shell.rows("SHOW TABLES"), ["a", "b"]);
+}
+
+#[test]
 fn a_schedule_waits_for_a_partition_of_a_lasting_table() {
     let cluster = Cluster::new();
     let (site, shell, _processes) = (&cluster.site, cluster.shell(), cluster.start(&[]));
     shell.rows(&format!(
         "USE CATALOG thalweg; CREATE TABLE days (id INT, p STRING) PARTITIONED BY (p) {};
          CREATE TABLE copy (id INT) {};
-         CREATE SCHEDULE copying WITH ('cron' = '@yearly', 'when-partition' = 'days p=a')
+         CREATE SCHEDULE copying WITH ('when-partition' = 'days p=*')
          AS INSERT INTO copy SELECT id FROM days;",
         files(site, "days"),
         files(site, "copy"),
     ));
     assert!(!shell.rows("SHOW CREATE SCHEDULE copying").concat().contains("filesystem"));
-    site.stdout(&["schedule", "trigger", "copying"]);
     let runs = || site.stdout(&["schedule", "runs", "copying"]);
-    wait_until("the run to wait", runs, |runs| runs.contains("is missing"));
     shell.rows("INSERT INTO days VALUES (1, 'a')");
     wait_until("the run", runs, |runs| runs.contains("FINISHED"));
     assert_eq!(shell.rows("SELECT * FROM copy"), ["1"]);

@@ -156,7 +156,7 @@ fn a_secret_is_encrypted_and_stays_with_its_address() {
         shell.refuses(&script, "was given for another address");
     }
     shell.rows(&format!("USE CATALOG thalweg; ALTER TABLE same SET ({other}, 'password' = 'another')"));
-    let hinted = "CREATE VIEW v AS SELECT * FROM db /*+ OPTIONS('password' = 'x') */";
+    let hinted = "CREATE VIEW v AS SELECT * FROM db /*+ OPTIONS('password' = 'x') */ WHERE id > 0";
     shell.refuses(&format!("USE CATALOG thalweg; {hinted}"), "only a table's own options are encrypted");
     let filled = with_password("filled").replace(");", ") AS SELECT 1 AS id");
     shell.refuses(&format!("USE CATALOG thalweg; {filled}"), "would show it");
