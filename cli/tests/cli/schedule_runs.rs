@@ -36,10 +36,10 @@ fn a_run_says_what_it_waits_for_and_why_it_failed_and_is_run_again() {
     wait_for(&site, &["runs", "load"], &format!("in/{DAY}/_SUCCESS`"));
     wait_for(&site, &["runs", "report"], "\n    waits for `load`");
     let shown = schedule(&site, &["show", "load"]);
-    assert!(
-        shown.contains(&format!("\nwhen-exists    {marker}\n")) && shown.contains("waits for `"),
-        "{shown}"
-    );
+    for part in [format!("\nwhen-exists    {marker}\n").as_str(), "0 RUNNING 1 WAITING", "waits for data: `"]
+    {
+        assert!(shown.contains(part), "{part}: {shown}");
+    }
 
     site.write(&format!("in/{DAY}/part.csv"), "seven\n");
     site.write(&format!("in/{DAY}/_SUCCESS"), "");

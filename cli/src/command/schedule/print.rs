@@ -44,9 +44,12 @@ pub fn details(out: &mut impl Write, details: &Details, runs: &[Run]) -> Result<
             writeln!(out, "{key:<14} {value}")?;
         }
     }
-    let ends: Vec<_> = details.ends.iter().map(|(end, count)| format!("{count} {end}")).collect();
+    // The JobManager counts every open run as running.
+    let held = runs.iter().filter(|run| run.waits_for.is_some()).count() as u64;
+    let ends = details.ends.iter().map(|(end, count)| format!("{count} {end}"));
+    let counts: Vec<_> = (held > 0).then(|| format!("{held} WAITING")).into_iter().chain(ends).collect();
     writeln!(out, "{:<14} {by}", "by")?;
-    writeln!(out, "{:<14} {running} RUNNING {}", "runs", ends.join(" "))?;
+    writeln!(out, "{:<14} {} RUNNING {}", "runs", running.saturating_sub(held), counts.join(" "))?;
     let open = runs.iter().filter(|run| run.ended.is_none()).take(OPEN_RUNS_SHOWN);
     for shown in open.chain(runs.iter().find(|run| run.ended.is_some())) {
         run(out, shown, details.zone(), "  ")?;
