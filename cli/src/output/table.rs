@@ -119,7 +119,7 @@ impl Table {
         let layout = self.fitting_layout(&names);
         if let Layout::Grid(widths) = &layout {
             print_border(widths, out)?;
-            print_row(widths, &names, out)?;
+            print_row(widths, &names, 0, out)?;
             print_border(widths, out)?;
         }
         for row in std::mem::take(&mut self.sample) {
@@ -155,7 +155,9 @@ impl Table {
     fn print(&mut self, layout: &Layout, cells: &[String], out: &mut impl Write) -> io::Result<()> {
         self.rows += 1;
         match layout {
-            Layout::Grid(widths) => print_row(widths, cells, out),
+            Layout::Grid(widths) if self.is_live => print_row(widths, cells, 0, out),
+            // A row after the sample may be wider. It shifts the border, because `1...` is no number.
+            Layout::Grid(widths) => print_row(widths, cells, self.style.column_width_max, out),
             Layout::Records(width) => {
                 writeln!(out, "{:*^50}", format!(" {}. row ", self.rows))?;
                 let mut lines = self.names().into_iter().zip(cells);
@@ -212,10 +214,11 @@ fn print_border(widths: &[usize], out: &mut impl Write) -> io::Result<()> {
     writeln!(out, "{line}+")
 }
 
-fn print_row(widths: &[usize], cells: &[String], out: &mut impl Write) -> io::Result<()> {
+/// Truncates the cells that are wider than both their column and `uncut_width`.
+fn print_row(widths: &[usize], cells: &[String], uncut_width: usize, out: &mut impl Write) -> io::Result<()> {
     let mut line = String::new();
     for (width, cell) in widths.iter().zip(cells) {
-        let cell = truncate(cell, *width);
+        let cell = truncate(cell, uncut_width.max(*width));
         line.push_str("| ");
         line.push_str(&" ".repeat(width.saturating_sub(cell.width())));
         line.push_str(&cell);

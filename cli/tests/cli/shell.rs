@@ -148,7 +148,7 @@ fn a_terminal_gets_a_preview_and_a_pipe_every_row() {
     let numbers = home.path().join("numbers.csv");
     std::fs::write(&numbers, (1..=12_385).map(|number| format!("{number}\n")).collect::<String>()).unwrap();
     let query = format!("SELECT * FROM '{}';", numbers.display());
-    assert!(thalweg(&["sql", "-e", &query]).stdout.ends_with("| 12385 |\n+-------+\n12385 rows in set\n"));
+    assert!(thalweg(&["sql", "-e", &query]).stdout.ends_with("| 12385 |\n+------+\n12385 rows in set\n"));
 
     let mut terminal = shell(home.path());
     terminal.keys(&format!("SELECT * FROM '{}/n\t", home.path().display()));
