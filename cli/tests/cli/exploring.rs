@@ -80,7 +80,7 @@ fn files_without_an_extension_are_known_by_their_content() {
         fs::copy(format!("{samples}/{name}"), site.path("part-0")).unwrap();
         let count =
             format!("SELECT COUNT(*) AS n FROM 'part-0' AS a JOIN '{samples}/{name}' AS b ON a.s = b.s");
-        assert_eq!(csv(&site, &count), "n\n7\n", "{name}");
+        assert_eq!(csv(&site, &count), "n\n8\n", "{name}");
     }
     site.write("part-0", CUSTOMERS);
     assert_eq!(csv(&site, "SELECT MAX(name) AS n FROM 'part-0'"), "n\nBo\n");
@@ -91,7 +91,7 @@ fn csv_is_read_as_people_save_it() {
     let site = Site::new();
     let saved = [
         "\u{feff}id;name\r\n1;a, b\r\n2;c",
-        "id\tname\n1\ta, b\n\n2\tc\n",
+        "id \t name\n1\ta, b\n\n2\tc\n",
         "sep=|\nid|name\n1|a, b\n2|c\n",
         "\"id\",\"name\"\r\"1\",\"a, b\"\r\"2\",\"c\"\r",
         "Names of 2026;;\n;;\n\nid;name;\n1;a, b;\n2;c;\n",
@@ -157,6 +157,7 @@ fn files_that_cannot_be_one_table_are_refused_with_the_reason() {
         ("'book.xlsx'", "holds ZIP or Excel data"),
         ("'ragged.csv'", "line 3"),
         ("'data/*.orc'", "data/*.orc` does not exist"),
+        ("'nothing'", "nothing` does not exist"),
         ("'./nothing.csv'", "nothing.csv` does not exist"),
         ("'data/orders.csv' /*+ OPTIONS('csv.heder' = 'true') */", "did you mean `csv.header`?"),
         ("'data/orders.csv' /*+ OPTIONS('connector' = 'datagen') */", "cannot set `connector`"),
@@ -195,7 +196,6 @@ fn a_summary_has_a_row_for_each_column_from_one_scan() {
 fn a_cluster_reads_paths_within_its_allowlist() {
     let site = shop();
     site.write("private/pay.csv", "secret\n1\n");
-    std::os::unix::fs::symlink(site.path("private/pay.csv"), site.path("data/link.txt")).unwrap();
     let allow = format!("-Dsecurity.paths.allow={}", site.path("data").display());
     let server = site.start_server("jobmanager", &["jobmanager", "--workers", "2", &allow]);
     let ready = server.wait_for_output("JobManager ready at");
@@ -212,6 +212,7 @@ fn a_cluster_reads_paths_within_its_allowlist() {
         let ran = remote(script);
         assert_eq!(ran.stdout, csv(&site, script), "{}", ran.stderr);
     }
+    std::os::unix::fs::symlink(site.path("private/pay.csv"), site.path("data/link.txt")).unwrap();
     for script in [
         "TABLE 'private/pay.csv'",
         "SUMMARIZE 'data/../private'",

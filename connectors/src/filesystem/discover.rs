@@ -1,7 +1,7 @@
 //! Completes the definition of a table from nothing but its path, for a query such as
 //! `SELECT * FROM 'data/*.parquet'`: the format and its options, the partition keys and the columns.
 
-use arrow::datatypes::{DataType, Field, Schema};
+use arrow::datatypes::{DataType, Field, FieldRef, Schema};
 use chrono::NaiveDate;
 use datafusion::catalog::Session;
 use thalweg_graph::table::TableDescriptor;
@@ -16,7 +16,7 @@ use super::{
 use crate::{
     error::{Error, Result},
     file_system::{FileStatus, Location, listing::Root, registry::FileSystems},
-    format::{detect, text::TextRange},
+    format::{FileFormat, detect, text::TextRange},
     options::TableOptions,
 };
 
@@ -49,7 +49,21 @@ pub async fn complete(
         Field::new(name, key_type(values.collect()), true)
     };
     let keys = table.partition_keys.iter().enumerate().map(key).collect();
-    schema_of_files(session, &location, &options, table, &files, keys).await
+    let schema = schema_of_files(session, &location, &options, table, &files, keys).await?;
+    Ok(if options.format == FileFormat::Csv { with_trimmed_names(&schema, table) } else { schema })
+}
+
+/// Removes the spaces of a header such as `id, name`, unless names would collide. The reader ignores them.
+fn with_trimmed_names(schema: &Schema, table: &TableDescriptor) -> Schema {
+    let trimmed = |field: &FieldRef| {
+        let name = field.name().trim();
+        let is_alone = schema.fields().iter().filter(|other| other.name().trim() == name).count() == 1;
+        match is_alone && !table.partition_keys.contains(field.name()) {
+            true => Field::clone(field).with_name(name),
+            false => Field::clone(field),
+        }
+    };
+    Schema::new(schema.fields().iter().map(trimmed).collect::<Vec<_>>())
 }
 
 fn whole_files(location: &Location, statuses: &[FileStatus]) -> Result<Vec<TextRange>> {

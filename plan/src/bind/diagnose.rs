@@ -10,7 +10,7 @@ use thalweg_graph::{
 
 use crate::{
     error::PlanError,
-    functions,
+    file_name, functions,
     sql::{Source, tokenise},
 };
 
@@ -36,12 +36,13 @@ pub(crate) fn with_position(mut error: PlanError, source: Source<'_>) -> SqlErro
     error.sql.at(position.unwrap_or(source.start))
 }
 
-/// Finds a word equal to the last part of `name`, or a string literal (an option key) equal to all of it.
+/// Finds a word equal to the last part of `name`, or a string literal (an option key, a path) that is all of
+/// it.
 fn position_of(name: &str, source: Source<'_>) -> Option<Position> {
     let last = name.rsplit('.').next()?;
     let is_named = |token: &Token| match token {
         Token::Word(word) => word.value.eq_ignore_ascii_case(last),
-        Token::SingleQuotedString(text) => text == name,
+        Token::SingleQuotedString(text) => text == name || file_name::as_path(text) == name,
         _ => false,
     };
     let tokens = tokenise(source).ok()?.list;

@@ -29,7 +29,7 @@ impl Binder<'_> {
         hint: &BTreeMap<String, String>,
     ) -> Result<Option<(TablePath, Table)>, PlanError> {
         let Some(wanted) = self.undiscovered(name, hint) else { return Ok(None) };
-        let at_path = |error: PlanError| error.at(name.position).about(name.last().trim_start_matches("./"));
+        let at_path = |error: PlanError| error.at(name.position).about(name.last());
         if let Some(option) = ["connector", "path"].into_iter().find(|option| hint.contains_key(*option)) {
             let message = format!("a hint after the path `{name}` cannot set `{option}`: declare a table");
             return Err(at_path(PlanError::new(SqlErrorCode::InvalidOption, message)));

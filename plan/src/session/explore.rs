@@ -39,6 +39,8 @@ impl Session {
             self.binder(&self.state(), RuntimeMode::Batch).reads_paths(query).is_ok_and(|reads| reads)
         };
         match command {
+            // A dry run is there to find the checks that cannot be planned.
+            _ if self.lasting.is_rehearsal && command.has_checks() => false,
             Command::Summarize(_) => true,
             Command::Query(query) => reads_paths(query),
             Command::Insert(insert) => reads_paths(&insert.query),

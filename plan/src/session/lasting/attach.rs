@@ -23,7 +23,7 @@ pub(in crate::session) struct Lasting {
     parsed: ParsedTables,
     pub(super) attached: BTreeMap<String, Attached>,
     /// Whether changes stay in the session.
-    pub(super) is_rehearsal: bool,
+    pub(in crate::session) is_rehearsal: bool,
     /// Whether the last statement was DDL for a lasting catalog.
     pub(in crate::session) took_last: bool,
 }
