@@ -82,7 +82,8 @@ impl Server {
         if let Some(credentials) = credentials(options)? {
             ensure!(
                 encryption != MailEncryption::None,
-                "`{}` is `none`, so the password would cross the network in clear text; use `starttls` or `tls`",
+                "`{}` is `none`, so the password would cross the network in clear text; \
+                 use `starttls` or `tls`",
                 ALERTS_MAIL_ENCRYPTION.name
             );
             builder = builder.credentials(credentials);

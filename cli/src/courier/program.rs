@@ -145,8 +145,8 @@ struct Group(Child);
 impl Drop for Group {
     fn drop(&mut self) {
         if let Some(id) = self.0.id() {
-            // SAFETY: `killpg` touches no memory. A child that still has an id is not reaped, so the id cannot
-            // belong to another group.
+            // SAFETY: `killpg` touches no memory. A child that still has an id is not reaped, so the id
+            // cannot belong to another group.
             unsafe { libc::killpg(id as libc::pid_t, libc::SIGKILL) };
         }
     }

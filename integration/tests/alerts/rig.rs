@@ -49,13 +49,16 @@ impl Rig {
     /// Like [`add`](Self::add), with further fields of the schedule. Returns the status and the response.
     pub async fn try_add(&self, on: &[&str], targets: &[&str], fields: Value) -> (u16, Value) {
         let script = format!(
-            "CREATE TABLE numbers (n STRING) WITH ('connector' = 'filesystem', 'path' = '{}', 'format' = 'csv');\n\
+            "CREATE TABLE numbers (n STRING)\n\
+             WITH ('connector' = 'filesystem', 'path' = '{}', 'format' = 'csv');\n\
              CREATE TABLE nowhere (n INT) WITH ('connector' = 'blackhole');\n\
              INSERT INTO nowhere SELECT CAST(n AS INT) FROM numbers;",
             self.folder.path().join("numbers.csv").display()
         );
         let notify: Vec<_> = targets.iter().map(|to| json!({ "on": on, "to": to })).collect();
-        let mut schedule = json!({ "name": "etl", "script": script, "cron": "@yearly", "start": "2200-01-01", "notify": notify });
+        let mut schedule = json!({
+            "name": "etl", "script": script, "cron": "@yearly", "start": "2200-01-01", "notify": notify,
+        });
         schedule.as_object_mut().unwrap().extend(fields.as_object().unwrap().clone());
         self.post("/schedules", &schedule).await
     }

@@ -23,7 +23,8 @@ struct Desk {
 
 fn hourly(notify: Value) -> Box<Schedule> {
     let fields = json!({
-        "every": "1 h", "timeZone": "Europe/Berlin", "overlap": "allow", "lateAfter": "30 min", "notify": notify,
+        "every": "1 h", "timeZone": "Europe/Berlin", "overlap": "allow", "lateAfter": "30 min",
+        "notify": notify,
     });
     Box::new(schedule(fields))
 }
@@ -288,7 +289,9 @@ fn step() -> impl Strategy<Value = Step> {
 
 proptest! {
     #[test]
-    fn every_notice_arrives_in_order_and_only_a_failover_repeats_one(steps in prop::collection::vec(step(), 0..80)) {
+    fn every_notice_arrives_in_order_and_only_a_failover_repeats_one(
+        steps in prop::collection::vec(step(), 0..80),
+    ) {
         let mut desk = Desk::for_events(&["failure", "success"]);
         let (mut runs, mut taken, mut failovers) = (Vec::new(), Vec::new(), 0);
         let (mut attempts, mut proposals) = (Vec::<Box<Delivery>>::new(), Vec::<Command>::new());
@@ -302,7 +305,8 @@ proptest! {
                 Step::Wait { seconds } => desk.now.0 += seconds * 1_000,
                 Step::Answer { is_taken } if !attempts.is_empty() => {
                     let delivery = attempts.remove(0);
-                    desk.rounds.attempted(&delivery, is_down(&delivery.notice).filter(|_| !is_taken), desk.now);
+                    let failure = is_down(&delivery.notice).filter(|_| !is_taken);
+                    desk.rounds.attempted(&delivery, failure, desk.now);
                     taken.extend(is_taken.then_some(delivery.notice));
                 }
                 Step::Apply { times } if !proposals.is_empty() => {
@@ -312,7 +316,8 @@ proptest! {
                 Step::Failover => {
                     // Raft applies the old leader's proposals before the new one acts, or never.
                     (attempts, proposals, desk.rounds) = Default::default();
-                    desk.state = rmp_serde::from_slice(&rmp_serde::to_vec_named(&desk.state).unwrap()).unwrap();
+                    let snapshot = rmp_serde::to_vec_named(&desk.state).unwrap();
+                    desk.state = rmp_serde::from_slice(&snapshot).unwrap();
                     desk.rounds.look_at("etl");
                     failovers += 1;
                 }
