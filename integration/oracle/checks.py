@@ -1,7 +1,7 @@
 #!/usr/bin/env python3
 """Prints integration/sql/write/checks_like_sqlite.slt.
 
-SQLite enforces each check as a constraint of a table. The rows that it turns away are the expected violations.
+SQLite enforces each check as a table constraint. The rows that it turns away are the expected violations.
 """
 
 import random

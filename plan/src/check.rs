@@ -68,7 +68,7 @@ pub(crate) fn shown(value: &str) -> String {
     text
 }
 
-/// Returns the message with which the job fails, or `None` if all checks hold. Its first line can stand alone.
+/// Returns the message with which the job fails, or `None` if all checks hold. Its first line stands alone.
 pub(crate) fn failure(results: &[(&Check, Violations)]) -> Option<String> {
     let failed: Vec<_> = results.iter().filter(|(_, violations)| violations.count > 0).collect();
     match failed[..] {

@@ -33,13 +33,16 @@ impl Binder<'_> {
             let message = format!("table `{table}` is unbounded: bound it with its options");
             return Err(PlanError::new(SqlErrorCode::Invalid, message));
         }
+        refuse_over_calls(&clause.query)?;
         let inserted: Arc<dyn TableProvider> = Arc::new(InsertedRows::new(rows.schema().as_arrow()));
         self.declared().add_table(&inserted, table.columns.clone());
         let mut binder = *self;
         binder.surroundings.target = Some(&inserted);
         let totals = if clause.kind == CheckKind::Condition { self.over_totals(&clause.query) } else { None };
         let (plan, offence, headings) = match (&clause.kind, totals) {
-            (_, Some((query, headings))) => (binder.bind_query(&query).await?, Offence::Totals, headings),
+            (_, Some((query, headings))) => {
+                (binder.bind_query(&query).await.map_err(explain_mixture)?, Offence::Totals, headings)
+            }
             (CheckKind::Unique(key), None) => {
                 let headings = key.iter().cloned().chain(["rows".to_owned()]).collect();
                 (binder.bind_query(&clause.query).await?, Offence::Key, headings)
@@ -89,6 +92,31 @@ impl Binder<'_> {
         call.over.is_none()
             && self.state.aggregate_functions().contains_key(&call.name.to_string().to_lowercase())
     }
+}
+
+/// A condition is tested in `WHERE`, which cannot evaluate `OVER`.
+fn refuse_over_calls(query: &Query) -> Result<(), PlanError> {
+    let SetExpr::Select(select) = query.ast.body.as_ref() else { return Ok(()) };
+    let mut has_over = false;
+    own_expressions(&mut select.selection.clone(), |expr| {
+        has_over |= matches!(expr, ast::Expr::Function(call) if call.over.is_some());
+    });
+    if !has_over {
+        return Ok(());
+    }
+    let message = "a condition cannot use `OVER`: compute that in a subquery of `CHECK EMPTY`";
+    Err(PlanError::new(SqlErrorCode::Invalid, message).about("OVER"))
+}
+
+/// Rewords DataFusion's error for a column beside an aggregate, which speaks of clauses that the user did not
+/// write.
+fn explain_mixture(mut error: PlanError) -> PlanError {
+    if error.sql.message.contains("must be in GROUP BY") {
+        let message = "a condition tests either each row or aggregates of all rows: to compare the two, use a \
+                       subquery such as `(SELECT AVG(x) FROM inserted)`";
+        error.sql.message = message.to_owned();
+    }
+    error
 }
 
 /// Keeps the columns that a failure shows: those that the query names, and then the first of the others.

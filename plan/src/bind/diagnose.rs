@@ -1,7 +1,7 @@
 //! Adds a position in the statement and a "did you mean" suggestion to planning errors. Both are derived from
 //! the error's subject: the offending table, column, function or option name.
 
-use sqlparser::tokenizer::Token;
+use sqlparser::tokenizer::{Location, Token};
 use thalweg_graph::{
     SqlError,
     sql_error::{Position, SqlErrorCode},
@@ -24,21 +24,22 @@ pub(crate) fn suggest_function(mut error: PlanError) -> PlanError {
     error
 }
 
-/// Points an error without a position at the first occurrence of its subject, or else at the start of the
-/// statement.
+/// Points an error without a position at the first occurrence of its subject, or else at the start of its
+/// clause or statement.
 pub(crate) fn with_position(mut error: PlanError, source: Source<'_>) -> SqlError {
     // The parser gives line 0 to some names, such as those in single quotes.
     error.sql.position.take_if(|position| position.line == 0);
     if error.sql.position.is_some() {
         return error.sql;
     }
-    let position = error.subject.and_then(|name| position_of(&name, source));
-    error.sql.at(position.unwrap_or(source.start))
+    let start = error.clause.unwrap_or(source.start);
+    let position = error.subject.and_then(|name| position_of(&name, source, start));
+    error.sql.at(position.unwrap_or(start))
 }
 
 /// Finds a word equal to the last part of `name`, or a string literal (an option key, a path) that is all of
-/// it.
-fn position_of(name: &str, source: Source<'_>) -> Option<Position> {
+/// it, from `start` on.
+fn position_of(name: &str, source: Source<'_>, start: Position) -> Option<Position> {
     let last = name.rsplit('.').next()?;
     let is_named = |token: &Token| match token {
         Token::Word(word) => word.value.eq_ignore_ascii_case(last),
@@ -46,7 +47,9 @@ fn position_of(name: &str, source: Source<'_>) -> Option<Position> {
         _ => false,
     };
     let tokens = tokenise(source).ok()?.list;
-    let token = tokens.iter().find(|token| is_named(&token.token))?;
+    let start = Location::new(start.line, start.column);
+    let token =
+        tokens.iter().skip_while(|token| token.span.start < start).find(|token| is_named(&token.token))?;
     Some(Position { line: token.span.start.line, column: token.span.start.column })
 }
 

@@ -20,12 +20,14 @@ pub(crate) struct PlanError {
     pub sql: SqlError,
     /// The table, column, function, option or keyword to point at if `sql` has no position.
     pub subject: Option<String>,
+    /// The start of the clause in which to look for the subject, if that is not the whole statement.
+    pub clause: Option<Position>,
 }
 
 impl PlanError {
     /// Creates an error without a position or a subject, which points at the start of the statement.
     pub fn new(code: SqlErrorCode, message: impl Into<String>) -> Self {
-        Self { sql: SqlError::new(code, message), subject: None }
+        Self { sql: SqlError::new(code, message), subject: None, clause: None }
     }
 
     /// Sets the subject, replacing any earlier one.
@@ -41,7 +43,7 @@ impl PlanError {
     /// Attributes the error to a check, which starts at `position`.
     pub fn in_check(mut self, name: &str, position: Position) -> Self {
         self.sql.message = format!("{IN_CHECK} `{name}`: {}", self.sql.message);
-        self.at(position)
+        Self { clause: Some(position), ..self }
     }
 
     /// Returns whether an error has come through [`PlanError::in_check`].
@@ -60,6 +62,6 @@ impl PlanError {
 impl From<SqlError> for PlanError {
     fn from(sql: SqlError) -> Self {
         let subject = sql.message.split('`').nth(1).map(str::to_owned);
-        Self { sql, subject }
+        Self { sql, subject, clause: None }
     }
 }

@@ -31,8 +31,8 @@ pub(crate) struct Tap {
 }
 
 impl Tap {
-    /// Returns the vertex that a scan reads, in a plan that is not split yet. Such a plan has no edges, so the
-    /// scan holds the vertex's number in place of one.
+    /// Returns the vertex that a scan reads, in a plan that is not split yet. Such a plan has no edges, so
+    /// the scan holds the vertex's number in place of one.
     pub(crate) fn sink_of(scan: &ExchangeSourceExec) -> VertexId {
         VertexId(scan.edge.0)
     }

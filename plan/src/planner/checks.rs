@@ -56,7 +56,7 @@ impl Checks {
 }
 
 /// Returns whether a query reads its one input from start to end. A join may wait for one input while the
-/// other is full, and a join or a limit may never open an input. Either would stall a pipelined sink.
+/// other is full, and a join or a limit may leave an input unread. Either would stall a pipelined sink.
 fn keeps_reading(query: &Arc<dyn ExecutionPlan>) -> Result<bool> {
     Ok(!query.exists(|node| Ok(node.children().len() > 1 || node.fetch().is_some()))?)
 }

@@ -1,5 +1,5 @@
-//! Adds the checks of an insert to its job, and finds the checks of a script that cannot be planned before any
-//! of its statements has run.
+//! Adds the checks of an insert to its job, and finds the checks of a script that cannot be planned before
+//! any of its statements has run.
 
 use datafusion::execution::SessionState;
 use thalweg_graph::{

@@ -102,6 +102,12 @@ fn starts_query(tokens: &[TokenWithSpan], at: usize, is_outermost: bool) -> bool
     {
         return true;
     }
+    let checks_end = if is_word(previous, "AS") { last } else { last + 1 };
+    if is_in_parentheses && ends_with(&before[..=last], &["CHECK", "EMPTY"])
+        || is_outermost && ends_with_check(&before[..checks_end])
+    {
+        return true;
+    }
     let is_literal = matches!(next.token, Token::Number(..) | Token::SingleQuotedString(_));
     let clause = before.iter().rfind(|token| is_one_of(token, &["SELECT", "FROM", "INSERT", "VIEW"]));
     let is_in = |word| clause.is_some_and(|clause| is_word(clause, word));
@@ -117,6 +123,30 @@ fn starts_query(tokens: &[TokenWithSpan], at: usize, is_outermost: bool) -> bool
     is_in("INSERT") && !name_follows
         || is_outermost && declares && is_word(previous, "AS")
         || is_literal && previous.token == Token::RParen
+}
+
+/// Returns whether the last tokens are a check of an insert, whose subqueries say nothing about what follows.
+fn ends_with_check(tokens: &[TokenWithSpan]) -> bool {
+    const FORMS: [&[&str]; 5] = [
+        &["CHECK"],
+        &["CHECK", "NOT", "NULL"],
+        &["CHECK", "UNIQUE"],
+        &["CHECK", "FRESH"],
+        &["CHECK", "EMPTY"],
+    ];
+    let mut depth = 0;
+    let opening = tokens.iter().rposition(|token| {
+        depth += i32::from(token.token == Token::RParen) - i32::from(token.token == Token::LParen);
+        depth == 0
+    });
+    opening.is_some_and(|at| {
+        tokens[at].token == Token::LParen && FORMS.iter().any(|form| ends_with(&tokens[..at], form))
+    })
+}
+
+fn ends_with(tokens: &[TokenWithSpan], words: &[&str]) -> bool {
+    tokens.len() >= words.len()
+        && tokens.iter().rev().zip(words.iter().rev()).all(|(token, word)| is_word(token, word))
 }
 
 fn is_table(token: &TokenWithSpan) -> bool {

@@ -94,8 +94,8 @@ impl InputGates {
         Ok(self.producers(gate, &gate.producers, schema).collect())
     }
 
-    /// Tells the pipelined producers that a finished task has never read that it wants no rows. A join with an
-    /// empty build side leaves such producers. They would wait forever, and keep slots that the job needs.
+    /// Tells the pipelined producers that a finished task has never read that it wants no rows. A join with
+    /// an empty build side leaves such producers. They would wait forever, and keep slots that the job needs.
     pub fn decline_unread(&self) {
         let no_columns = Arc::new(Schema::empty());
         for gate in self.gates.iter().filter(|gate| gate.kind == ExchangeKind::Pipelined) {

@@ -86,6 +86,13 @@ async fn the_new_words_are_still_names() {
 }
 
 #[tokio::test]
+async fn short_queries_stand_in_and_after_checks() {
+    let check = "CHECK EMPTY (TABLE s) CHECK (id IN (SELECT id FROM s))";
+    graph_of(EMBEDDED, &format!("INSERT INTO t {check} TABLE s")).await;
+    graph_of(EMBEDDED, &format!("CREATE TABLE u WITH ('connector' = 'filesystem') {check} AS TABLE s")).await;
+}
+
+#[tokio::test]
 async fn a_bad_check_is_an_error_at_its_place() {
     let mut session = session_after(TABLES).await;
     // `^` stands before the place of the error.
@@ -101,6 +108,12 @@ async fn a_bad_check_is_an_error_at_its_place() {
             "`default_catalog.default_database.endless` is unbounded",
         ),
         ("t CONSTRAINT c CHECK (id > 0) ^CONSTRAINT c CHECK (id > 1)", "check `c` is declared twice"),
+        ("t CHECK (^id < AVG(id))", "a condition tests either each row or aggregates of all rows"),
+        ("t CHECK (SUM(id) ^OVER () > 0)", "a condition cannot use `OVER`"),
+        (
+            "t CHECK EMPTY (SELECT id FROM s) CHECK EMPTY (SELECT ^id FROM (VALUES (1)) AS v (n))",
+            "column `id`",
+        ),
         ("t CHECK ^id > 0", "expected `(`, `NOT NULL`, `UNIQUE`, `FRESH` or `EMPTY` after `CHECK`"),
         ("t CHECK (^SELECT * FROM inserted)", "needs `CHECK EMPTY`"),
         ("t CHECK FRESH (ts^)", "expected `WITHIN`"),
