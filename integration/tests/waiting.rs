@@ -54,6 +54,7 @@ async fn wait_for_runs(cluster: &Cluster, name: &str, text: &str, count: usize) 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_run_waits_for_hdfs_and_says_when_it_may_not_look() {
     let web = Hdfs::shared().client();
+    web.make_folder("/waiting", "755").await.unwrap();
     web.make_folder("/waiting/private", "700").await.unwrap();
     let mut config = cluster_config(1, 1);
     config.environment.push(("HADOOP_USER_NAME".to_owned(), "alice".to_owned()));

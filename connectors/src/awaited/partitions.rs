@@ -1,7 +1,7 @@
 //! Finds the complete partitions of a `filesystem` table.
 //!
-//! If the table has the `success-file` commit policy, a partition is complete once it has that file. Otherwise
-//! nothing says when it is, and one visible file counts.
+//! If the table has the `success-file` commit policy, a partition is complete once it has that file.
+//! Otherwise nothing says when it is, and one visible file counts.
 
 use std::{collections::BTreeSet, sync::Arc};
 
