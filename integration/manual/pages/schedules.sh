@@ -32,7 +32,7 @@ cluster_rows() { # query, lines
   diff -u <(printf '%s\n' "${@:2}") <(thalweg sql -m "127.0.0.1:$PORT" -o csv -e "$1" | tail -n +2)
 }
 balances='SELECT * FROM balance ORDER BY dt, region'
-first_night=(north,10.00,2026-11-29 south,20.00,2026-11-29)
+first_night=(north,100.00,2026-11-28 north,110.00,2026-11-29 south,20.00,2026-11-29)
 
 before 'thalweg schedule graph'
 eventually has_finished balance 1
@@ -51,5 +51,5 @@ cluster_rows "$balances" "${first_night[@]}"
 
 run 'thalweg schedule rerun'
 eventually has_finished balance 2
-cluster_rows "$balances" "${first_night[@]}" north,15.50,2026-11-30 south,27.25,2026-11-30
+cluster_rows "$balances" "${first_night[@]}" north,115.50,2026-11-30 south,27.25,2026-11-30
 [ "$(thalweg schedule runs customers | grep -c FINISHED)" = 2 ]
