@@ -121,6 +121,8 @@ class Run:
         self.api.patch(self.path, json={"new_state": "failed"}).raise_for_status()
 
     def clear(self) -> None:
+        """Clears the task once its DAG run has ended. Before that, the scheduler may end the run over it."""
+        eventually(lambda: self.api.get(f"/dags/{self.dag}/dagRuns/{self.id}").json()["state"] != "running")
         body = {"dag_run_id": self.id, "dry_run": False, "only_failed": False}
         self.api.post(f"/dags/{self.dag}/clearTaskInstances", json=body).raise_for_status()
 

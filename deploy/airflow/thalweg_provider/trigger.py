@@ -61,16 +61,17 @@ class ThalwegScriptTrigger(BaseTrigger):
         last = None
         with closing(await self._client()) as client:
             while True:
+                # The pause comes first. Airflow fails a task that is queued again while the process that
+                # deferred it is still ending.
+                await asyncio.sleep(self.poll_interval)
                 state = await self._call(lambda: client.state(self.jobs[-1]))
                 if state.has_ended:
                     return {"state": asdict(state)}
                 if state != last:
                     self.log.info("%s", state)
                 last = state
-                left_s = self.poll_interval if self.deadline is None else self.deadline - time.time()
-                if left_s <= 0:
+                if self.deadline is not None and time.time() >= self.deadline:
                     return {"timed_out": True}
-                await asyncio.sleep(min(self.poll_interval, left_s))
 
     async def _client(self) -> Client:
         return await asyncio.to_thread(client_of, await ThalwegHook.aget_connection(self.thalweg_conn_id))

@@ -21,6 +21,5 @@ for way, deferrable in [("worker", False), ("deferred", True)]:
                 sql="{{ dag_run.conf['sql'] }}",
                 configuration={"table.local-time-zone": "{{ 'Asia/' ~ 'Tokyo' }}", "table.dml-sync": True},
                 deferrable=deferrable,
-                poll_interval=0.5,
                 **arguments,
             )
