@@ -32,12 +32,17 @@ pub use task::{TaskDescriptor, TaskMetrics, TaskReport};
 ///
 /// JobManagers reject workers and new graphs with a different id. `integration/tests/encoding.rs` computes
 /// the fingerprint, and fails if this one is out of date.
-pub const BUILD_ID: &str = concat!(env!("CARGO_PKG_VERSION"), "+encoding-9d168407");
+pub const BUILD_ID: &str = concat!(env!("CARGO_PKG_VERSION"), "+encoding-106f8966");
 
 /// The ids of releases whose plans this build can still run. A quorum keeps the plans of its running jobs
 /// across an upgrade.
-pub const EARLIER_BUILD_IDS: &[&str] =
-    &[LEGACY_STATE_BUILD_ID, "0.1.0+encoding-5af1f2af", "0.1.0+encoding-99f2926e", "0.1.0+encoding-e9596221"];
+pub const EARLIER_BUILD_IDS: &[&str] = &[
+    LEGACY_STATE_BUILD_ID,
+    "0.1.0+encoding-5af1f2af",
+    "0.1.0+encoding-99f2926e",
+    "0.1.0+encoding-e9596221",
+    "0.1.0+encoding-9d168407",
+];
 
 /// The id of the releases before checkpoint format 4.
 const LEGACY_STATE_BUILD_ID: &str = "0.1.0+datafusion-55";
