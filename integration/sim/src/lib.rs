@@ -35,5 +35,6 @@ pub mod client;
 pub mod schedules;
 pub mod faults;
 pub mod run;
+pub mod calendar;
 
 pub use run::{RunResult, run};

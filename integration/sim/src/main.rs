@@ -20,6 +20,10 @@ struct Args {
     #[arg(default_value = "200", value_parser = seeds)]
     seeds: Range<u64>,
 
+    /// Simulate two years of 1,000 schedules instead of seconds of a cluster.
+    #[arg(long)]
+    calendar: bool,
+
     /// Print the trace of every run, not only of failed runs.
     #[arg(long)]
     trace: bool,
@@ -78,7 +82,7 @@ fn run_all(args: &Args) -> ExitCode {
                     if seed >= args.seeds.end {
                         return;
                     }
-                    let (passed, text) = run_in_child(seed);
+                    let (passed, text) = if args.calendar { run_calendar(seed) } else { run_in_child(seed) };
                     if args.trace || !passed {
                         println!("{text}");
                     }
@@ -99,6 +103,14 @@ fn run_all(args: &Args) -> ExitCode {
     let runs = args.seeds.end.saturating_sub(args.seeds.start);
     println!("{runs} runs in {:.1} s, {} failed", start.elapsed().as_secs_f64(), failures.len());
     if failures.is_empty() { ExitCode::SUCCESS } else { ExitCode::FAILURE }
+}
+
+/// Returns whether a seed of the calendar passed, and its verdict.
+fn run_calendar(seed: u64) -> (bool, String) {
+    match thalweg_sim::calendar::run(seed) {
+        Ok(summary) => (true, format!("seed {seed}: {summary:?}")),
+        Err(violation) => (false, format!("seed {seed}: {violation:#}")),
+    }
 }
 
 /// Runs one seed in a child process. Returns whether it passed, and its output.

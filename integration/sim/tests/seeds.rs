@@ -60,3 +60,17 @@ fn no_seed_breaks_an_invariant() {
         assert!(count(&|line| line.contains("is granted") && line.contains(operation)) > 5, "{operation}");
     }
 }
+
+#[test]
+fn two_years_of_schedules_run_once_and_in_order() {
+    for seed in 0..2 {
+        let summary =
+            thalweg_sim::calendar::run(seed).unwrap_or_else(|error| panic!("seed {seed}: {error:#}"));
+        let faults = [summary.leader_changes, summary.clock_jumps, summary.slow_looks, summary.failed_jobs];
+        let reactions = [summary.reruns, summary.rejected];
+        assert!(
+            summary.runs > 30_000 && faults.iter().chain(&reactions).all(|count| *count > 5),
+            "{summary:?}"
+        );
+    }
+}
