@@ -144,7 +144,7 @@ SEARCH = "$(PYTHON_TOOLS)/bin/python" integration/oracle/search.py "$(THALWEG)"
 RESTORE_TEST := cargo test $(CARGO_FLAGS) --quiet --test integration sql::streams_stopped_at_random_barriers
 
 .PHONY: test
-test: services lint lint-sim lint-python lint-deploy ## Runs everything that CI runs (see docs/testing.md).
+test: services lint lint-sim lint-python lint-airflow lint-deploy ## Runs everything that CI runs (see docs/testing.md).
 	cargo test $(CARGO_FLAGS)
 	integration/dist/quick.sh "$(CARGO_TARGET_DIR)/debug/thalweg"
 	$(COMPARE) --stored
@@ -169,15 +169,19 @@ test-generated: build python-tools ## Checks generated queries for TIME=3600 sec
 
 AIRFLOW := $(THALWEG_CACHE)/airflow
 
-.PHONY: test-airflow
-test-airflow: export THALWEG := $(THALWEG)
-test-airflow: export AIRFLOW_HOME := $(AIRFLOW)/home
-test-airflow: build ## Type-checks the Airflow provider, and tests it in a real Airflow from PyPI (ARGS="-k hook").
-	integration/services/require.sh python3 openssl
+.PHONY: lint-airflow
+lint-airflow: ## Type-checks the Airflow provider against Airflow from PyPI.
+	integration/services/require.sh python3
 	test -x "$(AIRFLOW)/bin/pip" || python3 -m venv "$(AIRFLOW)"
 	"$(AIRFLOW)/bin/pip" install --quiet --disable-pip-version-check --no-deps --no-compile \
 	  -r deploy/airflow/tests/requirements.txt -e deploy/airflow
 	cd deploy/airflow && "$(AIRFLOW)/bin/mypy" --cache-dir "$(AIRFLOW)/cache" thalweg_provider examples tests
+
+.PHONY: test-airflow
+test-airflow: export THALWEG := $(THALWEG)
+test-airflow: export AIRFLOW_HOME := $(AIRFLOW)/home
+test-airflow: build lint-airflow ## Tests the Airflow provider in a real Airflow (ARGS="-k hook").
+	integration/services/require.sh openssl
 	cd deploy/airflow && "$(AIRFLOW)/bin/pytest" -p no:cacheprovider $(ARGS)
 
 .PHONY: test-dist
