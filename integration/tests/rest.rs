@@ -25,6 +25,7 @@ impl Ids {
             "{job}" | "{jobid}" | "{job_id}" | "{id}" if path.contains("/jobs") => self.job.clone(),
             "{vertex}" | "{vertexid}" | "{vertex_id}" => self.vertex.clone(),
             "{schedule}" => SCHEDULE.to_owned(),
+            "{catalog}" => "thalweg".to_owned(),
             "{worker}" | "{taskmanager}" | "{taskmanagerid}" | "{id}" => self.worker.clone(),
             "{subtask}" | "{index}" | "{subtaskindex}" | "{attempt}" | "{page}" | "{token}" => "0".to_owned(),
             other => other.to_owned(),

@@ -12,5 +12,5 @@ mod draft;
 pub mod crontab;
 pub mod oozie;
 
-pub use draft::{Imported, Note};
+pub use draft::Imported;
 pub use source::Source;

@@ -67,7 +67,7 @@ fn what_has_no_counterpart_is_a_todo_and_no_password_is_copied() {
         ("0 0 31 2 * thalweg run etl/daily.sql", "never comes"),
     ] {
         let imported = only(line);
-        let is_expected = |note: &super::super::Note| note.is_todo && note.text.contains(expected);
+        let is_expected = |note: &super::super::draft::Note| note.is_todo && note.text.contains(expected);
         assert!(imported.notes.iter().any(is_expected), "{line}: {}", imported.text);
         assert!(!imported.text.contains("hunter2"), "{}", imported.text);
     }
