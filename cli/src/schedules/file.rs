@@ -147,7 +147,7 @@ pub fn render(schedule: &Schedule) -> String {
     for (key, value) in settings::of_schedule(schedule) {
         let (key, value) = match settings::KEYS.contains(&key.as_str()) {
             true => (key.as_str(), value),
-            false => ("set", format!("{key}={value}")),
+            false => ("set", settings::assignment(&key, &value)),
         };
         // Writing to a `String` cannot fail.
         let _ = writeln!(text, "-- @{key} {}", quote(&value));

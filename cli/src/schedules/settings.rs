@@ -126,10 +126,19 @@ fn option_of<'a>(key: &'a str, value: &'a str) -> Option<(&'a str, &'a str)> {
         "priority" => Some((options::JOB_PRIORITY.name, value)),
         "set" => {
             let (name, value) = value.split_once('=')?;
-            Some((without_quotes(name), without_quotes(value))).filter(|(name, _)| !name.is_empty())
+            Some((without_quotes(name), option_value(value))).filter(|(name, _)| !name.is_empty())
         }
         _ => key.contains('.').then_some((key, value)),
     }
+}
+
+fn option_value(text: &str) -> &str {
+    text.trim().strip_prefix('\'').and_then(|rest| rest.strip_suffix('\'')).unwrap_or(text.trim())
+}
+
+/// Returns the value of a `set`. It is quoted if spaces or quotes at its ends would otherwise be lost.
+pub(super) fn assignment(name: &str, value: &str) -> String {
+    if option_value(value) == value { format!("{name}={value}") } else { format!("{name}='{value}'") }
 }
 
 fn event_of(key: &str) -> Option<Event> {
@@ -226,7 +235,7 @@ pub fn all_settings(schedule: &Schedule) -> Vec<Setting> {
             name if name == options::JOB_QUEUE.name => add("queue", Some(value.clone())),
             name if name == options::JOB_PRIORITY.name => add("priority", Some(value.clone())),
             name if name.contains('.') => add(name, Some(value.clone())),
-            name => add("set", Some(format!("{name}={value}"))),
+            name => add("set", Some(assignment(name, value))),
         }
     }
     settings
