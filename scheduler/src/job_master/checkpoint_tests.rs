@@ -395,3 +395,17 @@ fn the_next_leader_checkpoints_right_after_the_inherited_commit() {
     master.handle(Event::CheckpointCommitted { checkpoint: newest, outcome: Ok(()) }, Timestamp(9));
     assert_eq!(master.deadline(), Some(Timestamp(9)));
 }
+
+#[test]
+fn two_leaders_that_find_no_tasks_do_not_use_the_same_checkpoint_ids() {
+    let graph = StreamingJob::start(&[]).master.execution.graph.clone();
+    let first_id = |generation| {
+        let settings = Settings::read(&graph.options).unwrap();
+        let remembered =
+            Remembered { generation, complete_upto: Some(CheckpointId(3)), ..Remembered::default() };
+        let mut master = JobMaster::take_over(graph.clone(), JobEpoch(0), settings, remembered, Timestamp(0));
+        master.handle(Event::Reconciled, Timestamp(0));
+        master.checkpoints.unwrap().next_id().0
+    };
+    assert_eq!([first_id(0), first_id(1)], [20, 36]);
+}

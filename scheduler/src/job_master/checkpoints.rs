@@ -244,11 +244,6 @@ impl Checkpoints {
         self.next = self.next.max(newest.map_or(1, |newest| newest.0 + 1));
     }
 
-    /// Skips ids that a previous leader may have used.
-    pub fn skip(&mut self, numbers: u64) {
-        self.next += numbers;
-    }
-
     /// Returns the snapshot's committables that no completed checkpoint covers.
     ///
     /// For example, the snapshot for checkpoint 5 may repeat the committables of 3 and 4. If 3 completed and

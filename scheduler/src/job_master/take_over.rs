@@ -242,7 +242,7 @@ impl JobMaster {
     fn reconciled(&mut self, now: Timestamp) {
         let Some(mut take_over) = self.take_over.take() else { return };
         self.stage = Stage::Executing;
-        self.resume_checkpoint_ids(take_over.newest_barrier(), take_over.has_ended());
+        self.resume_checkpoint_ids(&take_over, take_over.has_ended());
         if let Some(sinks) = take_over.remembered.commit.take() {
             self.stop_strays(&take_over);
             self.set_status(JobStatus::Running, now);
@@ -280,6 +280,7 @@ impl JobMaster {
         if has_stopped || take_over.remembered.withdrawing.is_some() {
             broken.extend(self.regions.ids().filter(|id| !missing.contains(id)));
         }
+        self.resume_checkpoint_ids(&take_over, !(broken.is_empty() && missing.is_empty()));
         self.resume(broken, missing, now);
         orders.into_iter().for_each(|order| self.request_savepoint(order, now));
         if take_over.remembered.cancel_wished {
@@ -411,11 +412,6 @@ impl JobMaster {
                 self.execution.subtask_mut(subtask).attempt = self.generation;
             }
         }
-        if let Some(checkpoints) = &mut self.checkpoints
-            && !(broken.is_empty() && missing.is_empty())
-        {
-            checkpoints.skip(CHECKPOINT_ID_GAP);
-        }
         if !broken.is_empty() {
             let message = "the leader changed, and the new leader could not adopt every task of the job";
             let failure = Failure::new(FailureKind::WorkerLost, message);
@@ -445,15 +441,15 @@ impl JobMaster {
         }
     }
 
-    /// Continues the checkpoint ids after the latest known barrier. Leaves a gap if a task has ended, because
-    /// ended tasks do not report their last barrier.
-    fn resume_checkpoint_ids(&mut self, newest_barrier: Option<CheckpointId>, has_ended: bool) {
-        if let Some(checkpoints) = &mut self.checkpoints {
-            checkpoints.resume_after(newest_barrier.max(checkpoints.complete_upto));
-            if has_ended {
-                checkpoints.skip(CHECKPOINT_ID_GAP);
-            }
-        }
+    /// Continues the checkpoint ids after the latest known barrier, with a gap if some barriers may be unknown.
+    ///
+    /// The previous leader may have left a gap after the same checkpoint, and restarted the job. So the gap
+    /// grows with the generation.
+    fn resume_checkpoint_ids(&mut self, take_over: &TakeOver, leaves_gap: bool) {
+        let Some(checkpoints) = &mut self.checkpoints else { return };
+        let known = take_over.newest_barrier().max(checkpoints.complete_upto).map_or(0, |id| id.0);
+        let gaps = if leaves_gap { u64::from(take_over.remembered.generation) + 1 } else { 0 };
+        checkpoints.resume_after(Some(CheckpointId(known + gaps * CHECKPOINT_ID_GAP)));
     }
 
     /// Repeats the commit of a completed checkpoint, which the previous leader may not have finished.
