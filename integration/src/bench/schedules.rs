@@ -25,6 +25,8 @@ const SCRIPT: &str = "CREATE TABLE t (n INT) WITH ('connector' = 'blackhole'); I
 const SAMPLES: usize = 200;
 /// Number of ended runs that a schedule keeps.
 const RUNS_KEPT: usize = 50;
+/// With 64, a development build stalls long enough to lose the lead.
+const REQUESTS_AT_ONCE: usize = 4;
 const COLUMNS: [&str; 4] = ["measurement", "p50", "p99", "max"];
 
 /// The subcommands of `bench schedules`.
@@ -80,7 +82,11 @@ async fn delay(cluster: &Cluster, waiting: usize) -> Result<Report> {
     let definitions = (0..SAMPLES + waiting).map(|index| daily(index, &file(index).to_string_lossy()));
     apply(cluster, definitions.collect()).await?;
     let backfill = async |index| backfill(cluster, index, "2020-01-01").await;
-    stream::iter(0..SAMPLES + waiting).map(backfill).buffer_unordered(16).try_collect::<()>().await?;
+    stream::iter(0..SAMPLES + waiting)
+        .map(backfill)
+        .buffer_unordered(REQUESTS_AT_ONCE)
+        .try_collect::<()>()
+        .await?;
 
     let leader = cluster.leader(&[]).await?;
     let cpu_time = || cluster.with_job_managers(|nodes| nodes[leader].cpu_time()).context("no CPU time");
@@ -162,7 +168,7 @@ async fn scale(cluster: &Cluster, count: usize) -> Result<Report> {
         backfill(cluster, index, "2020-01-20").await?;
         cluster.post(&format!("/v1/schedules/s{index}/cancel"), &json!({})).await
     };
-    stream::iter(0..count).map(add_runs).buffer_unordered(64).try_collect::<()>().await?;
+    stream::iter(0..count).map(add_runs).buffer_unordered(REQUESTS_AT_ONCE).try_collect::<()>().await?;
     until("a leader", async || Ok(cluster.get("/v1/schedules/s0").await?["ends"]["CANCELED"] == 20)).await?;
 
     let (leader, mut pages) = (cluster.leader(&[]).await?, Vec::new());
