@@ -1,7 +1,5 @@
 //! The `/catalogs` routes, through which shells and other clients read and change the lasting catalogs.
 
-use std::sync::Arc;
-
 use axum::{
     Json,
     body::Bytes,
@@ -42,8 +40,12 @@ pub async fn list(State(api): State<Api>) -> Result<Json<Value>, ApiError> {
     let mut catalogs = api.dispatcher.with_catalogs(|catalogs| catalogs.current().clone()).await?;
     catalogs.retain(|name, contents| name == LASTING || !contents.objects.is_empty());
     catalogs.entry(LASTING.to_owned()).or_default();
-    let line = |(name, contents): (String, Arc<Contents>)| json!({ "name": name, "version": contents.version, "objects": contents.objects.len() });
-    Ok(Json(json!({ "catalogs": catalogs.into_iter().map(line).collect::<Vec<_>>() })))
+    let summaries: Vec<_> = catalogs.iter().map(|(name, contents)| summary(name, contents)).collect();
+    Ok(Json(json!({ "catalogs": summaries })))
+}
+
+fn summary(name: &str, contents: &Contents) -> Value {
+    json!({ "name": name, "version": contents.version, "objects": contents.objects.len() })
 }
 
 /// Returns a catalog's newest version. The objects are left out if the caller has them.
@@ -74,14 +76,17 @@ pub async fn change(
     body: Bytes,
 ) -> Result<Json<Value>, ApiError> {
     let ChangeBody { based_on, edits, idempotency_key } = parameters::body(&body)?;
-    // With the version and the names in it, a key that is used again for another change does not hide that.
+    // The id covers the version and the names, so a key that is reused for another change is not taken for a
+    // retry.
     let keys: Vec<_> = edits.iter().map(|edit| &edit.key).collect();
     let id = idempotency_key.map_or_else(rand::random, |key| {
         xxh3_64(json!([key, catalog, based_on, keys]).to_string().as_bytes())
     });
     let planner = api.planner.clone();
     let admitted = beside(move || planner.admit(Change { based_on, edits })).await;
-    let change = admitted.map_err(|_| Error::Stopped)?.map_err(Error::Sql)?;
+    let change = admitted
+        .map_err(|error| ApiError::internal(format!("cannot check the change: {error}")))?
+        .map_err(Error::Sql)?;
     let step = Step { author: Author::Request(id), statement: 0 };
     api.dispatcher.change_catalog(Command { catalog, step, change }).await?;
     Ok(Json(json!({})))

@@ -45,6 +45,11 @@ impl ApiError {
         Self::new(StatusCode::BAD_REQUEST, code, text)
     }
 
+    /// Creates a 500 response, for a fault of the JobManager such as a panic.
+    pub fn internal(text: impl Into<String>) -> Self {
+        Self::new(StatusCode::INTERNAL_SERVER_ERROR, "internal", text)
+    }
+
     /// Names the schedule at fault.
     pub fn about(mut self, schedule: &str) -> Self {
         self.body.schedule = Some(schedule.to_owned());

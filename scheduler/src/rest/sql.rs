@@ -10,6 +10,7 @@ use axum::{
 use serde::Deserialize;
 use serde_json::{Value, json};
 use thalweg_graph::{JobId, SqlError, options, sql_error::SqlErrorCode, table::Column};
+use tokio::time::Instant;
 
 use super::{access::StartedJobs, api::Api, error::ApiError, ids::JobPath, parameters};
 use crate::{
@@ -33,13 +34,18 @@ pub async fn submit(
 
 pub async fn check(State(api): State<Api>, body: Bytes) -> Result<Json<Value>, ApiError> {
     let request: ScriptRequest = parameters::body(&body)?;
-    let jobs = jobs_of(&api, request).await?;
+    let jobs = jobs_of(&api, request, None).await?;
     let queries = jobs.iter().filter(|job| job.is_query).count();
     Ok(Json(json!({ "jobs": jobs.len(), "queries": queries })))
 }
 
-/// Validates a request as a submission would, and returns the statements that start a job.
-pub(super) async fn jobs_of(api: &Api, request: ScriptRequest) -> Result<Vec<ScriptStatement>, Error> {
+/// Validates a request as a submission would, and returns the statements that start a job. Once
+/// `checks_until` has passed, the script's `CHECK`s are not bound.
+pub(super) async fn jobs_of(
+    api: &Api,
+    request: ScriptRequest,
+    checks_until: Option<Instant>,
+) -> Result<Vec<ScriptStatement>, Error> {
     let options = request.session_options(&api.options)?;
     let (queues, queue) = (api.options.get(&options::JOB_QUEUES)?, options.get(&options::JOB_QUEUE)?);
     if !queues.has(&queue) {
@@ -51,7 +57,7 @@ pub(super) async fn jobs_of(api: &Api, request: ScriptRequest) -> Result<Vec<Scr
         Err(SqlError::new(SqlErrorCode::Internal, format!("the script could not be parsed: {error}")))
     })?;
     let jobs = script.statements().iter().filter(|statement| statement.makes_job).cloned().collect();
-    if script.has_checks() {
+    if script.has_checks() && checks_until.is_none_or(|until| Instant::now() < until) {
         verify_checks(script, api.dispatcher.rehearsal()).await?;
     }
     Ok(jobs)

@@ -166,6 +166,17 @@ async fn a_difference_holds_no_secret_and_a_mask_keeps_the_value() {
 }
 
 #[tokio::test]
+async fn a_mask_is_never_stored_as_a_secret() {
+    let server = Server::start().await;
+    actions(&server, "", json!({ "schedules": [daily("a")] })).await;
+    for (method, path, name) in [(Method::POST, "/schedules", "b"), (Method::PUT, "/schedules/a", "a")] {
+        let masked = schedule(name, json!({ "configuration": { "a.password": "******" } }));
+        let (status, error) = call(&server, method, path, masked, "Schedule").await;
+        assert_eq!((status, &error["code"]), (400, &json!("masked-secret")), "{path}");
+    }
+}
+
+#[tokio::test]
 async fn the_list_has_pages_and_a_graph_has_only_relatives() {
     let server = Server::start().await;
     let root = schedule("a", json!({ "timeZone": "Asia/Tokyo" }));

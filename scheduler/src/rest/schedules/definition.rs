@@ -2,16 +2,13 @@
 //! and restored when a client sends them back.
 
 use serde_json::{Map, Value, json};
-use thalweg_graph::secret::is_secret;
+use thalweg_graph::secret::{MASK, is_plain_secret, is_secret};
 
 use crate::{
     access::Role,
     rest::error::ApiError,
     schedules::{Schedule, Target},
 };
-
-/// Replaces secret values in responses.
-const MASK: &str = "******";
 
 /// Builds the response to a body that has the wrong shape.
 pub fn malformed(found: &str) -> ApiError {
@@ -60,14 +57,32 @@ pub fn shown_to(role: Role, schedule: &Schedule) -> Schedule {
 pub fn shown_in_difference(schedule: &Schedule) -> Schedule {
     let mut shown = shown_to(Role::Submit, schedule);
     mask_targets(&mut shown);
+    shown.script = without_secrets(&shown.script);
     shown
+}
+
+/// Masks the value in each `'name' = 'value'` of a script that gives a secret. It does not track which quotes
+/// open a string, so an apostrophe in a comment cannot mislead it.
+fn without_secrets(script: &str) -> String {
+    let parts: Vec<&str> = script.split('\'').collect();
+    let (mut shown, mut rest) = (Vec::new(), parts.as_slice());
+    while let [part, after @ ..] = rest {
+        let is_hidden = matches!(shown[..], [.., name, equals] if str::trim(equals) == "=" && is_plain_secret(name, part));
+        shown.push(if is_hidden { MASK } else { *part });
+        rest = after;
+        // A doubled quote continues the value.
+        while is_hidden && matches!(rest, ["", _, ..]) {
+            rest = &rest[2..];
+        }
+    }
+    shown.join("'")
 }
 
 fn mask_targets(schedule: &mut Schedule) {
     schedule.notify.iter_mut().for_each(|notify| notify.to = Target::masked(&notify.to));
 }
 
-/// Gives a replacement what it leaves to the stored schedule: the masked secrets and the group. A schedule
+/// Fills in a replacement's masked secrets, and its group if it has none, from the stored schedule. A schedule
 /// can thus be fetched, edited and sent back.
 pub fn inherit(schedule: &mut Schedule, stored: &Schedule) {
     for (name, value) in &mut schedule.configuration.0 {
@@ -78,14 +93,12 @@ pub fn inherit(schedule: &mut Schedule, stored: &Schedule) {
     schedule.group = schedule.group.take().or_else(|| stored.group.clone());
 }
 
-/// Returns the name of a secret option that has the mask for its value.
-pub fn masked_option(schedule: &Schedule) -> Option<&str> {
-    schedule
-        .configuration
-        .0
-        .iter()
-        .find(|(name, value)| is_masked(name, value))
-        .map(|(name, _)| name.as_str())
+/// Fails if a secret option still has the mask for its value, which would be stored as the password.
+pub fn refuse_masks(schedule: &Schedule) -> Result<(), ApiError> {
+    let mut options = schedule.configuration.0.iter();
+    let Some((option, _)) = options.find(|(name, value)| is_masked(name, value)) else { return Ok(()) };
+    let text = format!("`{option}` is masked, and this cluster does not have its value: give the value");
+    Err(ApiError::bad_request("masked-secret", text).in_field(format!("configuration[{option}]")))
 }
 
 fn is_masked(name: &str, value: &str) -> bool {
@@ -104,6 +117,20 @@ mod tests {
         assert_eq!(shown_to(Role::Submit, &schedule), schedule);
         for shown in [shown_to(Role::Read, &schedule), shown_in_difference(&schedule)] {
             assert_eq!(shown.notify[0].to, "https://example.com/******");
+        }
+    }
+
+    #[test]
+    fn a_difference_masks_the_secrets_of_a_script() {
+        for (script, expected) in [
+            ("-- Ada's\n('password' = 'x', 'user' = 'y')", "-- Ada's\n('password' = '******', 'user' = 'y')"),
+            ("SET 'a.token'\n=\n'x'", "SET 'a.token'\n=\n'******'"),
+            ("('password'='''x''y''', 'a'='')", "('password'='******', 'a'='')"),
+            ("('url' = 'jdbc:postgresql://db/a?password=x')", "('url' = '******')"),
+            ("SELECT 'password', 'x'", "SELECT 'password', 'x'"),
+        ] {
+            let schedule = serde_json::from_value(json!({ "name": "a", "script": script })).unwrap();
+            assert_eq!(shown_in_difference(&schedule).script, expected);
         }
     }
 }

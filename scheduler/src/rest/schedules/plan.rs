@@ -23,7 +23,8 @@ pub struct Scope {
     pub prune: bool,
     /// Allows taking a schedule from another group.
     pub adopt: bool,
-    /// Refuses a group that exists and has none of the wanted schedules. For a name that a client has guessed.
+    /// Refuses a group that exists and has none of the wanted schedules. A client sets this if it has derived
+    /// the group's name from a folder.
     pub require_overlap: bool,
 }
 
@@ -35,7 +36,7 @@ pub enum Change {
         before: Arc<Schedule>,
         after: Schedule,
     },
-    /// It is as wanted.
+    /// The stored definition equals the wanted one.
     Keep,
     Remove(Arc<Schedule>),
     /// It is in the group and not wanted, but nothing is pruned.
@@ -95,10 +96,6 @@ fn change_to(
         if is_same(stored, &wanted) {
             return Ok(Change::Keep);
         }
-    }
-    if let Some(option) = definition::masked_option(&wanted) {
-        let text = format!("`{option}` is masked, and this cluster does not have its value: give the value");
-        return Err(ApiError::bad_request("masked-secret", text).in_field(format!("configuration[{option}]")));
     }
     Ok(match stored {
         Some(before) => Change::Replace { before: before.clone(), after: wanted },

@@ -5,7 +5,6 @@ use std::{collections::BTreeMap, num::NonZeroUsize, sync::Arc};
 use axum::{
     Json,
     extract::{Extension, Query, State, rejection::QueryRejection},
-    http::StatusCode,
 };
 use serde::Deserialize;
 use serde_json::{Value, json};
@@ -81,13 +80,8 @@ fn related(all: &Schedules, name: &str) -> Result<Vec<Arc<ScheduleRecord>>, Refu
 async fn summaries(api: &Api, records: Vec<Arc<ScheduleRecord>>) -> Result<Value, ApiError> {
     let now = (api.wall_clock)();
     let entries = beside(move || records.iter().map(|record| view::summary(record, now)).collect()).await;
-    let entries: Value = entries.map_err(|error| {
-        ApiError::new(
-            StatusCode::INTERNAL_SERVER_ERROR,
-            "internal",
-            format!("cannot list the schedules: {error}"),
-        )
-    })?;
+    let entries: Value =
+        entries.map_err(|error| ApiError::internal(format!("cannot list the schedules: {error}")))?;
     // Unlike `json!`, this does not copy the entries.
     Ok(Value::from_iter([("schedules", entries)]))
 }

@@ -5,7 +5,9 @@ use std::time::Duration;
 
 use futures::{StreamExt as _, TryStreamExt as _, stream};
 use thalweg_graph::options;
+use tokio::time::Instant;
 
+use super::definition;
 use crate::{
     clock::Timestamp,
     courier,
@@ -18,6 +20,9 @@ use crate::{
 
 /// Number of scripts that are parsed at a time.
 const SCRIPTS_AT_ONCE: usize = 4;
+/// Time after which a request binds no more `CHECK`s, and leaves them to their runs. Each may wait for a store
+/// that is down, so a long list would otherwise outlast the client.
+const CHECKS_TIMEOUT: Duration = Duration::from_secs(10);
 /// Number of schedules whose conditions are tried at a time. They mostly wait for a store.
 const CONDITIONS_AT_ONCE: usize = 32;
 /// Time for trying all conditions of a request. The rest are left to their runs, as if their store were down.
@@ -48,8 +53,9 @@ impl Draft {
             tokio::task::coop::consume_budget().await;
         }
         let records = self.preview(api).await?;
+        let until = Instant::now() + CHECKS_TIMEOUT;
         let scripts: Vec<_> =
-            records.iter().map(|record| blame(record, check_script(api, record, self.at))).collect();
+            records.iter().map(|record| blame(record, check_script(api, record, self.at, until))).collect();
         stream::iter(scripts).buffered(SCRIPTS_AT_ONCE).try_collect::<()>().await?;
         let conditions: Vec<_> =
             records.iter().map(|record| blame(record, check_conditions(api, record, self.at))).collect();
@@ -113,6 +119,7 @@ impl Fault {
     }
 }
 
+/// Attributes the error of a check to its schedule.
 async fn blame(
     record: &ScheduleRecord,
     check: impl Future<Output = Result<(), ApiError>>,
@@ -122,6 +129,7 @@ async fn blame(
 
 /// Checks what needs neither other schedules nor I/O.
 fn check_definition(api: &Api, schedule: &Schedule, now: Timestamp) -> Result<(), ApiError> {
+    definition::refuse_masks(schedule)?;
     schedule.check(now).map_err(|error| placed(error, schedule))?;
     for (index, notify) in schedule.notify.iter().enumerate() {
         courier::admit(api.courier.as_ref(), std::slice::from_ref(notify)).map_err(|why| {
@@ -132,15 +140,20 @@ fn check_definition(api: &Api, schedule: &Schedule, now: Timestamp) -> Result<()
 }
 
 /// Fills in the variables and parses the script, as the next run would.
-async fn check_script(api: &Api, record: &ScheduleRecord, now: Timestamp) -> Result<(), ApiError> {
+async fn check_script(
+    api: &Api,
+    record: &ScheduleRecord,
+    now: Timestamp,
+    checks_until: Instant,
+) -> Result<(), ApiError> {
     let schedule = record.schedule.as_ref();
     let timing = record.timing().map_err(|error| placed(error, schedule))?;
     let time = timing.next(now).unwrap_or(now);
     // Trying the conditions may be cut short, so their form is checked here.
     Probe::samples(schedule, &timing, time).map_err(in_condition)?;
     let script = substitute(schedule, &timing, time).map_err(|error| placed(error, schedule))?;
-    let jobs = sql::jobs_of(api, ScriptRequest { script, ..ScriptRequest::of_schedule(schedule) }).await;
-    let jobs = jobs.map_err(|error| {
+    let request = ScriptRequest { script, ..ScriptRequest::of_schedule(schedule) };
+    let jobs = sql::jobs_of(api, request, Some(checks_until)).await.map_err(|error| {
         let option = match &error {
             Error::InvalidOption(invalid) => Some(invalid.key.as_str()),
             Error::UnknownQueue { .. } => Some(options::JOB_QUEUE.name),
