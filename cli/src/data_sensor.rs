@@ -12,13 +12,14 @@ use thalweg_connectors::{
     awaited::{self, Found},
     kafka,
 };
-use thalweg_graph::{FailureKind, Options};
+use thalweg_graph::{FailureKind, Options, table::TableDescriptor};
 use thalweg_scheduler::{
     Sensor,
     catalogs::CatalogAccess,
     clock::Timestamp,
     schedules::{Condition, Known, Look, Match, Probe, Seen, partition_values},
 };
+use tokio::task::spawn_blocking;
 
 use self::tables::Tables;
 
@@ -33,7 +34,7 @@ pub struct DataSensor {
 #[derive(Debug)]
 struct Blind {
     why: String,
-    /// Whether it stays so until somebody acts.
+    /// Whether every look will fail until somebody acts, unlike with a store that is down.
     is_lasting: bool,
 }
 
@@ -71,9 +72,7 @@ impl DataSensor {
                 awaited::partitions(file_systems, &table, &wanted, &is_known).await?
             }
             Condition::Topic { .. } => {
-                let table = self.tables.of(probe).await?;
-                kafka::files_of(&table).try_for_each(|file| file_systems.check_file(file))?;
-                let table = self.connectors.keyring().revealed(&table)?;
+                let table = self.ready_to_connect(self.tables.of(probe).await?).await?;
                 let progress = kafka::progress(&table, probe.time.0.try_into().unwrap_or(i64::MAX)).await?;
                 return Ok(verdict::of_topic(&progress, probe.time));
             }
@@ -87,6 +86,17 @@ impl DataSensor {
         } else {
             verdict::of_matches(&probe.condition, &matches, now)
         })
+    }
+
+    /// Checks a Kafka table's TLS files against the allowlist, and decrypts its secrets. Both read local
+    /// files, which blocks for as long as a mount hangs.
+    async fn ready_to_connect(&self, table: Arc<TableDescriptor>) -> Result<TableDescriptor, Blind> {
+        let connectors = self.connectors.clone();
+        let preparing = spawn_blocking(move || {
+            kafka::files_of(&table).try_for_each(|file| connectors.file_systems().check_file(file))?;
+            Ok(connectors.keyring().revealed(&table)?.into_owned())
+        });
+        preparing.await.map_err(Blind::lasting)?
     }
 }
 

@@ -3,7 +3,7 @@
 use anyhow::{Context as _, Result, bail};
 use thalweg_graph::{
     Options, SqlError, options,
-    secret::is_secret,
+    secret::{MASK, is_secret},
     sql_error::{Position, SqlErrorCode},
 };
 use thalweg_plan::{
@@ -16,17 +16,14 @@ use thalweg_plan::{
         },
     },
 };
-use thalweg_scheduler::{
-    quorum::NO_QUORUM,
-    schedules::{Condition, Schedule},
-};
+use thalweg_scheduler::schedules::{Condition, Schedule};
 
 use super::{Client, Execution};
 use crate::{
     remote::{Listing, Rest},
     schedules::{
         settings,
-        status::{Details, MASK, date},
+        status::{Details, date},
     },
 };
 
@@ -34,11 +31,11 @@ use crate::{
 const OF_CLIENTS: [&str; 7] =
     ["sql-client.", "table.dml-sync", "execution.target", "rest.", "yarn.", "mesos.", "kubernetes."];
 
-/// What the name of each variable of a schedule starts with.
-const VARIABLE_PREFIXES: [&str; 4] = ["schedule", "previous", "next", "arrival"];
+/// The first word of each variable of a schedule.
+const VARIABLE_PREFIXES: [&str; 5] = ["schedule", "scheduled", "previous", "next", "arrival"];
 
 impl Client {
-    /// Has the schedules that this client creates keep `options`, as they keep those of `SET`.
+    /// Sets the options from `-D`, which the schedules that this client creates store with those of `SET`.
     pub(crate) fn keep_in_schedules(&mut self, options: Options) {
         self.defined = options;
     }
@@ -94,7 +91,7 @@ impl Client {
                 message.push_str(&format!("\n[INFO] It has its own copy of this session's {what}: {names}."));
             }
         }
-        if rest.quorum().await.is_err_and(|error| error.to_string().starts_with(NO_QUORUM)) {
+        if rest.keeps_state_in_memory().await {
             message.push_str(
                 "\n[WARNING] This JobManager keeps its state in memory, and loses it when it stops.",
             );
@@ -156,7 +153,7 @@ async fn alter(rest: &Rest, name: &str, change: ScheduleChange) -> Result<Execut
     let mut kept = settings::of_schedule(&before);
     kept.retain(|(key, value)| !removed.contains(&canonical(key, value)));
     let after = to_schedule(name, &before.script, kept, &given)?;
-    // The place of an error in the stored script would be shown in the user's own.
+    // A SQL error's position is in the stored script. It is dropped, or the caret would point into the user's.
     match rest.replace_schedule(&after, false).await {
         Ok(details) => Ok(info(state(&details))),
         Err(error) if error.is::<SqlError>() => {
@@ -204,7 +201,7 @@ fn to_schedule(
     })
 }
 
-/// Only a schedule that exists has a value for a secret which `SHOW CREATE SCHEDULE` has masked.
+/// Refuses a secret that `SHOW CREATE SCHEDULE` has masked. The JobManager would too, but not with a position.
 fn refuse_masks(given: &[Setting]) -> Result<(), SqlError> {
     match given.iter().find(|setting| setting.value == MASK && is_secret(&setting.key)) {
         Some(Setting { key, position, .. }) => {
@@ -223,7 +220,8 @@ fn escaped(preamble: &str) -> String {
     let mut parts = preamble.split("${");
     let mut text = parts.next().unwrap_or_default().to_owned();
     for part in parts {
-        let is_variable = VARIABLE_PREFIXES.iter().any(|prefix| part.starts_with(prefix));
+        let is_variable =
+            part.split_once(['.', '+', '-']).is_some_and(|(word, _)| VARIABLE_PREFIXES.contains(&word));
         text.extend([if is_variable { "${" } else { "$${" }, part]);
     }
     text
@@ -273,4 +271,19 @@ fn info(message: String) -> Execution {
 fn listing(rows: Rows) -> Result<Execution> {
     let (schema, batches) = rows.batches()?;
     Ok(Execution::Listing { schema, batches })
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn only_the_variables_of_a_schedule_stay_unescaped() {
+        let variables = "${schedule.name} ${scheduled-1d.date} ${next.hour} ${arrival.path}";
+        assert_eq!(escaped(variables), variables);
+        assert_eq!(
+            escaped("${HOME} ${next_id} ${previously.x} ${next"),
+            "$${HOME} $${next_id} $${previously.x} $${next"
+        );
+    }
 }

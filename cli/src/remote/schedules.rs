@@ -4,7 +4,7 @@ use anyhow::{Context as _, Result};
 use http::Method;
 use serde::{Deserialize, Serialize, de::DeserializeOwned};
 use serde_json::{Map, Value, json};
-use thalweg_scheduler::schedules::Schedule;
+use thalweg_scheduler::{quorum::NO_QUORUM, schedules::Schedule};
 
 use super::rest::{Refusal, Rest};
 use crate::{
@@ -32,7 +32,7 @@ pub struct Listing {
 pub struct Applying {
     /// The group that the schedules make up. Without one, each stays in the group that it has.
     pub group: Option<String>,
-    /// Whether the user named the group, which may then hold other schedules only.
+    /// Whether the user named the group. If not, a group that has none of these schedules is refused.
     pub is_group_named: bool,
     /// Removes the group's other schedules.
     pub prune: bool,
@@ -197,6 +197,11 @@ impl Rest {
     pub(crate) async fn cancel_schedule_runs(&self, name: &str, only_backfill: bool) -> Result<()> {
         let body = json!({ "onlyBackfill": only_backfill });
         self.ask(Method::POST, &path_of(name, "/cancel"), Some(&body)).await.map(drop)
+    }
+
+    /// Returns whether the JobManager keeps its state in memory, and so loses its schedules when it stops.
+    pub(crate) async fn keeps_state_in_memory(&self) -> bool {
+        self.quorum().await.is_err_and(|error| error.to_string().starts_with(NO_QUORUM))
     }
 
     async fn typed<T: DeserializeOwned>(

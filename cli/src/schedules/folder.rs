@@ -1,11 +1,12 @@
-//! Finds and reads the schedule files under a path, as editors and version control leave them.
+//! Finds, reads and writes the schedule files under a path, as editors and version control leave them.
 //!
 //! A file that should be a schedule but cannot be read is always an error. If it were left out, `--prune`
 //! would remove its schedule.
 
 use std::{
     collections::{BTreeMap, BTreeSet},
-    fs,
+    fs::{self, File},
+    io::{self, Write as _},
     path::{Path, PathBuf},
 };
 
@@ -83,15 +84,16 @@ fn find(folder: &Path, seen: &mut BTreeSet<PathBuf>, found: &mut Vec<PathBuf>) -
     }
     let entries = fs::read_dir(folder).and_then(|entries| entries.map(|entry| Ok(entry?.path())).collect());
     let paths: BTreeSet<PathBuf> = entries.with_context(unreadable)?;
-    for path in paths {
-        let name = path.file_name().unwrap_or_default().to_string_lossy().into_owned();
-        if is_leftover(&name) {
+    for path in &paths {
+        let name = path.file_name().unwrap_or_default().to_string_lossy();
+        let is_merge_copy = merged_file(path).is_some_and(|merged| paths.contains(&merged));
+        if is_leftover(&name) || is_merge_copy {
             continue;
         }
         // A link that leads nowhere is an error here: it may have led to a folder of schedules.
-        match metadata(&path)?.is_dir() {
-            true if !name.starts_with('_') => find(&path, seen, found)?,
-            false if is_sql(&path) => found.push(path),
+        match metadata(path)?.is_dir() {
+            true if !name.starts_with('_') => find(path, seen, found)?,
+            false if is_sql(path) => found.push(path.clone()),
             _ => {}
         }
     }
@@ -106,14 +108,36 @@ fn is_sql(path: &Path) -> bool {
     path.extension().is_some_and(|extension| extension.eq_ignore_ascii_case("sql"))
 }
 
-/// Recognizes hidden files, editors' locks and backups, and the copies that `git mergetool` makes.
+/// Recognizes hidden files, and editors' locks and backups.
 fn is_leftover(name: &str) -> bool {
-    let stem = name.rsplit_once('.').map_or(name, |(stem, _)| stem);
-    let is_merge_copy = stem.rsplit_once('_').is_some_and(|(rest, process)| {
-        process.parse::<u32>().is_ok()
-            && ["_BACKUP", "_BASE", "_LOCAL", "_REMOTE"].iter().any(|side| rest.ends_with(side))
-    });
-    name.starts_with(['.', '#', '~']) || name.ends_with('~') || is_merge_copy
+    name.starts_with(['.', '#', '~']) || name.ends_with('~')
+}
+
+/// Returns `a.sql` for `a_BASE_41.sql`, as `git mergetool` names its copies. Without that file beside it, such
+/// a name is a schedule's own.
+fn merged_file(path: &Path) -> Option<PathBuf> {
+    let (rest, process) = path.file_stem()?.to_str()?.rsplit_once('_')?;
+    let (stem, side) = rest.rsplit_once('_')?;
+    let is_copy = process.parse::<u32>().is_ok() && ["BACKUP", "BASE", "LOCAL", "REMOTE"].contains(&side);
+    let name = format!("{stem}.{}", path.extension()?.to_str()?);
+    is_copy.then(|| path.with_file_name(name))
+}
+
+/// Writes a file and its folders. It goes through a hidden file, so that `apply` never finds half a script. A
+/// file that is replaced keeps its permissions, because it may hold passwords.
+pub fn write_file(path: &Path, text: &str) -> Result<()> {
+    let hidden = path.with_file_name(format!(".{}.{}", name_of(path), std::process::id()));
+    let write = || -> io::Result<()> {
+        path.parent().map(fs::create_dir_all).transpose()?;
+        let mut file = File::create(&hidden)?;
+        if let Ok(replaced) = fs::metadata(path) {
+            file.set_permissions(replaced.permissions())?;
+        }
+        file.write_all(text.as_bytes())?;
+        fs::rename(&hidden, path)
+    };
+    let written = write().inspect_err(|_| drop(fs::remove_file(&hidden)));
+    written.with_context(|| format!("cannot write `{}`", path.display()))
 }
 
 /// Reads one file. The error starts with its path and line.
@@ -165,7 +189,7 @@ fn last_line(bytes: &[u8]) -> usize {
 
 #[cfg(test)]
 mod tests {
-    use std::os::unix::fs::symlink;
+    use std::os::unix::fs::{PermissionsExt as _, symlink};
 
     use super::*;
 
@@ -209,11 +233,16 @@ mod tests {
             "_ddl/t.sql",
         ];
         let mut files = leftovers.map(|name| (name, &b"\xFF"[..])).to_vec();
-        files.extend(["a.sql", "sales/eu/b.v2.SQL", "_c.sql"].map(|name| (name, FILE.as_bytes())));
+        files.extend(
+            ["a.sql", "sales/eu/b.v2.SQL", "_c.sql", "db_BACKUP_2.sql"].map(|name| (name, FILE.as_bytes())),
+        );
         let folder = folder_of(&files);
         symlink("someone@host.1234", folder.path().join(".#a.sql")).unwrap();
         symlink("..", folder.path().join("sales/up")).unwrap();
-        assert_eq!(read(folder.path()).unwrap().keys().collect::<Vec<_>>(), ["_c", "a", "b.v2"]);
+        assert_eq!(
+            read(folder.path()).unwrap().keys().collect::<Vec<_>>(),
+            ["_c", "a", "b.v2", "db_BACKUP_2"]
+        );
     }
 
     #[test]
@@ -236,5 +265,16 @@ mod tests {
         );
         symlink("gone", folder.path().join("mounted")).unwrap();
         assert!(read(folder.path()).unwrap_err().to_string().ends_with("mounted`"));
+    }
+
+    #[test]
+    fn a_replaced_file_stays_private() {
+        let folder = folder_of(&[("a.sql", b"old")]);
+        let path = folder.path().join("a.sql");
+        fs::set_permissions(&path, fs::Permissions::from_mode(0o600)).unwrap();
+        write_file(&path, FILE).unwrap();
+        assert_eq!(fs::read_to_string(&path).unwrap(), FILE);
+        assert_eq!(fs::metadata(&path).unwrap().permissions().mode() & 0o777, 0o600);
+        assert_eq!(fs::read_dir(folder.path()).unwrap().count(), 1);
     }
 }

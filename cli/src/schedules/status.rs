@@ -9,9 +9,6 @@ use chrono_tz::Tz;
 use serde::Deserialize;
 use thalweg_scheduler::schedules::{Receipt, Schedule, Stage};
 
-/// Stands for a secret in a response.
-pub const MASK: &str = "******";
-
 /// A schedule with its counts and next times.
 #[derive(Debug, Deserialize)]
 #[serde(rename_all = "camelCase")]

@@ -6,7 +6,6 @@ use std::{fs, io::Write, path::PathBuf};
 use anyhow::{Context as _, Result};
 use clap::ArgGroup;
 use thalweg_graph::{SqlError, options};
-use thalweg_scheduler::quorum::NO_QUORUM;
 
 use super::{
     NamedArgs,
@@ -150,7 +149,7 @@ pub async fn run(args: Args, out: &mut impl Write) -> Result<()> {
 
 /// Warns if the JobManager loses its schedules when it stops, and returns whether it does.
 pub async fn warn_if_in_memory(rest: &Rest) -> bool {
-    let is_in_memory = rest.quorum().await.is_err_and(|error| error.to_string().starts_with(NO_QUORUM));
+    let is_in_memory = rest.keeps_state_in_memory().await;
     if is_in_memory {
         warn(&[format!(
             "this JobManager keeps its state in memory, so the schedule is lost at its next restart. To keep \

@@ -9,12 +9,13 @@ use std::{
 
 use anyhow::{Context as _, Result, bail};
 use futures::{StreamExt as _, TryStreamExt as _, stream};
+use thalweg_graph::secret::MASK;
 use thalweg_scheduler::schedules::Schedule;
 
 use crate::{
     command::{cluster::ClusterArgs, warn},
     remote::Listing,
-    schedules::{file, folder, settings, status::MASK},
+    schedules::{file, folder, settings},
 };
 
 /// Number of schedules that are fetched at a time.
@@ -64,7 +65,7 @@ pub async fn run(args: Args, out: &mut impl Write) -> Result<()> {
     fs::create_dir_all(&output)
         .with_context(|| format!("cannot create the folder `{}`", output.display()))?;
     for (path, text) in &files {
-        write_whole(path, text).with_context(|| format!("cannot write `{}`", path.display()))?;
+        folder::write_file(path, text)?;
         writeln!(out, "{}", path.display())?;
     }
     let unchanged = schedules.len() - files.len();
@@ -106,11 +107,4 @@ fn files_to_write(output: &Path, schedules: &[Schedule], force: bool) -> Result<
         files.insert(path.clone(), text);
     }
     Ok(files)
-}
-
-/// Writes through a hidden file, so that a full disk leaves no half of a script for `apply` to find.
-fn write_whole(path: &Path, text: &str) -> std::io::Result<()> {
-    let hidden = path.with_file_name(format!(".{}.{}", folder::name_of(path), std::process::id()));
-    let written = fs::write(&hidden, text).and_then(|()| fs::rename(&hidden, path));
-    written.inspect_err(|_| drop(fs::remove_file(&hidden)))
 }

@@ -3,15 +3,18 @@
 
 use std::{
     fs,
-    io::{self, Write},
+    io::Write,
     path::{Path, PathBuf},
 };
 
-use anyhow::{Context as _, Result, bail, ensure};
+use anyhow::{Result, bail, ensure};
 use chrono_tz::Tz;
 use thalweg_scheduler::clock::Timestamp;
 
-use crate::schedules::import::{Imported, Source, crontab, oozie};
+use crate::schedules::{
+    folder,
+    import::{Imported, Source, crontab, oozie},
+};
 
 /// The folder for schedules that need work. `apply` skips it because of its `_`.
 const TODO_FOLDER: &str = "_todo";
@@ -67,7 +70,7 @@ pub fn run(args: &Args, out: &mut impl Write) -> Result<()> {
         );
     }
     for (path, schedule) in &files {
-        write(path, &schedule.text).with_context(|| format!("cannot write `{}`", path.display()))?;
+        folder::write_file(path, &schedule.text)?;
     }
     for (path, schedule) in &files {
         writeln!(out, "{}", path.display())?;
@@ -109,13 +112,4 @@ fn import(args: &Args) -> Result<Vec<Imported>> {
 fn path_of(schedule: &Imported, output: &Path) -> PathBuf {
     let folder = if schedule.is_ready() { output.to_owned() } else { output.join(TODO_FOLDER) };
     folder.join(format!("{}.sql", schedule.name))
-}
-
-/// Writes a file in one step, so that `apply` never sees half of it.
-fn write(path: &Path, text: &str) -> io::Result<()> {
-    path.parent().map(fs::create_dir_all).transpose()?;
-    let partial = path.with_extension("partial");
-    fs::write(&partial, text)
-        .and_then(|()| fs::rename(&partial, path))
-        .inspect_err(|_| drop(fs::remove_file(&partial)))
 }

@@ -58,6 +58,7 @@ pub fn details(out: &mut impl Write, details: &Details, runs: &[Run]) -> Result<
     details.problem.iter().try_for_each(|problem| writeln!(out, "{:<14} {problem}", "problem"))?;
     match details.paused {
         true => writeln!(out, "paused")?,
+        false if details.next.is_empty() => writeln!(out, "{:<14} no set time", "next")?,
         false => {
             writeln!(out, "next")?;
             times(out, details)?;
@@ -83,7 +84,7 @@ fn times(out: &mut impl Write, details: &Details) -> Result<()> {
     details.next.iter().try_for_each(|next| Ok(writeln!(out, "  {}", date(*next, zone))?))
 }
 
-/// Prints a schedule's runs, after what keeps new ones from starting.
+/// Prints a schedule's runs. A problem that keeps new data from starting runs comes first.
 pub fn runs(out: &mut impl Write, details: &Details, runs: &[Run]) -> Result<()> {
     details.problem.iter().try_for_each(|problem| writeln!(out, "problem with new data: {problem}"))?;
     runs.iter().try_for_each(|shown| run(out, shown, details.zone(), ""))

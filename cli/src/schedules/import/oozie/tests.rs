@@ -222,6 +222,7 @@ fn a_workflow_that_cannot_be_followed_is_a_todo() {
         ("", hive("a", "b").replace("'fail'", "'b'") + &hive("b", "end"), "does not go on to `b`"),
         ("", itself.to_owned(), "the action `a` was left out"),
         ("", "<a>".repeat(50_000), "it nests too deeply"),
+        ("", "<_a>".repeat(50_000), "it nests too deeply"),
         ("${absent}", hive("a", "end"), "add `--property absent=...`"),
         ("${self}", hive("a", "end"), "refers to itself"),
         ("${1 / 0}", hive("a", "end"), "is no whole number"),

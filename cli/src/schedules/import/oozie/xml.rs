@@ -15,13 +15,13 @@ pub fn parse(source: &Source) -> Result<Document<'_>> {
     Document::parse(&source.text).with_context(invalid)
 }
 
-/// Returns about how deeply the elements nest.
+/// Estimates how deeply the elements nest, without parsing them.
 fn depth(text: &str) -> usize {
     let tags = text.split('<').skip(1).filter_map(|rest| Some(rest.split_once('>')?.0));
     let depths = tags.scan(0_usize, |depth, tag| {
         if tag.starts_with('/') {
             *depth = depth.saturating_sub(1);
-        } else if tag.starts_with(char::is_alphabetic) && !tag.ends_with('/') {
+        } else if !tag.starts_with(['!', '?']) && !tag.ends_with('/') {
             *depth += 1;
         }
         Some(*depth)
