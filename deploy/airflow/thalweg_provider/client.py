@@ -56,7 +56,7 @@ UNKNOWN = "UNKNOWN"
 
 
 class Patience:
-    """Bears with a cluster that is unavailable, for a limited time."""
+    """Retries requests while the cluster is unavailable, for a limited time."""
 
     def __init__(self, limit_s: float) -> None:
         self.limit_s = limit_s
@@ -179,7 +179,8 @@ def _parse(response: httpx.Response, address: str) -> Any:
     kind = Unavailable if response.status_code in PASSING_STATUSES else ThalwegError
     if not isinstance(body, dict) or "errors" not in body:
         raise kind(f"`{address}` answered with status {response.status_code}, but not as a JobManager does")
-    place = f"line {body['line']}, column {body['column']}: " if body.get("line") else ""
+    # An error that has only a line names it in its text.
+    place = f"line {body['line']}, column {body['column']}: " if "column" in body else ""
     raise kind(place + "; ".join(body["errors"]), body.get("code"))
 
 

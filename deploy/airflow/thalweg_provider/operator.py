@@ -130,7 +130,7 @@ class ThalwegSqlOperator(BaseOperator):
             self.log.error("Cannot cancel the jobs %s: %s", " ".join(self._jobs), error)
 
     def _jobs_of_earlier_try(self, context: Context) -> list[str] | None:
-        """Returns the jobs to go on with. Otherwise it makes sure that none of an earlier try still runs."""
+        """Returns the jobs to go on with. If there are none, it stops the known jobs of an earlier try."""
         stored = context["task_state_store"].get(SUBMISSION_KEY)
         if stored is None:
             return None
