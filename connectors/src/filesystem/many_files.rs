@@ -36,6 +36,29 @@ pub fn lighten(config: FileScanConfig) -> FileScanConfig {
     }
 }
 
+/// Returns a scan's Parquet source, whether or not [`lighten`] has wrapped it.
+pub fn parquet_of(source: &Arc<dyn FileSource>) -> Option<&ParquetSource> {
+    source.downcast_ref().or_else(|| Some(&source.downcast_ref::<ManyFiles>()?.parquet))
+}
+
+/// Returns the source's readers, which keep only their counts of bytes in its metrics.
+pub fn readers(parquet: &ParquetSource) -> Option<Arc<dyn ParquetFileReaderFactory>> {
+    let inner = Arc::clone(parquet.parquet_file_reader_factory()?);
+    Some(Arc::new(Readers { inner, kept: parquet.metrics().clone() }))
+}
+
+/// Opens files as DataFusion does, each with metrics of its own.
+pub fn file_by_file(
+    parquet: &ParquetSource,
+    batch_size: usize,
+    store: Arc<dyn ObjectStore>,
+    config: &FileScanConfig,
+    partition: usize,
+) -> Box<dyn Morselizer> {
+    let source = ManyFiles { parquet: parquet.clone(), batch_size: Some(batch_size) };
+    Box::new(FileByFile { source, store, config: config.clone(), partition })
+}
+
 #[derive(Debug, Clone)]
 struct ManyFiles {
     parquet: ParquetSource,
@@ -47,9 +70,8 @@ impl ManyFiles {
     fn for_one_file(&self) -> Result<Arc<dyn FileSource>> {
         let mut parquet = ParquetSource::new(self.table_schema().clone())
             .with_table_parquet_options(self.parquet.table_parquet_options().clone());
-        if let Some(inner) = self.parquet.parquet_file_reader_factory().cloned() {
-            let readers = Readers { inner, kept: self.metrics().clone() };
-            parquet = parquet.with_parquet_file_reader_factory(Arc::new(readers));
+        if let Some(readers) = readers(&self.parquet) {
+            parquet = parquet.with_parquet_file_reader_factory(readers);
         }
         if let Some(filter) = self.filter() {
             parquet = parquet.with_predicate(filter);

@@ -17,6 +17,7 @@ pub mod table;
 pub(crate) mod discover;
 mod parquet_files;
 pub(crate) mod many_files;
+pub mod filtered_scan;
 pub(crate) mod dead_letters;
 mod skipping;
 pub mod reader;

@@ -1,5 +1,5 @@
-//! Parquet files. DataFusion's file scan reads them, through a footer that this module has vetted and with
-//! expressions that it has adapted to each file.
+//! Parquet files. `decoding` reads flat columns, and DataFusion's scan all others. Both see a footer that this
+//! module has vetted, and expressions that it has adapted to each file.
 
 mod origin;
 mod bounds;
@@ -11,6 +11,9 @@ mod adapter;
 mod statistics;
 mod footer;
 pub(crate) mod scan;
+pub(crate) mod decoding;
+mod row_groups;
+pub(crate) mod filtered_file;
 mod encoding;
 pub(super) mod writer;
 

@@ -1,0 +1,25 @@
+//! Decodes flat Parquet columns, and filters their rows before they become Arrow arrays (docs/decisions/0041).
+//!
+//! A row group is read in windows of one batch. A column turns a window into one code for each row, which is
+//! a position in its dictionary or in a plain page. Conditions narrow the window's rows down, by code if they
+//! can. Only the rows that are left are looked up, and pages without any are not even decompressed.
+
+mod snappy;
+mod unpack;
+mod hybrid;
+mod values;
+mod pages;
+mod selection;
+mod column;
+mod check;
+mod rows;
+#[cfg(test)]
+mod tests;
+
+use parquet::errors::ParquetError;
+
+pub use self::{check::Condition, rows::Decoder, values::is_flat};
+
+fn corrupt(what: &str) -> ParquetError {
+    ParquetError::General(what.to_owned())
+}

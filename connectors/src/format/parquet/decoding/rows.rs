@@ -1,0 +1,142 @@
+//! Turns the column chunks of a file's row groups into batches of the rows that pass all conditions.
+
+use std::{collections::BTreeSet, ops::Range, sync::Arc};
+
+use arrow::{
+    array::{RecordBatch, RecordBatchOptions},
+    datatypes::{Schema, SchemaRef},
+};
+use bytes::Bytes;
+use datafusion::{
+    common::Result,
+    physical_expr::{
+        PhysicalExprRef,
+        utils::{collect_columns, reassign_expr_columns},
+    },
+};
+use parquet::{
+    arrow::parquet_column,
+    errors::ParquetError,
+    file::metadata::{ColumnChunkMetaData, ParquetMetaData, RowGroupMetaData},
+};
+
+use super::{
+    check::{Check, Condition},
+    column::Column,
+    corrupt,
+    pages::{Pages, is_readable},
+    selection::Selection,
+    values::Layout,
+};
+
+/// Reads some columns of one file.
+pub struct Decoder {
+    /// The columns that are read: first those of `projected`, then those that are only checked.
+    leaves: Vec<(usize, Layout)>,
+    checks: Vec<Check>,
+    projected: SchemaRef,
+    /// The output columns, computed from those of `projected`.
+    projection: Vec<PhysicalExprRef>,
+    output: SchemaRef,
+    selection: Selection,
+}
+
+/// A row group that is being read.
+pub struct RowGroup {
+    columns: Vec<Column>,
+    unread: Range<usize>,
+}
+
+impl RowGroup {
+    /// Returns how many rows have not been read.
+    pub fn rows_left(&self) -> usize {
+        self.unread.len()
+    }
+}
+
+impl Decoder {
+    /// Prepares to read a file whose columns, to which all expressions refer, are `stored`.
+    ///
+    /// Returns `None` if a column that is needed has a type or an encoding that is left to the library.
+    pub fn new(
+        footer: &ParquetMetaData,
+        stored: &Schema,
+        conditions: Vec<Condition>,
+        projection: Vec<PhysicalExprRef>,
+        output: SchemaRef,
+    ) -> Result<Option<Self>> {
+        let projected = names(projection.iter());
+        let checked = names(conditions.iter().map(|condition| &condition.expression));
+        let (mut leaves, mut fields) = (Vec::new(), Vec::new());
+        for name in projected.iter().chain(checked.difference(&projected)) {
+            let schema = footer.file_metadata().schema_descr();
+            let Some((leaf, field)) = parquet_column(schema, stored, name) else { return Ok(None) };
+            let is_readable =
+                footer.row_groups().iter().all(|group| is_readable(group.column(leaf), group.num_rows()));
+            let layout = Layout::of(&schema.column(leaf), field.data_type()).filter(|_| is_readable);
+            let Some(layout) = layout else { return Ok(None) };
+            leaves.push((leaf, layout));
+            fields.push(Arc::clone(field));
+        }
+        let (projected, read) = (Arc::new(Schema::new(&fields[..projected.len()])), Schema::new(fields));
+        let checks =
+            conditions.into_iter().map(|condition| Check::new(condition, &read)).collect::<Result<_>>()?;
+        let projection = projection.into_iter().map(|column| reassign_expr_columns(column, &projected));
+        let projection = projection.collect::<Result<_>>()?;
+        Ok(Some(Self { leaves, checks, projected, projection, output, selection: Selection::default() }))
+    }
+
+    /// Returns the parts of the file that [`Self::start`] needs.
+    pub fn ranges(&self, group: &RowGroupMetaData) -> Result<Vec<Range<u64>>> {
+        let range = |chunk: &ColumnChunkMetaData| {
+            let start =
+                u64::try_from(chunk.dictionary_page_offset().unwrap_or(chunk.data_page_offset())).ok()?;
+            Some(start..start + u64::try_from(chunk.compressed_size()).ok()?)
+        };
+        let ranges = self.leaves.iter().map(|(leaf, _)| range(group.column(*leaf))).collect::<Option<_>>();
+        Ok(ranges.ok_or_else(|| corrupt("a column has a negative offset or size"))?)
+    }
+
+    /// Starts to read a row group from the bytes of its [ranges](Self::ranges).
+    pub fn start(&mut self, group: &RowGroupMetaData, chunks: Vec<Bytes>) -> Result<RowGroup> {
+        self.checks.iter_mut().for_each(Check::start_row_group);
+        let rows =
+            usize::try_from(group.num_rows()).map_err(|_| corrupt("a row group has a negative size"))?;
+        let columns = self.leaves.iter().zip(chunks).map(|((leaf, layout), bytes)| {
+            Pages::new(group.column(*leaf), bytes, layout.clone(), rows).map(Column::new)
+        });
+        Ok(RowGroup { columns: columns.collect::<Result<_, ParquetError>>()?, unread: 0..rows })
+    }
+
+    /// Reads up to `rows` rows, and returns those that pass. Returns `None` if none does.
+    pub fn read(&mut self, group: &mut RowGroup, rows: usize) -> Result<Option<RecordBatch>> {
+        let rows_left = group.rows_left();
+        let window = group.unread.start..group.unread.start + rows.min(rows_left);
+        group.unread.start = window.end;
+        self.selection.reset(window.len());
+        for check in &mut self.checks {
+            if self.selection.len() > 0 {
+                check.apply(&mut group.columns, &window, rows_left, &mut self.selection)?;
+            }
+        }
+        self.checks.sort_by(|one, other| one.rank().total_cmp(&other.rank()));
+        if self.selection.len() == 0 {
+            return Ok(None);
+        }
+        let columns = group.columns[..self.projected.fields().len()].iter_mut().map(|column| {
+            column.load(&window)?;
+            column.take(&self.selection)
+        });
+        let columns = columns.collect::<Result<_, ParquetError>>()?;
+        let options = RecordBatchOptions::new().with_row_count(Some(self.selection.len()));
+        let batch = RecordBatch::try_new_with_options(Arc::clone(&self.projected), columns, &options)?;
+        let columns =
+            self.projection.iter().map(|column| column.evaluate(&batch)?.into_array(batch.num_rows()));
+        let columns = columns.collect::<Result<_>>()?;
+        Ok(Some(RecordBatch::try_new_with_options(Arc::clone(&self.output), columns, &options)?))
+    }
+}
+
+fn names<'a>(expressions: impl Iterator<Item = &'a PhysicalExprRef>) -> BTreeSet<String> {
+    expressions.flat_map(collect_columns).map(|column| column.name().to_owned()).collect()
+}
