@@ -117,7 +117,8 @@ fn kept(
     all.iter().filter(|member| wanted.contains(member)).copied().collect()
 }
 
-fn mode(build_rows: f64, columns: usize, config: &ConfigOptions) -> PartitionMode {
+/// Chooses whether all partitions share the build side.
+pub fn mode(build_rows: f64, columns: usize, config: &ConfigOptions) -> PartitionMode {
     let bytes = build_rows * columns as f64 * COLUMN_BYTES;
     let small = bytes < config.optimizer.hash_join_single_partition_threshold as f64;
     if small || config.execution.target_partitions == 1 {

@@ -7,6 +7,7 @@
 mod build;
 mod join_graph;
 mod order;
+mod semi_joins;
 
 use std::sync::Arc;
 
@@ -17,7 +18,7 @@ use datafusion::{
     physical_plan::{ExecutionPlan, execution_plan::replace_children_if_necessary},
 };
 
-use self::join_graph::JoinGraph;
+use self::{join_graph::JoinGraph, semi_joins::Estimated};
 
 /// Fewer relations leave nothing to reorder, and more make the search too slow.
 const RELATIONS: std::ops::RangeInclusive<usize> = 3..=10;
@@ -33,7 +34,7 @@ impl PhysicalOptimizerRule for JoinOrder {
         plan: Arc<dyn ExecutionPlan>,
         config: &ConfigOptions,
     ) -> Result<Arc<dyn ExecutionPlan>> {
-        ordered(&plan, config)
+        Ok(ordered(&plan, config)?.plan)
     }
 
     fn name(&self) -> &str {
@@ -45,17 +46,22 @@ impl PhysicalOptimizerRule for JoinOrder {
     }
 }
 
-fn ordered(plan: &Arc<dyn ExecutionPlan>, config: &ConfigOptions) -> Result<Arc<dyn ExecutionPlan>> {
+fn ordered(plan: &Arc<dyn ExecutionPlan>, config: &ConfigOptions) -> Result<Estimated> {
     if let Some(mut graph) = JoinGraph::of(plan).filter(|graph| RELATIONS.contains(&graph.relations.len())) {
         for relation in &mut graph.relations {
-            *relation = ordered(relation, config)?;
+            *relation = ordered(relation, config)?.plan;
         }
-        if let Some(tree) = order::cheapest(&graph) {
-            return build::plan(&graph, &tree, &plan.schema(), config);
+        if let Some((tree, rows)) = order::cheapest(&graph) {
+            return Ok(Estimated {
+                plan: build::plan(&graph, &tree, &plan.schema(), config)?,
+                rows: Some(rows),
+            });
         }
     }
-    let children = plan.children().into_iter().map(|child| ordered(child, config));
-    replace_children_if_necessary(Arc::clone(plan), children.collect::<Result<_>>()?)
+    let inputs =
+        plan.children().into_iter().map(|child| ordered(child, config)).collect::<Result<Vec<_>>>()?;
+    let children = inputs.iter().map(|input| Arc::clone(&input.plan)).collect();
+    semi_joins::on_smaller_side(replace_children_if_necessary(Arc::clone(plan), children)?, &inputs, config)
 }
 
 #[cfg(test)]

@@ -46,8 +46,9 @@ struct Best {
     split: Option<(usize, usize)>,
 }
 
-/// Returns the cheapest tree, or `None` if a row count is unknown or the graph is not connected.
-pub fn cheapest(graph: &JoinGraph) -> Option<Tree> {
+/// Returns the cheapest tree and its estimated rows, or `None` if a row count is unknown or the graph is not
+/// connected.
+pub fn cheapest(graph: &JoinGraph) -> Option<(Tree, f64)> {
     let relations = graph.relations.iter().map(relation).collect::<Option<Vec<_>>>()?;
     let all = (1usize << relations.len()) - 1;
     let mut best: Vec<Option<Best>> = vec![None; all + 1];
@@ -68,7 +69,7 @@ pub fn cheapest(graph: &JoinGraph) -> Option<Tree> {
             part = (part - 1) & set;
         }
     }
-    best[all].is_some().then(|| tree(&best, all))
+    best[all].as_ref().map(|whole| (tree(&best, all), whole.rows))
 }
 
 fn consider(graph: &JoinGraph, relations: &[Relation], best: &mut [Option<Best>], a: usize, b: usize) {

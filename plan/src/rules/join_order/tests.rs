@@ -86,6 +86,23 @@ async fn reordering_preserves_the_result() {
 }
 
 #[tokio::test]
+async fn an_anti_join_builds_on_a_small_join_result() {
+    let sql = "SELECT f.f_key FROM fact f, dim, sub WHERE f_ref = d_key AND d_ref = s_key AND s_ref + 1 = 2 \
+               AND NOT EXISTS (SELECT * FROM fact other WHERE other.f_key = f.f_key + 9000) ORDER BY 1";
+    let plan = plan(sql).await;
+    let mut builds_on_joins = Vec::new();
+    plan.apply(|node| {
+        let join = node.downcast_ref::<HashJoinExec>();
+        builds_on_joins.extend(join.map(|join| !build_sides(join.left()).is_empty()));
+        Ok(TreeNodeRecursion::Continue)
+    })
+    .unwrap();
+    assert!(builds_on_joins[0]);
+    let rows = async |with_rule| context(with_rule).sql(sql).await.unwrap().collect().await.unwrap();
+    assert_eq!(rows(true).await, rows(false).await);
+}
+
+#[tokio::test]
 async fn outer_joins_and_pairs_are_left_alone() {
     for sql in [
         "SELECT * FROM fact LEFT JOIN dim ON f_ref = d_key LEFT JOIN sub ON d_ref = s_key",
