@@ -1,23 +1,28 @@
-//! Swaps DataFusion's joins, aggregates and sorts in a plan for this module's operators.
+//! Swaps DataFusion's scans, joins, aggregates and sorts in a plan for this module's operators.
 
 use std::sync::Arc;
 
 use datafusion::{
     common::tree_node::{Transformed, TransformedResult as _, TreeNode as _},
     error::Result,
-    physical_plan::{aggregates::AggregateExec, joins::HashJoinExec, sorts::sort::SortExec},
+    physical_plan::{
+        aggregates::AggregateExec, joins::HashJoinExec, projection::ProjectionExec, sorts::sort::SortExec,
+    },
 };
 
 use super::{
     aggregate::HashAggregate,
+    expressions::{lower_arguments, lower_projection},
     join::HashJoin,
     node::{OperatorExec, Plan},
+    scan::Scan,
     sort::Sort,
 };
 
 /// Returns a plan with the same rows, partitions and order, whose operators spill when memory is short. It
 /// can be run once. `is_whole` says that all its partitions will be run.
 pub fn lower(plan: Plan, is_whole: bool) -> Result<Plan> {
+    let plan = plan.transform_down(Scan::lower).data()?;
     // From the top, because a join looks for the place of its key filter among DataFusion's nodes.
     plan.transform_down(|node| {
         Ok(replacement(&node, is_whole)?.map_or(Transformed::no(node), Transformed::yes))
@@ -30,7 +35,12 @@ fn replacement(node: &Plan, is_whole: bool) -> Result<Option<Plan>> {
     Ok(if let Some(join) = node.downcast_ref::<HashJoinExec>() {
         HashJoin::of(join, is_whole)?.map(|(join, inputs)| OperatorExec::plan(join, inputs, node))
     } else if let Some(aggregate) = node.downcast_ref::<AggregateExec>() {
-        HashAggregate::of(aggregate)?.map(|aggregate| OperatorExec::plan(aggregate, inputs(), node))
+        let lowered = lower_arguments(aggregate)?;
+        let ours = HashAggregate::of(lowered.as_ref().unwrap_or(aggregate))?;
+        let ours = ours.map(|aggregate| OperatorExec::plan(aggregate, inputs(), node));
+        ours.or_else(|| lowered.map(|aggregate| Arc::new(aggregate) as Plan))
+    } else if let Some(projection) = node.downcast_ref::<ProjectionExec>() {
+        lower_projection(projection, node)?
     } else if let Some(sort) = node.downcast_ref::<SortExec>() {
         Sort::of(sort)?.map(|sort| OperatorExec::plan(sort, inputs(), node))
     } else {

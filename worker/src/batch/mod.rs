@@ -2,6 +2,7 @@
 //! spills the rest (docs/decisions/0029).
 //!
 //! The planner uses DataFusion's nodes. A task calls [`lower`] to swap them for these just before it runs.
+//! That also moves conditions into Parquet scans, and swaps some expressions for faster ones.
 
 mod run;
 mod node;
@@ -9,6 +10,8 @@ mod held;
 mod keys;
 mod spill_file;
 mod partitioner;
+mod expressions;
+mod scan;
 mod sort;
 mod aggregate;
 mod join;

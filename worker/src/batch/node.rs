@@ -1,8 +1,8 @@
 //! Puts a batch operator into a DataFusion plan.
 
-use std::{fmt, sync::Arc};
+use std::{any::Any, fmt, sync::Arc};
 
-use arrow::datatypes::SchemaRef;
+use arrow::{compute::BatchCoalescer, datatypes::SchemaRef};
 use datafusion::{
     common::tree_node::TreeNodeRecursion,
     error::Result,
@@ -10,7 +10,6 @@ use datafusion::{
     physical_expr::PhysicalExprRef,
     physical_plan::{
         DisplayAs, DisplayFormatType, ExecutionPlan, PlanProperties,
-        coalesce::{LimitedBatchCoalescer, PushBatchStatus},
         metrics::{ExecutionPlanMetricsSet, MetricsSet},
         stream::RecordBatchStreamAdapter,
     },
@@ -23,7 +22,7 @@ use super::run::{Batches, Run};
 pub type Plan = Arc<dyn ExecutionPlan>;
 
 /// Computes the partitions of one node.
-pub trait BatchOperator: Send + Sync + 'static {
+pub trait BatchOperator: Any + Send + Sync {
     /// The name in plans and in out-of-memory errors.
     fn name(&self) -> &'static str;
 
@@ -45,6 +44,11 @@ impl OperatorExec {
         let properties = Arc::clone(like.properties());
         Arc::new(Self { operator: Arc::new(operator), inputs, properties, metrics: Default::default() })
     }
+
+    /// Returns the node's operator, if it has one of this type.
+    pub fn operator<T: BatchOperator>(node: &Plan) -> Option<&T> {
+        (node.downcast_ref::<Self>()?.operator.as_ref() as &dyn Any).downcast_ref()
+    }
 }
 
 /// Opens the partition of `input` that belongs to `run`.
@@ -52,20 +56,30 @@ pub fn open(input: &Plan, run: &Run) -> Result<Batches> {
     Ok(input.execute(run.partition, Arc::clone(&run.context))?.boxed())
 }
 
-/// Combines small batches into full ones, and stops after `fetch` rows.
+/// Combines small batches into full ones, and stops after `fetch` rows. A batch that is at least a quarter
+/// full is not worth a copy.
 pub fn coalesced(mut input: Batches, schema: SchemaRef, fetch: Option<usize>, run: &Run) -> Batches {
-    let mut coalescer = LimitedBatchCoalescer::new(schema, run.batch_rows(), fetch);
-    async_try_stream(|mut output| async move {
-        while let Some(batch) = input.try_next().await? {
-            if coalescer.push_batch(batch)? == PushBatchStatus::LimitReached {
-                break;
+    let (batch_rows, mut wanted) = (run.batch_rows(), fetch.unwrap_or(usize::MAX));
+    let mut coalescer = BatchCoalescer::new(schema, batch_rows);
+    async_try_stream(move |mut output| async move {
+        while wanted > 0
+            && let Some(batch) = input.try_next().await?
+        {
+            let batch = if batch.num_rows() > wanted { batch.slice(0, wanted) } else { batch };
+            wanted -= batch.num_rows();
+            let mut large = None;
+            if batch.num_rows() > batch_rows / 4 {
+                coalescer.finish_buffered_batch()?;
+                large = Some(batch);
+            } else {
+                coalescer.push_batch(batch)?;
             }
-            while let Some(batch) = coalescer.next_completed_batch() {
+            while let Some(batch) = coalescer.next_completed_batch().or_else(|| large.take()) {
                 output.emit(batch).await;
             }
         }
         drop(input);
-        coalescer.finish()?;
+        coalescer.finish_buffered_batch()?;
         while let Some(batch) = coalescer.next_completed_batch() {
             output.emit(batch).await;
         }

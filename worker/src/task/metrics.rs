@@ -4,6 +4,7 @@
 use std::sync::Arc;
 
 use datafusion::physical_plan::ExecutionPlan;
+use thalweg_connectors::filesystem::filtered_scan::DROPPED_ROWS;
 use thalweg_graph::TaskMetrics;
 use thalweg_plan::exec::{ExchangeSourceExec, SKIPPED_ROWS};
 
@@ -49,11 +50,10 @@ fn add_operators(plan: &Arc<dyn ExecutionPlan>, metrics: &mut TaskMetrics, opera
         metrics.bytes_spilled += counted.spilled_bytes().unwrap_or(0) as u64;
         *operators_ns += counted.elapsed_compute().unwrap_or(0) as u64;
         if children.is_empty() && !plan.is::<ExchangeSourceExec>() {
-            metrics.records_in += counted.output_rows().unwrap_or(0) as u64;
-            metrics.records_skipped +=
-                counted.sum_by_name(SKIPPED_ROWS).map_or(0, |rows| rows.as_usize() as u64);
-            metrics.bytes_in +=
-                counted.sum_by_name("bytes_scanned").map_or(0, |bytes| bytes.as_usize() as u64);
+            let sum = |name| counted.sum_by_name(name).map_or(0, |count| count.as_usize() as u64);
+            metrics.records_in += counted.output_rows().unwrap_or(0) as u64 + sum(DROPPED_ROWS);
+            metrics.records_skipped += sum(SKIPPED_ROWS);
+            metrics.bytes_in += sum("bytes_scanned");
         }
     }
     for child in children {

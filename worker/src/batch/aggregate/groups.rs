@@ -15,14 +15,11 @@ use datafusion::{
     },
     physical_plan::{
         ExecutionPlan as _,
-        aggregates::{
-            AggregateExec, AggregateInputMode, AggregateMode, aggregate_expressions,
-            group_values::{GroupValues, new_group_values},
-            order::GroupOrdering,
-        },
+        aggregates::{AggregateExec, AggregateInputMode, AggregateMode, aggregate_expressions},
     },
 };
 
+use super::group_keys::GroupKeys;
 use crate::batch::{keys, run::Run};
 
 /// What to group by and what to compute.
@@ -105,7 +102,7 @@ impl Call {
 /// The groups of the rows added so far.
 pub struct Groups<'a> {
     aggregation: &'a Aggregation,
-    keys: Box<dyn GroupValues>,
+    keys: GroupKeys,
     accumulators: Vec<Box<dyn GroupsAccumulator>>,
     /// The group of each row of the last batch. Groups are numbered in the order of their first rows.
     pub last_batch: Vec<usize>,
@@ -118,7 +115,7 @@ impl<'a> Groups<'a> {
     pub fn new(aggregation: &'a Aggregation, run: &Run) -> Result<Self> {
         Ok(Self {
             aggregation,
-            keys: new_group_values(Arc::clone(&aggregation.key_schema), &GroupOrdering::None)?,
+            keys: GroupKeys::new(Arc::clone(&aggregation.key_schema))?,
             accumulators: aggregation.calls.iter().map(Call::accumulator).collect::<Result<_>>()?,
             last_batch: Vec::new(),
             rows: 0,
@@ -128,19 +125,19 @@ impl<'a> Groups<'a> {
 
     /// Returns the number of groups.
     pub fn count(&self) -> usize {
-        self.keys.len()
+        self.keys.count()
     }
 
     /// Returns the size of the table.
     pub fn bytes(&self) -> usize {
-        self.keys.size() + self.accumulators.iter().map(|accumulator| accumulator.size()).sum::<usize>()
+        self.keys.bytes() + self.accumulators.iter().map(|accumulator| accumulator.size()).sum::<usize>()
     }
 
     /// Adds rows to their groups.
     pub fn add(&mut self, batch: &RecordBatch) -> Result<()> {
         self.keys.intern(&keys::columns(&self.aggregation.keys, batch)?, &mut self.last_batch)?;
         self.rows += batch.num_rows();
-        let (groups, count) = (&self.last_batch, self.keys.len());
+        let (groups, count) = (&self.last_batch, self.keys.count());
         for (call, accumulator) in self.aggregation.calls.iter().zip(&mut self.accumulators) {
             let (arguments, filter) = call.inputs(batch)?;
             match self.aggregation.merges {
@@ -180,15 +177,14 @@ impl<'a> Groups<'a> {
     }
 
     fn emit(
-        mut self,
+        self,
         schema: &SchemaRef,
         values: impl Fn(&mut dyn GroupsAccumulator) -> Result<Vec<ArrayRef>>,
     ) -> Result<(RecordBatch, MemoryReservation)> {
-        if self.keys.is_empty() {
+        if self.keys.count() == 0 {
             return Ok((RecordBatch::new_empty(Arc::clone(schema)), self.reservation));
         }
-        let mut columns = self.keys.emit(EmitTo::All)?;
-        drop(self.keys);
+        let mut columns = self.keys.into_columns()?;
         for mut accumulator in self.accumulators {
             columns.extend(values(accumulator.as_mut())?);
         }

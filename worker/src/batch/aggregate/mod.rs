@@ -1,6 +1,10 @@
-//! `GROUP BY` in a hash table. The keys and accumulators are DataFusion's; what is kept, emitted or spilled
-//! is decided here.
+//! `GROUP BY` in a hash table. The accumulators are DataFusion's; what is kept, emitted or spilled is
+//! decided here.
 
+mod word_table;
+mod long_strings;
+mod packed_keys;
+mod group_keys;
 mod groups;
 mod partial;
 mod complete;

@@ -1,7 +1,7 @@
-//! Drops probe rows that a join further up will not match, before they are exchanged, aggregated or joined
-//! with other tables.
+//! Drops probe rows that a join further up will not match, before they are decoded, exchanged, aggregated
+//! or joined with other tables.
 
-use std::sync::{Arc, OnceLock};
+use std::sync::Arc;
 
 use arrow::{array::BooleanArray, compute::filter_record_batch};
 use datafusion::{
@@ -15,25 +15,24 @@ use datafusion::{
     },
 };
 use futures::StreamExt as _;
+use thalweg_connectors::filesystem::filtered_scan::Condition;
 
-use super::{runtime_filter::RuntimeFilter, spec::Join};
+use super::{
+    has_key::HasKey,
+    runtime_filter::{KeyPart, RuntimeFilter},
+    spec::Join,
+};
 use crate::batch::{
-    keys,
     node::{BatchOperator, OperatorExec, Plan, coalesced, open},
     run::{Batches, Run},
+    scan::Scan,
 };
 
 /// After a batch that mostly passes, this many are not checked: copying them would cost more than it saves.
 const UNCHECKED_BATCHES: usize = 32;
 
 /// Keeps the rows whose key may be on a join's build side.
-struct KeyFilter {
-    keys: Vec<PhysicalExprRef>,
-    filter: Arc<RuntimeFilter>,
-    /// Below an aggregate, all rows of a key must be dropped or none. The result of a part of a group could
-    /// make an expression fail. This then holds whether the keys were published before the first row.
-    all_or_none: Option<Arc<OnceLock<bool>>>,
-}
+struct KeyFilter(Condition);
 
 impl BatchOperator for KeyFilter {
     fn name(&self) -> &'static str {
@@ -41,19 +40,15 @@ impl BatchOperator for KeyFilter {
     }
 
     fn start(&self, inputs: &[Plan], run: Run) -> Result<Batches> {
-        let (keys, filter, timed) = (self.keys.clone(), Arc::clone(&self.filter), run.clone());
-        let (all_or_none, mut unchecked) = (self.all_or_none.clone(), 0);
+        let (condition, timed, mut unchecked) = (self.0.clone(), run.clone(), 0);
         let filtered = open(&inputs[0], &run)?.map(move |batch| {
             let (batch, _busy) = (batch?, timed.busy());
-            let set = filter.keys();
-            let checks =
-                all_or_none.as_ref().map_or(unchecked == 0, |all| *all.get_or_init(|| set.is_some()));
-            let Some(set) = set.filter(|_| checks) else {
-                unchecked = usize::saturating_sub(unchecked, 1);
+            if unchecked > 0 {
+                unchecked -= 1;
                 return Ok(batch);
-            };
-            let passes = set.may_contain(&keys::evaluate(&keys, &batch)?)?;
-            if all_or_none.is_none() && passes.count_set_bits() > batch.num_rows() / 4 * 3 {
+            }
+            let passes = condition.evaluate(&batch)?;
+            if condition.is_optional && passes.count_set_bits() > batch.num_rows() / 4 * 3 {
                 unchecked = UNCHECKED_BATCHES;
                 return Ok(batch);
             }
@@ -63,11 +58,13 @@ impl BatchOperator for KeyFilter {
     }
 }
 
-/// Where a [`KeyFilter`] goes: the inputs to follow from the probe side, and the key columns there.
+/// Where a join's keys are checked: the inputs to follow from the probe side, and the key columns there.
 pub struct Place {
     path: Vec<usize>,
     columns: Vec<usize>,
     is_below_aggregate: bool,
+    /// Whether a scan checks them itself. Anywhere else, a [`KeyFilter`] does.
+    is_scan: bool,
 }
 
 impl Place {
@@ -83,10 +80,25 @@ impl Place {
             path.push(input);
             (node, columns) = (node.children()[input], below);
             if is_costly {
-                best = Some(Self { path: path.clone(), columns: columns.clone(), is_below_aggregate });
+                best = Some(Self {
+                    path: path.clone(),
+                    columns: columns.clone(),
+                    is_below_aggregate,
+                    is_scan: false,
+                });
             }
         }
-        best
+        if Scan::of(node).is_some() {
+            Some(Self { path, columns, is_below_aggregate, is_scan: true })
+        } else {
+            best
+        }
+    }
+
+    /// Returns the sets that are looked up here. A scan drops the checks that do not pay.
+    pub fn parts(&self) -> Vec<KeyPart> {
+        let apart = if self.is_scan && self.columns.len() > 1 { self.columns.len() } else { 0 };
+        (0..apart).map(KeyPart::Column).chain([KeyPart::Whole]).collect()
     }
 
     /// Returns `probe` with the filter in this place.
@@ -96,18 +108,32 @@ impl Place {
 
     fn insert_at(&self, node: &Plan, path: &[usize], filter: &Arc<RuntimeFilter>) -> Result<Plan> {
         let Some((input, path)) = path.split_first() else {
-            let schema = node.schema();
-            let column = |index: &usize| Arc::new(Column::new(schema.field(*index).name(), *index)) as _;
-            let operator = KeyFilter {
-                keys: self.columns.iter().map(column).collect(),
-                filter: Arc::clone(filter),
-                all_or_none: self.is_below_aggregate.then(Arc::default),
+            let mut conditions: Vec<_> =
+                self.parts().into_iter().map(|part| self.condition(node, part, filter)).collect();
+            return match Scan::of(node) {
+                Some(scan) => scan.with(conditions, node),
+                None => Ok(OperatorExec::plan(KeyFilter(conditions.remove(0)), vec![Arc::clone(node)], node)),
             };
-            return Ok(OperatorExec::plan(operator, vec![Arc::clone(node)], node));
         };
         let mut inputs: Vec<Plan> = node.children().into_iter().cloned().collect();
         inputs[*input] = self.insert_at(&inputs[*input], path, filter)?;
         replace_children_if_necessary(Arc::clone(node), inputs)
+    }
+
+    fn condition(&self, node: &Plan, part: KeyPart, filter: &Arc<RuntimeFilter>) -> Condition {
+        let columns = match part {
+            KeyPart::Whole => &self.columns[..],
+            KeyPart::Column(column) => &self.columns[column..=column],
+        };
+        let schema = node.schema();
+        let column = |index: &usize| Arc::new(Column::new(schema.field(*index).name(), *index)) as _;
+        let has_key = HasKey {
+            keys: columns.iter().map(column).collect(),
+            part,
+            filter: Arc::clone(filter),
+            all_or_none: self.is_below_aggregate.then(Arc::default),
+        };
+        Condition { expression: Arc::new(has_key), is_optional: !self.is_below_aggregate }
     }
 }
 
@@ -119,7 +145,10 @@ fn trace(node: &Plan, columns: &[usize]) -> Option<(usize, Vec<usize>)> {
     };
     if node.fetch().is_some() {
         None
-    } else if node.is::<RepartitionExec>() || node.is::<CoalescePartitionsExec>() {
+    } else if node.is::<RepartitionExec>()
+        || node.is::<CoalescePartitionsExec>()
+        || OperatorExec::operator::<KeyFilter>(node).is_some()
+    {
         Some((0, columns.to_vec()))
     } else if let Some(projection) = node.downcast_ref::<ProjectionExec>() {
         Some((0, through(&|column| column_index(&projection.expr()[column].expr))?))

@@ -16,11 +16,14 @@ use crate::batch::keys;
 /// With this many positions for each key, at most one absent key in eight hits a set bit.
 const HASHED_POSITIONS_PER_ROW: usize = 8;
 const POSITIONS_MIN: usize = 1 << 14;
+/// A bitmap of this size stays in the processor's cache. Few keys get one if there is spare memory, so that
+/// hardly any other key passes.
+const CACHED_POSITIONS: usize = 1 << 18;
 const POSITIONS_MAX: usize = 1 << 31;
 /// A range this sparse costs 8 bytes a row, and is always used.
 const DENSE_POSITIONS_PER_ROW: usize = 32;
 /// A range this sparse is used if there is spare memory, because keys often arrive in order.
-const SPARSE_POSITIONS_PER_ROW: usize = 1024;
+const SPARSE_POSITIONS_PER_ROW: usize = 2048;
 /// Keys are converted in pieces that stay in the cache.
 const PIECE_ROWS: usize = 8192;
 
@@ -49,14 +52,15 @@ impl KeySet {
     /// Builds the set from the key columns of one or more tables. Also returns the position of each row.
     pub fn new(tables: &[Vec<ArrayRef>], nulls_match: bool, spare_bytes: usize) -> Result<(Self, Vec<u32>)> {
         let rows: usize = tables.iter().map(|keys| keys[0].len()).sum();
+        let fewest = CACHED_POSITIONS.min(spare_bytes / 8).max(POSITIONS_MIN);
         let widest = (rows * SPARSE_POSITIONS_PER_ROW).min(spare_bytes).max(rows * DENSE_POSITIONS_PER_ROW);
-        let widest = widest.clamp(POSITIONS_MIN, POSITIONS_MAX) as u64;
+        let widest = widest.clamp(fewest, POSITIONS_MAX) as u64;
         let (mapping, absent) = match range(tables, nulls_match) {
             Some((min, max)) if max.abs_diff(min) < widest => {
                 (Mapping::Range { min }, max.abs_diff(min) as u32 + 1)
             }
             _ => {
-                let positions = (rows * HASHED_POSITIONS_PER_ROW).clamp(POSITIONS_MIN, POSITIONS_MAX);
+                let positions = (rows * HASHED_POSITIONS_PER_ROW).clamp(fewest, POSITIONS_MAX);
                 (Mapping::Hash { nulls_match }, positions.next_power_of_two() as u32)
             }
         };

@@ -6,6 +6,7 @@ mod spec;
 mod table;
 mod spilled;
 mod runtime_filter;
+mod has_key;
 mod key_filter;
 mod build;
 mod in_order;
@@ -80,7 +81,7 @@ impl HashJoin {
                     &join,
                     probe.schema(),
                     scan_filter,
-                    place.is_some(),
+                    place.as_ref().map(Place::parts).unwrap_or_default(),
                     tables,
                 ));
                 probe = place.map_or(Ok(Arc::clone(&probe)), |place| place.insert(&probe, filter))?;
@@ -127,10 +128,12 @@ impl BatchOperator for HashJoin {
             true => self.claim_shared_build(&inputs[0], &run)?,
             false => self.build(&inputs[0], 1, run.clone())?,
         };
-        let side = Side { batches: open(&inputs[1], &run)?, schema: inputs[1].schema() };
+        let probe = Arc::clone(&inputs[1]);
         let (join, keeps_order, probing) = (Arc::clone(&self.join), self.keeps_order, run.clone());
         let joined = async_try_stream(move |mut output| async move {
             let build = building.await.map_err(DataFusionError::Shared)?;
+            // Opening starts the tasks of some nodes, and their scans should find this join's keys published.
+            let side = Side { batches: open(&probe, &probing)?, schema: probe.schema() };
             if !(keeps_order && build.has_spilled()) {
                 return build.probe(&join, side, &probing, &mut output).await;
             }

@@ -1,7 +1,7 @@
 //! Publishes the keys of a join's build side, so that probe rows without a partner are dropped early.
 //!
 //! A Parquet scan gets the keys' range and, if they are few, their list, and skips row groups and pages by
-//! those. A [`KeyFilter`](super::key_filter::KeyFilter) gets the set itself. A join that spills publishes nothing.
+//! those. A `HasKey` condition gets the set itself. A join that spills publishes nothing.
 
 use std::{sync::Arc, time::Duration};
 
@@ -35,17 +35,26 @@ pub struct RuntimeFilter {
     join: Arc<Join>,
     probe_schema: SchemaRef,
     scan_filter: Option<Arc<DynamicFilterPhysicalExpr>>,
-    has_key_filter: bool,
+    /// The sets that conditions look keys up in.
+    parts: Vec<KeyPart>,
     tables: usize,
     state: Mutex<State>,
     /// Fires when the filter is published, or it is clear that it will not be.
     settled: CancellationToken,
 }
 
+/// Which columns of a join's key a set holds.
+#[derive(Clone, Copy, PartialEq, Eq)]
+pub enum KeyPart {
+    Whole,
+    /// One of several. Its set is often a range, which is far cheaper to look up than a hash.
+    Column(usize),
+}
+
 #[derive(Default)]
 struct State {
     reported: Vec<Vec<ArrayRef>>,
-    keys: Option<Arc<KeySet>>,
+    sets: Vec<(KeyPart, Arc<KeySet>)>,
     reservation: Option<MemoryReservation>,
     finished: usize,
 }
@@ -56,37 +65,38 @@ impl RuntimeFilter {
         join: &Arc<Join>,
         probe_schema: SchemaRef,
         scan_filter: Option<Arc<DynamicFilterPhysicalExpr>>,
-        has_key_filter: bool,
+        parts: Vec<KeyPart>,
         tables: usize,
     ) -> Arc<Self> {
         let (state, settled) = Default::default();
-        Arc::new(Self {
-            join: Arc::clone(join),
-            probe_schema,
-            scan_filter,
-            has_key_filter,
-            tables,
-            state,
-            settled,
-        })
+        Arc::new(Self { join: Arc::clone(join), probe_schema, scan_filter, parts, tables, state, settled })
     }
 
     /// Returns the keys, from when they are published until the join has ended.
-    pub fn keys(&self) -> Option<Arc<KeySet>> {
-        self.state.lock().keys.clone()
+    pub fn keys(&self, part: KeyPart) -> Option<Arc<KeySet>> {
+        self.state.lock().sets.iter().find(|(known, _)| *known == part).map(|(_, set)| Arc::clone(set))
     }
 
     fn publish(&self, tables: &[Vec<ArrayRef>], last: &Table, run: &Run) -> Result<()> {
-        if self.has_key_filter {
-            let reservation = run.reserve();
-            let mut keys = Arc::clone(&last.index.keys);
-            if tables.len() > 1 {
-                keys = Arc::new(KeySet::new(tables, self.join.nulls_match, run.room_bytes())?.0);
-                reservation.grow(keys.bytes());
-            }
-            let mut state = self.state.lock();
-            (state.keys, state.reservation) = (Some(keys), Some(reservation));
+        let (reservation, mut sets) = (run.reserve(), Vec::new());
+        for part in &self.parts {
+            let tables = match part {
+                KeyPart::Whole if tables.len() == 1 => {
+                    sets.push((*part, Arc::clone(&last.index.keys)));
+                    continue;
+                }
+                KeyPart::Whole => tables.to_vec(),
+                KeyPart::Column(column) => {
+                    tables.iter().map(|keys| vec![Arc::clone(&keys[*column])]).collect()
+                }
+            };
+            let (set, _) = KeySet::new(&tables, self.join.nulls_match, run.room_bytes())?;
+            reservation.grow(set.bytes());
+            sets.push((*part, Arc::new(set)));
         }
+        let mut state = self.state.lock();
+        (state.sets, state.reservation) = (sets, Some(reservation));
+        drop(state);
         if let Some(filter) = &self.scan_filter {
             filter.update(self.predicate(tables, run)?)?;
             filter.mark_complete();
@@ -166,7 +176,7 @@ impl Drop for Reporter {
         state.reported.clear();
         state.finished += 1;
         if state.finished == self.0.tables {
-            (state.keys, state.reservation) = (None, None);
+            (state.sets, state.reservation) = (Vec::new(), None);
         }
     }
 }

@@ -8,7 +8,8 @@ const CALLS: &str = "count(*), sum(id), min(string), avg(dense), count(DISTINCT 
 #[tokio::test]
 async fn groups_are_right_in_any_memory() {
     let rows = table(3_000, 700, 2);
-    for keys in ["dense", "sparse, few", "viewed", "string, float", "nested", "id"] {
+    let wide = "viewed, CAST(few AS DECIMAL(20, 2)), dense % 2, arrow_cast(right(string, 1), 'Utf8View')";
+    for keys in ["dense", "sparse, few", "viewed", wide, "string, float", "nested", "id"] {
         // One partition aggregates in one step, several in a partial and a final one.
         for partitions in [1, 3] {
             let sql = format!("SELECT {keys}, {CALLS} FROM t GROUP BY {keys}");
@@ -25,6 +26,17 @@ async fn groups_are_right_in_any_memory() {
             }
         }
     }
+}
+
+#[tokio::test]
+async fn a_key_may_be_null_only_after_many_groups() {
+    let sql = "SELECT NULLIF(value % 500, CASE WHEN value > 2000 THEN 0 ELSE -1 END) AS k, value % 2, count(*) \
+               FROM generate_series(1, 4000) GROUP BY 1, 2";
+    let planned = async || plan(sql, config().with_target_partitions(1), &[]).await;
+    assert_eq!(
+        actual(planned().await, PLENTY_BYTES).await.sorted(),
+        expected(planned().await).await.sorted()
+    );
 }
 
 #[tokio::test]

@@ -3,6 +3,7 @@
 
 mod aggregates;
 mod joins;
+mod scans;
 mod sorts;
 
 use std::sync::Arc;

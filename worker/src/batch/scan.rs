@@ -1,0 +1,124 @@
+//! Moves the conditions of filters and joins into Parquet scans, which then decode only the rows that pass.
+
+use std::sync::Arc;
+
+use datafusion::{
+    common::tree_node::{Transformed, TreeNode as _},
+    error::Result,
+    logical_expr::Operator,
+    physical_expr::{
+        PhysicalExprRef, conjunction,
+        expressions::{
+            BinaryExpr, Column, InListExpr, IsNotNullExpr, IsNullExpr, LikeExpr, Literal, NotExpr,
+        },
+        split_conjunction,
+        utils::collect_columns,
+    },
+    physical_plan::{ExecutionPlan as _, execution_plan::replace_children_if_necessary, filter::FilterExec},
+};
+use thalweg_connectors::filesystem::filtered_scan::{Condition, FilteredScan};
+use thalweg_plan::exec::RuntimeFilteredScanExec;
+
+use super::{
+    expressions,
+    node::{BatchOperator, OperatorExec, Plan, coalesced, open},
+    run::{Batches, Run},
+};
+
+/// Stands above a [`FilteredScan`], with the properties of the nodes that this replaces.
+pub struct Scan(FilteredScan);
+
+impl Scan {
+    /// Replaces a Parquet scan, or one with the filter above it.
+    pub fn lower(node: Plan) -> Result<Transformed<Plan>> {
+        let Some(filter) = node.downcast_ref::<FilterExec>() else {
+            return Ok(parquet(&node)
+                .map_or(Transformed::no(Arc::clone(&node)), |scan| Transformed::yes(plan(scan, &node))));
+        };
+        // With a limit, the filter must see rows as soon as they are read.
+        let scan = parquet(filter.input()).filter(|scan| scan.takes_conditions() && filter.fetch().is_none());
+        let Some(mut scan) = scan else { return Ok(Transformed::no(node)) };
+        let (safe, others): (Vec<_>, Vec<_>) =
+            split_conjunction(filter.predicate()).into_iter().cloned().partition(cannot_fail);
+        for expression in by_columns(safe) {
+            let expression = expressions::lower(expression, &filter.input().schema())?;
+            scan.filter(Condition { expression, is_optional: false })?;
+        }
+        if !others.is_empty() {
+            let input = plan(scan, filter.input());
+            return replace_children_if_necessary(node, vec![input]).map(Transformed::yes);
+        }
+        if let Some(columns) = filter.projection() {
+            scan.project(columns);
+        }
+        Ok(Transformed::yes(plan(scan, &node)))
+    }
+
+    /// Returns the node as a scan that takes conditions, if it is one.
+    pub fn of(node: &Plan) -> Option<&Self> {
+        OperatorExec::operator::<Self>(node).filter(|scan| scan.0.takes_conditions())
+    }
+
+    /// Returns `node`, which is this scan, with more conditions.
+    pub fn with(&self, conditions: Vec<Condition>, node: &Plan) -> Result<Plan> {
+        let mut scan = self.0.clone();
+        conditions.into_iter().try_for_each(|condition| scan.filter(condition))?;
+        Ok(plan(scan, node))
+    }
+}
+
+impl BatchOperator for Scan {
+    fn name(&self) -> &'static str {
+        "Scan"
+    }
+
+    fn start(&self, inputs: &[Plan], run: Run) -> Result<Batches> {
+        let batches = open(&inputs[0], &run)?;
+        Ok(if self.0.drops_rows() { coalesced(batches, inputs[0].schema(), None, &run) } else { batches })
+    }
+}
+
+fn parquet(node: &Plan) -> Option<FilteredScan> {
+    FilteredScan::of(if node.is::<RuntimeFilteredScanExec>() { node.children()[0] } else { node })
+}
+
+fn plan(scan: FilteredScan, like: &Plan) -> Plan {
+    let input = scan.plan();
+    OperatorExec::plan(Scan(scan), vec![input], like)
+}
+
+/// Returns whether the condition only compares columns and constants.
+fn cannot_fail(condition: &PhysicalExprRef) -> bool {
+    use Operator::*;
+    let is_safe = |node: &PhysicalExprRef| match node.downcast_ref::<BinaryExpr>() {
+        Some(binary) => {
+            matches!(
+                binary.op(),
+                Eq | NotEq | Lt | LtEq | Gt | GtEq | IsDistinctFrom | IsNotDistinctFrom | And | Or
+            )
+        }
+        None => {
+            node.is::<Column>()
+                || node.is::<Literal>()
+                || node.is::<InListExpr>()
+                || node.is::<LikeExpr>()
+                || node.is::<NotExpr>()
+                || node.is::<IsNullExpr>()
+                || node.is::<IsNotNullExpr>()
+        }
+    };
+    condition.exists(|node| Ok(!is_safe(node))).is_ok_and(|may_fail| !may_fail)
+}
+
+/// Joins the conditions that read the same columns, such as the two ends of a range.
+fn by_columns(conditions: Vec<PhysicalExprRef>) -> impl Iterator<Item = PhysicalExprRef> {
+    let mut groups: Vec<(_, Vec<PhysicalExprRef>)> = Vec::new();
+    for condition in conditions {
+        let columns = collect_columns(&condition);
+        match groups.iter_mut().find(|(known, _)| *known == columns) {
+            Some((_, group)) => group.push(condition),
+            None => groups.push((columns, vec![condition])),
+        }
+    }
+    groups.into_iter().map(|(_, group)| conjunction(group))
+}

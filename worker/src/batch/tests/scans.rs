@@ -1,0 +1,121 @@
+use arrow::{compute::cast, datatypes::DataType};
+use datafusion::{
+    common::tree_node::{Transformed, TreeNode as _},
+    datasource::{physical_plan::FileScanConfig, source::DataSourceExec},
+    parquet::{
+        arrow::ArrowWriter,
+        file::properties::{WriterProperties, WriterPropertiesBuilder, WriterVersion},
+    },
+};
+use thalweg_connectors::{BuiltinConnectors, filesystem::filtered_scan::DROPPED_ROWS};
+use thalweg_plan::exec::OpenSource as _;
+
+use super::*;
+
+/// Writes `t` with 4,000 rows and `u` with 30, and returns a session that has them.
+async fn session(folder: &std::path::Path, properties: WriterPropertiesBuilder) -> SessionContext {
+    let session =
+        SessionContext::new_with_config(config().with_target_partitions(2).with_repartition_file_min_size(1));
+    let properties = properties.set_max_row_group_row_count(Some(1_000)).set_data_page_row_count_limit(100);
+    let properties = properties.set_write_batch_size(100).build();
+    for (name, rows) in [("t", table(4_000, 100, 1)), ("u", table(30, 100, 2))] {
+        let path = folder.join(format!("{name}.parquet"));
+        let file = std::fs::File::create(&path).unwrap();
+        let mut writer = ArrowWriter::try_new(file, rows.schema(), Some(properties.clone())).unwrap();
+        writer.write(&rows).unwrap();
+        writer.close().unwrap();
+        session.register_parquet(name, path.to_str().unwrap(), Default::default()).await.unwrap();
+    }
+    session
+}
+
+/// Plans a query, with its scans prepared as a worker does.
+async fn prepared(session: &SessionContext, sql: &str) -> Plan {
+    let connectors = BuiltinConnectors::new(Default::default()).unwrap();
+    let plan = session.sql(sql).await.unwrap().create_physical_plan().await.unwrap();
+    let prepare = |node: Plan| {
+        let Some(scan) = node.downcast_ref::<DataSourceExec>() else { return Ok(Transformed::no(node)) };
+        let config = scan.data_source().downcast_ref::<FileScanConfig>().unwrap().clone();
+        Ok(Transformed::yes(DataSourceExec::from_data_source(
+            connectors.file_scan(config, &session.runtime_env())?,
+        ) as Plan))
+    };
+    plan.transform_up(prepare).unwrap().data
+}
+
+fn counted(plan: &Plan, name: &str) -> usize {
+    let own =
+        plan.metrics().and_then(|metrics| metrics.sum_by_name(name)).map_or(0, |count| count.as_usize());
+    own + plan.children().into_iter().map(|child| counted(child, name)).sum::<usize>()
+}
+
+#[tokio::test]
+async fn scans_apply_filters_and_join_keys_with_the_same_result() {
+    let queries = [
+        "SELECT id, viewed FROM t WHERE dense BETWEEN 5 AND 40 AND few IS NOT NULL AND sparse > dense",
+        "SELECT count(*) FROM t WHERE dense IN (1, 2, 3, 4, 5) OR dense IS NULL",
+        "SELECT id FROM t WHERE dense <> 0 AND id % 7 = 1 AND viewed NOT LIKE 'a%common%1'",
+        "SELECT id FROM t WHERE id = 1234",
+        "SELECT t.id, u.id FROM u JOIN t ON t.dense = u.dense WHERE t.few = 1",
+        "SELECT t.id, u.id FROM u JOIN t ON t.viewed = u.viewed AND t.few = u.few",
+        "SELECT t.id, u.id FROM u JOIN t ON t.dense IS NOT DISTINCT FROM u.dense",
+        "SELECT u.id, n FROM u JOIN (SELECT sparse, count(*) AS n FROM t GROUP BY sparse) USING (sparse)",
+        "SELECT id, dense FROM t WHERE few = 0 ORDER BY id LIMIT 70",
+    ];
+    // The second way has encodings that are left to DataFusion.
+    let delta = WriterProperties::builder()
+        .set_writer_version(WriterVersion::PARQUET_2_0)
+        .set_dictionary_enabled(false);
+    for properties in [WriterProperties::builder(), delta] {
+        let folder = tempfile::tempdir().unwrap();
+        let session = session(folder.path(), properties).await;
+        for sql in queries {
+            let right = expected(prepared(&session, sql).await).await.sorted();
+            let lowered = lower(prepared(&session, sql).await, true).unwrap();
+            let found = run(Arc::clone(&lowered), PLENTY_BYTES).await.unwrap().sorted();
+            assert!(found == right && !right.is_empty(), "{sql}");
+            assert!(counted(&lowered, DROPPED_ROWS) > 0, "{sql}");
+        }
+    }
+}
+
+#[tokio::test]
+async fn a_lookup_fetches_only_its_pages() {
+    let folder = tempfile::tempdir().unwrap();
+    let session = session(folder.path(), WriterProperties::builder().set_dictionary_enabled(false)).await;
+    let fetched = async |filter: &str| {
+        let lowered =
+            lower(prepared(&session, &format!("SELECT viewed FROM t WHERE {filter}")).await, true).unwrap();
+        run(Arc::clone(&lowered), PLENTY_BYTES).await.unwrap();
+        counted(&lowered, "bytes_scanned")
+    };
+    let (row, group, all) =
+        (fetched("id = 1234").await, fetched("id < 1000").await, fetched("id <> 5").await);
+    assert!(row * 2 < group && group * 3 < all, "{row}, {group}, {all}");
+}
+
+#[tokio::test]
+async fn faster_expressions_give_the_same_values() {
+    let rows = table(500, 100, 3);
+    let decimal =
+        |name, precision, scale| cast(&rows[name], &DataType::Decimal128(precision, scale)).unwrap();
+    let columns = [
+        ("a", decimal("dense", 15, 2)),
+        ("b", decimal("id", 9, 0)),
+        // Its values have more than 64 bits.
+        ("wide", decimal("sparse", 28, 4)),
+        ("viewed", Arc::clone(&rows["viewed"])),
+    ];
+    let rows = RecordBatch::try_from_iter(columns).unwrap();
+    let values = "a * (1 - a), a + b, b - a, a - CAST(2.5 AS DECIMAL(5, 4)), wide + a, a - wide, wide * b, \
+                  a * CAST(NULL AS DECIMAL(3, 1)), viewed LIKE '%long%prefix%1%', viewed NOT LIKE 'a%1', \
+                  viewed LIKE 'a long%long%', viewed LIKE '1%1', viewed LIKE '%prefix%prefix%%prefix%'";
+    let sums = "SELECT sum(a * b), max(wide - a) FROM t";
+    for sql in [&format!("SELECT {values} FROM t"), sums, &format!("{sums} GROUP BY b % 3")] {
+        let planned = async || plan(sql, config().with_target_partitions(2), &[&rows]).await;
+        assert_eq!(
+            actual(planned().await, PLENTY_BYTES).await.sorted(),
+            expected(planned().await).await.sorted()
+        );
+    }
+}
