@@ -5,6 +5,8 @@ use std::fmt;
 
 use serde::{Deserialize, Serialize};
 
+use crate::secret::secrets_in;
+
 /// The class of a SQL error, returned as the stable `code` in REST responses.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "kebab-case")]
@@ -83,15 +85,24 @@ impl SqlError {
         Some(Self::new(SqlErrorCode::Invalid, message).at(position))
     }
 
-    /// Formats the message, the offending line of `text`, and a caret under the column.
+    /// Formats the message, the offending line of `text`, and a caret under the column. Secrets in the line
+    /// are masked.
     pub fn with_caret(&self, text: &str) -> String {
         let Some(Position { line, column }) = self.position else { return self.to_string() };
+        let text = masked(text);
         let Some(source) = text.lines().nth(line.saturating_sub(1) as usize) else { return self.to_string() };
         let (source, column) = excerpt(source, column.saturating_sub(1) as usize);
         let number = line.to_string();
         let margin = " ".repeat(number.len());
         format!("{self}\n{margin} |\n{number} | {source}\n{margin} | {}^", " ".repeat(column))
     }
+}
+
+/// Replaces each character of a secret by `*`, so that lines and columns stay the same.
+fn masked(text: &str) -> String {
+    let mut is_secret = vec![false; text.len()];
+    secrets_in(text).for_each(|range| is_secret[range].fill(true));
+    text.char_indices().map(|(at, c)| if is_secret[at] && c != '\n' { '*' } else { c }).collect()
 }
 
 /// Cuts a line to 120 characters around `column`. Returns the excerpt and the column within it.
@@ -128,5 +139,14 @@ mod tests {
         let read = SqlError::from_text(&error.to_string()).unwrap();
         assert_eq!((read.message, read.position), (error.message, error.position));
         assert_eq!(SqlError::from_text("the disk is full: no space left"), None);
+    }
+
+    #[test]
+    fn the_quoted_line_has_no_secret() {
+        let error = SqlError::new(SqlErrorCode::Syntax, "expected )").at(Position { line: 2, column: 10 });
+        assert_eq!(
+            error.with_caret("WITH ('password' =\n'pässe2' 'a' = 'b')"),
+            "line 2, column 10: expected )\n  |\n2 | '******' 'a' = 'b')\n  |          ^"
+        );
     }
 }

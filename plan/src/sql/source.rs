@@ -3,7 +3,7 @@
 use std::ops::Range;
 
 use sqlparser::tokenizer::{Location, Span, TokenWithSpan};
-use thalweg_graph::sql_error::Position;
+use thalweg_graph::{secret::secrets_in, sql_error::Position};
 
 /// A statement's text, with the position of its first character in the script.
 #[derive(Debug, Clone, Copy)]
@@ -50,6 +50,13 @@ impl<'a> Source<'a> {
     pub fn between(&self, start: Location, end: Location) -> &'a str {
         let (start, end) = (self.offset(start), self.offset(end));
         self.text.get(start..end).unwrap_or_default().trim_end()
+    }
+
+    /// Returns whether the token at a position of the script is a secret, or a part of one.
+    pub fn has_secret_at(&self, Position { line, column }: Position) -> bool {
+        let offset = self.offset(Location::new(line, column));
+        // A string's position is that of its opening quote.
+        secrets_in(self.text).any(|secret| (secret.start - 1..secret.end).contains(&offset))
     }
 
     fn offset(&self, at: Location) -> usize {

@@ -192,3 +192,17 @@ async fn a_path_that_cannot_be_read_says_what_to_write() {
         assert_eq!(error.position.map(|at| (at.line, at.column)), Some((1, column)), "{error}");
     }
 }
+
+#[test]
+fn a_syntax_error_does_not_quote_a_secret() {
+    for statement in [
+        "CREATE TABLE t (a INT) WITH ('password' 'hunter2')",
+        "CREATE TABLE t (a INT) WITH ('password' = 'x'hunter2'y')",
+        "SELECT 1;\nSELECT * FROM t /*+ OPTIONS('password' 'hunter2') */",
+        "CREATE SCHEDULE s WITH ('cron' = '@daily') AS BEGIN\nALTER TABLE t SET ('password' 'hunter2'); END",
+    ] {
+        let error = Session::parse(statement).unwrap_err();
+        assert!(error.message.ends_with("found the value of a secret option"), "{statement}\n  {error}");
+        assert!(!error.with_caret(statement).contains("hunter2"), "{statement}");
+    }
+}

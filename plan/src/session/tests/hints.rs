@@ -63,3 +63,15 @@ async fn state_ttl_hints_apply_to_joins_and_aggregations() {
     assert_eq!(growing(&graph).unwrap(), ["`Join` of vertex 2 keeps every row of its right side"]);
     assert!(growing(&job(&mut session, counts).await).unwrap().is_empty());
 }
+
+#[tokio::test]
+async fn a_view_keeps_the_hint_at_its_end() {
+    let query = "SELECT * FROM c /*+ OPTIONS('path' = '/other') */";
+    for script in [
+        format!("CREATE VIEW v AS {query} -- why\n;"),
+        format!("CREATE VIEW v AS SELECT * FROM c; ALTER VIEW v AS {query};"),
+    ] {
+        let shown = text(&mut session_after(TABLES).await, &format!("{script} SHOW CREATE VIEW v")).await;
+        assert!(shown.trim_end().ends_with(query), "{shown}");
+    }
+}

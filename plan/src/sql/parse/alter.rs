@@ -112,7 +112,7 @@ impl StatementParser<'_> {
         }
         let start = self.here();
         let query = self.query()?;
-        Ok(AlterViewAction::Query { text: self.text_since(start), query })
+        Ok(AlterViewAction::Query { text: self.text_with_hints_since(start), query })
     }
 
     fn alter_catalog_action(&mut self) -> Parsed<AlterCatalogAction> {

@@ -48,7 +48,7 @@ impl StatementParser<'_> {
         self.expect(&["AS"])?;
         let start = self.here();
         let query = self.query()?;
-        let text = self.text_since(start);
+        let text = self.text_with_hints_since(start);
         let view = CreateView { name, columns, temporary, if_not_exists, comment, text, query };
         Ok(Command::CreateView(Box::new(view)))
     }

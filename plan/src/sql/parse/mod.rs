@@ -43,10 +43,21 @@ const RECURSION_LIMIT: usize = 4000;
 
 /// Parses one statement. A statement set or a schedule, with its inner semicolons, counts as one.
 pub fn parse(source: Source<'_>) -> Result<Command, SqlError> {
-    match split::schedule_body(source.text) {
+    let parsed = match split::schedule_body(source.text) {
         Some(body) => schedule::create(source, body),
         None => parse_with(source, |statement| statement.complete_statement()),
+    };
+    parsed.map_err(|error| without_secret(error, source))
+}
+
+/// Removes the unexpected token from a message if it is a secret. Messages are stored and sent in alerts.
+fn without_secret(mut error: SqlError, source: Source<'_>) -> SqlError {
+    if let Some((expected, _)) = error.message.split_once(", found `")
+        && error.position.is_some_and(|position| source.has_secret_at(position))
+    {
+        error.message = format!("{expected}, found the value of a secret option");
     }
+    error
 }
 
 fn parse_with<T>(
@@ -294,6 +305,15 @@ impl StatementParser<'_> {
     /// Returns the source text from `start` to the end of the last consumed token.
     fn text_since(&self, start: Location) -> String {
         self.source.between(start, self.parser.get_current_token().span.end).to_owned()
+    }
+
+    /// Returns the source text from `start` to the next token, with any hint after the last consumed one.
+    fn text_with_hints_since(&self, start: Location) -> String {
+        let Position { line, column } = self.source.end();
+        let is_at_end = self.parser.peek_token_ref().token == Token::EOF;
+        self.source
+            .between(start, if is_at_end { Location::new(line, column) } else { self.here() })
+            .to_owned()
     }
 
     /// Parses an expression and returns its source text.
