@@ -72,7 +72,7 @@ impl Session {
         Ok(())
     }
 
-    /// Returns the error of the first check in a script that is certain not to be planned. Runs no job,
+    /// Returns the error of the first check in a script that can never be planned. Runs no job,
     /// and leaves this session as it is.
     ///
     /// Other errors are left to the run, because they may depend on what exists by then.
@@ -84,7 +84,7 @@ impl Session {
         for statement in &statements[..=last] {
             let followed = match deep_stack::call(|| statement.command().map(|command| Step::of(&command)))? {
                 Step::Skip => continue,
-                Step::Unknowable => return Ok(()),
+                Step::Stop => return Ok(()),
                 Step::Infer => {
                     knows_all_tables = false;
                     continue;
@@ -96,12 +96,22 @@ impl Session {
                 Ok(()) => {}
                 Err(error) if error.code == SqlErrorCode::UnknownTable && !knows_all_tables => {}
                 Err(error) if PlanError::is_in_check(&error) && error.code != SqlErrorCode::Io => {
-                    return Err(error);
+                    return if session.has_check_of_paths(statement) { Ok(()) } else { Err(error) };
                 }
                 Err(_) => return Ok(()),
             }
         }
         Ok(())
+    }
+
+    /// Returns whether a check of the statement reads files by their path. They may change before it runs.
+    fn has_check_of_paths(&self, statement: &Statement) -> bool {
+        let state = self.state();
+        let binder = self.binder(&state, RuntimeMode::Batch);
+        let reads_paths = |check: &CheckClause| binder.reads_paths(&check.query).is_ok_and(|reads| reads);
+        deep_stack::call(|| {
+            statement.command().is_ok_and(|command| command.checks().into_iter().any(reads_paths))
+        })
     }
 }
 
@@ -115,8 +125,8 @@ enum Step {
     Prepare,
     /// It infers a table's columns from files that may not exist yet.
     Infer,
-    /// Nothing after it can be judged.
-    Unknowable,
+    /// It ends the script.
+    Stop,
 }
 
 impl Step {
@@ -136,7 +146,7 @@ impl Step {
             | Command::UseDatabase(_)
             | Command::Set(_)
             | Command::Reset(_) => Self::Execute,
-            Command::Quit => Self::Unknowable,
+            Command::Quit => Self::Stop,
             _ => Self::Skip,
         }
     }

@@ -80,11 +80,16 @@ pub enum Command {
 impl Command {
     /// Returns whether the statement writes rows under a check.
     pub fn has_checks(&self) -> bool {
+        !self.checks().is_empty()
+    }
+
+    /// Returns the checks of all that the statement writes.
+    pub fn checks(&self) -> Vec<&CheckClause> {
         match self {
-            Self::Insert(insert) => !insert.checks.is_empty(),
-            Self::StatementSet(inserts) => inserts.iter().any(|insert| !insert.checks.is_empty()),
-            Self::CreateTable(create) => !create.checks.is_empty(),
-            _ => false,
+            Self::Insert(insert) => insert.checks.iter().collect(),
+            Self::StatementSet(inserts) => inserts.iter().flat_map(|insert| &insert.checks).collect(),
+            Self::CreateTable(create) => create.checks.iter().collect(),
+            _ => Vec::new(),
         }
     }
 }

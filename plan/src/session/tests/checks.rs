@@ -165,6 +165,7 @@ async fn a_script_is_refused_only_for_a_check_that_is_certain_to_fail() {
         ),
         (format!("ALTER TABLE t RENAME amount TO nothing; {bad}"), false),
         (format!("{inferred} INSERT INTO t CHECK EMPTY (SELECT later FROM files) TABLE s"), false),
+        ("INSERT INTO t CHECK EMPTY (SELECT later FROM 'out/*.csv') TABLE s".to_owned(), false),
         ("INSERT INTO t CHECK (id > 0) SELECT * FROM nowhere".to_owned(), false),
     ] {
         let session = session();
