@@ -6,6 +6,7 @@
 use std::sync::Arc;
 
 use datafusion::{
+    arrow::datatypes::{DataType, IntervalUnit},
     catalog::view::ViewTable,
     logical_expr::{LogicalPlan, LogicalPlanBuilder},
 };
@@ -20,6 +21,7 @@ use crate::{
         self, Command, Source,
         command::{MUTATION_TARGET, Query},
     },
+    sql_type::{IntervalKind, SqlType},
 };
 
 /// The columns of the result, after the name and the type.
@@ -84,7 +86,7 @@ fn summary_text(columns: &[Column], input: &LogicalPlan) -> String {
             .iter()
             .zip(STATISTICS)
             .map(|(value, (_, sql_type))| format!("CAST({value} AS {sql_type})"));
-        let [name, sql_type] = [&column.name, &column.data_type].map(|text| literal(text));
+        let (name, sql_type) = (literal(&column.name), type_name(n, column, data_type));
         let typed = typed.collect::<Vec<_>>().join(", ");
         rows.push(format!("ROW({n}, CAST({name} AS STRING), CAST({sql_type} AS STRING), {typed})"));
     }
@@ -96,4 +98,17 @@ fn summary_text(columns: &[Column], input: &LogicalPlan) -> String {
         quote(MUTATION_TARGET),
         rows.join(", ")
     )
+}
+
+/// Returns the expression that names the type of column `n`. Interval expressions of both kinds have one Arrow
+/// type, so only their values tell months from days.
+fn type_name(n: usize, column: &Column, data_type: &DataType) -> String {
+    let declared = literal(&column.data_type);
+    if *data_type != DataType::Interval(IntervalUnit::MonthDayNano) {
+        return declared;
+    }
+    let has_months = ["min", "max"]
+        .map(|end| format!("EXTRACT(YEAR FROM {end}{n}) <> 0 OR EXTRACT(MONTH FROM {end}{n}) <> 0"));
+    let year_month = SqlType::Interval(IntervalKind::YearMonth);
+    format!("CASE WHEN {} THEN '{year_month}' ELSE {declared} END", has_months.join(" OR "))
 }
