@@ -137,6 +137,25 @@ pub enum Command {
 }
 
 impl Command {
+    /// Returns whether the leader derives the command from the state and the time. Such a command is
+    /// harmless however late it is applied, so others may overtake it.
+    pub fn is_routine(&self) -> bool {
+        matches!(
+            self,
+            Command::Fire { .. }
+                | Command::Miss { .. }
+                | Command::Reclaim { .. }
+                | Command::Clear { .. }
+                | Command::Defer { .. }
+                | Command::Release { .. }
+                | Command::Explain { .. }
+                | Command::GiveUp { .. }
+                | Command::Expire { .. }
+                | Command::Arrive { .. }
+                | Command::Outbox { .. }
+        )
+    }
+
     /// Returns whether the command needs the quorum's format 3, because a build that reads only format 2
     /// would not understand it or would drop a part of it.
     pub fn is_extended(&self) -> bool {
