@@ -28,7 +28,7 @@ impl MemberConfig {
 /// Controls when the Raft log is compacted into a snapshot.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct LogLimits {
-    /// Entries between two snapshots.
+    /// Entries between two snapshots of a small state. A large one has more.
     pub snapshot_every: u64,
     /// Entries to keep although a snapshot covers them, so that a slightly lagging member needs no snapshot.
     pub kept: u64,

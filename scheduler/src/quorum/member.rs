@@ -30,6 +30,7 @@ pub use super::{
 };
 use super::{
     command::MemberId,
+    compaction,
     election::{Candidate, LeaderLease, PreVote},
     encoding,
     lineage::{self, Lineage},
@@ -178,6 +179,7 @@ impl QuorumMember {
         calls.lineage.store(log.lineage()?.id, Relaxed);
         log.stand_down(member)?;
         let machine = StateMachine::open(ground.disk.clone(), &config.folder, to_state).await?;
+        let snapshot_bytes = machine.snapshot_bytes();
         let timeouts = Timeouts::of(config.election_timeout);
         let raft_config = Config {
             cluster_name: "thalweg".to_owned(),
@@ -188,7 +190,8 @@ impl QuorumMember {
             election_timeout_max: timeouts.lease_ms,
             enable_elect: false,
             install_snapshot_timeout: SNAPSHOT_TIMEOUT_MS,
-            snapshot_policy: SnapshotPolicy::LogsSinceLast(config.log.snapshot_every),
+            // `compaction.rs` triggers the snapshots.
+            snapshot_policy: SnapshotPolicy::Never,
             max_in_snapshot_log_to_keep: config.log.kept,
             replication_lag_threshold: config.log.snapshot_every + config.log.kept,
             purge_batch_size: 256,
@@ -202,6 +205,7 @@ impl QuorumMember {
             watch::channel(Leadership { member: config.member, ..Leadership::default() });
         let (failure, failed) = watch::channel(None);
         tokio::spawn(proposer::propose(raft.clone(), proposals));
+        tokio::spawn(compaction::run(raft.clone(), config.log, snapshot_bytes));
         tokio::spawn(monitor(raft.clone(), member, timeouts, leadership, failure.clone()));
         let leader_lease = Arc::new(LeaderLease::new(timeouts.lease()));
         let candidate = Candidate {

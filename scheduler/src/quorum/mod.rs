@@ -29,6 +29,7 @@ pub mod network;
 mod proposer;
 mod election;
 pub mod restore;
+mod compaction;
 pub mod member;
 #[cfg(test)]
 mod old_log_tests;

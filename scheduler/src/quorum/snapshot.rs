@@ -52,6 +52,19 @@ impl SnapshotFile {
         Ok(Some((snapshot, bytes)))
     }
 
+    /// Like [`read`](Self::read), but does not build the state, which may take hundreds of megabytes.
+    pub(super) fn read_encoded(&self) -> Result<Option<(SnapshotMeta, Vec<u8>)>, Error> {
+        #[derive(Deserialize)]
+        struct Head {
+            meta: SnapshotMeta,
+        }
+        let read = self.disk.read(&self.file).map_err(|source| self.error(source))?;
+        let Some(bytes) = read else { return Ok(None) };
+        let head = encoding::decode(&bytes);
+        let Head { meta } = head.map_err(|source| Error::Content { file: self.file.clone(), source })?;
+        Ok(Some((meta, bytes)))
+    }
+
     /// Decodes a snapshot that was read from disk or sent by the leader.
     pub(super) fn decode(&self, bytes: &[u8]) -> Result<Snapshot, Error> {
         encoding::decode(bytes).map_err(|source| Error::Content { file: self.file.clone(), source })

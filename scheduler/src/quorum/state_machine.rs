@@ -1,7 +1,14 @@
 //! Implements openraft's state machine as a channel to the dispatcher, which owns the only copy of the
 //! replicated state. Committed commands are forwarded in log order.
 
-use std::{io::Cursor, path::Path, sync::Arc};
+use std::{
+    io::Cursor,
+    path::Path,
+    sync::{
+        Arc,
+        atomic::{AtomicU64, Ordering::Relaxed},
+    },
+};
 
 use openraft::{
     EntryPayload, RaftSnapshotBuilder, StorageIOError,
@@ -45,6 +52,9 @@ pub struct StateMachine {
     file: SnapshotFile,
     to_state: mpsc::Sender<ToState>,
     applied: Arc<Mutex<Applied>>,
+    /// The last entry of the latest snapshot that was stored. It is locked during each write.
+    stored: Arc<parking_lot::Mutex<Option<LogId>>>,
+    snapshot_bytes: Arc<AtomicU64>,
 }
 
 impl StateMachine {
@@ -55,14 +65,38 @@ impl StateMachine {
         to_state: mpsc::Sender<ToState>,
     ) -> Result<Self, snapshot::Error> {
         let file = SnapshotFile::in_folder(disk, folder);
-        let machine = Self { file, to_state, applied: Arc::default() };
-        if let Some((Snapshot { meta, state }, _)) = machine.file.read()? {
+        let machine = Self {
+            file,
+            to_state,
+            applied: Arc::default(),
+            stored: Arc::default(),
+            snapshot_bytes: Arc::default(),
+        };
+        if let Some((Snapshot { meta, state }, bytes)) = machine.file.read()? {
+            machine.snapshot_bytes.store(bytes.len() as u64, Relaxed);
             let applied = Applied { last: meta.last_log_id, membership: meta.last_membership };
             // This fails only if the dispatcher has stopped.
             let _ = machine.replace(state).await;
             *machine.applied.lock().await = applied;
         }
         Ok(machine)
+    }
+
+    /// Returns the size of the latest snapshot, which stays up to date.
+    pub(super) fn snapshot_bytes(&self) -> Arc<AtomicU64> {
+        self.snapshot_bytes.clone()
+    }
+
+    /// Writes a snapshot unless a later one is there. The leader's can arrive while this member builds its
+    /// own, and Raft then drops the entries between the two.
+    fn store(&self, last: Option<LogId>, bytes: &[u8]) -> Result<(), snapshot::Error> {
+        let mut stored = self.stored.lock();
+        if last >= *stored {
+            self.file.write(bytes)?;
+            *stored = last;
+            self.snapshot_bytes.store(bytes.len() as u64, Relaxed);
+        }
+        Ok(())
     }
 
     async fn call<T>(
@@ -93,11 +127,11 @@ impl RaftSnapshotBuilder<TypeConfig> for StateMachine {
             last_membership: applied.membership,
             snapshot_id: format!("{index}-{}", applied.last.map_or(0, |last| last.leader_id.term)),
         };
-        let file = self.file.clone();
+        let machine = self.clone();
         let snapshot = Snapshot { meta: meta.clone(), state };
         let written = beside(move || {
-            let bytes = file.encode(&snapshot)?;
-            file.write(&bytes)?;
+            let bytes = machine.file.encode(&snapshot)?;
+            machine.store(snapshot.meta.last_log_id, &bytes)?;
             Ok::<_, snapshot::Error>(bytes)
         });
         let bytes = written.await.map_err(|error| StorageIOError::write_snapshot(None, &error))?;
@@ -165,9 +199,13 @@ impl RaftStateMachine<TypeConfig> for StateMachine {
         let signature = Some(meta.signature());
         let storage_error =
             |error: snapshot::Error| StorageIOError::write_snapshot(signature.clone(), &error);
-        let bytes = snapshot.into_inner();
-        let decoded = self.file.decode(&bytes).map_err(storage_error)?;
-        self.file.write(&bytes).map_err(storage_error)?;
+        let (machine, last, bytes) = (self.clone(), meta.last_log_id, snapshot.into_inner());
+        let stored = beside(move || {
+            let decoded = machine.file.decode(&bytes)?;
+            machine.store(last, &bytes).map(|()| decoded)
+        });
+        let decoded = stored.await.map_err(|error| StorageIOError::write_snapshot(None, &error))?;
+        let decoded = decoded.map_err(storage_error)?;
         let mut applied = self.applied.lock().await;
         let replaced = self.replace(decoded.state).await;
         replaced.map_err(|stopped| StorageIOError::write_state_machine(&stopped))?;
@@ -176,10 +214,32 @@ impl RaftStateMachine<TypeConfig> for StateMachine {
     }
 
     async fn get_current_snapshot(&mut self) -> Result<Option<RaftSnapshot<TypeConfig>>, StorageError> {
-        let read = self.file.read().map_err(|error| StorageIOError::read_snapshot(None, &error))?;
-        Ok(read.map(|(snapshot, bytes)| RaftSnapshot {
-            meta: snapshot.meta,
-            snapshot: Box::new(Cursor::new(bytes)),
-        }))
+        let file = self.file.clone();
+        let read = beside(move || file.read_encoded()).await;
+        let read = read.map_err(|error| StorageIOError::read_snapshot(None, &error))?;
+        let read = read.map_err(|error| StorageIOError::read_snapshot(None, &error))?;
+        Ok(read.map(|(meta, bytes)| RaftSnapshot { meta, snapshot: Box::new(Cursor::new(bytes)) }))
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use openraft::CommittedLeaderId;
+
+    use super::*;
+    use crate::disk::Files;
+
+    #[tokio::test]
+    async fn a_snapshot_that_took_long_does_not_replace_a_later_one() {
+        let (folder, (to_state, _)) = (tempfile::tempdir().unwrap(), mpsc::channel(1));
+        let mut machine = StateMachine::open(Arc::new(Files), folder.path(), to_state).await.unwrap();
+        for index in [5_000, 100] {
+            let last_log_id = Some(LogId::new(CommittedLeaderId::new(1, 1), index));
+            let meta = SnapshotMeta { last_log_id, ..SnapshotMeta::default() };
+            let bytes = machine.file.encode(&Snapshot { meta, state: State::default() }).unwrap();
+            machine.store(last_log_id, &bytes).unwrap();
+        }
+        let current = machine.get_current_snapshot().await.unwrap().unwrap();
+        assert_eq!(current.meta.last_log_id.unwrap().index, 5_000);
     }
 }
